@@ -875,7 +875,7 @@ struct zmqnet_raft_status {
     uint64_t last;        /* the last entry in the log of this replica */
     uint64_t committed;   /* the last entry that is known to be on the disks of a majority */
     uint64_t applied;     /* the last entry that this replica has applied */
-    uint64_t disk_bytes;  /* the files of the log at this replica */
+    uint64_t disk_bytes;  /* its files at this replica, with all of a shared WAL */
     uint32_t sync_p99_us; /* 99th percentile of recent disk sync latency; 0: none yet */
     /* A member or an observer: it can write, has caught up, and knows a leader, or has just lost
      * it. A witness: it can write. A replica that keeps no log, and has term 0: it reaches most

@@ -21,8 +21,8 @@
  * and queries to the members.
  *
  * A node may have several named logs (Raft groups), each with its own entries, leader and
- * callbacks. They share connections and disk syncs, so their data directories should be on the same
- * disk. There is no ordering between logs.
+ * callbacks. They share connections; and if they name the same data directory, its WAL and its
+ * syncs. There is no ordering between logs.
  *
  * Threads. The callbacks of a log run one at a time, in a thread of their own, and may block; with
  * `apply_in_loop` most of them run in the node's loop. While one has not returned for 2 s, the
@@ -139,10 +139,11 @@ struct zmqnet_raft_event {
 
 struct zmqnet_raft_options {
     size_t size; /* 0, or sizeof this struct */
-    /* Exclusive to this log and replica; created if missing, with its parents (mode 0700). If it
-     * is that of a log's sole member, without learners or observers, a member of another name takes
-     * it over: the member is renamed, and keeps all data. It leads only once all others that are to
-     * keep the log have said that they have no other one (docs/guides/members.md). */
+    /* Exclusive to this replica; created if missing, with its parents (mode 0700). The logs of a
+     * node that name the same one share its WAL, and each has a subdirectory. If that is of a log's
+     * sole member, without learners or observers, a member of another name takes it over: the
+     * member is renamed, and keeps all data. It leads only once all others that are to keep the log
+     * have said that they have no other one (docs/guides/members.md). */
     const char *data_dir;
     /* Tells the logs of a mesh apart: the same at all replicas. At most 64 characters of
      * [A-Za-z0-9._-]. NULL is the same as "". */
@@ -164,8 +165,8 @@ struct zmqnet_raft_options {
      * `restore`. */
     bool replace;
     /* A file from `zmqnet backup`. A new log bootstraps from it when all replicas have the same
-     * backup and empty data directories; read by zmqnet_raft_open(). A regular file of this user or
-     * of root, which nobody else can write. If the log has begun with this backup, the option only
+     * backup and no data of that log; read by zmqnet_raft_open(). A regular file of this user or of
+     * root, which nobody else can write. If the log has begun with this backup, the option only
      * warns, and an empty replica joins; any other log refuses it. NULL: none. */
     const char *restore;
 

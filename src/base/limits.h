@@ -298,8 +298,8 @@
 #define ZN_FORWARDED_BYTES_MAX (32u << 20)
 /* A scan of all waiting calls takes time, so what falls due this close together shares one. */
 #define ZN_CALLS_SCAN_US (2 * ZN_MS)
-/* WAL writes in one batch. Meanwhile the other logs gather more entries for theirs. */
-#define ZN_WAL_BATCH_MAX 8
+/* Writes to different WALs at a time. Meanwhile the other logs gather more entries for theirs. */
+#define ZN_RING_WRITES_MAX 8
 /* Replies that client sessions cache for retries. */
 #define ZN_RAFT_ANSWERS_MAX 65536
 #define ZN_RAFT_ANSWER_BYTES_MAX (64u << 20)
@@ -368,6 +368,15 @@
 
 /* ---- Storage ---- */
 
+/* Logs that a data directory keeps, opened or not. */
+#define ZN_DATADIR_LOGS_MAX 1400
+/* A batch of the WAL that is this long takes the record of no further log. */
+#define ZN_WAL_BATCH_BYTES (4u << 20)
+/* Records that one job moves out of the WAL, unless one segment has more. */
+#define ZN_MOVE_BYTES (64u << 20)
+/* Moves, a second apart, that find the subdirectory of a log that does not run missing or corrupt,
+ * before it loses its records in the WAL. */
+#define ZN_ABANDON_TRIES 60
 /* Segments of one WAL. Without compaction for so long, appends wait as on a full disk. */
 #define ZN_WAL_SEGMENTS_MAX 65536
 /* Entries that are read from the WAL at a time. A segment can have millions. */
@@ -376,8 +385,8 @@
 #define ZN_SLOW_WRITE_US (5 * ZN_SECOND)
 /* Old snapshots that compaction has to keep: for followers, backups, `load`, and a full one. */
 #define ZN_SNAPSHOTS_IN_USE_MAX (ZN_RAFT_PEERS_MAX + ZN_RAFT_BACKUPS_MAX + 2)
-/* Completions of a store that wait: those of one job, and those that taking them causes. */
-#define ZN_STORE_COMPLETIONS_MAX 8
+/* Completions of a store that wait: those of one turn, and those that taking them causes. */
+#define ZN_STORE_COMPLETIONS_MAX 16
 /* Between checkpoints, which record the end of the WAL in the manifest. */
 #define ZN_CHECKPOINT_US (5 * ZN_SECOND)
 /* Between the steps of a node's scrubbers. */

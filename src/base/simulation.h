@@ -24,6 +24,7 @@
     X(NEEDLESS_SNAPSHOT, "needless-snapshots", 200)                                                \
     X(NEEDLESS_ELECTION, "needless-elections", 200)                                                \
     X(NEEDLESS_TRANSFER, "needless-transfers", 200)                                                \
+    X(NEEDLESS_MOVE, "needless-moves", 2)                                                          \
     X(NEEDLESS_CHANGE, "needless-changes", 40)                                                     \
     X(NEEDLESS_RETRY, "needless-retries", 20)                                                      \
     X(NEEDLESS_REFUSAL, "needless-refusals", 20)                                                   \

@@ -113,7 +113,7 @@ int zn_fs_clear_direct(int fd)
 
 void zn_fs_drop_cache(int fd) { (void)posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED); }
 
-int zn_fs_mkdir(const char *path) { return mkdir(path, 0700); }
+int zn_fs_mkdir(int dir, const char *name) { return mkdirat(dir, name, 0700); }
 
 int zn_fs_lstat(int dir, const char *name, struct stat *attributes)
 {

@@ -38,8 +38,8 @@ int zn_fs_clear_direct(int fd);
 /* posix_fadvise() with POSIX_FADV_DONTNEED, for the whole file. Only a hint. */
 void zn_fs_drop_cache(int fd);
 
-/* mkdir() with the mode 0700. */
-int zn_fs_mkdir(const char *path);
+/* mkdirat() with the mode 0700. */
+int zn_fs_mkdir(int dir, const char *name);
 /* fstatat() with AT_SYMLINK_NOFOLLOW. */
 int zn_fs_lstat(int dir, const char *name, struct stat *attributes);
 /* readlinkat() of a link that is open with O_PATH. */

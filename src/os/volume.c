@@ -99,9 +99,16 @@ void zn_volume_share(int dir, int fd, mode_t rights)
         (void)zn_fs_fchmod(fd, (file.st_mode & 07777) | rights);
 }
 
+void zn_volume_share_subdirectory(int dir, int fd)
+{
+    struct stat directory;
+    if (zn_fs_fstat(dir, &directory) == 0 && (directory.st_mode & S_IWGRP))
+        zn_volume_share(fd, fd, S_IRWXG);
+}
+
 int zn_volume_mkdir(const char *path)
 {
-    if (zn_fs_mkdir(path) != 0)
+    if (zn_fs_mkdir(AT_FDCWD, path) != 0)
         return -1;
     int fd = zn_fs_open(AT_FDCWD, path, O_RDONLY | O_DIRECTORY | O_NOFOLLOW);
     if (fd >= 0)

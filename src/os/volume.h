@@ -31,6 +31,8 @@ bool zn_volume_has_path(const char *path, int fd);
 /* In a volume, adds `rights` of the group to the file, whatever the umask; unless it lies in a
  * directory that the group may not write. Some file systems have fixed modes, so nothing fails. */
 void zn_volume_share(int dir, int fd, mode_t rights);
+/* The same for the subdirectory `fd` of `dir`. */
+void zn_volume_share_subdirectory(int dir, int fd);
 /* As zn_fs_mkdir(), and shares the new directory. */
 int zn_volume_mkdir(const char *path);
 

@@ -327,6 +327,17 @@ int zn_raft_record_decode(struct zn_reader *r, struct zn_raft_record *record,
     return rc;
 }
 
+bool zn_raft_record_peek(struct zn_reader r, uint64_t *first, uint64_t *end)
+{
+    if (zn_reader_left(&r) < RECORD_HEADER_BYTES)
+        return false;
+    r.at += RECORD_HEADER_BYTES - 3 * WORD_BYTES;
+    *first = get_word(&r);
+    r.at += WORD_BYTES;
+    *end = *first + (uint32_t)get_word(&r);
+    return *first <= ZN_RAFT_INDEX_MAX;
+}
+
 int zn_raft_record_upgrade(struct zn_reader *r, struct zn_bytes *b)
 {
     if (zn_reader_left(r) < RECORD_HEADER_BYTES + 5 * WORD_BYTES)

@@ -78,7 +78,7 @@ static void send_entries(struct zmqnet_raft *group, int to, struct zn_raft_messa
     group->catchup.reads[to]->sent_us = group->now_us;
     zn_outbox_send_raft(group, &m, NULL);
     report_sent(group, &m, append->entries_n);
-    if (append->entries_n == left_n && wal->cursor.segment == 0)
+    if (append->entries_n == left_n && wal->cursor.number == 0)
         set_read(group, to, NULL);
 }
 
@@ -114,20 +114,20 @@ void zn_catchup_send(struct zmqnet_raft *group, const struct zn_raft_message *m)
 
     const struct zn_wal_cursor cursor = read ? read->entries.wal.cursor : (struct zn_wal_cursor){0};
     set_read(group, to, NULL);
-    struct zn_segment segment;
     uint64_t commit_index = zn_group_raft_status(group).commit_index;
-    bool is_in_wal = zn_store_find_entries(group->store, first_index, commit_index, &segment);
+    bool is_in_wal = zn_store_has_entry(group->store, first_index, commit_index);
     read = is_in_wal && !ZN_BUGGIFY(NEEDLESS_SNAPSHOT) ? malloc(sizeof *read) : NULL;
-    if (!read) {
+    if (read)
+        *read = (struct zn_catchup_read){
+            .to = to,
+            .message = *m,
+            .entries = {.wal.first = first_index, .wal.cursor = cursor},
+        };
+    if (!read || !zn_store_read_entries(group->store, &read->entries, commit_index)) {
+        free(read);
         report_sent(group, m, 0); /* Raft sends a snapshot instead */
         return;
     }
-    *read = (struct zn_catchup_read){
-        .to = to,
-        .message = *m,
-        .entries = {.segment = segment, .wal.first = first_index, .wal.cursor = cursor},
-    };
     set_read(group, to, read);
     zn_outbox_pause_for_disk(group, to);
-    zn_store_read_entries(group->store, &read->entries);
 }

@@ -16,11 +16,11 @@
 
 void zn_checksums_init(struct zmqnet_raft *group)
 {
-    const struct zn_manifest *manifest = zn_store_manifest(group->store);
+    const struct zn_metadata *metadata = zn_store_metadata(group->store);
     uint64_t on_disk_index = group->state_machine.on_disk_index;
     uint64_t state_index =
-        on_disk_index > manifest->snapshot_index ? on_disk_index : manifest->snapshot_index;
-    if (zn_divergence_init(&group->divergence, group->options.version, &manifest->alarm,
+        on_disk_index > metadata->snapshot_index ? on_disk_index : metadata->snapshot_index;
+    if (zn_divergence_init(&group->divergence, group->options.version, &metadata->alarm,
                            state_index))
         group->checksums.is_unsaved = true;
     group->divergence.unproven.last = UINT64_MAX;
@@ -167,7 +167,7 @@ static void save_if_due(struct zmqnet_raft *group)
     if (!checksums->is_unsaved && !zn_divergence_must_save(&group->divergence)) {
         answer_accept(group, NULL);
     } else if (!checksums->is_unsaved ||
-               !zn_store_backs_off(group->store, ZN_WORK_MANIFEST, group->now_us)) {
+               !zn_store_backs_off(group->store, ZN_WORK_METADATA, group->now_us)) {
         checksums->is_saving = true;
         checksums->to_save = group->divergence.alarm;
         /* A record that has given way should not outlast the alarm that allowed it. */

@@ -11,14 +11,14 @@
 void zn_discovery_init(struct zmqnet_raft *group)
 {
     const struct zn_origin *origin = &group->recover.origin;
-    const struct zn_manifest *manifest = zn_store_manifest(group->store);
+    const struct zn_metadata *metadata = zn_store_metadata(group->store);
     const struct zn_bootstrap_identity own = {
-        .storage_id = manifest->storage_id,
+        .storage_id = metadata->storage_id,
         .log_id = origin->log_id,
         .backup_id = origin->backup_id,
         .backup_index = origin->backup_index,
-        .knows_of_log = manifest->knows_of_log,
-        .pledge = manifest->pledge,
+        .knows_of_log = metadata->knows_of_log,
+        .pledge = metadata->pledge,
         .backup_program = group->recover.found.snapshot_program,
     };
     const struct zn_bootstrap_options options = {
@@ -64,7 +64,7 @@ static void record_if_due(struct zmqnet_raft *group)
     bool is_due = discovery->knows_of_log != own->knows_of_log ||
                   discovery->pledge.attempt != own->pledge.attempt;
     if (discovery->record == ZN_RECORD_FAILED)
-        is_due = !zn_store_backs_off(group->store, ZN_WORK_MANIFEST, group->now_us);
+        is_due = !zn_store_backs_off(group->store, ZN_WORK_METADATA, group->now_us);
     if (!is_due)
         return;
     discovery->knows_of_log = own->knows_of_log;
@@ -97,16 +97,19 @@ void zn_discovery_persisted(struct zmqnet_raft *group, const struct zn_store_com
     zn_reads_restart(group);
     if (!group->bootstrap.is_founder && group->bootstrap.options.restores)
         zn_recover_report_leftover_restore(group);
+    bool is_shared = zn_store_place(group->store).name[0] != '\0';
     if (!group->bootstrap.is_founder)
         zn_events_report(group, ZN_CONTINUE, ZMQNET_RAFT_EVENT_JOINING,
-                         "the data directory is new, and the others have a log: they send it, and "
-                         "until then this replica neither votes nor counts");
+                         "the %s is new, and the others have a log: they send it, and until then "
+                         "this replica neither votes nor counts",
+                         is_shared ? "subdirectory" : "data directory");
     else if (group->bootstrap.own.backup_id != 0)
         zn_events_report(group, ZN_CONTINUE, ZMQNET_RAFT_EVENT_BOOTSTRAPPED,
                          "a new log begins with the state of the backup");
     else
         zn_events_report(group, ZN_CONTINUE, ZMQNET_RAFT_EVENT_BOOTSTRAPPED,
-                         "a new log begins, since the data directories of all replicas are new");
+                         "a new log begins, since the %s of all replicas are new",
+                         is_shared ? "subdirectories" : "data directories");
 }
 
 /* Takes over the reference to the first configuration, which only the founder has. */

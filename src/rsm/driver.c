@@ -227,7 +227,13 @@ static void complete(struct zmqnet_raft *group, const struct zn_store_completion
         break;
     case ZN_STORE_UNREADABLE: zn_recover_ask_for_quorum(group); break;
     case ZN_STORE_BAD_BACKUP:
+    case ZN_STORE_BAD_COPY:
     case ZN_STORE_TORN:
+    case ZN_STORE_LOSS:
+    case ZN_STORE_REMOVED:
+    case ZN_STORE_UNOPENED:
+    case ZN_STORE_UNOPENED_IS_BAD:
+    case ZN_STORE_ABANDONED:
     case ZN_STORE_QUARANTINED:
     case ZN_STORE_RELEASED: zn_recover_report(group, c); break;
     }

@@ -28,7 +28,9 @@ __attribute__((format(printf, 4, 0))) static void report(struct zmqnet_raft *gro
                                                          struct zn_raft_event *event,
                                                          const char *format, va_list args)
 {
-    int n = snprintf(event->text, sizeof event->text, "%.200s: ", group->options.data_dir);
+    const struct zn_datafile place = zn_store_place(group->store);
+    int n = snprintf(event->text, sizeof event->text, "%.200s%s%s: ", group->options.data_dir,
+                     place.name[0] ? "/" : "", place.name);
     vsnprintf(event->text + n, sizeof event->text - (size_t)n, format, args);
     enqueue(group, consequence, event);
 }
@@ -79,6 +81,8 @@ void zn_events_report_failing(struct zmqnet_raft *group, enum zn_store_work work
     const char *remedy = NULL;
     if (work == ZN_WORK_RECOVERY && fault->is_unreadable)
         remedy = "check the disk; the replica tries again";
+    if (work == ZN_WORK_MOVE && fault->error != ENOSPC && fault->error != EDQUOT)
+        remedy = "fix that, or remove that log: until then the WAL grows";
     zn_events_report_fault(group, ZN_CONTINUE, fault, remedy);
 }
 
@@ -87,6 +91,8 @@ void zn_events_report_working(struct zmqnet_raft *group, enum zn_store_work work
     static const char *const texts[ZN_WORKS_N] = {
         [ZN_WORK_APPEND] = "the disk works again",
         [ZN_WORK_MANIFEST] = "the manifest can be written again",
+        [ZN_WORK_METADATA] = "the log's metadata can be written again",
+        [ZN_WORK_MOVE] = "records can be moved out of old segments again",
         [ZN_WORK_INSTALL] = "the snapshot from the leader is stored",
         [ZN_WORK_COMPACTION] = "old files can be deleted again",
         [ZN_WORK_RECOVERY] = "the disk works again",

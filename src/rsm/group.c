@@ -96,15 +96,16 @@ static int open_state_on_disk(struct zmqnet_raft *group, struct zmqnet_diag *dia
                       "other members send theirs");
     machine->is_foreign = position.log_id != origin->log_id;
     machine->on_disk_index = machine->is_foreign ? 0 : position.index;
-    if (machine->is_foreign && zn_store_manifest(group->store)->snapshot_index == 0)
+    if (machine->is_foreign && zn_store_metadata(group->store)->snapshot_index == 0)
         return refuse(group, diag, ZMQNET_ECONFIG, ZN_FOREIGN_STATE_TEXT);
     return 0;
 }
 
 static int open_modules(struct zmqnet_raft *group, struct zmqnet_diag *diag)
 {
+    const struct zn_groups *groups = zn_groups_of(group->node);
     zn_membership_file_changed(group);
-    int rc = zn_recover_open(group, diag);
+    int rc = zn_recover_open(group, groups ? &groups->stores : NULL, diag);
     zn_driver_complete(group);
     if (rc == 0)
         rc = zn_membership_check_program(group, diag);

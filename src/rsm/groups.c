@@ -81,9 +81,8 @@ static void on_file(void *arg)
 static uint64_t on_turn(void *arg, uint64_t now_us)
 {
     struct zn_groups *groups = arg;
-    zn_store_poll_ring(&groups->wal_ring);
+    uint64_t next_us = zn_stores_turn(&groups->stores, now_us);
     zn_forwarder_turn(&groups->forwarder, now_us);
-    uint64_t next_us = UINT64_MAX;
     for (int i = 0; i < groups->n; i++) {
         struct zmqnet_raft *group = groups->all[i];
         if (group->is_detached)
@@ -96,46 +95,31 @@ static uint64_t on_turn(void *arg, uint64_t now_us)
     return zn_earlier(next_us, groups->forwarder.next_us);
 }
 
-/* The leader's entries have left, so its followers write while it does (Raft dissertation, 10.2.1).
- * A group that misses this batch is not forgotten: the end of the batch wakes the loop. */
+static void gather(void *group) { zn_wal_writer_gather(group); }
+
+/* The leader's entries have left, so its followers write while it does (Raft dissertation,
+ * 10.2.1). */
 static void on_flushed(void *arg)
 {
     struct zn_groups *groups = arg;
-    struct zn_wal_ring *ring = &groups->wal_ring;
-    bool may_start_batch = ring->writes_n == 0;
-    int first = groups->next_writer;
-    for (int k = 0; k < groups->n; k++) {
-        int i = (first + k) % groups->n;
-        unsigned writes_n = ring->writes_n;
-        if (groups->all[i]->is_detached)
-            continue;
-        if (may_start_batch && writes_n < ZN_WAL_BATCH_MAX)
-            zn_wal_writer_start(groups->all[i]);
-        if (ring->writes_n > writes_n)
-            groups->next_writer = i + 1;
-        zn_outbox_poll_backlogs(groups->all[i]);
-    }
-    if (may_start_batch)
-        zn_wal_ring_end_batch(ring);
+    zn_stores_write(&groups->stores, gather);
+    for (int i = 0; i < groups->n; i++)
+        if (!groups->all[i]->is_detached)
+            zn_outbox_poll_backlogs(groups->all[i]);
 }
 
 static uint64_t on_shrink(void *arg)
 {
-    const struct zn_groups *groups = arg;
-    uint64_t freed_bytes = 0;
+    struct zn_groups *groups = arg;
+    bool keeps_nothing = ZN_BUGGIFY(EARLY_EVICTION);
+    uint64_t freed_bytes =
+        zn_stores_shrink(&groups->stores, keeps_nothing ? 0 : ZN_IDLE_WAL_BUFFER_BYTES);
     for (int i = 0; i < groups->n; i++) {
         struct zmqnet_raft *group = groups->all[i];
         if (group->is_detached || !zn_group_is_running(group))
             continue;
-        size_t logs_n = (size_t)groups->n;
-        size_t log_bytes = ZN_IDLE_LOG_BYTES / logs_n;
-        size_t buffer_bytes = ZN_IDLE_WAL_BUFFER_BYTES / logs_n;
-        if (ZN_BUGGIFY(EARLY_EVICTION)) {
-            log_bytes = 0;
-            buffer_bytes = 0;
-        }
+        size_t log_bytes = keeps_nothing ? 0 : ZN_IDLE_LOG_BYTES / (size_t)groups->n;
         freed_bytes += zn_raft_shrink(group->raft, log_bytes);
-        freed_bytes += zn_store_shrink(group->store, buffer_bytes);
         zn_catchup_shrink(group);
     }
     return freed_bytes;
@@ -183,7 +167,7 @@ static void on_drain(void *arg)
     for (int i = 0; i < groups->n; i++)
         if (!groups->all[i]->is_detached)
             zn_applier_drain(groups->all[i]);
-    zn_wal_ring_drain(&groups->wal_ring);
+    zn_stores_drain(&groups->stores);
 }
 
 static void release(struct zmqnet_raft *group)
@@ -288,7 +272,8 @@ static int open_module(zmqnet_node *node, zmqnet_handler on_request,
         free(groups);
         return rc;
     }
-    groups->wal_ring.loop = (struct zn_ring_loop){node_has_thread, watch_in_node, wake_node, node};
+    zn_stores_init(&groups->stores,
+                   (struct zn_ring_loop){node_has_thread, watch_in_node, wake_node, node});
     groups->stop_left_us = zn_node_stop_snapshot_us(node);
     groups->module = (struct zn_module){
         .arg = groups,
@@ -328,7 +313,7 @@ int zn_groups_add(struct zmqnet_raft *group, zmqnet_handler on_request,
         return ZMQNET_EFULL;
     group->groups = groups;
     groups->all[groups->n++] = group;
-    zn_store_attach(group->store, &groups->wal_ring);
+    zn_store_attach(group->store, &groups->stores);
     zn_store_set_clofork(group->store, false); /* the program may yet become a daemon */
     return 0;
 }

@@ -10,7 +10,7 @@
 
 #include "node/module.h"
 #include "rsm/forward.h"
-#include "store/wal_ring.h"
+#include "store/store.h"
 
 struct zmqnet_raft;
 
@@ -18,8 +18,7 @@ struct zn_groups {
     struct zn_module module;
     struct zmqnet_raft *all[ZN_RAFT_LOGS_MAX];
     int n;
-    struct zn_wal_ring wal_ring;
-    int next_writer; /* the group that writes first in the next batch */
+    struct zn_stores stores;
     struct zn_forwarder forwarder;
     uint64_t stop_left_us; /* of the time for snapshots at a clean stop, for all groups */
 };

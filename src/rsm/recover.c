@@ -22,20 +22,20 @@ static void discard(struct zn_raft_loader *loader)
     zn_recorded_free(&loader->recorded);
 }
 
-static int begin_replay(const struct zn_manifest *manifest,
+static int begin_replay(const struct zn_metadata *metadata,
                         const struct zn_snapshot_reader *snapshot,
                         const struct zn_raft_partial_snapshot *incoming, void *arg)
 {
     struct zn_raft_loader *loader = arg;
     discard(loader);
     loader->snapshot_index = snapshot->header.of.index;
-    loader->cleared_index = manifest->alarm.cleared_index;
+    loader->cleared_index = metadata->alarm.cleared_index;
     const struct zn_raft_options options = {
         .seed = zn_rand_incarnation(),
         .now_us = zn_clock_us(),
         .unix_us = zn_clock_read_us(CLOCK_REALTIME),
         .leases = loader->leases,
-        .state = {.term = snapshot->header.of.term, .member_id = manifest->storage_id},
+        .state = {.term = snapshot->header.of.term, .member_id = metadata->storage_id},
         .snapshot = snapshot->header.of,
         .configuration = snapshot->members,
         .partial = *incoming,
@@ -104,6 +104,16 @@ void zn_recover_resume(struct zmqnet_raft *group, const struct zn_store_completi
     zn_reads_restart(group);
 }
 
+static void report_unopened(struct zmqnet_raft *group, const struct zn_fault *fault)
+{
+    char remedy[256 + sizeof fault->file];
+    snprintf(remedy, sizeof remedy,
+             "its files are kept; look for a mistyped name or a failed open in the program, or to "
+             "remove the log make the file remove-%s, and start the replica again",
+             fault->file);
+    zn_events_report_fault(group, ZN_CONTINUE, fault, remedy);
+}
+
 void zn_recover_report(struct zmqnet_raft *group, const struct zn_store_completion *notice)
 {
     switch (notice->type) {
@@ -111,6 +121,27 @@ void zn_recover_report(struct zmqnet_raft *group, const struct zn_store_completi
         zn_events_report_fault(group, ZN_CONTINUE, &notice->fault,
                                "this copy of the backup is not in use: check the disk, and start "
                                "the replica again, with the option `restore` if it keeps the log");
+        break;
+    case ZN_STORE_BAD_COPY:
+        zn_events_report_fault(group, ZN_CONTINUE, &notice->fault,
+                               "its other copy is sound, and replaces this one");
+        break;
+    case ZN_STORE_LOSS:
+        zn_events_report_fault(group, ZN_CONTINUE, &notice->fault,
+                               "this replica may have lost entries and votes of the log, and takes "
+                               "a new member id; the others send what is missing if a majority is "
+                               "intact");
+        break;
+    case ZN_STORE_REMOVED: zn_events_report_fault(group, ZN_CONTINUE, &notice->fault, NULL); break;
+    case ZN_STORE_UNOPENED: report_unopened(group, &notice->fault); break;
+    case ZN_STORE_UNOPENED_IS_BAD:
+        zn_events_report_fault(group, ZN_CONTINUE, &notice->fault,
+                               "its log is not open, so nothing repairs it: check the disk");
+        break;
+    case ZN_STORE_ABANDONED:
+        zn_events_report_fault(group, ZN_CONTINUE, &notice->fault,
+                               "so it loses its records in the WAL; what is left of them is "
+                               "quarantined until it has caught up, or is removed");
         break;
     case ZN_STORE_TORN:
         zn_events_report(group, ZN_CONTINUE, ZMQNET_RAFT_EVENT_CORRUPTION,
@@ -131,21 +162,30 @@ void zn_recover_report(struct zmqnet_raft *group, const struct zn_store_completi
 
 /* ---- open and close ---- */
 
+static bool find_voter(const struct zn_inspected_log *log, const char *name,
+                       struct zn_contact *contact)
+{
+    struct zn_raft_configuration conf;
+    zn_raft_configuration_decode(log->members, &conf);
+    int position = zn_contact_find(&conf, name);
+    /* A learner may have missed its promotion. */
+    bool may_vote = position >= 0 && conf.members[position].role != ZMQNET_ROLE_OBSERVER;
+    if (!may_vote || strcmp(log->metadata.replica, name) != 0)
+        return false;
+    *contact = zn_contact_of_member(&conf.members[position]);
+    return true;
+}
+
 bool zn_recover_find_contact(const char *path, const char *name, struct zn_contact *contact)
 {
     struct zn_inspection inspection = {0};
-    struct zn_raft_configuration conf = {0};
     struct zn_fault fault;
-    if (zn_inspect(&inspection, path, &fault) == 0 &&
-        strcmp(inspection.manifest.replica, name) == 0)
-        zn_raft_configuration_decode(inspection.members, &conf);
-    int position = zn_contact_find(&conf, name);
-    /* A learner may have missed its promotion. */
-    bool may_vote = *name && position >= 0 && conf.members[position].role != ZMQNET_ROLE_OBSERVER;
-    if (may_vote)
-        *contact = zn_contact_of_member(&conf.members[position]);
+    bool is_found = false;
+    if (*name && zn_inspect(&inspection, path, &fault) == 0)
+        for (size_t i = 0; i < inspection.logs_n && !is_found; i++)
+            is_found = find_voter(&inspection.logs[i], name, contact);
     zn_inspection_free(&inspection);
-    return may_vote;
+    return is_found;
 }
 
 static bool wants_other_member(const struct zn_roster *roster)
@@ -156,11 +196,45 @@ static bool wants_other_member(const struct zn_roster *roster)
     return false;
 }
 
+static bool has_other_name(const struct zmqnet_raft *group)
+{
+    const char *owner = zn_store_metadata(group->store)->replica;
+    return *owner && strcmp(owner, zn_roster_self(&group->roster)->name) != 0;
+}
+
 static int refuse(const struct zmqnet_raft *group, const struct zn_fault *fault,
                   const char *remedy_if_corrupt, struct zmqnet_diag *diag)
 {
     const char *remedy = fault->code == ZMQNET_EPROTO ? remedy_if_corrupt : NULL;
     return zn_store_explain(group->store, fault, remedy, diag);
+}
+
+/* Rather than of the WAL. */
+static bool is_of_log(const struct zn_fault *fault)
+{
+    struct zn_datafile file;
+    return zn_datafile_parse(fault->file, ZN_IN_SUBDIRECTORY, &file) ||
+           !zn_datafile_parse(fault->file, ZN_IN_DATADIR, &file) ||
+           file.kind == ZN_DATAFILE_SUBDIRECTORY;
+}
+
+/* With the remedy for what no quarantine has helped against. */
+static int refuse_corrupt(const struct zmqnet_raft *group, const struct zn_fault *fault,
+                          struct zmqnet_diag *diag)
+{
+    char anew[170] = "keep this directory, and start with a new one";
+    char remedy[300];
+    if (is_of_log(fault))
+        snprintf(anew, sizeof anew,
+                 "keep a copy of this directory, and start with the file %s in it",
+                 zn_datafile_removal(group->options.name).name);
+    if (wants_other_member(&group->roster) && !has_other_name(group))
+        snprintf(remedy, sizeof remedy,
+                 "%s, and with the option `replace`: the other replicas send the log", anew);
+    else
+        snprintf(remedy, sizeof remedy, "no other member has the log: %s, and restore a backup",
+                 anew);
+    return refuse(group, fault, remedy, diag);
 }
 
 void zn_recover_report_leftover_restore(struct zmqnet_raft *group)
@@ -179,8 +253,8 @@ static int restore(struct zmqnet_raft *group, struct zmqnet_diag *diag)
     const char *path = group->options.restore;
     struct zn_fault fault;
     bool is_format_1;
-    const struct zn_manifest *manifest = zn_store_manifest(group->store);
-    bool has_log = manifest->origin.log_id != 0;
+    const struct zn_metadata *metadata = zn_store_metadata(group->store);
+    bool has_log = metadata->origin.log_id != 0;
     struct zn_program own = zn_roster_self(&group->roster)->announced;
     own.version = group->options.version;
     const struct zn_restorer restorer = {
@@ -206,7 +280,7 @@ static int restore(struct zmqnet_raft *group, struct zmqnet_diag *diag)
         zn_events_report(group, ZN_CONTINUE, ZMQNET_RAFT_EVENT_MISMATCH,
                          "%.200s is a backup of zmqnet 0.1.0: its state is verified, but its "
                          "header is unchecked, which says that it ends with entry %" PRIu64,
-                         path, manifest->snapshot_index);
+                         path, metadata->snapshot_index);
     return 0;
 }
 
@@ -223,15 +297,9 @@ static int drop_bad_backup(struct zmqnet_raft *group, struct zn_fault *fault)
 
 static bool has_unused_backup(const struct zmqnet_raft *group)
 {
-    const struct zn_manifest *manifest = zn_store_manifest(group->store);
-    return manifest->origin.log_id == 0 && manifest->snapshot_index > 0 &&
+    const struct zn_metadata *metadata = zn_store_metadata(group->store);
+    return metadata->origin.log_id == 0 && metadata->snapshot_index > 0 &&
            !group->options.restore && zn_roster_self(&group->roster)->wanted == ZMQNET_ROLE_NONE;
-}
-
-static bool has_other_name(const struct zmqnet_raft *group)
-{
-    const char *owner = zn_store_manifest(group->store)->replica;
-    return *owner && strcmp(owner, zn_roster_self(&group->roster)->name) != 0;
 }
 
 static bool may_rename(const struct zmqnet_raft *group, const struct zn_raft_command *configuration,
@@ -245,19 +313,30 @@ static bool may_rename(const struct zmqnet_raft *group, const struct zn_raft_com
 
 /* A sole member's directory is opened under its former name, until zn_recover_rename(). Recovery
  * writes, so an inspection decides that: any other directory stays untouched. */
-static int open_directory(struct zmqnet_raft *group, struct zn_fault *fault)
+static int open_directory(struct zmqnet_raft *group, const struct zn_stores *others,
+                          struct zn_fault *fault)
 {
     const struct zmqnet_raft_options *options = &group->options;
-    const char *name = zn_roster_self(&group->roster)->name;
-    int rc = zn_store_lock(group->store, name, fault);
+    struct zn_claim claim = {
+        .replica = zn_roster_self(&group->roster)->name,
+        .has_other_members = wants_other_member(&group->roster),
+        .restores = options->restore != NULL,
+        .keeps_log = zn_roster_self(&group->roster)->wanted != ZMQNET_ROLE_NONE,
+    };
+    int rc = zn_store_lock(group->store, others, &claim, fault);
     if (rc != ZMQNET_ECONFIG || !has_other_name(group))
         return rc;
 
     struct zn_inspection found = {0};
     struct zn_fault unread;
-    if (zn_inspect(&found, options->data_dir, &unread) == 0 &&
-        may_rename(group, found.members, found.member_id))
-        rc = zn_store_lock(group->store, found.manifest.replica, fault);
+    size_t logs_n = zn_inspect(&found, options->data_dir, &unread) == 0 ? found.logs_n : 0;
+    for (size_t i = 0; i < logs_n; i++) {
+        const struct zn_inspected_log *log = &found.logs[i];
+        claim.replica = log->metadata.replica;
+        if (strcmp(log->name, options->name) == 0 &&
+            may_rename(group, log->members, log->member_id))
+            rc = zn_store_lock(group->store, others, &claim, fault);
+    }
     zn_inspection_free(&found);
     return rc;
 }
@@ -271,7 +350,7 @@ int zn_recover_rename(struct zmqnet_raft *group, struct zmqnet_diag *diag)
     struct zn_fault fault;
     /* The inspection had no lock, and knows nothing of a new member id after a quarantine. */
     if (!may_rename(group, status.configuration, status.member_id)) {
-        zn_manifest_refuse_replica(zn_store_manifest(group->store), name, &fault);
+        zn_metadata_refuse_replica(zn_store_metadata(group->store), name, &fault);
         return refuse(group, &fault, NULL, diag);
     }
     if (zn_store_rename(group->store, name, &fault) != 0)
@@ -279,35 +358,30 @@ int zn_recover_rename(struct zmqnet_raft *group, struct zmqnet_diag *diag)
     return 0;
 }
 
-int zn_recover_open(struct zmqnet_raft *group, struct zmqnet_diag *diag)
+int zn_recover_open(struct zmqnet_raft *group, const struct zn_stores *others,
+                    struct zmqnet_diag *diag)
 {
-    static const char alone[] = "no other member has the log: keep this directory, and restore a "
-                                "backup into a new one";
-    static const char rejoin[] =
-        "keep this directory, and start with a new one and the option `replace`: "
-        "the other replicas send the log";
     struct zn_recover *recover = &group->recover;
     struct zn_fault fault;
-    if (open_directory(group, &fault) != 0)
-        return refuse(group, &fault, wants_other_member(&group->roster) ? rejoin : alone, diag);
-    if (fault.code != 0)
-        zn_events_report_fault(group, ZN_CONTINUE, &fault,
-                               "its other copy is sound, and replaces this one");
+    if (open_directory(group, others, &fault) != 0)
+        return refuse_corrupt(group, &fault, diag);
     if (group->options.restore && restore(group, diag) != 0)
         return diag->code;
     if (has_unused_backup(group) && drop_bad_backup(group, &fault) != 0)
         return refuse(group, &fault, NULL, diag);
-    recover->origin = zn_store_manifest(group->store)->origin;
+    recover->origin = zn_store_metadata(group->store)->origin;
     zn_raft_command_ref(recover->origin.members);
 
     bool has_log = recover->origin.log_id != 0;
-    bool has_other_members =
-        has_log && wants_other_member(&group->roster) && !has_other_name(group);
+    bool has_other_members = wants_other_member(&group->roster) && !has_other_name(group);
     const struct zn_recovery_reader reader = {begin_replay, {replay_record, &recover->loader}};
     recover->loader.leases = group->options.leases;
-    if (zn_store_recover(group->store, &reader, has_other_members, &recover->found, &fault) != 0)
-        return refuse(group, &fault, has_log ? alone : "start with the option `restore` again",
-                      diag);
+    if (zn_store_recover(group->store, &reader, has_other_members, &recover->found, &fault) != 0) {
+        struct zn_datafile file;
+        if (!has_log && zn_datafile_parse(fault.file, ZN_IN_SUBDIRECTORY, &file))
+            return refuse(group, &fault, "start with the option `restore` again", diag);
+        return refuse_corrupt(group, &fault, diag);
+    }
     if (has_log && !zn_store_awaits_file(group->store))
         zn_recover_start_raft(group, &recover->found);
     else

@@ -32,18 +32,19 @@ struct zn_raft_loader {
 
 struct zn_recover {
     struct zn_raft_loader loader;
-    struct zn_origin origin;     /* as in the manifest, or about to be */
+    struct zn_origin origin;     /* as in the metadata, or about to be */
     struct zn_recovered found;   /* by the last recovery */
     uint64_t next_quarantine_us; /* when to look whether its files can go */
 };
 
-/* Finds the replica in the last configuration in its data directory. Returns false if the log
- * cannot need its vote. Blocks, and changes nothing. */
+/* Finds the replica in the last configuration of a log in its data directory. Returns false if
+ * none can need its vote. Blocks, and changes nothing. */
 bool zn_recover_find_contact(const char *path, const char *name, struct zn_contact *contact);
 
 /* Opens the data directory, and blocks. The group stays STARTING if that belongs to no log yet, or
- * has an unreadable file. */
-int zn_recover_open(struct zmqnet_raft *group, struct zmqnet_diag *diag);
+ * has an unreadable file. `others`: as for zn_store_lock(). */
+int zn_recover_open(struct zmqnet_raft *group, const struct zn_stores *others,
+                    struct zmqnet_diag *diag);
 /* Gives the directory of a sole member this replica's name, if it has another. Comes after all that
  * may refuse the start, and blocks. The leader then changes the configuration. */
 int zn_recover_rename(struct zmqnet_raft *group, struct zmqnet_diag *diag);
@@ -56,7 +57,7 @@ void zn_recover_close(struct zn_recover *recover);
 void zn_recover_start_raft(struct zmqnet_raft *group, const struct zn_recovered *found);
 /* For ZN_STORE_RECOVERED. */
 void zn_recover_resume(struct zmqnet_raft *group, const struct zn_store_completion *recovered);
-/* Tells the operator of ZN_STORE_BAD_BACKUP, _TORN, _QUARANTINED or _RELEASED. */
+/* Tells the operator of a notice about what a start finds, a quarantine, or another log. */
 void zn_recover_report(struct zmqnet_raft *group, const struct zn_store_completion *notice);
 
 /* Asks whether the log can do without this replica's files. */

@@ -3,6 +3,11 @@
 
 #include "rsm/group.h"
 
+static bool has_records(const struct zn_datafile *file)
+{
+    return file->kind == ZN_DATAFILE_SEGMENT || file->kind == ZN_DATAFILE_MOVED;
+}
+
 void zn_repair_begin(struct zmqnet_raft *group, const struct zn_datafile *file,
                      const struct zn_fault *fault)
 {
@@ -11,7 +16,7 @@ void zn_repair_begin(struct zmqnet_raft *group, const struct zn_datafile *file,
     if (file->kind == ZN_DATAFILE_SNAPSHOT && file->number > zn_group_applied_index(group))
         remedy = "the replica has not loaded it, so cannot repair it: check the disk, and start "
                  "the replica again only if a majority is ready without it";
-    if (file->kind == ZN_DATAFILE_SEGMENT && zn_raft_replay_index(group->raft) != 0)
+    if (has_records(file) && group->raft && zn_raft_replay_index(group->raft) != 0)
         remedy = "the replica can repair it only if it has applied its entries: check the disk, "
                  "and keep the replica running unless its log stops";
     zn_events_report_fault(group, ZN_CONTINUE, fault, remedy);
@@ -25,13 +30,15 @@ void zn_repair_begin(struct zmqnet_raft *group, const struct zn_datafile *file,
 
 void zn_repair_end(struct zmqnet_raft *group, const struct zn_datafile *file)
 {
+    bool is_shared = file->kind == ZN_DATAFILE_MANIFEST || file->kind == ZN_DATAFILE_SEGMENT;
     const char *how = "";
     if (file->kind == ZN_DATAFILE_SNAPSHOT)
         how = ": a new snapshot has replaced it";
-    else if (file->kind == ZN_DATAFILE_SEGMENT)
+    else if (has_records(file))
         how = ": other files have all that it had";
-    zn_events_report(group, ZN_CONTINUE, ZMQNET_RAFT_EVENT_RECOVERED, "%s is repaired%s",
-                     file->name, how);
+    zn_events_report(group, ZN_CONTINUE, ZMQNET_RAFT_EVENT_RECOVERED, "%s%s%s is repaired%s",
+                     is_shared ? "" : zn_datafile_subdirectory(group->options.name).name,
+                     is_shared ? "" : "/", file->name, how);
 }
 
 /* `index`: as of zn_store_take_wal_repair(). */
@@ -50,10 +57,10 @@ static void repair_wal(struct zmqnet_raft *group, uint64_t index)
 
 void zn_repair_tick(struct zmqnet_raft *group)
 {
-    const struct zn_bad_files *bad = zn_store_bad_files(group->store);
+    uint64_t bad_index = zn_store_bad_files(group->store).snapshot_index;
     uint64_t index;
-    if (bad->snapshot_index != 0)
-        zn_snapshot_take_for_repair(group, bad->snapshot_index);
+    if (bad_index != 0)
+        zn_snapshot_take_for_repair(group, bad_index);
     if (zn_store_take_wal_repair(group->store, &index))
         repair_wal(group, index);
 }

@@ -39,13 +39,11 @@ uint32_t zn_replayer_read(struct zmqnet_raft *group, uint64_t index,
 
     zn_replayer_release(replayer);
     uint64_t last_index = zn_raft_replay_index(group->raft);
-    bool is_in_wal =
-        zn_store_find_entries(group->store, index, last_index, &replayer->read.segment);
-    assert(is_in_wal); /* recovery has seen it, and no snapshot covers it */
+    /* Recovery has seen it, and no snapshot covers it. */
+    assert(zn_store_has_entry(group->store, index, last_index));
     wal->first = index;
-    replayer->is_reading = true;
     replayer->read.is_replay = true;
-    zn_store_read_entries(group->store, &replayer->read);
+    replayer->is_reading = zn_store_read_entries(group->store, &replayer->read, last_index);
     return 0;
 }
 
@@ -54,7 +52,7 @@ uint32_t zn_replayer_read(struct zmqnet_raft *group, uint64_t index,
 static bool needs_entries(const struct zmqnet_raft *group)
 {
     return zn_group_keeps_state(group) || !zn_raft_is_at_snapshot(group->raft) ||
-           zn_store_bad_files(group->store)->segment != 0;
+           zn_store_bad_files(group->store).records;
 }
 
 bool zn_replayer_next(struct zmqnet_raft *group, struct zn_raft_action *action)

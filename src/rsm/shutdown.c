@@ -252,6 +252,7 @@ void zn_shutdown_turn(struct zmqnet_raft *group)
         if (!is_over(group, *link)) {
             link = &(*link)->next;
         } else if ((*link)->purpose == FOR_STOP) {
+            zn_store_leave(group->store);
             group->is_detached = true;
             zn_shutdown_release_all(&group->shutdown);
             return;

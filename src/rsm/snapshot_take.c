@@ -187,7 +187,7 @@ bool zn_snapshot_take_ensure_full(struct zmqnet_raft *group, uint64_t index)
 {
     struct zn_snapshot_take *take = &group->snapshot_take;
     if (index != ZN_LEADERLESS_BACKUP_INDEX &&
-        index == zn_store_bad_files(group->store)->snapshot_index)
+        index == zn_store_bad_files(group->store).snapshot_index)
         return false; /* repair.c replaces it */
     if (is_sendable(group, index))
         return true;
@@ -491,7 +491,7 @@ bool zn_snapshot_take_is_due(const struct zmqnet_raft *group)
     /* The state of the latest snapshot needs no other one, unless that is bad. */
     uint64_t applied_index = zn_group_applied_index(group);
     bool is_of_use = applied_index > zn_store_snapshot_index(group->store) ||
-                     zn_store_bad_files(group->store)->snapshot_index != 0;
+                     zn_store_bad_files(group->store).snapshot_index != 0;
     /* The last state that this process will have. */
     bool is_last = group->applier.stopped_index != 0 || zn_group_is_frozen(group);
     return is_of_use && (applied_index >= take->snapshot.index || is_last);

@@ -74,14 +74,14 @@ void zn_snapshots_tick(struct zmqnet_raft *group)
     if (zn_store_status(group->store).is_compacting)
         return;
     bool is_unpinned = snapshots->old_pins_n > 0 && count_old_pins(group) < snapshots->old_pins_n;
-    if (is_unpinned || zn_store_has_surplus(group->store, snapshots->kept_bytes))
+    if (is_unpinned)
         compact(group, snapshots->kept_bytes);
 }
 
 void zn_snapshots_add(struct zmqnet_raft *group, const struct zn_raft_snapshot *latest)
 {
     if (latest->index >= zn_store_snapshot_index(group->store)) {
-        uint64_t bad_index = zn_store_bad_files(group->store)->snapshot_index;
+        uint64_t bad_index = zn_store_bad_files(group->store).snapshot_index;
         if (bad_index != 0)
             zn_raft_snapshot_replaced(group->raft, bad_index);
         zn_store_adopt_snapshot(group->store, latest);

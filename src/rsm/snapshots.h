@@ -44,8 +44,7 @@ void zn_snapshots_end_load(struct zmqnet_raft *group);
 void zn_snapshots_add(struct zmqnet_raft *group, const struct zn_raft_snapshot *latest);
 /* Deletes the WAL segments and the snapshots that nobody needs any more. */
 void zn_snapshots_compact(struct zmqnet_raft *group);
-/* Compacts once a backup has let go of an old snapshot, or the disk has less room for the WAL: the
- * next snapshot may need the space. */
+/* Compacts once a backup has let go of an old snapshot: the next one may need the space. */
 void zn_snapshots_tick(struct zmqnet_raft *group);
 
 /* Whether a snapshot that was just taken or received has the program's state. */

@@ -38,24 +38,22 @@ static void record_checksums_if_idle(struct zmqnet_raft *group)
         zn_raft_force_record(group->raft);
 }
 
-void zn_wal_writer_start(struct zmqnet_raft *group)
+void zn_wal_writer_gather(struct zmqnet_raft *group)
 {
     assert(zn_group_is_in_loop(group));
     struct zn_raft_record record;
     record_checksums_if_idle(group);
     if (zn_group_is_running(group) && zn_raft_next_record(group->raft, &record))
         append(group, &record);
-    if (zn_group_is_running(group))
-        zn_store_start_write(group->store, group->now_us);
 }
 
 void zn_wal_writer_appended(struct zmqnet_raft *group, const struct zn_appended *appended)
 {
     group->wal_writer.has_checksums = false;
     zn_status_record_sync(group, appended->took_us);
-    zn_admission_time_write(&group->intake.queue, appended->bytes, appended->took_us);
+    zn_admission_time_write(&group->intake.queue, appended->batch_bytes, appended->took_us);
     /* A single block is mostly padding. */
-    if (appended->bytes > ZN_BLOCK_BYTES)
+    if (appended->batch_bytes > ZN_BLOCK_BYTES)
         zn_node_add_load(group->node, appended->bytes);
     if (!zn_group_is_stopped(group))
         zn_raft_persisted(group->raft, group->now_us);

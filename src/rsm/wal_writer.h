@@ -13,8 +13,8 @@ struct zn_wal_writer {
     uint64_t checksums_due_us; /* when they get a record of their own; 0: none wait */
 };
 
-/* Starts a write, if Raft has a record and the disk is free. */
-void zn_wal_writer_start(struct zmqnet_raft *group);
+/* For zn_stores_write(): adds Raft's next record, if any, to the batch. */
+void zn_wal_writer_gather(struct zmqnet_raft *group);
 /* Tells Raft that the record is durable. */
 void zn_wal_writer_appended(struct zmqnet_raft *group, const struct zn_appended *appended);
 /* Whether checksums wait for the next record. */

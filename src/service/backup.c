@@ -109,7 +109,7 @@ static int send_first_chunk(struct zmqnet_raft *group, uint64_t token, struct zn
     /* Under load, an ordinary snapshot of a state on disk follows the full one at once. */
     uint64_t full_index = zn_snapshots_recent_full(&group->snapshots, group->now_us);
     if (full_index >= least_index &&
-        full_index > zn_store_bad_files(group->store)->last_snapshot_index)
+        full_index > zn_store_bad_files(group->store).last_snapshot_index)
         index = full_index;
     if (least_index == ZN_LEADERLESS_BACKUP_INDEX)
         index = ZN_LEADERLESS_BACKUP_INDEX;

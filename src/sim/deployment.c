@@ -3,6 +3,7 @@
 
 #include <assert.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "sim/kernel/disk.h"
 #include "sim/kernel/memory.h"
@@ -28,7 +29,19 @@ static struct sim_path numbered(const char *prefix, unsigned number)
     return path;
 }
 
-struct sim_path sim_path_of_data(unsigned log) { return numbered("/data/log", log); }
+struct sim_path sim_path_of_data(unsigned log)
+{
+    return numbered("/data/log", log < sim_world.plan->sharing ? 0 : log);
+}
+
+struct sim_path sim_path_of_subdirectory(unsigned log)
+{
+    struct sim_path path = sim_path_of_data(log);
+    const char *name = sim_log_name(log);
+    size_t n = strlen(path.text);
+    snprintf(path.text + n, sizeof path.text - n, "/raft%s%s", *name ? "-" : "", name);
+    return path;
+}
 
 struct sim_path sim_path_of_backup(unsigned log) { return numbered("/etc/backup", log); }
 
@@ -41,19 +54,42 @@ void sim_deploy_copy(const char *from, struct sim_machine *to, const char *path)
     sim_free(data);
 }
 
+static void forget_state(struct sim_host_log *log)
+{
+    log->state = (struct sim_state){0};
+    log->durable = (struct sim_state){0};
+    log->is_diverged = false;
+    log->spoils_index = 0;
+    log->is_foreign = false;
+}
+
 void sim_deploy_empty_disk(struct sim_host *host)
 {
     assert(!sim_process_runs(host->now.process));
     sim_note(SIM_STORY, host->name, "has an empty disk");
     sim_disk_replace(host->machine->disk, "/data", true);
     host->disks_lost++;
-    for (unsigned log = 0; log < sim_world.plan->logs; log++) {
-        host->logs[log].state = (struct sim_state){0};
-        host->logs[log].durable = (struct sim_state){0};
-        host->logs[log].is_diverged = false;
-        host->logs[log].spoils_index = 0;
-        host->logs[log].is_foreign = false;
-    }
+    for (unsigned log = 0; log < sim_world.plan->logs; log++)
+        forget_state(&host->logs[log]);
+}
+
+void sim_deploy_remove_log(struct sim_host *host, unsigned log, bool is_meant)
+{
+    const struct sim_path path = sim_path_of_subdirectory(log);
+    struct sim_inode *directory = sim_disk_find(host->machine->disk, sim_path_of_data(log).text);
+    const char *name = strrchr(path.text, '/') + 1;
+    char request[sizeof path.text];
+    snprintf(request, sizeof request, "remove-%s", name);
+    assert(!sim_process_runs(host->now.process));
+    sim_note(SIM_STORY, host->name, "%s is %s", path.text, is_meant ? "to be removed" : "gone");
+    forget_state(&host->logs[log]);
+    if (!directory)
+        return;
+    if (is_meant)
+        sim_directory_create(host->machine->disk, directory, request, false);
+    else if (sim_directory_find(directory, name))
+        sim_directory_rename(directory, name, "");
+    sim_directory_sync(directory);
 }
 
 /* ---- keys ---- */

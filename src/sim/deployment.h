@@ -18,6 +18,7 @@ struct sim_path {
 /* On a host's machine. */
 struct sim_path sim_path_of_key(const char *owner);
 struct sim_path sim_path_of_data(unsigned log);
+struct sim_path sim_path_of_subdirectory(unsigned log);
 struct sim_path sim_path_of_backup(unsigned log);
 
 /* Lists the hosts of the plan, and gives each its files. */
@@ -36,6 +37,8 @@ void sim_deploy_peers(struct sim_machine *to);
 void sim_deploy_copy(const char *from, struct sim_machine *to, const char *path);
 /* Of a host that is stopped: the data directories, and the state on disk. */
 void sim_deploy_empty_disk(struct sim_host *host);
+/* Likewise, only of one log: as the operator asks for it, or by the loss of its subdirectory. */
+void sim_deploy_remove_log(struct sim_host *host, unsigned log, bool is_meant);
 /* The operator's file as it is now. */
 zmqnet_peers *sim_deploy_load_peers(void);
 

@@ -35,7 +35,7 @@ static void check_fencing(const struct sim_host_log *at, uint64_t term)
         if (told[i].log == at->number && told[i].term == term &&
             told[i].process != at->host->now.process)
             SIM_FAIL(LEADERSHIP, at->host, "is the second to lead in term %" PRIu64, term);
-    if (sim_world.was_restored && term < RESTORED_TERM_MIN && !was_any_clock_in_1970())
+    if (sim_world.was_restored[at->number] && term < RESTORED_TERM_MIN && !was_any_clock_in_1970())
         SIM_FAIL(LEADERSHIP, at->host, "leads a restored log in term %" PRIu64, term);
     told = sim_grow(told, &told_capacity, told_n + 1, sizeof *told);
     told[told_n++] = (struct told){at->number, term, at->host->now.process};
@@ -88,8 +88,10 @@ bool sim_leadership_is_held(unsigned log)
     return false;
 }
 
-void sim_leadership_restored(void)
+void sim_leadership_restored(unsigned log)
 {
-    sim_world.was_restored = true;
-    told_n = 0; /* with a clock that is behind, they may come again */
+    sim_world.was_restored[log] = true;
+    for (size_t i = 0; i < told_n; i++)
+        if (told[i].log == log)
+            told[i].term = 0; /* with a clock that is behind, it may come again */
 }

@@ -13,6 +13,6 @@ void sim_leadership_must_be_over(const struct sim_host_log *at);
 /* Whether some running replica has been told that it leads this log. */
 bool sim_leadership_is_held(unsigned log);
 /* A backup is restored, whose terms may be used again. */
-void sim_leadership_restored(void);
+void sim_leadership_restored(unsigned log);
 
 #endif

@@ -133,6 +133,9 @@ static bool is_allowed(const struct sim_step *step, const struct sim_host *host)
     case SIM_DO_OTHER_PROGRAM: return sim_host_has_state(host) && can_be_lost(host);
     case SIM_DO_FOREIGN_STATE:
         return sim_host_has_state(host) && can_be_lost(host) && sim_world.plan->state_on_disk;
+    case SIM_DO_RESTORE_ONE_LOG: return sim_host_has_state(host) && sim_world.plan->logs > 1;
+    case SIM_DO_OMIT_LOG:
+        return is_replica && sim_world.plan->logs > 1 && (step->amount < 2 || can_be_lost(host));
     case SIM_DO_LOSE_DISK:
     case SIM_DO_STALE_DISK:
     case SIM_DO_FLIP_BIT:
@@ -673,7 +676,7 @@ static void start_from_backup(struct sim_host *host)
 
 static bool has_begun_to_copy_backups(const struct sim_host *host)
 {
-    const struct sim_path path = sim_path_of_data(sim_world.plan->logs - 1);
+    const struct sim_path path = sim_path_of_subdirectory(sim_world.plan->logs - 1);
     const struct sim_inode *directory = sim_disk_find(host->machine->disk, path.text);
     for (size_t i = 0; directory && i < directory->links.n; i++)
         if (strstr(directory->links.at[i].name, "snapshot"))
@@ -700,16 +703,17 @@ static void start_from_backup_mistyped(struct sim_host *host)
 }
 
 /* floors: how many appends the backup of each log must have. */
-static void restore_backups(const uint64_t floors[SIM_LOGS_MAX],
+static void restore_backups(unsigned first_log, const uint64_t floors[SIM_LOGS_MAX],
                             void (*begin)(struct sim_host *host))
 {
     get_distracted();
     SIM_EACH_HOST (host)
         sim_service_kill(host);
-    for (unsigned log = 0; log < sim_world.plan->logs; log++)
+    for (unsigned log = first_log; log < sim_world.plan->logs; log++) {
         sim_history_rewind(log, floors[log]);
-    sim_leadership_restored();
-    memset(sim_world.log_ids, 0, sizeof sim_world.log_ids);
+        sim_leadership_restored(log);
+        sim_world.log_ids[log] = 0;
+    }
     SIM_EACH_HOST (host)
         if (!host->is_replica && host->listing.listed)
             start(host);
@@ -725,8 +729,27 @@ static void restore(const struct sim_host *source, enum sim_action how)
             sim_service_kill(host);
     for (unsigned log = 0; log < sim_world.plan->logs; log++)
         floors[log] = sim_command_backup(source, log, !is_sole_survivor);
-    restore_backups(floors, how == SIM_DO_RESTORE_MISTYPED ? start_from_backup_mistyped
-                                                           : start_from_backup);
+    restore_backups(
+        0, floors, how == SIM_DO_RESTORE_MISTYPED ? start_from_backup_mistyped : start_from_backup);
+}
+
+static void start_last_log_from_backup(struct sim_host *host)
+{
+    unsigned log = sim_world.plan->logs - 1;
+    const struct sim_path path = sim_path_of_backup(log);
+    sim_deploy_remove_log(host, log, true);
+    sim_deploy_copy(path.text, host->machine, path.text);
+    host->logs[log].restores = true;
+    start(host);
+}
+
+/* The others keep their records, which lie between those of the former log. */
+static void restore_last_log(const struct sim_host *source)
+{
+    unsigned log = sim_world.plan->logs - 1;
+    uint64_t floors[SIM_LOGS_MAX] = {0};
+    floors[log] = sim_command_backup(source, log, true);
+    restore_backups(log, floors, start_last_log_from_backup);
 }
 
 /* The replica with the longest log survives, too: it may be a deposed leader. The backup must have
@@ -760,7 +783,7 @@ static void restore_survivors(struct sim_host *first)
         if (is_certain)
             floors[log] = sim_max(floors[log], applied);
     }
-    restore_backups(floors, start_from_backup);
+    restore_backups(0, floors, start_from_backup);
 }
 
 /* ---- docs/guides/divergence.md ---- */
@@ -963,15 +986,21 @@ static void outvote_compacted_leader(struct sim_host *host)
 
 /* ---- docs/guides/replace.md ---- */
 
-/* NULL: there is none. Snapshots and the end of the WAL get more than their share. */
-static const struct sim_link *choose_file(const struct sim_links *files)
+/* NULL: there is none. */
+static const struct sim_link *find_newest(const struct sim_links *files)
 {
     const struct sim_link *newest = NULL;
     for (size_t i = 0; i < files->n; i++)
         if (!newest || files->at[i].inode->appended_us > newest->inode->appended_us)
             newest = &files->at[i];
+    return newest;
+}
+
+/* NULL: there is none. Snapshots and the end of the WAL get more than their share. */
+static const struct sim_link *choose_file(const struct sim_links *files)
+{
     if (sim_one_in(3))
-        return newest;
+        return find_newest(files);
     for (size_t i = 0; i < files->n; i++)
         if (strstr(files->at[i].name, "snapshot") == files->at[i].name && sim_one_in(2))
             return &files->at[i];
@@ -980,11 +1009,28 @@ static const struct sim_link *choose_file(const struct sim_links *files)
 
 static void corrupt_any_file(struct sim_host *host, bool is_one_bit)
 {
-    const struct sim_path path = sim_path_of_data(sim_random_below(sim_world.plan->logs));
+    unsigned log = sim_random_below(sim_world.plan->logs);
+    const struct sim_path path =
+        sim_one_in(2) ? sim_path_of_data(log) : sim_path_of_subdirectory(log);
     struct sim_inode *directory = sim_disk_find(host->machine->disk, path.text);
     const struct sim_link *file = choose_file(&directory->links);
-    /* Nobody can send the manifest. It has two copies, of which a bit spoils one. */
-    if (!file || file->inode->bytes == 0 || (!is_one_bit && strcmp(file->name, "owner") == 0))
+    if (file && file->inode->is_directory && !is_one_bit && !sim_process_runs(host->now.process)) {
+        sim_deploy_remove_log(host, log, false);
+        return;
+    }
+    /* The replica's descriptor still leads there. If it stops before the repair, a state on disk
+     * would have to be moved aside, too. */
+    if (file && file->inode->is_directory && !is_one_bit && !host->omits_log &&
+        !sim_world.plan->state_on_disk) {
+        sim_note(SIM_STORY, host->name, "%s/%s is moved away", path.text, file->name);
+        sim_directory_rename(directory, file->name, "");
+        sim_directory_sync(directory);
+        return;
+    }
+    if (!file || file->inode->is_directory || file->inode->bytes == 0)
+        return;
+    /* Nobody can send these. Each has two copies, of which a bit spoils one. */
+    if (!is_one_bit && (strcmp(file->name, "MANIFEST") == 0 || strcmp(file->name, "METADATA") == 0))
         return;
     if (is_one_bit) {
         uint64_t offset = sim_file_flip_bit(file->inode);
@@ -1042,6 +1088,69 @@ static void corrupt(struct sim_host *host, bool is_one_bit)
     start(host);
     sim_command_wait();
     host->has_lost_files = false;
+}
+
+static void lose_newest_segment(struct sim_host *host)
+{
+    const struct sim_path path = sim_path_of_data(sim_world.plan->logs - 1);
+    struct sim_inode *directory = sim_disk_find(host->machine->disk, path.text);
+    const struct sim_link *newest = find_newest(&directory->links);
+    if (newest->inode->appended_us == 0)
+        return;
+    sim_note(SIM_STORY, host->name, "%s/%s is gone", path.text, newest->name);
+    sim_directory_rename(directory, newest->name, "");
+    sim_directory_sync(directory);
+}
+
+/* For a while, a program that does not open the last log. The others go on with the WAL, and may
+ * recover from a loss that this one has not seen. */
+static void omit_log(struct sim_host *host, uint32_t damage)
+{
+    bool is_damaged = damage >= 2;
+    if (is_damaged)
+        wait_for_calm();
+    host->has_lost_files = is_damaged;
+    if (sim_one_in(2))
+        sim_service_kill(host);
+    else
+        sim_service_stop(host);
+    bool while_it_runs = damage == 2 && sim_one_in(2);
+    if (damage == 4)
+        sim_deploy_remove_log(host, sim_world.plan->logs - 1, false);
+    else if (damage == 3)
+        lose_newest_segment(host);
+    else if (is_damaged && !while_it_runs)
+        corrupt_any_file(host, sim_one_in(2));
+
+    sim_note(SIM_STORY, host->name, "will not open log %u", sim_world.plan->logs - 1);
+    host->omits_log = true;
+    host->may_give_up = while_it_runs;
+    start(host);
+    if (while_it_runs) {
+        sim_sleep(SETTLE_US);
+        corrupt_any_file(host, sim_one_in(2));
+        request_scrub(host);
+    }
+    const enum sim_action moves[] = {SIM_DO_BUGGIFY_KIND(SHORT_SEGMENT),
+                                     SIM_DO_BUGGIFY_KIND(NEEDLESS_MOVE)};
+    uint32_t patience_ms = damage == 4 ? ZN_ABANDON_TRIES * ZN_RAFT_RETRY_US / ZN_MS : 0;
+    for (size_t i = 0; i < SIM_COUNT(moves); i++)
+        sim_nemesis_strike_now(&(struct sim_step){.action = moves[i],
+                                                  .target = host->number,
+                                                  .for_ms = patience_ms + ROT_MS / 2,
+                                                  .amount = 1});
+    sim_sleep((patience_ms + sim_random_below(ROT_MS)) * ZN_MS);
+
+    if (sim_one_in(2))
+        sim_service_kill(host);
+    else
+        sim_service_stop(host);
+    host->omits_log = false;
+    host->may_give_up = false;
+    start(host);
+    sim_command_wait();
+    host->has_lost_files = false;
+    sim_nemesis_resume();
 }
 
 /* The guide forbids it. But the others "notice that for certain if all of them run and are
@@ -1145,6 +1254,7 @@ static void follow_recipe(const struct sim_step *step, struct sim_host *host)
     case SIM_DO_RESTORE:
     case SIM_DO_RESTORE_MISTYPED:
     case SIM_DO_RESTORE_SURVIVOR: restore(host, step->action); break;
+    case SIM_DO_RESTORE_ONE_LOG: restore_last_log(host); break;
     case SIM_DO_RESTORE_SURVIVORS: restore_survivors(host); break;
     case SIM_DO_DIVERGE: diverge(host); break;
     case SIM_DO_OUTVOTE:
@@ -1161,6 +1271,7 @@ static void follow_recipe(const struct sim_step *step, struct sim_host *host)
             try_data_of_other_member(host);
         start(host);
         break;
+    case SIM_DO_OMIT_LOG: omit_log(host, step->amount); break;
     case SIM_DO_STALE_DISK: put_back_image(host); break;
     case SIM_DO_FLIP_BIT:
     case SIM_DO_LOSE_FILE:
@@ -1179,6 +1290,8 @@ static void *finish_recipe(void *unused)
     SIM_EACH_REPLICA (host) {
         host->restore = host->restore && !sim_one_in(4);
         host->replace = true;
+        for (unsigned log = 0; log < SIM_LOGS_MAX; log++)
+            host->logs[log].restores = false;
     }
     sim_world.in_recipe = false;
     sim_world.is_idle = false;

@@ -44,6 +44,7 @@
     X(dns, 0, 0, 1)                                                                                \
     /* The program. */                                                                             \
     X(logs, 1, 1, SIM_LOGS_MAX)                                                                    \
+    X(sharing, 0, 0, SIM_LOGS_MAX) /* the first so many logs name one data directory */            \
     X(leases, 0, 0, 1)                                                                             \
     X(apply_in_loop, 0, 0, 1)                                                                      \
     X(state_on_disk, 0, 0, 1)                                                                      \
@@ -139,6 +140,7 @@ enum sim_actor { SIM_NEMESIS, SIM_OPERATOR, SIM_BUGGIFY };
     X(OVERLAPPING_BACKUPS, "overlapping-backups", OPERATOR, 0)                                     \
     X(BACKUP_FAILOVER, "backup-failover", OPERATOR, 0)                                             \
     X(RESTORE, "restore", OPERATOR, 0)                                                             \
+    X(RESTORE_ONE_LOG, "restore-one-log", OPERATOR, 0)                                             \
     X(RESTORE_SURVIVOR, "restore-survivor", OPERATOR, 0)                                           \
     X(RESTORE_SURVIVORS, "restore-survivors", OPERATOR, 0)                                         \
     X(RESTORE_MISTYPED, "restore-mistyped", OPERATOR, 0)                                           \
@@ -147,6 +149,7 @@ enum sim_actor { SIM_NEMESIS, SIM_OPERATOR, SIM_BUGGIFY };
     X(OUTVOTE, "outvote", OPERATOR, 0) /* 1: while it leads, and has compacted */                  \
     X(RETIRE, "retire", OPERATOR, 0)                                                               \
     X(LOSE_DISK, "lose-disk", OPERATOR, 0) /* 1: and first tries another member's data */          \
+    X(OMIT_LOG, "omit-log", OPERATOR, 4)   /* and loses 2: a file; 3: a segment; 4: its own */     \
     X(STALE_DISK, "stale-disk", OPERATOR, 0)                                                       \
     X(LOSE_FILE, "lose-file", OPERATOR, 4) /* so many times: unreadable, truncated, gone */        \
     X(FLIP_BIT, "flip-bit", OPERATOR, 12)  /* so many times */

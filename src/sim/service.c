@@ -207,8 +207,8 @@ static int open_log(struct sim_host_log *log, struct zmqnet_diag *diag)
     struct zmqnet_raft_options options = sim_world.subject->open_log(log);
     options.name = sim_log_name(log->number);
     options.data_dir = data.text;
-    options.replace = log->host->replace;
-    options.restore = log->host->restore ? backup.text : NULL;
+    options.replace = log->host->replace && !log->restores;
+    options.restore = log->host->restore || log->restores ? backup.text : NULL;
     options.on_event = on_log_event;
     return zmqnet_raft_open(&log->raft, log->host->now.node, &options, diag);
 }
@@ -278,7 +278,7 @@ static void serve(struct sim_host *host)
             if (read_configuration(host, &diag) != 0)
                 host->now.hang_up = true;
         }
-        for (unsigned log = 0; host->is_replica && log < sim_world.plan->logs; log++)
+        for (unsigned log = 0; host->is_replica && log < host->now.logs_n; log++)
             poll_status(&host->logs[log]);
         if (has_refused(host) && sim_now_us() > host->refuses_until_us)
             sim_service_terminate(host); /* "remove the cause, and start it again" */
@@ -321,7 +321,7 @@ static void *service_main(void *arg)
     if (sim_world.subject->begin)
         sim_world.subject->begin(host);
     int rc = read_configuration(host, &diag);
-    for (unsigned log = 0; rc == 0 && host->is_replica && log < sim_world.plan->logs; log++)
+    for (unsigned log = 0; rc == 0 && host->is_replica && log < host->now.logs_n; log++)
         rc = open_log(&host->logs[log], &diag);
     if (rc == 0 && sim_world.subject->opened)
         sim_world.subject->opened(host);
@@ -372,6 +372,7 @@ static void start(struct sim_host *host)
         .started_us = sim_now_us(),
         .stop_snapshot_ms = draw_stop_snapshot_ms(),
         .is_other_program = host->has_other_program,
+        .logs_n = sim_world.plan->logs - host->omits_log,
     };
 }
 

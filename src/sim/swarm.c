@@ -37,6 +37,7 @@ static void draw_cluster(struct sim_plan *plan, struct zn_rand *r)
 static void draw_program(struct sim_plan *plan, struct zn_rand *r)
 {
     plan->logs = PICK(r, 1, 1, 1, 1, 1, 1, 2, 3);
+    plan->sharing = PICK(r, 0, 2, plan->logs, plan->logs);
     plan->leases = one_in(r, 3);
     plan->apply_in_loop = one_in(r, 3);
     plan->state_on_disk = one_in(r, 4);
@@ -143,6 +144,11 @@ static void make_possible(struct sim_plan *plan, struct sim_step *step)
     case SIM_DO_FLOOD:
     case SIM_DO_FLOOD_QUERIES:
     case SIM_DO_OVERLOAD: plan->apply_in_loop = 0; break;
+    case SIM_DO_OMIT_LOG:
+    case SIM_DO_RESTORE_ONE_LOG:
+        plan->logs = plan->logs < 2 ? 2 : plan->logs;
+        plan->sharing = plan->logs;
+        break;
     case SIM_DO_SOLE_MEMBER:
         plan->relays = 1;
         step->target = plan->members + plan->witnesses + plan->observers;
@@ -270,6 +276,18 @@ static void draw_slow_replay(struct sim_plan *plan, struct zn_rand *r)
              at_ms + any_magnitude(r, 3000), 3000);
 }
 
+/* Short segments, out of which records move all the time; also under crashes and corruption. */
+static void draw_moves(struct sim_plan *plan, struct zn_rand *r)
+{
+    add_step(plan, r, SIM_DO_BUGGIFY_KIND(SHORT_SEGMENT), SIM_TARGET_ALL, 0, FAULTS_MS);
+    add_step(plan, r, SIM_DO_BUGGIFY_KIND(NEEDLESS_MOVE), SIM_TARGET_ALL, 0, FAULTS_MS);
+    struct sim_step step = draw_step(plan, r,
+                                     PICK(r, SIM_DO_OMIT_LOG, SIM_DO_OMIT_LOG, SIM_DO_FLIP_BIT,
+                                          SIM_DO_LOSE_FILE, SIM_DO_RESTORE_ONE_LOG));
+    make_possible(plan, &step);
+    sim_plan_add(plan, &step);
+}
+
 /* One clock jumps between 1970, 2100 and about the right time, often from the start. */
 static void draw_wrong_clock(struct sim_plan *plan, struct zn_rand *r)
 {
@@ -357,6 +375,8 @@ void sim_swarm_draw(struct sim_plan *plan, uint32_t seed)
         add_step(plan, &r, SIM_DO_SUSPEND, SIM_TARGET_LEADER, below(&r, FAULTS_MS), 5000);
     if (one_in(&r, 5))
         draw_wrong_clock(plan, &r);
+    if (one_in(&r, plan->logs > 1 ? 3 : 16))
+        draw_moves(plan, &r);
     plan->idle_recipes = one_in(&r, 5);
     plan->replay_entries = PICK(&r, 0, 0, 1, 4); /* so that any WAL is a long one */
     /* Each snapshot has all results so far: thousands of both would take minutes of CPU. */

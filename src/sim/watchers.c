@@ -139,6 +139,8 @@ static void tick(struct sim_host *host)
             *watcher = (struct watcher){.at = &host->logs[i % logs_n],
                                         .process = host->now.process,
                                         .body = shared_body(i / logs_n % 2 == 1)};
+        if (watcher->at->number >= host->now.logs_n)
+            continue;
         if (!watcher->is_open)
             ask(watcher);
         else if (watcher->length < sim_history_floor(watcher->at->number))

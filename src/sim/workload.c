@@ -407,7 +407,7 @@ static void make_random_call(struct sim_host *host)
         return;
     uint32_t timeout_ms = timeouts_ms[sim_random_below(SIM_COUNT(timeouts_ms))];
     bool blocking = timeout_ms <= 300 && sim_one_in(4);
-    struct sim_host_log *at = &host->logs[sim_random_below(sim_world.plan->logs)];
+    struct sim_host_log *at = &host->logs[sim_random_below(host->now.logs_n)];
     bool is_batch = kind == SUBMIT && !host->is_replica && !blocking && sim_one_in(8);
     for (int n = is_batch ? BATCH_CALLS : 1; n > 0; n--)
         make_call(at, kind, timeout_ms, blocking);
@@ -456,7 +456,7 @@ void *sim_workload_main(void *arg)
         for (; host->now.burst > 0; host->now.burst--)
             make_call(&host->logs[0], append, BURST_TIMEOUT_MS, false);
         uint64_t pause_us = 1 + sim_random_below(2 * mean_us);
-        for (unsigned log = 0; log < plan->logs; log++) {
+        for (unsigned log = 0; log < host->now.logs_n; log++) {
             for (enum kind kind = 0; kind < KINDS; kind++) {
                 if (!is_unproved(&host->logs[log], kind))
                     continue;

@@ -89,6 +89,7 @@ struct sim_host_log {
     bool spoils_next;      /* the next entry is applied wrongly */
     uint64_t spoils_index; /* and so it is in each replay, until the disk is emptied */
     struct sim_change change;
+    bool restores;         /* it alone has the option `restore` */
     bool is_diverged;      /* the library has said so, and nothing has cured it */
     bool is_foreign;       /* the state on disk is that of another log */
     uint64_t loaded_index; /* of the last snapshot; a state on disk is not given it again */
@@ -110,6 +111,7 @@ struct sim_incarnation {
     uint64_t started_us;
     uint32_t version; /* as it was installed then */
     bool is_other_program;
+    unsigned logs_n; /* that it opens */
     zmqnet_node *node;
     bool terminate, hang_up;   /* SIGTERM, SIGHUP */
     uint32_t stop_snapshot_ms; /* its option */
@@ -132,6 +134,7 @@ struct sim_host {
     bool replace, restore;               /* its options */
     uint32_t version, announced_version; /* of the program that is installed */
     bool has_other_program;
+    bool omits_log;            /* its program does not open the last one */
     bool was_given_state;      /* by any peers file so far */
     bool misses_files;         /* the operator forgets to copy the peers file there */
     uint64_t refuses_until_us; /* its `apply` cannot apply entries */
@@ -158,7 +161,7 @@ struct sim_world {
     uint64_t buggified_n[ZN_BUGGIFY_KINDS_N];
     bool has_costs;                           /* of struct sim_body */
     uint64_t flood_appends_n, flood_until_us; /* of all floods; and when the last one ends */
-    bool was_restored;
+    bool was_restored[SIM_LOGS_MAX];
     uint64_t log_ids[SIM_LOGS_MAX];          /* 0: none was founded since the last restore */
     uint64_t highest_times_us[SIM_LOGS_MAX]; /* that its leaders have given to an entry */
     bool in_recipe;

@@ -1,13 +1,25 @@
 /* SPDX-License-Identifier: MIT */
-/* Log compaction (Raft dissertation, 5.1): deletes the files that a snapshot has made obsolete. */
+/*
+ * Log compaction (Raft dissertation, 5.1): deletes the files that have become obsolete. Both
+ * functions first update the manifest or the metadata. What an error leaves, the next call deletes.
+ */
 #ifndef ZN_STORAGE_COMPACTION_H
 #define ZN_STORAGE_COMPACTION_H
 
-#include "storage/datadir.h"
+#include "storage/logdir.h"
+
+/* ---- the WAL ---- */
+
+/* oldest_segment: that stays, from zn_wal_compact(). Those that the manifest holds for a log go
+ * into quarantine instead. */
+int zn_compact_wal(struct zn_datadir *dir, const struct zn_checkpoint *checkpoint,
+                   uint64_t oldest_segment, struct zn_fault *fault);
+
+/* ---- a subdirectory ---- */
 
 struct zn_compaction {
-    struct zn_checkpoint checkpoint;
-    uint64_t oldest_segment; /* that stays: from zn_wal_compact() */
+    uint64_t moved_first;    /* the first file that recovery needs, or would if it existed */
+    uint64_t oldest_moved;   /* that stays, for lagging followers */
     uint64_t snapshot_index; /* older ones go, except: */
     uint64_t in_use[ZN_SNAPSHOTS_IN_USE_MAX];
     size_t in_use_n;
@@ -15,11 +27,8 @@ struct zn_compaction {
     bool has_more;         /* the result: a large file goes in steps, and the next one is due */
 };
 
-/* Updates the manifest, and only then deletes. What an error leaves, the next call deletes. */
-int zn_compact(struct zn_datadir *dir, struct zn_compaction *compaction, struct zn_fault *fault);
-
-/* After a recovery: deletes what the last process has left behind, as far as that works.
- * Returns whether there may be files in quarantine. */
-bool zn_compact_leftovers(struct zn_datadir *dir);
+int zn_compact(struct zn_logdir *log, struct zn_compaction *compaction, struct zn_fault *fault);
+/* After a recovery: deletes what the last process has left behind, as far as that works. */
+void zn_compact_leftovers(struct zn_logdir *log);
 
 #endif

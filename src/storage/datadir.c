@@ -1,21 +1,16 @@
 /* SPDX-License-Identifier: MIT */
 #include "storage/datadir.h"
 
-#include <assert.h>
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
 
-#include "base/errors.h"
-#include "base/names.h"
-#include "base/simulation.h"
 #include "os/clock.h"
 #include "os/entropy.h"
 #include "os/file.h"
 #include "os/fork.h"
 #include "os/fs.h"
 #include "os/volume.h"
-#include "storage/names.h"
 
 #define ID_RANDOM_BITS 22 /* below the milliseconds since 1970, as in member ids */
 
@@ -27,56 +22,91 @@ uint64_t zn_datadir_new_id(uint64_t above)
     return id > above ? id : above + 1 + random;
 }
 
-/* ---- open and close ---- */
+/* ---- any directory ---- */
 
-static int open_directory(struct zn_datadir *dir, struct zn_fault *fault)
+int zn_directory_open(int *fd, int parent, const char *name, const char *path,
+                      struct zn_fault *fault)
 {
     struct stat attributes;
     char distrust[ZN_FILE_FAULT_MAX];
-    dir->fd = zn_fs_open(AT_FDCWD, dir->path, O_RDONLY | O_DIRECTORY);
-    if (dir->fd < 0 || zn_fs_fstat(dir->fd, &attributes) != 0)
-        return zn_fault_io(fault, "", errno);
-    if (zn_file_fault(&attributes, dir->path, ZN_FILE_DATA_DIR, distrust) &&
-        !zn_volume_has(dir->fd, dir->fd))
-        return zn_fault_refused(fault, "", "%s", distrust);
+    const char *file = parent == AT_FDCWD ? "" : name;
+    *fd = zn_fs_open(parent, name, O_RDONLY | O_DIRECTORY);
+    if (*fd < 0 || zn_fs_fstat(*fd, &attributes) != 0)
+        return zn_fault_io(fault, file, errno);
+    if (zn_file_fault(&attributes, path, ZN_FILE_DATA_DIR, distrust) && !zn_volume_has(*fd, *fd))
+        return zn_fault_refused(fault, file, "%s", distrust);
     return 0;
 }
 
-/* As after a start that has failed, perhaps for a wrong name. */
-static bool is_unused(const struct zn_manifest *manifest)
+/* Returns 0, or -1 with errno. */
+static int sync_by_name(int dir_fd, const char *name, int flags)
 {
-    return manifest->origin.log_id == 0 && manifest->snapshot_index == 0 &&
-           manifest->pledge.attempt == 0;
+    int fd = zn_fs_open(dir_fd, name, O_RDONLY | flags);
+    if (fd < 0)
+        return -1;
+    int rc = zn_fs_fsync(fd);
+    zn_fs_close(&fd);
+    return rc;
 }
 
-/* Reads dir->manifest, which stays all zero if the directory is new. */
-static int identify(struct zn_datadir *dir, const char *replica, const char *log,
-                    struct zn_fault *fault)
+int zn_directory_sync_seen(int fd, const char *name, struct zn_fault *fault)
+{
+    if (sync_by_name(fd, name, 0) != 0 || zn_fs_fsync(fd) != 0)
+        return zn_fault_io(fault, name, errno);
+    return 0;
+}
+
+uint64_t zn_directory_measure(int fd, enum zn_location location)
 {
     struct zn_listing listing;
-    zn_raft_command_drop(&dir->manifest.origin.members);
+    struct zn_fault fault;
+    struct stat attributes;
+    uint64_t bytes = 0;
+    zn_listing_read(&listing, fd, location, &fault);
+    for (size_t i = 0; i < listing.n; i++)
+        if (listing.files[i].kind != ZN_DATAFILE_SUBDIRECTORY &&
+            zn_fs_lstat(fd, listing.files[i].name, &attributes) == 0)
+            bytes += (uint64_t)attributes.st_blocks * 512;
+    zn_listing_free(&listing);
+    return bytes;
+}
+
+/* ---- open and close ---- */
+
+/* Earlier versions had other names, so their directory would look like a new one. */
+static int refuse_former(int fd, const struct zn_listing *listing, struct zn_fault *fault)
+{
+    const struct zn_datafile *former = zn_listing_find(listing, ZN_DATAFILE_FORMER);
+    if (!former)
+        return 0;
+    if (zn_former_manifest_check(fd, fault) != 0)
+        return fault->code;
+    if (zn_listing_find(listing, ZN_DATAFILE_MANIFEST))
+        return 0; /* then these files are the user's */
+    return zn_fault_refused(fault, former->name,
+                            "a directory with this file may be of zmqnet 0.2.0 or earlier: run "
+                            "that version, take a backup with it, and restore the backup into a "
+                            "new directory");
+}
+
+/* Reads the manifest, which stays all zero if there is no WAL yet. */
+static int identify(struct zn_datadir *dir, struct zn_fault *fault)
+{
+    struct zn_listing listing;
+    zn_tenants_free(&dir->tenants);
     dir->manifest = (struct zn_manifest){0};
     *fault = (struct zn_fault){0};
-    int rc = zn_listing_read(&listing, dir->fd, fault);
-    if (listing.n > 0 && listing.files[0].kind == ZN_DATAFILE_MANIFEST) {
-        rc = zn_manifest_read(dir->fd, &dir->manifest, &dir->other_copy, fault);
-        if (rc == 0 && strcmp(dir->manifest.replica, replica) != 0)
-            rc = zn_manifest_refuse_replica(&dir->manifest, replica, fault);
-        else if (rc == 0 && is_unused(&dir->manifest))
-            snprintf(dir->manifest.log, sizeof dir->manifest.log, "%s", log);
-        else if (rc == 0 && strcmp(dir->manifest.log, log) != 0)
-            rc = zn_fault_refused(fault, "",
-                                  "the directory belongs to %s: give %s its own; a log is renamed "
-                                  "by a backup and a restore",
-                                  zn_name_phrase("log", dir->manifest.log).text,
-                                  zn_name_phrase("log", log).text);
-    } else {
-        for (size_t i = 0; rc == 0 && i < listing.n; i++)
-            if (strcmp(listing.files[i].name, ZN_NEW_MANIFEST_NAME) != 0)
-                rc = zn_fault_corrupt(fault, ZN_MANIFEST_NAME,
-                                      "the file is missing, though %s is there",
-                                      listing.files[i].name);
-    }
+    int rc = zn_listing_read(&listing, dir->fd, ZN_IN_DATADIR, fault);
+    if (rc == 0)
+        rc = refuse_former(dir->fd, &listing, fault);
+    const struct zn_datafile *of_wal = zn_listing_find(&listing, ZN_DATAFILE_SEGMENT);
+    if (!of_wal)
+        of_wal = zn_listing_find(&listing, ZN_DATAFILE_QUARANTINED);
+    if (rc == 0 && zn_listing_find(&listing, ZN_DATAFILE_MANIFEST))
+        rc = zn_manifest_read(dir->fd, &dir->mirror, &dir->manifest, &dir->tenants, fault);
+    else if (rc == 0 && of_wal)
+        rc = zn_fault_corrupt(fault, ZN_MANIFEST_NAME, "the file is missing, though %s is there",
+                              of_wal->name);
     zn_listing_free(&listing);
     return rc;
 }
@@ -102,17 +132,6 @@ static int lock(struct zn_datadir *dir, struct zn_fault *fault)
         return zn_fault_refused(fault, "",
                                 "another process uses the directory: stop that process first");
     return zn_fault_io(fault, ZN_LOCK_NAME, errno);
-}
-
-/* Returns 0, or -1 with errno. */
-static int sync_by_name(int dir_fd, const char *name, int flags)
-{
-    int fd = zn_fs_open(dir_fd, name, O_RDONLY | flags);
-    if (fd < 0)
-        return -1;
-    int rc = zn_fs_fsync(fd);
-    zn_fs_close(&fd);
-    return rc;
 }
 
 /* For a new directory. If this user cannot read its parent, another one has made both. */
@@ -162,51 +181,49 @@ static int sync_name(const char *path)
     return errno == EACCES || errno == EINVAL || errno == EROFS ? 0 : -1;
 }
 
-static int create_manifest(struct zn_datadir *dir, const char *replica, const char *log,
-                           struct zn_fault *fault)
+static int create_manifest(struct zn_datadir *dir, struct zn_fault *fault)
 {
     if (sync_parent(dir, fault) != 0)
         return fault->code;
     /* Also those that were there: the process that made them may not have got this far. */
     if (each_ancestor(dir->path, sync_name) != 0)
         return zn_fault_io(fault, "..", errno);
-    dir->manifest.storage_id = zn_datadir_new_id(0);
+    dir->manifest.wal_id = zn_datadir_new_id(0);
     dir->manifest.checkpoint.first = 1;
-    snprintf(dir->manifest.replica, sizeof dir->manifest.replica, "%s", replica);
-    snprintf(dir->manifest.log, sizeof dir->manifest.log, "%s", log);
-    return zn_manifest_create(dir->fd, &dir->manifest, fault);
+    return zn_manifest_write(dir->fd, &dir->mirror, &dir->manifest, &dir->tenants, fault);
 }
 
-int zn_datadir_open(struct zn_datadir *dir, const char *path, const char *replica, const char *log,
-                    struct zn_fault *fault)
+int zn_datadir_open(struct zn_datadir *dir, const char *path, struct zn_fault *fault)
 {
+    struct stat attributes;
     *dir = ZN_DATADIR_CLOSED;
     dir->path = path;
     if (make_with_parents(path) != 0)
         return zn_fault_io(fault, "", errno);
     if (!zn_fs_realpath(path, dir->real_path))
         dir->real_path[0] = '\0';
-    int rc = open_directory(dir, fault);
-    /* Once before the lock, so that a directory that is refused does not even get that file. */
-    if (rc == 0)
-        rc = identify(dir, replica, log, fault);
-    if (rc == 0 && dir->manifest.storage_id == 0)
-        share_new_directory(dir);
-    if (rc == 0)
-        rc = lock(dir, fault);
-    if (rc == 0)
-        rc = identify(dir, replica, log, fault);
-    if (rc != 0)
-        return rc;
-    if (dir->manifest.storage_id == 0)
-        return create_manifest(dir, replica, log, fault);
+    if (zn_directory_open(&dir->fd, AT_FDCWD, path, path, fault) != 0)
+        return fault->code;
+    if (zn_fs_fstat(dir->fd, &attributes) != 0)
+        return zn_fault_io(fault, "", errno);
+    dir->device = attributes.st_dev;
+    dir->inode = attributes.st_ino;
+    return identify(dir, fault);
+}
 
-    /* The last process may have been killed before a sync. What this one has seen has to be
-     * durable before it builds on that, or overwrites the other copy of the manifest. */
-    dir->is_unsure = true;
-    if (sync_by_name(dir->fd, ZN_MANIFEST_NAME, 0) != 0 || zn_fs_fsync(dir->fd) != 0)
-        return zn_fault_io(fault, ZN_MANIFEST_NAME, errno);
-    return 0;
+int zn_datadir_lock(struct zn_datadir *dir, struct zn_fault *fault)
+{
+    if (dir->manifest.wal_id == 0)
+        share_new_directory(dir);
+    int rc = lock(dir, fault);
+    if (rc == 0)
+        rc = identify(dir, fault);
+    if (rc == 0 && dir->manifest.wal_id == 0)
+        rc = create_manifest(dir, fault);
+    else if (rc == 0)
+        rc = zn_directory_sync_seen(dir->fd, ZN_MANIFEST_NAME, fault);
+    dir->wal_id = dir->manifest.wal_id;
+    return rc;
 }
 
 void zn_datadir_set_clofork(const struct zn_datadir *dir, bool clofork)
@@ -219,7 +236,7 @@ void zn_datadir_close(struct zn_datadir *dir)
 {
     zn_fs_close(&dir->lock_fd);
     zn_fs_close(&dir->fd);
-    zn_raft_command_drop(&dir->manifest.origin.members);
+    zn_tenants_free(&dir->tenants);
 }
 
 /* ---- the manifest ---- */
@@ -231,9 +248,9 @@ static int adopt_new_directory(struct zn_datadir *dir, struct zn_fault *fault)
     struct zn_datadir fresh = ZN_DATADIR_CLOSED;
     struct zn_listing listing = {0};
     fresh.path = dir->real_path[0] != '\0' ? dir->real_path : dir->path;
-    int rc = open_directory(&fresh, fault);
+    int rc = zn_directory_open(&fresh.fd, AT_FDCWD, fresh.path, fresh.path, fault);
     if (rc == 0)
-        rc = zn_listing_read(&listing, fresh.fd, fault);
+        rc = zn_listing_read(&listing, fresh.fd, ZN_IN_DATADIR, fault);
     if (rc == 0 && listing.n > 0)
         rc = zn_fault_refused(fault, "",
                               "the directory was replaced by one with other files, such as %s: "
@@ -255,94 +272,52 @@ static int adopt_new_directory(struct zn_datadir *dir, struct zn_fault *fault)
 
 int zn_datadir_update(struct zn_datadir *dir, struct zn_manifest next, struct zn_fault *fault)
 {
-    /* A failed update may have reached the disk, so its sequence number is not used again. */
-    dir->manifest.sequence++;
-    next.sequence = dir->manifest.sequence;
-    int rc = zn_manifest_write(dir->fd, &next, &dir->other_copy, fault);
-    if (rc != 0 && fault->error == ENOENT)
-        rc = zn_manifest_create(dir->fd, &next, fault);
+    int rc = zn_manifest_write(dir->fd, &dir->mirror, &next, &dir->tenants, fault);
     if (rc != 0 && fault->error == ENOENT) {
         atomic_store(&dir->was_removed, true);
         rc = adopt_new_directory(dir, fault);
         if (rc == 0)
-            rc = zn_manifest_create(dir->fd, &next, fault);
+            rc = zn_manifest_write(dir->fd, &dir->mirror, &next, &dir->tenants, fault);
     }
-    ZN_SOMETIMES(rc != 0, "an update of the manifest fails");
-    dir->is_unsure = rc != 0;
-    if (rc != 0)
-        return rc;
-    zn_raft_command_ref(next.origin.members);
-    zn_raft_command_drop(&dir->manifest.origin.members);
-    dir->manifest = next;
-    return 0;
-}
-
-int zn_datadir_set_origin(struct zn_datadir *dir, const struct zn_origin *origin,
-                          struct zn_fault *fault)
-{
-    assert(dir->manifest.origin.log_id == 0 && origin->log_id != 0);
-    struct zn_manifest next = dir->manifest;
-    next.origin = *origin;
-    return zn_datadir_update(dir, next, fault);
-}
-
-int zn_datadir_set_knows_of_log(struct zn_datadir *dir, struct zn_fault *fault)
-{
-    struct zn_manifest next = dir->manifest;
-    next.knows_of_log = true;
-    return zn_datadir_update(dir, next, fault);
+    dir->mirror.is_unsure = rc != 0;
+    if (rc == 0)
+        dir->manifest = next;
+    return rc;
 }
 
 int zn_datadir_checkpoint(struct zn_datadir *dir, const struct zn_checkpoint *checkpoint,
                           struct zn_fault *fault)
 {
     struct zn_manifest next = dir->manifest;
-    if (!dir->is_unsure && memcmp(checkpoint, &next.checkpoint, sizeof *checkpoint) == 0)
+    if (!dir->mirror.is_unsure && memcmp(checkpoint, &next.checkpoint, sizeof *checkpoint) == 0)
         return 0;
     zn_manifest_set_checkpoint(&next, checkpoint);
     return zn_datadir_update(dir, next, fault);
+}
+
+/* In memory even if the update fails: a loss that is noted in vain costs only a member id. */
+int zn_datadir_note_loss(struct zn_datadir *dir, struct zn_tenant *tenant, uint64_t held_segment,
+                         struct zn_fault *fault)
+{
+    struct zn_manifest *manifest = &dir->manifest;
+    manifest->loss = zn_datadir_new_id(manifest->loss);
+    if (manifest->held_segment < held_segment)
+        manifest->held_segment = held_segment;
+    for (size_t i = 0; i < dir->tenants.n; i++)
+        if (!tenant || tenant == &dir->tenants.at[i])
+            dir->tenants.at[i].loss = manifest->loss;
+    return zn_datadir_update(dir, *manifest, fault);
 }
 
 /* ---- space ---- */
 
 void zn_datadir_measure(struct zn_datadir *dir)
 {
-    struct zn_listing listing;
-    struct zn_fault fault;
-    struct stat attributes;
-    uint64_t bytes = 0;
-    zn_listing_read(&listing, dir->fd, &fault);
-    for (size_t i = 0; i < listing.n; i++)
-        if (zn_fs_lstat(dir->fd, listing.files[i].name, &attributes) == 0)
-            bytes += (uint64_t)attributes.st_blocks * 512;
-    zn_listing_free(&listing);
-    atomic_store(&dir->used_bytes, bytes);
+    atomic_store(&dir->used_bytes, zn_directory_measure(dir->fd, ZN_IN_DATADIR));
 }
 
 uint64_t zn_datadir_free_bytes(const struct zn_datadir *dir)
 {
     uint64_t bytes;
     return zn_fs_free_bytes(dir->fd, &bytes) == 0 ? bytes : UINT64_MAX / 2;
-}
-
-/* ---- for people ---- */
-
-int zn_datadir_explain(const struct zn_datadir *dir, const struct zn_fault *fault, const char *then,
-                       struct zmqnet_diag *diag)
-{
-    assert(fault->code != 0);
-    if (!then && fault->error == ENOENT && dir->fd >= 0)
-        then = "it was removed while the replica ran, whose memory may now hold the last copy: "
-               "keep the replica running until `zmqnet inspect` finds every file sound; if the "
-               "directory is gone, make it again (mkdir -m 700, as the replica's user)";
-    if (!then && fault->error != 0)
-        then = zn_fault_remedy(fault->error);
-    int code = fault->code;
-    const char *verdict = fault->file[0] ? ": " : "";
-    if (code == ZMQNET_EPROTO) {
-        code = ZMQNET_ECONFIG;
-        verdict = " is corrupt: ";
-    }
-    return zn_error_set(diag, code, "%.200s: %s%s%s%s%s", dir->path, fault->file, verdict,
-                        fault->what, then ? ": " : "", then ? then : "");
 }

@@ -11,9 +11,10 @@
 #define ZN_STORAGE_HEADER_H
 
 #include "base/le64.h"
+#include "base/limits.h"
 #include "storage/fault.h"
 
-#define ZN_FORMAT_VERSION 5
+#define ZN_FORMAT_VERSION 6
 /* Of earlier formats only the snapshots are read. Format 1, of 0.1.0, had no stamps. */
 #define ZN_FORMAT_OF_0_2 2
 #define ZN_FORMAT_DELTA_ENCODED 4 /* the first with the present headers of entries */
@@ -22,8 +23,10 @@
 #define ZN_MAGIC_BYTES 8u
 #define ZN_CHECKSUM_BYTES 8u
 #define ZN_STAMP_BYTES 24u
+#define ZN_FILE_NUMBER_MAX (UINT64_C(1) << 62)
 
 #define ZN_MAGIC_MANIFEST "zmqnetMF"
+#define ZN_MAGIC_METADATA "zmqnetMD"
 #define ZN_MAGIC_SEGMENT "zmqnetWL"
 #define ZN_MAGIC_SNAPSHOT "zmqnetSN"
 
@@ -55,6 +58,21 @@ static inline uint64_t zn_field_get(const uint8_t **at)
     uint64_t value = zn_le64_get(*at);
     *at += sizeof value;
     return value;
+}
+
+/* Padded with zeros to ZN_NAME_MAX bytes. */
+static inline void zn_field_put_name(uint8_t **at, const char *name)
+{
+    memset(*at, 0, ZN_NAME_MAX);
+    memcpy(*at, name, strnlen(name, ZN_NAME_MAX));
+    *at += ZN_NAME_MAX;
+}
+
+static inline void zn_field_get_name(const uint8_t **at, char name[ZN_NAME_MAX + 1])
+{
+    memcpy(name, *at, ZN_NAME_MAX);
+    name[ZN_NAME_MAX] = '\0';
+    *at += ZN_NAME_MAX;
 }
 
 #endif

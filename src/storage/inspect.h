@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * Reads a data directory, a backup or a single segment with the checks of a recovery, but goes on
- * after a fault. Takes no lock and writes nothing.
+ * Reads a data directory, the subdirectory of one log, a backup or a single segment with the checks
+ * of a recovery, but goes on after a fault. Takes no lock and writes nothing.
  */
 #ifndef ZN_STORAGE_INSPECT_H
 #define ZN_STORAGE_INSPECT_H
 
 #include "raft/raft.h"
-#include "storage/manifest.h"
+#include "storage/history.h"
 
 /* Name, word, and whether such a file is healthy. */
 #define ZN_VERDICTS(X)                                                                             \
@@ -38,22 +38,35 @@ struct zn_inspected_entry {
     struct zn_raft_command *command; /* kept if it is wanted or a configuration; else NULL */
 };
 
+struct zn_inspected_log {
+    bool names_log; /* no segment does, and no snapshot before format 3 */
+    char name[ZN_NAME_MAX + 1];
+    struct zn_metadata metadata; /* all zero: there is none */
+    uint64_t storage_id;         /* of its records; 0: not known */
+    uint64_t log_id, term;       /* 0: not known */
+    uint64_t member_id;          /* of the replica, by its last record; 0: not known */
+    struct zn_raft_snapshot snapshot;
+    struct zn_raft_command *members;    /* the last configuration; NULL: not known */
+    struct zn_inspected_entry *entries; /* by index; there may be gaps unless it is whole */
+    size_t entries_n, entries_max;
+    bool is_whole; /* its own files and the WAL are sound */
+
+    /* Private. */
+    uint64_t wal_first;        /* its records count from this segment on */
+    struct zn_history history; /* what a recovery would read */
+    size_t last_file;          /* counts from 1: the last of `files` with a record of it */
+};
+
 struct zn_inspection {
     uint64_t wanted_first, wanted_last; /* set by the caller, and all else zero */
 
     enum { ZN_INSPECTED_DATADIR, ZN_INSPECTED_BACKUP, ZN_INSPECTED_SEGMENT } kind;
     bool is_sound;
-    struct zn_manifest manifest; /* all zero: there is none */
-    uint64_t log_id, term;       /* 0: not known */
-    uint64_t member_id;          /* of the replica, by its last record; 0: not known */
-    bool names_log;              /* no snapshot before format 3 does */
-    char log[ZN_NAME_MAX + 1];
-    struct zn_raft_snapshot snapshot;
-    struct zn_raft_command *members; /* the last configuration; NULL: not known */
+    uint64_t updates_n;            /* of the manifest and all metadata: has a replica moved on? */
+    struct zn_inspected_log *logs; /* one, unless a directory or a segment has more or none */
+    size_t logs_n;
     struct zn_inspected_file *files;
     size_t files_n, files_max;
-    struct zn_inspected_entry *entries; /* by index; there may be gaps where a file is unsound */
-    size_t entries_n, entries_max;
     bool is_incomplete; /* out of memory */
 };
 

@@ -3,290 +3,60 @@
 
 #include <assert.h>
 #include <errno.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/names.h"
-#include "base/simulation.h"
-#include "raft/configuration.h"
 #include "storage/header.h"
 #include "storage/io.h"
 #include "storage/names.h"
 
-#define COPIES 2
-#define COUNTER_MAX (UINT64_C(1) << 62)
-#define COPY_BYTES ZN_MANIFEST_COPY_BYTES
-#define ALARM_BYTES ((3 + 6 * (ZN_RAFT_MEMBERS_MAX + 1)) * 8)
-#define FIELDS_BYTES (16 * 8 + 2 * ZN_NAME_MAX + ALARM_BYTES)
-#define CONFIGURATION_BYTES_MAX (COPY_BYTES - ZN_STAMP_BYTES - FIELDS_BYTES - ZN_CHECKSUM_BYTES)
+#define FIELDS_BYTES (7 * 8)
+#define TENANT_BYTES (3 * 8 + ZN_NAME_MAX)
 
-/* ---- one copy ---- */
+static_assert(ZN_MIRROR_OVERHEAD_BYTES + FIELDS_BYTES + ZN_DATADIR_LOGS_MAX * TENANT_BYTES <=
+                  ZN_MANIFEST_SLOT_BYTES,
+              "the longest manifest fits");
 
-static void put_contradiction(uint8_t **at, const struct zn_contradiction *c)
+static const struct zn_mirror_format format = {ZN_MANIFEST_NAME, ZN_NEW_MANIFEST_NAME,
+                                               ZN_MAGIC_MANIFEST, ZN_MANIFEST_SLOT_BYTES};
+
+/* ---- in memory ---- */
+
+struct zn_tenant *zn_tenants_find(const struct zn_tenants *tenants, const char *log)
 {
-    zn_field_put(at, c->member_id);
-    zn_field_put(at, c->first_index);
-    zn_field_put(at, c->last_index);
-    zn_field_put(at, c->own_sum);
-    zn_field_put(at, c->their_sum);
-    zn_field_put(at, c->codes_only);
+    for (size_t i = 0; i < tenants->n; i++)
+        if (strcmp(tenants->at[i].log, log) == 0)
+            return &tenants->at[i];
+    return NULL;
 }
 
-static struct zn_contradiction get_contradiction(const uint8_t **at)
+bool zn_tenants_put(struct zn_tenants *tenants, const char *log, uint64_t storage_id)
 {
-    struct zn_contradiction c;
-    c.member_id = zn_field_get(at);
-    c.first_index = zn_field_get(at);
-    c.last_index = zn_field_get(at);
-    c.own_sum = zn_field_get(at);
-    c.their_sum = zn_field_get(at);
-    c.codes_only = zn_field_get(at);
-    return c.member_id != 0 ? c : (struct zn_contradiction){0};
-}
-
-/* No member id is 0, so that fills the list of opponents. */
-static void put_alarm(uint8_t **at, const struct zn_alarm *alarm)
-{
-    static const struct zn_contradiction none;
-    zn_field_put(at, alarm->index);
-    zn_field_put(at, alarm->is_diverged);
-    for (uint32_t i = 0; i < ZN_RAFT_MEMBERS_MAX; i++)
-        put_contradiction(at, i < alarm->opponents_n ? &alarm->opponents[i] : &none);
-    put_contradiction(at, &alarm->replay);
-    zn_field_put(at, alarm->cleared_index);
-}
-
-static void get_alarm(const uint8_t **at, struct zn_alarm *alarm)
-{
-    alarm->index = zn_field_get(at);
-    alarm->is_diverged = zn_field_get(at) != 0;
-    for (uint32_t i = 0; i < ZN_RAFT_MEMBERS_MAX; i++) {
-        const struct zn_contradiction c = get_contradiction(at);
-        if (c.member_id != 0)
-            alarm->opponents[alarm->opponents_n++] = c;
-    }
-    alarm->replay = get_contradiction(at);
-    alarm->cleared_index = zn_field_get(at);
-}
-
-/* NULL: out of memory. */
-static uint8_t *encode(const struct zn_manifest *m)
-{
-    uint32_t configuration_bytes = m->origin.members ? m->origin.members->bytes : 0;
-    assert(configuration_bytes <= CONFIGURATION_BYTES_MAX);
-    uint8_t *copy = calloc(1, COPY_BYTES);
-    if (!copy)
-        return NULL;
-    uint8_t *at = copy + ZN_STAMP_BYTES;
-    zn_field_put(&at, m->sequence);
-    zn_field_put(&at, m->storage_id);
-    zn_field_put(&at, m->loss);
-    zn_field_put(&at, m->knows_of_log);
-    zn_field_put(&at, m->origin.log_id);
-    zn_field_put(&at, m->origin.backup_id);
-    zn_field_put(&at, m->origin.backup_index);
-    zn_field_put(&at, m->snapshot_index);
-    zn_field_put(&at, m->snapshot_log_id);
-    zn_field_put(&at, m->checkpoint.first);
-    zn_field_put(&at, m->checkpoint.segment);
-    zn_field_put(&at, m->checkpoint.bytes);
-    zn_field_put(&at, m->last_segment);
-    zn_field_put(&at, configuration_bytes);
-    memcpy(at, m->replica, strlen(m->replica));
-    at += ZN_NAME_MAX;
-    put_alarm(&at, &m->alarm);
-    zn_field_put(&at, m->pledge.founder);
-    zn_field_put(&at, m->pledge.attempt);
-    memcpy(at, m->log, strlen(m->log));
-    at += ZN_NAME_MAX;
-    assert(at == copy + ZN_STAMP_BYTES + FIELDS_BYTES);
-    if (configuration_bytes > 0)
-        memcpy(at, m->origin.members->body, configuration_bytes);
-    zn_header_seal(copy, COPY_BYTES, ZN_MAGIC_MANIFEST);
-    return copy;
-}
-
-static bool is_consistent(const struct zn_manifest *m)
-{
-    const struct zn_checkpoint *c = &m->checkpoint;
-    for (uint32_t i = 0; i < m->alarm.opponents_n; i++)
-        if (!zn_contradiction_is_valid(&m->alarm.opponents[i]))
+    struct zn_tenant *tenant = zn_tenants_find(tenants, log);
+    if (!tenant) {
+        assert(tenants->n < ZN_DATADIR_LOGS_MAX);
+        struct zn_tenant *at = realloc(tenants->at, (tenants->n + 1) * sizeof *at);
+        if (!at)
             return false;
-    const struct zn_contradiction *replay = &m->alarm.replay;
-    if (replay->member_id != 0 &&
-        (replay->member_id != ZN_OWN_RECORD || !zn_contradiction_is_valid(replay)))
-        return false;
-    return m->storage_id != 0 && c->first != 0 && c->first - 1 <= m->last_segment &&
-           m->last_segment - (c->first - 1) <= ZN_WAL_SEGMENTS_MAX && c->segment <= m->last_segment;
-}
-
-/* Every number that grows has room to. Not asserted on writing: it may have been at its limit. */
-static bool is_in_range(const struct zn_manifest *m)
-{
-    const struct zn_alarm *alarm = &m->alarm;
-    if (m->storage_id > ZN_RAFT_MEMBER_ID_MAX || m->loss > ZN_RAFT_MEMBER_ID_MAX)
-        return false;
-    if (m->snapshot_index > ZN_RAFT_INDEX_MAX || alarm->index > ZN_RAFT_INDEX_MAX ||
-        alarm->cleared_index > ZN_RAFT_INDEX_MAX)
-        return false;
-    if (alarm->index == 0 && (alarm->is_diverged || alarm->opponents_n > 0))
-        return false;
-    return m->sequence <= COUNTER_MAX && m->last_segment <= COUNTER_MAX;
-}
-
-static int decode(const uint8_t *copy, struct zn_manifest *m, struct zn_fault *fault)
-{
-    const uint8_t *at = copy + ZN_STAMP_BYTES;
-    m->sequence = zn_field_get(&at);
-    m->storage_id = zn_field_get(&at);
-    m->loss = zn_field_get(&at);
-    m->knows_of_log = zn_field_get(&at) != 0;
-    m->origin.log_id = zn_field_get(&at);
-    m->origin.backup_id = zn_field_get(&at);
-    m->origin.backup_index = zn_field_get(&at);
-    m->snapshot_index = zn_field_get(&at);
-    m->snapshot_log_id = zn_field_get(&at);
-    m->checkpoint.first = zn_field_get(&at);
-    m->checkpoint.segment = zn_field_get(&at);
-    m->checkpoint.bytes = zn_field_get(&at);
-    m->last_segment = zn_field_get(&at);
-    uint64_t configuration_bytes = zn_field_get(&at);
-    memcpy(m->replica, at, ZN_NAME_MAX);
-    at += ZN_NAME_MAX;
-    get_alarm(&at, &m->alarm);
-    m->pledge.founder = zn_field_get(&at);
-    m->pledge.attempt = zn_field_get(&at);
-    memcpy(m->log, at, ZN_NAME_MAX);
-    at += ZN_NAME_MAX;
-    if (configuration_bytes > CONFIGURATION_BYTES_MAX || !is_consistent(m))
-        return zn_fault_corrupt(fault, ZN_MANIFEST_NAME, "its fields contradict each other");
-    if (!is_in_range(m) || !zn_name_is_valid(m->replica) || !zn_name_is_valid(m->log))
-        return zn_fault_invalid(fault, ZN_MANIFEST_NAME, "fields");
-    if (configuration_bytes == 0)
-        return 0;
-
-    struct zn_raft_configuration members;
-    m->origin.members =
-        zn_raft_command_new((struct zmqnet_id){0}, 0, at, (uint32_t)configuration_bytes);
-    if (!m->origin.members)
-        return zn_fault_io(fault, ZN_MANIFEST_NAME, ENOMEM);
-    if (!zn_raft_configuration_decode(m->origin.members, &members))
-        return zn_fault_corrupt(fault, ZN_MANIFEST_NAME, "its configuration is malformed");
-    return 0;
-}
-
-static int read_copy(struct zn_input *input, int copy, struct zn_manifest *m,
-                     struct zn_fault *fault)
-{
-    static const char format_1[] = "zmqnet ordered log, version 1";
-    uint64_t offset = (uint64_t)copy * COPY_BYTES;
-    const uint8_t *data;
-    int rc = zn_input_read(input, offset, ZN_STAMP_BYTES, &data, fault);
-    if (rc == 0 && memcmp(data, format_1, ZN_STAMP_BYTES) == 0)
-        return zn_fault_refused(fault, ZN_MANIFEST_NAME,
-                                "it has storage format 1, of zmqnet 0.1.0: run that version, take "
-                                "a backup with it, and restore the backup into a new directory");
-    if (rc == 0)
-        rc = zn_stamp_check(data, ZN_MAGIC_MANIFEST, ZN_MANIFEST_NAME, fault);
-    if (rc == 0)
-        rc = zn_input_read(input, offset, COPY_BYTES, &data, fault);
-    if (rc == 0)
-        rc = zn_header_check(data, COPY_BYTES, ZN_MAGIC_MANIFEST, ZN_MANIFEST_NAME, fault);
-    if (rc == 0)
-        rc = decode(data, m, fault);
-    return rc;
-}
-
-/* ---- the file ---- */
-
-/* The copy that speaks for the file. */
-static int choose_copy(const struct zn_manifest copies[COPIES],
-                       const struct zn_fault faults[COPIES])
-{
-    for (int i = 0; i < COPIES; i++)
-        if (faults[i].code == ZMQNET_ECONFIG)
-            return i; /* another version has been here */
-    if (faults[0].code == 0 && faults[1].code == 0)
-        return copies[1].sequence > copies[0].sequence;
-    for (int i = 0; i < COPIES; i++)
-        if (faults[i].code == 0)
-            return i;
-    return faults[1].error != 0; /* a copy that could not be read may be sound */
-}
-
-int zn_manifest_read(int dir, struct zn_manifest *manifest, int *other, struct zn_fault *fault)
-{
-    struct zn_manifest copies[COPIES] = {0};
-    struct zn_fault faults[COPIES] = {0};
-    struct zn_input input;
-    *manifest = (struct zn_manifest){0};
-    int rc = zn_input_open(&input, dir, ZN_MANIFEST_NAME, ZN_IO_DIRECT, fault);
-    for (int i = 0; rc == 0 && i < COPIES; i++)
-        read_copy(&input, i, &copies[i], &faults[i]);
-    zn_input_close(&input);
-    if (rc != 0)
-        return rc;
-
-    int chosen = choose_copy(copies, faults);
-    *other = 1 - chosen;
-    zn_raft_command_drop(&copies[*other].origin.members);
-    if (faults[chosen].code != 0) {
-        zn_raft_command_drop(&copies[chosen].origin.members);
-        *fault = faults[chosen];
-        return fault->code;
+        tenants->at = at;
+        tenant = &at[tenants->n++];
     }
-    ZN_SOMETIMES(faults[*other].code == ZMQNET_EPROTO,
-                 "one copy of the manifest is torn or corrupt");
-    ZN_SOMETIMES(faults[*other].code == 0 && copies[0].sequence != copies[1].sequence,
-                 "one copy of the manifest is older");
-    *manifest = copies[chosen];
-    *fault = faults[*other];
-    return 0;
+    *tenant = (struct zn_tenant){.storage_id = storage_id};
+    snprintf(tenant->log, sizeof tenant->log, "%s", log);
+    return true;
 }
 
-int zn_manifest_create(int dir, const struct zn_manifest *manifest, struct zn_fault *fault)
+void zn_tenants_remove(struct zn_tenants *tenants, struct zn_tenant *tenant)
 {
-    assert(is_consistent(manifest));
-    uint8_t *copy = encode(manifest);
-    if (!copy)
-        return zn_fault_io(fault, ZN_MANIFEST_NAME, ENOMEM);
-    int rc = 0;
-    int fd = zn_io_create(dir, ZN_NEW_MANIFEST_NAME);
-    if (fd < 0 || zn_io_write(fd, copy, COPY_BYTES, 0) != 0 ||
-        zn_io_write(fd, copy, COPY_BYTES, COPY_BYTES) != 0 || zn_fs_fdatasync(fd) != 0 ||
-        zn_io_publish(dir, ZN_NEW_MANIFEST_NAME, ZN_MANIFEST_NAME) != 0)
-        rc = zn_fault_io(fault, ZN_MANIFEST_NAME, errno);
-    zn_fs_close(&fd);
-    free(copy);
-    return rc;
+    tenants->n--;
+    memmove(tenant, tenant + 1, (size_t)(tenants->at + tenants->n - tenant) * sizeof *tenant);
 }
 
-/* Returns 0, or -1 with errno. */
-static int overwrite(int fd, const uint8_t *copy, int *other)
+void zn_tenants_free(struct zn_tenants *tenants)
 {
-    assert(*other == 0 || *other == 1);
-    for (int i = 0; i < COPIES; i++) {
-        if (zn_io_write(fd, copy, COPY_BYTES, (uint64_t)*other * COPY_BYTES) != 0 ||
-            zn_fs_fdatasync(fd) != 0)
-            return -1;
-        *other = 1 - *other;
-    }
-    return 0;
-}
-
-int zn_manifest_write(int dir, const struct zn_manifest *manifest, int *other,
-                      struct zn_fault *fault)
-{
-    assert(is_consistent(manifest));
-    uint8_t *copy = encode(manifest);
-    if (!copy)
-        return zn_fault_io(fault, ZN_MANIFEST_NAME, ENOMEM);
-    int rc = 0;
-    int fd = zn_fs_open(dir, ZN_MANIFEST_NAME, O_WRONLY | O_NOFOLLOW | O_NONBLOCK);
-    if (fd < 0 || overwrite(fd, copy, other) != 0)
-        rc = zn_fault_io(fault, ZN_MANIFEST_NAME, errno);
-    zn_fs_close(&fd);
-    free(copy);
-    return rc;
+    free(tenants->at);
+    *tenants = (struct zn_tenants){0};
 }
 
 void zn_manifest_set_checkpoint(struct zn_manifest *manifest,
@@ -298,11 +68,146 @@ void zn_manifest_set_checkpoint(struct zn_manifest *manifest,
         manifest->last_segment = checkpoint->segment;
 }
 
-int zn_manifest_refuse_replica(const struct zn_manifest *manifest, const char *replica,
-                               struct zn_fault *fault)
+/* ---- the fields ---- */
+
+static bool is_consistent(const struct zn_manifest *m)
 {
-    return zn_fault_refused(fault, "",
-                            "the directory belongs to the replica %s: give %s one of its own; only "
-                            "a log's sole member can be renamed",
-                            manifest->replica, replica);
+    const struct zn_checkpoint *c = &m->checkpoint;
+    return m->wal_id != 0 && c->first != 0 && c->first - 1 <= m->last_segment &&
+           m->last_segment - (c->first - 1) <= ZN_WAL_SEGMENTS_MAX && c->segment <= m->last_segment;
+}
+
+static bool encode(const struct zn_manifest *m, const struct zn_tenants *tenants,
+                   struct zn_bytes *fields)
+{
+    assert(is_consistent(m));
+    uint8_t *at = zn_bytes_add(fields, FIELDS_BYTES + tenants->n * TENANT_BYTES);
+    if (!at)
+        return false;
+    zn_field_put(&at, m->wal_id);
+    zn_field_put(&at, m->checkpoint.first);
+    zn_field_put(&at, m->checkpoint.segment);
+    zn_field_put(&at, m->checkpoint.bytes);
+    zn_field_put(&at, m->last_segment);
+    zn_field_put(&at, m->loss);
+    zn_field_put(&at, m->held_segment);
+    for (size_t i = 0; i < tenants->n; i++) {
+        const struct zn_tenant *tenant = &tenants->at[i];
+        zn_field_put(&at, tenant->storage_id);
+        zn_field_put(&at, tenant->wal_first);
+        zn_field_put(&at, tenant->loss);
+        zn_field_put_name(&at, tenant->log);
+    }
+    assert(at == fields->data + fields->n);
+    return true;
+}
+
+/* Of the last one. Every number that grows has room to. */
+static bool is_tenant_valid(const struct zn_tenants *tenants)
+{
+    const struct zn_tenant *tenant = &tenants->at[tenants->n - 1];
+    for (const struct zn_tenant *other = tenants->at; other < tenant; other++)
+        if (other->storage_id == tenant->storage_id || strcmp(other->log, tenant->log) == 0)
+            return false;
+    return tenant->storage_id != 0 && tenant->storage_id <= ZN_RAFT_MEMBER_ID_MAX &&
+           tenant->loss <= ZN_RAFT_MEMBER_ID_MAX && tenant->wal_first <= ZN_FILE_NUMBER_MAX &&
+           zn_name_is_valid(tenant->log);
+}
+
+static int decode(const struct zn_bytes *fields, struct zn_manifest *m, struct zn_tenants *tenants,
+                  struct zn_fault *fault)
+{
+    if (fields->n < FIELDS_BYTES || (fields->n - FIELDS_BYTES) % TENANT_BYTES != 0)
+        return zn_fault_invalid(fault, ZN_MANIFEST_NAME, "length");
+    size_t tenants_n = (fields->n - FIELDS_BYTES) / TENANT_BYTES;
+    const uint8_t *at = fields->data;
+    m->wal_id = zn_field_get(&at);
+    m->checkpoint.first = zn_field_get(&at);
+    m->checkpoint.segment = zn_field_get(&at);
+    m->checkpoint.bytes = zn_field_get(&at);
+    m->last_segment = zn_field_get(&at);
+    m->loss = zn_field_get(&at);
+    m->held_segment = zn_field_get(&at);
+    if (!is_consistent(m))
+        return zn_fault_corrupt(fault, ZN_MANIFEST_NAME, "its fields contradict each other");
+    if (m->wal_id > ZN_RAFT_MEMBER_ID_MAX || m->loss > ZN_RAFT_MEMBER_ID_MAX ||
+        m->last_segment >= ZN_FILE_NUMBER_MAX || tenants_n > ZN_DATADIR_LOGS_MAX)
+        return zn_fault_invalid(fault, ZN_MANIFEST_NAME, "fields");
+
+    tenants->at = calloc(tenants_n + 1, sizeof *tenants->at);
+    if (!tenants->at)
+        return zn_fault_io(fault, ZN_MANIFEST_NAME, ENOMEM);
+    while (tenants->n < tenants_n) {
+        struct zn_tenant *tenant = &tenants->at[tenants->n++];
+        tenant->storage_id = zn_field_get(&at);
+        tenant->wal_first = zn_field_get(&at);
+        tenant->loss = zn_field_get(&at);
+        zn_field_get_name(&at, tenant->log);
+        if (!is_tenant_valid(tenants))
+            return zn_fault_invalid(fault, ZN_MANIFEST_NAME, "table of logs");
+    }
+    return 0;
+}
+
+/* ---- the file ---- */
+
+int zn_manifest_read(int dir, struct zn_mirror *mirror, struct zn_manifest *manifest,
+                     struct zn_tenants *tenants, struct zn_fault *fault)
+{
+    struct zn_bytes fields;
+    *tenants = (struct zn_tenants){0};
+    int rc = zn_mirror_read(dir, &format, mirror, &fields, fault);
+    if (rc == 0)
+        rc = decode(&fields, manifest, tenants, fault);
+    zn_bytes_free(&fields);
+    if (rc != 0) {
+        *manifest = (struct zn_manifest){0};
+        zn_tenants_free(tenants);
+    }
+    return rc;
+}
+
+int zn_manifest_write(int dir, struct zn_mirror *mirror, const struct zn_manifest *manifest,
+                      const struct zn_tenants *tenants, struct zn_fault *fault)
+{
+    struct zn_bytes fields = {0};
+    if (!encode(manifest, tenants, &fields))
+        return zn_fault_io(fault, ZN_MANIFEST_NAME, ENOMEM);
+    int rc = zn_mirror_write(dir, &format, mirror, &fields, fault);
+    zn_bytes_free(&fields);
+    return rc;
+}
+
+int zn_manifest_verify(int dir, struct zn_mirror *mirror, const struct zn_manifest *manifest,
+                       const struct zn_tenants *tenants, struct zn_fault *fault)
+{
+    struct zn_bytes fields = {0};
+    if (!encode(manifest, tenants, &fields))
+        return zn_fault_io(fault, ZN_MANIFEST_NAME, ENOMEM);
+    int rc = zn_mirror_verify(dir, &format, mirror, &fields, fault);
+    zn_bytes_free(&fields);
+    return rc;
+}
+
+int zn_former_manifest_check(int dir, struct zn_fault *fault)
+{
+    static const char format_1[] = "zmqnet ordered log, version 1";
+    struct zn_input input;
+    struct zn_fault found;
+    const uint8_t *stamp;
+    int rc = zn_input_open(&input, dir, ZN_FORMER_MANIFEST_NAME, ZN_IO_CACHED, &found);
+    if (rc == 0)
+        rc = zn_input_read(&input, 0, ZN_STAMP_BYTES, &stamp, &found);
+    if (rc != 0)
+        rc = found.error != 0 ? rc : 0;
+    else if (memcmp(stamp, format_1, ZN_STAMP_BYTES) == 0)
+        rc = zn_fault_refused(&found, ZN_FORMER_MANIFEST_NAME,
+                              "it has storage format 1, of zmqnet 0.1.0: run that version, take "
+                              "a backup with it, and restore the backup into a new directory");
+    else if (zn_stamp_check(stamp, ZN_MAGIC_MANIFEST, input.name, &found) == ZMQNET_ECONFIG)
+        rc = ZMQNET_ECONFIG;
+    zn_input_close(&input);
+    if (rc != 0)
+        *fault = found;
+    return rc;
 }

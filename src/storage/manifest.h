@@ -1,73 +1,67 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * The manifest, in the file `owner`: whose data directory this is, and which files it must have.
+ * The manifest of a data directory: which segments the WAL must have, and which logs it serves.
  * Without it, a file that is gone would look like one that never was.
- *
- * The file has two copies, which are overwritten one after the other, each with a sync. So an
- * update needs no free space, a crash tears one copy at most, and one corrupt copy costs nothing.
- * Nobody acts on an update before both copies have it; so either copy is safe to go on with.
  */
 #ifndef ZN_STORAGE_MANIFEST_H
 #define ZN_STORAGE_MANIFEST_H
 
-#include "base/alarm.h"
 #include "base/limits.h"
-#include "base/pledge.h"
-#include "raft/entry.h"
-#include "storage/fault.h"
+#include "storage/mirror.h"
 
-#define ZN_MANIFEST_COPY_BYTES (32u << 10) /* holds the longest configuration */
-
-/* Which log a data directory belongs to, and how that log began. */
-struct zn_origin {
-    uint64_t log_id;                 /* random; 0: of no log yet */
-    uint64_t backup_id;              /* of the backup with which the log begins; 0: with none */
-    uint64_t backup_index;           /* the last entry of that backup */
-    struct zn_raft_command *members; /* the first configuration, at the founder; else NULL */
-};
+#define ZN_MANIFEST_SLOT_BYTES (128u << 10) /* holds the longest table of logs */
 
 /* How far the WAL is known to reach. It may reach further: an append writes no manifest. */
 struct zn_checkpoint {
-    uint64_t first;   /* recovery begins with this segment; the snapshot covers those before */
+    uint64_t first;   /* recovery begins with this segment; no log needs those before */
     uint64_t segment; /* the last one that is known to have records; 0: none is */
     uint64_t bytes;   /* where the known records of `segment` end */
 };
 
 struct zn_manifest {
-    uint64_t sequence; /* counts updates */
-    char replica[ZN_NAME_MAX + 1];
-    char log[ZN_NAME_MAX + 1]; /* its name; "": it has none */
-    uint64_t storage_id;       /* in every WAL record; also the replica's first member id */
-    uint64_t loss;     /* names the last quarantine, for zn_raft_data_lost(); 0: there was none */
-    bool knows_of_log; /* from a peer, or by a backup: cluster/bootstrap.h, rule 5 */
-    struct zn_pledge pledge; /* rule 8 there */
-    struct zn_origin origin;
-    uint64_t snapshot_index;  /* 0: there is no snapshot */
-    uint64_t snapshot_log_id; /* in its header: after a restore, that of the former log */
+    uint64_t wal_id; /* random; in every segment and batch */
     struct zn_checkpoint checkpoint;
     uint64_t last_segment; /* those from checkpoint.first up to here exist */
-    struct zn_alarm alarm;
+    uint64_t loss;         /* names the last quarantine; 0: there was none */
+    uint64_t held_segment; /* those up to here go into quarantine when they are obsolete */
 };
 
-/* Reads the newest sound copy, bypassing the page cache; the caller drops origin.members. On
- * success *other is the other copy, 0 or 1, and `fault` is what is wrong with that one, or has code
- * 0. */
-int zn_manifest_read(int dir, struct zn_manifest *manifest, int *other, struct zn_fault *fault);
+/* A log of the directory. Records with any other storage id do not count. */
+struct zn_tenant {
+    char log[ZN_NAME_MAX + 1];
+    uint64_t storage_id;
+    /* The WAL no longer answers for its records before this segment. If its metadata still expects
+     * them there, they are lost. */
+    uint64_t wal_first;
+    uint64_t loss; /* the last one that may have cost it records; 0: it needs no quarantine */
+};
+
+/* All zero is empty. */
+struct zn_tenants {
+    struct zn_tenant *at;
+    size_t n; /* ZN_DATADIR_LOGS_MAX at most */
+};
+
+/* NULL: there is none. */
+struct zn_tenant *zn_tenants_find(const struct zn_tenants *tenants, const char *log);
+/* In the place of the one with the same name, if any. Returns false if memory is short. */
+bool zn_tenants_put(struct zn_tenants *tenants, const char *log, uint64_t storage_id);
+void zn_tenants_remove(struct zn_tenants *tenants, struct zn_tenant *tenant);
+void zn_tenants_free(struct zn_tenants *tenants);
 
 /* In memory. `first` never goes back. */
 void zn_manifest_set_checkpoint(struct zn_manifest *manifest,
                                 const struct zn_checkpoint *checkpoint);
 
-/* The fault for a replica that is not the one in the manifest. */
-int zn_manifest_refuse_replica(const struct zn_manifest *manifest, const char *replica,
-                               struct zn_fault *fault);
+/* As their namesakes in storage/mirror.h. The caller frees the tenants that were read. */
+int zn_manifest_read(int dir, struct zn_mirror *mirror, struct zn_manifest *manifest,
+                     struct zn_tenants *tenants, struct zn_fault *fault);
+int zn_manifest_write(int dir, struct zn_mirror *mirror, const struct zn_manifest *manifest,
+                      const struct zn_tenants *tenants, struct zn_fault *fault);
+int zn_manifest_verify(int dir, struct zn_mirror *mirror, const struct zn_manifest *manifest,
+                       const struct zn_tenants *tenants, struct zn_fault *fault);
 
-/* Recreates the file, atomically. */
-int zn_manifest_create(int dir, const struct zn_manifest *manifest, struct zn_fault *fault);
-
-/* Overwrites both copies. *other is the copy that may be torn or old, and so is written first;
- * it is kept up to date. After an error the disk has the old manifest or the new one. */
-int zn_manifest_write(int dir, const struct zn_manifest *manifest, int *other,
-                      struct zn_fault *fault);
+/* Refuses the manifest of an earlier version, under its former name. Any other file passes. */
+int zn_former_manifest_check(int dir, struct zn_fault *fault);
 
 #endif

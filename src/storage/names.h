@@ -1,27 +1,45 @@
 /* SPDX-License-Identifier: MIT */
-/* The names in a data directory that are ours. Storage touches no file of another name. */
+/*
+ * The names that are ours, in a data directory and in the subdirectory of a log. No name is used in
+ * both, so a name tells where its file is. Storage touches no file of another name.
+ */
 #ifndef ZN_STORAGE_NAMES_H
 #define ZN_STORAGE_NAMES_H
 
 #include "storage/fault.h"
 
-#define ZN_MANIFEST_NAME "owner"
+/* In the data directory. A `.new` is unfinished; the first one is made before the directory is
+ * known to be ours. */
+#define ZN_MANIFEST_NAME "MANIFEST"
 #define ZN_LOCK_NAME "lock"
-/* Unfinished files. The first one is made before the directory is known to be ours. */
-#define ZN_NEW_MANIFEST_NAME "owner.zmqnet-new"
-#define ZN_NEW_SEGMENT_NAME "log.new"
+#define ZN_NEW_MANIFEST_NAME "MANIFEST.zmqnet-new"
+#define ZN_NEW_SEGMENT_NAME "wal.new"
+#define ZN_FORMER_MANIFEST_NAME "owner" /* of zmqnet 0.1.0 and 0.2.0 */
+
+/* In a subdirectory. */
+#define ZN_METADATA_NAME "METADATA"
+#define ZN_NEW_METADATA_NAME "METADATA.new"
+#define ZN_NEW_MOVED_NAME "moved.new"
 #define ZN_NEW_SNAPSHOT_NAME "snapshot.new"
 #define ZN_INCOMING_NAME "incoming.new"
 
-#define ZN_DATAFILE_NAME_MAX 64
+#define ZN_DATAFILE_NAME_MAX 80
 
+/* The first six in the order of a scrub. */
 enum zn_datafile_kind {
     ZN_DATAFILE_MANIFEST,
-    ZN_DATAFILE_SNAPSHOT, /* snapshot-INDEX */
-    ZN_DATAFILE_SEGMENT,  /* log-NUMBER */
+    ZN_DATAFILE_SEGMENT, /* wal-NUMBER */
+    ZN_DATAFILE_METADATA,
+    ZN_DATAFILE_SNAPSHOT,     /* snapshot-INDEX */
+    ZN_DATAFILE_MOVED,        /* moved-NUMBER: records that were moved out of the WAL */
+    ZN_DATAFILE_SUBDIRECTORY, /* raft-NAME; raft, for the log without a name */
+    ZN_DATAFILE_REMOVAL,      /* remove-SUBDIRECTORY: the operator's word that a log is to go */
     ZN_DATAFILE_UNFINISHED,
-    ZN_DATAFILE_QUARANTINED, /* quarantine-LOSS-NAME, of a snapshot or a segment */
+    ZN_DATAFILE_QUARANTINED, /* quarantine-LOSS-NAME, of a file with a number */
+    ZN_DATAFILE_FORMER,      /* owner, log-NUMBER and snapshot-INDEX, where 0.2.0 had them */
 };
+
+enum zn_location { ZN_IN_DATADIR, ZN_IN_SUBDIRECTORY };
 
 struct zn_datafile {
     enum zn_datafile_kind kind;
@@ -31,19 +49,30 @@ struct zn_datafile {
 
 struct zn_datafile zn_datafile_segment(uint64_t number);
 struct zn_datafile zn_datafile_snapshot(uint64_t index);
+struct zn_datafile zn_datafile_moved(uint64_t number);
+/* The prefix makes any valid name of a log safe, such as "..". */
+struct zn_datafile zn_datafile_subdirectory(const char *log);
+struct zn_datafile zn_datafile_removal(const char *log);
 struct zn_datafile zn_datafile_quarantined(const struct zn_datafile *file, uint64_t loss);
-/* False: the name is not ours, or is that of the lock. */
-bool zn_datafile_parse(const char *name, struct zn_datafile *file);
+/* Of a subdirectory or a removal: the name of its log. */
+const char *zn_datafile_log(const struct zn_datafile *file);
+/* False: the name is not ours there, or is that of the lock. */
+bool zn_datafile_parse(const char *name, enum zn_location location, struct zn_datafile *file);
 
 /* Our files in a directory, by kind and then by number. */
 struct zn_listing {
+    enum zn_location location;
     struct zn_datafile *files;
     size_t n, max;
     bool is_incomplete; /* out of memory */
 };
 
 /* After an error the listing is empty. */
-int zn_listing_read(struct zn_listing *listing, int dir, struct zn_fault *fault);
+int zn_listing_read(struct zn_listing *listing, int dir, enum zn_location location,
+                    struct zn_fault *fault);
+/* The first one of this kind; or NULL. */
+const struct zn_datafile *zn_listing_find(const struct zn_listing *listing,
+                                          enum zn_datafile_kind kind);
 void zn_listing_free(struct zn_listing *listing);
 
 #endif

@@ -10,82 +10,177 @@
 #include "storage/segment.h"
 #include "storage/snapshot_file.h"
 
-static bool goes_with(const struct zn_datadir *dir, const struct zn_datafile *bad,
-                      const struct zn_datafile *file)
+/* ---- step 2 ---- */
+
+struct quarantine {
+    int dir;
+    enum zn_location location;
+    uint64_t loss;
+    struct zn_datafile bad;
+    const struct zn_manifest *manifest; /* in the data directory */
+    const struct zn_metadata *metadata; /* in a subdirectory */
+};
+
+static bool goes_along(const struct quarantine *q, const struct zn_datafile *file)
 {
-    if (strcmp(file->name, bad->name) == 0)
+    if (strcmp(file->name, q->bad.name) == 0)
         return true;
-    if (bad->kind == ZN_DATAFILE_SEGMENT) {
-        if (file->kind != ZN_DATAFILE_SEGMENT || file->number < bad->number)
+    switch (q->bad.kind) {
+    case ZN_DATAFILE_SEGMENT:
+        if (file->kind != ZN_DATAFILE_SEGMENT || file->number < q->bad.number)
             return false;
-        return file->number <= dir->manifest.last_segment ||
-               zn_segment_is_ours(dir->fd, dir->manifest.storage_id, file);
+        return file->number <= q->manifest->last_segment ||
+               zn_segment_is_ours(q->dir, q->manifest->wal_id, file);
+    case ZN_DATAFILE_MOVED: return file->kind == ZN_DATAFILE_MOVED && file->number > q->bad.number;
+    default:
+        /* Without the snapshot, the files that it has replaced are worth something again. */
+        if (file->kind == ZN_DATAFILE_MOVED)
+            return file->number < q->metadata->moved_first;
+        return file->kind == ZN_DATAFILE_SNAPSHOT && zn_snapshot_is_ours(q->dir, file);
     }
-    /* Without the snapshot, the files that it has replaced are worth something again. */
-    if (file->kind == ZN_DATAFILE_SEGMENT)
-        return file->number > 0 && file->number < dir->manifest.checkpoint.first;
-    return file->kind == ZN_DATAFILE_SNAPSHOT && zn_snapshot_is_ours(dir->fd, file);
 }
 
-static int rename_files(const struct zn_datadir *dir, const struct zn_datafile *bad,
-                        struct zn_fault *fault)
+static int rename_files(const struct quarantine *q, struct zn_fault *fault)
 {
     struct zn_listing listing;
-    int rc = zn_listing_read(&listing, dir->fd, fault);
+    int rc = zn_listing_read(&listing, q->dir, q->location, fault);
     for (size_t i = 0; rc == 0 && i < listing.n; i++) {
         const struct zn_datafile *file = &listing.files[i];
-        if (!goes_with(dir, bad, file))
-            continue;
-        const struct zn_datafile aside = zn_datafile_quarantined(file, dir->manifest.loss);
-        if (zn_fs_rename(dir->fd, file->name, aside.name) != 0)
+        if (goes_along(q, file) &&
+            zn_fs_rename(q->dir, file->name, zn_datafile_quarantined(file, q->loss).name) != 0)
             rc = zn_fault_io(fault, file->name, errno);
     }
     zn_listing_free(&listing);
-    if (rc == 0 && zn_fs_fsync(dir->fd) != 0)
+    if (rc == 0 && zn_fs_fsync(q->dir) != 0)
         return zn_fault_io(fault, "", errno);
     return rc;
 }
 
-int zn_quarantine(struct zn_datadir *dir, const char *name, struct zn_fault *fault)
-{
-    struct zn_datafile bad;
-    bool is_ours = zn_datafile_parse(name, &bad);
-    assert(is_ours && (bad.kind == ZN_DATAFILE_SEGMENT || bad.kind == ZN_DATAFILE_SNAPSHOT));
+/* ---- all steps ---- */
 
-    ZN_SOMETIMES(bad.kind == ZN_DATAFILE_SEGMENT, "a segment is quarantined");
-    ZN_SOMETIMES(bad.kind == ZN_DATAFILE_SNAPSHOT, "a snapshot is quarantined");
-    struct zn_manifest next = dir->manifest;
-    next.loss = zn_datadir_new_id(next.loss > next.storage_id ? next.loss : next.storage_id);
-    int rc = zn_datadir_update(dir, next, fault);
+int zn_quarantine_wal(struct zn_datadir *dir, const char *name, struct zn_fault *fault)
+{
+    struct quarantine q = {.dir = dir->fd, .location = ZN_IN_DATADIR, .manifest = &dir->manifest};
+    bool is_ours = zn_datafile_parse(name, q.location, &q.bad);
+    assert(is_ours && q.bad.kind == ZN_DATAFILE_SEGMENT);
+    assert(q.bad.number >= dir->manifest.checkpoint.first);
+    ZN_SOMETIMES(true, "a segment is quarantined");
+    ZN_SOMETIMES(dir->tenants.n > 1, "a segment of several logs is quarantined");
+
+    int rc = zn_datadir_note_loss(dir, NULL, 0, fault);
+    q.loss = dir->manifest.loss;
     if (rc == 0)
-        rc = rename_files(dir, &bad, fault);
+        rc = rename_files(&q, fault);
     if (rc != 0)
         return rc;
-
-    if (bad.kind == ZN_DATAFILE_SNAPSHOT) {
-        next.snapshot_index = 0;
-    } else {
-        assert(bad.number >= next.checkpoint.first);
-        next.last_segment = bad.number - 1;
-        if (next.checkpoint.segment >= bad.number)
-            next.checkpoint = (struct zn_checkpoint){.first = next.checkpoint.first};
-    }
+    struct zn_manifest next = dir->manifest;
+    next.last_segment = q.bad.number - 1;
+    if (next.checkpoint.segment >= q.bad.number)
+        next.checkpoint = (struct zn_checkpoint){.first = next.checkpoint.first};
     return zn_datadir_update(dir, next, fault);
 }
 
-int zn_quarantine_release(struct zn_datadir *dir, size_t *files_n, struct zn_fault *fault)
+int zn_quarantine_log(struct zn_logdir *log, const char *name, uint64_t first_new,
+                      struct zn_fault *fault)
+{
+    struct quarantine q = {
+        .dir = log->fd, .location = ZN_IN_SUBDIRECTORY, .metadata = &log->metadata};
+    if (!zn_datafile_parse(name, q.location, &q.bad))
+        return zn_logdir_abandon_wal(log, first_new, fault);
+    assert(q.bad.kind == ZN_DATAFILE_SNAPSHOT || q.bad.kind == ZN_DATAFILE_MOVED);
+    ZN_SOMETIMES(q.bad.kind == ZN_DATAFILE_SNAPSHOT, "a snapshot is quarantined");
+    ZN_SOMETIMES(q.bad.kind == ZN_DATAFILE_MOVED, "moved records are quarantined");
+
+    struct zn_metadata next = log->metadata;
+    zn_metadata_note_loss(&next);
+    q.loss = next.loss;
+    int rc = zn_logdir_update(log, next, fault);
+    if (rc == 0 && q.bad.kind == ZN_DATAFILE_MOVED)
+        rc = zn_logdir_abandon_wal(log, first_new, fault);
+    if (rc == 0)
+        rc = rename_files(&q, fault);
+    if (rc != 0)
+        return rc;
+    if (q.bad.kind == ZN_DATAFILE_SNAPSHOT) {
+        next.snapshot_index = 0;
+    } else {
+        assert(next.moved_first <= q.bad.number && q.bad.number < next.moved_end);
+        next.moved_end = q.bad.number;
+    }
+    return zn_logdir_update(log, next, fault);
+}
+
+/* ---- the end ---- */
+
+static bool may_have_files(int dir, enum zn_location location)
 {
     struct zn_listing listing;
-    int rc = zn_listing_read(&listing, dir->fd, fault);
+    struct zn_fault fault;
+    bool may_have = zn_listing_read(&listing, dir, location, &fault) != 0 ||
+                    zn_listing_find(&listing, ZN_DATAFILE_QUARANTINED);
+    zn_listing_free(&listing);
+    return may_have;
+}
+
+static bool is_needed(const struct zn_datadir *dir)
+{
+    for (size_t i = 0; i < dir->tenants.n; i++)
+        if (dir->tenants.at[i].loss != 0)
+            return true;
+    return false;
+}
+
+bool zn_quarantine_exists(struct zn_logdir *log)
+{
+    struct zn_datadir *dir = log->parent;
+    zn_mutex_lock(&dir->mutex);
+    bool exists = zn_tenants_find(&dir->tenants, log->metadata.log)->loss != 0;
+    if (!is_needed(dir))
+        exists = dir->manifest.held_segment != 0 || may_have_files(dir->fd, ZN_IN_DATADIR);
+    zn_mutex_unlock(&dir->mutex);
+    return exists || may_have_files(log->fd, ZN_IN_SUBDIRECTORY);
+}
+
+static int delete_files(int dir, enum zn_location location, size_t *files_n, struct zn_fault *fault)
+{
+    struct zn_listing listing;
+    int rc = zn_listing_read(&listing, dir, location, fault);
     for (size_t i = 0; i < listing.n; i++) {
         const struct zn_datafile *file = &listing.files[i];
         if (file->kind != ZN_DATAFILE_QUARANTINED)
             continue;
-        if (zn_fs_unlink(dir->fd, file->name) == 0)
+        if (zn_fs_unlink(dir, file->name) == 0)
             ++*files_n;
         else
             rc = zn_fault_io(fault, file->name, errno);
     }
     zn_listing_free(&listing);
+    return rc;
+}
+
+static int release_wal(struct zn_datadir *dir, const struct zn_metadata *metadata, size_t *files_n,
+                       struct zn_fault *fault)
+{
+    struct zn_tenant *tenant = zn_tenants_find(&dir->tenants, metadata->log);
+    struct zn_manifest next = dir->manifest;
+    if (tenant->loss == metadata->wal_loss)
+        tenant->loss = 0;
+    ZN_SOMETIMES(is_needed(dir), "a quarantine stays for another log");
+    if (!is_needed(dir))
+        next.held_segment = 0;
+    int rc = zn_datadir_update(dir, next, fault);
+    if (rc == 0 && !is_needed(dir))
+        rc = delete_files(dir->fd, ZN_IN_DATADIR, files_n, fault);
+    zn_datadir_measure(dir);
+    return rc;
+}
+
+int zn_quarantine_release(struct zn_logdir *log, size_t *files_n, struct zn_fault *fault)
+{
+    if (delete_files(log->fd, ZN_IN_SUBDIRECTORY, files_n, fault) != 0)
+        return fault->code;
+    zn_mutex_lock(&log->parent->mutex);
+    int rc = release_wal(log->parent, &log->metadata, files_n, fault);
+    zn_mutex_unlock(&log->parent->mutex);
     return rc;
 }

@@ -3,21 +3,32 @@
  * Sets files aside that recovery cannot use. They may hold the last copy of an entry, so they are
  * renamed and not deleted. In three steps, after each of which the process may crash:
  *
- *   1. The manifest notes a loss. From then on the replica takes a new member id at its start: it
- *      may have forgotten a vote, and must not vote twice.
+ *   1. A loss is noted, for each log that may have had a record there. From then on such a log
+ *      takes a new member id at its start: it may have forgotten a vote, and must not vote twice.
  *   2. The files are renamed. Until step 3, a recovery misses them, and begins at 1 again.
- *   3. The manifest no longer names them.
+ *   3. The manifest, or the metadata, no longer names them.
+ *
+ * If only one log cannot use a segment, the others keep their records there. The manifest then
+ * holds it, and compaction renames it where it would have deleted it.
  */
 #ifndef ZN_STORAGE_QUARANTINE_H
 #define ZN_STORAGE_QUARANTINE_H
 
-#include "storage/datadir.h"
+#include "storage/logdir.h"
 
-/* `name` is the snapshot or the segment at which a recovery has failed. All later segments go with
- * a segment, and all obsolete files with a snapshot. Recover again afterwards. */
-int zn_quarantine(struct zn_datadir *dir, const char *name, struct zn_fault *fault);
+/* `name` is the segment at which zn_wal_scan() has failed. All later ones go with it. Scan again
+ * afterwards. */
+int zn_quarantine_wal(struct zn_datadir *dir, const char *name, struct zn_fault *fault);
+/* `name` is the file at which the recovery of one log has failed. All obsolete files go with a
+ * snapshot. With a file of records go the later ones, and all that the log has in the WAL before
+ * `first_new`. Admit and recover the log again afterwards. */
+int zn_quarantine_log(struct zn_logdir *log, const char *name, uint64_t first_new,
+                      struct zn_fault *fault);
 
-/* Deletes the files in quarantine, and adds their number to *files_n. */
-int zn_quarantine_release(struct zn_datadir *dir, size_t *files_n, struct zn_fault *fault);
+/* Whether there may be anything for the next function. */
+bool zn_quarantine_exists(struct zn_logdir *log);
+/* The log needs no file in quarantine any more. Deletes its own, and those of the WAL unless
+ * another log needs them. Adds their number to *files_n. */
+int zn_quarantine_release(struct zn_logdir *log, size_t *files_n, struct zn_fault *fault);
 
 #endif

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 #include "storage/scrub.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <inttypes.h>
 
@@ -9,30 +10,46 @@
 void zn_scrub_skip(struct zn_scrub *scrub)
 {
     scrub->offset = 0;
-    if (scrub->kind == ZN_DATAFILE_MANIFEST)
-        scrub->kind = ZN_DATAFILE_SNAPSHOT;
-    else if (scrub->kind == ZN_DATAFILE_SNAPSHOT)
-        *scrub = (struct zn_scrub){.kind = ZN_DATAFILE_SEGMENT};
-    else
+    if (scrub->kind == ZN_DATAFILE_SEGMENT || scrub->kind == ZN_DATAFILE_MOVED)
         scrub->number++;
+    else
+        *scrub = (struct zn_scrub){.kind = scrub->kind + 1};
 }
 
-bool zn_scrub_plan(struct zn_scrub *scrub, const struct zn_wal *wal, uint64_t snapshot_index)
+/* end: where its batches end; 0: where the file does. */
+static int scrub_records(struct zn_scrub *scrub, int dir, struct zn_datafile file,
+                         uint64_t owner_id, uint64_t end, struct zn_fault *fault)
+{
+    const struct zn_record_visitor validate = {zn_record_replay, NULL};
+    struct zn_segment_reader reader;
+    int rc = zn_segment_open(&reader, dir, file, owner_id, ZN_IO_DIRECT, fault);
+    if (end == 0)
+        end = reader.segment.capacity;
+    if (scrub->offset > 0)
+        reader.segment.bytes = scrub->offset;
+    if (rc == 0)
+        rc = zn_segment_read_known(&reader, reader.segment.bytes + ZN_SCRUB_STEP_BYTES, end,
+                                   &validate, fault);
+    if (rc == 0)
+        scrub->offset = reader.segment.bytes;
+    if (rc == 0 && scrub->offset >= end)
+        zn_scrub_skip(scrub);
+    zn_segment_close(&reader);
+    return rc;
+}
+
+/* ---- the WAL ---- */
+
+bool zn_scrub_plan_wal(struct zn_scrub *scrub, const struct zn_wal *wal)
 {
     if (scrub->kind == ZN_DATAFILE_MANIFEST)
         return true;
-    if (scrub->kind == ZN_DATAFILE_SNAPSHOT) {
-        /* A newer snapshot is read from the same offset on, or a busy log would see no end. */
-        scrub->number = snapshot_index;
-        if (snapshot_index > 0)
-            return true;
-        zn_scrub_skip(scrub);
-    }
+    assert(scrub->kind == ZN_DATAFILE_SEGMENT);
     if (scrub->last_segment == 0)
         scrub->last_segment = wal->current.segment.number + 1;
     if (!zn_wal_segment_from(wal, scrub->number, &scrub->segment) ||
         scrub->segment.number > scrub->last_segment) {
-        *scrub = (struct zn_scrub){0};
+        *scrub = ZN_SCRUB_OF_LOG;
         return false;
     }
     if (scrub->number != scrub->segment.number)
@@ -41,84 +58,80 @@ bool zn_scrub_plan(struct zn_scrub *scrub, const struct zn_wal *wal, uint64_t sn
     return true;
 }
 
-static int scrub_manifest(struct zn_datadir *dir, struct zn_fault *fault)
+int zn_scrub_wal_step(struct zn_scrub *scrub, struct zn_datadir *dir, struct zn_fault *fault)
 {
-    struct zn_manifest found;
-    int other;
-    if (dir->is_unsure)
-        return 0; /* a failed write may have torn a copy; the next checkpoint writes both */
-    int rc = zn_manifest_read(dir->fd, &found, &other, fault);
-    zn_raft_command_drop(&found.origin.members);
-    if (rc != 0)
-        return rc;
-    dir->other_copy = other;
-    if (found.storage_id != dir->manifest.storage_id || found.sequence != dir->manifest.sequence)
-        return zn_fault_corrupt(fault, ZN_MANIFEST_NAME, "it is not what was written last");
-    return fault->code;
-}
-
-/* This reads more than a step, so it is done once: afterwards the checksums vouch for it. */
-static int validate_once(struct zn_datadir *dir, struct zn_snapshot_reader *reader,
-                         struct zn_fault *fault)
-{
-    if (reader->header.last_checksum == dir->trusted_snapshot)
-        return 0;
-    int rc = zn_snapshot_validate(reader, fault);
+    if (scrub->kind == ZN_DATAFILE_SEGMENT)
+        return scrub_records(scrub, dir->fd, zn_datafile_segment(scrub->number), dir->wal_id,
+                             scrub->segment.bytes, fault);
+    int rc = zn_manifest_verify(dir->fd, &dir->mirror, &dir->manifest, &dir->tenants, fault);
     if (rc == 0)
-        dir->trusted_snapshot = reader->header.last_checksum;
+        zn_scrub_skip(scrub);
     return rc;
 }
 
-static int scrub_snapshot(struct zn_scrub *scrub, struct zn_datadir *dir, bool *is_done,
-                          struct zn_fault *fault)
+/* ---- a log ---- */
+
+/* This reads more than a step, so it is done once: afterwards the checksums vouch for it. */
+static int validate_once(struct zn_logdir *log, struct zn_snapshot_reader *reader,
+                         struct zn_fault *fault)
+{
+    if (reader->header.last_checksum == log->trusted_snapshot)
+        return 0;
+    int rc = zn_snapshot_validate(reader, fault);
+    if (rc == 0)
+        log->trusted_snapshot = reader->header.last_checksum;
+    return rc;
+}
+
+/* A newer snapshot is read from the same offset on, or a busy log would see no end. */
+static int scrub_snapshot(struct zn_scrub *scrub, struct zn_logdir *log, struct zn_fault *fault)
 {
     struct zn_snapshot_reader reader;
     size_t bytes = ZN_SCRUB_STEP_BYTES;
     const uint8_t *data;
-    int rc = zn_snapshot_open(&reader, dir->fd, zn_datafile_snapshot(scrub->number), ZN_IO_DIRECT,
-                              fault);
-    if (rc == 0 && scrub->number == dir->manifest.snapshot_index)
-        rc = zn_snapshot_check_log(&reader, &dir->manifest, fault);
+    int rc = zn_snapshot_open(&reader, log->fd, zn_datafile_snapshot(log->metadata.snapshot_index),
+                              ZN_IO_DIRECT, fault);
     if (rc == 0)
-        rc = validate_once(dir, &reader, fault);
+        rc = zn_snapshot_check_log(&reader, &log->metadata, fault);
+    if (rc == 0)
+        rc = validate_once(log, &reader, fault);
     if (rc == 0)
         rc = zn_snapshot_read_chunk(&reader, scrub->offset, &bytes, &data, fault);
     if (rc == 0)
         scrub->offset += bytes;
-    *is_done = scrub->offset >= reader.header.of.bytes;
+    if (rc == 0 && scrub->offset >= reader.header.of.bytes)
+        zn_scrub_skip(scrub);
     zn_snapshot_close(&reader);
     return rc;
 }
 
-static int scrub_segment(struct zn_scrub *scrub, int dir, bool *is_done, struct zn_fault *fault)
+/* Moves on to a file that the metadata names, or to the end. */
+static void plan_log(struct zn_scrub *scrub, const struct zn_metadata *metadata)
 {
-    const struct zn_segment *known = &scrub->segment;
-    struct zn_segment_reader reader;
-    int rc = zn_segment_open(&reader, dir, known->storage_id, known->number, ZN_IO_DIRECT, fault);
-    if (scrub->offset > 0)
-        reader.segment.bytes = scrub->offset;
-    if (rc == 0)
-        rc = zn_segment_read_known(&reader, reader.segment.bytes + ZN_SCRUB_STEP_BYTES,
-                                   known->bytes, NULL, fault);
-    if (rc == 0)
-        scrub->offset = reader.segment.bytes;
-    *is_done = scrub->offset >= known->bytes;
-    zn_segment_close(&reader);
-    return rc;
+    if (scrub->kind == ZN_DATAFILE_SNAPSHOT && metadata->snapshot_index == 0)
+        zn_scrub_skip(scrub);
+    if (scrub->kind == ZN_DATAFILE_MOVED && scrub->number < metadata->moved_first)
+        *scrub = (struct zn_scrub){.kind = ZN_DATAFILE_MOVED, .number = metadata->moved_first};
+    if (scrub->kind == ZN_DATAFILE_MOVED && scrub->number >= metadata->moved_end)
+        *scrub = (struct zn_scrub){.kind = ZN_DATAFILE_SUBDIRECTORY};
 }
 
-int zn_scrub_step(struct zn_scrub *scrub, struct zn_datadir *dir, struct zn_fault *fault)
+int zn_scrub_log_step(struct zn_scrub *scrub, struct zn_logdir *log, struct zn_fault *fault)
 {
-    bool is_done = true;
-    int rc;
-    if (scrub->kind == ZN_DATAFILE_MANIFEST)
-        rc = scrub_manifest(dir, fault);
-    else if (scrub->kind == ZN_DATAFILE_SNAPSHOT)
-        rc = scrub_snapshot(scrub, dir, &is_done, fault);
-    else
-        rc = scrub_segment(scrub, dir->fd, &is_done, fault);
-    if (rc == 0 && is_done)
-        zn_scrub_skip(scrub);
+    const struct zn_metadata *metadata = &log->metadata;
+    int rc = 0;
+    plan_log(scrub, metadata);
+    if (scrub->kind == ZN_DATAFILE_METADATA) {
+        rc = zn_metadata_verify(log->fd, &log->mirror, metadata, fault);
+        if (rc == 0)
+            zn_scrub_skip(scrub);
+    } else if (scrub->kind == ZN_DATAFILE_SNAPSHOT) {
+        rc = scrub_snapshot(scrub, log, fault);
+    } else if (scrub->kind == ZN_DATAFILE_MOVED) {
+        rc = scrub_records(scrub, log->fd, zn_datafile_moved(scrub->number), metadata->storage_id,
+                           0, fault);
+    }
+    plan_log(scrub, metadata);
     return rc;
 }
 
@@ -139,11 +152,9 @@ bool zn_scrub_take_turn(struct zn_scrub_schedule *schedule, const struct zn_scru
 
 /* ---- the light scrub ---- */
 
-void zn_light_scrub_plan(struct zn_light_scrub *light, const struct zn_wal *wal,
-                         uint64_t snapshot_index)
+void zn_light_scrub_plan(struct zn_light_scrub *light, const struct zn_wal *wal)
 {
-    *light =
-        (struct zn_light_scrub){.snapshot_index = snapshot_index, .lock_mtime = light->lock_mtime};
+    *light = (struct zn_light_scrub){.lock_mtime = light->lock_mtime};
     struct zn_segment oldest;
     if (!zn_wal_segment_from(wal, wal->retired + 1, &oldest))
         return;
@@ -158,11 +169,11 @@ void zn_light_scrub_plan(struct zn_light_scrub *light, const struct zn_wal *wal,
 }
 
 /* `inode` 0: any. */
-static int check_attributes(const struct zn_datadir *dir, const char *name, uint64_t bytes_min,
-                            ino_t inode, struct zn_fault *fault)
+static int check_attributes(int dir, const char *name, uint64_t bytes_min, ino_t inode,
+                            struct zn_fault *fault)
 {
     struct stat found;
-    if (zn_fs_lstat(dir->fd, name, &found) != 0)
+    if (zn_fs_lstat(dir, name, &found) != 0)
         return errno == ENOENT ? zn_fault_corrupt(fault, name, "the file is missing") : 0;
     if (inode != 0 && found.st_ino != inode)
         return zn_fault_corrupt(fault, name, "another file has taken its place");
@@ -182,24 +193,39 @@ static void check_lock(struct zn_light_scrub *light, const struct zn_datadir *di
     light->lock_mtime = lock.st_mtim;
 }
 
-int zn_light_scrub_run(struct zn_light_scrub *light, const struct zn_datadir *dir,
+int zn_light_scrub_wal(struct zn_light_scrub *light, const struct zn_datadir *dir,
                        struct zn_fault *fault)
 {
     check_lock(light, dir);
     int rc = 0;
-    if (!dir->is_unsure)
-        rc = check_attributes(dir, ZN_MANIFEST_NAME, 2 * ZN_MANIFEST_COPY_BYTES, 0, fault);
+    if (!dir->mirror.is_unsure)
+        rc = check_attributes(dir->fd, ZN_MANIFEST_NAME, 2 * ZN_MANIFEST_SLOT_BYTES, 0, fault);
     /* The newest first, since its repair also replaces all before it. */
     for (size_t i = 0; rc == 0 && i < light->open_n; i++) {
         const struct zn_open_segment *open = &light->open[i];
-        rc = check_attributes(dir, zn_datafile_segment(open->segment.number).name,
+        rc = check_attributes(dir->fd, zn_datafile_segment(open->segment.number).name,
                               open->segment.capacity, open->inode, fault);
     }
     for (uint64_t end = light->closed_end; rc == 0 && end > light->closed_first; end--)
-        rc = check_attributes(dir, zn_datafile_segment(end - 1).name,
+        rc = check_attributes(dir->fd, zn_datafile_segment(end - 1).name,
                               ZN_SEGMENT_HEADER_BYTES + ZN_BLOCK_BYTES, 0, fault);
-    if (rc == 0 && light->snapshot_index != 0)
-        rc = check_attributes(dir, zn_datafile_snapshot(light->snapshot_index).name,
+    return rc;
+}
+
+int zn_light_scrub_log(const struct zn_logdir *log, uint64_t bad_moved, struct zn_fault *fault)
+{
+    const struct zn_metadata *metadata = &log->metadata;
+    int rc = 0;
+    if (!log->mirror.is_unsure && zn_logdir_is_displaced(log))
+        return zn_fault_corrupt(fault, ZN_METADATA_NAME, "its subdirectory is missing or replaced");
+    if (!log->mirror.is_unsure)
+        rc = check_attributes(log->fd, ZN_METADATA_NAME, 2 * ZN_METADATA_SLOT_BYTES, 0, fault);
+    for (uint64_t n = metadata->moved_end - 1;
+         rc == 0 && n >= metadata->moved_first && n > bad_moved; n--)
+        rc = check_attributes(log->fd, zn_datafile_moved(n).name,
+                              ZN_SEGMENT_HEADER_BYTES + ZN_BLOCK_BYTES, 0, fault);
+    if (rc == 0 && metadata->snapshot_index != 0)
+        rc = check_attributes(log->fd, zn_datafile_snapshot(metadata->snapshot_index).name,
                               ZN_SNAPSHOT_HEADER_BYTES, 0, fault);
     return rc;
 }

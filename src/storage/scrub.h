@@ -1,35 +1,39 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * Scrubbing: a pass rereads the manifest, the snapshot and the WAL, bypassing the page cache, in
- * short steps. Without it, faults would pile up unseen until all replicas restart together.
+ * Scrubbing: a pass rereads the manifest, the WAL and the files of each log, bypassing the page
+ * cache, in short steps. Without it, faults would pile up until all replicas restart together.
  *
  * Disks decay slowly, and I/O may be rationed, so there is one pass a day. But a file that somebody
  * removes must not go on taking records for so long. A light scrub (the term is Ceph's) looks at
  * attributes instead of contents, and so can run every few seconds.
  *
- * The loop plans a step, and the thread that also deletes and recycles files runs it, in the order
- * of its jobs. So a step never meets a file that is going away, nor bytes that are being written.
+ * The loop plans a step, and the thread that also deletes or recycles that file runs it, in the
+ * order of its jobs. So a step meets no file that is going away, and no bytes being written.
  */
 #ifndef ZN_STORAGE_SCRUB_H
 #define ZN_STORAGE_SCRUB_H
 
 #include "storage/wal.h"
 
-#define ZN_SCRUB_STEP_BYTES (256u << 10) /* or one longer record */
+#define ZN_SCRUB_STEP_BYTES (256u << 10) /* or one longer batch */
 
 /* All zero: at the beginning of a pass. */
 struct zn_scrub {
-    enum zn_datafile_kind kind; /* MANIFEST, SNAPSHOT, SEGMENT, in this order */
-    uint64_t number;            /* of the file */
-    uint64_t offset;            /* in it */
-    struct zn_segment segment;  /* as far as it is durable */
-    uint64_t last_segment;      /* of this pass, which ends however fast the WAL grows */
+    /* MANIFEST, SEGMENT; then of each log METADATA, SNAPSHOT, MOVED; SUBDIRECTORY: it is done. */
+    enum zn_datafile_kind kind;
+    uint64_t number;           /* of the file */
+    uint64_t offset;           /* in it */
+    struct zn_segment segment; /* as far as it is durable */
+    uint64_t last_segment;     /* of this pass, which ends however fast the WAL grows */
 };
 
-/* Moves on to a file that still exists. False: the pass is over, and the next one can begin. */
-bool zn_scrub_plan(struct zn_scrub *scrub, const struct zn_wal *wal, uint64_t snapshot_index);
-/* Verifies the next bytes. After an error the same step is due again. */
-int zn_scrub_step(struct zn_scrub *scrub, struct zn_datadir *dir, struct zn_fault *fault);
+#define ZN_SCRUB_OF_LOG ((struct zn_scrub){.kind = ZN_DATAFILE_METADATA})
+
+/* Moves on to a file that still exists. False: the WAL is done, and the logs are next. */
+bool zn_scrub_plan_wal(struct zn_scrub *scrub, const struct zn_wal *wal);
+/* Both verify the next bytes. After an error the same step is due again. */
+int zn_scrub_wal_step(struct zn_scrub *scrub, struct zn_datadir *dir, struct zn_fault *fault);
+int zn_scrub_log_step(struct zn_scrub *scrub, struct zn_logdir *log, struct zn_fault *fault);
 /* Leaves out the rest of the file. */
 void zn_scrub_skip(struct zn_scrub *scrub);
 
@@ -54,7 +58,6 @@ static inline void zn_scrub_request(struct zn_scrub_schedule *schedule)
 
 /* All zero before the first one. */
 struct zn_light_scrub {
-    uint64_t snapshot_index;           /* 0: none */
     uint64_t closed_first, closed_end; /* numbers of segments */
     struct zn_open_segment open[2];    /* the newest first; the descriptors stay the loop's */
     size_t open_n;
@@ -62,11 +65,12 @@ struct zn_light_scrub {
     bool is_lock_touched; /* since the last one: that is how an operator asks for a pass */
 };
 
-void zn_light_scrub_plan(struct zn_light_scrub *light, const struct zn_wal *wal,
-                         uint64_t snapshot_index);
-/* Finds a file that was removed or emptied, or replaced while it takes records. Returns 0 or
- * ZMQNET_EPROTO: I/O errors are left to those who read and write. */
-int zn_light_scrub_run(struct zn_light_scrub *light, const struct zn_datadir *dir,
+void zn_light_scrub_plan(struct zn_light_scrub *light, const struct zn_wal *wal);
+/* Both find a file that was removed or emptied, or replaced while it takes records. They return 0
+ * or ZMQNET_EPROTO: I/O errors are left to those who read and write. */
+int zn_light_scrub_wal(struct zn_light_scrub *light, const struct zn_datadir *dir,
                        struct zn_fault *fault);
+/* bad_moved: the files of moved records up to this number are known to be bad. */
+int zn_light_scrub_log(const struct zn_logdir *log, uint64_t bad_moved, struct zn_fault *fault);
 
 #endif

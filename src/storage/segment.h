@@ -1,11 +1,14 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * One file of the WAL: a header block, then records, each in blocks of its own
- * (docs/internals/storage.md).
+ * A file of records: a segment of the WAL, or what was moved out of it for one log
+ * (docs/internals/storage.md). Behind a header block come batches, each in blocks of its own:
  *
- * A record names its data directory, its segment and its offset. So no old or misdirected bytes
- * pass for a record, and a segment can be recycled without being cleared. Each record is durable
- * before the next one is written, so only the last one of the WAL can be torn.
+ *     | header | record of one log | record of another | ... | padding |
+ *
+ * A batch is one write. It names its file and its offset, and the checksum of each record covers
+ * these, too. So no old or misdirected bytes pass for either, a segment can be recycled without
+ * being cleared, and a record can be verified without its neighbours. Each batch is durable before
+ * the next one is written, so only the last one of the WAL can be torn.
  */
 #ifndef ZN_STORAGE_SEGMENT_H
 #define ZN_STORAGE_SEGMENT_H
@@ -16,83 +19,115 @@
 #include "storage/names.h"
 
 #define ZN_SEGMENT_HEADER_BYTES ZN_BLOCK_BYTES
-#define ZN_RECORD_HEADER_BYTES 56u
+#define ZN_BATCH_HEADER_BYTES 56u
+#define ZN_RECORD_HEADER_BYTES 24u
 
 struct zn_segment {
-    uint64_t storage_id, number;
+    uint64_t owner_id; /* that of the WAL; for moved records, the storage id of their log */
+    uint64_t number;
     uint64_t capacity; /* the length of the file, which never changes */
-    uint64_t bytes;    /* where its records end */
-    /* The lowest index that a record replaces, and the one after the highest entry.
-     * UINT64_MAX and 0: there is no record. */
-    uint64_t first, end;
+    uint64_t bytes;    /* where its batches end */
 };
 
-struct zn_segment zn_segment_empty(uint64_t storage_id, uint64_t number, uint64_t capacity);
+static inline struct zn_segment zn_segment_empty(uint64_t owner_id, uint64_t number,
+                                                 uint64_t capacity)
+{
+    return (struct zn_segment){owner_id, number, capacity, ZN_SEGMENT_HEADER_BYTES};
+}
 
 static inline bool zn_segment_has_records(const struct zn_segment *segment)
 {
     return segment->bytes > ZN_SEGMENT_HEADER_BYTES;
 }
 
-/* ---- writing: no I/O ---- */
-
-void zn_segment_encode_header(const struct zn_segment *segment,
-                              uint8_t header[ZN_SEGMENT_HEADER_BYTES]);
-
-/* A struct zn_raft_record on its way to the disk. All zero: none. */
-struct zn_record {
-    struct zn_bytes bytes;
-    uint64_t first, end; /* as in struct zn_segment */
+/* Where a record is in its file, with its header. */
+struct zn_extent {
+    uint32_t offset, bytes;
 };
 
-/* Uses the memory of the last record. Returns 0 or ZMQNET_ENOMEM. */
-int zn_record_encode(struct zn_record *record, const struct zn_raft_record *contents);
-/* Completes the record as the next one of this segment, and pads it to whole blocks.
- * previous_bytes: where the records of the segment before end; 0: there is none. */
-void zn_record_seal(struct zn_record *record, const struct zn_segment *segment,
-                    uint64_t previous_bytes);
-/* The record is durable. */
-void zn_segment_add(struct zn_segment *segment, const struct zn_record *record);
+/* A struct zn_raft_record, still encoded. */
+struct zn_record {
+    uint64_t storage_id; /* of its log */
+    uint64_t first, end; /* the lowest index that it replaces, and the one after its last entry */
+    struct zn_reader body;
+    struct zn_extent extent;
+    uint32_t charged_bytes; /* with its share of the batch's header and padding */
+};
 
-/* ---- reading ---- */
+/* Gets each record, in order. Both `take` return 0, ZMQNET_ENOMEM or ZMQNET_EPROTO (invalid). */
+struct zn_record_visitor {
+    int (*take)(const struct zn_record *record, void *arg);
+    void *arg;
+};
 
-/* Gets each record, in order. `take` returns 0, ZMQNET_ENOMEM or ZMQNET_EPROTO (invalid). */
 struct zn_replay {
     int (*take)(const struct zn_raft_record *record, void *arg);
     void *arg;
 };
 
+/* A `take` that decodes and validates, for the struct zn_replay that is its `arg`; or for none. */
+int zn_record_replay(const struct zn_record *record, void *replay);
+
+/* ---- writing: no I/O ---- */
+
+void zn_segment_encode_header(const struct zn_segment *segment,
+                              uint8_t header[ZN_SEGMENT_HEADER_BYTES]);
+
+/* Records on their way to the disk. All zero is empty. */
+struct zn_batch {
+    struct zn_bytes bytes;
+    uint32_t records_n;
+};
+
+/* Both return 0, or ZMQNET_ENOMEM with the batch unchanged. */
+int zn_batch_add(struct zn_batch *batch, uint64_t storage_id, const struct zn_raft_record *record);
+int zn_batch_add_copy(struct zn_batch *batch, const struct zn_record *record);
+/* Completes the batch as the next one of this segment, and pads it to whole blocks.
+ * previous_bytes: where the batches of the segment before end; 0: there is none. */
+void zn_batch_seal(struct zn_batch *batch, const struct zn_segment *segment,
+                   uint64_t previous_bytes);
+/* The batch is written: hands over its records, adds it to the segment, and empties it. Returns
+ * what the visitor has. */
+int zn_batch_written(struct zn_batch *batch, struct zn_segment *segment,
+                     const struct zn_record_visitor *visitor);
+
+/* ---- reading ---- */
+
 struct zn_segment_reader {
     struct zn_datafile file;
     struct zn_input input;
     struct zn_segment segment; /* as far as it is read */
-    uint64_t last_offset;      /* of the last record that was read */
-    bool is_torn;              /* a record begins at segment.bytes, and is not whole */
+    uint64_t last_offset;      /* of the last batch that was read */
+    bool is_torn;              /* a batch begins at segment.bytes, and is not whole */
 };
 
 /* Both check the header. The second one takes any segment, under any name, which it keeps.
  * zn_segment_close() in any case. */
-int zn_segment_open(struct zn_segment_reader *reader, int dir, uint64_t storage_id, uint64_t number,
-                    enum zn_io_mode mode, struct zn_fault *fault);
+int zn_segment_open(struct zn_segment_reader *reader, int dir, struct zn_datafile file,
+                    uint64_t owner_id, enum zn_io_mode mode, struct zn_fault *fault);
 int zn_segment_open_path(struct zn_segment_reader *reader, const char *path,
                          struct zn_fault *fault);
 void zn_segment_close(struct zn_segment_reader *reader);
-/* Whether a file is a segment of this data directory, as far as its header can be read. */
-bool zn_segment_is_ours(int dir, uint64_t storage_id, const struct zn_datafile *file);
+/* Whether a file is a segment of this WAL, as far as its header can be read. */
+bool zn_segment_is_ours(int dir, uint64_t wal_id, const struct zn_datafile *file);
 
-/* Reads the records that begin before `until`, of those that are known to end at `end`, and no
- * byte after `end`. replay NULL: only verifies and validates them. */
+/* Reads extents[0], and no block without one of the `n` records. These ascend. */
+int zn_segment_read_record(struct zn_segment_reader *reader, const struct zn_extent *extents,
+                           size_t n, const struct zn_record_visitor *visitor,
+                           struct zn_fault *fault);
+/* Reads the batches that begin before `until`, of those that are known to end at `end`, and no
+ * byte after `end`. visitor NULL: only verifies them. */
 int zn_segment_read_known(struct zn_segment_reader *reader, uint64_t until, uint64_t end,
-                          const struct zn_replay *replay, struct zn_fault *fault);
-/* Reads the remaining records, where nobody knows their end. */
-int zn_segment_read_tail(struct zn_segment_reader *reader, const struct zn_replay *replay,
+                          const struct zn_record_visitor *visitor, struct zn_fault *fault);
+/* Reads the remaining batches, where nobody knows their end. */
+int zn_segment_read_tail(struct zn_segment_reader *reader, const struct zn_record_visitor *visitor,
                          struct zn_fault *fault);
-/* After corruption, for `inspect`: reads whichever later records are still whole. */
-void zn_segment_salvage(struct zn_segment_reader *reader, const struct zn_replay *replay);
-/* Reads all records, and checks them against what the manifest and the next segment know of their
- * end. A fault may be that of the next segment. */
+/* After corruption, for `inspect`: reads whichever later batches are still whole. */
+void zn_segment_salvage(struct zn_segment_reader *reader, const struct zn_record_visitor *visitor);
+/* Reads all batches of a WAL segment, and checks them against what the manifest and the next
+ * segment know of their end. A fault may be that of the next segment. */
 int zn_segment_read_all(struct zn_segment_reader *reader, int dir,
-                        const struct zn_checkpoint *checkpoint, const struct zn_replay *replay,
-                        struct zn_fault *fault);
+                        const struct zn_checkpoint *checkpoint,
+                        const struct zn_record_visitor *visitor, struct zn_fault *fault);
 
 #endif

@@ -15,22 +15,22 @@ static const struct zn_datafile own = {ZN_DATAFILE_UNFINISHED, 0, ZN_NEW_SNAPSHO
 static const struct zn_datafile incoming = {ZN_DATAFILE_UNFINISHED, 0, ZN_INCOMING_NAME};
 
 int zn_snapshot_check_log(const struct zn_snapshot_reader *reader,
-                          const struct zn_manifest *manifest, struct zn_fault *fault)
+                          const struct zn_metadata *metadata, struct zn_fault *fault)
 {
     uint64_t log_id = reader->header.log_id;
-    if (log_id == manifest->origin.log_id || log_id == manifest->snapshot_log_id)
+    if (log_id == metadata->origin.log_id || log_id == metadata->snapshot_log_id)
         return 0;
     return zn_fault_corrupt(fault, reader->file.name, "it belongs to the log %016" PRIx64, log_id);
 }
 
 int zn_snapshot_recover(struct zn_snapshot_reader *reader, int dir,
-                        const struct zn_manifest *manifest, struct zn_fault *fault)
+                        const struct zn_metadata *metadata, struct zn_fault *fault)
 {
-    assert(manifest->snapshot_index > 0);
-    const struct zn_datafile file = zn_datafile_snapshot(manifest->snapshot_index);
+    assert(metadata->snapshot_index > 0);
+    const struct zn_datafile file = zn_datafile_snapshot(metadata->snapshot_index);
     int rc = zn_snapshot_open(reader, dir, file, ZN_IO_CACHED, fault);
     if (rc == 0)
-        rc = zn_snapshot_check_log(reader, manifest, fault);
+        rc = zn_snapshot_check_log(reader, metadata, fault);
     if (rc == 0)
         rc = zn_snapshot_verify(reader, fault);
     if (rc == 0)
@@ -38,15 +38,15 @@ int zn_snapshot_recover(struct zn_snapshot_reader *reader, int dir,
     return rc;
 }
 
-/* ---- from an unfinished file to the manifest ---- */
+/* ---- from an unfinished file to the metadata ---- */
 
 /* Makes an unfinished file durable, if it is this snapshot, and reads its header. */
-static int sync_unfinished(const struct zn_datadir *dir, const struct zn_datafile *file,
+static int sync_unfinished(const struct zn_logdir *log, const struct zn_datafile *file,
                            const struct zn_raft_snapshot *expected,
                            struct zn_snapshot_header *header, struct zn_fault *fault)
 {
     struct zn_snapshot_reader reader;
-    int rc = zn_snapshot_open(&reader, dir->fd, *file, ZN_IO_CACHED, fault);
+    int rc = zn_snapshot_open(&reader, log->fd, *file, ZN_IO_CACHED, fault);
     *header = reader.header;
     zn_snapshot_close(&reader);
     if (rc != 0)
@@ -58,7 +58,7 @@ static int sync_unfinished(const struct zn_datadir *dir, const struct zn_datafil
      * gone. */
     uint8_t data[ZN_SNAPSHOT_HEADER_BYTES];
     zn_snapshot_header_encode(header, data);
-    int fd = zn_fs_open(dir->fd, file->name, O_WRONLY | O_NOFOLLOW);
+    int fd = zn_fs_open(log->fd, file->name, O_WRONLY | O_NOFOLLOW);
     if (fd < 0 || zn_io_write(fd, data, sizeof data, 0) != 0 || zn_fs_fdatasync(fd) != 0)
         rc = zn_fault_io(fault, file->name, errno);
     zn_fs_close(&fd);
@@ -66,26 +66,26 @@ static int sync_unfinished(const struct zn_datadir *dir, const struct zn_datafil
 }
 
 /* Only the copy of a backup has the id of another log, and that has no members: write_copy(). */
-static bool is_of_this_log(const struct zn_datadir *dir, const struct zn_snapshot_reader *reader)
+static bool is_of_this_log(const struct zn_logdir *log, const struct zn_snapshot_reader *reader)
 {
     struct zn_raft_configuration conf;
     zn_raft_configuration_decode(reader->members, &conf);
-    return reader->header.log_id == dir->manifest.origin.log_id || conf.n == 0;
+    return reader->header.log_id == log->metadata.origin.log_id || conf.n == 0;
 }
 
 /* Verifies what the disk has of a file that is synced, and not what the page cache has. Sets
  * *configuration to a reference, unless that is NULL. */
-static int read_back(const struct zn_datadir *dir, const struct zn_datafile *file,
+static int read_back(const struct zn_logdir *log, const struct zn_datafile *file,
                      struct zn_raft_command **configuration, struct zn_fault *fault)
 {
     struct zn_snapshot_reader reader;
-    int rc = zn_snapshot_open(&reader, dir->fd, *file, ZN_IO_DIRECT, fault);
+    int rc = zn_snapshot_open(&reader, log->fd, *file, ZN_IO_DIRECT, fault);
     reader.input.ahead_bytes = ZN_SNAPSHOT_SYNC_BYTES;
     if (rc == 0)
         rc = zn_snapshot_verify(&reader, fault);
     if (rc == 0)
         rc = zn_snapshot_validate(&reader, fault);
-    if (rc == 0 && !is_of_this_log(dir, &reader))
+    if (rc == 0 && !is_of_this_log(log, &reader))
         rc = zn_fault_invalid(fault, file->name, "log id");
     if (rc == 0 && configuration)
         *configuration = zn_raft_command_ref(reader.members);
@@ -93,119 +93,119 @@ static int read_back(const struct zn_datadir *dir, const struct zn_datafile *fil
     return rc;
 }
 
-static int rename_to(const struct zn_datadir *dir, const struct zn_datafile *file, uint64_t index,
+static int rename_to(const struct zn_logdir *log, const struct zn_datafile *file, uint64_t index,
                      struct zn_fault *fault)
 {
     const struct zn_datafile target = zn_datafile_snapshot(index);
-    if (zn_io_publish(dir->fd, file->name, target.name) != 0)
+    if (zn_io_publish(log->fd, file->name, target.name) != 0)
         return zn_fault_io(fault, target.name, errno);
     return 0;
 }
 
-/* Gives the file its name, and updates the manifest to `next` with this snapshot. */
-static int commit(struct zn_datadir *dir, const struct zn_datafile *file,
-                  const struct zn_snapshot_header *header, struct zn_manifest next,
+/* Gives the file its name, and updates the metadata to `next` with this snapshot. */
+static int commit(struct zn_logdir *log, const struct zn_datafile *file,
+                  const struct zn_snapshot_header *header, struct zn_metadata next,
                   struct zn_fault *fault)
 {
-    int rc = rename_to(dir, file, header->of.index, fault);
+    int rc = rename_to(log, file, header->of.index, fault);
     ZN_SOMETIMES(header->of.index < next.snapshot_index,
                  "a leader's snapshot overtakes the replica's own");
     /* A later snapshot of the leader may have overtaken the replica's own. */
     if (rc != 0 || header->of.index < next.snapshot_index)
         return rc;
-    dir->trusted_snapshot = header->last_checksum;
+    log->trusted_snapshot = header->last_checksum;
     next.snapshot_index = header->of.index;
     next.snapshot_log_id = header->log_id;
-    return zn_datadir_update(dir, next, fault);
+    return zn_logdir_update(log, next, fault);
 }
 
 /* ---- the replica's own ---- */
 
-static int publish(struct zn_datadir *dir, enum zn_snapshot_purpose purpose,
+static int publish(struct zn_logdir *log, enum zn_snapshot_purpose purpose,
                    struct zn_raft_snapshot *snapshot, struct zn_fault *fault)
 {
     struct zn_snapshot_header header;
-    int rc = sync_unfinished(dir, &own, snapshot, &header, fault);
+    int rc = sync_unfinished(log, &own, snapshot, &header, fault);
     if (rc == ZMQNET_EPROTO)
         return zn_fault_refused(
             fault, "", "the state is not saved: `save`, `save_begin` or `sync` has failed");
     if (rc == 0 && purpose == ZN_SNAPSHOT_FOR_REPAIR)
-        rc = read_back(dir, &own, NULL, fault);
+        rc = read_back(log, &own, NULL, fault);
     if (rc != 0)
         return rc;
     *snapshot = header.of;
     if (purpose == ZN_SNAPSHOT_FOR_BACKUP)
-        return rename_to(dir, &own, 0, fault);
-    return commit(dir, &own, &header, dir->manifest, fault);
+        return rename_to(log, &own, 0, fault);
+    return commit(log, &own, &header, log->metadata, fault);
 }
 
-int zn_snapshot_publish(struct zn_datadir *dir, enum zn_snapshot_purpose purpose, int error,
+int zn_snapshot_publish(struct zn_logdir *log, enum zn_snapshot_purpose purpose, int error,
                         struct zn_raft_snapshot *snapshot, struct zn_fault *fault)
 {
     int rc;
     if (error != 0)
         rc = zn_fault_io(fault, own.name, error);
     else
-        rc = publish(dir, purpose, snapshot, fault);
+        rc = publish(log, purpose, snapshot, fault);
     if (rc != 0)
-        zn_fs_unlink(dir->fd, own.name);
+        zn_fs_unlink(log->fd, own.name);
     return rc;
 }
 
 /* ---- from the leader ---- */
 
-void zn_snapshot_receive(struct zn_datadir *dir, uint64_t offset, const void *chunk, size_t bytes)
+void zn_snapshot_receive(struct zn_logdir *log, uint64_t offset, const void *chunk, size_t bytes)
 {
     int fd;
     if (offset == 0)
-        fd = zn_io_create(dir->fd, incoming.name);
-    else if (dir->incoming_error == 0)
-        fd = zn_fs_open(dir->fd, incoming.name, O_WRONLY | O_NOFOLLOW);
+        fd = zn_io_create(log->fd, incoming.name);
+    else if (log->incoming_error == 0)
+        fd = zn_fs_open(log->fd, incoming.name, O_WRONLY | O_NOFOLLOW);
     else
         return;
     bool syncs = (offset + bytes) / ZN_SNAPSHOT_SYNC_BYTES > offset / ZN_SNAPSHOT_SYNC_BYTES;
-    dir->incoming_error = 0;
+    log->incoming_error = 0;
     if (fd < 0 || zn_io_write(fd, chunk, bytes, offset) != 0 ||
         (syncs && zn_fs_fdatasync(fd) != 0)) {
-        dir->incoming_error = errno;
-        zn_fs_unlink(dir->fd, incoming.name);
+        log->incoming_error = errno;
+        zn_fs_unlink(log->fd, incoming.name);
     }
     zn_fs_close(&fd);
 }
 
-int zn_snapshot_install(struct zn_datadir *dir, const struct zn_raft_snapshot *snapshot,
+int zn_snapshot_install(struct zn_logdir *log, const struct zn_raft_snapshot *snapshot,
                         struct zn_raft_command **configuration, struct zn_fault *fault)
 {
     struct zn_snapshot_header header;
-    if (dir->incoming_error != 0)
-        return zn_fault_io(fault, incoming.name, dir->incoming_error);
-    int rc = sync_unfinished(dir, &incoming, snapshot, &header, fault);
+    if (log->incoming_error != 0)
+        return zn_fault_io(fault, incoming.name, log->incoming_error);
+    int rc = sync_unfinished(log, &incoming, snapshot, &header, fault);
     if (rc == 0)
-        rc = read_back(dir, &incoming, configuration, fault);
+        rc = read_back(log, &incoming, configuration, fault);
     if (rc == 0)
-        rc = commit(dir, &incoming, &header, dir->manifest, fault);
+        rc = commit(log, &incoming, &header, log->metadata, fault);
     if (rc != 0)
-        zn_fs_unlink(dir->fd, incoming.name);
+        zn_fs_unlink(log->fd, incoming.name);
     return rc;
 }
 
-struct zn_raft_partial_snapshot zn_snapshot_resume(struct zn_datadir *dir)
+struct zn_raft_partial_snapshot zn_snapshot_resume(struct zn_logdir *log)
 {
     struct zn_raft_partial_snapshot partial = {0};
     struct zn_snapshot_header header = {0};
     struct zn_input input;
     struct zn_fault fault;
     const uint8_t *data;
-    int rc = zn_input_open(&input, dir->fd, incoming.name, ZN_IO_CACHED, &fault);
+    int rc = zn_input_open(&input, log->fd, incoming.name, ZN_IO_CACHED, &fault);
     if (rc == 0)
         rc = zn_input_read(&input, 0, ZN_SNAPSHOT_HEADER_BYTES, &data, &fault);
     if (rc == 0)
         rc = zn_snapshot_header_decode(data, ZN_SNAPSHOT_HEADER_BYTES, &header, incoming.name,
                                        &fault);
-    if (rc == 0 && header.of.index > dir->manifest.snapshot_index && input.bytes < header.of.bytes)
+    if (rc == 0 && header.of.index > log->metadata.snapshot_index && input.bytes < header.of.bytes)
         partial = (struct zn_raft_partial_snapshot){header.of, input.bytes};
     else if (input.fd >= 0 && (rc == 0 || rc == ZMQNET_EPROTO))
-        zn_fs_unlink(dir->fd, incoming.name);
+        zn_fs_unlink(log->fd, incoming.name);
     zn_input_close(&input);
     ZN_SOMETIMES(partial.received_bytes > 0, "a start finds a part of a snapshot");
     return partial;
@@ -225,11 +225,11 @@ static int copy_stream(FILE *to, void *from)
 /* Writes the contents of the backup as the unfinished snapshot, in the present format, and with an
  * configuration that has only the program: the members of the former log, their ids and their keys
  * have no say in the new one. */
-static int write_copy(const struct zn_datadir *dir, struct zn_snapshot_reader *backup,
+static int write_copy(const struct zn_logdir *log, struct zn_snapshot_reader *backup,
                       const struct zn_raft_command *no_members, struct zn_fault *fault)
 {
     struct zn_snapshot_writer writer;
-    int rc = zn_snapshot_writer_open(&writer, dir->fd, fault);
+    int rc = zn_snapshot_writer_open(&writer, log->fd, fault);
     if (rc != 0)
         return rc;
     const struct zn_snapshot_contents contents = {.index = backup->header.of.index,
@@ -249,7 +249,7 @@ static int write_copy(const struct zn_datadir *dir, struct zn_snapshot_reader *b
     return error == 0 ? 0 : zn_fault_io(fault, own.name, error);
 }
 
-static int copy_backup(const struct zn_datadir *dir, struct zn_snapshot_reader *backup,
+static int copy_backup(const struct zn_logdir *log, struct zn_snapshot_reader *backup,
                        struct zn_fault *fault)
 {
     const struct zn_raft_configuration conf = {
@@ -258,7 +258,7 @@ static int copy_backup(const struct zn_datadir *dir, struct zn_snapshot_reader *
     struct zn_raft_command *no_members = zn_raft_configuration_encode(&conf);
     if (!no_members)
         return zn_fault_io(fault, own.name, ENOMEM);
-    int rc = write_copy(dir, backup, no_members, fault);
+    int rc = write_copy(log, backup, no_members, fault);
     zn_raft_command_drop(&no_members);
     return rc;
 }
@@ -296,9 +296,9 @@ static int check_backup(struct zn_snapshot_reader *backup, const char *path,
     return 0;
 }
 
-int zn_snapshot_undo_restore(struct zn_datadir *dir, struct zn_fault *fault)
+int zn_snapshot_undo_restore(struct zn_logdir *log, struct zn_fault *fault)
 {
-    struct zn_manifest next = dir->manifest;
+    struct zn_metadata next = log->metadata;
     assert(next.origin.log_id == 0);
     if (next.snapshot_index == 0)
         return 0;
@@ -306,45 +306,46 @@ int zn_snapshot_undo_restore(struct zn_datadir *dir, struct zn_fault *fault)
     next.origin = (struct zn_origin){0};
     next.snapshot_index = 0;
     next.snapshot_log_id = 0;
-    int rc = zn_datadir_update(dir, next, fault);
+    int rc = zn_logdir_update(log, next, fault);
     if (rc == 0)
-        zn_fs_unlink(dir->fd, file.name);
+        zn_fs_unlink(log->fd, file.name);
     return rc;
 }
 
 /* The storage id stays: the first configuration may have it from an earlier start. */
-static int restore(struct zn_datadir *dir, struct zn_snapshot_reader *backup, const char *path,
+static int restore(struct zn_logdir *log, struct zn_snapshot_reader *backup, const char *path,
                    const struct zn_restorer *restorer, struct zn_fault *fault)
 {
     struct zn_snapshot_header header;
     /* First, so that what an interruption leaves does not pass for a new directory. */
-    int rc = zn_datadir_set_knows_of_log(dir, fault);
+    struct zn_metadata next = log->metadata;
+    next.knows_of_log = true;
+    int rc = zn_logdir_update(log, next, fault);
     if (rc == 0)
         rc = check_backup(backup, path, restorer, fault);
     snprintf(backup->label.log, sizeof backup->label.log, "%s", restorer->log); /* of the copy */
     if (rc == 0)
-        rc = copy_backup(dir, backup, fault);
+        rc = copy_backup(log, backup, fault);
     if (rc == 0)
-        rc = sync_unfinished(dir, &own, &backup->header.of, &header, fault);
-    /* The backup of an earlier start leaves the manifest first: its file may have the same name. */
-    if (rc == 0 && dir->manifest.origin.backup_id != backup->id)
-        rc = zn_snapshot_undo_restore(dir, fault);
+        rc = sync_unfinished(log, &own, &backup->header.of, &header, fault);
+    /* The backup of an earlier start leaves the metadata first: its file may have the same name. */
+    if (rc == 0 && log->metadata.origin.backup_id != backup->id)
+        rc = zn_snapshot_undo_restore(log, fault);
 
-    struct zn_manifest next = dir->manifest;
+    next = log->metadata;
     next.origin.backup_id = backup->id;
     next.origin.backup_index = backup->header.of.index;
     if (rc == 0)
-        rc = commit(dir, &own, &header, next, fault);
+        rc = commit(log, &own, &header, next, fault);
     if (rc != 0)
-        zn_fs_unlink(dir->fd, own.name);
+        zn_fs_unlink(log->fd, own.name);
     return rc;
 }
 
-int zn_snapshot_restore(struct zn_datadir *dir, const char *path,
-                        const struct zn_restorer *restorer, bool *is_format_1,
-                        struct zn_fault *fault)
+int zn_snapshot_restore(struct zn_logdir *log, const char *path, const struct zn_restorer *restorer,
+                        bool *is_format_1, struct zn_fault *fault)
 {
-    const struct zn_manifest *manifest = &dir->manifest;
+    const struct zn_metadata *metadata = &log->metadata;
     struct zn_snapshot_reader backup;
     char distrust[ZN_FILE_FAULT_MAX];
     *is_format_1 = false;
@@ -352,14 +353,16 @@ int zn_snapshot_restore(struct zn_datadir *dir, const char *path,
     if (rc == 0 && zn_file_fault(&backup.input.attributes, path, ZN_FILE_SETTINGS, distrust) &&
         !zn_volume_has_path(path, backup.input.fd))
         rc = zn_fault_refused(fault, path, "%s", distrust);
-    if (rc == 0 && manifest->origin.log_id == 0 && manifest->last_segment == 0) {
+    if (rc == 0 && metadata->origin.log_id == 0) {
         *is_format_1 = backup.is_format_1;
-        rc = restore(dir, &backup, path, restorer, fault);
-    } else if (rc == 0 && manifest->origin.backup_id != backup.id) {
+        rc = restore(log, &backup, path, restorer, fault);
+    } else if (rc == 0 && metadata->origin.backup_id != backup.id) {
         rc = zn_fault_refused(
             fault, "",
-            "the directory has a log already, which has not begun with this "
-            "backup: start without the option `restore`, or keep the directory and name a new one");
+            "the directory has a log already, which has not begun with this backup: start without "
+            "the option `restore`; or keep a copy of the directory, and remove the log by making "
+            "the file %s in it",
+            zn_datafile_removal(metadata->log).name);
     }
     zn_snapshot_close(&backup);
     return rc;

@@ -1,22 +1,22 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * The snapshots of a data directory. One that is taken, received or restored goes the same way: it
- * is written under another name, synced, renamed, and entered into the manifest. Only then may
+ * The snapshots of a log. One that is taken, received or restored goes the same way: it
+ * is written under another name, synced, renamed, and entered into the metadata. Only then may
  * anything rely on it. A file whose write or sync has failed is never synced again, but deleted.
  */
 #ifndef ZN_STORAGE_SNAPSHOTS_H
 #define ZN_STORAGE_SNAPSHOTS_H
 
-#include "storage/datadir.h"
+#include "storage/logdir.h"
 #include "storage/snapshot_file.h"
 
-/* Opens the snapshot that the manifest names, verifies and validates it, and begins its payload.
+/* Opens the snapshot that the metadata names, verifies and validates it, and begins its payload.
  * zn_snapshot_close() in any case. */
 int zn_snapshot_recover(struct zn_snapshot_reader *reader, int dir,
-                        const struct zn_manifest *manifest, struct zn_fault *fault);
-/* A part of that: the snapshot that the manifest names has to be of its log. */
+                        const struct zn_metadata *metadata, struct zn_fault *fault);
+/* A part of that: the snapshot that the metadata names has to be of its log. */
 int zn_snapshot_check_log(const struct zn_snapshot_reader *reader,
-                          const struct zn_manifest *manifest, struct zn_fault *fault);
+                          const struct zn_metadata *metadata, struct zn_fault *fault);
 
 /* ---- the replica's own ---- */
 
@@ -28,20 +28,20 @@ enum zn_snapshot_purpose {
 
 /* After zn_snapshot_write(), whose result is `error`, or 0 if nobody knows. Sets
  * snapshot->bytes. */
-int zn_snapshot_publish(struct zn_datadir *dir, enum zn_snapshot_purpose purpose, int error,
+int zn_snapshot_publish(struct zn_logdir *log, enum zn_snapshot_purpose purpose, int error,
                         struct zn_raft_snapshot *snapshot, struct zn_fault *fault);
 
 /* ---- from the leader (InstallSnapshot) ---- */
 
 /* Chunks come in order, and offset 0 starts over. zn_snapshot_install() reports any failure. */
-void zn_snapshot_receive(struct zn_datadir *dir, uint64_t offset, const void *chunk, size_t bytes);
+void zn_snapshot_receive(struct zn_logdir *log, uint64_t offset, const void *chunk, size_t bytes);
 /* Verifies and validates the file before it gets its name. A bad one is deleted.
  * May set *configuration, unless that is NULL, to a reference that the caller drops. */
-int zn_snapshot_install(struct zn_datadir *dir, const struct zn_raft_snapshot *snapshot,
+int zn_snapshot_install(struct zn_logdir *log, const struct zn_raft_snapshot *snapshot,
                         struct zn_raft_command **configuration, struct zn_fault *fault);
 /* What an earlier process has received; all zero: nothing of use, and then the file is deleted.
  * After a power loss there may be holes, which zn_snapshot_install() finds. */
-struct zn_raft_partial_snapshot zn_snapshot_resume(struct zn_datadir *dir);
+struct zn_raft_partial_snapshot zn_snapshot_resume(struct zn_logdir *log);
 
 /* ---- from a backup ---- */
 
@@ -52,12 +52,11 @@ struct zn_restorer {
     const struct zn_program *program;
 };
 
-/* Makes the backup the snapshot of a directory that belongs to no log yet. Does nothing if the log
- * has begun with this backup. Sets *is_format_1 if it has restored a backup of zmqnet 0.1.0. */
-int zn_snapshot_restore(struct zn_datadir *dir, const char *path,
-                        const struct zn_restorer *restorer, bool *is_format_1,
-                        struct zn_fault *fault);
-/* Takes the backup, if any, out of a directory that belongs to no log yet. */
-int zn_snapshot_undo_restore(struct zn_datadir *dir, struct zn_fault *fault);
+/* Makes the backup the snapshot of a subdirectory that belongs to no log yet. Does nothing if the
+ * log has begun with this backup. Sets *is_format_1 if it has restored one of zmqnet 0.1.0. */
+int zn_snapshot_restore(struct zn_logdir *log, const char *path, const struct zn_restorer *restorer,
+                        bool *is_format_1, struct zn_fault *fault);
+/* Takes the backup, if any, out of a subdirectory that belongs to no log yet. */
+int zn_snapshot_undo_restore(struct zn_logdir *log, struct zn_fault *fault);
 
 #endif

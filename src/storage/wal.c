@@ -3,7 +3,7 @@
 
 #include <assert.h>
 #include <errno.h>
-#include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -12,7 +12,7 @@
 #include "storage/header.h"
 
 /* After a start each segment is twice as long as the one before, up to a fraction of the disk. Only
- * a segment for one long record is longer. */
+ * a segment for one long batch is longer. */
 #define CAPACITY_MIN (256u << 10)
 #define CAPACITY_MAX (16u << 20)
 #define SEGMENTS_PER_DISK 16
@@ -21,6 +21,12 @@
 #define ZEROS_BYTES_MIN (256u << 10)
 #define ZEROS_BYTES_MAX (4u << 20)
 #define SMALL_DISK_RECYCLABLE_MAX 4
+/* A move has to free so many times what it writes for logs that run. Less would move the records of
+ * a busy log just before its snapshot covers them. */
+#define MOVE_FACTOR 2
+/* What a WAL of several logs leaves free: a segment goes only after their records have moved. */
+#define RESERVE_SEGMENTS 2
+#define SHARE_UNIT 1024 /* a whole segment */
 
 /* ---- the sequence of segments ---- */
 
@@ -28,7 +34,7 @@
 static const struct zn_segment *segment_at(const struct zn_wal *wal, size_t i)
 {
     assert(i <= wal->closed_n);
-    return i < wal->closed_n ? &wal->closed[i] : &wal->current.segment;
+    return i < wal->closed_n ? &wal->closed[i].segment : &wal->current.segment;
 }
 
 /* The number that the segment at this position has, or will have in an empty WAL. */
@@ -46,7 +52,7 @@ static bool reserve(struct zn_wal *wal)
     if (wal->closed_n < wal->closed_max)
         return true;
     size_t max = 2 * wal->closed_max + 16;
-    struct zn_segment *closed = realloc(wal->closed, max * sizeof *closed);
+    struct zn_closed_segment *closed = realloc(wal->closed, max * sizeof *closed);
     if (!closed)
         return false;
     wal->closed = closed;
@@ -61,7 +67,7 @@ static void advance(struct zn_wal *wal, struct zn_open_segment next)
     if (wal->current.segment.capacity > 0) {
         assert(zn_segment_has_records(&wal->current.segment));
         assert(wal->closed_n < wal->closed_max);
-        wal->closed[wal->closed_n++] = wal->current.segment;
+        wal->closed[wal->closed_n++] = (struct zn_closed_segment){.segment = wal->current.segment};
     }
     wal->current = next;
 }
@@ -82,20 +88,16 @@ static uint64_t capacity_from(const struct zn_wal *wal, size_t first)
 {
     uint64_t bytes = 0;
     for (size_t i = first; i < wal->closed_n; i++)
-        bytes += wal->closed[i].capacity;
+        bytes += wal->closed[i].segment.capacity;
     return bytes;
 }
 
-/* The lowest index that a record replaces in the segments after this number. */
-static uint64_t first_index_after(const struct zn_wal *wal, uint64_t number)
+/* NULL: it is the current one. */
+static struct zn_closed_segment *find_closed(const struct zn_wal *wal, uint64_t number)
 {
-    uint64_t first = UINT64_MAX;
-    for (size_t i = 0; i <= wal->closed_n; i++) {
-        const struct zn_segment *segment = segment_at(wal, i);
-        if (segment->number > number && segment->first < first)
-            first = segment->first;
-    }
-    return first;
+    uint64_t oldest = number_at(wal, 0);
+    assert(oldest + wal->recyclable_n <= number && number <= wal->current.segment.number);
+    return number - oldest < wal->closed_n ? &wal->closed[number - oldest] : NULL;
 }
 
 struct zn_checkpoint zn_wal_checkpoint(const struct zn_wal *wal)
@@ -103,12 +105,67 @@ struct zn_checkpoint zn_wal_checkpoint(const struct zn_wal *wal)
     struct zn_checkpoint checkpoint = {.first = number_at(wal, wal->covered_n)};
     const struct zn_segment *last = &wal->current.segment;
     if (!zn_segment_has_records(last) && wal->closed_n > 0)
-        last = &wal->closed[wal->closed_n - 1];
+        last = segment_at(wal, wal->closed_n - 1);
     if (zn_segment_has_records(last)) {
         checkpoint.segment = last->number;
         checkpoint.bytes = last->bytes;
     }
     return checkpoint;
+}
+
+/* ---- the index ---- */
+
+static int compare_logs(const void *left, const void *right)
+{
+    const struct zn_indexed_log *a = left, *b = right;
+    return (a->storage_id > b->storage_id) - (a->storage_id < b->storage_id);
+}
+
+struct zn_indexed_log *zn_wal_index_find(const struct zn_wal_index *index, uint64_t storage_id)
+{
+    const struct zn_indexed_log key = {.storage_id = storage_id};
+    return index->n > 0 ? bsearch(&key, index->logs, index->n, sizeof key, compare_logs) : NULL;
+}
+
+void zn_wal_index_free(struct zn_wal_index *index)
+{
+    for (size_t i = 0; i < index->n; i++)
+        zn_history_free(&index->logs[i].history);
+    free(index->logs);
+    *index = (struct zn_wal_index){0};
+}
+
+static bool begin_index(struct zn_wal_index *index, const struct zn_tenants *tenants)
+{
+    zn_wal_index_free(index);
+    index->logs = calloc(tenants->n + 1, sizeof *index->logs);
+    if (!index->logs)
+        return false;
+    for (; index->n < tenants->n; index->n++) {
+        index->logs[index->n].storage_id = tenants->at[index->n].storage_id;
+        index->logs[index->n].wal_first = tenants->at[index->n].wal_first;
+    }
+    qsort(index->logs, index->n, sizeof *index->logs, compare_logs);
+    return true;
+}
+
+struct indexing {
+    struct zn_wal_index *index;
+    uint64_t segment;
+};
+
+/* A log that is restored or begun anew has another storage id, so its old records end here. */
+static int index_record(const struct zn_record *record, void *arg)
+{
+    const struct indexing *indexing = arg;
+    struct zn_indexed_log *log = zn_wal_index_find(indexing->index, record->storage_id);
+    ZN_SOMETIMES(!log, "a start finds a record of a former log");
+    if (!log || indexing->segment < log->wal_first)
+        return 0;
+    if (!zn_history_reserve(&log->history))
+        return ZMQNET_ENOMEM;
+    zn_history_add(&log->history, ZN_DATAFILE_SEGMENT, indexing->segment, record);
+    return 0;
 }
 
 /* ---- WAL recovery ---- */
@@ -136,10 +193,10 @@ static int add_recovered(struct zn_wal *wal, const struct zn_segment_reader *rea
 static int check_end(const struct zn_datadir *dir, uint64_t number, struct zn_fault *fault)
 {
     struct zn_listing listing;
-    int rc = zn_listing_read(&listing, dir->fd, fault);
+    int rc = zn_listing_read(&listing, dir->fd, ZN_IN_DATADIR, fault);
     for (size_t i = 0; rc == 0 && i < listing.n; i++) {
         const struct zn_datafile *file = &listing.files[i];
-        if (file->number > number && zn_segment_is_ours(dir->fd, dir->manifest.storage_id, file))
+        if (file->number > number && zn_segment_is_ours(dir->fd, dir->wal_id, file))
             rc = zn_fault_corrupt(fault, zn_datafile_segment(number).name,
                                   "it is missing or has no valid header, though %s is there",
                                   file->name);
@@ -148,53 +205,61 @@ static int check_end(const struct zn_datadir *dir, uint64_t number, struct zn_fa
     return rc;
 }
 
-/* Sets *last_offset to where the last record begins. */
-static int replay_segments(struct zn_wal *wal, const struct zn_datadir *dir,
-                           const struct zn_replay *replay, uint64_t *last_offset,
-                           struct zn_fault *fault)
+int zn_wal_scan(struct zn_wal *wal, struct zn_wal_index *index, const struct zn_datadir *dir,
+                struct zn_fault *fault)
 {
     const struct zn_manifest *manifest = &dir->manifest;
+    zn_wal_close(wal);
+    wal->id = dir->wal_id;
+    wal->current.segment = zn_segment_empty(wal->id, manifest->checkpoint.first - 1, 0);
+    wal->free_bytes = zn_datadir_free_bytes(dir);
+    if (!begin_index(index, &dir->tenants))
+        return zn_fault_io(fault, "", ENOMEM);
+
     int rc = 0;
     for (uint64_t number = manifest->checkpoint.first; rc == 0; number++) {
         struct zn_segment_reader reader;
         ZN_SOMETIMES(number > manifest->last_segment + 1,
                      "a start finds a segment that the manifest does not name");
-        rc = zn_segment_open(&reader, dir->fd, wal->storage_id, number, ZN_IO_CACHED, fault);
+        rc = zn_segment_open(&reader, dir->fd, zn_datafile_segment(number), wal->id, ZN_IO_CACHED,
+                             fault);
         /* The manifest says what must exist. Segments of ours that follow count, too. */
         if (rc == ZMQNET_EPROTO && number > manifest->last_segment) {
             zn_segment_close(&reader);
+            wal->first_new = wal->current.segment.number + 1;
             return check_end(dir, number, fault);
         }
+        const struct zn_record_visitor visitor = {index_record, &(struct indexing){index, number}};
         if (rc == 0)
-            rc = zn_segment_read_all(&reader, dir->fd, &manifest->checkpoint, replay, fault);
+            rc = zn_segment_read_all(&reader, dir->fd, &manifest->checkpoint, &visitor, fault);
         if (rc == 0)
             rc = add_recovered(wal, &reader, fault);
         if (zn_segment_has_records(&reader.segment))
-            *last_offset = reader.last_offset;
+            wal->last_offset = reader.last_offset;
         zn_segment_close(&reader);
     }
     return rc;
 }
 
-/* The last process may have been killed before its last record was durable, or that write may
- * have failed. A sync would not do: after a failure Linux takes the pages for clean. */
-static int rewrite_last_record(const struct zn_datadir *dir, const struct zn_segment *segment,
-                               uint64_t offset, struct zn_fault *fault)
+/* The last process may have been killed before its last batch was durable, or that write may have
+ * failed. A sync would not do: after a failure Linux takes the pages for clean. */
+static int rewrite_last_batch(const struct zn_datadir *dir, const struct zn_segment *segment,
+                              uint64_t offset, struct zn_fault *fault)
 {
     struct zn_segment_reader reader;
-    const uint8_t *record;
+    const uint8_t *batch;
     size_t bytes = (size_t)(segment->bytes - offset);
-    int rc = zn_segment_open(&reader, dir->fd, segment->storage_id, segment->number, ZN_IO_CACHED,
-                             fault);
+    int rc = zn_segment_open(&reader, dir->fd, zn_datafile_segment(segment->number),
+                             segment->owner_id, ZN_IO_CACHED, fault);
     if (rc == 0)
-        rc = zn_input_read(&reader.input, offset, bytes, &record, fault);
-    if (rc == 0) { /* verifies the window, which has the whole record and so stays in place */
+        rc = zn_input_read(&reader.input, offset, bytes, &batch, fault);
+    if (rc == 0) { /* verifies the window, which has the whole batch and so stays in place */
         reader.segment.bytes = offset;
         rc = zn_segment_read_known(&reader, segment->bytes, segment->bytes, NULL, fault);
     }
     if (rc == 0) {
         int fd = zn_fs_open(dir->fd, reader.file.name, O_WRONLY | O_NOFOLLOW);
-        if (fd < 0 || zn_io_write(fd, record, bytes, offset) != 0 || zn_fs_fdatasync(fd) != 0)
+        if (fd < 0 || zn_io_write(fd, batch, bytes, offset) != 0 || zn_fs_fdatasync(fd) != 0)
             rc = zn_fault_io(fault, reader.file.name, errno);
         zn_fs_close(&fd);
     }
@@ -202,36 +267,33 @@ static int rewrite_last_record(const struct zn_datadir *dir, const struct zn_seg
     return rc;
 }
 
-int zn_wal_recover(struct zn_wal *wal, struct zn_datadir *dir, const struct zn_replay *replay,
-                   struct zn_fault *fault)
+int zn_wal_settle(const struct zn_wal *wal, struct zn_datadir *dir, struct zn_fault *fault)
 {
     const struct zn_checkpoint known = dir->manifest.checkpoint;
-    zn_wal_close(wal);
-    wal->storage_id = dir->manifest.storage_id;
-    wal->current.segment = zn_segment_empty(wal->storage_id, known.first - 1, 0);
-    wal->free_bytes = zn_datadir_free_bytes(dir);
-
-    uint64_t last_offset = 0;
-    int rc = replay_segments(wal, dir, replay, &last_offset, fault);
-    if (rc != 0)
-        return rc;
-    uint64_t first_index = first_index_after(wal, 0);
-    if (first_index != UINT64_MAX && first_index > dir->manifest.snapshot_index + 1)
-        return zn_fault_corrupt(fault, zn_datafile_segment(known.first).name,
-                                "no snapshot has the entries before %" PRIu64, first_index);
-
     const struct zn_checkpoint found = zn_wal_checkpoint(wal);
-    if (found.segment != 0 && (found.segment != known.segment || found.bytes != known.bytes))
-        rc = rewrite_last_record(dir, &wal->current.segment, last_offset, fault);
-    if (rc != 0)
-        return rc;
+    assert(wal->current.fd < 0 && wal->first_new != 0);
+    if (zn_logdir_note_newer(dir, wal->first_new, fault) != 0)
+        return fault->code;
+    if (found.segment != 0 && (found.segment != known.segment || found.bytes != known.bytes) &&
+        rewrite_last_batch(dir, &wal->current.segment, wal->last_offset, fault) != 0)
+        return fault->code;
+
     /* What the last process has preallocated is neither used nor scrubbed, so it need not last. */
     struct zn_manifest next = dir->manifest;
     next.checkpoint = found;
     next.last_segment = wal->current.segment.number;
-    if (next.last_segment < dir->manifest.last_segment)
-        return zn_datadir_update(dir, next, fault);
-    return zn_datadir_checkpoint(dir, &found, fault);
+    /* After a quarantine, numbers are used again. Nothing said of them is about the new ones. */
+    if (next.held_segment > next.last_segment)
+        next.held_segment = next.last_segment;
+    for (size_t i = 0; i < dir->tenants.n; i++)
+        if (dir->tenants.at[i].wal_first > wal->first_new)
+            dir->tenants.at[i].wal_first = wal->first_new;
+    int rc = zn_datadir_update(dir, next, fault);
+    if (rc == 0) {
+        zn_fs_unlink(dir->fd, ZN_NEW_SEGMENT_NAME);
+        zn_fs_unlink(dir->fd, ZN_NEW_MANIFEST_NAME);
+    }
+    return rc;
 }
 
 int zn_wal_finish(const struct zn_wal *wal, struct zn_datadir *dir, struct zn_fault *fault)
@@ -269,15 +331,15 @@ void zn_wal_close(struct zn_wal *wal)
 static bool accepts(const struct zn_wal *wal, const struct zn_open_segment *open, uint64_t bytes)
 {
     const struct zn_segment *segment = &open->segment;
-    /* Even a retired one takes a first record: recovery allows no empty segment in between. */
+    /* Even a retired one takes a first batch: recovery allows no empty segment in between. */
     if (segment->number <= wal->retired && zn_segment_has_records(segment))
         return false;
     return open->fd >= 0 && segment->bytes + bytes <= segment->capacity;
 }
 
-bool zn_wal_place(struct zn_wal *wal, struct zn_record *record, struct zn_wal_write *write)
+bool zn_wal_place(struct zn_wal *wal, struct zn_batch *batch, struct zn_wal_write *write)
 {
-    size_t bytes = (size_t)zn_whole_blocks(record->bytes.n);
+    size_t bytes = (size_t)zn_whole_blocks(batch->bytes.n);
     if (!accepts(wal, &wal->current, bytes)) {
         if (!accepts(wal, &wal->next, bytes))
             return false;
@@ -286,20 +348,23 @@ bool zn_wal_place(struct zn_wal *wal, struct zn_record *record, struct zn_wal_wr
     }
     ZN_SOMETIMES(wal->retired != 0 && wal->current.segment.number == wal->retired + 1,
                  "a record goes behind a bad segment");
-    uint64_t previous_bytes = wal->closed_n > 0 ? wal->closed[wal->closed_n - 1].bytes : 0;
+    uint64_t previous_bytes = wal->closed_n > 0 ? segment_at(wal, wal->closed_n - 1)->bytes : 0;
     assert(wal->current.segment.bytes % ZN_BLOCK_BYTES == 0);
-    zn_record_seal(record, &wal->current.segment, previous_bytes);
+    zn_batch_seal(batch, &wal->current.segment, previous_bytes);
     *write = (struct zn_wal_write){.fd = wal->current.fd,
                                    .is_direct = wal->current.is_direct,
-                                   .data = record->bytes.data,
+                                   .data = batch->bytes.data,
                                    .bytes = bytes,
                                    .offset = wal->current.segment.bytes};
     return true;
 }
 
-void zn_wal_written(struct zn_wal *wal, const struct zn_record *record)
+void zn_wal_written(struct zn_wal *wal, struct zn_batch *batch,
+                    const struct zn_record_visitor *visitor)
 {
-    zn_segment_add(&wal->current.segment, record);
+    int rc = zn_batch_written(batch, &wal->current.segment, visitor);
+    assert(rc == 0);
+    assert(wal->current.segment.bytes <= wal->current.segment.capacity);
 }
 
 /* ---- preallocation ---- */
@@ -307,7 +372,7 @@ void zn_wal_written(struct zn_wal *wal, const struct zn_record *record)
 static uint64_t capacity_max(const struct zn_wal *wal)
 {
     if (wal->free_bytes / SEGMENTS_PER_DISK >= CAPACITY_MAX)
-        return CAPACITY_MAX; /* spares most records the sum below */
+        return CAPACITY_MAX; /* spares most batches the sum below */
     uint64_t disk_bytes = wal->free_bytes + capacity_from(wal, 0);
     uint64_t max = CAPACITY_MAX;
     while (max > CAPACITY_MIN && max > disk_bytes / SEGMENTS_PER_DISK)
@@ -315,14 +380,19 @@ static uint64_t capacity_max(const struct zn_wal *wal)
     return max;
 }
 
-static uint64_t next_capacity(const struct zn_wal *wal, uint64_t record_bytes)
+static uint64_t reserve_bytes(const struct zn_wal *wal)
+{
+    return wal->logs_n > 1 ? RESERVE_SEGMENTS * capacity_max(wal) : 0;
+}
+
+static uint64_t next_capacity(const struct zn_wal *wal, uint64_t batch_bytes)
 {
     uint64_t capacity = wal->current.fd < 0 ? CAPACITY_MIN : 2 * wal->current.segment.capacity;
     uint64_t max = capacity_max(wal);
     if (capacity > max)
         capacity = max;
-    if (capacity < ZN_SEGMENT_HEADER_BYTES + record_bytes)
-        capacity = ZN_SEGMENT_HEADER_BYTES + record_bytes;
+    if (capacity < ZN_SEGMENT_HEADER_BYTES + batch_bytes)
+        capacity = ZN_SEGMENT_HEADER_BYTES + batch_bytes;
     return capacity;
 }
 
@@ -330,31 +400,31 @@ static uint64_t next_capacity(const struct zn_wal *wal, uint64_t record_bytes)
  * WALs of a log grow alike, so each takes another one, or a majority would be busy at once. */
 static uint64_t due_offset(const struct zn_segment *segment)
 {
-    uint64_t random = zn_checksum(&segment->number, sizeof segment->number, segment->storage_id);
+    uint64_t random = zn_checksum(&segment->number, sizeof segment->number, segment->owner_id);
     uint64_t stagger = random % (segment->capacity / 4);
     return segment->capacity / 2 + stagger - stagger % STAGGER_UNIT_BYTES;
 }
 
-/* How much of a next segment with this capacity should exist once the record is written. */
-static uint64_t bytes_due(const struct zn_wal *wal, uint64_t record_bytes, uint64_t capacity)
+/* How much of a next segment with this capacity should exist once the batch is written. */
+static uint64_t bytes_due(const struct zn_wal *wal, uint64_t batch_bytes, uint64_t capacity)
 {
-    if (!accepts(wal, &wal->current, 2 * record_bytes))
+    if (!accepts(wal, &wal->current, 2 * batch_bytes))
         return capacity;
-    uint64_t offset = wal->current.segment.bytes + record_bytes;
+    uint64_t offset = wal->current.segment.bytes + batch_bytes;
     uint64_t due = capacity * offset / due_offset(&wal->current.segment);
     return due < capacity ? due - due % ZEROS_BYTES_MIN : capacity;
 }
 
-bool zn_wal_plan_segment(struct zn_wal *wal, size_t record_bytes, struct zn_preallocation *plan)
+bool zn_wal_plan_segment(struct zn_wal *wal, size_t batch_bytes, struct zn_preallocation *plan)
 {
-    uint64_t bytes = zn_whole_blocks(record_bytes);
+    uint64_t bytes = zn_whole_blocks(batch_bytes);
     if (accepts(wal, &wal->next, bytes))
         return false;
     uint64_t capacity = next_capacity(wal, bytes);
     /* One that is replaced stays in the manifest, and nobody scrubs it: that must not last. */
     uint64_t to = wal->next.fd >= 0 ? capacity : bytes_due(wal, bytes, capacity);
     bool recycles =
-        wal->zeroed_bytes == 0 && wal->recyclable_n > 0 && wal->closed[0].capacity == capacity;
+        wal->zeroed_bytes == 0 && wal->recyclable_n > 0 && segment_at(wal, 0)->capacity == capacity;
     if (recycles) /* there is nothing to pace, so it can be ready early */
         to = to < capacity / 2 ? 0 : capacity;
     if ((to < capacity && to <= wal->zeroed_bytes) || !reserve(wal))
@@ -366,21 +436,23 @@ bool zn_wal_plan_segment(struct zn_wal *wal, size_t record_bytes, struct zn_prea
 
     uint64_t number = wal->current.segment.number + 1;
     *plan = (struct zn_preallocation){
-        .made = {zn_segment_empty(wal->storage_id, number, capacity), .fd = -1},
+        .made = {zn_segment_empty(wal->id, number, capacity), .fd = -1},
         .from = wal->zeroed_bytes <= to ? wal->zeroed_bytes : 0,
         .to = to,
         .checkpoint = zn_wal_checkpoint(wal),
         .zeros_bytes = ZEROS_BYTES_MIN,
+        /* Without a first segment no log could apply an entry, and take a snapshot. */
+        .reserve_bytes = wal->current.fd < 0 ? 0 : reserve_bytes(wal),
     };
     /* Long records may saturate the disk. To keep ahead, the zeros then need the longer writes. */
     while (plan->zeros_bytes < 2 * bytes && plan->zeros_bytes < ZEROS_BYTES_MAX)
         plan->zeros_bytes *= 2;
     wal->zeroed_bytes = 0; /* unless the step succeeds */
     ZN_SOMETIMES(wal->next.fd >= 0, "a record is too long for the next segment");
-    zn_fs_close(&wal->next.fd); /* too short for this record, and replaced under the same name */
+    zn_fs_close(&wal->next.fd); /* too short for this batch, and replaced under the same name */
     if (recycles) {
         ZN_SOMETIMES(true, "a segment is recycled");
-        plan->recycled = wal->closed[0].number;
+        plan->recycled = segment_at(wal, 0)->number;
         drop_oldest(wal, 1);
     }
     return true;
@@ -403,7 +475,8 @@ static bool is_reusable(const struct zn_datadir *dir, const char *name, uint64_t
 static bool recycle(const struct zn_datadir *dir, const struct zn_preallocation *plan)
 {
     const struct zn_datafile old = zn_datafile_segment(plan->recycled);
-    if (plan->recycled == 0 || plan->recycled >= dir->manifest.checkpoint.first)
+    if (plan->recycled <= dir->manifest.held_segment ||
+        plan->recycled >= dir->manifest.checkpoint.first)
         return false;
     return is_reusable(dir, old.name, plan->made.segment.capacity) &&
            zn_fs_rename(dir->fd, old.name, ZN_NEW_SEGMENT_NAME) == 0;
@@ -453,11 +526,24 @@ static int extend_unfinished(const struct zn_datadir *dir, const struct zn_preal
     return rc;
 }
 
+static bool would_take_reserve(const struct zn_datadir *dir, const struct zn_preallocation *plan)
+{
+    return plan->recycled == 0 && plan->reserve_bytes > 0 &&
+           zn_datadir_free_bytes(dir) < plan->to - plan->from + plan->reserve_bytes;
+}
+
 int zn_wal_preallocate(struct zn_datadir *dir, struct zn_preallocation *plan,
                        struct zn_fault *fault)
 {
     struct zn_open_segment *made = &plan->made;
     const struct zn_datafile file = zn_datafile_segment(made->segment.number);
+    if (would_take_reserve(dir, plan)) {
+        ZN_SOMETIMES(true, "the WAL leaves room for moves");
+        zn_fault_io(fault, file.name, ENOSPC);
+        size_t n = strlen(fault->what);
+        snprintf(fault->what + n, sizeof fault->what - n, ", except for what compaction needs");
+        return fault->code;
+    }
     if (extend_unfinished(dir, plan) != 0)
         return zn_fault_io(fault, file.name, errno);
     if (!is_last_step(plan))
@@ -499,74 +585,128 @@ void zn_wal_preallocated(struct zn_wal *wal, const struct zn_preallocation *plan
 
 /* ---- compaction ---- */
 
-/* A record replaces the log from its first index on, and has term and vote. So the newest segment
- * that reaches back to the snapshot makes all older ones obsolete. */
-static size_t count_covered(const struct zn_wal *wal, uint64_t snapshot_index)
+/* As if all entries of the run were equally long. */
+static uint64_t bytes_up_to(const struct zn_run *run, uint64_t index)
 {
-    assert(wal->covered_n <= wal->closed_n);
-    size_t n = wal->closed_n;
-    while (n > wal->covered_n && segment_at(wal, n)->first > snapshot_index + 1)
-        n--;
-    return n;
-}
-
-/* As if all entries of the segment were equally long. */
-static uint64_t bytes_up_to(const struct zn_segment *segment, uint64_t index)
-{
-    if (index < segment->first)
+    if (index < run->first)
         return 0;
-    if (index + 1 >= segment->end)
-        return segment->bytes;
-    return segment->bytes / (segment->end - segment->first) * (index + 1 - segment->first);
+    if (index + 1 >= run->end)
+        return run->bytes;
+    return run->bytes / (run->end - run->first) * (index + 1 - run->first);
 }
 
-struct zn_wal_saving zn_wal_saving(const struct zn_wal *wal, uint64_t latest_index, uint64_t index)
+struct zn_wal_saving zn_wal_saving(const struct zn_wal *wal, const struct zn_history *history,
+                                   uint64_t latest_index, uint64_t index)
 {
     assert(latest_index <= index);
-    size_t covered_n = count_covered(wal, index);
-    struct zn_wal_saving saving = {.segments_n = covered_n - wal->covered_n};
-    for (size_t i = wal->covered_n; i <= covered_n; i++) {
-        const struct zn_segment *segment = segment_at(wal, i);
-        saving.bytes += bytes_up_to(segment, index) - bytes_up_to(segment, latest_index);
-        if (i < covered_n)
-            saving.segments_bytes += segment->capacity;
+    struct zn_wal_saving saving = {0};
+    size_t covered_n = zn_history_count_covered(history, index);
+    uint64_t shares = 0;
+    for (size_t i = history->covered_n; i <= covered_n && i < history->n; i++) {
+        const struct zn_run *run = &history->runs[i];
+        saving.bytes += bytes_up_to(run, index) - bytes_up_to(run, latest_index);
+        if (i == covered_n)
+            break;
+        uint64_t share = SHARE_UNIT;
+        uint64_t capacity = ZN_SEGMENT_HEADER_BYTES + run->bytes;
+        if (run->kind == ZN_DATAFILE_SEGMENT) {
+            const struct zn_segment *segment = &find_closed(wal, run->number)->segment;
+            share = SHARE_UNIT * run->bytes / (segment->bytes - ZN_SEGMENT_HEADER_BYTES);
+            capacity = segment->capacity;
+        }
+        shares += share;
+        saving.segments_bytes += capacity / SHARE_UNIT * share;
     }
+    saving.segments_n = shares / SHARE_UNIT;
     return saving;
+}
+
+void zn_wal_begin_tally(struct zn_wal *wal)
+{
+    wal->logs_n = 0;
+    for (size_t i = 0; i < wal->closed_n; i++)
+        wal->closed[i] = (struct zn_closed_segment){.segment = wal->closed[i].segment};
+}
+
+void zn_wal_tally_history(struct zn_wal *wal, const struct zn_history *history, bool runs)
+{
+    wal->logs_n++;
+    for (size_t i = zn_history_count_before(history, 0); i < history->n; i++) {
+        struct zn_closed_segment *closed = find_closed(wal, history->runs[i].number);
+        if (!closed)
+            return;
+        closed->needed_bytes += history->runs[i].bytes;
+        closed->running_bytes += runs ? history->runs[i].bytes : 0;
+        closed->is_needed = true;
+        closed->is_live |= i >= history->covered_n;
+        assert(!closed->is_live || closed >= wal->closed + wal->covered_n);
+    }
+}
+
+void zn_wal_tally_reader(struct zn_wal *wal, uint64_t segment)
+{
+    struct zn_closed_segment *closed = find_closed(wal, segment);
+    if (closed)
+        closed->is_needed = true;
 }
 
 /* A new segment is written twice, first with zeros. So a disk with room keeps as many as the WAL
  * can need before the next snapshot, which staggering delays by less than a factor of 2. */
 static size_t recyclable_max(const struct zn_wal *wal, uint64_t snapshot_bytes)
 {
+    if (wal->free_bytes < reserve_bytes(wal)) /* or appends would take what a move has freed */
+        return 0;
     uint64_t bytes = 2 * ZN_SNAPSHOT_FACTOR * snapshot_bytes;
     if (bytes < 2 * ZN_SNAPSHOT_WAL_BYTES)
         bytes = 2 * ZN_SNAPSHOT_WAL_BYTES;
     return bytes <= wal->free_bytes ? (size_t)(bytes / CAPACITY_MAX) : SMALL_DISK_RECYCLABLE_MAX;
 }
 
-size_t zn_wal_count_surplus(const struct zn_wal *wal, uint64_t kept_bytes)
+size_t zn_wal_count_surplus(const struct zn_wal *wal, uint64_t snapshots_bytes)
 {
-    size_t max = recyclable_max(wal, kept_bytes);
+    size_t max = recyclable_max(wal, snapshots_bytes);
     size_t n = wal->recyclable_n > max ? wal->recyclable_n - max : 0;
-    while (n < wal->recyclable_n &&
-           (wal->closed[n].capacity != capacity_max(wal) || wal->closed[n].number <= wal->retired))
+    while (n < wal->recyclable_n && (segment_at(wal, n)->capacity != capacity_max(wal) ||
+                                     segment_at(wal, n)->number <= wal->retired))
         n++;
     return n;
 }
 
-uint64_t zn_wal_compact(struct zn_wal *wal, uint64_t snapshot_index, uint64_t kept_bytes)
+uint64_t zn_wal_compact(struct zn_wal *wal, uint64_t snapshots_bytes)
 {
-    size_t n = count_covered(wal, snapshot_index);
-    wal->covered_n = n;
-
-    for (uint64_t bytes = 0; n > 0 && wal->closed[n - 1].number > wal->retired; n--) {
-        bytes += wal->closed[n - 1].bytes;
-        if (bytes > kept_bytes)
-            break;
-    }
-    wal->recyclable_n = n;
-    drop_oldest(wal, zn_wal_count_surplus(wal, kept_bytes));
+    while (wal->covered_n < wal->closed_n && !wal->closed[wal->covered_n].is_live)
+        wal->covered_n++;
+    while (wal->recyclable_n < wal->covered_n && !wal->closed[wal->recyclable_n].is_needed)
+        wal->recyclable_n++;
+    drop_oldest(wal, zn_wal_count_surplus(wal, snapshots_bytes));
     return number_at(wal, 0);
+}
+
+/* The longest beginning of the WAL for which it pays, or which the disk cannot afford. A log that
+ * is alone never gets here by its appends: what it does not need lies before all that it does. */
+uint64_t zn_wal_plan_move(const struct zn_wal *wal)
+{
+    if (wal->recyclable_n < wal->closed_n && ZN_BUGGIFY(NEEDLESS_MOVE))
+        return number_at(wal, wal->closed_n);
+    if (wal->recyclable_n == wal->closed_n ||
+        wal->closed[wal->recyclable_n].needed_bytes >= wal->free_bytes)
+        return 0;
+    uint64_t wal_first = 0, running_bytes = 0, unneeded_bytes = 0;
+    uint64_t sparse_bytes = 0; /* unneeded, in segments that have little else */
+    for (size_t i = wal->recyclable_n; i < wal->closed_n; i++) {
+        const struct zn_closed_segment *closed = &wal->closed[i];
+        uint64_t bytes = closed->segment.capacity - closed->needed_bytes;
+        running_bytes += closed->running_bytes;
+        unneeded_bytes += bytes;
+        if (bytes < MOVE_FACTOR * closed->needed_bytes)
+            continue;
+        sparse_bytes += bytes;
+        bool pays = unneeded_bytes >= ZN_SNAPSHOT_WAL_BYTES &&
+                    unneeded_bytes >= MOVE_FACTOR * running_bytes;
+        if (pays || sparse_bytes > wal->free_bytes / 2)
+            wal_first = closed->segment.number + 1;
+    }
+    return wal_first;
 }
 
 void zn_wal_retire(struct zn_wal *wal, uint64_t number)
@@ -577,16 +717,6 @@ void zn_wal_retire(struct zn_wal *wal, uint64_t number)
         zn_fs_close(&wal->next.fd);
 }
 
-uint64_t zn_wal_index_to_retire(const struct zn_wal *wal)
-{
-    uint64_t first = first_index_after(wal, wal->retired);
-    if (first == UINT64_MAX || first == 0)
-        return first;
-    return first - 1;
-}
-
-/* ---- reading ---- */
-
 bool zn_wal_segment_from(const struct zn_wal *wal, uint64_t number, struct zn_segment *found)
 {
     for (size_t i = wal->recyclable_n; i <= wal->closed_n; i++) {
@@ -596,91 +726,4 @@ bool zn_wal_segment_from(const struct zn_wal *wal, uint64_t number, struct zn_se
     }
     *found = wal->next.segment;
     return wal->next.fd >= 0 && found->number >= number;
-}
-
-bool zn_wal_find(const struct zn_wal *wal, uint64_t index, uint64_t last, struct zn_segment *found)
-{
-    uint64_t end = last + 1;
-    for (size_t i = wal->closed_n + 1; i > wal->recyclable_n; i--) {
-        *found = *segment_at(wal, i - 1);
-        ZN_SOMETIMES(found->end > end && end <= last && found->first <= index,
-                     "a follower is served from a segment whose end a later one replaces");
-        if (found->end > end)
-            found->end = end;
-        if (found->first <= index && index < found->end)
-            return true;
-        if (end > found->first)
-            end = found->first;
-    }
-    return false;
-}
-
-static void truncate_entries(struct zn_wal_entries *read, uint64_t end)
-{
-    struct zn_entries *entries = &read->entries;
-    ZN_SOMETIMES(end > 0 && entries->n > 0 && read->first + entries->n > end,
-                 "a follower is served from a segment with replaced entries");
-    while (entries->n > 0 && read->first + entries->n > end)
-        zn_raft_command_drop(&entries->at[--entries->n].command);
-}
-
-struct collection {
-    struct zn_wal_entries *read;
-    uint32_t wanted_n;
-    struct zn_segment_reader reader;
-    uint64_t last_offset; /* of the record that has the last entry */
-    bool is_final;        /* all are there, and committed: no later record replaces one */
-};
-
-static int collect_entries(const struct zn_raft_record *record, void *arg)
-{
-    struct collection *c = arg;
-    struct zn_wal_entries *read = c->read;
-    struct zn_entries *entries = &read->entries;
-    truncate_entries(read, record->first_index);
-    for (uint32_t i = 0; i < record->entries_n && entries->n < c->wanted_n; i++) {
-        if (record->first_index + i != read->first + entries->n)
-            continue;
-        if (entries->n == 0)
-            read->before_term = i > 0 ? record->entries[i - 1].term : record->prev_term;
-        entries->at[entries->n++] = record->entries[i];
-        zn_raft_command_ref(record->entries[i].command);
-        c->last_offset = c->reader.segment.bytes;
-    }
-    c->is_final = entries->n == c->wanted_n && read->first + entries->n - 1 <= record->commit_index;
-    return 0;
-}
-
-int zn_wal_read(const struct zn_datadir *dir, const struct zn_segment *segment,
-                struct zn_wal_entries *read, struct zn_fault *fault)
-{
-    assert(read->first < segment->end);
-    struct collection c = {.read = read, .wanted_n = ZN_WAL_READ_ENTRIES_MAX};
-    if (ZN_BUGGIFY(SMALLEST_BATCH))
-        c.wanted_n = 2;
-    if (c.wanted_n > segment->end - read->first)
-        c.wanted_n = (uint32_t)(segment->end - read->first);
-    read->entries.at = calloc(c.wanted_n, sizeof *read->entries.at);
-    int rc = zn_segment_open(&c.reader, dir->fd, segment->storage_id, segment->number, ZN_IO_CACHED,
-                             fault);
-    if (rc == 0 && !read->entries.at)
-        rc = zn_fault_io(fault, c.reader.file.name, ENOMEM);
-
-    uint64_t *offset = &c.reader.segment.bytes;
-    if (read->cursor.segment == segment->number && read->cursor.index <= read->first) {
-        ZN_SOMETIMES(true, "a read of the WAL goes on amid a segment");
-        *offset = read->cursor.offset;
-    }
-    const struct zn_replay replay = {collect_entries, &c};
-    while (rc == 0 && !c.is_final && *offset < segment->bytes)
-        rc = zn_segment_read_known(&c.reader, *offset + 1, segment->bytes, &replay, fault);
-    zn_segment_close(&c.reader);
-    if (rc != 0)
-        truncate_entries(read, 0);
-
-    uint64_t end = read->first + read->entries.n;
-    read->cursor = (struct zn_wal_cursor){0};
-    if (read->entries.n == c.wanted_n && end < segment->end)
-        read->cursor = (struct zn_wal_cursor){segment->number, c.last_offset, end};
-    return rc;
 }

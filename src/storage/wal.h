@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * The write-ahead log: a sequence of segments, numbered without a gap.
+ * The write-ahead log: a sequence of segments, numbered without a gap. All logs of a data directory
+ * share it, as in ra and in TiKV's raft-engine.
  *
  *     | recyclable | kept for lagging followers | live ... | current | next |
  *     0            recyclable_n                 covered_n  closed_n
  *
- * The snapshot covers the first two groups, and recovery reads only the others.
+ * No log has a live record in the first two groups, and recovery reads only the others.
  *
  * An append is one write into space that was preallocated: blocks that exist need no change of the
  * file system's metadata, and a full disk shows before the space is needed. Each start begins
@@ -19,8 +20,7 @@
 #ifndef ZN_STORAGE_WAL_H
 #define ZN_STORAGE_WAL_H
 
-#include "storage/datadir.h"
-#include "storage/segment.h"
+#include "storage/history.h"
 
 struct zn_open_segment {
     struct zn_segment segment;
@@ -29,29 +29,56 @@ struct zn_open_segment {
     ino_t inode;    /* of `fd` */
 };
 
+struct zn_closed_segment {
+    struct zn_segment segment;
+    /* As of the last tally. */
+    uint64_t needed_bytes;  /* of the records that are in a history */
+    uint64_t running_bytes; /* those of logs that run, and may yet take a snapshot */
+    bool is_live;           /* no snapshot covers one of them */
+    bool is_needed;         /* there are some, or a reader is at work */
+};
+
 struct zn_wal {
-    uint64_t storage_id;
-    struct zn_segment *closed; /* each has records */
+    uint64_t id;
+    struct zn_closed_segment *closed; /* each has records */
     size_t closed_n, closed_max;
     size_t recyclable_n, covered_n;
     struct zn_open_segment current; /* capacity 0: the WAL is empty, and begins after its number */
     struct zn_open_segment next;    /* fd -1: there is none */
+    uint64_t first_new;             /* the number of the first segment of this process */
     uint64_t zeroed_bytes;          /* of the unfinished file that will be `next` */
     uint64_t retired;               /* the segments up to this number: zn_wal_retire() */
-    uint64_t free_bytes;            /* of the disk, at the last preallocation or compaction */
-    uint64_t torn;                  /* recovery has left out a torn record of this segment; or 0 */
+    uint64_t free_bytes;            /* of the disk, at the last preallocation, move or compaction */
+    size_t logs_n;                  /* in the last tally */
+    uint64_t torn;                  /* recovery has left out a torn batch of this segment; or 0 */
+    uint64_t last_offset;           /* of the last batch that recovery has read */
 };
 
 #define ZN_WAL_CLOSED ((struct zn_wal){.current.fd = -1, .next.fd = -1})
 
 /* ---- startup and shutdown ---- */
 
-/* WAL recovery: verifies and replays the segments, replacing whatever `wal` had. Unless all of it
- * could be read and is sound, nothing is written. */
-int zn_wal_recover(struct zn_wal *wal, struct zn_datadir *dir, const struct zn_replay *replay,
-                   struct zn_fault *fault);
+/* What the WAL has of each log in the manifest. All zero is empty. */
+struct zn_wal_index {
+    struct zn_indexed_log {
+        uint64_t storage_id, wal_first;
+        struct zn_history history;
+    } * logs; /* by storage id */
+    size_t n;
+};
+
+/* NULL: the manifest has no such log. */
+struct zn_indexed_log *zn_wal_index_find(const struct zn_wal_index *index, uint64_t storage_id);
+void zn_wal_index_free(struct zn_wal_index *index);
+
+/* WAL recovery, in two steps. The first one verifies the segments, replaces whatever `wal` and
+ * `index` had, and writes nothing. Nobody may rely on a record, or append one, before the second
+ * has made durable what was found. */
+int zn_wal_scan(struct zn_wal *wal, struct zn_wal_index *index, const struct zn_datadir *dir,
+                struct zn_fault *fault);
+int zn_wal_settle(const struct zn_wal *wal, struct zn_datadir *dir, struct zn_fault *fault);
 /* At a clean stop: notes in the manifest where the WAL ends, so that the next start takes no
- * corrupt record for a torn one. No append may follow. */
+ * corrupt batch for a torn one. No append may follow. */
 int zn_wal_finish(const struct zn_wal *wal, struct zn_datadir *dir, struct zn_fault *fault);
 void zn_wal_close(struct zn_wal *wal);
 /* Whether a child of fork() closes the descriptors that are open now, as by default. */
@@ -68,10 +95,12 @@ struct zn_wal_write {
     uint64_t offset;
 };
 
-/* Completes the record, and says where it goes. False: it has to wait for another segment. */
-bool zn_wal_place(struct zn_wal *wal, struct zn_record *record, struct zn_wal_write *write);
-/* The write has succeeded. After a failure, place and write the same record again. */
-void zn_wal_written(struct zn_wal *wal, const struct zn_record *record);
+/* Completes the batch, and says where it goes. False: it has to wait for another segment. */
+bool zn_wal_place(struct zn_wal *wal, struct zn_batch *batch, struct zn_wal_write *write);
+/* The write has succeeded: as zn_batch_written(), with a visitor that cannot fail. After a failure,
+ * place and write the same batch again. */
+void zn_wal_written(struct zn_wal *wal, struct zn_batch *batch,
+                    const struct zn_record_visitor *visitor);
 /* What is durable by now, for the manifest. */
 struct zn_checkpoint zn_wal_checkpoint(const struct zn_wal *wal);
 
@@ -83,62 +112,50 @@ struct zn_preallocation {
     uint64_t from, to;           /* offsets of the zeros; the last step reaches the capacity */
     uint64_t recycled; /* the number of an obsolete segment that can take its place; or 0 */
     struct zn_checkpoint checkpoint;
-    size_t zeros_bytes;  /* in one write */
-    uint64_t free_bytes; /* afterwards */
+    size_t zeros_bytes;     /* in one write */
+    uint64_t reserve_bytes; /* of the disk have to stay free */
+    uint64_t free_bytes;    /* afterwards */
 };
 
-/* Whether another step is due, now that a record of this length waits or was placed. If so, the
+/* Whether another step is due, now that a batch of this length waits or was placed. If so, the
  * other two functions follow before this one is called again; the third only after a success. */
-bool zn_wal_plan_segment(struct zn_wal *wal, size_t record_bytes, struct zn_preallocation *plan);
+bool zn_wal_plan_segment(struct zn_wal *wal, size_t batch_bytes, struct zn_preallocation *plan);
 int zn_wal_preallocate(struct zn_datadir *dir, struct zn_preallocation *plan,
                        struct zn_fault *fault);
 void zn_wal_preallocated(struct zn_wal *wal, const struct zn_preallocation *plan);
 
 /* ---- compaction ---- */
 
-/* What a snapshot at `index` would save, compared with the latest one. */
+/* What a snapshot of one log at `index` would save, compared with its latest one. */
 struct zn_wal_saving {
-    uint64_t bytes; /* of the records between the two; within a segment, by the share of entries */
-    uint64_t segments_n, segments_bytes; /* that would become obsolete; the length of their files */
+    uint64_t bytes; /* of the records between the two; within a file, by the share of entries */
+    /* The files that it would no longer need, and their length. Of a segment that has records of
+     * other logs, only its share counts. */
+    uint64_t segments_n, segments_bytes;
 };
-struct zn_wal_saving zn_wal_saving(const struct zn_wal *wal, uint64_t latest_index, uint64_t index);
-/* The snapshot with this index is durable. Of the segments that it covers, up to kept_bytes stay
- * for lagging followers, and for recycling what the WAL will need before the next snapshot.
- * Returns the number of the oldest that stays. */
-uint64_t zn_wal_compact(struct zn_wal *wal, uint64_t snapshot_index, uint64_t kept_bytes);
+struct zn_wal_saving zn_wal_saving(const struct zn_wal *wal, const struct zn_history *history,
+                                   uint64_t latest_index, uint64_t index);
+
+/* A tally of who needs which segment: the beginning, then each history and each reader. */
+void zn_wal_begin_tally(struct zn_wal *wal);
+void zn_wal_tally_history(struct zn_wal *wal, const struct zn_history *history, bool runs);
+void zn_wal_tally_reader(struct zn_wal *wal, uint64_t segment);
+
+/* After a tally. Of the segments that nobody needs, as many stay for recycling as the WAL will fill
+ * before the next snapshots, which have so many bytes. Returns the number of the oldest one that
+ * stays. */
+uint64_t zn_wal_compact(struct zn_wal *wal, uint64_t snapshots_bytes);
 /* The recyclable segments that another such call would drop, since the disk has less room now. */
-size_t zn_wal_count_surplus(const struct zn_wal *wal, uint64_t kept_bytes);
+size_t zn_wal_count_surplus(const struct zn_wal *wal, uint64_t snapshots_bytes);
+/* After that: the records before this segment keep much more from being deleted than they are
+ * long, and should move out of the WAL. 0: none should. */
+uint64_t zn_wal_plan_move(const struct zn_wal *wal);
 
 /* A segment is corrupt or unreadable. It takes no more records, and it and all before it are
- * dropped as soon as a snapshot covers them. */
+ * dropped as soon as no log needs them. */
 void zn_wal_retire(struct zn_wal *wal, uint64_t number);
-/* The index that a snapshot needs for that. UINT64_MAX: first another record has to be written. */
-uint64_t zn_wal_index_to_retire(const struct zn_wal *wal);
-
-/* ---- reading ---- */
 
 /* The first segment from this number on, as far as it is durable. False: there is none. */
 bool zn_wal_segment_from(const struct zn_wal *wal, uint64_t number, struct zn_segment *found);
-/* The segment with the newest version of the entry `index`. found->end is clamped to the entries up
- * to `last` that no later segment replaces. False: there is none. */
-bool zn_wal_find(const struct zn_wal *wal, uint64_t index, uint64_t last, struct zn_segment *found);
-
-/* No record of the segment before this offset matters for the entries from this index on. */
-struct zn_wal_cursor {
-    uint64_t segment; /* 0: nothing is known */
-    uint64_t offset, index;
-};
-
-/* Entries from the index `first` on. */
-struct zn_wal_entries {
-    uint64_t first, before_term;
-    struct zn_entries entries;
-    struct zn_wal_cursor cursor; /* which a read that ends amid its segment leaves for the next */
-};
-
-/* Reads and verifies the entries of a segment from read->first on, ZN_WAL_READ_ENTRIES_MAX at most;
- * none after an error. */
-int zn_wal_read(const struct zn_datadir *dir, const struct zn_segment *segment,
-                struct zn_wal_entries *read, struct zn_fault *fault);
 
 #endif

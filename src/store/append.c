@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * Appends records to the WAL, one at a time: through io_uring (wal_ring.h), or in a thread where
- * that or direct I/O is refused. After a failure, the same record is written again.
+ * Appends batches to the WAL, one at a time: through io_uring (wal_ring.h), or in a thread where
+ * that or direct I/O is refused. A batch has the next record of each log that has one, so a single
+ * write serves them all (group commit). After a failure, the same batch is written again.
  */
 #include <assert.h>
 #include <errno.h>
@@ -10,64 +11,93 @@
 #include "os/clock.h"
 #include "storage/io.h"
 #include "store/internal.h"
-#include "store/wal_ring.h"
 
-static void failed(struct zn_store *store, enum zn_store_work work, const struct zn_fault *fault)
+static void failed(struct zn_directory *dir, enum zn_store_work work, const struct zn_fault *fault)
 {
-    store->appender.last_error = fault->error;
-    zn_jobs_failed(store, work, fault);
+    dir->appender.last_error = fault->error;
+    zn_jobs_track_wal(dir, work, fault->code, fault);
 }
 
 /* ---- preallocation ---- */
 
-static int preallocate(struct zn_datadir *dir, struct zn_file_job *job)
+static int preallocate(struct zn_datadir *files, struct zn_wal_job *job)
 {
     struct zn_preallocation *plan = &((struct zn_preallocation_job *)job)->plan;
-    int rc = zn_wal_preallocate(dir, plan, &job->fault);
+    int rc = zn_wal_preallocate(files, plan, &job->fault);
     if (rc != 0 || plan->made.fd >= 0)
-        zn_datadir_measure(dir);
+        zn_datadir_measure(files);
     return rc;
 }
 
-static void preallocated(struct zn_store *store, struct zn_file_job *job)
+static void preallocated(struct zn_directory *dir, struct zn_wal_job *job)
 {
-    store->appender.is_preallocating = false;
+    dir->appender.is_preallocating = false;
     if (job->rc != 0) {
-        failed(store, ZN_WORK_PREALLOCATION, &job->fault);
+        failed(dir, ZN_WORK_PREALLOCATION, &job->fault);
         return;
     }
-    zn_jobs_forget_failure(store, ZN_WORK_PREALLOCATION);
-    zn_wal_preallocated(&store->wal, &store->appender.preallocation.plan);
+    dir->backoffs[ZN_WORK_PREALLOCATION] = (struct zn_backoff){0};
+    zn_wal_preallocated(&dir->wal, &dir->appender.preallocation.plan);
 }
 
-static void preallocate_if_due(struct zn_store *store)
+static void preallocate_if_due(struct zn_directory *dir)
 {
-    struct zn_appender *appender = &store->appender;
+    struct zn_appender *appender = &dir->appender;
     struct zn_preallocation_job *job = &appender->preallocation;
-    if (appender->is_preallocating ||
-        zn_store_backs_off(store, ZN_WORK_PREALLOCATION, store->now_us))
+    if (appender->is_preallocating || zn_directory_backs_off(dir, ZN_WORK_PREALLOCATION))
         return;
-    if (!zn_wal_plan_segment(&store->wal, appender->record.bytes.n, &job->plan)) {
-        zn_jobs_forget_failure(store, ZN_WORK_PREALLOCATION); /* that step is no longer needed */
+    if (!zn_wal_plan_segment(&dir->wal, appender->batch.bytes.n, &job->plan)) {
+        dir->backoffs[ZN_WORK_PREALLOCATION] = (struct zn_backoff){0}; /* no longer needed */
         return;
     }
     appender->is_preallocating = true;
-    zn_jobs_submit(store, &job->job, preallocate, preallocated);
+    zn_jobs_submit_wal(dir, &job->job, preallocate, preallocated);
+}
+
+/* ---- a batch ---- */
+
+int zn_store_append(struct zn_store *store, const struct zn_raft_record *record)
+{
+    struct zn_resident *resident = store->resident;
+    struct zn_appender *appender = &store->dir->appender;
+    assert(store->has_log && !resident->is_in_batch);
+    assert(appender->state == ZN_APPENDER_GATHERING);
+    if (!zn_history_reserve(&resident->history) ||
+        zn_batch_add(&appender->batch, resident->storage_id, record) != 0)
+        return ZMQNET_ENOMEM;
+    resident->is_in_batch = true;
+    resident->next_in_batch = NULL;
+    if (appender->first) {
+        appender->last->next_in_batch = resident;
+    } else {
+        appender->first = resident;
+        appender->batch_us = zn_clock_us();
+    }
+    appender->last = resident;
+    return 0;
+}
+
+/* Each log in turn, from where the last batch was full. */
+static void gather_batch(struct zn_directory *dir, void (*gather)(void *arg))
+{
+    struct zn_appender *appender = &dir->appender;
+    struct zn_resident *first = appender->next_asked ? appender->next_asked : dir->residents;
+    struct zn_resident *resident = first;
+    appender->state = ZN_APPENDER_GATHERING;
+    do {
+        if (zn_resident_runs(resident) && resident->store->has_log)
+            gather(resident->store->options.arg);
+        resident = resident->next ? resident->next : dir->residents;
+    } while (resident != first && appender->batch.bytes.n < ZN_WAL_BATCH_BYTES &&
+             !(appender->first && ZN_BUGGIFY(SMALLEST_BATCH)));
+    ZN_SOMETIMES(appender->batch.records_n > 1, "a batch has the records of several logs");
+    appender->next_asked = resident;
+    appender->state = ZN_APPENDER_IDLE;
 }
 
 /* ---- a write begins ---- */
 
-int zn_store_append(struct zn_store *store, const struct zn_raft_record *record)
-{
-    struct zn_appender *appender = &store->appender;
-    assert(store->has_wal);
-    assert(appender->state == ZN_APPENDER_IDLE);
-    assert(appender->record.bytes.n == 0);
-    appender->record_us = zn_clock_us();
-    return zn_record_encode(&appender->record, record);
-}
-
-static void write_record(void *arg)
+static void write_batch(void *arg)
 {
     struct zn_write_job *job = arg;
     const struct zn_wal_write *write = &job->write;
@@ -76,37 +106,66 @@ static void write_record(void *arg)
 
 static void write_in_thread(struct zn_appender *appender)
 {
-    zn_worker_submit(&appender->worker, &appender->write.job, write_record, &appender->write);
+    zn_worker_submit(&appender->worker, &appender->write.job, write_batch, &appender->write);
 }
 
-void zn_store_start_write(struct zn_store *store, uint64_t now_us)
+static bool has_running_log(const struct zn_directory *dir)
 {
-    struct zn_appender *appender = &store->appender;
+    const struct zn_resident *resident = dir->residents;
+    while (resident && !zn_resident_runs(resident))
+        resident = resident->next;
+    return resident != NULL;
+}
+
+static void start_write(struct zn_directory *dir, void (*gather)(void *arg))
+{
+    struct zn_appender *appender = &dir->appender;
     struct zn_wal_write *write = &appender->write.write;
-    store->now_us = now_us;
-    if (appender->state != ZN_APPENDER_IDLE || appender->record.bytes.n == 0 ||
-        zn_store_backs_off(store, ZN_WORK_APPEND, now_us))
+    if (appender->state != ZN_APPENDER_IDLE || zn_directory_backs_off(dir, ZN_WORK_APPEND))
         return;
-    if (zn_wal_place(&store->wal, &appender->record, write)) {
+    if (!appender->first)
+        gather_batch(dir, gather);
+    if (!appender->first || !has_running_log(dir))
+        return;
+    if (zn_wal_place(&dir->wal, &appender->batch, write)) {
         appender->state = ZN_APPENDER_WRITING;
-        bool is_in_ring = write->is_direct && zn_wal_ring_write(store->ring, write, store);
+        bool is_in_ring = write->is_direct && zn_wal_ring_write(&dir->stores->ring, write, dir);
         if (!is_in_ring)
             write_in_thread(appender);
     }
-    preallocate_if_due(store);
+    preallocate_if_due(dir);
+}
+
+/* A directory that misses this round is not forgotten: the end of its writes wakes the loop. */
+void zn_stores_write(struct zn_stores *stores, void (*gather)(void *arg))
+{
+    struct zn_wal_ring *ring = &stores->ring;
+    struct zn_directory *dir = stores->next_writer;
+    if (ring->writes_n > 0)
+        return;
+    for (unsigned i = 0; i < stores->directories_n && ring->writes_n < ZN_RING_WRITES_MAX; i++) {
+        unsigned writes_n = ring->writes_n;
+        if (!dir)
+            dir = stores->directories;
+        start_write(dir, gather);
+        dir = dir->next;
+        if (ring->writes_n > writes_n)
+            stores->next_writer = dir;
+    }
+    zn_wal_ring_end_round(ring);
 }
 
 /* ---- it ends ---- */
 
 /* result: as of pwrite(), with a negative errno. */
-static void written_by_ring(struct zn_store *store, int result)
+static void written_by_ring(struct zn_directory *dir, int result)
 {
-    struct zn_appender *appender = &store->appender;
+    struct zn_appender *appender = &dir->appender;
     struct zn_write_job *job = &appender->write;
     assert(appender->state == ZN_APPENDER_WRITING);
     if (result == -EINVAL) {
         ZN_SOMETIMES(true, "the file system refuses a direct write of the ring");
-        store->wal.current.is_direct = false; /* by zn_io_write() */
+        dir->wal.current.is_direct = false; /* by zn_io_write() */
         write_in_thread(appender);
         return;
     }
@@ -119,76 +178,98 @@ static void written_by_ring(struct zn_store *store, int result)
     appender->state = ZN_APPENDER_COMPLETED;
 }
 
-void zn_store_poll_ring(struct zn_wal_ring *ring)
+void zn_appender_poll_ring(struct zn_wal_ring *ring)
 {
-    struct zn_store *store;
+    struct zn_directory *dir;
     int result;
-    while ((store = zn_wal_ring_take_completed(ring, &result)) != NULL)
-        written_by_ring(store, result);
+    while ((dir = zn_wal_ring_take_completed(ring, &result)) != NULL)
+        written_by_ring(dir, result);
 }
 
 /* A full disk reports itself, a hanging one never does. */
-static bool report_if_too_slow(struct zn_store *store)
+static void report_if_too_slow(struct zn_directory *dir)
 {
-    struct zn_appender *appender = &store->appender;
+    struct zn_appender *appender = &dir->appender;
     if (appender->last_error == ENOENT)
-        return false; /* the record has waited for a directory */
-    if (appender->was_too_slow || store->now_us < appender->record_us + ZN_SLOW_WRITE_US)
-        return false;
+        return; /* the batch has waited for a directory */
+    if (appender->was_too_slow || dir->now_us < appender->batch_us + ZN_SLOW_WRITE_US)
+        return;
     appender->was_too_slow = true;
-    zn_jobs_notice(store, ZN_STORE_SLOW, NULL);
-    return true;
+    zn_jobs_broadcast(dir, &(struct zn_store_completion){.type = ZN_STORE_SLOW});
 }
 
-static void finish_write(struct zn_store *store)
+struct durable_batch {
+    struct zn_directory *dir;
+    struct zn_appended appended;
+};
+
+static int record_written(const struct zn_record *record, void *arg)
 {
-    struct zn_appender *appender = &store->appender;
+    struct durable_batch *batch = arg;
+    struct zn_directory *dir = batch->dir;
+    struct zn_resident *resident = dir->appender.first;
+    assert(resident->storage_id == record->storage_id);
+    dir->appender.first = resident->next_in_batch;
+    resident->is_in_batch = false;
+    zn_history_add(&resident->history, ZN_DATAFILE_SEGMENT, dir->wal.current.segment.number,
+                   record);
+    batch->appended.bytes = record->extent.bytes;
+    if (resident->store)
+        zn_jobs_notice(resident->store, ZN_STORE_APPENDED, NULL)->appended = batch->appended;
+    return 0;
+}
+
+static void finish_write(struct zn_directory *dir)
+{
+    struct zn_appender *appender = &dir->appender;
     bool works_again = appender->was_too_slow && appender->last_error == 0;
     appender->state = ZN_APPENDER_IDLE;
     appender->was_too_slow = false;
     if (appender->write.error != 0) {
         struct zn_fault fault;
-        const struct zn_datafile file = zn_datafile_segment(store->wal.current.segment.number);
+        const struct zn_datafile file = zn_datafile_segment(dir->wal.current.segment.number);
         zn_fault_io(&fault, file.name, appender->write.error);
-        failed(store, ZN_WORK_APPEND, &fault);
+        failed(dir, ZN_WORK_APPEND, &fault);
         return;
     }
-    ZN_SOMETIMES(store->backoffs[ZN_WORK_APPEND].is_failing,
+    ZN_SOMETIMES(dir->backoffs[ZN_WORK_APPEND].is_failing,
                  "a record is written again after a failure");
-    zn_jobs_forget_failure(store, ZN_WORK_APPEND);
-    if (appender->last_error != 0 && !store->backoffs[ZN_WORK_PREALLOCATION].is_failing) {
+    dir->backoffs[ZN_WORK_APPEND] = (struct zn_backoff){0};
+    if (appender->last_error != 0 && !dir->backoffs[ZN_WORK_PREALLOCATION].is_failing) {
         appender->last_error = 0;
         works_again = true;
     }
     if (works_again)
-        zn_jobs_notice(store, ZN_STORE_WORKING, NULL)->work = ZN_WORK_APPEND;
+        zn_jobs_broadcast(dir,
+                          &(struct zn_store_completion){ZN_STORE_WORKING, .work = ZN_WORK_APPEND});
 
-    zn_jobs_notice(store, ZN_STORE_APPENDED, NULL)->appended = (struct zn_appended){
-        .bytes = appender->record.bytes.n,
-        .took_us = zn_clock_us() - appender->record_us,
-    };
-    zn_wal_written(&store->wal, &appender->record);
-    appender->record.bytes.n = 0;
+    struct durable_batch batch = {dir, .appended = {.batch_bytes = appender->batch.bytes.n,
+                                                    .took_us = zn_clock_us() - appender->batch_us}};
+    atomic_store_explicit(&dir->files.wal_end, dir->wal.current.segment.number + 1,
+                          memory_order_relaxed);
+    zn_wal_written(&dir->wal, &appender->batch,
+                   &(struct zn_record_visitor){record_written, &batch});
 }
 
-bool zn_appender_poll(struct zn_store *store)
+void zn_appender_poll(struct zn_directory *dir)
 {
-    struct zn_appender *appender = &store->appender;
-    if (appender->state == ZN_APPENDER_IDLE)
-        return false;
+    struct zn_appender *appender = &dir->appender;
     if (appender->state == ZN_APPENDER_WRITING && !zn_worker_take(&appender->worker))
-        return report_if_too_slow(store);
-    finish_write(store);
-    return true;
+        report_if_too_slow(dir);
+    else if (appender->state != ZN_APPENDER_IDLE)
+        finish_write(dir);
 }
 
-size_t zn_store_shrink(struct zn_store *store, size_t kept_bytes)
+size_t zn_stores_shrink(struct zn_stores *stores, size_t kept_bytes)
 {
-    struct zn_appender *appender = &store->appender;
-    size_t capacity = appender->record.bytes.max;
-    if (appender->record.bytes.n > 0 || capacity <= kept_bytes)
-        return 0;
-    assert(appender->state == ZN_APPENDER_IDLE);
-    zn_bytes_free(&appender->record.bytes);
-    return capacity;
+    size_t freed_bytes = 0;
+    for (struct zn_directory *dir = stores->directories; dir; dir = dir->next) {
+        struct zn_bytes *buffer = &dir->appender.batch.bytes;
+        if (buffer->n > 0 || buffer->max <= kept_bytes / stores->directories_n)
+            continue;
+        assert(dir->appender.state == ZN_APPENDER_IDLE);
+        freed_bytes += buffer->max;
+        zn_bytes_free(buffer);
+    }
+    return freed_bytes;
 }

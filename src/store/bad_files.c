@@ -6,38 +6,103 @@
 /* A failing disk may take minutes for one read, so a streak is forgotten only after long. */
 #define STREAK_GAP_US (300 * ZN_SECOND)
 
-const struct zn_bad_files *zn_store_bad_files(const struct zn_store *store) { return &store->bad; }
+size_t zn_bad_files_count_runs(const struct zn_store *store)
+{
+    const struct zn_history *history = &store->resident->history;
+    size_t n = 0;
+    if (store->dir->bad.segment != 0) {
+        n = zn_history_count_before(history, store->dir->wal.retired + 1);
+        if (n > 0 && history->runs[n - 1].kind == ZN_DATAFILE_SEGMENT)
+            return n;
+    }
+    for (n = 0; n < history->n && history->runs[n].kind == ZN_DATAFILE_MOVED; n++)
+        if (history->runs[n].number > store->bad.moved)
+            break;
+    return n;
+}
+
+struct zn_bad_files zn_store_bad_files(const struct zn_store *store)
+{
+    const struct zn_bad_log *own = &store->bad;
+    struct zn_bad_files bad = {
+        .mirror = own->metadata,
+        .snapshot_index = own->snapshot_index,
+        .last_snapshot_index = own->last_snapshot_index,
+        .records = own->moved != 0,
+    };
+    if (store->resident) {
+        bad.mirror |= store->dir->bad.manifest;
+        bad.segment = store->dir->bad.segment != 0;
+        bad.records |= bad.segment && zn_bad_files_count_runs(store) > 0;
+    }
+    return bad;
+}
 
 /* ---- giving up ---- */
 
-/* Whether the I/O error has lasted. The first one of a streak is reported. */
-static bool stays_unreadable(struct zn_store *store, const struct zn_datafile *file,
-                             const struct zn_fault *fault)
+enum verdict {
+    NEW_STREAK, /* of I/O errors; that is reported */
+    NOT_YET,
+    GIVE_UP,
+};
+
+static enum verdict judge(struct zn_read_failures *streak, const struct zn_datafile *file,
+                          const struct zn_fault *fault, uint64_t now_us)
 {
-    struct zn_read_failures *streak = &store->read_failures[file->kind];
-    if (streak->error != fault->error || streak->file_number != file->number ||
-        store->now_us > streak->last_us + STREAK_GAP_US) {
-        *streak = (struct zn_read_failures){
-            .error = fault->error,
-            .file_number = file->number,
-            .n = 1,
-            .last_us = store->now_us,
-        };
-        zn_jobs_notice(store, ZN_STORE_READ_FAILING, fault);
-    } else if (store->now_us >= streak->last_us + ZN_RAFT_RETRY_US) {
-        streak->n++;
-        streak->last_us = store->now_us;
+    if (fault->error != 0) {
+        if (streak->error != fault->error || streak->file_number != file->number ||
+            now_us > streak->last_us + STREAK_GAP_US) {
+            *streak = (struct zn_read_failures){fault->error, file->number, 1, now_us};
+            return NEW_STREAK;
+        }
+        if (now_us >= streak->last_us + ZN_RAFT_RETRY_US) {
+            streak->n++;
+            streak->last_us = now_us;
+        }
+        if (!fault->is_unreadable || streak->n < ZN_UNREADABLE_TRIES)
+            return NOT_YET;
     }
-    return fault->is_unreadable && streak->n >= ZN_UNREADABLE_TRIES;
+    *streak = (struct zn_read_failures){0};
+    return GIVE_UP;
 }
 
-static bool is_known(const struct zn_store *store, const struct zn_datafile *file)
+static void give_up_segment(struct zn_directory *dir, uint64_t number)
 {
-    const struct zn_bad_files *bad = &store->bad;
+    dir->bad.segment = number;
+    zn_wal_retire(&dir->wal, number);
+    dir->compactor.is_due = true;
+}
+
+bool zn_bad_files_judge_wal(struct zn_directory *dir, const struct zn_fault *fault)
+{
+    struct zn_datafile file;
+    bool is_ours = zn_datafile_parse(fault->file, ZN_IN_DATADIR, &file);
+    assert(is_ours && file.kind <= ZN_DATAFILE_SEGMENT);
+    if (file.kind == ZN_DATAFILE_MANIFEST ? dir->bad.manifest : file.number <= dir->wal.retired)
+        return true;
+    /* Faults seldom come alone, and a file that could not be read has not been verified. */
+    zn_scrub_request(&dir->scrubber.schedule);
+    enum verdict verdict = judge(&dir->bad.reads[file.kind], &file, fault, dir->now_us);
+    if (verdict == NEW_STREAK)
+        zn_jobs_broadcast(dir,
+                          &(struct zn_store_completion){ZN_STORE_READ_FAILING, .fault = *fault});
+    if (verdict != GIVE_UP)
+        return false;
+    if (file.kind == ZN_DATAFILE_MANIFEST)
+        dir->bad.manifest = true;
+    else
+        give_up_segment(dir, file.number);
+    zn_jobs_broadcast(
+        dir, &(struct zn_store_completion){ZN_STORE_BAD_FILE, .fault = *fault, .file = file});
+    return true;
+}
+
+static bool is_known(const struct zn_bad_log *bad, const struct zn_datafile *file)
+{
     switch (file->kind) {
-    case ZN_DATAFILE_MANIFEST: return bad->manifest;
+    case ZN_DATAFILE_METADATA: return bad->metadata;
     case ZN_DATAFILE_SNAPSHOT: return file->number != 0 && file->number == bad->snapshot_index;
-    default: return file->number <= store->wal.retired;
+    default: return file->number <= bad->moved;
     }
 }
 
@@ -49,79 +114,124 @@ static void give_up_snapshot(struct zn_store *store, uint64_t index)
     store->bad.last_snapshot_index = index;
 }
 
-static void give_up_segment(struct zn_store *store, uint64_t number)
-{
-    store->bad.segment = number;
-    zn_wal_retire(&store->wal, number);
-}
-
 bool zn_store_judge_read(struct zn_store *store, const struct zn_fault *fault)
 {
     struct zn_datafile file;
-    bool is_ours = zn_datafile_parse(fault->file, &file);
-    assert(is_ours && file.kind <= ZN_DATAFILE_SEGMENT);
-    if (zn_store_is_stopped(store))
+    if (store->is_stopped)
         return false;
-    if (is_known(store, &file))
+    if (!zn_datafile_parse(fault->file, ZN_IN_SUBDIRECTORY, &file))
+        return zn_bad_files_judge_wal(store->dir, fault);
+    assert(file.kind <= ZN_DATAFILE_MOVED);
+    if (is_known(&store->bad, &file))
         return true;
-    /* Faults seldom come alone, and a file that could not be read has not been verified. */
-    zn_scrub_request(&store->scrubber.schedule);
-    if (fault->error != 0 && !stays_unreadable(store, &file, fault))
+    zn_scrub_request(&store->dir->scrubber.schedule);
+    enum verdict verdict = judge(&store->bad.reads[file.kind], &file, fault, store->now_us);
+    if (verdict == NEW_STREAK)
+        zn_jobs_notice(store, ZN_STORE_READ_FAILING, fault);
+    if (verdict != GIVE_UP)
         return false;
-    store->read_failures[file.kind] = (struct zn_read_failures){0};
     zn_jobs_notice(store, ZN_STORE_BAD_FILE, fault)->file = file;
-    if (file.kind == ZN_DATAFILE_MANIFEST)
-        store->bad.manifest = true;
+    if (file.kind == ZN_DATAFILE_METADATA)
+        store->bad.metadata = true;
     else if (file.kind == ZN_DATAFILE_SNAPSHOT)
         give_up_snapshot(store, file.number);
     else
-        give_up_segment(store, file.number);
+        store->bad.moved = file.number;
     return true;
 }
 
 /* The open segment would go on taking records, until the scrubber came to it. */
-void zn_bad_files_check_directory(struct zn_store *store)
+void zn_bad_files_check_directory(struct zn_directory *dir)
 {
-    struct zn_bad_files *bad = &store->bad;
-    const struct zn_wal *wal = &store->wal;
-    bad->directory = bad->directory && zn_bad_files_any(bad);
-    if (!store->has_wal || !atomic_load(&store->dir.was_removed))
+    struct zn_bad_wal *bad = &dir->bad;
+    const struct zn_wal *wal = &dir->wal;
+    bad->directory = bad->directory && (bad->manifest || bad->segment != 0);
+    if (!atomic_load(&dir->files.was_removed))
         return;
-    atomic_store(&store->dir.was_removed, false);
+    atomic_store(&dir->files.was_removed, false);
     if (bad->directory)
         return;
     bad->directory = true;
     bad->manifest = true;
+    const struct zn_open_segment *newest = wal->next.fd >= 0 ? &wal->next : &wal->current;
+    give_up_segment(dir, newest->segment.number);
+    for (struct zn_resident *resident = dir->residents; resident; resident = resident->next)
+        if (resident->store) /* rewriting it shows that the subdirectory is gone */
+            resident->store->bad.metadata = true;
+}
+
+void zn_bad_files_check_subdirectory(struct zn_store *store)
+{
+    struct zn_bad_log *bad = &store->bad;
+    bad->subdirectory &= bad->metadata || bad->snapshot_index != 0 || bad->moved != 0;
+    if (!store->has_log || !atomic_load(&store->files.was_removed))
+        return;
+    atomic_store(&store->files.was_removed, false);
+    if (bad->subdirectory)
+        return;
+    bad->subdirectory = true;
+    bad->metadata = true;
     if (store->snapshots.latest_index != 0)
         give_up_snapshot(store, store->snapshots.latest_index);
-    const struct zn_open_segment *newest = wal->next.fd >= 0 ? &wal->next : &wal->current;
-    give_up_segment(store, newest->segment.number);
+    if (store->snapshots.oldest_moved < store->moved_end)
+        bad->moved = store->moved_end - 1;
 }
 
 /* ---- repairs ---- */
 
 bool zn_store_take_wal_repair(struct zn_store *store, uint64_t *index)
 {
-    if (store->bad.segment == 0 || store->snapshots.compactions_n > 0 ||
+    const struct zn_directory *dir = store->dir;
+    bool has_bad_records = zn_store_bad_files(store).records;
+    /* No segment goes before a later one has a record, of whichever log. */
+    bool needs_record =
+        dir->bad.segment != 0 && dir->bad.segment >= dir->wal.current.segment.number;
+    if (!(has_bad_records || needs_record) || store->snapshots.compactions_n > 0 ||
         zn_store_backs_off(store, ZN_WORK_WAL_REPAIR, store->now_us))
         return false;
-    zn_jobs_back_off(store, ZN_WORK_WAL_REPAIR); /* nothing tells whether the step succeeds */
-    *index = zn_wal_index_to_retire(&store->wal);
+    /* Nothing tells whether the step succeeds. */
+    zn_backoff_begin(&store->backoffs[ZN_WORK_WAL_REPAIR], store->now_us);
+    *index = UINT64_MAX;
+    if (has_bad_records)
+        *index = zn_history_first_index(&store->resident->history, zn_bad_files_count_runs(store));
+    if (*index != UINT64_MAX && *index != 0)
+        --*index;
     return true;
 }
 
-void zn_bad_files_manifest_written(struct zn_store *store)
+static void broadcast_repair(struct zn_directory *dir, struct zn_datafile file)
 {
-    if (!store->bad.manifest)
+    zn_jobs_broadcast(dir, &(struct zn_store_completion){ZN_STORE_REPAIRED, .file = file});
+}
+
+void zn_bad_files_manifest_written(struct zn_directory *dir)
+{
+    if (dir->bad.manifest)
+        broadcast_repair(dir, (struct zn_datafile){ZN_DATAFILE_MANIFEST, 0, ZN_MANIFEST_NAME});
+    dir->bad.manifest = false;
+}
+
+void zn_bad_files_wal_compacted(struct zn_directory *dir, uint64_t oldest_segment)
+{
+    struct zn_bad_wal *bad = &dir->bad;
+    if (bad->segment == 0 || bad->segment >= oldest_segment)
+        return;
+    broadcast_repair(dir, zn_datafile_segment(bad->segment));
+    bad->segment = 0;
+}
+
+void zn_bad_files_metadata_written(struct zn_store *store)
+{
+    if (!store->bad.metadata)
         return;
     zn_jobs_notice(store, ZN_STORE_REPAIRED, NULL)->file =
-        (struct zn_datafile){.kind = ZN_DATAFILE_MANIFEST, .name = ZN_MANIFEST_NAME};
-    store->bad.manifest = false;
+        (struct zn_datafile){ZN_DATAFILE_METADATA, 0, ZN_METADATA_NAME};
+    store->bad.metadata = false;
 }
 
 void zn_bad_files_snapshot_replaced(struct zn_store *store)
 {
-    struct zn_bad_files *bad = &store->bad;
+    struct zn_bad_log *bad = &store->bad;
     if (bad->snapshot_index == 0)
         return;
     zn_jobs_notice(store, ZN_STORE_REPAIRED, NULL)->file =
@@ -129,11 +239,11 @@ void zn_bad_files_snapshot_replaced(struct zn_store *store)
     bad->snapshot_index = 0;
 }
 
-void zn_bad_files_compacted(struct zn_store *store, uint64_t oldest_segment)
+void zn_bad_files_compacted(struct zn_store *store, uint64_t oldest_moved)
 {
-    struct zn_bad_files *bad = &store->bad;
-    if (bad->segment == 0 || bad->segment >= oldest_segment)
+    struct zn_bad_log *bad = &store->bad;
+    if (bad->moved == 0 || bad->moved >= oldest_moved)
         return;
-    zn_jobs_notice(store, ZN_STORE_REPAIRED, NULL)->file = zn_datafile_segment(bad->segment);
-    bad->segment = 0;
+    zn_jobs_notice(store, ZN_STORE_REPAIRED, NULL)->file = zn_datafile_moved(bad->moved);
+    bad->moved = 0;
 }

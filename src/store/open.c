@@ -8,41 +8,96 @@
 #include "storage/quarantine.h"
 #include "store/internal.h"
 
-/* ---- the directory ---- */
+/* ---- the subdirectory ---- */
 
-int zn_store_lock(struct zn_store *store, const char *replica, struct zn_fault *fault)
+static int read_subdirectory(struct zn_store *store, const char *replica, struct zn_fault *fault)
 {
-    assert(!store->ring);
-    zn_datadir_close(&store->dir);
-    return zn_datadir_open(&store->dir, store->options.path, replica, store->options.log, fault);
+    zn_logdir_close(&store->files);
+    if (zn_logdir_read(&store->files, &store->dir->files, store->options.log, fault) != 0)
+        return fault->code;
+    return zn_logdir_check_replica(&store->files, replica, fault);
 }
 
-const struct zn_manifest *zn_store_manifest(const struct zn_store *store)
+static int move_in(struct zn_store *store, const struct zn_claim *claim, struct zn_fault *fault)
+{
+    struct zn_resident *resident = zn_directory_resident(store->dir, store->options.log);
+    if (!resident)
+        return zn_fault_io(fault, "", ENOMEM);
+    if (resident->store) {
+        zn_fault_refused(fault, "", "this node has the log open: give each log a name of its own");
+        fault->code = ZMQNET_ESTATE;
+        return fault->code;
+    }
+    bool is_new = store->files.metadata.storage_id == 0;
+    if (zn_logdir_claim(&store->files, claim, fault) != 0)
+        return fault->code;
+    if (is_new) {
+        resident->storage_id = store->files.metadata.storage_id;
+        zn_history_free(&resident->history);
+    }
+    resident->store = store;
+    resident->was_opened = true;
+    store->resident = resident;
+    if (fault->code != 0)
+        zn_jobs_notice(store, ZN_STORE_LOSS, fault);
+    return 0;
+}
+
+int zn_store_lock(struct zn_store *store, const struct zn_stores *others,
+                  const struct zn_claim *claim, struct zn_fault *fault)
+{
+    struct zn_fault of_manifest = {0}, removals = {0};
+    assert(!store->stores && !store->resident);
+    zn_directory_release(&store->dir);
+    int rc = zn_directory_acquire(&store->dir, others, store->options.path, fault);
+    if (rc == 0 && !store->dir->is_locked) {
+        rc = zn_directory_lock(store->dir, &removals, fault);
+        of_manifest = *fault;
+        /* If that is the process of another replica, stopping it is not the remedy. */
+        struct zn_fault why;
+        if (rc == ZMQNET_ECONFIG && read_subdirectory(store, claim->replica, &why) == rc)
+            *fault = why;
+    }
+    if (rc == 0)
+        rc = read_subdirectory(store, claim->replica, fault);
+    const struct zn_fault of_metadata = *fault;
+    if (rc == 0)
+        rc = move_in(store, claim, fault);
+    if (rc == 0 && removals.code != 0)
+        zn_jobs_notice(store, ZN_STORE_REMOVED, &removals);
+    if (rc == 0 && of_manifest.code != 0)
+        zn_jobs_notice(store, ZN_STORE_BAD_COPY, &of_manifest);
+    if (rc == 0 && of_metadata.code != 0)
+        zn_jobs_notice(store, ZN_STORE_BAD_COPY, &of_metadata);
+    return rc;
+}
+
+const struct zn_metadata *zn_store_metadata(const struct zn_store *store)
 {
     assert(zn_worker_is_idle(&store->worker));
-    return &store->dir.manifest;
+    return &store->files.metadata;
 }
 
 int zn_store_rename(struct zn_store *store, const char *replica, struct zn_fault *fault)
 {
-    assert(!store->ring);
-    struct zn_manifest next = store->dir.manifest;
+    assert(!store->stores);
+    struct zn_metadata next = store->files.metadata;
     snprintf(next.replica, sizeof next.replica, "%s", replica);
-    return zn_datadir_update(&store->dir, next, fault);
+    return zn_logdir_update(&store->files, next, fault);
 }
 
 int zn_store_restore(struct zn_store *store, const char *path, const struct zn_restorer *restorer,
                      bool *is_format_1, struct zn_fault *fault)
 {
-    assert(!store->ring);
-    return zn_snapshot_restore(&store->dir, path, restorer, is_format_1, fault);
+    assert(!store->stores);
+    return zn_snapshot_restore(&store->files, path, restorer, is_format_1, fault);
 }
 
 int zn_store_drop_bad_backup(struct zn_store *store, struct zn_fault *fault)
 {
-    assert(!store->ring);
+    assert(!store->stores);
     struct zn_snapshot_reader copy = {.input.fd = -1};
-    int rc = zn_snapshot_recover(&copy, store->dir.fd, &store->dir.manifest, fault);
+    int rc = zn_snapshot_recover(&copy, store->files.fd, &store->files.metadata, fault);
     zn_snapshot_close(&copy);
     if (rc == 0)
         fault->code = 0;
@@ -50,7 +105,7 @@ int zn_store_drop_bad_backup(struct zn_store *store, struct zn_fault *fault)
         return rc;
     ZN_SOMETIMES(true, "a replica without a log drops a bad copy of the backup");
     const struct zn_fault cause = *fault;
-    rc = zn_snapshot_undo_restore(&store->dir, fault);
+    rc = zn_snapshot_undo_restore(&store->files, fault);
     if (rc == 0)
         *fault = cause;
     return rc;
@@ -58,213 +113,300 @@ int zn_store_drop_bad_backup(struct zn_store *store, struct zn_fault *fault)
 
 /* ---- recovery: in zn_store_recover(), or in the file worker ---- */
 
-/* One attempt. */
-static int load(struct zn_datadir *dir, struct zn_recovery_job *job)
+static int admit(struct zn_logdir *files, struct zn_recovery_job *job)
 {
+    struct zn_fault *fault = &job->job.fault;
+    int rc = zn_logdir_admit(files, job->first_new, job->may_lose, fault);
+    if (rc == 0 && fault->code != 0 && job->loss_cause.code == 0)
+        job->loss_cause = *fault;
+    return rc;
+}
+
+static int replay(struct zn_logdir *files, struct zn_recovery_job *job)
+{
+    zn_history_free(&job->history);
+    if (!zn_history_copy(&job->history, &job->in_wal, 0, job->in_wal.n))
+        return zn_fault_io(&job->job.fault, "", ENOMEM);
+    return zn_history_recover(&job->history, files, &job->reader.records, &job->job.fault);
+}
+
+/* One attempt. Without a WAL, only for a subdirectory that belongs to no log. */
+static int load(struct zn_logdir *files, struct zn_recovery_job *job)
+{
+    const struct zn_metadata *metadata = &files->metadata;
     struct zn_fault *fault = &job->job.fault;
     const struct zn_recovery_reader *reader = &job->reader;
     struct zn_snapshot_reader snapshot = {.input.fd = -1};
-    int rc = 0;
-    if (dir->manifest.snapshot_index > 0)
-        rc = zn_snapshot_recover(&snapshot, dir->fd, &dir->manifest, fault);
+    int rc = job->first_new != 0 ? admit(files, job) : 0;
+    if (rc == 0 && metadata->snapshot_index > 0)
+        rc = zn_snapshot_recover(&snapshot, files->fd, metadata, fault);
     if (rc == 0) {
         job->recovered = (struct zn_recovered){
             .snapshot = snapshot.header.of,
             .snapshot_program = zn_raft_configuration_program(snapshot.members),
             .is_snapshot_full = snapshot.has_program_state,
-            .loss = dir->manifest.loss,
+            .loss = metadata->loss,
         };
-        const struct zn_raft_partial_snapshot incoming = zn_snapshot_resume(dir);
-        if (reader->begin(&dir->manifest, &snapshot, &incoming, reader->records.arg) != 0)
+        const struct zn_raft_partial_snapshot incoming = zn_snapshot_resume(files);
+        if (reader->begin(metadata, &snapshot, &incoming, reader->records.arg) != 0)
             rc = zn_fault_io(fault, "", ENOMEM);
     }
-    if (rc == 0)
-        rc = zn_wal_recover(&job->wal, dir, &reader->records, fault);
     zn_snapshot_close(&snapshot);
-    return rc;
-}
+    if (rc == 0)
+        rc = replay(files, job);
+    if (rc == 0 && metadata->origin.log_id == 0 && job->history.n > 0)
+        rc = zn_fault_corrupt(fault, files->file.name, "it is older than the WAL");
+    /* The compaction of the WAL is going to rely on it. */
+    if (rc == 0)
+        rc = zn_logdir_sync(files, fault);
+    if (rc != 0)
+        return rc;
 
-/* Each start writes a segment of its own, and without new entries no snapshot would come. */
-static void compact_at_startup(struct zn_datadir *dir, struct zn_recovery_job *job)
-{
-    struct zn_compaction compaction = {0};
-    struct zn_fault fault;
-    job->has_quarantine = zn_compact_leftovers(dir);
-    compaction.oldest_segment = zn_wal_compact(&job->wal, job->recovered.snapshot.index, 0);
-    compaction.checkpoint = zn_wal_checkpoint(&job->wal);
-    (void)zn_compact(dir, &compaction, &fault); /* or with the next snapshot */
-    zn_datadir_measure(dir);
-}
-
-static bool may_quarantine(const struct zn_recovery_job *job, const struct zn_fault *fault)
-{
-    if (fault->code == ZMQNET_EPROTO)
-        return job->has_other_members;
-    bool is_first = job->quarantine_cause.code == 0; /* a leader's permission is for one file */
-    return is_first && fault->is_unreadable && job->dispensable.code != 0 &&
-           strcmp(fault->file, job->dispensable.file) == 0;
-}
-
-/* `when`: "while" or "after". */
-static void mention_quarantine(struct zn_fault *fault, const char *when,
-                               const struct zn_fault *cause)
-{
-    size_t n = strlen(fault->what);
-    snprintf(fault->what + n, sizeof fault->what - n, ", %s %s was quarantined (%s)", when,
-             cause->file, cause->what);
+    job->storage_id = metadata->storage_id;
+    job->moved_first = metadata->moved_first;
+    job->moved_end = metadata->moved_end;
+    job->has_quarantine = job->first_new != 0 && zn_quarantine_exists(files);
+    zn_compact_leftovers(files);
+    zn_logdir_measure(files);
+    return 0;
 }
 
 /* Ends, since each quarantine leaves fewer files to read. */
-static int load_or_quarantine(struct zn_datadir *dir, struct zn_file_job *file_job)
+static int load_or_quarantine(struct zn_logdir *files, struct zn_file_job *file_job)
 {
     struct zn_recovery_job *job = (struct zn_recovery_job *)file_job;
     struct zn_fault *fault = &file_job->fault;
     job->quarantine_cause.code = 0;
-    while (load(dir, job) != 0) {
-        if (!may_quarantine(job, fault))
+    job->loss_cause.code = 0;
+    while (load(files, job) != 0) {
+        if (!zn_may_quarantine(fault, job->may_lose, &job->dispensable, &job->quarantine_cause))
             return fault->code;
         const struct zn_fault cause = *fault;
-        int rc = zn_quarantine(dir, cause.file, fault);
-        if (rc != 0) {
-            mention_quarantine(fault, "while", &cause);
-            return rc;
+        if (zn_quarantine_log(files, cause.file, job->first_new, fault) != 0) {
+            zn_mention_quarantine(fault, "while", &cause);
+            return fault->code;
         }
         if (job->quarantine_cause.code == 0)
             job->quarantine_cause = cause;
     }
-    compact_at_startup(dir, job);
     return 0;
 }
 
-/* ---- its result ---- */
+/* ---- before and after it ---- */
 
-/* From here on the store takes records. */
-static void adopt_wal(struct zn_store *store)
+/* A log that is opened again, while others have kept the WAL open, has written to new segments. */
+static uint64_t first_new_segment(const struct zn_directory *dir)
 {
-    struct zn_recovery_job *job = &store->opener.job;
-    assert(!store->has_wal);
-    store->has_wal = true;
-    store->wal = job->wal;
-    job->wal = ZN_WAL_CLOSED;
-    zn_store_adopt_snapshot(store, &job->recovered.snapshot);
-    if (store->wal.torn != 0)
-        zn_jobs_notice(store, ZN_STORE_TORN, NULL)->file = zn_datafile_segment(store->wal.torn);
+    if (!dir->has_wal)
+        return 0;
+    uint64_t current = dir->wal.current.segment.number;
+    return current > dir->wal.first_new ? current : dir->wal.first_new;
 }
 
-static void note_quarantine(struct zn_store *store)
+/* Returns false if memory is short. */
+static bool prepare(struct zn_store *store)
 {
-    const struct zn_recovery_job *job = &store->opener.job;
+    struct zn_recovery_job *job = &store->opener.job;
+    const struct zn_resident *resident = store->resident;
+    job->dispensable = store->opener.wait.dispensable;
+    job->first_new = first_new_segment(store->dir);
+    zn_history_free(&job->in_wal);
+    /* Otherwise these are the records of another log with this name. */
+    bool has_runs = store->dir->has_wal && resident->storage_id == job->storage_id;
+    return zn_history_copy(&job->in_wal, &resident->history, 0, has_runs ? resident->history.n : 0);
+}
+
+/* From here on the store takes records. */
+static void adopt_log(struct zn_store *store)
+{
+    struct zn_recovery_job *job = &store->opener.job;
+    struct zn_resident *resident = store->resident;
+    assert(!store->has_log);
+    store->has_log = true;
+    store->moved_end = job->moved_end;
+    store->snapshots.oldest_moved = job->moved_first;
     store->opener.has_quarantine = job->has_quarantine;
+    zn_store_adopt_snapshot(store, &job->recovered.snapshot);
+    zn_history_free(&job->in_wal);
+    if (!resident)
+        return;
+    zn_history_free(&resident->history);
+    resident->history = job->history;
+    resident->storage_id = job->storage_id;
+    job->history = (struct zn_history){0};
+    store->dir->compactor.is_due = true;
+}
+
+static void report_loss(struct zn_store *store)
+{
+    struct zn_opener *opener = &store->opener;
+    const struct zn_recovery_job *job = &opener->job;
     if (job->quarantine_cause.code != 0)
         zn_jobs_notice(store, ZN_STORE_QUARANTINED, &job->quarantine_cause);
+    else if (job->loss_cause.code != 0 && !opener->has_told_loss)
+        zn_jobs_notice(store, ZN_STORE_LOSS, &job->loss_cause);
+    opener->has_told_loss |= job->quarantine_cause.code != 0 || job->loss_cause.code != 0;
 }
 
 static void wait_for_file(struct zn_store *store, const struct zn_fault *fault)
 {
-    struct zn_opener *opener = &store->opener;
-    if (fault->error != opener->unreadable.error ||
-        strcmp(fault->file, opener->unreadable.file) != 0) {
-        opener->failures_n = 0;
-        zn_jobs_forget_failure(store, ZN_WORK_RECOVERY); /* so that this one is reported */
-    }
+    bool must_ask =
+        zn_wait_note_failure(&store->opener.wait, &store->backoffs[ZN_WORK_RECOVERY], fault);
     zn_jobs_failed(store, ZN_WORK_RECOVERY, fault);
-    opener->unreadable = *fault;
-    opener->failures_n++;
-    /* If it has failed even with a leader's permission, asking again at once would spin. */
-    if (opener->failures_n >= ZN_UNREADABLE_TRIES && opener->job.dispensable.code == 0)
+    if (must_ask)
         zn_jobs_notice(store, ZN_STORE_UNREADABLE, NULL);
-    opener->job.dispensable.code = 0;
+}
+
+/* ---- at a start ---- */
+
+/* The WAL is settled only after the log is read, so a start that fails has written nothing. */
+static int recover(struct zn_store *store, bool has_log, struct zn_fault *fault)
+{
+    struct zn_directory *dir = store->dir;
+    struct zn_recovery_job *job = &store->opener.job;
+    if (dir->has_wal || !has_log) {
+        if (!prepare(store))
+            return zn_fault_io(fault, "", ENOMEM);
+        int rc = load_or_quarantine(&store->files, &job->job);
+        *fault = job->job.fault;
+        report_loss(store);
+        if (rc != 0 && !(fault->is_unreadable && job->may_lose))
+            return rc;
+        if (rc != 0)
+            wait_for_file(store, fault);
+    }
+    if (zn_wal_recovery_settle(dir, fault) != 0)
+        return fault->code;
+    if (!has_log) { /* any records under its name are those of another subdirectory */
+        store->resident->storage_id = job->storage_id;
+        zn_history_free(&store->resident->history);
+        return 0;
+    }
+    store->opener.awaits_wal = !dir->has_wal;
+    if (!dir->has_wal && !job->may_lose) {
+        *fault = dir->recovery.wait.unreadable;
+        return fault->code;
+    }
+    if (!zn_store_is_waiting(store))
+        adopt_log(store);
+    return 0;
 }
 
 int zn_store_recover(struct zn_store *store, const struct zn_recovery_reader *reader,
                      bool has_other_members, struct zn_recovered *recovered, struct zn_fault *fault)
 {
-    assert(!store->ring);
+    assert(!store->stores);
+    struct zn_directory *dir = store->dir;
     struct zn_recovery_job *job = &store->opener.job;
+    bool has_log = store->files.metadata.origin.log_id != 0;
     job->reader = *reader;
-    job->has_other_members = has_other_members;
-    int rc = load_or_quarantine(&store->dir, &job->job);
+    job->may_lose = has_other_members && has_log;
+    job->storage_id = store->files.metadata.storage_id;
+    if (dir->recovery.wait.unreadable.code != 0) /* the other logs have been told */
+        zn_jobs_notice(store, ZN_STORE_FAILING, &dir->recovery.wait.unreadable)->work =
+            ZN_WORK_RECOVERY;
+
+    const struct zn_fault *cause = &dir->recovery.job.quarantine_cause;
+    bool is_first = !dir->has_wal && dir->recovery.wait.unreadable.code == 0;
+    int rc = zn_wal_recovery_scan(dir, has_other_members, fault);
+    if (rc == 0)
+        rc = recover(store, has_log, fault);
     *recovered = job->recovered;
-    *fault = job->job.fault;
-    note_quarantine(store);
-    if (rc != 0 && fault->is_unreadable && has_other_members) {
-        wait_for_file(store, fault);
-        return 0;
-    }
-    if (rc != 0 && job->quarantine_cause.code != 0) /* this error is all that the operator gets */
-        mention_quarantine(fault, "after", &job->quarantine_cause);
-    if (rc == 0 && store->dir.manifest.origin.log_id != 0)
-        adopt_wal(store);
+    if (!is_first || cause->code == 0)
+        cause = &job->quarantine_cause;
+    if (rc != 0 && cause->code != 0) /* this error is all that the operator gets */
+        zn_mention_quarantine(fault, "after", cause);
     return rc;
 }
 
 /* ---- an unreadable file ---- */
 
+/* Of a recovery. Memory that is short ends it at once. */
 static void start(struct zn_store *store,
-                  int (*run)(struct zn_datadir *dir, struct zn_file_job *job),
+                  int (*run)(struct zn_logdir *files, struct zn_file_job *job),
                   void (*end)(struct zn_store *store, struct zn_file_job *job))
 {
+    struct zn_recovery_job *job = &store->opener.job;
     assert(!store->opener.is_busy);
     store->opener.is_busy = true;
-    zn_jobs_submit(store, &store->opener.job.job, run, end);
+    job->quarantine_cause.code = 0;
+    job->loss_cause.code = 0;
+    if (prepare(store)) {
+        zn_jobs_submit(store, &job->job, run, end);
+        return;
+    }
+    job->job.rc = zn_fault_io(&job->job.fault, "", ENOMEM);
+    end(store, &job->job);
 }
 
-bool zn_store_awaits_file(const struct zn_store *store)
-{
-    return store->opener.unreadable.code != 0;
-}
+bool zn_store_awaits_file(const struct zn_store *store) { return zn_store_is_waiting(store); }
 
 static void retried(struct zn_store *store, struct zn_file_job *job)
 {
     struct zn_opener *opener = &store->opener;
     opener->is_busy = false;
-    if (zn_store_is_stopped(store))
+    if (store->is_stopped)
         return;
-    note_quarantine(store);
+    report_loss(store);
     if (job->rc != 0 && job->fault.error != 0) {
+        opener->awaits_wal = false;
         wait_for_file(store, &job->fault);
         return;
     }
     if (job->rc == 0) {
-        opener->unreadable = (struct zn_fault){0};
-        adopt_wal(store);
+        opener->awaits_wal = false;
+        opener->wait = (struct zn_wait){0};
+        adopt_log(store);
         if (opener->job.quarantine_cause.code != 0) /* then the file has not become readable */
-            zn_jobs_forget_failure(store, ZN_WORK_RECOVERY);
+            store->backoffs[ZN_WORK_RECOVERY] = (struct zn_backoff){0};
         zn_jobs_track(store, ZN_WORK_RECOVERY, job);
     }
     zn_jobs_complete(store, ZN_STORE_RECOVERED, job)->recovered = opener->job.recovered;
 }
 
+/* Nothing else may change the history while a recovery has its copy. */
+static bool can_retry(const struct zn_store *store)
+{
+    return store->dir->has_wal && !store->opener.is_busy &&
+           store->dir->compactor.moving != store->resident;
+}
+
 void zn_opener_retry_if_due(struct zn_store *store)
 {
-    if (!store->opener.is_busy && !zn_store_backs_off(store, ZN_WORK_RECOVERY, store->now_us))
+    if (can_retry(store) && !zn_store_backs_off(store, ZN_WORK_RECOVERY, store->now_us))
         start(store, load_or_quarantine, retried);
 }
 
 void zn_store_give_up_file(struct zn_store *store)
 {
     struct zn_opener *opener = &store->opener;
-    if (opener->is_busy || !zn_store_awaits_file(store) || opener->failures_n < ZN_UNREADABLE_TRIES)
+    if (store->is_stopped || !zn_store_is_waiting(store))
         return;
-    ZN_SOMETIMES(true, "a leader lets a replica give up an unreadable file");
-    opener->job.dispensable = opener->unreadable;
-    start(store, load_or_quarantine, retried);
+    if (!store->dir->has_wal) {
+        opener->can_do_without = true;
+        zn_wal_recovery_give_up_if_agreed(store->dir);
+    } else if (can_retry(store) && opener->wait.failures_n >= ZN_UNREADABLE_TRIES) {
+        ZN_SOMETIMES(true, "a leader lets a replica give up an unreadable file");
+        opener->wait.dispensable = opener->wait.unreadable;
+        start(store, load_or_quarantine, retried);
+    }
 }
 
 /* ---- a new log ---- */
 
-static int begin_log(struct zn_datadir *dir, struct zn_file_job *file_job)
+static int begin_log(struct zn_logdir *files, struct zn_file_job *file_job)
 {
     struct zn_recovery_job *job = (struct zn_recovery_job *)file_job;
-    int rc = 0;
-    atomic_store(&dir->was_removed, false); /* what that has cost, this recovery finds */
-    if (dir->manifest.origin.backup_id != job->origin.backup_id)
-        rc = zn_snapshot_undo_restore(dir, &file_job->fault);
-    if (rc == 0)
-        rc = load(dir, job);
-    if (rc == 0)
-        rc = zn_datadir_set_origin(dir, &job->origin, &file_job->fault);
-    return rc;
+    assert(files->metadata.origin.log_id == 0 && job->origin.log_id != 0);
+    atomic_store(&files->was_removed, false); /* what that has cost, this recovery finds */
+    if (files->metadata.origin.backup_id != job->origin.backup_id &&
+        zn_snapshot_undo_restore(files, &file_job->fault) != 0)
+        return file_job->fault.code;
+    if (load(files, job) != 0)
+        return file_job->fault.code;
+    struct zn_metadata next = files->metadata;
+    next.origin = job->origin;
+    return zn_logdir_update(files, next, &file_job->fault);
 }
 
 static void log_begun(struct zn_store *store, struct zn_file_job *job)
@@ -273,13 +415,19 @@ static void log_begun(struct zn_store *store, struct zn_file_job *job)
     opener->is_busy = false;
     zn_raft_command_drop(&opener->job.origin.members);
     if (job->rc == 0)
-        adopt_wal(store);
+        adopt_log(store);
     zn_jobs_complete(store, ZN_STORE_LOG_BEGUN, job)->recovered = opener->job.recovered;
 }
 
 void zn_store_begin_log(struct zn_store *store, const struct zn_origin *origin)
 {
-    assert(!store->has_wal && !zn_store_awaits_file(store));
+    const struct zn_directory *dir = store->dir;
+    assert(!store->has_log && !zn_store_is_waiting(store));
+    if (!dir->has_wal) {
+        zn_jobs_notice(store, ZN_STORE_LOG_BEGUN, &dir->recovery.wait.unreadable)->rc =
+            ZMQNET_ESYSTEM;
+        return;
+    }
     store->opener.job.origin = *origin;
     zn_raft_command_ref(origin->members);
     start(store, begin_log, log_begun);
@@ -287,10 +435,11 @@ void zn_store_begin_log(struct zn_store *store, const struct zn_origin *origin)
 
 /* ---- the end of a quarantine ---- */
 
-static int release(struct zn_datadir *dir, struct zn_file_job *job)
+static int release(struct zn_logdir *files, struct zn_file_job *job)
 {
-    int rc = zn_quarantine_release(dir, &((struct zn_recovery_job *)job)->released_n, &job->fault);
-    zn_datadir_measure(dir);
+    int rc =
+        zn_quarantine_release(files, &((struct zn_recovery_job *)job)->released_n, &job->fault);
+    zn_logdir_measure(files);
     return rc;
 }
 
@@ -307,9 +456,11 @@ static void released(struct zn_store *store, struct zn_file_job *job)
 
 void zn_store_release_quarantine(struct zn_store *store)
 {
-    const struct zn_opener *opener = &store->opener;
-    assert(store->has_wal);
-    if (opener->has_quarantine && !opener->is_busy &&
-        !zn_store_backs_off(store, ZN_WORK_RELEASE, store->now_us))
-        start(store, release, released);
+    struct zn_opener *opener = &store->opener;
+    assert(store->has_log);
+    if (!opener->has_quarantine || opener->is_busy ||
+        zn_store_backs_off(store, ZN_WORK_RELEASE, store->now_us))
+        return;
+    opener->is_busy = true;
+    zn_jobs_submit(store, &opener->job.job, release, released);
 }

@@ -1,22 +1,25 @@
 /* SPDX-License-Identifier: MIT */
+#include <assert.h>
 #include <string.h>
 
 #include "store/internal.h"
 
 /* ---- entries ---- */
 
-bool zn_store_find_entries(const struct zn_store *store, uint64_t index, uint64_t last,
-                           struct zn_segment *segment)
+bool zn_store_has_entry(const struct zn_store *store, uint64_t index, uint64_t last)
 {
-    return zn_wal_find(&store->wal, index, last, segment);
+    size_t position;
+    uint64_t end;
+    return zn_history_find(&store->resident->history, index, last, &position, &end);
 }
 
-static int read_entries(struct zn_datadir *dir, struct zn_file_job *job)
+static int read_entries(struct zn_logdir *files, struct zn_file_job *job)
 {
     struct zn_entries_read *read = (struct zn_entries_read *)job;
-    int rc = zn_wal_read(dir, &read->segment, &read->wal, &job->fault);
+    const struct zn_run *run = &read->run.runs[0];
+    int rc = zn_run_read_entries(files, run, read->end, &read->wal, &job->fault);
     if (rc == 0 && read->is_replay && read->wal.entries.n == 0)
-        return zn_fault_corrupt(&job->fault, zn_datafile_segment(read->segment.number).name,
+        return zn_fault_corrupt(&job->fault, zn_run_file(run).name,
                                 "it has changed since the start");
     return rc;
 }
@@ -24,25 +27,40 @@ static int read_entries(struct zn_datadir *dir, struct zn_file_job *job)
 static void entries_read(struct zn_store *store, struct zn_file_job *job)
 {
     struct zn_entries_read *read = (struct zn_entries_read *)job;
+    if (store->resident && read->run.runs[0].kind == ZN_DATAFILE_SEGMENT)
+        zn_compactor_unpin(store->dir, store->resident, &read->pin);
+    zn_history_free(&read->run);
     read->is_given_up = job->rc != 0 && zn_store_judge_read(store, &job->fault);
     if (job->rc != 0 && read->is_replay)
-        zn_jobs_back_off(store, ZN_WORK_REPLAY);
+        zn_backoff_begin(&store->backoffs[ZN_WORK_REPLAY], store->now_us);
     zn_jobs_complete(store, ZN_STORE_ENTRIES_READ, job)->entries = read;
 }
 
-void zn_store_read_entries(struct zn_store *store, struct zn_entries_read *read)
+bool zn_store_read_entries(struct zn_store *store, struct zn_entries_read *read, uint64_t last)
 {
+    const struct zn_history *history = &store->resident->history;
+    size_t position;
+    bool is_found = zn_history_find(history, read->wal.first, last, &position, &read->end);
+    assert(is_found);
+    read->run = (struct zn_history){0};
+    if (!zn_history_copy(&read->run, history, position, position + 1)) {
+        zn_history_free(&read->run);
+        return false;
+    }
+    if (history->runs[position].kind == ZN_DATAFILE_SEGMENT)
+        zn_compactor_pin(store->resident, &read->pin, history->runs[position].number);
     zn_jobs_submit(store, &read->job, read_entries, entries_read);
+    return true;
 }
 
 /* ---- chunks of a snapshot ---- */
 
-static int read_chunk(struct zn_datadir *dir, struct zn_file_job *job)
+static int read_chunk(struct zn_logdir *files, struct zn_file_job *job)
 {
     struct zn_chunk_read *read = (struct zn_chunk_read *)job;
     struct zn_snapshot_reader reader;
     const uint8_t *chunk;
-    int rc = zn_snapshot_open(&reader, dir->fd, zn_datafile_snapshot(read->index), ZN_IO_CACHED,
+    int rc = zn_snapshot_open(&reader, files->fd, zn_datafile_snapshot(read->index), ZN_IO_CACHED,
                               &job->fault);
     if (rc == 0)
         rc = zn_snapshot_read_chunk(&reader, read->offset, &read->bytes, &chunk, &job->fault);

@@ -20,11 +20,10 @@ void zn_store_adopt_snapshot(struct zn_store *store, const struct zn_raft_snapsh
     store->snapshots.latest_bytes = snapshot->bytes;
 }
 
-/* If a snapshot has found no room, the WAL gives up the segments that it keeps for recycling. */
-static void make_room(struct zn_store *store, const struct zn_fault *fault)
+void zn_make_room(struct zn_directory *dir, const struct zn_fault *fault)
 {
-    if ((fault->error == ENOSPC || fault->error == EDQUOT) && store->wal.recyclable_n > 0)
-        store->wal.free_bytes = 0; /* until it is measured again */
+    if ((fault->error == ENOSPC || fault->error == EDQUOT) && dir->wal.recyclable_n > 0)
+        dir->wal.free_bytes = 0; /* until it is measured again */
 }
 
 /* ---- the replica's own ---- */
@@ -32,13 +31,14 @@ static void make_room(struct zn_store *store, const struct zn_fault *fault)
 static void note_failed_take(struct zn_store *store, const struct zn_fault *fault)
 {
     if (fault->error == ENOENT)
-        store->bad.manifest = true; /* rewriting it shows whether the directory is gone */
-    make_room(store, fault);
+        store->bad.metadata = true; /* rewriting it shows whether the directory is gone */
+    if (store->resident)
+        zn_make_room(store->dir, fault);
 }
 
-static int create(struct zn_datadir *dir, struct zn_file_job *job)
+static int create(struct zn_logdir *files, struct zn_file_job *job)
 {
-    return zn_snapshot_writer_open(((struct zn_take_job *)job)->writer, dir->fd, &job->fault);
+    return zn_snapshot_writer_open(((struct zn_take_job *)job)->writer, files->fd, &job->fault);
 }
 
 static void created(struct zn_store *store, struct zn_file_job *job)
@@ -54,10 +54,10 @@ void zn_store_create_snapshot(struct zn_store *store, struct zn_snapshot_writer 
     zn_jobs_submit(store, &store->snapshots.take.job, create, created);
 }
 
-static int publish(struct zn_datadir *dir, struct zn_file_job *job)
+static int publish(struct zn_logdir *files, struct zn_file_job *job)
 {
     struct zn_take_job *take = (struct zn_take_job *)job;
-    return zn_snapshot_publish(dir, take->result.purpose, take->error, &take->result.snapshot,
+    return zn_snapshot_publish(files, take->result.purpose, take->error, &take->result.snapshot,
                                &job->fault);
 }
 
@@ -76,7 +76,7 @@ void zn_store_publish_snapshot(struct zn_store *store, const struct zn_raft_snap
     take->result = (struct zn_published){*snapshot, ZN_SNAPSHOT_FOR_COMPACTION};
     if (is_backup)
         take->result.purpose = ZN_SNAPSHOT_FOR_BACKUP;
-    else if (store->bad.snapshot_index != 0 || store->bad.segment != 0)
+    else if (store->bad.snapshot_index != 0 || zn_store_bad_files(store).records)
         take->result.purpose = ZN_SNAPSHOT_FOR_REPAIR;
     take->error = error;
     zn_jobs_submit(store, &take->job, publish, published);
@@ -91,10 +91,10 @@ struct chunk_job {
     uint8_t data[];
 };
 
-static int write_chunk(struct zn_datadir *dir, struct zn_file_job *job)
+static int write_chunk(struct zn_logdir *files, struct zn_file_job *job)
 {
     const struct chunk_job *chunk = (struct chunk_job *)job;
-    zn_snapshot_receive(dir, chunk->offset, chunk->data, chunk->bytes);
+    zn_snapshot_receive(files, chunk->offset, chunk->data, chunk->bytes);
     return 0;
 }
 
@@ -118,20 +118,20 @@ bool zn_store_write_chunk(struct zn_store *store, uint64_t offset, const void *d
     return true;
 }
 
-static int install(struct zn_datadir *dir, struct zn_file_job *file_job)
+static int install(struct zn_logdir *files, struct zn_file_job *file_job)
 {
     struct zn_install_job *job = (struct zn_install_job *)file_job;
-    return zn_snapshot_install(dir, &job->snapshot, &job->configuration, &file_job->fault);
+    return zn_snapshot_install(files, &job->snapshot, &job->configuration, &file_job->fault);
 }
 
 static void installed(struct zn_store *store, struct zn_file_job *job)
 {
     if (job->rc == ZMQNET_EPROTO) /* that says nothing about this disk */
-        zn_jobs_back_off(store, ZN_WORK_INSTALL);
+        zn_backoff_begin(&store->backoffs[ZN_WORK_INSTALL], store->now_us);
     else
         zn_jobs_track(store, ZN_WORK_INSTALL, job);
-    if (job->rc != 0)
-        make_room(store, &job->fault);
+    if (job->rc != 0 && store->resident)
+        zn_make_room(store->dir, &job->fault);
     zn_jobs_complete(store, ZN_STORE_SNAPSHOT_INSTALLED, job)->configuration =
         store->snapshots.install.configuration;
 }
@@ -146,12 +146,12 @@ void zn_store_install_snapshot(struct zn_store *store, const struct zn_raft_snap
 
 /* ---- loading ---- */
 
-static int open_snapshot(struct zn_datadir *dir, struct zn_file_job *file_job)
+static int open_snapshot(struct zn_logdir *files, struct zn_file_job *file_job)
 {
     const struct zn_open_job *job = (struct zn_open_job *)file_job;
     struct zn_fault *fault = &file_job->fault;
-    int rc = zn_snapshot_open(job->reader, dir->fd, zn_datafile_snapshot(job->index), ZN_IO_CACHED,
-                              fault);
+    int rc = zn_snapshot_open(job->reader, files->fd, zn_datafile_snapshot(job->index),
+                              ZN_IO_CACHED, fault);
     if (rc == 0)
         rc = zn_snapshot_begin_payload(job->reader, fault);
     if (rc == 0)
@@ -184,60 +184,103 @@ struct compaction_job {
     uint64_t free_bytes; /* of the disk, afterwards */
 };
 
-static int compact_step(struct zn_datadir *dir, struct zn_file_job *file_job)
+static int compact_step(struct zn_logdir *files, struct zn_file_job *file_job)
 {
     struct compaction_job *job = (struct compaction_job *)file_job;
-    int rc = zn_compact(dir, &job->compaction, &file_job->fault);
-    zn_datadir_measure(dir);
-    job->free_bytes = zn_datadir_free_bytes(dir);
+    int rc = zn_compact(files, &job->compaction, &file_job->fault);
+    zn_logdir_measure(files);
+    job->free_bytes = zn_datadir_free_bytes(files->parent);
     return rc;
 }
 
-/* Between two steps, the worker can preallocate a segment. */
+/* Between two steps, the worker can read for a follower. */
 static void compact_step_done(struct zn_store *store, struct zn_file_job *file_job)
 {
     struct compaction_job *job = (struct compaction_job *)file_job;
     zn_jobs_track(store, ZN_WORK_COMPACTION, file_job);
-    if (file_job->rc == 0)
-        zn_bad_files_compacted(store, job->compaction.oldest_segment);
-    if (job->compaction.has_more && !zn_store_is_stopped(store)) {
+    if (file_job->rc == 0) {
+        if (store->snapshots.oldest_moved < job->compaction.oldest_moved)
+            store->snapshots.oldest_moved = job->compaction.oldest_moved;
+        zn_bad_files_compacted(store, job->compaction.oldest_moved);
+    }
+    if (job->compaction.has_more && !store->is_stopped) {
         zn_jobs_submit(store, file_job, compact_step, compact_step_done);
         return;
     }
-    store->wal.free_bytes = job->free_bytes;
+    if (store->resident)
+        store->dir->wal.free_bytes = job->free_bytes;
     assert(store->snapshots.compactions_n > 0);
     store->snapshots.compactions_n--;
     free(job);
 }
 
+/* Of the first file of moved records from this position on; or of the one that is made next. */
+static uint64_t moved_number(const struct zn_store *store, size_t position)
+{
+    const struct zn_history *history = &store->resident->history;
+    if (position < history->n && history->runs[position].kind == ZN_DATAFILE_MOVED)
+        return history->runs[position].number;
+    return store->moved_end;
+}
+
+static void compact_history(struct zn_store *store)
+{
+    zn_history_compact(&store->resident->history, store->snapshots.latest_index,
+                       store->snapshots.kept_bytes, zn_bad_files_count_runs(store));
+    store->dir->compactor.is_due = true;
+}
+
+/* NULL: out of memory. */
+static struct compaction_job *new_compaction(const struct zn_store *store)
+{
+    struct compaction_job *job = calloc(1, sizeof *job);
+    if (job) {
+        job->compaction.oldest_moved = moved_number(store, 0);
+        job->compaction.moved_first = moved_number(store, store->resident->history.covered_n);
+    }
+    return job;
+}
+
+static void start_compaction(struct zn_store *store, struct compaction_job *job)
+{
+    store->snapshots.compactions_n++;
+    zn_jobs_submit(store, &job->job, compact_step, compact_step_done);
+}
+
+void zn_snapshot_files_compact_records(struct zn_store *store)
+{
+    compact_history(store);
+    if (moved_number(store, 0) == store->snapshots.oldest_moved)
+        return;
+    struct compaction_job *job = new_compaction(store);
+    if (job) /* or with the next snapshot */
+        start_compaction(store, job);
+}
+
 bool zn_store_compact(struct zn_store *store, uint64_t kept_bytes, const uint64_t *in_use,
                       size_t in_use_n)
 {
-    assert(store->has_wal);
+    assert(store->has_log);
     assert(in_use_n <= ZN_SNAPSHOTS_IN_USE_MAX);
-    struct compaction_job *job = calloc(1, sizeof *job);
+    if (!store->resident)
+        return true; /* the next start does it */
+    store->snapshots.kept_bytes = kept_bytes;
+    compact_history(store);
+    struct compaction_job *job = new_compaction(store);
     if (!job)
         return false;
     struct zn_compaction *compaction = &job->compaction;
     compaction->snapshot_index = store->snapshots.latest_index;
-    compaction->oldest_segment =
-        zn_wal_compact(&store->wal, compaction->snapshot_index, kept_bytes);
-    compaction->checkpoint = zn_wal_checkpoint(&store->wal);
     compaction->bad_snapshot = store->bad.last_snapshot_index;
     for (size_t i = 0; i < in_use_n; i++)
         compaction->in_use[i] = in_use[i];
     compaction->in_use_n = in_use_n;
-    store->snapshots.compactions_n++;
-    zn_jobs_submit(store, &job->job, compact_step, compact_step_done);
+    start_compaction(store, job);
     return true;
 }
 
 struct zn_wal_saving zn_store_saving(const struct zn_store *store, uint64_t index)
 {
-    return zn_wal_saving(&store->wal, store->snapshots.latest_index, index);
-}
-
-bool zn_store_has_surplus(const struct zn_store *store, uint64_t kept_bytes)
-{
-    return zn_wal_count_surplus(&store->wal, kept_bytes) > 0;
+    return zn_wal_saving(&store->dir->wal, &store->resident->history, store->snapshots.latest_index,
+                         index);
 }

@@ -3,8 +3,8 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "os/fork.h"
 #include "store/internal.h"
-#include "store/wal_ring.h"
 
 struct zn_store *zn_store_open(const struct zn_store_options *options)
 {
@@ -12,25 +12,25 @@ struct zn_store *zn_store_open(const struct zn_store_options *options)
     if (!store)
         return NULL;
     store->options = *options;
-    store->dir = ZN_DATADIR_CLOSED;
-    store->wal = ZN_WAL_CLOSED;
-    store->opener.job.wal = ZN_WAL_CLOSED;
+    store->files = ZN_LOGDIR_CLOSED;
     zn_worker_open(&store->worker, NULL, options->wake, options->arg);
-    zn_worker_open(&store->appender.worker, NULL, options->wake, options->arg);
     return store;
 }
 
-void zn_store_attach(struct zn_store *store, struct zn_wal_ring *ring)
+void zn_store_attach(struct zn_store *store, struct zn_stores *stores)
 {
-    assert(!store->ring);
-    store->ring = ring;
-    ring->stores_n++;
+    assert(!store->stores && store->resident);
+    store->stores = stores;
+    zn_directory_attach(store->dir, stores);
 }
 
 void zn_store_set_clofork(const struct zn_store *store, bool clofork)
 {
-    zn_datadir_set_clofork(&store->dir, clofork);
-    zn_wal_set_clofork(&store->wal, clofork);
+    if (!store->resident)
+        return;
+    zn_fd_set_clofork(store->files.fd, clofork);
+    zn_datadir_set_clofork(&store->dir->files, clofork);
+    zn_wal_set_clofork(&store->dir->wal, clofork);
 }
 
 /* ---- the turn ---- */
@@ -44,137 +44,143 @@ const struct zn_store_completion *zn_store_next(struct zn_store *store, uint64_t
         completions->taken_n = 0;
         completions->n = 0;
         struct zn_file_job *job = (struct zn_file_job *)zn_worker_take(&store->worker);
-        if (job)
-            job->end(store, job);
-        else if (store->state == ZN_STORE_DRAINED || !zn_appender_poll(store))
+        if (!job)
             return NULL;
+        job->end(store, job);
     }
     return &completions->at[completions->taken_n++];
 }
 
 bool zn_store_is_due(const struct zn_store *store)
 {
-    return store->completions.taken_n < store->completions.n ||
-           store->appender.state == ZN_APPENDER_COMPLETED;
+    return store->completions.taken_n < store->completions.n;
 }
 
 void zn_store_tick(struct zn_store *store, uint64_t now_us)
 {
-    struct zn_scrubber *scrubber = &store->scrubber;
     store->now_us = now_us;
-    if (zn_store_awaits_file(store)) {
+    if (store->is_stopped)
+        return;
+    if (zn_store_is_waiting(store)) {
         zn_opener_retry_if_due(store);
         return;
     }
-    if (!store->has_ticked) { /* recovery has just read everything */
-        store->has_ticked = true;
-        scrubber->next_light_us = now_us + ZN_SCRUB_PAUSE_US;
-        scrubber->schedule.next_step_us = now_us + ZN_SCRUB_PAUSE_US;
-        store->manifest.next_checkpoint_us = now_us + ZN_CHECKPOINT_US;
-    }
-    zn_bad_files_check_directory(store);
-    /* One of these at a time, since the next segment waits behind them. */
-    if (scrubber->is_busy)
-        return;
-    zn_manifest_writer_checkpoint_if_due(store);
-    if (!zn_manifest_writer_has_checkpoint(&store->manifest))
-        zn_scrubber_tick(store);
+    /* Each start writes records, and without new entries no snapshot would come. */
+    if (store->has_log && store->scrubber.next_us == 0)
+        zn_snapshot_files_compact_records(store);
+    zn_bad_files_check_subdirectory(store);
+    if (store->bad.metadata)
+        zn_metadata_writer_rewrite(store);
+    zn_scrubber_tick_log(store);
 }
 
 /* ---- how things stand ---- */
 
 struct zn_store_status zn_store_status(const struct zn_store *store)
 {
-    return (struct zn_store_status){
+    struct zn_store_status status = {
         .snapshot_bytes = store->snapshots.latest_bytes,
-        .used_bytes = atomic_load(&store->dir.used_bytes),
-        .free_bytes = store->wal.free_bytes,
-        .is_appending = store->appender.record.bytes.n > 0,
+        .used_bytes = atomic_load(&store->files.used_bytes),
         .is_compacting = store->snapshots.compactions_n > 0,
         .has_quarantine = store->opener.has_quarantine,
     };
+    if (!store->resident)
+        return status;
+    const struct zn_directory *dir = store->dir;
+    status.used_bytes += atomic_load(&dir->files.used_bytes);
+    status.free_bytes = dir->wal.free_bytes;
+    status.is_appending = store->resident->is_in_batch;
+    status.is_compacting |=
+        dir->compactor.is_deleting ||
+        (dir->has_wal && dir->compactor.is_due && !zn_directory_backs_off(dir, ZN_WORK_COMPACTION));
+    return status;
 }
 
 int zn_store_error(const struct zn_store *store, uint64_t now_us)
 {
-    const struct zn_appender *appender = &store->appender;
-    const struct zn_wal_ring *ring = store->ring;
-    if (zn_store_awaits_file(store))
-        return store->opener.unreadable.error;
-    if (store->bad.directory)
+    if (!store->resident)
+        return 0;
+    const struct zn_directory *dir = store->dir;
+    const struct zn_appender *appender = &dir->appender;
+    if (!dir->has_wal)
+        return dir->recovery.wait.unreadable.error;
+    if (zn_store_is_waiting(store))
+        return store->opener.wait.unreadable.error;
+    if (!store->has_log)
+        return 0;
+    if (dir->bad.directory || store->bad.subdirectory)
         return ENOENT;
-    if (appender->record.bytes.n > 0 && now_us >= appender->record_us + ZN_RAFT_ELECTION_US)
+    if (appender->batch.records_n > 0 && now_us >= appender->batch_us + ZN_RAFT_ELECTION_US)
         return appender->last_error != 0 ? appender->last_error : ETIMEDOUT;
-    /* The write of another store holds up the next batch. */
-    if (store->has_wal && ring->writes_n > 0 && now_us >= ring->last_write_us + ZN_RAFT_ELECTION_US)
+    /* The write of another directory holds up the ring. */
+    const struct zn_wal_ring *ring = dir->stores ? &dir->stores->ring : NULL;
+    if (ring && ring->writes_n > 0 && now_us >= ring->last_write_us + ZN_RAFT_ELECTION_US)
         return ETIMEDOUT;
     return 0;
+}
+
+struct zn_datafile zn_store_place(const struct zn_store *store)
+{
+    const struct zn_resident *first = store->dir ? store->dir->residents : NULL;
+    if (!first || !first->next)
+        return (struct zn_datafile){0};
+    return zn_datafile_subdirectory(store->options.log);
 }
 
 int zn_store_explain(const struct zn_store *store, const struct zn_fault *fault, const char *then,
                      struct zmqnet_diag *diag)
 {
-    return zn_datadir_explain(&store->dir, fault, then, diag);
+    if (!then && fault->error == ENOENT && store->stores)
+        then = "it was removed while the replica ran, whose memory may now hold the last copy: "
+               "keep the replica running until `zmqnet inspect` finds every file sound; if the "
+               "directory is gone, make it again (mkdir -m 700, as the replica's user)";
+    return zn_fault_explain(fault, store->options.path, store->options.log, then, diag);
 }
 
 void zn_store_assert_invariants(const struct zn_store *store)
 {
-    const struct zn_appender *appender = &store->appender;
-    const struct zn_wal *wal = &store->wal;
-    assert(wal->recyclable_n <= wal->covered_n && wal->covered_n <= wal->closed_n);
-    assert(wal->next.fd < 0 || wal->next.segment.number == wal->current.segment.number + 1);
-    assert(!store->has_wal || !zn_store_awaits_file(store));
-
-    /* A write has a record, and goes to the end of the current segment. */
-    if (appender->state != ZN_APPENDER_IDLE) {
-        assert(appender->record.bytes.n > 0);
-        assert(appender->write.write.fd == wal->current.fd);
-        assert(appender->write.write.offset == wal->current.segment.bytes);
-    }
-
-    /* What the manifest should say waits only behind a job. */
-    assert(store->manifest.wanted.parts == 0 || store->manifest.job.change.parts != 0);
+    assert(!store->has_log || !zn_store_is_waiting(store));
+    /* What the metadata should say waits only behind a job. */
+    assert(store->metadata.wanted.parts == 0 || store->metadata.job.change.parts != 0);
+    if (!store->resident)
+        return;
+    const struct zn_history *history = &store->resident->history;
+    assert(!store->has_log || store->dir->has_wal);
+    /* The last record has term and vote. */
+    assert(history->covered_n == 0 || history->covered_n < history->n);
+    zn_directory_assert_invariants(store->dir);
 }
 
 /* ---- the end ---- */
 
-void zn_store_stop(struct zn_store *store)
-{
-    if (store->state == ZN_STORE_RUNNING)
-        store->state = ZN_STORE_STOPPED;
-}
+void zn_store_stop(struct zn_store *store) { store->is_stopped = true; }
 
 bool zn_store_is_idle(const struct zn_store *store)
 {
-    return store->appender.state != ZN_APPENDER_WRITING && zn_worker_is_idle(&store->worker);
+    return zn_worker_is_idle(&store->worker) &&
+           (!store->resident || zn_directory_can_spare(store->dir, store));
 }
 
-/* A record that was still being written does not count: nobody is left to act on it. */
 void zn_store_drain(struct zn_store *store)
 {
-    store->state = ZN_STORE_DRAINED;
+    zn_store_leave(store);
     zn_worker_join(&store->worker);
 }
 
 void zn_store_finish(struct zn_store *store)
 {
-    struct zn_fault fault;
     assert(zn_worker_is_idle(&store->worker));
-    zn_worker_join(&store->appender.worker);
-    (void)zn_worker_take(&store->appender.worker);
-    /* If this fails, the next start is one after a crash. */
-    (void)zn_wal_finish(&store->wal, &store->dir, &fault);
-    zn_wal_close(&store->wal);
-    zn_wal_close(&store->opener.job.wal);
-    zn_datadir_close(&store->dir);
-    zn_bytes_free(&store->appender.record.bytes);
+    zn_store_leave(store);
+    zn_history_free(&store->opener.job.in_wal);
+    zn_history_free(&store->opener.job.history);
+    zn_logdir_close(&store->files);
+    zn_directory_release(&store->dir);
 }
 
 void zn_store_close(struct zn_store **store)
 {
-    assert((*store)->dir.fd < 0);
+    assert(!(*store)->dir);
     zn_worker_close(&(*store)->worker);
-    zn_worker_close(&(*store)->appender.worker);
     free(*store);
     *store = NULL;
 }

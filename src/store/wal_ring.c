@@ -24,18 +24,18 @@ static int write_without_ring(const struct zn_wal_write *write)
     return rc == 0 ? (int)write->bytes : -errno;
 }
 
-static void write_batch(void *arg)
+static void write_round(void *arg)
 {
     struct zn_wal_ring *ring = arg;
     if (!ring->uring)
-        ring->uring = zn_uring_open(ZN_WAL_BATCH_MAX);
+        ring->uring = zn_uring_open(ZN_RING_WRITES_MAX);
     for (unsigned i = 0; i < ring->writes_n; i++)
-        if (!submit(ring, ring->batch[i].write, &ring->batch[i]))
-            ring->batch[i].result = write_without_ring(ring->batch[i].write);
+        if (!submit(ring, ring->round[i].write, &ring->round[i]))
+            ring->round[i].result = write_without_ring(ring->round[i].write);
     if (!ring->uring)
         return;
     zn_uring_wait(ring->uring);
-    struct zn_batched_write *completed;
+    struct zn_pending_write *completed;
     int result;
     while ((completed = zn_uring_take(ring->uring, &result)) != NULL)
         completed->result = result;
@@ -52,7 +52,7 @@ static void begin(struct zn_wal_ring *ring)
         return;
     }
     ring->mode = ZN_RING_IN_LOOP;
-    ring->uring = zn_uring_open(ZN_WAL_BATCH_MAX);
+    ring->uring = zn_uring_open(ZN_RING_WRITES_MAX);
     if (ring->uring && loop->watch(loop->arg, zn_uring_fd(ring->uring)) != 0)
         zn_uring_close(&ring->uring);
 }
@@ -60,13 +60,13 @@ static void begin(struct zn_wal_ring *ring)
 bool zn_wal_ring_write(struct zn_wal_ring *ring, const struct zn_wal_write *write, void *tag)
 {
     assert(write->is_direct);
-    assert(ring->writes_n < ZN_WAL_BATCH_MAX);
+    assert(ring->writes_n < ZN_RING_WRITES_MAX);
     if (ring->mode == ZN_RING_UNUSED)
         begin(ring);
     if (ring->mode == ZN_RING_IN_LOOP)
         ring->is_refused = !submit(ring, write, tag);
     else
-        ring->batch[ring->writes_n] = (struct zn_batched_write){.write = write, .tag = tag};
+        ring->round[ring->writes_n] = (struct zn_pending_write){.write = write, .tag = tag};
     if (ring->is_refused)
         return false;
     ring->writes_n++;
@@ -74,10 +74,10 @@ bool zn_wal_ring_write(struct zn_wal_ring *ring, const struct zn_wal_write *writ
     return true;
 }
 
-void zn_wal_ring_end_batch(struct zn_wal_ring *ring)
+void zn_wal_ring_end_round(struct zn_wal_ring *ring)
 {
     if (ring->mode == ZN_RING_IN_WORKER && ring->writes_n > 0)
-        zn_worker_submit(&ring->worker, &ring->job, write_batch, ring);
+        zn_worker_submit(&ring->worker, &ring->job, write_round, ring);
 }
 
 static void *take_from_worker(struct zn_wal_ring *ring, int *result)
@@ -86,8 +86,8 @@ static void *take_from_worker(struct zn_wal_ring *ring, int *result)
         ring->is_refused = !ring->uring;
     if (!zn_worker_is_idle(&ring->worker))
         return NULL;
-    *result = ring->batch[ring->writes_n - 1].result;
-    return ring->batch[ring->writes_n - 1].tag;
+    *result = ring->round[ring->writes_n - 1].result;
+    return ring->round[ring->writes_n - 1].tag;
 }
 
 void *zn_wal_ring_take_completed(struct zn_wal_ring *ring, int *result)

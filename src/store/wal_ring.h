@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * The WAL writes of a node's stores, through one io_uring.
+ * The WAL writes of a node's data directories, through one io_uring.
  *
- * They go in batches, each write to its own file, and the next batch begins when the last one has
+ * They go in rounds, each write to its own file, and the next round begins when the last one has
  * completed. So the disk needs one or two flushes for all of them, and their acknowledgements and
- * new entries leave together, too. Without batches, 16 logs would take half as many appends.
+ * new entries leave together, too. Without rounds, 16 WALs would take half as many appends.
  *
  * Linux ties a write to the thread that submits it. So only a thread of our own does: the node's,
  * or a worker if the program drives the node. The program's thread may exit or hand the node over
@@ -31,11 +31,10 @@ struct zn_ring_loop {
 /* All zero but for `loop`: ready for use. */
 struct zn_wal_ring {
     struct zn_ring_loop loop;
-    unsigned stores_n; /* that share it */
     enum {
         ZN_RING_UNUSED,
         ZN_RING_IN_LOOP,
-        ZN_RING_IN_WORKER, /* during its job, that has `uring` and `batch` */
+        ZN_RING_IN_WORKER, /* during its job, that has `uring` and `round` */
     } mode;
     struct zn_uring *uring;
     bool is_refused;        /* io_uring cannot be used */
@@ -44,20 +43,20 @@ struct zn_wal_ring {
 
     struct zn_worker worker;
     struct zn_job job;
-    struct zn_batched_write {
+    struct zn_pending_write {
         const struct zn_wal_write *write;
         void *tag;
         int result;
-    } batch[ZN_WAL_BATCH_MAX];
+    } round[ZN_RING_WRITES_MAX];
 };
 
-/* From the loop, like all functions here. The first call opens the ring. Each store has one write
+/* From the loop, like all functions here. The first call opens the ring. A WAL has one write
  * at a time. Returns false where io_uring is refused, as in Docker's default profile: nothing was
  * written, and nothing will be. */
 bool zn_wal_ring_write(struct zn_wal_ring *ring, const struct zn_wal_write *write, void *tag);
-/* After the last write of a batch. */
-void zn_wal_ring_end_batch(struct zn_wal_ring *ring);
-/* The tag of a completed write; NULL: there is none, or others of its batch are still in flight.
+/* After the last write of a round. */
+void zn_wal_ring_end_round(struct zn_wal_ring *ring);
+/* The tag of a completed write; NULL: there is none, or others of its round are still in flight.
  * *result: as of pwrite(), with a negative errno. */
 void *zn_wal_ring_take_completed(struct zn_wal_ring *ring, int *result);
 /* In the loop's thread, after its end: waits for the writes in flight, discards their results,

@@ -127,7 +127,7 @@ def test_kubernetes_starts_and_restores_as_another_user(policy):
         cluster.follow(copy)
         cluster.follow(restore)
         for name in cluster.replicas:
-            assert list(cluster.claim(name).glob("log/snapshot-*")), "it has begun without the backup"
+            assert list(cluster.claim(name).glob("log/raft/snapshot-*")), "it has begun without the backup"
         security["runAsUser"] += 1
         cluster.follow(forbid_again)
         cluster.follow("kubectl exec zmqnet-0 -- zmqnet send --ordered restored")
@@ -136,7 +136,7 @@ def test_kubernetes_starts_and_restores_as_another_user(policy):
         cluster.finish()
         for name in cluster.replicas:
             claim = cluster.claim(name)
-            for path in claim / "last.backup", claim / "log", *claim.glob("log/*"):
+            for path in claim / "last.backup", claim / "log", *claim.glob("log/**/*"):
                 assert path.stat().st_gid == security["fsGroup"] and not path.stat().st_mode & 0o007, path
 
 

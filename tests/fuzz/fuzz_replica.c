@@ -27,7 +27,8 @@ enum way {
     WAYS,
 };
 
-enum part { MANIFEST, HEADER, CONFIGURATION, TAIL, SESSIONS, RECORD_1, RECORD_2, PARTS };
+/* MIRRORS: the fields of the manifest, and behind them those of the metadata. */
+enum part { MIRRORS, HEADER, CONFIGURATION, TAIL, SESSIONS, RECORD_1, RECORD_2, PARTS };
 
 #define END 255
 #define PART_BYTES_MAX 2048
@@ -176,10 +177,12 @@ static void forge_segment(int dir, uint64_t number, enum part part, struct zn_ra
     edit(part, &words);
     zn_segment_encode_header(&segment, file);
     if (words.n > 8) {
-        struct zn_record record = {
-            .bytes = {file + segment.bytes, ZN_RECORD_HEADER_BYTES + words.n - 8, ZN_BLOCK_BYTES}};
-        memcpy(record.bytes.data + ZN_RECORD_HEADER_BYTES, words.data + 8, words.n - 8);
-        zn_record_seal(&record, &segment, zn_le64_get(words.data));
+        struct zn_batch batch = {0};
+        const struct zn_record record = {MEMBER_ID, .body = {words.data + 8, words.data + words.n}};
+        assert(zn_batch_add_copy(&batch, &record) == 0);
+        zn_batch_seal(&batch, &segment, zn_le64_get(words.data));
+        memcpy(file + segment.bytes, batch.bytes.data, batch.bytes.n);
+        zn_bytes_free(&batch.bytes);
     }
     int fd = zn_io_create(dir, zn_datafile_segment(number).name);
     assert(zn_io_write(fd, file, sizeof file, 0) == 0);
@@ -187,42 +190,61 @@ static void forge_segment(int dir, uint64_t number, enum part part, struct zn_ra
     zn_bytes_free(&words);
 }
 
-static void forge_manifest(int dir)
+/* Edits the words from `first_word` on. Returns the word behind its fields. */
+static size_t forge_mirror(int dir, const struct zn_mirror_format *format, size_t first_word)
 {
-    uint8_t copy[ZN_MANIFEST_COPY_BYTES];
-    int fd = zn_fs_open(dir, ZN_MANIFEST_NAME, O_RDWR);
-    assert(zn_fs_pread(fd, copy, sizeof copy, 0) == sizeof copy);
-    edit_in_place(MANIFEST, copy + ZN_STAMP_BYTES, PART_BYTES_MAX);
-    zn_header_seal(copy, sizeof copy, ZN_MAGIC_MANIFEST);
-    assert(zn_io_write(fd, copy, sizeof copy, 0) == 0);
-    assert(zn_io_write(fd, copy, sizeof copy, sizeof copy) == 0);
-    zn_fs_close(&fd);
+    uint8_t words[2 * PART_BYTES_MAX + ZN_METADATA_SLOT_BYTES] = {0};
+    struct zn_mirror mirror;
+    struct zn_bytes fields;
+    struct zn_fault fault;
+    assert(zn_mirror_read(dir, format, &mirror, &fields, &fault) == 0);
+    memcpy(words + 8 * first_word, fields.data, fields.n);
+    edit_in_place(MIRRORS, words, PART_BYTES_MAX);
+    memcpy(fields.data, words + 8 * first_word, fields.n);
+    assert(zn_mirror_write(dir, format, &mirror, &fields, &fault) == 0);
+    size_t end_word = first_word + fields.n / 8;
+    zn_bytes_free(&fields);
+    return end_word;
+}
+
+static void forge_mirrors(const struct zn_logdir *log)
+{
+    static const struct zn_mirror_format manifest = {ZN_MANIFEST_NAME, NULL, ZN_MAGIC_MANIFEST,
+                                                     ZN_MANIFEST_SLOT_BYTES},
+                                         metadata = {ZN_METADATA_NAME, NULL, ZN_MAGIC_METADATA,
+                                                     ZN_METADATA_SLOT_BYTES};
+    forge_mirror(log->fd, &metadata, forge_mirror(log->parent->fd, &manifest, 0));
 }
 
 static void forge_directory(enum way way)
 {
     struct zn_datadir dir;
+    struct zn_logdir log;
     struct zn_fault fault;
-    assert(zn_datadir_open(&dir, directory, "ann", "", &fault) == 0);
-    dir.manifest.storage_id = MEMBER_ID;
-    dir.manifest.origin = (struct zn_origin){.log_id = LOG_ID, .members = configuration()};
-    const struct zn_raft_snapshot snapshot = forge_snapshot(dir.fd);
+    assert(zn_datadir_open(&dir, directory, &fault) == 0 && zn_datadir_lock(&dir, &fault) == 0);
+    assert(zn_logdir_read(&log, &dir, "", &fault) == 0);
+    assert(zn_logdir_claim(&log, &(struct zn_claim){.replica = "ann"}, &fault) == 0);
+    dir.manifest.wal_id = dir.tenants.at[0].storage_id = log.metadata.storage_id = MEMBER_ID;
+    dir.manifest.last_segment = way == FROM_LEADER ? 0 : 2;
+    assert(zn_datadir_update(&dir, dir.manifest, &fault) == 0);
+    log.metadata.origin = (struct zn_origin){.log_id = LOG_ID, .members = configuration()};
+    const struct zn_raft_snapshot snapshot = forge_snapshot(log.fd);
     if (way == FROM_LEADER) {
-        assert(zn_datadir_update(&dir, dir.manifest, &fault) == 0);
-        assert(zn_fs_rename(dir.fd, ZN_NEW_SNAPSHOT_NAME, ZN_INCOMING_NAME) == 0);
-        if (zn_snapshot_install(&dir, &snapshot, NULL, &fault) != 0)
-            assert(fault.is_invalid && dir.manifest.snapshot_index == 0);
+        assert(zn_logdir_update(&log, log.metadata, &fault) == 0);
+        assert(zn_fs_rename(log.fd, ZN_NEW_SNAPSHOT_NAME, ZN_INCOMING_NAME) == 0);
+        if (zn_snapshot_install(&log, &snapshot, NULL, &fault) != 0)
+            assert(fault.is_invalid && log.metadata.snapshot_index == 0);
     } else {
-        dir.manifest.snapshot_index = snapshot.index;
-        dir.manifest.snapshot_log_id = LOG_ID;
-        dir.manifest.last_segment = 2;
-        assert(zn_datadir_update(&dir, dir.manifest, &fault) == 0);
-        assert(zn_fs_rename(dir.fd, ZN_NEW_SNAPSHOT_NAME,
+        log.metadata.snapshot_index = snapshot.index;
+        log.metadata.snapshot_log_id = LOG_ID;
+        assert(zn_logdir_update(&log, log.metadata, &fault) == 0);
+        assert(zn_fs_rename(log.fd, ZN_NEW_SNAPSHOT_NAME,
                             zn_datafile_snapshot(snapshot.index).name) == 0);
         forge_segment(dir.fd, 1, RECORD_1, command(3));
         forge_segment(dir.fd, 2, RECORD_2, configuration());
-        forge_manifest(dir.fd);
+        forge_mirrors(&log);
     }
+    zn_logdir_close(&log);
     zn_datadir_close(&dir);
 }
 
@@ -352,25 +374,24 @@ static bool run_replica(bool has_peer, const char *backup, struct zmqnet_diag *d
 
 /* ---- the verdicts ---- */
 
-/* Segments that the snapshot covers are left out: a start deletes them unread. */
 static bool inspects_as_sound(const char *path)
 {
     struct zn_inspection x = {.wanted_last = UINT64_MAX};
     struct zn_fault fault;
     assert(zn_inspect(&x, path, &fault) == 0);
-    bool is_sound = true;
-    for (const struct zn_inspected_file *f = x.files; f < x.files + x.files_n; f++) {
-        struct zn_datafile file;
-        bool is_covered = zn_datafile_parse(f->name, &file) && file.kind == ZN_DATAFILE_SEGMENT &&
-                          file.number < x.manifest.checkpoint.first;
-        if (!is_covered && f->verdict != ZN_VERDICT_SOUND && f->verdict != ZN_VERDICT_UNUSED)
-            is_sound = false;
-    }
+    bool is_sound = x.is_sound;
     zn_inspection_free(&x);
     return is_sound;
 }
 
-static void remove_file(const char *name, void *dir) { unlinkat(*(int *)dir, name, 0); }
+static void remove_file(const char *name, void *dir)
+{
+    int inner = zn_fs_open(*(int *)dir, name, O_RDONLY | O_DIRECTORY);
+    if (inner >= 0)
+        assert(zn_fs_list(inner, remove_file, &inner) == 0);
+    unlinkat(*(int *)dir, name, inner >= 0 ? AT_REMOVEDIR : 0);
+    zn_fs_close(&inner);
+}
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t n)
 {

@@ -18,7 +18,7 @@ class Doubling(Sum):
         self.n += int(entry.body)
         return super().apply(entry)
 def snapshots(directory="data"):
-    return sorted(name for name in os.listdir(directory) if name.startswith("snapshot-"))
+    return sorted(name for name in os.listdir(directory + "/raft") if name.startswith("snapshot-"))
 """
 
 

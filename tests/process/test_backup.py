@@ -81,7 +81,7 @@ def test_named_replica_that_does_not_answer():
 def test_corrupt_snapshot(log):
     """Regression: exit code 0, and the last good backup replaced by a corrupt one."""
     assert log.zmqnet("backup", "first").code == 0
-    snapshot, = (log.dir / "alpha").glob("snapshot-*")
+    snapshot, = (log.dir / "alpha").glob("raft/snapshot-*")
     for offset in 33, 700_000:
         flip(snapshot, offset)
         done = log.zmqnet("backup", "second")
@@ -102,7 +102,7 @@ def test_an_equal_survivor_takes_over():
         log.kill("charlie")
         log.kill("delta")
         wait_until(lambda: log.peer("alpha", "alpha")["synced"] == log.peer("bravo", "bravo")["synced"], 20, "equal logs")
-        (log.dir / "alpha" / "snapshot.new").mkdir()
+        (log.dir / "alpha" / "raft/snapshot.new").mkdir()
         done = log.zmqnet("backup", "--survivors", "--json", "copy")
         assert done.code == 0 and done.json["via"] == "bravo" and is_sound(log, "copy"), done
 
@@ -120,7 +120,7 @@ def test_a_revoked_key_keeps_no_snapshot():
         log.adopt("alpha", log.spawn("env", f"KEY={log.key_of('alpha')}", env.BUILD / "bench" / "log_large",
                                      log.path, "alpha", log.dir / "alpha", 1, 0))
         wait_until(lambda: log.zmqnet("backup", "copy").code == 0, 20, "the log works")
-        pinned, = (log.dir / "alpha").glob("snapshot-*")
+        pinned, = (log.dir / "alpha").glob("raft/snapshot-*")
         protocol = wire.proto("zmqnet_log")
         request = protocol.Request(operation=protocol.BACKUP_CHUNK, index=1).SerializeToString()
         with log.client("alpha", key="thief") as thief:

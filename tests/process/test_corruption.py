@@ -52,12 +52,12 @@ def test_inspect():
         assert (summary["first"], summary["last"], summary["term"]) == (1, entries[-1]["index"], entries[-1]["term"])
         entry = entries[last["index"] - 1]
         assert (entry["id"], entry["message"]) == (last["id"], long)
-        assert long.replace("\n", "\\n") in log.zmqnet("inspect", "--entries", "1..99", "alpha/log-1").out
+        assert long.replace("\n", "\\n") in log.zmqnet("inspect", "--entries", "1..99", "alpha/wal-1").out
         backup = log.zmqnet("inspect", "--json", "copy").json
         assert (backup["kind"], backup["log_id"], backup["last"]) == ("backup", summary["log_id"], summary["snapshot"])
 
-        flip(log.dir / "alpha" / "log-1", before["log-1"].index(b"xxxx"))
-        assert verdicts(log, "alpha").items() >= {("owner", "sound"), ("log-1", "corrupt")}
+        flip(log.dir / "alpha" / "wal-1", before["wal-1"].index(b"xxxx"))
+        assert verdicts(log, "alpha").items() >= {("MANIFEST", "sound"), ("wal-1", "corrupt")}
         done = log.zmqnet("inspect", "--entries", "1..99", "alpha")
         assert done.code == 1 and " one\n" in done.out and " three\n" in done.out and "xxxx" not in done.out, done
         for args in ["nothing"], ["."], ["/dev/null"], ["alpha", "--entries", "3..2"], ["alpha", "--entries=1..-1"]:
@@ -71,11 +71,11 @@ def test_the_only_member_changes_nothing():
         log.begin("alpha")
         assert log.append("one", via="alpha").code == 0
         log.end("alpha")
-        segment = log.dir / "alpha" / "log-1"
+        segment = log.dir / "alpha" / "wal-1"
         segment.write_bytes(bytes(segment.stat().st_size))
         before = contents(log.dir / "alpha")
         done = log.zmqnet("serve", "-n", "alpha", "--data", "alpha")
-        assert done.code == 2 and "log-1 is corrupt" in done.err and "keep this directory" in done.err, done
+        assert done.code == 2 and "wal-1 is corrupt" in done.err and "keep this directory" in done.err, done
         assert contents(log.dir / "alpha") == before
 
 
@@ -85,12 +85,12 @@ def test_quarantine_lasts_until_the_replica_has_caught_up():
         log.wait_complete()
         for name in log.names:  # a clean stop would leave no entry to send
             log.kill(name)
-        flip(log.dir / "bravo" / "log-1", FIRST_RECORD)
+        flip(log.dir / "bravo" / "wal-1", FIRST_RECORD)
         for _ in range(2):
             log.begin("bravo")
             assert log.append("nothing", "-t", "1s", "-r", "1").code != 0
             log.kill("bravo")
-            assert quarantined(log.dir / "bravo") == ["log-1"]
+            assert quarantined(log.dir / "bravo") == ["wal-1"]
         assert "quarantined" in verdicts(log, "bravo").values()
         log.begin(*log.names)
         says(log, "bravo", "quarantined files are no longer needed")
@@ -104,7 +104,7 @@ def test_quarantine_gives_way_on_a_full_disk():
     """But only while the others have everything."""
     with Log() as log, file_system(log.dir, "bravo") as disk:
         log.begin(*log.names)
-        for segment in "log-1", "log-2":  # which is more than it takes to catch up
+        for segment in "wal-1", "wal-2":  # which is more than it takes to catch up
             assert log.append("one").code == 0
             log.wait_complete()
             wait_until((disk / segment).exists, 30, f"bravo has {segment}")
@@ -112,13 +112,13 @@ def test_quarantine_gives_way_on_a_full_disk():
             log.begin("bravo")
         for name in log.names:
             log.kill(name)
-        (disk / "log.new").unlink(missing_ok=True)  # or the start would, and have room for a segment
-        flip(disk / "log-1", FIRST_RECORD)
+        (disk / "wal.new").unlink(missing_ok=True)  # or the start would, and have room for a segment
+        flip(disk / "wal-1", FIRST_RECORD)
         with full(disk):
             log.begin("alpha", "bravo")
             says(log, "bravo", "No space left")
             assert log.append("nothing", "-t", "2s", "-r", "1").code != 0
-            assert "log-1" in quarantined(disk)
+            assert "wal-1" in quarantined(disk)
             log.begin("charlie")
             says(log, "bravo", "quarantined files are no longer needed")
             log.wait_complete()
@@ -136,17 +136,18 @@ def test_scrubbing_repairs_every_file_of_every_replica():
         log.wait_complete()
         assert log.zmqnet("backup", "-n", "alpha", "copy").code == 0
         index = log.append("two").json["index"]
-        snapshot, = (log.dir / "alpha").glob("snapshot-*")
+        snapshot, = (log.dir / "alpha").glob("raft/snapshot-*")
         flip(snapshot, 100)
-        flip(log.dir / "alpha" / "owner", 100)
-        flip(log.dir / "alpha" / "log-1", FIRST_RECORD)
-        (log.dir / "bravo" / "owner").unlink()
-        (log.dir / "bravo" / "log-1").unlink()
-        flip(log.dir / "charlie" / "log-1", FIRST_RECORD)
+        flip(log.dir / "alpha" / "MANIFEST", 100)
+        flip(log.dir / "alpha" / "raft/METADATA", 100)
+        flip(log.dir / "alpha" / "wal-1", FIRST_RECORD)
+        (log.dir / "bravo" / "MANIFEST").unlink()
+        (log.dir / "bravo" / "wal-1").unlink()
+        flip(log.dir / "charlie" / "wal-1", FIRST_RECORD)
         request_scrub(log, "alpha", "charlie")
         for name in log.names:
-            says(log, name, "warn +log.folder .*log-1 is corrupt")
-            says(log, name, "info +log.disk .*log-1 is repaired")
+            says(log, name, "warn +log.folder .*wal-1 is corrupt")
+            says(log, name, "info +log.disk .*wal-1 is repaired")
             wait_until(lambda n=name: log.zmqnet("inspect", n).code == 0, 30, f"{name} is sound")
         for name in log.names:
             log.kill(name)
@@ -169,11 +170,11 @@ def test_a_former_member_gets_rid_of_a_corrupt_segment(found_by):
         wait_until(lambda: log.peer("alpha", of="charlie")["role"] == "none", 30, "charlie is removed")
         if found_by == "scrubbing":
             log.begin("charlie")
-        flip(log.dir / "charlie" / "log-1", FIRST_RECORD)
+        flip(log.dir / "charlie" / "wal-1", FIRST_RECORD)
         request_scrub(log, "charlie")
         if found_by == "start":
             log.begin("charlie")
-        says(log, "charlie", "quarantined files are no longer needed" if found_by == "start" else "log-1 is repaired")
+        says(log, "charlie", "quarantined files are no longer needed" if found_by == "start" else "wal-1 is repaired")
         log.end("charlie")
         done = log.zmqnet("inspect", "--entries", "1..99", "charlie")
         assert done.code == 0 and (found_by == "start" or " one\n" in done.out), done
@@ -193,11 +194,11 @@ def test_a_leader_verifies_the_snapshot_that_it_sends():
         log.begin("alpha", "bravo")
         for name in "alpha", "bravo":
             assert log.append("three", via=name).code == 0
-            flip(next((log.dir / name).glob("snapshot-*")), 100)
+            flip(next((log.dir / name).glob("raft/snapshot-*")), 100)
         shutil.rmtree(log.dir / "charlie")
         log.begin("charlie")
         log.wait_complete()
-        assert list((log.dir / "charlie").glob("snapshot-*"))
+        assert list((log.dir / "charlie").glob("raft/snapshot-*"))
         assert not log.procs["charlie"].err.matching("did not arrive whole")
         assert any(log.procs[name].err.matching("snapshot-.* is corrupt") for name in log.names)
 
@@ -223,9 +224,9 @@ def test_a_snapshot_is_replaced_in_the_middle_of_its_transfer(index):
         if index == "later":
             assert log.append("two").code == 0
         for name in "alpha", "bravo":
-            flip(max((log.dir / name).glob("snapshot-*"), key=lambda path: int(path.name[9:])), 700_000)
+            flip(max((log.dir / name).glob("raft/snapshot-*"), key=lambda path: int(path.name[9:])), 700_000)
         start("charlie")
-        wait_until(lambda: list((log.dir / "charlie").glob("snapshot-*")), 20, "charlie has a snapshot")
+        wait_until(lambda: list((log.dir / "charlie").glob("raft/snapshot-*")), 20, "charlie has a snapshot")
         log.wait_complete()
 
 
@@ -239,15 +240,15 @@ def test_a_replica_without_a_log_scrubs_too():
         assert log.append("one").code == 0 and log.zmqnet("backup", "-n", "alpha", "copy").code == 0
         log.kill("alpha")
         log.begin("bravo", args=("--restore", log.dir / "copy"))
-        snapshot, = (log.dir / "bravo").glob("snapshot-*")
+        snapshot, = (log.dir / "bravo").glob("raft/snapshot-*")
         flip(snapshot, 100)
-        flip(log.dir / "bravo" / "owner", 100)
+        flip(log.dir / "bravo" / "MANIFEST", 100)
         request_scrub(log, "bravo")
         says(log, "bravo", f"{snapshot.name} is corrupt.*start the replica again")
-        wait_until(lambda: verdicts(log, "bravo")["owner"] == "sound", 30, "the manifest is repaired")
+        wait_until(lambda: verdicts(log, "bravo")["MANIFEST"] == "sound", 30, "the manifest is repaired")
         log.kill("bravo")
         log.begin("bravo")
-        assert verdicts(log, "bravo") == {"owner": "sound"}
+        assert verdicts(log, "bravo") == {"MANIFEST": "sound", "raft/METADATA": "sound"}
 
 
 @pytest.mark.slow

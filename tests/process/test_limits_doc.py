@@ -52,7 +52,8 @@ ROWS = {
     "backups that a replica sends at a time": "ZN_RAFT_BACKUPS_MAX",
     "entries that are not applied yet, in a backup without a leader": "ZN_RAFT_BACKUP_TAIL_BYTES_MAX B",
     "chunks of backups that wait for the disk": "ZN_RAFT_BACKUP_CHUNKS_MAX",
-    "WAL segments": "ZN_WAL_SEGMENTS_MAX",
+    "logs in a data directory, open or not": "ZN_DATADIR_LOGS_MAX",
+    "WAL segments; files of moved records of a log": "ZN_WAL_SEGMENTS_MAX, ZN_WAL_SEGMENTS_MAX",
     "Raft messages that wait to be sent to one replica": "ZN_QUEUE_BYTES_MAX B",
     "request table: open calls, and receipts kept for retries": "ZN_CALLS_MAX",
     "its bodies and replies": "ZN_CALL_BYTES_MAX B",
@@ -88,7 +89,7 @@ ROWS = {
 # Follow from other numbers, or bound no memory that others can make a replica use.
 UNTOLD = {"ZN_RAFT_INDEX_MAX", "ZN_RAFT_START_INDEX_MAX", "ZN_RAFT_TERM_MAX", "ZN_RAFT_MEMBER_ID_MAX",
           "ZN_ENDPOINT_MAX", "ZN_MESSAGE_HEAD_MAX", "ZN_DELIVERY_HEAD_MAX", "ZN_STATUS_COUNTERS_MAX",
-          "ZN_FDS_MAX", "ZN_SEARCH_MAX", "ZN_JOIN_SEARCH_MAX", "ZN_WAL_BATCH_MAX", "ZN_APPLIER_BATCH_ENTRY_NS_MAX",
+          "ZN_FDS_MAX", "ZN_SEARCH_MAX", "ZN_JOIN_SEARCH_MAX", "ZN_RING_WRITES_MAX", "ZN_APPLIER_BATCH_ENTRY_NS_MAX",
           "ZN_EXPECTED_MAX", "ZN_FILES_MAX", "ZN_FLUSH_BYTES_MAX", "ZN_HTTP_EVENTS_MAX",
           "ZN_HTTP_ARGUMENTS_MAX", "ZN_CHUNK_BYTES_MAX", "ZN_TIMEOUTS_MAX", "ZN_RAFT_PEERS_MAX",
           "ZN_NAME_LIST_MAX", "ZN_LOG_HINTS_MAX", "ZN_RAFT_CALLS_MAX", "ZN_ADMISSION_PROPOSERS_MAX",

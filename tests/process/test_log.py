@@ -240,11 +240,11 @@ def test_corrupt_file():
     work of a crash, since acknowledged entries would be missing."""
     with log_with("one") as log:
         log.lose("bravo")
-        (log.dir / "bravo" / "log-1").write_bytes(b"")
+        (log.dir / "bravo" / "wal-1").write_bytes(b"")
         log.begin("bravo")
         assert log.append("two", via="bravo").code == 0
         assert texts(log.wait_equal(2)) == ["one", "two"]
-        assert log.procs["bravo"].err.matching("log-1 is corrupt: .* quarantined, and the other replicas send what is missing")
+        assert log.procs["bravo"].err.matching("wal-1 is corrupt: .* quarantined, and the other replicas send what is missing")
 
 
 def test_all_volumes_are_missing():

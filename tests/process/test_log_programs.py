@@ -168,11 +168,12 @@ def test_no_log_is_founded_while_peers_files_differ():
         assert not any("different log" in log.procs[name].err.text() for name in log.names)
 
 
-def test_a_data_directory_names_its_log():
+def test_a_subdirectory_names_its_log():
     with Tally(1) as log:
         log.run("alpha", log="users")
         log.wait_complete()
         assert log.end("alpha") == 0
         assert log.zmqnet("inspect", "--json", "alphausers").json["log"] == "users"
         (log.dir / "alphausers").rename(log.dir / "alphajobs")
+        (log.dir / "alphajobs/raft-users").rename(log.dir / "alphajobs/raft-jobs")
         assert 'belongs to the log "users"' in log.refusal("alpha", log="jobs")

@@ -19,7 +19,7 @@ def append(log, text):
 
 
 def contents(directory):
-    return {file.name: (file.stat().st_mtime_ns, file.read_bytes()) for file in directory.iterdir()}
+    return {file: (file.stat().st_mtime_ns, file.read_bytes()) for file in directory.rglob("*") if file.is_file()}
 
 
 def wait_renamed(log, name, was):

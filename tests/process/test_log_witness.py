@@ -101,7 +101,7 @@ def test_a_member_becomes_the_witness():
             log.end("alpha")
             log.begin("alpha")
             assert log.zmqnet("wait", "-t", "60s").code == 0
-            wait_until(lambda: not (log.dir / "alpha" / "log-1").exists(), 20, "the first file is removed")
+            wait_until(lambda: not (log.dir / "alpha" / "wal-1").exists(), 20, "the first file is removed")
         assert re.search(r"alpha +\d+ +- .* ready, witness", log.zmqnet("status").out)
 
 

@@ -59,6 +59,6 @@ def test_a_start_streams_the_wal():
 def test_a_segment_that_goes_bad_before_it_is_applied_stops_the_log():
     with Log(1) as log:
         run(log, 120)
-        segment = log.dir / "alpha.log" / "log-6"
+        segment = log.dir / "alpha.log" / "wal-6"
         text = run(log, "spoil", segment)
         assert segment.name in text and "its entries are not applied yet" in text

@@ -6,6 +6,7 @@ import shutil
 import pytest
 
 from support import env, kv
+from support.disks import contents
 from support.log import Log
 from support.mesh import Mesh
 from support.wait import wait_until
@@ -59,9 +60,9 @@ def test_the_option_stays():
         assert mesh.zmqnet("wait", "--log", "-t", "20s").code == 0
 
         mesh.kill("alpha")
-        files = {file: file.read_bytes() for file in (mesh.dir / "alpha").iterdir()}
+        files = contents(mesh.dir / "alpha")
         assert "has not begun with this backup" in refusal(mesh, "alpha", other)
-        assert files == {file: file.read_bytes() for file in (mesh.dir / "alpha").iterdir()}
+        assert files == contents(mesh.dir / "alpha")
         shutil.rmtree(mesh.dir / "alpha")
         assert "to join that log, start without the option `restore`" in refusal(mesh, "alpha", other)
         kv.start(mesh, "alpha")

@@ -11,7 +11,7 @@ from support.wait import wait_until
 
 
 def has_snapshot(log):
-    return list((log.dir / "alpha").glob("snapshot-*"))
+    return list((log.dir / "alpha").glob("raft/snapshot-*"))
 
 
 def test_a_snapshot_covers_the_apply_that_asks_for_it():
@@ -32,10 +32,10 @@ def test_failing_snapshots_show_their_cause_until_one_succeeds():
         (log.dir / "alpha.oom").touch()
         log.run("alpha")
         log.wait_complete()
-        (log.dir / "alpha" / "snapshot.new").mkdir()
+        (log.dir / "alpha" / "raft/snapshot.new").mkdir()
         assert log.append("snapshot").code == 0
         assert "Is a directory" in log.status_says("snapshots fail at alpha").out
-        (log.dir / "alpha" / "snapshot.new").rmdir()
+        (log.dir / "alpha" / "raft/snapshot.new").rmdir()
         wait_until(lambda: log.procs["alpha"].err.matching("killed by signal 9.*OOM killer"), 60, "the event")
         log.status_says("`save` was killed by signal 9")
         (log.dir / "alpha.oom").unlink()
@@ -70,6 +70,6 @@ def test_a_failed_backup_of_a_state_on_disk_leaves_no_trouble():
         assert log.append("one").code == 0
         assert "cannot be saved" in log.zmqnet("backup", log.dir / "copy").err
         wait_until(lambda: "snapshots fail" not in log.zmqnet("status").out, 90, "the end of the trouble")
-        before = set(log.dir.glob("alpha.log/snapshot-*"))
+        before = set(log.dir.glob("alpha.log/raft/snapshot-*"))
         assert log.append("snapshot").code == 0
-        wait_until(lambda: set(log.dir.glob("alpha.log/snapshot-*")) - before, 60, "a snapshot without the state")
+        wait_until(lambda: set(log.dir.glob("alpha.log/raft/snapshot-*")) - before, 60, "a snapshot without the state")

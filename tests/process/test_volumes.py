@@ -70,7 +70,7 @@ def test_another_user_of_the_group_starts_and_restores(is_made_by_program):
                 give(directory, FIRST, GROUP, 0o2755)
         pod.works(FIRST)
         pod.works(SECOND)
-        assert modes(*pod.data.iterdir()) == {0o660}
+        assert modes(*pod.data.rglob("*")) == {0o660, 0o2770}
         assert modes(pod.backup) == {0o640}
 
         pod.data = pod.volume / "restored"
@@ -92,7 +92,8 @@ def test_elsewhere_nothing_is_shared_or_trusted(kind):
     with Pod() as pod:
         give(pod.volume, *NO_VOLUMES[kind])
         pod.works(FIRST)
-        assert modes(pod.backup, *pod.data.iterdir()) == {0o600}
+        assert modes(pod.backup, *(path for path in pod.data.rglob("*") if path.is_file())) == {0o600}
+        assert not (pod.data / "raft").stat().st_mode & 0o077
         assert not pod.data.stat().st_mode & 0o077
 
         give(pod.data, FIRST, GROUP, 0o2770)
@@ -151,7 +152,7 @@ def test_a_private_directory_stays_private():
         pod.data.mkdir()
         give(pod.data, FIRST, GROUP, 0o2700)
         pod.works(FIRST)
-        assert modes(pod.data, *pod.data.iterdir()) == {0o2700, 0o600}
+        assert modes(pod.data, *pod.data.rglob("*")) == {0o2700, 0o600}
 
 
 def test_the_users_of_a_default_acl_get_nothing():
@@ -163,4 +164,4 @@ def test_the_users_of_a_default_acl_get_nothing():
         except OSError as error:
             pytest.skip(f"no ACLs here ({error})")
         pod.works(FIRST)
-        assert modes(pod.backup, pod.data, *pod.data.iterdir()) == {0o2700, 0o600}
+        assert modes(pod.backup, pod.data, *pod.data.rglob("*")) == {0o2700, 0o600}

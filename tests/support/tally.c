@@ -4,6 +4,7 @@
  *
  * The environment has its options: PROGRAM, VERSION, RESTORE, KEY, NO_CLIENTS, LOG and
  * SECOND_LOG (their names), FULL (it cannot apply "grow"), TIMES (it prints those of entries).
+ * With SHARED, both logs name DATA_DIR; SECOND_RESTORE is RESTORE for the second one alone.
  * With QUERIES, the code of every query is the count.
  * `apply` waits while there is a file DATA_DIR.apply, and `save` while there is DATA_DIR.save.
  * The entry "snapshot" asks for one. `save` is killed if there is a file DATA_DIR.oom.
@@ -102,13 +103,13 @@ static int open_log(zmqnet_node *node, struct tally *tally, const char *data_dir
                     struct zmqnet_diag *diag)
 {
     char path[4096];
-    snprintf(path, sizeof path, "%s%s", data_dir, tally->name);
+    snprintf(path, sizeof path, "%s%s", data_dir, getenv("SHARED") ? "" : tally->name);
     const struct zmqnet_raft_options options = {
         .data_dir = path,
         .name = tally->name,
         .program = env_or("PROGRAM", "tally"),
         .version = (uint32_t)strtoul(env_or("VERSION", "1"), NULL, 10),
-        .restore = getenv("RESTORE"),
+        .restore = env_or(tally == tallies ? "RESTORE" : "SECOND_RESTORE", getenv("RESTORE")),
         .apply = apply,
         .query = getenv("QUERIES") ? query : NULL,
         .save = save,

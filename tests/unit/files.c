@@ -6,6 +6,8 @@
 #include <errno.h>
 #include <stdatomic.h>
 #include <stddef.h>
+#include <stdio.h>
+#include <string.h>
 #include <unistd.h>
 
 #include "os/fs.h"
@@ -14,6 +16,7 @@
 
 static int left, times_left, failure;
 static bool exits, failed;
+static atomic_ulong read_bytes;
 static struct {
     int fd;
     uint64_t offset;
@@ -46,7 +49,7 @@ WRAP(fsync, (int fd), (fd))
 WRAP(ftruncate, (int fd, uint64_t bytes), (fd, bytes))
 WRAP(fstat, (int fd, struct stat *to), (fd, to))
 WRAP(lock, (int fd), (fd))
-WRAP(mkdir, (const char *path), (path))
+WRAP(mkdir, (int dir, const char *name), (dir, name))
 WRAP(lstat, (int dir, const char *name, struct stat *to), (dir, name, to))
 WRAP(rename, (int dir, const char *from, const char *to), (dir, from, to))
 WRAP(unlink, (int dir, const char *name), (dir, name))
@@ -66,6 +69,7 @@ ssize_t __wrap_zn_fs_pread(int fd, void *data, size_t bytes, uint64_t offset)
             return -1;
         }
     }
+    read_bytes += bytes;
     return fails() ? -1 : __real_zn_fs_pread(fd, data, bytes, offset);
 }
 
@@ -130,11 +134,18 @@ int files_calls(void) { return calls_n; }
 
 int files_unreadable_reads(void) { return unreadable_reads_n; }
 
+unsigned long files_read_bytes(void) { return read_bytes; }
+
 int files_remove_folder(const char *path)
 {
     DIR *d = opendir(path);
-    for (struct dirent *e; d && (e = readdir(d)) != NULL;)
-        unlinkat(dirfd(d), e->d_name, 0);
+    for (struct dirent *e; d && (e = readdir(d)) != NULL;) {
+        char inner[512];
+        snprintf(inner, sizeof inner, "%s/%s", path, e->d_name);
+        bool is_dots = strcmp(e->d_name, ".") == 0 || strcmp(e->d_name, "..") == 0;
+        if (!is_dots && unlink(inner) != 0)
+            files_remove_folder(inner);
+    }
     if (d)
         closedir(d);
     return rmdir(path);

@@ -20,7 +20,9 @@ bool files_end(void);
 /* How many calls there have been, and how many reads of unreadable files. */
 int files_calls(void);
 int files_unreadable_reads(void);
-/* With its files. Returns what rmdir() does. */
+/* What all reads have asked for. */
+unsigned long files_read_bytes(void);
+/* With all that is in it. Returns what rmdir() does. */
 int files_remove_folder(const char *path);
 
 #endif

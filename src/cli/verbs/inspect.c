@@ -30,15 +30,15 @@ static const char *const kinds[] = {
     [ZN_INSPECTED_SEGMENT] = "WAL segment",
 };
 
-static uint64_t first_index(const struct zn_inspection *x)
+static uint64_t first_index(const struct zn_inspected_log *log)
 {
-    return x->entries_n > 0 ? x->entries[0].index : 0;
+    return log->entries_n > 0 ? log->entries[0].index : 0;
 }
 
-static uint64_t last_index(const struct zn_inspection *x)
+static uint64_t last_index(const struct zn_inspected_log *log)
 {
-    uint64_t last = x->entries_n > 0 ? x->entries[x->entries_n - 1].last_index : 0;
-    return last > x->snapshot.index ? last : x->snapshot.index;
+    uint64_t last = log->entries_n > 0 ? log->entries[log->entries_n - 1].last_index : 0;
+    return last > log->snapshot.index ? last : log->snapshot.index;
 }
 
 static void put_members(const struct zn_raft_command *configuration, bool json, struct zn_text *out)
@@ -65,35 +65,53 @@ static void put_members(const struct zn_raft_command *configuration, bool json, 
 
 /* ---- the summary ---- */
 
-static void put_summary(const struct zn_inspection *x, struct zn_text *out)
+static void put_log(const struct zn_inspection *x, const struct zn_inspected_log *log,
+                    struct zn_text *out)
 {
-    zn_text_printf(out, "kind\t%s\n", kinds[x->kind]);
-    if (x->manifest.storage_id != 0)
-        zn_text_printf(out, "replica\t%s\n", x->manifest.replica);
-    if (x->log[0] != '\0')
-        zn_text_printf(out, "log\t%s\n", x->log);
-    if (x->log_id != 0)
-        zn_text_printf(out, "log id\t%016" PRIx64 "\n", x->log_id);
-    else if (x->manifest.storage_id != 0)
+    if (log->metadata.storage_id != 0)
+        zn_text_printf(out, "replica\t%s\n", log->metadata.replica);
+    if (log->name[0] != '\0')
+        zn_text_printf(out, "log\t%s\n", log->name);
+    else if (x->logs_n > 1 && log->names_log)
+        zn_text_add(out, "log\twithout a name\n");
+    if (x->logs_n > 1)
+        zn_text_printf(out, "storage id\t%016" PRIx64 "\n", log->storage_id);
+    if (log->log_id != 0)
+        zn_text_printf(out, "log id\t%016" PRIx64 "\n", log->log_id);
+    else if (log->metadata.storage_id != 0)
         zn_text_add(out, "log id\tnone yet\n");
-    const struct zn_program program = zn_raft_configuration_program(x->members);
+    const struct zn_program program = zn_raft_configuration_program(log->members);
     if (program.version != 0)
         zn_text_printf(out, "program\t%s, version %u\n", zn_program_text(program.name),
                        program.version);
-    if (x->members) {
+    if (log->members) {
         zn_text_add(out, "members\t");
-        put_members(x->members, false, out);
+        put_members(log->members, false, out);
         zn_text_add(out, "\n");
     }
-    if (x->term != 0)
-        zn_text_printf(out, "term\t%ju\n", x->term);
-    if (x->snapshot.index != 0)
-        zn_text_printf(out, "snapshot\tup to entry %ju\n", x->snapshot.index);
-    if (x->entries_n > 0)
-        zn_text_printf(out, "entries\t%ju..%ju%s\n", first_index(x),
-                       x->entries[x->entries_n - 1].last_index,
-                       x->is_sound ? "" : ", as far as they can be read");
-    zn_text_columns(out, 0);
+    if (log->term != 0)
+        zn_text_printf(out, "term\t%ju\n", log->term);
+    if (log->snapshot.index != 0)
+        zn_text_printf(out, "snapshot\tup to entry %ju\n", log->snapshot.index);
+    if (log->entries_n > 0)
+        zn_text_printf(out, "entries\t%ju..%ju%s\n", first_index(log),
+                       log->entries[log->entries_n - 1].last_index,
+                       log->is_whole ? "" : ", as far as they can be read");
+}
+
+static void put_summary(const struct zn_inspection *x, struct zn_text *out)
+{
+    size_t block = 0;
+    zn_text_printf(out, "kind\t%s\n", kinds[x->kind]);
+    for (size_t i = 0; i < x->logs_n; i++) {
+        if (x->logs_n > 1) {
+            zn_text_columns(out, block);
+            zn_text_add(out, "\n");
+            block = out->n;
+        }
+        put_log(x, &x->logs[i], out);
+    }
+    zn_text_columns(out, block);
     zn_text_add(out, "\n");
 
     size_t table = out->n;
@@ -102,21 +120,48 @@ static void put_summary(const struct zn_inspection *x, struct zn_text *out)
     zn_text_columns(out, table);
 }
 
-static void put_summary_json(const struct zn_inspection *x, struct zn_text *out)
+struct id_text {
+    char text[17];
+};
+
+/* Empty for 0. */
+static struct id_text id_text(uint64_t id)
 {
-    char log_id[17] = "";
-    if (x->log_id != 0)
-        snprintf(log_id, sizeof log_id, "%016" PRIx64, x->log_id);
-    zn_json_add(out, "{'v':1,'ok':%hhd,'kind':%s,'replica':%s,'log_id':%s", x->is_sound,
-                kinds[x->kind], x->manifest.replica, log_id);
-    if (x->names_log)
-        zn_json_add(out, "'log':%s", x->log);
-    put_members(x->members, true, out);
-    const struct zn_program program = zn_raft_configuration_program(x->members);
+    struct id_text hex = {""};
+    if (id != 0)
+        snprintf(hex.text, sizeof hex.text, "%016" PRIx64, id);
+    return hex;
+}
+
+static void put_log_json(const struct zn_inspected_log *log, struct zn_text *out)
+{
+    zn_json_add(out, "'replica':%s,'log_id':%s", log->metadata.replica, id_text(log->log_id).text);
+    if (log->names_log)
+        zn_json_add(out, "'log':%s", log->name);
+    put_members(log->members, true, out);
+    const struct zn_program program = zn_raft_configuration_program(log->members);
     if (program.version != 0)
         zn_json_add(out, "'program':%s,'version':%u", program.name, program.version);
-    zn_json_add(out, "'term':%ju,'snapshot':%ju,'first':%ju,'last':%ju,'files':[", x->term,
-                x->snapshot.index, first_index(x), last_index(x));
+    zn_json_add(out, "'term':%ju,'snapshot':%ju,'first':%ju,'last':%ju", log->term,
+                log->snapshot.index, first_index(log), last_index(log));
+}
+
+static void put_summary_json(const struct zn_inspection *x, struct zn_text *out)
+{
+    static const struct zn_inspected_log none;
+    zn_json_add(out, "{'v':1,'ok':%hhd,'kind':%s", x->is_sound, kinds[x->kind]);
+    if (x->logs_n <= 1) {
+        put_log_json(x->logs_n == 1 ? &x->logs[0] : &none, out);
+    } else {
+        zn_json_add(out, "'logs':[");
+        for (size_t i = 0; i < x->logs_n; i++) {
+            zn_json_add(out, "{");
+            put_log_json(&x->logs[i], out);
+            zn_json_add(out, "'storage_id':%s}", id_text(x->logs[i].storage_id).text);
+        }
+        zn_json_add(out, "]");
+    }
+    zn_json_add(out, "'files':[");
     for (const struct zn_inspected_file *f = x->files; f < x->files + x->files_n; f++)
         zn_json_add(out, "{'name':%s,'verdict':%s,'detail':%s}", f->name, verdicts[f->verdict],
                     f->detail);
@@ -125,9 +170,14 @@ static void put_summary_json(const struct zn_inspection *x, struct zn_text *out)
 
 /* ---- entries ---- */
 
-static void put_entry(const struct zn_inspected_entry *entry, struct zn_text *out)
+/* of_log: NULL unless there are several. */
+static void put_entry(const struct zn_inspected_entry *entry, const struct zn_inspected_log *of_log,
+                      struct zn_text *out)
 {
     const struct zn_raft_command *command = entry->command;
+    if (of_log)
+        zn_text_printf(out, "%s  ",
+                       of_log->name[0] ? of_log->name : id_text(of_log->storage_id).text);
     zn_text_printf(out, "%ju  ", entry->index);
     if (entry->term != 0)
         zn_text_printf(out, "term %ju  ", entry->term);
@@ -143,10 +193,15 @@ static void put_entry(const struct zn_inspected_entry *entry, struct zn_text *ou
     zn_text_add(out, "\n");
 }
 
-static void put_entry_json(const struct zn_inspected_entry *entry, struct zn_text *out)
+static void put_entry_json(const struct zn_inspected_entry *entry,
+                           const struct zn_inspected_log *of_log, struct zn_text *out)
 {
     const struct zn_raft_command *command = entry->command;
     zn_json_add(out, "{'v':1,'index':%ju,'term':%ju", entry->index, entry->term);
+    if (of_log && of_log->names_log)
+        zn_json_add(out, "'log':%s", of_log->name);
+    if (of_log)
+        zn_json_add(out, "'storage_id':%s", id_text(of_log->storage_id).text);
     if (zn_raft_is_configuration(command)) {
         put_members(command, true, out);
     } else if (command) {
@@ -156,26 +211,38 @@ static void put_entry_json(const struct zn_inspected_entry *entry, struct zn_tex
     zn_json_add(out, "}\n");
 }
 
-static void print_entries(const struct zn_inspection *x, const struct zn_options *o)
+/* Returns whether there is any. */
+static bool print_entries_of(const struct zn_inspection *x, const struct zn_inspected_log *log,
+                             bool json)
 {
+    const struct zn_inspected_log *of_log = x->logs_n > 1 ? log : NULL;
     bool has_any = false;
-    for (size_t i = 0; i < x->entries_n && !zn_output_gone(); i++) {
-        const struct zn_inspected_entry *entry = &x->entries[i];
+    for (size_t i = 0; i < log->entries_n && !zn_output_gone(); i++) {
+        const struct zn_inspected_entry *entry = &log->entries[i];
         struct zn_text out = {0};
         if (entry->index < x->wanted_first || entry->index > x->wanted_last)
             continue;
-        if (o->json)
-            put_entry_json(entry, &out);
+        if (json)
+            put_entry_json(entry, of_log, &out);
         else
-            put_entry(entry, &out);
+            put_entry(entry, of_log, &out);
         zn_output_text(&out);
         has_any = true;
     }
+    return has_any;
+}
+
+static void print_entries(const struct zn_inspection *x, const struct zn_options *o)
+{
+    const char *reason = "";
+    bool has_any = false;
+    for (size_t i = 0; i < x->logs_n; i++) {
+        has_any |= print_entries_of(x, &x->logs[i], o->json);
+        if (x->wanted_first <= x->logs[i].snapshot.index)
+            reason = ": a snapshot holds their result, and not themselves";
+    }
     if (has_any)
         return;
-    const char *reason = "";
-    if (x->wanted_first <= x->snapshot.index)
-        reason = ": a snapshot holds their result, and not themselves";
     zn_output_warn("%s: none of the entries %s was found%s", o->args[0], o->entries, reason);
 }
 
@@ -185,7 +252,7 @@ static void inspect(const struct zn_options *o, struct zn_inspection *x)
 {
     uint64_t first = 1;
     uint64_t last = 0;
-    uint64_t sequence = 0;
+    uint64_t updates_n = 0;
     if (o->entries)
         zn_command_range(o, o->entries, &first, &last);
     for (int tries = 1;; tries++) {
@@ -197,9 +264,9 @@ static void inspect(const struct zn_options *o, struct zn_inspection *x)
                                 o->args[0], fault.what);
             zn_command_fail(o, ZN_PROBLEM_FAILED, "", "%s: %s", o->args[0], fault.what);
         }
-        if (x->is_sound || x->manifest.sequence == sequence || tries == TRIES)
+        if (x->is_sound || x->updates_n == updates_n || tries == TRIES)
             return;
-        sequence = x->manifest.sequence;
+        updates_n = x->updates_n;
         zn_inspection_free(x);
     }
 }

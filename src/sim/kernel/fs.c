@@ -166,10 +166,10 @@ int zn_fs_dup(int fd, int to)
     return sim_errno(ENOSYS);
 }
 
-int zn_fs_mkdir(const char *path)
+int zn_fs_mkdir(int dir, const char *name)
 {
     struct lookup found;
-    if (!look_up(AT_FDCWD, path, ALLOCATES, &found))
+    if (!look_up(dir, name, ALLOCATES, &found))
         return -1;
     if (found.inode)
         return sim_errno(EEXIST);

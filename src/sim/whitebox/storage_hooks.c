@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: MIT */
 /*
  * The three rules of order in docs/internals/storage.md, held against the simulated device at the
- * moment when storage relies on them. So a missing sync fails without a power loss. And the
- * cost of scrubbing.
+ * moment when storage relies on them. So a missing sync fails without a power loss. Each start of a
+ * log has to end with the last record that it wrote, wherever that has moved, unless it knows of a
+ * loss. And the cost of scrubbing.
  */
 #include <assert.h>
 #include <string.h>
@@ -13,54 +14,107 @@
 #include "sim/kernel/memory.h"
 #include "sim/verdict.h"
 #include "sim/whitebox/wrap.h"
+#include "storage/header.h"
 #include "storage/quarantine.h"
 #include "storage/scrub.h"
 #include "storage/wal.h"
 
 #define WHOLE UINT64_MAX
+#define UNSURE_MAX 16
 
-/* What was last written to a data directory. */
-static struct written {
+/* What was last written to a data directory, by the number of its first log. */
+static struct written_wal {
     const struct sim_process *process; /* that wrote the manifest */
     struct zn_manifest manifest;
     bool gives_up_file; /* a sound one that it could not read; until recovery has succeeded */
-    struct written_record {
+    struct written_batch {
         const struct sim_inode *directory; /* NULL: there was none since the last start */
         uint64_t loss, segment, offset;
-    } record;
-} all_written[SIM_REPLICAS_MAX][SIM_LOGS_MAX];
+    } batch;
+} all_wals[SIM_REPLICAS_MAX][SIM_LOGS_MAX];
 
-static unsigned log_of(const struct sim_inode *directory)
+/* And to the subdirectory of a log. */
+static struct written_log {
+    const struct sim_process *process; /* that wrote the metadata */
+    struct zn_metadata metadata;
+    bool gives_up_file;
+    /* Digests of its records. */
+    const struct sim_inode *directory; /* NULL: none is known */
+    uint64_t loss;
+    uint64_t durable;            /* of the last one; 0: it has none */
+    uint64_t unsure[UNSURE_MAX]; /* a ring of those that were begun since */
+    size_t unsure_n;
+} all_logs[SIM_REPLICAS_MAX][SIM_LOGS_MAX];
+
+static struct sim_inode *find(struct sim_path path)
+{
+    return sim_disk_find(sim_this_machine()->disk, path.text);
+}
+
+static struct written_wal *wal_in(const struct sim_inode *directory)
 {
     unsigned log = 0;
-    while (sim_disk_find(sim_this_machine()->disk, sim_path_of_data(log).text) != directory) {
+    while (find(sim_path_of_data(log)) != directory) {
+        log++;
+        assert(log < SIM_LOGS_MAX);
+    }
+    return &all_wals[sim_this_host()->number][log];
+}
+
+static unsigned number_of(const char *name)
+{
+    unsigned log = 0;
+    while (strcmp(sim_log_name(log), name) != 0) {
         log++;
         assert(log < SIM_LOGS_MAX);
     }
     return log;
 }
 
-/* A quarantine renames files first, and then takes them out of the manifest. */
-static bool is_given_up(const struct sim_inode *directory, const char *name)
+static struct written_log *log_named(const char *name)
 {
-    struct zn_datafile file, aside;
-    if (!all_written[sim_this_host()->number][log_of(directory)].gives_up_file ||
-        !zn_datafile_parse(name, &file))
-        return false;
-    for (size_t i = 0; i < directory->links.n; i++)
-        if (zn_datafile_parse(directory->links.at[i].name, &aside) &&
-            aside.kind == ZN_DATAFILE_QUARANTINED &&
-            strcmp(aside.name, zn_datafile_quarantined(&file, aside.number).name) == 0)
+    return &all_logs[sim_this_host()->number][number_of(name)];
+}
+
+/* It is open, so it has written its metadata. */
+static struct written_log *log_with(uint64_t storage_id)
+{
+    struct written_log *logs = all_logs[sim_this_host()->number];
+    struct written_log *log = logs;
+    while (log->metadata.storage_id != storage_id || log->process != sim_this_process()) {
+        log++;
+        assert(log < logs + SIM_LOGS_MAX);
+    }
+    return log;
+}
+
+/* ---- rules 1 and 3 ---- */
+
+/* A quarantine renames files first, and then takes them out of the manifest or the metadata. */
+static bool is_in_quarantine(const struct sim_inode *directory, const char *name)
+{
+    for (size_t i = 0; i < directory->links.n; i++) {
+        const char *link = directory->links.at[i].name;
+        const char *loss = strchr(link, '-');
+        const char *rest = loss ? strchr(loss + 1, '-') : NULL;
+        if (rest && strstr(link, "quarantine-") == link && strcmp(rest + 1, name) == 0)
             return true;
+    }
     return false;
 }
 
-static void check_file(struct sim_inode *directory, const char *name, uint64_t from, uint64_t to,
-                       const char *when)
+struct place {
+    struct sim_inode *directory;
+    bool gives_up_file;
+    const char *when;
+};
+
+static void check_file(struct place place, const char *name, uint64_t from, uint64_t to)
 {
-    const struct sim_inode *file = sim_directory_find(directory, name);
+    const struct sim_inode *file = sim_directory_find(place.directory, name);
     const char *problem = NULL;
-    if (!file && (sim_this_host()->has_lost_files || is_given_up(directory, name)))
+    if (!file && (sim_this_host()->has_lost_files ||
+                  (place.gives_up_file && is_in_quarantine(place.directory, name))))
         return;
     if (!file)
         problem = "is missing";
@@ -69,56 +123,124 @@ static void check_file(struct sim_inode *directory, const char *name, uint64_t f
     else if (!sim_file_is_durable(file, from, to))
         problem = "has bytes that the device lacks";
     if (problem)
-        SIM_FAIL(DURABILITY, sim_this_host(), "log %u: %s %s when %s", log_of(directory), name,
-                 problem, when);
+        SIM_FAIL(DURABILITY, sim_this_host(), "%s %s when %s", name, problem, place.when);
 }
 
-static void check_named_files(struct sim_inode *directory, const struct zn_manifest *manifest,
-                              const char *when)
+static void check_segments(struct place place, const struct zn_manifest *manifest)
 {
     const struct zn_checkpoint *checkpoint = &manifest->checkpoint;
-    if (manifest->snapshot_index != 0)
-        check_file(directory, zn_datafile_snapshot(manifest->snapshot_index).name, 0, WHOLE, when);
     for (uint64_t number = checkpoint->first; number <= manifest->last_segment; number++) {
         uint64_t bytes =
             number == checkpoint->segment ? checkpoint->bytes : ZN_SEGMENT_HEADER_BYTES;
-        check_file(directory, zn_datafile_segment(number).name, 0, bytes, when);
+        check_file(place, zn_datafile_segment(number).name, 0, bytes);
     }
 }
 
-/* Rules 1 and 3. */
 SIM_WRAP(zn_manifest_write);
-int __wrap_zn_manifest_write(int dir, const struct zn_manifest *manifest, int *other,
-                             struct zn_fault *fault)
+int __wrap_zn_manifest_write(int dir, struct zn_mirror *mirror, const struct zn_manifest *manifest,
+                             const struct zn_tenants *tenants, struct zn_fault *fault)
 {
-    struct sim_inode *directory = sim_fs_inode(dir);
-    struct written *written = &all_written[sim_this_host()->number][log_of(directory)];
-    check_named_files(directory, manifest, "the manifest comes to name it");
-    if (written->process == sim_this_process())
-        check_named_files(directory, &written->manifest, "the manifest still names it");
-    int rc = __real_zn_manifest_write(dir, manifest, other, fault);
+    struct written_wal *wal = wal_in(sim_fs_inode(dir));
+    struct place place = {sim_fs_inode(dir), wal->gives_up_file, "the manifest comes to name it"};
+    check_segments(place, manifest);
+    place.when = "the manifest still names it";
+    if (wal->process == sim_this_process())
+        check_segments(place, &wal->manifest);
+    int rc = __real_zn_manifest_write(dir, mirror, manifest, tenants, fault);
     if (rc == 0) {
-        check_file(directory, ZN_MANIFEST_NAME, 0, WHOLE, "its update has succeeded");
-        written->process = sim_this_process();
-        written->manifest = *manifest;
+        place.when = "its update has succeeded";
+        check_file(place, ZN_MANIFEST_NAME, 0, WHOLE);
+        wal->process = sim_this_process();
+        wal->manifest = *manifest;
     }
     return rc;
 }
 
-/* A quarantine needs a cause. The WAL may follow its snapshot there without one of its own. */
-SIM_WRAP(zn_quarantine);
-int __wrap_zn_quarantine(struct zn_datadir *dir, const char *name, struct zn_fault *fault)
+static void check_files_of_log(struct place place, const struct zn_metadata *metadata)
+{
+    if (metadata->snapshot_index != 0)
+        check_file(place, zn_datafile_snapshot(metadata->snapshot_index).name, 0, WHOLE);
+    for (uint64_t number = metadata->moved_first; number < metadata->moved_end; number++)
+        check_file(place, zn_datafile_moved(number).name, 0, WHOLE);
+}
+
+SIM_WRAP(zn_metadata_write);
+int __wrap_zn_metadata_write(int dir, struct zn_mirror *mirror, const struct zn_metadata *metadata,
+                             struct zn_fault *fault)
+{
+    struct written_log *log = log_named(metadata->log);
+    struct place place = {sim_fs_inode(dir), log->gives_up_file, "the metadata comes to name it"};
+    check_files_of_log(place, metadata);
+    place.when = "the metadata still names it";
+    if (log->process == sim_this_process())
+        check_files_of_log(place, &log->metadata);
+    if (mirror->sequence == 0)
+        *log = (struct written_log){.directory = place.directory};
+    int rc = __real_zn_metadata_write(dir, mirror, metadata, fault);
+    if (rc != 0)
+        return rc;
+    place.when = "its update has succeeded";
+    check_file(place, ZN_METADATA_NAME, 0, WHOLE);
+    log->process = sim_this_process();
+    log->metadata = *metadata;
+    return 0;
+}
+
+/* ---- a quarantine needs a cause ---- */
+
+static void check_cause(const struct sim_inode *file, const char *name, bool *gives_up_file)
 {
     const struct sim_host *host = sim_this_host();
-    struct sim_inode *directory = sim_fs_inode(dir->fd);
-    struct written *written = &all_written[host->number][log_of(directory)];
-    const struct sim_inode *file = sim_directory_find(directory, name);
     if (file && file->read_errors_n >= ZN_UNREADABLE_TRIES)
-        written->gives_up_file = true;
-    if (!written->gives_up_file && !host->has_lost_files)
-        SIM_FAIL(DURABILITY, host, "log %u: %s is quarantined without a cause", log_of(directory),
-                 name);
-    return __real_zn_quarantine(dir, name, fault);
+        *gives_up_file = true;
+    if (!*gives_up_file && !host->has_lost_files)
+        SIM_FAIL(DURABILITY, host, "%s is quarantined without a cause", name);
+}
+
+SIM_WRAP(zn_quarantine_wal);
+int __wrap_zn_quarantine_wal(struct zn_datadir *dir, const char *name, struct zn_fault *fault)
+{
+    struct sim_inode *directory = sim_fs_inode(dir->fd);
+    check_cause(sim_directory_find(directory, name), name, &wal_in(directory)->gives_up_file);
+    return __real_zn_quarantine_wal(dir, name, fault);
+}
+
+/* Its records may follow its snapshot there without a cause of their own. */
+SIM_WRAP(zn_quarantine_log);
+int __wrap_zn_quarantine_log(struct zn_logdir *log, const char *name, uint64_t first_new,
+                             struct zn_fault *fault)
+{
+    const struct sim_inode *file = sim_directory_find(sim_fs_inode(log->fd), name);
+    if (!file)
+        file = sim_directory_find(sim_fs_inode(log->parent->fd), name);
+    check_cause(file, name, &log_named(log->metadata.log)->gives_up_file);
+    return __real_zn_quarantine_log(log, name, first_new, fault);
+}
+
+SIM_WRAP(zn_logdir_abandon_wal);
+int __wrap_zn_logdir_abandon_wal(struct zn_logdir *log, uint64_t wal_first, struct zn_fault *fault)
+{
+    check_cause(NULL, "the WAL of a log", &log_named(zn_datafile_log(&log->file))->gives_up_file);
+    return __real_zn_logdir_abandon_wal(log, wal_first, fault);
+}
+
+/* ---- rule 2 ---- */
+
+static uint64_t digest(const struct zn_raft_record *record)
+{
+    const uint64_t position[] = {record->first_index, record->prev_term, record->entries_n,
+                                 record->commit_index};
+    return 1 | zn_checksum(position, sizeof position,
+                           zn_checksum(&record->state, sizeof record->state, 0));
+}
+
+SIM_WRAP(zn_batch_add);
+int __wrap_zn_batch_add(struct zn_batch *batch, uint64_t storage_id,
+                        const struct zn_raft_record *record)
+{
+    struct written_log *log = log_with(storage_id);
+    log->unsure[log->unsure_n++ % UNSURE_MAX] = digest(record);
+    return __real_zn_batch_add(batch, storage_id, record);
 }
 
 static bool file_has(const struct sim_inode *file, const struct zn_bytes *bytes, uint64_t offset)
@@ -130,77 +252,140 @@ static bool file_has(const struct sim_inode *file, const struct zn_bytes *bytes,
     return is_equal;
 }
 
-/* Rule 2. */
+static int note_durable(const struct zn_record *record, void *arg)
+{
+    const struct zn_record_visitor *visitor = arg;
+    struct written_log *log = log_with(record->storage_id);
+    log->directory = find(sim_path_of_subdirectory(number_of(log->metadata.log)));
+    log->loss = log->metadata.loss;
+    log->durable = log->unsure[(log->unsure_n - 1) % UNSURE_MAX];
+    log->unsure_n = 0;
+    return visitor->take(record, visitor->arg);
+}
+
 SIM_WRAP(zn_wal_written);
-void __wrap_zn_wal_written(struct zn_wal *wal, const struct zn_record *record)
+void __wrap_zn_wal_written(struct zn_wal *wal, struct zn_batch *batch,
+                           const struct zn_record_visitor *visitor)
 {
     const struct zn_segment *segment = &wal->current.segment;
     const struct zn_datafile file = zn_datafile_segment(segment->number);
     struct sim_inode *directory = sim_fs_inode(wal->current.fd)->parent;
     const struct sim_host *host = sim_this_host();
-    unsigned log = log_of(directory);
-    check_file(directory, file.name, segment->bytes, segment->bytes + record->bytes.n,
-               "a record counts as written");
+    check_file((struct place){directory, false, "a batch counts as written"}, file.name,
+               segment->bytes, segment->bytes + batch->bytes.n);
     if (!host->has_lost_files &&
-        !file_has(sim_fs_inode(wal->current.fd), &record->bytes, segment->bytes))
-        SIM_FAIL(DURABILITY, host, "log %u: %s lacks a part of a record that counts as written",
-                 log, file.name);
-    struct written *written = &all_written[host->number][log];
+        !file_has(sim_fs_inode(wal->current.fd), &batch->bytes, segment->bytes))
+        SIM_FAIL(DURABILITY, host, "%s lacks a part of a batch that counts as written", file.name);
+    struct written_wal *written = wal_in(directory);
     if (written->manifest.last_segment < segment->number)
-        SIM_FAIL(DURABILITY, host, "log %u: %s takes a record before the manifest names it", log,
-                 file.name);
-    written->record =
-        (struct written_record){directory, written->manifest.loss, segment->number, segment->bytes};
-    __real_zn_wal_written(wal, record);
+        SIM_FAIL(DURABILITY, host, "%s takes a batch before the manifest names it", file.name);
+    written->batch =
+        (struct written_batch){directory, written->manifest.loss, segment->number, segment->bytes};
+    __real_zn_wal_written(wal, batch, &(struct zn_record_visitor){note_durable, (void *)visitor});
 }
 
+/* ---- a start ---- */
+
+/* Only a quarantine may take batches away. But a corrupt last one looks torn. */
+static void check_end_of_wal(const struct zn_wal *wal, const struct zn_datadir *dir)
+{
+    const struct sim_host *host = sim_this_host();
+    const struct sim_inode *directory = sim_fs_inode(dir->fd);
+    struct written_wal *written = wal_in(directory);
+    const struct written_batch last = written->batch;
+    written->batch.directory = NULL;
+    written->gives_up_file = false;
+    if (last.directory != directory || last.loss != dir->manifest.loss)
+        return;
+    const struct zn_segment *found = &wal->current.segment;
+    uint64_t end = found->number == last.segment ? found->bytes : ZN_SEGMENT_HEADER_BYTES;
+    if (found->number > last.segment || end > last.offset)
+        return;
+    if (!host->has_lost_files || end != last.offset)
+        SIM_FAIL(DURABILITY, host, "a start drops written records of %s",
+                 zn_datafile_segment(last.segment).name);
+    for (unsigned log = 0; log < SIM_LOGS_MAX; log++)
+        if (find(sim_path_of_data(log)) == directory)
+            all_logs[host->number][log].directory = NULL;
+}
+
+SIM_WRAP(zn_wal_scan);
+int __wrap_zn_wal_scan(struct zn_wal *wal, struct zn_wal_index *index, const struct zn_datadir *dir,
+                       struct zn_fault *fault)
+{
+    int rc = __real_zn_wal_scan(wal, index, dir, fault);
+    if (rc == 0)
+        check_end_of_wal(wal, dir);
+    return rc;
+}
+
+/* The page cache outlives a process. */
+SIM_WRAP(zn_wal_settle);
+int __wrap_zn_wal_settle(const struct zn_wal *wal, struct zn_datadir *dir, struct zn_fault *fault)
+{
+    int rc = __real_zn_wal_settle(wal, dir, fault);
+    const struct place place = {sim_fs_inode(dir->fd), false, "a start has replayed it"};
+    struct zn_segment segment = {0};
+    while (rc == 0 && zn_wal_segment_from(wal, segment.number + 1, &segment))
+        check_file(place, zn_datafile_segment(segment.number).name, 0, segment.bytes);
+    return rc;
+}
+
+struct watched_replay {
+    const struct zn_replay *replay;
+    uint64_t last; /* a digest; 0: there was no record */
+};
+
+static int watch_record(const struct zn_raft_record *record, void *arg)
+{
+    struct watched_replay *watched = arg;
+    watched->last = digest(record);
+    return watched->replay->take(record, watched->replay->arg);
+}
+
+static bool may_end_with(const struct written_log *log, uint64_t last)
+{
+    for (size_t i = 0; i < sim_min(log->unsure_n, UNSURE_MAX); i++)
+        if (log->unsure[i] == last)
+            return true;
+    return last == log->durable;
+}
+
+SIM_WRAP(zn_history_recover);
+int __wrap_zn_history_recover(struct zn_history *history, const struct zn_logdir *files,
+                              const struct zn_replay *replay, struct zn_fault *fault)
+{
+    const struct zn_metadata *metadata = &files->metadata;
+    struct written_log *log = log_named(metadata->log);
+    struct watched_replay watched = {replay, 0};
+    int rc = __real_zn_history_recover(history, files, &(struct zn_replay){watch_record, &watched},
+                                       fault);
+    if (rc != 0)
+        return rc;
+    log->gives_up_file = false;
+    if (log->directory == sim_fs_inode(files->fd) && log->loss == metadata->loss &&
+        !may_end_with(log, watched.last))
+        SIM_FAIL(DURABILITY, sim_this_host(), "log %u: a start %s", number_of(metadata->log),
+                 log->durable != 0 ? "lacks its last record, and knows of no loss"
+                                   : "replays records that it has never written");
+    return 0;
+}
+
+/* ---- scrubbing ---- */
+
 /* No run lasts a day, and before the first step of the plan there is no cause for a second pass. */
-SIM_WRAP(zn_scrub_step);
-int __wrap_zn_scrub_step(struct zn_scrub *scrub, struct zn_datadir *dir, struct zn_fault *fault)
+SIM_WRAP(zn_scrub_wal_step);
+int __wrap_zn_scrub_wal_step(struct zn_scrub *scrub, struct zn_datadir *dir, struct zn_fault *fault)
 {
     static const struct sim_process *scrubbed_by[SIM_REPLICAS_MAX][SIM_LOGS_MAX];
     const struct sim_plan *plan = sim_world.plan;
     bool is_undisturbed = plan->steps_n == 0 || sim_now_us() < plan->steps[0].at_ms * ZN_MS;
     if (is_undisturbed && scrub->kind == ZN_DATAFILE_MANIFEST) {
         const struct sim_host *host = sim_this_host();
-        unsigned log = log_of(sim_fs_inode(dir->fd));
+        ptrdiff_t log = wal_in(sim_fs_inode(dir->fd)) - all_wals[host->number];
         if (scrubbed_by[host->number][log] == sim_this_process())
-            SIM_FAIL(RESOURCES, host, "log %u: is scrubbed again without a cause", log);
+            SIM_FAIL(RESOURCES, host, "log %td: is scrubbed again without a cause", log);
         scrubbed_by[host->number][log] = sim_this_process();
     }
-    return __real_zn_scrub_step(scrub, dir, fault);
-}
-
-/* Only a quarantine may take records away. But a corrupt last one looks torn. */
-static void check_end_of_wal(const struct zn_wal *wal, const struct zn_datadir *dir)
-{
-    const struct sim_host *host = sim_this_host();
-    const struct sim_inode *directory = sim_fs_inode(dir->fd);
-    struct written *written = &all_written[host->number][log_of(directory)];
-    const struct written_record last = written->record;
-    written->record.directory = NULL;
-    written->gives_up_file = false;
-    if (last.directory != directory || last.loss != dir->manifest.loss)
-        return;
-    const struct zn_segment *found = &wal->current.segment;
-    uint64_t end = found->number == last.segment ? found->bytes : ZN_SEGMENT_HEADER_BYTES;
-    bool has_last = found->number > last.segment || end > last.offset;
-    if (!has_last && !(host->has_lost_files && end == last.offset))
-        SIM_FAIL(DURABILITY, host, "log %u: a start drops written records of %s", log_of(directory),
-                 zn_datafile_segment(last.segment).name);
-}
-
-/* The page cache outlives a process. */
-SIM_WRAP(zn_wal_recover);
-int __wrap_zn_wal_recover(struct zn_wal *wal, struct zn_datadir *dir,
-                          const struct zn_replay *replay, struct zn_fault *fault)
-{
-    int rc = __real_zn_wal_recover(wal, dir, replay, fault);
-    if (rc == 0)
-        check_end_of_wal(wal, dir);
-    struct zn_segment segment = {0};
-    while (rc == 0 && zn_wal_segment_from(wal, segment.number + 1, &segment))
-        check_file(sim_fs_inode(dir->fd), zn_datafile_segment(segment.number).name, 0,
-                   segment.bytes, "a start has replayed it");
-    return rc;
+    return __real_zn_scrub_wal_step(scrub, dir, fault);
 }

@@ -861,31 +861,44 @@ LOG(a_log_can_be_closed_during_bootstrap)
     pthread_join(closer, NULL);
 }
 
+static void open_files(struct zn_datadir *dir, struct zn_logdir *log, const char *path,
+                       const char *replica)
+{
+    struct zn_fault fault;
+    assert_int_equal(zn_datadir_open(dir, path, &fault), 0);
+    assert_int_equal(zn_datadir_lock(dir, &fault), 0);
+    assert_int_equal(zn_logdir_read(log, dir, "", &fault), 0);
+    assert_int_equal(zn_logdir_claim(log, &(struct zn_claim){.replica = replica}, &fault), 0);
+}
+
 /* A new data directory, as it is made when the clock was set back. */
 static void make_folder_with_low_number(int i)
 {
     char path[128];
     snprintf(path, sizeof path, "%s/%s", base_dir, names[i]);
     struct zn_datadir dir;
+    struct zn_logdir log;
     struct zn_fault fault;
-    assert_int_equal(zn_datadir_open(&dir, path, names[i], "", &fault), 0);
-    dir.manifest.storage_id = 5;
+    open_files(&dir, &log, path, names[i]);
+    dir.tenants.at[0].storage_id = log.metadata.storage_id = 5;
+    assert_int_equal(zn_logdir_update(&log, log.metadata, &fault), 0);
     assert_int_equal(zn_datadir_update(&dir, dir.manifest, &fault), 0);
+    zn_logdir_close(&log);
     zn_datadir_close(&dir);
 }
 
-/* The manifest cannot note which log this is. The replica tries again. */
+/* The metadata cannot note which log this is. The replica tries again. */
 LOG(a_failure_during_bootstrap_harms_nothing)
 {
     char path[128];
     struct zmqnet_raft_status status = {0};
     start(ALPHA);
-    snprintf(path, sizeof path, "%s/alpha/owner", base_dir);
+    snprintf(path, sizeof path, "%s/alpha/raft/METADATA", base_dir);
     assert_int_equal(unlink(path), 0);
     assert_int_equal(mkdir(path, 0700), 0);
     start(BRAVO);
     start(CHARLIE);
-    AWAIT(strstr(members[ALPHA].why, "owner"));
+    AWAIT(strstr(members[ALPHA].why, "METADATA"));
     assert_int_equal(rmdir(path), 0);
     append(ALPHA, "one");
     stop_all();
@@ -931,7 +944,7 @@ LOG(a_corrupt_wal_is_repaired)
     append(ALPHA, "one ");
     append(BRAVO, "two ");
     stop(BRAVO);
-    snprintf(path, sizeof path, "%s/bravo/log-1", base_dir);
+    snprintf(path, sizeof path, "%s/bravo/wal-1", base_dir);
     assert_int_equal(truncate(path, 0), 0);
     start(BRAVO);
     append(BRAVO, "three");
@@ -952,6 +965,13 @@ static void copy_folder(const char *from, const char *to)
     assert_int_equal(mkdir(path, 0700), 0);
     int target = open(path, O_RDONLY | O_DIRECTORY);
     for (struct dirent *e; (e = readdir(d)) != NULL;) {
+        if (strcmp(e->d_name, "raft") == 0) {
+            char inner_from[64], inner_to[64];
+            snprintf(inner_from, sizeof inner_from, "%s/raft", from);
+            snprintf(inner_to, sizeof inner_to, "%s/raft", to);
+            copy_folder(inner_from, inner_to);
+            continue;
+        }
         int in = openat(dirfd(d), e->d_name, O_RDONLY);
         int out = openat(target, e->d_name, O_CREAT | O_WRONLY, 0600); /* -1: `.` and `..` */
         while (out >= 0 && copy_file_range(in, NULL, out, NULL, 1u << 30, 0) > 0)
@@ -1334,22 +1354,30 @@ static void save_and_end(const char *path)
     struct zn_wal wal = ZN_WAL_CLOSED;
     struct zn_fault fault;
     struct zn_raft_record last;
-    struct zn_record record = {0};
+    struct zn_logdir log;
+    struct zn_wal_index index = {0};
+    struct zn_batch batch = {0};
     struct zn_wal_write w;
     struct zn_preallocation plan;
-    assert_int_equal(zn_datadir_open(&dir, path, "alpha", "", &fault), 0);
-    assert_int_equal(zn_wal_recover(&wal, &dir, &(struct zn_replay){take_last, &last}, &fault), 0);
+    open_files(&dir, &log, path, "alpha");
+    assert_int_equal(zn_wal_scan(&wal, &index, &dir, &fault), 0);
+    assert_int_equal(zn_history_recover(&index.logs[0].history, &log,
+                                        &(struct zn_replay){take_last, &last}, &fault),
+                     0);
+    assert_int_equal(zn_wal_settle(&wal, &dir, &fault), 0);
     last.first_index += last.entries_n;
     last.entries_n = last.promises_n = 0;
     last.checksums = (struct zn_checksum_list){0};
-    assert_int_equal(zn_record_encode(&record, &last), 0);
-    assert_true(zn_wal_plan_segment(&wal, record.bytes.n, &plan));
+    assert_int_equal(zn_batch_add(&batch, log.metadata.storage_id, &last), 0);
+    assert_true(zn_wal_plan_segment(&wal, batch.bytes.n, &plan));
     assert_int_equal(zn_wal_preallocate(&dir, &plan, &fault), 0);
     zn_wal_preallocated(&wal, &plan);
-    assert_true(zn_wal_place(&wal, &record, &w));
+    assert_true(zn_wal_place(&wal, &batch, &w));
     assert_int_equal(pwrite(w.fd, w.data, w.bytes, (off_t)w.offset), w.bytes);
-    zn_bytes_free(&record.bytes);
+    zn_bytes_free(&batch.bytes);
+    zn_wal_index_free(&index);
     zn_wal_close(&wal);
+    zn_logdir_close(&log);
     zn_datadir_close(&dir);
 }
 
@@ -1409,24 +1437,23 @@ LOG(a_late_call_does_not_keep_the_loop_awake)
 }
 
 /* Without its first members. */
-static struct zn_manifest manifest_of(int i)
+static struct zn_metadata metadata_of(int i)
 {
     char path[128];
-    struct zn_manifest manifest;
+    struct zn_metadata metadata;
     struct zn_fault fault;
-    int other;
-    snprintf(path, sizeof path, "%s/%s", base_dir, names[i]);
+    snprintf(path, sizeof path, "%s/%s/raft", base_dir, names[i]);
     int dir = open(path, O_RDONLY | O_DIRECTORY);
-    assert_int_equal(zn_manifest_read(dir, &manifest, &other, &fault), 0);
+    assert_int_equal(zn_metadata_read(dir, &(struct zn_mirror){0}, &metadata, &fault), 0);
     close(dir);
-    zn_raft_command_drop(&manifest.origin.members);
-    return manifest;
+    zn_raft_command_drop(&metadata.origin.members);
+    return metadata;
 }
 
 static void post_vote(struct zn_task *task)
 {
     uint8_t vote[17 + 16 * 8] = {[8] = 32, [17] = 2, [17 + 4 * 8] = 1}; /* as in raft/codec.c */
-    uint64_t number = manifest_of(ALPHA).storage_id;
+    uint64_t number = metadata_of(ALPHA).storage_id;
     zmqnet_node *node = seats[CHARLIE].node;
     uint8_t *to = zn_node_post(node, zn_node_find(node, names[ALPHA]), sizeof vote);
     (void)task;
@@ -1733,7 +1760,7 @@ static size_t snapshots_n(const char *name)
 {
     char pattern[128];
     glob_t found;
-    snprintf(pattern, sizeof pattern, "%s/%s/snapshot-*", base_dir, name);
+    snprintf(pattern, sizeof pattern, "%s/%s/raft/snapshot-*", base_dir, name);
     size_t n = glob(pattern, 0, NULL, &found) == 0 ? found.gl_pathc : 0;
     globfree(&found);
     return n;
@@ -1938,7 +1965,7 @@ ON_DISK(a_state_on_disk_stays_contradicted)
 static void make_unreadable(int i)
 {
     char path[128];
-    snprintf(path, sizeof path, "%s/%s/log-1", base_dir, names[i]);
+    snprintf(path, sizeof path, "%s/%s/wal-1", base_dir, names[i]);
     files_make_unreadable(path);
 }
 
@@ -1959,7 +1986,7 @@ LOG(unreadable_files_stay_while_there_is_no_leader)
     make_unreadable(BRAVO);
     int before = files_unreadable_reads();
     start_all();
-    AWAIT(strstr(members[ALPHA].why, "log-1: Input/output error"));
+    AWAIT(strstr(members[ALPHA].why, "wal-1: Input/output error"));
     const int reads_n = 2 * 3 * (ZN_UNREADABLE_TRIES + 2); /* of two replicas, three at a time */
     for (int i = 0; i < 100 && files_unreadable_reads() < before + reads_n; i++)
         assert_int_equal(zmqnet_raft_read(members[ALPHA].raft, WITHIN(200), NULL, NULL),
@@ -1969,7 +1996,7 @@ LOG(unreadable_files_stay_while_there_is_no_leader)
     files_end();
     append(ALPHA, "two");
     AWAIT(all_have("one two"));
-    assert_true(manifest_of(ALPHA).loss == 0 && manifest_of(BRAVO).loss == 0);
+    assert_true(metadata_of(ALPHA).loss == 0 && metadata_of(BRAVO).loss == 0);
 }
 
 LOG(an_unreadable_file_is_given_up_once_the_others_have_a_leader)
@@ -1978,7 +2005,7 @@ LOG(an_unreadable_file_is_given_up_once_the_others_have_a_leader)
     make_unreadable(ALPHA);
     start_all();
     AWAIT(strstr(members[ALPHA].why, "quarantined files are no longer needed"));
-    assert_true(manifest_of(ALPHA).loss != 0);
+    assert_true(metadata_of(ALPHA).loss != 0);
     stop(BRAVO);
     append(ALPHA, "two"); /* with alpha's vote */
     assert_true(has(ALPHA, "one two"));
@@ -1993,12 +2020,12 @@ ON_DISK(a_running_replica_replaces_an_unreadable_file)
     char lock[128];
     snprintf(lock, sizeof lock, "%s/alpha/lock", base_dir);
     assert_int_equal(utimensat(AT_FDCWD, lock, NULL, 0), 0); /* if the first pass is over */
-    AWAIT(strstr(members[ALPHA].why, "log-1 is repaired"));
+    AWAIT(strstr(members[ALPHA].why, "wal-1 is repaired"));
     stop(ALPHA);
     lose_power(ALPHA);
     start(ALPHA);
     append(ALPHA, "two");
-    assert_true(has(ALPHA, "one two") && manifest_of(ALPHA).loss == 0);
+    assert_true(has(ALPHA, "one two") && metadata_of(ALPHA).loss == 0);
 }
 
 /* The kernel reads a record's memory until its write has completed, so closing has to wait. */
@@ -2031,23 +2058,28 @@ static void add_impossible_result(const zmqnet_result *result, void *raft)
     (void)zn_sessions_add(sessions, (struct zmqnet_id){77, 1}, &impossible);
 }
 
-/* The first entries have left the disk, and the memory. */
-static bool needs_snapshot_to_send(int i)
+/* The number of the first file of a kind in replica i's directory; 0 if there is none. */
+static uint64_t first_file(int i, enum zn_location location, enum zn_datafile_kind kind)
 {
     char path[128];
     struct zn_listing listing;
     struct zn_fault fault;
-    bool has_first_segment = false, has_late_snapshot = false;
-    snprintf(path, sizeof path, "%s/%s", base_dir, names[i]);
+    snprintf(path, sizeof path, "%s/%s/%s", base_dir, names[i],
+             location == ZN_IN_SUBDIRECTORY ? "raft" : "");
     int dir = open(path, O_RDONLY | O_DIRECTORY);
-    assert_int_equal(zn_listing_read(&listing, dir, &fault), 0);
-    for (const struct zn_datafile *f = listing.files; f < listing.files + listing.n; f++) {
-        has_first_segment |= f->kind == ZN_DATAFILE_SEGMENT && f->number == 1;
-        has_late_snapshot |= f->kind == ZN_DATAFILE_SNAPSHOT && f->number > SMALL_LOG_ENTRIES / 2;
-    }
+    assert_int_equal(zn_listing_read(&listing, dir, location, &fault), 0);
+    const struct zn_datafile *first = zn_listing_find(&listing, kind);
+    uint64_t number = first ? first->number : 0;
     zn_listing_free(&listing);
     close(dir);
-    return has_late_snapshot && !has_first_segment;
+    return number;
+}
+
+/* The first entries have left the disk, and the memory. */
+static bool needs_snapshot_to_send(int i)
+{
+    return first_file(i, ZN_IN_SUBDIRECTORY, ZN_DATAFILE_SNAPSHOT) > SMALL_LOG_ENTRIES / 2 &&
+           first_file(i, ZN_IN_DATADIR, ZN_DATAFILE_SEGMENT) > 1;
 }
 
 /* A user would have seen: the follower aborts when that append is retried. */
@@ -2071,7 +2103,7 @@ LOG(a_follower_refuses_the_snapshot_of_a_faulty_leader)
     start(CHARLIE);
     AWAIT(strstr(members[CHARLIE].why, "no correct leader sends: impossible values in its client"));
     stop(CHARLIE);
-    assert_int_equal(manifest_of(CHARLIE).snapshot_index, 0);
+    assert_int_equal(metadata_of(CHARLIE).snapshot_index, 0);
     assert_true(members[CHARLIE].fatal == 0 && members[CHARLIE].loads == 0);
 }
 

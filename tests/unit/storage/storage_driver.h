@@ -6,6 +6,7 @@
 #ifndef ZN_TESTS_STORAGE_DRIVER_H
 #define ZN_TESTS_STORAGE_DRIVER_H
 
+#include "storage/move.h"
 #include "storage/snapshots.h"
 #include "storage/wal.h"
 #include "unit/unit.h"
@@ -14,18 +15,29 @@
 #define LOG_ID 21
 #define NO_SESSIONS_BYTES 24 /* in a snapshot, before the state */
 
+#define OTHER "other" /* the name of the second log; the first has none */
+
+struct log {
+    struct zn_logdir files;
+    struct zn_history history;
+    uint64_t first, last; /* entry of its records, as recovered; 0: none */
+    struct zn_raft_hard_state state;
+    struct zn_raft_snapshot snapshot;
+};
+
 struct store {
     struct zn_datadir dir;
     struct zn_wal wal;
     struct zn_fault fault; /* of the last failure */
-    uint64_t first, last;  /* entry of the WAL, as recovered; 0: none */
-    struct zn_raft_hard_state state;
-    struct zn_raft_snapshot snapshot;
+    struct log *failed;    /* whose recovery that was; NULL: that of the WAL */
+    struct log log, other;
 };
 
 /* A new directory for each test. */
 extern char directory[64];
 extern size_t state_bytes;
+/* The second log is opened, too, and gets each entry of store_append() in the same batch. */
+extern bool has_other_log;
 int directory_make_in(const char *parent);
 int directory_make(void **state);
 int directory_remove(void **state);
@@ -34,11 +46,15 @@ int directory_remove(void **state);
 /* These return 0 or store->fault.code. Wrong contents fail the test. */
 int store_try_open(struct store *store, const char *replica);
 int store_recover(struct store *store);
+int store_quarantine(struct store *store); /* what has failed that */
+int store_set_origin(struct store *store, struct log *log, const struct zn_origin *origin);
 int store_preallocate(struct store *store, struct zn_preallocation *plan);
-int store_write(struct store *store, struct zn_record *record);
+int store_write(struct store *store, struct zn_batch *batch);
 int store_append(struct store *store, uint64_t index, uint32_t padding_bytes);
 int store_snapshot(struct store *store, struct zn_raft_snapshot *snapshot);
 int store_compact(struct store *store, uint64_t snapshot_index);
+/* All that it has in closed segments. */
+int store_move(struct store *store, struct log *log);
 
 /* As alpha; has to work. */
 void store_open(struct store *store);
@@ -49,14 +65,15 @@ void store_crash(struct store *store);
 void write_and_close(uint64_t first, uint64_t last);
 void write_and_crash(uint64_t first, uint64_t last);
 
-void record_of(struct zn_record *record, const struct store *store, uint64_t index,
-               uint32_t padding_bytes);
+void add_record(struct zn_batch *batch, const struct log *log, uint64_t index,
+                uint32_t padding_bytes);
 struct zn_raft_command *one_member(void);
 uint8_t state_byte(uint64_t index, size_t at);
 /* The sentence about store->fault has this in it. */
 void assert_says(const struct store *store, const char *part);
 
-/* Files of the directory. A path is valid until the next call. */
+/* Files of the directory, or of the first log if that is where the name belongs. A path is valid
+ * until the next call. */
 const char *path_of(const char *name);
 off_t size_of(const char *name); /* -1: there is no such file */
 void flip(const char *name, off_t offset);

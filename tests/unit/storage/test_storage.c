@@ -41,26 +41,33 @@ static void assert_open_fails(const char *replica, int code, const char *sentenc
     assert_int_equal(directory_hash(), before);
 }
 
+/* Of the WAL, or of the log's own files. */
+static uint64_t last_loss(void)
+{
+    uint64_t own = s.log.files.metadata.loss;
+    return own > s.dir.manifest.loss ? own : s.dir.manifest.loss;
+}
+
 /* The sentence names the corruption. A quarantine leaves the entries up to `last`, and a loss. */
 static void assert_heals(const char *sentence, uint64_t last)
 {
     assert_open_fails("alpha", ZMQNET_EPROTO, sentence);
     int rc = store_try_open(&s, "alpha");
-    uint64_t loss = s.dir.manifest.loss;
+    uint64_t loss = last_loss();
     for (; rc == ZMQNET_EPROTO; rc = store_recover(&s))
-        OK(zn_quarantine(&s.dir, s.fault.file, &(struct zn_fault){0}));
+        OK(store_quarantine(&s));
     OK(rc);
-    assert_int_equal(s.last, last);
+    assert_int_equal(s.log.last, last);
     /* With an earlier number, a message about the last loss would end this one. */
-    assert_true(s.dir.manifest.loss > loss && s.dir.manifest.loss > s.dir.manifest.storage_id);
+    assert_true(last_loss() > loss);
     store_close(&s);
 }
 
 static void assert_last_entry(uint64_t last)
 {
     store_open(&s);
-    assert_int_equal(s.last, last);
-    assert_int_equal(s.state.term, last);
+    assert_int_equal(s.log.last, last);
+    assert_int_equal(s.log.state.term, last);
     store_close(&s);
 }
 
@@ -132,7 +139,7 @@ TEST(replicas_finish_their_segments_at_different_times)
 static uint64_t append_until_unfinished(void)
 {
     store_open(&s);
-    uint64_t last = s.last;
+    uint64_t last = s.log.last;
     while (size_of(ZN_NEW_SEGMENT_NAME) < 0 && s.wal.current.segment.capacity < SEGMENT_BYTES)
         OK(store_append(&s, ++last, 20000));
     assert_true(size_of(ZN_NEW_SEGMENT_NAME) > 0);
@@ -167,12 +174,12 @@ CASE(a_clean_stop_leaves_no_unfinished_segment)
 CASE(records_come_back)
 {
     store_open(&s);
-    assert_int_equal(s.dir.manifest.origin.log_id, 0);
-    uint64_t storage_id = s.dir.manifest.storage_id;
+    assert_int_equal(s.log.files.metadata.origin.log_id, 0);
+    uint64_t storage_id = s.log.files.metadata.storage_id;
     store_close(&s);
     write_and_close(1, 5);
     assert_last_entry(5);
-    assert_int_equal(s.state.member_id, storage_id);
+    assert_int_equal(s.log.state.member_id, storage_id);
 }
 
 CASE(the_origin_is_remembered)
@@ -180,10 +187,10 @@ CASE(the_origin_is_remembered)
     struct zn_raft_command *members = one_member();
     const struct zn_origin origin = {UINT64_MAX, 2, 3, members};
     store_open(&s);
-    OK(zn_datadir_set_origin(&s.dir, &origin, &s.fault));
+    OK(store_set_origin(&s, &s.log, &origin));
     store_close(&s);
     store_open(&s);
-    const struct zn_origin *found = &s.dir.manifest.origin;
+    const struct zn_origin *found = &s.log.files.metadata.origin;
     assert_memory_equal(found, &origin, offsetof(struct zn_origin, members));
     assert_int_equal(found->members->bytes, members->bytes);
     assert_memory_equal(found->members->body, members->body, members->bytes);
@@ -195,7 +202,6 @@ CASE(a_directory_of_others_is_refused)
 {
     store_open(&s);
     assert_open_fails("alpha", ZMQNET_ECONFIG, "another process uses the directory");
-    assert_open_fails("bravo", ZMQNET_ECONFIG, "belongs to the replica alpha");
     store_close(&s);
     assert_open_fails("bravo", ZMQNET_ECONFIG, "replica alpha: give bravo one of its own");
 }
@@ -220,7 +226,8 @@ CASE(a_new_directory_is_synced_in_its_parent)
     OK(stat(directory, &parent));
     watched = parent.st_ino;
     watched_sync = false;
-    OK(zn_datadir_open(&s.dir, path_of("data"), "alpha", "", &s.fault));
+    OK(zn_datadir_open(&s.dir, path_of("data"), &s.fault));
+    OK(zn_datadir_lock(&s.dir, &s.fault));
     zn_datadir_close(&s.dir);
     assert_true(watched_sync);
     files_remove_folder(path_of("data"));
@@ -235,7 +242,8 @@ CASE(parents_are_made_and_synced)
         OK(stat(path_of(synced[i]), &ancestor));
         watched = ancestor.st_ino;
         watched_sync = false;
-        OK(zn_datadir_open(&s.dir, path_of("a//b/data/"), "alpha", "", &s.fault));
+        OK(zn_datadir_open(&s.dir, path_of("a//b/data/"), &s.fault));
+        OK(zn_datadir_lock(&s.dir, &s.fault));
         zn_datadir_close(&s.dir);
         assert_true(watched_sync);
         files_remove_folder(path_of("a/b/data"));
@@ -246,12 +254,13 @@ CASE(parents_are_made_and_synced)
 
 CASE(files_of_the_user_stay)
 {
-    static const char *const names[] = {"peers.json.new", "owner.new",        "log-007",
-                                        "log-1.txt",      "quarantine-1-cat", "log-20270101",
-                                        "snapshot-1",     "snapshot-20270101"};
-    put_file("log-1", "mine", 4);
-    assert_open_fails("alpha", ZMQNET_EPROTO, "the file is missing, though log-1 is there");
-    OK(unlink(path_of("log-1")));
+    static const char *const names[] = {
+        "peers.json.new", "MANIFEST.new", "wal-007",           "wal-1.txt", "quarantine-1-cat",
+        "wal-20270101",   "snapshot-1",   "snapshot-20270101", "owner",     "log-1",
+        "./snapshot-2",   "raft/wal-1",   "moved-20270101"};
+    put_file("wal-1", "mine", 4);
+    assert_open_fails("alpha", ZMQNET_EPROTO, "the file is missing, though wal-1 is there");
+    OK(unlink(path_of("wal-1")));
     write_and_close(1, 2);
     for (size_t i = 0; i < sizeof names / sizeof *names; i++)
         put_file(names[i], "mine", 4);
@@ -263,43 +272,73 @@ CASE(files_of_the_user_stay)
     flip("snapshot-3", 0);
     assert_heals("snapshot-3 is corrupt", 0);
     store_open(&s);
+    OK(store_append(&s, 1, 0));
+    OK(store_compact(&s, 0));
     size_t released_n = 0;
-    OK(zn_quarantine_release(&s.dir, &released_n, &s.fault));
-    assert_int_equal(released_n, 2);
+    OK(zn_quarantine_release(&s.log.files, &released_n, &s.fault));
+    assert_int_equal(released_n, 2); /* the snapshot, and the segment without one */
     store_close(&s);
     for (size_t i = 0; i < sizeof names / sizeof *names; i++)
         assert_int_equal(size_of(names[i]), 4);
 }
 
-CASE(other_formats_are_refused_by_name)
+static void put_stamp(const char *name, const char *magic, uint64_t format)
+{
+    uint8_t stamp[ZN_STAMP_BYTES]; /* all that a later version has to keep */
+    memcpy(stamp, magic, 8);
+    zn_le64_put(stamp + 8, format);
+    zn_le64_put(stamp + 16, zn_checksum(stamp, 16, 0));
+    put_file(name, stamp, sizeof stamp);
+}
+
+static void assert_inspect_refuses(void)
+{
+    struct zn_inspection inspection = {0};
+    OK(zn_inspect(&inspection, directory, &s.fault));
+    assert_true(!inspection.is_sound && inspection.files[0].verdict == ZN_VERDICT_REFUSED);
+    zn_inspection_free(&inspection);
+}
+
+/* Its files have other names, so it must not pass for an empty one. */
+CASE(a_directory_of_an_earlier_version_is_refused_untouched)
 {
     static const char old[] = "zmqnet ordered log, version 1\nreplica alpha\nfolder 77\n";
-    static const char *const names[] = {"owner", "snapshot-1", "log-1"};
     put_file("owner", old, strlen(old));
     assert_open_fails("alpha", ZMQNET_ECONFIG, "storage format 1, of zmqnet 0.1.0");
-    OK(unlink(path_of("owner")));
+    assert_inspect_refuses();
+    put_stamp("owner", ZN_MAGIC_MANIFEST, 2);
+    assert_open_fails("alpha", ZMQNET_ECONFIG, "of zmqnet 0.2.0: run that version");
+    assert_inspect_refuses();
+
+    static const char *const remains[] = {"owner", "log-7", "./snapshot-3"};
+    for (size_t i = 0; i < sizeof remains / sizeof *remains; i++) {
+        put_file(remains[i], "corrupt", 7);
+        assert_open_fails("alpha", ZMQNET_ECONFIG, "may be of zmqnet 0.2.0 or earlier");
+        OK(unlink(path_of(remains[i])));
+    }
+
+    /* 0.2.0 has been here since, and has taken it for an empty one. */
+    write_and_close(1, 2);
+    put_stamp("owner", ZN_MAGIC_MANIFEST, 2);
+    assert_open_fails("alpha", ZMQNET_ECONFIG, "of zmqnet 0.2.0: run that version");
+}
+
+CASE(other_formats_are_refused_by_name)
+{
+    static const char *const names[] = {"MANIFEST", "METADATA", "snapshot-1", "wal-1"};
     write_and_close(1, 2);
     store_open(&s);
     take_snapshot(1);
     store_close(&s);
     for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
         struct zn_bytes sound = get_file(names[i]);
-        uint8_t stamp[ZN_STAMP_BYTES]; /* all that a later version has to keep */
-        memcpy(stamp, sound.data, 8);
-        zn_le64_put(stamp + 8, 6);
-        zn_le64_put(stamp + 16, zn_checksum(stamp, 16, 0));
-        put_file(names[i], stamp, sizeof stamp);
-        assert_open_fails("alpha", ZMQNET_ECONFIG, "storage format 6");
+        put_stamp(names[i], (const char *)sound.data, 7);
+        assert_open_fails("alpha", ZMQNET_ECONFIG, "storage format 7");
         if (strcmp(names[i], "snapshot-1") != 0) {
-            zn_le64_put(stamp + 8, 4);
-            zn_le64_put(stamp + 16, zn_checksum(stamp, 16, 0));
-            put_file(names[i], stamp, sizeof stamp);
-            assert_open_fails("alpha", ZMQNET_ECONFIG, "storage format 4");
-            zn_le64_put(stamp + 8, 2);
-            zn_le64_put(stamp + 16, zn_checksum(stamp, 16, 0));
-            put_file(names[i], stamp, sizeof stamp);
+            put_stamp(names[i], (const char *)sound.data, 5);
+            assert_open_fails("alpha", ZMQNET_ECONFIG, "storage format 5");
+            put_stamp(names[i], (const char *)sound.data, 2);
             assert_open_fails("alpha", ZMQNET_ECONFIG, "of zmqnet 0.2.0: run that version");
-            assert_int_equal(size_of(names[i]), sizeof stamp);
         }
         put_file(names[i], sound.data, sound.n);
         zn_bytes_free(&sound);
@@ -310,16 +349,60 @@ CASE(one_copy_of_the_manifest_is_enough)
 {
     write_and_close(1, 3);
     for (off_t copy = 0; copy < 2; copy++) { /* each start repairs it */
-        flip("owner", copy * ZN_MANIFEST_COPY_BYTES + 40);
-        OK(zn_datadir_open(&s.dir, directory, "alpha", "", &s.fault));
-        assert_says(&s, "owner is corrupt");
+        flip("MANIFEST", copy * ZN_MANIFEST_SLOT_BYTES + 40);
+        OK(zn_datadir_open(&s.dir, directory, &s.fault));
+        assert_says(&s, "MANIFEST is corrupt");
         zn_datadir_close(&s.dir);
         assert_last_entry(3);
     }
-    zero("owner", 40);
-    assert_open_fails("alpha", ZMQNET_EPROTO, "owner is corrupt");
-    OK(unlink(path_of("owner")));
+    zero("MANIFEST", 40);
+    assert_open_fails("alpha", ZMQNET_EPROTO, "MANIFEST is corrupt");
+    OK(unlink(path_of("MANIFEST")));
     assert_open_fails("alpha", ZMQNET_EPROTO, "the file is missing");
+}
+
+CASE(one_copy_of_the_metadata_is_enough)
+{
+    write_and_close(1, 3);
+    for (off_t copy = 0; copy < 2; copy++) {
+        flip("METADATA", copy * ZN_METADATA_SLOT_BYTES + 40);
+        OK(zn_datadir_open(&s.dir, directory, &s.fault));
+        OK(zn_logdir_read(&s.log.files, &s.dir, "", &s.fault));
+        assert_says(&s, "raft/METADATA is corrupt");
+        zn_logdir_close(&s.log.files);
+        zn_datadir_close(&s.dir);
+        assert_last_entry(3);
+    }
+    cut("METADATA", ZN_METADATA_SLOT_BYTES + 2 * RECORD); /* behind the second copy */
+    assert_last_entry(3);
+    assert_int_equal(size_of("METADATA"), 2 * ZN_METADATA_SLOT_BYTES);
+    zero("METADATA", 40);
+    assert_open_fails("alpha", ZMQNET_EPROTO, "METADATA is corrupt");
+}
+
+TEST(each_name_of_a_log_has_a_subdirectory_of_its_own)
+{
+    static const char *const logs[][2] = {{"", "raft"},
+                                          {".", "raft-."},
+                                          {"..", "raft-.."},
+                                          {"-", "raft--"},
+                                          {"new", "raft-new"},
+                                          {"1", "raft-1"},
+                                          {"MANIFEST", "raft-MANIFEST"}};
+    struct zn_datafile file;
+    for (size_t i = 0; i < sizeof logs / sizeof *logs; i++) {
+        assert_string_equal(zn_datafile_subdirectory(logs[i][0]).name, logs[i][1]);
+        assert_true(zn_datafile_parse(logs[i][1], ZN_IN_DATADIR, &file));
+        assert_string_equal(zn_datafile_log(&file), logs[i][0]);
+    }
+    char longest[ZN_NAME_MAX + 1] = {0};
+    memset(longest, 'x', ZN_NAME_MAX);
+    file = zn_datafile_subdirectory(longest);
+    assert_string_equal(zn_datafile_log(&file), longest);
+    assert_false(zn_datafile_parse("raft-", ZN_IN_DATADIR, &file));
+    assert_false(zn_datafile_parse("raft.new", ZN_IN_DATADIR, &file));
+    assert_true(zn_datafile_parse(zn_datafile_removal(longest).name, ZN_IN_DATADIR, &file));
+    assert_string_equal(zn_datafile_log(&file), longest);
 }
 
 /* ---- the WAL ---- */
@@ -338,22 +421,22 @@ CASE(a_torn_end_is_left_out)
 {
     write_and_crash(1, 3);
     for (off_t at = 3 * RECORD; at < 3 * RECORD + 100; at += 7) {
-        flip("log-1", at);
+        flip("wal-1", at);
         assert_last_entry(2);
-        flip("log-1", at);
+        flip("wal-1", at);
     }
     assert_last_entry(3);
-    flip("log-1", 3 * RECORD + 100); /* now it is known to have been whole */
-    assert_heals("log-1 is corrupt: no valid record at byte 12288", 0);
+    flip("wal-1", 3 * RECORD + 100); /* now it is known to have been whole */
+    assert_heals("wal-1 is corrupt: no valid record at byte 12288", 0);
 }
 
 /* A write of the last process may still be on its way: the next one writes to another file. */
 CASE(a_late_write_harms_nothing)
 {
     write_and_crash(1, 3);
-    flip("log-1", 3 * RECORD);
+    flip("wal-1", 3 * RECORD);
     write_and_crash(3, 4);
-    flip("log-1", 3 * RECORD);
+    flip("wal-1", 3 * RECORD);
     assert_last_entry(4);
 }
 
@@ -361,21 +444,21 @@ CASE(a_shortened_zeroed_or_missing_segment_is_noticed_after_a_crash)
 {
     write_and_close(1, 3);
     write_and_crash(4, 5);
-    cut("log-2", size_of("log-2") - 1);
-    assert_heals("log-2 is corrupt: it has 262143 bytes instead of 262144", 3);
+    cut("wal-2", size_of("wal-2") - 1);
+    assert_heals("wal-2 is corrupt: it has 262143 bytes instead of 262144", 3);
     write_and_crash(4, 5);
-    zero("log-2", 0);
-    assert_heals("log-2 is corrupt", 3);
+    zero("wal-2", 0);
+    assert_heals("wal-2 is corrupt", 3);
     write_and_crash(4, 5);
-    OK(unlink(path_of("log-2")));
-    assert_heals("log-2 is corrupt: the file is missing", 3);
+    OK(unlink(path_of("wal-2")));
+    assert_heals("wal-2 is corrupt: the file is missing", 3);
     write_and_crash(4, 5);
     assert_last_entry(5);
-    OK(unlink(path_of("log-1")));
-    assert_heals("log-1 is corrupt: the file is missing", 0);
+    OK(unlink(path_of("wal-1")));
+    assert_heals("wal-1 is corrupt: the file is missing", 0);
     write_and_crash(1, 2);
-    cut("log-1", 0);
-    assert_heals("log-1 is corrupt: it is truncated to 0 bytes", 0);
+    cut("wal-1", 0);
+    assert_heals("wal-1 is corrupt: it is truncated to 0 bytes", 0);
 }
 
 /* Each process has written a segment, with a single record. */
@@ -383,8 +466,8 @@ CASE(what_is_before_the_corruption_stays_and_the_rest_is_renamed)
 {
     for (uint64_t i = 1; i <= 4; i++)
         write_and_crash(i, i);
-    flip("log-3", RECORD + 10);
-    assert_heals("log-3 is corrupt", 2);
+    flip("wal-3", RECORD + 10);
+    assert_heals("wal-3 is corrupt", 2);
     write_and_crash(3, 3);
     assert_last_entry(3);
     for (uint64_t i = 3; i <= 4; i++) {
@@ -398,19 +481,19 @@ CASE(what_is_before_the_corruption_stays_and_the_rest_is_renamed)
 CASE(a_segment_behind_a_gap_never_rejoins_the_wal)
 {
     write_and_close(1, 1);
-    struct zn_bytes manifest = get_file("owner");
+    struct zn_bytes manifest = get_file("MANIFEST");
     write_and_close(2, 2);
     write_and_close(3, 3);
-    struct zn_bytes stray = get_file("log-3");
-    put_file("owner", manifest.data, manifest.n);
+    struct zn_bytes stray = get_file("wal-3");
+    put_file("MANIFEST", manifest.data, manifest.n);
     assert_last_entry(3);
-    put_file("owner", manifest.data, manifest.n);
-    OK(unlink(path_of("log-2")));
-    assert_heals("log-2 is corrupt", 1);
+    put_file("MANIFEST", manifest.data, manifest.n);
+    OK(unlink(path_of("wal-2")));
+    assert_heals("wal-2 is corrupt", 1);
     write_and_close(2, 9);
     assert_last_entry(9);
-    put_file("log-3", stray.data, stray.n);
-    assert_heals("log-3 is corrupt", 9);
+    put_file("wal-3", stray.data, stray.n);
+    assert_heals("wal-3 is corrupt", 9);
     zn_bytes_free(&manifest);
     zn_bytes_free(&stray);
 }
@@ -419,9 +502,9 @@ CASE(a_clean_stop_leaves_no_preallocated_segment)
 {
     store_open(&s);
     OK(store_append(&s, 1, 200000));
-    assert_true(size_of("log-2") > 0);
+    assert_true(size_of("wal-2") > 0);
     store_close(&s);
-    assert_int_equal(size_of("log-2"), -1); /* or its bad sector could prevent a start */
+    assert_int_equal(size_of("wal-2"), -1); /* or its bad sector could prevent a start */
     assert_last_entry(1);
 }
 
@@ -430,34 +513,56 @@ CASE(corruption_before_the_end_is_noticed_after_a_crash)
     for (off_t record = RECORD; record <= 2 * RECORD; record += RECORD) {
         for (off_t at = 0; at <= 100; at += 5) {
             write_and_crash(1, 3);
-            flip("log-1", record + at);
-            assert_heals("log-1 is corrupt", 0);
+            flip("wal-1", record + at);
+            assert_heals("wal-1 is corrupt", 0);
         }
     }
 }
 
-/* 40 closed segments of 16 MiB, each with 1024 entries. */
+/* 40 closed segments of 16 MiB, and the current one. In each, one log has 1024 entries. */
+static struct zn_history long_history;
+static bool is_other_running;
+
 static struct zn_wal long_wal(uint64_t free_bytes)
 {
-    static struct zn_segment segments[41];
-    for (uint64_t i = 0; i <= 40; i++)
-        segments[i] = (struct zn_segment){.number = i + 1,
-                                          .capacity = 16 << 20,
-                                          .bytes = 16 << 20,
-                                          .first = 1024 * i + 1,
-                                          .end = 1024 * i + 1025};
+    static struct zn_closed_segment segments[41];
+    static struct zn_run runs[41];
+    for (uint64_t i = 0; i <= 40; i++) {
+        segments[i].segment = (struct zn_segment){1, i + 1, SEGMENT_BYTES, SEGMENT_BYTES};
+        runs[i] = (struct zn_run){ZN_DATAFILE_SEGMENT, i + 1, 1024 * i + 1, 1024 * i + 1025,
+                                  .bytes = SEGMENT_BYTES - RECORD};
+    }
+    is_other_running = true;
+    long_history = (struct zn_history){runs, .n = 41};
     return (struct zn_wal){.closed = segments,
                            .closed_n = 40,
-                           .current.segment = segments[40],
+                           .current.segment = segments[40].segment,
                            .free_bytes = free_bytes};
+}
+
+/* For a snapshot of 100 MiB at this index. `other` may be NULL. */
+static void compact_long_wal(struct zn_wal *wal, uint64_t index, const struct zn_history *other)
+{
+    zn_history_compact(&long_history, index, 100 << 20, 0);
+    zn_wal_begin_tally(wal);
+    zn_wal_tally_history(wal, &long_history, true);
+    if (other)
+        zn_wal_tally_history(wal, other, is_other_running);
+    zn_wal_compact(wal, 100 << 20);
 }
 
 /* Otherwise a replica with much to apply would take one snapshot after the other. */
 TEST(a_snapshot_saves_only_what_it_covers)
 {
     struct zn_wal wal = long_wal(0);
-    const struct zn_wal_saving saving = zn_wal_saving(&wal, 512, 2048 + 256);
-    assert_int_equal(saving.bytes, 28 << 20);
+    struct zn_wal_saving saving = zn_wal_saving(&wal, &long_history, 512, 2048 + 256);
+    assert_int_equal(saving.bytes, (SEGMENT_BYTES - RECORD) / 4 * 7);
+    assert_int_equal(saving.segments_n, 2);
+    assert_int_equal(saving.segments_bytes, 32 << 20);
+
+    for (size_t i = 0; i < long_history.n; i++) /* it shares the WAL with three others */
+        long_history.runs[i].bytes /= 4;
+    saving = zn_wal_saving(&wal, &long_history, 0, 8 * 1024);
     assert_int_equal(saving.segments_n, 2);
     assert_int_equal(saving.segments_bytes, 32 << 20);
 }
@@ -465,22 +570,79 @@ TEST(a_snapshot_saves_only_what_it_covers)
 TEST(a_long_wal_is_recycled_if_the_disk_has_room)
 {
     struct zn_wal wal = long_wal(1000 << 20);
-    zn_wal_compact(&wal, 40 * 1024, 100 << 20);
+    compact_long_wal(&wal, 40 * 1024, NULL);
     assert_int_equal(wal.recyclable_n, 34);
     wal = long_wal(300 << 20);
-    zn_wal_compact(&wal, 40 * 1024, 100 << 20);
+    compact_long_wal(&wal, 40 * 1024, NULL);
     assert_int_equal(wal.recyclable_n, 4);
 }
 
 TEST(a_disk_that_fills_up_gets_the_recyclable_segments_back)
 {
     struct zn_wal wal = long_wal(1000 << 20);
-    zn_wal_compact(&wal, 40 * 1024, 100 << 20);
+    compact_long_wal(&wal, 40 * 1024, NULL);
     assert_int_equal(zn_wal_count_surplus(&wal, 100 << 20), 0);
     wal.free_bytes = 300 << 20;
     assert_int_equal(zn_wal_count_surplus(&wal, 100 << 20), 30);
-    zn_wal_compact(&wal, 40 * 1024, 100 << 20);
+    compact_long_wal(&wal, 40 * 1024, NULL);
     assert_int_equal(zn_wal_count_surplus(&wal, 100 << 20), 0);
+}
+
+TEST(records_move_only_if_that_frees_much_more_than_it_writes)
+{
+    struct zn_run run = {ZN_DATAFILE_SEGMENT, 1, 1, 2, .bytes = 200};
+    const struct zn_history idle = {&run, .n = 1};
+    for (uint64_t index = 0; index <= 40 * 1024; index += 1024) {
+        struct zn_wal wal = long_wal(index % 2048 == 0 ? 1000 << 20 : 1 << 20);
+        compact_long_wal(&wal, index, NULL);
+        assert_int_equal(zn_wal_plan_move(&wal), 0); /* a log that is alone */
+    }
+
+    struct zn_wal wal = long_wal(1000 << 20);
+    compact_long_wal(&wal, 9 * 1024, &idle); /* three segments wait for it */
+    assert_true(wal.covered_n == 0 && zn_wal_plan_move(&wal) == 0);
+    wal.free_bytes = 50 << 20;
+    assert_int_equal(zn_wal_plan_move(&wal), 4);
+    wal.free_bytes = 100; /* not even for its record */
+    assert_int_equal(zn_wal_plan_move(&wal), 0);
+    wal.free_bytes = 1000 << 20;
+    compact_long_wal(&wal, 11 * 1024, &idle);
+    assert_int_equal(zn_wal_plan_move(&wal), 6);
+}
+
+/* Another log has filled the first ten segments, and the next five are of no use to anybody. */
+TEST(many_records_move_if_their_log_does_not_run_or_the_disk_is_short)
+{
+    struct zn_run runs[10];
+    for (uint64_t i = 0; i < 10; i++)
+        runs[i] =
+            (struct zn_run){ZN_DATAFILE_SEGMENT, i + 1, 2, 3, .bytes = SEGMENT_BYTES - RECORD};
+    const struct zn_history dense = {runs, .n = 10};
+    struct zn_wal wal = long_wal(1000 << 20);
+    compact_long_wal(&wal, 21 * 1024, &dense);
+    assert_int_equal(zn_wal_plan_move(&wal), 0);
+    wal.free_bytes = 100 << 20; /* less than they take */
+    assert_int_equal(zn_wal_plan_move(&wal), 16);
+    wal.free_bytes = 1000 << 20;
+    is_other_running = false;
+    compact_long_wal(&wal, 21 * 1024, &dense);
+    assert_int_equal(zn_wal_plan_move(&wal), 16);
+}
+
+TEST(a_shared_wal_leaves_room_for_moves)
+{
+    const struct zn_history idle = {0};
+    for (int is_shared = 0; is_shared < 2; is_shared++) {
+        struct zn_preallocation plan;
+        struct zn_wal wal = long_wal(SEGMENT_BYTES);
+        wal.closed_max = 41;
+        wal.current.fd = STDIN_FILENO; /* any: it is not used */
+        wal.next.fd = -1;
+        compact_long_wal(&wal, 21 * 1024, is_shared ? &idle : NULL);
+        assert_int_equal(wal.recyclable_n == 0, is_shared);
+        assert_true(zn_wal_plan_segment(&wal, 100, &plan));
+        assert_int_equal(plan.reserve_bytes, is_shared ? 2 * SEGMENT_BYTES : 0);
+    }
 }
 
 /* A long log goes on in other segments, and writes old ones again. */
@@ -495,28 +657,35 @@ CASE(segments_are_recycled)
         take_snapshot(n);
         OK(store_compact(&s, n));
     }
-    assert_true(size_of("log-1") < 0 && size_of("log-2") < 0);
-    struct zn_bytes next = get_file("log-17");
-    assert_int_equal(zn_le64_get(next.data + RECORD), s.wal.storage_id); /* a stale record */
+    assert_true(size_of("wal-1") < 0 && size_of("wal-2") < 0);
+    struct zn_bytes next = get_file("wal-17");
+    assert_int_equal(zn_le64_get(next.data + RECORD), s.wal.id); /* a stale batch */
     zn_bytes_free(&next);
     OK(store_append(&s, n + 1, 0));
     store_crash(&s);
     assert_last_entry(n + 1);
 }
 
+/* Up to `last`. */
+static int read_entries(const struct log *log, struct zn_wal_entries *read, uint64_t last)
+{
+    size_t position;
+    uint64_t end;
+    assert_true(zn_history_find(&log->history, read->first, last, &position, &end));
+    return zn_run_read_entries(&log->files, &log->history.runs[position], end, read, &s.fault);
+}
+
 /* A lagging follower would have applied entries that a later leader has replaced. */
 CASE(entries_for_a_follower_are_committed_and_verified)
 {
-    struct zn_segment segment;
     struct zn_wal_entries read = {.first = 2};
     write_and_close(1, 5);
     store_open(&s);
-    assert_true(zn_wal_find(&s.wal, 2, 3, &segment) && segment.end == 4);
-    OK(zn_wal_read(&s.dir, &segment, &read, &s.fault));
+    OK(read_entries(&s.log, &read, 3));
     assert_int_equal(read.entries.n, 2);
     zn_entries_free(&read.entries);
-    flip("log-1", 3 * RECORD + 160);
-    assert_int_equal(zn_wal_read(&s.dir, &segment, &read, &s.fault), ZMQNET_EPROTO);
+    flip("wal-1", 3 * RECORD + 160);
+    assert_int_equal(read_entries(&s.log, &read, 3), ZMQNET_EPROTO);
     assert_int_equal(read.entries.n, 0);
     zn_entries_free(&read.entries);
     store_close(&s);
@@ -534,30 +703,28 @@ static void write_no_ops(uint64_t first, uint32_t n, uint64_t term, uint64_t com
                                             .entries = entries,
                                             .entries_n = n,
                                             .commit_index = commit_index};
-    struct zn_record record = {0};
-    OK(zn_record_encode(&record, &contents));
-    OK(store_write(&s, &record));
-    zn_bytes_free(&record.bytes);
+    struct zn_batch batch = {0};
+    OK(zn_batch_add(&batch, s.log.files.metadata.storage_id, &contents));
+    OK(store_write(&s, &batch));
+    zn_bytes_free(&batch.bytes);
 }
 
 CASE(a_segment_with_many_entries_is_read_in_parts)
 {
     enum { N = ZN_WAL_READ_ENTRIES_MAX };
-    struct zn_segment segment;
     struct zn_wal_entries read = {.first = 1};
     store_open(&s);
     OK(store_append(&s, 1, 0));
     write_no_ops(2, N + 10, 1, 1);
     write_no_ops(N, 100, 2, N + 50); /* replaces the end of the first part */
-    assert_true(zn_wal_find(&s.wal, 1, N + 50, &segment));
-    OK(zn_wal_read(&s.dir, &segment, &read, &s.fault));
+    OK(read_entries(&s.log, &read, N + 50));
     assert_int_equal(read.entries.n, N);
     assert_int_equal(read.entries.at[N - 1].term, 2);
     zn_entries_free(&read.entries);
 
-    flip("log-1", RECORD + 100); /* the next part does not begin there again */
+    flip("wal-1", RECORD + 100); /* the next part does not begin there again */
     read.first = N + 1;
-    OK(zn_wal_read(&s.dir, &segment, &read, &s.fault));
+    OK(read_entries(&s.log, &read, N + 50));
     assert_int_equal(read.entries.n, 50);
     assert_int_equal(read.before_term, 2);
     zn_entries_free(&read.entries);
@@ -570,7 +737,7 @@ CASE(records_have_any_length)
     uint64_t n = 0;
     for (unsigned starts = 0; starts < 4; starts++) {
         store_open(&s);
-        assert_int_equal(s.last, n);
+        assert_int_equal(s.log.last, n);
         for (unsigned i = 0; i < 12; i++)
             OK(store_append(&s, ++n, (i + starts) * 7 % 12 * 40000));
         store_crash(&s);
@@ -583,14 +750,14 @@ CASE(a_segment_that_is_replaced_takes_no_record)
 {
     struct zn_preallocation plan;
     struct zn_wal_write write;
-    struct zn_record record = {0};
+    struct zn_batch batch = {0};
     store_open(&s);
     preallocate();
     assert_true(zn_wal_plan_segment(&s.wal, 1u << 20, &plan));
     assert_int_equal(plan.made.segment.number, s.wal.next.segment.number);
-    record_of(&record, &s, 1, 0);
-    assert_false(zn_wal_place(&s.wal, &record, &write));
-    zn_bytes_free(&record.bytes);
+    add_record(&batch, &s.log, 1, 0);
+    assert_false(zn_wal_place(&s.wal, &batch, &write));
+    zn_bytes_free(&batch.bytes);
     store_close(&s);
 }
 
@@ -599,7 +766,7 @@ CASE(a_write_that_failed_is_repeated)
     uint64_t index = 0;
     for (bool failed = true; failed;) {
         store_open(&s);
-        assert_int_equal(s.last, index);
+        assert_int_equal(s.log.last, index);
         files_fail((int)index++, 1, ENOSPC);
         int rc = store_append(&s, index, 0);
         failed = files_end();
@@ -626,9 +793,10 @@ CASE(a_state_has_any_length_and_can_be_sought)
         state_bytes = lengths[i];
         take_snapshot(9);
         OK(store_recover(&s));
-        assert_int_equal(s.snapshot.bytes == ZN_SNAPSHOT_BLOCK_BYTES, state_bytes == fills_a_block);
+        assert_int_equal(s.log.snapshot.bytes == ZN_SNAPSHOT_BLOCK_BYTES,
+                         state_bytes == fills_a_block);
     }
-    OK(zn_snapshot_recover(&reader, s.dir.fd, &s.dir.manifest, &s.fault));
+    OK(zn_snapshot_recover(&reader, s.log.files.fd, &s.log.files.metadata, &s.fault));
     long begin = ftell(reader.stream) + NO_SESSIONS_BYTES;
     OK(fseek(reader.stream, 0, SEEK_END));
     assert_int_equal(ftell(reader.stream) - begin, state_bytes);
@@ -650,24 +818,24 @@ CASE(a_snapshot_travels_in_chunks)
     struct zn_snapshot_reader reader;
     state_bytes = 200000;
     store_open(&s);
-    OK(zn_datadir_set_origin(&s.dir, &(struct zn_origin){.log_id = LOG_ID}, &s.fault));
+    OK(store_set_origin(&s, &s.log, &(struct zn_origin){.log_id = LOG_ID}));
     OK(store_snapshot(&s, &snapshot));
-    OK(zn_snapshot_open(&reader, s.dir.fd, zn_datafile_snapshot(9), ZN_IO_CACHED, &s.fault));
+    OK(zn_snapshot_open(&reader, s.log.files.fd, zn_datafile_snapshot(9), ZN_IO_CACHED, &s.fault));
     for (int is_corrupt = 1; is_corrupt >= 0; is_corrupt--) {
         size_t bytes = 30001;
         for (uint64_t at = 0; at < snapshot.bytes; at += bytes) {
             const uint8_t *chunk;
             OK(zn_snapshot_read_chunk(&reader, at, &bytes, &chunk, &s.fault));
-            zn_snapshot_receive(&s.dir, at, chunk, bytes);
+            zn_snapshot_receive(&s.log.files, at, chunk, bytes);
         }
         if (is_corrupt)
             flip(ZN_INCOMING_NAME, 150000);
-        assert_int_equal(zn_snapshot_install(&s.dir, &snapshot, NULL, &s.fault),
+        assert_int_equal(zn_snapshot_install(&s.log.files, &snapshot, NULL, &s.fault),
                          is_corrupt ? ZMQNET_EPROTO : 0);
     }
     zn_snapshot_close(&reader);
     OK(store_recover(&s));
-    assert_memory_equal(&s.snapshot, &snapshot, sizeof snapshot);
+    assert_memory_equal(&s.log.snapshot, &snapshot, sizeof snapshot);
     store_close(&s);
     flip("snapshot-9", 35);
     assert_heals("snapshot-9 is corrupt", 0);
@@ -699,30 +867,40 @@ CASE(a_large_snapshot_goes_in_steps)
     take_snapshot(1);
     take_snapshot(2);
     cut("snapshot-1", 20 << 20); /* makes it longer */
-    struct zn_compaction compaction = {
-        .checkpoint = zn_wal_checkpoint(&s.wal), .snapshot_index = 2, .in_use = {1}, .in_use_n = 1};
-    OK(zn_compact(&s.dir, &compaction, &s.fault));
+    struct zn_compaction compaction = {.snapshot_index = 2, .in_use = {1}, .in_use_n = 1};
+    OK(zn_compact(&s.log.files, &compaction, &s.fault));
     assert_int_equal(size_of("snapshot-1"), 20 << 20);
     compaction.in_use_n = 0;
     for (int step = 1; step <= 3; step++) {
-        OK(zn_compact(&s.dir, &compaction, &s.fault));
+        OK(zn_compact(&s.log.files, &compaction, &s.fault));
         assert_int_equal(compaction.has_more, step < 3);
     }
     assert_int_equal(size_of("snapshot-1"), -1);
     OK(store_recover(&s));
-    assert_int_equal(s.snapshot.index, 2);
+    assert_int_equal(s.log.snapshot.index, 2);
     store_close(&s);
 }
 
 /* ---- scrubbing ---- */
 
+static int scrub_log(struct log *log)
+{
+    struct zn_scrub scrub = ZN_SCRUB_OF_LOG;
+    int rc = 0;
+    while (rc == 0 && scrub.kind != ZN_DATAFILE_SUBDIRECTORY)
+        rc = zn_scrub_log_step(&scrub, &log->files, &s.fault);
+    return rc;
+}
+
 static int scrub_pass(void)
 {
     struct zn_scrub scrub = {0};
     int rc = 0;
-    while (rc == 0 && zn_scrub_plan(&scrub, &s.wal, s.dir.manifest.snapshot_index))
-        rc = zn_scrub_step(&scrub, &s.dir, &s.fault);
-    return rc;
+    while (rc == 0 && zn_scrub_plan_wal(&scrub, &s.wal))
+        rc = zn_scrub_wal_step(&scrub, &s.dir, &s.fault);
+    if (rc == 0)
+        rc = scrub_log(&s.log);
+    return rc == 0 && has_other_log ? scrub_log(&s.other) : rc;
 }
 
 CASE(a_pass_reads_all_that_is_durable_and_no_more)
@@ -730,14 +908,17 @@ CASE(a_pass_reads_all_that_is_durable_and_no_more)
     static const struct {
         const char *name;
         off_t offset;
-    } places[] = {{"owner", 50},  {"owner", 40000},  {"snapshot-1", 30}, {"snapshot-1", 599000},
-                  {"log-1", 100}, {"log-1", 150000}, {"log-2", 400000},  {"log-3", 30}};
+    } places[] = {{"MANIFEST", 50},       {"MANIFEST", ZN_MANIFEST_SLOT_BYTES + 50},
+                  {"METADATA", 50},       {"snapshot-1", 30},
+                  {"snapshot-1", 599000}, {"wal-1", 100},
+                  {"wal-1", 150000},      {"wal-2", 400000},
+                  {"wal-3", 30}};
     state_bytes = 600000;
     store_open(&s);
     for (uint64_t i = 1; i <= 6; i++)
         OK(store_append(&s, i, 100000));
     take_snapshot(1);
-    flip("log-2", (off_t)s.wal.current.segment.bytes); /* a write on its way */
+    flip("wal-2", (off_t)s.wal.current.segment.bytes); /* a write on its way */
     OK(scrub_pass());
     for (size_t i = 0; i < sizeof places / sizeof *places; i++) {
         flip(places[i].name, places[i].offset);
@@ -756,10 +937,12 @@ static int passes_between(struct zn_scrub_schedule *schedule, struct zn_scrub *s
     for (uint64_t now_s = from_s; now_s < to_s; now_s++) {
         if (!zn_scrub_take_turn(schedule, scrub, now_s * ZN_SECOND))
             continue;
-        if (zn_scrub_plan(scrub, &s.wal, 0))
-            OK(zn_scrub_step(scrub, &s.dir, &s.fault));
-        else
+        if (zn_scrub_plan_wal(scrub, &s.wal)) {
+            OK(zn_scrub_wal_step(scrub, &s.dir, &s.fault));
+        } else {
+            *scrub = (struct zn_scrub){0};
             passes_n++;
+        }
     }
     return passes_n;
 }
@@ -781,8 +964,9 @@ CASE(there_is_a_pass_a_day_and_one_on_request)
 
 static int scrub_lightly(struct zn_light_scrub *light)
 {
-    zn_light_scrub_plan(light, &s.wal, s.dir.manifest.snapshot_index);
-    return zn_light_scrub_run(light, &s.dir, &s.fault);
+    zn_light_scrub_plan(light, &s.wal);
+    int rc = zn_light_scrub_wal(light, &s.dir, &s.fault);
+    return rc != 0 ? rc : zn_light_scrub_log(&s.log.files, 0, &s.fault);
 }
 
 static void assert_light_scrub_finds(const char *name, const char *sentence)
@@ -795,14 +979,14 @@ static void assert_light_scrub_finds(const char *name, const char *sentence)
 static void lose_and_put_back(const char *name, bool takes_records)
 {
     struct zn_bytes contents = get_file(name);
-    OK(renameat(s.dir.fd, name, s.dir.fd, "aside"));
+    OK(renameat(AT_FDCWD, path_of(name), s.dir.fd, "aside"));
     assert_light_scrub_finds(name, "missing");
     put_file(name, contents.data, contents.n);
     if (takes_records)
         assert_light_scrub_finds(name, "another file");
     else
         OK(scrub_lightly(&(struct zn_light_scrub){0}));
-    OK(renameat(s.dir.fd, "aside", s.dir.fd, name));
+    OK(renameat(s.dir.fd, "aside", AT_FDCWD, path_of(name)));
     cut(name, 0);
     assert_light_scrub_finds(name, "truncated");
     put_file(name, contents.data, contents.n);
@@ -814,17 +998,20 @@ CASE(a_light_scrub_finds_lost_files)
     write_and_close(1, 2);
     write_and_close(3, 4);
     store_open(&s);
-    lose_and_put_back("log-2", false);
+    lose_and_put_back("wal-2", false);
     OK(store_append(&s, 5, 200000));
     take_snapshot(1);
-    lose_and_put_back("owner", false);
-    lose_and_put_back("log-1", false);
-    lose_and_put_back("log-2", false);
-    lose_and_put_back("log-3", true);
-    lose_and_put_back("log-4", true);
-    OK(unlink(path_of("log-1")));
-    OK(unlink(path_of("log-3")));
-    assert_light_scrub_finds("log-3", "missing");
+    lose_and_put_back("MANIFEST", false);
+    lose_and_put_back("METADATA", false);
+    lose_and_put_back("wal-1", false);
+    lose_and_put_back("wal-2", false);
+    lose_and_put_back("wal-3", true);
+    lose_and_put_back("wal-4", true);
+    OK(store_move(&s, &s.log));
+    lose_and_put_back("moved-1", false);
+    OK(unlink(path_of("wal-1")));
+    OK(unlink(path_of("wal-3")));
+    assert_light_scrub_finds("wal-3", "missing");
     zn_wal_retire(&s.wal, 3); /* what is known hides nothing else */
     lose_and_put_back("snapshot-1", false);
     store_close(&s);
@@ -836,9 +1023,9 @@ CASE(a_light_scrub_reads_nothing_and_sees_each_request_once)
     store_open(&s);
     OK(store_append(&s, 1, 0));
     take_snapshot(1);
-    files_make_unreadable(path_of("owner"));
+    files_make_unreadable(path_of("MANIFEST"));
     files_make_unreadable(path_of("snapshot-1"));
-    files_make_unreadable(path_of("log-1"));
+    files_make_unreadable(path_of("wal-1"));
     int reads_n = files_unreadable_reads();
     OK(scrub_lightly(&light));
     OK(utimensat(s.dir.fd, "lock", (struct timespec[2]){{.tv_sec = 1}, {.tv_sec = 1}}, 0));
@@ -863,7 +1050,7 @@ static bool inspects_as_sound(void)
 CASE(inspect_needs_no_memory_for_entries_that_it_does_not_show)
 {
     struct zn_raft_entry entries[100];
-    struct zn_record record = {0};
+    struct zn_batch batch = {0};
     write_and_close(1, 1);
     store_open(&s);
     /* Entries 2..101 of term 1, and then 52..151 of term 2. */
@@ -875,31 +1062,34 @@ CASE(inspect_needs_no_memory_for_entries_that_it_does_not_show)
                                                 .prev_term = 1,
                                                 .entries = entries,
                                                 .entries_n = 100};
-        OK(zn_record_encode(&record, &contents));
-        OK(store_write(&s, &record));
+        OK(zn_batch_add(&batch, s.log.files.metadata.storage_id, &contents));
+        OK(store_write(&s, &batch));
     }
-    zn_bytes_free(&record.bytes);
+    zn_bytes_free(&batch.bytes);
     store_close(&s);
 
     const uint64_t runs[][2] = {{1, 1}, {2, 51}, {52, 69}, {70, 70}, {71, 71}, {72, 151}};
     struct zn_inspection inspection = {.wanted_first = 70, .wanted_last = 71};
     OK(zn_inspect(&inspection, directory, &s.fault));
-    assert_int_equal(inspection.entries_n, sizeof runs / sizeof *runs);
-    for (size_t i = 0; i < inspection.entries_n; i++) {
-        assert_int_equal(inspection.entries[i].index, runs[i][0]);
-        assert_int_equal(inspection.entries[i].last_index, runs[i][1]);
+    assert_int_equal(inspection.logs[0].entries_n, sizeof runs / sizeof *runs);
+    for (size_t i = 0; i < inspection.logs[0].entries_n; i++) {
+        assert_int_equal(inspection.logs[0].entries[i].index, runs[i][0]);
+        assert_int_equal(inspection.logs[0].entries[i].last_index, runs[i][1]);
     }
     zn_inspection_free(&inspection);
 }
 
-/* Damages each file in several ways. Returns how many of the files matter. */
-static int compare_inspect_with_scrubber(void)
+/* Damages each file of a directory in several ways. Returns how many of the files matter. */
+static int compare_in(int dir, enum zn_location location, const char *prefix)
 {
     struct zn_listing listing;
     int needed_n = 0;
-    OK(zn_listing_read(&listing, s.dir.fd, &s.fault));
+    OK(zn_listing_read(&listing, dir, location, &s.fault));
     for (size_t i = 0; i < listing.n; i++) {
-        const char *name = listing.files[i].name;
+        char name[200];
+        snprintf(name, sizeof name, "%s/%s", prefix, listing.files[i].name);
+        if (listing.files[i].kind == ZN_DATAFILE_SUBDIRECTORY)
+            continue;
         struct zn_bytes before = get_file(name);
         off_t bytes = (off_t)before.n;
         bool is_needed = false;
@@ -927,22 +1117,35 @@ static int compare_inspect_with_scrubber(void)
     return needed_n;
 }
 
+static int compare_inspect_with_scrubber(void)
+{
+    int needed_n = compare_in(s.dir.fd, ZN_IN_DATADIR, ".");
+    needed_n += compare_in(s.log.files.fd, ZN_IN_SUBDIRECTORY, "raft");
+    if (has_other_log)
+        needed_n += compare_in(s.other.files.fd, ZN_IN_SUBDIRECTORY, "raft-" OTHER);
+    return needed_n;
+}
+
 CASE(inspect_and_the_scrubber_agree_about_every_file)
 {
-    static const char *const unfinished[] = {ZN_NEW_MANIFEST_NAME, ZN_NEW_SEGMENT_NAME,
-                                             ZN_NEW_SNAPSHOT_NAME, ZN_INCOMING_NAME, "snapshot-0"};
+    static const char *const unfinished[] = {
+        ZN_NEW_MANIFEST_NAME, ZN_NEW_SEGMENT_NAME,  ZN_NEW_SNAPSHOT_NAME, ZN_INCOMING_NAME,
+        "snapshot-0",         ZN_NEW_METADATA_NAME, ZN_NEW_MOVED_NAME};
+    has_other_log = true;
     write_and_close(1, 2);
     write_and_close(3, 4);
     store_open(&s);
-    OK(store_append(&s, 5, 200000));
+    OK(store_append(&s, 5, 100000));
     take_snapshot(2);
-    s.wal.free_bytes = 0; /* then short segments are recycled */
+    OK(store_move(&s, &s.other));
+    s.wal.free_bytes = 1 << 20; /* then short segments are recycled */
     OK(store_compact(&s, 2));
     take_snapshot(3);
     assert_true(s.wal.recyclable_n == 1 && s.wal.next.fd >= 0 && size_of("snapshot-2") > 0);
     for (size_t i = 0; i < sizeof unfinished / sizeof *unfinished; i++)
         put_file(unfinished[i], (char[100]){1}, 100);
-    assert_int_equal(compare_inspect_with_scrubber(), 5); /* owner, snapshot-3, log-2 to log-4 */
+    /* MANIFEST, wal-2 to wal-4; METADATA, snapshot-3; METADATA, moved-1 */
+    assert_int_equal(compare_inspect_with_scrubber(), 8);
     store_close(&s);
 }
 
@@ -950,12 +1153,12 @@ CASE(what_a_crashed_process_has_preallocated_is_unused)
 {
     store_open(&s);
     OK(store_append(&s, 1, 200000));
-    assert_true(size_of("log-2") > 0);
+    assert_true(size_of("wal-2") > 0);
     store_crash(&s);
     store_open(&s);
-    assert_int_equal(compare_inspect_with_scrubber(), 2); /* owner, log-1 */
+    assert_int_equal(compare_inspect_with_scrubber(), 3); /* MANIFEST, wal-1, METADATA */
     store_crash(&s);
-    flip("log-2", 30);
+    flip("wal-2", 30);
     assert_last_entry(1);
 }
 
@@ -963,9 +1166,9 @@ CASE(the_scrubber_notices_the_snapshot_of_another_log)
 {
     store_open(&s);
     take_snapshot(1);
-    struct zn_manifest next = s.dir.manifest;
+    struct zn_metadata next = s.log.files.metadata;
     next.snapshot_log_id++;
-    OK(zn_datadir_update(&s.dir, next, &s.fault));
+    OK(zn_logdir_update(&s.log.files, next, &s.fault));
     assert_false(inspects_as_sound());
     assert_int_equal(scrub_pass(), ZMQNET_EPROTO);
     store_close(&s);
@@ -975,17 +1178,21 @@ CASE(only_an_empty_directory_replaces_a_removed_one)
 {
     store_open(&s);
     OK(files_remove_folder(directory));
-    assert_int_equal(zn_datadir_set_knows_of_log(&s.dir, &s.fault), ZMQNET_ESYSTEM);
-    assert_says(&s, "keep the replica running");
+    assert_int_equal(zn_datadir_update(&s.dir, s.dir.manifest, &s.fault), ZMQNET_ESYSTEM);
+    assert_int_equal(s.fault.error, ENOENT);
+    assert_int_equal(zn_logdir_update(&s.log.files, s.log.files.metadata, &s.fault),
+                     ZMQNET_ESYSTEM);
+    assert_true(s.dir.was_removed && s.log.files.was_removed);
 
     OK(mkdir(directory, 0700));
-    put_file("log-1", "stale", 5);
+    put_file("wal-1", "stale", 5);
     uint64_t before = directory_hash();
-    assert_int_equal(zn_datadir_set_knows_of_log(&s.dir, &s.fault), ZMQNET_ECONFIG);
+    assert_int_equal(zn_datadir_update(&s.dir, s.dir.manifest, &s.fault), ZMQNET_ECONFIG);
     assert_int_equal(directory_hash(), before);
 
-    OK(unlink(path_of("log-1")));
-    OK(zn_datadir_set_knows_of_log(&s.dir, &s.fault));
+    OK(unlink(path_of("wal-1")));
+    OK(zn_datadir_update(&s.dir, s.dir.manifest, &s.fault));
+    OK(zn_logdir_sync(&s.log.files, &s.fault));
     assert_open_fails("alpha", ZMQNET_ECONFIG, "another process uses the directory");
     OK(store_append(&s, 1, 0));
     store_close(&s);
@@ -997,18 +1204,299 @@ CASE(a_retired_segment_stays_until_others_have_its_contents)
     store_open(&s);
     OK(store_append(&s, 1, 0));
     OK(store_append(&s, 2, 0));
-    flip("log-1", RECORD);
+    flip("wal-1", RECORD);
     zn_wal_retire(&s.wal, 1);
     take_snapshot(2);
     OK(store_compact(&s, 2));
-    assert_true(size_of("log-1") > 0); /* it has the vote */
-    assert_int_equal(zn_wal_index_to_retire(&s.wal), UINT64_MAX);
+    assert_true(size_of("wal-1") > 0); /* it has the vote */
+    assert_int_equal(zn_history_first_index(&s.log.history, 1), UINT64_MAX);
     OK(store_append(&s, 3, 0));
-    assert_int_equal(zn_wal_index_to_retire(&s.wal), 2);
+    assert_int_equal(zn_history_first_index(&s.log.history, 1), 3);
     OK(store_compact(&s, 2));
-    assert_int_equal(size_of("log-1"), -1);
+    assert_int_equal(size_of("wal-1"), -1);
     store_crash(&s);
     assert_last_entry(3);
+}
+
+/* ---- several logs ---- */
+
+/* Both belong to a log, and have the entries 1 to 6, two in each segment. */
+static void write_two_logs(void)
+{
+    has_other_log = true;
+    store_open(&s);
+    OK(store_set_origin(&s, &s.log, &(struct zn_origin){.log_id = LOG_ID}));
+    OK(store_set_origin(&s, &s.other, &(struct zn_origin){.log_id = LOG_ID + 1}));
+    store_close(&s);
+    for (uint64_t i = 1; i <= 5; i += 2)
+        write_and_close(i, i + 1);
+}
+
+static void assert_has(const struct log *log, uint64_t first, uint64_t last, bool has_loss)
+{
+    assert_int_equal(log->first, first);
+    assert_int_equal(log->last, last);
+    assert_int_equal(log->files.metadata.loss != 0, has_loss);
+}
+
+CASE(one_write_has_the_records_of_two_logs)
+{
+    write_two_logs();
+    store_open(&s);
+    OK(store_append(&s, 7, 0));
+    int before = files_calls();
+    OK(store_append(&s, 8, 0));
+    assert_int_equal(files_calls() - before, 1);
+    assert_int_equal(s.wal.current.segment.bytes, 3 * RECORD);
+    store_crash(&s);
+
+    flip("wal-4", 2 * RECORD + 300); /* in the second record, which tears the first one, too */
+    store_open(&s);
+    assert_has(&s.log, 1, 7, false);
+    assert_has(&s.other, 1, 7, false);
+    store_close(&s);
+}
+
+CASE(a_log_is_read_without_the_records_of_the_other)
+{
+    struct zn_wal_entries read = {.first = 1};
+    struct zn_batch batch = {0};
+    has_other_log = true;
+    store_open(&s);
+    for (uint64_t i = 1; i <= 4; i++) {
+        add_record(&batch, &s.log, i, 0);
+        add_record(&batch, &s.other, i, i == 1 ? 0 : 60000);
+        OK(store_write(&s, &batch));
+    }
+    zn_bytes_free(&batch.bytes);
+    flip("wal-1", 2 * RECORD + 300); /* in the same block */
+    uint64_t before = files_read_bytes();
+    OK(read_entries(&s.log, &read, 4));
+    assert_int_equal(read.entries.n, 4);
+    assert_in_range(files_read_bytes() - before, 1, 5 * RECORD);
+    zn_entries_free(&read.entries);
+    assert_int_equal(read_entries(&s.other, &read, 4), ZMQNET_EPROTO);
+    zn_entries_free(&read.entries);
+    store_close(&s);
+}
+
+CASE(moved_records_come_before_those_that_stay)
+{
+    struct zn_wal_entries read = {.first = 2};
+    write_two_logs();
+    store_open(&s);
+    take_snapshot(6);
+    OK(store_compact(&s, 6));
+    assert_true(size_of("wal-1") > 0);
+    OK(store_move(&s, &s.other));
+    OK(store_compact(&s, 6));
+    assert_true(size_of("wal-1") == -1 && size_of("wal-2") == -1);
+    OK(read_entries(&s.other, &read, 6));
+    assert_int_equal(read.entries.n, 3);
+    zn_entries_free(&read.entries);
+
+    OK(store_append(&s, 7, 0));
+    struct zn_bytes first = get_file("raft-other/moved-1");
+    OK(store_move(&s, &s.other));
+    struct zn_bytes again = get_file("raft-other/moved-1");
+    assert_true(again.n == first.n && memcmp(again.data, first.data, first.n) == 0); /* once */
+    zn_bytes_free(&first);
+    zn_bytes_free(&again);
+    store_crash(&s); /* before wal-3 is deleted: the driver would notice a record twice */
+    store_open(&s);
+    assert_has(&s.other, 1, 7, false);
+    assert_true(inspects_as_sound());
+    store_close(&s);
+}
+
+CASE(a_move_leaves_out_what_the_snapshot_covers)
+{
+    write_two_logs();
+    store_open(&s);
+    take_snapshot(3);
+    OK(store_move(&s, &s.log));
+    assert_true(s.log.history.runs[0].first == 4 && s.log.history.runs[0].records_n == 1);
+    OK(store_append(&s, 7, 0));
+    take_snapshot(6);
+    OK(store_move(&s, &s.log)); /* entry 7 has term and vote */
+    assert_int_equal(size_of("moved-2"), -1);
+    OK(store_compact(&s, 6));
+    assert_int_equal(size_of("moved-1"), -1);
+    store_crash(&s);
+    assert_last_entry(7);
+}
+
+CASE(a_corrupt_segment_is_a_loss_for_each_log_when_it_is_next_opened)
+{
+    size_t released_n = 0;
+    write_two_logs();
+    flip("wal-2", RECORD + 100);
+    has_other_log = false;
+    assert_heals("wal-2 is corrupt", 2);
+    write_and_close(3, 9);
+    store_open(&s);
+    assert_has(&s.log, 1, 9, true);
+    uint64_t loss = s.log.files.metadata.loss;
+    OK(zn_quarantine_release(&s.log.files, &released_n, &s.fault));
+    assert_int_equal(released_n, 0);
+
+    OK(zn_logdir_read(&s.other.files, &s.dir, OTHER, &s.fault));
+    assert_int_equal(zn_logdir_admit(&s.other.files, s.wal.first_new, false, &s.fault),
+                     ZMQNET_EPROTO);
+    assert_says(&s, "raft-other: the WAL has lost records");
+    store_close(&s);
+
+    has_other_log = true;
+    store_open(&s);
+    assert_has(&s.other, 1, 2, true);
+    assert_int_equal(s.log.files.metadata.loss, loss);
+    assert_true(zn_quarantine_exists(&s.other.files) && !zn_quarantine_exists(&s.log.files));
+    OK(zn_quarantine_release(&s.other.files, &released_n, &s.fault));
+    assert_int_equal(released_n, 2);
+    store_close(&s);
+}
+
+/* The numbers of the segments that it has moved out of are used again. */
+CASE(records_count_again_after_a_quarantine_behind_a_move)
+{
+    write_two_logs();
+    store_open(&s);
+    OK(store_move(&s, &s.other));
+    store_close(&s);
+    flip("wal-1", RECORD + 100);
+    assert_heals("wal-1 is corrupt", 0);
+    store_open(&s);
+    assert_has(&s.other, 1, 4, true);
+    struct zn_batch batch = {0};
+    add_record(&batch, &s.other, 5, 0);
+    OK(store_write(&s, &batch));
+    zn_bytes_free(&batch.bytes);
+    store_crash(&s);
+    store_open(&s);
+    assert_has(&s.other, 1, 5, true);
+    store_close(&s);
+}
+
+static int count_quarantined(void)
+{
+    struct zn_listing listing;
+    int n = 0;
+    OK(zn_listing_read(&listing, s.dir.fd, ZN_IN_DATADIR, &s.fault));
+    for (size_t i = 0; i < listing.n; i++)
+        n += listing.files[i].kind == ZN_DATAFILE_QUARANTINED;
+    zn_listing_free(&listing);
+    return n;
+}
+
+CASE(a_corrupt_snapshot_affects_one_log)
+{
+    write_two_logs();
+    store_open(&s);
+    take_snapshot(3);
+    OK(store_move(&s, &s.other));
+    OK(store_compact(&s, 3));
+    store_close(&s);
+    flip("snapshot-3", 100);
+    assert_heals("snapshot-3 is corrupt", 0);
+    store_open(&s);
+    assert_has(&s.log, 0, 0, true);
+    assert_has(&s.other, 1, 6, false);
+    OK(store_compact(&s, 0));
+    assert_int_equal(count_quarantined(), 1); /* wal-2, which the other no longer needs */
+    store_close(&s);
+}
+
+CASE(corrupt_moved_records_affect_one_log)
+{
+    write_two_logs();
+    store_open(&s);
+    OK(store_move(&s, &s.log));
+    OK(store_append(&s, 7, 0));
+    OK(store_move(&s, &s.log));
+    store_close(&s);
+    flip("moved-2", RECORD + 100);
+    assert_heals("moved-2 is corrupt", 4);
+    store_open(&s);
+    assert_has(&s.log, 1, 4, true);
+    assert_has(&s.other, 1, 7, false);
+    store_close(&s);
+}
+
+CASE(the_records_of_a_removed_log_never_come_back)
+{
+    char aside[100];
+    snprintf(aside, sizeof aside, "%s/aside", directory);
+    write_two_logs();
+    OK(rename(path_of("raft"), aside));
+    assert_false(inspects_as_sound());
+    assert_open_fails("alpha", ZMQNET_EPROTO, "raft: it is missing");
+    OK(mkdir(path_of("raft"), 0700));
+    assert_false(inspects_as_sound());
+    assert_open_fails("alpha", ZMQNET_EPROTO, "raft: it is missing or empty");
+    put_file("remove-raft", "", 0);
+    assert_true(inspects_as_sound());
+    store_open(&s);
+    assert_int_equal(size_of("remove-raft"), -1);
+    assert_has(&s.log, 0, 0, false);
+    assert_false(s.log.files.metadata.knows_of_log);
+    assert_has(&s.other, 1, 6, false);
+    store_close(&s);
+
+    /* Not even with its subdirectory. */
+    OK(files_remove_folder(path_of("raft")));
+    OK(rename(aside, path_of("raft")));
+    for (int i = 0; i < 2; i++) {
+        store_open(&s);
+        assert_has(&s.log, 0, 0, true);
+        store_close(&s);
+    }
+}
+
+CASE(a_subdirectory_without_its_wal_is_a_loss)
+{
+    write_two_logs();
+    store_open(&s);
+    OK(store_move(&s, &s.other));
+    store_close(&s);
+    static const char *const names[] = {"MANIFEST", "wal-1", "wal-2", "wal-3"};
+    for (size_t i = 0; i < sizeof names / sizeof *names; i++)
+        OK(unlink(path_of(names[i])));
+    assert_false(inspects_as_sound());
+    store_open(&s);
+    assert_has(&s.log, 0, 0, true);
+    assert_has(&s.other, 1, 4, true);
+    store_close(&s);
+}
+
+CASE(two_logs_cannot_have_one_storage_id)
+{
+    write_two_logs();
+    store_open(&s);
+    s.other.files.metadata.storage_id = s.log.files.metadata.storage_id;
+    OK(zn_logdir_update(&s.other.files, s.other.files.metadata, &s.fault));
+    store_close(&s);
+    assert_open_fails("alpha", ZMQNET_ECONFIG, "raft-other: it has the storage id of");
+    has_other_log = false;
+    assert_last_entry(6);
+}
+
+CASE(a_stale_subdirectory_is_a_loss)
+{
+    write_two_logs();
+    struct zn_bytes stale = get_file("METADATA");
+    store_open(&s);
+    OK(store_append(&s, 7, 0));
+    OK(store_move(&s, &s.log));
+    OK(store_move(&s, &s.other));
+    OK(store_compact(&s, 0));
+    store_close(&s);
+    put_file("METADATA", stale.data, stale.n);
+    zn_bytes_free(&stale);
+    assert_false(inspects_as_sound());
+    assert_int_equal(store_try_open(&s, "alpha"), ZMQNET_EPROTO);
+    assert_says(&s, "no snapshot has the entries before 7");
+    assert_true(s.log.files.metadata.loss != 0);
+    store_crash(&s);
 }
 
 /* ---- a crash, at any moment ---- */
@@ -1028,6 +1516,7 @@ static void live(struct shared *shared, int calls)
         shared->acknowledged = i;
         if (i % 3 == 0 && store_snapshot(&s, &(struct zn_raft_snapshot){i, i, 0}) == 0) {
             shared->snapshot = i;
+            store_move(&s, &s.other);
             store_compact(&s, i);
         }
     }
@@ -1042,14 +1531,16 @@ CASE(nothing_is_lost_when_the_process_ends)
     int status = 0, calls = 0;
     for (; !WIFEXITED(status) || WEXITSTATUS(status) != 2; calls++) {
         *shared = (struct shared){0};
+        has_other_log = true;
         pid_t child = fork();
         if (child == 0)
             live(shared, calls);
         assert_int_equal(waitpid(child, &status, 0), child);
         assert_true(WIFEXITED(status) && WEXITSTATUS(status) != 1);
         store_open(&s);
-        assert_true(s.last >= shared->acknowledged);
-        assert_true(s.snapshot.index >= shared->snapshot);
+        assert_true(s.log.last >= shared->acknowledged);
+        assert_true(s.other.first <= 1 && s.other.last >= shared->acknowledged);
+        assert_true(s.log.snapshot.index >= shared->snapshot);
         store_close(&s);
         directory_remove(state);
         directory_make(state);
@@ -1121,22 +1612,29 @@ CASE(bytes_are_those_recorded)
                                     36,
                                     entries};
     uint8_t message[512];
-    struct zn_record record = {0};
+    struct zn_batch batch = {0};
     store_open(&s);
-    s.dir.manifest.storage_id = s.wal.storage_id = 77;
-    s.dir.manifest.loss = 78;
-    OK(zn_record_encode(&record, &save));
-    OK(store_write(&s, &record));
-    OK(zn_datadir_set_origin(&s.dir, &origin, &s.fault));
+    s.dir.manifest.wal_id = s.dir.wal_id = s.wal.id = 76;
+    s.dir.tenants.at[0].storage_id = s.log.files.metadata.storage_id = 77;
+    s.log.files.metadata.loss = 78;
+    s.log.files.metadata.wal_loss = s.dir.tenants.at[0].loss = s.dir.manifest.loss = 79;
+    OK(zn_batch_add(&batch, s.log.files.metadata.storage_id, &save));
+    OK(store_write(&s, &batch));
+    OK(store_set_origin(&s, &s.log, &origin));
+    s.wal.current.segment.number++; /* as if it were closed */
+    OK(store_move(&s, &s.log));
+    s.wal.current.segment.number--;
     OK(store_snapshot(&s, &(struct zn_raft_snapshot){.index = 24, .term = 25}));
     zn_raft_frame_encode(message, &m, NULL);
     store_close(&s);
 
-    char *made, recorded[4096] = "";
+    char *made, recorded[8192] = "";
     size_t made_n;
     FILE *file = open_memstream(&made, &made_n);
-    print_file(file, "owner");
-    print_file(file, "log-1");
+    print_file(file, "MANIFEST");
+    print_file(file, "wal-1");
+    print_file(file, "METADATA");
+    print_file(file, "moved-1");
     print_file(file, "snapshot-24");
     print_bytes(file, "message", message, zn_raft_frame_bytes(&m));
     fclose(file);
@@ -1150,7 +1648,7 @@ CASE(bytes_are_those_recorded)
                  made);
     fclose(file);
     free(made);
-    zn_bytes_free(&record.bytes);
+    zn_bytes_free(&batch.bytes);
     zn_raft_command_drop(&c);
     zn_raft_command_drop(&members);
 }

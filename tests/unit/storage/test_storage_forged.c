@@ -84,10 +84,10 @@ static void forge(const char *name)
                                                   .unapplied = &tail,
                                                   .save = save};
     struct zn_snapshot_writer writer;
-    OK(zn_snapshot_writer_open(&writer, s.dir.fd, &s.fault));
+    OK(zn_snapshot_writer_open(&writer, s.log.files.fd, &s.fault));
     OK(zn_snapshot_write(&writer, &contents));
     zn_snapshot_writer_close(&writer);
-    OK(zn_fs_rename(s.dir.fd, ZN_NEW_SNAPSHOT_NAME, name));
+    OK(zn_fs_rename(s.log.files.fd, ZN_NEW_SNAPSHOT_NAME, name));
     zn_raft_command_drop(&members);
     zn_bytes_free(&tail);
 }
@@ -106,16 +106,16 @@ static int restore(void)
     bool is_format_1;
     forge("backup");
     return zn_snapshot_restore(
-        &s.dir, path_of("backup"),
+        &s.log.files, path_of("raft/backup"),
         &(struct zn_restorer){.log = "", .program = &(struct zn_program){"kv", 2}}, &is_format_1,
         &s.fault);
 }
 
 static int install(void)
 {
-    OK(zn_datadir_set_origin(&s.dir, &(struct zn_origin){.log_id = LOG_ID}, &s.fault));
+    OK(store_set_origin(&s, &s.log, &(struct zn_origin){.log_id = LOG_ID}));
     forge(ZN_INCOMING_NAME);
-    return zn_snapshot_install(&s.dir, &(struct zn_raft_snapshot){INDEX, f.term, 0}, NULL,
+    return zn_snapshot_install(&s.log.files, &(struct zn_raft_snapshot){INDEX, f.term, 0}, NULL,
                                &s.fault);
 }
 
@@ -123,17 +123,18 @@ static void all_readers_return(int rc)
 {
     store_open(&s);
     assert_int_equal(restore(), rc);
-    assert_int_equal(inspects_as_sound(path_of("backup")), rc == 0);
+    assert_int_equal(inspects_as_sound(path_of("raft/backup")), rc == 0);
     assert_int_equal(install(), rc);
     assert_int_equal(size_of("snapshot-9") > 0, rc == 0);
-    assert_int_equal(s.dir.manifest.snapshot_index, rc == 0 ? INDEX : 0);
+    assert_int_equal(s.log.files.metadata.snapshot_index, rc == 0 ? INDEX : 0);
 
     struct zn_snapshot_reader reader;
-    struct zn_scrub scrub = {.kind = ZN_DATAFILE_SNAPSHOT, .number = INDEX};
+    struct zn_scrub scrub = {.kind = ZN_DATAFILE_SNAPSHOT};
     OK(store_snapshot(&s, &(struct zn_raft_snapshot){.index = INDEX}));
     forge("snapshot-9");
-    assert_int_equal(zn_scrub_step(&scrub, &s.dir, &s.fault), rc);
-    assert_int_equal(zn_snapshot_recover(&reader, s.dir.fd, &s.dir.manifest, &s.fault), rc);
+    assert_int_equal(zn_scrub_log_step(&scrub, &s.log.files, &s.fault), rc);
+    assert_int_equal(zn_snapshot_recover(&reader, s.log.files.fd, &s.log.files.metadata, &s.fault),
+                     rc);
     zn_snapshot_close(&reader);
     assert_int_equal(inspects_as_sound(directory), rc == 0);
     store_close(&s);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * Two sweeps over a small data directory that was closed cleanly, and over a backup:
+ * Two sweeps over a small data directory with two logs that was closed cleanly, and over a backup:
  *
  *   corruption    whatever happens to a file, the result is the right contents, or reported
  *                 corruption, and `inspect` agrees.
@@ -27,12 +27,14 @@
 #define LAST 6
 #define LEADERS_SNAPSHOT 9
 #define SAMPLE_BYTES 4099 /* a prime, so samples fall on other places of each block */
-#define FIELDS_BYTES 232  /* of the longest header, and of a record with its payload */
+#define FIELDS_BYTES 440  /* of a batch with its two records; more than most headers have */
 
 static struct store s;
 static char situation[128];
 
-static const char *const names[] = {"owner", "snapshot-3", "log-2", "log-3"};
+static const char *const names[] = {
+    "MANIFEST",          "snapshot-3", "wal-2", "wal-3", "METADATA", "raft-other/METADATA",
+    "raft-other/moved-1"};
 #define FILES_N (sizeof names / sizeof *names)
 static struct zn_bytes pristine[FILES_N], leaders_snapshot;
 
@@ -51,6 +53,8 @@ static void reset_to_empty(void)
 static void reset_to_log(void)
 {
     reset_to_empty();
+    OK(mkdir(path_of("raft"), 0700));
+    OK(mkdir(path_of("raft-" OTHER), 0700));
     for (size_t i = 0; i < FILES_N; i++)
         put_file(names[i], pristine[i].data, pristine[i].n);
 }
@@ -67,12 +71,15 @@ static int make_samples(void **state)
     /* In memory if possible: there are thousands of starts, and no power fails. */
     assert_true(directory_make_in("/dev/shm") == 0 || directory_make_in("/tmp") == 0);
     state_bytes = ZN_SNAPSHOT_BLOCK_BYTES + 1000;
+    has_other_log = true;
     write_and_close(1, 2);
     write_and_close(3, 4);
     store_open(&s);
     struct zn_origin origin = {.log_id = LOG_ID, .members = one_member()};
-    OK(zn_datadir_set_origin(&s.dir, &origin, &s.fault));
+    OK(store_set_origin(&s, &s.log, &origin));
+    OK(store_set_origin(&s, &s.other, &origin));
     zn_raft_command_drop(&origin.members);
+    OK(store_move(&s, &s.other));
     OK(store_snapshot(&s, &(struct zn_raft_snapshot){SNAPSHOT, SNAPSHOT, 0}));
     OK(store_compact(&s, SNAPSHOT));
     store_close(&s);
@@ -98,10 +105,12 @@ static int free_samples(void **state)
 
 static void check_contents(uint64_t snapshot, uint64_t last)
 {
-    CHECK(s.snapshot.index >= snapshot && s.snapshot.term == s.snapshot.index);
-    CHECK(s.first <= s.snapshot.index + 1 && s.last >= last);
-    CHECK(s.dir.manifest.origin.log_id == LOG_ID && s.dir.manifest.loss == 0);
-    CHECK(zn_raft_configuration_has(s.dir.manifest.origin.members, 7));
+    CHECK(s.log.snapshot.index >= snapshot && s.log.snapshot.term == s.log.snapshot.index);
+    CHECK(s.log.first <= s.log.snapshot.index + 1 && s.log.last >= last);
+    CHECK(s.other.first == 1 && s.other.last >= last);
+    CHECK(s.log.files.metadata.origin.log_id == LOG_ID && s.dir.manifest.loss == 0);
+    CHECK(s.log.files.metadata.loss == 0 && s.other.files.metadata.loss == 0);
+    CHECK(zn_raft_configuration_has(s.log.files.metadata.origin.members, 7));
 }
 
 static int restore(void)
@@ -109,7 +118,7 @@ static int restore(void)
     bool is_format_1;
     int rc = store_try_open(&s, "alpha");
     if (rc == 0)
-        rc = zn_snapshot_restore(&s.dir, path_of("backup"), &(struct zn_restorer){.log = ""},
+        rc = zn_snapshot_restore(&s.log.files, path_of("backup"), &(struct zn_restorer){.log = ""},
                                  &is_format_1, &s.fault);
     return rc;
 }
@@ -124,6 +133,16 @@ static bool inspects_as_sound(const char *path)
     return is_sound;
 }
 
+static const char *base_name(const char *name)
+{
+    return strchr(name, '/') ? strchr(name, '/') + 1 : name;
+}
+
+static bool is_mirror(const char *name)
+{
+    return strcmp(name, "MANIFEST") == 0 || strcmp(base_name(name), "METADATA") == 0;
+}
+
 /* Both return whether the change was noticed. */
 static bool judge_log(const char *name)
 {
@@ -132,10 +151,10 @@ static bool judge_log(const char *name)
     int rc = store_try_open(&s, "alpha");
     if (rc == 0) {
         check_contents(SNAPSHOT, LAST);
-        CHECK(s.snapshot.index == SNAPSHOT && s.last == LAST);
-        CHECK(is_sound || strcmp(name, "owner") == 0); /* which has a second copy */
+        CHECK(s.log.snapshot.index == SNAPSHOT && s.log.last == LAST);
+        CHECK(is_sound || is_mirror(name)); /* which has a second copy */
     } else {
-        CHECK(rc == ZMQNET_EPROTO && strcmp(s.fault.file, name) == 0 && !is_sound);
+        CHECK(rc == ZMQNET_EPROTO && strcmp(s.fault.file, base_name(name)) == 0 && !is_sound);
         unlink(path_of(ZN_LOCK_NAME));
         CHECK(directory_hash() == before);
     }
@@ -147,7 +166,7 @@ static bool judge_backup(const char *name)
 {
     CHECK(!inspects_as_sound(path_of(name)));
     CHECK(restore() == (size_of(name) < 0 ? ZMQNET_ESYSTEM : ZMQNET_EPROTO));
-    CHECK(s.dir.manifest.snapshot_index == 0);
+    CHECK(s.log.files.metadata.snapshot_index == 0);
     store_close(&s);
     return true;
 }
@@ -174,18 +193,20 @@ static void remove_file(const char *name, off_t at)
     OK(unlink(path_of(name)));
 }
 
-/* Of the unit at this offset. The padding behind a record is covered by no checksum. */
+/* Of the unit at this offset. No checksum covers what is behind a batch, or behind a copy. */
 static off_t covered_bytes(const char *name, off_t begin)
 {
-    enum { PAYLOAD_BYTES_AT = 24 }; /* in a record's header */
-    if (strncmp(name, "log-", 4) != 0 || begin == 0)
+    enum { LENGTH_AT = 24 }; /* in the header of either */
+    bool is_batch = begin > 0 && (strstr(name, "wal-") || strstr(name, "moved-"));
+    if (!is_batch && !is_mirror(name))
         return FIELDS_BYTES;
     size_t i = 0;
     while (strcmp(names[i], name) != 0)
         i++;
-    uint64_t payload_bytes = zn_le64_get(pristine[i].data + begin + PAYLOAD_BYTES_AT);
-    assert_in_range(payload_bytes, 1, FIELDS_BYTES - ZN_RECORD_HEADER_BYTES);
-    return (off_t)(ZN_RECORD_HEADER_BYTES + payload_bytes);
+    uint64_t bytes = zn_le64_get(pristine[i].data + begin + LENGTH_AT);
+    if (is_batch)
+        assert_in_range(bytes, 1, FIELDS_BYTES - ZN_BATCH_HEADER_BYTES);
+    return (off_t)(bytes + (is_batch ? ZN_BATCH_HEADER_BYTES : 0));
 }
 
 static void sweep_file(const struct target *t)
@@ -225,10 +246,17 @@ SWEEP(the_samples_are_sound)
 
 SWEEP(corruption_of_a_data_directory)
 {
-    sweep_file(&(struct target){"owner", reset_to_log, judge_log, ZN_MANIFEST_COPY_BYTES, 2});
+    sweep_file(&(struct target){"MANIFEST", reset_to_log, judge_log, ZN_MANIFEST_SLOT_BYTES, 2});
     sweep_file(&(struct target){"snapshot-3", reset_to_log, judge_log, ZN_SNAPSHOT_BLOCK_BYTES, 2});
-    sweep_file(&(struct target){"log-2", reset_to_log, judge_log, RECORD, 3});
-    sweep_file(&(struct target){"log-3", reset_to_log, judge_log, RECORD, 3});
+    sweep_file(&(struct target){"wal-2", reset_to_log, judge_log, RECORD, 3});
+    sweep_file(&(struct target){"wal-3", reset_to_log, judge_log, RECORD, 3});
+}
+
+SWEEP(corruption_of_a_subdirectory)
+{
+    sweep_file(&(struct target){"raft-other/METADATA", reset_to_log, judge_log,
+                                ZN_METADATA_SLOT_BYTES, 2});
+    sweep_file(&(struct target){"raft-other/moved-1", reset_to_log, judge_log, RECORD, 2});
 }
 
 SWEEP(corruption_of_a_backup)
@@ -250,7 +278,7 @@ static void flip_each_byte(uint8_t *header, size_t bytes, const char *magic)
 /* The sweep on disk takes only samples of the zeros that fill these headers. */
 SWEEP(corruption_of_the_long_headers)
 {
-    flip_each_byte(pristine[0].data, ZN_MANIFEST_COPY_BYTES, ZN_MAGIC_MANIFEST);
+    flip_each_byte(pristine[4].data, (size_t)covered_bytes("METADATA", 0), ZN_MAGIC_METADATA);
     flip_each_byte(pristine[2].data, ZN_SEGMENT_HEADER_BYTES, ZN_MAGIC_SEGMENT);
 }
 
@@ -328,15 +356,45 @@ SWEEP(failed_calls_of_append_snapshot_compaction_and_close)
     sweep_calls(reset_to_log, try_snapshot, 50);
 }
 
+static void try_move(void)
+{
+    store_open(&s);
+    OK(store_append(&s, LAST + 1, 0));
+    begin_failing();
+    int rc = store_move(&s, &s.other);
+    if (rc != 0) /* as the replica does; the first try may have reached the disk */
+        rc = store_move(&s, &s.other);
+    if (rc == 0)
+        rc = store_move(&s, &s.log);
+    end_failing(rc == 0 ? store_compact(&s, SNAPSHOT) : rc);
+    check_next_start(SNAPSHOT, LAST + 1);
+}
+
+SWEEP(failed_calls_of_a_move) { sweep_calls(reset_to_log, try_move, 50); }
+
+static void try_removal(void)
+{
+    put_file("remove-raft-" OTHER, "", 0);
+    begin_failing();
+    end_failing(store_try_open(&s, "alpha"));
+    for (int i = 0; i < 2; i++) {
+        CHECK(store_try_open(&s, "alpha") == 0 && size_of("remove-raft-" OTHER) == -1);
+        CHECK(s.log.last == LAST && s.other.last == 0 && !s.other.files.metadata.knows_of_log);
+        store_close(&s);
+    }
+}
+
+SWEEP(failed_calls_of_a_removal) { sweep_calls(reset_to_log, try_removal, 50); }
+
 static void try_install(void)
 {
     const struct zn_bytes *file = &leaders_snapshot;
     const struct zn_raft_snapshot snapshot = {LEADERS_SNAPSHOT, LEADERS_SNAPSHOT, file->n};
     store_open(&s);
     begin_failing();
-    zn_snapshot_receive(&s.dir, 0, file->data, 1000);
-    zn_snapshot_receive(&s.dir, 1000, file->data + 1000, file->n - 1000);
-    int rc = zn_snapshot_install(&s.dir, &snapshot, NULL, &s.fault);
+    zn_snapshot_receive(&s.log.files, 0, file->data, 1000);
+    zn_snapshot_receive(&s.log.files, 1000, file->data + 1000, file->n - 1000);
+    int rc = zn_snapshot_install(&s.log.files, &snapshot, NULL, &s.fault);
     end_failing(rc == 0 ? store_compact(&s, LEADERS_SNAPSHOT) : rc);
     check_next_start(rc == 0 ? LEADERS_SNAPSHOT : SNAPSHOT, LAST);
 }
@@ -351,8 +409,8 @@ static void try_backup(void)
     const uint8_t *chunk = NULL;
     store_open(&s);
     begin_failing();
-    int rc =
-        zn_snapshot_open(&reader, s.dir.fd, zn_datafile_snapshot(SNAPSHOT), ZN_IO_CACHED, &s.fault);
+    int rc = zn_snapshot_open(&reader, s.log.files.fd, zn_datafile_snapshot(SNAPSHOT), ZN_IO_CACHED,
+                              &s.fault);
     if (rc == 0)
         rc = zn_snapshot_read_chunk(&reader, 0, &bytes, &chunk, &s.fault);
     CHECK(rc != 0 || (bytes == pristine[1].n && memcmp(chunk, pristine[1].data, bytes) == 0));
@@ -373,7 +431,7 @@ static void try_restore(void)
         store_close(&s);
     }
     CHECK(store_try_open(&s, "alpha") == 0);
-    CHECK(s.snapshot.index == LEADERS_SNAPSHOT && s.snapshot.term == LEADERS_SNAPSHOT);
+    CHECK(s.log.snapshot.index == LEADERS_SNAPSHOT && s.log.snapshot.term == LEADERS_SNAPSHOT);
     store_close(&s);
 }
 
@@ -382,16 +440,19 @@ SWEEP(failed_calls_of_restore) { sweep_calls(reset_to_backup, try_restore, 40); 
 static void try_quarantine(void)
 {
     size_t files_n = 0;
-    flip("log-2", RECORD);
+    flip("wal-2", RECORD);
     CHECK(store_try_open(&s, "alpha") == ZMQNET_EPROTO);
     begin_failing();
-    end_failing(zn_quarantine(&s.dir, "log-2", &s.fault));
+    end_failing(store_quarantine(&s));
     int rc = store_try_open(&s, "alpha");
-    CHECK(s.dir.manifest.loss != 0 || (size_of("log-2") > 0 && size_of("log-3") > 0));
+    CHECK(s.dir.manifest.loss != 0 || (size_of("wal-2") > 0 && size_of("wal-3") > 0));
     if (rc == ZMQNET_EPROTO)
-        OK(zn_quarantine(&s.dir, "log-2", &s.fault));
-    CHECK(store_recover(&s) == 0 && s.snapshot.index == SNAPSHOT && s.dir.manifest.loss != 0);
-    OK(zn_quarantine_release(&s.dir, &files_n, &s.fault));
+        OK(store_quarantine(&s));
+    CHECK(store_recover(&s) == 0 && s.log.snapshot.index == SNAPSHOT);
+    CHECK(s.log.files.metadata.loss != 0 && s.other.files.metadata.loss != 0);
+    OK(zn_quarantine_release(&s.log.files, &files_n, &s.fault));
+    CHECK(files_n == 0);
+    OK(zn_quarantine_release(&s.other.files, &files_n, &s.fault));
     CHECK(files_n == 2);
     store_close(&s);
 }

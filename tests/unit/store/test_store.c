@@ -8,8 +8,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "store/store.h"
-#include "store/wal_ring.h"
+#include "store/internal.h"
 #include "unit/files.h"
 #include "unit/storage/storage_driver.h"
 
@@ -19,14 +18,20 @@
 struct replica {
     struct zn_store *store;
     char path[80];
+    const char *log;
+    bool has_record;     /* for the next batch */
+    uint32_t body_bytes; /* of its entries; 0: they are configurations */
+    uint64_t term;
+    unsigned seen_n[ZN_STORE_ABANDONED + 1]; /* by run_for() */
     struct zn_recovered found;
     struct zn_fault fault; /* of the start */
     uint64_t replayed_n;   /* records, by the last recovery */
     uint64_t last_index;
 };
 
-static struct replica alpha, bravo;
-static struct zn_wal_ring ring;
+/* Bravo has a directory of its own, and `beside` is another log in that of alpha. */
+static struct replica alpha, bravo, beside;
+static struct zn_stores stores;
 static sem_t woken;
 static _Atomic uint64_t now_us;
 static struct zn_store_completion last; /* that was taken */
@@ -36,7 +41,11 @@ uint64_t __wrap_zn_clock_us(void) { return now_us; }
 
 /* ---- the loop ---- */
 
-static void wake(void *arg) { sem_post(arg); }
+static void wake(void *arg)
+{
+    (void)arg;
+    sem_post(&woken);
+}
 
 /* A loop with a thread of its own that cannot watch the ring writes with pwrite(), which
  * unit/files.h can make fail. */
@@ -55,10 +64,35 @@ static int cannot_watch(void *arg, int fd)
     return ZMQNET_ESYSTEM;
 }
 
-/* Without a new write. */
-static int poll_once(struct replica *replica)
+/* Entry 1 has to be a configuration. */
+static void gather(void *arg)
 {
-    zn_store_poll_ring(&ring);
+    static const char body[1 << 20];
+    struct replica *replica = arg;
+    if (!replica->has_record)
+        return;
+    uint64_t index = ++replica->last_index;
+    struct zn_raft_entry entry = {1, NULL, 0};
+    if (replica->body_bytes > 0 && index > 1)
+        entry.command =
+            zn_raft_command_new((struct zmqnet_id){7, index}, 1, body, replica->body_bytes);
+    else
+        entry.command = one_member();
+    const struct zn_raft_record record = {
+        .state = {.term = ++replica->term, .member_id = 7},
+        .first_index = index,
+        .prev_term = index > 1,
+        .commit_index = index,
+        .entries = &entry,
+        .entries_n = 1,
+    };
+    replica->has_record = false;
+    assert_int_equal(zn_store_append(replica->store, &record), 0);
+    zn_raft_command_drop(&entry.command);
+}
+
+static int take(struct replica *replica)
+{
     const struct zn_store_completion *completion = zn_store_next(replica->store, now_us);
     zn_store_assert_invariants(replica->store);
     if (!completion)
@@ -67,21 +101,28 @@ static int poll_once(struct replica *replica)
     return (int)completion->type;
 }
 
+/* Whether nothing is at work for it, or for its directory. */
+static bool is_quiet(const struct replica *replica)
+{
+    const struct zn_directory *dir = replica->store->dir;
+    return zn_store_is_idle(replica->store) && dir->appender.state == ZN_APPENDER_IDLE &&
+           zn_worker_is_idle(&dir->worker) && zn_worker_is_idle(&dir->guest_worker);
+}
+
 /* Turns until there is a completion, or nothing is left to do at this time. */
 static int next(struct replica *replica)
 {
-    for (;;) {
-        int type = poll_once(replica);
+    for (int quiet_n = 0; quiet_n < 2;) {
+        bool is_due = zn_stores_turn(&stores, now_us) <= now_us;
+        int type = take(replica);
         if (type != NONE)
             return type;
-        if (ring.writes_n == 0) {
-            zn_store_start_write(replica->store, now_us);
-            zn_wal_ring_end_batch(&ring);
-        }
-        if (zn_store_is_idle(replica->store))
-            return NONE;
-        sem_wait(&woken);
+        zn_stores_write(&stores, gather);
+        quiet_n = is_quiet(replica) ? quiet_n + 1 : 0;
+        if (quiet_n == 0 && !is_due)
+            sem_wait(&woken);
     }
+    return NONE;
 }
 
 #define EXPECT_AT(replica, type) assert_int_equal(next(replica), type)
@@ -134,12 +175,12 @@ static int tick_for(uint64_t duration_us)
 
 /* ---- starting and stopping ---- */
 
-static int begin_replay(const struct zn_manifest *manifest,
+static int begin_replay(const struct zn_metadata *metadata,
                         const struct zn_snapshot_reader *snapshot,
                         const struct zn_raft_partial_snapshot *incoming, void *arg)
 {
     struct replica *replica = arg;
-    (void)manifest;
+    (void)metadata;
     (void)incoming;
     replica->replayed_n = 0;
     replica->last_index = snapshot->header.of.index;
@@ -150,23 +191,31 @@ static int replay_record(const struct zn_raft_record *record, void *arg)
 {
     struct replica *replica = arg;
     replica->replayed_n++;
+    replica->term = record->state.term;
     replica->last_index = record->first_index + record->entries_n - 1;
     return 0;
 }
 
-static void lock(struct replica *replica)
+static int try_lock(struct replica *replica, bool has_other_members)
 {
-    replica->store = zn_store_open(&(struct zn_store_options){replica->path, "", wake, &woken});
+    const struct zn_claim claim = {"alpha", has_other_members, .keeps_log = true};
+    replica->store =
+        zn_store_open(&(struct zn_store_options){replica->path, replica->log, wake, replica});
     assert_non_null(replica->store);
-    assert_int_equal(zn_store_lock(replica->store, "alpha", &replica->fault), 0);
+    memset(replica->seen_n, 0, sizeof replica->seen_n);
+    replica->term = 0;
+    return zn_store_lock(replica->store, &stores, &claim, &replica->fault);
 }
+
+static void lock(struct replica *replica) { assert_int_equal(try_lock(replica, true), 0); }
 
 static int recover(struct replica *replica, bool has_other_members)
 {
     const struct zn_recovery_reader reader = {begin_replay, {replay_record, replica}};
     int rc = zn_store_recover(replica->store, &reader, has_other_members, &replica->found,
                               &replica->fault);
-    zn_store_attach(replica->store, &ring);
+    if (rc == 0)
+        zn_store_attach(replica->store, &stores);
     return rc;
 }
 
@@ -184,7 +233,6 @@ static void stop(struct replica *replica)
         continue;
     zn_store_finish(replica->store);
     zn_store_close(&replica->store);
-    ring.stores_n--;
 }
 
 static void restart(void)
@@ -204,10 +252,12 @@ static void start_log(struct replica *replica)
 static int set_up(void **state)
 {
     int rc = directory_make(state);
-    alpha = bravo = (struct replica){0};
+    alpha = bravo = (struct replica){.log = ""};
+    beside = (struct replica){.log = OTHER};
+    snprintf(beside.path, sizeof beside.path, "%s/.", directory); /* any path that leads there */
     snprintf(alpha.path, sizeof alpha.path, "%s", directory);
     snprintf(bravo.path, sizeof bravo.path, "%s-bravo", directory);
-    ring = (struct zn_wal_ring){.loop = {has_thread, cannot_watch, wake, &woken}};
+    zn_stores_init(&stores, (struct zn_ring_loop){has_thread, cannot_watch, wake, NULL});
     uses_ring = false;
     now_us = 1000 * ZN_SECOND;
     return rc != 0 ? rc : sem_init(&woken, 0, 0);
@@ -216,7 +266,9 @@ static int set_up(void **state)
 static int tear_down(void **state)
 {
     files_end();
-    zn_wal_ring_drain(&ring);
+    zn_stores_drain(&stores);
+    if (beside.store)
+        stop(&beside);
     if (alpha.store)
         stop(&alpha);
     if (bravo.store)
@@ -230,21 +282,10 @@ static int tear_down(void **state)
 
 /* ---- contents ---- */
 
-/* Entry 1 has to be a configuration, so all are. */
 static void begin_append(struct replica *replica)
 {
-    struct zn_raft_entry entry = {1, one_member(), 0};
-    uint64_t index = ++replica->last_index;
-    const struct zn_raft_record record = {
-        .state = {.term = 1, .member_id = 7},
-        .first_index = index,
-        .prev_term = index > 1,
-        .commit_index = index,
-        .entries = &entry,
-        .entries_n = 1,
-    };
-    assert_int_equal(zn_store_append(replica->store, &record), 0);
-    zn_raft_command_drop(&entry.command);
+    replica->has_record = true;
+    zn_stores_write(&stores, gather);
 }
 
 static void append(int records_n)
@@ -291,7 +332,71 @@ static struct zn_raft_snapshot take_snapshot(enum zn_snapshot_purpose expected)
 
 static void compact(void) { assert_true(zn_store_compact(alpha.store, 0, NULL, 0)); }
 
-static const struct zn_bad_files *bad_files(void) { return zn_store_bad_files(alpha.store); }
+static struct zn_bad_files bad_files(void) { return zn_store_bad_files(alpha.store); }
+
+static const struct zn_datadir *datadir(void)
+{
+    assert_true(is_quiet(&alpha));
+    return &alpha.store->dir->files;
+}
+
+/* ---- a longer time, with all logs of the directory ---- */
+
+/* Counts the completions, until nothing is left to do at this time. */
+static void settle(void)
+{
+    struct replica *const all[] = {&alpha, &beside};
+    for (int quiet_n = 0; quiet_n < 2;) {
+        bool is_due = zn_stores_turn(&stores, now_us) <= now_us;
+        bool are_quiet = true;
+        for (size_t i = 0; i < 2; i++)
+            for (int type; all[i]->store && (type = take(all[i])) != NONE;)
+                all[i]->seen_n[type]++;
+        zn_stores_write(&stores, gather);
+        for (size_t i = 0; i < 2; i++)
+            are_quiet &= !all[i]->store || is_quiet(all[i]);
+        quiet_n = are_quiet ? quiet_n + 1 : 0;
+        if (quiet_n == 0 && !is_due)
+            sem_wait(&woken);
+    }
+}
+
+static void run_for(uint64_t duration_us)
+{
+    for (uint64_t end_us = now_us + duration_us; now_us < end_us; settle()) {
+        now_us += ZN_RAFT_HEARTBEAT_US;
+        if (alpha.store)
+            zn_store_tick(alpha.store, now_us);
+        if (beside.store)
+            zn_store_tick(beside.store, now_us);
+    }
+}
+
+static void snapshot_and_compact(void)
+{
+    settle();
+    write_snapshot(false);
+    EXPECT_OK(ZN_STORE_SNAPSHOT_PUBLISHED);
+    zn_store_adopt_snapshot(alpha.store, &last.published.snapshot);
+    compact();
+    settle();
+}
+
+/* At alpha, as src/rsm/repair.c does. */
+static void repair_all(void)
+{
+    for (int i = 0; zn_bad_files_any(bad_files()); i++) {
+        uint64_t index = 0;
+        assert_in_range(i, 0, 20);
+        run_for(ZN_RAFT_RETRY_US);
+        bool must_step = zn_store_take_wal_repair(alpha.store, &index);
+        if (index == UINT64_MAX)
+            alpha.has_record = true;
+        else if ((must_step || bad_files().snapshot_index != 0) && !bad_files().mirror)
+            snapshot_and_compact();
+    }
+    run_for(ZN_RAFT_HEARTBEAT_US);
+}
 
 /* ---- appending ---- */
 
@@ -307,31 +412,32 @@ STORE(records_outlast_a_restart)
     assert_false(zn_store_status(alpha.store).is_appending);
 
     append(200); /* several segments */
-    assert_true(size_of("log-3") > 0);
+    assert_true(size_of("wal-3") > 0);
     assert_true(zn_store_status(alpha.store).used_bytes > 200 * RECORD);
     restart();
     assert_int_equal(alpha.replayed_n, 201);
-    assert_int_equal(zn_store_manifest(alpha.store)->origin.log_id, LOG_ID);
+    assert_int_equal(zn_store_metadata(alpha.store)->origin.log_id, LOG_ID);
     EXPECT(NONE);
 }
 
 STORE(a_log_that_has_failed_to_begin_can_begin_again)
 {
     assert_int_equal(start(&alpha, true), 0);
+    EXPECT(NONE);
     struct zn_origin origin = {.log_id = LOG_ID, .members = one_member()};
     files_fail(0, FOREVER, ENOSPC);
     zn_store_begin_log(alpha.store, &origin);
     EXPECT(ZN_STORE_LOG_BEGUN);
     assert_int_equal(last.fault.error, ENOSPC);
     files_end();
-    assert_int_equal(zn_store_manifest(alpha.store)->origin.log_id, 0);
+    assert_int_equal(zn_store_metadata(alpha.store)->origin.log_id, 0);
 
     zn_store_begin_log(alpha.store, &origin);
     zn_raft_command_drop(&origin.members); /* the job has a reference of its own */
     EXPECT_OK(ZN_STORE_LOG_BEGUN);
     append(1);
     restart();
-    assert_true(zn_raft_configuration_has(zn_store_manifest(alpha.store)->origin.members, 7));
+    assert_true(zn_raft_configuration_has(zn_store_metadata(alpha.store)->origin.members, 7));
 }
 
 STORE(a_failed_write_backs_off_and_is_reported_once_for_each_errno)
@@ -341,7 +447,7 @@ STORE(a_failed_write_backs_off_and_is_reported_once_for_each_errno)
     files_fail(0, FOREVER, EIO);
     begin_append(&alpha);
     EXPECT_FAILING(ZN_WORK_APPEND, EIO);
-    assert_string_equal(last.fault.file, "log-1");
+    assert_string_equal(last.fault.file, "wal-1");
 
     int calls_n = files_calls();
     now_us += ZN_RAFT_RETRY_US - 1;
@@ -374,39 +480,37 @@ STORE(a_record_waits_for_a_segment_on_a_full_disk)
     EXPECT_FAILING(ZN_WORK_PREALLOCATION, ENOSPC);
     files_end();
     EXPECT(NONE);
-    assert_int_equal(size_of("log-1"), -1);
+    assert_int_equal(size_of("wal-1"), -1);
     now_us += ZN_RAFT_RETRY_US;
     EXPECT_WORKING(ZN_WORK_APPEND);
     EXPECT(ZN_STORE_APPENDED);
 }
 
-/* Where io_uring is refused, only the first batch goes through the ring's thread. */
-STORE(a_hanging_write_is_reported_and_holds_up_the_other_stores_of_its_ring)
+/* Where io_uring is refused, only the first round goes through the ring's thread. */
+STORE(a_hanging_write_is_reported_and_holds_up_the_other_directories_of_its_ring)
 {
     start_log(&alpha);
     start_log(&bravo);
     append(1);
-    zn_wal_ring_drain(&ring);
-    ring.is_refused = false;
+    zn_wal_ring_drain(&stores.ring);
+    stores.ring.is_refused = false;
     uses_ring = true;
 
-    begin_append(&alpha);
-    zn_store_start_write(alpha.store, now_us); /* and the batch does not end */
-    if (ring.writes_n == 0) {
+    begin_append(&alpha); /* and nobody polls the ring */
+    if (stores.ring.writes_n == 0) {
         print_message("the file system has no direct I/O\n");
         skip();
     }
     assert_false(zn_store_is_idle(alpha.store));
     assert_int_equal(zn_store_error(bravo.store, now_us), 0);
     now_us += ZN_SLOW_WRITE_US;
+    alpha.store->dir->now_us = now_us;
+    zn_appender_poll(alpha.store->dir);
     assert_int_equal(zn_store_next(alpha.store, now_us)->type, ZN_STORE_SLOW);
     assert_null(zn_store_next(alpha.store, now_us));
     assert_int_equal(zn_store_error(alpha.store, now_us), ETIMEDOUT);
     assert_int_equal(zn_store_error(bravo.store, now_us), ETIMEDOUT);
 
-    zn_wal_ring_end_batch(&ring);
-    for (zn_store_poll_ring(&ring); !zn_store_is_due(alpha.store); zn_store_poll_ring(&ring))
-        sem_wait(&woken);
     EXPECT_WORKING(ZN_WORK_APPEND);
     EXPECT(ZN_STORE_APPENDED);
     assert_int_equal(zn_store_error(bravo.store, now_us), 0);
@@ -416,57 +520,50 @@ STORE(only_an_empty_buffer_shrinks)
 {
     start_log(&alpha);
     begin_append(&alpha);
-    assert_int_equal(zn_store_shrink(alpha.store, 0), 0);
+    assert_int_equal(zn_stores_shrink(&stores, 0), 0);
     EXPECT(ZN_STORE_APPENDED);
-    assert_int_equal(zn_store_shrink(alpha.store, 1 << 20), 0);
-    assert_true(zn_store_shrink(alpha.store, 0) >= ZN_BLOCK_BYTES);
+    assert_int_equal(zn_stores_shrink(&stores, 1 << 20), 0);
+    assert_true(zn_stores_shrink(&stores, 0) >= ZN_BLOCK_BYTES);
     append(1);
 }
 
-/* ---- the manifest ---- */
+/* ---- the metadata, and checkpoints ---- */
 
 static const struct zn_pledge pledge = {11, 12};
 static const struct zn_alarm alarm_at_5 = {.index = 5, .is_diverged = true};
 
 static void assert_both_saved(void)
 {
-    const struct zn_manifest *manifest = zn_store_manifest(alpha.store);
-    assert_true(manifest->knows_of_log);
-    assert_int_equal(manifest->pledge.attempt, pledge.attempt);
-    assert_int_equal(manifest->alarm.index, 5);
+    const struct zn_metadata *metadata = zn_store_metadata(alpha.store);
+    assert_true(metadata->knows_of_log);
+    assert_int_equal(metadata->pledge.attempt, pledge.attempt);
+    assert_int_equal(metadata->alarm.index, 5);
 }
 
 STORE(what_is_wanted_behind_a_job_shares_the_next_update)
 {
     start_log(&alpha);
-    tick_after(0);
-    uint64_t sequence = zn_store_manifest(alpha.store)->sequence;
-    tick_after(ZN_CHECKPOINT_US); /* which has not moved, and so writes nothing */
-    assert_false(zn_store_is_idle(alpha.store));
+    uint64_t sequence = alpha.store->files.mirror.sequence;
+    zn_metadata_writer_rewrite(alpha.store);
     zn_store_save_bootstrap(alpha.store, true, pledge);
     zn_store_save_alarm(alpha.store, &alarm_at_5);
     EXPECT_OK(ZN_STORE_BOOTSTRAP_SAVED);
     EXPECT_OK(ZN_STORE_ALARM_SAVED);
-    assert_int_equal(zn_store_manifest(alpha.store)->sequence, sequence + 1);
+    assert_int_equal(alpha.store->files.mirror.sequence, sequence + 2);
     restart();
     assert_both_saved();
 }
 
-/* Or a checkpoint could fail for an alarm that is durable. */
-STORE(a_checkpoint_shares_the_write_of_an_alarm)
+STORE(a_failed_checkpoint_fails_no_alarm)
 {
     start_log(&alpha);
-    tick_after(0);
     append(1);
-    uint64_t sequence = zn_store_manifest(alpha.store)->sequence;
-    zn_store_save_bootstrap(alpha.store, true, pledge);
-    zn_store_save_alarm(alpha.store, &alarm_at_5);
+    assert_int_equal(unlink(path_of(ZN_MANIFEST_NAME)), 0);
+    assert_int_equal(mkdir(path_of(ZN_MANIFEST_NAME), 0700), 0);
     tick_after(ZN_CHECKPOINT_US);
-    EXPECT_OK(ZN_STORE_BOOTSTRAP_SAVED);
+    EXPECT_FAILING(ZN_WORK_MANIFEST, EISDIR);
+    zn_store_save_alarm(alpha.store, &alarm_at_5);
     EXPECT_OK(ZN_STORE_ALARM_SAVED);
-    assert_both_saved();
-    assert_int_equal(zn_store_manifest(alpha.store)->checkpoint.bytes, 2 * RECORD);
-    assert_int_equal(zn_store_manifest(alpha.store)->sequence, sequence + 2);
 }
 
 STORE(what_is_wanted_at_a_stop_is_still_written)
@@ -483,18 +580,18 @@ STORE(a_failed_update_is_the_callers_to_repeat)
     start_log(&alpha);
     files_fail(0, FOREVER, EIO);
     zn_store_save_alarm(alpha.store, &alarm_at_5);
-    EXPECT_FAILING(ZN_WORK_MANIFEST, EIO);
+    EXPECT_FAILING(ZN_WORK_METADATA, EIO);
     EXPECT(ZN_STORE_ALARM_SAVED);
     assert_int_equal(last.rc, ZMQNET_ESYSTEM);
-    assert_true(zn_store_backs_off(alpha.store, ZN_WORK_MANIFEST, now_us + ZN_RAFT_RETRY_US - 1));
-    assert_false(zn_store_backs_off(alpha.store, ZN_WORK_MANIFEST, now_us + ZN_RAFT_RETRY_US));
+    assert_true(zn_store_backs_off(alpha.store, ZN_WORK_METADATA, now_us + ZN_RAFT_RETRY_US - 1));
+    assert_false(zn_store_backs_off(alpha.store, ZN_WORK_METADATA, now_us + ZN_RAFT_RETRY_US));
     assert_false(zn_store_backs_off(alpha.store, ZN_WORK_APPEND, now_us));
 
     files_end();
     zn_store_save_bootstrap(alpha.store, true, pledge);
-    EXPECT_WORKING(ZN_WORK_MANIFEST);
+    EXPECT_WORKING(ZN_WORK_METADATA);
     EXPECT_OK(ZN_STORE_BOOTSTRAP_SAVED);
-    assert_int_equal(zn_store_manifest(alpha.store)->alarm.index, 0);
+    assert_int_equal(zn_store_metadata(alpha.store)->alarm.index, 0);
 }
 
 STORE(a_checkpoint_follows_the_wal)
@@ -503,9 +600,9 @@ STORE(a_checkpoint_follows_the_wal)
     tick_after(0);
     append(3);
     assert_int_equal(tick_for(ZN_CHECKPOINT_US - ZN_RAFT_HEARTBEAT_US), NONE);
-    assert_int_equal(zn_store_manifest(alpha.store)->checkpoint.segment, 0);
+    assert_int_equal(datadir()->manifest.checkpoint.segment, 0);
     assert_int_equal(tick_for(ZN_RAFT_HEARTBEAT_US), NONE);
-    assert_int_equal(zn_store_manifest(alpha.store)->checkpoint.bytes, 4 * RECORD);
+    assert_int_equal(datadir()->manifest.checkpoint.bytes, 4 * RECORD);
 }
 
 STORE(a_checkpoint_that_has_waited_does_not_undo_a_compaction)
@@ -519,7 +616,7 @@ STORE(a_checkpoint_that_has_waited_does_not_undo_a_compaction)
     compact();
     EXPECT_OK(ZN_STORE_ALARM_SAVED);
     EXPECT(NONE);
-    assert_int_equal(zn_store_manifest(alpha.store)->checkpoint.first, 2);
+    assert_int_equal(datadir()->manifest.checkpoint.first, 2);
 }
 
 /* ---- snapshots ---- */
@@ -540,7 +637,7 @@ STORE(compaction_keeps_the_latest_snapshot_and_those_in_use)
     EXPECT(NONE);
     assert_false(zn_store_status(alpha.store).is_compacting);
     assert_true(size_of("snapshot-40") > 0 && size_of("snapshot-120") > 0);
-    assert_true(size_of("snapshot-80") == -1 && size_of("log-1") == -1);
+    assert_true(size_of("snapshot-80") == -1 && size_of("wal-1") == -1);
     restart();
     assert_int_equal(alpha.found.snapshot.index, 120);
     assert_int_equal(zn_store_snapshot_index(alpha.store), 120);
@@ -554,12 +651,14 @@ STORE(a_failed_compaction_is_reported_until_another_succeeds)
     files_fail(0, FOREVER, EROFS);
     compact();
     compact();
+    EXPECT_FAILING(ZN_WORK_COMPACTION, EROFS); /* of the subdirectory, and of the WAL */
     EXPECT_FAILING(ZN_WORK_COMPACTION, EROFS);
     EXPECT(NONE);
     files_end();
     compact();
     EXPECT_WORKING(ZN_WORK_COMPACTION);
-    assert_int_equal(size_of("log-1"), -1);
+    assert_int_equal(tick_for(ZN_RAFT_RETRY_US), ZN_STORE_WORKING);
+    assert_int_equal(size_of("wal-1"), -1);
 }
 
 STORE(a_backup_is_not_what_recovery_loads)
@@ -570,7 +669,7 @@ STORE(a_backup_is_not_what_recovery_loads)
     EXPECT_OK(ZN_STORE_SNAPSHOT_PUBLISHED);
     assert_int_equal(last.published.purpose, ZN_SNAPSHOT_FOR_BACKUP);
     assert_true(size_of("snapshot-0") > 0);
-    assert_int_equal(zn_store_manifest(alpha.store)->snapshot_index, 0);
+    assert_int_equal(zn_store_metadata(alpha.store)->snapshot_index, 0);
 }
 
 static int read_nothing(void *result, struct zn_fault *fault)
@@ -649,7 +748,7 @@ STORE(a_snapshot_from_the_leader_is_installed_only_if_it_is_whole)
     EXPECT_AT(&bravo, ZN_STORE_WORKING);
     EXPECT_AT(&bravo, ZN_STORE_SNAPSHOT_INSTALLED);
     assert_true(last.rc == 0 && zn_raft_configuration_has(last.configuration, 7));
-    assert_int_equal(zn_store_manifest(bravo.store)->snapshot_index, 2);
+    assert_int_equal(zn_store_metadata(bravo.store)->snapshot_index, 2);
     assert_int_equal(zn_store_snapshot_index(bravo.store), 0); /* until it is adopted */
     zn_raft_command_drop(&last.configuration);
     zn_bytes_free(&file);
@@ -661,8 +760,8 @@ static void read_entries(struct zn_entries_read *read, uint64_t first, bool is_r
 {
     zn_entries_free(&read->wal.entries);
     *read = (struct zn_entries_read){.wal.first = first, .is_replay = is_replay};
-    assert_true(zn_store_find_entries(alpha.store, first, alpha.last_index, &read->segment));
-    zn_store_read_entries(alpha.store, read);
+    assert_true(zn_store_has_entry(alpha.store, first, alpha.last_index));
+    assert_true(zn_store_read_entries(alpha.store, read, alpha.last_index));
 }
 
 STORE(an_unreadable_segment_is_given_up_only_if_that_lasts)
@@ -674,7 +773,7 @@ STORE(an_unreadable_segment_is_given_up_only_if_that_lasts)
     EXPECT_OK(ZN_STORE_ENTRIES_READ);
     assert_true(last.entries == &read && read.wal.entries.n == 3);
 
-    files_make_unreadable(path_of("log-1"));
+    files_make_unreadable(path_of("wal-1"));
     read_entries(&read, 3, false);
     EXPECT(ZN_STORE_READ_FAILING);
     EXPECT(ZN_STORE_ENTRIES_READ);
@@ -687,7 +786,7 @@ STORE(an_unreadable_segment_is_given_up_only_if_that_lasts)
         now_us += ZN_RAFT_RETRY_US / 4;
     }
     read_entries(&read, 3, true);
-    EXPECT_FILE(ZN_STORE_BAD_FILE, "log-1");
+    EXPECT_FILE(ZN_STORE_BAD_FILE, "wal-1");
     EXPECT(ZN_STORE_ENTRIES_READ);
     assert_true(read.is_given_up);
     zn_entries_free(&read.wal.entries);
@@ -698,7 +797,7 @@ STORE(a_stopped_store_gives_up_no_file)
     struct zn_entries_read read = {0};
     start_log(&alpha);
     append(2);
-    flip("log-1", RECORD + 70);
+    flip("wal-1", RECORD + 70);
     read_entries(&read, 1, false);
     zn_store_stop(alpha.store);
     EXPECT(ZN_STORE_ENTRIES_READ);
@@ -720,15 +819,19 @@ STORE(sound_files_are_scrubbed_once)
     assert_int_equal(tick_for(PASS_US), NONE);
 }
 
-STORE(a_corrupt_manifest_is_written_again_even_without_a_log)
+STORE(a_corrupt_mirror_is_written_again_even_without_a_log)
 {
     assert_int_equal(start(&alpha, true), 0);
     assert_int_equal(tick_for(ZN_SCRUB_PAUSE_US), NONE);
     flip(ZN_MANIFEST_NAME, 100);
     assert_int_equal(tick_for(PASS_US), ZN_STORE_BAD_FILE);
-    assert_true(bad_files()->manifest);
-    tick_after(0);
+    assert_true(bad_files().mirror);
     EXPECT_FILE(ZN_STORE_REPAIRED, ZN_MANIFEST_NAME);
+    flip(ZN_METADATA_NAME, 100);
+    assert_int_equal(tick_for(PASS_US), ZN_STORE_BAD_FILE);
+    assert_true(bad_files().mirror);
+    tick_after(0);
+    EXPECT_FILE(ZN_STORE_REPAIRED, ZN_METADATA_NAME);
     assert_false(zn_bad_files_any(bad_files()));
 }
 
@@ -739,7 +842,7 @@ STORE(a_corrupt_snapshot_stays_until_another_is_adopted)
     take_snapshot(ZN_SNAPSHOT_FOR_COMPACTION);
     flip("snapshot-2", 30); /* in its header, which no longer shows that it is ours */
     assert_int_equal(tick_for(PASS_US), ZN_STORE_BAD_FILE);
-    assert_int_equal(bad_files()->snapshot_index, 2);
+    assert_int_equal(bad_files().snapshot_index, 2);
 
     append(1);
     compact();
@@ -758,9 +861,9 @@ STORE(a_corrupt_segment_stays_until_other_files_have_its_contents)
     start_log(&alpha);
     append(3);
     assert_false(zn_store_take_wal_repair(alpha.store, &index));
-    flip("log-1", RECORD + 70);
+    flip("wal-1", RECORD + 70);
     assert_int_equal(tick_for(PASS_US), ZN_STORE_BAD_FILE);
-    assert_int_equal(bad_files()->segment, 1);
+    assert_true(bad_files().segment && bad_files().records);
     assert_int_equal(tick_for(PASS_US), ZN_STORE_SCRUBBED); /* the pass goes on behind it */
     assert_true(zn_store_take_wal_repair(alpha.store, &index) && index == UINT64_MAX);
     assert_false(zn_store_take_wal_repair(alpha.store, &index));
@@ -769,13 +872,13 @@ STORE(a_corrupt_segment_stays_until_other_files_have_its_contents)
     compact();
     now_us += ZN_RAFT_RETRY_US;
     EXPECT(NONE);
-    assert_true(size_of("log-1") > 0);
+    assert_true(size_of("wal-1") > 0);
     assert_true(zn_store_take_wal_repair(alpha.store, &index) && index == 3);
 
     take_snapshot(ZN_SNAPSHOT_FOR_REPAIR);
     compact();
-    EXPECT_FILE(ZN_STORE_REPAIRED, "log-1");
-    assert_int_equal(size_of("log-1"), -1);
+    EXPECT_FILE(ZN_STORE_REPAIRED, "wal-1");
+    assert_int_equal(size_of("wal-1"), -1);
     restart();
     EXPECT(NONE);
     assert_int_equal(alpha.last_index, 4);
@@ -789,14 +892,30 @@ STORE(a_removed_directory_loses_all_files_at_once)
     assert_int_equal(files_remove_folder(directory), 0);
     assert_int_equal(tick_for(PASS_US), ZN_STORE_FAILING);
     assert_int_equal(last.fault.error, ENOENT);
+    assert_int_equal(tick_for(ZN_RAFT_RETRY_US), ZN_STORE_FAILING); /* the metadata */
     tick_after(0);
-    assert_true(bad_files()->directory && bad_files()->manifest);
-    assert_true(bad_files()->snapshot_index == 2 && bad_files()->segment == 1);
+    assert_true(bad_files().mirror && bad_files().snapshot_index == 2 && bad_files().records);
     assert_int_equal(zn_store_error(alpha.store, now_us), ENOENT);
 
     assert_int_equal(mkdir(directory, 0700), 0);
-    assert_int_equal(tick_for(ZN_RAFT_RETRY_US), ZN_STORE_REPAIRED);
-    EXPECT_WORKING(ZN_WORK_MANIFEST);
+    repair_all();
+    assert_int_equal(zn_store_error(alpha.store, now_us), 0);
+    restart();
+    EXPECT(NONE);
+    assert_true(alpha.found.loss == 0 && alpha.last_index >= 3);
+}
+
+STORE(a_removed_subdirectory_is_made_again)
+{
+    start_log(&alpha);
+    append(2);
+    take_snapshot(ZN_SNAPSHOT_FOR_COMPACTION);
+    assert_int_equal(files_remove_folder(path_of("raft")), 0);
+    assert_int_equal(tick_for(PASS_US), ZN_STORE_BAD_FILE);
+    repair_all();
+    restart();
+    EXPECT(NONE);
+    assert_true(alpha.found.loss == 0 && alpha.found.snapshot.index == 2);
 }
 
 STORE(a_log_that_begins_in_a_replaced_directory_needs_no_repair)
@@ -804,8 +923,7 @@ STORE(a_log_that_begins_in_a_replaced_directory_needs_no_repair)
     assert_int_equal(start(&alpha, true), 0);
     assert_int_equal(files_remove_folder(directory), 0);
     assert_int_equal(mkdir(directory, 0700), 0);
-    zn_store_save_bootstrap(alpha.store, true, pledge);
-    EXPECT_OK(ZN_STORE_BOOTSTRAP_SAVED);
+    run_for(PASS_US);
     zn_store_begin_log(alpha.store, &(struct zn_origin){.log_id = LOG_ID});
     EXPECT_OK(ZN_STORE_LOG_BEGUN);
     tick_after(0);
@@ -824,16 +942,16 @@ static void write_log_and_stop(void)
 STORE(without_other_members_a_bad_file_changes_nothing)
 {
     write_log_and_stop();
-    files_make_unreadable(path_of("log-1"));
+    files_make_unreadable(path_of("wal-1"));
     assert_int_equal(start(&alpha, false), ZMQNET_ESYSTEM);
     stop(&alpha);
     files_end();
 
-    flip("log-1", RECORD + 70);
+    flip("wal-1", RECORD + 70);
     uint64_t before = directory_hash();
     assert_int_equal(start(&alpha, false), ZMQNET_EPROTO);
-    assert_string_equal(alpha.fault.file, "log-1");
-    EXPECT(NONE);
+    assert_string_equal(alpha.fault.file, "wal-1");
+    assert_null(zn_store_next(alpha.store, now_us));
     stop(&alpha);
     assert_int_equal(directory_hash(), before);
 }
@@ -841,15 +959,17 @@ STORE(without_other_members_a_bad_file_changes_nothing)
 STORE(a_corrupt_file_stays_in_quarantine_until_it_is_released)
 {
     write_log_and_stop();
-    flip("log-1", RECORD + 70);
+    flip("wal-1", RECORD + 70);
     assert_int_equal(start(&alpha, true), 0);
     EXPECT(ZN_STORE_QUARANTINED);
-    assert_string_equal(last.fault.file, "log-1");
+    assert_string_equal(last.fault.file, "wal-1");
     assert_true(alpha.found.loss != 0 && alpha.replayed_n == 0);
     const struct zn_datafile segment = zn_datafile_segment(1);
-    const struct zn_datafile aside = zn_datafile_quarantined(&segment, alpha.found.loss);
+    const struct zn_datafile aside =
+        zn_datafile_quarantined(&segment, alpha.store->dir->files.manifest.loss);
 
     restart();
+    EXPECT(NONE); /* so that no other job meets the fault */
     assert_true(zn_store_status(alpha.store).has_quarantine);
     files_fail(0, FOREVER, EROFS);
     zn_store_release_quarantine(alpha.store);
@@ -872,13 +992,13 @@ STORE(a_start_that_fails_tells_of_its_quarantine)
     int told_n = 0;
     for (int calls_n = 0, rc = -1; rc != 0; calls_n++) {
         write_log_and_stop();
-        flip("log-1", RECORD + 70);
+        flip("wal-1", RECORD + 70);
         lock(&alpha);
         files_fail(calls_n, FOREVER, EMFILE);
         rc = recover(&alpha, true);
         files_end();
-        if (rc != 0 && size_of("log-1") == -1) {
-            assert_non_null(strstr(alpha.fault.what, "log-1 was quarantined"));
+        if (rc != 0 && size_of("wal-1") == -1) {
+            assert_non_null(strstr(alpha.fault.what, "wal-1 was quarantined"));
             told_n++;
         }
         stop(&alpha);
@@ -891,7 +1011,7 @@ STORE(a_start_that_fails_tells_of_its_quarantine)
 static void start_with_unreadable_segment(void)
 {
     write_log_and_stop();
-    files_make_unreadable(path_of("log-1"));
+    files_make_unreadable(path_of("wal-1"));
     assert_int_equal(start(&alpha, true), 0);
     assert_true(zn_store_awaits_file(alpha.store));
     assert_int_equal(zn_store_error(alpha.store, now_us), EIO);
@@ -906,6 +1026,7 @@ STORE(a_start_waits_for_an_unreadable_file)
     assert_int_equal(tick_for(ZN_RAFT_RETRY_US), NONE);
     files_end();
     assert_int_equal(tick_for(2 * ZN_RAFT_RETRY_US), ZN_STORE_WORKING);
+    tick_after(0);
     EXPECT_OK(ZN_STORE_RECOVERED);
     assert_true(last.recovered.loss == 0 && alpha.replayed_n == 3);
     assert_false(zn_store_awaits_file(alpha.store));
@@ -918,10 +1039,460 @@ STORE(an_unreadable_file_is_quarantined_only_with_permission)
     assert_int_equal(tick_for((ZN_UNREADABLE_TRIES - 2) * ZN_RAFT_RETRY_US), NONE);
     for (int i = 0; i < 3; i++)
         assert_int_equal(tick_for(ZN_RAFT_RETRY_US), ZN_STORE_UNREADABLE);
-    assert_true(size_of("log-1") > 0);
+    assert_true(size_of("wal-1") > 0);
 
     zn_store_give_up_file(alpha.store);
     EXPECT(ZN_STORE_QUARANTINED);
+    tick_after(0);
     EXPECT_OK(ZN_STORE_RECOVERED); /* and nothing says that the disk works again */
-    assert_true(last.recovered.loss != 0 && size_of("log-1") == -1);
+    assert_true(last.recovered.loss != 0 && size_of("wal-1") == -1);
+}
+
+STORE(a_start_waits_for_an_unreadable_snapshot)
+{
+    start_log(&alpha);
+    append(3);
+    take_snapshot(ZN_SNAPSHOT_FOR_COMPACTION);
+    stop(&alpha);
+    files_make_unreadable(path_of("snapshot-3"));
+    assert_int_equal(start(&alpha, true), 0);
+    EXPECT_FAILING(ZN_WORK_RECOVERY, EIO);
+    assert_int_equal(tick_for(2 * ZN_UNREADABLE_TRIES * ZN_RAFT_RETRY_US), ZN_STORE_UNREADABLE);
+    zn_store_give_up_file(alpha.store);
+    EXPECT(ZN_STORE_QUARANTINED);
+    EXPECT_OK(ZN_STORE_RECOVERED);
+    assert_true(last.recovered.loss != 0 && alpha.replayed_n == 3);
+}
+
+/* ---- two logs in one directory ---- */
+
+static void append_to_both(int records_n)
+{
+    for (int i = 0; i < records_n; i++) {
+        alpha.has_record = beside.has_record = true;
+        settle();
+    }
+}
+
+static void start_both_logs(void)
+{
+    start_log(&alpha);
+    start_log(&beside);
+    append_to_both(3);
+}
+
+static void stop_both(void)
+{
+    stop(&alpha);
+    stop(&beside);
+}
+
+/* So much that a move is due, with snapshots. */
+static void keep_alpha_busy(void)
+{
+    alpha.body_bytes = 1 << 20;
+    for (int i = 1; i <= 100; i++) {
+        alpha.has_record = true;
+        settle();
+        if (i % 20 == 0)
+            snapshot_and_compact();
+    }
+}
+
+static void assert_beside_is_whole(uint64_t last_index)
+{
+    assert_int_equal(start(&beside, false), 0);
+    assert_int_equal(beside.replayed_n, last_index);
+    assert_int_equal(beside.term, last_index);
+    assert_int_equal(beside.found.loss, 0);
+}
+
+STORE(one_write_serves_both_logs)
+{
+    start_both_logs();
+    int calls_n = files_calls();
+    append_to_both(1);
+    assert_int_equal(files_calls(), calls_n + 1);
+    assert_true(alpha.seen_n[ZN_STORE_APPENDED] == 4 && beside.seen_n[ZN_STORE_APPENDED] == 4);
+    assert_true(last.appended.batch_bytes > 2 * last.appended.bytes);
+
+    files_fail(0, 1, EIO);
+    append_to_both(1);
+    run_for(ZN_RAFT_RETRY_US);
+    assert_true(alpha.seen_n[ZN_STORE_FAILING] == 1 && beside.seen_n[ZN_STORE_FAILING] == 1);
+    assert_true(alpha.seen_n[ZN_STORE_APPENDED] == 5 && beside.seen_n[ZN_STORE_APPENDED] == 5);
+    stop_both();
+    assert_beside_is_whole(5);
+}
+
+STORE(a_log_is_opened_once)
+{
+    start_log(&alpha);
+    beside.log = "";
+    assert_int_equal(try_lock(&beside, true), ZMQNET_ESTATE);
+    stop(&beside);
+    append(1);
+}
+
+STORE(another_replica_is_told_whose_directory_it_is)
+{
+    const struct zn_claim claim = {.replica = "bravo"};
+    start_log(&alpha);
+    bravo.store = zn_store_open(&(struct zn_store_options){alpha.path, "", wake, &bravo});
+    assert_int_equal(zn_store_lock(bravo.store, NULL, &claim, &bravo.fault), ZMQNET_ECONFIG);
+    assert_non_null(strstr(bravo.fault.what, "belongs to the replica alpha"));
+}
+
+STORE(the_last_log_to_close_frees_the_directory)
+{
+    struct zn_datadir other;
+    struct zn_fault fault;
+    start_both_logs();
+    alpha.has_record = true;
+    begin_append(&beside);
+    stop(&alpha); /* with its record on the way */
+    settle();
+    append_to_both(1);
+    assert_int_equal(zn_datadir_open(&other, directory, &fault), 0);
+    assert_int_equal(zn_datadir_lock(&other, &fault), ZMQNET_ECONFIG);
+    zn_datadir_close(&other);
+    stop(&beside);
+    alpha.has_record = false;
+    assert_int_equal(start(&alpha, false), 0);
+    assert_int_equal(alpha.replayed_n, 4);
+    assert_beside_is_whole(5);
+}
+
+static void *stop_in_thread(void *replica)
+{
+    stop(replica);
+    return NULL;
+}
+
+STORE(logs_whose_loop_has_never_run_can_be_closed_at_once)
+{
+    start_both_logs();
+    stop_both();
+    for (int i = 0; i < 20; i++) {
+        pthread_t thread;
+        assert_true(start(&alpha, false) == 0 && start(&beside, false) == 0);
+        assert_int_equal(pthread_create(&thread, NULL, stop_in_thread, &beside), 0);
+        stop(&alpha);
+        assert_int_equal(pthread_join(thread, NULL), 0);
+    }
+}
+
+static void assert_beside_holds_up_nothing(void)
+{
+    keep_alpha_busy();
+    assert_true(size_of("wal-1") == -1 && size_of("raft-other/moved-1") > 0);
+    assert_int_equal(size_of("raft-other/moved-2"), -1);
+    assert_int_equal(size_of("moved-1"), -1); /* its snapshots do that */
+    if (beside.store)
+        stop(&beside);
+    stop(&alpha);
+    assert_beside_is_whole(3);
+}
+
+STORE(an_idle_log_holds_up_no_compaction)
+{
+    start_both_logs();
+    assert_beside_holds_up_nothing();
+}
+
+STORE(nor_does_a_stopped_one)
+{
+    start_both_logs();
+    zn_store_stop(beside.store);
+    assert_beside_holds_up_nothing();
+}
+
+STORE(nor_a_closed_one)
+{
+    start_both_logs();
+    stop(&beside);
+    assert_beside_holds_up_nothing();
+}
+
+STORE(nor_one_that_the_program_does_not_open)
+{
+    start_both_logs();
+    stop_both();
+    assert_int_equal(start(&alpha, false), 0);
+    EXPECT(ZN_STORE_UNOPENED);
+    assert_string_equal(last.fault.file, "raft-other");
+    assert_beside_holds_up_nothing();
+}
+
+STORE(moved_records_serve_a_follower_and_go_with_a_snapshot)
+{
+    struct zn_entries_read read = {0};
+    start_both_logs();
+    beside.body_bytes = 1 << 20;
+    for (int i = 0; i < 100; i++) {
+        beside.has_record = true;
+        settle();
+    }
+    assert_int_equal(size_of("moved-1"), -1); /* the other one needs all segments */
+    zn_store_adopt_snapshot(beside.store, &(struct zn_raft_snapshot){beside.last_index, 1, 1});
+    zn_snapshot_files_compact_records(beside.store);
+    settle();
+    assert_true(size_of("moved-1") > 0 && size_of("wal-1") == -1);
+
+    read_entries(&read, 2, false);
+    EXPECT_OK(ZN_STORE_ENTRIES_READ);
+    assert_int_equal(read.wal.entries.n, 2);
+    zn_entries_free(&read.wal.entries);
+    snapshot_and_compact();
+    assert_true(size_of("moved-1") > 0); /* it has the vote */
+    append(1);
+    snapshot_and_compact();
+    assert_int_equal(size_of("moved-1"), -1);
+}
+
+STORE(a_segment_stays_while_it_is_read)
+{
+    struct zn_entries_read read = {0};
+    start_log(&alpha);
+    append(100);
+    take_snapshot(ZN_SNAPSHOT_FOR_COMPACTION);
+    read_entries(&read, 1, false);
+    compact();
+    while (zn_stores_turn(&stores, now_us) <= now_us || alpha.store->dir->compactor.is_deleting)
+        if (alpha.store->dir->compactor.is_deleting)
+            sem_wait(&woken);
+    assert_true(size_of("wal-1") > 0);
+    EXPECT_OK(ZN_STORE_ENTRIES_READ);
+    EXPECT(NONE);
+    assert_int_equal(size_of("wal-1"), -1);
+    zn_entries_free(&read.wal.entries);
+}
+
+STORE(corrupt_moved_records_are_repaired_from_memory)
+{
+    start_both_logs();
+    stop(&alpha);
+    append_to_both(70); /* closes the segment */
+    stop(&beside);
+    alpha.has_record = false;
+    assert_int_equal(start(&alpha, false), 0);
+    settle();
+    alpha.store->dir->compactor.wal_first = 2;
+    settle();
+    flip("moved-1", RECORD + 100);
+    run_for(PASS_US);
+    assert_true(bad_files().records && !bad_files().segment);
+    repair_all();
+    assert_int_equal(size_of("moved-1"), -1);
+    stop(&alpha);
+    assert_int_equal(start(&alpha, false), 0);
+}
+
+/* Alpha runs alone, and the first segment goes bad in the record of one of the logs. */
+static void corrupt_beside_unopened_log(off_t offset)
+{
+    start_both_logs();
+    stop_both();
+    assert_int_equal(start(&alpha, true), 0);
+    flip("wal-1", RECORD + offset);
+    run_for(PASS_US);
+    assert_int_equal(alpha.seen_n[ZN_STORE_BAD_FILE], 1);
+    repair_all();
+    assert_int_equal(size_of("wal-1"), -1);
+}
+
+STORE(a_log_that_is_not_open_is_saved_from_a_bad_segment)
+{
+    corrupt_beside_unopened_log(100);
+    stop(&alpha);
+    assert_beside_is_whole(3);
+}
+
+STORE(if_its_own_records_are_bad_it_alone_has_a_loss)
+{
+    corrupt_beside_unopened_log(350);
+    assert_int_equal(alpha.seen_n[ZN_STORE_ABANDONED], 1);
+    const struct zn_datafile segment = zn_datafile_segment(1);
+    const struct zn_datafile aside = zn_datafile_quarantined(&segment, datadir()->manifest.loss);
+    restart();
+    assert_true(alpha.found.loss == 0 && size_of(aside.name) > 0);
+    assert_int_equal(start(&beside, false), ZMQNET_EPROTO);
+    stop(&beside);
+    assert_int_equal(start(&beside, true), 0);
+    EXPECT_AT(&beside, ZN_STORE_LOSS);
+    assert_true(beside.found.loss != 0);
+    zn_store_release_quarantine(beside.store);
+    EXPECT_AT(&beside, ZN_STORE_RELEASED);
+    assert_int_equal(size_of(aside.name), -1);
+}
+
+STORE(a_missing_subdirectory_holds_up_compaction_for_a_minute)
+{
+    start_both_logs();
+    stop(&beside);
+    assert_int_equal(files_remove_folder(path_of("raft-other")), 0);
+    keep_alpha_busy();
+    run_for(ZN_ABANDON_TRIES / 2 * ZN_RAFT_RETRY_US);
+    now_us += 3600 * ZN_SECOND; /* failures of long ago do not count */
+    run_for((ZN_ABANDON_TRIES - 2) * ZN_RAFT_RETRY_US);
+    assert_true(size_of("wal-1") > 0 && alpha.seen_n[ZN_STORE_FAILING] == 1);
+    assert_true(alpha.seen_n[ZN_STORE_UNOPENED_IS_BAD] > 0);
+    run_for(2 * ZN_RAFT_RETRY_US);
+    assert_true(size_of("wal-1") == -1 && alpha.seen_n[ZN_STORE_ABANDONED] == 1);
+}
+
+/* A log that has no other member would stay closed for good. */
+STORE(an_io_error_costs_a_log_that_is_not_open_nothing)
+{
+    start_both_logs();
+    stop(&beside);
+    files_make_unreadable(path_of("raft-other/METADATA"));
+    keep_alpha_busy();
+    run_for(2 * ZN_ABANDON_TRIES * ZN_RAFT_RETRY_US);
+    assert_true(size_of("wal-1") > 0 && alpha.seen_n[ZN_STORE_FAILING] == 1);
+    files_end();
+    run_for(2 * ZN_RAFT_RETRY_US);
+    assert_int_equal(size_of("wal-1"), -1);
+    assert_beside_is_whole(3);
+}
+
+/* Not even after another log has let the WAL grow as far as it had been. */
+STORE(an_older_wal_is_never_taken_for_the_right_one)
+{
+    start_both_logs();
+    stop_both();
+    struct zn_bytes manifest = get_file("MANIFEST");
+    assert_int_equal(start(&alpha, true), 0);
+    EXPECT(ZN_STORE_UNOPENED);
+    append(2);
+    take_snapshot(ZN_SNAPSHOT_FOR_COMPACTION);
+    append(1);
+    stop(&alpha);
+    put_file("MANIFEST", manifest.data, manifest.n);
+    zn_bytes_free(&manifest);
+    assert_int_equal(unlink(path_of("wal-2")), 0);
+    for (uint64_t i = 0; i < 3; i++) {
+        assert_int_equal(start(&alpha, false), ZMQNET_EPROTO);
+        stop(&alpha);
+        assert_beside_is_whole(3 + i);
+        beside.has_record = true;
+        settle();
+        stop(&beside);
+    }
+    assert_int_equal(start(&alpha, true), 0);
+    assert_true(alpha.found.loss != 0);
+}
+
+/* It would take its first member id again, without the vote that it has given. */
+STORE(metadata_from_before_the_log_began_is_refused)
+{
+    start_log(&alpha);
+    assert_int_equal(start(&beside, true), 0);
+    struct zn_bytes early = get_file("raft-other/METADATA");
+    stop(&beside);
+    start_log(&beside);
+    append_to_both(3);
+    for (int has_moved = 0; has_moved < 2; has_moved++) {
+        if (has_moved)
+            keep_alpha_busy();
+        stop(&beside);
+        struct zn_bytes latest = get_file("raft-other/METADATA");
+        put_file("raft-other/METADATA", early.data, early.n);
+        assert_int_equal(start(&beside, true), ZMQNET_EPROTO);
+        assert_string_equal(beside.fault.what, "it is older than the WAL");
+        stop(&beside);
+        put_file("raft-other/METADATA", latest.data, latest.n);
+        zn_bytes_free(&latest);
+        assert_beside_is_whole(3);
+    }
+    zn_bytes_free(&early);
+}
+
+STORE(a_log_without_its_subdirectory_only_joins)
+{
+    start_both_logs();
+    stop_both();
+    assert_int_equal(files_remove_folder(path_of("raft-other")), 0);
+    for (int i = 0; i < 2; i++) {
+        assert_int_equal(try_lock(&beside, false), ZMQNET_EPROTO);
+        stop(&beside);
+    }
+    /* However its first start is cut short. */
+    for (int calls_n = 0, rc = -1; rc != 0; calls_n++) {
+        files_remove_folder(path_of("raft-other"));
+        files_fail(calls_n, FOREVER, EMFILE);
+        rc = try_lock(&beside, true);
+        files_end();
+        assert_true(rc != 0 || zn_store_next(beside.store, now_us)->type == ZN_STORE_LOSS);
+        stop(&beside);
+        assert_int_equal(start(&beside, true), 0);
+        assert_true(zn_store_metadata(beside.store)->knows_of_log);
+        assert_true(beside.store->opener.job.has_quarantine); /* of its former records */
+        stop(&beside);
+    }
+    assert_int_equal(start(&beside, true), 0);
+    const struct zn_metadata *metadata = zn_store_metadata(beside.store);
+    assert_true(metadata->knows_of_log && metadata->origin.log_id == 0 && beside.replayed_n == 0);
+    assert_int_equal(start(&alpha, false), 0);
+    assert_int_equal(alpha.replayed_n, 3);
+}
+
+STORE(an_unreadable_segment_goes_only_if_each_log_can_do_without)
+{
+    start_both_logs();
+    stop_both();
+    files_make_unreadable(path_of("wal-1"));
+    assert_int_equal(start(&alpha, true), 0);
+    assert_int_equal(start(&beside, false), ZMQNET_ESYSTEM);
+    stop(&beside);
+    assert_int_equal(start(&beside, true), 0);
+    for (int i = 0; i < 2 * ZN_UNREADABLE_TRIES; i++) {
+        run_for(ZN_RAFT_RETRY_US);
+        zn_store_give_up_file(i % 2 == 0 ? alpha.store : beside.store); /* in different rounds */
+    }
+    assert_true(beside.seen_n[ZN_STORE_FAILING] == 1 && beside.seen_n[ZN_STORE_UNREADABLE] > 0);
+    settle();
+    assert_true(size_of("wal-1") > 0);
+
+    zn_store_give_up_file(alpha.store);
+    run_for(ZN_RAFT_RETRY_US);
+    assert_int_equal(size_of("wal-1"), -1);
+    assert_true(alpha.seen_n[ZN_STORE_RECOVERED] == 1 && beside.seen_n[ZN_STORE_RECOVERED] == 1);
+    assert_true(zn_store_metadata(alpha.store)->loss != 0);
+    assert_true(zn_store_metadata(beside.store)->loss != 0);
+}
+
+STORE(a_log_with_an_unreadable_snapshot_waits_alone)
+{
+    start_both_logs();
+    snapshot_and_compact();
+    stop_both();
+    files_make_unreadable(path_of("snapshot-3"));
+    assert_int_equal(start(&alpha, true), 0);
+    assert_beside_is_whole(3);
+    append_to_both(1);
+    assert_int_equal(beside.seen_n[ZN_STORE_APPENDED], 1);
+    assert_true(zn_store_awaits_file(alpha.store) && zn_store_error(beside.store, now_us) == 0);
+    files_end();
+    run_for(2 * ZN_RAFT_RETRY_US);
+    assert_int_equal(alpha.seen_n[ZN_STORE_RECOVERED], 1);
+}
+
+STORE(a_log_whose_records_move_while_it_waits_loses_nothing)
+{
+    start_both_logs();
+    snapshot_and_compact();
+    append_to_both(2);
+    stop_both();
+    alpha.log = OTHER; /* the helpers keep only alpha busy */
+    beside.log = "";
+    files_make_unreadable(path_of("snapshot-3"));
+    assert_int_equal(start(&beside, true), 0);
+    assert_int_equal(start(&alpha, true), 0);
+    keep_alpha_busy();
+    assert_true(size_of("raft/moved-1") > 0 && zn_store_awaits_file(beside.store));
+    files_end();
+    run_for(2 * ZN_RAFT_RETRY_US);
+    assert_true(beside.seen_n[ZN_STORE_RECOVERED] == 1 && beside.last_index == 5);
+    assert_int_equal(zn_store_metadata(beside.store)->loss, 0);
 }

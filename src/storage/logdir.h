@@ -1,0 +1,93 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * The subdirectory of one log. It and the WAL belong together: neither has all of the log's votes
+ * and entries. So each is checked against the other, and a mismatch is a loss.
+ *
+ *   the subdirectory is    the manifest            that means
+ *   missing, or empty      does not name the log   a new log
+ *   missing, or empty      names it                a loss; the log begins with another storage id
+ *   there                  does not name it        a loss
+ *   there                  names it                see zn_metadata_find_loss()
+ *
+ * So no accident removes a log. Only the operator does, with the file remove-SUBDIRECTORY.
+ */
+#ifndef ZN_STORAGE_LOGDIR_H
+#define ZN_STORAGE_LOGDIR_H
+
+#include "storage/datadir.h"
+#include "storage/metadata.h"
+
+struct zn_logdir {
+    /* For any thread. */
+    struct zn_datadir *parent;
+    struct zn_datafile file;  /* the subdirectory */
+    int fd;                   /* -1: it is missing */
+    atomic_bool was_removed;  /* an update has found it gone; may be cleared */
+    atomic_ullong used_bytes; /* by our files in it, as of zn_logdir_measure() */
+
+    struct zn_mirror mirror;
+    struct zn_metadata metadata; /* as of the last update that succeeded; all zero: there is none */
+    int incoming_error; /* the errno that has spoiled the snapshot that is being received; or 0 */
+    /* The last checksum of a snapshot that this process wrote or validated; for scrubbing. */
+    uint64_t trusted_snapshot;
+};
+
+#define ZN_LOGDIR_CLOSED ((struct zn_logdir){.fd = -1})
+
+/* Reads the metadata, if there is any, and changes nothing. On success, `fault` has code 0, or is
+ * about one copy, which the next update repairs. zn_logdir_close() in any case. */
+int zn_logdir_read(struct zn_logdir *log, struct zn_datadir *parent, const char *name,
+                   struct zn_fault *fault);
+/* After that: refuses the subdirectory of another replica. */
+int zn_logdir_check_replica(const struct zn_logdir *log, const char *replica,
+                            struct zn_fault *fault);
+
+/* Whether its name has gone, or leads to another directory. */
+bool zn_logdir_is_displaced(const struct zn_logdir *log);
+
+/* Who opens a log, and what can make up for a subdirectory that is lost. */
+struct zn_claim {
+    const char *replica;
+    bool has_other_members; /* which can send the log */
+    bool restores;          /* a backup follows */
+    bool keeps_log;         /* so what the WAL has of the lost one is worth a quarantine */
+};
+
+/* After both, in a directory that is locked: makes the subdirectory and its metadata, if there is
+ * none. On success, `fault` says that they replace lost ones, or has code 0. */
+int zn_logdir_claim(struct zn_logdir *log, const struct zn_claim *claim, struct zn_fault *fault);
+/* Before the first zn_logdir_read() that counts: removes the logs for which the operator has asked.
+ * Their subdirectories get a name that is not ours, and the manifest forgets them. On success,
+ * `fault` says what was done, or has code 0. */
+int zn_logdir_apply_removals(struct zn_datadir *dir, struct zn_fault *fault);
+void zn_logdir_close(struct zn_logdir *log);
+
+/* Notes a loss for each log whose metadata is newer than the WAL, open or not. It has to be before
+ * the WAL grows, which would hide that. */
+int zn_logdir_note_newer(struct zn_datadir *dir, uint64_t first_new, struct zn_fault *fault);
+/* After zn_wal_scan(), whose `first_new` this takes: checks that the WAL has all that the metadata
+ * expects there. If not, the result is that corruption; or, if `may_lose`, the metadata notes a
+ * loss, and `fault` says why. Otherwise that has code 0. */
+int zn_logdir_admit(struct zn_logdir *log, uint64_t first_new, bool may_lose,
+                    struct zn_fault *fault);
+/* Gives up the log's records in the WAL before this segment; they go into quarantine. That is a
+ * loss, which its next admission finds. Needs no metadata. */
+int zn_logdir_abandon_wal(struct zn_logdir *log, uint64_t wal_first, struct zn_fault *fault);
+
+/* Makes a changed copy of log->metadata durable. After an error, log->metadata is as before. A
+ * subdirectory that was removed is made again, and `fd` becomes that one. */
+int zn_logdir_update(struct zn_logdir *log, struct zn_metadata next, struct zn_fault *fault);
+/* Writes the metadata if the disk may have another one. */
+int zn_logdir_sync(struct zn_logdir *log, struct zn_fault *fault);
+/* In memory: a loss that no earlier one, and no member id, is mistaken for. */
+void zn_metadata_note_loss(struct zn_metadata *metadata);
+
+/* After files have come or gone: estimates used_bytes. */
+void zn_logdir_measure(struct zn_logdir *log);
+
+/* The fault as a sentence for a person, with `then` at its end; NULL: the remedy for its errno.
+ * Returns the public code, in which corruption is ZMQNET_ECONFIG. */
+int zn_fault_explain(const struct zn_fault *fault, const char *path, const char *log,
+                     const char *then, struct zmqnet_diag *diag);
+
+#endif

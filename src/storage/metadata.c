@@ -1,0 +1,233 @@
+/* SPDX-License-Identifier: MIT */
+#include "storage/metadata.h"
+
+#include <assert.h>
+#include <errno.h>
+
+#include "base/names.h"
+#include "raft/configuration.h"
+#include "storage/header.h"
+#include "storage/names.h"
+
+#define ALARM_BYTES ((3 + 6 * (ZN_RAFT_MEMBERS_MAX + 1)) * 8)
+#define FIELDS_BYTES (15 * 8 + 2 * ZN_NAME_MAX + ALARM_BYTES) /* the configuration follows */
+
+static const struct zn_mirror_format format = {ZN_METADATA_NAME, ZN_NEW_METADATA_NAME,
+                                               ZN_MAGIC_METADATA, ZN_METADATA_SLOT_BYTES};
+
+/* ---- the fields ---- */
+
+static void put_contradiction(uint8_t **at, const struct zn_contradiction *c)
+{
+    zn_field_put(at, c->member_id);
+    zn_field_put(at, c->first_index);
+    zn_field_put(at, c->last_index);
+    zn_field_put(at, c->own_sum);
+    zn_field_put(at, c->their_sum);
+    zn_field_put(at, c->codes_only);
+}
+
+static struct zn_contradiction get_contradiction(const uint8_t **at)
+{
+    struct zn_contradiction c;
+    c.member_id = zn_field_get(at);
+    c.first_index = zn_field_get(at);
+    c.last_index = zn_field_get(at);
+    c.own_sum = zn_field_get(at);
+    c.their_sum = zn_field_get(at);
+    c.codes_only = zn_field_get(at);
+    return c.member_id != 0 ? c : (struct zn_contradiction){0};
+}
+
+/* No member id is 0, so that fills the list of opponents. */
+static void put_alarm(uint8_t **at, const struct zn_alarm *alarm)
+{
+    static const struct zn_contradiction none;
+    zn_field_put(at, alarm->index);
+    zn_field_put(at, alarm->is_diverged);
+    for (uint32_t i = 0; i < ZN_RAFT_MEMBERS_MAX; i++)
+        put_contradiction(at, i < alarm->opponents_n ? &alarm->opponents[i] : &none);
+    put_contradiction(at, &alarm->replay);
+    zn_field_put(at, alarm->cleared_index);
+}
+
+static void get_alarm(const uint8_t **at, struct zn_alarm *alarm)
+{
+    alarm->index = zn_field_get(at);
+    alarm->is_diverged = zn_field_get(at) != 0;
+    for (uint32_t i = 0; i < ZN_RAFT_MEMBERS_MAX; i++) {
+        const struct zn_contradiction c = get_contradiction(at);
+        if (c.member_id != 0)
+            alarm->opponents[alarm->opponents_n++] = c;
+    }
+    alarm->replay = get_contradiction(at);
+    alarm->cleared_index = zn_field_get(at);
+}
+
+static bool is_consistent(const struct zn_metadata *m)
+{
+    for (uint32_t i = 0; i < m->alarm.opponents_n; i++)
+        if (!zn_contradiction_is_valid(&m->alarm.opponents[i]))
+            return false;
+    const struct zn_contradiction *replay = &m->alarm.replay;
+    if (replay->member_id != 0 &&
+        (replay->member_id != ZN_OWN_RECORD || !zn_contradiction_is_valid(replay)))
+        return false;
+    return m->storage_id != 0 && m->moved_first != 0 && m->moved_first <= m->moved_end &&
+           m->moved_end - m->moved_first <= ZN_WAL_SEGMENTS_MAX;
+}
+
+static bool encode(const struct zn_metadata *m, struct zn_bytes *fields)
+{
+    assert(is_consistent(m));
+    uint32_t configuration_bytes = m->origin.members ? m->origin.members->bytes : 0;
+    uint8_t *at = zn_bytes_add(fields, FIELDS_BYTES + configuration_bytes);
+    if (!at)
+        return false;
+    zn_field_put(&at, m->storage_id);
+    zn_field_put(&at, m->loss);
+    zn_field_put(&at, m->wal_loss);
+    zn_field_put(&at, m->knows_of_log);
+    zn_field_put(&at, m->pledge.founder);
+    zn_field_put(&at, m->pledge.attempt);
+    zn_field_put(&at, m->origin.log_id);
+    zn_field_put(&at, m->origin.backup_id);
+    zn_field_put(&at, m->origin.backup_index);
+    zn_field_put(&at, m->snapshot_index);
+    zn_field_put(&at, m->snapshot_log_id);
+    zn_field_put(&at, m->moved_first);
+    zn_field_put(&at, m->moved_end);
+    zn_field_put(&at, m->wal_first);
+    zn_field_put(&at, m->wal_end);
+    zn_field_put_name(&at, m->replica);
+    zn_field_put_name(&at, m->log);
+    put_alarm(&at, &m->alarm);
+    assert(at == fields->data + FIELDS_BYTES);
+    if (configuration_bytes > 0)
+        memcpy(at, m->origin.members->body, configuration_bytes);
+    return true;
+}
+
+/* Every number that grows has room to. Not asserted on writing: it may have been at its limit. */
+static bool is_in_range(const struct zn_metadata *m)
+{
+    const struct zn_alarm *alarm = &m->alarm;
+    if (m->storage_id > ZN_RAFT_MEMBER_ID_MAX || m->loss > ZN_RAFT_MEMBER_ID_MAX)
+        return false;
+    if (m->snapshot_index > ZN_RAFT_INDEX_MAX || alarm->index > ZN_RAFT_INDEX_MAX ||
+        alarm->cleared_index > ZN_RAFT_INDEX_MAX)
+        return false;
+    if (alarm->index == 0 && (alarm->is_diverged || alarm->opponents_n > 0))
+        return false;
+    return m->moved_end <= ZN_FILE_NUMBER_MAX && m->wal_first <= ZN_FILE_NUMBER_MAX;
+}
+
+static int decode(const struct zn_bytes *fields, struct zn_metadata *m, struct zn_fault *fault)
+{
+    if (fields->n < FIELDS_BYTES)
+        return zn_fault_invalid(fault, ZN_METADATA_NAME, "length");
+    const uint8_t *at = fields->data;
+    m->storage_id = zn_field_get(&at);
+    m->loss = zn_field_get(&at);
+    m->wal_loss = zn_field_get(&at);
+    m->knows_of_log = zn_field_get(&at) != 0;
+    m->pledge.founder = zn_field_get(&at);
+    m->pledge.attempt = zn_field_get(&at);
+    m->origin.log_id = zn_field_get(&at);
+    m->origin.backup_id = zn_field_get(&at);
+    m->origin.backup_index = zn_field_get(&at);
+    m->snapshot_index = zn_field_get(&at);
+    m->snapshot_log_id = zn_field_get(&at);
+    m->moved_first = zn_field_get(&at);
+    m->moved_end = zn_field_get(&at);
+    m->wal_first = zn_field_get(&at);
+    m->wal_end = zn_field_get(&at);
+    zn_field_get_name(&at, m->replica);
+    zn_field_get_name(&at, m->log);
+    get_alarm(&at, &m->alarm);
+    if (!is_consistent(m))
+        return zn_fault_corrupt(fault, ZN_METADATA_NAME, "its fields contradict each other");
+    if (!is_in_range(m) || !zn_name_is_valid(m->replica) || !zn_name_is_valid(m->log))
+        return zn_fault_invalid(fault, ZN_METADATA_NAME, "fields");
+    if (fields->n == FIELDS_BYTES)
+        return 0;
+
+    struct zn_raft_configuration members;
+    m->origin.members =
+        zn_raft_command_new((struct zmqnet_id){0}, 0, at, (uint32_t)(fields->n - FIELDS_BYTES));
+    if (!m->origin.members)
+        return zn_fault_io(fault, ZN_METADATA_NAME, ENOMEM);
+    if (!zn_raft_configuration_decode(m->origin.members, &members))
+        return zn_fault_corrupt(fault, ZN_METADATA_NAME, "its configuration is malformed");
+    return 0;
+}
+
+/* ---- the file ---- */
+
+int zn_metadata_read(int dir, struct zn_mirror *mirror, struct zn_metadata *metadata,
+                     struct zn_fault *fault)
+{
+    struct zn_bytes fields;
+    *metadata = (struct zn_metadata){0};
+    int rc = zn_mirror_read(dir, &format, mirror, &fields, fault);
+    if (rc == 0)
+        rc = decode(&fields, metadata, fault);
+    zn_bytes_free(&fields);
+    if (rc != 0) {
+        zn_raft_command_drop(&metadata->origin.members);
+        *metadata = (struct zn_metadata){0};
+    }
+    return rc;
+}
+
+int zn_metadata_write(int dir, struct zn_mirror *mirror, const struct zn_metadata *metadata,
+                      struct zn_fault *fault)
+{
+    struct zn_bytes fields = {0};
+    if (!encode(metadata, &fields))
+        return zn_fault_io(fault, ZN_METADATA_NAME, ENOMEM);
+    int rc = zn_mirror_write(dir, &format, mirror, &fields, fault);
+    zn_bytes_free(&fields);
+    return rc;
+}
+
+int zn_metadata_verify(int dir, struct zn_mirror *mirror, const struct zn_metadata *metadata,
+                       struct zn_fault *fault)
+{
+    struct zn_bytes fields = {0};
+    if (!encode(metadata, &fields))
+        return zn_fault_io(fault, ZN_METADATA_NAME, ENOMEM);
+    int rc = zn_mirror_verify(dir, &format, mirror, &fields, fault);
+    zn_bytes_free(&fields);
+    return rc;
+}
+
+/* ---- whether it fits ---- */
+
+bool zn_metadata_is_newer(const struct zn_metadata *metadata, uint64_t first_new)
+{
+    return metadata->wal_first > first_new || metadata->wal_end > first_new;
+}
+
+const char *zn_metadata_find_loss(const struct zn_metadata *metadata,
+                                  const struct zn_tenant *tenant, uint64_t first_new)
+{
+    if (!tenant || tenant->storage_id != metadata->storage_id)
+        return "the WAL that belongs to it is missing";
+    if (tenant->loss != 0 && tenant->loss != metadata->wal_loss)
+        return "the WAL has lost records of it";
+    if (tenant->wal_first > metadata->wal_first)
+        return "it is older than the WAL";
+    if (zn_metadata_is_newer(metadata, first_new))
+        return "the WAL is older than it";
+    return NULL;
+}
+
+int zn_metadata_refuse_replica(const struct zn_metadata *metadata, const char *replica,
+                               struct zn_fault *fault)
+{
+    return zn_fault_refused(fault, "",
+                            "the directory belongs to the replica %s: give %s one of its own; only "
+                            "a log's sole member can be renamed",
+                            metadata->replica, replica);
+}

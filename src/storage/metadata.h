@@ -1,0 +1,62 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * The metadata of a log, in its subdirectory: whose it is, which log it belongs to, which files it
+ * must have, and from where on its records are in the WAL.
+ */
+#ifndef ZN_STORAGE_METADATA_H
+#define ZN_STORAGE_METADATA_H
+
+#include "base/alarm.h"
+#include "base/limits.h"
+#include "base/pledge.h"
+#include "raft/entry.h"
+#include "storage/manifest.h"
+
+#define ZN_METADATA_SLOT_BYTES (32u << 10) /* holds the longest configuration */
+
+/* Which log a subdirectory belongs to, and how that log began. */
+struct zn_origin {
+    uint64_t log_id;                 /* random; 0: of no log yet */
+    uint64_t backup_id;              /* of the backup with which the log begins; 0: with none */
+    uint64_t backup_index;           /* the last entry of that backup */
+    struct zn_raft_command *members; /* the first configuration, at the founder; else NULL */
+};
+
+struct zn_metadata {
+    char replica[ZN_NAME_MAX + 1];
+    char log[ZN_NAME_MAX + 1]; /* its name; "": it has none */
+    uint64_t storage_id;       /* in each of its records; also the replica's first member id */
+    uint64_t loss;             /* names the last one, for zn_raft_data_lost(); 0: there was none */
+    uint64_t wal_loss;         /* the last one in the manifest that `loss` accounts for */
+    bool knows_of_log;         /* from a peer, or by a backup: cluster/bootstrap.h, rule 5 */
+    struct zn_pledge pledge;   /* rule 8 there */
+    struct zn_origin origin;
+    uint64_t snapshot_index;  /* 0: there is no snapshot */
+    uint64_t snapshot_log_id; /* in its header: after a restore, that of the former log */
+    /* Its records are those of the files moved-N in this range, and then those of the WAL from the
+     * segment `wal_first` on. */
+    uint64_t moved_first, moved_end;
+    uint64_t wal_first;
+    uint64_t wal_end; /* all segments before this one had records when it was last updated */
+    struct zn_alarm alarm;
+};
+
+/* As their namesakes in storage/mirror.h. The caller drops origin.members of what was read. */
+int zn_metadata_read(int dir, struct zn_mirror *mirror, struct zn_metadata *metadata,
+                     struct zn_fault *fault);
+int zn_metadata_write(int dir, struct zn_mirror *mirror, const struct zn_metadata *metadata,
+                      struct zn_fault *fault);
+int zn_metadata_verify(int dir, struct zn_mirror *mirror, const struct zn_metadata *metadata,
+                       struct zn_fault *fault);
+
+/* `first_new`: the number behind the last segment. */
+bool zn_metadata_is_newer(const struct zn_metadata *metadata, uint64_t first_new);
+/* Why the WAL may lack records that the metadata expects there; or NULL. `tenant`: what the
+ * manifest has under the log's name, or NULL. */
+const char *zn_metadata_find_loss(const struct zn_metadata *metadata,
+                                  const struct zn_tenant *tenant, uint64_t first_new);
+/* The fault for a replica that is not the one in the metadata. */
+int zn_metadata_refuse_replica(const struct zn_metadata *metadata, const char *replica,
+                               struct zn_fault *fault);
+
+#endif

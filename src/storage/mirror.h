@@ -1,0 +1,44 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * A small file that is updated in place: the manifest, and the metadata of a log.
+ *
+ * It has two slots with a copy each, which are overwritten one after the other, each with a sync.
+ * So an update needs no free space, a crash tears one copy at most, and one corrupt copy costs
+ * nothing. Nobody acts on an update before both copies have it; so either is safe to go on with.
+ *
+ *     | stamp | length | sequence | fields ... | checksum | unused |
+ */
+#ifndef ZN_STORAGE_MIRROR_H
+#define ZN_STORAGE_MIRROR_H
+
+#include "base/buffer.h"
+#include "storage/fault.h"
+
+#define ZN_MIRROR_OVERHEAD_BYTES 48u /* of a copy, beside its fields */
+
+struct zn_mirror_format {
+    const char *name, *new_name, *magic;
+    uint32_t slot_bytes; /* whole blocks */
+};
+
+/* What a process knows of the file. */
+struct zn_mirror {
+    uint64_t sequence; /* counts updates, also those that have failed */
+    int other_copy;    /* the one that may be torn or old, and so is written first */
+    /* The disk may differ from memory: an update has failed, or was that of an earlier process. */
+    bool is_unsure;
+};
+
+/* Reads the fields of the newest sound copy, bypassing the page cache; the caller frees them. On
+ * success `fault` is what is wrong with the other copy, or has code 0. */
+int zn_mirror_read(int dir, const struct zn_mirror_format *format, struct zn_mirror *mirror,
+                   struct zn_bytes *fields, struct zn_fault *fault);
+/* Overwrites both copies, or creates the file if it is missing. After an error the disk has the old
+ * fields or the new ones. */
+int zn_mirror_write(int dir, const struct zn_mirror_format *format, struct zn_mirror *mirror,
+                    const struct zn_bytes *fields, struct zn_fault *fault);
+/* For scrubbing: both copies are sound, and are those of the last update. */
+int zn_mirror_verify(int dir, const struct zn_mirror_format *format, struct zn_mirror *mirror,
+                     const struct zn_bytes *fields, struct zn_fault *fault);
+
+#endif
