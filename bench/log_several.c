@@ -5,7 +5,7 @@
  *     log_several PEERS NAME DATA_DIR LOGS
  *     log_several PEERS OPEN MS LOGS
  *
- * A replica with so many logs; and a process with the clients, which keep OPEN appends open, spread over the logs, for MS.
+ * A replica with so many logs in one directory; and a process with the clients, which keep OPEN appends open, spread over the logs, for MS.
  * This one counts the commits, and prints a line of JSON. With an MS of 0 it goes on for ever, with a line for each second, and
  * reads the peers file again and again. It ends if an append fails.
  */
@@ -41,12 +41,11 @@ static int restore(FILE *from, const struct zmqnet_snapshot *snapshot, void *arg
 
 static void open_logs(const char *data_dir, unsigned logs)
 {
-    char path[4096], name[12];
+    char name[12];
     struct zmqnet_diag diag;
     for (unsigned i = 1; i <= logs; i++) {
         snprintf(name, sizeof name, "%u", i);
-        snprintf(path, sizeof path, "%s-%u", data_dir, i);
-        const struct zmqnet_raft_options log = {.data_dir = path,
+        const struct zmqnet_raft_options log = {.data_dir = data_dir,
                                                 .name = name,
                                                 .apply = apply,
                                                 .save = save,
