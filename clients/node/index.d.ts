@@ -608,7 +608,7 @@ export interface ReplicaOptions extends NodeOptions, Partial<LogOptions> {
     /** Take the messages of these channels, 1 to 255, beside those of 0. From 128 on only replicas
      * can send. Logs use 127 and 255. */
     channels?: number[];
-    /** More logs, each with a name of its own. */
+    /** More logs, each with a name of its own. Those with the same `dataDir` share its writes. */
     logs?: LogOptions[];
     /** "ADDRESS:PORT" for the page, health checks and metrics (docs/reference/http.md). */
     http?: string;
