@@ -53,7 +53,7 @@ static size_t fixed_bytes(enum zn_cluster_message_type type)
     switch (type) {
     case ZN_CLUSTER_MSG_DISCOVER: return 4 * WORD_BYTES;
     case ZN_CLUSTER_MSG_DISCOVER_RESPONSE: return 10 * WORD_BYTES + ZN_NAME_MAX;
-    case ZN_CLUSTER_MSG_PROPOSE: return 8 * WORD_BYTES;
+    case ZN_CLUSTER_MSG_PROPOSE: return 9 * WORD_BYTES;
     case ZN_CLUSTER_MSG_PROPOSE_REFUSED: return 4 * WORD_BYTES;
     case ZN_CLUSTER_MSG_CHECKSUM: return 14 * WORD_BYTES;
     case ZN_CLUSTER_MSG_CHECKSUM_RESPONSE: return 13 * WORD_BYTES;
@@ -139,6 +139,7 @@ void zn_cluster_message_encode(uint8_t *at, const struct zn_cluster_message *m)
         put_program(&at, &m->discover_response.program);
         break;
     case ZN_CLUSTER_MSG_PROPOSE:
+        put(&at, m->propose.term);
         put(&at, m->propose.id.origin);
         put(&at, m->propose.id.seq);
         put(&at, m->propose.since);
@@ -220,6 +221,7 @@ static bool decode_discover_response(struct zn_reader *in, struct zn_discover_re
 
 static bool decode_propose(struct zn_reader *in, struct zn_propose *propose)
 {
+    propose->term = get(in);
     propose->id.origin = get(in);
     propose->id.seq = get(in);
     propose->since = get(in);

@@ -85,6 +85,7 @@ struct zn_discover_response {
 /* Propose: a follower forwards a command to the leader. The follower sees the entry when it is
  * committed. Whoever drops the command instead responds with ProposeRefused. */
 struct zn_propose {
+    uint64_t term; /* the sender's */
     struct zmqnet_id id;
     uint64_t since;
     struct zn_range confirmed;
@@ -96,7 +97,7 @@ struct zn_propose {
 
 struct zn_propose_refused {
     struct zmqnet_id id;
-    bool is_full;     /* otherwise the responder does not lead, or has revoked the key */
+    bool is_full; /* otherwise the responder does not lead in that term, or has revoked the key */
     uint64_t tries_n; /* how many Proposes it answers */
 };
 

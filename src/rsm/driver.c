@@ -136,7 +136,7 @@ void zn_driver_peer_changed(struct zmqnet_raft *group, const struct zmqnet_event
     if (!zn_group_is_running(group))
         return;
     if (slot == group->leader && event->state == ZMQNET_STATE_UP)
-        group->proposals.must_resend = true;
+        group->proposals.has_reconnected = true;
     uint64_t member_id = group->roster.replicas[slot].member_id;
     if (event->state == ZMQNET_STATE_UP)
         zn_raft_connected(group->raft, group->now_us, member_id);

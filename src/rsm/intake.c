@@ -63,6 +63,13 @@ static void send_refusal(struct zmqnet_raft *group, int to, struct zn_propose_re
 
 void zn_intake_receive(struct zmqnet_raft *group, int from, const struct zn_propose *propose)
 {
+    /* Its sender proposes the command again in each term. On a slow link those tries pile up, and
+     * each that arrives after the command was applied would cost an entry. */
+    if (propose->term < group->intake.queue.term) {
+        ZN_SOMETIMES(true, "a leader gets a proposal of an earlier term");
+        send_refusal(group, from, (struct zn_propose_refused){propose->id, false, 1});
+        return;
+    }
     struct zn_admission_offer offer = {
         .command =
             zn_raft_command_new(propose->id, propose->since, propose->body, propose->body_bytes),

@@ -36,11 +36,16 @@ void zn_outbox_resume(struct zmqnet_raft *group, int to);
 /* After the loop has flushed. Asks for another turn if a backlog has drained. */
 void zn_outbox_poll_backlogs(struct zmqnet_raft *group);
 
+static inline bool zn_outbox_has_backlog(const struct zn_outbox *outbox, int slot)
+{
+    return outbox->links[slot].state == ZN_OUTBOX_BACKLOG;
+}
+
 /* Whether messages to this peer have been queued since the last call. */
 static inline bool zn_outbox_take_had_backlog(struct zn_outbox *outbox, int slot)
 {
     bool had_backlog = outbox->had_backlog[slot];
-    outbox->had_backlog[slot] = outbox->links[slot].state == ZN_OUTBOX_BACKLOG;
+    outbox->had_backlog[slot] = zn_outbox_has_backlog(outbox, slot);
     return had_backlog;
 }
 

@@ -316,6 +316,7 @@ static bool send_to_leader(struct zmqnet_raft *group, const struct zn_proposal *
     left_us -= zn_earlier(refusal_us(group), left_us / 2);
     const struct zn_cluster_message m = {
         .type = ZN_CLUSTER_MSG_PROPOSE,
+        .propose.term = group->proposals.term,
         .propose.id = command->id,
         .propose.since = command->since,
         .propose.confirmed = command->confirmed,
@@ -397,7 +398,7 @@ static bool has_reason_to_resend_all(struct zmqnet_raft *group)
     const struct zn_raft_status raft = zn_group_raft_status(group);
     int leader = zn_roster_find_id(&group->roster, raft.leader_id);
     /* One that is stuck or left behind cannot tell which of its commands the log has already. */
-    bool has_reconnected = proposals->must_resend && zn_status_is_serving(group);
+    bool has_reconnected = proposals->has_reconnected && zn_status_is_serving(group);
     bool is_replaying = zn_divergence_is_replaying(&group->divergence);
     bool has_reason = leader != group->leader || raft.term != proposals->term || has_reconnected ||
                       (proposals->was_replaying && !is_replaying);
@@ -405,12 +406,28 @@ static bool has_reason_to_resend_all(struct zmqnet_raft *group)
     group->leader = leader;
     proposals->term = raft.term;
     if (has_reason)
-        proposals->must_resend = false;
+        proposals->has_reconnected = false;
     if (has_reason || proposals->open_n == 0) {
         end_silence(group);
         return has_reason;
     }
     return leader != ZN_NO_SLOT && is_silence_too_long(group, &raft);
+}
+
+/* Reasons may come faster than a slow link carries the tries, which would pile up in its queue. */
+static bool is_time_to_resend_all(struct zmqnet_raft *group)
+{
+    struct zn_proposals *proposals = &group->proposals;
+    proposals->is_resend_due |= has_reason_to_resend_all(group);
+    if (!proposals->is_resend_due)
+        return false;
+    if (group->leader != ZN_NO_SLOT && zn_outbox_has_backlog(&group->outbox, group->leader) &&
+        group->now_us < proposals->resent_us + ZN_PROPOSE_SILENCE_US)
+        return false;
+    proposals->is_resend_due = false;
+    if (group->leader != ZN_NO_SLOT)
+        proposals->resent_us = group->now_us;
+    return true;
 }
 
 /* ---- the start of a proposal ---- */
@@ -639,7 +656,7 @@ void zn_proposals_drop_revoked(struct zmqnet_raft *group)
 void zn_proposals_turn(struct zmqnet_raft *group)
 {
     struct zn_proposals *proposals = &group->proposals;
-    bool sends_all = has_reason_to_resend_all(group);
+    bool sends_all = is_time_to_resend_all(group);
     if (proposals->open_n > 0 && zn_group_keeps_state(group) && ZN_BUGGIFY(NEEDLESS_RETRY))
         send_proposal(group, proposals->open[0]);
     zn_intake_run(group, zn_proposals_refused);

@@ -65,9 +65,11 @@ struct zn_proposals {
     uint64_t next_us;                      /* when one has to be resent, or times out */
     struct zn_confirmations confirmations; /* of this replica's ids */
     bool was_serving;
-    bool was_replaying; /* then none is sent */
-    uint64_t term;      /* in which all were sent to group->leader */
-    bool must_resend;   /* there is a new connection to that one */
+    bool was_replaying;   /* then none is sent */
+    uint64_t term;        /* of group->leader */
+    bool has_reconnected; /* to that one, since all were sent */
+    bool is_resend_due;   /* of all; it waits for a backlog */
+    uint64_t resent_us;   /* when all were last sent */
     struct zn_silence {
         uint64_t since_us; /* when one was last applied, or all were sent */
         uint64_t limit_us;

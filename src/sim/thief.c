@@ -60,6 +60,7 @@ static void propose(zmqnet_node *node, const struct sim_body *body, const void *
         .done = ZN_LATCH_INITIALIZER,
         .node = node,
         .message.type = ZN_CLUSTER_MSG_PROPOSE,
+        .message.propose.term = UINT64_MAX,
         .message.propose.id = {.origin = body->id + 1, .seq = 1},
         .message.propose.since = 1,
         .message.propose.budget_us = ZN_SECOND,
