@@ -2058,8 +2058,8 @@ static void add_impossible_result(const zmqnet_result *result, void *raft)
     (void)zn_sessions_add(sessions, (struct zmqnet_id){77, 1}, &impossible);
 }
 
-/* The number of the first file of a kind in replica i's directory; 0 if there is none. */
-static uint64_t first_file(int i, enum zn_location location, enum zn_datafile_kind kind)
+/* The numbers of the files of a kind in replica i's directory; 0 if there is none. */
+static struct zn_range files_of(int i, enum zn_location location, enum zn_datafile_kind kind)
 {
     char path[128];
     struct zn_listing listing;
@@ -2069,17 +2069,21 @@ static uint64_t first_file(int i, enum zn_location location, enum zn_datafile_ki
     int dir = open(path, O_RDONLY | O_DIRECTORY);
     assert_int_equal(zn_listing_read(&listing, dir, location, &fault), 0);
     const struct zn_datafile *first = zn_listing_find(&listing, kind);
-    uint64_t number = first ? first->number : 0;
+    struct zn_range numbers = {first ? first->number : 0, 0};
+    for (size_t k = 0; k < listing.n; k++)
+        if (listing.files[k].kind == kind)
+            numbers.last = listing.files[k].number;
     zn_listing_free(&listing);
     close(dir);
-    return number;
+    return numbers;
 }
 
-/* The first entries have left the disk, and the memory. */
+/* The first entries have left the disk, and the memory. An earlier snapshot may stay, if the leader
+ * has begun to send it. */
 static bool needs_snapshot_to_send(int i)
 {
-    return first_file(i, ZN_IN_SUBDIRECTORY, ZN_DATAFILE_SNAPSHOT) > SMALL_LOG_ENTRIES / 2 &&
-           first_file(i, ZN_IN_DATADIR, ZN_DATAFILE_SEGMENT) > 1;
+    return files_of(i, ZN_IN_SUBDIRECTORY, ZN_DATAFILE_SNAPSHOT).last > SMALL_LOG_ENTRIES / 2 &&
+           files_of(i, ZN_IN_DATADIR, ZN_DATAFILE_SEGMENT).first > 1;
 }
 
 /* A user would have seen: the follower aborts when that append is retried. */
