@@ -14,12 +14,14 @@
 
 #define UNREADABLE_MAX 4
 
-static int left, times_left, failure;
-static bool exits, failed;
+/* The worker of a WAL and those of its logs may call at the same time. A mutex would order all
+ * their calls, and so hide the library's races from TSan. */
+static atomic_int left, times_left, failure;
+static atomic_bool exits, failed;
 static atomic_ulong read_bytes;
 static struct {
-    int fd;
-    uint64_t offset;
+    atomic_int fd;
+    _Atomic uint64_t offset;
 } unsynced = {.fd = -1};
 static atomic_int calls_n, unreadable_n, unreadable_reads_n;
 /* Open, so that no other file gets the number of the inode. */
@@ -29,11 +31,10 @@ static _Atomic ino_t unreadable_inodes[UNREADABLE_MAX];
 static bool fails(void)
 {
     atomic_fetch_add_explicit(&calls_n, 1, memory_order_relaxed);
-    if (times_left == 0 || left-- > 0)
+    if (times_left <= 0 || left-- > 0 || times_left-- <= 0)
         return false;
     if (exits)
         _exit(0);
-    times_left--;
     failed = true;
     errno = failure;
     return true;
@@ -123,8 +124,7 @@ void files_make_unreadable(const char *path)
 
 bool files_end(void)
 {
-    if (times_left > 0) /* other threads may be reading a 0 */
-        times_left = 0;
+    times_left = 0;
     while (unreadable_n > 0)
         close(unreadable_fds[--unreadable_n]);
     return failed;
