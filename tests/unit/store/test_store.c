@@ -247,6 +247,7 @@ static void start_log(struct replica *replica)
     zn_store_begin_log(replica->store, &(struct zn_origin){.log_id = LOG_ID});
     EXPECT_AT(replica, ZN_STORE_LOG_BEGUN);
     assert_int_equal(last.rc, 0);
+    EXPECT_AT(replica, NONE); /* so that the WAL's first job does not meet the test's fault */
 }
 
 static int set_up(void **state)
