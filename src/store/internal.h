@@ -354,6 +354,7 @@ void zn_wal_recovery_give_up_if_agreed(struct zn_directory *dir);
 
 /* ---- directory.c ---- */
 
+/* A log of the directory, open or not, as the loop knows it. The manifest has a zn_tenant. */
 struct zn_resident {
     struct zn_resident *next;
     char name[ZN_NAME_MAX + 1];
