@@ -15,7 +15,7 @@ zmqnet_sources = []
 # The layers of libzmqnet: the name, the layers and the libraries that it links with, its files.
 foreach layer : [
   ['base', [], [sodium_dep], files(
-    'base/blob.c',
+    'base/array.c', 'base/blob.c',
     'base/buffer.c',
     'base/checksums.c',
     'base/errors.c',
@@ -240,7 +240,7 @@ foreach layer : [
     'rsm/replayer.c',
     'rsm/requests.c',
     'rsm/respond.c',
-    'rsm/shutdown.c',
+    'rsm/schedule.c', 'rsm/shutdown.c',
     'rsm/snapshot_take.c',
     'rsm/snapshot_transfer.c',
     'rsm/snapshots.c',

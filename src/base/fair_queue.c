@@ -4,15 +4,16 @@
 #include <assert.h>
 #include <stdlib.h>
 
+#include "base/array.h"
 #include "zmqnet.h"
 
 int zn_fair_queue_open(struct zn_fair_queue *queue, uint64_t seed)
 {
     *queue = (struct zn_fair_queue){.free = ZN_INDEX_NONE};
-    queue->flows = calloc(ZN_FAIR_OWNERS_MAX, sizeof *queue->flows);
+    queue->flows = calloc(ZN_ARRAY_FIRST_N, sizeof *queue->flows);
     if (!queue->flows)
         return ZMQNET_ENOMEM;
-    return zn_index_init(&queue->by_owner, ZN_FAIR_OWNERS_MAX, seed);
+    return zn_index_init(&queue->by_owner, ZN_ARRAY_FIRST_N, seed);
 }
 
 void zn_fair_queue_close(struct zn_fair_queue *queue)
@@ -28,9 +29,19 @@ static uint32_t find_flow(const struct zn_fair_queue *queue, uint64_t owner)
     if (queue->tail && queue->flows[queue->tail->flow].owner == owner)
         return queue->tail->flow;
     uint32_t slot = zn_index_find(&queue->by_owner, owner, 0);
-    if (slot == ZN_INDEX_NONE && queue->flows_n == ZN_FAIR_OWNERS_MAX)
-        return zn_hash(&queue->by_owner.hash, owner, 0) % ZN_FAIR_OWNERS_MAX;
+    if (slot == ZN_INDEX_NONE && queue->flows_n == queue->by_owner.slots_max)
+        return zn_hash(&queue->by_owner.hash, owner, 0) % queue->flows_n;
     return slot;
+}
+
+/* Keeps a flow free. Without memory for that, further owners share theirs. */
+static void grow_if_full(struct zn_fair_queue *queue)
+{
+    uint32_t n = queue->flows_n;
+    uint32_t capacity = zn_array_capacity(n, n + 1, ZN_FAIR_OWNERS_MAX);
+    if (n == queue->by_owner.slots_max && n < capacity &&
+        ZN_ARRAY_RESIZE(queue->flows, n, capacity))
+        (void)zn_index_resize(&queue->by_owner, capacity);
 }
 
 static uint32_t add_flow(struct zn_fair_queue *queue, uint64_t owner)
@@ -43,6 +54,7 @@ static uint32_t add_flow(struct zn_fair_queue *queue, uint64_t owner)
     zn_index_put(&queue->by_owner, slot, owner, 0);
     queue->flows[slot].owner = owner;
     queue->flows_n++;
+    grow_if_full(queue);
     return slot;
 }
 

@@ -34,7 +34,7 @@ struct zn_fair_queue {
     struct zn_fair_item *head, *tail;
     uint64_t bytes;
     uint32_t items_n;
-    struct zn_fair_flow *flows; /* ZN_FAIR_OWNERS_MAX */
+    struct zn_fair_flow *flows; /* one for each slot of by_owner */
     uint32_t flows_n;           /* that have items */
     uint32_t fresh, free;       /* the first flow never used; the free list */
     struct zn_index by_owner;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * A hash from a pair of 64-bit keys to a slot number, for tables with fixed memory.
+ * A hash from a pair of 64-bit keys to a slot number, for tables that own their entries.
  *
  * The entries are the slot numbers of the owner's table, so an insertion never fails. No locks.
  *
@@ -25,7 +25,7 @@ static uint32_t chain_of(const struct zn_index *x, uint64_t a, uint64_t b)
     return (run ^ (uint32_t)(b % HEADS_IN_CACHE_LINE)) & (x->heads_n - 1);
 }
 
-int zn_index_init(struct zn_index *x, uint32_t slots_max, uint64_t seed)
+static bool allocate(struct zn_index *x, uint32_t slots_max, struct zn_hash hash)
 {
     assert(slots_max >= 1 && slots_max <= 1u << 30);
     uint32_t heads_n = 1;
@@ -36,15 +36,47 @@ int zn_index_init(struct zn_index *x, uint32_t slots_max, uint64_t seed)
         .slots = calloc(slots_max, sizeof *x->slots),
         .heads_n = heads_n,
         .slots_max = slots_max,
+        .hash = hash,
     };
-    if (!x->heads || !x->slots) {
-        zn_index_free(x);
-        return ZMQNET_ENOMEM;
-    }
+    if (x->heads && x->slots)
+        return true;
+    zn_index_free(x);
+    return false;
+}
+
+int zn_index_init(struct zn_index *x, uint32_t slots_max, uint64_t seed)
+{
     struct zn_rand rand;
     zn_rand_seed(&rand, seed);
-    x->hash = zn_hash_new(&rand);
-    return 0;
+    return allocate(x, slots_max, zn_hash_new(&rand)) ? 0 : ZMQNET_ENOMEM;
+}
+
+/* Returns the new first link. */
+static uint32_t reverse_chain(struct zn_index *x, uint32_t link)
+{
+    uint32_t reversed = 0;
+    while (link != 0) {
+        uint32_t next = x->slots[link - 1].next;
+        x->slots[link - 1].next = reversed;
+        reversed = link;
+        link = next;
+    }
+    return reversed;
+}
+
+bool zn_index_resize(struct zn_index *x, uint32_t slots_max)
+{
+    struct zn_index resized;
+    if (!allocate(&resized, slots_max, x->hash))
+        return false;
+    /* The oldest first, so that equal pairs keep their order. */
+    for (uint32_t chain = 0; chain < x->heads_n; chain++)
+        for (uint32_t link = reverse_chain(x, x->heads[chain]); link != 0;
+             link = x->slots[link - 1].next)
+            zn_index_put(&resized, link - 1, x->slots[link - 1].a, x->slots[link - 1].b);
+    zn_index_free(x);
+    *x = resized;
+    return true;
 }
 
 void zn_index_free(struct zn_index *x)

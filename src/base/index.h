@@ -2,6 +2,7 @@
 #ifndef ZN_BASE_INDEX_H
 #define ZN_BASE_INDEX_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/rand.h"
@@ -25,6 +26,9 @@ struct zn_index {
 /* The owner's slots are 0..slots_max-1, slots_max 1..2^30. The seed must be secret from attackers
  * who choose keys. Returns 0 or ZMQNET_ENOMEM. */
 int zn_index_init(struct zn_index *x, uint32_t slots_max, uint64_t seed);
+/* The owner's table has another size; no slot beyond it is in the index. Returns false, and changes
+ * nothing, if memory is short. */
+bool zn_index_resize(struct zn_index *x, uint32_t slots_max);
 /* An all-zero index is allowed. */
 void zn_index_free(struct zn_index *x);
 

@@ -242,8 +242,17 @@
 #define ZN_RAFT_TERM_MAX (UINT64_C(1) << 48)
 /* A replica's own member id in a file. The next one is higher, and must not overflow. */
 #define ZN_RAFT_MEMBER_ID_MAX (UINT64_MAX - (1u << 24))
-/* Logs of one node. */
+/* Logs of one node. A sharded log counts as one. */
 #define ZN_RAFT_LOGS_MAX 64
+/* Shards of all its sharded logs. */
+#define ZN_SHARDS_MAX 1024
+/* Raft groups of one node. */
+#define ZN_GROUPS_MAX (ZN_RAFT_LOGS_MAX + ZN_SHARDS_MAX)
+/* The threads of a pool that are not blocked; one is, if its job has taken so long. */
+#define ZN_POOL_THREADS 4
+#define ZN_POOL_BLOCKED_US (10 * ZN_MS)
+/* Threads for the files of shards, blocked or not. */
+#define ZN_FILE_THREADS_MAX 16
 /* The heartbeat interval. */
 #define ZN_RAFT_HEARTBEAT_US (100 * ZN_MS)
 /* The election timeout is this plus four round trips, randomised up to twice as much. */

@@ -4,6 +4,7 @@
 #include <assert.h>
 #include <stdlib.h>
 
+#include "base/array.h"
 #include "base/simulation.h"
 
 /* There is always room for so much, so that batches can form and the pace is measured anew. */
@@ -16,24 +17,34 @@
 #define BURST_PAUSE_US (2 * ZN_SECOND)
 /* Rule 2. So all the appends that one replica's program may have open fit. */
 #define HELD_PER_FREE 3
-/* In `by_id`. */
-#define FIRST_ENTRY_SLOT ZN_ADMISSION_ITEMS_MAX
+
+/* ---- the tables ---- */
 
 int zn_admission_open(struct zn_admission_queue *queue, uint64_t seed)
 {
     queue->window.entries_n = ZN_ADMISSION_WINDOW_MIN;
-    queue->items = calloc(ZN_ADMISSION_ITEMS_MAX, sizeof *queue->items);
-    queue->entries = calloc(ZN_ADMISSION_ITEMS_MAX, sizeof *queue->entries);
+    queue->capacity = ZN_ARRAY_FIRST_N;
+    queue->items = calloc(queue->capacity, sizeof *queue->items);
+    queue->entries = calloc(queue->capacity, sizeof *queue->entries);
     if (!queue->items || !queue->entries ||
-        zn_index_init(&queue->by_id, 2 * ZN_ADMISSION_ITEMS_MAX, seed) != 0)
+        zn_index_init(&queue->by_id, 2 * queue->capacity, seed) != 0)
         return ZMQNET_ENOMEM;
     return zn_fair_queue_open(&queue->waiting, seed);
+}
+
+static void free_items(struct zn_admission_queue *queue)
+{
+    assert(!zn_admission_has_waiting(queue));
+    while (queue->fresh > 0)
+        free(queue->items[--queue->fresh]);
+    queue->free = NULL;
 }
 
 void zn_admission_close(struct zn_admission_queue *queue)
 {
     while (zn_admission_has_waiting(queue))
         zn_admission_remove(queue, zn_admission_head(queue));
+    free_items(queue);
     zn_fair_queue_close(&queue->waiting);
     zn_index_free(&queue->by_id);
     free(queue->entries);
@@ -41,7 +52,56 @@ void zn_admission_close(struct zn_admission_queue *queue)
     *queue = (struct zn_admission_queue){0};
 }
 
-static uint32_t slot_of(uint64_t number) { return (uint32_t)(number % ZN_ADMISSION_ITEMS_MAX); }
+void zn_admission_shrink(struct zn_admission_queue *queue)
+{
+    if (queue->capacity == ZN_ARRAY_FIRST_N || zn_admission_has_waiting(queue) ||
+        queue->first < queue->end || !zn_index_resize(&queue->by_id, 2 * ZN_ARRAY_FIRST_N))
+        return;
+    free_items(queue);
+    (void)ZN_ARRAY_RESIZE(queue->items, queue->capacity, ZN_ARRAY_FIRST_N);
+    (void)ZN_ARRAY_RESIZE(queue->entries, queue->capacity, ZN_ARRAY_FIRST_N);
+    queue->capacity = ZN_ARRAY_FIRST_N;
+}
+
+static uint32_t position_of(const struct zn_admission_queue *queue, uint64_t number)
+{
+    return (uint32_t)number & (queue->capacity - 1);
+}
+
+/* Both in `by_id`. */
+static uint32_t item_slot(const struct zn_admission_item *item) { return 2 * item->number; }
+static uint32_t entry_slot(uint32_t position) { return 2 * position + 1; }
+
+static bool grow(struct zn_admission_queue *queue)
+{
+    static_assert((ZN_ADMISSION_ITEMS_MAX & (ZN_ADMISSION_ITEMS_MAX - 1)) == 0, "it doubles");
+    uint32_t n = queue->capacity;
+    if (n == ZN_ADMISSION_ITEMS_MAX || !ZN_ARRAY_RESIZE(queue->items, n, 2 * n) ||
+        !ZN_ARRAY_RESIZE(queue->entries, n, 2 * n) || !zn_index_resize(&queue->by_id, 4 * n))
+        return false;
+    queue->capacity = 2 * n;
+    for (uint64_t number = queue->first; number < queue->end; number++) {
+        uint32_t position = position_of(queue, number);
+        if (position < n)
+            continue;
+        queue->entries[position] = queue->entries[position - n];
+        zn_index_move(&queue->by_id, entry_slot(position - n), entry_slot(position));
+    }
+    return true;
+}
+
+/* NULL: memory is short. */
+static struct zn_admission_item *take_item(struct zn_admission_queue *queue)
+{
+    struct zn_admission_item *item = (struct zn_admission_item *)queue->free;
+    if (item) {
+        queue->free = item->in_queue.next;
+    } else if ((queue->fresh < queue->capacity || grow(queue)) && (item = malloc(sizeof *item))) {
+        item->number = queue->fresh++;
+        queue->items[item->number] = item;
+    }
+    return item;
+}
 
 /* ---- estimates ---- */
 
@@ -86,14 +146,14 @@ static uint64_t work_ahead_us(const struct zn_admission_queue *queue, struct zn_
 static void forget_first(struct zn_admission_queue *queue)
 {
     assert(queue->first < queue->end);
-    uint32_t slot = slot_of(queue->first++);
-    zn_index_del(&queue->by_id, FIRST_ENTRY_SLOT + slot);
-    queue->unapplied_bytes -= queue->entries[slot].bytes;
+    uint32_t position = position_of(queue, queue->first++);
+    zn_index_del(&queue->by_id, entry_slot(position));
+    queue->unapplied_bytes -= queue->entries[position].bytes;
 }
 
 void zn_admission_applied(struct zn_admission_queue *queue, uint64_t index)
 {
-    while (queue->first < queue->end && queue->entries[slot_of(queue->first)].index <= index)
+    while (queue->first < queue->end && queue->entries[position_of(queue, queue->first)].index <= index)
         forget_first(queue);
     if (queue->first == queue->end) { /* so a light load stays within a few cache lines */
         queue->first = 0;
@@ -107,12 +167,12 @@ static uint32_t add_entry(struct zn_admission_queue *queue, const struct zn_raft
                           uint64_t index)
 {
     assert(index != 0);
-    if (queue->end - queue->first == ZN_ADMISSION_ITEMS_MAX)
+    if (queue->end - queue->first == queue->capacity && !grow(queue))
         forget_first(queue);
-    uint32_t slot = slot_of(queue->end++);
-    queue->entries[slot] = (struct zn_admission_entry){index, command->bytes};
+    uint32_t position = position_of(queue, queue->end++);
+    queue->entries[position] = (struct zn_admission_entry){index, command->bytes};
     queue->unapplied_bytes += command->bytes;
-    return FIRST_ENTRY_SLOT + slot;
+    return entry_slot(position);
 }
 
 void zn_admission_adopt(struct zn_admission_queue *queue, const struct zn_raft_command *command,
@@ -165,25 +225,22 @@ bool zn_admission_offer(struct zn_admission_queue *queue, const struct zn_admiss
     if (queue->term == 0)
         return false;
     uint32_t slot = zn_index_find(&queue->by_id, id.origin, id.seq);
-    if (slot < FIRST_ENTRY_SLOT)
-        return add_try(&queue->items[slot], offer);
     if (slot != ZN_INDEX_NONE)
-        return true;
+        return slot % 2 == 1 || add_try(queue->items[slot / 2], offer);
     if (!may_wait(queue, offer, now_us) || ZN_BUGGIFY(NEEDLESS_REFUSAL))
         return false;
 
-    struct zn_admission_item *item = (struct zn_admission_item *)queue->free;
-    if (item)
-        queue->free = item->in_queue.next;
-    else
-        item = &queue->items[queue->fresh++];
+    struct zn_admission_item *item = take_item(queue);
+    if (!item)
+        return false;
     *item = (struct zn_admission_item){
+        .number = item->number,
         .command = zn_raft_command_ref(offer->command),
         .caller = offer->caller,
         .deadline_us = offer->deadline_us,
         .proposers[0] = {.slot = (int16_t)offer->from, .tries_n = 1},
     };
-    zn_index_put(&queue->by_id, (uint32_t)(item - queue->items), id.origin, id.seq);
+    zn_index_put(&queue->by_id, item_slot(item), id.origin, id.seq);
     zn_fair_queue_push(&queue->waiting, &item->in_queue, item->caller.owner, item->command->bytes);
     return true;
 }
@@ -224,7 +281,7 @@ static void free_item(struct zn_admission_queue *queue, struct zn_admission_item
 
 void zn_admission_remove(struct zn_admission_queue *queue, struct zn_admission_item *item)
 {
-    zn_index_del(&queue->by_id, (uint32_t)(item - queue->items));
+    zn_index_del(&queue->by_id, item_slot(item));
     free_item(queue, item);
 }
 
@@ -232,7 +289,7 @@ void zn_admission_pop(struct zn_admission_queue *queue, uint64_t index)
 {
     struct zn_admission_item *head = zn_admission_head(queue);
     uint32_t slot = add_entry(queue, head->command, index);
-    zn_index_move(&queue->by_id, (uint32_t)(head - queue->items), slot);
+    zn_index_move(&queue->by_id, item_slot(head), slot);
     free_item(queue, head);
 }
 

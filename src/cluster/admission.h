@@ -39,6 +39,7 @@ struct zn_admission_item {
     struct zn_fair_item in_queue;    /* first; `next` also links the free ones */
     struct zn_raft_command *command; /* a reference */
     struct zn_caller caller;
+    uint32_t number;      /* in `items` */
     uint64_t deadline_us; /* the earliest of its tries */
     struct zn_admission_proposer {
         int16_t slot;
@@ -53,15 +54,16 @@ struct zn_admission_entry {
 
 struct zn_admission_queue {
     struct zn_fair_queue waiting;
-    struct zn_admission_item *items; /* ZN_ADMISSION_ITEMS_MAX */
+    uint32_t capacity; /* of `items` and of `entries`: a power of two, which grows with use */
+    struct zn_admission_item **items; /* each is allocated once, and then reused */
     struct zn_fair_item *free;
     uint32_t fresh; /* the first item never used */
 
-    struct zn_admission_entry *entries; /* number i is at i % ZN_ADMISSION_ITEMS_MAX */
+    struct zn_admission_entry *entries; /* number i is at i % capacity */
     uint64_t first, end;                /* numbers */
     uint64_t unapplied_bytes;
 
-    struct zn_index by_id; /* its slots are those of the items, and then those of the entries */
+    struct zn_index by_id; /* its even slots are those of the items, the odd ones of the entries */
 
     uint64_t term; /* in which this replica leads; 0: it does not */
     /* The recent pace; 0: not known. */
@@ -77,6 +79,8 @@ struct zn_admission_queue {
 /* Returns 0 or ZMQNET_ENOMEM. The seed is secret. An all-zero queue may be closed. */
 int zn_admission_open(struct zn_admission_queue *queue, uint64_t seed);
 void zn_admission_close(struct zn_admission_queue *queue);
+/* Frees what only load needs. */
+void zn_admission_shrink(struct zn_admission_queue *queue);
 
 /* Rules 1, 2 and 4. Takes a reference. Returns false if the command is refused. */
 bool zn_admission_offer(struct zn_admission_queue *queue, const struct zn_admission_offer *offer,

@@ -127,7 +127,7 @@ struct zn_bootstrap {
     uint64_t first_discover_us; /* 0: none was sent */
     uint64_t news_us;           /* when a response last said anything new */
     struct zn_obstacle reported;
-    struct zn_discovered replicas[ZN_REPLICAS_MAX];
+    struct zn_discovered *replicas; /* by slot; the driver's memory */
 };
 
 enum zn_bootstrap_action {

@@ -7,21 +7,30 @@
 #ifndef ZN_CLUSTER_CHAIN_H
 #define ZN_CLUSTER_CHAIN_H
 
-#include <assert.h>
-
 #include "base/checksums.h"
 #include "base/limits.h"
 
-#define ZN_CHAIN_SUMS (ZN_RAFT_CHECKSUMS_KEPT + 1) /* an entry's checksum takes two sums */
-
-/* The sum after each entry of first_index..last_index; none while first_index is ahead. */
+/* The sum after each entry of first_index..last_index; none while first_index is ahead. All zero
+ * is empty. */
 struct zn_checksum_chain {
     uint32_t version;       /* of this replica's program */
     uint64_t version_index; /* other versions may have applied the entries up to here */
     uint64_t first_index, last_index;
-    uint64_t sum;                 /* after the last entry */
-    uint64_t sums[ZN_CHAIN_SUMS]; /* a ring */
+    uint64_t sum; /* after the last entry */
+    /* The others are in a ring, which grows with use. Without memory for that, the chain is shorter,
+     * but never too short for a WAL record. */
+    uint64_t *grown; /* NULL: `first_ring` is the one */
+    uint32_t grown_n;
+    uint32_t length_max; /* a power of two, or 0 for ZN_RAFT_CHECKSUMS_KEPT; constant */
+    uint64_t first_ring[ZN_RECORD_CHECKSUMS_MAX];
 };
+
+void zn_chain_close(struct zn_checksum_chain *chain);
+
+static inline uint32_t zn_chain_length_max(const struct zn_checksum_chain *chain)
+{
+    return chain->length_max != 0 ? chain->length_max : ZN_RAFT_CHECKSUMS_KEPT;
+}
 
 /* At a state whose past is unknown. */
 void zn_chain_reset(struct zn_checksum_chain *chain, uint64_t index);
@@ -39,25 +48,15 @@ static inline void zn_chain_forget(struct zn_checksum_chain *chain, uint64_t ind
         chain->first_index = index;
 }
 
-static inline void zn_chain_add(struct zn_checksum_chain *chain, uint64_t checksum)
-{
-    chain->last_index++;
-    chain->sum += checksum;
-    chain->sums[chain->last_index % ZN_CHAIN_SUMS] = chain->sum;
-    if (chain->last_index > chain->first_index + ZN_RAFT_CHECKSUMS_KEPT)
-        chain->first_index++;
-}
+void zn_chain_add(struct zn_checksum_chain *chain, uint64_t checksum);
 
 static inline bool zn_chain_covers(const struct zn_checksum_chain *chain, uint64_t index)
 {
     return chain->first_index <= index && index <= chain->last_index;
 }
 
-static inline uint64_t zn_chain_sum_at(const struct zn_checksum_chain *chain, uint64_t index)
-{
-    assert(zn_chain_covers(chain, index));
-    return chain->sums[index % ZN_CHAIN_SUMS];
-}
+/* The chain covers this index. */
+uint64_t zn_chain_sum_at(const struct zn_checksum_chain *chain, uint64_t index);
 
 /* How many entries have their checksum in it. */
 static inline uint32_t zn_chain_length(const struct zn_checksum_chain *chain)

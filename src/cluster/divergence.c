@@ -52,6 +52,7 @@ bool zn_divergence_init(struct zn_divergence *divergence, uint32_t version,
 
 void zn_divergence_close(struct zn_divergence *divergence)
 {
+    zn_chain_close(&divergence->chain);
     zn_recorded_free(&divergence->replay.recorded);
 }
 
@@ -117,7 +118,7 @@ void zn_divergence_applied(struct zn_divergence *divergence, uint64_t checksum)
 static void restart_comparisons(struct zn_divergence *divergence, uint64_t chain_id)
 {
     divergence->chain_id = chain_id;
-    for (int slot = 0; slot < ZN_REPLICAS_MAX; slot++)
+    for (int slot = 0; slot < divergence->peers_n; slot++)
         divergence->peers[slot].comparison = (struct zn_chain_comparison){0};
 }
 
@@ -143,7 +144,8 @@ static uint64_t index_for_offset(const struct zn_divergence *divergence)
 {
     const struct zn_checksum_chain *chain = &divergence->chain;
     uint64_t moved = chain->last_index - min(divergence->round_index, chain->last_index);
-    uint64_t reach = ZN_RAFT_CHECKSUMS_KEPT - min(4 * moved, ZN_RAFT_CHECKSUMS_KEPT / 2);
+    uint64_t kept_n = zn_chain_length_max(chain);
+    uint64_t reach = kept_n - min(4 * moved, kept_n / 2);
     return max(chain->first_index, chain->last_index - min(reach, chain->last_index));
 }
 
@@ -472,7 +474,7 @@ void zn_divergence_conclude(struct zn_divergence *divergence, const struct zn_ro
 static void end_alarm(struct zn_divergence *divergence, enum zn_alarm_end end)
 {
     divergence->question = (struct zn_contradiction){0};
-    for (int slot = 0; slot < ZN_REPLICAS_MAX; slot++)
+    for (int slot = 0; slot < divergence->peers_n; slot++)
         divergence->peers[slot].contradiction = (struct zn_contradiction){0};
     divergence->alarm = (struct zn_alarm){.cleared_index = divergence->alarm.cleared_index};
     divergence->end = end;

@@ -105,7 +105,8 @@ struct zn_divergence {
     int question_slot;                /* whose it is */
     uint64_t round_us, next_round_us;
     uint64_t keep_index; /* see zn_divergence_take_keep_index() */
-    struct zn_divergence_peer peers[ZN_REPLICAS_MAX];
+    struct zn_divergence_peer *peers; /* by slot; the driver's memory */
+    int peers_n;
 };
 
 enum zn_divergence_state zn_alarm_state(const struct zn_alarm *alarm);

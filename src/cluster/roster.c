@@ -112,6 +112,19 @@ void zn_roster_list_absent(const struct zn_roster *roster, char names[ZN_NAME_LI
 
 /* ---- a new peers file or configuration ---- */
 
+int zn_roster_slots_needed(const struct zn_roster *roster, const zmqnet_peers *file,
+                           const struct zn_raft_command *configuration)
+{
+    struct zn_raft_configuration conf;
+    zn_raft_configuration_decode(configuration, &conf);
+    int n = roster->n + 1; /* for this replica, if no file lists it */
+    for (size_t i = 0; file && i < zmqnet_peers_count(file); i++)
+        n += zn_roster_find_name(roster, zmqnet_peers_get(file, i)->name) == ZN_NO_SLOT;
+    for (int i = 0; i < conf.n; i++)
+        n += zn_roster_find_name(roster, zn_contact_of_member(&conf.members[i]).name) == ZN_NO_SLOT;
+    return n < ZN_REPLICAS_MAX ? n : ZN_REPLICAS_MAX;
+}
+
 static int allocate_slot(struct zn_roster *roster, const struct zn_raft_configuration *conf)
 {
     for (int slot = 0; slot < roster->n; slot++) {
@@ -121,7 +134,7 @@ static int allocate_slot(struct zn_roster *roster, const struct zn_raft_configur
         if (zn_contact_find(conf, replica->name) < 0 && zn_roster_file_index(roster, slot) < 0)
             return slot;
     }
-    if (roster->n == ZN_REPLICAS_MAX)
+    if (roster->n == roster->slots_max)
         return ZN_NO_SLOT;
     return roster->n++;
 }

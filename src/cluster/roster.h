@@ -61,7 +61,8 @@ struct zn_replica {
 
 struct zn_roster {
     int self, n;
-    struct zn_replica replicas[ZN_REPLICAS_MAX];
+    struct zn_replica *replicas;           /* the driver's memory */
+    int slots_max;                         /* of that; ZN_REPLICAS_MAX at most */
     zmqnet_peers *file;                    /* a reference */
     struct zn_raft_command *configuration; /* a reference; NULL: unknown */
     struct zn_program program;             /* of that configuration */
@@ -101,6 +102,10 @@ bool zn_roster_needs_guests(const struct zn_roster *roster);
 /* The voters that the peers file does not list and that are down: as many names as fit, with commas
  * between them. */
 void zn_roster_list_absent(const struct zn_roster *roster, char names[ZN_NAME_LIST_MAX + 1]);
+
+/* The most slots that it can have after this file, or after this configuration if that is NULL. */
+int zn_roster_slots_needed(const struct zn_roster *roster, const zmqnet_peers *file,
+                           const struct zn_raft_command *configuration);
 
 /* Both take over the caller's reference, give each new name a slot, and update all roles. They set
  * is_new[] for the slots that have got a new name, and clear it for the others. */

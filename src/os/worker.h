@@ -2,12 +2,16 @@
 /*
  * A thread for work that may block, beside an event loop. Jobs run in order, and the loop takes
  * each one back when it has ended. Like address.c and file.c, this is built on the rest of os/.
+ *
+ * Many workers can share the threads of a pool instead. They take turns, a job at a time. A pool
+ * starts another thread for each one that a job holds up, so that one worker delays no other.
  */
 #ifndef ZN_OS_WORKER_H
 #define ZN_OS_WORKER_H
 
 #include <pthread.h>
 #include <stdbool.h>
+#include <stdint.h>
 
 #include "os/signals.h"
 
@@ -17,9 +21,27 @@ struct zn_job {
     void *arg;
 };
 
+struct zn_pool {
+    /* The loop's. */
+    const sigset_t *wanted_mask;
+    unsigned threads_max;
+    uint64_t next_check_us;
+
+    pthread_mutex_t lock; /* for the rest */
+    pthread_cond_t has_work;
+    struct zn_worker *first, *last; /* that wait for a thread */
+    unsigned waiting_n;
+    /* They exit only with the pool: the child of a job is killed when its thread does. */
+    struct zn_pool_thread *threads;
+    unsigned threads_n, busy_n;
+    bool must_exit;
+};
+
 struct zn_worker {
     void (*wake)(void *arg); /* in the thread, after each job: the loop should take it */
     void *wake_arg;
+    struct zn_pool *pool;            /* NULL: it has a thread of its own */
+    struct zn_worker *next_in_pool; /* under the pool's lock */
 
     /* The loop's. */
     enum { ZN_WORKER_NEW, ZN_WORKER_STARTED, ZN_WORKER_JOINED } state;
@@ -32,14 +54,18 @@ struct zn_worker {
     struct zn_job *first, *last;
     struct zn_job *next; /* runs, or is the next to run; those before it have ended */
     bool must_exit;      /* when no job is left */
+    bool is_in_pool;     /* it waits there, or has one of its threads */
 };
 
 /* `mask`: the signal mask, if jobs run the program's callbacks; it is read when the thread starts.
  * NULL: the thread takes no signals. */
 void zn_worker_open(struct zn_worker *worker, const sigset_t *mask, void (*wake)(void *arg),
                     void *wake_arg);
-/* After the end of the loop: waits for all jobs, which can then be taken. A later job runs within
- * zn_worker_submit(). Idempotent. */
+/* In its place. */
+void zn_worker_open_in(struct zn_worker *worker, struct zn_pool *pool, void (*wake)(void *arg),
+                       void *wake_arg);
+/* After the end of the loop, or if it is idle: waits for all jobs, which can then be taken. A
+ * later job runs within zn_worker_submit(). Idempotent. */
 void zn_worker_join(struct zn_worker *worker);
 /* After that, once all are taken. */
 void zn_worker_close(struct zn_worker *worker);
@@ -54,5 +80,13 @@ static inline bool zn_worker_is_idle(const struct zn_worker *worker) { return !w
 
 /* Whether the caller is the `work` of one of its jobs. */
 bool zn_worker_is_this_thread(const struct zn_worker *worker);
+
+/* `mask` as for a worker. Starts no thread. */
+void zn_pool_open(struct zn_pool *pool, const sigset_t *mask, unsigned threads_max);
+/* After zn_worker_join() for all its workers. */
+void zn_pool_close(struct zn_pool *pool);
+/* In each turn of the loop, after any job was submitted: replaces the threads that are blocked.
+ * Returns when it is due again; or UINT64_MAX. */
+uint64_t zn_pool_turn(struct zn_pool *pool, uint64_t now_us);
 
 #endif

@@ -11,6 +11,8 @@
 
 #include <assert.h>
 
+#include "base/array.h"
+
 static_assert(ZN_RAFT_LOG_ENTRIES_MAX / ZN_RAFT_LOG_QUARTERS == 65536 &&
                   ZN_RAFT_LOG_BYTES_MAX == 256u << 20,
               "each version has to hold the uncommitted entries of any other: keep these");
@@ -38,6 +40,25 @@ void zn_raft_evict(struct zn_raft *r)
         zn_raft_log_compact(l, l->base + 1 + (evictable - l->base) / ZN_RAFT_LOG_QUARTERS);
 }
 
+bool zn_raft_make_cell(struct zn_raft *r)
+{
+    struct zn_raft_log *l = &r->log;
+    if (zn_raft_log_has_cell(l) || zn_raft_log_available(l) == 0)
+        return zn_raft_log_has_cell(l);
+    uint32_t allocated = zn_array_capacity(l->allocated, l->allocated + 1, l->capacity);
+    return ZN_ARRAY_RESIZE(r->batch, l->allocated, allocated) && zn_raft_log_resize(l, allocated);
+}
+
+/* A cell stays free: a candidate has made one for its no-op. */
+static void free_cells(struct zn_raft *r)
+{
+    struct zn_raft_log *l = &r->log;
+    uint32_t before = l->allocated;
+    uint32_t allocated = zn_array_capacity(0, 2 * (uint32_t)(l->last - l->base) + 1, l->capacity);
+    if (allocated < before && zn_raft_log_resize(l, allocated))
+        (void)ZN_ARRAY_RESIZE(r->batch, before, allocated);
+}
+
 uint64_t zn_raft_shrink(struct zn_raft *r, uint64_t kept_bytes)
 {
     struct zn_raft_log *l = &r->log;
@@ -49,6 +70,7 @@ uint64_t zn_raft_shrink(struct zn_raft *r, uint64_t kept_bytes)
 
     uint64_t freed_bytes = zn_raft_log_bytes(l, l->base, base);
     zn_raft_log_compact(l, base);
+    free_cells(r);
     return freed_bytes;
 }
 
@@ -56,7 +78,7 @@ bool zn_raft_reserve_entry(struct zn_raft *r)
 {
     assert(r->role == ZN_RAFT_ROLE_LEADER);
     zn_raft_evict(r);
-    return !is_pipeline_full(r) && !is_memory_full(r);
+    return !is_pipeline_full(r) && !is_memory_full(r) && zn_raft_make_cell(r);
 }
 
 const struct zn_raft_entry *zn_raft_batch(struct zn_raft *r, uint64_t first_index, uint64_t n)

@@ -41,7 +41,7 @@ static bool can_campaign(struct zn_raft *r)
     if (r->candidate.is_held)
         return false;
     zn_raft_evict(r);
-    if (zn_raft_log_available(&r->log) == 0)
+    if (!zn_raft_make_cell(r))
         return false; /* the no-op would not fit */
     if (r->incoming.phase != ZN_RAFT_INCOMING_RECEIVING)
         return false;

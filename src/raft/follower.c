@@ -29,10 +29,10 @@ static bool matches(const struct zn_raft *r, uint64_t index, uint64_t term)
 }
 
 /* The limit on bytes is against a faulty leader: a correct one has fewer uncommitted. */
-static bool is_log_full(const struct zn_raft *r)
+static bool is_log_full(struct zn_raft *r)
 {
     const struct zn_raft_log *l = &r->log;
-    return zn_raft_log_available(l) == 0 ||
+    return !zn_raft_make_cell(r) ||
            zn_raft_log_bytes(l, l->base, l->last) >= 2 * r->limits.log_bytes;
 }
 
@@ -55,8 +55,9 @@ static uint64_t append_entries(struct zn_raft *r, const struct zn_raft_append_en
             assert(index > r->follower.match_index);
             zn_raft_log_truncate(&r->log, index);
         }
-        ZN_SOMETIMES(is_log_full(r), "a follower has no room for an entry");
-        if (is_log_full(r))
+        bool is_full = is_log_full(r);
+        ZN_SOMETIMES(is_full, "a follower has no room for an entry");
+        if (is_full)
             return index - 1;
         assert(index == r->log.last + 1);
         zn_raft_log_append(&r->log, request->entries[i]);

@@ -259,7 +259,7 @@ struct zn_raft {
     struct zn_raft_refused refusals;
     uint64_t refusals_reported_us;
 
-    /* The entries of the last action or record; holds limits.log_entries. */
+    /* The entries of the last action or record; as long as log.allocated at least. */
     struct zn_raft_entry *batch;
 };
 
@@ -444,6 +444,8 @@ enum zn_raft_refusal zn_raft_validate(const struct zn_raft *r, int from,
 
 /* If memory is nearly full, drops the oldest entries that are both persisted and applied. */
 void zn_raft_evict(struct zn_raft *r);
+/* Whether the log can take another entry: it is not at its capacity, and there is memory. */
+bool zn_raft_make_cell(struct zn_raft *r);
 /* Evicts, and returns whether a leader may append another command. */
 bool zn_raft_reserve_entry(struct zn_raft *r);
 /* In replay: drops the oldest entries up to this index, although they are not applied. */

@@ -4,18 +4,36 @@
 #include <assert.h>
 #include <stdlib.h>
 
+#include "base/array.h"
+
 static struct zn_raft_log_cell *cell(const struct zn_raft_log *l, uint64_t index)
 {
     assert(index >= l->base && index <= l->last);
     uint64_t at = l->base_cell + (index - l->base);
-    return &l->ring[at <= l->capacity ? at : at - l->capacity - 1];
+    return &l->ring[at <= l->allocated ? at : at - l->allocated - 1];
 }
 
 int zn_raft_log_init(struct zn_raft_log *l, uint32_t capacity)
 {
     *l = (struct zn_raft_log){.capacity = capacity, .unstable = 1};
-    l->ring = calloc(capacity + 1ull, sizeof *l->ring);
+    l->allocated = zn_array_capacity(0, 1, capacity);
+    l->ring = calloc(l->allocated + 1ull, sizeof *l->ring);
     return l->ring ? 0 : ZMQNET_ENOMEM;
+}
+
+bool zn_raft_log_resize(struct zn_raft_log *l, uint32_t allocated)
+{
+    assert(l->last - l->base <= allocated && allocated <= l->capacity);
+    struct zn_raft_log_cell *ring = calloc(allocated + 1ull, sizeof *ring);
+    if (!ring)
+        return false;
+    for (uint64_t index = l->base; index <= l->last; index++)
+        ring[index - l->base] = *cell(l, index);
+    free(l->ring);
+    l->ring = ring;
+    l->allocated = allocated;
+    l->base_cell = 0;
+    return true;
 }
 
 void zn_raft_log_free(struct zn_raft_log *l)
@@ -60,7 +78,7 @@ uint64_t zn_raft_log_bytes(const struct zn_raft_log *l, uint64_t from, uint64_t 
 
 void zn_raft_log_append(struct zn_raft_log *l, struct zn_raft_entry entry)
 {
-    assert(zn_raft_log_available(l) > 0);
+    assert(zn_raft_log_has_cell(l));
     assert(entry.term >= zn_raft_log_last_term(l));
     uint64_t total_bytes = cell(l, l->last)->total_bytes + zn_raft_entry_bytes(&entry);
     zn_raft_command_ref(entry.command);
@@ -120,7 +138,7 @@ void zn_raft_log_compact(struct zn_raft_log *l, uint64_t index)
             old_base->command = NULL;
         }
         l->base++;
-        l->base_cell = l->base_cell < l->capacity ? l->base_cell + 1 : 0;
+        l->base_cell = l->base_cell < l->allocated ? l->base_cell + 1 : 0;
     }
 }
 

@@ -20,10 +20,10 @@ struct zn_raft_log_cell {
  * and those in between are being written.
  */
 struct zn_raft_log {
-    /* capacity + 1 cells. That of `base` keeps the term of its entry, and as its command the
+    /* allocated + 1 cells. That of `base` keeps the term of its entry, and as its command the
      * configuration as of that index (5.1). */
     struct zn_raft_log_cell *ring;
-    uint32_t capacity;
+    uint32_t allocated, capacity; /* entries: for which it has memory; that it may grow to */
     uint32_t base_cell; /* where `base` is in the ring; saves a division for each access */
     uint64_t base;
     uint64_t last;
@@ -58,7 +58,17 @@ static inline uint64_t zn_raft_log_available(const struct zn_raft_log *l)
     return l->capacity - (l->last - l->base);
 }
 
-/* Takes a reference to the command. The entry must fit. */
+/* Whether the next one fits, and has memory. */
+static inline bool zn_raft_log_has_cell(const struct zn_raft_log *l)
+{
+    return l->last - l->base < l->allocated;
+}
+
+/* Memory for so many entries, from those that it has up to its capacity. Returns false, and changes
+ * nothing, if memory is short. */
+bool zn_raft_log_resize(struct zn_raft_log *l, uint32_t allocated);
+
+/* Takes a reference to the command. The entry must have a cell. */
 void zn_raft_log_append(struct zn_raft_log *l, struct zn_raft_entry entry);
 /* Deletes the entries from `index` on. The configuration falls back to the one before (4.1). */
 void zn_raft_log_truncate(struct zn_raft_log *l, uint64_t index);

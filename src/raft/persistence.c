@@ -140,6 +140,8 @@ static int replay_entries(struct zn_raft *r, const struct zn_raft_record *record
         /* The record's writer had all uncommitted entries in memory. */
         if (zn_raft_log_available(l) == 0)
             return ZMQNET_EPROTO;
+        if (!zn_raft_make_cell(r))
+            return ZMQNET_ENOMEM;
         zn_raft_log_append(l, entries[index - first]);
         l->persisted = index;
         l->unstable = index + 1;

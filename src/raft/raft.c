@@ -4,6 +4,7 @@
 #include <assert.h>
 #include <stdlib.h>
 
+#include "base/array.h"
 #include "raft/internal.h"
 
 /* ---- startup and shutdown ---- */
@@ -32,7 +33,7 @@ int zn_raft_open(struct zn_raft **out, const struct zn_raft_options *o)
     if (!r)
         return ZMQNET_ENOMEM;
     r->limits = with_defaults(o->limits);
-    r->batch = calloc(r->limits.log_entries, sizeof *r->batch);
+    r->batch = calloc(ZN_ARRAY_FIRST_N, sizeof *r->batch);
     if (!r->batch || zn_raft_log_init(&r->log, r->limits.log_entries) != 0) {
         zn_raft_close(&r);
         return ZMQNET_ENOMEM;

@@ -4,8 +4,9 @@
  * this directory refer to Ongaro's dissertation, "Consensus: Bridging Theory and Practice" (2014).
  * Rules that are not from there are marked "ours".
  *
- * This layer has no socket, disk, clock or thread, and a struct zn_raft allocates only at startup.
- * After one event or several, the driver carries out the actions:
+ * This layer has no socket, disk, clock or thread. It allocates only when the log in memory grows,
+ * and takes a lack of memory for a full log. After one event or several, the driver carries out
+ * the actions:
  *
  *     while (zn_raft_next(r, now_us, &action))
  *         see enum zn_raft_action_type
@@ -115,7 +116,7 @@ int zn_raft_open(struct zn_raft **r, const struct zn_raft_options *options);
 
 /* After zn_raft_open(), for each record of the WAL in order. Records that the snapshot covers may
  * be missing. Of a long WAL only the tail stays in memory: see zn_raft_replay_index(). Returns 0,
- * or ZMQNET_EPROTO: no correct replica has so many uncommitted entries. */
+ * ZMQNET_ENOMEM, or ZMQNET_EPROTO: no correct replica has so many uncommitted entries. */
 int zn_raft_replay(struct zn_raft *r, const struct zn_raft_record *record);
 
 /* After replay: makes this configuration the first entry of an empty log (4.4). All founders must
@@ -237,8 +238,8 @@ void zn_raft_sent_from_wal(struct zn_raft *r, uint64_t now_us, uint64_t member_i
 /* A snapshot of applied entries is durable. The driver takes one whenever it sees fit. */
 void zn_raft_snapshot_taken(struct zn_raft *r, const struct zn_raft_snapshot *taken);
 
-/* Evicts the entries that are applied and durable from memory, except for the latest `kept_bytes`.
- * Returns the bytes evicted. */
+/* Evicts the entries that are applied and durable from memory, except for the latest `kept_bytes`,
+ * and frees the room that they leave in the log. Returns the bytes evicted. */
 uint64_t zn_raft_shrink(struct zn_raft *r, uint64_t kept_bytes);
 
 /* The driver has not sent the first chunk of a snapshot to this member, and takes one that it can

@@ -13,6 +13,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "base/index.h"
 #include "base/le64.h"
 #include "base/list.h"
@@ -243,6 +244,26 @@ static void clear(struct zn_sessions *table)
     zn_list_init(&table->lru);
 }
 
+/* Both make memory for one more, unless the table is full, and so evicts one. */
+static bool reserve_result(struct zn_sessions *table)
+{
+    uint32_t n = table->results_n;
+    if (n < table->by_id.slots_max || n == table->capacity[RESULTS])
+        return true;
+    uint32_t new_n = zn_array_capacity(n, n + 1, table->capacity[RESULTS]);
+    return ZN_ARRAY_RESIZE(table->results, n, new_n) && zn_index_resize(&table->by_id, new_n);
+}
+
+static bool reserve_session(struct zn_sessions *table)
+{
+    uint32_t n = table->sessions_n;
+    if (n < table->by_origin.slots_max || n == table->capacity[RESULTS])
+        return true;
+    uint32_t new_n = zn_array_capacity(n, n + 1, table->capacity[RESULTS]);
+    return ZN_ARRAY_RESIZE(table->sessions, n, new_n) && ZN_ARRAY_RESIZE(table->shares, n, new_n) &&
+           zn_index_resize(&table->by_origin, new_n);
+}
+
 int zn_sessions_open(struct zn_sessions **out, uint32_t results_max, uint64_t reply_bytes_max,
                      uint64_t seed)
 {
@@ -253,13 +274,14 @@ int zn_sessions_open(struct zn_sessions **out, uint32_t results_max, uint64_t re
         return ZMQNET_ENOMEM;
     table->capacity[RESULTS] = results_max;
     table->capacity[REPLY_BYTES] = (uint32_t)reply_bytes_max;
-    table->results = calloc(results_max, sizeof *table->results);
-    table->sessions = calloc(results_max, sizeof *table->sessions);
-    table->shares = calloc(results_max, sizeof *table->shares);
+    uint32_t n = zn_array_capacity(0, 1, results_max);
+    table->results = calloc(n, sizeof *table->results);
+    table->sessions = calloc(n, sizeof *table->sessions);
+    table->shares = calloc(n, sizeof *table->shares);
     zn_list_init(&table->lru);
     if (!table->results || !table->sessions || !table->shares ||
-        zn_index_init(&table->by_id, results_max, seed) != 0 ||
-        zn_index_init(&table->by_origin, results_max, seed + 1) != 0) {
+        zn_index_init(&table->by_id, n, seed) != 0 ||
+        zn_index_init(&table->by_origin, n, seed + 1) != 0) {
         zn_sessions_close(&table);
         return ZMQNET_ENOMEM;
     }
@@ -420,6 +442,8 @@ static uint32_t room(const struct zn_sessions *table, enum resource resource)
 int zn_sessions_add(struct zn_sessions *table, struct zmqnet_id id,
                     const struct zn_session_result *result)
 {
+    if (!reserve_result(table) || !reserve_session(table))
+        return ZMQNET_ENOMEM;
     if (room(table, RESULTS) == 0)
         make_room(table, RESULTS, 1);
     if (room(table, REPLY_BYTES) < result->bytes)
@@ -572,6 +596,8 @@ static int load_session(struct zn_sessions *table, zn_sessions_read_fn *read, vo
         return rc;
     if (words[SESSION_ORIGIN] == 0 || find_session(table, words[SESSION_ORIGIN]))
         return ZMQNET_EINVAL;
+    if (!reserve_session(table))
+        return ZMQNET_ENOMEM;
     struct session *session = &table->sessions[begin_session(table, words[SESSION_ORIGIN])];
     session->evicted_seq = words[SESSION_EVICTED_SEQ];
     session->horizon = words[SESSION_HORIZON];

@@ -4,7 +4,9 @@
 #include <assert.h>
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 
+#include "base/array.h"
 #include "os/clock.h"
 #include "os/entropy.h"
 #include "rsm/group.h"
@@ -389,11 +391,17 @@ void zn_applier_poll(struct zmqnet_raft *group)
 
 /* ---- in the loop: what is due ---- */
 
-void zn_applier_enqueue(struct zn_applier *applier, uint64_t first_index,
+bool zn_applier_enqueue(struct zn_applier *applier, uint64_t first_index,
                         const struct zn_raft_entry *entries, uint32_t entries_n)
 {
     assert(applier->queued_n == 0);
     assert(0 < entries_n && entries_n <= ZN_RAFT_MESSAGE_ENTRIES_MAX);
+    if (entries_n > applier->queued_max) {
+        uint32_t max = zn_array_capacity(0, entries_n, ZN_RAFT_MESSAGE_ENTRIES_MAX);
+        if (!ZN_ARRAY_RESIZE(applier->queue, applier->queued_max, max))
+            return false;
+        applier->queued_max = max;
+    }
     applier->first_index = first_index;
     applier->queued_n = entries_n;
     zn_raft_entries_ref(entries, entries_n);
@@ -404,6 +412,16 @@ void zn_applier_enqueue(struct zn_applier *applier, uint64_t first_index,
             .time_us = entries[i].time_us,
         };
     }
+    return true;
+}
+
+void zn_applier_shrink(struct zn_applier *applier)
+{
+    if (applier->queued_n > 0)
+        return;
+    free(applier->queue);
+    applier->queue = NULL;
+    applier->queued_max = 0;
 }
 
 static void clear_queue(struct zn_applier *applier)

@@ -88,18 +88,20 @@ struct zn_applier {
     /* Of a state on disk, at a clean stop. After a failure it is NONE again. */
     enum { ZN_LAST_SYNC_NONE, ZN_LAST_SYNC_DUE, ZN_LAST_SYNC_DONE } last_sync;
     /* From Raft, which gives no more until these are applied. */
-    struct zn_committed_entry queue[ZN_RAFT_MESSAGE_ENTRIES_MAX];
+    struct zn_committed_entry *queue;
     uint64_t first_index;
-    uint32_t queued_n;
+    uint32_t queued_n, queued_max;
     /* The entry, or the last one of the snapshot, that the program cannot apply; 0: there is none.
      * Nothing is applied or loaded any more. */
     uint64_t stopped_index;
     uint64_t next_deadline_us; /* of the running run's entries */
 };
 
-/* For ZN_RAFT_ACT_APPLY. */
-void zn_applier_enqueue(struct zn_applier *applier, uint64_t first_index,
+/* For ZN_RAFT_ACT_APPLY. Returns false if memory is short. */
+bool zn_applier_enqueue(struct zn_applier *applier, uint64_t first_index,
                         const struct zn_raft_entry *entries, uint32_t entries_n);
+/* Frees what only load needs. */
+void zn_applier_shrink(struct zn_applier *applier);
 /* For ZN_STORE_SNAPSHOT_OPENED. */
 void zn_applier_snapshot_opened(struct zmqnet_raft *group,
                                 const struct zn_store_completion *opened);

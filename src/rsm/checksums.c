@@ -142,7 +142,7 @@ int zn_checksums_accept(struct zmqnet_raft *group, uint64_t token, uint64_t firs
     }
     zn_divergence_clear(&group->divergence, zn_rand_incarnation(), ZN_ALARM_END_ACCEPTED);
     atomic_store(&group->shared.wants_snapshot, true); /* no record guards these entries now */
-    group->next_turn_us = 0;
+    zn_schedule_turn(group);
     return ZMQNET_LATER;
 }
 

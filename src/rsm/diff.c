@@ -108,7 +108,7 @@ bool zn_diff_answer(struct zmqnet_raft *group, uint64_t token, uint64_t index,
                     struct zn_charge charge)
 {
     assert(token != 0);
-    if (!zn_quota_allows(&group->client_quotas, charge.bucket, ZN_RAFT_CLIENT_BYTES_MAX))
+    if (!zn_requests_has_quota(group, charge.bucket))
         return false;
     return look_up(group, token, index, charge);
 }

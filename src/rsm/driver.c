@@ -72,7 +72,7 @@ void zn_driver_receive(struct zmqnet_raft *group, int peer, uint64_t incarnation
                        const struct zn_cluster_header *header, struct zn_reader body)
 {
     assert(zn_group_is_in_loop(group));
-    group->next_turn_us = 0;
+    zn_schedule_turn(group);
     int from = zn_roster_find_node_index(&group->roster, peer);
     if (from == ZN_NO_SLOT || from == group->roster.self || zn_group_is_stopped(group))
         return;
@@ -128,7 +128,7 @@ void zn_driver_receive(struct zmqnet_raft *group, int peer, uint64_t incarnation
 void zn_driver_peer_changed(struct zmqnet_raft *group, const struct zmqnet_event *event)
 {
     assert(zn_group_is_in_loop(group));
-    group->next_turn_us = 0;
+    zn_schedule_turn(group);
     int slot = zn_roster_find_name(&group->roster, event->peer);
     if (slot == ZN_NO_SLOT || slot == group->roster.self || zn_group_is_stopped(group))
         return;
@@ -165,7 +165,8 @@ static void execute(struct zmqnet_raft *group, const struct zn_raft_action *acti
     case ZN_RAFT_ACT_SEND: send_raft(group, &action->message); break;
     case ZN_RAFT_ACT_SEND_FROM_WAL: zn_catchup_send(group, &action->message); break;
     case ZN_RAFT_ACT_APPLY:
-        zn_applier_enqueue(&group->applier, action->index, action->entries, action->entries_n);
+        if (!zn_applier_enqueue(&group->applier, action->index, action->entries, action->entries_n))
+            zn_events_out_of_memory(group);
         break;
     case ZN_RAFT_ACT_READ:
         zn_reads_confirm(&group->reads, action->read_id, action->index);
@@ -324,13 +325,9 @@ static uint64_t next_turn_us(const struct zmqnet_raft *group)
 
 /* ---- the turn ---- */
 
-bool zn_driver_is_due(const struct zmqnet_raft *group)
+/* For calls that other threads have given up, and for a child's exit. */
+static bool is_polled(const struct zmqnet_raft *group)
 {
-    if (group->next_turn_us <= group->now_us || atomic_load(&group->shared.jobs_ended))
-        return true;
-    if (zn_store_is_due(group->store))
-        return true;
-    /* These two are polled: for calls that other threads have given up, and for a child's exit. */
     return group->shutdown.waiters || group->snapshot_take.state == ZN_TAKE_WRITING;
 }
 
@@ -344,7 +341,6 @@ static bool has_run_enough(const struct zmqnet_raft *group)
 
 void zn_driver_turn(struct zmqnet_raft *group)
 {
-    atomic_store(&group->shared.jobs_ended, false);
     zn_driver_complete(group);
     zn_applier_poll(group);
     zn_snapshot_take_poll(group);
@@ -366,7 +362,9 @@ void zn_driver_turn(struct zmqnet_raft *group)
         has_called_back = zn_applier_turn(group);
     } while (has_called_back);
 
-    group->next_turn_us = has_called_back ? group->now_us : next_turn_us(group);
+    zn_store_ask_to_append(group->store);
+    zn_schedule_end_turn(group, has_called_back ? group->now_us : next_turn_us(group),
+                         is_polled(group));
     zn_invariants_assert(group);
     zn_shutdown_turn(group); /* last: another thread may go on to close the group */
 }

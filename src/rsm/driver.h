@@ -21,7 +21,6 @@ void zn_driver_peer_changed(struct zmqnet_raft *group, const struct zmqnet_event
 /* Takes the store's completions. A turn does; so do opening and closing, which have none. */
 void zn_driver_complete(struct zmqnet_raft *group);
 
-bool zn_driver_is_due(const struct zmqnet_raft *group);
 void zn_driver_turn(struct zmqnet_raft *group);
 
 /* The loop ends, and there is no further turn. */

@@ -34,18 +34,12 @@ static bool copy_options(struct zmqnet_raft *group, const struct zmqnet_raft_opt
     if (own->announced_version == 0)
         own->announced_version = own->version;
     group->roster.log_name = own->name;
-    if (*name)
-        group->name_hash = zn_name_hash(name, 0);
+    group->name_hash = zn_groups_name_hash(name);
     return true;
 }
 
 /* In a worker's thread. */
-static void on_job_ended(void *arg)
-{
-    struct zmqnet_raft *group = arg;
-    if (!atomic_exchange(&group->shared.jobs_ended, true))
-        zn_node_wake(group->node);
-}
+static void on_job_ended(void *group) { zn_schedule_signal(group); }
 
 static bool open_store(struct zmqnet_raft *group)
 {
@@ -105,6 +99,8 @@ static int open_modules(struct zmqnet_raft *group, struct zmqnet_diag *diag)
 {
     const struct zn_groups *groups = zn_groups_of(group->node);
     zn_membership_file_changed(group);
+    if (zn_group_is_stopped(group))
+        return refuse(group, diag, ZMQNET_ENOMEM, zmqnet_error_text(ZMQNET_ENOMEM));
     int rc = zn_recover_open(group, groups ? &groups->stores : NULL, diag);
     zn_driver_complete(group);
     if (rc == 0)

@@ -38,6 +38,7 @@
  *   records.c            what has happened, as records of the node
  *   events.c             what the operator has to hear of
  *   outbox.c             messages to other replicas; backpressure
+ *   schedule.c           which groups get a turn
  *
  * Threads. Everything belongs to the loop and needs no lock, with three exceptions: struct
  * zn_shared is for any thread; the threads that run the program's callbacks own what applier.h and
@@ -76,6 +77,7 @@
 #include "rsm/recover.h"
 #include "rsm/repair.h"
 #include "rsm/replayer.h"
+#include "rsm/schedule.h"
 #include "rsm/shutdown.h"
 #include "rsm/snapshot_take.h"
 #include "rsm/snapshot_transfer.h"
@@ -101,7 +103,6 @@ struct zn_shared {
     atomic_bool is_closed;    /* takes no more calls */
     atomic_uint calls_n;      /* open appends and reads */
     atomic_ullong call_bytes; /* of their bodies */
-    atomic_bool jobs_ended;   /* a worker has finished a job since the last turn */
     atomic_ullong applied_index;
     atomic_bool wants_snapshot; /* the program has asked for one */
     atomic_bool cancels_save;   /* the writes of a snapshot in a thread are to fail */
@@ -124,7 +125,7 @@ struct zn_shared {
 struct zmqnet_raft {
     enum zn_group_state state;
     uint64_t now_us;            /* of this turn */
-    uint64_t next_turn_us;      /* 0: something has happened since the last one */
+    struct zn_timer timer;      /* of the next one; its tag is the slot (schedule.h) */
     struct zn_raft *raft;       /* NULL until RUNNING */
     int leader;                 /* its slot when proposals were last sent; or ZN_NO_SLOT */
     uint64_t next_malformed_us; /* when another malformed message may be reported */
@@ -176,8 +177,7 @@ struct zmqnet_raft {
     struct zn_reads reads;
     struct zn_watches *watches; /* NULL until the first blocking query */
     struct zn_forward_routes routes;
-    struct zn_quotas client_quotas; /* bytes of open appends and queries, by owner */
-    struct zn_quotas backup_quotas; /* chunks that are being read, by owner */
+    uint64_t client_bytes; /* its part of groups->client_quotas */
     struct zn_diff diff;
     struct zn_events events;
     struct zn_records records;

@@ -17,18 +17,17 @@ static void on_message(void *arg, int peer, uint64_t incarnation, const uint8_t 
     struct zn_cluster_header header;
     if (!zn_cluster_header_decode(&in, &header))
         return;
-    for (int i = 0; i < groups->n; i++)
-        if (groups->all[i]->name_hash == header.name_hash && !groups->all[i]->is_detached)
-            zn_driver_receive(groups->all[i], peer, incarnation, &header, in);
+    struct zmqnet_raft *group = zn_schedule_find(&groups->schedule, header.name_hash);
+    if (group)
+        zn_driver_receive(group, peer, incarnation, &header, in);
 }
 
 static void on_event(void *arg, const struct zmqnet_event *event)
 {
     struct zn_groups *groups = arg;
     groups->forwarder.next_us = 0;
-    for (int i = 0; i < groups->n; i++)
-        if (!groups->all[i]->is_detached)
-            zn_driver_peer_changed(groups->all[i], event);
+    ZN_GROUPS_EACH (group, &groups->schedule)
+        zn_driver_peer_changed(group, event);
 }
 
 static int on_check_file(void *arg, const zmqnet_peers *file, struct zmqnet_diag *diag)
@@ -36,15 +35,15 @@ static int on_check_file(void *arg, const zmqnet_peers *file, struct zmqnet_diag
     const struct zn_groups *groups = arg;
     int rc = 0;
     for (int i = 0; i < groups->n && rc == 0; i++)
-        if (!groups->all[i]->is_detached)
-            rc = zn_membership_check_file(groups->all[i], file, diag);
+        if (!groups->logs[i]->is_detached)
+            rc = zn_membership_check_file(groups->logs[i], file, diag);
     return rc;
 }
 
 /* Probably a typo; but the next version of the program may open it. */
 static void warn_of_unknown_logs(const struct zn_groups *groups)
 {
-    zmqnet_node *node = groups->all[0]->node;
+    zmqnet_node *node = groups->logs[0]->node;
     zmqnet_peers *file = zmqnet_node_peers(node);
     for (size_t i = 0; i < file->logs_n; i++)
         if (!zn_groups_find(groups, file->logs[i].name))
@@ -56,9 +55,8 @@ static void warn_of_unknown_logs(const struct zn_groups *groups)
 static void drop_revoked(struct zn_groups *groups)
 {
     zn_forwarder_drop_revoked(&groups->forwarder);
-    for (int i = 0; i < groups->n; i++) {
-        struct zmqnet_raft *group = groups->all[i];
-        if (group->is_detached || zn_group_is_stopped(group))
+    ZN_GROUPS_EACH (group, &groups->schedule) {
+        if (zn_group_is_stopped(group))
             continue;
         zn_proposals_drop_revoked(group);
         zn_reads_drop_revoked(group);
@@ -72,9 +70,8 @@ static void on_file(void *arg)
     struct zn_groups *groups = arg;
     if (groups->n > 0)
         warn_of_unknown_logs(groups);
-    for (int i = 0; i < groups->n; i++)
-        if (!groups->all[i]->is_detached)
-            zn_membership_file_changed(groups->all[i]);
+    ZN_GROUPS_EACH (group, &groups->schedule)
+        zn_membership_file_changed(group);
     drop_revoked(groups);
 }
 
@@ -82,16 +79,18 @@ static uint64_t on_turn(void *arg, uint64_t now_us)
 {
     struct zn_groups *groups = arg;
     uint64_t next_us = zn_stores_turn(&groups->stores, now_us);
+    for (struct zmqnet_raft *group; (group = zn_stores_take_due(&groups->stores));)
+        zn_schedule_turn(group);
     zn_forwarder_turn(&groups->forwarder, now_us);
-    for (int i = 0; i < groups->n; i++) {
-        struct zmqnet_raft *group = groups->all[i];
-        if (group->is_detached)
+    const struct zn_bitmap due = zn_schedule_take_due(&groups->schedule, now_us);
+    ZN_BITMAP_EACH (slot, &due) {
+        struct zmqnet_raft *group = groups->schedule.at[slot];
+        if (!group || group->is_detached)
             continue;
-        group->now_us = now_us; /* also for the messages before the next turn */
-        if (zn_driver_is_due(group))
-            zn_driver_turn(group);
-        next_us = zn_earlier(next_us, group->next_turn_us);
+        group->now_us = now_us;
+        zn_driver_turn(group);
     }
+    next_us = zn_earlier(next_us, zn_schedule_next_us(&groups->schedule));
     return zn_earlier(next_us, groups->forwarder.next_us);
 }
 
@@ -103,9 +102,12 @@ static void on_flushed(void *arg)
 {
     struct zn_groups *groups = arg;
     zn_stores_write(&groups->stores, gather);
-    for (int i = 0; i < groups->n; i++)
-        if (!groups->all[i]->is_detached)
-            zn_outbox_poll_backlogs(groups->all[i]);
+    struct zn_schedule *schedule = &groups->schedule;
+    ZN_BITMAP_EACH (slot, &schedule->backlogged) {
+        struct zmqnet_raft *group = schedule->at[slot];
+        zn_bitmap_put(&schedule->backlogged, slot,
+                      !group->is_detached && zn_outbox_poll_backlogs(group));
+    }
 }
 
 static uint64_t on_shrink(void *arg)
@@ -114,13 +116,15 @@ static uint64_t on_shrink(void *arg)
     bool keeps_nothing = ZN_BUGGIFY(EARLY_EVICTION);
     uint64_t freed_bytes =
         zn_stores_shrink(&groups->stores, keeps_nothing ? 0 : ZN_IDLE_WAL_BUFFER_BYTES);
-    for (int i = 0; i < groups->n; i++) {
-        struct zmqnet_raft *group = groups->all[i];
-        if (group->is_detached || !zn_group_is_running(group))
+    ZN_GROUPS_EACH (group, &groups->schedule) {
+        if (!zn_group_is_running(group))
             continue;
-        size_t log_bytes = keeps_nothing ? 0 : ZN_IDLE_LOG_BYTES / (size_t)groups->n;
+        size_t log_bytes = keeps_nothing ? 0 : ZN_IDLE_LOG_BYTES / groups->sharers_n;
         freed_bytes += zn_raft_shrink(group->raft, log_bytes);
         zn_catchup_shrink(group);
+        zn_proposals_shrink(&group->proposals);
+        zn_admission_shrink(&group->intake.queue);
+        zn_applier_shrink(&group->applier);
     }
     return freed_bytes;
 }
@@ -131,11 +135,11 @@ static size_t on_status(void *arg, struct zmqnet_raft_status *logs,
     const struct zn_groups *groups = arg;
     size_t logs_n = 0;
     for (int i = 0; i < groups->n; i++) {
-        if (groups->all[i]->is_detached)
+        if (groups->logs[i]->is_detached)
             continue;
         struct zmqnet_raft_status *log = &logs[logs_n++];
-        zn_status_get(groups->all[i], log);
-        zn_membership_status(groups->all[i], log, peers, peers_n);
+        zn_status_get(groups->logs[i], log);
+        zn_membership_status(groups->logs[i], log, peers, peers_n);
     }
     return logs_n;
 }
@@ -144,8 +148,8 @@ static bool on_stop(void *arg)
 {
     struct zn_groups *groups = arg;
     bool is_done = true;
-    for (int i = 0; i < groups->n; i++)
-        if (!groups->all[i]->is_detached && !zn_shutdown_begin(groups->all[i]))
+    ZN_GROUPS_EACH (group, &groups->schedule)
+        if (!zn_shutdown_begin(group))
             is_done = false;
     return is_done;
 }
@@ -154,9 +158,8 @@ static void on_end(void *arg)
 {
     struct zn_groups *groups = arg;
     zn_forwarder_end(&groups->forwarder);
-    for (int i = 0; i < groups->n; i++)
-        if (!groups->all[i]->is_detached)
-            zn_driver_end(groups->all[i]);
+    ZN_GROUPS_EACH (group, &groups->schedule)
+        zn_driver_end(group);
 }
 
 /* ---- the end ---- */
@@ -164,9 +167,8 @@ static void on_end(void *arg)
 static void on_drain(void *arg)
 {
     struct zn_groups *groups = arg;
-    for (int i = 0; i < groups->n; i++)
-        if (!groups->all[i]->is_detached)
-            zn_applier_drain(groups->all[i]);
+    ZN_GROUPS_EACH (group, &groups->schedule)
+        zn_applier_drain(group);
     zn_stores_drain(&groups->stores);
 }
 
@@ -194,6 +196,7 @@ void zn_groups_release(struct zmqnet_raft *group)
 void zn_groups_free_group(struct zmqnet_raft *group)
 {
     assert(group->has_no_threads);
+    free(group->applier.queue);
     zn_diff_close(&group->diff);
     zn_watches_close(group);
     zn_divergence_close(&group->divergence);
@@ -206,7 +209,7 @@ void zn_groups_free_group(struct zmqnet_raft *group)
     zn_store_close(&group->store);
     zn_status_close(group);
     zn_records_close(&group->records);
-    zn_roster_close(&group->roster);
+    zn_membership_close(group);
     pthread_mutex_destroy(&group->shared.lock);
     pthread_mutex_destroy(&group->release_lock);
     free(group->option_strings);
@@ -217,17 +220,23 @@ static void on_close(void *arg)
 {
     struct zn_groups *groups = arg;
     for (int i = 0; i < groups->n; i++)
-        zn_groups_release(groups->all[i]);
+        zn_groups_release(groups->logs[i]);
+}
+
+static void free_module(struct zn_groups *groups)
+{
+    zn_schedule_close(&groups->schedule);
+    zn_fair_queue_close(&groups->forwarder.calls);
+    free(groups);
 }
 
 static void on_free(void *arg)
 {
     struct zn_groups *groups = arg;
     for (int i = 0; i < groups->n; i++)
-        if (atomic_fetch_sub(&groups->all[i]->owners_n, 1) == 1)
-            zn_groups_free_group(groups->all[i]);
-    zn_fair_queue_close(&groups->forwarder.calls);
-    free(groups);
+        if (atomic_fetch_sub(&groups->logs[i]->owners_n, 1) == 1)
+            zn_groups_free_group(groups->logs[i]);
+    free_module(groups);
 }
 
 /* ---- the beginning ---- */
@@ -236,7 +245,7 @@ static void on_close_on_fork(void *arg)
 {
     const struct zn_groups *groups = arg;
     for (int i = 0; i < groups->n; i++)
-        zn_store_set_clofork(groups->all[i]->store, true);
+        zn_store_set_clofork(groups->logs[i]->store, true);
 }
 
 struct zn_groups *zn_groups_of(zmqnet_node *node)
@@ -245,12 +254,12 @@ struct zn_groups *zn_groups_of(zmqnet_node *node)
     return module ? module->arg : NULL;
 }
 
+uint64_t zn_groups_name_hash(const char *name) { return *name ? zn_name_hash(name, 0) : 0; }
+
 struct zmqnet_raft *zn_groups_find(const struct zn_groups *groups, const char *name)
 {
-    for (int i = 0; i < groups->n; i++)
-        if (!groups->all[i]->is_detached && strcmp(groups->all[i]->options.name, name) == 0)
-            return groups->all[i];
-    return NULL;
+    struct zmqnet_raft *group = zn_schedule_find(&groups->schedule, zn_groups_name_hash(name));
+    return group && strcmp(group->options.name, name) == 0 ? group : NULL;
 }
 
 static bool node_has_thread(void *node) { return zn_node_has_thread(node); }
@@ -266,10 +275,11 @@ static int open_module(zmqnet_node *node, zmqnet_handler on_request,
     const struct zmqnet_service service = {.handler = on_request, .arg = groups};
     int rc = zn_fair_queue_open(&groups->forwarder.calls, zn_rand_incarnation());
     if (rc == 0)
+        rc = zn_schedule_open(&groups->schedule);
+    if (rc == 0)
         rc = zmqnet_open_channel(node, ZMQNET_CHANNEL_LOG, &service);
     if (rc != 0) {
-        zn_fair_queue_close(&groups->forwarder.calls);
-        free(groups);
+        free_module(groups);
         return rc;
     }
     zn_stores_init(&groups->stores,
@@ -312,7 +322,9 @@ int zn_groups_add(struct zmqnet_raft *group, zmqnet_handler on_request,
     if (groups->n == ZN_RAFT_LOGS_MAX)
         return ZMQNET_EFULL;
     group->groups = groups;
-    groups->all[groups->n++] = group;
+    groups->logs[groups->n++] = group;
+    groups->sharers_n++;
+    zn_schedule_add(group);
     zn_store_attach(group->store, &groups->stores);
     zn_store_set_clofork(group->store, false); /* the program may yet become a daemon */
     return 0;

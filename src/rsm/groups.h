@@ -10,21 +10,31 @@
 
 #include "node/module.h"
 #include "rsm/forward.h"
+#include "rsm/schedule.h"
 #include "store/store.h"
 
 struct zmqnet_raft;
 
 struct zn_groups {
     struct zn_module module;
-    struct zmqnet_raft *all[ZN_RAFT_LOGS_MAX];
+    struct zmqnet_raft *logs[ZN_RAFT_LOGS_MAX]; /* that the program has opened */
     int n;
+    struct zn_schedule schedule;
     struct zn_stores stores;
     struct zn_forwarder forwarder;
     uint64_t stop_left_us; /* of the time for snapshots at a clean stop, for all groups */
+
+    /* These limits hold for the node (requests.h). */
+    unsigned sharers_n;             /* the groups that it may have; constant while it runs */
+    atomic_ullong call_bytes;       /* the bodies of open appends */
+    struct zn_quotas client_quotas; /* bytes of open appends and queries, by owner */
+    struct zn_quotas backup_quotas; /* chunks that are being read, by owner */
 };
 
 /* NULL: the node has never had a log. */
 struct zn_groups *zn_groups_of(zmqnet_node *node);
+/* As in messages; 0 for the log without a name. */
+uint64_t zn_groups_name_hash(const char *name);
 /* The open group with this name; NULL: there is none. In the loop, or before it runs. */
 struct zmqnet_raft *zn_groups_find(const struct zn_groups *groups, const char *name);
 

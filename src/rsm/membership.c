@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/array.h"
 #include "base/errors.h"
 #include "cluster/upgrade.h"
 #include "rsm/group.h"
@@ -23,16 +24,40 @@ void zn_membership_pin(struct zmqnet_raft *group)
         return;
     all->at[0] = zn_node_own_contact(group->node);
     all->n = 1;
-    for (int i = 0; i < group->groups->n; i++) {
-        const struct zn_roster *roster = &group->groups->all[i]->roster;
-        if (!group->groups->all[i]->is_detached && zn_roster_needs_guests(roster))
-            zn_contact_merge(all, roster->configuration);
-    }
+    ZN_GROUPS_EACH (other, &group->groups->schedule)
+        if (zn_roster_needs_guests(&other->roster))
+            zn_contact_merge(all, other->roster.configuration);
     group->membership.must_pin = zn_node_pin_peers(group->node, all->at, all->n) != 0;
     free(all);
 }
 
 /* ---- the roster ---- */
+
+/* The large tables by slot have only as many as the roster needs. */
+static bool reserve_slots(struct zmqnet_raft *group, int needed)
+{
+    struct zn_roster *roster = &group->roster;
+    if (needed <= roster->slots_max)
+        return true;
+    size_t n = (size_t)roster->slots_max;
+    if (!ZN_ARRAY_RESIZE(roster->replicas, n, (size_t)needed) ||
+        !ZN_ARRAY_RESIZE(group->bootstrap.replicas, n, (size_t)needed) ||
+        !ZN_ARRAY_RESIZE(group->divergence.peers, n, (size_t)needed)) {
+        zn_events_out_of_memory(group);
+        return false;
+    }
+    roster->slots_max = needed;
+    group->divergence.peers_n = needed;
+    return true;
+}
+
+void zn_membership_close(struct zmqnet_raft *group)
+{
+    zn_roster_close(&group->roster);
+    free(group->roster.replicas);
+    free(group->bootstrap.replicas);
+    free(group->divergence.peers);
+}
 
 /* The slot has a new name: no module may take it for the former one. */
 static void reset_slot(struct zmqnet_raft *group, int slot)
@@ -107,8 +132,12 @@ int zn_membership_check_file(const struct zmqnet_raft *group, const zmqnet_peers
 
 void zn_membership_file_changed(struct zmqnet_raft *group)
 {
-    group->next_turn_us = 0;
+    zn_schedule_turn(group);
     zmqnet_peers *file = zmqnet_node_peers(group->node);
+    if (!reserve_slots(group, zn_roster_slots_needed(&group->roster, file, NULL))) {
+        zmqnet_peers_free(&file);
+        return;
+    }
     bool is_reload = group->roster.file && group->roster.file != file;
     bool is_new[ZN_REPLICAS_MAX];
     zn_roster_set_file(&group->roster, file, is_new);
@@ -134,6 +163,8 @@ void zn_membership_follow_raft(struct zmqnet_raft *group)
         group->membership.must_pin = true;
     }
     if (status.configuration == roster->configuration)
+        return;
+    if (!reserve_slots(group, zn_roster_slots_needed(roster, NULL, status.configuration)))
         return;
     /* Only the count of references changes. */
     struct zn_raft_command *configuration = (void *)(uintptr_t)status.configuration;

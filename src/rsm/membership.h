@@ -23,6 +23,8 @@ struct zn_membership {
     } peers[ZN_REPLICAS_MAX];
 };
 
+void zn_membership_close(struct zmqnet_raft *group);
+
 /* Returns 0, or ZMQNET_ECONFIG if the log cannot follow this peers file. */
 int zn_membership_check_file(const struct zmqnet_raft *group, const zmqnet_peers *file,
                              struct zmqnet_diag *diag);

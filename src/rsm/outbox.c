@@ -5,6 +5,7 @@
 
 #include "raft/codec.h"
 #include "rsm/group.h"
+#include "rsm/groups.h"
 
 /* ---- backpressure ---- */
 
@@ -12,8 +13,10 @@ static void set_link(struct zmqnet_raft *group, int to, enum zn_outbox_link_stat
                      uint64_t connection)
 {
     group->outbox.links[to] = (struct zn_outbox_link){.state = state, .connection = connection};
-    if (state == ZN_OUTBOX_BACKLOG)
+    if (state == ZN_OUTBOX_BACKLOG) {
         group->outbox.had_backlog[to] = true;
+        zn_bitmap_put(&group->groups->schedule.backlogged, (int)group->timer.tag, true);
+    }
     zn_raft_set_backpressure(group->raft, group->now_us, group->roster.replicas[to].member_id,
                              state != ZN_OUTBOX_IDLE);
 }
@@ -25,18 +28,22 @@ void zn_outbox_pause_for_disk(struct zmqnet_raft *group, int to)
 
 void zn_outbox_resume(struct zmqnet_raft *group, int to) { set_link(group, to, ZN_OUTBOX_IDLE, 0); }
 
-void zn_outbox_poll_backlogs(struct zmqnet_raft *group)
+bool zn_outbox_poll_backlogs(struct zmqnet_raft *group)
 {
-    if (!zn_group_is_running(group))
-        return;
-    for (int slot = 0; slot < group->roster.n; slot++) {
+    bool has_backlog = false;
+    for (int slot = 0; slot < group->roster.n && zn_group_is_running(group); slot++) {
         const struct zn_outbox_link *link = &group->outbox.links[slot];
-        if (link->state != ZN_OUTBOX_BACKLOG || zn_node_has_backlog(group->node, link->connection))
+        if (link->state != ZN_OUTBOX_BACKLOG)
             continue;
+        if (zn_node_has_backlog(group->node, link->connection)) {
+            has_backlog = true;
+            continue;
+        }
+        zn_schedule_turn(group);
         zn_outbox_resume(group, slot);
-        group->next_turn_us = 0;
-        zn_node_wake(group->node);
+        zn_schedule_signal(group);
     }
+    return has_backlog;
 }
 
 /* ---- sending ---- */

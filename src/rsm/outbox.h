@@ -33,8 +33,9 @@ void zn_outbox_send_raft(struct zmqnet_raft *group, const struct zn_raft_message
 /* Around a read from the disk for this peer. */
 void zn_outbox_pause_for_disk(struct zmqnet_raft *group, int to);
 void zn_outbox_resume(struct zmqnet_raft *group, int to);
-/* After the loop has flushed. Asks for another turn if a backlog has drained. */
-void zn_outbox_poll_backlogs(struct zmqnet_raft *group);
+/* After the loop has flushed. Asks for another turn if a backlog has drained. Returns whether
+ * any is left. */
+bool zn_outbox_poll_backlogs(struct zmqnet_raft *group);
 
 static inline bool zn_outbox_has_backlog(const struct zn_outbox *outbox, int slot)
 {

@@ -4,6 +4,7 @@
 #include <assert.h>
 #include <stdlib.h>
 
+#include "base/array.h"
 #include "os/clock.h"
 #include "os/entropy.h"
 #include "rsm/forward.h"
@@ -19,10 +20,10 @@ int zn_proposals_open(struct zn_proposals *proposals)
     proposals->origin = zn_rand_incarnation();
     proposals->next_us = UINT64_MAX;
     proposals->silence.limit_us = ZN_PROPOSE_SILENCE_US;
-    proposals->open = calloc(ZN_RAFT_CALLS_MAX, sizeof *proposals->open);
+    proposals->open = calloc(ZN_ARRAY_FIRST_N, sizeof *proposals->open);
     if (!proposals->open)
         return ZMQNET_ENOMEM;
-    return zn_index_init(&proposals->by_id, ZN_RAFT_CALLS_MAX, zn_rand_incarnation());
+    return zn_index_init(&proposals->by_id, ZN_ARRAY_FIRST_N, zn_rand_incarnation());
 }
 
 void zn_proposals_close(struct zn_proposals *proposals)
@@ -31,6 +32,25 @@ void zn_proposals_close(struct zn_proposals *proposals)
     free(proposals->batch.spare);
     zn_index_free(&proposals->by_id);
     free(proposals->open);
+}
+
+void zn_proposals_shrink(struct zn_proposals *proposals)
+{
+    uint32_t n = proposals->by_id.slots_max;
+    if (proposals->open_n == 0 && n > ZN_ARRAY_FIRST_N &&
+        zn_index_resize(&proposals->by_id, ZN_ARRAY_FIRST_N))
+        (void)ZN_ARRAY_RESIZE(proposals->open, n, ZN_ARRAY_FIRST_N);
+}
+
+/* For a call that was admitted, so only memory can be short. */
+static bool reserve_slot(struct zn_proposals *proposals)
+{
+    uint32_t n = proposals->open_n;
+    if (n < proposals->by_id.slots_max)
+        return true;
+    assert(n < ZN_RAFT_CALLS_MAX);
+    uint32_t new_n = zn_array_capacity(n, n + 1, ZN_RAFT_CALLS_MAX);
+    return ZN_ARRAY_RESIZE(proposals->open, n, new_n) && zn_index_resize(&proposals->by_id, new_n);
 }
 
 static uint32_t find(const struct zn_proposals *proposals, struct zmqnet_id id)
@@ -42,7 +62,7 @@ static uint32_t find(const struct zn_proposals *proposals, struct zmqnet_id id)
 
 static void put(struct zn_proposals *proposals, uint32_t slot, struct zn_proposal *proposal)
 {
-    assert(slot < ZN_RAFT_CALLS_MAX);
+    assert(slot < proposals->by_id.slots_max);
     const struct zmqnet_id id = proposal->command->id;
     proposals->open[slot] = proposal;
     zn_index_put(&proposals->by_id, slot, id.origin, id.seq);
@@ -54,7 +74,7 @@ static struct zn_proposal *take(struct zmqnet_raft *group, uint32_t slot)
     struct zn_proposals *proposals = &group->proposals;
     assert(slot < proposals->open_n);
     struct zn_proposal *proposal = proposals->open[slot];
-    zn_quota_release(&group->client_quotas, proposal->charge.bucket, proposal->charge.bytes);
+    zn_requests_discharge(group, proposal->charge);
     zn_index_del(&proposals->by_id, slot);
     proposals->open_n--;
     if (slot != proposals->open_n) {
@@ -179,7 +199,7 @@ static void end_early(struct zn_proposal *proposal, int status)
     proposal->status = status;
     proposal->next = group->proposals.ended;
     group->proposals.ended = proposal;
-    group->next_turn_us = 0;
+    zn_schedule_turn(group);
     if (proposal->kind == ZN_COMPLETION_DIRECT)
         zn_proposals_complete_first(&group->proposals.ended);
 }
@@ -208,7 +228,7 @@ static void on_forwarded(struct zmqnet_raft *group, struct zmqnet_id id, uint64_
         return;
     struct zn_proposal *proposal = proposals->open[slot];
     int status = response->status;
-    group->next_turn_us = 0;
+    zn_schedule_turn(group);
     bool is_answered = zn_log_is_done(status) || response->is_expired;
     if (is_answered) /* an index of 0 says that ours was too old */
         zn_node_set_log_hint(group->node, group->name_hash, response->index, "");
@@ -432,12 +452,12 @@ static bool is_time_to_resend_all(struct zmqnet_raft *group)
 
 /* ---- the start of a proposal ---- */
 
-/* The call was admitted, so the table has a slot for it. */
+/* After reserve_slot(). */
 static void insert(struct zn_proposal *proposal)
 {
     struct zmqnet_raft *group = proposal->group;
     struct zn_proposals *proposals = &group->proposals;
-    zn_quota_charge(&group->client_quotas, proposal->charge.bucket, proposal->charge.bytes);
+    zn_requests_charge(group, proposal->charge);
     put(proposals, proposals->open_n, proposal);
     proposals->open_n++;
     schedule(proposals, timeout_us(proposal));
@@ -450,7 +470,7 @@ static void open_proposal(struct zn_proposal *proposal)
     if (group->proposals.open_n == 0)
         end_silence(group);
     insert(proposal);
-    group->next_turn_us = 0;
+    zn_schedule_turn(group);
     send_proposal(group, proposal); /* to a former leader, perhaps, which refuses it */
     schedule(&group->proposals, proposal->resend_us);
 }
@@ -466,6 +486,10 @@ static void open_own(struct zn_task *task)
     }
     assert(command->id.origin == proposals->origin);
     command->confirmed = zn_confirmations_next(&proposals->confirmations);
+    if (!reserve_slot(proposals)) {
+        end_early(proposal, command->since == 0 ? ZMQNET_EFULL : ZMQNET_EUNKNOWN);
+        return;
+    }
     if (command->since == 0) {
         open_proposal(proposal);
         return;
@@ -560,9 +584,14 @@ int zn_proposal_start_client(struct zn_proposal *proposal)
         find(&group->proposals, id) != ZN_INDEX_NONE)
         return ZMQNET_ESTATE;
     int rc = zn_requests_admit(group, proposal->command->bytes, proposal->charge);
-    if (rc == 0)
-        open_proposal(proposal);
-    return rc;
+    if (rc != 0)
+        return rc;
+    if (!reserve_slot(&group->proposals)) {
+        zn_requests_release(group, proposal->command->bytes);
+        return ZMQNET_ENOMEM;
+    }
+    open_proposal(proposal);
+    return 0;
 }
 
 /* ---- entries ---- */
@@ -580,7 +609,8 @@ void zn_proposals_put_back(struct zn_proposal *proposal)
 {
     proposal->tries_n = UINT32_MAX / 2; /* its entry is committed */
     proposal->resend_us = UINT64_MAX;
-    if (find(&proposal->group->proposals, proposal->command->id) == ZN_INDEX_NONE)
+    struct zn_proposals *proposals = &proposal->group->proposals;
+    if (find(proposals, proposal->command->id) == ZN_INDEX_NONE && reserve_slot(proposals))
         insert(proposal);
     else /* a retry has come meanwhile, and gets the result */
         end_early(proposal, ZMQNET_EUNKNOWN);

@@ -81,6 +81,8 @@ struct zn_proposals {
 /* Returns 0 or ZMQNET_ENOMEM. */
 int zn_proposals_open(struct zn_proposals *proposals);
 void zn_proposals_close(struct zn_proposals *proposals);
+/* Frees what only load needs. */
+void zn_proposals_shrink(struct zn_proposals *proposals);
 
 /* An append of this replica's program. */
 struct zn_own_append {

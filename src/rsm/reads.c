@@ -42,7 +42,7 @@ static void open_read(struct zn_task *task)
     assert(zn_group_is_in_loop(group));
     zn_fair_queue_push(&group->reads.open, &read->in_queue, read->charge.caller.owner, 0);
     read->is_revoked = zn_node_is_revoked(group->node, read->charge.caller);
-    group->next_turn_us = 0;
+    zn_schedule_turn(group);
     if (zn_group_is_running(group))
         read->read_id = zn_raft_read_index(group->raft, group->now_us);
 }
@@ -76,7 +76,7 @@ int zn_reads_start(struct zmqnet_raft *group, uint32_t timeout_ms, zmqnet_raft_r
         return rc;
     }
     if (charge.bytes > 0)
-        zn_quota_charge(&group->client_quotas, charge.bucket, charge.bytes);
+        zn_requests_charge(group, charge);
     return 0;
 }
 
@@ -152,7 +152,7 @@ static void free_claimed(struct zmqnet_raft *group)
         next = next_of(read);
         if (!atomic_load(&read->is_claimed))
             continue;
-        zn_quota_release(&group->client_quotas, read->charge.bucket, read->charge.bytes);
+        zn_requests_discharge(group, read->charge);
         zn_fair_queue_remove(&group->reads.open, &read->in_queue);
         free(read);
     }

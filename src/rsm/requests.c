@@ -7,8 +7,34 @@
 
 #include "os/thread.h"
 #include "rsm/group.h"
+#include "rsm/groups.h"
 
 /* ---- the limit of open calls ---- */
+
+/* All shares together exceed the limit by a quarter at most. */
+static bool is_within_share(const struct zmqnet_raft *group, uint64_t bytes, uint64_t bytes_max)
+{
+    unsigned sharers_n = group->groups->sharers_n;
+    return sharers_n > 1 && bytes < bytes_max / 4 / sharers_n;
+}
+
+bool zn_requests_has_quota(const struct zmqnet_raft *group, uint32_t bucket)
+{
+    return zn_quota_allows(&group->groups->client_quotas, bucket, ZN_RAFT_CLIENT_BYTES_MAX) ||
+           is_within_share(group, group->client_bytes, ZN_RAFT_CLIENT_BYTES_MAX);
+}
+
+void zn_requests_charge(struct zmqnet_raft *group, struct zn_charge charge)
+{
+    zn_quota_charge(&group->groups->client_quotas, charge.bucket, charge.bytes);
+    group->client_bytes += charge.bytes;
+}
+
+void zn_requests_discharge(struct zmqnet_raft *group, struct zn_charge charge)
+{
+    zn_quota_release(&group->groups->client_quotas, charge.bucket, charge.bytes);
+    group->client_bytes -= charge.bytes;
+}
 
 int zn_requests_admit(struct zmqnet_raft *group, uint32_t body_bytes, struct zn_charge charge)
 {
@@ -19,17 +45,22 @@ int zn_requests_admit(struct zmqnet_raft *group, uint32_t body_bytes, struct zn_
 
     /* Counted first: whoever has closed the group, and then sees no call, will never see one. */
     unsigned before = atomic_fetch_add(&group->shared.calls_n, 1);
-    bool is_closed = atomic_load(&group->shared.is_closed);
-    uint64_t bytes = atomic_fetch_add(&group->shared.call_bytes, body_bytes) + body_bytes;
-    bool fits = body_bytes == 0 || bytes <= bytes_max;
-    if (!is_closed && before < calls_max && fits)
+    if (atomic_load(&group->shared.is_closed)) { /* its node may be gone */
+        atomic_fetch_sub(&group->shared.calls_n, 1);
+        return ZMQNET_ECLOSED;
+    }
+    uint64_t own_bytes = atomic_fetch_add(&group->shared.call_bytes, body_bytes);
+    uint64_t bytes = atomic_fetch_add(&group->groups->call_bytes, body_bytes) + body_bytes;
+    bool fits = body_bytes == 0 || bytes <= bytes_max || is_within_share(group, own_bytes, bytes_max);
+    if (before < calls_max && fits)
         return 0;
     zn_requests_release(group, body_bytes);
-    return is_closed ? ZMQNET_ECLOSED : ZMQNET_EFULL;
+    return ZMQNET_EFULL;
 }
 
 void zn_requests_release(struct zmqnet_raft *group, uint32_t body_bytes)
 {
+    atomic_fetch_sub(&group->groups->call_bytes, body_bytes);
     atomic_fetch_sub(&group->shared.call_bytes, body_bytes);
     unsigned before = atomic_fetch_sub(&group->shared.calls_n, 1);
     assert(before > 0);

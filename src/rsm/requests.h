@@ -17,6 +17,14 @@ struct zn_charge {
 /* For the calls of this replica's own program. */
 #define ZN_NO_CHARGE ((struct zn_charge){0})
 
+/* The limits in bytes hold for all groups of a node together. But each has a small share for
+ * certain, so that one which is stuck locks no other out. */
+
+/* In the loop: whether the quota of this owner admits another call; and what that holds of it. */
+bool zn_requests_has_quota(const struct zmqnet_raft *group, uint32_t bucket);
+void zn_requests_charge(struct zmqnet_raft *group, struct zn_charge charge);
+void zn_requests_discharge(struct zmqnet_raft *group, struct zn_charge charge);
+
 /* Counts an open call, until zn_requests_release(). Returns 0, ZMQNET_ECLOSED, ZMQNET_EFULL. */
 int zn_requests_admit(struct zmqnet_raft *group, uint32_t body_bytes, struct zn_charge charge);
 void zn_requests_release(struct zmqnet_raft *group, uint32_t body_bytes);

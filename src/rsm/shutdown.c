@@ -57,7 +57,7 @@ bool zn_shutdown_begin(struct zmqnet_raft *group)
     shutdown->wants_snapshot = allowed_us > 0;
     shutdown->catch_up_index = raft.leader_id != 0 ? raft.last_index : raft.commit_index;
     enter(group, ZN_SHUTDOWN_COMMITTING, zn_earlier(COMMIT_US, time_left_us(group) / 8));
-    group->next_turn_us = 0;
+    zn_schedule_turn(group);
     zn_node_wake(group->node);
     return false;
 }
@@ -212,7 +212,7 @@ static void start(struct zn_task *task)
     }
     waiter->next = group->shutdown.waiters;
     group->shutdown.waiters = waiter;
-    group->next_turn_us = 0;
+    zn_schedule_turn(group);
 }
 
 /* All jobs end in the loop, so that the thread which closes the group shares nothing with it. */
@@ -253,6 +253,7 @@ void zn_shutdown_turn(struct zmqnet_raft *group)
             link = &(*link)->next;
         } else if ((*link)->purpose == FOR_STOP) {
             zn_store_leave(group->store);
+            zn_schedule_end_turn(group, UINT64_MAX, false);
             group->is_detached = true;
             zn_shutdown_release_all(&group->shutdown);
             return;

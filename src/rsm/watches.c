@@ -436,8 +436,7 @@ void zn_watches_answer(struct zmqnet_raft *group, uint64_t token, int code, cons
     all->late.is_any_lost |= !late;
     atomic_store(&all->late.is_any, true);
     zn_mutex_unlock(&group->shared.lock);
-    if (!atomic_exchange(&group->shared.jobs_ended, true))
-        zn_node_wake(group->node);
+    zn_schedule_signal(group);
 }
 
 /* Only between runs, since an answer may come before its `query` has returned. */
@@ -731,7 +730,7 @@ int zn_watches_add(struct zmqnet_raft *group, struct zn_poller from,
     zn_index_put(&all->by_poller, slot, from.address, from.seq);
     zn_quota_charge(&all->quotas, bucket, watcher->charge.bytes);
     atomic_store_explicit(&group->shared.held_queries_n, all->deadlines.n, memory_order_relaxed);
-    group->next_turn_us = 0;
+    zn_schedule_turn(group);
 
     rc = zn_group_keeps_state(group) ? start_read(watcher, request) : forward(watcher, request);
     if (rc != 0)

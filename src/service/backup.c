@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "rsm/group.h"
+#include "rsm/groups.h"
 #include "rsm/respond.h"
 
 struct backup_chunk {
@@ -50,7 +51,7 @@ static void on_chunk_read(struct zmqnet_raft *group, struct zn_snapshot_chunk *d
     zn_respond(group->node, chunk->token, &response);
     if (!read->has_more)
         zn_pins_release(&group->snapshots.pins, chunk->holder);
-    zn_quota_release(&group->backup_quotas, chunk->holder.bucket, 1);
+    zn_quota_release(&group->groups->backup_quotas, chunk->holder.bucket, 1);
     free(chunk);
 }
 
@@ -66,12 +67,12 @@ static int send_chunk(struct zmqnet_raft *group, uint64_t token, struct zn_pin_h
     zn_snapshots_hold_for_backup(&group->snapshots, holder, index, group->now_us);
     /* Few at a time: the preallocation of the WAL waits behind them in the store. */
     uint32_t bucket = holder.bucket;
-    if (!zn_quota_allows(&group->backup_quotas, bucket, ZN_RAFT_BACKUP_CHUNKS_MAX))
+    if (!zn_quota_allows(&group->groups->backup_quotas, bucket, ZN_RAFT_BACKUP_CHUNKS_MAX))
         return not_yet(group, token);
     struct backup_chunk *chunk = malloc(sizeof *chunk);
     if (!chunk)
         return not_yet(group, token);
-    zn_quota_charge(&group->backup_quotas, bucket, 1);
+    zn_quota_charge(&group->groups->backup_quotas, bucket, 1);
     chunk->holder = holder;
     chunk->token = token;
     chunk->chunk.done = on_chunk_read;

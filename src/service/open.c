@@ -111,9 +111,9 @@ int zmqnet_raft_timings_get(zmqnet_node *node, const char *log, struct zmqnet_ra
     const struct zn_groups *groups = zn_groups_of(node);
     /* Not zn_groups_find(), which belongs to the loop. The last of a name is the open one. */
     for (int i = groups ? groups->n - 1 : -1; i >= 0; i--) {
-        if (strcmp(groups->all[i]->options.name, log) == 0) {
+        if (strcmp(groups->logs[i]->options.name, log) == 0) {
             struct zmqnet_raft_timings own = {0};
-            zn_status_get_timings(groups->all[i], &own);
+            zn_status_get_timings(groups->logs[i], &own);
             zn_abi_copy_out(timings, size, &own, sizeof own);
             return 0;
         }

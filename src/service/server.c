@@ -155,7 +155,7 @@ static int start_batch(const struct incoming *in, int (*start)(struct unpacking 
 static int append(const struct incoming *in)
 {
     const struct zn_log_request *request = &in->request;
-    if (!zn_quota_allows(&in->group->client_quotas, in->bucket, ZN_RAFT_CLIENT_BYTES_MAX))
+    if (!zn_requests_has_quota(in->group, in->bucket))
         return refuse(in, ZMQNET_EFULL, NULL);
     if (request->batch_n > 0)
         return start_batch(in, propose_in_batch);
@@ -252,7 +252,7 @@ static int start_read(const struct incoming *in)
     if (request->operation == ZN_LOG_QUERY && !group->options.query)
         return refuse(in, ZMQNET_ENOLOG, "the log takes no queries");
     const struct zn_charge charge = charge_for(in);
-    if (!zn_quota_allows(&group->client_quotas, charge.bucket, ZN_RAFT_CLIENT_BYTES_MAX))
+    if (!zn_requests_has_quota(group, charge.bucket))
         return refuse(in, ZMQNET_EFULL, NULL);
     struct query *query = malloc(sizeof *query + request->body_bytes);
     if (!query)
@@ -382,11 +382,11 @@ static struct zmqnet_raft *only_group(const struct zn_groups *groups)
 {
     struct zmqnet_raft *found = NULL;
     for (int i = 0; i < groups->n; i++) {
-        if (groups->all[i]->is_detached)
+        if (groups->logs[i]->is_detached)
             continue;
         if (found)
             return NULL;
-        found = groups->all[i];
+        found = groups->logs[i];
     }
     return found;
 }
@@ -397,11 +397,11 @@ static bool explain_name(const struct zn_groups *groups, const struct zn_log_req
 {
     char names[ZN_NAME_LIST_MAX + 1] = "";
     for (int i = 0; i < groups->n; i++) {
-        const char *name = groups->all[i]->options.name;
+        const char *name = groups->logs[i]->options.name;
         bool is_meant = request->has_name ? strcmp(name, request->name) == 0 : groups->n == 1;
         if (is_meant) /* and closed: the other replicas go on */
             return false;
-        if (!groups->all[i]->is_detached)
+        if (!groups->logs[i]->is_detached)
             zn_names_add(names, *name ? name : "one without a name");
     }
     if (names[0] == '\0')
@@ -522,9 +522,8 @@ void zn_server_handle_long_poll(zmqnet_node *node, const struct zn_long_poll_mes
 {
     const struct zn_groups *groups = arg;
     /* A message takes the place of the one with the same `seq`. */
-    for (int i = 0; i < groups->n; i++)
-        if (!groups->all[i]->is_detached)
-            zn_watches_cancel(groups->all[i], m->from);
+    ZN_GROUPS_EACH (group, &groups->schedule)
+        zn_watches_cancel(group, m->from);
     char why[ZN_LOG_TEXT_MAX] = "";
     int status = m->body ? watch(node, groups, m, why) : 0;
     if (status != 0)

@@ -77,21 +77,34 @@ int zn_store_append(struct zn_store *store, const struct zn_raft_record *record)
     return 0;
 }
 
-/* Each log in turn, from where the last batch was full. */
+void zn_store_ask_to_append(struct zn_store *store)
+{
+    struct zn_resident *resident = store->resident;
+    if (!resident || resident->is_asking || !store->has_log)
+        return;
+    struct zn_appender *appender = &store->dir->appender;
+    resident->is_asking = true;
+    resident->next_asking = NULL;
+    if (appender->first_asking)
+        appender->last_asking->next_asking = resident;
+    else
+        appender->first_asking = resident;
+    appender->last_asking = resident;
+}
+
 static void gather_batch(struct zn_directory *dir, void (*gather)(void *arg))
 {
     struct zn_appender *appender = &dir->appender;
-    struct zn_resident *first = appender->next_asked ? appender->next_asked : dir->residents;
-    struct zn_resident *resident = first;
     appender->state = ZN_APPENDER_GATHERING;
-    do {
+    while (appender->first_asking && appender->batch.bytes.n < ZN_WAL_BATCH_BYTES &&
+           !(appender->first && ZN_BUGGIFY(SMALLEST_BATCH))) {
+        struct zn_resident *resident = appender->first_asking;
+        appender->first_asking = resident->next_asking;
+        resident->is_asking = false;
         if (zn_resident_runs(resident) && resident->store->has_log)
             gather(resident->store->options.arg);
-        resident = resident->next ? resident->next : dir->residents;
-    } while (resident != first && appender->batch.bytes.n < ZN_WAL_BATCH_BYTES &&
-             !(appender->first && ZN_BUGGIFY(SMALLEST_BATCH)));
+    }
     ZN_SOMETIMES(appender->batch.records_n > 1, "a batch has the records of several logs");
-    appender->next_asked = resident;
     appender->state = ZN_APPENDER_IDLE;
 }
 

@@ -263,6 +263,13 @@ static void leave(struct zn_store *store)
     zn_history_drop_oldest(history, history->covered_n);
     zn_history_drop_oldest(history, zn_history_count_before(history, 0));
     dir->compactor.is_due = true;
+    if (store->is_listed_as_due) {
+        struct zn_store **link = &store->stores->due;
+        while (*link != store)
+            link = &(*link)->next_due;
+        *link = store->next_due;
+        store->is_listed_as_due = false;
+    }
     resident->store = NULL;
     store->resident = NULL;
     if (dir->stores && !has_other_store(dir, store))

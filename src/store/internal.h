@@ -286,7 +286,7 @@ struct zn_appender {
     } state;
     struct zn_batch batch;            /* until it is durable */
     struct zn_resident *first, *last; /* that have its records, in their order */
-    struct zn_resident *next_asked;   /* for the next batch, if the last was too long for it */
+    struct zn_resident *first_asking, *last_asking; /* for the next batches, in their order */
     uint64_t batch_us;                /* since when it waits for the disk */
     int last_error;    /* of a write or preallocation, until the disk works again; or 0 */
     bool was_too_slow; /* and that was reported */
@@ -365,8 +365,8 @@ struct zn_resident {
     struct zn_segment_pin *pins;
     unsigned failed_moves_n; /* in a row, for a bad file */
     uint64_t failed_move_us; /* of the last one */
-    bool is_in_batch;
-    struct zn_resident *next_in_batch;
+    bool is_asking, is_in_batch;
+    struct zn_resident *next_asking, *next_in_batch;
 };
 
 struct zn_directory {
@@ -469,6 +469,8 @@ struct zn_store {
     bool has_log;           /* the subdirectory belongs to a log, and has been recovered */
     uint64_t moved_end;     /* as in the metadata, but for a move under way */
     struct zn_completions completions;
+    bool is_listed_as_due;
+    struct zn_store *next_due;
     struct zn_backoff backoffs[ZN_WORKS_N];
 
     struct zn_opener opener;

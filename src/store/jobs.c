@@ -96,6 +96,11 @@ struct zn_store_completion *zn_jobs_notice(struct zn_store *store,
     struct zn_completions *completions = &store->completions;
     assert(completions->n < ZN_STORE_COMPLETIONS_MAX);
     struct zn_store_completion *completion = &completions->at[completions->n++];
+    if (store->stores && store->resident && !store->is_listed_as_due) {
+        store->is_listed_as_due = true;
+        store->next_due = store->stores->due;
+        store->stores->due = store;
+    }
     completion->type = type;
     completion->rc = 0;
     if (fault) /* not cleared otherwise: it is long, and each append comes by here */

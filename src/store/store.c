@@ -56,6 +56,18 @@ bool zn_store_is_due(const struct zn_store *store)
     return store->completions.taken_n < store->completions.n;
 }
 
+void *zn_stores_take_due(struct zn_stores *stores)
+{
+    while (stores->due) {
+        struct zn_store *store = stores->due;
+        stores->due = store->next_due;
+        store->is_listed_as_due = false;
+        if (zn_store_is_due(store))
+            return store->options.arg;
+    }
+    return NULL;
+}
+
 void zn_store_tick(struct zn_store *store, uint64_t now_us)
 {
     store->now_us = now_us;

@@ -48,6 +48,7 @@ struct zn_stores {
     struct zn_directory *directories;
     unsigned directories_n;
     struct zn_directory *next_writer; /* that begins the ring's next round; NULL: the first */
+    struct zn_store *due;             /* a stack of those that have got a notice */
     pthread_mutex_t leave_lock;       /* if no loop has ever run, any thread may close a log */
 };
 
@@ -157,6 +158,8 @@ uint64_t zn_stores_turn(struct zn_stores *stores, uint64_t now_us);
 const struct zn_store_completion *zn_store_next(struct zn_store *store, uint64_t now_us);
 /* Whether there is one for which nothing calls `wake`. */
 bool zn_store_is_due(const struct zn_store *store);
+/* After zn_stores_turn(): the `arg` of another store that is due; or NULL. */
+void *zn_stores_take_due(struct zn_stores *stores);
 /* Starts the store's own work. At least every ZN_RAFT_HEARTBEAT_US, until zn_store_stop(). */
 void zn_store_tick(struct zn_store *store, uint64_t now_us);
 /* Whether this work has failed a moment ago. */
@@ -254,9 +257,11 @@ void zn_store_release_quarantine(struct zn_store *store);
 /* ---- the WAL ---- */
 
 /* After the turns of the stores: starts the next write of each WAL that has none. It first calls
- * `gather` with the `arg` of each store that may add a record. What accumulates during a write
- * becomes the next record (group commit). */
+ * `gather` with the `arg` of each store that has asked for that. What accumulates during a
+ * write becomes the next record (group commit). */
 void zn_stores_write(struct zn_stores *stores, void (*gather)(void *arg));
+/* It may have a record, and asks for one `gather`. */
+void zn_store_ask_to_append(struct zn_store *store);
 /* Only from that `gather`, and once. Copies the record. Returns 0 or ZMQNET_ENOMEM. */
 int zn_store_append(struct zn_store *store, const struct zn_raft_record *record);
 /* Frees the buffers for batches that are empty, down to so much in all. Returns the bytes freed. */

@@ -2,6 +2,8 @@
 /* The rules of cluster/bootstrap.h at alpha, which would found the log. delta is to keep none. */
 #include "unit.h"
 
+#include <string.h>
+
 #include "cluster/bootstrap.h"
 
 enum { ALPHA, BRAVO, CHARLIE, DELTA, N };
@@ -14,18 +16,21 @@ static bool do_peers_pledge; /* at once */
 
 static void start_as(struct zn_bootstrap_identity own, struct zn_bootstrap_options options)
 {
-    roster = (struct zn_roster){
-        .self = ALPHA,
-        .n = N,
-        .replicas = {{.name = "alpha", .is_up = true, .wanted = ZMQNET_ROLE_MEMBER},
-                     {.name = "bravo", .is_up = true, .wanted = ZMQNET_ROLE_MEMBER},
-                     {.name = "charlie", .is_up = true, .wanted = ZMQNET_ROLE_MEMBER},
-                     {.name = "delta", .is_up = true, .wanted = ZMQNET_ROLE_NONE}},
+    static const struct zn_replica first[N] = {
+        {.name = "alpha", .is_up = true, .wanted = ZMQNET_ROLE_MEMBER},
+        {.name = "bravo", .is_up = true, .wanted = ZMQNET_ROLE_MEMBER},
+        {.name = "charlie", .is_up = true, .wanted = ZMQNET_ROLE_MEMBER},
+        {.name = "delta", .is_up = true, .wanted = ZMQNET_ROLE_NONE},
     };
+    static struct zn_replica replicas[N];
+    static struct zn_discovered discovered[N];
+    roster = (struct zn_roster){.self = ALPHA, .n = N, .replicas = replicas};
+    memcpy(replicas, first, sizeof replicas);
+    memset(discovered, 0, sizeof discovered);
     for (int slot = 0; slot < N; slot++)
         roster.replicas[slot].is_listed = true;
     do_peers_pledge = true;
-    b = (struct zn_bootstrap){0};
+    b = (struct zn_bootstrap){.replicas = discovered};
     now_us = ZN_SECOND;
     own.storage_id = OWN_ID;
     zn_bootstrap_init(&b, &own, options);

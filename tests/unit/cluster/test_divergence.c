@@ -14,7 +14,9 @@ enum { ALPHA, BRAVO, CHARLIE, N };
 
 static struct replica {
     struct zn_roster roster;
+    struct zn_replica slots[N];
     struct zn_divergence divergence;
+    struct zn_divergence_peer peers[N];
     bool is_down;
     uint32_t version;
     struct zn_recorded wal; /* as far as record() was called */
@@ -28,7 +30,8 @@ static void restart(int i, uint64_t index)
     struct replica *r = &replicas[i];
     const struct zn_alarm saved = r->divergence.saved;
     zn_divergence_close(&r->divergence);
-    memset(&r->divergence, 0, sizeof r->divergence);
+    memset(r->peers, 0, sizeof r->peers);
+    r->divergence = (struct zn_divergence){.peers = r->peers, .peers_n = N};
     r->is_down = false;
     (void)zn_divergence_init(&r->divergence, r->version, &saved, index);
     if (r->wal.n > 0) {
@@ -50,6 +53,8 @@ static void begin(void)
     }
     memset(replicas, 0, sizeof replicas);
     is_loaded = false;
+    for (int i = 0; i < N; i++)
+        replicas[i].roster.replicas = replicas[i].slots;
     for (int i = 0; i < N; i++) {
         replicas[i].roster.self = i;
         replicas[i].version = 1;

@@ -11,7 +11,8 @@ static struct zn_throttle_facts facts;
 /* The follower begins far behind. */
 static void begin(enum zmqnet_role role, bool has_backlog, bool needs_witness)
 {
-    roster = (struct zn_roster){.n = 2};
+    static struct zn_replica replicas[2];
+    roster = (struct zn_roster){.n = 2, .replicas = replicas};
     roster.replicas[0].member.role = ZMQNET_ROLE_MEMBER;
     roster.replicas[1].member.role = role;
     facts = (struct zn_throttle_facts){

@@ -18,7 +18,8 @@ static void announce(const char *versions)
                                               ZMQNET_ROLE_OBSERVER, ZMQNET_ROLE_WITNESS};
     struct zn_raft_configuration conf = {.program = {"kv", 2}};
     zn_raft_command_drop(&roster.configuration);
-    roster = (struct zn_roster){.n = N, .program = conf.program};
+    static struct zn_replica replicas[N];
+    roster = (struct zn_roster){.n = N, .replicas = replicas, .program = conf.program};
     for (int slot = 0; slot < N; slot++) {
         const struct zn_program own = {"kv", (uint32_t)(versions[slot] - '0')}, other = {"sql", 9};
         conf.members[conf.n++] =

@@ -19,6 +19,7 @@ static void apply_entry(struct zn_raft *r)
 {
     struct zn_raft_command *command =
         zn_raft_command_new((struct zmqnet_id){1, 1}, 0, NULL, ENTRY_BYTES);
+    assert_true(zn_raft_make_cell(r));
     zn_raft_log_append(&r->log, (struct zn_raft_entry){.term = 1, .command = command});
     zn_raft_command_drop(&command);
     zn_raft_log_cover(&r->log, r->log.last);

@@ -305,9 +305,9 @@ CASE(clients_that_have_gone_crowd_nobody_out)
 
 TEST_WITH(short_replies_need_no_allocation, with_table, close_table)
 {
-    apply_all(BUSY, 1, 2, true);
+    apply_all(BUSY, 1, FLOOD, true); /* the table grows */
     size_t before = allocs_calls();
-    apply_all(BUSY, 3, FLOOD, true);
+    apply_all(BUSY, FLOOD + 1, 2 * FLOOD, true);
     assert_int_equal(allocs_calls(), before);
 }
 

@@ -286,6 +286,7 @@ static int tear_down(void **state)
 static void begin_append(struct replica *replica)
 {
     replica->has_record = true;
+    zn_store_ask_to_append(replica->store);
     zn_stores_write(&stores, gather);
 }
 
@@ -393,6 +394,7 @@ static void repair_all(void)
         bool must_step = zn_store_take_wal_repair(alpha.store, &index);
         if (index == UINT64_MAX)
             alpha.has_record = true;
+            zn_store_ask_to_append(alpha.store);
         else if ((must_step || bad_files().snapshot_index != 0) && !bad_files().mirror)
             snapshot_and_compact();
     }
@@ -1071,6 +1073,7 @@ static void append_to_both(int records_n)
 {
     for (int i = 0; i < records_n; i++) {
         alpha.has_record = beside.has_record = true;
+ zn_store_ask_to_append(beside.store);
         settle();
     }
 }
@@ -1094,6 +1097,7 @@ static void keep_alpha_busy(void)
     alpha.body_bytes = 1 << 20;
     for (int i = 1; i <= 100; i++) {
         alpha.has_record = true;
+        zn_store_ask_to_append(alpha.store);
         settle();
         if (i % 20 == 0)
             snapshot_and_compact();
@@ -1150,6 +1154,7 @@ STORE(the_last_log_to_close_frees_the_directory)
     struct zn_fault fault;
     start_both_logs();
     alpha.has_record = true;
+    zn_store_ask_to_append(alpha.store);
     begin_append(&beside);
     stop(&alpha); /* with its record on the way */
     settle();
@@ -1232,6 +1237,7 @@ STORE(moved_records_serve_a_follower_and_go_with_a_snapshot)
     beside.body_bytes = 1 << 20;
     for (int i = 0; i < 100; i++) {
         beside.has_record = true;
+        zn_store_ask_to_append(beside.store);
         settle();
     }
     assert_int_equal(size_of("moved-1"), -1); /* the other one needs all segments */
@@ -1377,6 +1383,7 @@ STORE(an_older_wal_is_never_taken_for_the_right_one)
         stop(&alpha);
         assert_beside_is_whole(3 + i);
         beside.has_record = true;
+        zn_store_ask_to_append(beside.store);
         settle();
         stop(&beside);
     }

@@ -1,0 +1,62 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * Which groups of a node get a turn. A turn of the loop costs nothing for those that get none, so a
+ * node may have a thousand.
+ *
+ * A group is due when something has happened to it, when one of its jobs has ended, or at the time
+ * that its last turn has asked for. Groups take their turns in the order of their slots.
+ */
+#ifndef ZN_RSM_SCHEDULE_H
+#define ZN_RSM_SCHEDULE_H
+
+#include <stdatomic.h>
+
+#include "base/bitmap.h"
+#include "base/heap.h"
+#include "base/index.h"
+
+struct zmqnet_raft;
+
+struct zn_schedule {
+    struct zmqnet_raft *at[ZN_GROUPS_MAX]; /* by slot; a detached one gets no turn */
+    struct zn_bitmap all;
+    struct zn_index by_name;
+    struct zn_heap timers;
+    struct zn_bitmap due;
+    struct zn_bitmap polled;     /* get a turn whenever the loop has one */
+    struct zn_bitmap backlogged; /* may have messages that wait for a connection (outbox.h) */
+
+    /* For any thread. */
+    atomic_bool has_signals;
+    atomic_ullong signalled[ZN_BITMAP_WORDS];
+};
+
+/* Returns 0 or ZMQNET_ENOMEM. It has to be all zero, and may be closed in any case. */
+int zn_schedule_open(struct zn_schedule *schedule);
+void zn_schedule_close(struct zn_schedule *schedule);
+
+/* The group has its `groups`, which have a free slot. It is due. */
+void zn_schedule_add(struct zmqnet_raft *group);
+/* None of its workers has a job. */
+void zn_schedule_remove(struct zmqnet_raft *group);
+
+/* Both return NULL if there is none, or it is detached. */
+struct zmqnet_raft *zn_schedule_find(const struct zn_schedule *schedule, uint64_t name_hash);
+struct zmqnet_raft *zn_schedule_next(const struct zn_schedule *schedule, int first_slot);
+#define ZN_GROUPS_EACH(group, schedule)                                                            \
+    for (struct zmqnet_raft *group = zn_schedule_next(schedule, 0); group;                         \
+         group = zn_schedule_next(schedule, (int)group->timer.tag + 1))
+
+/* In the loop: something has happened to the group. It gets the time, and a turn. */
+void zn_schedule_turn(struct zmqnet_raft *group);
+/* From any thread: it gets a turn, and the loop wakes. */
+void zn_schedule_signal(struct zmqnet_raft *group);
+
+/* The slots that have their turn now. */
+struct zn_bitmap zn_schedule_take_due(struct zn_schedule *schedule, uint64_t now_us);
+/* After the turn of a group: when it needs the next one; or UINT64_MAX. */
+void zn_schedule_end_turn(struct zmqnet_raft *group, uint64_t next_us, bool is_polled);
+/* After all of them: when the loop has to come again. */
+uint64_t zn_schedule_next_us(const struct zn_schedule *schedule);
+
+#endif
