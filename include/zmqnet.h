@@ -160,6 +160,7 @@ struct zmqnet_replica {
     /* `log` in the file; by default MEMBER for the first 7 of the file, then NONE. */
     enum zmqnet_role role;
     int lead; /* `lead` in the file, the leader preference: 1 first, -1 last; 0: none */
+    const char *zone; /* `zone` in the file: a shard is kept in different ones; "": none */
 };
 
 /* Read a peers file.
@@ -232,10 +233,19 @@ struct zmqnet_key_owner {
 
 /* The role that the file wants for a replica in a replicated log: by "logs" if that lists the log,
  * and otherwise the replica's own. NONE if the file lacks the replica.
- * log   the name of the log; NULL or "": it has none.
+ * log   the name of the log; NULL or "": it has none. A sharded log has no members of its own: name
+ *       a shard, as in "users.17-of-256".
  * Any thread. Does not block. */
 ZMQNET_API enum zmqnet_role zmqnet_peers_role(const zmqnet_peers *peers, const char *log,
                                               const char *name);
+
+/* The number of shards that the file gives a log; 0: it is not sharded. Any thread. Does not
+ * block. */
+ZMQNET_API uint32_t zmqnet_peers_shards(const zmqnet_peers *peers, const char *log);
+
+/* Which of so many shards has this key: 0..shards-1. The hash never changes, and is specified in
+ * docs/reference/wire.md. `key` may be NULL if key_bytes is 0. Any thread. Does not block. */
+ZMQNET_API uint32_t zmqnet_shard_of(const void *key, size_t key_bytes, uint32_t shards);
 
 /* The name of the mesh, "" if it has none; whether keys are used; the i-th owner of keys, replicas
  * first and then clients, false if there is none; `size` is sizeof *owner. Any thread. Do not
@@ -928,6 +938,19 @@ struct zmqnet_raft_status {
     /* Not 0: it is this replica's own record that contradicts it. Its replay of the entries from
      * `differs_since` to this one has given other results than before. `diverged` is set. */
     uint64_t replay_differs_to;
+
+    /* Not 0: the log has so many shards, which the following sum up. It has no leader, term, entries
+     * or members of its own. */
+    uint32_t shards;
+    uint32_t shards_held; /* that vote at this replica */
+    uint32_t shards_led;  /* by this replica */
+    /* The rest is about all shards, as far as this replica has heard. */
+    uint32_t shards_moving;     /* their members are not yet those of the peers file */
+    uint32_t shards_leaderless; /* they take no calls */
+    uint32_t shards_degraded;   /* they have a leader, but too few members that are up and listed */
+    uint32_t shards_troubled;   /* a replica of theirs has stopped, diverged, or is impaired */
+    /* The numbers of the last three, as many as fit, as in "3,17,200-255". */
+    const char *leaderless, *degraded, *troubled;
 };
 
 /* The i-th member of a log, owned by the status; NULL from members_n on. Any thread. Does not

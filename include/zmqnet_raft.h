@@ -24,6 +24,10 @@
  * callbacks. They share connections; and if they name the same data directory, its WAL and its
  * syncs. There is no ordering between logs.
  *
+ * A log to which the peers file gives "shards" is that many logs, each with a part of the state,
+ * which move as machines come and go. A program opens it like any other, with `create_shard` and
+ * `drop_shard`, and its calls give a key (docs/guides/sharding.md).
+ *
  * Threads. The callbacks of a log run one at a time, in a thread of their own, and may block; with
  * `apply_in_loop` most of them run in the node's loop. While one has not returned for 2 s, the
  * replica is impaired: it sends its clients elsewhere, and transfers leadership. Only `save` runs
@@ -133,6 +137,19 @@ struct zmqnet_raft_event {
     bool fatal;       /* the log has stopped at this replica, which should exit; the last event */
     uint64_t index;   /* the entry that it is about; 0: none */
     const char *text; /* for people: the data directory, what has happened, and the remedy */
+    const char *log;  /* the name of the log, or of the shard, that it is about */
+};
+
+/* A shard at this replica. Valid from `create_shard` until `drop_shard` has returned. */
+struct zmqnet_shard {
+    uint32_t number, count; /* it has the keys for which zmqnet_shard_of() gives this number */
+    const char *name;       /* of its log, as in "users.17-of-256" */
+    /* That log, for zmqnet_raft_answer(), reads, appends and its status. It takes calls once
+     * `create_shard` has returned and the node runs. Never close it. */
+    zmqnet_raft *raft;
+    /* In `drop_shard`: it has moved elsewhere, so delete what it has on disk. Otherwise the log is
+     * only being closed. */
+    bool has_left;
 };
 
 /* ---- a log ---------------------------------------------------------------------------------- */
@@ -167,7 +184,9 @@ struct zmqnet_raft_options {
     /* A file from `zmqnet backup`. A new log bootstraps from it when all replicas have the same
      * backup and no data of that log; read by zmqnet_raft_open(). A regular file of this user or of
      * root, which nobody else can write. If the log has begun with this backup, the option only
-     * warns, and an empty replica joins; any other log refuses it. NULL: none. */
+     * warns, and an empty replica joins; any other log refuses it. It may also be a directory from
+     * `zmqnet backup --all`, which has this log, or all its shards; and for a sharded log the file
+     * of one shard. NULL: none. */
     const char *restore;
 
     /* Apply an entry. At each start `load` gets the last snapshot, and then all later entries are
@@ -264,6 +283,17 @@ struct zmqnet_raft_options {
     /* `restore` may be the backup of a log with another name. Otherwise that is refused, as a
      * mix-up of files. Backups from before zmqnet 0.3.0 name no log, and fit any. */
     bool restore_other_log;
+
+    /* For a sharded log, and only for one. A shard is here, from the data directory or newly: make
+     * its empty state, and set *state. That is the `arg` of all callbacks of this shard, but for
+     * `on_event`, which stays the log's. Those of one shard run one at a time, those of different
+     * ones at the same time, in any thread of a pool; one that blocks holds up only its shard.
+     * Runs in zmqnet_raft_open(), and later in that pool. Returns 0, or -1: the log does not open,
+     * or the shard stops at this replica. */
+    int (*create_shard)(const struct zmqnet_shard *shard, void **state, void *arg);
+    /* Free that state. Runs once, after all other callbacks of the shard: when its removal from this
+     * replica is committed, or when the log is closed. */
+    void (*drop_shard)(const struct zmqnet_shard *shard, void *state, void *arg);
 };
 
 /* In `save_begin` and `save`: the version of the program that is in force in the state to be saved.
@@ -319,6 +349,10 @@ struct zmqnet_raft_call {
     /* Of a query: the `hash` of the result that the caller has. It makes this a blocking query,
      * see zmqnet_raft_query(). 0: an ordinary one. Appends and reads take only 0. */
     uint64_t known_hash;
+    /* For a sharded log, and only for one: the call goes to the shard of this key, by the caller's
+     * peers file. The key is not sent, so put it into the body as well. NULL: there is none. */
+    const void *key;
+    size_t key_bytes;
 };
 
 /* The result of an append or a query. Read only. */
@@ -362,7 +396,8 @@ ZMQNET_API void zmqnet_result_free(zmqnet_result **result);
 typedef void zmqnet_raft_done(const zmqnet_result *result, void *arg);
 
 /* Append an entry, and wait until this replica has applied it; or a member, if this replica has no
- * state. Entries of calls that are open at the same time have no certain order.
+ * state. Entries of calls that are open at the same time have no certain order. For a sharded log
+ * this is zmqnet_raft_submit(), and the next function zmqnet_raft_submit_async().
  * body       body_bytes bytes, at most ZMQNET_ENTRY_MAX; copied; may be NULL if 0.
  * call       NULL: every default.
  * result     set whenever the call was accepted, whatever its status; free with
@@ -442,7 +477,7 @@ typedef void zmqnet_raft_reader(int status, void *arg);
 
 /* A linearizable read: run reader(0, arg) as a callback of the log, once this replica has applied
  * everything that was acknowledged anywhere before this call. A replica without a state has to use
- * zmqnet_raft_query().
+ * zmqnet_raft_query(); so has a sharded log, which gives ZMQNET_EINVAL, unless it names a shard's.
  * call       NULL: every default.
  * reader     runs only with the status 0. May be NULL, for a state that any thread can read.
  * Returns 0, ZMQNET_ENOLEADER (none has confirmed the read in time), ZMQNET_EDIFFERS,

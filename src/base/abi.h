@@ -21,8 +21,8 @@
 #define ZN_SERVICE_SIZE_0_2 ZN_SIZE_THROUGH(struct zmqnet_service, arg)
 #define ZN_OBSERVER_SIZE_0_2 ZN_SIZE_THROUGH(struct zmqnet_observer, arg)
 #define ZN_CALL_SIZE_0_2 ZN_SIZE_THROUGH(struct zmqnet_call, follow_up)
-#define ZN_RAFT_OPTIONS_SIZE_0_2 ZN_SIZE_THROUGH(struct zmqnet_raft_options, restore_other_log)
-#define ZN_RAFT_CALL_SIZE_0_2 ZN_SIZE_THROUGH(struct zmqnet_raft_call, known_hash)
+#define ZN_RAFT_OPTIONS_SIZE_0_2 ZN_SIZE_THROUGH(struct zmqnet_raft_options, drop_shard)
+#define ZN_RAFT_CALL_SIZE_0_2 ZN_SIZE_THROUGH(struct zmqnet_raft_call, key_bytes)
 
 /* For a diagnostic, after the name of the function. */
 #define ZN_ABI_PROBLEM "options.size is wrong, or an option needs a later version of the library"

@@ -375,6 +375,35 @@
 /* A backup is abandoned if its next chunk is not requested for this long. */
 #define ZN_RAFT_BACKUP_IDLE_US (30 * ZN_SECOND)
 
+/* ---- Sharded logs ---- */
+
+/* The name of one. Those of its shards end like ".1023-of-1024". */
+#define ZN_SHARDED_NAME_MAX (ZN_NAME_MAX - 13)
+/* Members of a shard. */
+#define ZN_SHARD_REPLICAS_MAX 7
+/* Shards of one log that a replica receives at a time. */
+#define ZN_SHARD_JOINS_MAX 16
+/* Shards of a node that take a snapshot at a time; and that load one. */
+#define ZN_SHARD_SNAPSHOTS_MAX 4
+#define ZN_SHARD_LOADS_MAX 64
+/* A shard quiesces when it has been idle for so long: longer than a round of checksums. */
+#define ZN_QUIESCE_US (2 * ZN_SECOND)
+/* It resumes when a peer has been silent for so long, and two round trips. */
+#define ZN_RESUME_US (ZN_RAFT_ELECTION_US / 2)
+/* Machines that the peers file has dropped, and that a sharded log still needs. */
+#define ZN_SHARD_GUESTS_MAX 32
+/* What one shard has in place of ZN_RAFT_ANSWERS_MAX and ZN_RAFT_ANSWER_BYTES_MAX. The client
+ * sessions are replicated, so these are the same at every replica, whatever else it keeps. */
+#define ZN_SHARD_ANSWERS_MAX 4096
+#define ZN_SHARD_ANSWER_BYTES_MAX (4u << 20)
+/* Likewise for ZN_RAFT_CHECKSUMS_KEPT and ZN_HELD_QUERIES_MAX; the entries that a replay keeps. */
+#define ZN_SHARD_CHECKSUMS_KEPT 8192
+#define ZN_SHARD_HELD_QUERIES_MAX 4096
+#define ZN_SHARD_REPLAY_ENTRIES 1024
+/* In place of ZN_SNAPSHOT_WAL_BYTES: its part of the first, but at least the second. */
+#define ZN_SHARDS_WAL_BYTES (256u << 20)
+#define ZN_SHARD_WAL_BYTES_MIN (1u << 20)
+
 /* ---- Storage ---- */
 
 /* Logs that a data directory keeps, opened or not. */
@@ -469,7 +498,7 @@ static_assert(ZN_FILES_MAX > 2 * ZN_CLIENTS_MAX, "half of them are for clients")
 static_assert(ZN_BENCH_INFLIGHT_MAX <= ZN_INFLIGHT_MESSAGES_MAX, "an open message has been sent");
 
 /* Logs of which a client remembers a committed index, to save a round trip before an append. */
-#define ZN_LOG_HINTS_MAX 61
+#define ZN_LOG_HINTS_MAX (2 * ZN_GROUPS_MAX)
 /* And for how long. An append with an index older than all client sessions ends as unknown. */
 #define ZN_HEARD_INDEX_US (2 * ZN_SECOND)
 

@@ -300,6 +300,13 @@ static bool have_all_pledged(const struct zn_bootstrap *bootstrap, const struct 
     return bootstrap->durable_pledge.attempt == bootstrap->attempt;
 }
 
+void zn_bootstrap_found(struct zn_bootstrap *bootstrap)
+{
+    assert(bootstrap->state == ZN_BOOTSTRAP_DISCOVERING);
+    bootstrap->state = ZN_BOOTSTRAP_PERSISTING;
+    bootstrap->is_founder = true;
+}
+
 enum zn_bootstrap_action zn_bootstrap_try_found(struct zn_bootstrap *bootstrap,
                                                 const struct zn_roster *roster, uint64_t now_us)
 {
@@ -308,8 +315,7 @@ enum zn_bootstrap_action zn_bootstrap_try_found(struct zn_bootstrap *bootstrap,
     update_attempt(bootstrap, roster, now_us);
     if (bootstrap->attempt == 0 || !have_all_pledged(bootstrap, roster))
         return ZN_BOOTSTRAP_WAIT;
-    bootstrap->state = ZN_BOOTSTRAP_PERSISTING;
-    bootstrap->is_founder = true;
+    zn_bootstrap_found(bootstrap);
     return ZN_BOOTSTRAP_FOUND;
 }
 

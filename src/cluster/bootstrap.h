@@ -161,6 +161,9 @@ bool zn_bootstrap_is_discover_due(struct zn_bootstrap *bootstrap, const struct z
 enum zn_bootstrap_action zn_bootstrap_try_found(struct zn_bootstrap *bootstrap,
                                                 const struct zn_roster *roster, uint64_t now_us);
 
+/* Enters PERSISTING as a founder, which another protocol has decided (founding.h). */
+void zn_bootstrap_found(struct zn_bootstrap *bootstrap);
+
 /* Returns each obstacle once, when it has lasted for a while; else NONE. */
 struct zn_obstacle zn_bootstrap_take_obstacle(struct zn_bootstrap *bootstrap,
                                               const struct zn_roster *roster, uint64_t now_us);

@@ -2,6 +2,7 @@
 #include "cluster/contact.h"
 
 #include <assert.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "base/buffer.h"
@@ -18,17 +19,22 @@ static uint8_t *put_text(uint8_t *at, const char *text)
     return at + bytes;
 }
 
+uint32_t zn_contact_write(const struct zn_contact *contact, uint8_t out[ZN_CONTACT_BYTES_MAX])
+{
+    uint8_t *at = put_text(out, contact->name);
+    at = put_text(at, contact->host);
+    *at++ = (uint8_t)contact->port;
+    *at++ = (uint8_t)(contact->port >> 8);
+    memcpy(at, contact->keys.bytes, contact->keys.n * ZN_KEY_BYTES);
+    at += contact->keys.n * ZN_KEY_BYTES;
+    assert(at <= out + ZN_CONTACT_BYTES_MAX);
+    return (uint32_t)(at - out);
+}
+
 uint32_t zn_contact_encode(const zmqnet_peers *file, int index, uint8_t out[ZN_CONTACT_BYTES_MAX])
 {
     const struct zn_contact contact = zn_contact_from_peers(file, index);
-    uint8_t *at = put_text(out, contact.name);
-    at = put_text(at, contact.host);
-    *at++ = (uint8_t)contact.port;
-    *at++ = (uint8_t)(contact.port >> 8);
-    memcpy(at, contact.keys.bytes, contact.keys.n * ZN_KEY_BYTES);
-    at += contact.keys.n * ZN_KEY_BYTES;
-    assert(at <= out + ZN_CONTACT_BYTES_MAX);
-    return (uint32_t)(at - out);
+    return zn_contact_write(&contact, out);
 }
 
 /* `text` has max + 1 bytes, all zero. */
@@ -98,13 +104,28 @@ static bool clashes(const struct zn_contacts *all, const struct zn_contact *cont
     return false;
 }
 
+void zn_contact_add(struct zn_contacts *all, const struct zn_contact *contact)
+{
+    if (contact->name[0] != '\0' && all->n < ZN_REPLICAS_MAX && !clashes(all, contact))
+        all->at[all->n++] = *contact;
+}
+
+static int compare_names(const void *a, const void *b)
+{
+    return strcmp(((const struct zn_contact *)a)->name, ((const struct zn_contact *)b)->name);
+}
+
+void zn_contact_sort(struct zn_contacts *all)
+{
+    qsort(all->at, all->n, sizeof *all->at, compare_names);
+}
+
 void zn_contact_merge(struct zn_contacts *all, const struct zn_raft_command *encoded)
 {
     struct zn_raft_configuration conf;
     zn_raft_configuration_decode(encoded, &conf);
-    for (int i = conf.n - 1; i >= 0 && all->n < ZN_REPLICAS_MAX; i--) {
+    for (int i = conf.n - 1; i >= 0; i--) {
         const struct zn_contact contact = zn_contact_of_member(&conf.members[i]);
-        if (contact.name[0] != '\0' && !clashes(all, &contact))
-            all->at[all->n++] = contact;
+        zn_contact_add(all, &contact);
     }
 }

@@ -17,6 +17,9 @@
 /* The contact of the replica with this index in the file. Returns its length. */
 uint32_t zn_contact_encode(const zmqnet_peers *file, int index, uint8_t out[ZN_CONTACT_BYTES_MAX]);
 
+/* The same for any contact. */
+uint32_t zn_contact_write(const struct zn_contact *contact, uint8_t out[ZN_CONTACT_BYTES_MAX]);
+
 /* All zero, and so without a name, if no correct leader has made the member's context. */
 struct zn_contact zn_contact_of_member(const struct zn_raft_member *member);
 
@@ -32,6 +35,10 @@ struct zn_contacts {
     struct zn_contact at[ZN_REPLICAS_MAX];
 };
 
+/* Unless `all` has its name or address, or is full. */
+void zn_contact_add(struct zn_contacts *all, const struct zn_contact *contact);
+/* By name. */
+void zn_contact_sort(struct zn_contacts *all);
 /* Adds the members of a configuration to `all`, unless that has their name or address. A new member
  * may have taken the address of a dead one, so the newest go first. */
 void zn_contact_merge(struct zn_contacts *all, const struct zn_raft_command *encoded);

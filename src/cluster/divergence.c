@@ -759,6 +759,23 @@ bool zn_divergence_is_comparing(const struct zn_divergence *divergence,
     return false;
 }
 
+bool zn_divergence_is_at_rest(const struct zn_divergence *divergence,
+                              const struct zn_roster *roster)
+{
+    for (int slot = 0; slot < roster->n; slot++) {
+        const struct zn_divergence_peer *peer = &divergence->peers[slot];
+        if (slot == roster->self || !runs(roster, slot) || !is_full_member(roster, slot) ||
+            !roster->replicas[slot].is_listed)
+            continue;
+        if (peer->is_request_due || peer->is_response_due || peer->sender.has_difference ||
+            peer->incarnation != roster->replicas[slot].incarnation)
+            return false;
+    }
+    return !zn_divergence_is_replaying(divergence) && !zn_divergence_must_save(divergence) &&
+           !zn_divergence_is_comparing(divergence, roster) &&
+           !zn_divergence_is_suspect(divergence, roster);
+}
+
 bool zn_divergence_is_suspect(const struct zn_divergence *divergence,
                               const struct zn_roster *roster)
 {

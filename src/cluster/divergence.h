@@ -147,6 +147,9 @@ bool zn_divergence_is_suspect(const struct zn_divergence *divergence,
  * member was compared with this one, and nobody knows of a difference. */
 bool zn_divergence_is_unanimous(const struct zn_divergence *divergence,
                                 const struct zn_roster *roster);
+/* Whether all members that run agree up to the last entry, and no message is due. */
+bool zn_divergence_is_at_rest(const struct zn_divergence *divergence,
+                              const struct zn_roster *roster);
 /* For who waits for either: the next round comes sooner. */
 void zn_divergence_hurry(struct zn_divergence *divergence);
 /* Before a stop: each contradiction becomes a dispute at once, and so durable. */

@@ -9,6 +9,7 @@
 #include "zmqnet_raft.h"
 
 #define WORD_BYTES 8u
+#define SET_WORDS (ZN_SHARDS_MAX / 64)
 
 static void put(uint8_t **at, uint64_t word)
 {
@@ -60,6 +61,13 @@ static size_t fixed_bytes(enum zn_cluster_message_type type)
     case ZN_CLUSTER_MSG_QUORUM: return 1 * WORD_BYTES;
     case ZN_CLUSTER_MSG_QUORUM_RESPONSE: return 3 * WORD_BYTES;
     case ZN_CLUSTER_MSG_FITNESS: return 2 * WORD_BYTES;
+    case ZN_CLUSTER_MSG_QUIESCE: return 2 * WORD_BYTES;
+    case ZN_CLUSTER_MSG_SHARD_REPORT:
+        return (12 + ZN_SHARD_SETS * SET_WORDS) * WORD_BYTES + ZN_NAME_MAX;
+    case ZN_CLUSTER_MSG_HEARTBEAT:
+    case ZN_CLUSTER_MSG_HEARTBEAT_RESPONSE: return (1 + SET_WORDS) * WORD_BYTES;
+    case ZN_CLUSTER_MSG_REMOVAL:
+    case ZN_CLUSTER_MSG_REMOVAL_RESPONSE: return 4 * WORD_BYTES;
     default: return 0;
     }
 }
@@ -71,6 +79,8 @@ size_t zn_cluster_message_bytes(const struct zn_cluster_message *m)
         bytes += m->propose.body_bytes;
     if (m->type == ZN_CLUSTER_MSG_PROGRESS)
         bytes += m->progress.matches_n * 2 * WORD_BYTES;
+    if (m->type == ZN_CLUSTER_MSG_SHARD_REPORT)
+        bytes += zn_reader_left(&m->shard_report.guests);
     return bytes;
 }
 
@@ -113,6 +123,70 @@ static bool get_program(struct zn_reader *in, struct zn_program *program)
     in->at += ZN_NAME_MAX;
     program->version = (uint32_t)version;
     return zn_name_copy(program->name, name, strnlen(name, ZN_NAME_MAX)) && version <= UINT32_MAX;
+}
+
+static void put_set(uint8_t **at, const struct zn_bitmap *set)
+{
+    for (int w = 0; w < SET_WORDS; w++)
+        put(at, set->words[w]);
+}
+
+static struct zn_bitmap get_set(struct zn_reader *in)
+{
+    struct zn_bitmap set = {0};
+    for (int w = 0; w < SET_WORDS; w++)
+        set.words[w] = get(in);
+    return set;
+}
+
+static void put_shard_report(uint8_t **at, const struct zn_shard_report *report)
+{
+    const struct zn_founding_report *founding = &report->founding;
+    put(at, report->shards_n);
+    put(at, founding->file_hash);
+    put(at, founding->storage_id);
+    put(at, founding->consents);
+    put(at, founding->has_heard);
+    put(at, founding->pledge.founder);
+    put(at, founding->pledge.attempt);
+    put(at, founding->asked_attempt);
+    put(at, founding->asked_storage_id);
+    put(at, founding->asked_version);
+    put(at, founding->aborted_attempt);
+    put_program(at, &founding->program);
+    for (int i = 0; i < ZN_SHARD_SETS; i++)
+        put_set(at, &report->sets[i]);
+    size_t guests_bytes = zn_reader_left(&report->guests);
+    if (guests_bytes > 0)
+        memcpy(*at, report->guests.at, guests_bytes);
+    *at += guests_bytes;
+}
+
+static bool get_shard_report(struct zn_reader *in, struct zn_shard_report *report)
+{
+    struct zn_founding_report *founding = &report->founding;
+    report->shards_n = get(in);
+    founding->file_hash = get(in);
+    founding->storage_id = get(in);
+    founding->consents = get(in) != 0;
+    founding->has_heard = get(in) != 0;
+    founding->pledge.founder = get(in);
+    founding->pledge.attempt = get(in);
+    founding->asked_attempt = get(in);
+    founding->asked_storage_id = get(in);
+    founding->asked_version = (uint32_t)get(in);
+    founding->aborted_attempt = get(in);
+    if (!get_program(in, &founding->program) || founding->program.version == 0)
+        return false;
+    if (report->shards_n == 0 || report->shards_n > ZN_SHARDS_MAX)
+        return false;
+    for (int i = 0; i < ZN_SHARD_SETS; i++) {
+        report->sets[i] = get_set(in);
+        if (zn_bitmap_next(&report->sets[i], (int)report->shards_n) >= 0)
+            return false;
+    }
+    report->guests = *in;
+    return true;
 }
 
 void zn_cluster_message_encode(uint8_t *at, const struct zn_cluster_message *m)
@@ -191,6 +265,23 @@ void zn_cluster_message_encode(uint8_t *at, const struct zn_cluster_message *m)
     case ZN_CLUSTER_MSG_FITNESS:
         put(&at, m->fitness.is_impaired);
         put(&at, m->fitness.backlog_us);
+        break;
+    case ZN_CLUSTER_MSG_QUIESCE:
+        put(&at, m->quiesce.term);
+        put(&at, m->quiesce.last_index);
+        break;
+    case ZN_CLUSTER_MSG_SHARD_REPORT: put_shard_report(&at, &m->shard_report); break;
+    case ZN_CLUSTER_MSG_HEARTBEAT:
+    case ZN_CLUSTER_MSG_HEARTBEAT_RESPONSE:
+        put(&at, m->heartbeat.unix_us);
+        put_set(&at, &m->heartbeat.shards);
+        break;
+    case ZN_CLUSTER_MSG_REMOVAL:
+    case ZN_CLUSTER_MSG_REMOVAL_RESPONSE:
+        put(&at, m->removal.shard);
+        put(&at, m->removal.log_id);
+        put(&at, m->removal.term);
+        put(&at, m->removal.last_index);
         break;
     case ZN_CLUSTER_MSG_RAFT:
     case ZN_CLUSTER_MSG_WRONG_LOG:
@@ -310,6 +401,23 @@ bool zn_cluster_message_decode(struct zn_reader in, enum zn_cluster_message_type
         m->fitness.is_impaired = get(&in) != 0;
         m->fitness.backlog_us = get(&in);
         return true;
+    case ZN_CLUSTER_MSG_QUIESCE:
+        m->quiesce.term = get(&in);
+        m->quiesce.last_index = get(&in);
+        return true;
+    case ZN_CLUSTER_MSG_SHARD_REPORT: return get_shard_report(&in, &m->shard_report);
+    case ZN_CLUSTER_MSG_HEARTBEAT:
+    case ZN_CLUSTER_MSG_HEARTBEAT_RESPONSE:
+        m->heartbeat.unix_us = get(&in);
+        m->heartbeat.shards = get_set(&in);
+        return true;
+    case ZN_CLUSTER_MSG_REMOVAL:
+    case ZN_CLUSTER_MSG_REMOVAL_RESPONSE:
+        m->removal.shard = get(&in);
+        m->removal.log_id = get(&in);
+        m->removal.term = get(&in);
+        m->removal.last_index = get(&in);
+        return m->removal.shard < ZN_SHARDS_MAX;
     case ZN_CLUSTER_MSG_WRONG_LOG:
     case ZN_CLUSTER_MSG_SNAPSHOTTING:
     case ZN_CLUSTER_MSG_REMOVED: return true;

@@ -4,12 +4,14 @@
  *
  *     | hash of the log's name | type (1 byte) | the sender's log id | body |
  *
- * Every other number is a little-endian 64-bit word, in the order of the struct's fields.
+ * Every other number is a little-endian 64-bit word, in the order of the struct's fields. A set of
+ * shards is 16 words, with shard 0 in the lowest bit of the first.
  */
 #ifndef ZN_CLUSTER_MESSAGE_H
 #define ZN_CLUSTER_MESSAGE_H
 
 #include "base/alarm.h"
+#include "base/bitmap.h"
 #include "base/buffer.h"
 #include "base/caller.h"
 #include "base/fitness.h"
@@ -39,8 +41,15 @@ enum zn_cluster_message_type {
     ZN_CLUSTER_MSG_FITNESS, /* of the sender (health.h) */
     ZN_CLUSTER_MSG_PROPOSE_REFUSED,
     ZN_CLUSTER_MSG_SNAPSHOTTING, /* no body: the sender is taking a snapshot (snapshot_policy.h) */
+    ZN_CLUSTER_MSG_QUIESCE,
+    /* These have the name of a sharded log, and no log id. */
+    ZN_CLUSTER_MSG_SHARD_REPORT,
+    ZN_CLUSTER_MSG_HEARTBEAT,
+    ZN_CLUSTER_MSG_HEARTBEAT_RESPONSE,
+    ZN_CLUSTER_MSG_REMOVAL,
+    ZN_CLUSTER_MSG_REMOVAL_RESPONSE,
 };
-#define ZN_CLUSTER_MSG_LAST ZN_CLUSTER_MSG_SNAPSHOTTING
+#define ZN_CLUSTER_MSG_LAST ZN_CLUSTER_MSG_REMOVAL_RESPONSE
 
 struct zn_cluster_header {
     uint64_t name_hash; /* 0: the log has no name */
@@ -161,6 +170,56 @@ struct zn_quorum_response {
     bool has_copies;   /* such a majority, all full members, has every committed entry */
 };
 
+/* Quiesce (rsm/quiescence.h): the leader sends no more heartbeats for this shard alone. */
+struct zn_quiesce {
+    uint64_t term, last_index;
+};
+
+/* Heartbeat: the sender still leads these quiesced shards. In the response: those of them that the
+ * follower does not have quiesced under it. */
+struct zn_heartbeat {
+    uint64_t unix_us;
+    struct zn_bitmap shards;
+};
+
+/* As in founding.h. */
+struct zn_founding_report {
+    uint64_t file_hash, storage_id;
+    bool consents, has_heard;
+    struct zn_pledge pledge; /* both as on its disk */
+    /* From a founder: asks this data directory of the receiver for a pledge; attempt 0: does not. */
+    uint64_t asked_attempt, asked_storage_id;
+    uint32_t asked_version;
+    uint64_t aborted_attempt; /* the receiver's; or 0 */
+    struct zn_program program;
+};
+
+/* What a replica is to each shard. The last two only of those that it leads. */
+enum zn_shard_set {
+    ZN_SHARDS_HELD, /* it is a voter */
+    ZN_SHARDS_TROUBLED,
+    ZN_SHARDS_LED,
+    ZN_SHARDS_MOVING,
+    ZN_SHARDS_DEGRADED,
+    ZN_SHARD_SETS,
+};
+
+/* ShardReport (rsm/shard_map.h): the whole state of the sender. */
+struct zn_shard_report {
+    uint64_t shards_n;
+    struct zn_founding_report founding;
+    struct zn_bitmap sets[ZN_SHARD_SETS];
+    /* The rest of the message: contacts (contact.h), each behind a word with its length. */
+    struct zn_reader guests;
+};
+
+/* Removal: is the sender's removal from this shard committed? A leader that knows it is echoes the
+ * message as the response. All but the first are 0 while the sender has no log. */
+struct zn_removal {
+    uint64_t shard;
+    uint64_t log_id, term, last_index;
+};
+
 /* Any message but those of Raft. */
 struct zn_cluster_message {
     enum zn_cluster_message_type type;
@@ -175,6 +234,10 @@ struct zn_cluster_message {
         struct zn_checksum_response checksum_response;
         struct zn_quorum_request quorum;
         struct zn_quorum_response quorum_response;
+        struct zn_quiesce quiesce;
+        struct zn_heartbeat heartbeat;
+        struct zn_shard_report shard_report;
+        struct zn_removal removal;
     };
 };
 

@@ -68,10 +68,11 @@ static int removal_rank(const struct zn_plan_replica *replicas, int slot, int le
     return counts_for_quorum(&replicas[slot]) + (slot == leader);
 }
 
-static bool keeps_any(const struct zn_plan_replica *replicas, int n)
+static bool keeps_any(const struct zn_plan_replica *replicas, int n, bool may_replace_all)
 {
     for (int slot = 0; slot < n; slot++)
-        if (replicas[slot].role != ZMQNET_ROLE_NONE && replicas[slot].wanted != ZMQNET_ROLE_NONE)
+        if ((may_replace_all || replicas[slot].role != ZMQNET_ROLE_NONE) &&
+            replicas[slot].wanted != ZMQNET_ROLE_NONE)
             return true;
     return false;
 }
@@ -92,10 +93,10 @@ static bool has_spare_voter(const struct zn_plan_replica *replicas, int n)
     return voters_n > wanted_n || joining_n == 0;
 }
 
-struct zn_plan_step zn_plan_next(const struct zn_plan_replica *replicas, int n, int leader)
+struct zn_plan_step zn_plan_next(const struct zn_plan_replica *replicas, int n, int leader, bool may_replace_all)
 {
     assert(0 <= leader && leader < n);
-    if (!keeps_any(replicas, n))
+    if (!keeps_any(replicas, n, may_replace_all))
         return step(ZMQNET_CHANGE_NONE_STAYS, 0, ZMQNET_ROLE_NONE);
     const struct census census = take_census(replicas, n);
     /* It may have a new name, which has to be in the configuration before anybody else is. */

@@ -35,7 +35,9 @@ struct zn_plan_step {
     enum zmqnet_role role; /* that the replica gets; NONE: it leaves the configuration */
 };
 
-/* The leader is removed last, so that leadership changes only once. */
-struct zn_plan_step zn_plan_next(const struct zn_plan_replica *replicas, int n, int leader);
+/* The leader is removed last, so that leadership changes only once. `may_replace_all`: the new
+ * members could not take the file for that of a new log, as with a shard (founding.h). */
+struct zn_plan_step zn_plan_next(const struct zn_plan_replica *replicas, int n, int leader,
+                                 bool may_replace_all);
 
 #endif

@@ -6,6 +6,7 @@
 #include "base/simulation.h"
 #include "cluster/contact.h"
 #include "cluster/upgrade.h"
+#include "config/placement.h"
 
 /* How long a leader keeps its office against a preference. It may have got it for a better reason,
  * such as a slow disk at the preferred member. */
@@ -92,7 +93,7 @@ static struct zn_plan_step plan(const struct zn_reconcile_facts *facts, bool fol
     struct zn_plan_replica replicas[ZN_REPLICAS_MAX];
     for (int slot = 0; slot < roster->n; slot++)
         replicas[slot] = describe(facts, slot, follows_file);
-    struct zn_plan_step step = zn_plan_next(replicas, roster->n, roster->self);
+    struct zn_plan_step step = zn_plan_next(replicas, roster->n, roster->self, roster->is_of_shard);
     if (step.what == ZMQNET_CHANGE_BEGUN && is_last_healthy_member(facts, replicas, step.slot))
         step.what = ZMQNET_CHANGE_LAST_HEALTHY;
     ZN_SOMETIMES(step.what == ZMQNET_CHANGE_LAST_HEALTHY,
@@ -151,7 +152,9 @@ static uint64_t leader_priority(const struct zn_reconcile_facts *facts, int slot
     if (index >= 0)
         wish = (uint64_t)(2 + zmqnet_peers_get(roster->file, (size_t)index)->lead);
     uint64_t tie_break = 0;
-    if (facts->name_hash != 0)
+    if (roster->is_of_shard) /* so a client can tell from its file */
+        tie_break = zn_placement_score(roster->log_name, roster->replicas[slot].name);
+    else if (facts->name_hash != 0)
         tie_break = zn_name_hash(roster->replicas[slot].name, facts->name_hash);
     return wish << 62 | tie_break >> 2;
 }
@@ -220,6 +223,25 @@ struct zn_reconcile_actions zn_reconcile_step(struct zn_reconcile *reconcile,
         actions.configuration = zn_raft_command_new(same->id, 0, same->body, same->bytes);
     }
     return actions;
+}
+
+bool zn_reconcile_is_at_rest(const struct zn_reconcile_facts *facts)
+{
+    const struct zn_roster *roster = facts->roster;
+    for (int slot = 0; slot < roster->n; slot++) {
+        const struct zn_replica *replica = &roster->replicas[slot];
+        if (replica->member.id != 0 && replica->member.id != replica->member_id)
+            return false; /* rule 3 waits for a time */
+        if (zn_upgrade_must_ask(roster, slot))
+            return false;
+    }
+    bool follows_file = find_dissenter(facts) == ZN_NO_SLOT;
+    const struct zn_plan_step step = plan(facts, follows_file);
+    if (step.what == ZMQNET_CHANGE_BEGUN || step.what == ZMQNET_CHANGE_LEARNS)
+        return false;
+    bool may_transfer = follows_file && step.what == ZMQNET_CHANGE_COMPLETE;
+    return zn_roster_self(roster)->is_listed && zn_upgrade_next_version(roster) == 0 &&
+           !(may_transfer && find_preferred_leader(facts) != ZN_NO_SLOT);
 }
 
 static bool can_do_without(const struct zn_reconcile_facts *facts, int leader)

@@ -68,6 +68,8 @@ struct zn_reconcile_actions {
 bool zn_reconcile_is_due(struct zn_reconcile *reconcile, bool is_leader, uint64_t now_us);
 struct zn_reconcile_actions zn_reconcile_step(struct zn_reconcile *reconcile,
                                               const struct zn_reconcile_facts *facts);
+/* At the leader: whether no step has anything to do until a peer, or a file, changes. */
+bool zn_reconcile_is_at_rest(const struct zn_reconcile_facts *facts);
 /* There is a new peers file, which may prefer another leader. */
 void zn_reconcile_file_changed(struct zn_reconcile *reconcile);
 

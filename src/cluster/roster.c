@@ -129,7 +129,7 @@ static int allocate_slot(struct zn_roster *roster, const struct zn_raft_configur
 {
     for (int slot = 0; slot < roster->n; slot++) {
         const struct zn_replica *replica = &roster->replicas[slot];
-        if (slot == roster->self || replica->is_pinned)
+        if (slot == roster->self || replica->is_pinned || replica->is_vouched)
             continue;
         if (zn_contact_find(conf, replica->name) < 0 && zn_roster_file_index(roster, slot) < 0)
             return slot;
@@ -219,12 +219,17 @@ void zn_roster_set_configuration(struct zn_roster *roster, struct zn_raft_comman
     }
 }
 
-void zn_roster_set_self(struct zn_roster *roster, const char *name, bool is_new[ZN_REPLICAS_MAX])
+int zn_roster_add_guest(struct zn_roster *roster, const char *name, bool is_new[ZN_REPLICAS_MAX])
 {
     struct zn_raft_configuration conf;
     zn_raft_configuration_decode(roster->configuration, &conf);
     add_name(roster, &conf, name, is_new);
-    roster->self = zn_roster_find_name(roster, name);
+    return zn_roster_find_name(roster, name);
+}
+
+void zn_roster_set_self(struct zn_roster *roster, const char *name, bool is_new[ZN_REPLICAS_MAX])
+{
+    roster->self = zn_roster_add_guest(roster, name, is_new);
     assert(roster->self != ZN_NO_SLOT); /* the node has a slot for it, too */
 }
 
@@ -271,7 +276,9 @@ bool zn_roster_may_send(const struct zn_roster *roster, int slot, enum zn_cluste
     const struct zn_replica *sender = &roster->replicas[slot];
     if (sender->is_listed)
         return true;
-    if (sender->member.id == 0 || !zn_roster_needs_guests(roster))
+    if (sender->is_vouched && type == ZN_CLUSTER_MSG_DISCOVER_RESPONSE)
+        return true;
+    if (!sender->is_vouched && (sender->member.id == 0 || !zn_roster_needs_guests(roster)))
         return false; /* it is connected for another log */
     switch (type) {
     case ZN_CLUSTER_MSG_RAFT:

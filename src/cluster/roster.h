@@ -16,6 +16,7 @@
  * carries them out. Each file calls only files further down; `make tidy` checks the order.
  *
  *   bootstrap.c   founds a log or joins one; tells different logs apart
+ *   founding.c    founds all shards of a log at once
  *   reconcile.c   makes the configuration follow the peers file
  *   upgrade.c     which version of the program is in force
  *   plan.c        the next single-server change on that way
@@ -49,6 +50,7 @@ struct zn_replica {
     bool is_up;                   /* connected */
     bool is_closing;              /* not up, but its logs still answer */
     bool is_pinned;               /* a job refers to the slot, so it must not be reused */
+    bool is_vouched;              /* may lead this shard, although nothing here lists it */
     bool is_listed;               /* in the peers file */
     enum zmqnet_role wanted;      /* by the peers file; NONE also if it is not there */
     struct zn_raft_member member; /* in the configuration; id 0: it is not there */
@@ -68,6 +70,7 @@ struct zn_roster {
     struct zn_program program;             /* of that configuration */
     bool has_former_name;                  /* that configuration, for this sole member */
     const char *log_name;                  /* "": the log has none */
+    bool is_of_shard;                      /* constant */
 };
 
 void zn_roster_close(struct zn_roster *roster);
@@ -115,6 +118,9 @@ void zn_roster_set_configuration(struct zn_roster *roster, struct zn_raft_comman
 
 /* After the first file. If that does not list this replica, it gets a new slot. */
 void zn_roster_set_self(struct zn_roster *roster, const char *name, bool is_new[ZN_REPLICAS_MAX]);
+
+/* The slot of a replica that neither the file nor the configuration may have; or ZN_NO_SLOT. */
+int zn_roster_add_guest(struct zn_roster *roster, const char *name, bool is_new[ZN_REPLICAS_MAX]);
 
 /* A faulty replica that has announced this id before we knew it loses it. */
 void zn_roster_set_own_id(struct zn_roster *roster, uint64_t member_id);

@@ -6,8 +6,8 @@
 #include "base/limits.h"
 #include "base/simulation.h"
 
-/* The least that a segment counts for: each start begins one, however few entries follow. */
-#define SEGMENT_BYTES_MIN (ZN_SNAPSHOT_WAL_BYTES / 32)
+/* So many are long enough: each start begins one, however few entries follow. */
+#define SEGMENTS_MAX 32
 /* Without an announcement for so many heartbeat intervals, a peer's snapshot has ended. */
 #define SILENT_HEARTBEATS 3
 /* The pause after a try that has cost nothing doubles so often. */
@@ -62,8 +62,9 @@ enum zn_snapshot_cause zn_snapshot_policy_due(const struct zn_snapshot_policy *p
         return facts->now_us < policy->retry_us ? ZN_SNAPSHOT_CAUSE_NONE : ZN_SNAPSHOT_CAUSE_RETRY;
     if (is_short_of_room(facts))
         return ZN_SNAPSHOT_CAUSE_DISK;
-    uint64_t wal_bytes = larger(facts->wal_bytes, facts->segments_n * SEGMENT_BYTES_MIN);
-    if (pays(policy, facts, wal_bytes, ZN_SNAPSHOT_WAL_BYTES, facts->snapshot_bytes))
+    uint64_t bytes_min = facts->wal_bytes_min != 0 ? facts->wal_bytes_min : ZN_SNAPSHOT_WAL_BYTES;
+    uint64_t wal_bytes = larger(facts->wal_bytes, facts->segments_n * (bytes_min / SEGMENTS_MAX));
+    if (pays(policy, facts, wal_bytes, bytes_min, facts->snapshot_bytes))
         return ZN_SNAPSHOT_CAUSE_SIZE;
     if (pays(policy, facts, policy->replay_us, ZN_SNAPSHOT_REPLAY_US, policy->cost_us))
         return ZN_SNAPSHOT_CAUSE_TIME;

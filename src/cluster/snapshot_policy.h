@@ -58,6 +58,7 @@ struct zn_snapshot_facts {
     uint64_t snapshot_index; /* of the latest one */
     uint64_t snapshot_bytes; /* to be expected */
     uint64_t wal_bytes;      /* between the two indexes */
+    uint64_t wal_bytes_min;  /* in place of ZN_SNAPSHOT_WAL_BYTES; or 0 */
     /* The segments that a snapshot would make obsolete, and the length of their files. */
     uint64_t segments_n, segments_bytes;
     uint64_t free_bytes;      /* of the disk; UINT64_MAX: unknown */

@@ -17,11 +17,13 @@
 
 #include "base/nearest.h"
 #include "base/parse.h"
+#include "config/placement.h"
 #include "config/peers.h"
 
 #define PORT_MAX 65535
 #define MEMBERS_BY_DEFAULT 7 /* of the replicated log; more would only make it slower */
 #define CITE_BYTES_MAX 40
+#define SHARD_REPLICAS_BY_DEFAULT 3
 #define NAME_CHARACTERS "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789._-"
 
 /* The keys of each kind of object. get() reads no others, so these lists cannot fall behind. Only
@@ -30,8 +32,8 @@ static const char *const root_keys[] = {"replicas", "clients", "logs", "mesh",
                                         "security", "info",    NULL};
 static const char *const info_keys[] = {"num_replicas", "updated", NULL};
 static const char *const replica_keys[] = {"name", "address", "ipaddr", "port", "key",
-                                           "log",  "lead",    "pid",    "host", NULL};
-static const char *const log_keys[] = {"name", "members", NULL};
+                                           "log",  "lead",    "pid",    "host", "zone", NULL};
+static const char *const log_keys[] = {"name", "members", "shards", "replicas", NULL};
 static const char *const client_keys[] = {"name", "key", "may", NULL};
 
 static bool is_known(const char *const *known, const char *key)
@@ -284,8 +286,11 @@ static void read_replica(const struct reader *r, size_t i)
         read_keys(r, &replica->owner.keys);
     check_owner(r, i);
     read_pid(r, replica);
+    if (get(r, "zone"))
+        read_name(r, "zone", replica->zone);
     read_address(r, replica);
     replica->shown.role = i < MEMBERS_BY_DEFAULT ? ZMQNET_ROLE_MEMBER : ZMQNET_ROLE_NONE;
+    replica->names_role = get(r, "log") != NULL;
     read_role(r, &replica->shown);
 }
 
@@ -329,13 +334,12 @@ static void read_client(const struct reader *r, size_t i)
 
 /* ---- logs ---- */
 
-static void read_log_members(const struct reader *r, struct zn_set *members)
+static void read_log_members(const struct reader *r, struct zn_set *members, size_t max)
 {
     const json_t *list = get(r, "members");
     size_t n = json_array_size(list);
-    if (n == 0 || n > ZN_RAFT_MEMBERS_MAX) {
-        refuse(r, "members", "is no list of 1 to %d names; write [\"alpha\", \"bravo\", ...]",
-               ZN_RAFT_MEMBERS_MAX);
+    if (n == 0 || n > max) {
+        refuse(r, "members", "is no list of 1 to %zu names; write [\"alpha\", \"bravo\", ...]", max);
         return;
     }
     for (size_t i = 0; i < n; i++) {
@@ -353,6 +357,54 @@ static void read_log_members(const struct reader *r, struct zn_set *members)
     }
 }
 
+/* 0: it is refused. */
+static uint32_t read_count(const struct reader *r, const char *key, int max)
+{
+    json_int_t count = json_integer_value(get(r, key));
+    if (count >= 1 && count <= max)
+        return (uint32_t)count;
+    refuse(r, key, "is no number of %s; write 1 to %d, without quotes", key, max);
+    return 0;
+}
+
+/* Unlike other logs, also on the replicas beyond the first 7. */
+static void place_on_all(const struct reader *r, struct zn_set *members)
+{
+    for (size_t i = 0; i < r->peers->n; i++)
+        if (!r->peers->replicas[i].names_role ||
+            r->peers->replicas[i].shown.role == ZMQNET_ROLE_MEMBER)
+            zn_set_add(members, (int)i);
+    if (zn_set_is_empty(members) && r->diags->errors_n == 0)
+        refuse(r, "shards", "have no replica to go to; write \"log\": \"member\" for some");
+}
+
+static void read_sharded_log(const struct reader *r, struct zn_peers_log *log)
+{
+    if (strlen(log->name) > ZN_SHARDED_NAME_MAX)
+        refuse(r, "name", "is too long for a sharded log; write at most %d characters",
+               ZN_SHARDED_NAME_MAX);
+    uint32_t before_n = 0;
+    for (const struct zn_peers_log *other = r->peers->logs; other < log; other++)
+        before_n += other->shards_n;
+    log->shards_n = read_count(r, "shards", ZN_SHARDS_MAX);
+    if (before_n <= ZN_SHARDS_MAX && before_n + log->shards_n > ZN_SHARDS_MAX)
+        refuse(r, "shards", "makes %u in all logs; write fewer, for at most %d",
+               before_n + log->shards_n, ZN_SHARDS_MAX);
+    log->replicas_n = SHARD_REPLICAS_BY_DEFAULT;
+    if (get(r, "replicas"))
+        log->replicas_n = read_count(r, "replicas", ZN_SHARD_REPLICAS_MAX);
+    if (get(r, "members"))
+        read_log_members(r, &log->members, ZN_REPLICAS_MAX);
+    else
+        place_on_all(r, &log->members);
+    int members_n = zn_set_count(&log->members);
+    if (get(r, "replicas") && members_n > 0 && members_n < (int)log->replicas_n)
+        zn_diagnostics_add(r->diags, 0, 0, 0,
+                           "%sreplicas: %u, but only %d can keep shards; each shard has so many "
+                           "until you add more",
+                           r->path, log->replicas_n, members_n);
+}
+
 static void read_log(const struct reader *r, size_t i)
 {
     struct zn_peers_log *log = &r->peers->logs[i];
@@ -360,7 +412,17 @@ static void read_log(const struct reader *r, size_t i)
     for (size_t k = 0; *log->name && k < i; k++)
         if (strcmp(log->name, r->peers->logs[k].name) == 0)
             refuse(r, "name", "is the name of logs[%zu] too; list each log once", k);
-    read_log_members(r, &log->members);
+    struct zn_shard_name shard;
+    if (zn_shard_name_parse(log->name, &shard))
+        refuse(r, "name", "is the name of a shard; list its log, with \"shards\"");
+    if (get(r, "shards")) {
+        read_sharded_log(r, log);
+        return;
+    }
+    if (get(r, "replicas"))
+        refuse(r, "replicas", "is for a sharded log; write \"shards\" too, or remove it");
+    if (get(r, "members") || !get(r, "replicas"))
+        read_log_members(r, &log->members, ZN_RAFT_MEMBERS_MAX);
 }
 
 /* ---- unknown keys ---- */

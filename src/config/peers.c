@@ -16,8 +16,6 @@
 
 /* ---- hashes, as docs/reference/wire.md has them ---- */
 
-#define HASH_START 14695981039346656037u
-
 /* FNV-1a over the formatted text. Write a NUL with %c. */
 __attribute__((format(printf, 2, 3))) static uint64_t hash_text(uint64_t h, const char *format, ...)
 {
@@ -28,7 +26,7 @@ __attribute__((format(printf, 2, 3))) static uint64_t hash_text(uint64_t h, cons
     va_end(args);
     assert(n < (int)sizeof text);
     for (int i = 0; i < n; i++)
-        h = (h ^ (unsigned char)text[i]) * 1099511628211u;
+        h = (h ^ (unsigned char)text[i]) * ZN_FNV_PRIME;
     return h;
 }
 
@@ -59,6 +57,8 @@ static uint64_t hash_replica(uint64_t h, const struct zn_peers_replica *replica)
         h = hash_text(h, "%c%s", 0, zmqnet_role_name(r->role));
     if (r->lead != 0)
         h = hash_text(h, "%c%s", 0, r->lead > 0 ? "first" : "last");
+    if (*replica->zone)
+        h = hash_text(h, "%czone=%s", 0, replica->zone);
     return hash_keys(h, &replica->owner.keys);
 }
 
@@ -86,6 +86,8 @@ static void sort(const zmqnet_peers *peers, size_t first, size_t n, uint8_t *sor
 static uint64_t hash_log(uint64_t h, const zmqnet_peers *peers, const struct zn_peers_log *log)
 {
     h = hash_text(h, "log%c%s", 0, log->name);
+    if (log->shards_n > 0)
+        h = hash_text(h, "%cshards=%u%creplicas=%u", 0, log->shards_n, 0, log->replicas_n);
     for (size_t i = 0; i < peers->n; i++)
         if (zn_set_has(&log->members, peers->sorted[i]))
             h = hash_text(h, "%c%s", 0, peers->replicas[peers->sorted[i]].owner.name);
@@ -95,9 +97,9 @@ static uint64_t hash_log(uint64_t h, const zmqnet_peers *peers, const struct zn_
 static void hash_all(zmqnet_peers *peers)
 {
     uint8_t clients[ZN_KEYED_CLIENTS_MAX];
-    uint64_t hash = HASH_START;
-    uint64_t keys_hash = HASH_START;
-    peers->names_hash = HASH_START;
+    uint64_t hash = ZN_FNV_START;
+    uint64_t keys_hash = ZN_FNV_START;
+    peers->names_hash = ZN_FNV_START;
     sort(peers, 0, peers->n, peers->sorted);
     sort(peers, peers->n, peers->clients_n, clients);
     for (size_t i = 0; i < peers->n; i++) {
@@ -114,7 +116,7 @@ static void hash_all(zmqnet_peers *peers)
     }
     if (*peers->mesh) {
         hash = hash_text(hash, "mesh%c%s\n", 0, peers->mesh);
-        peers->mesh_hash = hash_text(HASH_START, "%s", peers->mesh);
+        peers->mesh_hash = hash_text(ZN_FNV_START, "%s", peers->mesh);
     }
     if (peers->security == ZMQNET_SECURITY_MOVING) {
         hash = hash_text(hash, "moving\n");
@@ -133,6 +135,7 @@ static void point_to_texts(struct zn_peers_replica *r)
     r->shown.name = r->owner.name;
     r->shown.host = r->host;
     r->shown.endpoint = r->endpoint;
+    r->shown.zone = r->zone;
 }
 
 static int compare_logs(const void *a, const void *b)
@@ -212,17 +215,12 @@ int zmqnet_peers_find(const zmqnet_peers *peers, const char *name)
     return -1;
 }
 
-enum zmqnet_role zmqnet_peers_role(const zmqnet_peers *peers, const char *log, const char *name)
+const struct zn_peers_log *zn_peers_find_log(const zmqnet_peers *peers, const char *name)
 {
-    int index = zmqnet_peers_find(peers, name);
-    if (index < 0)
-        return ZMQNET_ROLE_NONE;
-    for (size_t i = 0; log && i < peers->logs_n; i++) {
-        if (strcmp(peers->logs[i].name, log) != 0)
-            continue;
-        return zn_set_has(&peers->logs[i].members, index) ? ZMQNET_ROLE_MEMBER : ZMQNET_ROLE_NONE;
-    }
-    return peers->replicas[index].shown.role;
+    for (size_t i = 0; name && i < peers->logs_n; i++)
+        if (strcmp(peers->logs[i].name, name) == 0)
+            return &peers->logs[i];
+    return NULL;
 }
 
 void zmqnet_peers_free(zmqnet_peers **peers)

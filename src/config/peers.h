@@ -8,6 +8,7 @@
  *   contact.c      one replica's name, address and keys, without a file
  *   revoked.c      the keys that reloads have taken away
  *   parse.c        parses and validates the JSON
+ *   placement.c    shards: of a key, and where they go; the roles in a log
  *   peers.c        derived fields, lookups, reference counting
  *   diagnostics.c  collects errors and warnings
  */
@@ -23,6 +24,10 @@
 #include "base/limits.h"
 #include "base/set.h"
 #include "zmqnet.h"
+
+/* FNV-1a 64. */
+#define ZN_FNV_START UINT64_C(14695981039346656037)
+#define ZN_FNV_PRIME UINT64_C(1099511628211)
 
 /* The public keys of one owner. */
 struct zn_keys {
@@ -41,12 +46,16 @@ struct zn_peers_replica {
     struct zmqnet_replica shown; /* the public view; its strings point to the fields below */
     struct zn_owner owner;
     char host[ZN_HOST_MAX + 1], endpoint[ZN_ENDPOINT_MAX + 1];
+    char zone[ZN_NAME_MAX + 1]; /* "": none */
+    bool names_role;            /* shown.role is not the default for its position */
 };
 
-/* A named log that has other members than the roles of the replicas say. */
+/* A named log that has other members than the roles of the replicas say, or is sharded. */
 struct zn_peers_log {
     char name[ZN_NAME_MAX + 1];
     struct zn_set members; /* by their indices in the file as read */
+    /* Not 0: it is sharded, and each shard has replicas_n of those members, or all of them. */
+    uint32_t shards_n, replicas_n;
 };
 
 /* The other side of a connection, as far as a key proves its name. */
@@ -101,6 +110,9 @@ const zmqnet_peers *zn_peers_ref(const zmqnet_peers *peers);
 const zmqnet_peers *zn_peers_place(const zmqnet_peers *file, const zmqnet_peers *guests,
                                    const uint8_t *slots);
 void zn_peers_drop(const zmqnet_peers **peers);
+
+/* NULL: "logs" does not list it, or `name` is NULL. */
+const struct zn_peers_log *zn_peers_find_log(const zmqnet_peers *peers, const char *name);
 
 /* The i-th owner, replicas first and then clients; NULL: there is none. */
 const struct zn_owner *zn_peers_at(const zmqnet_peers *peers, size_t i);

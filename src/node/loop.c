@@ -76,7 +76,9 @@ static void call(zmqnet_node *node, struct zn_pending *p)
     p->call.target = -1;
     if (*p->target)
         p->call.target = zmqnet_peers_find(node->peers, p->target);
+    /* Only guests may be left to serve a shard. */
     bool is_guest = p->call.target >= 0 && p->call.target != node->self &&
+                    p->call.channel != ZMQNET_CHANNEL_LOG &&
                     zn_set_has(&node->peers->guests, p->call.target);
     if (*p->target && (p->call.target < 0 || is_guest)) {
         zn_node_done(node, p, &(struct zn_action){.done = {.status = ZMQNET_ENOPEER, .via = ""}});

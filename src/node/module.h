@@ -49,8 +49,8 @@ struct zn_module {
     void (*after_flush)(void *arg); /* at the end of each turn */
     /* After each idle period (burst.h): frees what only load needs. Returns how many bytes. */
     uint64_t (*shrink)(void *arg);
-    /* May refuse a new peers file, unless that is forced. Returns 0, or the code of `diag`. */
-    int (*check_file)(void *arg, const zmqnet_peers *file, struct zmqnet_diag *diag);
+    /* May refuse a new peers file. Returns 0, or the code of `diag`. */
+    int (*check_file)(void *arg, const zmqnet_peers *file, bool is_forced, struct zmqnet_diag *diag);
     void (*file)(void *arg); /* the peers file or the indices of replicas have changed */
     /* Returns how many logs there are. */
     size_t (*status)(void *arg, struct zmqnet_raft_status logs[ZN_RAFT_LOGS_MAX],
@@ -81,8 +81,8 @@ int zn_node_open_sibling(zmqnet_node **node, zmqnet_node *client, struct zmqnet_
                          struct zmqnet_diag *diag);
 /* Whether a client is tied to one replica by options.via. Any thread. */
 bool zn_node_has_via(const zmqnet_node *client);
-/* From the last file that listed this replica. */
-struct zn_contact zn_node_own_contact(const zmqnet_node *node);
+/* Of the replica with this index, from the last file or pin that listed it. */
+struct zn_contact zn_node_contact(const zmqnet_node *node, int peer);
 
 /* Load that is neither a message nor a call of the node, and keeps it from being idle. */
 void zn_node_add_load(zmqnet_node *node, size_t bytes);
@@ -208,6 +208,8 @@ struct zn_log_hint {
     uint64_t index; /* it was committed a moment ago; 0: none is known */
     int leader;     /* its index among the replicas, which a new file may have changed; or -1 */
 };
+/* As zn_node_find(), but for any thread: a new file may change it at once. */
+int zn_node_index_of(zmqnet_node *node, const char *name);
 /* `key` stands for the log. Any thread. */
 struct zn_log_hint zn_node_log_hint(zmqnet_node *node, uint64_t key);
 /* `leader` may be "". */

@@ -16,6 +16,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/array.h"
 #include "base/errors.h"
 #include "base/id.h"
 #include "keys/pair.h"
@@ -313,10 +314,10 @@ int zn_node_open_unlisted(zmqnet_node **out, const zmqnet_peers *peers,
     return rc;
 }
 
-struct zn_contact zn_node_own_contact(const zmqnet_node *node)
+struct zn_contact zn_node_contact(const zmqnet_node *node, int peer)
 {
-    assert(node->self >= 0);
-    return zn_contact_from_peers(node->peers, node->self);
+    assert(peer >= 0);
+    return zn_contact_from_peers(node->peers, peer);
 }
 
 const struct zn_module **zn_node_module(zmqnet_node *node) { return &node->module; }
@@ -411,28 +412,59 @@ int zn_node_reserve_completion(zmqnet_node *node, void *arg, struct zn_completio
     return *completion ? 0 : ZMQNET_ENOMEM;
 }
 
+int zn_node_index_of(zmqnet_node *node, const char *name)
+{
+    zn_mutex_lock(&node->lock);
+    int index = *name ? zmqnet_peers_find(node->peers, name) : -1;
+    zn_mutex_unlock(&node->lock);
+    return index;
+}
+
 struct zn_log_hint zn_node_log_hint(zmqnet_node *node, uint64_t key)
 {
     zn_mutex_lock(&node->lock);
-    struct zn_heard_hint heard = node->heard[key % ZN_LOG_HINTS_MAX];
+    uint32_t slot = node->heard_n > 0 ? zn_index_find(&node->heard_by_key, key, 0) : ZN_INDEX_NONE;
+    struct zn_heard_hint heard = {.hint.leader = -1};
+    if (slot != ZN_INDEX_NONE)
+        heard = node->heard[slot];
     zn_mutex_unlock(&node->lock);
-    if (heard.key != key)
-        return (struct zn_log_hint){.leader = -1};
     if (zn_clock_us() >= heard.at_us + ZN_HEARD_INDEX_US)
         heard.hint.index = 0;
     return heard.hint;
 }
 
+/* With the lock. A full table forgets some other log. ZN_INDEX_NONE: out of memory. */
+static uint32_t add_hint(zmqnet_node *node, uint64_t key)
+{
+    struct zn_index *index = &node->heard_by_key;
+    uint32_t slot = node->heard_n;
+    if (slot == ZN_LOG_HINTS_MAX) {
+        slot = (uint32_t)(key % ZN_LOG_HINTS_MAX);
+        zn_index_del(index, slot);
+    } else if (slot == index->slots_max) {
+        uint32_t n = zn_array_capacity(slot, slot + 1, ZN_LOG_HINTS_MAX);
+        if (!ZN_ARRAY_RESIZE(node->heard, slot, n) ||
+            !(slot == 0 ? zn_index_init(index, n, key) == 0 : zn_index_resize(index, n)))
+            return ZN_INDEX_NONE;
+    }
+    node->heard_n += slot == node->heard_n;
+    zn_index_put(index, slot, key, 0);
+    return slot;
+}
+
 void zn_node_set_log_hint(zmqnet_node *node, uint64_t key, uint64_t index, const char *leader)
 {
     struct zn_heard_hint heard = {
-        .key = key,
         .at_us = node->now_us,
         .hint.index = index,
         .hint.leader = *leader ? zmqnet_peers_find(node->peers, leader) : -1,
     };
     zn_mutex_lock(&node->lock);
-    node->heard[key % ZN_LOG_HINTS_MAX] = heard;
+    uint32_t slot = node->heard_n > 0 ? zn_index_find(&node->heard_by_key, key, 0) : ZN_INDEX_NONE;
+    if (slot == ZN_INDEX_NONE)
+        slot = add_hint(node, key);
+    if (slot != ZN_INDEX_NONE)
+        node->heard[slot] = heard;
     zn_mutex_unlock(&node->lock);
 }
 
@@ -587,6 +619,8 @@ void zn_node_free(zmqnet_node **handle)
     zn_key_pair_free(&node->keys);
     zn_peers_drop(&node->peers);
     zn_peers_drop(&node->file);
+    zn_index_free(&node->heard_by_key);
+    free(node->heard);
     zn_peers_drop(&node->pinned);
     pthread_cond_destroy(&node->released);
     pthread_mutex_destroy(&node->lock);

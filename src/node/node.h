@@ -29,6 +29,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 
+#include "base/index.h"
 #include "base/log.h"
 #include "config/revoked.h"
 #include "mesh/mesh.h"
@@ -114,7 +115,9 @@ struct zmqnet_node {
     struct zn_heard_hint {
         uint64_t key, at_us;
         struct zn_log_hint hint;
-    } heard[ZN_LOG_HINTS_MAX]; /* a cache: logs may displace each other */
+    } *heard; /* a cache, which grows with use */
+    uint32_t heard_n;
+    struct zn_index heard_by_key;
     const zmqnet_peers *file;  /* the peers file as read */
     pthread_t thread;          /* of the loop, if `threaded` */
     sigset_t signal_mask;      /* see zn_node_signal_mask() */

@@ -70,8 +70,8 @@ static void install(zmqnet_node *node, struct zn_update_request *r, const zmqnet
     const zmqnet_peers *last = node->peers;
     const zmqnet_peers *last_file = node->file;
     struct zn_key_pair *last_keys = r->keys ? node->keys : NULL;
-    node->peers = zn_peers_ref(placed);
     zn_mutex_lock(&node->lock);
+    node->peers = zn_peers_ref(placed);
     if (r->keys)
         node->keys = r->keys;
     node->file = zn_peers_ref(r->file);
@@ -93,8 +93,8 @@ int zn_node_update(zmqnet_node *node, struct zn_update_request *r)
     /* The new file may have another address for this replica. */
     int self = node->self < 0 ? -1 : zmqnet_peers_find(r->file, node->name);
     int rc = 0;
-    if (node->module && !r->force)
-        rc = node->module->check_file(node->module->arg, r->file, r->diag);
+    if (node->module)
+        rc = node->module->check_file(node->module->arg, r->file, r->force, r->diag);
     if (rc == 0 && self >= 0)
         rc = zn_transport_rebind(node->transport, &r->file->replicas[self].shown, r->diag);
     if (rc != 0)

@@ -129,6 +129,8 @@ int zn_fs_rename(int dir, const char *from, const char *to) { return renameat(di
 
 int zn_fs_unlink(int dir, const char *name) { return unlinkat(dir, name, 0); }
 
+int zn_fs_rmdir(int dir, const char *name) { return unlinkat(dir, name, AT_REMOVEDIR); }
+
 int zn_fs_list(int dir, void (*visit)(const char *name, void *arg), void *arg)
 {
     /* A descriptor of its own, since the position in a directory is shared by all users of one. */

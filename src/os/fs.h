@@ -48,6 +48,8 @@ ssize_t zn_fs_readlink(int fd, char *target, size_t bytes);
 int zn_fs_rename(int dir, const char *from, const char *to);
 /* unlinkat() of a file. */
 int zn_fs_unlink(int dir, const char *name);
+/* unlinkat() of an empty directory. */
+int zn_fs_rmdir(int dir, const char *name);
 /* readdir(): calls `visit` with each name but "." and "..", in any order. `visit` changes no name.
  * Returns 0, or -1 if the list may be incomplete. */
 int zn_fs_list(int dir, void (*visit)(const char *name, void *arg), void *arg);

@@ -6,6 +6,7 @@
  *
  *   raft.c           startup, dispatch of events and messages, the order of actions, status
  *   persistence.c    what goes into a WAL record, and replay after a restart (3.8)
+ *   quiesce.c        an idle replica that is not ticked (ours)
  *   election.c       PreVote and RequestVote (3.4, 9.6)
  *   confchange.c     membership changes (chapter 4)
  *   compaction.c     log compaction: what to discard after a snapshot (5.1)

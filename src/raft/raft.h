@@ -207,6 +207,14 @@ void zn_raft_set_rtt(struct zn_raft *r, uint64_t member_id, uint64_t rtt_us);
  * there, and none are presumed lost. */
 void zn_raft_set_backpressure(struct zn_raft *r, uint64_t now_us, uint64_t member_id, bool on);
 
+/* Whether only heartbeats are left to do, so that the driver may stop ticking (quiesce.c). A leader
+ * may still have a minority that is behind. */
+bool zn_raft_is_quiet(const struct zn_raft *r);
+/* Before the next event: this leader or follower of ours was alive at heard_us, and its wall clock
+ * shows unix_us at least; 0: unknown. */
+void zn_raft_resume(struct zn_raft *r, uint64_t now_us, uint64_t member_id, uint64_t heard_us,
+                    uint64_t unix_us);
+
 /* While on, this replica begins no election. Afterwards, its election timeout is due at once. */
 void zn_raft_hold_campaign(struct zn_raft *r, uint64_t now_us, bool on);
 

@@ -91,6 +91,7 @@ static void call_on_event(const struct zmqnet_raft *group, const struct zn_raft_
         .fatal = event->is_fatal,
         .index = event->index,
         .text = event->text,
+        .log = event->log,
     };
     if (group->options.on_event)
         group->options.on_event(&shown, group->options.arg);
@@ -481,7 +482,7 @@ static void open_due_snapshot(struct zmqnet_raft *group)
     if (!group->snapshots.is_load_due || !zn_group_is_running(group))
         return;
     skip_covered_entries(group);
-    if (is_loading(group) || !may_load(group))
+    if (is_loading(group) || !may_load(group) || !zn_schedule_enter(group, ZN_GATE_LOAD))
         return;
     applier->run.snapshot = zn_snapshots_take_due_load(&group->snapshots);
     applier->load_state = ZN_LOAD_OPENING;

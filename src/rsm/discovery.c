@@ -7,6 +7,7 @@
 #include "cluster/upgrade.h"
 #include "os/entropy.h"
 #include "rsm/group.h"
+#include "rsm/shard_map.h"
 
 void zn_discovery_init(struct zmqnet_raft *group)
 {
@@ -70,7 +71,7 @@ static void record_if_due(struct zmqnet_raft *group)
     discovery->knows_of_log = own->knows_of_log;
     discovery->pledge = own->pledge;
     discovery->record = ZN_RECORD_SAVING;
-    zn_store_save_bootstrap(group->store, discovery->knows_of_log, discovery->pledge);
+    zn_store_save_bootstrap(group->store, discovery->knows_of_log, discovery->pledge, 0);
 }
 
 /* ---- making the log id durable ---- */
@@ -125,6 +126,13 @@ static void start_persisting(struct zmqnet_raft *group, uint64_t log_id,
     zn_raft_command_drop(&origin->members);
     origin->members = first_configuration;
     zn_store_begin_log(group->store, origin);
+}
+
+void zn_discovery_begin_with(struct zmqnet_raft *group, uint64_t log_id,
+                             struct zn_raft_command *first_configuration)
+{
+    zn_bootstrap_found(&group->bootstrap);
+    start_persisting(group, log_id, zn_raft_command_ref(first_configuration));
 }
 
 static void found(struct zmqnet_raft *group)
@@ -251,7 +259,8 @@ void zn_discovery_send(struct zmqnet_raft *group, int to)
         m.discover.member_id = zn_group_raft_status(group).member_id;
     else
         m.discover.pledge = group->bootstrap.durable_pledge;
-    if (to != group->roster.self)
+    if (to != group->roster.self &&
+        (!group->shard.host || group->options.restore || zn_shard_map_concerns(group, to)))
         zn_outbox_send(group, to, &m);
 }
 
@@ -288,7 +297,8 @@ void zn_discovery_tick(struct zmqnet_raft *group)
     if (zn_bootstrap_try_found(bootstrap, &group->roster, group->now_us) == ZN_BOOTSTRAP_FOUND)
         found(group);
     record_if_due(group);
-    report_obstacle(group, zn_bootstrap_take_obstacle(bootstrap, &group->roster, group->now_us));
+    if (!group->shard.host || group->options.restore) /* the status lists those without a leader */
+        report_obstacle(group, zn_bootstrap_take_obstacle(bootstrap, &group->roster, group->now_us));
 }
 
 void zn_discovery_check_member_id(struct zmqnet_raft *group)

@@ -8,10 +8,12 @@
 
 struct zmqnet_raft;
 
+enum zn_record_state { ZN_RECORD_DURABLE, ZN_RECORD_SAVING, ZN_RECORD_FAILED };
+
 struct zn_discovery {
     bool knows_of_log; /* of bootstrap.own, as last given to the store */
     struct zn_pledge pledge;
-    enum { ZN_RECORD_DURABLE, ZN_RECORD_SAVING, ZN_RECORD_FAILED } record; /* of these two */
+    enum zn_record_state record;            /* of these two; at a host, of its founding */
     uint64_t ask_programs_us;               /* when a leader next asks for announcements */
     bool has_failed;                        /* the disk, and that was reported */
     uint64_t member_id;                     /* of this replica in the last turn; 0: it had none */
@@ -20,6 +22,10 @@ struct zn_discovery {
 
 /* After zn_recover_open(). */
 void zn_discovery_init(struct zmqnet_raft *group);
+
+/* In place of the protocol, for a shard that is prepared (cluster/founding.h). */
+void zn_discovery_begin_with(struct zmqnet_raft *group, uint64_t log_id,
+                             struct zn_raft_command *first_configuration);
 
 /* Sends Discover to one replica. */
 void zn_discovery_send(struct zmqnet_raft *group, int to);

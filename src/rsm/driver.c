@@ -7,7 +7,9 @@
 #include "os/clock.h"
 #include "raft/codec.h"
 #include "rsm/group.h"
+#include "rsm/groups.h"
 #include "rsm/invariants.h"
+#include "rsm/shards.h"
 
 /* For callbacks in the loop; the rest waits for the next turn. */
 #define CALLBACKS_BUDGET_US (5 * ZN_MS)
@@ -36,7 +38,7 @@ static void report_refused(struct zmqnet_raft *group)
 }
 
 /* A type that this version does not know is no fault: a later one may have it. */
-static void report_malformed(struct zmqnet_raft *group, int from, enum zn_cluster_message_type type)
+void zn_driver_report_malformed(struct zmqnet_raft *group, int from, enum zn_cluster_message_type type)
 {
     if (type > ZN_CLUSTER_MSG_LAST || group->now_us < group->next_malformed_us)
         return;
@@ -58,8 +60,11 @@ static void receive_raft(struct zmqnet_raft *group, int from, struct zn_reader b
     const void *chunk;
     int rc = zn_raft_message_decode(&body, &m, &entries, &chunk);
     if (rc == ZMQNET_EPROTO)
-        report_malformed(group, from, ZN_CLUSTER_MSG_RAFT);
-    if (rc == 0 && zn_roster_announce(&group->roster, from, m.from, group->now_us)) {
+        zn_driver_report_malformed(group, from, ZN_CLUSTER_MSG_RAFT);
+    if (rc == 0 && !zn_quiescence_is_echo(group, &m))
+        zn_quiescence_resume(group);
+    if (rc == 0 && !group->quiescence.is_quiesced &&
+        zn_roster_announce(&group->roster, from, m.from, group->now_us)) {
         bool must_store_chunk = zn_raft_receive(group->raft, group->now_us, &m);
         if (must_store_chunk)
             zn_snapshot_transfer_store_chunk(group, &m.install_snapshot, chunk);
@@ -87,10 +92,11 @@ void zn_driver_receive(struct zmqnet_raft *group, int peer, uint64_t incarnation
         return;
     }
 
+    zn_quiescence_resume(group);
     struct zn_cluster_message m;
     struct zn_match matches[ZN_RAFT_MEMBERS_MAX];
     if (!zn_cluster_message_decode(body, header->type, &m, matches)) {
-        report_malformed(group, from, header->type);
+        zn_driver_report_malformed(group, from, header->type);
         return;
     }
     switch (m.type) {
@@ -118,6 +124,12 @@ void zn_driver_receive(struct zmqnet_raft *group, int peer, uint64_t incarnation
         break;
     case ZN_CLUSTER_MSG_SNAPSHOTTING: group->snapshot_policy.peer_us = group->now_us; break;
     case ZN_CLUSTER_MSG_REMOVED: zn_node_request_reload(group->node); break;
+    case ZN_CLUSTER_MSG_QUIESCE: zn_quiescence_receive(group, from, &m.quiesce); break;
+    case ZN_CLUSTER_MSG_SHARD_REPORT: /* its file has shards for this log, and it says so itself */
+    case ZN_CLUSTER_MSG_HEARTBEAT:
+    case ZN_CLUSTER_MSG_HEARTBEAT_RESPONSE:
+    case ZN_CLUSTER_MSG_REMOVAL:
+    case ZN_CLUSTER_MSG_REMOVAL_RESPONSE:
     case ZN_CLUSTER_MSG_WRONG_LOG: /* its header says it all */
     case ZN_CLUSTER_MSG_RAFT: break;
     }
@@ -132,8 +144,11 @@ void zn_driver_peer_changed(struct zmqnet_raft *group, const struct zmqnet_event
     int slot = zn_roster_find_name(&group->roster, event->peer);
     if (slot == ZN_NO_SLOT || slot == group->roster.self || zn_group_is_stopped(group))
         return;
+    const struct zn_replica *replica = &group->roster.replicas[slot];
+    if (replica->member.id != 0 || replica->wanted != ZMQNET_ROLE_NONE)
+        zn_quiescence_resume(group);
     zn_membership_peer_changed(group, slot, event->state);
-    if (!zn_group_is_running(group))
+    if (!zn_group_is_running(group) || group->quiescence.is_quiesced)
         return;
     if (slot == group->leader && event->state == ZMQNET_STATE_UP)
         group->proposals.has_reconnected = true;
@@ -195,11 +210,27 @@ static void execute_all(struct zmqnet_raft *group)
 
 static void complete(struct zmqnet_raft *group, const struct zn_store_completion *c)
 {
+    if (c->is_shared && group->shard.host) { /* the host tells the operator, once */
+        if (c->type == ZN_STORE_FAILING)
+            zn_events_note_fault(group, &c->fault);
+        return;
+    }
     switch (c->type) {
+    case ZN_STORE_CREATED:
+    case ZN_STORE_DELETED:
+        if (c->rc != 0 && c->rc != group->shard.rc)
+            zn_events_report_fault(group, ZN_CONTINUE, &c->fault, NULL);
+        group->shard.rc = c->rc;
+        group->shard.is_busy = false;
+        break;
     case ZN_STORE_APPENDED: zn_wal_writer_appended(group, &c->appended); break;
     case ZN_STORE_BOOTSTRAP_SAVED: zn_discovery_recorded(group, c); break;
     case ZN_STORE_ALARM_SAVED: zn_checksums_saved(group, c); break;
-    case ZN_STORE_LOG_BEGUN: zn_discovery_persisted(group, c); break;
+    case ZN_STORE_LOG_BEGUN:
+        if (group->shard.phase == ZN_SHARD_BEGINNING)
+            group->shard.is_busy = false;
+        zn_discovery_persisted(group, c);
+        break;
     case ZN_STORE_RECOVERED: zn_recover_resume(group, c); break;
     case ZN_STORE_ENTRIES_READ:
         if (c->entries->is_replay)
@@ -240,11 +271,14 @@ static void complete(struct zmqnet_raft *group, const struct zn_store_completion
     }
 }
 
-void zn_driver_complete(struct zmqnet_raft *group)
+bool zn_driver_complete(struct zmqnet_raft *group)
 {
-    const struct zn_store_completion *completion;
-    while ((completion = zn_store_next(group->store, group->now_us)) != NULL)
-        complete(group, completion);
+    bool has_any = false;
+    for (const struct zn_store_completion *c; (c = zn_store_next(group->store, group->now_us));) {
+        complete(group, c);
+        has_any = true;
+    }
+    return has_any;
 }
 
 /* ---- timers ---- */
@@ -289,16 +323,16 @@ static void tick_running(struct zmqnet_raft *group)
 
 static void tick(struct zmqnet_raft *group)
 {
-    zn_membership_pin(group);
     zn_recover_tick(group);
     if (!zn_store_awaits_file(group->store)) {
         for (int slot = 0; slot < group->roster.n; slot++) {
             /* So a replica with the wrong data directory learns that at once. */
-            if (zn_membership_has_new_connection(&group->membership, slot))
+            if (zn_membership_has_new_connection(&group->membership, slot) && !group->shards)
                 zn_discovery_send(group, slot);
             zn_membership_tick(group, slot);
         }
-        zn_discovery_tick(group);
+        if (!group->shards)
+            zn_discovery_tick(group);
     }
     if (group->raft)
         tick_running(group);
@@ -318,6 +352,8 @@ static uint64_t next_turn_us(const struct zmqnet_raft *group)
     next_us = zn_earlier(next_us, zn_proposals_next_us(group));
     next_us = zn_earlier(next_us, zn_watches_next_us(group));
     next_us = zn_earlier(next_us, zn_shutdown_next_us(&group->shutdown));
+    if (group->shards)
+        next_us = zn_earlier(next_us, group->shards->next_tick_us);
     if (group->raft)
         next_us = zn_earlier(next_us, zn_raft_next_us(group->raft));
     return zn_earlier(next_us, group->now_us + ZN_RAFT_HEARTBEAT_US);
@@ -339,9 +375,54 @@ static bool has_run_enough(const struct zmqnet_raft *group)
            zn_clock_us() >= group->now_us + CALLBACKS_BUDGET_US;
 }
 
+uint64_t zn_driver_shrink(struct zmqnet_raft *group, uint64_t kept_bytes)
+{
+    zn_catchup_shrink(group);
+    zn_proposals_shrink(&group->proposals);
+    zn_admission_shrink(&group->intake.queue);
+    zn_applier_shrink(&group->applier);
+    return zn_raft_shrink(group->raft, kept_bytes);
+}
+
+/* The store's own work is no reason to resume. */
+static bool stays_quiesced(struct zmqnet_raft *group, bool has_completions)
+{
+    if (!has_completions)
+        zn_store_tick(group->store, group->now_us);
+    if (has_completions || !zn_quiescence_is_idle(group)) {
+        zn_quiescence_resume(group);
+        return false;
+    }
+    zn_schedule_end_turn(group, zn_store_rests_until_us(group->store), false);
+    return true;
+}
+
+static void end_turn(struct zmqnet_raft *group, bool has_more)
+{
+    unsigned sharers_n = group->groups->sharers_n;
+    const struct zn_snapshot_take *take = &group->snapshot_take;
+    if (take->state == ZN_TAKE_IDLE || zn_group_is_stopped(group) ||
+        group->now_us >= take->started_us + ZN_SNAPSHOT_SLOW_US)
+        zn_schedule_leave(group, ZN_GATE_SNAPSHOT);
+    if (group->snapshots.loading_index == 0 || zn_group_is_stopped(group) ||
+        zn_group_stuck_us(group) != 0)
+        zn_schedule_leave(group, ZN_GATE_LOAD);
+    if (sharers_n > 1 && zn_group_is_running(group))
+        (void)zn_raft_shrink(group->raft, ZN_RAFT_LOG_BYTES_MAX / sharers_n);
+    if (!has_more && zn_quiescence_try(group)) {
+        (void)zn_driver_shrink(group, 0);
+        zn_schedule_end_turn(group, zn_store_rests_until_us(group->store), false);
+        return;
+    }
+    zn_store_ask_to_append(group->store);
+    zn_schedule_end_turn(group, has_more ? group->now_us : next_turn_us(group), is_polled(group));
+}
+
 void zn_driver_turn(struct zmqnet_raft *group)
 {
-    zn_driver_complete(group);
+    bool has_completions = zn_driver_complete(group);
+    if (group->quiescence.is_quiesced && stays_quiesced(group, has_completions))
+        return;
     zn_applier_poll(group);
     zn_snapshot_take_poll(group);
     zn_shutdown_advance(group);
@@ -362,9 +443,7 @@ void zn_driver_turn(struct zmqnet_raft *group)
         has_called_back = zn_applier_turn(group);
     } while (has_called_back);
 
-    zn_store_ask_to_append(group->store);
-    zn_schedule_end_turn(group, has_called_back ? group->now_us : next_turn_us(group),
-                         is_polled(group));
+    end_turn(group, has_called_back);
     zn_invariants_assert(group);
     zn_shutdown_turn(group); /* last: another thread may go on to close the group */
 }

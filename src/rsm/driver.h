@@ -16,12 +16,18 @@ struct zmqnet_raft;
 /* `peer` is the sender's index in the node. */
 void zn_driver_receive(struct zmqnet_raft *group, int peer, uint64_t incarnation,
                        const struct zn_cluster_header *header, struct zn_reader body);
+void zn_driver_report_malformed(struct zmqnet_raft *group, int from,
+                                enum zn_cluster_message_type type);
 void zn_driver_peer_changed(struct zmqnet_raft *group, const struct zmqnet_event *event);
 
-/* Takes the store's completions. A turn does; so do opening and closing, which have none. */
-void zn_driver_complete(struct zmqnet_raft *group);
+/* Takes the store's completions. A turn does; so do opening and closing, which have none. Returns
+ * whether there were any. */
+bool zn_driver_complete(struct zmqnet_raft *group);
 
 void zn_driver_turn(struct zmqnet_raft *group);
+/* Of a group that runs: frees what only load needs, but for so many bytes of entries. Returns the
+ * bytes of those that it has freed. */
+uint64_t zn_driver_shrink(struct zmqnet_raft *group, uint64_t kept_bytes);
 
 /* The loop ends, and there is no further turn. */
 void zn_driver_end(struct zmqnet_raft *group);

@@ -12,13 +12,26 @@
 static void enqueue(struct zmqnet_raft *group, enum zn_consequence consequence,
                     const struct zn_raft_event *event)
 {
-    struct zn_events *events = &group->events;
-    if (zn_group_is_stopped(group))
+    struct zmqnet_raft *teller = group->shard.host ? group->shard.host : group;
+    struct zn_events *events = &teller->events;
+    bool is_routine = teller != group && (event->kind == ZMQNET_RAFT_EVENT_BOOTSTRAPPED ||
+                                          event->kind == ZMQNET_RAFT_EVENT_JOINING);
+    bool is_deleting = teller != group && group->shard.phase == ZN_SHARD_DELETING;
+    if ((zn_group_is_stopped(group) && !is_deleting) || is_routine)
         return;
-    if (events->n < ZN_EVENTS_MAX)
-        events->n++;
-    events->queue[events->n - 1] = *event;
-    events->queue[events->n - 1].is_fatal = consequence == ZN_STOP;
+    if (!zn_group_is_stopped(teller)) {
+        if (events->n < ZN_EVENTS_MAX)
+            events->n++;
+        struct zn_raft_event *queued = &events->queue[events->n - 1];
+        *queued = *event;
+        queued->is_fatal = consequence == ZN_STOP && teller == group;
+        snprintf(queued->log, sizeof queued->log, "%s", group->options.name);
+        size_t n = strlen(queued->text);
+        if (consequence == ZN_STOP && teller != group)
+            snprintf(queued->text + n, sizeof queued->text - n, " (this shard has stopped here)");
+    }
+    if (teller != group)
+        zn_schedule_turn(teller);
     if (consequence == ZN_STOP)
         zn_group_stop(group);
 }
@@ -63,11 +76,16 @@ static enum zmqnet_raft_event_kind kind_of(const struct zn_fault *fault)
     }
 }
 
-void zn_events_report_fault(struct zmqnet_raft *group, enum zn_consequence consequence,
-                            const struct zn_fault *fault, const char *remedy)
+void zn_events_note_fault(struct zmqnet_raft *group, const struct zn_fault *fault)
 {
     if (fault->error == ENOSPC || fault->error == EDQUOT)
         group->events.was_disk_full = true;
+}
+
+void zn_events_report_fault(struct zmqnet_raft *group, enum zn_consequence consequence,
+                            const struct zn_fault *fault, const char *remedy)
+{
+    zn_events_note_fault(group, fault);
     struct zmqnet_diag diag;
     struct zn_raft_event event = {.kind = kind_of(fault)};
     zn_store_explain(group->store, fault, remedy, &diag);

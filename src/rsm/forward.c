@@ -7,6 +7,7 @@
 
 #include "rsm/group.h"
 #include "rsm/groups.h"
+#include "rsm/shard_map.h"
 
 /* It is freed when it has ended, and all its tries have their receipts. */
 struct forward {
@@ -14,6 +15,7 @@ struct forward {
     enum { WAITING, UNDER_WAY, ENDED } state;
     struct zmqnet_raft *group;
     struct zn_log_request request;
+    uint64_t name_hash; /* of the log, or of the shard */
     uint32_t bucket;
     uint64_t token;
     zn_forwarded_fn *done;
@@ -67,7 +69,7 @@ static struct zn_quotas *under_way_quotas(const struct forward *forward)
 static uint32_t under_way_bucket(const struct forward *forward)
 {
     const struct zmqnet_raft *group = forward->group;
-    return zn_node_owner_bucket(group->node, forward->request.caller.owner ^ group->name_hash);
+    return zn_node_owner_bucket(group->node, forward->request.caller.owner ^ forward->name_hash);
 }
 
 static uint64_t under_way_bytes(const struct forward *forward)
@@ -172,6 +174,10 @@ static bool ask(struct forward *forward, int slot, uint64_t now_us)
 static bool ask_next_member(struct forward *forward, uint64_t now_us)
 {
     const struct zmqnet_raft *group = forward->group;
+    if (group->shards) {
+        int slot = zn_shard_map_next_replica(group, forward->request.name, &forward->asked);
+        return slot != ZN_NO_SLOT && ask(forward, slot, now_us);
+    }
     for (int i = 0; i < group->roster.n; i++) {
         int slot = (group->routes.first + i) % group->roster.n;
         const struct zn_replica *replica = &group->roster.replicas[slot];
@@ -274,8 +280,10 @@ static void on_receipt(zmqnet_node *node, const zmqnet_receipt *receipt, void *a
         free_if_unused(forward);
         return;
     }
-    const struct zn_log_response response = zn_log_response_of(receipt, forward->request.operation);
+    struct zn_log_response response = zn_log_response_of(receipt, forward->request.operation);
     note_route(forward->group, attempt.slot, &response);
+    if (forward->group->shards && !*response.leader) /* so the next query goes there at once */
+        stpcpy(response.leader, forward->group->roster.replicas[attempt.slot].name);
     if (is_final(&response)) {
         end(forward, response);
         return;
@@ -320,7 +328,9 @@ int zn_forward(struct zmqnet_raft *group, const struct zn_log_request *request, 
     if (request->body_bytes > 0)
         memcpy(forward->body, request->body, request->body_bytes);
     forward->request.body = forward->body;
-    zn_log_request_set_name(&forward->request, group->options.name);
+    if (!group->shards)
+        zn_log_request_set_name(&forward->request, group->options.name);
+    forward->name_hash = zn_group_name_hash(forward->request.name);
     zn_fair_queue_push(&forwarder->calls, &forward->in_queue, request->caller.owner, 0);
     zn_quota_charge(&forwarder->held, bucket, held_bytes(request));
 

@@ -8,9 +8,13 @@
  *
  *   group.c              opens and closes a group
  *   groups.c             the groups of a node, as a module of its loop
+ *   shards.c             a sharded log: runs cluster/founding.h; which shards come and go
+ *   shard.c              one of them, from its subdirectory to its deletion
+ *   lifecycle.c          makes and frees a group
  *   driver.c             a turn: messages, time and the store's completions in, Raft's actions out
  *   invariants.c         what holds after each turn
  *   shutdown.c           a clean stop, with its snapshot; the threads that wait for it
+ *   quiescence.c         idle shards, and the heartbeats that cover them
  *   discovery.c          runs cluster/bootstrap.h
  *   membership.c         runs cluster/roster.h and cluster/reconcile.h
  *   checksums.c          runs cluster/divergence.h
@@ -35,6 +39,7 @@
  *   requests.c           what appends and reads have in common
  *   respond.c            answers a request of a client
  *   status.c             runs cluster/health.h, and publishes the status
+ *   shard_map.c          which replicas hold and lead which shards
  *   records.c            what has happened, as records of the node
  *   events.c             what the operator has to hear of
  *   outbox.c             messages to other replicas; backpressure
@@ -72,12 +77,14 @@
 #include "rsm/membership.h"
 #include "rsm/outbox.h"
 #include "rsm/proposals.h"
+#include "rsm/quiescence.h"
 #include "rsm/reads.h"
 #include "rsm/records.h"
 #include "rsm/recover.h"
 #include "rsm/repair.h"
 #include "rsm/replayer.h"
 #include "rsm/schedule.h"
+#include "rsm/shard.h"
 #include "rsm/shutdown.h"
 #include "rsm/snapshot_take.h"
 #include "rsm/snapshot_transfer.h"
@@ -144,6 +151,11 @@ struct zmqnet_raft {
     zmqnet_node *node;
     struct zn_groups *groups;
 
+    /* A group is an ordinary log, the host of a sharded one, or a shard (shards.h). */
+    struct zn_shards *shards; /* constant; NULL: it is no host */
+    struct zn_shard shard;
+    struct zn_quiescence quiescence;
+
     /* The other replicas. */
     struct zn_roster roster;
     struct zn_bootstrap bootstrap;
@@ -196,6 +208,19 @@ void zn_group_close(struct zmqnet_raft *group);
 static inline uint64_t zn_earlier(uint64_t a_us, uint64_t b_us)
 {
     return a_us < b_us ? a_us : b_us;
+}
+
+/* As in messages; 0 for the log without a name. */
+static inline uint64_t zn_group_name_hash(const char *name)
+{
+    return *name ? zn_name_hash(name, 0) : 0;
+}
+
+/* Whether it gets messages and calls: a shard does not before it runs, nor once it has stopped. */
+static inline bool zn_group_is_driven(const struct zmqnet_raft *group)
+{
+    enum zn_shard_phase phase = group->shard.phase;
+    return !group->shard.host || phase == ZN_SHARD_RUNNING || phase == ZN_SHARD_STOPPING;
 }
 
 static inline bool zn_group_is_in_loop(const struct zmqnet_raft *group)
@@ -271,11 +296,12 @@ static inline void zn_group_progress(const struct zmqnet_raft *group,
     }
 }
 
-/* By the peers file. Otherwise it forwards, whatever is left in its data directory. */
+/* By the peers file. Otherwise it forwards, whatever is left in its data directory. A shard is
+ * kept until it is deleted, since the file may have dropped all its members. */
 static inline bool zn_group_keeps_state(const struct zmqnet_raft *group)
 {
     enum zmqnet_role role = zn_roster_self(&group->roster)->wanted;
-    return role != ZMQNET_ROLE_NONE && role != ZMQNET_ROLE_WITNESS;
+    return group->shard.host || (role != ZMQNET_ROLE_NONE && role != ZMQNET_ROLE_WITNESS);
 }
 
 /* Its removal is committed. What it still knows of the log is of that day. */

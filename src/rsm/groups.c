@@ -9,6 +9,8 @@
 #include "os/thread.h"
 #include "rsm/driver.h"
 #include "rsm/group.h"
+#include "rsm/lifecycle.h"
+#include "rsm/shards.h"
 
 static void on_message(void *arg, int peer, uint64_t incarnation, const uint8_t *body, size_t bytes)
 {
@@ -18,7 +20,9 @@ static void on_message(void *arg, int peer, uint64_t incarnation, const uint8_t 
     if (!zn_cluster_header_decode(&in, &header))
         return;
     struct zmqnet_raft *group = zn_schedule_find(&groups->schedule, header.name_hash);
-    if (group)
+    if (group && group->shards)
+        zn_shards_receive(group, peer, incarnation, &header, in);
+    else if (group && zn_group_is_driven(group))
         zn_driver_receive(group, peer, incarnation, &header, in);
 }
 
@@ -30,13 +34,18 @@ static void on_event(void *arg, const struct zmqnet_event *event)
         zn_driver_peer_changed(group, event);
 }
 
-static int on_check_file(void *arg, const zmqnet_peers *file, struct zmqnet_diag *diag)
+static int on_check_file(void *arg, const zmqnet_peers *file, bool is_forced,
+                         struct zmqnet_diag *diag)
 {
     const struct zn_groups *groups = arg;
     int rc = 0;
-    for (int i = 0; i < groups->n && rc == 0; i++)
-        if (!groups->logs[i]->is_detached)
-            rc = zn_membership_check_file(groups->logs[i], file, diag);
+    for (int i = 0; i < groups->n && rc == 0; i++) {
+        const struct zmqnet_raft *group = groups->logs[i];
+        if (!group->is_detached)
+            rc = zn_shards_check_file(group, file, is_forced, diag);
+        if (rc == 0 && !group->is_detached && !is_forced && !group->shards)
+            rc = zn_membership_check_file(group, file, diag);
+    }
     return rc;
 }
 
@@ -70,8 +79,13 @@ static void on_file(void *arg)
     struct zn_groups *groups = arg;
     if (groups->n > 0)
         warn_of_unknown_logs(groups);
-    ZN_GROUPS_EACH (group, &groups->schedule)
+    zmqnet_peers *file = groups->n > 0 ? zmqnet_node_peers(groups->logs[0]->node) : NULL;
+    ZN_GROUPS_EACH (group, &groups->schedule) {
+        if (group->roster.file != file)
+            zn_quiescence_resume(group);
         zn_membership_file_changed(group);
+    }
+    zmqnet_peers_free(&file);
     drop_revoked(groups);
 }
 
@@ -88,8 +102,17 @@ static uint64_t on_turn(void *arg, uint64_t now_us)
         if (!group || group->is_detached)
             continue;
         group->now_us = now_us;
-        zn_driver_turn(group);
+        if (group->shards)
+            zn_shards_turn(group);
+        else if (group->shard.host)
+            zn_shard_turn(group);
+        else
+            zn_driver_turn(group);
     }
+    if (groups->must_pin)
+        zn_membership_pin(groups);
+    next_us = zn_earlier(next_us, zn_pool_turn(&groups->callback_pool, now_us));
+    next_us = zn_earlier(next_us, zn_pool_turn(&groups->file_pool, now_us));
     next_us = zn_earlier(next_us, zn_schedule_next_us(&groups->schedule));
     return zn_earlier(next_us, groups->forwarder.next_us);
 }
@@ -117,14 +140,10 @@ static uint64_t on_shrink(void *arg)
     uint64_t freed_bytes =
         zn_stores_shrink(&groups->stores, keeps_nothing ? 0 : ZN_IDLE_WAL_BUFFER_BYTES);
     ZN_GROUPS_EACH (group, &groups->schedule) {
-        if (!zn_group_is_running(group))
+        if (!zn_group_is_running(group) || group->quiescence.is_quiesced)
             continue;
         size_t log_bytes = keeps_nothing ? 0 : ZN_IDLE_LOG_BYTES / groups->sharers_n;
-        freed_bytes += zn_raft_shrink(group->raft, log_bytes);
-        zn_catchup_shrink(group);
-        zn_proposals_shrink(&group->proposals);
-        zn_admission_shrink(&group->intake.queue);
-        zn_applier_shrink(&group->applier);
+        freed_bytes += zn_driver_shrink(group, log_bytes);
     }
     return freed_bytes;
 }
@@ -140,6 +159,8 @@ static size_t on_status(void *arg, struct zmqnet_raft_status *logs,
         struct zmqnet_raft_status *log = &logs[logs_n++];
         zn_status_get(groups->logs[i], log);
         zn_membership_status(groups->logs[i], log, peers, peers_n);
+        if (groups->logs[i]->shards)
+            zn_shard_map_list(groups->logs[i], log);
     }
     return logs_n;
 }
@@ -172,48 +193,13 @@ static void on_drain(void *arg)
     zn_stores_drain(&groups->stores);
 }
 
-static void release(struct zmqnet_raft *group)
-{
-    if (group->has_no_threads)
-        return;
-    zn_applier_close(group);
-    zn_snapshot_take_close(group);
-    zn_store_drain(group->store);
-    zn_driver_complete(group);
-    zn_state_machine_close(&group->state_machine);
-    zn_store_finish(group->store);
-    zn_recover_close(&group->recover);
-    group->has_no_threads = true;
-}
-
 void zn_groups_release(struct zmqnet_raft *group)
 {
     zn_mutex_lock(&group->release_lock);
-    release(group);
+    if (group->shards && !group->has_no_threads)
+        zn_shards_release(group);
+    zn_group_release(group);
     zn_mutex_unlock(&group->release_lock);
-}
-
-void zn_groups_free_group(struct zmqnet_raft *group)
-{
-    assert(group->has_no_threads);
-    free(group->applier.queue);
-    zn_diff_close(&group->diff);
-    zn_watches_close(group);
-    zn_divergence_close(&group->divergence);
-    zn_proposals_close(&group->proposals);
-    zn_fair_queue_close(&group->reads.open);
-    zn_admission_close(&group->intake.queue);
-    zn_catchup_release(group);
-    zn_replayer_release(&group->replayer);
-    zn_raft_close(&group->raft);
-    zn_store_close(&group->store);
-    zn_status_close(group);
-    zn_records_close(&group->records);
-    zn_membership_close(group);
-    pthread_mutex_destroy(&group->shared.lock);
-    pthread_mutex_destroy(&group->release_lock);
-    free(group->option_strings);
-    free(group);
 }
 
 static void on_close(void *arg)
@@ -225,6 +211,8 @@ static void on_close(void *arg)
 
 static void free_module(struct zn_groups *groups)
 {
+    zn_pool_close(&groups->callback_pool);
+    zn_pool_close(&groups->file_pool);
     zn_schedule_close(&groups->schedule);
     zn_fair_queue_close(&groups->forwarder.calls);
     free(groups);
@@ -235,7 +223,7 @@ static void on_free(void *arg)
     struct zn_groups *groups = arg;
     for (int i = 0; i < groups->n; i++)
         if (atomic_fetch_sub(&groups->logs[i]->owners_n, 1) == 1)
-            zn_groups_free_group(groups->logs[i]);
+            zn_group_free(groups->logs[i]);
     free_module(groups);
 }
 
@@ -254,11 +242,9 @@ struct zn_groups *zn_groups_of(zmqnet_node *node)
     return module ? module->arg : NULL;
 }
 
-uint64_t zn_groups_name_hash(const char *name) { return *name ? zn_name_hash(name, 0) : 0; }
-
 struct zmqnet_raft *zn_groups_find(const struct zn_groups *groups, const char *name)
 {
-    struct zmqnet_raft *group = zn_schedule_find(&groups->schedule, zn_groups_name_hash(name));
+    struct zmqnet_raft *group = zn_schedule_find(&groups->schedule, zn_group_name_hash(name));
     return group && strcmp(group->options.name, name) == 0 ? group : NULL;
 }
 
@@ -272,6 +258,8 @@ static int open_module(zmqnet_node *node, zmqnet_handler on_request,
     struct zn_groups *groups = calloc(1, sizeof *groups);
     if (!groups)
         return ZMQNET_ENOMEM;
+    zn_pool_open(&groups->callback_pool, zn_node_signal_mask(node), 2 * ZN_SHARDS_MAX);
+    zn_pool_open(&groups->file_pool, NULL, ZN_FILE_THREADS_MAX);
     const struct zmqnet_service service = {.handler = on_request, .arg = groups};
     int rc = zn_fair_queue_open(&groups->forwarder.calls, zn_rand_incarnation());
     if (rc == 0)
@@ -323,7 +311,8 @@ int zn_groups_add(struct zmqnet_raft *group, zmqnet_handler on_request,
         return ZMQNET_EFULL;
     group->groups = groups;
     groups->logs[groups->n++] = group;
-    groups->sharers_n++;
+    groups->sharers_n += group->shards ? group->shards->n : 1;
+    groups->must_pin = true;
     zn_schedule_add(group);
     zn_store_attach(group->store, &groups->stores);
     zn_store_set_clofork(group->store, false); /* the program may yet become a daemon */

@@ -22,6 +22,8 @@ struct zn_groups {
     struct zn_schedule schedule;
     struct zn_stores stores;
     struct zn_forwarder forwarder;
+    struct zn_pool callback_pool, file_pool; /* for the workers of shards */
+    bool must_pin;                           /* the node has yet to hear whom to stay connected to */
     uint64_t stop_left_us; /* of the time for snapshots at a clean stop, for all groups */
 
     /* These limits hold for the node (requests.h). */
@@ -29,19 +31,16 @@ struct zn_groups {
     atomic_ullong call_bytes;       /* the bodies of open appends */
     struct zn_quotas client_quotas; /* bytes of open appends and queries, by owner */
     struct zn_quotas backup_quotas; /* chunks that are being read, by owner */
+    struct zn_quotas held_quotas;   /* bytes of blocking queries, by owner */
 };
 
 /* NULL: the node has never had a log. */
 struct zn_groups *zn_groups_of(zmqnet_node *node);
-/* As in messages; 0 for the log without a name. */
-uint64_t zn_groups_name_hash(const char *name);
-/* The open group with this name; NULL: there is none. In the loop, or before it runs. */
+/* The open log or shard with this name; NULL: there is none. In the loop, or before it runs. */
 struct zmqnet_raft *zn_groups_find(const struct zn_groups *groups, const char *name);
 
 /* When the loop has let go of the group, or has ended: joins its threads, and closes its files. */
 void zn_groups_release(struct zmqnet_raft *group);
-/* After that. */
-void zn_groups_free_group(struct zmqnet_raft *group);
 
 /* Before the node runs: the group gets its turns from now on. The first one opens the channel of
  * clients, whose handlers get the struct zn_groups. Returns 0, ZMQNET_ESTATE (the node runs, or has

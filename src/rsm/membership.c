@@ -10,25 +10,49 @@
 #include "cluster/upgrade.h"
 #include "rsm/group.h"
 #include "rsm/groups.h"
+#include "rsm/shards.h"
 
 #define REMIND_US (10 * ZN_SECOND)
 
 /* ---- connections to the members ---- */
 
-void zn_membership_pin(struct zmqnet_raft *group)
+/* Any replica may be the last to hold a shard when the next file drops it. */
+static void add_holders(struct zn_contacts *all, const struct zmqnet_raft *host)
 {
-    if (!group->membership.must_pin)
-        return;
+    const struct zn_shards *shards = host->shards;
+    for (size_t i = 0; i < zmqnet_peers_count(host->roster.file); i++) {
+        const struct zn_contact contact = zn_contact_from_peers(host->roster.file, (int)i);
+        zn_contact_add(all, &contact);
+    }
+    for (int i = 0; i < shards->guests_n; i++)
+        zn_contact_add(all, &shards->guests[i].contact);
+}
+
+void zn_membership_pin(struct zn_groups *groups)
+{
+    zmqnet_node *node = groups->logs[0]->node;
     struct zn_contacts *all = malloc(sizeof *all);
     if (!all)
         return;
-    all->at[0] = zn_node_own_contact(group->node);
+    bool is_needed = false;
+    all->at[0] = zn_node_contact(node, zn_node_find(node, zmqnet_node_name(node)));
     all->n = 1;
-    ZN_GROUPS_EACH (other, &group->groups->schedule)
-        if (zn_roster_needs_guests(&other->roster))
-            zn_contact_merge(all, other->roster.configuration);
-    group->membership.must_pin = zn_node_pin_peers(group->node, all->at, all->n) != 0;
+    ZN_GROUPS_EACH (group, &groups->schedule) {
+        is_needed = is_needed || group->shards || group->roster.configuration;
+        if (group->shards)
+            add_holders(all, group);
+        else if (zn_roster_needs_guests(&group->roster))
+            zn_contact_merge(all, group->roster.configuration);
+    }
+    zn_contact_sort(all); /* so that it changes only when a replica comes or goes */
+    groups->must_pin = is_needed && zn_node_pin_peers(node, all->at, all->n) != 0;
     free(all);
+}
+
+static void pin_later(struct zmqnet_raft *group)
+{
+    if (group->groups)
+        group->groups->must_pin = true;
 }
 
 /* ---- the roster ---- */
@@ -75,6 +99,10 @@ static void reset_slot(struct zmqnet_raft *group, int slot)
     zn_discovery_forget(&group->discovery, slot);
     zn_status_forget(&group->reports, slot);
     zn_outbox_forget(&group->outbox, slot);
+    if (group->shards) {
+        group->shards->founding.peers[slot] = (struct zn_founding_peer){0};
+        group->shards->map.peers[slot] = (struct zn_shard_view){0};
+    }
 }
 
 static void roster_changed(struct zmqnet_raft *group, const bool is_new[ZN_REPLICAS_MAX])
@@ -84,9 +112,37 @@ static void roster_changed(struct zmqnet_raft *group, const bool is_new[ZN_REPLI
         replica->node_index = zn_node_find(group->node, replica->name);
         if (is_new[slot])
             reset_slot(group, slot);
+        if (group->shards) /* what it has said of its shards outlasts a file that drops it */
+            replica->is_pinned = replica->node_index >= 0;
     }
-    group->membership.must_pin = group->roster.configuration != NULL;
-    zn_membership_pin(group);
+    pin_later(group);
+}
+
+int zn_membership_add_guest(struct zmqnet_raft *group, const char *name)
+{
+    bool is_new[ZN_REPLICAS_MAX] = {false};
+    if (!reserve_slots(group, zn_roster_slots_needed(&group->roster, NULL, NULL)))
+        return ZN_NO_SLOT;
+    int slot = zn_roster_add_guest(&group->roster, name, is_new);
+    roster_changed(group, is_new);
+    return slot;
+}
+
+static void end_vouching(struct zn_roster *roster)
+{
+    for (int slot = 0; slot < roster->n; slot++)
+        roster->replicas[slot].is_vouched = false;
+}
+
+void zn_membership_vouch(struct zmqnet_raft *group, const char *name)
+{
+    int slot = zn_roster_find_name(&group->roster, name);
+    if (slot != ZN_NO_SLOT && group->roster.replicas[slot].is_vouched)
+        return;
+    end_vouching(&group->roster);
+    slot = zn_membership_add_guest(group, name);
+    if (slot != ZN_NO_SLOT)
+        group->roster.replicas[slot].is_vouched = true;
 }
 
 /* A replica that the new file removes has that file too, but `reload` does not ask it. Its read may
@@ -95,7 +151,8 @@ static void remind_if_removed(struct zmqnet_raft *group, int slot)
 {
     const struct zn_replica *replica = &group->roster.replicas[slot];
     group->membership.peers[slot].remind_us = 0;
-    if (slot == group->roster.self || replica->member.id == 0)
+    bool is_needed = group->shards ? replica->node_index >= 0 : replica->member.id != 0;
+    if (slot == group->roster.self || !is_needed || group->shard.host) /* its host reminds */
         return;
     if (replica->is_listed)
         return;
@@ -160,8 +217,10 @@ void zn_membership_follow_raft(struct zmqnet_raft *group)
     const struct zn_raft_status status = zn_group_raft_status(group);
     if (status.member_id != zn_roster_self(roster)->member_id) {
         zn_roster_set_own_id(roster, status.member_id);
-        group->membership.must_pin = true;
+        pin_later(group);
     }
+    if (roster->is_of_shard && status.role == ZMQNET_ROLE_MEMBER)
+        end_vouching(roster);
     if (status.configuration == roster->configuration)
         return;
     if (!reserve_slots(group, zn_roster_slots_needed(roster, NULL, status.configuration)))
@@ -203,7 +262,7 @@ void zn_membership_follow_role(struct zmqnet_raft *group)
     bool is_unwanted = zn_roster_self(&group->roster)->wanted == ZMQNET_ROLE_NONE;
     if (is_unwanted && status.role == ZMQNET_ROLE_WITNESS)
         zn_raft_expect_removal(group->raft);
-    if (!zn_reconcile_is_restart_due(&group->roster, &status))
+    if (group->shard.host || !zn_reconcile_is_restart_due(&group->roster, &status))
         return;
     if (zn_raft_is_at_snapshot(group->raft))
         (void)!zn_raft_restart(group->raft, group->now_us); /* or in a later turn */
@@ -280,6 +339,13 @@ void zn_membership_reconcile(struct zmqnet_raft *group)
     if (actions.configuration)
         (void)!zn_raft_propose_configuration(group->raft, group->now_us, actions.configuration);
     zn_raft_command_drop(&actions.configuration);
+}
+
+bool zn_membership_is_at_rest(const struct zmqnet_raft *group)
+{
+    struct zn_reconcile_facts facts;
+    gather_facts(group, &facts);
+    return zn_reconcile_is_at_rest(&facts);
 }
 
 void zn_membership_status(struct zmqnet_raft *group, struct zmqnet_raft_status *log,

@@ -11,9 +11,9 @@
 #include "cluster/contact.h"
 
 struct zmqnet_raft;
+struct zn_groups;
 
 struct zn_membership {
-    bool must_pin;                     /* the node has yet to hear whom to stay connected to */
     char absent[ZN_NAME_LIST_MAX + 1]; /* for the last status */
     char outdated[ZN_NAME_LIST_MAX + 1];
     struct zmqnet_raft_member members[ZN_RAFT_MEMBERS_MAX];
@@ -40,8 +40,12 @@ static inline bool zn_membership_has_new_connection(const struct zn_membership *
     return membership->peers[slot].has_new_connection;
 }
 
-/* In each turn. Tells the node whom the groups need beside the replicas of its file. */
-void zn_membership_pin(struct zmqnet_raft *group);
+/* Tells the node whom the groups need beside the replicas of its file. */
+void zn_membership_pin(struct zn_groups *groups);
+/* The slot of a replica that the node is connected to for any reason; or ZN_NO_SLOT. */
+int zn_membership_add_guest(struct zmqnet_raft *group, const char *name);
+/* A shard accepts this guest, and no other, as its leader until it is a member (shards.h). */
+void zn_membership_vouch(struct zmqnet_raft *group, const char *name);
 /* In each turn, for each replica. */
 void zn_membership_tick(struct zmqnet_raft *group, int slot);
 /* A replica that is to keep the state has to run the log's program. At the start, where this
@@ -52,6 +56,8 @@ void zn_membership_stop_other_program(struct zmqnet_raft *group);
 void zn_membership_follow_role(struct zmqnet_raft *group);
 /* In each turn. A leader may propose a configuration, or transfer leadership. */
 void zn_membership_reconcile(struct zmqnet_raft *group);
+/* At the leader: as zn_reconcile_is_at_rest(). */
+bool zn_membership_is_at_rest(const struct zmqnet_raft *group);
 
 /* Adds the members' roles and progress, and a pending change, to the log's status. */
 void zn_membership_status(struct zmqnet_raft *group, struct zmqnet_raft_status *log,

@@ -20,6 +20,9 @@ __attribute__((format(printf, 4, 5))) static void record(const struct zmqnet_raf
     va_start(args, format);
     vsnprintf(text, sizeof text, format, args);
     va_end(args);
+    /* A thousand shards would all say the same. The host sums them up. */
+    if (group->shard.host && (level == ZMQNET_LEVEL_INFO || strcmp(id, "log.unready") == 0))
+        level = ZMQNET_LEVEL_DEBUG;
     if (group->options.name[0] == '\0')
         zn_log_write(log, level, id, "%s", text);
     else
@@ -154,6 +157,9 @@ static void update_role(struct zmqnet_raft *group, const struct zn_raft_status *
     if (records->role != raft->role)
         record(group, ZMQNET_LEVEL_INFO, "log.role", "role=%s was=%s cause=\"%s\"",
                zmqnet_role_name(raft->role), zmqnet_role_name(records->role), cause);
+    if (group->shard.host && records->role == ZMQNET_ROLE_LEARNER && raft->role == ZMQNET_ROLE_MEMBER)
+        record(group->shard.host, ZMQNET_LEVEL_INFO, "log.shard_joined", "shard=%u",
+               group->shard.shown.number);
     records->member_id = raft->member_id;
     records->role = raft->role;
 }
@@ -256,6 +262,12 @@ void zn_records_installed(struct zmqnet_raft *group, const struct zn_raft_snapsh
     record(group, ZMQNET_LEVEL_INFO, "log.installed",
            "entry=%" PRIu64 " bytes=%" PRIu64 " cause=\"%s\"", installed->index, installed->bytes,
            "the leader has compacted entries that this replica lacks");
+}
+
+void zn_records_shard_left(struct zmqnet_raft *group)
+{
+    record(group->shard.host, ZMQNET_LEVEL_INFO, "log.shard_left", "shard=%u",
+           group->shard.shown.number);
 }
 
 void zn_records_scrubbed(struct zmqnet_raft *group, uint64_t took_us, bool is_first)

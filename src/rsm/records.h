@@ -38,6 +38,7 @@ void zn_records_snapshot(struct zmqnet_raft *group, const struct zn_raft_snapsho
 void zn_records_no_snapshot(struct zmqnet_raft *group, uint64_t index, const char *cause);
 void zn_records_installed(struct zmqnet_raft *group, const struct zn_raft_snapshot *installed);
 /* A pass of the scrubber has ended. */
+void zn_records_shard_left(struct zmqnet_raft *group);
 void zn_records_scrubbed(struct zmqnet_raft *group, uint64_t took_us, bool is_first);
 /* The alarm about this entry has ended. */
 void zn_records_agrees(struct zmqnet_raft *group, uint64_t index, enum zn_alarm_end end);

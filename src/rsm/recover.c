@@ -4,11 +4,14 @@
 #include <assert.h>
 #include <errno.h>
 #include <inttypes.h>
+#include <limits.h>
 #include <string.h>
 
+#include "base/errors.h"
 #include "cluster/redundancy.h"
 #include "os/clock.h"
 #include "os/entropy.h"
+#include "os/fs.h"
 #include "rsm/group.h"
 #include "storage/inspect.h"
 
@@ -34,6 +37,7 @@ static int begin_replay(const struct zn_metadata *metadata,
         .seed = zn_rand_incarnation(),
         .now_us = zn_clock_us(),
         .unix_us = zn_clock_read_us(CLOCK_REALTIME),
+        .limits.replay_entries = loader->replay_entries,
         .leases = loader->leases,
         .state = {.term = snapshot->header.of.term, .member_id = metadata->storage_id},
         .snapshot = snapshot->header.of,
@@ -190,6 +194,9 @@ bool zn_recover_find_contact(const char *path, const char *name, struct zn_conta
 
 static bool wants_other_member(const struct zn_roster *roster)
 {
+    const struct zn_peers_log *log = zn_peers_find_log(roster->file, roster->log_name);
+    if (log && log->shards_n > 0) /* its host is the first to open the WAL of all its shards */
+        return log->replicas_n > 1 && zn_set_count(&log->members) > 1;
     for (int slot = 0; slot < roster->n; slot++)
         if (slot != roster->self && roster->replicas[slot].wanted == ZMQNET_ROLE_MEMBER)
             return true;
@@ -248,9 +255,40 @@ void zn_recover_report_leftover_restore(struct zmqnet_raft *group)
         "the log has already begun with the backup of the option `restore`, and goes on%s", remedy);
 }
 
+bool zn_recover_is_directory(const char *restore)
+{
+    int fd = zn_fs_open(AT_FDCWD, restore, O_RDONLY | O_DIRECTORY);
+    bool is_directory = fd >= 0;
+    zn_fs_close(&fd);
+    return is_directory;
+}
+
+int zn_recover_name_backup(const char *restore, char log[ZN_NAME_MAX + 1], struct zmqnet_diag *diag)
+{
+    struct zn_inspection found = {0};
+    struct zn_fault fault;
+    bool is_backup = zn_inspect(&found, restore, &fault) == 0 && found.kind == ZN_INSPECTED_BACKUP &&
+                     found.logs_n == 1 && found.is_sound;
+    if (is_backup)
+        memcpy(log, found.logs[0].name, ZN_NAME_MAX + 1);
+    zn_inspection_free(&found);
+    if (is_backup)
+        return 0;
+    return zn_error_set(diag, ZMQNET_ECONFIG,
+                        "%.200s is no backup that this user can read: restore a file that `zmqnet "
+                        "inspect` finds sound, or a directory from `zmqnet backup --all`",
+                        restore);
+}
+
 static int restore(struct zmqnet_raft *group, struct zmqnet_diag *diag)
 {
+    char in_directory[PATH_MAX];
     const char *path = group->options.restore;
+    if (zn_recover_is_directory(path)) {
+        snprintf(in_directory, sizeof in_directory, "%s/%s" ZN_BACKUP_SUFFIX, path,
+                 zn_datafile_subdirectory(group->options.name).name);
+        path = in_directory;
+    }
     struct zn_fault fault;
     bool is_format_1;
     const struct zn_metadata *metadata = zn_store_metadata(group->store);
@@ -358,6 +396,26 @@ int zn_recover_rename(struct zmqnet_raft *group, struct zmqnet_diag *diag)
     return 0;
 }
 
+static struct zn_recovery_reader reader_for(struct zmqnet_raft *group)
+{
+    struct zn_raft_loader *loader = &group->recover.loader;
+    loader->leases = group->options.leases;
+    loader->replay_entries = group->shard.host ? ZN_SHARD_REPLAY_ENTRIES : 0;
+    return (struct zn_recovery_reader){begin_replay, {replay_record, loader}};
+}
+
+void zn_recover_create(struct zmqnet_raft *group, const struct zn_store *neighbour,
+                       uint64_t storage_id)
+{
+    const struct zn_claim claim = {
+        .replica = zmqnet_node_name(group->node),
+        .has_other_members = true,
+        .storage_id = storage_id,
+    };
+    const struct zn_recovery_reader reader = reader_for(group);
+    zn_store_create(group->store, neighbour, &claim, &reader);
+}
+
 int zn_recover_open(struct zmqnet_raft *group, const struct zn_stores *others,
                     struct zmqnet_diag *diag)
 {
@@ -374,8 +432,7 @@ int zn_recover_open(struct zmqnet_raft *group, const struct zn_stores *others,
 
     bool has_log = recover->origin.log_id != 0;
     bool has_other_members = wants_other_member(&group->roster) && !has_other_name(group);
-    const struct zn_recovery_reader reader = {begin_replay, {replay_record, &recover->loader}};
-    recover->loader.leases = group->options.leases;
+    const struct zn_recovery_reader reader = reader_for(group);
     if (zn_store_recover(group->store, &reader, has_other_members, &recover->found, &fault) != 0) {
         struct zn_datafile file;
         if (!has_log && zn_datafile_parse(fault.file, ZN_IN_SUBDIRECTORY, &file))

@@ -25,6 +25,7 @@ struct zmqnet_raft;
 /* The reader of the store's recoveries, to which it belongs during one. */
 struct zn_raft_loader {
     bool leases;
+    uint32_t replay_entries; /* as in struct zn_raft_limits */
     uint64_t snapshot_index, cleared_index; /* no checksum up to either is of use */
     struct zn_raft *raft;                   /* until zn_recover_start_raft() */
     struct zn_recorded recorded;            /* likewise */
@@ -41,10 +42,17 @@ struct zn_recover {
  * none can need its vote. Blocks, and changes nothing. */
 bool zn_recover_find_contact(const char *path, const char *name, struct zn_contact *contact);
 
+/* Both block, and are for options.restore: whether it is a directory; else the name of its log. */
+bool zn_recover_is_directory(const char *restore);
+int zn_recover_name_backup(const char *restore, char log[ZN_NAME_MAX + 1], struct zmqnet_diag *diag);
+
 /* Opens the data directory, and blocks. The group stays STARTING if that belongs to no log yet, or
  * has an unreadable file. `others`: as for zn_store_lock(). */
 int zn_recover_open(struct zmqnet_raft *group, const struct zn_stores *others,
                     struct zmqnet_diag *diag);
+/* In its place, for a shard that comes while the loop runs: as zn_store_create(). */
+void zn_recover_create(struct zmqnet_raft *group, const struct zn_store *neighbour,
+                       uint64_t storage_id);
 /* Gives the directory of a sole member this replica's name, if it has another. Comes after all that
  * may refuse the start, and blocks. The leader then changes the configuration. */
 int zn_recover_rename(struct zmqnet_raft *group, struct zmqnet_diag *diag);

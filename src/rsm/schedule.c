@@ -43,6 +43,10 @@ void zn_schedule_remove(struct zmqnet_raft *group)
     int slot = slot_of(group);
     assert(schedule->at[slot] == group);
     zn_schedule_end_turn(group, UINT64_MAX, false);
+    for (int gate = 0; gate < ZN_GATES; gate++) {
+        zn_bitmap_put(&schedule->gates[gate].inside, slot, false);
+        zn_bitmap_put(&schedule->gates[gate].waiting, slot, false);
+    }
     zn_index_del(&schedule->by_name, (uint32_t)slot);
     zn_bitmap_put(&schedule->all, slot, false);
     zn_bitmap_put(&schedule->backlogged, slot, false);
@@ -81,6 +85,37 @@ void zn_schedule_signal(struct zmqnet_raft *group)
     atomic_fetch_or(&schedule->signalled[slot / 64], UINT64_C(1) << slot % 64);
     if (!atomic_exchange(&schedule->has_signals, true))
         zn_node_wake(group->node);
+}
+
+bool zn_schedule_enter(struct zmqnet_raft *group, enum zn_gate gate)
+{
+    static const uint32_t inside_max[ZN_GATES] = {ZN_SHARD_SNAPSHOTS_MAX, ZN_SHARD_LOADS_MAX};
+    struct zn_bitmap *inside = &group->groups->schedule.gates[gate].inside;
+    if (!group->shard.host || zn_bitmap_has(inside, slot_of(group)))
+        return true;
+    bool has_room = zn_bitmap_count(inside) < inside_max[gate];
+    ZN_SOMETIMES(!has_room, "a shard waits for the snapshots of others");
+    zn_bitmap_put(inside, slot_of(group), has_room);
+    zn_bitmap_put(&group->groups->schedule.gates[gate].waiting, slot_of(group), !has_room);
+    return has_room;
+}
+
+/* The next one in a circle, so that none starves. If it no longer needs to, the others come again at
+ * their next heartbeat. */
+void zn_schedule_leave(struct zmqnet_raft *group, enum zn_gate gate)
+{
+    struct zn_schedule *schedule = &group->groups->schedule;
+    struct zn_bitmap *waiting = &schedule->gates[gate].waiting;
+    if (!zn_bitmap_has(&schedule->gates[gate].inside, slot_of(group)))
+        return;
+    zn_bitmap_put(&schedule->gates[gate].inside, slot_of(group), false);
+    int next = zn_bitmap_next(waiting, slot_of(group));
+    if (next < 0)
+        next = zn_bitmap_next(waiting, 0);
+    if (next < 0)
+        return;
+    zn_bitmap_put(waiting, next, false);
+    zn_bitmap_put(&schedule->due, next, true);
 }
 
 struct zn_bitmap zn_schedule_take_due(struct zn_schedule *schedule, uint64_t now_us)

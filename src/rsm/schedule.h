@@ -17,6 +17,9 @@
 
 struct zmqnet_raft;
 
+/* What only so many shards of a node do at a time. */
+enum zn_gate { ZN_GATE_SNAPSHOT, ZN_GATE_LOAD, ZN_GATES };
+
 struct zn_schedule {
     struct zmqnet_raft *at[ZN_GROUPS_MAX]; /* by slot; a detached one gets no turn */
     struct zn_bitmap all;
@@ -25,6 +28,9 @@ struct zn_schedule {
     struct zn_bitmap due;
     struct zn_bitmap polled;     /* get a turn whenever the loop has one */
     struct zn_bitmap backlogged; /* may have messages that wait for a connection (outbox.h) */
+    struct {
+        struct zn_bitmap inside, waiting;
+    } gates[ZN_GATES];
 
     /* For any thread. */
     atomic_bool has_signals;
@@ -51,6 +57,11 @@ struct zmqnet_raft *zn_schedule_next(const struct zn_schedule *schedule, int fir
 void zn_schedule_turn(struct zmqnet_raft *group);
 /* From any thread: it gets a turn, and the loop wakes. */
 void zn_schedule_signal(struct zmqnet_raft *group);
+
+/* Whether the group may go ahead; always, unless it is a shard. Otherwise it gets a turn when
+ * another one leaves. Both may be repeated. */
+bool zn_schedule_enter(struct zmqnet_raft *group, enum zn_gate gate);
+void zn_schedule_leave(struct zmqnet_raft *group, enum zn_gate gate);
 
 /* The slots that have their turn now. */
 struct zn_bitmap zn_schedule_take_due(struct zn_schedule *schedule, uint64_t now_us);

@@ -4,6 +4,7 @@
 #include "os/clock.h"
 #include "rsm/group.h"
 #include "rsm/groups.h"
+#include "rsm/shards.h"
 
 /* Of the half second that the caller may block, some is left for its thread to wake. */
 #define TRANSFER_TIMEOUT_US (490 * ZN_MS)
@@ -45,7 +46,8 @@ static void do_without_snapshot(struct zmqnet_raft *group, const char *cause)
 bool zn_shutdown_begin(struct zmqnet_raft *group)
 {
     struct zn_shutdown *shutdown = &group->shutdown;
-    if (!zn_group_is_running(group) || !zn_group_keeps_state(group))
+    zn_quiescence_resume(group);
+    if (!zn_group_is_running(group) || !zn_group_keeps_state(group) || !zn_group_is_driven(group))
         shutdown->phase = ZN_SHUTDOWN_DONE;
     if (shutdown->phase != ZN_SHUTDOWN_NONE)
         return shutdown->phase == ZN_SHUTDOWN_DONE;
@@ -164,7 +166,7 @@ static void save(struct zmqnet_raft *group, bool is_overdue)
     } else if (is_free && group->options.sync) {
         shutdown->has_requested = true;
         applier->last_sync = ZN_LAST_SYNC_DUE;
-    } else if (is_free) {
+    } else if (is_free && zn_schedule_enter(group, ZN_GATE_SNAPSHOT)) {
         shutdown->has_requested = true;
         zn_snapshot_take_request(group, zn_group_applied_index(group));
         group->snapshot_take.cause = ZN_SNAPSHOT_CAUSE_STOP;
@@ -195,6 +197,20 @@ void zn_shutdown_advance(struct zmqnet_raft *group)
 
 /* ---- waiters, in the loop ---- */
 
+/* Returns whether any has begun. */
+static bool transfer_leadership(struct zmqnet_raft *group)
+{
+    bool has_begun = false;
+    if (group->shards)
+        ZN_BITMAP_EACH (number, &group->shards->map.own.of[ZN_SHARDS_LED])
+            has_begun |= transfer_leadership(group->shards->at[number]);
+    if (!zn_group_is_running(group))
+        return has_begun;
+    zn_schedule_turn(group);
+    zn_quiescence_touch(group);
+    return zn_raft_transfer_leadership(group->raft, group->now_us, 0) == 0;
+}
+
 static void start(struct zn_task *task)
 {
     struct zn_shutdown_waiter *waiter = (struct zn_shutdown_waiter *)task;
@@ -206,8 +222,7 @@ static void start(struct zn_task *task)
     if (waiter->purpose == FOR_STOP) {
         group->shutdown.is_closing = true;
         (void)zn_shutdown_begin(group);
-    } else if (!zn_group_is_running(group) ||
-               zn_raft_transfer_leadership(group->raft, group->now_us, 0) != 0) {
+    } else if (!transfer_leadership(group)) {
         waiter->deadline_us = 0;
     }
     waiter->next = group->shutdown.waiters;
@@ -216,12 +231,14 @@ static void start(struct zn_task *task)
 }
 
 /* All jobs end in the loop, so that the thread which closes the group shares nothing with it. */
-static bool is_idle(const struct zmqnet_raft *group)
+bool zn_shutdown_is_idle(const struct zmqnet_raft *group)
 {
     bool has_callbacks = atomic_load(&group->shared.calls_n) > 0 || group->applier.is_running ||
                          group->events.n > 0 || group->reads.open.head ||
                          zn_leadership_is_due(group);
     if (atomic_load(&group->shared.held_queries_n) > 0)
+        return false;
+    if (group->shards && !zn_bitmap_is_empty(&group->shards->hosted))
         return false;
     return !has_callbacks && zn_worker_is_idle(&group->snapshot_take.worker) &&
            zn_store_is_idle(group->store);
@@ -230,9 +247,11 @@ static bool is_idle(const struct zmqnet_raft *group)
 static bool is_over(const struct zmqnet_raft *group, const struct zn_shutdown_waiter *waiter)
 {
     if (waiter->purpose == FOR_STOP)
-        return zn_group_is_stopped(group) && is_idle(group);
+        return zn_group_is_stopped(group) && zn_shutdown_is_idle(group);
     if (zn_group_is_stopped(group) || group->now_us >= waiter->deadline_us)
         return true;
+    if (group->shards)
+        return zn_bitmap_is_empty(&group->shards->map.own.of[ZN_SHARDS_LED]);
     int leader = zn_group_find_leader(group);
     return leader != ZN_NO_SLOT && leader != group->roster.self;
 }

@@ -50,6 +50,8 @@ bool zn_shutdown_begin(struct zmqnet_raft *group);
 /* In each turn, before the timers. */
 void zn_shutdown_advance(struct zmqnet_raft *group);
 
+/* Whether all its calls, callbacks and jobs have ended. */
+bool zn_shutdown_is_idle(const struct zmqnet_raft *group);
 /* Wakes the threads whose wait is over. */
 void zn_shutdown_turn(struct zmqnet_raft *group);
 /* When a phase or the first transfer is overdue; or UINT64_MAX. */

@@ -9,6 +9,7 @@
 #include "os/signals.h"
 #include "raft/codec.h"
 #include "rsm/group.h"
+#include "rsm/groups.h"
 
 /* The facts for the policy take a pass over the segments of the WAL. */
 #define CHECK_US (10 * ZN_MS)
@@ -144,6 +145,8 @@ void zn_snapshot_take_request(struct zmqnet_raft *group, uint64_t index)
         return;
     if (group->applier.stopped_index != 0 && index >= group->applier.stopped_index)
         return; /* it would wait for ever */
+    if (!zn_schedule_enter(group, ZN_GATE_SNAPSHOT))
+        return;
     take->state = ZN_TAKE_CREATING;
     take->was_too_slow = false;
     take->cause = ZN_SNAPSHOT_CAUSE_NONE;
@@ -162,7 +165,8 @@ static bool can_start(const struct zmqnet_raft *group)
 
 void zn_snapshot_take_for_repair(struct zmqnet_raft *group, uint64_t index)
 {
-    if (!can_start(group) || zn_group_applied_index(group) < index)
+    if (!can_start(group) || zn_group_applied_index(group) < index ||
+        !zn_schedule_enter(group, ZN_GATE_SNAPSHOT))
         return;
     if (index == group->snapshots.full.index)
         group->snapshot_take.is_full = true; /* a follower may be waiting for it */
@@ -194,7 +198,7 @@ bool zn_snapshot_take_ensure_full(struct zmqnet_raft *group, uint64_t index)
     if (index == ZN_LEADERLESS_BACKUP_INDEX &&
         zn_pins_has(&group->snapshots.pins, index, group->now_us))
         return false; /* a new one would replace the file under its readers */
-    if (can_start(group)) {
+    if (can_start(group) && zn_schedule_enter(group, ZN_GATE_SNAPSHOT)) {
         take->is_full = true;
         take->is_leaderless_backup = index == ZN_LEADERLESS_BACKUP_INDEX;
         zn_snapshot_take_request(group, index);
@@ -221,6 +225,10 @@ static struct zn_snapshot_facts gather_facts(const struct zmqnet_raft *group)
         .free_bytes = disk.is_compacting ? UINT64_MAX : disk.free_bytes,
         .members_n = 1,
     };
+    if (group->shard.host)
+        facts.wal_bytes_min =
+            zn_earlier(larger(ZN_SHARDS_WAL_BYTES / group->groups->sharers_n, ZN_SHARD_WAL_BYTES_MIN),
+                       ZN_SNAPSHOT_WAL_BYTES);
     const struct zn_roster *roster = &group->roster;
     for (int slot = 0; slot < roster->n; slot++) {
         const struct zn_replica *peer = &roster->replicas[slot];

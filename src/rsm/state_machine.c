@@ -18,10 +18,12 @@
 #define HASHED_BYTES_MAX (16u << 10)
 
 int zn_state_machine_open(struct zn_state_machine *machine,
-                          const struct zmqnet_raft_options *options, uint64_t storage_id)
+                          const struct zmqnet_raft_options *options, bool is_of_shard)
 {
     machine->options = options;
-    machine->storage_id = storage_id;
+    if (is_of_shard)
+        return zn_sessions_open(&machine->sessions, ZN_SHARD_ANSWERS_MAX, ZN_SHARD_ANSWER_BYTES_MAX,
+ zn_rand_incarnation());
     return zn_sessions_open(&machine->sessions, ZN_RAFT_ANSWERS_MAX, ZN_RAFT_ANSWER_BYTES_MAX,
                             zn_rand_incarnation());
 }

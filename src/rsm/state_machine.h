@@ -54,7 +54,7 @@ struct zn_state_machine {
 
 /* Keeps `options`. Returns 0 or ZMQNET_ENOMEM. */
 int zn_state_machine_open(struct zn_state_machine *machine,
-                          const struct zmqnet_raft_options *options, uint64_t storage_id);
+                          const struct zmqnet_raft_options *options, bool is_of_shard);
 void zn_state_machine_close(struct zn_state_machine *machine);
 
 /* Applies the next entry, unless it is a retry (Raft dissertation, 6.3). For a client's command,

@@ -8,6 +8,7 @@
 
 #include "os/thread.h"
 #include "rsm/group.h"
+#include "rsm/shards.h"
 
 void zn_status_init(struct zmqnet_raft *group)
 {
@@ -20,6 +21,9 @@ void zn_status_init(struct zmqnet_raft *group)
     group->shared.status.outdated = "";
     group->shared.status.stuck = "";
     group->shared.status.lagging = "";
+    group->shared.status.leaderless = "";
+    group->shared.status.degraded = "";
+    group->shared.status.troubled = "";
     group->shared.status.program = group->options.program;
     group->shared.status.announced_version = group->options.announced_version;
 }
@@ -46,7 +50,8 @@ void zn_status_send_progress(struct zmqnet_raft *group)
         };
     }
     for (int slot = 0; slot < roster->n; slot++)
-        if (slot != roster->self && roster->replicas[slot].wanted != ZMQNET_ROLE_WITNESS)
+        if (slot != roster->self && roster->replicas[slot].wanted != ZMQNET_ROLE_WITNESS &&
+            (!roster->is_of_shard || roster->replicas[slot].member.id != 0))
             zn_outbox_send(group, slot, &m);
 }
 
@@ -185,6 +190,8 @@ static void add(atomic_ullong *counter, uint64_t n)
 void zn_status_record_time(struct zmqnet_raft *group, enum zn_timing_kind kind,
                            uint64_t duration_us)
 {
+    if (group->shard.host)
+        zn_status_record_time(group->shard.host, kind, duration_us);
     struct zn_timing *timing = &group->shared.timings[kind];
     unsigned bucket = 0;
     while (bucket < ZMQNET_TIMING_BUCKETS - 1 && duration_us > ZMQNET_TIMING_BOUND_US(bucket))
@@ -269,6 +276,18 @@ static void describe_overload(struct zmqnet_raft *group, struct zmqnet_raft_stat
     status->one_disk = zn_intake_is_on_one_disk(&group->intake);
 }
 
+/* Its own store has no log, and so never notices that the WAL fails. */
+static int disk_error(const struct zmqnet_raft *group)
+{
+    int number = group->shards ? zn_bitmap_next(&group->shards->map.own.of[ZN_SHARDS_HELD], 0) : -1;
+    return zn_store_error(number < 0 ? group->store : group->shards->at[number]->store, group->now_us);
+}
+
+static enum zn_unready host_readiness(const struct zmqnet_raft *host)
+{
+    return disk_error(host) != 0 ? ZN_UNREADY_DISK : host->shards->map.readiness;
+}
+
 void zn_status_publish(struct zmqnet_raft *group)
 {
     struct zn_shared *shared = &group->shared;
@@ -279,6 +298,8 @@ void zn_status_publish(struct zmqnet_raft *group)
     const struct zn_health_facts facts = health_facts(group, raft.role);
     int leader = zn_roster_find_id(&group->roster, raft.leader_id);
     enum zn_unready readiness = zn_health_readiness(&group->health, &group->roster, &facts);
+    if (group->shards && !facts.is_stopped)
+        readiness = host_readiness(group);
     zn_records_update(group, &raft, readiness);
     time_commit(group, &raft);
 
@@ -296,13 +317,16 @@ void zn_status_publish(struct zmqnet_raft *group)
         .changing = "",
         .absent = "",
         .outdated = "",
+        .leaderless = "",
+        .degraded = "",
+        .troubled = "",
         .program = group->options.program,
         .announced_version = group->options.announced_version,
         .stopped_at = has_state ? group->applier.stopped_index : 0,
         .differs_since = has_state ? alarm->index : 0,
         .diverged = has_state && alarm->is_diverged,
         .missing = raft.missing_index,
-        .disk_error = (uint32_t)zn_store_error(group->store, group->now_us),
+        .disk_error = (uint32_t)disk_error(group),
         .snapshot_index = raft.snapshot_index,
         .time_ahead_s = time_ahead_s(group),
     };
@@ -312,6 +336,8 @@ void zn_status_publish(struct zmqnet_raft *group)
         status.diverged = true;
     }
     describe_overload(group, &status);
+    if (group->shards)
+        zn_shard_map_count(group, &status);
     if (has_state && group->snapshot_policy.failures_n > 0) {
         status.snapshot_failures = group->snapshot_policy.failures_n;
         status.snapshot_error = (uint32_t)group->snapshot_take.failure.error;
@@ -332,7 +358,7 @@ void zn_status_publish(struct zmqnet_raft *group)
 
 void zn_status_record_sync(struct zmqnet_raft *group, uint64_t duration_us)
 {
-    struct zn_shared *shared = &group->shared;
+    struct zn_shared *shared = group->shard.host ? &group->shard.host->shared : &group->shared;
     zn_status_record_time(group, ZN_TIMING_FSYNC, duration_us);
     uint32_t clamped_us = duration_us < UINT32_MAX ? (uint32_t)duration_us : UINT32_MAX;
     zn_mutex_lock(&shared->lock);

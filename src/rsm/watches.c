@@ -8,18 +8,19 @@
 #define XXH_INLINE_ALL
 #include <xxhash.h>
 
+#include "base/array.h"
 #include "base/heap.h"
 #include "base/list.h"
 #include "os/clock.h"
 #include "os/entropy.h"
 #include "rsm/group.h"
+#include "rsm/groups.h"
 #include "rsm/respond.h"
+#include "rsm/shard_map.h"
 
 #define NONE ZN_LIST_NONE
 #define UNCONFIRMED UINT64_MAX
 #define RUN_WATCHES_MAX 1024
-/* Those of a run may outlive their watchers. */
-#define WATCHES_MAX (ZN_HELD_QUERIES_MAX + RUN_WATCHES_MAX)
 #define PRUNE_US (250 * ZN_MS)
 #define SHORT_BYTES 1024 /* even a slow caller gets such an answer */
 
@@ -86,15 +87,15 @@ struct late_answer {
 
 /* Comes with the first watcher. A slot's memory is first touched when it is used. */
 struct zn_watches {
-    struct watcher watchers[ZN_HELD_QUERIES_MAX];
+    struct watcher *watchers;
+    uint32_t watchers_max;
     uint32_t fresh_watcher; /* the first slot never used */
     struct zn_list free_watchers, reading;
     struct zn_index by_poller;
     struct zn_heap deadlines; /* of all watchers */
-    struct zn_quotas quotas;
     uint64_t next_prune_us;
 
-    struct zn_watch watches[WATCHES_MAX];
+    struct zn_watch *watches; /* RUN_WATCHES_MAX more: those of a run may outlive their watchers */
     uint32_t fresh_watch;
     struct zn_list free_watches, idle;
     struct zn_fair_queue joined, stale;
@@ -115,6 +116,14 @@ struct zn_watches {
         struct late_answer *first;
     } late;
 };
+
+/* Before a slot is first used. */
+static bool reserve_slot(struct zn_index *index, uint32_t slot, uint32_t slots_max)
+{
+    assert(slot < slots_max);
+    return slot < index->slots_max ||
+           zn_index_resize(index, zn_array_capacity(slot, slot + 1, slots_max));
+}
 
 /* ---- watches ---- */
 
@@ -183,7 +192,9 @@ static struct zn_watch *find_or_add_watch(struct zn_watches *all,
         return &all->watches[slot];
 
     if (all->free_watches.tail == NONE) {
-        assert(all->fresh_watch < WATCHES_MAX);
+        if (!reserve_slot(&all->by_body, all->fresh_watch, all->watchers_max + RUN_WATCHES_MAX))
+            return NULL;
+        all->watches[all->fresh_watch] = (struct zn_watch){0};
         zn_list_append(&all->free_watches, ZN_CHAIN(all->watches, in_list), all->fresh_watch++);
     }
     struct zn_watch *watch = &all->watches[all->free_watches.tail];
@@ -225,7 +236,7 @@ static void drop(struct watcher *watcher)
         zn_node_cancel_long_poll(watcher->forwarded);
     zn_timer_clear(&all->deadlines, &watcher->deadline);
     zn_index_del(&all->by_poller, slot);
-    zn_quota_release(&all->quotas, watcher->charge.bucket, watcher->charge.bytes);
+    zn_quota_release(&watcher->group->groups->held_quotas, watcher->charge.bucket, watcher->charge.bytes);
     watcher->state = WATCHER_FREE;
     zn_list_append(&all->free_watchers, ZN_CHAIN(all->watchers, in_watch), slot);
     atomic_store_explicit(&group->shared.held_queries_n, all->deadlines.n, memory_order_relaxed);
@@ -456,8 +467,9 @@ static void publish_late_answers(struct zmqnet_raft *group)
     while (next) {
         struct late_answer *late = next;
         next = late->next;
-        struct zn_watch *watch = &all->watches[late->token % ZN_WATCH_TOKEN % WATCHES_MAX];
-        if (watch->state == WATCH_LATER && token_of(all, watch) == late->token) {
+        uint64_t slot = late->token % ZN_WATCH_TOKEN;
+        struct zn_watch *watch = slot < all->fresh_watch ? &all->watches[slot] : NULL;
+        if (watch && watch->state == WATCH_LATER && token_of(all, watch) == late->token) {
             watch->result = late->result;
             watch->is_in_run = true;
             publish(all, watch);
@@ -626,7 +638,15 @@ static int forward(struct watcher *watcher, const struct zn_log_request *request
     struct zn_long_poll_spec spec = {
         .request = *request, .held = hold, .done = on_forwarded, .arg = watcher};
     spec.request.leader_wait_ms = 0; /* the caller asks again */
-    zn_log_request_set_name(&spec.request, group->options.name);
+    struct zn_set holders = {0};
+    for (int slot; group->shards &&
+                   (slot = zn_shard_map_next_replica(group, request->name, &holders)) != ZN_NO_SLOT;) {
+        zn_set_add(&holders, slot);
+        if (slot != group->roster.self && group->roster.replicas[slot].node_index >= 0)
+            zn_set_add(&spec.replicas, group->roster.replicas[slot].node_index);
+    }
+    if (!group->shards)
+        zn_log_request_set_name(&spec.request, group->options.name);
     for (int slot = 0; slot < group->roster.n; slot++) {
         const struct zn_replica *replica = &group->roster.replicas[slot];
         if (replica->wanted == ZMQNET_ROLE_MEMBER && replica->node_index >= 0)
@@ -653,6 +673,8 @@ void zn_watches_close(struct zmqnet_raft *group)
     zn_index_free(&all->by_body);
     zn_index_free(&all->by_poller);
     zn_heap_free(&all->deadlines);
+    free(all->watches);
+    free(all->watchers);
     free(all);
     group->watches = NULL;
 }
@@ -668,9 +690,12 @@ static bool open_tables(struct zmqnet_raft *group)
     zn_list_init(&all->reading);
     zn_list_init(&all->free_watches);
     zn_list_init(&all->idle);
-    if (zn_heap_init(&all->deadlines, ZN_HELD_QUERIES_MAX) == 0 &&
-        zn_index_init(&all->by_poller, ZN_HELD_QUERIES_MAX, all->seed) == 0 &&
-        zn_index_init(&all->by_body, WATCHES_MAX, all->seed) == 0 &&
+    all->watchers_max = group->shard.host ? ZN_SHARD_HELD_QUERIES_MAX : ZN_HELD_QUERIES_MAX;
+    all->watchers = malloc(all->watchers_max * sizeof *all->watchers);
+    all->watches = malloc((all->watchers_max + RUN_WATCHES_MAX) * sizeof *all->watches);
+    if (all->watchers && all->watches && zn_heap_init(&all->deadlines, all->watchers_max) == 0 &&
+        zn_index_init(&all->by_poller, ZN_ARRAY_FIRST_N, all->seed) == 0 &&
+        zn_index_init(&all->by_body, ZN_ARRAY_FIRST_N, all->seed) == 0 &&
         zn_fair_queue_open(&all->joined, all->seed) == 0 &&
         zn_fair_queue_open(&all->stale, all->seed) == 0)
         return true;
@@ -704,15 +729,17 @@ int zn_watches_add(struct zmqnet_raft *group, struct zn_poller from,
         return ZMQNET_EFULL;
     struct zn_watches *all = group->watches;
     uint32_t bucket = zn_node_owner_bucket(group->node, request->caller.owner);
-    if (!zn_quota_allows(&all->quotas, bucket, ZN_HELD_BYTES_MAX))
+    if (!zn_quota_allows(&group->groups->held_quotas, bucket, ZN_HELD_BYTES_MAX) ||
+        all->deadlines.n == all->watchers_max)
         return ZMQNET_EFULL;
 
     uint32_t slot = all->free_watchers.tail;
+    if (slot == NONE && !reserve_slot(&all->by_poller, all->fresh_watcher, all->watchers_max))
+        return ZMQNET_EFULL;
     if (slot == NONE)
         slot = all->fresh_watcher++;
     else
         zn_list_remove(&all->free_watchers, ZN_CHAIN(all->watchers, in_watch), slot);
-    assert(slot < ZN_HELD_QUERIES_MAX);
     struct watcher *watcher = &all->watchers[slot];
     *watcher = (struct watcher){
         .state = WATCHER_WAITING,
@@ -728,7 +755,7 @@ int zn_watches_add(struct zmqnet_raft *group, struct zn_poller from,
     zn_timer_set(&all->deadlines, &watcher->deadline,
                  zn_node_now_us(group->node) + request->timeout_ms * ZN_MS);
     zn_index_put(&all->by_poller, slot, from.address, from.seq);
-    zn_quota_charge(&all->quotas, bucket, watcher->charge.bytes);
+    zn_quota_charge(&group->groups->held_quotas, bucket, watcher->charge.bytes);
     atomic_store_explicit(&group->shared.held_queries_n, all->deadlines.n, memory_order_relaxed);
     zn_schedule_turn(group);
 

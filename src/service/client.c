@@ -19,6 +19,7 @@
 #include "base/names.h"
 #include "base/simulation.h"
 #include "cluster/roster.h"
+#include "config/placement.h"
 #include "node/module.h"
 #include "os/clock.h"
 #include "rsm/requests.h"
@@ -257,6 +258,8 @@ static void on_response(zmqnet_node *client, const zmqnet_receipt *receipt, void
         if (!is_answered && is_retry)
             response.status = ZMQNET_EUNKNOWN; /* the first try may still be applied */
     }
+    if (request->operation == ZN_LOG_QUERY && *response.leader) /* of a shard that has moved */
+        zn_node_set_log_hint(client, call->log_key, 0, response.leader);
     complete(call, zn_result_of_response(ticket, &response), receipt);
 }
 
@@ -281,6 +284,18 @@ static void on_commit_index(zmqnet_node *client, const zmqnet_receipt *receipt, 
 
 /* ---- calls ---- */
 
+/* Where a shard is most likely led; -1: the log is no shard. */
+static int guess_leader(zmqnet_node *client, const char *log)
+{
+    zmqnet_peers *file = zmqnet_node_peers(client);
+    const struct zn_placement placement = zn_placement_of(file, log);
+    char name[ZN_NAME_MAX + 1] = "";
+    if (placement.n > 0)
+        stpcpy(name, zmqnet_peers_get(file, (size_t)placement.replicas[0])->name);
+    zmqnet_peers_free(&file);
+    return zn_node_index_of(client, name);
+}
+
 /* The request has its operation, name, and body or batch. NULL: out of memory. */
 static struct call *call_new(zmqnet_node *client, struct zn_log_request request,
                              const struct zmqnet_raft_call *options)
@@ -294,6 +309,13 @@ static struct call *call_new(zmqnet_node *client, struct zn_log_request request,
         request.since = options->retry.since;
         if (request.since == 0)
             request.since = hint.index;
+    }
+    /* But most replicas lack any one shard. */
+    struct zn_shard_name shard;
+    if (hint.leader < 0 && request.has_name && zn_shard_name_parse(request.name, &shard)) {
+        hint.leader = zn_node_log_hint(client, log_key).leader;
+        if (hint.leader < 0)
+            hint.leader = guess_leader(client, request.name);
     }
     struct call *call = malloc(sizeof *call + request.body_bytes + request.batch.bytes);
     if (!call)
@@ -477,6 +499,24 @@ static int send_long_poll(const struct submission *sub)
 
 /* ---- the user's side ---- */
 
+/* For a call with a key: sets *log to `name`, that of its shard. Returns 0 or ZMQNET_EINVAL. */
+static int choose_shard(zmqnet_node *client, const char **log, const struct zmqnet_raft_call *call,
+                        char name[ZN_NAME_MAX + 1])
+{
+    if (!call->key)
+        return 0;
+    zmqnet_peers *file = zmqnet_node_peers(client);
+    const struct zn_peers_log *sharded = zn_peers_find_log(file, *log);
+    if (!*log && file->logs_n == 1)
+        sharded = &file->logs[0];
+    uint32_t n = sharded ? sharded->shards_n : 0;
+    if (n > 0)
+        zn_shard_name_write(name, sharded->name, zmqnet_shard_of(call->key, call->key_bytes, n), n);
+    zmqnet_peers_free(&file);
+    *log = name;
+    return n > 0 ? 0 : ZMQNET_EINVAL;
+}
+
 static int start(enum zn_log_operation operation, zmqnet_node *client, const char *log,
                  const void *body, size_t body_bytes, const struct zmqnet_raft_call *options,
                  zmqnet_raft_done *done, void *arg)
@@ -491,6 +531,9 @@ static int start(enum zn_log_operation operation, zmqnet_node *client, const cha
     if ((log && !zn_name_is_valid(log)) || (own.retry.since != 0 && own.retry.id.origin != origin))
         return ZMQNET_EINVAL;
     if (own.known_hash != 0 && operation != ZN_LOG_QUERY)
+        return ZMQNET_EINVAL;
+    char shard[ZN_NAME_MAX + 1];
+    if (choose_shard(client, &log, &own, shard) != 0)
         return ZMQNET_EINVAL;
     struct zn_completion *completion = NULL;
     if (!done)
@@ -523,7 +566,14 @@ static int start_and_wait(enum zn_log_operation operation, zmqnet_node *client, 
                           zmqnet_result **result)
 {
     struct zn_waiter waiter = ZN_WAITER_INITIALIZER;
-    int rc = zn_requests_may_block(client, log);
+    struct zmqnet_raft_call own;
+    char shard[ZN_NAME_MAX + 1];
+    const char *waited_for = log;
+    int rc = zn_call_check(body, body_bytes, call, &own);
+    if (rc == 0 && zn_this_thread.log)
+        rc = choose_shard(client, &waited_for, &own, shard);
+    if (rc == 0)
+        rc = zn_requests_may_block(client, waited_for);
     if (rc == 0)
         rc = zn_result_prepare(&waiter);
     if (rc == 0)

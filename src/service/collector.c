@@ -11,7 +11,8 @@
 
 struct zn_collector {
     struct zn_task task; /* first; runs flush() */
-    struct zmqnet_raft *group;
+    zmqnet_node *node;
+    struct zmqnet_raft *group; /* only while an append is open: a shard may be freed */
     uint64_t token;
     uint64_t first_seq;
 
@@ -23,21 +24,19 @@ struct zn_collector {
     uint64_t maybe_applied;
     int status;
     bool is_shed;
-    char leader[ZN_NAME_MAX + 1]; /* of a member's response, at a replica that forwards */
+    char leader[ZN_NAME_MAX + 1]; /* of a member's response; or as this replica knows it */
 
     struct zn_proposal proposals[]; /* by position */
 };
 
 static void send_results(struct zn_collector *collector, bool is_answer)
 {
-    zmqnet_node *node = collector->group->node;
+    zmqnet_node *node = collector->node;
     struct zn_log_response response = {
         .operation = ZN_LOG_APPEND,
         .results = {collector->results.data, collector->results.n},
     };
-    const char *leader =
-        *collector->leader ? collector->leader : zn_status_leader_name(collector->group);
-    memcpy(response.leader, leader, strlen(leader) + 1);
+    memcpy(response.leader, collector->leader, sizeof response.leader);
     if (is_answer) {
         response.status = collector->status;
         response.is_shed = collector->is_shed;
@@ -73,6 +72,7 @@ struct zn_collector *zn_collector_new(struct zmqnet_raft *group, uint64_t token,
         return NULL;
     *collector = (struct zn_collector){
         .task.run = flush,
+        .node = group->node,
         .group = group,
         .token = token,
         .first_seq = request->id.seq,
@@ -119,6 +119,8 @@ void zn_collector_add(struct zn_collector *collector, uint64_t seq,
     bool has_result = zn_log_is_done(response->status) || response->is_expired;
 
     zn_mutex_lock(&collector->lock);
+    if (!*collector->leader)
+        stpcpy(collector->leader, zn_status_leader_name(collector->group));
     if (has_result || response->status == ZMQNET_EUNKNOWN)
         collector->maybe_applied |= UINT64_C(1) << position;
     if (has_result)
@@ -132,6 +134,6 @@ void zn_collector_add(struct zn_collector *collector, uint64_t seq,
     zn_mutex_unlock(&collector->lock);
 
     /* A node that is full or stopping takes no task, but still an answer. */
-    if (!was_flush_due && zn_node_run(collector->group->node, &collector->task) != 0)
+    if (!was_flush_due && zn_node_run(collector->node, &collector->task) != 0)
         flush(&collector->task);
 }

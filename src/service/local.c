@@ -10,12 +10,15 @@
 int zmqnet_raft_append_async(zmqnet_raft *raft, const void *body, size_t body_bytes,
                              const struct zmqnet_raft_call *call, zmqnet_raft_done *done, void *arg)
 {
+    if (raft->shards)
+        return atomic_load(&raft->shared.is_closed)
+ ? ZMQNET_ECLOSED : zmqnet_raft_submit_async(raft->node, raft->options.name, body, body_bytes, call, done, arg);
     bool is_direct = !done || done == zn_result_wake;
     struct zmqnet_raft_call own;
     int rc = zn_call_check(body, body_bytes, call, &own);
     if (rc != 0)
         return rc;
-    if (own.known_hash != 0)
+    if (own.known_hash != 0 || own.key)
         return ZMQNET_EINVAL;
     if (own.retry.id.origin != 0 && own.retry.id.origin != raft->proposals.origin)
         return ZMQNET_EINVAL;
@@ -43,6 +46,8 @@ int zmqnet_raft_append_async(zmqnet_raft *raft, const void *body, size_t body_by
 int zmqnet_raft_append(zmqnet_raft *raft, const void *body, size_t body_bytes,
                        const struct zmqnet_raft_call *call, zmqnet_result **result)
 {
+    if (raft->shards && !atomic_load(&raft->shared.is_closed))
+        return zmqnet_raft_submit(raft->node, raft->options.name, body, body_bytes, call, result);
     struct zn_waiter waiter = ZN_WAITER_INITIALIZER;
     int rc = zn_requests_may_block(raft->node, raft->options.name);
     if (rc == 0)
@@ -61,7 +66,7 @@ static int start_read(zmqnet_raft *raft, const struct zmqnet_raft_call *call,
     int rc = reader ? zn_call_check(NULL, 0, call, &own) : ZMQNET_EINVAL;
     if (rc != 0)
         return rc;
-    if (own.known_hash != 0)
+    if (own.known_hash != 0 || own.key || raft->shards)
         return ZMQNET_EINVAL;
     return zn_reads_start(raft, own.timeout_ms, reader, arg, kind, ZN_NO_CHARGE);
 }

@@ -6,8 +6,10 @@
 #include "base/abi.h"
 #include "base/errors.h"
 #include "base/names.h"
+#include "config/placement.h"
 #include "rsm/group.h"
 #include "rsm/groups.h"
+#include "rsm/shards.h"
 #include "service/server.h"
 
 #define MESSAGE_BYTES_MIN (4u << 20) /* with less, a leader's longest messages would be dropped */
@@ -25,11 +27,35 @@ static const char *check_options(const zmqnet_node *node, const struct zmqnet_ra
         return "zmqnet_raft_open: sync needs save_begin";
     if (options->name && !zn_name_is_valid(options->name))
         return "zmqnet_raft_open: the name of a log has at most 64 of A-Z a-z 0-9 . _ -";
+    struct zn_shard_name shard;
+    if (options->name && zn_shard_name_parse(options->name, &shard))
+        return "zmqnet_raft_open: that is the name of a shard: open its log, with create_shard";
+    if (!options->create_shard != !options->drop_shard)
+        return "zmqnet_raft_open: create_shard and drop_shard need each other";
     if (options->program && !zn_name_is_valid(options->program))
         return "zmqnet_raft_open: the name of a program has at most 64 of A-Z a-z 0-9 . _ -";
     if (options->announced_version > 1 && options->announced_version > options->version)
         return "zmqnet_raft_open: announced_version is above version";
     return NULL;
+}
+
+static int check_shards(zmqnet_node *node, const struct zmqnet_raft_options *options,
+                        struct zmqnet_diag *diag)
+{
+    zmqnet_peers *file = zmqnet_node_peers(node);
+    uint32_t shards_n = zmqnet_peers_shards(file, options->name);
+    zmqnet_peers_free(&file);
+    if (shards_n > 0 && !options->create_shard)
+        return zn_error_set(diag, ZMQNET_ECONFIG,
+                            "the peers file gives the log %s %u shards, and the program opens it "
+                            "without `create_shard`: run a program that can, or remove \"shards\"",
+                            options->name, shards_n);
+    if (shards_n == 0 && options->create_shard)
+        return zn_error_set(diag, ZMQNET_ECONFIG,
+                            "the program opens a sharded log, and the peers file has none of its "
+                            "name: add \"logs\": [{\"name\": \"%s\", \"shards\": 256}]",
+                            options->name && *options->name ? options->name : "NAME");
+    return 0;
 }
 
 /* After an error, the node is as before. */
@@ -86,12 +112,20 @@ int zmqnet_raft_open(zmqnet_raft **raft, zmqnet_node *node,
                             own.data_dir);
 
     struct zmqnet_raft *group;
-    int rc = zn_group_open(&group, node, &own, diag);
+    int rc = check_shards(node, &own, diag);
+    if (rc == 0)
+        rc = zn_group_open(&group, node, &own, diag);
     if (rc != 0)
         return rc;
     rc = attach_to_node(group, diag);
     if (rc != 0) {
         zn_group_discard(group);
+        return rc;
+    }
+    rc = group->shards ? zn_shards_open(group, own.restore, diag) : 0;
+    if (rc != 0) {
+        group->options.on_event = NULL;
+        zn_group_close(group);
         return rc;
     }
     *raft = group;
@@ -121,13 +155,18 @@ int zmqnet_raft_timings_get(zmqnet_node *node, const char *log, struct zmqnet_ra
     return ZMQNET_EINVAL;
 }
 
-void zmqnet_raft_snapshot(zmqnet_raft *raft) { atomic_store(&raft->shared.wants_snapshot, true); }
+void zmqnet_raft_snapshot(zmqnet_raft *raft)
+{
+    atomic_store(&raft->shared.wants_snapshot, true);
+    if (raft->shard.host && !atomic_load(&raft->shared.is_closed)) /* it may be quiesced */
+        zn_schedule_signal(raft);
+}
 
 void zmqnet_raft_transfer_leadership(zmqnet_raft *raft) { zn_shutdown_transfer_leadership(raft); }
 
 void zmqnet_raft_close(zmqnet_raft **raft)
 {
-    if (*raft)
+    if (*raft && !(*raft)->shard.host)
         zn_group_close(*raft);
     *raft = NULL; /* only now: the last callbacks may have used the variable */
 }

@@ -16,6 +16,8 @@ int zn_call_check(const void *body, size_t body_bytes, const struct zmqnet_raft_
         own->timeout_ms = ZMQNET_TIMEOUT_MS;
     if (own->timeout_ms > ZMQNET_TIMEOUT_MAX_MS || (body_bytes > 0 && !body))
         return ZMQNET_EINVAL;
+    if (own->key_bytes > 0 && !own->key)
+        return ZMQNET_EINVAL;
     const struct zmqnet_ticket *retry = &own->retry;
     bool is_empty = retry->id.origin == 0 && retry->id.seq == 0 && retry->since == 0;
     bool is_whole = retry->id.origin != 0 && retry->id.seq != 0 && retry->since != 0;

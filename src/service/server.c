@@ -6,10 +6,12 @@
 
 #include "base/id.h"
 #include "base/names.h"
+#include "config/placement.h"
 #include "rsm/forward.h"
 #include "rsm/group.h"
 #include "rsm/groups.h"
 #include "rsm/respond.h"
+#include "rsm/shards.h"
 #include "service/backup.h"
 #include "service/collector.h"
 
@@ -391,14 +393,72 @@ static struct zmqnet_raft *only_group(const struct zn_groups *groups)
     return found;
 }
 
+/* A shard that is leaving may already have been removed, and would never apply the entry. */
+static bool serves_here(struct zmqnet_raft *shard, const struct zn_log_request *request,
+                        bool was_forwarded)
+{
+    if (!shard || shard->shard.phase != ZN_SHARD_RUNNING)
+        return false;
+    zn_quiescence_touch(shard);
+    if (request->operation >= ZN_LOG_READ_INDEX)
+        return true;
+    bool stays = zn_roster_self(&shard->roster)->wanted != ZMQNET_ROLE_NONE;
+    return zn_status_is_serving(shard) && (stays || was_forwarded || zn_group_is_leader(shard));
+}
+
+/* For a shard that this replica cannot serve, its host. NULL: the name is no good. */
+static struct zmqnet_raft *find_group(const struct zn_groups *groups,
+                                      const struct zn_log_request *request, bool was_forwarded)
+{
+    struct zn_shard_name name;
+    struct zmqnet_raft *group =
+        request->has_name ? zn_groups_find(groups, request->name) : only_group(groups);
+    if (group && !group->shard.host)
+        return group->shards ? NULL : group;
+    if (serves_here(group, request, was_forwarded))
+        return group;
+    if (!request->has_name || !zn_shard_name_parse(request->name, &name))
+        return NULL;
+    struct zmqnet_raft *host = zn_groups_find(groups, name.log);
+    return host && host->shards && host->shards->n == name.count ? host : NULL;
+}
+
+static bool explain_shards(const struct zn_groups *groups, const struct zn_log_request *request,
+                           char why[ZN_LOG_TEXT_MAX])
+{
+    struct zn_shard_name name;
+    bool is_shard = request->has_name && zn_shard_name_parse(request->name, &name);
+    const struct zmqnet_raft *host = only_group(groups);
+    if (request->has_name)
+        host = zn_groups_find(groups, is_shard ? name.log : request->name);
+    if (!host || !host->shards)
+        return false;
+    const char *log = host->options.name;
+    uint32_t n = host->shards->n;
+    if (is_shard)
+        snprintf(why, ZN_LOG_TEXT_MAX,
+                 "its log %s has %u shards, and not %u: correct the peers file of the caller", log, n,
+                 name.count);
+    else
+        snprintf(why, ZN_LOG_TEXT_MAX,
+                 "its log %s has %u shards: give a key, or name a shard, as in %s.0-of-%u", log, n,
+                 log, n);
+    return true;
+}
+
 /* Returns false if the log is only closed at this replica. */
 static bool explain_name(const struct zn_groups *groups, const struct zn_log_request *request,
                          char why[ZN_LOG_TEXT_MAX])
 {
     char names[ZN_NAME_LIST_MAX + 1] = "";
+    struct zn_shard_name shard;
+    if (explain_shards(groups, request, why))
+        return true;
+    bool is_shard = request->has_name && zn_shard_name_parse(request->name, &shard);
     for (int i = 0; i < groups->n; i++) {
         const char *name = groups->logs[i]->options.name;
-        bool is_meant = request->has_name ? strcmp(name, request->name) == 0 : groups->n == 1;
+        const char *wanted = is_shard && groups->logs[i]->shards ? shard.log : request->name;
+        bool is_meant = request->has_name ? strcmp(name, wanted) == 0 : groups->n == 1;
         if (is_meant) /* and closed: the other replicas go on */
             return false;
         if (!groups->logs[i]->is_detached)
@@ -470,7 +530,7 @@ int zn_server_handle(zmqnet_node *node, const struct zmqnet_message *m, void *ar
     in.bucket = in.is_own ? zn_node_quota_bucket(node, m->token)
                           : zn_node_owner_bucket(node, request->caller.owner);
     shorten_timeout(node, &in);
-    in.group = request->has_name ? zn_groups_find(groups, request->name) : only_group(groups);
+    in.group = find_group(groups, request, in.was_forwarded);
     return in.group ? authorize_and_serve(&in) : refuse_name(node, groups, &in);
 }
 
@@ -501,8 +561,7 @@ static int watch(zmqnet_node *node, const struct zn_groups *groups,
     if (request.response_max == 0 || request.response_max > message_max)
         request.response_max = (uint32_t)message_max;
 
-    struct zmqnet_raft *group =
-        request.has_name ? zn_groups_find(groups, request.name) : only_group(groups);
+    struct zmqnet_raft *group = find_group(groups, &request, is_forwarded);
     if (!group)
         return explain_name(groups, &request, why) ? ZMQNET_ENOLOG : ZMQNET_ENOLEADER;
     if (zn_node_is_revoked(node, request.caller))

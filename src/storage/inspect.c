@@ -410,6 +410,8 @@ static void judge_others(struct zn_inspection *x, struct zn_inspected_log *log,
             judge(x, log, name, ZN_VERDICT_QUARANTINED, "kept until the replica has caught up");
         else if (file->kind == ZN_DATAFILE_UNFINISHED)
             judge(x, log, name, ZN_VERDICT_UNUSED, "unfinished");
+        else if (file->kind == ZN_DATAFILE_DELETED)
+            judge(x, log, name, ZN_VERDICT_UNUSED, "of a shard that has left; being deleted");
         else if (file->kind == ZN_DATAFILE_REMOVAL)
             judge_removal(x, listing, file);
         else if (!has_mirror)

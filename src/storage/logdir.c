@@ -68,9 +68,39 @@ int zn_logdir_check_replica(const struct zn_logdir *log, const char *replica,
     return zn_metadata_refuse_replica(&log->metadata, replica, fault);
 }
 
+void zn_logdir_suspend(struct zn_logdir *log, struct zn_fault *fault)
+{
+    struct stat own;
+    if (log->fd >= 0 && zn_fs_fstat(log->fd, &own) == 0) {
+        log->device = own.st_dev;
+        log->inode = own.st_ino;
+    }
+    zn_fs_close(&log->fd);
+    if (fault && log->resume_error != 0 && fault->error == EBADF)
+        zn_fault_io(fault, log->file.name, log->resume_error);
+}
+
+void zn_logdir_resume(struct zn_logdir *log)
+{
+    struct stat named;
+    assert(log->fd < 0);
+    log->resume_error = 0;
+    if (log->inode == 0)
+        return;
+    log->fd = zn_fs_open(log->parent->fd, log->file.name, O_RDONLY | O_DIRECTORY);
+    if (log->fd < 0 || zn_fs_fstat(log->fd, &named) != 0)
+        log->resume_error = errno;
+    else if (named.st_dev != log->device || named.st_ino != log->inode)
+        log->resume_error = ENOENT;
+    if (log->resume_error != 0)
+        zn_fs_close(&log->fd);
+}
+
 bool zn_logdir_is_displaced(const struct zn_logdir *log)
 {
     struct stat named, own;
+    if (log->fd < 0 && log->resume_error != 0)
+        return log->resume_error == ENOENT;
     if (zn_fs_lstat(log->parent->fd, log->file.name, &named) != 0)
         return errno == ENOENT;
     return S_ISDIR(named.st_mode) && zn_fs_fstat(log->fd, &own) == 0 &&
@@ -119,14 +149,78 @@ static int apply_removal(struct zn_datadir *dir, const struct zn_datafile *reque
     return 0;
 }
 
+/* Files that are not ours stay, under a name that is not ours either. */
+static int empty_and_remove(struct zn_datadir *dir, const struct zn_datafile *deleted,
+                            struct zn_fault *fault)
+{
+    struct zn_listing listing = {0};
+    int fd = zn_fs_open(dir->fd, deleted->name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW);
+    int error = fd < 0 ? errno : 0;
+    if (error == 0 && zn_listing_read(&listing, fd, ZN_IN_SUBDIRECTORY, fault) != 0)
+        error = fault->error;
+    for (size_t i = 0; error == 0 && i < listing.n; i++)
+        if (zn_fs_unlink(fd, listing.files[i].name) != 0)
+            error = errno;
+    zn_listing_free(&listing);
+    zn_fs_close(&fd);
+    if (error == 0 && zn_fs_rmdir(dir->fd, deleted->name) != 0)
+        error = errno;
+    if (error == ENOTEMPTY || error == ENOTDIR || error == ELOOP) {
+        char aside[ZN_DATAFILE_NAME_MAX + 32];
+        snprintf(aside, sizeof aside, "removed-%" PRIu64 "-%s", zn_datadir_new_id(0),
+                 zn_datafile_subdirectory(zn_datafile_log(deleted)).name);
+        error = zn_fs_rename(dir->fd, deleted->name, aside) == 0 ? 0 : errno;
+    }
+    return error == 0 || error == ENOENT ? 0 : zn_fault_io(fault, deleted->name, error);
+}
+
+/* The subdirectory has been renamed. If there is one again, the shard has come back since. */
+static int forget_deleted(struct zn_datadir *dir, const char *log, struct zn_fault *fault)
+{
+    const struct zn_datafile subdirectory = zn_datafile_subdirectory(log);
+    struct zn_tenant *tenant = zn_tenants_find(&dir->tenants, log);
+    struct stat attributes;
+    if (zn_fs_lstat(dir->fd, subdirectory.name, &attributes) == 0)
+        return 0;
+    if (errno != ENOENT || zn_fs_fsync(dir->fd) != 0)
+        return zn_fault_io(fault, subdirectory.name, errno);
+    if (tenant)
+        zn_tenants_remove(&dir->tenants, tenant);
+    return zn_datadir_update(dir, dir->manifest, fault);
+}
+
+int zn_logdir_delete(struct zn_logdir *log, struct zn_fault *fault)
+{
+    struct zn_datadir *dir = log->parent;
+    const char *name = zn_datafile_log(&log->file);
+    const struct zn_datafile deleted = zn_datafile_deleted(name);
+    if (zn_fs_rename(dir->fd, log->file.name, deleted.name) != 0 && errno != ENOENT)
+        return zn_fault_io(fault, log->file.name, errno);
+    zn_mutex_lock(&dir->mutex);
+    int rc = forget_deleted(dir, name, fault);
+    zn_mutex_unlock(&dir->mutex);
+    return rc != 0 ? rc : empty_and_remove(dir, &deleted, fault);
+}
+
+static int finish_deletion(struct zn_datadir *dir, const struct zn_datafile *deleted,
+                           struct zn_fault *fault)
+{
+    ZN_SOMETIMES(true, "a start finishes the deletion of a shard");
+    int rc = forget_deleted(dir, zn_datafile_log(deleted), fault);
+    return rc != 0 ? rc : empty_and_remove(dir, deleted, fault);
+}
+
 int zn_logdir_apply_removals(struct zn_datadir *dir, struct zn_fault *fault)
 {
     struct zn_listing listing;
     struct zn_fault done = {0};
     int rc = zn_listing_read(&listing, dir->fd, ZN_IN_DATADIR, fault);
-    for (size_t i = 0; rc == 0 && i < listing.n; i++)
+    for (size_t i = 0; rc == 0 && i < listing.n; i++) {
         if (listing.files[i].kind == ZN_DATAFILE_REMOVAL)
             rc = apply_removal(dir, &listing.files[i], &done, fault);
+        else if (listing.files[i].kind == ZN_DATAFILE_DELETED)
+            rc = finish_deletion(dir, &listing.files[i], fault);
+    }
     zn_listing_free(&listing);
     if (rc == 0)
         *fault = done;
@@ -205,7 +299,8 @@ static int begin(struct zn_logdir *log, const struct zn_claim *claim, struct zn_
         return missing(log, fault);
 
     struct zn_metadata *metadata = &log->metadata;
-    *metadata = (struct zn_metadata){.storage_id = new_storage_id(dir),
+    uint64_t storage_id = claim->storage_id != 0 ? claim->storage_id : new_storage_id(dir);
+    *metadata = (struct zn_metadata){.storage_id = storage_id,
                                      .knows_of_log = is_lost,
                                      .moved_first = 1,
                                      .moved_end = 1};
@@ -254,6 +349,10 @@ static int make_again(struct zn_logdir *log, struct zn_fault *fault)
     if (rc != 0 && fault->error == ENOENT)
         atomic_store(&log->parent->was_removed, true);
     zn_mutex_unlock(&log->parent->mutex);
+    if (rc == 0 && log->fd < 0) {
+        log->fd = fd;
+        return 0;
+    }
     /* The number stays, since other threads use it. */
     if (rc == 0 && zn_fs_dup(fd, log->fd) < 0)
         rc = zn_fault_io(fault, log->file.name, errno);

@@ -9,7 +9,8 @@
  *   there                  does not name it        a loss
  *   there                  names it                see zn_metadata_find_loss()
  *
- * So no accident removes a log. Only the operator does, with the file remove-SUBDIRECTORY.
+ * So no accident removes a log. Only the operator does, with the file remove-SUBDIRECTORY; and a
+ * replica deletes a shard that has left it.
  */
 #ifndef ZN_STORAGE_LOGDIR_H
 #define ZN_STORAGE_LOGDIR_H
@@ -21,9 +22,13 @@ struct zn_logdir {
     /* For any thread. */
     struct zn_datadir *parent;
     struct zn_datafile file;  /* the subdirectory */
-    int fd;                   /* -1: it is missing */
+    int fd;                   /* -1: it is missing, or suspended */
     atomic_bool was_removed;  /* an update has found it gone; may be cleared */
     atomic_ullong used_bytes; /* by our files in it, as of zn_logdir_measure() */
+
+    /* Of the directory that `fd` was when it was suspended; inode 0: there was none. */
+    uint64_t device, inode;
+    int resume_error; /* the errno for which `fd` is -1 now; or 0 */
 
     struct zn_mirror mirror;
     struct zn_metadata metadata; /* as of the last update that succeeded; all zero: there is none */
@@ -42,6 +47,11 @@ int zn_logdir_read(struct zn_logdir *log, struct zn_datadir *parent, const char 
 int zn_logdir_check_replica(const struct zn_logdir *log, const char *replica,
                             struct zn_fault *fault);
 
+/* For a log that holds no descriptor between its jobs. If resuming fails, so does every call that
+ * needs one, with EBADF; and suspending puts the true cause into that fault. */
+void zn_logdir_suspend(struct zn_logdir *log, struct zn_fault *fault);
+void zn_logdir_resume(struct zn_logdir *log);
+
 /* Whether its name has gone, or leads to another directory. */
 bool zn_logdir_is_displaced(const struct zn_logdir *log);
 
@@ -51,6 +61,7 @@ struct zn_claim {
     bool has_other_members; /* which can send the log */
     bool restores;          /* a backup follows */
     bool keeps_log;         /* so what the WAL has of the lost one is worth a quarantine */
+    uint64_t storage_id;    /* of a new subdirectory; 0: one that is higher than any before */
 };
 
 /* After both, in a directory that is locked: makes the subdirectory and its metadata, if there is
@@ -60,6 +71,9 @@ int zn_logdir_claim(struct zn_logdir *log, const struct zn_claim *claim, struct 
  * Their subdirectories get a name that is not ours, and the manifest forgets them. On success,
  * `fault` says what was done, or has code 0. */
 int zn_logdir_apply_removals(struct zn_datadir *dir, struct zn_fault *fault);
+/* Deletes the subdirectory for good, and the manifest forgets the log. It can be repeated after a
+ * failure; and after a crash, the removals of the next start finish it. */
+int zn_logdir_delete(struct zn_logdir *log, struct zn_fault *fault);
 void zn_logdir_close(struct zn_logdir *log);
 
 /* Notes a loss for each log whose metadata is newer than the WAL, open or not. It has to be before

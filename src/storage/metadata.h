@@ -30,6 +30,8 @@ struct zn_metadata {
     uint64_t wal_loss;         /* the last one in the manifest that `loss` accounts for */
     bool knows_of_log;         /* from a peer, or by a backup: cluster/bootstrap.h, rule 5 */
     struct zn_pledge pledge;   /* rule 8 there */
+    /* Not 0: these two are the founding of a log with so many shards (cluster/founding.h). */
+    uint64_t shards_n;
     struct zn_origin origin;
     uint64_t snapshot_index;  /* 0: there is no snapshot */
     uint64_t snapshot_log_id; /* in its header: after a restore, that of the former log */

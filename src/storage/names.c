@@ -12,6 +12,7 @@
 #include "os/fs.h"
 
 #define SUBDIRECTORY_PREFIX "raft"
+#define DELETED_PREFIX "deleted-" SUBDIRECTORY_PREFIX
 #define REMOVAL_PREFIX "remove-" SUBDIRECTORY_PREFIX
 
 static struct zn_datafile numbered(enum zn_datafile_kind kind, const char *prefix, uint64_t number)
@@ -38,6 +39,8 @@ struct zn_datafile zn_datafile_moved(uint64_t number)
 
 static const char *prefix_of(enum zn_datafile_kind kind)
 {
+    if (kind == ZN_DATAFILE_DELETED)
+        return DELETED_PREFIX;
     assert(kind == ZN_DATAFILE_SUBDIRECTORY || kind == ZN_DATAFILE_REMOVAL);
     return kind == ZN_DATAFILE_REMOVAL ? REMOVAL_PREFIX : SUBDIRECTORY_PREFIX;
 }
@@ -56,6 +59,8 @@ struct zn_datafile zn_datafile_subdirectory(const char *log)
 }
 
 struct zn_datafile zn_datafile_removal(const char *log) { return of_log(ZN_DATAFILE_REMOVAL, log); }
+
+struct zn_datafile zn_datafile_deleted(const char *log) { return of_log(ZN_DATAFILE_DELETED, log); }
 
 const char *zn_datafile_log(const struct zn_datafile *file)
 {
@@ -147,7 +152,8 @@ bool zn_datafile_parse(const char *name, enum zn_location location, struct zn_da
     if (parse_numbered(name, location, file) || parse_quarantined(name, location, file))
         return true;
     return location == ZN_IN_DATADIR && (parse_of_log(name, ZN_DATAFILE_SUBDIRECTORY, file) ||
-                                         parse_of_log(name, ZN_DATAFILE_REMOVAL, file));
+                                         parse_of_log(name, ZN_DATAFILE_REMOVAL, file) ||
+ parse_of_log(name, ZN_DATAFILE_DELETED, file));
 }
 
 static void add_name(const char *name, void *arg)

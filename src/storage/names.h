@@ -23,6 +23,9 @@
 #define ZN_NEW_SNAPSHOT_NAME "snapshot.new"
 #define ZN_INCOMING_NAME "incoming.new"
 
+/* In a directory of backups, behind the name of each log's subdirectory. */
+#define ZN_BACKUP_SUFFIX ".backup"
+
 #define ZN_DATAFILE_NAME_MAX 80
 
 /* The first six in the order of a scrub. */
@@ -34,6 +37,7 @@ enum zn_datafile_kind {
     ZN_DATAFILE_MOVED,        /* moved-NUMBER: records that were moved out of the WAL */
     ZN_DATAFILE_SUBDIRECTORY, /* raft-NAME; raft, for the log without a name */
     ZN_DATAFILE_REMOVAL,      /* remove-SUBDIRECTORY: the operator's word that a log is to go */
+    ZN_DATAFILE_DELETED,      /* deleted-SUBDIRECTORY: of a shard that has left; being emptied */
     ZN_DATAFILE_UNFINISHED,
     ZN_DATAFILE_QUARANTINED, /* quarantine-LOSS-NAME, of a file with a number */
     ZN_DATAFILE_FORMER,      /* owner, log-NUMBER and snapshot-INDEX, where 0.2.0 had them */
@@ -53,8 +57,9 @@ struct zn_datafile zn_datafile_moved(uint64_t number);
 /* The prefix makes any valid name of a log safe, such as "..". */
 struct zn_datafile zn_datafile_subdirectory(const char *log);
 struct zn_datafile zn_datafile_removal(const char *log);
+struct zn_datafile zn_datafile_deleted(const char *log);
 struct zn_datafile zn_datafile_quarantined(const struct zn_datafile *file, uint64_t loss);
-/* Of a subdirectory or a removal: the name of its log. */
+/* Of a subdirectory, a deleted one, or a removal: the name of its log. */
 const char *zn_datafile_log(const struct zn_datafile *file);
 /* False: the name is not ours there, or is that of the lock. */
 bool zn_datafile_parse(const char *name, enum zn_location location, struct zn_datafile *file);

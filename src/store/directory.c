@@ -63,8 +63,10 @@ struct zn_resident *zn_directory_resident(struct zn_directory *dir, const char *
     struct zn_resident **link = &dir->residents;
     while (*link && strcmp((*link)->name, name) != 0)
         link = &(*link)->next;
-    if (!*link && (*link = calloc(1, sizeof **link)) != NULL)
+    if (!*link && (*link = calloc(1, sizeof **link)) != NULL) {
         snprintf((*link)->name, sizeof(*link)->name, "%s", name);
+        dir->residents_n++;
+    }
     return *link;
 }
 

@@ -157,6 +157,7 @@ struct zn_metadata_change {
     unsigned parts; /* only their fields count */
     bool knows_of_log;
     struct zn_pledge pledge;
+    uint32_t shards_n;
     struct zn_alarm alarm;
 };
 
@@ -361,6 +362,7 @@ struct zn_resident {
     uint64_t storage_id;       /* 0: the manifest does not name it */
     struct zn_store *store;    /* NULL: it is not open */
     bool was_opened;           /* by this process */
+    bool is_deleting;          /* then no visit begins */
     struct zn_history history; /* has moved runs only while its store has_log */
     struct zn_segment_pin *pins;
     unsigned failed_moves_n; /* in a row, for a bad file */
@@ -377,6 +379,7 @@ struct zn_directory {
     uint64_t now_us;           /* of the last turn */
     bool has_ticked;
     struct zn_resident *residents;
+    unsigned residents_n;
 
     char *path;
     bool is_locked;
@@ -429,6 +432,8 @@ struct zn_recovery_job {
     uint64_t first_new;          /* the first segment that can get new records; 0: no WAL yet */
     struct zn_history in_wal;    /* a copy of its runs there */
     struct zn_origin origin;     /* of a log that begins */
+    struct zn_claim claim;       /* of a subdirectory that is created */
+    const char *log;             /* likewise */
 
     /* The results. */
     struct zn_history history;

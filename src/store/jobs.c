@@ -10,7 +10,11 @@
 static void run_job(void *arg)
 {
     struct zn_file_job *job = arg;
+    if (job->is_suspended)
+        zn_logdir_resume(job->files);
     job->rc = job->run(job->files, job);
+    if (job->is_suspended)
+        zn_logdir_suspend(job->files, job->rc != 0 ? &job->fault : NULL);
 }
 
 void zn_jobs_submit(struct zn_store *store, struct zn_file_job *job,
@@ -19,6 +23,7 @@ void zn_jobs_submit(struct zn_store *store, struct zn_file_job *job,
 {
     assert(store->stores); /* before, the thread that opens the store has the files */
     *job = (struct zn_file_job){.files = &store->files, .run = run, .end = end};
+    job->is_suspended = store->options.pool != NULL;
     zn_worker_submit(&store->worker, &job->job, run_job, job);
 }
 
@@ -102,6 +107,7 @@ struct zn_store_completion *zn_jobs_notice(struct zn_store *store,
         store->stores->due = store;
     }
     completion->type = type;
+    completion->is_shared = false;
     completion->rc = 0;
     if (fault) /* not cleared otherwise: it is long, and each append comes by here */
         completion->fault = *fault;
@@ -119,9 +125,15 @@ struct zn_store_completion *zn_jobs_complete(struct zn_store *store,
 
 void zn_jobs_broadcast(struct zn_directory *dir, const struct zn_store_completion *notice)
 {
-    for (struct zn_resident *resident = dir->residents; resident; resident = resident->next)
-        if (zn_resident_runs(resident))
-            *zn_jobs_notice(resident->store, notice->type, NULL) = *notice;
+    for (struct zn_resident *resident = dir->residents; resident; resident = resident->next) {
+        if (!zn_resident_runs(resident))
+            continue;
+        if (notice->type == ZN_STORE_SCRUBBED && resident->store->options.pool)
+            continue; /* it would only wake them all */
+        struct zn_store_completion *copy = zn_jobs_notice(resident->store, notice->type, NULL);
+        *copy = *notice;
+        copy->is_shared = true;
+    }
 }
 
 struct zn_fault zn_fault_located(const struct zn_fault *fault, const struct zn_resident *resident)

@@ -15,6 +15,7 @@ static int write_metadata(struct zn_logdir *files, struct zn_file_job *job)
     if (change->parts & ZN_METADATA_BOOTSTRAP) {
         next.knows_of_log = change->knows_of_log;
         next.pledge = change->pledge;
+        next.shards_n = change->shards_n;
     }
     if (change->parts & ZN_METADATA_ALARM)
         next.alarm = change->alarm;
@@ -61,8 +62,10 @@ static void want(struct zn_store *store, enum zn_metadata_part part)
     start_if_wanted(store);
 }
 
-void zn_store_save_bootstrap(struct zn_store *store, bool knows_of_log, struct zn_pledge pledge)
+void zn_store_save_bootstrap(struct zn_store *store, bool knows_of_log, struct zn_pledge pledge,
+                             uint32_t shards_n)
 {
+    store->metadata.wanted.shards_n = shards_n;
     store->metadata.wanted.knows_of_log = knows_of_log;
     store->metadata.wanted.pledge = pledge;
     want(store, ZN_METADATA_BOOTSTRAP);

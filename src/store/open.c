@@ -78,6 +78,28 @@ const struct zn_metadata *zn_store_metadata(const struct zn_store *store)
     return &store->files.metadata;
 }
 
+int zn_store_list_logs(const struct zn_store *store, void (*visit)(const char *log, void *arg),
+                       void *arg, struct zn_fault *fault)
+{
+    struct zn_listing listing;
+    int rc = zn_listing_read(&listing, store->dir->files.fd, ZN_IN_DATADIR, fault);
+    for (size_t i = 0; i < listing.n; i++)
+        if (listing.files[i].kind == ZN_DATAFILE_SUBDIRECTORY)
+            visit(zn_datafile_log(&listing.files[i]), arg);
+    zn_listing_free(&listing);
+    for (const struct zn_resident *r = store->dir->residents; r; r = r->next)
+        if (r->storage_id != 0)
+            visit(r->name, arg);
+    return rc;
+}
+
+bool zn_store_has_data(const struct zn_store *store)
+{
+    const struct zn_metadata *metadata = zn_store_metadata(store);
+    return store->resident->history.n > 0 || metadata->snapshot_index > 0 || metadata->loss != 0 ||
+           metadata->knows_of_log || zn_store_is_waiting(store);
+}
+
 int zn_store_rename(struct zn_store *store, const char *replica, struct zn_fault *fault)
 {
     assert(!store->stores);
@@ -390,6 +412,92 @@ void zn_store_give_up_file(struct zn_store *store)
         opener->wait.dispensable = opener->wait.unreadable;
         start(store, load_or_quarantine, retried);
     }
+}
+
+/* ---- a log that comes and goes ---- */
+
+/* An earlier try may have got anywhere, and a directory that is not that one's stays untouched. */
+static int create(struct zn_logdir *files, struct zn_file_job *file_job)
+{
+    struct zn_recovery_job *job = (struct zn_recovery_job *)file_job;
+    struct zn_fault *fault = &file_job->fault;
+    struct zn_datadir *parent = files->parent;
+    zn_logdir_close(files);
+    if (zn_logdir_read(files, parent, job->log, fault) != 0 ||
+        zn_logdir_check_replica(files, job->claim.replica, fault) != 0)
+        return fault->code;
+    if (files->metadata.origin.log_id != 0 || files->metadata.snapshot_index != 0)
+        return zn_fault_refused(fault, files->file.name,
+                                "it has appeared while the replica ran: start the replica again");
+    if (zn_logdir_claim(files, &job->claim, fault) != 0)
+        return fault->code;
+    job->storage_id = files->metadata.storage_id;
+    return 0;
+}
+
+static void created(struct zn_store *store, struct zn_file_job *job)
+{
+    store->opener.is_busy = false;
+    if (job->rc == 0 && store->resident)
+        store->resident->storage_id = store->opener.job.storage_id;
+    zn_jobs_complete(store, ZN_STORE_CREATED, job);
+}
+
+void zn_store_create(struct zn_store *store, const struct zn_store *neighbour,
+                     const struct zn_claim *claim, const struct zn_recovery_reader *reader)
+{
+    struct zn_recovery_job *job = &store->opener.job;
+    if (!store->resident) {
+        struct zn_resident *resident = zn_directory_resident(neighbour->dir, store->options.log);
+        if (!resident) {
+            job->job.rc = zn_fault_io(&job->job.fault, "", ENOMEM);
+            zn_jobs_complete(store, ZN_STORE_CREATED, &job->job);
+            return;
+        }
+        assert(!resident->store && resident->history.n == 0);
+        resident->store = store;
+        resident->was_opened = true;
+        store->resident = resident;
+        store->dir = neighbour->dir;
+        store->files.parent = &store->dir->files;
+        store->files.file = zn_datafile_subdirectory(store->options.log);
+        atomic_fetch_add(&store->dir->owners_n, 1);
+        zn_store_attach(store, neighbour->stores);
+    }
+    job->reader = *reader;
+    job->claim = *claim;
+    job->log = store->options.log;
+    store->opener.is_busy = true;
+    zn_jobs_submit(store, &job->job, create, created);
+}
+
+static int delete(struct zn_logdir *files, struct zn_file_job *job)
+{
+    return zn_logdir_delete(files, &job->fault);
+}
+
+/* Only now may its records go: a log that came back without some would break its promises. */
+static void deleted(struct zn_store *store, struct zn_file_job *job)
+{
+    struct zn_resident *resident = store->resident;
+    if (job->rc == 0 && resident) {
+        zn_history_free(&resident->history);
+        resident->storage_id = 0;
+        resident->is_deleting = false;
+    }
+    zn_jobs_complete(store, ZN_STORE_DELETED, job);
+}
+
+void zn_store_delete(struct zn_store *store)
+{
+    assert(store->is_stopped && zn_worker_is_idle(&store->worker));
+    if (!store->resident) { /* it has never had any */
+        zn_jobs_notice(store, ZN_STORE_DELETED, NULL);
+        return;
+    }
+    assert(!store->resident->is_in_batch);
+    store->resident->is_deleting = true;
+    zn_jobs_submit(store, &store->opener.job.job, delete, deleted);
 }
 
 /* ---- a new log ---- */

@@ -121,7 +121,9 @@ static void turn_to(struct zn_scrubber *scrubber, struct zn_resident *resident)
 static bool is_left_out(const struct zn_resident *resident)
 {
     const struct zn_store *store = resident->store;
-    return store ? store->is_stopped || zn_store_is_waiting(store) : resident->storage_id == 0;
+    if (resident->is_deleting || resident->storage_id == 0)
+        return true;
+    return store && (store->is_stopped || zn_store_is_waiting(store));
 }
 
 static void step(struct zn_directory *dir)
@@ -181,6 +183,15 @@ void zn_scrubber_tick(struct zn_directory *dir)
 
 /* ---- that of a log ---- */
 
+/* Those of all logs together come no oftener than the steps of a pass; and not all at once. */
+static uint64_t light_pause_us(const struct zn_store *store)
+{
+    uint64_t pause_us = store->resident ? ZN_SCRUB_STEP_US * store->dir->residents_n : 0;
+    if (pause_us <= ZN_SCRUB_PAUSE_US)
+        return ZN_SCRUB_PAUSE_US;
+    return pause_us / 2 + store->resident->storage_id % pause_us;
+}
+
 static int scrub_log_lightly(struct zn_logdir *files, struct zn_file_job *file_job)
 {
     struct zn_light_scrub_job *job = (struct zn_light_scrub_job *)file_job;
@@ -190,7 +201,7 @@ static int scrub_log_lightly(struct zn_logdir *files, struct zn_file_job *file_j
 
 static void scrubbed_log_lightly(struct zn_store *store, struct zn_file_job *job)
 {
-    store->scrubber.next_us = store->now_us + ZN_SCRUB_PAUSE_US;
+    store->scrubber.next_us = store->now_us + light_pause_us(store);
     if (store->is_stopped)
         return;
     if (store->scrubber.job.is_unsure) /* one of its copies may be torn */
@@ -205,7 +216,7 @@ void zn_scrubber_tick_log(struct zn_store *store)
 {
     struct zn_light_scrubber *scrubber = &store->scrubber;
     if (scrubber->next_us == 0) /* recovery has just read everything */
-        scrubber->next_us = store->now_us + ZN_SCRUB_PAUSE_US;
+        scrubber->next_us = store->now_us + light_pause_us(store);
     if (store->now_us < scrubber->next_us)
         return;
     scrubber->next_us = UINT64_MAX;

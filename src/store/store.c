@@ -13,7 +13,10 @@ struct zn_store *zn_store_open(const struct zn_store_options *options)
         return NULL;
     store->options = *options;
     store->files = ZN_LOGDIR_CLOSED;
-    zn_worker_open(&store->worker, NULL, options->wake, options->arg);
+    if (options->pool)
+        zn_worker_open_in(&store->worker, options->pool, options->wake, options->arg);
+    else
+        zn_worker_open(&store->worker, NULL, options->wake, options->arg);
     return store;
 }
 
@@ -22,6 +25,8 @@ void zn_store_attach(struct zn_store *store, struct zn_stores *stores)
     assert(!store->stores && store->resident);
     store->stores = stores;
     zn_directory_attach(store->dir, stores);
+    if (store->options.pool)
+        zn_logdir_suspend(&store->files, NULL);
 }
 
 void zn_store_set_clofork(const struct zn_store *store, bool clofork)
@@ -84,6 +89,13 @@ void zn_store_tick(struct zn_store *store, uint64_t now_us)
     if (store->bad.metadata)
         zn_metadata_writer_rewrite(store);
     zn_scrubber_tick_log(store);
+}
+
+uint64_t zn_store_rests_until_us(const struct zn_store *store)
+{
+    bool has_work = !store->has_log || store->resident->is_in_batch || store->opener.has_quarantine ||
+                    zn_bad_files_any(zn_store_bad_files(store)) || store->bad.subdirectory;
+    return has_work ? 0 : store->scrubber.next_us;
 }
 
 /* ---- how things stand ---- */

@@ -79,6 +79,8 @@ enum zn_store_completion_type {
     ZN_STORE_APPENDED, /* appended; never fails */
     ZN_STORE_BOOTSTRAP_SAVED,
     ZN_STORE_ALARM_SAVED,
+    ZN_STORE_CREATED,
+    ZN_STORE_DELETED,
     ZN_STORE_LOG_BEGUN,    /* recovered */
     ZN_STORE_RECOVERED,    /* recovered; ends the wait for an unreadable file */
     ZN_STORE_ENTRIES_READ, /* entries */
@@ -122,6 +124,7 @@ struct zn_recovered {
 
 struct zn_store_completion {
     enum zn_store_completion_type type;
+    bool is_shared; /* a notice that each store of the directory gets */
     int rc;
     struct zn_fault fault; /* only where `rc` is not 0, or the type names it */
     union {
@@ -162,6 +165,8 @@ bool zn_store_is_due(const struct zn_store *store);
 void *zn_stores_take_due(struct zn_stores *stores);
 /* Starts the store's own work. At least every ZN_RAFT_HEARTBEAT_US, until zn_store_stop(). */
 void zn_store_tick(struct zn_store *store, uint64_t now_us);
+/* Or only by this time, if it has nothing to do until then; 0: it has. */
+uint64_t zn_store_rests_until_us(const struct zn_store *store);
 /* Whether this work has failed a moment ago. */
 bool zn_store_backs_off(const struct zn_store *store, enum zn_store_work work, uint64_t now_us);
 
@@ -169,6 +174,7 @@ bool zn_store_backs_off(const struct zn_store *store, enum zn_store_work work, u
 struct zn_file_job {
     struct zn_job job; /* first */
     struct zn_logdir *files;
+    bool is_suspended; /* they are, before and after the job */
     /* In the file worker; returns `rc`. */
     int (*run)(struct zn_logdir *files, struct zn_file_job *job);
     /* Then in the loop; may free the job, or submit it again. */
@@ -192,6 +198,8 @@ struct zn_store_options {
     /* From another thread: a job has ended, so the loop should call zn_store_next(). */
     void (*wake)(void *arg);
     void *arg;
+    /* For one of very many: its jobs run there, and it holds no descriptor between them. Or NULL. */
+    struct zn_pool *pool;
 };
 
 /* Touches no file, and starts no thread. NULL: out of memory. */
@@ -203,6 +211,9 @@ int zn_store_lock(struct zn_store *store, const struct zn_stores *others,
                   const struct zn_claim *claim, struct zn_fault *fault);
 /* As far as it could be read. Only while no job is under way. */
 const struct zn_metadata *zn_store_metadata(const struct zn_store *store);
+/* Calls `visit` with the name of each log that the data directory has a trace of; perhaps twice. */
+int zn_store_list_logs(const struct zn_store *store, void (*visit)(const char *log, void *arg),
+                       void *arg, struct zn_fault *fault);
 /* Gives the subdirectory to another replica. */
 int zn_store_rename(struct zn_store *store, const char *replica, struct zn_fault *fault);
 
@@ -233,10 +244,24 @@ int zn_store_recover(struct zn_store *store, const struct zn_recovery_reader *re
                      bool has_other_members, struct zn_recovered *recovered,
                      struct zn_fault *fault);
 
+/* After that: whether it has any record or snapshot, or may have had one. */
+bool zn_store_has_data(const struct zn_store *store);
+
 /* From now on the store belongs to the loop, like the `others` of zn_store_lock(). */
 void zn_store_attach(struct zn_store *store, struct zn_stores *stores);
 /* Whether a child of fork() closes the descriptors, as by default. Before the first request. */
 void zn_store_set_clofork(const struct zn_store *store, bool clofork);
+
+/* ---- a log that comes and goes while the loop runs ---- */
+
+/* In place of the start: makes a subdirectory beside that of `neighbour`, for a log that the data
+ * directory lacks. zn_store_begin_log() is next. Ends in ZN_STORE_CREATED, and can be repeated after
+ * a failure. The claim's string is kept. */
+void zn_store_create(struct zn_store *store, const struct zn_store *neighbour,
+                     const struct zn_claim *claim, const struct zn_recovery_reader *reader);
+/* Of a store that is stopped, idle and not appending: deletes all that the log has on disk. Ends in
+ * ZN_STORE_DELETED, and can be repeated after a failure. */
+void zn_store_delete(struct zn_store *store);
 
 /* ---- recovery, while the loop runs ---- */
 
@@ -287,7 +312,8 @@ bool zn_store_read_entries(struct zn_store *store, struct zn_entries_read *read,
 
 /* ---- the metadata: one request of each kind at a time; both back off as ZN_WORK_METADATA ---- */
 
-void zn_store_save_bootstrap(struct zn_store *store, bool knows_of_log, struct zn_pledge pledge);
+void zn_store_save_bootstrap(struct zn_store *store, bool knows_of_log, struct zn_pledge pledge,
+                             uint32_t shards_n);
 void zn_store_save_alarm(struct zn_store *store, const struct zn_alarm *alarm);
 
 /* ---- snapshots: one at a time is taken, one installed, and one opened ---- */

@@ -202,6 +202,20 @@ int zn_fs_unlink(int dir, const char *name)
     return 0;
 }
 
+int zn_fs_rmdir(int dir, const char *name)
+{
+    struct lookup found;
+    if (!look_up(dir, name, CHANGES, &found))
+        return -1;
+    if (!found.inode)
+        return sim_errno(ENOENT);
+    if (found.inode->links.n > 0)
+        return sim_errno(ENOTEMPTY);
+    sim_directory_rename(found.directory, found.name, "");
+    name_changed("rmdir", name, "");
+    return 0;
+}
+
 /* From a copy, since `visit` may wait for the disk while other threads change names. */
 int zn_fs_list(int dir, void (*visit)(const char *name, void *arg), void *arg)
 {

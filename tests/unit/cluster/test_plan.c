@@ -172,7 +172,7 @@ static void check_edit(struct zn_plan_replica *replicas, bool wanted_are_up)
     if (leader < 0 || 2 * up <= before)
         return;
     for (int steps = 0;; steps++) {
-        struct zn_plan_step step = zn_plan_next(replicas, N, leader);
+        struct zn_plan_step step = zn_plan_next(replicas, N, leader, false);
         assert_true(steps < 4 * N);
         if (step.what != ZMQNET_CHANGE_BEGUN) {
             assert_true(!wanted_are_up || step.what == ZMQNET_CHANGE_COMPLETE ||

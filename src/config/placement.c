@@ -1,0 +1,127 @@
+/* SPDX-License-Identifier: MIT */
+#include "config/placement.h"
+
+#include <assert.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+/* ---- names ---- */
+
+void zn_shard_name_write(char name[ZN_NAME_MAX + 1], const char *log, uint32_t number,
+                         uint32_t count)
+{
+    int n = snprintf(name, ZN_NAME_MAX + 1, "%s.%u-of-%u", log, number, count);
+    assert(n <= ZN_NAME_MAX);
+}
+
+/* It is one if we would have written it just so. */
+bool zn_shard_name_parse(const char *name, struct zn_shard_name *shard)
+{
+    const char *dot = strrchr(name, '.');
+    if (!dot || dot == name || dot - name > ZN_SHARDED_NAME_MAX)
+        return false;
+    char *rest;
+    unsigned long number = strtoul(dot + 1, &rest, 10);
+    unsigned long count = strncmp(rest, "-of-", 4) == 0 ? strtoul(rest + 4, NULL, 10) : 0;
+    if (number >= count || count > ZN_SHARDS_MAX)
+        return false;
+    *shard = (struct zn_shard_name){.number = (uint32_t)number, .count = (uint32_t)count};
+    memcpy(shard->log, name, (size_t)(dot - name));
+    char written[ZN_NAME_MAX + 1];
+    zn_shard_name_write(written, shard->log, shard->number, shard->count);
+    return strcmp(name, written) == 0;
+}
+
+/* ---- the hash: FNV-1a, whose low bits the finalizer of SplitMix64 makes up for ---- */
+
+static uint64_t add_bytes(uint64_t h, const void *data, size_t bytes)
+{
+    for (size_t i = 0; i < bytes; i++)
+        h = (h ^ ((const uint8_t *)data)[i]) * ZN_FNV_PRIME;
+    return h;
+}
+
+static uint64_t finalize(uint64_t h)
+{
+    h = (h ^ h >> 30) * UINT64_C(0xbf58476d1ce4e5b9);
+    h = (h ^ h >> 27) * UINT64_C(0x94d049bb133111eb);
+    return h ^ h >> 31;
+}
+
+uint32_t zmqnet_shard_of(const void *key, size_t key_bytes, uint32_t shards)
+{
+    return shards == 0 ? 0 : (uint32_t)(finalize(add_bytes(ZN_FNV_START, key, key_bytes)) % shards);
+}
+
+uint64_t zn_placement_score(const char *log, const char *replica)
+{
+    uint64_t h = add_bytes(ZN_FNV_START, log, strlen(log) + 1);
+    return finalize(add_bytes(h, replica, strlen(replica)));
+}
+
+/* ---- placement ---- */
+
+uint32_t zmqnet_peers_shards(const zmqnet_peers *peers, const char *log)
+{
+    const struct zn_peers_log *found = zn_peers_find_log(peers, log);
+    return found ? found->shards_n : 0;
+}
+
+/* A replica without a zone is alone in one. */
+static int count_in_zone(const zmqnet_peers *file, const struct zn_placement *chosen, int replica)
+{
+    const char *zone = file->replicas[replica].zone;
+    int n = 0;
+    for (int i = 0; *zone && i < chosen->n; i++)
+        n += strcmp(file->replicas[chosen->replicas[i]].zone, zone) == 0;
+    return n;
+}
+
+/* Each time the highest score among those whose zone has the fewest so far. */
+struct zn_placement zn_placement_of(const zmqnet_peers *file, const char *name)
+{
+    struct zn_placement chosen = {0};
+    struct zn_shard_name shard;
+    if (!zn_shard_name_parse(name, &shard) || zmqnet_peers_shards(file, shard.log) != shard.count)
+        return chosen;
+    const struct zn_peers_log *log = zn_peers_find_log(file, shard.log);
+    struct zn_set left = log->members;
+    uint64_t scores[ZN_REPLICAS_MAX];
+    ZN_SET_EACH (i, &left)
+        scores[i] = zn_placement_score(name, file->replicas[i].owner.name);
+    while (chosen.n < (int)log->replicas_n && !zn_set_is_empty(&left)) {
+        int best = -1;
+        int best_n = 0;
+        ZN_SET_EACH (i, &left) {
+            int n = count_in_zone(file, &chosen, i);
+            if (best < 0 || n < best_n || (n == best_n && scores[i] > scores[best])) {
+                best = i;
+                best_n = n;
+            }
+        }
+        chosen.replicas[chosen.n++] = best;
+        zn_set_remove(&left, best);
+    }
+    return chosen;
+}
+
+enum zmqnet_role zmqnet_peers_role(const zmqnet_peers *peers, const char *log, const char *name)
+{
+    int index = zmqnet_peers_find(peers, name);
+    struct zn_shard_name shard;
+    if (index < 0)
+        return ZMQNET_ROLE_NONE;
+    if (log && zn_shard_name_parse(log, &shard)) {
+        const struct zn_placement placement = zn_placement_of(peers, log);
+        for (int i = 0; i < placement.n; i++)
+            if (placement.replicas[i] == index)
+                return ZMQNET_ROLE_MEMBER;
+        return ZMQNET_ROLE_NONE;
+    }
+    const struct zn_peers_log *listed = zn_peers_find_log(peers, log);
+    if (!listed)
+        return peers->replicas[index].shown.role;
+    bool is_member = listed->shards_n == 0 && zn_set_has(&listed->members, index);
+    return is_member ? ZMQNET_ROLE_MEMBER : ZMQNET_ROLE_NONE;
+}

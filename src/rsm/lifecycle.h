@@ -1,0 +1,23 @@
+/* SPDX-License-Identifier: MIT */
+/* The steps in which any group is made and freed, in their order. */
+#ifndef ZN_RSM_LIFECYCLE_H
+#define ZN_RSM_LIFECYCLE_H
+
+#include "zmqnet_raft.h"
+
+/* Only memory. The options are valid, and are copied. `host`: of a shard; else NULL. Like the next
+ * two, it returns 0 or the code of `diag`. */
+int zn_group_new(struct zmqnet_raft **group, zmqnet_node *node,
+                 const struct zmqnet_raft_options *options, struct zmqnet_raft *host,
+                 struct zmqnet_diag *diag);
+/* Both block: the data directory; and a state on disk, which has to fit that. */
+int zn_group_open_files(struct zmqnet_raft *group, struct zmqnet_diag *diag);
+int zn_group_open_state(struct zmqnet_raft *group, struct zmqnet_diag *diag);
+/* After those, or after the store has created its subdirectory. */
+void zn_group_init_from_files(struct zmqnet_raft *group);
+
+/* When the loop has let go of the group, or has ended: joins its threads, and closes its files. */
+void zn_group_release(struct zmqnet_raft *group);
+void zn_group_free(struct zmqnet_raft *group);
+
+#endif

@@ -1,0 +1,69 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * One shard at this replica: a group that comes and goes while the loop runs.
+ *
+ *     CREATING --> BEGINNING --> HELD --> MAKING --> RUNNING --> STOPPING --> DROPPING --> DELETING
+ *        |                        ^                     ^                         |           |
+ *        +--- one that joins -----+     from the disk --+          it is closed --+--> freed -+
+ *
+ * Only RUNNING and STOPPING are Raft's; any earlier phase may go on to STOPPING once its job has
+ * ended. The program drops the state before the files go, so that a crash leaves no state without
+ * them.
+ */
+#ifndef ZN_RSM_SHARD_H
+#define ZN_RSM_SHARD_H
+
+#include "os/worker.h"
+#include "raft/entry.h"
+#include "zmqnet_raft.h"
+
+enum zn_shard_phase {
+    ZN_SHARD_CREATING,  /* its subdirectory */
+    ZN_SHARD_BEGINNING, /* its log, with the first configuration of a founding */
+    ZN_SHARD_HELD,      /* until its log is known to be founded */
+    ZN_SHARD_MAKING,    /* the program's state */
+    ZN_SHARD_RUNNING,
+    ZN_SHARD_STOPPING,
+    ZN_SHARD_DROPPING, /* the program's state */
+    ZN_SHARD_DELETING, /* its files */
+};
+
+struct zn_shard {
+    struct zmqnet_raft *host; /* constant; NULL: the group is no shard */
+    struct zmqnet_shard shown;
+    enum zn_shard_phase phase;
+    bool is_busy;      /* the job of that phase */
+    int rc;            /* of the last one */
+    uint64_t retry_us; /* when it begins, if it has not succeeded */
+    bool is_ending;    /* it is closed, or has left */
+    bool had_data;     /* at the start, as of zn_store_has_data() */
+
+    /* Of one that is prepared. */
+    uint64_t log_id, member_id;
+    struct zn_raft_command *first_configuration;
+
+    /* While is_busy, these belong to the applier's thread. */
+    struct zn_job job;
+    bool has_state;
+    void *state;
+};
+
+/* At the start: opens one that the data directory has, or that begins with `backup`; that may be
+ * NULL. Blocks. Returns 0, or the code of `diag`. */
+int zn_shard_open(struct zmqnet_raft *host, uint32_t number, const char *backup,
+                  struct zmqnet_diag *diag);
+/* In the loop: makes one that is to join its log; or prepares one for the host's pledge. Both do
+ * nothing if memory is short. */
+void zn_shard_join(struct zmqnet_raft *host, uint32_t number);
+void zn_shard_prepare(struct zmqnet_raft *host, uint32_t number);
+
+/* It stops and is freed: cleanly; or at once, and with its files. */
+void zn_shard_close(struct zmqnet_raft *shard);
+void zn_shard_delete(struct zmqnet_raft *shard);
+
+/* In place of zn_driver_turn(). It may free the shard. */
+void zn_shard_turn(struct zmqnet_raft *shard);
+/* When the loop has ended, or has never run: the same as a close, but it blocks. */
+void zn_shard_release(struct zmqnet_raft *shard);
+
+#endif

@@ -1,0 +1,694 @@
+/* SPDX-License-Identifier: MIT */
+#include "rsm/shards.h"
+
+#include <assert.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/errors.h"
+#include "base/le64.h"
+#include "config/placement.h"
+#include "os/entropy.h"
+#include "rsm/driver.h"
+#include "rsm/group.h"
+#include "rsm/groups.h"
+
+/* A log that is just being founded has obstacles for a moment. */
+#define OBSTACLE_US (3 * ZN_SECOND)
+#define REMOVAL_US (5 * ZN_RAFT_HEARTBEAT_US)
+/* Longer than it takes a guest to learn of its last removal. */
+#define GUEST_US (10 * ZN_SECOND)
+
+#define FIXED_TEXT "the number of shards never changes"
+
+static void follow_file(struct zmqnet_raft *host)
+{
+    struct zn_shards *shards = host->shards;
+    const zmqnet_peers *file = host->roster.file;
+    if (shards->placed_hash == zmqnet_peers_hash(file))
+        return;
+    shards->placed_hash = zmqnet_peers_hash(file);
+    shards->map.has_changed = true;
+    for (uint32_t number = 0; number < shards->n; number++) {
+        char name[ZN_NAME_MAX + 1];
+        zn_shard_name_write(name, host->options.name, number, shards->n);
+        enum zmqnet_role role = zmqnet_peers_role(file, name, zn_roster_self(&host->roster)->name);
+        zn_bitmap_put(&shards->placed, (int)number, role == ZMQNET_ROLE_MEMBER);
+    }
+}
+
+/* ---- open and close ---- */
+
+static int check_start(const struct zmqnet_raft *group, uint32_t n, struct zmqnet_diag *diag)
+{
+    const struct zn_metadata *metadata = zn_store_metadata(group->store);
+    const char *path = group->options.data_dir;
+    const char *name = group->options.name;
+    if (metadata->shards_n != 0 && metadata->shards_n != n)
+        return zn_error_set(diag, ZMQNET_ECONFIG,
+                            "%.200s: the log %s has %" PRIu64 " shards, and the peers file gives it "
+                            "%u: " FIXED_TEXT ", so write \"shards\": %" PRIu64,
+                            path, name, metadata->shards_n, n, metadata->shards_n);
+    if (n != 0 && (metadata->origin.log_id != 0 || metadata->snapshot_index != 0))
+            return zn_error_set(diag, ZMQNET_ECONFIG,
+                                "%.200s: the log %s has begun without shards, and " FIXED_TEXT
+                                ": remove \"shards\" from the peers file, or name another log",
+                                path, name);
+    return 0;
+}
+
+int zn_shards_init(struct zmqnet_raft *group, struct zmqnet_diag *diag)
+{
+    uint32_t n = zmqnet_peers_shards(group->roster.file, group->options.name);
+    int rc = check_start(group, n, diag);
+    if (rc != 0 || n == 0)
+        return rc;
+    struct zn_shards *shards = calloc(1, sizeof *shards);
+    if (!shards)
+        return zn_error_set(diag, ZMQNET_ENOMEM, "out of memory");
+    group->shards = shards;
+    shards->n = n;
+    for (uint32_t number = 0; number < n; number++)
+        zn_bitmap_put(&shards->numbers, (int)number, true);
+    follow_file(group);
+    shards->map.readiness = ZN_UNREADY_NO_ROLE;
+
+    const struct zn_metadata *metadata = zn_store_metadata(group->store);
+    struct zn_founding *founding = &shards->founding;
+    founding->durable.has_heard = metadata->knows_of_log && metadata->shards_n != 0;
+    founding->goal.has_heard = metadata->knows_of_log; /* also if its subdirectory was lost */
+    if (metadata->shards_n != 0)
+        founding->durable.pledge = metadata->pledge;
+    founding->storage_id = metadata->storage_id;
+    founding->consents = !group->options.replace;
+    founding->program = zn_roster_self(&group->roster)->announced;
+    shards->prepared_attempt = founding->durable.pledge.attempt;
+    return 0;
+}
+
+struct found_shards {
+    const struct zmqnet_raft *host;
+    struct zn_bitmap numbers;
+    uint32_t other_count; /* of a shard of this log that does not fit; or 0 */
+};
+
+static void note_log(const char *name, void *arg)
+{
+    struct found_shards *found = arg;
+    struct zn_shard_name shard;
+    if (!zn_shard_name_parse(name, &shard) || strcmp(shard.log, found->host->options.name) != 0)
+        return;
+    if (shard.count == found->host->shards->n)
+        zn_bitmap_put(&found->numbers, (int)shard.number, true);
+    else
+        found->other_count = shard.count;
+}
+
+/* The shards that `restore` has a backup for. */
+static int find_backups(struct found_shards *found, const char *restore, struct zmqnet_diag *diag)
+{
+    const struct zmqnet_raft *host = found->host;
+    char log[ZN_NAME_MAX + 1];
+    if (zn_recover_is_directory(restore)) {
+        found->numbers = host->shards->numbers;
+        return 0;
+    }
+    int rc = zn_recover_name_backup(restore, log, diag);
+    if (rc == 0)
+        note_log(log, found);
+    if (rc == 0 && zn_bitmap_is_empty(&found->numbers))
+        rc = zn_error_set(diag, ZMQNET_ECONFIG,
+                          "%.200s is a backup of the log %s, which is none of the %u shards of %s: "
+                          "name one of those, or a directory from `zmqnet backup --all`",
+                          restore, *log ? log : "without a name", host->shards->n, host->options.name);
+    return rc;
+}
+
+int zn_shards_open(struct zmqnet_raft *host, const char *restore, struct zmqnet_diag *diag)
+{
+    struct zn_shards *shards = host->shards;
+    struct found_shards stored = {.host = host};
+    struct found_shards backups = {.host = host};
+    struct zn_fault fault;
+    if (zn_store_list_logs(host->store, note_log, &stored, &fault) != 0)
+        return zn_store_explain(host->store, &fault, NULL, diag);
+    if (stored.other_count != 0)
+        return zn_error_set(diag, ZMQNET_ECONFIG,
+                            "%.200s: it has shards of a log %s with %u, and the peers file gives "
+                            "that %u: " FIXED_TEXT ", so write \"shards\": %u",
+                            host->options.data_dir, host->options.name, stored.other_count,
+                            shards->n, stored.other_count);
+    int rc = restore ? find_backups(&backups, restore, diag) : 0;
+    bool has_heard = restore || shards->founding.goal.has_heard;
+    for (int number = 0; rc == 0 && number < (int)shards->n; number++) {
+        bool restores =
+            zn_bitmap_has(&backups.numbers, number) && zn_bitmap_has(&shards->placed, number);
+        if (!restores && !zn_bitmap_has(&stored.numbers, number))
+            continue;
+        rc = zn_shard_open(host, (uint32_t)number, restores ? restore : NULL, diag);
+        has_heard = has_heard || (rc == 0 && shards->at[number]->shard.had_data);
+    }
+    zn_founding_start(&shards->founding, &host->roster, has_heard, zn_rand_incarnation());
+    shards->founding.has_shards = !zn_bitmap_is_empty(&shards->hosted);
+    return rc;
+}
+
+void zn_shards_release(struct zmqnet_raft *host)
+{
+    ZN_BITMAP_EACH (number, &host->shards->hosted)
+        zn_shard_release(host->shards->at[number]);
+}
+
+int zn_shards_check_file(const struct zmqnet_raft *group, const zmqnet_peers *file, bool is_forced,
+                         struct zmqnet_diag *diag)
+{
+    const char *name = group->options.name;
+    uint32_t n = group->shards ? group->shards->n : 0;
+    if (zmqnet_peers_shards(file, name) != n)
+        return zn_error_set(diag, ZMQNET_ECONFIG,
+                            "the new peers file gives the log %s %u shards, and it has %u: "
+                            FIXED_TEXT "; for another number, make a log of another name",
+                            name, zmqnet_peers_shards(file, name), n);
+    if (n == 0 || is_forced || !group->shards->founding.goal.has_heard)
+        return 0;
+    const zmqnet_peers *last = group->roster.file;
+    for (size_t i = 0; i < zmqnet_peers_count(last); i++)
+        if (zmqnet_peers_find(file, zmqnet_peers_get(last, i)->name) >= 0)
+            return 0;
+    return zn_error_set(diag, ZMQNET_ECONFIG,
+                        "the new peers file keeps no replica that knows where the shards of %s are: "
+                        "keep %s until they have moved (zmqnet wait --log), and remove it with the "
+                        "next edit",
+                        name, zmqnet_peers_get(last, 0)->name);
+}
+
+/* ---- founding: rule 1 ---- */
+
+static void report_obstacle(struct zmqnet_raft *host, struct zn_obstacle obstacle)
+{
+    const char *peer = "a replica of an earlier peers file";
+    const char *why;
+    if (obstacle.slot != ZN_NO_SLOT)
+        peer = host->roster.replicas[obstacle.slot].name;
+    switch (obstacle.kind) {
+    case ZN_OBSTACLE_PEER_SILENT:
+        why = "has not opened it: start every replica of the peers file, with this log";
+        break;
+    case ZN_OBSTACLE_PEER_OTHER_MEMBERS:
+        why = "has another peers file: give all replicas the same one, and run `zmqnet reload`";
+        break;
+    case ZN_OBSTACLE_PEER_OTHER_PROGRAM:
+        why = "runs another program: start the same one at all replicas";
+        break;
+    case ZN_OBSTACLE_ONLY_JOINS: peer = "this replica"; /* fall through */
+    case ZN_OBSTACLE_PEER_REFUSES:
+        why = "may only join one: start the replicas with the directories that they had, or all "
+              "without the option `replace`";
+        break;
+    case ZN_OBSTACLE_PLEDGED:
+        why = "has begun to found it, and alone knows whether it has: list it in the peers file, "
+              "and start it; if it is lost, start this replica with a new data directory";
+        break;
+    default: return;
+    }
+    zn_events_report(host, ZN_CONTINUE, ZMQNET_RAFT_EVENT_WAITING,
+                     "the sharded log is not known to be founded, and %s %s", peer, why);
+}
+
+static void watch_obstacle(struct zmqnet_raft *host)
+{
+    struct zn_shards *shards = host->shards;
+    const struct zn_obstacle found = zn_founding_obstacle(&shards->founding, &host->roster);
+    if (found.kind != shards->obstacle.kind || found.slot != shards->obstacle.slot)
+        shards->obstacle_us = host->now_us + OBSTACLE_US;
+    shards->obstacle = found;
+    if (host->now_us < shards->obstacle_us)
+        return;
+    shards->obstacle_us = UINT64_MAX;
+    report_obstacle(host, found);
+}
+
+/* Returns whether none is left. A shard that has ever run is never among them. */
+static bool delete_prepared(struct zn_shards *shards)
+{
+    bool is_done = true;
+    shards->prepared_attempt = 0;
+    ZN_BITMAP_EACH (number, &shards->hosted) {
+        if (shards->at[number]->shard.had_data)
+            continue;
+        zn_shard_delete(shards->at[number]);
+        is_done = false;
+    }
+    return is_done;
+}
+
+/* At once, since the peers file is still that of the attempt. */
+static void prepare(struct zmqnet_raft *host)
+{
+    struct zn_shards *shards = host->shards;
+    shards->prepared_attempt = shards->founding.goal.pledge.attempt;
+    ZN_BITMAP_EACH (number, &shards->placed)
+        zn_shard_prepare(host, (uint32_t)number);
+    if (memcmp(&shards->hosted, &shards->placed, sizeof shards->placed) != 0)
+        zn_events_out_of_memory(host);
+}
+
+/* Returns whether the shards are as the founding's goal needs them. */
+static bool make_shards_fit(struct zmqnet_raft *host)
+{
+    struct zn_shards *shards = host->shards;
+    const struct zn_founding *founding = &shards->founding;
+    uint64_t attempt = founding->goal.pledge.attempt;
+    if (founding->durable.has_heard)
+        return true;
+    /* A founding that it has not pledged itself to has gone on without these. */
+    bool is_of_use = !founding->goal.has_heard || attempt == founding->durable.pledge.attempt;
+    if (attempt == 0 || !is_of_use)
+        return delete_prepared(shards);
+    if (shards->prepared_attempt != attempt)
+        prepare(host);
+    ZN_BITMAP_EACH (number, &shards->hosted)
+        if (shards->at[number]->shard.phase != ZN_SHARD_HELD)
+            return false;
+    return !zn_group_is_stopped(host);
+}
+
+static bool is_same(const struct zn_founding_record *a, const struct zn_founding_record *b)
+{
+    return a->has_heard == b->has_heard && a->pledge.attempt == b->pledge.attempt;
+}
+
+static void record_saved(struct zmqnet_raft *host)
+{
+    struct zn_shards *shards = host->shards;
+    struct zn_founding *founding = &shards->founding;
+    bool is_news = shards->saving.has_heard && !founding->durable.has_heard;
+    founding->durable = shards->saving;
+    shards->map.has_changed = true;
+    if (!is_news)
+        return;
+    ZN_BITMAP_EACH (number, &shards->hosted)
+        zn_schedule_turn(shards->at[number]);
+    if (shards->prepared_attempt != 0)
+        zn_events_report(host, ZN_CONTINUE, ZMQNET_RAFT_EVENT_BOOTSTRAPPED,
+                         "a new log begins with %u shards, since no replica had heard of it",
+                         shards->n);
+    else if (zn_bitmap_is_empty(&shards->hosted))
+        zn_events_report(host, ZN_CONTINUE, ZMQNET_RAFT_EVENT_JOINING,
+                         "the others have the log, and send the %u shards that are placed here",
+                         zn_bitmap_count(&shards->placed));
+}
+
+static void run_founding(struct zmqnet_raft *host)
+{
+    struct zn_shards *shards = host->shards;
+    struct zn_founding *founding = &shards->founding;
+    enum zn_record_state state = host->discovery.record;
+    if (shards->is_saving && state == ZN_RECORD_DURABLE)
+        record_saved(host);
+    shards->is_saving = state == ZN_RECORD_SAVING;
+    const struct zn_founding_record before = founding->goal;
+    founding->has_shards = !zn_bitmap_is_empty(&shards->hosted) || state != ZN_RECORD_DURABLE;
+    zn_founding_step(founding, &host->roster);
+    shards->map.has_changed |= !is_same(&before, &founding->goal);
+    watch_obstacle(host);
+
+    bool is_due = !is_same(&founding->goal, &founding->durable) || state == ZN_RECORD_FAILED;
+    if (!make_shards_fit(host) || !is_due || shards->is_saving ||
+        zn_store_backs_off(host->store, ZN_WORK_METADATA, host->now_us))
+        return;
+    shards->is_saving = true;
+    shards->saving = founding->goal;
+    host->discovery.record = ZN_RECORD_SAVING;
+    bool is_bound = founding->goal.has_heard || founding->goal.pledge.attempt != 0;
+    zn_store_save_bootstrap(host->store, founding->goal.has_heard, founding->goal.pledge,
+                            is_bound ? shards->n : 0);
+}
+
+/* ---- joining: rule 2 ---- */
+
+static int count_joins(const struct zn_shards *shards)
+{
+    const struct zn_shard_map *map = &shards->map;
+    struct zn_bitmap joining = zn_bitmap_minus(&shards->hosted, &map->own.of[ZN_SHARDS_HELD]);
+    joining = zn_bitmap_minus(&joining, &map->own.of[ZN_SHARDS_TROUBLED]);
+    int n = 0;
+    ZN_BITMAP_EACH (number, &joining)
+        n += zn_bitmap_has(&shards->placed, number) &&
+             zn_bitmap_has(&map->all.of[ZN_SHARDS_LED], number);
+    return n;
+}
+
+static void join_shards(struct zmqnet_raft *host)
+{
+    struct zn_shards *shards = host->shards;
+    const struct zn_bitmap *degraded = &shards->map.all.of[ZN_SHARDS_DEGRADED];
+    const struct zn_bitmap missing = zn_bitmap_minus(&shards->placed, &shards->hosted);
+    if (zn_bitmap_is_empty(&missing))
+        return;
+    const struct zn_bitmap moves = zn_bitmap_minus(&missing, degraded);
+    const struct zn_bitmap repairs = zn_bitmap_minus(&missing, &moves);
+    const struct zn_bitmap later = zn_bitmap_minus(&repairs, &shards->map.orphans);
+    const struct zn_bitmap in_order[] = {zn_bitmap_minus(&repairs, &later), later, moves};
+    int joins_n = count_joins(shards);
+    for (size_t i = 0; i < sizeof in_order / sizeof *in_order; i++) {
+        ZN_BITMAP_EACH (number, &in_order[i]) {
+            if (joins_n >= ZN_SHARD_JOINS_MAX)
+                return;
+            if (zn_shard_map_leader(host, (uint32_t)number) == ZN_NO_SLOT)
+                continue;
+            zn_shard_join(host, (uint32_t)number);
+            joins_n++;
+        }
+    }
+}
+
+/* ---- leaving: rule 3 ---- */
+
+static struct zn_removal removal_of(const struct zmqnet_raft *shard)
+{
+    const struct zn_raft_status raft = zn_group_raft_status(shard);
+    return (struct zn_removal){shard->shard.shown.number, shard->bootstrap.own.log_id, raft.term,
+                               raft.last_index};
+}
+
+/* A file that it cannot read may say that it is further than any leader. */
+static bool may_leave(const struct zmqnet_raft *shard)
+{
+    const struct zn_shards *shards = shard->shard.host->shards;
+    return shard->shard.phase == ZN_SHARD_RUNNING &&
+           !zn_bitmap_has(&shards->placed, (int)shard->shard.shown.number) &&
+           !zn_store_awaits_file(shard->store) &&
+           shard->bootstrap.state != ZN_BOOTSTRAP_PERSISTING;
+}
+
+static void ask_for_removals(struct zmqnet_raft *host)
+{
+    const struct zn_shards *shards = host->shards;
+    const struct zn_bitmap unwanted = zn_bitmap_minus(&shards->hosted, &shards->placed);
+    ZN_BITMAP_EACH (number, &unwanted) {
+        int leader = zn_shard_map_leader(host, (uint32_t)number);
+        if (leader == ZN_NO_SLOT || leader == host->roster.self || !may_leave(shards->at[number]))
+            continue;
+        const struct zn_cluster_message m = {
+            .type = ZN_CLUSTER_MSG_REMOVAL,
+            .removal = removal_of(shards->at[number]),
+        };
+        zn_outbox_send(host, leader, &m);
+    }
+}
+
+static bool knows_of_removal(const struct zmqnet_raft *shard, const char *replica,
+                             const struct zn_removal *theirs)
+{
+    const struct zn_raft_status raft = zn_group_raft_status(shard);
+    struct zn_raft_configuration conf;
+    if (raft.leader_id == 0 || raft.leader_id != raft.member_id)
+        return false;
+    if (theirs->log_id != 0 && theirs->log_id != shard->bootstrap.own.log_id)
+        return false;
+    if (raft.term < theirs->term && raft.commit_index < theirs->last_index)
+        return false;
+    /* Until a leader has committed an entry, the configuration of an earlier one may come back. */
+    if (raft.catch_up_index > raft.commit_index || raft.configuration_index > raft.commit_index)
+        return false;
+    zn_raft_configuration_decode(raft.configuration, &conf);
+    return zn_contact_find(&conf, replica) < 0;
+}
+
+static void receive_removal(struct zmqnet_raft *host, int from, const struct zn_removal *removal)
+{
+    const struct zmqnet_raft *shard = host->shards->at[removal->shard];
+    const struct zn_cluster_message m = {.type = ZN_CLUSTER_MSG_REMOVAL_RESPONSE, .removal = *removal};
+    if (shard && knows_of_removal(shard, host->roster.replicas[from].name, removal))
+        zn_outbox_send(host, from, &m);
+}
+
+static void receive_removal_response(struct zmqnet_raft *host, int from,
+                                     const struct zn_removal *echoed)
+{
+    struct zmqnet_raft *shard = host->shards->at[echoed->shard];
+    if (!shard || !may_leave(shard) || !host->roster.replicas[from].is_listed)
+        return;
+    const struct zn_removal now = removal_of(shard);
+    if (memcmp(&now, echoed, sizeof now) != 0)
+        return;
+    ZN_SOMETIMES(true, "a replica deletes a shard that has left it");
+    zn_shard_delete(shard);
+}
+
+/* ---- guests: rule 4 ---- */
+
+static struct zn_shard_guest *keep_guest(struct zmqnet_raft *host, const struct zn_contact *contact,
+                                         uint64_t until_us)
+{
+    struct zn_shards *shards = host->shards;
+    int i = 0;
+    while (i < shards->guests_n && strcmp(shards->guests[i].contact.name, contact->name) != 0)
+        i++;
+    if (i == ZN_SHARD_GUESTS_MAX)
+        return NULL;
+    if (i == shards->guests_n) {
+        shards->guests[shards->guests_n++] = (struct zn_shard_guest){.contact = *contact};
+        host->groups->must_pin = true;
+    }
+    if (shards->guests[i].until_us < until_us)
+        shards->guests[i].until_us = until_us;
+    return &shards->guests[i];
+}
+
+static void vouch_for_guests(struct zmqnet_raft *host)
+{
+    struct zn_shards *shards = host->shards;
+    struct zn_bitmap unsettled = shards->map.orphans;
+    for (int slot = 0; slot < host->roster.n; slot++)
+        if (host->roster.replicas[slot].is_listed && shards->map.peers[slot].is_current)
+            zn_bitmap_add_all(&unsettled, &shards->map.peers[slot].sets.of[ZN_SHARDS_MOVING]);
+    zn_bitmap_add_all(&unsettled, &shards->map.own.of[ZN_SHARDS_MOVING]);
+
+    for (int slot = 0; slot < host->roster.n; slot++) {
+        const struct zn_replica *replica = &host->roster.replicas[slot];
+        if (replica->is_listed || replica->node_index < 0 || slot == host->roster.self)
+            continue;
+        const struct zn_bitmap *held = &shards->map.peers[slot].sets.of[ZN_SHARDS_HELD];
+        const struct zn_bitmap settled = zn_bitmap_minus(held, &unsettled);
+        if (zn_bitmap_count(&settled) == zn_bitmap_count(held))
+            continue;
+        const struct zn_contact contact = zn_node_contact(host->node, replica->node_index);
+        struct zn_shard_guest *guest = keep_guest(host, &contact, host->now_us + GUEST_US);
+        if (guest) {
+            shards->map.has_changed |= guest->vouched_until_us <= host->now_us;
+            guest->vouched_until_us = host->now_us + GUEST_US;
+        }
+    }
+    for (int i = shards->guests_n; i-- > 0;) {
+        if (host->now_us < shards->guests[i].until_us)
+            continue;
+        shards->guests[i] = shards->guests[--shards->guests_n];
+        host->groups->must_pin = true;
+    }
+}
+
+static void hear_of_guests(struct zmqnet_raft *host, struct zn_reader in)
+{
+    uint64_t until_us = host->now_us + 3 * zn_shard_map_period_us(host);
+    while (zn_reader_left(&in) >= 8) {
+        uint64_t bytes = zn_le64_get(in.at);
+        in.at += 8;
+        if (bytes > zn_reader_left(&in))
+            return;
+        const struct zn_raft_member member = {.context = in.at, .context_bytes = (uint32_t)bytes};
+        const struct zn_contact contact = zn_contact_of_member(&member);
+        in.at += bytes;
+        if (contact.name[0] != '\0' && zmqnet_peers_find(host->roster.file, contact.name) < 0)
+            (void)keep_guest(host, &contact, until_us);
+    }
+}
+
+/* A shard that joins accepts the guest that leads it, until it has a listed holder. */
+static void vouch_for_leaders(struct zmqnet_raft *host)
+{
+    const struct zn_shards *shards = host->shards;
+    const struct zn_bitmap joining =
+        zn_bitmap_minus(&shards->hosted, &shards->map.own.of[ZN_SHARDS_HELD]);
+    ZN_BITMAP_EACH (number, &joining) {
+        int leader = zn_shard_map_leader(host, (uint32_t)number);
+        bool is_guest = leader != ZN_NO_SLOT && !host->roster.replicas[leader].is_listed;
+        ZN_SOMETIMES(is_guest, "a replica joins a shard whose members have all been dropped");
+        if (is_guest && shards->at[number]->shard.phase == ZN_SHARD_RUNNING)
+            zn_membership_vouch(shards->at[number], host->roster.replicas[leader].name);
+    }
+}
+
+/* ---- messages ---- */
+
+static void send_reports(struct zmqnet_raft *host)
+{
+    struct zn_shards *shards = host->shards;
+    uint8_t guests[ZN_SHARD_GUESTS_MAX * (8 + ZN_CONTACT_BYTES_MAX)];
+    uint8_t *end = guests;
+    for (int i = 0; i < shards->guests_n; i++) {
+        if (host->now_us >= shards->guests[i].vouched_until_us)
+            continue;
+        uint32_t bytes = zn_contact_write(&shards->guests[i].contact, end + 8);
+        zn_le64_put(end, bytes);
+        end += 8 + bytes;
+    }
+    struct zn_cluster_message m = {.type = ZN_CLUSTER_MSG_SHARD_REPORT};
+    m.shard_report.shards_n = shards->n;
+    m.shard_report.guests = (struct zn_reader){guests, end};
+    memcpy(m.shard_report.sets, shards->map.own.of, sizeof m.shard_report.sets);
+    for (int slot = 0; slot < host->roster.n; slot++) {
+        if (slot == host->roster.self || !host->roster.replicas[slot].is_up)
+            continue;
+        m.shard_report.founding = zn_founding_report(&shards->founding, &host->roster, slot);
+        zn_outbox_send(host, slot, &m);
+    }
+    shards->map.has_changed = false;
+    shards->next_report_us = host->now_us + zn_shard_map_period_us(host);
+}
+
+static void report_mismatch(struct zmqnet_raft *host, int from, const char *what)
+{
+    if (!host->shards->has_reported_mismatch)
+        zn_events_report(host, ZN_CONTINUE, ZMQNET_RAFT_EVENT_MISMATCH, "%s %s",
+                         host->roster.replicas[from].name, what);
+    host->shards->has_reported_mismatch = true;
+}
+
+static void receive_report(struct zmqnet_raft *host, int from, const struct zn_shard_report *report)
+{
+    struct zn_shards *shards = host->shards;
+    struct zn_founding *founding = &shards->founding;
+    struct zn_shard_view *view = &shards->map.peers[from];
+    if (report->shards_n != shards->n) {
+        report_mismatch(host, from,
+                        "has the log with another number of shards, and is ignored: " FIXED_TEXT
+                        ", so give all replicas the peers file with which it began");
+        return;
+    }
+    uint64_t own_id = founding->durable.has_heard ? founding->durable.pledge.attempt : 0;
+    uint64_t their_id = report->founding.has_heard ? report->founding.pledge.attempt : 0;
+    if (own_id != 0 && their_id != 0 && own_id != their_id) {
+        report_mismatch(host, from,
+                        "has the data directory of a different sharded log, and is ignored: choose "
+                        "one, and start the replicas of the other with empty directories");
+        return;
+    }
+    /* A change of members may have waited for its file. */
+    if (report->founding.file_hash != founding->peers[from].report.file_hash)
+        ZN_BITMAP_EACH (number, &shards->map.own.of[ZN_SHARDS_LED])
+            zn_quiescence_resume(shards->at[number]);
+    memcpy(view->sets.of, report->sets, sizeof view->sets.of);
+    view->reported_us = host->now_us;
+    if (!host->roster.replicas[from].is_listed) {
+        founding->peers[from].report.file_hash = report->founding.file_hash;
+        return;
+    }
+    hear_of_guests(host, report->guests);
+    founding->has_shards = !zn_bitmap_is_empty(&shards->hosted) ||
+                           host->discovery.record != ZN_RECORD_DURABLE;
+    zn_founding_receive(founding, &host->roster, from, &report->founding);
+    follow_file(host);
+    (void)make_shards_fit(host);
+}
+
+void zn_shards_receive(struct zmqnet_raft *host, int peer, uint64_t incarnation,
+                       const struct zn_cluster_header *header, struct zn_reader body)
+{
+    struct zn_cluster_message m;
+    struct zn_match matches[ZN_RAFT_MEMBERS_MAX];
+    if (zn_group_is_stopped(host) || host->shards->is_closing)
+        return;
+    zn_schedule_turn(host);
+    int from = zn_roster_find_node_index(&host->roster, peer);
+    if (from == ZN_NO_SLOT)
+        from = zn_membership_add_guest(host, zn_node_contact(host->node, peer).name);
+    if (from == ZN_NO_SLOT || from == host->roster.self ||
+        !zn_roster_accept_incarnation(&host->roster, from, incarnation))
+        return;
+    if (header->type > ZN_CLUSTER_MSG_LAST)
+        return;
+    if (header->type < ZN_CLUSTER_MSG_SHARD_REPORT && header->type != ZN_CLUSTER_MSG_REMOVED) {
+        report_mismatch(host, from,
+                        "runs the log without shards, and is ignored: give all replicas the same "
+                        "peers file");
+        return;
+    }
+    if (!zn_cluster_message_decode(body, header->type, &m, matches)) {
+        zn_driver_report_malformed(host, from, header->type);
+        return;
+    }
+    switch (m.type) {
+    case ZN_CLUSTER_MSG_SHARD_REPORT: receive_report(host, from, &m.shard_report); break;
+    case ZN_CLUSTER_MSG_HEARTBEAT: zn_quiescence_receive_heartbeat(host, from, &m.heartbeat); break;
+    case ZN_CLUSTER_MSG_HEARTBEAT_RESPONSE:
+        zn_quiescence_receive_response(host, from, &m.heartbeat);
+        break;
+    case ZN_CLUSTER_MSG_REMOVAL: receive_removal(host, from, &m.removal); break;
+    case ZN_CLUSTER_MSG_REMOVAL_RESPONSE: receive_removal_response(host, from, &m.removal); break;
+    default:
+        assert(m.type == ZN_CLUSTER_MSG_REMOVED);
+        if (host->roster.replicas[from].is_listed)
+            zn_node_request_reload(host->node);
+    }
+}
+
+/* ---- the turn ---- */
+
+static void follow_connections(struct zmqnet_raft *host)
+{
+    struct zn_shards *shards = host->shards;
+    host->roster.replicas[host->roster.self].is_up = true; /* it forwards to itself, too */
+    for (int slot = 0; slot < host->roster.n; slot++) {
+        if (!host->roster.replicas[slot].is_up)
+            shards->founding.peers[slot].has_reported = false;
+        shards->map.has_changed |= zn_membership_has_new_connection(&host->membership, slot);
+    }
+}
+
+static void tick(struct zmqnet_raft *host)
+{
+    struct zn_shards *shards = host->shards;
+    shards->next_tick_us = host->now_us + ZN_RAFT_HEARTBEAT_US;
+    zn_quiescence_tick(host);
+    if (atomic_exchange(&host->shared.wants_snapshot, false)) {
+        ZN_BITMAP_EACH (number, &shards->hosted) {
+            atomic_store(&shards->at[number]->shared.wants_snapshot, true);
+            zn_schedule_turn(shards->at[number]);
+        }
+    }
+    if (shards->founding.durable.has_heard && host->shutdown.phase == ZN_SHUTDOWN_NONE) {
+        join_shards(host);
+        vouch_for_leaders(host);
+        if (host->now_us >= shards->next_removal_us) {
+            shards->next_removal_us = host->now_us + REMOVAL_US;
+            ask_for_removals(host);
+        }
+    }
+    if (shards->map.has_changed || host->now_us >= shards->next_report_us ||
+        !shards->founding.durable.has_heard)
+        send_reports(host);
+}
+
+void zn_shards_turn(struct zmqnet_raft *host)
+{
+    struct zn_shards *shards = host->shards;
+    (void)zn_driver_complete(host);
+    if (!shards->is_closing && (host->shutdown.is_closing || zn_group_is_stopped(host))) {
+        shards->is_closing = true;
+        ZN_BITMAP_EACH (number, &shards->hosted)
+            zn_shard_close(shards->at[number]);
+    }
+    if (!shards->is_closing) {
+        follow_file(host);
+        follow_connections(host);
+        run_founding(host);
+        zn_shard_map_sum_up(host);
+        vouch_for_guests(host);
+        if (host->now_us >= shards->next_tick_us)
+            tick(host);
+    }
+    zn_driver_turn(host);
+}
