@@ -19,7 +19,7 @@ build_in = $(NINJA) -C $(1) -n $(2) | grep -q 'no work to do' || $(NINJA) -C $(1
 # As abspath, for a path that may have spaces.
 absolute = $(if $(filter-out /%,$(firstword $(1))),$(CURDIR)/)$(1)
 
-.PHONY: all built with-tests release demo demo-kv test check bench far sim sim-cores sim-mutants faults fuzz model analyse cov \
+.PHONY: all built with-tests release demo demo-kv demo-shards test check bench far sim sim-cores sim-mutants faults fuzz model analyse cov \
         platforms tidy format docs wheel npm dist deb image record install clean help bootstrap
 
 all: with-tests  ## build the command (build/zmqnet), the library and the tests
@@ -40,6 +40,10 @@ demo:  ## start three replicas, send, kill one, send again, show the receipts
 demo-kv: bootstrap  ## kill the leader of a replicated key-value store while clients write: nothing is lost
 	@$(MAKE) --no-print-directory built
 	@scripts/demo-kv --build $(BUILD)
+
+demo-shards: bootstrap  ## the same store with 64 shards: it grows from three machines to six, and loses one
+	@$(MAKE) --no-print-directory built
+	@scripts/demo-kv --build $(BUILD) --shards 64
 
 test: bootstrap  ## the quick tests; the last line says how many passed and failed
 	@$(MAKE) --no-print-directory with-tests

@@ -939,8 +939,9 @@ struct zmqnet_raft_status {
      * `differs_since` to this one has given other results than before. `diverged` is set. */
     uint64_t replay_differs_to;
 
-    /* Not 0: the log has so many shards, which the following sum up. It has no leader, term, entries
-     * or members of its own. */
+    /* Not 0: the log has so many shards, which the following sum up. It has no leader, term or
+     * members of its own; `last`, `committed` and `applied` are sums over the shards that are held
+     * here, except in zmqnet_raft_status_get(). */
     uint32_t shards;
     uint32_t shards_held; /* that vote at this replica */
     uint32_t shards_led;  /* by this replica */

@@ -26,12 +26,27 @@
 #define QUERY_MS 5000
 #define WATCH_MS 60000 /* then the client asks again */
 
+static const char *log_name; /* NULL: the store is not sharded, and has the only log */
+
+/* The name in a command chooses the shard. */
+static struct zmqnet_raft_call call_for(const char *command, uint32_t timeout_ms)
+{
+    struct zmqnet_raft_call call = {.timeout_ms = timeout_ms};
+    int begin = 0, end = 0;
+    sscanf(command, "%*s %n%*31s%n", &begin, &end);
+    if (log_name) {
+        call.key = command + begin;
+        call.key_bytes = end > begin ? (size_t)(end - begin) : 0;
+    }
+    return call;
+}
+
 static const char *change(zmqnet_node *node, const char *line)
 {
-    struct zmqnet_raft_call call = {.timeout_ms = TIMEOUT_MS};
+    struct zmqnet_raft_call call = call_for(line, TIMEOUT_MS);
     for (int tries = 0; tries < TRIES_MAX; tries++) {
         zmqnet_result *result = NULL;
-        int rc = zmqnet_raft_submit(node, NULL, line, strlen(line), &call, &result);
+        int rc = zmqnet_raft_submit(node, log_name, line, strlen(line), &call, &result);
         int code = result ? result->code : 0;
         if (rc == ZMQNET_EUNKNOWN)
             call.retry = result->ticket; /* with it, all tries together are applied once at most */
@@ -54,9 +69,10 @@ struct answer {
 static struct answer ask(zmqnet_node *node, const char *query, uint32_t timeout_ms,
                          uint64_t known_hash)
 {
-    const struct zmqnet_raft_call call = {.timeout_ms = timeout_ms, .known_hash = known_hash};
+    struct zmqnet_raft_call call = call_for(query, timeout_ms);
+    call.known_hash = known_hash;
     zmqnet_result *result = NULL;
-    int rc = zmqnet_raft_query(node, NULL, query, strlen(query), &call, &result);
+    int rc = zmqnet_raft_query(node, log_name, query, strlen(query), &call, &result);
     struct answer answer = {.code = rc};
     if (rc == 0)
         answer = (struct answer){.code = result->code, .hash = result->hash};
@@ -119,6 +135,8 @@ int main(int argc, char **argv)
     }
     const struct zmqnet_options options = {.via = argv[2]};
     int rc = zmqnet_peers_load(argv[1], &peers, &diag, 1, NULL);
+    if (rc == 0 && zmqnet_peers_shards(peers, SHARDED_LOG) > 0)
+        log_name = SHARDED_LOG;
     if (rc == 0)
         rc = zmqnet_open(&node, peers, &options, &diag);
     if (rc == 0)

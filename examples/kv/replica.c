@@ -13,6 +13,22 @@ static void on_event(const struct zmqnet_raft_event *event, void *arg)
         exit(1);
 }
 
+/* Each shard is a store of its own, for its share of the names. */
+static int create_shard(const struct zmqnet_shard *shard, void **state, void *arg)
+{
+    (void)shard;
+    (void)arg;
+    *state = store_new(HISTORY_MAX);
+    return *state ? 0 : -1;
+}
+
+static void drop_shard(const struct zmqnet_shard *shard, void *state, void *arg)
+{
+    (void)shard;
+    (void)arg;
+    free(state);
+}
+
 int main(int argc, char **argv)
 {
     struct zmqnet_diag diag = {0};
@@ -45,6 +61,11 @@ int main(int argc, char **argv)
     int rc = store ? 0 : ZMQNET_ENOMEM;
     if (rc == 0)
         rc = zmqnet_peers_load(argv[1], &peers, &diag, 1, NULL);
+    if (rc == 0 && zmqnet_peers_shards(peers, SHARDED_LOG) > 0) {
+        log.name = SHARDED_LOG;
+        log.create_shard = create_shard;
+        log.drop_shard = drop_shard;
+    }
     if (rc == 0)
         rc = zmqnet_raft_open_node(&node, peers, &options, log.data_dir, &diag);
     if (rc == 0)

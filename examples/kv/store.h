@@ -17,6 +17,7 @@
 
 #define WORD_MAX 32 /* of a name, and of a value */
 #define HISTORY_MAX 1024
+#define SHARDED_LOG "kv" /* if the peers file gives this log shards, the store uses it */
 
 enum store_code {
     STORE_OK,

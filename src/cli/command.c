@@ -19,6 +19,7 @@
 #include "cli/keys.h"
 #include "cli/notify.h"
 #include "cli/output.h"
+#include "config/placement.h"
 #include "format/receipt.h"
 #include "os/clock.h"
 
@@ -242,6 +243,18 @@ zmqnet_node *zn_command_client(const struct zn_options *o, const zmqnet_peers *p
     if (rc != 0)
         zn_command_fail(o, zn_problem_kind_of(rc), "", "%s", zn_diag_text(&diag, rc));
     return node;
+}
+
+const char *zn_command_shard_name(const struct zn_options *o)
+{
+    static char name[ZN_NAME_MAX + 1];
+    zmqnet_peers *peers = zn_command_peers(o, false);
+    bool is_found = zn_shard_name_of_key(name, peers, o->log_name, o->shard_key, strlen(o->shard_key));
+    zmqnet_peers_free(&peers);
+    if (!is_found)
+        zn_command_fail(o, ZN_PROBLEM_USAGE, "--log-name says which log has the key",
+                        "--shard-key is for a log to which the peers file gives \"shards\"");
+    return name;
 }
 
 void zn_command_check_log_name(const struct zn_options *o)

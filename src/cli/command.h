@@ -47,6 +47,8 @@ struct zmqnet_call zn_command_call(const struct zn_options *o);
  * closes it. */
 zmqnet_node *zn_command_client(const struct zn_options *o, const zmqnet_peers *peers,
                                const char *via, bool starts);
+/* Of the shard that has --shard-key; static. Exits if the peers file has no such log. */
+const char *zn_command_shard_name(const struct zn_options *o);
 /* Exits if --log-name is no valid name. */
 void zn_command_check_log_name(const struct zn_options *o);
 /* A request to the replicated log that --log-name names. */

@@ -43,6 +43,8 @@ int main(int argc, char **argv)
         return ZN_EXIT_USAGE;
     }
     int code = zn_options_parse(argc, argv, getenv, &options, &problem);
+    if (code == 0 && options.shard_key != NULL)
+        options.log_name = zn_command_shard_name(&options);
     if (code != 0)
         zn_command_report(&options, &problem);
     else

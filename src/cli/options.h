@@ -97,8 +97,9 @@ struct zn_options {
     int args_n;
     const char *peers, *name, *to, *listen, *key, *dir, *http, *http_token, *entries;
     const char *log_name;       /* NULL: the only log */
+    const char *shard_key;
     const char *data, *restore; /* the data directory; a backup to bootstrap from */
-    bool replace, restore_other_log, ordered, force, log, survivors, accept, watch;
+    bool replace, restore_other_log, ordered, force, log, survivors, all, accept, watch;
     bool json, quiet, no_color, help, version, restart;
     bool quorum_given;  /* on the command line */
     uint64_t verbose;   /* how often -v was given; already subtracted from verbosity */

@@ -15,6 +15,17 @@ void zn_shard_name_write(char name[ZN_NAME_MAX + 1], const char *log, uint32_t n
     assert(n <= ZN_NAME_MAX);
 }
 
+bool zn_shard_name_of_key(char name[ZN_NAME_MAX + 1], const zmqnet_peers *file, const char *log,
+                          const void *key, size_t key_bytes)
+{
+    if (!log && file->logs_n == 1)
+        log = file->logs[0].name;
+    uint32_t count = zmqnet_peers_shards(file, log);
+    if (count > 0)
+        zn_shard_name_write(name, log, zmqnet_shard_of(key, key_bytes, count), count);
+    return count > 0;
+}
+
 /* It is one if we would have written it just so. */
 bool zn_shard_name_parse(const char *name, struct zn_shard_name *shard)
 {
@@ -124,4 +135,18 @@ enum zmqnet_role zmqnet_peers_role(const zmqnet_peers *peers, const char *log, c
         return peers->replicas[index].shown.role;
     bool is_member = listed->shards_n == 0 && zn_set_has(&listed->members, index);
     return is_member ? ZMQNET_ROLE_MEMBER : ZMQNET_ROLE_NONE;
+}
+
+struct zn_bitmap zn_placement_shards_at(const zmqnet_peers *file, const char *log,
+                                        const char *replica)
+{
+    struct zn_bitmap placed = {0};
+    uint32_t count = zmqnet_peers_shards(file, log);
+    for (uint32_t number = 0; number < count; number++) {
+        char name[ZN_NAME_MAX + 1];
+        zn_shard_name_write(name, log, number, count);
+        zn_bitmap_put(&placed, (int)number,
+                      zmqnet_peers_role(file, name, replica) == ZMQNET_ROLE_MEMBER);
+    }
+    return placed;
 }

@@ -12,6 +12,7 @@
 #ifndef ZN_CONFIG_PLACEMENT_H
 #define ZN_CONFIG_PLACEMENT_H
 
+#include "base/bitmap.h"
 #include "config/peers.h"
 
 struct zn_shard_name {
@@ -22,6 +23,10 @@ struct zn_shard_name {
 /* `log` has ZN_SHARDED_NAME_MAX bytes at most. */
 void zn_shard_name_write(char name[ZN_NAME_MAX + 1], const char *log, uint32_t number,
                          uint32_t count);
+/* The shard that has this key. `log` NULL: the only one that the file lists. False: the file gives
+ * it no shards. */
+bool zn_shard_name_of_key(char name[ZN_NAME_MAX + 1], const zmqnet_peers *file, const char *log,
+                          const void *key, size_t key_bytes);
 /* False: it is not the name of a shard. */
 bool zn_shard_name_parse(const char *name, struct zn_shard_name *shard);
 
@@ -35,5 +40,8 @@ struct zn_placement {
 
 /* Empty unless `name` is that of a shard of one of the file's logs. */
 struct zn_placement zn_placement_of(const zmqnet_peers *file, const char *name);
+/* The numbers of the shards of that log which the replica is to keep. */
+struct zn_bitmap zn_placement_shards_at(const zmqnet_peers *file, const char *log,
+                                        const char *replica);
 
 #endif

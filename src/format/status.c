@@ -57,6 +57,17 @@ static void member_json(struct zmqnet_raft_member member, struct zn_text *out)
         zn_json_add(out, "'clock_skew_s':%u", member.clock_skew_s);
 }
 
+static void shards_json(const struct zmqnet_raft_status *log, struct zn_text *out)
+{
+    zn_json_add(out,
+                "'shards':%u,'shards_held':%u,'shards_led':%u,'shards_moving':%u,"
+                "'shards_leaderless':%u,'shards_degraded':%u,'shards_troubled':%u",
+                log->shards, log->shards_held, log->shards_led, log->shards_moving,
+                log->shards_leaderless, log->shards_degraded, log->shards_troubled);
+    zn_json_add(out, "'leaderless':%s,'degraded':%s,'troubled':%s", log->leaderless, log->degraded,
+                log->troubled);
+}
+
 static void log_json(const struct zmqnet_raft_status *log, struct zn_text *out)
 {
     zn_json_add(out, "{");
@@ -105,6 +116,8 @@ static void log_json(const struct zmqnet_raft_status *log, struct zn_text *out)
         zn_status_snapshot_failure(log, why);
         zn_json_add(out, "'snapshot_failures':%u,'snapshot_error':%s", log->snapshot_failures, why);
     }
+    if (log->shards != 0)
+        shards_json(log, out);
     zn_json_add(out, "'members':[");
     for (size_t i = 0; i < log->members_n; i++) {
         zn_json_add(out, "{'name':%s", log->members[i].name);

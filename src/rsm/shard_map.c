@@ -239,6 +239,13 @@ void zn_shard_map_list(struct zmqnet_raft *host, struct zmqnet_raft_status *stat
 {
     struct zn_shard_map *map = &host->shards->map;
     const struct zn_bitmap leaderless = find_leaderless(host->shards);
+    ZN_BITMAP_EACH (number, &map->own.of[ZN_SHARDS_HELD]) {
+        const struct zmqnet_raft *shard = host->shards->at[number];
+        status->last += shard->shared.status.last;
+        status->committed += shard->shared.status.committed;
+        status->applied += zn_group_applied_index(shard);
+        status->held_queries += shard->shared.status.held_queries;
+    }
     status->leaderless = list(map->lists[0], &leaderless);
     status->degraded = list(map->lists[1], &map->all.of[ZN_SHARDS_DEGRADED]);
     status->troubled = list(map->lists[2], &map->all.of[ZN_SHARDS_TROUBLED]);

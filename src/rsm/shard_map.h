@@ -57,7 +57,7 @@ int zn_shard_map_next_replica(const struct zmqnet_raft *host, const char *shard,
 /* Whether the replica in this slot of the shard's roster has the shard, or is to have it. */
 bool zn_shard_map_concerns(const struct zmqnet_raft *shard, int slot);
 
-/* Add to the status of the host: the numbers, and the lists. */
+/* Add to the status of the host: what is cheap enough for each turn; and the rest. */
 void zn_shard_map_count(const struct zmqnet_raft *host, struct zmqnet_raft_status *status);
 void zn_shard_map_list(struct zmqnet_raft *host, struct zmqnet_raft_status *status);
 

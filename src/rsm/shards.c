@@ -30,12 +30,8 @@ static void follow_file(struct zmqnet_raft *host)
         return;
     shards->placed_hash = zmqnet_peers_hash(file);
     shards->map.has_changed = true;
-    for (uint32_t number = 0; number < shards->n; number++) {
-        char name[ZN_NAME_MAX + 1];
-        zn_shard_name_write(name, host->options.name, number, shards->n);
-        enum zmqnet_role role = zmqnet_peers_role(file, name, zn_roster_self(&host->roster)->name);
-        zn_bitmap_put(&shards->placed, (int)number, role == ZMQNET_ROLE_MEMBER);
-    }
+    shards->placed =
+        zn_placement_shards_at(file, host->options.name, zn_roster_self(&host->roster)->name);
 }
 
 /* ---- open and close ---- */

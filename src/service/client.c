@@ -506,15 +506,10 @@ static int choose_shard(zmqnet_node *client, const char **log, const struct zmqn
     if (!call->key)
         return 0;
     zmqnet_peers *file = zmqnet_node_peers(client);
-    const struct zn_peers_log *sharded = zn_peers_find_log(file, *log);
-    if (!*log && file->logs_n == 1)
-        sharded = &file->logs[0];
-    uint32_t n = sharded ? sharded->shards_n : 0;
-    if (n > 0)
-        zn_shard_name_write(name, sharded->name, zmqnet_shard_of(call->key, call->key_bytes, n), n);
+    bool is_found = zn_shard_name_of_key(name, file, *log, call->key, call->key_bytes);
     zmqnet_peers_free(&file);
     *log = name;
-    return n > 0 ? 0 : ZMQNET_EINVAL;
+    return is_found ? 0 : ZMQNET_EINVAL;
 }
 
 static int start(enum zn_log_operation operation, zmqnet_node *client, const char *log,

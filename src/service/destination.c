@@ -136,6 +136,19 @@ int zn_destination_find(struct zn_destination *to, const char *path)
     return 0;
 }
 
+int zn_destination_make_directory(const char *path)
+{
+    char parent[PATH_MAX];
+    if (snprintf(parent, sizeof parent, "%s/..", path) >= (int)sizeof parent)
+        return fail(ENAMETOOLONG);
+    if (zn_fs_mkdir(AT_FDCWD, path) != 0)
+        return errno == EEXIST ? 0 : -1;
+    int fd = zn_fs_open(AT_FDCWD, parent, O_RDONLY | O_DIRECTORY);
+    int rc = fd < 0 ? -1 : zn_fs_fsync(fd);
+    zn_fs_close(&fd);
+    return rc;
+}
+
 void zn_destination_inherit(struct zn_destination *to, int fd)
 {
     *to = (struct zn_destination){

@@ -27,6 +27,9 @@ struct zn_destination {
     bool is_untrusted; /* why a function has failed: a link or the pipe is another user's */
 };
 
+/* For the backups of several logs. Durably, unless it exists. */
+int zn_destination_make_directory(const char *path);
+
 /* One of these two comes first, and changes no file. zn_destination_close() in any case. */
 int zn_destination_find(struct zn_destination *to, const char *path);
 void zn_destination_inherit(struct zn_destination *to, int fd);

@@ -6,6 +6,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "config/placement.h"
+
 __attribute__((format(printf, 2, 3))) static void add(char text[ZN_SURVEY_TEXT_MAX],
                                                       const char *format, ...)
 {
@@ -44,7 +46,7 @@ static struct zn_survey_log best_report(const struct zn_survey *survey, const ch
         const struct zmqnet_raft_status *log = find_log(s, name);
         if (log == NULL)
             continue;
-        bool has_leader = log->leader[0] != '\0';
+        bool has_leader = log->leader[0] != '\0' || (log->shards > 0 && log->ready);
         bool is_leader = strcmp(log->leader, s->name) == 0;
         int rank = has_leader + is_leader;
         if (best.log == NULL || rank > best_rank ||
@@ -123,10 +125,38 @@ size_t zn_survey_voters_n(const struct zn_survey_log *r)
     return n > 0 ? n : zmqnet_peers_count(r->survey->peers);
 }
 
+uint32_t zn_survey_placed_n(const struct zn_survey_log *r, const char *name)
+{
+    const struct zn_bitmap placed = zn_placement_shards_at(r->survey->peers, r->log->name, name);
+    return zn_bitmap_count(&placed);
+}
+
+/* No one replica knows the members of all shards. So each that has any has to be ready. */
+static bool shards_tolerate_failure(const struct zn_survey_log *r, size_t *ready)
+{
+    bool are_sound = true;
+    uint32_t led_n = 0;
+    for (size_t i = 0; i < r->survey->n; i++) {
+        const char *name = r->survey->asked[i].name;
+        const struct zmqnet_raft_status *own = zn_survey_log_at(r, name);
+        if (own == NULL || !own->ready) {
+            are_sound = are_sound && zn_survey_placed_n(r, name) == 0;
+            continue;
+        }
+        *ready += 1;
+        led_n += own->shards_led;
+        are_sound = are_sound &&
+                    own->shards_leaderless + own->shards_degraded + own->shards_troubled == 0;
+    }
+    return are_sound && led_n == r->log->shards;
+}
+
 static bool tolerates_failure(const struct zn_survey_log *r, size_t *ready)
 {
     const struct zmqnet_raft_status *log = r->log;
     *ready = 0;
+    if (log->shards > 0)
+        return shards_tolerate_failure(r, ready);
     for (size_t i = 0; i < log->members_n && log->leader[0] != '\0'; i++) {
         const struct zmqnet_raft_status *own = zn_survey_log_at(r, log->members[i].name);
         if (own == NULL || !own->ready)
@@ -199,6 +229,48 @@ static void put_unready(const struct zn_survey_log *r, struct zmqnet_raft_member
         add(why, "%s has not caught up", name);
 }
 
+static void put_unsettled_shards(const struct zn_survey_log *r, const char *name,
+                                 char why[ZN_SURVEY_TEXT_MAX])
+{
+    const struct zmqnet_raft_status *own = zn_survey_log_at(r, name);
+    uint32_t placed_n = zn_survey_placed_n(r, name);
+    if (own->disk_error != 0)
+        add(why, "%s has a disk error: %s", name, strerror((int)own->disk_error));
+    else if (own->shards_leaderless > 0)
+        add(why, "%s knows no leader of %u shards: %s", name, own->shards_leaderless, own->leaderless);
+    else if (own->shards_troubled > 0)
+        add(why, "%u shards have stopped, diverged or are impaired at some replica: %s",
+            own->shards_troubled, own->troubled);
+    else if (own->shards_moving > 0)
+        add(why, "%u of %u shards have yet to move", own->shards_moving, own->shards);
+    else if (own->shards_degraded > 0)
+        add(why, "%u shards lack a member: %s", own->shards_degraded, own->degraded);
+    else if (own->shards_held != placed_n)
+        add(why, "%s holds %u shards, and is to hold %u", name, own->shards_held, placed_n);
+    else if (!own->ready)
+        add(why, "%s has not caught up", name);
+}
+
+static void put_incomplete_shards(const struct zn_survey_log *r, char why[ZN_SURVEY_TEXT_MAX])
+{
+    const struct zn_survey *survey = r->survey;
+    uint32_t led_n = 0;
+    for (size_t i = 0; why[0] == '\0' && i < survey->n; i++) {
+        const char *name = survey->asked[i].name;
+        const struct zmqnet_raft_status *own = zn_survey_log_at(r, name);
+        if (own == NULL)
+            add(why, "%s does not answer, or keeps no log", name);
+        else if (survey->asked[i].status->peers_hash != zmqnet_peers_hash(survey->peers))
+            add(why, "%s has a different peers file than this one", name);
+        else
+            led_n += own->shards_led;
+    }
+    for (size_t i = 0; why[0] == '\0' && i < survey->n; i++)
+        put_unsettled_shards(r, survey->asked[i].name, why);
+    if (why[0] == '\0' && led_n != r->log->shards)
+        add(why, "the replicas lead %u shards, and there are %u", led_n, r->log->shards);
+}
+
 /* `why` is empty, and stays so if the log is complete. Only the leader knows that. */
 static void put_incomplete(const struct zn_survey_log *r, char why[ZN_SURVEY_TEXT_MAX])
 {
@@ -262,7 +334,10 @@ bool zn_survey_is_complete(const struct zn_survey *survey, char why[ZN_SURVEY_TE
         add(why, "no replica that answers keeps one");
     for (size_t i = 0; why[0] == '\0' && i < n; i++) {
         char reason[ZN_SURVEY_TEXT_MAX] = "";
-        put_incomplete(&reports[i], reason);
+        if (reports[i].log->shards > 0)
+            put_incomplete_shards(&reports[i], reason);
+        else
+            put_incomplete(&reports[i], reason);
         if (reason[0] != '\0' && reports[i].log->name[0] != '\0')
             add(why, "in log %s, ", reports[i].log->name);
         add(why, "%s", reason);

@@ -51,6 +51,9 @@ const char *zn_survey_change_text(const struct zn_survey_log *r);
 /* Appends the catch-up progress of a learner to a string. */
 void zn_survey_add_progress(struct zmqnet_raft_member member, char text[ZN_SURVEY_TEXT_MAX]);
 
+/* How many shards of a sharded log the survey's peers file places at this replica. */
+uint32_t zn_survey_placed_n(const struct zn_survey_log *r, const char *name);
+
 struct zn_fragile_log {
     char name[ZN_NAME_MAX + 1];
     size_t ready_n; /* of its members */

@@ -31,7 +31,7 @@ static size_t status_size_max(const zmqnet_status *s)
     for (size_t i = 0; i < s->logs_n; i++)
         members_n += s->logs[i].members_n;
     return 2 * sizeof *s + ZN_NAME_MAX + ZN_NAME_LIST_MAX +
-           s->logs_n * (2 * sizeof *s->logs + 4 * ZN_NAME_MAX + 2 * ZN_NAME_LIST_MAX) +
+           s->logs_n * (2 * sizeof *s->logs + 6 * ZN_NAME_MAX + 5 * ZN_NAME_LIST_MAX) +
            members_n * (2 * sizeof *s->logs->members + ZN_NAME_MAX) +
            s->peers_n * (2 * sizeof *s->peers + ZN_NAME_MAX + ZN_ENDPOINT_MAX) +
            s->counters_n * (2 * sizeof *s->counters + ZN_NAME_MAX) +
@@ -336,7 +336,8 @@ READER(peers, struct zmqnet_peer_status, ZN_REPLICAS_MAX, ZN_PEER_FIELDS, .name 
 READER(counters, struct zmqnet_counter, ZN_STATUS_COUNTERS_MAX, ZN_COUNTER_FIELDS, .name = "")
 READER(steps, struct zmqnet_step, ZN_STEPS_MAX, ZN_STEP_FIELDS, .peer = -1)
 READER(logs, struct zmqnet_raft_status, ZN_RAFT_LOGS_MAX, ZN_LOG_FIELDS, .name = "", .leader = "",
-       .changing = "", .absent = "", .program = "", .outdated = "", .stuck = "", .lagging = "")
+       .changing = "", .absent = "", .program = "", .outdated = "", .stuck = "", .lagging = "",
+       .leaderless = "", .degraded = "", .troubled = "")
 
 static void read_heard(struct zn_decoder *d, struct zn_span in)
 {

@@ -146,7 +146,17 @@
     FIELD(NUMBER,      32, snapshot_index)  \
     FIELD(NUMBER,      33, held_queries)    \
     FIELD(NUMBER,      34, time_ahead_s)    \
-    FIELD(NUMBER,      35, replay_differs_to)
+    FIELD(NUMBER,      35, replay_differs_to) \
+    FIELD(NUMBER,      36, shards)          \
+    FIELD(NUMBER,      37, shards_held)     \
+    FIELD(NUMBER,      38, shards_led)      \
+    FIELD(NUMBER,      39, shards_moving)   \
+    FIELD(NUMBER,      40, shards_leaderless) \
+    FIELD(NUMBER,      41, shards_degraded) \
+    FIELD(NUMBER,      42, shards_troubled) \
+    FIELD(NAMES,       43, leaderless)      \
+    FIELD(NAMES,       44, degraded)        \
+    FIELD(NAMES,       45, troubled)
 
 #define ZN_MEMBER_FIELDS(FIELD)             \
     FIELD(NAME,         1, name)            \

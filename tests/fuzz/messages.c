@@ -73,6 +73,16 @@ static void same_log(const struct zmqnet_raft_status *a, const struct zmqnet_raf
     assert(a->snapshot_error == b->snapshot_error);
     assert(a->snapshot_signal == b->snapshot_signal);
     assert(a->replay_differs_to == b->replay_differs_to);
+    assert(a->shards == b->shards);
+    assert(a->shards_held == b->shards_held);
+    assert(a->shards_led == b->shards_led);
+    assert(a->shards_moving == b->shards_moving);
+    assert(a->shards_leaderless == b->shards_leaderless);
+    assert(a->shards_degraded == b->shards_degraded);
+    assert(a->shards_troubled == b->shards_troubled);
+    same_text(a->leaderless, b->leaderless);
+    same_text(a->degraded, b->degraded);
+    same_text(a->troubled, b->troubled);
     assert(a->snapshot_index == b->snapshot_index);
     assert(a->held_queries == b->held_queries);
     assert(a->time_ahead_s == b->time_ahead_s);

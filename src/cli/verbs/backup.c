@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * `zmqnet backup FILE`: an online backup of the replicated state.
+ * `zmqnet backup FILE`: an online backup of the replicated state; with --all, of each log and shard
+ * in turn, into a directory. One that fails keeps its last file, and does not hold up the others.
  * service/backup_client.h takes it; here are the messages, the signals and the timeout.
  */
 #include <errno.h>
@@ -11,21 +12,26 @@
 #include <sys/time.h>
 #include <unistd.h>
 
+#include "base/names.h"
 #include "cli/command.h"
 #include "cli/output.h"
 #include "cli/verbs/verbs.h"
 #include "cluster/survivors.h"
+#include "config/placement.h"
 #include "format/receipt.h"
 #include "os/clock.h"
 #include "service/backup_client.h"
+#include "storage/names.h"
 #include "zmqnet_raft.h"
 
 #define PROGRESS_US (5 * ZN_SECOND)
+#define STATUS_MS 2000
 
 /* Static, for the handlers of signals and of exit(). */
 static struct backup {
     struct zn_options o;
     const zmqnet_peers *peers;
+    const char *path;
     struct zn_backup job;
     struct zn_destination to;
     bool is_stdout, is_stderr; /* the backup goes there, so nothing else may */
@@ -39,8 +45,8 @@ static _Noreturn void file_failed(const struct backup *b)
         zn_command_fail(
             &b->o, ZN_PROBLEM_FAILED, "name another file, or write to - and redirect",
             "%s: no backup was made, since a link or pipe in this path is another user's",
-            b->o.args[0]);
-    zn_command_fail(&b->o, ZN_PROBLEM_FAILED, "", "%s: %s", b->o.args[0], strerror(errno));
+            b->path);
+    zn_command_fail(&b->o, ZN_PROBLEM_FAILED, "", "%s: %s", b->path, strerror(errno));
 }
 
 /* ---- messages ---- */
@@ -93,13 +99,13 @@ static int report_failure(const struct backup *b)
                                   "stop those with the wrong one, or name one with -n",
                                   "no backup was made, since %s", why);
     case ZN_BACKUP_WRITE:
-        return zn_command_problem(o, ZN_PROBLEM_FAILED, "", "%s: %s", o->args[0], why);
+        return zn_command_problem(o, ZN_PROBLEM_FAILED, "", "%s: %s", b->path, why);
     case ZN_BACKUP_OTHER_BYTES:
         return zn_command_problem(o, ZN_PROBLEM_FAILED, "redirect with >, or name the file",
-                                  "%s: %s", o->args[0], why);
+                                  "%s: %s", b->path, why);
     case ZN_BACKUP_READ_BACK:
         return zn_command_problem(o, ZN_PROBLEM_FAILED, zn_fault_remedy(job->error),
-                                  "%s: no backup was made, since %s", o->args[0], why);
+                                  "%s: no backup was made, since %s", b->path, why);
     case ZN_BACKUP_BAD_SNAPSHOT:
         hint = "run the command again, or ask another replica with -n";
         break;
@@ -167,7 +173,7 @@ static void begin_timeout(const struct zn_options *o)
     zn_problem_set(&problem, ZN_PROBLEM_UNKNOWN,
                    "`zmqnet status` shows a `save` that hangs; otherwise give more time: it may "
                    "wait for another backup",
-                   "no backup was made within %s", ZN_DURATION(o->timeout_us));
+                   "%s made within %s", o->all ? "not all backups were" : "no backup was", ZN_DURATION(o->timeout_us));
     if (o->json && strcmp(o->args[0], "-") != 0)
         zn_problem_object(&problem, &timeout_object);
     zn_text_printf(&timeout_line, "zmqnet: %s; %s\n", problem.message, problem.hint);
@@ -219,14 +225,18 @@ static void report_done(const struct backup *b, uint64_t elapsed_us)
 {
     const struct zn_raft_snapshot *made = &b->job.check.header.of;
     struct zn_text out = {0};
-    if (b->o.json)
-        zn_json_add(&out,
-                    "{'v':1,'ok':true,'via':%s,'index':%ju,'bytes':%ju,'complete':%hhd,"
-                    "'elapsed_us':%ju}\n",
+    if (b->o.json) {
+        zn_json_add(&out, "{'v':1,'ok':true");
+        if (b->o.all)
+            zn_json_add(&out, "'log':%s,'file':%s", b->job.options.log, b->path);
+        zn_json_add(&out, "'via':%s,'index':%ju,'bytes':%ju,'complete':%hhd,'elapsed_us':%ju}\n",
                     b->job.via, made->index, made->bytes, b->job.is_confirmed, elapsed_us);
-    else if (!b->is_stdout)
+    } else if (!b->is_stdout) {
+        if (b->o.all)
+            zn_text_printf(&out, "%s  ", b->path);
         zn_text_printf(&out, "%s  entry %ju, %ju bytes in %s\n", b->job.via, made->index,
                        made->bytes, ZN_DURATION(elapsed_us));
+    }
     zn_output_text(&out);
     if (b->job.is_diverged)
         WARN(b,
@@ -253,9 +263,9 @@ static void discard(void) { zn_destination_discard(&backup.to); }
 
 static void open_destination(struct backup *b)
 {
-    if (strcmp(b->o.args[0], "-") == 0)
+    if (strcmp(b->path, "-") == 0)
         zn_destination_inherit(&b->to, STDOUT_FILENO);
-    else if (zn_destination_find(&b->to, b->o.args[0]) != 0)
+    else if (zn_destination_find(&b->to, b->path) != 0)
         file_failed(b);
     if (!b->to.is_stream) {
         signal(SIGINT, exit_by_signal);
@@ -263,7 +273,6 @@ static void open_destination(struct backup *b)
         if (signal(SIGHUP, exit_by_signal) == SIG_IGN)
             signal(SIGHUP, SIG_IGN); /* nohup(1) */
     }
-    atexit(discard);
     if (zn_destination_open(&b->to) != 0)
         file_failed(b);
     if (isatty(b->to.fd))
@@ -275,35 +284,29 @@ static void open_destination(struct backup *b)
         b->o.json = false;
 }
 
-int zn_cmd_backup(const struct zn_options *o)
+/* Returns the exit code. */
+static int take(struct backup *b, const char *log, const char *path)
 {
     uint64_t begun_us = zn_clock_us();
-    struct backup *b = &backup;
-    b->o = *o;
-    b->peers = zn_command_peers(o, false);
-    if (o->survivors && o->name != NULL)
-        zn_command_fail(o, ZN_PROBLEM_USAGE, "leave one of them out",
-                        "--survivors chooses the replica, and -n names one");
-    if (o->timeout_us != 0)
-        begin_timeout(o);
+    b->path = path;
     open_destination(b); /* before the client has descriptors, which /dev/fd/N could name */
-    zn_command_check_log_name(&b->o);
-    b->job.options = (struct zn_backup_options){
+    b->job = (struct zn_backup){.options = {
         .node = zn_command_client(&b->o, b->peers, NULL, false),
-        .log = o->log_name,
-        .from = o->name,
-        .survivors = o->survivors,
+        .log = log,
+        .from = b->o.name,
+        .survivors = b->o.survivors,
         .shares_logger = true,
         .on_progress = show_progress,
         .on_failover = show_failover,
-    };
+    }};
     int rc = zn_backup_choose(&b->job);
     explain_choice(b);
     b->asked_us = zn_clock_us();
     b->progress_us = b->asked_us;
     if (rc == 0)
         rc = zn_backup_fetch(&b->job, &b->to);
-    set_timer(0); /* the backup is whole, or has failed */
+    if (!b->o.all)
+        set_timer(0); /* the backup is whole, or has failed */
     if (rc != 0)
         rc = report_failure(b);
     zn_backup_close(&b->job);
@@ -314,4 +317,109 @@ int zn_cmd_backup(const struct zn_options *o)
         file_failed(b);
     report_done(b, zn_clock_us() - begun_us);
     return 0;
+}
+
+/* ---- all logs ---- */
+
+struct logs {
+    size_t n;
+    struct {
+        char name[ZN_NAME_MAX + 1];
+        uint32_t shards;
+    } at[2 * ZN_RAFT_LOGS_MAX];
+};
+
+static void add_log(const struct backup *b, struct logs *logs, const char *name, uint32_t shards)
+{
+    for (size_t i = 0; i < logs->n; i++)
+        if (strcmp(logs->at[i].name, name) == 0)
+            return;
+    if (logs->n == sizeof logs->at / sizeof *logs->at || !zn_name_is_valid(name) ||
+        (shards > 0 && (shards > ZN_SHARDS_MAX || strlen(name) > ZN_SHARDED_NAME_MAX)))
+        zn_command_fail(&b->o, ZN_PROBLEM_FAILED, "take each with --log-name",
+                        "the replicas name too many logs, or one that cannot exist");
+    stpcpy(logs->at[logs->n].name, name);
+    logs->at[logs->n++].shards = shards;
+}
+
+/* Those that a replica has opened; and those of the peers file, lest one is left out in silence. */
+static void find_logs(const struct backup *b, struct logs *logs)
+{
+    zmqnet_node *node = zn_command_client(&b->o, b->peers, NULL, true);
+    for (size_t i = 0; i < zmqnet_peers_count(b->peers); i++) {
+        const char *name = zmqnet_peers_get(b->peers, i)->name;
+        zmqnet_status *status = NULL;
+        if (zmqnet_status_get(node, name, STATUS_MS, &status, NULL) != 0)
+            WARN(b, "%s does not say which logs it has", name);
+        for (size_t k = 0; status != NULL && k < status->logs_n; k++)
+            add_log(b, logs, status->logs[k].name, status->logs[k].shards);
+        zmqnet_status_free(&status);
+    }
+    zn_command_close_client();
+    if (logs->n == 0)
+        zn_command_fail(&b->o, ZN_PROBLEM_NO_QUORUM, "zmqnet status shows why",
+                        "no backup was made, since no replica that answers keeps a log");
+    for (int i = 0; i < (int)b->peers->logs_n; i++)
+        add_log(b, logs, b->peers->logs[i].name, b->peers->logs[i].shards_n);
+}
+
+static int take_into(struct backup *b, const char *log, const char *directory)
+{
+    char path[PATH_MAX];
+    if (snprintf(path, sizeof path, "%s/%s" ZN_BACKUP_SUFFIX, directory,
+                 zn_datafile_subdirectory(log).name) >= (int)sizeof path)
+        zn_command_fail(&b->o, ZN_PROBLEM_FAILED, "", "%s: %s", directory, strerror(ENAMETOOLONG));
+    int code = take(b, log, path);
+    zn_destination_close(&b->to);
+    return code;
+}
+
+static int take_all(struct backup *b, const char *directory)
+{
+    static struct logs logs;
+    char failed[ZN_NAME_LIST_MAX + 1] = "";
+    uint32_t all_n = 0;
+    uint32_t failed_n = 0;
+    find_logs(b, &logs);
+    b->path = directory;
+    if (zn_destination_make_directory(directory) != 0)
+        file_failed(b);
+    for (size_t i = 0; i < logs.n; i++) {
+        uint32_t shards = logs.at[i].shards;
+        for (uint32_t number = 0; number < (shards > 0 ? shards : 1); number++, all_n++) {
+            char name[ZN_NAME_MAX + 1];
+            stpcpy(name, logs.at[i].name);
+            if (shards > 0)
+                zn_shard_name_write(name, logs.at[i].name, number, shards);
+            if (take_into(b, name, directory) == 0)
+                continue;
+            failed_n++;
+            zn_names_add(failed, *name ? name : "the one without a name");
+        }
+    }
+    set_timer(0);
+    if (failed_n == 0)
+        return 0;
+    return zn_command_problem(&b->o, failed_n < all_n ? ZN_PROBLEM_DEGRADED : ZN_PROBLEM_FAILED,
+                              "--log-name takes one again",
+                              "%u of %u logs and shards have no new backup in %s: %s", failed_n,
+                              all_n, directory, failed);
+}
+
+int zn_cmd_backup(const struct zn_options *o)
+{
+    struct backup *b = &backup;
+    b->o = *o;
+    b->peers = zn_command_peers(o, false);
+    if (o->survivors && o->name != NULL)
+        zn_command_fail(o, ZN_PROBLEM_USAGE, "leave one of them out",
+                        "--survivors chooses the replica, and -n names one");
+    if (o->all && (o->log_name != NULL || strcmp(o->args[0], "-") == 0))
+        zn_command_fail(o, ZN_PROBLEM_USAGE, "use: zmqnet backup --all DIRECTORY",
+                        "--all takes every log, into a directory");
+    zn_command_check_log_name(o);
+    if (o->timeout_us != 0)
+        begin_timeout(o);
+    atexit(discard);
+    return o->all ? take_all(b, o->args[0]) : take(b, o->log_name, o->args[0]);
 }

@@ -280,10 +280,68 @@ static void put_log(const struct zn_survey_log *r, struct zn_text *out)
         zn_text_printf(out, "  %s %s\n", log->changing, zn_survey_change_text(r));
 }
 
+/* ---- a sharded log ---- */
+
+static void put_shards_row(const struct zn_survey_log *r, const char *name, struct zn_text *out)
+{
+    const struct zmqnet_raft_status *own = zn_survey_log_at(r, name);
+    zn_text_printf(out, "  %s\t%u\t", name, zn_survey_placed_n(r, name));
+    if (own == NULL) {
+        zn_text_printf(out, "-\t-\t-\t-\t%s\n",
+                       zn_survey_status(r->survey, name) ? "runs without this log"
+                                                         : "does not answer");
+        return;
+    }
+    zn_text_printf(out, "%u\t%u\t%.1f MiB\t%s\t", own->shards_held, own->shards_led,
+                   (double)own->disk_bytes / (1 << 20), ZN_DURATION(own->sync_p99_us));
+    if (own->disk_error != 0)
+        zn_text_printf(out, "disk error: %s\n", strerror((int)own->disk_error));
+    else if (own->ready)
+        zn_text_add(out, "ready\n");
+    else
+        zn_text_add(out, own->shards_leaderless > 0 ? "lacks leaders\n" : "catching up\n");
+}
+
+static void put_shards(const struct zn_survey_log *r, struct zn_text *out)
+{
+    const struct zmqnet_raft_status *log = r->log;
+    uint32_t led_n = log->shards - log->shards_leaderless;
+    zn_text_printf(out, "replicated log %s: %u shards, ", log->name, log->shards);
+    if (led_n == log->shards)
+        zn_text_add(out, "each with a leader\n");
+    else
+        zn_text_printf(out, "%u with a leader\n", led_n);
+    if (led_n == 0)
+        zn_text_add(out, "  a new log begins when all replicas run, with the same peers file;\n"
+                         "  their log messages name who does not\n");
+    else if (led_n < log->shards)
+        zn_text_printf(out, "  without a leader: %s\n  start their members, or restore them\n",
+                       log->leaderless);
+    if (log->shards_troubled > 0)
+        zn_text_printf(out,
+                       "  %u stopped, diverged or impaired at some replica, whose log says why: %s\n",
+                       log->shards_troubled, log->troubled);
+    if (log->shards_degraded > 0)
+        zn_text_printf(out, "  %u with too few members that are up and listed: %s\n",
+                       log->shards_degraded, log->degraded);
+    if (log->shards_moving > 0)
+        zn_text_printf(out, "  %u have yet to move; %u %% are in place\n", log->shards_moving,
+                       (log->shards - log->shards_moving) * 100 / log->shards);
+    size_t table = out->n;
+    zn_text_add(out, "  name\tplaced\theld\tleads\tsize\tsync p99\tstate\n");
+    for (size_t i = 0; i < r->survey->n; i++)
+        put_shards_row(r, r->survey->asked[i].name, out);
+    zn_text_columns(out, table);
+}
+
 void zn_log_text(const struct zn_survey *survey, struct zn_text *out)
 {
     struct zn_survey_log reports[ZN_RAFT_LOGS_MAX];
     size_t n = zn_survey_logs(survey, reports);
-    for (size_t i = 0; i < n; i++)
-        put_log(&reports[i], out);
+    for (size_t i = 0; i < n; i++) {
+        if (reports[i].log->shards > 0)
+            put_shards(&reports[i], out);
+        else
+            put_log(&reports[i], out);
+    }
 }

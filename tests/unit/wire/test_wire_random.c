@@ -153,6 +153,9 @@ static void want_status(const Zmqnet__Wire__StatusView *v)
         want_text(v->logs[i]->outdated, ZN_NAME_LIST_MAX);
         want_text(v->logs[i]->stuck, ZN_NAME_MAX);
         want_text(v->logs[i]->lagging, ZN_NAME_MAX);
+        want_text(v->logs[i]->leaderless, ZN_NAME_LIST_MAX);
+        want_text(v->logs[i]->degraded, ZN_NAME_LIST_MAX);
+        want_text(v->logs[i]->troubled, ZN_NAME_LIST_MAX);
     }
     for (size_t i = 0; i < v->n_peers; i++) {
         want_text(v->peers[i]->name, ZN_NAME_MAX);
@@ -306,6 +309,16 @@ static void fill_log(Zmqnet__Wire__LogView *to, const struct zmqnet_raft_status 
     to->held_queries = s->held_queries;
     to->time_ahead_s = s->time_ahead_s;
     to->replay_differs_to = s->replay_differs_to;
+    to->shards = s->shards;
+    to->shards_held = s->shards_held;
+    to->shards_led = s->shards_led;
+    to->shards_moving = s->shards_moving;
+    to->shards_leaderless = s->shards_leaderless;
+    to->shards_degraded = s->shards_degraded;
+    to->shards_troubled = s->shards_troubled;
+    to->leaderless = text(s->leaderless);
+    to->degraded = text(s->degraded);
+    to->troubled = text(s->troubled);
     to->name = text(s->name);
 }
 
@@ -659,6 +672,16 @@ static struct zmqnet_raft_status some_log(void)
         .held_queries = (uint32_t)number(),
         .time_ahead_s = (uint32_t)number(),
         .replay_differs_to = number(),
+        .shards = (uint32_t)number(),
+        .shards_held = (uint32_t)number(),
+        .shards_led = (uint32_t)number(),
+        .shards_moving = (uint32_t)number(),
+        .shards_leaderless = (uint32_t)number(),
+        .shards_degraded = (uint32_t)number(),
+        .shards_troubled = (uint32_t)number(),
+        .leaderless = some_text(ZN_NAME_LIST_MAX),
+        .degraded = some_text(ZN_NAME_LIST_MAX),
+        .troubled = some_text(ZN_NAME_LIST_MAX),
         .term = number(),
         .last = number(),
         .committed = number(),

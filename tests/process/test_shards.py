@@ -1,0 +1,308 @@
+# SPDX-License-Identifier: MIT
+"""A sharded log, with the processes of examples/kv: docs/guides/sharding.md."""
+
+import os
+import shutil
+
+import pytest
+
+from support import env, kv, proc
+from support.shards import LOG, ShardedMesh, holders, shard_of
+from support.wait import holds_for, wait_until
+
+KEYS = [f"key{i}" for i in range(48)]
+
+
+def write(mesh, value="a", keys=KEYS):
+    with kv.Client(mesh) as client:
+        for key in keys:
+            wait_until(lambda: client.ask(f"put {key} {value}") == "ok", 30, f"{key} is written")
+
+
+def read(mesh, via=None, keys=KEYS):
+    with kv.Client(mesh, via) as client:
+        return {wait_until(lambda: (value := client.ask(f"get {key}")) != "not done" and value, 30,
+                           f"{key} is read") for key in keys}
+
+
+def placed(mesh, name, replicas=3):
+    return {number for number in range(mesh.shards)
+            if name in holders(mesh.shard_name(number), mesh.listed, replicas)}
+
+
+def wait_in_place(mesh, replicas=3):
+    """Each data directory has the shards that the documented hash gives it, and no other."""
+    mesh.settle()
+    for name in mesh.running():
+        wait_until(lambda: mesh.on_disk(name) == placed(mesh, name, replicas), 30,
+                   f"{name} has its shards, and no others")
+
+
+def begin(mesh):
+    mesh.run()
+    mesh.settle()
+    write(mesh)
+
+
+def refusal_of(mesh, name, *args):
+    started = mesh.spawn(env.BUILD / "kv-replica", mesh.path, name, mesh.dir / name, *args)
+    assert started.wait() == 1
+    return started.err.text()
+
+
+# ---- keys ----
+
+def test_a_key_goes_to_the_shard_of_the_documented_hash():
+    with ShardedMesh() as mesh:
+        begin(mesh)
+        for key in KEYS[:4]:
+            own = shard_of(key, mesh.shards)
+            for number, value in (own, "a"), ((own + 1) % mesh.shards, ""):
+                asked = mesh.zmqnet("query", "--log-name", mesh.shard_name(number), f"get {key}")
+                assert (asked.code, asked.out.strip()) == (0, value), asked
+        sent = mesh.zmqnet("send", "--ordered", "--shard-key", "key0", "put key0 b")
+        assert sent.code == 0, sent
+        assert mesh.zmqnet("query", "--shard-key", "key0", "get key0").out == "b\n"
+
+
+def test_a_call_without_a_key_is_told_what_to_do():
+    with ShardedMesh() as mesh:
+        begin(mesh)
+        asked = mesh.zmqnet("query", "get key0")
+        assert asked.code != 0 and "give a key, or name a shard" in asked.err, asked
+        asked = mesh.zmqnet("query", "--log-name", f"{LOG}.0-of-8", "get key0")
+        assert asked.code != 0 and "has 16 shards, and not 8" in asked.err, asked
+
+
+def test_a_replica_forwards_calls_for_shards_that_it_lacks():
+    with ShardedMesh(5, listed=5) as mesh:
+        begin(mesh)
+        wait_in_place(mesh)
+        assert len(mesh.on_disk("echo")) < mesh.shards
+        with kv.Client(mesh, "echo") as client:
+            assert {client.ask(f"swap {key} a b") for key in KEYS} == {"ok"}
+        assert read(mesh, "echo") == {"b"}
+
+
+@pytest.mark.slow
+def test_a_watch_follows_its_shard():
+    with ShardedMesh(6) as mesh:
+        begin(mesh)
+        key = next(key for key in KEYS
+                   if "alpha" not in holders(mesh.shard_name(shard_of(key, mesh.shards)), mesh.names))
+        watcher = mesh.spawn_zmqnet("query", "-n", "alpha", "--watch", "--shard-key", key, f"get {key}")
+        wait_until(lambda: watcher.out.all() == ["a"], 20, "the first answer")
+        mesh.list(*mesh.names)
+        mesh.run(*mesh.names[3:])
+        mesh.reload()
+        wait_in_place(mesh)
+        write(mesh, "b", [key])
+        wait_until(lambda: watcher.out.all() == ["a", "b"], 30, "the change")
+
+
+# ---- the number of shards ----
+
+def test_the_number_of_shards_never_changes():
+    with ShardedMesh() as mesh:
+        begin(mesh)
+        mesh.list(*mesh.names, shards=32)
+        reloaded = mesh.zmqnet("reload")
+        assert reloaded.code != 0 and "number of shards never changes" in reloaded.out + reloaded.err, reloaded
+        assert mesh.end("alpha") == 0
+        assert 'write "shards": 16' in refusal_of(mesh, "alpha")
+        mesh.list(*mesh.names)
+        mesh.run("alpha")
+        assert read(mesh, "alpha") == {"a"}
+
+
+# ---- founding ----
+
+@pytest.mark.slow
+def test_a_majority_does_not_found_the_shards():
+    with ShardedMesh() as mesh:
+        mesh.run("alpha", "bravo")
+        wait_until(lambda: mesh.procs["alpha"].err.matching("charlie has not opened it"), 20, "the reason")
+        assert mesh.on_disk("alpha") == set()
+        assert "0 with a leader" in mesh.zmqnet("status").out
+        mesh.run("charlie")
+        mesh.settle()
+
+
+@pytest.mark.slow
+def test_new_machines_never_found_what_silent_ones_hold():
+    with ShardedMesh(6) as mesh:
+        begin(mesh)
+        for name in mesh.names[:3]:
+            mesh.kill(name)
+        mesh.list(*mesh.names)
+        mesh.run(*mesh.names[3:])
+        wait_until(lambda: mesh.procs["delta"].err.matching("is not known to be founded"), 20, "the reason")
+        assert not any(mesh.on_disk(name) for name in mesh.names[3:])
+        mesh.run(*mesh.names[:3])
+        wait_in_place(mesh)
+        assert read(mesh) == {"a"}
+
+
+# ---- moves ----
+
+@pytest.mark.slow
+def test_shards_move_as_machines_come_and_go_and_no_call_fails():
+    with ShardedMesh(6) as mesh:
+        begin(mesh)
+        with kv.Client(mesh) as client:  # keeps the first peers file
+            rounds = 0
+
+            def has_moved():
+                nonlocal rounds
+                rounds += 1
+                assert {client.ask(f"put {key} {rounds}") for key in KEYS} == {"ok"}
+                return all(mesh.on_disk(name) == placed(mesh, name) for name in mesh.names)
+
+            assert client.ask("get key0") == "a"
+            mesh.list(*mesh.names)
+            mesh.run(*mesh.names[3:])
+            mesh.reload()
+            wait_until(has_moved, 120, "the shards are on six machines")
+            mesh.list("alpha", "delta", "echo", "foxtrot")
+            mesh.reload()
+            wait_until(has_moved, 120, "the shards have left two machines")
+        mesh.settle()
+        assert read(mesh) == {str(rounds)}
+
+
+@pytest.mark.slow
+def test_an_edit_may_drop_all_members_of_a_shard():
+    with ShardedMesh(8, listed=4) as mesh:
+        begin(mesh)
+        assert len(mesh.on_disk("alpha")) < mesh.shards
+        mesh.list("alpha", *mesh.names[4:])
+        mesh.run(*mesh.names[4:])
+        mesh.reload()
+        wait_in_place(mesh)
+        for name in mesh.names[1:4]:
+            mesh.kill(name)
+        assert read(mesh) == {"a"}
+
+
+@pytest.mark.slow
+def test_a_file_alone_deletes_nothing():
+    with ShardedMesh(6) as mesh:
+        begin(mesh)
+        mesh.list(*mesh.names)  # the new ones never start
+        mesh.zmqnet("reload")
+        wait_until(lambda: mesh.log("alpha")["shards_moving"] > 0, 20, "the move has begun")
+        holds_for(lambda: all(len(mesh.on_disk(name)) == mesh.shards for name in mesh.names[:3]), 3,
+                  "the old machines keep all shards")
+        assert read(mesh) == {"a"}
+        assert "have yet to move" in mesh.zmqnet("status").out
+        assert mesh.zmqnet("wait", "--log", "--timeout", "1s").code != 0
+
+
+@pytest.mark.slow
+def test_a_replica_with_an_empty_directory_gets_its_shards_again():
+    with ShardedMesh() as mesh:
+        begin(mesh)
+        mesh.kill("alpha")
+        wait_until(lambda: mesh.log("bravo")["degraded"] == "0-15", 20, "all shards lack a member")
+        assert mesh.zmqnet("status").code == 3
+        shutil.rmtree(mesh.dir / "alpha")
+        mesh.run("alpha")
+        wait_in_place(mesh)
+        mesh.kill("bravo")
+        assert read(mesh, "alpha") == {"a"}
+
+
+@pytest.mark.slow
+def test_the_number_of_replicas_may_change():
+    with ShardedMesh(5, listed=5) as mesh:
+        begin(mesh)
+        for replicas in 5, 1:
+            mesh.list(*mesh.names, replicas=replicas)
+            mesh.reload()
+            wait_in_place(mesh, replicas)
+        assert read(mesh) == {"a"}
+
+
+# ---- backups ----
+
+def back_up_all(mesh):
+    done = mesh.zmqnet("backup", "--all", "--json", "backups", seconds=120)
+    assert done.code == 0, done
+    assert [line["log"] for line in done.jsons] == [mesh.shard_name(i) for i in range(mesh.shards)]
+    return mesh.dir / "backups"
+
+
+@pytest.mark.slow
+def test_all_shards_are_restored_from_a_directory():
+    with ShardedMesh(5, listed=5) as mesh:
+        begin(mesh)
+        backups = back_up_all(mesh)
+        write(mesh, "later")
+        for name in mesh.names:
+            mesh.kill(name)
+            shutil.rmtree(mesh.dir / name)
+        mesh.list(*mesh.names[:4])
+        mesh.run(restore=[backups])
+        wait_in_place(mesh)
+        assert read(mesh) == {"a"}
+        assert mesh.end("alpha") == 0
+        mesh.run("alpha", restore=[backups])  # an option that is left over does no harm
+        write(mesh, "b")
+        assert read(mesh, "alpha") == {"b"}
+
+
+@pytest.mark.slow
+def test_a_shard_without_a_majority_waits_for_a_restore_and_the_others_go_on():
+    with ShardedMesh(5, listed=5, shards=4) as mesh:
+        members = [holders(mesh.shard_name(number), mesh.names) for number in range(mesh.shards)]
+        gone = members[0][:2]
+        lost = [number for number in range(mesh.shards) if set(gone) <= set(members[number])]
+        kept_keys = [key for key in KEYS if shard_of(key, mesh.shards) not in lost]
+        lost_keys = [key for key in KEYS if key not in kept_keys]
+        assert kept_keys
+        begin(mesh)
+        backups = back_up_all(mesh)
+        for name in gone:
+            mesh.kill(name)
+        for name in gone:
+            shutil.rmtree(mesh.dir / name)
+        mesh.run(*gone)
+        write(mesh, "b", kept_keys)
+        wait_until(lambda: mesh.log(gone[0])["shards_leaderless"] == len(lost), 30, "only those lack a leader")
+        assert "without a leader: 0" in mesh.zmqnet("status").out
+        partial = mesh.zmqnet("backup", "--all", "partial", seconds=120)
+        assert partial.code == 3 and f"{len(lost)} of 4 logs and shards have no new backup" in partial.err, partial
+
+        for number in lost:
+            shard = mesh.shard_name(number)
+            for name in members[number]:
+                assert mesh.end(name) == 0
+                directory = mesh.dir / name / f"raft-{shard}"
+                if directory.exists():
+                    directory.rename(directory.with_name(f"removed-raft-{shard}"))
+                mesh.run(name, restore=[backups / f"raft-{shard}.backup"])
+            wait_until(lambda: str(number) not in mesh.log(gone[0])["leaderless"], 30, "it has a leader")
+        mesh.settle()
+        assert read(mesh, keys=lost_keys) == {"a"}
+        assert read(mesh, keys=kept_keys) == {"b"}
+
+
+# ---- idle shards ----
+
+@pytest.mark.slow
+def test_shards_hold_no_descriptors_and_few_threads():
+    with ShardedMesh(shards=256) as mesh:
+        begin(mesh)
+        pid = mesh.procs["alpha"].pid
+        wait_until(lambda: len(os.listdir(f"/proc/{pid}/fd")) < 64, 20, "few descriptors")
+        mesh.kill("bravo")
+        write(mesh, "b")
+        assert read(mesh) == {"b"}
+
+
+# ---- the demo ----
+
+@pytest.mark.slow
+def test_demo():
+    done = proc.run(env.ROOT / "scripts" / "demo-kv", "--build", env.BUILD, "--shards", "32", seconds=240)
+    assert done.code == 0 and "none lost" in done.out and "foxtrot" in done.out, done
