@@ -77,7 +77,7 @@ static bool keeps_any(const struct zn_plan_replica *replicas, int n, bool may_re
     return false;
 }
 
-/* Whether a voter may leave without waiting for a successor. */
+/* Whether a voter may leave without waiting for a successor. If none stays, one has to come first. */
 static bool has_spare_voter(const struct zn_plan_replica *replicas, int n)
 {
     int voters_n = 0;
@@ -90,7 +90,7 @@ static bool has_spare_voter(const struct zn_plan_replica *replicas, int n)
         wanted_n += should_vote;
         joining_n += should_vote && !votes;
     }
-    return voters_n > wanted_n || joining_n == 0;
+    return (voters_n > wanted_n && joining_n < wanted_n) || joining_n == 0;
 }
 
 struct zn_plan_step zn_plan_next(const struct zn_plan_replica *replicas, int n, int leader, bool may_replace_all)

@@ -238,6 +238,12 @@ static const char *list(char text[ZN_NAME_LIST_MAX + 1], const struct zn_bitmap 
 void zn_shard_map_list(struct zmqnet_raft *host, struct zmqnet_raft_status *status)
 {
     struct zn_shard_map *map = &host->shards->map;
+    /* The last turns may be from before a new peers file, and `zmqnet wait` would return early. */
+    ZN_BITMAP_EACH (number, &host->shards->hosted)
+        zn_shard_map_update(host->shards->at[number]);
+    zn_shard_map_sum_up(host);
+    zn_shard_map_count(host, status);
+
     const struct zn_bitmap leaderless = find_leaderless(host->shards);
     ZN_BITMAP_EACH (number, &map->own.of[ZN_SHARDS_HELD]) {
         const struct zmqnet_raft *shard = host->shards->at[number];

@@ -53,8 +53,10 @@ void sim_command_reload(const struct sim_host *replica)
 {
     struct client client = client_open(replica);
     struct sim_wait wait = sim_wait_for(replica);
+    /* There, three files may be about, and none can go first. */
+    bool is_forced = sim_world.in_recipe && sim_world.recipe.action == SIM_DO_RESHUFFLE;
     for (;;) {
-        struct zn_reload_result result = zn_reload_replica(client.node, replica->name, false);
+        struct zn_reload_result result = zn_reload_replica(client.node, replica->name, is_forced);
         /* The command prints the hash, and leaves it to the operator to compare. */
         bool done = result.code == 0 && result.status->peers_hash == client.peers_hash;
         zmqnet_status_free(&result.status);
@@ -98,6 +100,8 @@ lacks(struct survey *survey, const struct sim_host *host, const char *format, ..
 static void check_complete(const struct sim_host *host, const zmqnet_status *status,
                            uint64_t asked_us)
 {
+    if (sim_is_sharded())
+        return;
     for (unsigned log = 0; log < status->logs_n && status->logs_n == sim_world.plan->logs; log++) {
         const struct sim_host_log *at = &host->logs[log];
         if (status->logs[log].change != ZMQNET_CHANGE_COMPLETE ||
@@ -138,6 +142,14 @@ static void check_members(const struct zmqnet_raft_status *log)
     }
 }
 
+static void check_shards_have_left(void)
+{
+    for (unsigned log = 0; log < sim_world.plan->logs; log++)
+        SIM_EACH_REPLICA (host)
+            if (sim_world.voters[log].ids[host->number] != 0 && !host->logs[log].is_placed)
+                SIM_FAIL(INTEGRITY, host, "the move is called complete, but it votes in log %u", log);
+}
+
 /* The verdict of `zmqnet wait --log`. */
 static bool is_complete(struct survey *survey)
 {
@@ -146,7 +158,9 @@ static bool is_complete(struct survey *survey)
     if (!zn_survey_is_complete(&survey->answers, why))
         return lacks(survey, NULL, "the change of members waits: %s", why);
     size_t logs_n = zn_survey_logs(&survey->answers, survey->leaders);
-    for (size_t i = 0; i < logs_n; i++)
+    if (sim_is_sharded())
+        check_shards_have_left();
+    for (size_t i = 0; i < logs_n && !sim_is_sharded(); i++)
         check_members(survey->leaders[i].log);
     if (!zn_survey_tolerates_failure(&survey->answers, &fragile))
         return lacks(survey, NULL, "a log cannot spare a member: %zu are ready", fragile.ready_n);
@@ -175,7 +189,7 @@ static bool mesh_is_healthy(struct survey *survey, const struct client *client)
             if (peer->cause == ZMQNET_CAUSE_LARGE_LOST)
                 return lacks(survey, host, "says that large packets to %s are lost", peer->name);
         }
-        if (status->logs_n != sim_world.plan->logs)
+        if (status->logs_n != (sim_is_sharded() ? 1 : sim_world.plan->logs))
             return lacks(survey, host, "has closed a log");
     }
     return true;
@@ -215,16 +229,33 @@ static bool log_has_caught_up(struct survey *survey, unsigned log)
     return true;
 }
 
+/* The status sums the shards up, so this looks at the machines. */
+static bool shard_is_healthy(struct survey *survey, unsigned log)
+{
+    SIM_EACH_REPLICA (host) {
+        const struct sim_host_log *at = &host->logs[log];
+        bool has_files = sim_disk_find(host->machine->disk, sim_path_of_subdirectory(log).text);
+        if (!host->listing.listed)
+            continue;
+        if (at->is_placed != (at->raft != NULL) || at->is_placed != has_files)
+            return lacks(survey, host, "log %u: does not %s", log, at->is_placed ? "come" : "go");
+        if (at->is_placed && at->version < sim_world.version_max)
+            return lacks(survey, host, "log %u: has version %u", log, at->version);
+    }
+    return true;
+}
+
 static bool cluster_is_healthy(struct survey *survey, const struct client *client)
 {
     ask_all(survey, client);
     bool has_log = sim_world.plan->logs > 0; /* a user's program may have only a handler */
     bool is_healthy = (!has_log || is_complete(survey)) && mesh_is_healthy(survey, client);
     for (unsigned log = 0; log < sim_world.plan->logs; log++)
-        is_healthy = is_healthy && log_is_healthy(survey, log);
+        is_healthy = is_healthy && (sim_is_sharded() ? shard_is_healthy(survey, log)
+                                                     : log_is_healthy(survey, log));
     if (!is_healthy)
         memset(survey->complete, 0, sizeof survey->complete);
-    for (unsigned log = 0; log < sim_world.plan->logs; log++)
+    for (unsigned log = 0; log < sim_world.plan->logs && !sim_is_sharded(); log++)
         is_healthy = is_healthy && log_has_caught_up(survey, log);
     for (size_t i = 0; i < SIM_REPLICAS_MAX; i++)
         zmqnet_status_free(&survey->of[i]);

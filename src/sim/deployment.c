@@ -43,7 +43,15 @@ struct sim_path sim_path_of_subdirectory(unsigned log)
     return path;
 }
 
-struct sim_path sim_path_of_backup(unsigned log) { return numbered("/etc/backup", log); }
+struct sim_path sim_path_of_backup(unsigned log)
+{
+    struct sim_path path = numbered("/etc/backup", log);
+    if (sim_is_sharded() && log == sim_world.plan->logs)
+        snprintf(path.text, sizeof path.text, "/etc"); /* as of `zmqnet backup --all` */
+    else if (sim_is_sharded())
+        snprintf(path.text, sizeof path.text, "/etc/raft-%.32s.backup", sim_log_name(log));
+    return path;
+}
 
 void sim_deploy_copy(const char *from, struct sim_machine *to, const char *path)
 {
@@ -54,7 +62,7 @@ void sim_deploy_copy(const char *from, struct sim_machine *to, const char *path)
     sim_free(data);
 }
 
-static void forget_state(struct sim_host_log *log)
+void sim_deploy_forget_state(struct sim_host_log *log)
 {
     log->state = (struct sim_state){0};
     log->durable = (struct sim_state){0};
@@ -70,7 +78,7 @@ void sim_deploy_empty_disk(struct sim_host *host)
     sim_disk_replace(host->machine->disk, "/data", true);
     host->disks_lost++;
     for (unsigned log = 0; log < sim_world.plan->logs; log++)
-        forget_state(&host->logs[log]);
+        sim_deploy_forget_state(&host->logs[log]);
 }
 
 void sim_deploy_remove_log(struct sim_host *host, unsigned log, bool is_meant)
@@ -82,7 +90,7 @@ void sim_deploy_remove_log(struct sim_host *host, unsigned log, bool is_meant)
     snprintf(request, sizeof request, "remove-%s", name);
     assert(!sim_process_runs(host->now.process));
     sim_note(SIM_STORY, host->name, "%s is %s", path.text, is_meant ? "to be removed" : "gone");
-    forget_state(&host->logs[log]);
+    sim_deploy_forget_state(&host->logs[log]);
     if (!directory)
         return;
     if (is_meant)
@@ -140,6 +148,8 @@ static void write_replica(FILE *to, const struct sim_host *host)
         fprintf(to, ",\"address\":\"10.0.0.%u:%u\"", host->machine->number + 1, line->port);
     if (sim_world.plan->preferred_leader && host->number == 1 && line->role == ZMQNET_ROLE_MEMBER)
         fputs(",\"lead\":\"first\"", to);
+    if (sim_world.plan->zones > 0)
+        fprintf(to, ",\"zone\":\"zone%u\"", host->number % sim_world.plan->zones);
     write_keys(to, line->keys);
     fputc('}', to);
 }
@@ -177,6 +187,10 @@ void sim_deploy_peers(struct sim_machine *machine)
         before = ",";
     }
     fputc(']', to);
+    if (sim_is_sharded())
+        fprintf(to, ",\"logs\":[{\"name\":\"%s\",\"shards\":%u,\"replicas\":%u}]",
+                sim_log_name(sim_world.plan->logs), sim_world.plan->logs,
+                sim_world.plan->shard_replicas);
     if (sim_world.plan->keys)
         write_clients(to);
     fputc('}', to);
@@ -191,6 +205,10 @@ zmqnet_peers *sim_deploy_load_peers(void)
     sim_deploy_peers(sim_world.console);
     int rc = zmqnet_peers_load(SIM_PEERS_PATH, &peers, NULL, 0, NULL);
     assert(rc == 0);
+    SIM_EACH_REPLICA (host)
+        for (unsigned log = 0; sim_is_sharded() && log < sim_world.plan->logs; log++)
+            host->logs[log].is_placed =
+                zmqnet_peers_role(peers, sim_log_name(log), host->name) == ZMQNET_ROLE_MEMBER;
     return peers;
 }
 

@@ -46,7 +46,7 @@ static void check_that_states_converge(unsigned log)
     SIM_EACH_REPLICA (host) {
         struct sim_wait wait = sim_wait_for(host);
         const struct sim_state *state = &host->logs[log].state;
-        while (sim_host_has_state(host) && state->length < floor)
+        while (sim_log_is_kept(&host->logs[log]) && state->length < floor)
             sim_keep_waiting(&wait, "log %u: has %" PRIu64 " of %" PRIu64 " acknowledged appends",
                              log, state->length, floor);
     }

@@ -24,6 +24,7 @@ simulator_sources = files(
   'run.c',
   'runner.c',
   'service.c',
+  'sharding.c',
   'shrink.c',
   'sometimes.c',
   'swarm.c',
@@ -80,7 +81,8 @@ endforeach
 whitebox_link_args = []
 foreach function : ['zn_driver_receive', 'zn_manifest_write', 'zn_raft_next', 'zn_raft_next_record', 'zn_raft_persisted',
                     'zn_raft_apply_from_wal', 'zn_raft_replay', 'zn_raft_propose',
-                    'zn_raft_propose_configuration', 'zn_raft_receive', 'zn_sessions_load', 'zn_sessions_confirm',
+                    'zn_raft_propose_configuration', 'zn_raft_close', 'zn_shard_delete',
+                    'zn_raft_receive', 'zn_sessions_load', 'zn_sessions_confirm',
                     'zn_batch_add', 'zn_history_recover', 'zn_logdir_abandon_wal', 'zn_metadata_write',
                     'zn_quarantine_log', 'zn_quarantine_wal', 'zn_scrub_wal_step', 'zn_wal_scan', 'zn_wal_settle',
                     'zn_wal_written']

@@ -14,6 +14,7 @@
 #include "sim/nemesis.h"
 #include "sim/redeploy.h"
 #include "sim/service.h"
+#include "sim/sharding.h"
 #include "sim/thief.h"
 #include "sim/verdict.h"
 #include "sim/workload.h"
@@ -22,6 +23,7 @@
 #define MISTAKE_US (4 * ZN_SECOND) /* until the operator notices one */
 #define ROT_MS 20000               /* at most, between a corruption and the next start */
 #define SILENCE_MS 6000            /* after which connections are given up */
+#define ORPHAN_US (15 * ZN_SECOND) /* without faults, a shard has moved by then */
 #define RIVAL_ROUNDS 8
 
 static uintptr_t recipe_thread;
@@ -36,6 +38,8 @@ static bool votes(const struct sim_host *host)
 /* A log of three voters survives one lost data directory at a time, and a log of two none. */
 static bool can_be_lost(const struct sim_host *host)
 {
+    if (sim_is_sharded() && sim_world.plan->shard_replicas < 3)
+        return !votes(host);
     return !votes(host) ||
            sim_count_role(ZMQNET_ROLE_MEMBER) + sim_count_role(ZMQNET_ROLE_WITNESS) >= 3;
 }
@@ -88,7 +92,7 @@ static bool can_be_renamed(const struct sim_host *host)
             return false;
         spare_n += !sim_host_was_listed(other);
     }
-    return spare_n >= 3 && sim_world.subject->is_built_in;
+    return spare_n >= 3 && sim_world.subject->is_built_in && !sim_is_sharded();
 }
 
 static bool is_allowed(const struct sim_step *step, const struct sim_host *host)
@@ -96,7 +100,13 @@ static bool is_allowed(const struct sim_step *step, const struct sim_host *host)
     enum zmqnet_role role = host->listing.role;
     bool is_replica = host->listing.listed && host->is_replica;
     bool is_replaceable = is_replica && spare_machine() && may_exchange(role, role);
+    if (sim_is_sharded() && !sim_sharding_allows(step))
+        return false;
     switch (step->action) {
+    case SIM_DO_RESHUFFLE:
+    case SIM_DO_NEWCOMERS:
+    case SIM_DO_IDLE_FAILOVER:
+    case SIM_DO_HUNG_SHARDS: return sim_is_sharded() && is_replica;
     case SIM_DO_ADD: return spare_machine() && may_exchange(ZMQNET_ROLE_NONE, step->role);
     case SIM_DO_REMOVE: return is_replica && may_exchange(role, ZMQNET_ROLE_NONE);
     case SIM_DO_REPLACE: return is_replaceable;
@@ -251,19 +261,67 @@ static void add(enum zmqnet_role role)
     reload_all();
 }
 
+static bool has_orphan(void)
+{
+    for (unsigned log = 0; sim_is_sharded() && log < sim_world.plan->logs; log++) {
+        bool is_orphan = true;
+        SIM_EACH_REPLICA (host)
+            is_orphan &= !host->listing.listed || sim_world.voters[log].ids[host->number] == 0;
+        if (is_orphan)
+            return true;
+    }
+    return false;
+}
+
+static bool has_any_restarted(uint64_t since_us)
+{
+    SIM_EACH_REPLICA (host)
+        if (host->listing.listed && host->now.started_us >= since_us)
+            return true;
+    return false;
+}
+
+/* docs/guides/sharding.md: only those that run know the machines that the file has dropped. If they
+ * restart before a shard has left those, the operator lists them again, without a role. */
+static void wait_for_move(uint64_t edited_us)
+{
+    bool was_dropped[SIM_REPLICAS_MAX];
+    while (has_orphan() && sim_now_us() < sim_max(edited_us, sim_world.faults_until_us) + ORPHAN_US)
+        sim_sleep(100 * ZN_MS);
+    if (has_orphan() && has_any_restarted(edited_us)) {
+        sim_note(SIM_STORY, "OPERATOR", "lists the dropped machines again");
+        SIM_EACH_REPLICA (host) {
+            was_dropped[host->number] = host->enabled && !host->listing.listed;
+            if (was_dropped[host->number]) {
+                host->listing.listed = true;
+                host->listing.role = ZMQNET_ROLE_NONE;
+                host->misses_files = false;
+            }
+        }
+        publish_edit();
+        sim_command_wait();
+        SIM_EACH_REPLICA (host)
+            host->listing.listed &= !was_dropped[host->number];
+        publish_edit();
+    }
+    sim_command_wait();
+}
+
 static void remove_replica(struct sim_host *host, bool with_successor)
 {
     struct sim_loot loot = sim_thief_steal(host);
+    uint64_t edited_us = sim_now_us();
     host->listing.listed = false;
     /* Nobody is there to give it the file. With a witness, the others may need its entries. */
     bool misses_file = !with_successor && sim_count_role(ZMQNET_ROLE_MEMBER) >= 2 &&
-                       sim_count_role(ZMQNET_ROLE_WITNESS) == 0 && sim_one_in(2);
+                       sim_count_role(ZMQNET_ROLE_WITNESS) == 0 &&
+ (!sim_is_sharded() || sim_world.plan->shard_replicas >= 3) && sim_one_in(2);
     host->misses_files = misses_file;
     if (with_successor)
         add(host->listing.role);
     else
         publish_edit();
-    sim_command_wait();
+    wait_for_move(edited_us);
     sim_service_stop(host);
     sim_thief_attack(&loot);
 }
@@ -419,6 +477,75 @@ static void make_sole_member(struct sim_host *host)
     sim_service_kill(host);
     copy_file(host);
     for_each_replica(start);
+}
+
+/* ---- docs/guides/sharding.md ---- */
+
+static void list_newcomers(unsigned n)
+{
+    for (; n > 0 && spare_machine(); n--)
+        sim_deploy_list(spare_machine(), ZMQNET_ROLE_MEMBER);
+}
+
+static void give_file_and_start(struct sim_host *host)
+{
+    if (host->enabled)
+        return;
+    copy_file(host);
+    start(host);
+}
+
+/* As a mistaken `zmqnet reload` would: it may be refused, and nobody checks. */
+static void perhaps_copy_and_hang_up(struct sim_host *host)
+{
+    if (sim_one_in(3))
+        return;
+    copy_file(host);
+    sim_service_hang_up(host);
+}
+
+/* "Any edit of the machines is allowed": this host stays, any other may go, and new ones come. The
+ * file reaches only some at first, and those that were to go may stay after all. */
+static void reshuffle(const struct sim_host *stays)
+{
+    uint64_t edited_us = sim_now_us();
+    bool goes[SIM_REPLICAS_MAX] = {0};
+    bool must_keep_members = stays->listing.role != ZMQNET_ROLE_MEMBER;
+    SIM_EACH_REPLICA (host) {
+        goes[host->number] = host->listing.listed && host != stays && !must_keep_members && !sim_one_in(3);
+        host->listing.listed &= !goes[host->number];
+    }
+    list_newcomers(sim_random_below(4));
+    for_each_replica(give_file_and_start);
+    for_each_replica(perhaps_copy_and_hang_up);
+    sim_sleep(sim_random_below(MISTAKE_US));
+    if (sim_one_in(2)) {
+        sim_note(SIM_STORY, "OPERATOR", "lists the old machines again");
+        SIM_EACH_REPLICA (host)
+            host->listing.listed |= goes[host->number];
+    }
+    publish_edit();
+    wait_for_move(edited_us);
+    SIM_EACH_REPLICA (host)
+        if (!host->listing.listed)
+            sim_service_stop(host);
+}
+
+/* New machines are all that runs, and may be all that the file wants for a shard. */
+static void start_newcomers_alone(void)
+{
+    bool was_there[SIM_REPLICAS_MAX];
+    SIM_EACH_REPLICA (host) {
+        was_there[host->number] = host->listing.listed;
+        sim_service_kill(host);
+    }
+    list_newcomers(4);
+    for_each_replica(copy_file);
+    SIM_EACH_REPLICA (host)
+        host->enabled = host->listing.listed && !was_there[host->number];
+    sim_sleep(MISTAKE_US);
+    for_each_replica(start);
+    reload_all();
 }
 
 /* ---- docs/guides/upgrades.md ---- */
@@ -657,8 +784,8 @@ static void outlast_dns_outage(void)
 static void back_up(const struct sim_host *host)
 {
     for (unsigned log = 0; log < sim_world.plan->logs; log++) {
-        sim_command_diff(host, log);
-        sim_command_backup(host, log, true);
+        sim_command_diff(sim_keeper_of(log, host), log);
+        sim_command_backup(sim_keeper_of(log, host), log, true);
     }
 }
 
@@ -713,6 +840,7 @@ static void restore_backups(unsigned first_log, const uint64_t floors[SIM_LOGS_M
         sim_history_rewind(log, floors[log]);
         sim_leadership_restored(log);
         sim_world.log_ids[log] = 0;
+        sim_world.voters[log] = (struct sim_voters){0};
     }
     SIM_EACH_HOST (host)
         if (!host->is_replica && host->listing.listed)
@@ -728,7 +856,7 @@ static void restore(const struct sim_host *source, enum sim_action how)
         if (is_sole_survivor && host != source)
             sim_service_kill(host);
     for (unsigned log = 0; log < sim_world.plan->logs; log++)
-        floors[log] = sim_command_backup(source, log, !is_sole_survivor);
+        floors[log] = sim_command_backup(sim_keeper_of(log, source), log, !is_sole_survivor);
     restore_backups(
         0, floors, how == SIM_DO_RESTORE_MISTYPED ? start_from_backup_mistyped : start_from_backup);
 }
@@ -748,7 +876,7 @@ static void restore_last_log(const struct sim_host *source)
 {
     unsigned log = sim_world.plan->logs - 1;
     uint64_t floors[SIM_LOGS_MAX] = {0};
-    floors[log] = sim_command_backup(source, log, true);
+    floors[log] = sim_command_backup(sim_keeper_of(log, source), log, true);
     restore_backups(log, floors, start_last_log_from_backup);
 }
 
@@ -1013,7 +1141,9 @@ static void corrupt_any_file(struct sim_host *host, bool is_one_bit)
     const struct sim_path path =
         sim_one_in(2) ? sim_path_of_data(log) : sim_path_of_subdirectory(log);
     struct sim_inode *directory = sim_disk_find(host->machine->disk, path.text);
-    const struct sim_link *file = choose_file(&directory->links);
+    const struct sim_link *file = directory ? choose_file(&directory->links) : NULL;
+    if (file && file->inode->is_directory && sim_is_sharded() && !strstr(file->name, sim_log_name(log)))
+        return;
     if (file && file->inode->is_directory && !is_one_bit && !sim_process_runs(host->now.process)) {
         sim_deploy_remove_log(host, log, false);
         return;
@@ -1205,6 +1335,17 @@ static void follow_recipe(const struct sim_step *step, struct sim_host *host)
         else
             move(host);
         break;
+    case SIM_DO_RESHUFFLE: reshuffle(host); break;
+    case SIM_DO_NEWCOMERS: start_newcomers_alone(); break;
+    case SIM_DO_IDLE_FAILOVER:
+    case SIM_DO_HUNG_SHARDS:
+        wait_for_calm();
+        if (step->action == SIM_DO_IDLE_FAILOVER)
+            sim_sharding_idle_failover(host);
+        else
+            sim_sharding_hang_others();
+        sim_nemesis_resume();
+        break;
     case SIM_DO_ROTATE_KEY: rotate_key(host); break;
     case SIM_DO_REVOKE_KEY:
         if (step->amount == 1 && host->is_replica && other_member(host))
@@ -1283,13 +1424,14 @@ static void follow_recipe(const struct sim_step *step, struct sim_host *host)
     }
 }
 
-/* Once the log exists, the replicas always run with --replace. --restore may be left over. */
+/* Once the log exists, the replicas always run with --replace; shards must be safe without it.
+ * --restore may be left over. */
 static void *finish_recipe(void *unused)
 {
     sim_command_wait();
     SIM_EACH_REPLICA (host) {
         host->restore = host->restore && !sim_one_in(4);
-        host->replace = true;
+        host->replace = !sim_is_sharded();
         for (unsigned log = 0; log < SIM_LOGS_MAX; log++)
             host->logs[log].restores = false;
     }
@@ -1312,7 +1454,9 @@ static void copy_either_file(struct sim_host *host, bool is_rival)
     struct sim_listing *first = &sim_world.hosts[0].listing;
     sim_note(SIM_STORY, host->name, "gets the %s peers file", is_rival ? "rival" : "first");
     first->role = is_rival ? ZMQNET_ROLE_NONE : ZMQNET_ROLE_MEMBER;
+    first->listed = !is_rival || !sim_is_sharded(); /* or it would found the shards all the same */
     sim_deploy_peers(host->machine);
+    first->listed = true;
     first->role = ZMQNET_ROLE_MEMBER;
     sim_service_hang_up(host);
 }

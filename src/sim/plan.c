@@ -209,6 +209,8 @@ static const char *contradiction(const struct sim_plan *plan)
     uint32_t entries = plan->log_entries;
     if (plan->witnesses > 0 && plan->members < 2)
         return "a witness needs two members";
+    if (plan->shard_replicas > 0 && plan->witnesses + plan->observers > 0)
+        return "a shard has only full members";
     if (entries != 0 && (entries < 16 || (entries & (entries - 1)) != 0))
         return "log_entries is a power of two, from 16 on";
     return NULL;

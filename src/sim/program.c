@@ -81,8 +81,10 @@ int sim_program_handle(zmqnet_node *node, const struct zmqnet_message *message, 
 
 /* ---- entries and queries ---- */
 
-static void take_time(void)
+static void take_time(const struct sim_host_log *log)
 {
+    if (sim_world.spares_last_log && log->number == sim_world.plan->logs - 1)
+        return;
     const struct sim_machine *machine = sim_this_machine();
     if (sim_machine_has(machine, SIM_FAULT_SLOW_CALLBACKS))
         sim_sleep(machine->faults.amount[SIM_FAULT_SLOW_CALLBACKS] * ZN_MS);
@@ -122,11 +124,20 @@ void sim_program_enter(struct sim_host_log *log, const char *callback)
     log->reply = (struct sim_state){0};
 }
 
+/* A shard goes by its own members. */
+static bool do_members_announce(unsigned log, uint32_t version)
+{
+    bool do_all = sim_is_sharded();
+    SIM_EACH_REPLICA (host)
+        do_all = do_all && (!host->logs[log].is_placed || host->announced_version >= version);
+    return do_all || version <= sim_world.version_max;
+}
+
 static void check_version(const struct sim_host_log *log, uint32_t version)
 {
     if (version == 0 || version > log->host->now.version)
         SIM_FAIL(UNFIT, log->host, "gets version %u, and has %u", version, log->host->now.version);
-    if (version > sim_world.version_max)
+    if (!do_members_announce(log->number, version))
         SIM_FAIL(UNFIT, log->host, "gets version %u before all members announce it", version);
 }
 
@@ -144,7 +155,7 @@ static int apply(const struct zmqnet_entry *entry, const void **reply, size_t *r
 {
     struct sim_host_log *log = arg;
     if (!sim_world.plan->apply_in_loop)
-        take_time();
+        take_time(log);
     struct sim_body *body = body_receive(log->host, entry->body, entry->body_bytes);
     work_on(body);
     sim_note(SIM_DETAIL, log->host->name, "log %u: applies entry %" PRIu64 ", call %" PRIu64,
@@ -199,12 +210,16 @@ struct sim_open_query {
 
 void sim_program_answer_later(struct sim_host_log *log)
 {
+    zmqnet_raft *raft = sim_log_hold(log);
     while (log->now.open_queries) {
         struct sim_open_query *query = log->now.open_queries;
         log->now.open_queries = query->next;
-        zmqnet_raft_answer(log->raft, query->token, 0, &query->state, SIM_REPLY_BYTES);
+        if (raft)
+            zmqnet_raft_answer(raft, query->token, 0, &query->state, SIM_REPLY_BYTES);
         sim_free(query);
     }
+    if (raft)
+        sim_log_let_go(log);
 }
 
 /* Only for plans without faults, in which such a query comes to one replica, once. */
@@ -228,7 +243,7 @@ static int answer(const struct zmqnet_query *query, const void **reply, size_t *
     struct sim_host_log *log = arg;
     sim_program_enter(log, "query");
     if (!sim_world.plan->apply_in_loop)
-        take_time();
+        take_time(log);
     if (log->is_diverged)
         SIM_FAIL(DIVERGENCE, log->host, "answers a query from a state that has diverged");
     sim_program_check_state(log, "answers a query");
@@ -299,7 +314,7 @@ static int save(FILE *to, void *arg)
 {
     struct sim_host_log *log = arg;
     uint8_t chunk[CHUNK_BYTES];
-    take_time();
+    take_time(log);
     if (zmqnet_raft_save_version() != log->held.version)
         SIM_FAIL(INTEGRITY, log->host, "`save` is told another version than `save_begin`");
     bool written = fwrite(&log->held, sizeof log->held, 1, to) == 1;
@@ -325,7 +340,7 @@ static int load(FILE *from, const struct zmqnet_snapshot *snapshot, void *arg)
     check_version(log, snapshot->version);
     log->loaded_index = snapshot->index;
     log->host->now.loaded_us = SIM_NEVER / 2;
-    take_time();
+    take_time(log);
     bool read = fread(&state, sizeof state, 1, from) == 1;
     for (size_t at = 0; read && at < sim_world.plan->state_bytes; at += CHUNK_BYTES) {
         size_t bytes = ballast(&state, at, saved);

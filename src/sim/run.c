@@ -48,6 +48,10 @@ void sim_run(const struct sim_plan *plan, const struct sim_run_options *options,
     struct sim_plan fitted = *plan;
     if (!sim_world.subject->open_log)
         fitted.logs = 0;
+    if (!sim_world.subject->is_built_in)
+        fitted.shard_replicas = 0;
+    if (fitted.shard_replicas > 0)
+        fitted.sharing = SIM_LOGS_MAX;
     sim_memory_open();
     sim_trace_open(options->verbosity);
     sim_verdict_open(outcome, options->is_strict);

@@ -38,7 +38,8 @@ int __wrap_zn_raft_open(struct zn_raft **raft, const struct zn_raft_options *opt
     const struct sim_plan *plan = sim_world.plan;
     struct zn_raft_options small = *options;
     small.limits.log_entries = plan->log_entries;
-    small.limits.replay_entries = plan->replay_entries;
+    if (plan->replay_entries > 0 || plan->log_entries > 0)
+        small.limits.replay_entries = plan->replay_entries;
     small.limits.message_entries = plan->message_entries;
     small.limits.message_bytes = plan->message_bytes;
     if (plan->log_entries > 0) {
@@ -111,9 +112,11 @@ static void on_log_event(const struct zmqnet_raft_event *event, void *arg)
     bool is_false_divergence = event->kind == ZMQNET_RAFT_EVENT_DIVERGENCE && !sim_world.may_differ;
     if (is_false_divergence || event->kind == ZMQNET_RAFT_EVENT_BAD_MESSAGE)
         SIM_FAIL(FALSE_ALARM, host, "%s", event->text);
-    if (event->kind == ZMQNET_RAFT_EVENT_CANNOT_APPLY)
+    /* Those of a shard come in the thread of the sharded log, in no order with its callbacks. */
+    if (event->kind == ZMQNET_RAFT_EVENT_CANNOT_APPLY && !sim_is_sharded())
         note_stop(log, event);
-    if (event->fatal && !host->now.terminate)
+    bool needs_restart = event->fatal || strstr(event->text, "this shard has stopped");
+    if (needs_restart && !host->now.terminate)
         give_up(host, ZMQNET_ECLOSED, event->text);
 }
 
@@ -152,7 +155,11 @@ static void on_record(enum zmqnet_level level, const char *id, const char *text,
 static void poll_status(struct sim_host_log *log)
 {
     struct zmqnet_raft_status status;
-    zmqnet_raft_status_get(log->raft, &status, sizeof status);
+    zmqnet_raft *raft = sim_log_hold(log);
+    log->leads_term = raft ? log->leads_term : 0;
+    if (!raft)
+        return;
+    zmqnet_raft_status_get(raft, &status, sizeof status);
     bool leads = strcmp(status.leader, log->host->name) == 0;
     sim_note(SIM_DETAIL, log->host->name,
              "log %u: term %" PRIu64 ", leader \"%s\", last %" PRIu64 ", committed %" PRIu64
@@ -164,7 +171,9 @@ static void poll_status(struct sim_host_log *log)
         sim_note(SIM_STORY, log->host->name, "log %u: leads in term %" PRIu64 ", at entry %" PRIu64,
                  log->number, status.term, status.last);
     log->leads_term = leads ? status.term : 0;
+    sim_log_let_go(log);
     log->last_index = status.last;
+    log->version = status.version;
     if (leads && sim_world.subject->is_built_in)
         sim_workload_check_amplification(log, &status);
 }
@@ -200,16 +209,69 @@ static int read_configuration(struct sim_host *host, struct zmqnet_diag *diag)
     return rc;
 }
 
+static int create_shard(const struct zmqnet_shard *shard, void **state, void *arg)
+{
+    const struct sim_host_log *sharded = arg;
+    struct sim_host_log *log = &sharded->host->logs[shard->number];
+    if (log->raft || log->now.users_n > 0)
+        SIM_FAIL(CALLBACK, log->host, "log %u: is created twice", log->number);
+    sim_note(SIM_STORY, log->host->name, "log %u: is created", log->number);
+    sim_program_answer_later(log); /* drops what is left of an earlier stay */
+    log->now = (struct sim_log_run){0};
+    (void)sim_world.subject->open_log(log);
+    log->raft = shard->raft;
+    *state = log;
+    return 0;
+}
+
+static void check_dropped(const struct sim_host_log *log)
+{
+    sim_leadership_must_be_over(log);
+    if (log->now.is_held)
+        SIM_FAIL(CALLBACK, log->host, "no `save` has followed the last `save_begin`");
+}
+
+static void drop_shard(const struct zmqnet_shard *shard, void *state, void *arg)
+{
+    struct sim_host_log *log = state;
+    (void)arg;
+    if (log->raft != shard->raft)
+        SIM_FAIL(CALLBACK, log->host, "log %u: is dropped twice", log->number);
+    sim_note(SIM_STORY, log->host->name, "log %u: is dropped%s", log->number,
+             shard->has_left ? ", and has left" : "");
+    log->raft = NULL;
+    while (log->now.users_n > 0)
+        sim_sleep(ZN_MS);
+    check_dropped(log);
+    if (shard->has_left)
+        sim_deploy_forget_state(log);
+}
+
+/* What the program opens and closes: logs[first_opened(), end_of_opened()). */
+static unsigned first_opened(void) { return sim_is_sharded() ? sim_world.plan->logs : 0; }
+
+static unsigned end_of_opened(const struct sim_host *host)
+{
+    return host->is_replica ? host->now.logs_n + sim_is_sharded() : 0;
+}
+
 static int open_log(struct sim_host_log *log, struct zmqnet_diag *diag)
 {
     const struct sim_path data = sim_path_of_data(log->number);
-    const struct sim_path backup = sim_path_of_backup(log->number);
+    const struct sim_host_log *restored = log;
+    if (sim_is_sharded() && log[-1].restores)
+        restored = log - 1;
+    const struct sim_path backup = sim_path_of_backup(restored->number);
     struct zmqnet_raft_options options = sim_world.subject->open_log(log);
     options.name = sim_log_name(log->number);
     options.data_dir = data.text;
-    options.replace = log->host->replace && !log->restores;
-    options.restore = log->host->restore || log->restores ? backup.text : NULL;
+    options.replace = log->host->replace && !restored->restores;
+    options.restore = log->host->restore || restored->restores ? backup.text : NULL;
     options.on_event = on_log_event;
+    if (sim_is_sharded()) {
+        options.create_shard = create_shard;
+        options.drop_shard = drop_shard;
+    }
     return zmqnet_raft_open(&log->raft, log->host->now.node, &options, diag);
 }
 
@@ -254,8 +316,8 @@ static void check_duration(const struct sim_host *host, const char *function, ui
 static void stop(struct sim_host *host, uint32_t grace_ms)
 {
     uint64_t begun_us = sim_now_us();
-    if (grace_ms > 0 && host->logs[0].raft) {
-        zmqnet_raft_transfer_leadership(host->logs[0].raft);
+    if (grace_ms > 0 && host->logs[first_opened()].raft) {
+        zmqnet_raft_transfer_leadership(host->logs[first_opened()].raft);
         check_duration(host, "zmqnet_raft_transfer_leadership", begun_us, 500);
     }
     begun_us = sim_now_us();
@@ -297,12 +359,13 @@ static void close_and_check(struct sim_host *host)
     const struct sim_process *process = host->now.process;
     if (sim_one_in(8))
         zmqnet_close(&host->now.node); /* either order works */
-    for (unsigned log = 0; log < sim_world.plan->logs; log++) {
+    for (unsigned log = first_opened(); log < end_of_opened(host); log++) {
         zmqnet_raft_close(&host->logs[log].raft);
-        sim_leadership_must_be_over(&host->logs[log]);
-        if (host->logs[log].now.is_held)
-            SIM_FAIL(CALLBACK, host, "no `save` has followed the last `save_begin`");
+        check_dropped(&host->logs[log]);
     }
+    for (unsigned log = 0; log < sim_world.plan->logs; log++)
+        if (host->logs[log].raft)
+            SIM_FAIL(CALLBACK, host, "log %u: is closed, and not dropped", log);
     zmqnet_close(&host->now.node);
     sim_world.subject->closed(host);
 
@@ -321,7 +384,7 @@ static void *service_main(void *arg)
     if (sim_world.subject->begin)
         sim_world.subject->begin(host);
     int rc = read_configuration(host, &diag);
-    for (unsigned log = 0; rc == 0 && host->is_replica && log < host->now.logs_n; log++)
+    for (unsigned log = first_opened(); rc == 0 && log < end_of_opened(host); log++)
         rc = open_log(&host->logs[log], &diag);
     if (rc == 0 && sim_world.subject->opened)
         sim_world.subject->opened(host);

@@ -4,6 +4,7 @@
 #include "base/rand.h"
 
 #define FAULTS_MS 30000 /* steps begin within this time */
+#define SHARDED_SEEDS 4000000000u /* from here on, each has a sharded log */
 #define USER_FAULTS_MS 5000
 #define RESTART_MS 1500 /* about what one replica takes in a rolling restart */
 
@@ -87,7 +88,8 @@ static enum sim_action draw_action(struct zn_rand *r, enum sim_actor actor)
 {
     for (;;) {
         enum sim_action action = below(r, sim_actions_n);
-        if (sim_actions[action].actor == actor)
+        bool is_for_shards = action >= SIM_DO_RESHUFFLE && action <= SIM_DO_HUNG_SHARDS;
+        if (sim_actions[action].actor == actor && !is_for_shards)
             return action;
     }
 }
@@ -333,6 +335,33 @@ static void draw_faults_in_recipe(struct sim_plan *plan, struct zn_rand *r, stru
     }
 }
 
+/* Few calls for each shard, so that shards quiesce; and machines that come and go. */
+static void draw_shards(struct sim_plan *plan, struct zn_rand *r)
+{
+    plan->shard_replicas = PICK(r, 1, 2, 3, 3, 3, 3, 3, 5);
+    plan->logs = PICK(r, 1, 2, 4, 4, SIM_LOGS_MAX - 1);
+    plan->zones = PICK(r, 0, 0, 2, 3);
+    plan->members = PICK(r, 1, 2, 3, 3, 3, 4, 4, 5, 6);
+    plan->witnesses = 0;
+    plan->observers = 0;
+    plan->calls_per_s = PICK(r, 1, 2, 5, 10, 20);
+    plan->disk_mib = 64;
+    plan->state_bytes %= 100000;
+    for (uint32_t n = PICK(r, 1, 2, 3, 5); n > 0; n--) {
+        enum sim_action action = PICK(
+            r, SIM_DO_RESHUFFLE, SIM_DO_RESHUFFLE, SIM_DO_RESHUFFLE, SIM_DO_RESHUFFLE, SIM_DO_NEWCOMERS,
+            SIM_DO_ADD, SIM_DO_REMOVE, SIM_DO_REPLACE, SIM_DO_REPLACE_DEAD, SIM_DO_SET_ROLE,
+            SIM_DO_TAKE_BACK, SIM_DO_MOVE, SIM_DO_IDLE_FAILOVER, SIM_DO_HUNG_SHARDS, SIM_DO_ROTATE_KEY,
+            SIM_DO_ROLLING_RESTART, SIM_DO_RESTORE, SIM_DO_RESTORE_ONE_LOG, SIM_DO_LOSE_DISK,
+            SIM_DO_LOSE_FILE);
+        struct sim_step step = draw_step(plan, r, action);
+        if (step.role != ZMQNET_ROLE_NONE)
+            step.role = ZMQNET_ROLE_MEMBER;
+        make_possible(plan, &step);
+        sim_plan_add(plan, &step);
+    }
+}
+
 void sim_swarm_draw(struct sim_plan *plan, uint32_t seed)
 {
     struct zn_rand r;
@@ -342,7 +371,10 @@ void sim_swarm_draw(struct sim_plan *plan, uint32_t seed)
     draw_cluster(plan, &r);
     draw_program(plan, &r);
     draw_hardware(plan, &r);
-    draw_steps(plan, &r, SIM_OPERATOR, PICK(&r, 0, 0, 1, 2, 4, 6));
+    if (one_in(&r, 5) || seed >= SHARDED_SEEDS)
+        draw_shards(plan, &r);
+    else
+        draw_steps(plan, &r, SIM_OPERATOR, PICK(&r, 0, 0, 1, 2, 4, 6));
     if (one_in(&r, 6)) { /* the recipe that is followed daily, and the one with the most cases */
         const struct sim_step step =
             draw_step(plan, &r, PICK(&r, SIM_DO_UPGRADE, SIM_DO_UPGRADE, SIM_DO_FLIP_BIT));

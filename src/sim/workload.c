@@ -31,6 +31,7 @@ struct call {
     enum kind kind;
     struct sim_host_log *at;
     const struct sim_process *process;
+    zmqnet_raft *raft; /* of APPEND and READ; valid only while it is held, or calls back */
     struct sim_body *body;
     uint64_t floor; /* of the log, when it began */
     uint32_t timeout_ms;
@@ -276,9 +277,21 @@ static void delivered(zmqnet_node *node, const zmqnet_receipt *receipt, void *ar
 
 /* ---- calls: each of these returns 0 if the call has had its completion, or will ---- */
 
-static const char *name_for(const struct sim_host_log *at)
+/* Sets the key of a shard, or names it. */
+static const char *name_for(const struct sim_host_log *at, struct zmqnet_raft_call *options)
 {
-    return sim_world.plan->logs == 1 && sim_one_in(2) ? NULL : sim_log_name(at->number);
+    static uint32_t keys[SIM_LOGS_MAX];
+    uint32_t logs_n = sim_world.plan->logs;
+    if (!sim_is_sharded())
+        return logs_n == 1 && sim_one_in(2) ? NULL : sim_log_name(at->number);
+    if (sim_one_in(4))
+        return sim_log_name(at->number);
+    uint32_t *key = &keys[at->number];
+    while (zmqnet_shard_of(key, sizeof *key, logs_n) != at->number)
+        *key += 1;
+    options->key = key;
+    options->key_bytes = sizeof *key;
+    return sim_one_in(2) ? NULL : sim_log_name(logs_n);
 }
 
 static int append_async(struct call *call, const zmqnet_result *unknown, const void *data)
@@ -289,19 +302,19 @@ static int append_async(struct call *call, const zmqnet_result *unknown, const v
     if (unknown)
         options.retry = unknown->ticket;
     if (call->kind == SUBMIT)
-        return zmqnet_raft_submit_async(at->host->now.node, name_for(at), data, bytes, &options,
+        return zmqnet_raft_submit_async(at->host->now.node, name_for(at, &options), data, bytes, &options,
                                         appended, call);
-    return zmqnet_raft_append_async(at->raft, data, bytes, &options, appended, call);
+    return zmqnet_raft_append_async(call->raft, data, bytes, &options, appended, call);
 }
 
 static int call_log_async(struct call *call, const void *data)
 {
     const struct sim_host_log *at = call->at;
-    const struct zmqnet_raft_call options = {.timeout_ms = call->timeout_ms};
+    struct zmqnet_raft_call options = {.timeout_ms = call->timeout_ms};
     if (call->kind == READ)
-        return zmqnet_raft_read_async(at->raft, &options, on_read, call);
+        return zmqnet_raft_read_async(call->raft, &options, on_read, call);
     if (call->kind == QUERY)
-        return zmqnet_raft_query_async(at->host->now.node, name_for(at), data, call->body->bytes,
+        return zmqnet_raft_query_async(at->host->now.node, name_for(at, &options), data, call->body->bytes,
                                        &options, queried, call);
     int rc = append_async(call, NULL, data);
     if (rc != 0)
@@ -312,19 +325,19 @@ static int call_log_async(struct call *call, const void *data)
 static int call_log_and_wait(struct call *call, const void *data)
 {
     zmqnet_node *node = call->at->host->now.node;
-    const char *log = name_for(call->at);
-    const struct zmqnet_raft_call options = {.timeout_ms = call->timeout_ms};
+    struct zmqnet_raft_call options = {.timeout_ms = call->timeout_ms};
+    const char *log = call->raft ? NULL : name_for(call->at, &options);
     size_t bytes = call->body->bytes;
     zmqnet_result *result = NULL;
     int rc;
     if (call->kind == READ)
-        rc = zmqnet_raft_read(call->at->raft, &options, on_read, call);
+        rc = zmqnet_raft_read(call->raft, &options, on_read, call);
     else if (call->kind == QUERY)
         rc = zmqnet_raft_query(node, log, data, bytes, &options, &result);
     else if (call->kind == SUBMIT)
         rc = zmqnet_raft_submit(node, log, data, bytes, &options, &result);
     else
-        rc = zmqnet_raft_append(call->at->raft, data, bytes, &options, &result);
+        rc = zmqnet_raft_append(call->raft, data, bytes, &options, &result);
     if (!result)
         return rc;
     if (call->kind == QUERY)
@@ -362,6 +375,10 @@ static void make_call(struct sim_host_log *at, enum kind kind, uint32_t timeout_
     uint32_t bytes_max = sim_world.plan->body_bytes;
     if (!sim_one_in(8))
         bytes_max /= 64;
+    bool is_local = kind == APPEND || kind == READ;
+    zmqnet_raft *raft = is_local ? sim_log_hold(at) : NULL;
+    if (is_local && !raft)
+        kind = kind == APPEND ? SUBMIT : QUERY;
     struct call *call = sim_alloc(sizeof *call);
     *call = (struct call){
         .next = calls,
@@ -369,6 +386,7 @@ static void make_call(struct sim_host_log *at, enum kind kind, uint32_t timeout_
         .kind = kind,
         .at = at,
         .process = at->host->now.process,
+        .raft = raft,
         .body = sim_body_new(sim_random_below(bytes_max + 1)),
         .floor = sim_history_floor(at->number),
         .timeout_ms = timeout_ms,
@@ -391,6 +409,8 @@ static void make_call(struct sim_host_log *at, enum kind kind, uint32_t timeout_
     if (rc != 0)
         call_end(call, rc);
     sim_free(data);
+    if (raft)
+        sim_log_let_go(at);
 }
 
 /* ---- the thread ---- */
@@ -403,7 +423,7 @@ static void make_random_call(struct sim_host *host)
     static const uint32_t timeouts_ms[] = {20, 300, 1500, 1500, 5000};
     enum kind kind = host->is_replica ? of_replica[sim_random_below(SIM_COUNT(of_replica))]
                                       : of_client[sim_random_below(SIM_COUNT(of_client))];
-    if (sim_world.is_idle && (kind == APPEND || kind == SUBMIT))
+    if (sim_world.is_silent || (sim_world.is_idle && (kind == APPEND || kind == SUBMIT)))
         return;
     uint32_t timeout_ms = timeouts_ms[sim_random_below(SIM_COUNT(timeouts_ms))];
     bool blocking = timeout_ms <= 300 && sim_one_in(4);
@@ -413,6 +433,8 @@ static void make_random_call(struct sim_host *host)
         make_call(at, kind, timeout_ms, blocking);
 }
 
+void sim_workload_end_probes(void) { probe_since_us = SIM_NEVER; }
+
 void sim_workload_probe(void)
 {
     probe_since_us = sim_now_us();
@@ -421,8 +443,8 @@ void sim_workload_probe(void)
 
 static bool is_unproved(const struct sim_host_log *at, enum kind kind)
 {
-    if ((kind == APPEND && !at->host->is_replica) ||
-        (kind == READ && !sim_host_has_state(at->host)))
+    bool can_append = sim_is_sharded() ? at->is_placed : at->host->is_replica;
+    if ((kind == APPEND && !can_append) || (kind == READ && !sim_log_is_kept(at)))
         return false;
     return probe_since_us != SIM_NEVER && !proved[at->host->number][at->number][kind];
 }

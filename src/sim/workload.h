@@ -11,6 +11,7 @@ void *sim_workload_main(void *host);
 /* From now on each host repeats each kind of call, besides its other calls, until one has
  * succeeded. */
 void sim_workload_probe(void);
+void sim_workload_end_probes(void);
 /* A kind of call that has not succeeded since then; NULL: there is none. */
 const char *sim_workload_unproved(const struct sim_host_log *at);
 /* Returns when every kind has, at every host. */

@@ -4,7 +4,15 @@
 #include <assert.h>
 #include <string.h>
 
+#include "config/placement.h"
+
+#define SHARDED_LOG "list"
+
 struct sim_world sim_world;
+
+static char log_names[SIM_LOGS_MAX][ZN_NAME_MAX + 1] = {
+    "", "second", "third", "fourth", "fifth", "sixth", "seventh", "eighth",
+};
 
 static struct sim_machine *machine_new(const char *name, const struct sim_plan *plan)
 {
@@ -37,10 +45,15 @@ void sim_world_open(const struct sim_plan *plan)
         host->announced_version = 1;
         host->is_replica = i < SIM_REPLICAS_MAX;
         host->machine = machine_new(host->name, plan);
-        for (unsigned log = 0; log < plan->logs; log++)
+        for (unsigned log = 0; log < SIM_LOGS_MAX; log++)
             host->logs[log] = (struct sim_host_log){.host = host, .number = log};
     }
     sim_world.console = machine_new("operator", plan);
+    if (!sim_is_sharded())
+        return;
+    for (unsigned log = 0; log < plan->logs; log++)
+        zn_shard_name_write(log_names[log], SHARDED_LOG, log, plan->logs);
+    stpcpy(log_names[plan->logs], SHARDED_LOG);
 }
 
 struct sim_host *sim_host_named(const char *name)
@@ -80,4 +93,35 @@ unsigned sim_count_role(enum zmqnet_role role)
     SIM_EACH_REPLICA (host)
         n += host->listing.listed && host->listing.role == role;
     return n;
+}
+
+const char *sim_log_name(unsigned log) { return log_names[log]; }
+
+unsigned sim_log_named(const char *name)
+{
+    unsigned log = 0;
+    while (strcmp(log_names[log], name) != 0) {
+        log++;
+        assert(log < SIM_LOGS_MAX);
+    }
+    return log;
+}
+
+const struct sim_host *sim_keeper_of(unsigned log, const struct sim_host *host)
+{
+    while (!sim_log_is_kept(&host->logs[log]))
+        host = sim_host_of_target(SIM_TARGET_ALL);
+    return host;
+}
+
+zmqnet_raft *sim_log_hold(struct sim_host_log *at)
+{
+    at->now.users_n += at->raft != NULL;
+    return at->raft;
+}
+
+void sim_log_let_go(struct sim_host_log *at)
+{
+    assert(at->now.users_n > 0);
+    at->now.users_n--;
 }

@@ -12,6 +12,7 @@
  *   run.c         one run: set-up, faults, then the check of liveness
  *   operator.c    the recipes of the docs
  *   redeploy.c    those of them in which the program changes
+ *   sharding.c    those that only a sharded log has
  *   neighbours.c  clients that compete with the others
  *   thief.c       uses keys that were revoked
  *   commands.c    what `zmqnet reload`, `wait` and `backup` do
@@ -72,17 +73,19 @@ struct sim_change {
 #define SIM_NEXT_ENTRY UINT64_MAX
 #define SIM_CHANGED_CODE 7
 
-/* A log at one host. */
+/* A log at one host. If the logs are shards, the one behind them is the sharded log. */
 struct sim_host_log {
     struct sim_host *host;
     unsigned number;
-    zmqnet_raft *raft; /* NULL at a client */
+    zmqnet_raft *raft; /* NULL at a client, and while a shard is not here */
+    bool is_placed;    /* this shard, by the operator's peers file */
     struct sim_state state;
     struct sim_state reply;   /* of `apply` or `query`, until the next callback */
     struct sim_state held;    /* by save_begin */
     struct sim_state durable; /* by sync */
     uint64_t leads_term;      /* as of the last poll of its status; 0: it does not lead */
     uint64_t last_index;      /* as of that poll */
+    uint32_t version;         /* likewise */
     struct {
         uint64_t index, recorded_us;
     } configuration;       /* as its last record log.members has it */
@@ -100,6 +103,7 @@ struct sim_host_log {
         uint64_t refused_index;              /* `apply` has said that it cannot; or 0 */
         struct sim_open_query *open_queries; /* that it will answer later */
         uint64_t reruns_us;                  /* spent on constant queries that had run before */
+        unsigned users_n;                    /* of `raft`, outside of its callbacks */
         bool is_held;                        /* `save` has yet to follow `save_begin` */
         bool has_stopped; /* the library has reported that, or a version that is too high */
     } now;                /* of the running process */
@@ -164,6 +168,12 @@ struct sim_world {
     bool was_restored[SIM_LOGS_MAX];
     uint64_t log_ids[SIM_LOGS_MAX];          /* 0: none was founded since the last restore */
     uint64_t highest_times_us[SIM_LOGS_MAX]; /* that its leaders have given to an entry */
+    /* Of each log's latest committed configuration: the member ids by host, 0 for no voter. */
+    struct sim_voters {
+        uint64_t index, ids[SIM_REPLICAS_MAX];
+    } voters[SIM_LOGS_MAX];
+    bool spares_last_log;      /* callbacks that hang are those of the others */
+    bool is_silent;            /* programs make no calls at all */
     bool in_recipe;
     bool needs_stop_snapshots; /* processes that start have the default limit for them */
     bool is_idle;              /* programs append only in bursts */
@@ -203,10 +213,24 @@ static inline bool sim_host_has_state(const struct sim_host *host)
     return host->listing.listed && (role == ZMQNET_ROLE_MEMBER || role == ZMQNET_ROLE_OBSERVER);
 }
 
-static inline const char *sim_log_name(unsigned log)
+static inline bool sim_is_sharded(void) { return sim_world.plan->shard_replicas > 0; }
+
+/* Whether the operator's peers file wants this state at its host. */
+static inline bool sim_log_is_kept(const struct sim_host_log *at)
 {
-    static const char *const names[SIM_LOGS_MAX] = {"", "second", "third"};
-    return names[log];
+    return sim_is_sharded() ? at->is_placed : sim_host_has_state(at->host);
 }
+
+/* The host, if it keeps that log; or else any that does. */
+const struct sim_host *sim_keeper_of(unsigned log, const struct sim_host *host);
+
+/* The handle of a shard goes when it leaves. This returns NULL then; or else keeps it from going
+ * until sim_log_let_go(). */
+zmqnet_raft *sim_log_hold(struct sim_host_log *at);
+void sim_log_let_go(struct sim_host_log *at);
+
+const char *sim_log_name(unsigned log);
+/* There must be one. */
+unsigned sim_log_named(const char *name);
 
 #endif

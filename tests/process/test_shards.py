@@ -69,9 +69,11 @@ def test_a_call_without_a_key_is_told_what_to_do():
     with ShardedMesh() as mesh:
         begin(mesh)
         asked = mesh.zmqnet("query", "get key0")
-        assert asked.code != 0 and "give a key, or name a shard" in asked.err, asked
-        asked = mesh.zmqnet("query", "--log-name", f"{LOG}.0-of-8", "get key0")
-        assert asked.code != 0 and "has 16 shards, and not 8" in asked.err, asked
+        assert asked.code != 0 and "--shard-key" in asked.err, asked
+        sent = mesh.zmqnet("send", "--ordered", "put key0 b")
+        assert sent.code != 0 and "give a key, or name a shard" in sent.out + sent.err, sent
+        sent = mesh.zmqnet("send", "--ordered", "--log-name", f"{LOG}.0-of-8", "put key0 b")
+        assert sent.code != 0 and "has 16 shards, and not 8" in sent.out + sent.err, sent
 
 
 def test_a_replica_forwards_calls_for_shards_that_it_lacks():
@@ -275,11 +277,9 @@ def test_a_shard_without_a_majority_waits_for_a_restore_and_the_others_go_on():
 
         for number in lost:
             shard = mesh.shard_name(number)
-            for name in members[number]:
+            for name in sorted(members[number], key=gone.__contains__):  # first the one that still has it
                 assert mesh.end(name) == 0
-                directory = mesh.dir / name / f"raft-{shard}"
-                if directory.exists():
-                    directory.rename(directory.with_name(f"removed-raft-{shard}"))
+                (mesh.dir / name / f"remove-raft-{shard}").touch()
                 mesh.run(name, restore=[backups / f"raft-{shard}.backup"])
             wait_until(lambda: str(number) not in mesh.log(gone[0])["leaderless"], 30, "it has a leader")
         mesh.settle()

@@ -98,7 +98,8 @@ static void describe_failure(const struct asker *a, struct zn_problem *problem)
     switch (r->status) {
     case ZMQNET_ENOLOG:
         what = "no such replicated log, or it takes no queries of clients";
-        hint = "the program needs `query` and `clients`; --log-name names one of several logs";
+        hint = "the program needs `query` and `clients`; --log-name names one of several logs, and "
+               "--shard-key a shard";
         break;
     case ZMQNET_ENOLEADER: what = "no leader has confirmed the query in time"; break;
     case ZMQNET_EUNKNOWN: what = "the query was not answered"; break;

@@ -91,6 +91,14 @@ static struct open_file *file_of(int fd) { return sim_descriptor_get(fd, &file_t
 
 struct sim_inode *sim_fs_inode(int fd) { return file_of(fd)->inode; }
 
+/* A directory that could not be opened (storage/logdir.h). Any other bad descriptor is a bug. */
+static bool is_missing(int dir)
+{
+    if (dir == -1)
+        errno = EBADF;
+    return dir == -1;
+}
+
 struct lookup {
     struct sim_inode *directory;
     const char *name;
@@ -101,6 +109,8 @@ struct lookup {
 static bool look_up(int dir, const char *path, enum access access, struct lookup *found)
 {
     struct sim_disk *disk = sim_this_machine()->disk;
+    if (is_missing(dir))
+        return false;
     struct sim_inode *from = dir == AT_FDCWD ? disk->root : file_of(dir)->inode;
     found->directory = sim_disk_walk(disk, from, path, &found->name);
     if (!found->directory) {
@@ -219,6 +229,8 @@ int zn_fs_rmdir(int dir, const char *name)
 /* From a copy, since `visit` may wait for the disk while other threads change names. */
 int zn_fs_list(int dir, void (*visit)(const char *name, void *arg), void *arg)
 {
+    if (is_missing(dir))
+        return -1;
     const struct sim_inode *directory = file_of(dir)->inode;
     if (!access_disk(directory, READS) || !sim_descriptor_available())
         return -1;
@@ -393,7 +405,7 @@ ssize_t zn_fs_pwrite(int fd, const void *data, size_t bytes, uint64_t offset)
     return rc == 0 ? (ssize_t)bytes : -1;
 }
 
-int zn_fs_fsync(int fd) { return sync_range(fd, 0, UINT64_MAX); }
+int zn_fs_fsync(int fd) { return is_missing(fd) ? -1 : sync_range(fd, 0, UINT64_MAX); }
 
 int zn_fs_fdatasync(int fd) { return sync_range(fd, 0, UINT64_MAX); }
 
@@ -479,6 +491,8 @@ int zn_fs_lock(int fd)
 /* Only the fault fills a disk: otherwise a quarter is always free. */
 int zn_fs_free_bytes(int dir, uint64_t *bytes)
 {
+    if (is_missing(dir))
+        return -1;
     const struct sim_machine *machine = sim_this_machine();
     uint64_t capacity = machine->hardware.disk_bytes;
     (void)file_of(dir);

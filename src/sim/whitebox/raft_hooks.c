@@ -7,8 +7,10 @@
 #include <assert.h>
 #include <inttypes.h>
 
+#include "cluster/contact.h"
 #include "raft/internal.h"
 #include "rsm/group.h"
+#include "rsm/shards.h"
 #include "sim/kernel/memory.h"
 #include "sim/verdict.h"
 #include "sim/whitebox/raft_checker.h"
@@ -53,6 +55,55 @@ static struct sim_raft_checker *checker_of(uint64_t log_id)
     return &log->checker;
 }
 
+/* NULL: there is none. The program has a shard only for a part of its time here. */
+static const struct zmqnet_raft *group_of(const struct sim_host_log *at)
+{
+    if (!sim_is_sharded())
+        return at->raft;
+    const struct zmqnet_raft *sharded = at->host->logs[sim_world.plan->logs].raft;
+    return sharded ? sharded->shards->at[at->number] : NULL;
+}
+
+/* ---- shards that leave ---- */
+
+static void note_voters(const struct watched *watched)
+{
+    struct zn_raft_status raft;
+    zn_raft_status(watched->replica.raft, &raft);
+    struct sim_voters *voters = &sim_world.voters[watched->at->number];
+    if (raft.configuration_index <= voters->index || raft.configuration_index > raft.commit_index)
+        return;
+    struct zn_raft_configuration conf;
+    zn_raft_configuration_decode(raft.configuration, &conf);
+    *voters = (struct sim_voters){.index = raft.configuration_index};
+    for (int i = 0; i < conf.n; i++) {
+        const struct zn_contact contact = zn_contact_of_member(&conf.members[i]);
+        if (zn_raft_is_voter(conf.members[i].role))
+            voters->ids[sim_host_named(contact.name)->number] = conf.members[i].id;
+    }
+}
+
+SIM_WRAP(zn_shard_delete);
+void __wrap_zn_shard_delete(struct zmqnet_raft *shard)
+{
+    const struct sim_host *host = sim_this_host();
+    unsigned log = shard->shard.shown.number;
+    uint64_t id = sim_world.voters[log].ids[host->number];
+    if (id != 0 && id == zn_group_raft_status(shard).member_id)
+        SIM_FAIL(DURABILITY, host, "log %u: is deleted before its removal is committed", log);
+    __real_zn_shard_delete(shard);
+}
+
+SIM_WRAP(zn_raft_close);
+void __wrap_zn_raft_close(struct zn_raft **r)
+{
+    struct watched *of_host = all_watched[sim_this_host()->number];
+    for (unsigned log = 0; *r && log < SIM_LOGS_MAX; log++)
+        if (of_host[log].replica.raft == *r && of_host[log].process == sim_this_process())
+            of_host[log].process = NULL; /* the shard may come back, at the same address */
+    __real_zn_raft_close(r);
+}
+
 /* ---- for the report ---- */
 
 static const char *role_name(const struct zn_raft *r)
@@ -90,6 +141,8 @@ static void conclude(struct watched *watched)
     const struct zn_raft *r = watched->replica.raft;
     bool is_member = zn_raft_has(r->tracker.members, ZN_RAFT_SELF);
     note_leadership(watched);
+    if (sim_is_sharded())
+        note_voters(watched);
     *sim_verdict_replica(watched->at) = (struct sim_replica_report){
         .seen_us = sim_now_us(),
         .state = role_name(r),
@@ -111,7 +164,7 @@ static void conclude(struct watched *watched)
 /* While it installs a snapshot, Raft ignores entries. Only the disk may make it wait. */
 static void check_storing(const struct watched *watched)
 {
-    const struct zmqnet_raft *group = watched->at->raft;
+    const struct zmqnet_raft *group = group_of(watched->at);
     if (!group || group->raft->incoming.phase != ZN_RAFT_INCOMING_INSTALLING)
         return;
     if (zn_worker_is_idle(&group->store->worker) && !group->snapshot_transfer.has_failed)
@@ -124,11 +177,11 @@ static bool could_take_over(const struct watched *leader, const struct sim_host 
 {
     const struct zn_raft *r = leader->replica.raft;
     const struct watched *other = &all_watched[host->number][leader->at->number];
-    const struct zmqnet_raft *group = host->logs[leader->at->number].raft;
     if (other == leader || !sim_process_runs(host->now.process) || host->now.terminate ||
         other->process != host->now.process || sim_now_us() > other->checked_us + RECENT_US)
         return false;
-    if (!group->shared.status.ready || zn_group_applied_index(group) < r->commit_index)
+    const struct zmqnet_raft *group = group_of(&host->logs[leader->at->number]);
+    if (!group || !group->shared.status.ready || zn_group_applied_index(group) < r->commit_index)
         return false;
     int slot = zn_raft_find(r, group->raft->state.member_id);
     return slot != ZN_RAFT_NO_SLOT && zn_raft_may_succeed(r, slot) && zn_raft_in_contact(r, slot) &&
@@ -193,7 +246,7 @@ static struct zn_range plausible_times_us(const struct sim_machine *machine)
 static void check_time(const struct watched *leader, uint64_t time_us)
 {
     const struct zn_raft *r = leader->replica.raft;
-    const struct zn_roster *roster = &leader->at->raft->roster;
+    const struct zn_roster *roster = &group_of(leader->at)->roster;
     uint64_t *highest_us = &sim_world.highest_times_us[leader->at->number];
     *highest_us = sim_max(*highest_us, time_us);
     if (roster->configuration != r->tracker.configuration)
@@ -229,11 +282,11 @@ static void check(struct watched *watched)
 static void check_one_log(const struct sim_host_log *at)
 {
     uint64_t *log_id = &sim_world.log_ids[at->number];
-    if (*log_id != 0 && *log_id != at->raft->recover.origin.log_id)
+    if (*log_id != 0 && *log_id != group_of(at)->recover.origin.log_id)
         SIM_FAIL(ONE_LOG, at->host, "log %u: has another one of this name", at->number);
     if (*log_id == 0)
         sim_world.highest_times_us[at->number] = 0;
-    *log_id = at->raft->recover.origin.log_id;
+    *log_id = group_of(at)->recover.origin.log_id;
 }
 
 static struct watched *watch(const struct zn_raft *r)
@@ -245,7 +298,7 @@ static struct watched *watch(const struct zn_raft *r)
             return &of_host[log];
 
     const struct sim_host_log *at = host->logs;
-    while (!at->raft || at->raft->raft != r) {
+    while (!group_of(at) || group_of(at)->raft != r) {
         at++;
         assert(at < host->logs + SIM_LOGS_MAX);
     }
@@ -253,7 +306,7 @@ static struct watched *watch(const struct zn_raft *r)
     of_host[at->number] = (struct watched){
         .at = at,
         .process = host->now.process,
-        .replica.checker = checker_of(at->raft->recover.origin.log_id),
+        .replica.checker = checker_of(group_of(at)->recover.origin.log_id),
         .replica.raft = r,
         .replica.clock_offset_us = host->machine->monotonic_offset_us,
         .replica.clock_permille = host->machine->hardware.clock_permille,

@@ -61,19 +61,9 @@ static struct written_wal *wal_in(const struct sim_inode *directory)
     return &all_wals[sim_this_host()->number][log];
 }
 
-static unsigned number_of(const char *name)
-{
-    unsigned log = 0;
-    while (strcmp(sim_log_name(log), name) != 0) {
-        log++;
-        assert(log < SIM_LOGS_MAX);
-    }
-    return log;
-}
-
 static struct written_log *log_named(const char *name)
 {
-    return &all_logs[sim_this_host()->number][number_of(name)];
+    return &all_logs[sim_this_host()->number][sim_log_named(name)];
 }
 
 /* It is open, so it has written its metadata. */
@@ -168,14 +158,16 @@ SIM_WRAP(zn_metadata_write);
 int __wrap_zn_metadata_write(int dir, struct zn_mirror *mirror, const struct zn_metadata *metadata,
                              struct zn_fault *fault)
 {
+    if (dir < 0)
+        return __real_zn_metadata_write(dir, mirror, metadata, fault);
     struct written_log *log = log_named(metadata->log);
     struct place place = {sim_fs_inode(dir), log->gives_up_file, "the metadata comes to name it"};
     check_files_of_log(place, metadata);
+    if (mirror->sequence == 0)
+        *log = (struct written_log){.directory = place.directory};
     place.when = "the metadata still names it";
     if (log->process == sim_this_process())
         check_files_of_log(place, &log->metadata);
-    if (mirror->sequence == 0)
-        *log = (struct written_log){.directory = place.directory};
     int rc = __real_zn_metadata_write(dir, mirror, metadata, fault);
     if (rc != 0)
         return rc;
@@ -210,7 +202,7 @@ SIM_WRAP(zn_quarantine_log);
 int __wrap_zn_quarantine_log(struct zn_logdir *log, const char *name, uint64_t first_new,
                              struct zn_fault *fault)
 {
-    const struct sim_inode *file = sim_directory_find(sim_fs_inode(log->fd), name);
+    const struct sim_inode *file = log->fd < 0 ? NULL : sim_directory_find(sim_fs_inode(log->fd), name);
     if (!file)
         file = sim_directory_find(sim_fs_inode(log->parent->fd), name);
     check_cause(file, name, &log_named(log->metadata.log)->gives_up_file);
@@ -256,7 +248,7 @@ static int note_durable(const struct zn_record *record, void *arg)
 {
     const struct zn_record_visitor *visitor = arg;
     struct written_log *log = log_with(record->storage_id);
-    log->directory = find(sim_path_of_subdirectory(number_of(log->metadata.log)));
+    log->directory = find(sim_path_of_subdirectory(sim_log_named(log->metadata.log)));
     log->loss = log->metadata.loss;
     log->durable = log->unsure[(log->unsure_n - 1) % UNSURE_MAX];
     log->unsure_n = 0;
@@ -363,9 +355,9 @@ int __wrap_zn_history_recover(struct zn_history *history, const struct zn_logdir
     if (rc != 0)
         return rc;
     log->gives_up_file = false;
-    if (log->directory == sim_fs_inode(files->fd) && log->loss == metadata->loss &&
+    if (files->fd >= 0 && log->directory == sim_fs_inode(files->fd) && log->loss == metadata->loss &&
         !may_end_with(log, watched.last))
-        SIM_FAIL(DURABILITY, sim_this_host(), "log %u: a start %s", number_of(metadata->log),
+        SIM_FAIL(DURABILITY, sim_this_host(), "log %u: a start %s", sim_log_named(metadata->log),
                  log->durable != 0 ? "lacks its last record, and knows of no loss"
                                    : "replays records that it has never written");
     return 0;

@@ -76,7 +76,7 @@ static void take(struct zn_plan_replica *p, enum zmqnet_role role)
 static struct zn_plan_step go(struct zn_plan_replica *replicas, int n, int leader, char way[64])
 {
     struct zn_plan_step step;
-    while ((step = zn_plan_next(replicas, n, leader)).what == ZMQNET_CHANGE_BEGUN) {
+    while ((step = zn_plan_next(replicas, n, leader, false)).what == ZMQNET_CHANGE_BEGUN) {
         size_t at = strlen(way);
         assert_true(at < 60);
         snprintf(way + at, 64 - at, "%s%c%c", at > 0 ? " " : "", 'a' + step.slot, roles[step.role]);

@@ -283,10 +283,15 @@ static int tear_down(void **state)
 
 /* ---- contents ---- */
 
-static void begin_append(struct replica *replica)
+static void give_record(struct replica *replica)
 {
     replica->has_record = true;
     zn_store_ask_to_append(replica->store);
+}
+
+static void begin_append(struct replica *replica)
+{
+    give_record(replica);
     zn_stores_write(&stores, gather);
 }
 
@@ -393,8 +398,7 @@ static void repair_all(void)
         run_for(ZN_RAFT_RETRY_US);
         bool must_step = zn_store_take_wal_repair(alpha.store, &index);
         if (index == UINT64_MAX)
-            alpha.has_record = true;
-            zn_store_ask_to_append(alpha.store);
+            give_record(&alpha);
         else if ((must_step || bad_files().snapshot_index != 0) && !bad_files().mirror)
             snapshot_and_compact();
     }
@@ -1072,8 +1076,8 @@ STORE(a_start_waits_for_an_unreadable_snapshot)
 static void append_to_both(int records_n)
 {
     for (int i = 0; i < records_n; i++) {
-        alpha.has_record = beside.has_record = true;
- zn_store_ask_to_append(beside.store);
+        give_record(&alpha);
+        give_record(&beside);
         settle();
     }
 }
@@ -1096,8 +1100,7 @@ static void keep_alpha_busy(void)
 {
     alpha.body_bytes = 1 << 20;
     for (int i = 1; i <= 100; i++) {
-        alpha.has_record = true;
-        zn_store_ask_to_append(alpha.store);
+        give_record(&alpha);
         settle();
         if (i % 20 == 0)
             snapshot_and_compact();
@@ -1153,8 +1156,7 @@ STORE(the_last_log_to_close_frees_the_directory)
     struct zn_datadir other;
     struct zn_fault fault;
     start_both_logs();
-    alpha.has_record = true;
-    zn_store_ask_to_append(alpha.store);
+    give_record(&alpha);
     begin_append(&beside);
     stop(&alpha); /* with its record on the way */
     settle();
@@ -1236,8 +1238,7 @@ STORE(moved_records_serve_a_follower_and_go_with_a_snapshot)
     start_both_logs();
     beside.body_bytes = 1 << 20;
     for (int i = 0; i < 100; i++) {
-        beside.has_record = true;
-        zn_store_ask_to_append(beside.store);
+        give_record(&beside);
         settle();
     }
     assert_int_equal(size_of("moved-1"), -1); /* the other one needs all segments */
@@ -1382,8 +1383,7 @@ STORE(an_older_wal_is_never_taken_for_the_right_one)
         assert_int_equal(start(&alpha, false), ZMQNET_EPROTO);
         stop(&alpha);
         assert_beside_is_whole(3 + i);
-        beside.has_record = true;
-        zn_store_ask_to_append(beside.store);
+        give_record(&beside);
         settle();
         stop(&beside);
     }

@@ -1,0 +1,131 @@
+/* SPDX-License-Identifier: MIT */
+#include "sim/sharding.h"
+
+#include <string.h>
+
+#include "raft/raft.h"
+#include "sim/nemesis.h"
+#include "sim/verdict.h"
+#include "sim/workload.h"
+
+#define QUIET_US ZN_SECOND
+/* On the slowest clock: CheckQuorum and a heartbeat; and an election after several split votes. */
+#define STEP_DOWN_US (ZN_RAFT_ELECTION_US + 4 * ZN_RAFT_HEARTBEAT_US)
+#define FAILOVER_US (10 * ZN_RAFT_ELECTION_US)
+#define HUNG_MS 20000
+
+bool sim_sharding_allows(const struct sim_step *step)
+{
+    bool is_member_or_none = step->role == ZMQNET_ROLE_MEMBER || step->role == ZMQNET_ROLE_NONE;
+    switch (step->action) {
+    case SIM_DO_ADD:
+    case SIM_DO_SET_ROLE:
+    case SIM_DO_TAKE_BACK: return is_member_or_none;
+    case SIM_DO_IDLE_FAILOVER: return sim_world.plan->watchers == 0;
+    case SIM_DO_HUNG_SHARDS: return !sim_world.plan->apply_in_loop;
+    case SIM_DO_REMOVE:
+    case SIM_DO_REPLACE:
+    case SIM_DO_REPLACE_DEAD:
+    case SIM_DO_MOVE:
+    case SIM_DO_RESHUFFLE:
+    case SIM_DO_NEWCOMERS:
+    case SIM_DO_ROTATE_KEY:
+    case SIM_DO_ROLLING_RESTART:
+    case SIM_DO_BACKUP:
+    case SIM_DO_RESTORE:
+    case SIM_DO_RESTORE_ONE_LOG:
+    case SIM_DO_UPGRADE:
+    case SIM_DO_LOSE_FILE:
+    case SIM_DO_FLIP_BIT: return true;
+    case SIM_DO_LOSE_DISK: return step->amount == 0;
+    default: return false;
+    }
+}
+
+/* ---- idle shards ---- */
+
+static const struct sim_host_log *find_busy(void)
+{
+    SIM_EACH_REPLICA (host)
+        for (const struct sim_host_log *at = host->logs; at < host->logs + sim_world.plan->logs; at++)
+            if (at->is_placed && sim_verdict_replica(at)->seen_us + QUIET_US > sim_now_us())
+                return at;
+    return NULL;
+}
+
+static bool leads(const struct sim_host_log *at)
+{
+    return at->is_placed && strcmp(sim_verdict_replica(at)->state, "leader") == 0;
+}
+
+static unsigned count_members(unsigned log)
+{
+    unsigned n = 0;
+    SIM_EACH_REPLICA (host)
+        n += host->logs[log].is_placed;
+    return n;
+}
+
+static bool is_led(unsigned log)
+{
+    SIM_EACH_REPLICA (host)
+        if (leads(&host->logs[log]))
+            return true;
+    return false;
+}
+
+static uint64_t on_slowest_clock(uint64_t duration_us)
+{
+    return duration_us * 100 / (100 - sim_world.plan->drift_percent) + 4 * sim_world.plan->latency_us;
+}
+
+void sim_sharding_idle_failover(const struct sim_host *host)
+{
+    struct sim_wait wait = sim_wait_for(NULL);
+    sim_workload_end_probes();
+    sim_world.is_silent = true;
+    for (const struct sim_host_log *at; (at = find_busy()) != NULL;) {
+        wait.host = at->host;
+        sim_keep_waiting(&wait, "log %u: is idle, and does not quiesce", at->number);
+    }
+
+    uint64_t failover_us = on_slowest_clock(FAILOVER_US);
+    sim_nemesis_strike_now(&(struct sim_step){.action = SIM_DO_PARTITION,
+                                              .target = host->number,
+                                              .for_ms = (uint32_t)(2 * failover_us / ZN_MS),
+                                              .role = ZMQNET_ROLE_MEMBER});
+    sim_sleep(on_slowest_clock(STEP_DOWN_US));
+    for (unsigned log = 0; log < sim_world.plan->logs; log++)
+        if (leads(&host->logs[log]) && count_members(log) > 1)
+            SIM_FAIL(LEADERSHIP, host, "log %u: is cut off while idle, and goes on leading", log);
+    sim_sleep(failover_us);
+    for (unsigned log = 0; log < sim_world.plan->logs; log++)
+        if (count_members(log) >= 3 && !is_led(log))
+            SIM_FAIL(LIVENESS, NULL, "log %u: is idle, and gets no new leader", log);
+    sim_world.is_silent = false;
+    sim_nemesis_suspend(); /* ends the partition */
+}
+
+/* ---- shards that hang ---- */
+
+void sim_sharding_hang_others(void)
+{
+    unsigned last = sim_world.plan->logs - 1;
+    sim_world.spares_last_log = true;
+    sim_nemesis_strike_now(&(struct sim_step){.action = SIM_DO_HUNG_CALLBACKS,
+                                              .target = SIM_TARGET_ALL,
+                                              .for_ms = HUNG_MS,
+                                              .role = ZMQNET_ROLE_MEMBER});
+    sim_workload_probe(); /* which gives each shard a callback to hang in */
+    sim_sleep(HUNG_MS / 4 * ZN_MS);
+    sim_workload_probe();
+    sim_sleep(HUNG_MS / 2 * ZN_MS);
+    SIM_EACH_HOST (host) {
+        const char *kind = host->listing.listed ? sim_workload_unproved(&host->logs[last]) : NULL;
+        if (kind)
+            SIM_FAIL(LIVENESS, host, "log %u: no %s succeeds while other shards hang", last, kind);
+    }
+    sim_workload_end_probes();
+    sim_sleep(HUNG_MS / 4 * ZN_MS);
+    sim_world.spares_last_log = false;
+}
