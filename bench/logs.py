@@ -15,7 +15,7 @@ import tempfile
 import time
 import urllib.request
 
-from systems import Failed, resident_bytes
+from systems import Failed, cpu_us, resident_bytes
 
 from support import env, kv, ports
 from support.disks import SICK, file_system
@@ -53,6 +53,7 @@ HASHES = 1000  # bench/log.h
 COUNTERS = 6  # of the key-value store, for the pauses
 WRITES = 5000  # a second, with a large state
 LARGE_SECONDS = 120  # at most until all replicas have saved a large state
+SHARDS_SETTLE_SECONDS = 20  # until each shard has its preferred leader, and has quiesced
 GROWTH_SECONDS = 1800  # at most for four snapshots
 WAYS = {"kill -9": Mesh.kill, "SIGTERM": Mesh.end}
 CHANGES = {"growing from 3 replicas to 5 and back": grow_and_shrink, "replacing each of three machines": replace_each_machine,
@@ -182,6 +183,46 @@ def several(logs, seconds, directory):
     """Commits per second of 64 clients, who are spread over so many logs on one mesh."""
     with _scratch(directory) as (procs, scratch):
         return _submit(procs, scratch, 64, round(1000 * seconds), logs)
+
+
+def shards(count, idle_seconds, directory):
+    """Three replicas with so many small shards: what they take while idle, after a kill, and for a start of all."""
+    with _scratch(directory) as (procs, scratch):
+        path = _peers(scratch)
+        path.write_text(json.dumps({**json.loads(path.read_text()), "logs": [{"name": "bench", "shards": count}]}))
+
+        def start(*args):
+            procs.append(Proc([_program("log_shards"), path, *args], extra_env=_library()))
+            return procs[-1]
+
+        def commit_all(victim=0):
+            lines = len(client.out.all())
+            client.write(f"{victim}\n")
+            wait_until(lambda: len(client.out.all()) > lines, LARGE_SECONDS, "all shards commit")
+            return json.loads(client.out.all()[-1])["seconds"]
+
+        replicas = [start(name, scratch / name) for name in NAMES]
+        client = start()
+        founding = commit_all()
+        for _ in range(10):
+            commit_all()
+        time.sleep(SHARDS_SETTLE_SECONDS)
+        before = [cpu_us(replica.pid) for replica in replicas]
+        time.sleep(idle_seconds)
+        cores = max(cpu_us(replica.pid) - us for replica, us in zip(replicas, before)) / 1e6 / idle_seconds
+        resident = max(resident_bytes(replica.pid) for replica in replicas)
+        failover = commit_all(replicas[0].pid)
+        for replica in replicas:
+            replica.kill()
+        for name in NAMES:
+            start(name, scratch / name)
+        return {"founding": founding, "idle_cores": cores, "bytes": resident, "failover": failover, "start": commit_all()}
+
+
+def simulated_shards(replicas, count):
+    """What the busiest of so many simulated replicas does for each commit."""
+    return json.loads(subprocess.run([_program("log_shards_sim"), str(replicas), str(count)], check=True,
+                                     stdout=subprocess.PIPE).stdout)
 
 
 def large(mib, directory):

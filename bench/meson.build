@@ -42,6 +42,17 @@ executable('log_watch', 'log_watch.c',
   include_directories: inc,
   link_with: [zmqnet_so, layers['os']])
 
+executable('log_shards', 'log_shards.c',
+  include_directories: inc,
+  link_with: [zmqnet_so, layers['os']],
+  dependencies: threads_dep)
+
+executable('log_shards_sim', 'log_shards_sim.c',
+  objects: [system_sim_objects, plain_objects],
+  include_directories: inc,
+  link_args: system_sim_link_args,
+  dependencies: system_sim_deps)
+
 executable('log_nats', 'log_nats.c', 'raw.c', 'tcp.c',
   include_directories: inc,
   link_with: layers['os'])

@@ -184,6 +184,39 @@ def growth(results):
                   {"bench-growth.svg": plot.curves(charts)})
 
 
+def shards(results):
+    def figures(key, scale=1):
+        return [r[key] * scale for r in results.of("shards")]
+
+    measured = [("processor while idle", figures("idle_cores", 100), 1, "% of a core", 5),
+                ("memory while idle", figures("bytes", 1 / MIB), 0, "MiB", 300),
+                ("from kill -9 of a replica until all shards have committed", figures("failover"), 2, "s", 2),
+                ("from a start of all replicas until the same", figures("start"), 2, "s", 5),
+                ("from their very first start until the same", figures("founding"), 2, "s", None)]
+    text = table(["1 000 shards, at the busiest of three replicas", "median (lowest–highest)", "unit"],
+                 [[what, spread(values, digits), unit] for what, values, digits, unit, _ in measured])
+    goals = [(f"1 000 shards: {what}", "under", goal, median(values), unit) for what, values, _, unit, goal in measured if goal]
+    runs = {r["replicas"]: r for r in results.of("simulated")}
+    if len(runs) < 2:
+        return Report(text, goals)
+
+    counted = {"entries": "entries applied", "network_bytes": "bytes sent and received", "disk_bytes": "bytes written"}
+    fewest, most = runs[min(runs)], runs[max(runs)]
+    across = plot.Axis("simulated replicas", {n: number(n) for n in runs}, True)
+
+    def chart(title, *keys):
+        lines = {counted[key]: [_point(n, [100 * r[key] / fewest[key]]) for n, r in runs.items()] for key in keys}
+        return title, across, plot.linear_axis(f"% of {min(runs)} replicas", 100), lines
+
+    text += ("\n![Simulated: the work of the busiest replica for each commit](bench-shards.svg)\n\n"
+             + table(["simulated replicas", *(f"{what} a commit" for what in counted.values())],
+                     [[number(n), *(number(r[key], 2 * (key == "entries")) for key in counted)] for n, r in runs.items()]))
+    goals += [(f"simulated: {what} a commit with {max(runs)} replicas", "under", 0.25, most[key] / fewest[key], f"x those with {min(runs)}")
+              for key, what in counted.items()]
+    charts = [chart("Entries (simulated)", "entries"), chart("Bytes (simulated)", "network_bytes", "disk_bytes")]
+    return Report(text, goals, {"bench-shards.svg": plot.curves(charts)})
+
+
 def _beside(results, apply):
     """The median time of a broadcast beside an entry that is always open, as a multiple of that without one."""
     return median(ratios(*(_rounds(results, "beside", "broadcast_us", apply=apply, open=open_) for open_ in (1, 0))))

@@ -136,6 +136,14 @@ groups:
         annotations:
           summary: "{{ $value }} snapshots in a row have failed at {{ $labels.instance }}"
 
+      - alert: ZmqnetShardsDown
+        expr: zmqnet_log_shards_leaderless > 0 or zmqnet_log_shards_troubled > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $value }} shards have no leader or are in trouble, says {{ $labels.instance }}"
+
       # This is expected while a member beside a witness restarts.
       - alert: ZmqnetOneDisk
         expr: zmqnet_log_one_disk == 1

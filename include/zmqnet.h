@@ -93,7 +93,7 @@ extern "C" {
     X(ESECURITY, -23, "refused for security")                                                      \
     X(EDIFFERS, -24, "the state differs from that of other replicas, or from its own past")        \
     X(ENOLEADER, -25, "there was no leader: never applied")                                        \
-    X(ENOLOG, -26, "no such replicated log, or it takes no clients")                               \
+    X(ENOLOG, -26, "no such replicated log, or it takes no clients, or needs a key")               \
     X(EAPPLY, -27, "the replica has stopped before an entry, or failed at a query")                \
     X(EREPLY, -28, "done, but the reply is above the size limit, or could not be made")            \
     X(EUNCHANGED, -29, "the answer to a blocking query has not changed")
@@ -159,7 +159,7 @@ struct zmqnet_replica {
     int64_t pid; /* `pid` in the file, for programs that order the replicas by it; -1: none */
     /* `log` in the file; by default MEMBER for the first 7 of the file, then NONE. */
     enum zmqnet_role role;
-    int lead; /* `lead` in the file, the leader preference: 1 first, -1 last; 0: none */
+    int lead;         /* `lead` in the file, the leader preference: 1 first, -1 last; 0: none */
     const char *zone; /* `zone` in the file: a shard is kept in different ones; "": none */
 };
 

@@ -144,8 +144,8 @@ struct zmqnet_raft_event {
 struct zmqnet_shard {
     uint32_t number, count; /* it has the keys for which zmqnet_shard_of() gives this number */
     const char *name;       /* of its log, as in "users.17-of-256" */
-    /* That log, for zmqnet_raft_answer(), reads, appends and its status. It takes calls once
-     * `create_shard` has returned and the node runs. Never close it. */
+    /* That log, for zmqnet_raft_answer(), reads, appends and its status. Until the shard
+     * runs, and once it leaves, calls end as ZMQNET_ECLOSED. Never close it. */
     zmqnet_raft *raft;
     /* In `drop_shard`: it has moved elsewhere, so delete what it has on disk. Otherwise the log is
      * only being closed. */
@@ -350,7 +350,8 @@ struct zmqnet_raft_call {
      * see zmqnet_raft_query(). 0: an ordinary one. Appends and reads take only 0. */
     uint64_t known_hash;
     /* For a sharded log, and only for one: the call goes to the shard of this key, by the caller's
-     * peers file. The key is not sent, so put it into the body as well. NULL: there is none. */
+     * peers file. The key is not sent, so put it into the body as well. NULL: there is none.
+     * A key that is missing, or is given for another log, ends the call as ZMQNET_ENOLOG. */
     const void *key;
     size_t key_bytes;
 };

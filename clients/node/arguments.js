@@ -12,7 +12,19 @@ const isText = (value) =>
     Buffer.byteLength(value) <= TEXT_BYTES_MAX;
 const isBetween = (value, min, max) => Number.isInteger(value) && min <= value && value <= max;
 const isFunction = (value) => typeof value === "function";
+const isState = (value) => ["apply", "save", "load"].every((name) => isFunction(value?.[name]));
 export const isKey = (value) => typeof value === "string" && /^.{1,255}$/su.test(value);
+
+export class Shards {
+    constructor(stateClass) {
+        if (!isFunction(stateClass) || !isState(stateClass.prototype))
+            throw new TypeError(
+                "each shard needs a state of its own: give a class with the methods `apply`, " +
+                    "`save` and `load`, as in `new Shards(Users)`",
+            );
+        this.stateClass = stateClass;
+    }
+}
 
 /* A rule is a test, and what it wants. */
 const TEXT = [isText, `a string of at most ${TEXT_BYTES_MAX} bytes, without NUL`];
@@ -49,7 +61,7 @@ const RULES = {
     logs: [Array.isArray, "an array, with the options of each log"],
 
     state: [
-        (value) => ["apply", "save", "load"].every((name) => isFunction(value?.[name])),
+        (value) => value instanceof Shards || isState(value),
         "an object with the functions `apply`, `save` and `load`, such as `new State()`",
     ],
     dataDir: TEXT,
@@ -80,6 +92,11 @@ const RULES = {
         "the Unknown of an append",
     ],
     knownHash: [(value) => isText(value) && /^[0-9a-f]{16}$/.test(value), "the `hash` of a result"],
+    shardKey: [
+        (value) => typeof value === "string" || value instanceof Uint8Array,
+        "a string or Buffer",
+    ],
+    shards: whole(1, 1024),
     refusals: FLAG,
     force: FLAG,
     grace: whole(0, 60000, "milliseconds"),

@@ -77,7 +77,11 @@ export interface Peers {
         role: Role;
         /** The leader preference: 1 first, -1 last, 0 none. */
         lead: number;
+        /** A shard is kept in different ones; "": none. */
+        zone: string;
     }[];
+    /** Of the log that `log` has named; 0: it is not sharded. */
+    shards: number;
     /** Who has public keys. Only clients have `may`. */
     owners: { name: string; may?: "status" | "send" | "operate"; keys: string[] }[];
 }
@@ -104,6 +108,9 @@ export function initKeys(path: string, dir?: string): void;
  * @throws {MeshError} ESTATE (the file exists), ESYSTEM
  */
 export function newKey(path: string): string;
+
+/** Which of so many shards has this key: 0 to `shards` - 1. The hash never changes. */
+export function shardOf(shardKey: Body, shards: number): number;
 
 /* ---- results ---- */
 
@@ -244,6 +251,22 @@ export interface LogStatus {
     timeAheadS: number;
     /** Its replay from `differsSince` to this entry contradicts its own record; or 0. */
     replayDiffersTo: number;
+    /** Not 0: the log has so many shards, which the following sum up. */
+    shards: number;
+    /** That vote at this replica; that it leads. */
+    shardsHeld: number;
+    shardsLed: number;
+    /** Of all: their members are not yet those of the peers file. */
+    shardsMoving: number;
+    shardsLeaderless: number;
+    /** Too few of their members are up and listed. */
+    shardsDegraded: number;
+    /** A replica of theirs has stopped, diverged, or is impaired. */
+    shardsTroubled: number;
+    /** Their numbers, as many as fit: "3,17,200-255". */
+    leaderless: string;
+    degraded: string;
+    troubled: string;
 }
 
 export interface Step extends Reason {
@@ -299,6 +322,7 @@ export interface LogRecord {
 }
 
 export interface Leadership {
+    /** Its name, or that of the shard. */
     log: string;
     /** The fencing token: have whatever the leader writes to refuse lower ones. */
     term: number;
@@ -307,6 +331,7 @@ export interface Leadership {
 }
 
 export interface LogEvent {
+    /** Its name, or that of the shard. */
     log: string;
     kind:
         | "bootstrapped"
@@ -380,13 +405,18 @@ export interface ReadOptions extends CallOptions {
     log?: string;
 }
 
-export interface QueryOptions extends ReadOptions {
+export interface ShardOptions extends ReadOptions {
+    /** For a sharded log, and only for one: it chooses the shard, and is not sent. */
+    shardKey?: Body;
+}
+
+export interface QueryOptions extends ShardOptions {
     /** The `hash` of an earlier answer makes this a blocking query: it waits for a different
      * answer, and rejects with Unchanged at the timeout. */
     knownHash?: string;
 }
 
-export interface WatchOptions extends ReadOptions {
+export interface WatchOptions extends ShardOptions {
     /** Milliseconds for the first answer. */
     timeout?: number;
     /** The loop throws the signal's reason. */
@@ -400,7 +430,7 @@ export interface BackupOptions extends ReadOptions {
     timeout?: number;
 }
 
-export interface AppendOptions extends ReadOptions {
+export interface AppendOptions extends ShardOptions {
     /** The error of an earlier try with the same entry. All tries are applied once at most. */
     retry?: Unknown;
 }
@@ -573,8 +603,29 @@ export interface State {
     sync?(): Position | undefined;
 }
 
+/** A shard at this replica. It has the keys for which shardOf() gives its number. */
+export interface Shard {
+    number: number;
+    count: number;
+    /** Of its log, as in "users.17-of-256". barrier(), logStatus() and snapshot() take it. */
+    name: string;
+}
+
+export interface ShardState extends State {
+    /** Its last call. With `hasLeft` the shard has moved elsewhere, so delete what it has on disk.
+     * Otherwise the replica only closes. */
+    drop?(how: { hasLeft: boolean }): void;
+}
+
+/** The `state` of a log to which the peers file gives "shards". */
+export class Shards {
+    /** @param stateClass makes the empty state of each shard that is here */
+    constructor(stateClass: new (shard: Shard) => ShardState);
+    readonly stateClass: new (shard: Shard) => ShardState;
+}
+
 export interface LogOptions {
-    state: State;
+    state: State | Shards;
     /** The name of the log; it need not have one. */
     log?: string;
     /** By default NAME.log, or NAME.LOG.log, in the current directory. Made with its parents. */
@@ -587,7 +638,7 @@ export interface LogOptions {
     announcedVersion?: number;
     /** Join an existing log, and never begin one. */
     replace?: boolean;
-    /** A file from `zmqnet backup`, with which a new log begins. */
+    /** A file or directory from `zmqnet backup`, with which a new log begins. */
     restore?: string;
     /** That may be the backup of a log with another name. */
     restoreOtherLog?: boolean;

@@ -15,5 +15,6 @@ export {
     Unchanged,
     Unknown,
 } from "./errors.js";
-export { Client, Replica, initKeys, newKey, readPeers, version } from "./nodes.js";
+export { Shards } from "./arguments.js";
+export { Client, Replica, initKeys, newKey, readPeers, shardOf, version } from "./nodes.js";
 export { context, open, service } from "./service/index.js";

@@ -3,7 +3,7 @@
  * which waits for an answer with a `code`. */
 import { types } from "node:util";
 import { addon } from "./addon.js";
-import { checkOptions, toBytes } from "./arguments.js";
+import { Shards, checkOptions, toBytes } from "./arguments.js";
 import { MeshError, Refused, STATUS, Stop, checkCode, printError } from "./errors.js";
 
 export const LOG_OPTIONS = [
@@ -24,6 +24,7 @@ export const LOG_OPTIONS = [
 const LATER = -1000; // ZMQNET_LATER
 const CANNOT_APPLY = -1001; // ZMQNET_CANNOT_APPLY
 const REPLY_MAX = 1 << 20; // ZMQNET_ENTRY_MAX
+const SHARD_NUMBERS = 1024; // as in addon/handle.h
 const CAUSES_MAX = 16; // a chain of `cause` may be a circle
 const DONE = { code: 0 };
 const FAILED = { code: -1 };
@@ -126,15 +127,17 @@ export class Log {
     dataDir;
     #options;
     #state;
-    #native;
+    #methods; // of the state, or of those of the shards
+    #native; // undefined once a shard is dropped
     #leadership; // an AbortController, while this replica leads
     #chunks; // of the snapshot that is being written
 
     constructor(number, replicaName, options) {
         const { state, log = "", dataDir } = checkOptions(options, LOG_OPTIONS);
         if (!state) throw new TypeError("a log needs a `state`");
+        this.#methods = state instanceof Shards ? state.stateClass.prototype : state;
         for (const name of ["apply", "save", "load", "digest", "sync"])
-            if (types.isAsyncFunction(state[name]))
+            if (types.isAsyncFunction(this.#methods[name]))
                 throw new TypeError(
                     `\`${name}\` of the state is async, and the log awaits nothing: ` +
                         "make it a plain function",
@@ -156,14 +159,40 @@ export class Log {
             ...this.#options,
             dataDir: this.dataDir,
             clients: this.#options.clients ?? true,
-            hasQuery: this.#state.query !== undefined,
-            hasSync: this.#state.sync !== undefined,
+            hasQuery: this.#methods.query !== undefined,
+            hasSync: this.#methods.sync !== undefined,
+            isSharded: this.#state instanceof Shards,
         });
     }
 
     /* Once its node has started. Until then the program may try again with the same state. */
     markUsed() {
-        usedStates.add(this.#state);
+        if (!(this.#state instanceof Shards)) usedStates.add(this.#state);
+    }
+
+    /* Adds it to `logs`, a Map by number. */
+    createShard({ number, count, name }, logs) {
+        return attempt(this.#state.stateClass.name, () => {
+            const state = new this.#state.stateClass({ number, count, name });
+            const shard = new Log(this.number * SHARD_NUMBERS + number, "", { state, log: name });
+            shard.#native = this.#native;
+            logs.set(shard.number, shard);
+            return DONE;
+        });
+    }
+
+    dropShard({ hasLeft }, logs) {
+        logs.delete(this.number);
+        this.#native = undefined;
+        return attempt("drop", () => {
+            if (isPromise(this.#state.drop?.({ hasLeft })))
+                throw new TypeError("`drop` has to be done when it returns");
+            return DONE;
+        });
+    }
+
+    get isHere() {
+        return this.#native !== undefined;
     }
 
     apply(entry) {
@@ -205,6 +234,7 @@ export class Log {
         } catch (error) {
             answer = failureOfQuery(error);
         }
+        if (!this.isHere) return;
         try {
             addon.answerQuery(this.#native, this.number, token, answer.code, answer.reply);
         } catch (error) {

@@ -42,9 +42,9 @@ const CALL_OPTIONS = ["timeout", "signal"];
 const ASK_OPTIONS = [...CALL_OPTIONS, "attempts", "idempotent", "channel"];
 const SEND_OPTIONS = [...ASK_OPTIONS, "quorum", "waitAll", "onProgress"];
 const READ_OPTIONS = [...CALL_OPTIONS, "log"];
-const APPEND_OPTIONS = [...READ_OPTIONS, "retry"];
-const QUERY_OPTIONS = [...READ_OPTIONS, "knownHash"];
-const WATCH_OPTIONS = [...READ_OPTIONS, "refusals"];
+const APPEND_OPTIONS = [...READ_OPTIONS, "shardKey", "retry"];
+const QUERY_OPTIONS = [...READ_OPTIONS, "shardKey", "knownHash"];
+const WATCH_OPTIONS = [...READ_OPTIONS, "shardKey", "refusals"];
 const GRACE_MS = 1000;
 const NO_SNAPSHOT = 0xffffffff; // ZMQNET_NO_SNAPSHOT
 
@@ -65,6 +65,14 @@ export function newKey(path) {
     checkRequired({ path });
     return addon.newKey(path);
 }
+
+export function shardOf(shardKey, shards) {
+    checkRequired({ shardKey, shards });
+    return addon.shardOf(Buffer.from(shardKey), shards);
+}
+
+/* As the addon takes it. A copy, since a call may wait. */
+const copyKey = ({ shardKey }) => (shardKey === undefined ? undefined : Buffer.from(shardKey));
 
 /* Where `zmqnet keys init` has put the key; undefined if it is not there. */
 function keyBeside(peers, owner) {
@@ -187,11 +195,15 @@ class MeshNode extends EventEmitter {
     async append(entry, given) {
         const options = this.#options(given, APPEND_OPTIONS);
         const body = toBytes(entry, "the entry");
-        const own = this.#logs.find(({ name }) => name === options.log);
+        const shardKey = copyKey(options);
+        const hasShardKey = shardKey !== undefined;
+        const own = hasShardKey ? undefined : this.#logs.find(({ name }) => name === options.log);
         options.bytes = body.length;
         const ticket = options.retry?.receipt?.ticket;
-        const start = (native, call, left) =>
-            addon.append(native, call, { timeout: left, ticket }, body, options.log, own?.number);
+        const start = (native, call, left) => {
+            const forAddon = { timeout: left, ticket, shardKey, hasShardKey };
+            addon.append(native, call, forAddon, body, options.log, own?.number);
+        };
         try {
             return await this.#handle.call("append", options, start, settleResult);
         } catch (error) {
@@ -208,15 +220,20 @@ class MeshNode extends EventEmitter {
         const options = this.#options(given, WATCH_OPTIONS);
         const body = toBytes(query, "the query");
         if (this.#handle.isClosing) throw errorOf(STATUS.ECLOSED);
-        const ask = (more) => this.#query(body, { log: options.log, ...more });
+        const shardKey = copyKey(options);
+        const ask = (more) => this.#query(body, { log: options.log, shardKey, ...more });
         return new Watch(this.#handle, this.#name !== undefined, ask, options);
     }
 
     #query(body, options) {
         const knownHash = options.knownHash && BigInt(`0x${options.knownHash}`);
         options.bytes = body.length;
-        const start = (native, call, left) =>
-            addon.query(native, call, { timeout: left, knownHash }, body, options.log);
+        const shardKey = copyKey(options);
+        const hasShardKey = shardKey !== undefined;
+        const start = (native, call, left) => {
+            const forAddon = { timeout: left, knownHash, shardKey, hasShardKey };
+            addon.query(native, call, forAddon, body, options.log);
+        };
         const kind = knownHash ? "blockingQuery" : "read";
         return this.#handle.call(kind, options, start, settleResult);
     }
@@ -306,6 +323,7 @@ export class Replica extends MeshNode {
     #timeout;
     #logName;
     #logs;
+    #shards = new Map(); // that are here, by their number for the addon
     #inbox = new Inbox();
 
     constructor(peers, name, given) {
@@ -332,9 +350,11 @@ export class Replica extends MeshNode {
 
     #addHandlers() {
         const { handlers, native } = this.#handle;
-        const logOf = (number) => this.#logs[number - 1];
+        const logOf = (number) => this.#logs[number - 1] ?? this.#shards.get(number);
         for (const callback of ["apply", "query", "save", "saveMore", "load", "sync"])
             handlers[callback] = (number, value) => logOf(number)[callback](value);
+        for (const callback of ["createShard", "dropShard"])
+            handlers[callback] = (number, shard) => logOf(number)[callback](shard, this.#shards);
         handlers.message = (channel, message) =>
             this.#inbox.add(new Message(native, channel, message));
         handlers.leadership = (number, term) => {
@@ -342,8 +362,8 @@ export class Replica extends MeshNode {
             if (leadership) this.emit("leadership", leadership);
             return { code: 0 };
         };
-        handlers.logEvent = (number, event) => {
-            const isHeard = this.emit("logEvent", { log: logOf(number).name, ...event });
+        handlers.logEvent = (_, event) => {
+            const isHeard = this.emit("logEvent", event);
             if (event.fatal) this.emit("error", errorOf(STATUS.ECLOSED, event.text));
             else if (!isHeard) printError(event.text);
             return { code: 0 };
@@ -367,7 +387,7 @@ export class Replica extends MeshNode {
     /* ---- its own logs ---- */
 
     #ownLog(wanted = this.#logName) {
-        const log = this.#logs.find(({ name }) => name === wanted);
+        const log = [...this.#logs, ...this.#shards.values()].find(({ name }) => name === wanted);
         if (!log)
             throw errorOf(STATUS.ENOLOG, "this replica keeps no such log: see `state` and `log`");
         return log;
@@ -375,9 +395,10 @@ export class Replica extends MeshNode {
 
     async barrier(given) {
         const { log, signal, timeout = this.#timeout } = checkOptions(given, READ_OPTIONS);
-        const { number } = this.#ownLog(log);
+        this.#ownLog(log);
+        // Again at its turn: a shard may have left by then.
         const start = (native, call, left) =>
-            addon.barrier(native, call, { timeout: left }, number);
+            addon.barrier(native, call, { timeout: left }, this.#ownLog(log).number);
         return this.#handle.call("barrier", { signal, timeout }, start, checkStatus);
     }
 
@@ -395,6 +416,8 @@ export class Replica extends MeshNode {
 
     async transferLeadership(log) {
         const { number } = this.#ownLog(log);
+        // A shard could leave under the errand.
+        if (this.#shards.has(number)) throw new TypeError("`log` has to be the whole sharded log");
         return this.#handle.errand((native, call) =>
             addon.transferLeadership(native, call, number),
         );

@@ -249,7 +249,8 @@ const char *zn_command_shard_name(const struct zn_options *o)
 {
     static char name[ZN_NAME_MAX + 1];
     zmqnet_peers *peers = zn_command_peers(o, false);
-    bool is_found = zn_shard_name_of_key(name, peers, o->log_name, o->shard_key, strlen(o->shard_key));
+    bool is_found =
+        zn_shard_name_of_key(name, peers, o->log_name, o->shard_key, strlen(o->shard_key));
     zmqnet_peers_free(&peers);
     if (!is_found)
         zn_command_fail(o, ZN_PROBLEM_USAGE, "--log-name says which log has the key",

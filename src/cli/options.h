@@ -96,7 +96,7 @@ struct zn_options {
     char **args; /* the words after the verb */
     int args_n;
     const char *peers, *name, *to, *listen, *key, *dir, *http, *http_token, *entries;
-    const char *log_name;       /* NULL: the only log */
+    const char *log_name; /* NULL: the only log */
     const char *shard_key;
     const char *data, *restore; /* the data directory; a backup to bootstrap from */
     bool replace, restore_other_log, ordered, force, log, survivors, all, accept, watch;

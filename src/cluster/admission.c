@@ -153,7 +153,8 @@ static void forget_first(struct zn_admission_queue *queue)
 
 void zn_admission_applied(struct zn_admission_queue *queue, uint64_t index)
 {
-    while (queue->first < queue->end && queue->entries[position_of(queue, queue->first)].index <= index)
+    while (queue->first < queue->end &&
+           queue->entries[position_of(queue, queue->first)].index <= index)
         forget_first(queue);
     if (queue->first == queue->end) { /* so a light load stays within a few cache lines */
         queue->first = 0;

@@ -104,7 +104,7 @@ struct zn_divergence {
     struct zn_contradiction question; /* that this round asks about; or all zero */
     int question_slot;                /* whose it is */
     uint64_t round_us, next_round_us;
-    uint64_t keep_index; /* see zn_divergence_take_keep_index() */
+    uint64_t keep_index;              /* see zn_divergence_take_keep_index() */
     struct zn_divergence_peer *peers; /* by slot; the driver's memory */
     int peers_n;
 };

@@ -93,7 +93,8 @@ static bool has_spare_voter(const struct zn_plan_replica *replicas, int n)
     return (voters_n > wanted_n && joining_n < wanted_n) || joining_n == 0;
 }
 
-struct zn_plan_step zn_plan_next(const struct zn_plan_replica *replicas, int n, int leader, bool may_replace_all)
+struct zn_plan_step zn_plan_next(const struct zn_plan_replica *replicas, int n, int leader,
+                                 bool may_replace_all)
 {
     assert(0 <= leader && leader < n);
     if (!keeps_any(replicas, n, may_replace_all))

@@ -17,8 +17,8 @@
 
 #include "base/nearest.h"
 #include "base/parse.h"
-#include "config/placement.h"
 #include "config/peers.h"
+#include "config/placement.h"
 
 #define PORT_MAX 65535
 #define MEMBERS_BY_DEFAULT 7 /* of the replicated log; more would only make it slower */
@@ -31,8 +31,8 @@
 static const char *const root_keys[] = {"replicas", "clients", "logs", "mesh",
                                         "security", "info",    NULL};
 static const char *const info_keys[] = {"num_replicas", "updated", NULL};
-static const char *const replica_keys[] = {"name", "address", "ipaddr", "port", "key",
-                                           "log",  "lead",    "pid",    "host", "zone", NULL};
+static const char *const replica_keys[] = {"name", "address", "ipaddr", "port", "key", "log",
+                                           "lead", "pid",     "host",   "zone", NULL};
 static const char *const log_keys[] = {"name", "members", "shards", "replicas", NULL};
 static const char *const client_keys[] = {"name", "key", "may", NULL};
 
@@ -339,7 +339,8 @@ static void read_log_members(const struct reader *r, struct zn_set *members, siz
     const json_t *list = get(r, "members");
     size_t n = json_array_size(list);
     if (n == 0 || n > max) {
-        refuse(r, "members", "is no list of 1 to %zu names; write [\"alpha\", \"bravo\", ...]", max);
+        refuse(r, "members", "is no list of 1 to %zu names; write [\"alpha\", \"bravo\", ...]",
+               max);
         return;
     }
     for (size_t i = 0; i < n; i++) {

@@ -6,6 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "config/peers.h"
+
 /* ---- names ---- */
 
 void zn_shard_name_write(char name[ZN_NAME_MAX + 1], const char *log, uint32_t number,
@@ -77,6 +79,11 @@ uint32_t zmqnet_peers_shards(const zmqnet_peers *peers, const char *log)
 {
     const struct zn_peers_log *found = zn_peers_find_log(peers, log);
     return found ? found->shards_n : 0;
+}
+
+const char *zn_placement_log(const zmqnet_peers *file, size_t i)
+{
+    return i < file->logs_n ? file->logs[i].name : NULL;
 }
 
 /* A replica without a zone is alone in one. */

@@ -13,7 +13,7 @@
 #define ZN_CONFIG_PLACEMENT_H
 
 #include "base/bitmap.h"
-#include "config/peers.h"
+#include "zmqnet.h"
 
 struct zn_shard_name {
     char log[ZN_NAME_MAX + 1];
@@ -32,6 +32,9 @@ bool zn_shard_name_parse(const char *name, struct zn_shard_name *shard);
 
 /* Of the replica for this log. The highest ones keep a shard, and the very highest should lead. */
 uint64_t zn_placement_score(const char *log, const char *replica);
+
+/* The name of the i-th entry of the file's "logs"; NULL behind the last. */
+const char *zn_placement_log(const zmqnet_peers *file, size_t i);
 
 struct zn_placement {
     int n;

@@ -27,8 +27,8 @@
 #define LOG_METRICS(X)                                                                             \
     X(log_leads, 1, "Whether the replica leads the replicated log.",                               \
       strcmp(log->leader, s->name) == 0)                                                           \
-    X(log_has_leader, 1, "Whether the replica knows a leader, or one of each shard.", \
-      log->leader[0] != '\0' || (log->shards != 0 && log->shards_leaderless == 0))            \
+    X(log_has_leader, 1, "Whether the replica knows a leader, or one of each shard.",              \
+      log->leader[0] != '\0' || (log->shards != 0 && log->shards_leaderless == 0))                 \
     X(log_ready, 1, "Whether the replica votes, counts, has caught up, and knows a leader.",       \
       log->ready)                                                                                  \
     X(log_disk_failed, 1, "Whether the replica cannot use its disk.", log->disk_error != 0)        \
@@ -60,13 +60,13 @@
     X(log_sync_p99_seconds, 1e6, "99th percentile of recent disk sync latency.", log->sync_p99_us)
 
 /* Of sharded logs alone. No metric has a label for the shard: there may be a thousand. */
-#define SHARD_METRICS(X) \
-    X(shards, "The number of shards of the log.") \
-    X(shards_held, "Shards that vote at this replica.") \
-    X(shards_led, "Shards that this replica leads.") \
-    X(shards_moving, "Shards whose members are not yet those of the peers file.") \
-    X(shards_leaderless, "Shards without a leader, as far as this replica has heard.") \
-    X(shards_degraded, "Shards with too few members that are up and listed.") \
+#define SHARD_METRICS(X)                                                                           \
+    X(shards, "The number of shards of the log.")                                                  \
+    X(shards_held, "Shards that vote at this replica.")                                            \
+    X(shards_led, "Shards that this replica leads.")                                               \
+    X(shards_moving, "Shards whose members are not yet those of the peers file.")                  \
+    X(shards_leaderless, "Shards without a leader, as far as this replica has heard.")             \
+    X(shards_degraded, "Shards with too few members that are up and listed.")                      \
     X(shards_troubled, "Shards that have stopped, diverged or are impaired at some replica.")
 
 static void metadata(struct zn_text *out, const char *name, const char *type, const char *help)
@@ -115,10 +115,10 @@ static void shard_metrics(const zmqnet_status *s, struct zn_text *out)
         has_shards |= log->shards != 0;
     if (!has_shards)
         return;
-#define SHARD_METRIC(field, help) \
-    metadata(out, "log_" #field, "gauge", help); \
-    for (const struct zmqnet_raft_status *log = s->logs; log < end; log++) \
-        if (log->shards != 0) \
+#define SHARD_METRIC(field, help)                                                                  \
+    metadata(out, "log_" #field, "gauge", help);                                                   \
+    for (const struct zmqnet_raft_status *log = s->logs; log < end; log++)                         \
+        if (log->shards != 0)                                                                      \
             log_sample(out, "log_" #field, log->name, log->field);
     SHARD_METRICS(SHARD_METRIC)
 #undef SHARD_METRIC

@@ -40,7 +40,8 @@ static enum MHD_Result handle_readyz(struct zn_http_exchange *x)
     else if (log && log->stuck[0] != '\0')
         zn_text_printf(&line, "`%s` has not returned for %u s\n", log->stuck, log->stuck_s);
     else if (log && log->shards_leaderless > 0)
-        zn_text_printf(&line, "%u of %u shards have no leader\n", log->shards_leaderless, log->shards);
+        zn_text_printf(&line, "%u of %u shards have no leader\n", log->shards_leaderless,
+                       log->shards);
     else if (log && log->shards > 0)
         zn_text_add(&line, "the shards that are placed here have not caught up\n");
     else if (ready && s->logs_n > 0 && s->logs->term == 0 && s->logs->shards == 0)

@@ -50,7 +50,8 @@ struct zn_module {
     /* After each idle period (burst.h): frees what only load needs. Returns how many bytes. */
     uint64_t (*shrink)(void *arg);
     /* May refuse a new peers file. Returns 0, or the code of `diag`. */
-    int (*check_file)(void *arg, const zmqnet_peers *file, bool is_forced, struct zmqnet_diag *diag);
+    int (*check_file)(void *arg, const zmqnet_peers *file, bool is_forced,
+                      struct zmqnet_diag *diag);
     void (*file)(void *arg); /* the peers file or the indices of replicas have changed */
     /* Returns how many logs there are. */
     size_t (*status)(void *arg, struct zmqnet_raft_status logs[ZN_RAFT_LOGS_MAX],

@@ -115,12 +115,12 @@ struct zmqnet_node {
     struct zn_heard_hint {
         uint64_t key, at_us;
         struct zn_log_hint hint;
-    } *heard; /* a cache, which grows with use */
+    } * heard; /* a cache, which grows with use */
     uint32_t heard_n;
     struct zn_index heard_by_key;
-    const zmqnet_peers *file;  /* the peers file as read */
-    pthread_t thread;          /* of the loop, if `threaded` */
-    sigset_t signal_mask;      /* see zn_node_signal_mask() */
+    const zmqnet_peers *file; /* the peers file as read */
+    pthread_t thread;         /* of the loop, if `threaded` */
+    sigset_t signal_mask;     /* see zn_node_signal_mask() */
     atomic_bool threaded;
     struct zn_latch left;    /* open when this thread has left the loop */
     struct zn_latch drained; /* and when the module's `drain` has returned */

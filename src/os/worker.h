@@ -40,7 +40,7 @@ struct zn_pool {
 struct zn_worker {
     void (*wake)(void *arg); /* in the thread, after each job: the loop should take it */
     void *wake_arg;
-    struct zn_pool *pool;            /* NULL: it has a thread of its own */
+    struct zn_pool *pool;           /* NULL: it has a thread of its own */
     struct zn_worker *next_in_pool; /* under the pool's lock */
 
     /* The loop's. */

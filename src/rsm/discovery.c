@@ -298,7 +298,8 @@ void zn_discovery_tick(struct zmqnet_raft *group)
         found(group);
     record_if_due(group);
     if (!group->shard.host || group->options.restore) /* the status lists those without a leader */
-        report_obstacle(group, zn_bootstrap_take_obstacle(bootstrap, &group->roster, group->now_us));
+        report_obstacle(group,
+                        zn_bootstrap_take_obstacle(bootstrap, &group->roster, group->now_us));
 }
 
 void zn_discovery_check_member_id(struct zmqnet_raft *group)

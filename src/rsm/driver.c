@@ -38,7 +38,8 @@ static void report_refused(struct zmqnet_raft *group)
 }
 
 /* A type that this version does not know is no fault: a later one may have it. */
-void zn_driver_report_malformed(struct zmqnet_raft *group, int from, enum zn_cluster_message_type type)
+void zn_driver_report_malformed(struct zmqnet_raft *group, int from,
+                                enum zn_cluster_message_type type)
 {
     if (type > ZN_CLUSTER_MSG_LAST || group->now_us < group->next_malformed_us)
         return;

@@ -23,7 +23,7 @@ struct zn_groups {
     struct zn_stores stores;
     struct zn_forwarder forwarder;
     struct zn_pool callback_pool, file_pool; /* for the workers of shards */
-    bool must_pin;                           /* the node has yet to hear whom to stay connected to */
+    bool must_pin;         /* the node has yet to hear whom to stay connected to */
     uint64_t stop_left_us; /* of the time for snapshots at a clean stop, for all groups */
 
     /* These limits hold for the node (requests.h). */

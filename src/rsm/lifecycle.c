@@ -69,7 +69,8 @@ static void init(struct zmqnet_raft *group, zmqnet_node *node, struct zmqnet_raf
     zn_status_init(group);
     if (!host) {
         zn_worker_open(&group->applier.worker, zn_node_signal_mask(node), on_job_ended, group);
-        zn_worker_open(&group->snapshot_take.worker, zn_node_signal_mask(node), on_job_ended, group);
+        zn_worker_open(&group->snapshot_take.worker, zn_node_signal_mask(node), on_job_ended,
+                       group);
         return;
     }
     struct zn_pool *pool = &host->groups->callback_pool;
@@ -91,7 +92,8 @@ static int open_tables(struct zmqnet_raft *group)
     if (rc == 0)
         rc = zn_admission_open(&group->intake.queue, zn_rand_incarnation());
     if (rc == 0)
-        rc = zn_state_machine_open(&group->state_machine, &group->options, group->shard.host != NULL);
+        rc = zn_state_machine_open(&group->state_machine, &group->options,
+                                   group->shard.host != NULL);
     return rc;
 }
 

@@ -168,8 +168,9 @@ bool zn_quiescence_try(struct zmqnet_raft *group)
         quiescence->next_try_us = group->now_us + ZN_QUIESCE_US;
     quiescence->term = raft.term;
     quiescence->last_index = raft.last_index;
-    bool may_quiesce = raft.leader_id == raft.member_id ? try_as_leader(group)
-                                                        : quiescence->is_offered && is_at_rest(group);
+    bool may_quiesce = raft.leader_id == raft.member_id
+                           ? try_as_leader(group)
+                           : quiescence->is_offered && is_at_rest(group);
     ZN_SOMETIMES(may_quiesce, "a shard quiesces");
     ZN_SOMETIMES(!may_quiesce && quiescence->is_offered, "a follower declines to quiesce");
     if (!may_quiesce)

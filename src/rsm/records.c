@@ -157,7 +157,8 @@ static void update_role(struct zmqnet_raft *group, const struct zn_raft_status *
     if (records->role != raft->role)
         record(group, ZMQNET_LEVEL_INFO, "log.role", "role=%s was=%s cause=\"%s\"",
                zmqnet_role_name(raft->role), zmqnet_role_name(records->role), cause);
-    if (group->shard.host && records->role == ZMQNET_ROLE_LEARNER && raft->role == ZMQNET_ROLE_MEMBER)
+    if (group->shard.host && records->role == ZMQNET_ROLE_LEARNER &&
+        raft->role == ZMQNET_ROLE_MEMBER)
         record(group->shard.host, ZMQNET_LEVEL_INFO, "log.shard_joined", "shard=%u",
                group->shard.shown.number);
     records->member_id = raft->member_id;

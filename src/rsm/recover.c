@@ -9,6 +9,7 @@
 
 #include "base/errors.h"
 #include "cluster/redundancy.h"
+#include "config/placement.h"
 #include "os/clock.h"
 #include "os/entropy.h"
 #include "os/fs.h"
@@ -194,9 +195,12 @@ bool zn_recover_find_contact(const char *path, const char *name, struct zn_conta
 
 static bool wants_other_member(const struct zn_roster *roster)
 {
-    const struct zn_peers_log *log = zn_peers_find_log(roster->file, roster->log_name);
-    if (log && log->shards_n > 0) /* its host is the first to open the WAL of all its shards */
-        return log->replicas_n > 1 && zn_set_count(&log->members) > 1;
+    uint32_t shards_n = zmqnet_peers_shards(roster->file, roster->log_name);
+    if (shards_n > 0) { /* its host is the first to open the WAL of all its shards */
+        char shard[ZN_NAME_MAX + 1];
+        zn_shard_name_write(shard, roster->log_name, 0, shards_n);
+        return zn_placement_of(roster->file, shard).n > 1;
+    }
     for (int slot = 0; slot < roster->n; slot++)
         if (slot != roster->self && roster->replicas[slot].wanted == ZMQNET_ROLE_MEMBER)
             return true;
@@ -267,8 +271,8 @@ int zn_recover_name_backup(const char *restore, char log[ZN_NAME_MAX + 1], struc
 {
     struct zn_inspection found = {0};
     struct zn_fault fault;
-    bool is_backup = zn_inspect(&found, restore, &fault) == 0 && found.kind == ZN_INSPECTED_BACKUP &&
-                     found.logs_n == 1 && found.is_sound;
+    bool is_backup = zn_inspect(&found, restore, &fault) == 0 &&
+                     found.kind == ZN_INSPECTED_BACKUP && found.logs_n == 1 && found.is_sound;
     if (is_backup)
         memcpy(log, found.logs[0].name, ZN_NAME_MAX + 1);
     zn_inspection_free(&found);

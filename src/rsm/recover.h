@@ -25,7 +25,7 @@ struct zmqnet_raft;
 /* The reader of the store's recoveries, to which it belongs during one. */
 struct zn_raft_loader {
     bool leases;
-    uint32_t replay_entries; /* as in struct zn_raft_limits */
+    uint32_t replay_entries;                /* as in struct zn_raft_limits */
     uint64_t snapshot_index, cleared_index; /* no checksum up to either is of use */
     struct zn_raft *raft;                   /* until zn_recover_start_raft() */
     struct zn_recorded recorded;            /* likewise */
@@ -44,7 +44,8 @@ bool zn_recover_find_contact(const char *path, const char *name, struct zn_conta
 
 /* Both block, and are for options.restore: whether it is a directory; else the name of its log. */
 bool zn_recover_is_directory(const char *restore);
-int zn_recover_name_backup(const char *restore, char log[ZN_NAME_MAX + 1], struct zmqnet_diag *diag);
+int zn_recover_name_backup(const char *restore, char log[ZN_NAME_MAX + 1],
+                           struct zmqnet_diag *diag);
 
 /* Opens the data directory, and blocks. The group stays STARTING if that belongs to no log yet, or
  * has an unreadable file. `others`: as for zn_store_lock(). */

@@ -51,7 +51,8 @@ int zn_requests_admit(struct zmqnet_raft *group, uint32_t body_bytes, struct zn_
     }
     uint64_t own_bytes = atomic_fetch_add(&group->shared.call_bytes, body_bytes);
     uint64_t bytes = atomic_fetch_add(&group->groups->call_bytes, body_bytes) + body_bytes;
-    bool fits = body_bytes == 0 || bytes <= bytes_max || is_within_share(group, own_bytes, bytes_max);
+    bool fits =
+        body_bytes == 0 || bytes <= bytes_max || is_within_share(group, own_bytes, bytes_max);
     if (before < calls_max && fits)
         return 0;
     zn_requests_release(group, body_bytes);

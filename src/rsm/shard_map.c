@@ -222,7 +222,8 @@ static const char *list(char text[ZN_NAME_LIST_MAX + 1], const struct zn_bitmap 
 {
     size_t n = 0;
     text[0] = '\0';
-    for (int first = zn_bitmap_next(set, 0), last; first >= 0; first = zn_bitmap_next(set, last + 1)) {
+    for (int first = zn_bitmap_next(set, 0), last; first >= 0;
+         first = zn_bitmap_next(set, last + 1)) {
         char range[16];
         for (last = first; zn_bitmap_has(set, last + 1);)
             last++;

@@ -21,8 +21,9 @@ struct zn_shard_sets {
 
 struct zn_shard_map {
     struct zn_shard_sets own;
-    struct zn_bitmap behind; /* of those that are held here: they have a leader, and are not ready */
-    bool has_changed;        /* `own`, since the last report */
+    struct zn_bitmap
+        behind;       /* of those that are held here: they have a leader, and are not ready */
+    bool has_changed; /* `own`, since the last report */
 
     /* By the slots of the host's roster. */
     struct zn_shard_view {

@@ -43,14 +43,15 @@ static int check_start(const struct zmqnet_raft *group, uint32_t n, struct zmqne
     const char *name = group->options.name;
     if (metadata->shards_n != 0 && metadata->shards_n != n)
         return zn_error_set(diag, ZMQNET_ECONFIG,
-                            "%.200s: the log %s has %" PRIu64 " shards, and the peers file gives it "
+                            "%.200s: the log %s has %" PRIu64
+                            " shards, and the peers file gives it "
                             "%u: " FIXED_TEXT ", so write \"shards\": %" PRIu64,
                             path, name, metadata->shards_n, n, metadata->shards_n);
     if (n != 0 && (metadata->origin.log_id != 0 || metadata->snapshot_index != 0))
-            return zn_error_set(diag, ZMQNET_ECONFIG,
-                                "%.200s: the log %s has begun without shards, and " FIXED_TEXT
-                                ": remove \"shards\" from the peers file, or name another log",
-                                path, name);
+        return zn_error_set(diag, ZMQNET_ECONFIG,
+                            "%.200s: the log %s has begun without shards, and " FIXED_TEXT
+                            ": remove \"shards\" from the peers file, or name another log",
+                            path, name);
     return 0;
 }
 
@@ -117,7 +118,8 @@ static int find_backups(struct found_shards *found, const char *restore, struct 
         rc = zn_error_set(diag, ZMQNET_ECONFIG,
                           "%.200s is a backup of the log %s, which is none of the %u shards of %s: "
                           "name one of those, or a directory from `zmqnet backup --all`",
-                          restore, *log ? log : "without a name", host->shards->n, host->options.name);
+                          restore, *log ? log : "without a name", host->shards->n,
+                          host->options.name);
     return rc;
 }
 
@@ -162,21 +164,23 @@ int zn_shards_check_file(const struct zmqnet_raft *group, const zmqnet_peers *fi
     const char *name = group->options.name;
     uint32_t n = group->shards ? group->shards->n : 0;
     if (zmqnet_peers_shards(file, name) != n)
-        return zn_error_set(diag, ZMQNET_ECONFIG,
-                            "the new peers file gives the log %s %u shards, and it has %u: "
-                            FIXED_TEXT "; for another number, make a log of another name",
-                            name, zmqnet_peers_shards(file, name), n);
+        return zn_error_set(
+            diag, ZMQNET_ECONFIG,
+            "the new peers file gives the log %s %u shards, and it has %u: " FIXED_TEXT
+            "; for another number, make a log of another name",
+            name, zmqnet_peers_shards(file, name), n);
     if (n == 0 || is_forced || !group->shards->founding.goal.has_heard)
         return 0;
     const zmqnet_peers *last = group->roster.file;
     for (size_t i = 0; i < zmqnet_peers_count(last); i++)
         if (zmqnet_peers_find(file, zmqnet_peers_get(last, i)->name) >= 0)
             return 0;
-    return zn_error_set(diag, ZMQNET_ECONFIG,
-                        "the new peers file keeps no replica that knows where the shards of %s are: "
-                        "keep %s until they have moved (zmqnet wait --log), and remove it with the "
-                        "next edit",
-                        name, zmqnet_peers_get(last, 0)->name);
+    return zn_error_set(
+        diag, ZMQNET_ECONFIG,
+        "the new peers file keeps no replica that knows where the shards of %s are: "
+        "keep %s until they have moved (zmqnet wait --log), and remove it with the "
+        "next edit",
+        name, zmqnet_peers_get(last, 0)->name);
 }
 
 /* ---- founding: rule 1 ---- */
@@ -375,8 +379,7 @@ static bool may_leave(const struct zmqnet_raft *shard)
     const struct zn_shards *shards = shard->shard.host->shards;
     return shard->shard.phase == ZN_SHARD_RUNNING &&
            !zn_bitmap_has(&shards->placed, (int)shard->shard.shown.number) &&
-           !zn_store_awaits_file(shard->store) &&
-           shard->bootstrap.state != ZN_BOOTSTRAP_PERSISTING;
+           !zn_store_awaits_file(shard->store) && shard->bootstrap.state != ZN_BOOTSTRAP_PERSISTING;
 }
 
 static void ask_for_removals(struct zmqnet_raft *host)
@@ -416,7 +419,8 @@ static bool knows_of_removal(const struct zmqnet_raft *shard, const char *replic
 static void receive_removal(struct zmqnet_raft *host, int from, const struct zn_removal *removal)
 {
     const struct zmqnet_raft *shard = host->shards->at[removal->shard];
-    const struct zn_cluster_message m = {.type = ZN_CLUSTER_MSG_REMOVAL_RESPONSE, .removal = *removal};
+    const struct zn_cluster_message m = {.type = ZN_CLUSTER_MSG_REMOVAL_RESPONSE,
+                                         .removal = *removal};
     if (shard && knows_of_removal(shard, host->roster.replicas[from].name, removal))
         zn_outbox_send(host, from, &m);
 }
@@ -583,8 +587,8 @@ static void receive_report(struct zmqnet_raft *host, int from, const struct zn_s
         return;
     }
     hear_of_guests(host, report->guests);
-    founding->has_shards = !zn_bitmap_is_empty(&shards->hosted) ||
-                           host->discovery.record != ZN_RECORD_DURABLE;
+    founding->has_shards =
+        !zn_bitmap_is_empty(&shards->hosted) || host->discovery.record != ZN_RECORD_DURABLE;
     zn_founding_receive(founding, &host->roster, from, &report->founding);
     follow_file(host);
     (void)make_shards_fit(host);

@@ -226,9 +226,9 @@ static struct zn_snapshot_facts gather_facts(const struct zmqnet_raft *group)
         .members_n = 1,
     };
     if (group->shard.host)
-        facts.wal_bytes_min =
-            zn_earlier(larger(ZN_SHARDS_WAL_BYTES / group->groups->sharers_n, ZN_SHARD_WAL_BYTES_MIN),
-                       ZN_SNAPSHOT_WAL_BYTES);
+        facts.wal_bytes_min = zn_earlier(
+            larger(ZN_SHARDS_WAL_BYTES / group->groups->sharers_n, ZN_SHARD_WAL_BYTES_MIN),
+            ZN_SNAPSHOT_WAL_BYTES);
     const struct zn_roster *roster = &group->roster;
     for (int slot = 0; slot < roster->n; slot++) {
         const struct zn_replica *peer = &roster->replicas[slot];

@@ -23,7 +23,7 @@ int zn_state_machine_open(struct zn_state_machine *machine,
     machine->options = options;
     if (is_of_shard)
         return zn_sessions_open(&machine->sessions, ZN_SHARD_ANSWERS_MAX, ZN_SHARD_ANSWER_BYTES_MAX,
- zn_rand_incarnation());
+                                zn_rand_incarnation());
     return zn_sessions_open(&machine->sessions, ZN_RAFT_ANSWERS_MAX, ZN_RAFT_ANSWER_BYTES_MAX,
                             zn_rand_incarnation());
 }

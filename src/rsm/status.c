@@ -280,7 +280,8 @@ static void describe_overload(struct zmqnet_raft *group, struct zmqnet_raft_stat
 static int disk_error(const struct zmqnet_raft *group)
 {
     int number = group->shards ? zn_bitmap_next(&group->shards->map.own.of[ZN_SHARDS_HELD], 0) : -1;
-    return zn_store_error(number < 0 ? group->store : group->shards->at[number]->store, group->now_us);
+    return zn_store_error(number < 0 ? group->store : group->shards->at[number]->store,
+                          group->now_us);
 }
 
 static enum zn_unready host_readiness(const struct zmqnet_raft *host)

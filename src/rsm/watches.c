@@ -236,7 +236,8 @@ static void drop(struct watcher *watcher)
         zn_node_cancel_long_poll(watcher->forwarded);
     zn_timer_clear(&all->deadlines, &watcher->deadline);
     zn_index_del(&all->by_poller, slot);
-    zn_quota_release(&watcher->group->groups->held_quotas, watcher->charge.bucket, watcher->charge.bytes);
+    zn_quota_release(&watcher->group->groups->held_quotas, watcher->charge.bucket,
+                     watcher->charge.bytes);
     watcher->state = WATCHER_FREE;
     zn_list_append(&all->free_watchers, ZN_CHAIN(all->watchers, in_watch), slot);
     atomic_store_explicit(&group->shared.held_queries_n, all->deadlines.n, memory_order_relaxed);
@@ -639,8 +640,8 @@ static int forward(struct watcher *watcher, const struct zn_log_request *request
         .request = *request, .held = hold, .done = on_forwarded, .arg = watcher};
     spec.request.leader_wait_ms = 0; /* the caller asks again */
     struct zn_set holders = {0};
-    for (int slot; group->shards &&
-                   (slot = zn_shard_map_next_replica(group, request->name, &holders)) != ZN_NO_SLOT;) {
+    for (int slot; group->shards && (slot = zn_shard_map_next_replica(group, request->name,
+                                                                      &holders)) != ZN_NO_SLOT;) {
         zn_set_add(&holders, slot);
         if (slot != group->roster.self && group->roster.replicas[slot].node_index >= 0)
             zn_set_add(&spec.replicas, group->roster.replicas[slot].node_index);

@@ -499,7 +499,7 @@ static int send_long_poll(const struct submission *sub)
 
 /* ---- the user's side ---- */
 
-/* For a call with a key: sets *log to `name`, that of its shard. Returns 0 or ZMQNET_EINVAL. */
+/* For a call with a key: sets *log to `name`, that of its shard. Returns 0 or ZMQNET_ENOLOG. */
 static int choose_shard(zmqnet_node *client, const char **log, const struct zmqnet_raft_call *call,
                         char name[ZN_NAME_MAX + 1])
 {
@@ -509,7 +509,7 @@ static int choose_shard(zmqnet_node *client, const char **log, const struct zmqn
     bool is_found = zn_shard_name_of_key(name, file, *log, call->key, call->key_bytes);
     zmqnet_peers_free(&file);
     *log = name;
-    return is_found ? 0 : ZMQNET_EINVAL;
+    return is_found ? 0 : ZMQNET_ENOLOG;
 }
 
 static int start(enum zn_log_operation operation, zmqnet_node *client, const char *log,
@@ -528,8 +528,9 @@ static int start(enum zn_log_operation operation, zmqnet_node *client, const cha
     if (own.known_hash != 0 && operation != ZN_LOG_QUERY)
         return ZMQNET_EINVAL;
     char shard[ZN_NAME_MAX + 1];
-    if (choose_shard(client, &log, &own, shard) != 0)
-        return ZMQNET_EINVAL;
+    rc = choose_shard(client, &log, &own, shard);
+    if (rc != 0)
+        return rc;
     struct zn_completion *completion = NULL;
     if (!done)
         rc = zn_node_reserve_completion(client, arg, &completion);

@@ -12,7 +12,9 @@ int zmqnet_raft_append_async(zmqnet_raft *raft, const void *body, size_t body_by
 {
     if (raft->shards)
         return atomic_load(&raft->shared.is_closed)
- ? ZMQNET_ECLOSED : zmqnet_raft_submit_async(raft->node, raft->options.name, body, body_bytes, call, done, arg);
+                   ? ZMQNET_ECLOSED
+                   : zmqnet_raft_submit_async(raft->node, raft->options.name, body, body_bytes,
+                                              call, done, arg);
     bool is_direct = !done || done == zn_result_wake;
     struct zmqnet_raft_call own;
     int rc = zn_call_check(body, body_bytes, call, &own);

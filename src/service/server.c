@@ -437,8 +437,8 @@ static bool explain_shards(const struct zn_groups *groups, const struct zn_log_r
     uint32_t n = host->shards->n;
     if (is_shard)
         snprintf(why, ZN_LOG_TEXT_MAX,
-                 "its log %s has %u shards, and not %u: correct the peers file of the caller", log, n,
-                 name.count);
+                 "its log %s has %u shards, and not %u: correct the peers file of the caller", log,
+                 n, name.count);
     else
         snprintf(why, ZN_LOG_TEXT_MAX,
                  "its log %s has %u shards: give a key, or name a shard, as in %s.0-of-%u", log, n,

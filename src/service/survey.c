@@ -145,8 +145,8 @@ static bool shards_tolerate_failure(const struct zn_survey_log *r, size_t *ready
         }
         *ready += 1;
         led_n += own->shards_led;
-        are_sound = are_sound &&
-                    own->shards_leaderless + own->shards_degraded + own->shards_troubled == 0;
+        are_sound =
+            are_sound && own->shards_leaderless + own->shards_degraded + own->shards_troubled == 0;
     }
     return are_sound && led_n == r->log->shards;
 }
@@ -237,7 +237,8 @@ static void put_unsettled_shards(const struct zn_survey_log *r, const char *name
     if (own->disk_error != 0)
         add(why, "%s has a disk error: %s", name, strerror((int)own->disk_error));
     else if (own->shards_leaderless > 0)
-        add(why, "%s knows no leader of %u shards: %s", name, own->shards_leaderless, own->leaderless);
+        add(why, "%s knows no leader of %u shards: %s", name, own->shards_leaderless,
+            own->leaderless);
     else if (own->shards_troubled > 0)
         add(why, "%u shards have stopped, diverged or are impaired at some replica: %s",
             own->shards_troubled, own->troubled);

@@ -147,7 +147,8 @@ static void check_shards_have_left(void)
     for (unsigned log = 0; log < sim_world.plan->logs; log++)
         SIM_EACH_REPLICA (host)
             if (sim_world.voters[log].ids[host->number] != 0 && !host->logs[log].is_placed)
-                SIM_FAIL(INTEGRITY, host, "the move is called complete, but it votes in log %u", log);
+                SIM_FAIL(INTEGRITY, host, "the move is called complete, but it votes in log %u",
+                         log);
 }
 
 /* The verdict of `zmqnet wait --log`. */

@@ -294,6 +294,7 @@ static void wait_for_move(uint64_t edited_us)
             was_dropped[host->number] = host->enabled && !host->listing.listed;
             if (was_dropped[host->number]) {
                 host->listing.listed = true;
+                host->is_listed_again = true;
                 host->listing.role = ZMQNET_ROLE_NONE;
                 host->misses_files = false;
             }
@@ -315,7 +316,7 @@ static void remove_replica(struct sim_host *host, bool with_successor)
     /* Nobody is there to give it the file. With a witness, the others may need its entries. */
     bool misses_file = !with_successor && sim_count_role(ZMQNET_ROLE_MEMBER) >= 2 &&
                        sim_count_role(ZMQNET_ROLE_WITNESS) == 0 &&
- (!sim_is_sharded() || sim_world.plan->shard_replicas >= 3) && sim_one_in(2);
+                       (!sim_is_sharded() || sim_world.plan->shard_replicas >= 3) && sim_one_in(2);
     host->misses_files = misses_file;
     if (with_successor)
         add(host->listing.role);
@@ -512,7 +513,8 @@ static void reshuffle(const struct sim_host *stays)
     bool goes[SIM_REPLICAS_MAX] = {0};
     bool must_keep_members = stays->listing.role != ZMQNET_ROLE_MEMBER;
     SIM_EACH_REPLICA (host) {
-        goes[host->number] = host->listing.listed && host != stays && !must_keep_members && !sim_one_in(3);
+        goes[host->number] =
+            host->listing.listed && host != stays && !must_keep_members && !sim_one_in(3);
         host->listing.listed &= !goes[host->number];
     }
     list_newcomers(sim_random_below(4));
@@ -521,8 +523,10 @@ static void reshuffle(const struct sim_host *stays)
     sim_sleep(sim_random_below(MISTAKE_US));
     if (sim_one_in(2)) {
         sim_note(SIM_STORY, "OPERATOR", "lists the old machines again");
-        SIM_EACH_REPLICA (host)
+        SIM_EACH_REPLICA (host) {
             host->listing.listed |= goes[host->number];
+            host->is_listed_again |= goes[host->number];
+        }
     }
     publish_edit();
     wait_for_move(edited_us);
@@ -1142,7 +1146,8 @@ static void corrupt_any_file(struct sim_host *host, bool is_one_bit)
         sim_one_in(2) ? sim_path_of_data(log) : sim_path_of_subdirectory(log);
     struct sim_inode *directory = sim_disk_find(host->machine->disk, path.text);
     const struct sim_link *file = directory ? choose_file(&directory->links) : NULL;
-    if (file && file->inode->is_directory && sim_is_sharded() && !strstr(file->name, sim_log_name(log)))
+    if (file && file->inode->is_directory && sim_is_sharded() &&
+        !strstr(file->name, sim_log_name(log)))
         return;
     if (file && file->inode->is_directory && !is_one_bit && !sim_process_runs(host->now.process)) {
         sim_deploy_remove_log(host, log, false);

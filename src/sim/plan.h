@@ -43,10 +43,10 @@
     X(keys, 0, 0, 1)                                                                               \
     X(dns, 0, 0, 1)                                                                                \
     /* The program. */                                                                             \
-    X(logs, 1, 1, SIM_LOGS_MAX - 1)                                                                    \
+    X(logs, 1, 1, SIM_LOGS_MAX - 1)                                                                \
     X(sharing, 0, 0, SIM_LOGS_MAX) /* the first so many logs name one data directory */            \
-    X(shard_replicas, 0, 0, 5) /* not 0: the logs are the shards of one, with so many members */ \
-    X(zones, 0, 0, 3) /* that the replicas name in turn */ \
+    X(shard_replicas, 0, 0, 5) /* not 0: the logs are the shards of one, with so many members */   \
+    X(zones, 0, 0, 3)          /* that the replicas name in turn */                                \
     X(leases, 0, 0, 1)                                                                             \
     X(apply_in_loop, 0, 0, 1)                                                                      \
     X(state_on_disk, 0, 0, 1)                                                                      \
@@ -124,10 +124,10 @@ enum sim_actor { SIM_NEMESIS, SIM_OPERATOR, SIM_BUGGIFY };
     X(SET_ROLE, "set-role", OPERATOR, 0)                                                           \
     X(TAKE_BACK, "take-back", OPERATOR, 0)                                                         \
     X(MOVE, "move", OPERATOR, 0) /* 1: a sole member is renamed; 2: and starts before its peers */ \
-    X(RESHUFFLE, "reshuffle", OPERATOR, 0) /* this and the next three: of a sharded log */ \
-    X(NEWCOMERS, "newcomers", OPERATOR, 0) \
-    X(IDLE_FAILOVER, "idle-failover", OPERATOR, 0) \
-    X(HUNG_SHARDS, "hung-shards", OPERATOR, 0) \
+    X(RESHUFFLE, "reshuffle", OPERATOR, 0) /* this and the next three: of a sharded log */         \
+    X(NEWCOMERS, "newcomers", OPERATOR, 0)                                                         \
+    X(IDLE_FAILOVER, "idle-failover", OPERATOR, 0)                                                 \
+    X(HUNG_SHARDS, "hung-shards", OPERATOR, 0)                                                     \
     X(ROTATE_KEY, "rotate-key", OPERATOR, 0)                                                       \
     X(REVOKE_KEY, "revoke-key", OPERATOR, 0) /* 1: of a client whose call waits for it */          \
     X(CLAIM_ID, "claim-id", OPERATOR, 0)                                                           \

@@ -85,7 +85,7 @@ int __wrap_zn_sessions_open(struct zn_sessions **sessions, uint32_t results_max,
 /* A process may give up when the system has failed it, or when its files tell it to. */
 static void give_up(struct sim_host *host, int code, const char *text)
 {
-    bool is_removed = code == ZMQNET_ENOPEER && !host->listing.listed;
+    bool is_removed = code == ZMQNET_ENOPEER && (!host->listing.listed || host->is_listed_again);
     if (host->gave_up != code)
         sim_note(SIM_STORY, host->name, "gives up: %s", *text ? text : zmqnet_error_text(code));
     if (host->now.process->injected_errors == 0 && !host->may_give_up && !is_removed)

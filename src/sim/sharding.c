@@ -47,7 +47,8 @@ bool sim_sharding_allows(const struct sim_step *step)
 static const struct sim_host_log *find_busy(void)
 {
     SIM_EACH_REPLICA (host)
-        for (const struct sim_host_log *at = host->logs; at < host->logs + sim_world.plan->logs; at++)
+        for (const struct sim_host_log *at = host->logs; at < host->logs + sim_world.plan->logs;
+             at++)
             if (at->is_placed && sim_verdict_replica(at)->seen_us + QUIET_US > sim_now_us())
                 return at;
     return NULL;
@@ -76,7 +77,8 @@ static bool is_led(unsigned log)
 
 static uint64_t on_slowest_clock(uint64_t duration_us)
 {
-    return duration_us * 100 / (100 - sim_world.plan->drift_percent) + 4 * sim_world.plan->latency_us;
+    return duration_us * 100 / (100 - sim_world.plan->drift_percent) +
+           4 * sim_world.plan->latency_us;
 }
 
 void sim_sharding_idle_failover(const struct sim_host *host)

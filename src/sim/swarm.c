@@ -3,7 +3,7 @@
 
 #include "base/rand.h"
 
-#define FAULTS_MS 30000 /* steps begin within this time */
+#define FAULTS_MS 30000           /* steps begin within this time */
 #define SHARDED_SEEDS 4000000000u /* from here on, each has a sharded log */
 #define USER_FAULTS_MS 5000
 #define RESTART_MS 1500 /* about what one replica takes in a rolling restart */
@@ -348,12 +348,12 @@ static void draw_shards(struct sim_plan *plan, struct zn_rand *r)
     plan->disk_mib = 64;
     plan->state_bytes %= 100000;
     for (uint32_t n = PICK(r, 1, 2, 3, 5); n > 0; n--) {
-        enum sim_action action = PICK(
-            r, SIM_DO_RESHUFFLE, SIM_DO_RESHUFFLE, SIM_DO_RESHUFFLE, SIM_DO_RESHUFFLE, SIM_DO_NEWCOMERS,
-            SIM_DO_ADD, SIM_DO_REMOVE, SIM_DO_REPLACE, SIM_DO_REPLACE_DEAD, SIM_DO_SET_ROLE,
-            SIM_DO_TAKE_BACK, SIM_DO_MOVE, SIM_DO_IDLE_FAILOVER, SIM_DO_HUNG_SHARDS, SIM_DO_ROTATE_KEY,
-            SIM_DO_ROLLING_RESTART, SIM_DO_RESTORE, SIM_DO_RESTORE_ONE_LOG, SIM_DO_LOSE_DISK,
-            SIM_DO_LOSE_FILE);
+        enum sim_action action =
+            PICK(r, SIM_DO_RESHUFFLE, SIM_DO_RESHUFFLE, SIM_DO_RESHUFFLE, SIM_DO_RESHUFFLE,
+                 SIM_DO_NEWCOMERS, SIM_DO_ADD, SIM_DO_REMOVE, SIM_DO_REPLACE, SIM_DO_REPLACE_DEAD,
+                 SIM_DO_SET_ROLE, SIM_DO_TAKE_BACK, SIM_DO_MOVE, SIM_DO_IDLE_FAILOVER,
+                 SIM_DO_HUNG_SHARDS, SIM_DO_ROTATE_KEY, SIM_DO_ROLLING_RESTART, SIM_DO_RESTORE,
+                 SIM_DO_RESTORE_ONE_LOG, SIM_DO_LOSE_DISK, SIM_DO_LOSE_FILE);
         struct sim_step step = draw_step(plan, r, action);
         if (step.role != ZMQNET_ROLE_NONE)
             step.role = ZMQNET_ROLE_MEMBER;

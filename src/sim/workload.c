@@ -302,8 +302,8 @@ static int append_async(struct call *call, const zmqnet_result *unknown, const v
     if (unknown)
         options.retry = unknown->ticket;
     if (call->kind == SUBMIT)
-        return zmqnet_raft_submit_async(at->host->now.node, name_for(at, &options), data, bytes, &options,
-                                        appended, call);
+        return zmqnet_raft_submit_async(at->host->now.node, name_for(at, &options), data, bytes,
+                                        &options, appended, call);
     return zmqnet_raft_append_async(call->raft, data, bytes, &options, appended, call);
 }
 
@@ -314,8 +314,8 @@ static int call_log_async(struct call *call, const void *data)
     if (call->kind == READ)
         return zmqnet_raft_read_async(call->raft, &options, on_read, call);
     if (call->kind == QUERY)
-        return zmqnet_raft_query_async(at->host->now.node, name_for(at, &options), data, call->body->bytes,
-                                       &options, queried, call);
+        return zmqnet_raft_query_async(at->host->now.node, name_for(at, &options), data,
+                                       call->body->bytes, &options, queried, call);
     int rc = append_async(call, NULL, data);
     if (rc != 0)
         sim_history_never(at, &call->body->append);

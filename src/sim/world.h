@@ -140,6 +140,7 @@ struct sim_host {
     bool has_other_program;
     bool omits_log;            /* its program does not open the last one */
     bool was_given_state;      /* by any peers file so far */
+    bool is_listed_again;      /* after a file without it, which it may still have */
     bool misses_files;         /* the operator forgets to copy the peers file there */
     uint64_t refuses_until_us; /* its `apply` cannot apply entries */
     bool may_give_up;          /* the operator knows that its key or its data is bad */
@@ -172,8 +173,8 @@ struct sim_world {
     struct sim_voters {
         uint64_t index, ids[SIM_REPLICAS_MAX];
     } voters[SIM_LOGS_MAX];
-    bool spares_last_log;      /* callbacks that hang are those of the others */
-    bool is_silent;            /* programs make no calls at all */
+    bool spares_last_log; /* callbacks that hang are those of the others */
+    bool is_silent;       /* programs make no calls at all */
     bool in_recipe;
     bool needs_stop_snapshots; /* processes that start have the default limit for them */
     bool is_idle;              /* programs append only in bursts */

@@ -300,10 +300,8 @@ static int begin(struct zn_logdir *log, const struct zn_claim *claim, struct zn_
 
     struct zn_metadata *metadata = &log->metadata;
     uint64_t storage_id = claim->storage_id != 0 ? claim->storage_id : new_storage_id(dir);
-    *metadata = (struct zn_metadata){.storage_id = storage_id,
-                                     .knows_of_log = is_lost,
-                                     .moved_first = 1,
-                                     .moved_end = 1};
+    *metadata = (struct zn_metadata){
+        .storage_id = storage_id, .knows_of_log = is_lost, .moved_first = 1, .moved_end = 1};
     snprintf(metadata->replica, sizeof metadata->replica, "%s", claim->replica);
     snprintf(metadata->log, sizeof metadata->log, "%s", name);
     /* In such an order that after a crash a lost one is still lost, and a new one still new. */

@@ -153,7 +153,7 @@ bool zn_datafile_parse(const char *name, enum zn_location location, struct zn_da
         return true;
     return location == ZN_IN_DATADIR && (parse_of_log(name, ZN_DATAFILE_SUBDIRECTORY, file) ||
                                          parse_of_log(name, ZN_DATAFILE_REMOVAL, file) ||
- parse_of_log(name, ZN_DATAFILE_DELETED, file));
+                                         parse_of_log(name, ZN_DATAFILE_DELETED, file));
 }
 
 static void add_name(const char *name, void *arg)

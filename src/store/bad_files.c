@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 #include <assert.h>
+#include <string.h>
 
 #include "store/internal.h"
 
@@ -117,7 +118,8 @@ static void give_up_snapshot(struct zn_store *store, uint64_t index)
 bool zn_store_judge_read(struct zn_store *store, const struct zn_fault *fault)
 {
     struct zn_datafile file;
-    if (store->is_stopped)
+    /* A subdirectory that could not be opened for the job says nothing of its files. */
+    if (store->is_stopped || strcmp(fault->file, store->files.file.name) == 0)
         return false;
     if (!zn_datafile_parse(fault->file, ZN_IN_SUBDIRECTORY, &file))
         return zn_bad_files_judge_wal(store->dir, fault);

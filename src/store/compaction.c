@@ -244,7 +244,8 @@ static void move_if_due(struct zn_directory *dir)
         struct zn_history *history = &resident->history;
         size_t moved_n = zn_history_count_before(history, 0);
         size_t n = zn_history_count_before(history, wal_first_for(dir, resident));
-        if (n == moved_n || resident->is_deleting || (resident->store && resident->store->opener.is_busy))
+        if (n == moved_n || resident->is_deleting ||
+            (resident->store && resident->store->opener.is_busy))
             continue;
         if (n <= history->covered_n) {
             zn_history_drop_oldest(history, n); /* a lagging follower gets the snapshot instead */

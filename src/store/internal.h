@@ -285,10 +285,10 @@ struct zn_appender {
         ZN_APPENDER_WRITING,
         ZN_APPENDER_COMPLETED
     } state;
-    struct zn_batch batch;            /* until it is durable */
-    struct zn_resident *first, *last; /* that have its records, in their order */
+    struct zn_batch batch;                          /* until it is durable */
+    struct zn_resident *first, *last;               /* that have its records, in their order */
     struct zn_resident *first_asking, *last_asking; /* for the next batches, in their order */
-    uint64_t batch_us;                /* since when it waits for the disk */
+    uint64_t batch_us;                              /* since when it waits for the disk */
     int last_error;    /* of a write or preallocation, until the disk works again; or 0 */
     bool was_too_slow; /* and that was reported */
 

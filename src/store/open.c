@@ -471,7 +471,7 @@ void zn_store_create(struct zn_store *store, const struct zn_store *neighbour,
     zn_jobs_submit(store, &job->job, create, created);
 }
 
-static int delete(struct zn_logdir *files, struct zn_file_job *job)
+static int delete (struct zn_logdir *files, struct zn_file_job *job)
 {
     return zn_logdir_delete(files, &job->fault);
 }

@@ -204,8 +204,19 @@ static void retry(struct zn_directory *dir)
     zn_jobs_submit_wal(dir, &recovery->job.job, recover, retried);
 }
 
+/* As at a replica that no shard is placed on. No leader would ever be asked. */
+static bool serves_no_log(const struct zn_directory *dir)
+{
+    for (const struct zn_resident *resident = dir->residents; resident; resident = resident->next)
+        if (resident->store ? awaits_wal(resident) : resident->storage_id != 0)
+            return false;
+    return true;
+}
+
 void zn_wal_recovery_retry_if_due(struct zn_directory *dir)
 {
+    if (serves_no_log(dir) && !zn_directory_backs_off(dir, ZN_WORK_RECOVERY))
+        zn_wal_recovery_give_up_if_agreed(dir);
     if (!dir->recovery.is_busy && !zn_directory_backs_off(dir, ZN_WORK_RECOVERY))
         retry(dir);
 }

@@ -93,8 +93,9 @@ void zn_store_tick(struct zn_store *store, uint64_t now_us)
 
 uint64_t zn_store_rests_until_us(const struct zn_store *store)
 {
-    bool has_work = !store->has_log || store->resident->is_in_batch || store->opener.has_quarantine ||
-                    zn_bad_files_any(zn_store_bad_files(store)) || store->bad.subdirectory;
+    bool has_work = !store->has_log || store->resident->is_in_batch ||
+                    store->opener.has_quarantine || zn_bad_files_any(zn_store_bad_files(store)) ||
+                    store->bad.subdirectory;
     return has_work ? 0 : store->scrubber.next_us;
 }
 

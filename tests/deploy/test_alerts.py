@@ -38,6 +38,7 @@ CASES = {
     "ZmqnetCannotApply": ({"zmqnet_log_stopped_entry": "0 17"}, [0], 1),
     "ZmqnetCallbackStuck": ({"zmqnet_log_stuck_seconds": "0 25 85"}, [1], 2),
     "ZmqnetSnapshotsFail": ({"zmqnet_log_snapshot_failures": "1 1 1 2 3"}, [2, 3], 4),
+    "ZmqnetShardsDown": ({"zmqnet_log_shards_leaderless": "0 3 0 2 2"}, [1, 3], 4),
     "ZmqnetOneDisk": ({"zmqnet_log_one_disk": "0 1 0 1 1"}, [1, 3], 4),
     "ZmqnetWritersThrottled": ({"zmqnet_log_throttled": "1 1 0x17 1 1 0 1 1 0 1 1 0 1 1"}, [11, 29], 30),
 }

@@ -197,6 +197,16 @@ AROUND_FRAGMENTS = {
         void table_free(struct table *table);
         {}
         const struct zmqnet_raft_options options = {.save_begin = save_begin, .save = save};""",
+    "sharding": """
+        #include <string.h>
+        void *users_new(void);
+        void users_free(void *users);
+        int apply(const struct zmqnet_entry *entry, const void **reply, size_t *reply_bytes, void *arg);
+        int query(const struct zmqnet_query *query, const void **reply, size_t *reply_bytes, void *arg);
+        int save(FILE *to, void *arg);
+        int load(FILE *from, const struct zmqnet_snapshot *snapshot, void *arg);
+        {}
+        int append(zmqnet_node *node, const char *entry, zmqnet_result *result) { int rc; {} return rc; }""",
     "several-logs": """
         struct { zmqnet_raft *raft; } users, paris;
         int apply(const struct zmqnet_entry *entry, const void **reply, size_t *reply_bytes, void *arg);

@@ -78,6 +78,7 @@ CALLS = {
     "raft_status_get": "logStatus", "raft_timings_get": "timings", "raft_transfer_leadership": "transferLeadership",
     "http_open": "http", "http_close": "close", "http_ready": "setReady", "http_number": "number",
     "http_log": "record", "raft_backup_until": "backup", "raft_save_version": "save",
+    "peers_shards": "shards", "shard_of": "shardOf",
 }
 # The counterparts of options and of members of results that are not simply the name in camel case.
 RENAMED = {
@@ -87,6 +88,8 @@ RENAMED = {
     "raft_options.save_begin": "save", "raft_options.on_leadership": "leadership",
     "raft_options.on_event": "logEvent", "raft_call.timeout_ms": "timeout", "message.from": "origin",
     "event.peer": "name", "event.code": "error", "options.stop_snapshot_ms": "stopSnapshotTimeout",
+    "raft_call.key": "shardKey", "raft_call.key_bytes": "shardKey", "raft_options.create_shard": "Shards",
+    "raft_options.drop_shard": "drop", "shard.raft": "barrier",
 }
 LEFT_OUT = {
     "a backup can always be aborted": ["raft_backup"],

@@ -21,6 +21,8 @@ COUNTERPARTS = {
     "Peers.hash": "peers_hash",
     "Peers.keys_hash": "peers_keys_hash",
     "Peers.role": "peers_role",
+    "Peers.shards": "peers_shards",
+    "shard_of": "shard_of",
     "Peers.mesh": "peers_mesh",
     "Peers.security": "peers_security",
     "Peers.owners": "peers_owner right_name",
@@ -50,6 +52,7 @@ COUNTERPARTS = {
     "Node.ask_async": "request_async",
     "Node.append": "raft_append raft_submit",
     "Node.append(timeout)": "raft_call.timeout_ms",
+    "Node.append(shard_key)": "raft_call.key raft_call.key_bytes",
     "Node.append(retry)": "raft_call.retry",
     "Node.append_async": "raft_append_async raft_submit_async",
     "Node.read": "raft_query",
@@ -90,6 +93,7 @@ COUNTERPARTS = {
     **{f"Log({name})": f"raft_options.{name}" for name in """data_dir name program version announced_version replace
        restore restore_other_log clients leases stop_on_difference on_leadership""".split()},
     "State": "raft_options.sync raft_options.digest",
+    "Shards": "raft_options.create_shard raft_options.drop_shard",
     "State.apply": "raft_options.apply",
     "State.save": "raft_options.save raft_options.save_begin",
     "State.load": "raft_options.load",
@@ -133,6 +137,7 @@ RECORDS = {
     "entry": ("Entry", ""),
     "query": ("Query", "body= token="),  # it is the body
     "snapshot": ("Snapshot", ""),
+    "shard": ("Shard", "raft= has_left="),  # its name leads to the log; `drop` is told
     "raft_event": ("LogEvent", ""),
     "result": ("Result", ""),
     "timing": ("Timing", ""),

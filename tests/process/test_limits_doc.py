@@ -55,6 +55,14 @@ ROWS = {
     "logs in a data directory, open or not": "ZN_DATADIR_LOGS_MAX",
     "WAL segments; files of moved records of a log": "ZN_WAL_SEGMENTS_MAX, ZN_WAL_SEGMENTS_MAX",
     "Raft messages that wait to be sent to one replica": "ZN_QUEUE_BYTES_MAX B",
+    "shards of all logs; members of a shard; name of a sharded log":
+        "ZN_SHARDS_MAX, ZN_SHARD_REPLICAS_MAX, ZN_SHARDED_NAME_MAX B",
+    "shards of a log that a replica receives at a time": "ZN_SHARD_JOINS_MAX",
+    "shards of a node that take a snapshot at a time; that load one": "ZN_SHARD_SNAPSHOTS_MAX, ZN_SHARD_LOADS_MAX",
+    "replies in the client sessions of a shard; their bytes": "ZN_SHARD_ANSWERS_MAX, ZN_SHARD_ANSWER_BYTES_MAX B",
+    "blocking queries that a shard holds": "ZN_SHARD_HELD_QUERIES_MAX",
+    "dropped machines that a sharded log still needs": "ZN_SHARD_GUESTS_MAX",
+    "threads for the files of shards": "ZN_FILE_THREADS_MAX",
     "request table: open calls, and receipts kept for retries": "ZN_CALLS_MAX",
     "its bodies and replies": "ZN_CALL_BYTES_MAX B",
     "dedup table: requests being served, and stored replies": "ZN_SERVED_MAX",
@@ -93,7 +101,7 @@ UNTOLD = {"ZN_RAFT_INDEX_MAX", "ZN_RAFT_START_INDEX_MAX", "ZN_RAFT_TERM_MAX", "Z
           "ZN_EXPECTED_MAX", "ZN_FILES_MAX", "ZN_FLUSH_BYTES_MAX", "ZN_HTTP_EVENTS_MAX",
           "ZN_HTTP_ARGUMENTS_MAX", "ZN_CHUNK_BYTES_MAX", "ZN_TIMEOUTS_MAX", "ZN_RAFT_PEERS_MAX",
           "ZN_NAME_LIST_MAX", "ZN_LOG_HINTS_MAX", "ZN_RAFT_CALLS_MAX", "ZN_ADMISSION_PROPOSERS_MAX",
-          "ZN_SNAPSHOTS_IN_USE_MAX", "ZN_STORE_COMPLETIONS_MAX"}
+          "ZN_SNAPSHOTS_IN_USE_MAX", "ZN_STORE_COMPLETIONS_MAX", "ZN_GROUPS_MAX"}
 
 
 def defined():

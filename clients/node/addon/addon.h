@@ -29,6 +29,7 @@
     X(answer_query, answerQuery) /* handle, log, token, code, reply */                             \
     X(snapshot, snapshot)        /* handle, log */                                                 \
     X(log_status, logStatus)     /* handle, log */                                                 \
+    X(shard_of, shardOf)         /* key, shards */                                                 \
     X(timings, timings)          /* handle, logName */                                             \
     /* calls.c */                                                                                  \
     X(send, send)       /* handle, call, options, body, peer */                                    \

@@ -127,7 +127,12 @@ static void on_result(const zmqnet_result *result, void *completion)
 
 static struct zmqnet_raft_call log_options(napi_env env, napi_value given)
 {
+    struct js_span key = js_to_span(env, js_get(env, given, "shardKey"));
+    if (!key.data && js_to_bool(env, js_get(env, given, "hasShardKey")))
+        key.data = ""; /* an empty Buffer has no address */
     return (struct zmqnet_raft_call){
+        .key = key.data,
+        .key_bytes = key.bytes,
         .timeout_ms = js_to_uint32(env, js_get(env, given, "timeout")),
         .retry = js_to_ticket(env, js_get(env, given, "ticket")),
     };

@@ -41,6 +41,7 @@ void handle_close_library(struct handle *handle)
         zmqnet_raft_close(&log->raft);
         free(log->last.reply);
         free(log->saved.reply);
+        free(log->shards);
         free(log);
     }
     if (handle->has_backup) /* its thread may not have reached the library yet */
@@ -111,9 +112,12 @@ struct handle *handle_of(napi_env env, napi_value value)
 zmqnet_raft *handle_find_log(const struct handle *handle, napi_value number)
 {
     uint64_t wanted = js_to_count(handle->mailbox.env, number);
-    for (const struct log *log = handle->logs; log; log = log->next)
+    for (const struct log *log = handle->logs; log; log = log->next) {
         if (log->number == wanted)
             return log->raft;
+        if (log->shards && log->number == wanted / SHARD_NUMBERS)
+            return log->shards[wanted % SHARD_NUMBERS]->raft;
+    }
     return NULL;
 }
 

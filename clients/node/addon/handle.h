@@ -9,6 +9,9 @@
 
 #include "mailbox.h"
 
+/* Shard i of the log n has the number n * SHARD_NUMBERS + i, as in log.js. */
+#define SHARD_NUMBERS 1024
+
 struct log {
     struct log *next;
     struct mailbox *mailbox;
@@ -17,6 +20,8 @@ struct log {
     struct answer last;  /* of `apply` or `query`, whose reply the library may still use */
     struct answer saved; /* from save_begin until save returns */
     bool is_torn; /* `apply` has stopped, perhaps halfway: a snapshot would make that permanent */
+    /* Of a sharded log. JavaScript uses one only between its `createShard` and `dropShard`. */
+    struct log **shards;
 };
 
 /* The argument of a channel's handler, since a message does not name its channel. */

@@ -3,6 +3,7 @@
  * A replicated log, whose callbacks run in JavaScript while the log's thread waits. If JavaScript
  * gives no answer, they report a failure of this replica, never a result.
  */
+#include <sched.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -168,7 +169,57 @@ static void on_event(const struct zmqnet_raft_event *event, void *arg)
     mailbox_ask(log->mailbox, "logEvent", log->number, event_to_js, event, &unused);
 }
 
+/* ---- shards ---- */
+
+static napi_value shard_to_js(napi_env env, const void *shard) { return js_shard(env, shard); }
+
+static void free_shard(struct log *sharded, uint32_t number)
+{
+    struct log *log = sharded->shards[number];
+    sharded->shards[number] = NULL;
+    forget(&log->last);
+    forget(&log->saved);
+    free(log);
+}
+
+static int on_create_shard(const struct zmqnet_shard *shard, void **state, void *arg)
+{
+    struct log *sharded = arg;
+    struct log *log = malloc(sizeof *log);
+    struct answer answer;
+    if (!log)
+        return -1;
+    *log = (struct log){.mailbox = sharded->mailbox,
+                        .number = sharded->number * SHARD_NUMBERS + shard->number,
+                        .raft = shard->raft};
+    sharded->shards[shard->number] = log;
+    *state = log;
+    if (mailbox_ask(log->mailbox, "createShard", sharded->number, shard_to_js, shard, &answer) &&
+        answer.code == 0)
+        return 0;
+    free_shard(sharded, shard->number);
+    return -1;
+}
+
+/* JavaScript has to hear of it, even if memory is short: it would go on using the handle. */
+static void on_drop_shard(const struct zmqnet_shard *shard, void *state, void *arg)
+{
+    struct log *log = state;
+    struct answer unused;
+    while (!mailbox_ask(log->mailbox, "dropShard", log->number, shard_to_js, shard, &unused) &&
+           !mailbox_is_shut(log->mailbox))
+        sched_yield();
+    free_shard(arg, shard->number);
+}
+
 /* ---- for JavaScript ---- */
+
+napi_value addon_shard_of(napi_env env, napi_callback_info info)
+{
+    struct js_arguments arguments = js_arguments(env, info);
+    struct js_span key = js_to_span(env, arguments.at[0]);
+    return js_number(env, zmqnet_shard_of(key.data, key.bytes, js_to_uint32(env, arguments.at[1])));
+}
 
 napi_value addon_open_log(napi_env env, napi_callback_info info)
 {
@@ -182,6 +233,12 @@ napi_value addon_open_log(napi_env env, napi_callback_info info)
     *log = (struct log){.mailbox = &handle->mailbox, .number = js_to_count(env, arguments.at[1])};
 
     napi_value given = arguments.at[2];
+    bool is_sharded = js_to_bool(env, js_get(env, given, "isSharded"));
+    log->shards = is_sharded ? calloc(SHARD_NUMBERS, sizeof *log->shards) : NULL;
+    if (is_sharded && !log->shards) {
+        free(log);
+        return js_check(env, ZMQNET_ENOMEM, NULL);
+    }
     const struct zmqnet_raft_options options = {
         .data_dir = JS_TO_TEXT(env, js_get(env, given, "dataDir")),
         .name = JS_TO_TEXT(env, js_get(env, given, "log")),
@@ -204,10 +261,13 @@ napi_value addon_open_log(napi_env env, napi_callback_info info)
         .clients = js_to_bool(env, js_get(env, given, "clients")),
         .leases = js_to_bool(env, js_get(env, given, "leases")),
         .stop_on_difference = js_to_bool(env, js_get(env, given, "stopOnDifference")),
+        .create_shard = is_sharded ? on_create_shard : NULL,
+        .drop_shard = is_sharded ? on_drop_shard : NULL,
     };
     struct zmqnet_diag diag;
     int rc = zmqnet_raft_open(&log->raft, handle->node, &options, &diag);
     if (rc != 0) {
+        free(log->shards);
         free(log);
         return js_check(env, rc, diag.text);
     }

@@ -163,6 +163,14 @@ void event_post(struct event *event)
         event_free(event);
 }
 
+bool mailbox_is_shut(struct mailbox *mailbox)
+{
+    pthread_mutex_lock(&mailbox->lock);
+    bool is_shut = mailbox->is_shut;
+    pthread_mutex_unlock(&mailbox->lock);
+    return is_shut;
+}
+
 bool mailbox_ask(struct mailbox *mailbox, const char *handler, uint64_t subject,
                  napi_value (*to_js)(napi_env env, const void *data), const void *data,
                  struct answer *answer)

@@ -70,6 +70,8 @@ void mailbox_close(struct mailbox *mailbox);
 
 /* The rest is for any thread. */
 
+bool mailbox_is_shut(struct mailbox *mailbox);
+
 /* An event with extra_bytes bytes of `extra`. `quota` may be NULL. Returns NULL if the quota is
  * used up, or memory is short. An event that is not posted, and has no quota, takes free(). */
 struct event *event_new(struct mailbox *mailbox, const char *handler, uint64_t subject,

@@ -87,6 +87,7 @@ static napi_value js_replica(napi_env env, const struct zmqnet_replica *replica,
     js_set(env, o, "pid", js_number(env, (double)replica->pid));
     js_set(env, o, "role", js_text(env, zmqnet_role_name(role)));
     js_set(env, o, "lead", js_number(env, replica->lead));
+    js_set(env, o, "zone", js_text(env, replica->zone));
     return o;
 }
 
@@ -126,6 +127,7 @@ napi_value js_peers(napi_env env, const zmqnet_peers *peers, const char *log)
     js_set(env, o, "security", js_text(env, securities[zmqnet_peers_security(peers)]));
     js_set(env, o, "hash", js_hex(env, zmqnet_peers_hash(peers)));
     js_set(env, o, "keysHash", js_hex(env, zmqnet_peers_keys_hash(peers)));
+    js_set(env, o, "shards", js_number(env, zmqnet_peers_shards(peers, log)));
     js_set(env, o, "replicas", replicas);
     js_set(env, o, "owners", owners);
     return o;
@@ -243,6 +245,17 @@ napi_value js_log_event(napi_env env, const struct zmqnet_raft_event *event)
     js_set(env, o, "fatal", js_bool(env, event->fatal));
     js_set(env, o, "index", js_count(env, event->index));
     js_set(env, o, "text", js_text(env, event->text));
+    js_set(env, o, "log", js_text(env, event->log));
+    return o;
+}
+
+napi_value js_shard(napi_env env, const struct zmqnet_shard *shard)
+{
+    napi_value o = js_object(env);
+    js_set(env, o, "number", js_number(env, shard->number));
+    js_set(env, o, "count", js_number(env, shard->count));
+    js_set(env, o, "name", js_text(env, shard->name));
+    js_set(env, o, "hasLeft", js_bool(env, shard->has_left));
     return o;
 }
 
@@ -368,6 +381,16 @@ napi_value js_log_status(napi_env env, const struct zmqnet_raft_status *log)
     js_set(env, o, "heldQueries", js_number(env, log->held_queries));
     js_set(env, o, "timeAheadS", js_number(env, log->time_ahead_s));
     js_set(env, o, "replayDiffersTo", js_count(env, log->replay_differs_to));
+    js_set(env, o, "shards", js_number(env, log->shards));
+    js_set(env, o, "shardsHeld", js_number(env, log->shards_held));
+    js_set(env, o, "shardsLed", js_number(env, log->shards_led));
+    js_set(env, o, "shardsMoving", js_number(env, log->shards_moving));
+    js_set(env, o, "shardsLeaderless", js_number(env, log->shards_leaderless));
+    js_set(env, o, "shardsDegraded", js_number(env, log->shards_degraded));
+    js_set(env, o, "shardsTroubled", js_number(env, log->shards_troubled));
+    js_set(env, o, "leaderless", js_text(env, log->leaderless));
+    js_set(env, o, "degraded", js_text(env, log->degraded));
+    js_set(env, o, "troubled", js_text(env, log->troubled));
     return o;
 }
 

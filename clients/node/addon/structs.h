@@ -26,6 +26,7 @@ napi_value js_peer_event(napi_env env, const struct zmqnet_event *event);
 napi_value js_entry(napi_env env, const struct zmqnet_entry *entry);
 napi_value js_query(napi_env env, const struct zmqnet_query *query);
 napi_value js_snapshot(napi_env env, const struct zmqnet_snapshot *snapshot);
+napi_value js_shard(napi_env env, const struct zmqnet_shard *shard);
 napi_value js_log_event(napi_env env, const struct zmqnet_raft_event *event);
 
 napi_value js_status(napi_env env, const zmqnet_status *status);

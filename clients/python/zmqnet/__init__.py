@@ -18,7 +18,7 @@ from ._library import version as library_version
 from ._inbox import Message
 from .log import Log
 from .node import Client, Node
-from .peers import KeyOwner, Peer, Peers, init_keys, new_key
+from .peers import KeyOwner, Peer, Peers, init_keys, new_key, shard_of
 from .replica import Replica
 from .results import (
     Delivery,
@@ -33,7 +33,7 @@ from .results import (
     Unchanged,
     Unknown,
 )
-from .state import Entry, Query, Snapshot, State, Stop, save_version
+from .state import Entry, Query, Shard, Shards, Snapshot, State, Stop, save_version
 from .status import (
     Connection,
     Heard,
@@ -117,6 +117,8 @@ __all__ = [
     "Result",
     "Service",
     "ServiceWatch",
+    "Shard",
+    "Shards",
     "Snapshot",
     "State",
     "Status",
@@ -137,4 +139,5 @@ __all__ = [
     "open",
     "query",
     "save_version",
+    "shard_of",
 ]

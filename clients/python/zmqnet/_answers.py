@@ -61,7 +61,7 @@ class Answer:
     def _send(self, code: int, reply: bytes) -> int:
         """After the end the sender has its outcome already, and the answer is dropped."""
         with locked():
-            if self._handle.why_closed:
+            if self._handle.why_closed or not self._target:  # a shard may have left
                 return 0
             status: int = self._function(self._target, self._token, code, reply, len(reply))
         return 0 if status == lib.ECLOSED else status

@@ -151,7 +151,23 @@ class Query(ctypes.Structure):
 
 
 class LogEvent(ctypes.Structure):
-    _fields_ = [("kind", c_int), ("fatal", c_bool), ("index", c_uint64), ("text", c_char_p)]
+    _fields_ = [
+        ("kind", c_int),
+        ("fatal", c_bool),
+        ("index", c_uint64),
+        ("text", c_char_p),
+        ("log", c_char_p),
+    ]
+
+
+class Shard(ctypes.Structure):
+    _fields_ = [
+        ("number", c_uint32),
+        ("count", c_uint32),
+        ("name", c_char_p),
+        ("raft", c_void_p),
+        ("has_left", c_bool),
+    ]
 
 
 class Ticket(ctypes.Structure):
@@ -164,6 +180,8 @@ class LogCall(Sized):
         ("timeout_ms", c_uint32),
         ("retry", Ticket),
         ("known_hash", c_uint64),
+        ("key", c_char_p),
+        ("key_bytes", c_size_t),
     ]
 
 
@@ -206,6 +224,8 @@ class LogOptions(Sized):
         ("leases", c_bool),
         ("stop_on_difference", c_bool),
         ("restore_other_log", c_bool),
+        ("create_shard", c_void_p),
+        ("drop_shard", c_void_p),
     ]
 
 
@@ -234,6 +254,7 @@ class Replica(ctypes.Structure):
         ("pid", c_int64),
         ("role", c_int),
         ("lead", c_int),
+        ("zone", c_char_p),
     ]
 
 
@@ -320,6 +341,16 @@ class LogStatus(ctypes.Structure):
         ("held_queries", c_uint32),
         ("time_ahead_s", c_uint32),
         ("replay_differs_to", c_uint64),
+        ("shards", c_uint32),
+        ("shards_held", c_uint32),
+        ("shards_led", c_uint32),
+        ("shards_moving", c_uint32),
+        ("shards_leaderless", c_uint32),
+        ("shards_degraded", c_uint32),
+        ("shards_troubled", c_uint32),
+        ("leaderless", c_char_p),
+        ("degraded", c_char_p),
+        ("troubled", c_char_p),
     ]
 
 
@@ -434,6 +465,8 @@ LOAD = ctypes.CFUNCTYPE(c_int, FILE, POINTER(Snapshot), ARG)
 DIGEST = ctypes.CFUNCTYPE(c_uint64, ARG)
 ON_LEADERSHIP = ctypes.CFUNCTYPE(None, c_uint64, ARG)
 ON_LOG_EVENT = ctypes.CFUNCTYPE(None, POINTER(LogEvent), ARG)
+CREATE_SHARD = ctypes.CFUNCTYPE(c_int, POINTER(Shard), OUT, ARG)
+DROP_SHARD = ctypes.CFUNCTYPE(None, POINTER(Shard), c_void_p, ARG)
 READER = ctypes.CFUNCTYPE(None, c_int, ARG)
 
 BODY = (c_char_p, c_size_t)
@@ -490,6 +523,8 @@ QUICK: Prototypes = {
     "peers_owner": (c_bool, PEERS, c_size_t, POINTER(KeyOwner), c_size_t),
     "peers_role": (c_int, PEERS, c_char_p, c_char_p),
     "peers_security": (c_int, PEERS),
+    "peers_shards": (c_uint32, PEERS, c_char_p),
+    "shard_of": (c_uint32, *BODY, c_uint32),
     "peers_free": (None, OUT),
     "node_peers": (PEERS, NODE),
     "open_channel": (c_int, NODE, c_uint, POINTER(Service)),

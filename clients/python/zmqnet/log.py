@@ -16,9 +16,9 @@ from . import _library as lib
 from . import state as states
 from ._answers import Answer, logger
 from ._handle import Handle
-from ._threads import pass_on_exit
+from ._threads import locked, pass_on_exit
 from .results import Error, Path, Refused, check, id_text
-from .state import Entry, File, Query, State, Writer
+from .state import Entry, File, Query, Shard, Shards, State, Writer
 from .status import LogEvent, convert
 
 VERSION_MAX = (1 << 32) - 1
@@ -32,15 +32,15 @@ class Log:
     """A replicated log with its state, for `logs=` of a Replica. include/zmqnet_raft.h has the
     details of each option.
 
-    state               see State. Each start applies the log again, so it needs a new state.
-    data_dir            for this log and replica alone; made with its parents if it is missing.
+    state               see State, or Shards. Each start applies the log again, so it needs a new state.
+    data_dir            for this replica alone; made with its parents if it is missing.
     name                tells the logs of a mesh apart.
     program             the name of the program: no other one can hold its state or backups.
     version             the highest version of the program's entries that this replica can apply.
                         It comes into force, as Entry.version, once all members announce it.
     announced_version   1..version; None: `version`. A lower one keeps a rollback possible.
     replace             this replica joins an existing log, and never founds one.
-    restore             a file from `zmqnet backup`, from which a new log begins.
+    restore             a file or directory from `zmqnet backup`, from which a new log begins.
     restore_other_log   that may be the backup of a log with another name.
     clients             clients of the mesh may append and read.
     leases              faster reads, which rely on clocks running at similar rates.
@@ -50,7 +50,7 @@ class Log:
 
     def __init__(
         self,
-        state: State,
+        state: State | Shards,
         data_dir: Path,
         name: str = "",
         *,
@@ -65,7 +65,10 @@ class Log:
         stop_on_difference: bool = False,
         on_leadership: typing.Callable[[int], object] | None = None,
     ) -> None:
-        states.check_state(state)
+        if not isinstance(state, Shards):
+            states.check_state(state)
+        elif on_leadership:
+            raise TypeError("each shard has its own leader: make `on_leadership` a method")
         announced_version = version if announced_version is None else announced_version
         if not 1 <= announced_version <= version <= VERSION_MAX:
             raise ValueError("`version` is a number from 1, and `announced_version` is not higher")
@@ -88,6 +91,7 @@ class Log:
             stop_on_difference=stop_on_difference,
         )
         self._raft = ctypes.c_void_p()
+        self._shards: dict[int, Log] = {}  # that are here, by their `arg`; changed with `lock`
         self._is_used = False
         self._why_ended = ""
         self._has_digest = states.has_method(state, "digest")
@@ -105,6 +109,8 @@ class Log:
 
     def _mark_used(self) -> None:
         self._is_used = True
+        if isinstance(self._state, Shards):
+            return
         with contextlib.suppress(TypeError):  # a class with __slots__ has no weak references
             used[id(self._state)] = self._state
 
@@ -112,26 +118,65 @@ class Log:
         self._handle = handle
         self._report = report
         wrap = handle.dispatcher.wrap
+        is_sharded = isinstance(self._state, Shards)
+        methods = self._state.state_class if is_sharded else self._state
+
+        def bind(name: str) -> typing.Any:
+            if is_sharded:
+                return lambda *arguments: getattr(self._shards[arguments[-1]], name)(*arguments)
+            return getattr(self, name)
+
         callbacks = {
-            "apply": lib.APPLY(wrap(self._apply, self._tear)),
-            "save_begin": lib.SAVE_BEGIN(wrap(self._save_begin)),
-            "save": lib.SAVE(wrap(self._save)),
-            "load": lib.LOAD(wrap(self._load)),
+            "apply": lib.APPLY(
+                self._apply_in_shard if is_sharded else wrap(self._apply, self._tear)
+            ),
+            "save_begin": lib.SAVE_BEGIN(wrap(bind("_save_begin"))),
+            "save": lib.SAVE(wrap(bind("_save"))),
+            "load": lib.LOAD(wrap(bind("_load"))),
             "on_event": lib.ON_LOG_EVENT(wrap(self._on_event)),
         }
-        if states.has_method(self._state, "query"):
-            callbacks["query"] = lib.QUERY(wrap(self._query, lambda: lib.CANNOT_APPLY))
-        if states.has_method(self._state, "sync"):
-            callbacks["sync"] = lib.SYNC(wrap(self._sync))
-        if self._has_digest:
-            callbacks["digest"] = lib.DIGEST(lambda _arg: self._digest)
-        if self._on_leadership:
-            callbacks["on_leadership"] = lib.ON_LEADERSHIP(wrap(self._lead))
+        if states.has_method(methods, "query"):
+            callbacks["query"] = lib.QUERY(wrap(bind("_query"), lambda: lib.CANNOT_APPLY))
+        if states.has_method(methods, "sync"):
+            callbacks["sync"] = lib.SYNC(wrap(bind("_sync")))
+        if states.has_method(methods, "digest"):
+            callbacks["digest"] = lib.DIGEST(bind("_last_digest"))
+        if self._on_leadership or (is_sharded and states.has_method(methods, "on_leadership")):
+            callbacks["on_leadership"] = lib.ON_LEADERSHIP(wrap(bind("_lead")))
+        if is_sharded:
+            callbacks["create_shard"] = lib.CREATE_SHARD(wrap(self._create_shard))
+            callbacks["drop_shard"] = lib.DROP_SHARD(wrap(self._drop_shard))
         for name, callback in callbacks.items():
             setattr(self._options, name, handle.keep(callback))
         diag = lib.Diag()
         check(lib.blocking.raft_open(self._raft, handle.node, self._options, diag), diag)
         handle.rafts[self.name] = self._raft
+
+    # ---- shards: each is a Log that is never opened ----
+
+    def _create_shard(self, pointer: typing.Any, arg: typing.Any, _: int) -> int:
+        def create() -> None:
+            s = pointer.contents
+            shard = Shard(s.number, s.count, lib.text(s.name))
+            state = self._state.state_class(shard)
+            log = Log(state, "", shard.name, on_leadership=getattr(state, "on_leadership", None))
+            log._handle, log._raft.value = self._handle, s.raft
+            with locked():
+                arg[0] = shard.number + 1  # 0 would arrive as None
+                self._shards[shard.number + 1] = log
+
+        return attempt(self._state.state_class.__name__, create)
+
+    def _drop_shard(self, pointer: typing.Any, arg: int, _: int) -> None:
+        with locked():
+            log = self._shards.pop(arg)
+            log._raft.value = None
+        if states.has_method(log._state, "drop"):
+            attempt("drop", lambda: log._state.drop(pointer.contents.has_left))
+
+    def _apply_in_shard(self, *arguments: typing.Any) -> int:
+        log = self._shards[arguments[-1]]
+        return int(self._handle.dispatcher.wrap(log._apply, log._tear)(*arguments))
 
     # ---- callbacks: an exception that left one would make its result arbitrary ----
 
@@ -157,6 +202,9 @@ class Log:
         except BaseException as error:
             return self._cannot_apply(error, reply, reply_bytes)
         return code
+
+    def _last_digest(self, _arg: int) -> int:
+        return self._digest
 
     def _tear(self) -> int:
         self._is_torn = True
@@ -226,7 +274,7 @@ class Log:
 
     def _on_event(self, pointer: typing.Any, _arg: int) -> None:
         kind = lib.text(lib.quick.raft_event_name(pointer.contents.kind))
-        event = convert(LogEvent, pointer.contents, log=self.name, kind=kind)
+        event = convert(LogEvent, pointer.contents, kind=kind)
         level = logging.INFO if kind in ROUTINE_EVENTS else logging.WARNING
         if event.fatal:
             self._why_ended = event.text

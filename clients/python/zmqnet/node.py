@@ -90,6 +90,13 @@ def call_options(
     )
 
 
+def log_options(shard_key: Body | None) -> lib.LogCall:
+    if shard_key is None:
+        return lib.LogCall()
+    key = to_bytes(shard_key, "`shard_key`")
+    return lib.LogCall(key=key, key_bytes=len(key))
+
+
 def encode(name: str | None) -> bytes | None:
     return None if name is None else name.encode()
 
@@ -221,36 +228,41 @@ class Node:
         entry: Body,
         *,
         log: str | None = None,
+        shard_key: Body | None = None,
         retry: Error | None = None,
         timeout: float | None = None,
     ) -> Result:
         """Append an entry of at most 1 MiB to the replicated log: when this returns, a majority has
         it on disk, and a replica has applied it.
 
-        log    the name of the log; None: the one that this node was given.
-        retry  the Unknown that the same append has raised here. With its ticket, all tries
-               together are applied once at most. A retry that fails raises Unknown again.
+        log        the name of the log; None: the one that this node was given.
+        shard_key  for a sharded log, and only for one: it chooses the shard, and is not sent.
+        retry      the Unknown that the same append has raised here. With its ticket, all tries
+                   together are applied once at most. A retry that fails raises Unknown again.
 
         Raises Refused (by `apply`), ReplyLost (applied), Unknown (perhaps applied). After NoLeader,
         NeverSent or another Error, this try is never applied."""
-        return typing.cast(Result, self._calls.wait(self._append(entry, log, retry, timeout)))
+        call = self._append(entry, log, shard_key, retry, timeout)
+        return typing.cast(Result, self._calls.wait(call))
 
     def append_async(
         self,
         entry: Body,
         *,
         log: str | None = None,
+        shard_key: Body | None = None,
         retry: Error | None = None,
         timeout: float | None = None,
     ) -> asyncio.Future[Result]:
         """As append(). Entries that are open at the same time have no certain order."""
-        return self._calls.future(self._append(entry, log, retry, timeout))
+        return self._calls.future(self._append(entry, log, shard_key, retry, timeout))
 
     def read(
         self,
         query: Body,
         *,
         log: str | None = None,
+        shard_key: Body | None = None,
         known_hash: int = 0,
         timeout: float | None = None,
     ) -> Result:
@@ -261,24 +273,27 @@ class Node:
                     different answer, and raises Unchanged at the timeout.
 
         Otherwise as append()."""
-        return typing.cast(Result, self._calls.wait(self._query(query, log, timeout, known_hash)))
+        call = self._query(query, log, shard_key, timeout, known_hash)
+        return typing.cast(Result, self._calls.wait(call))
 
     def read_async(
         self,
         query: Body,
         *,
         log: str | None = None,
+        shard_key: Body | None = None,
         known_hash: int = 0,
         timeout: float | None = None,
     ) -> asyncio.Future[Result]:
         """As read()."""
-        return self._calls.future(self._query(query, log, timeout, known_hash))
+        return self._calls.future(self._query(query, log, shard_key, timeout, known_hash))
 
     def watch(
         self,
         query: Body,
         *,
         log: str | None = None,
+        shard_key: Body | None = None,
         refusals: bool = False,
         timeout: float | None = None,
     ) -> Watch:
@@ -291,7 +306,7 @@ class Node:
         After that a watch outlasts any outage. It raises what no retry would fix: ReplyLost, an
         Error for a key that is refused or a log that is gone, or that this replica is impaired."""
         to_ms(timeout)  # a wrong one fails here, and not in the loop
-        new_query = functools.partial(self._query, to_bytes(query, "the query"), log)
+        new_query = functools.partial(self._query, to_bytes(query, "the query"), log, shard_key)
         self._handle.check()
         return Watch(self._handle, self._calls, new_query, timeout, refusals)
 
@@ -450,10 +465,16 @@ class Node:
         raise NotImplementedError
 
     def _append(
-        self, entry: Body, log: str | None, retry: Error | None, timeout: float | None
+        self,
+        entry: Body,
+        log: str | None,
+        shard_key: Body | None,
+        retry: Error | None,
+        timeout: float | None,
     ) -> Call:
         body = to_bytes(entry, "the entry")
-        options = lib.LogCall(timeout_ms=self._timeout_ms(timeout))
+        options = log_options(shard_key)
+        options.timeout_ms = self._timeout_ms(timeout)
         if retry is not None:
             options.retry = ticket_of(retry)
         try:
@@ -461,7 +482,7 @@ class Node:
         except Error as error:
             raise error_of_retry(error, retry) from None
         head: tuple[object, ...]
-        if name in self._handle.rafts:
+        if name in self._handle.rafts and shard_key is None:
             function, head = lib.quick.raft_append_async, (self._handle.rafts[name],)
         else:
             function, head = lib.quick.raft_submit_async, (self._handle.node, encode(name))
@@ -474,13 +495,22 @@ class Node:
         call.retry = retry
         return call
 
-    def _query(self, query: Body, log: str | None, timeout: float | None, known_hash: int) -> Call:
+    def _query(
+        self,
+        query: Body,
+        log: str | None,
+        shard_key: Body | None,
+        timeout: float | None,
+        known_hash: int,
+    ) -> Call:
         in_range("known_hash", known_hash, 0, HASH_MAX)
         body = to_bytes(query, "the query")
         head = (self._handle.node, encode(self._log_name(log)), body, len(body))
+        options = log_options(shard_key)
+        options.known_hash = known_hash
 
         def start(timeout_ms: int, number: int) -> object:
-            options = lib.LogCall(timeout_ms=timeout_ms, known_hash=known_hash)
+            options.timeout_ms = timeout_ms
             return lib.quick.raft_query_async(*head, options, None, number)
 
         kind = Kind.BLOCKING_QUERY if known_hash else Kind.READ

@@ -9,10 +9,11 @@ import typing
 import weakref
 
 from . import _library as lib
-from .results import Path, check, failure
+from .results import Body, Path, check, failure, to_bytes
 
 SECURITY = ("none", "moving", "required")  # enum zmqnet_security
 DIAGS_MAX = 32
+SHARDS_MAX = 1024
 
 
 class Peer(typing.NamedTuple):
@@ -25,6 +26,7 @@ class Peer(typing.NamedTuple):
     pid: int  # -1: none
     role: str  # in the replicated log: "member", "observer", "witness" or "none"
     lead: int  # the leader preference: 1 first, -1 last; 0: none
+    zone: str  # a shard is kept in different ones; "": none
 
 
 class KeyOwner(typing.NamedTuple):
@@ -58,9 +60,9 @@ class Peers:
         self.replicas = {}
         for i in range(lib.quick.peers_count(self)):
             r = lib.quick.peers_get(self, i).contents
-            name, endpoint, host = map(lib.text, (r.name, r.endpoint, r.host))
+            name, endpoint, host, zone = map(lib.text, (r.name, r.endpoint, r.host, r.zone))
             role = lib.text(lib.quick.role_name(r.role))
-            self.replicas[name] = Peer(name, endpoint, host, r.port, r.pid, role, r.lead)
+            self.replicas[name] = Peer(name, endpoint, host, r.port, r.pid, role, r.lead, zone)
 
         self.owners = []
         owner = lib.KeyOwner()
@@ -84,6 +86,18 @@ class Peers:
         """The role that the file wants for a replica in the log of that name, as in Peer."""
         role = lib.quick.peers_role(self, log.encode(), name.encode())
         return lib.text(lib.quick.role_name(role))
+
+    def shards(self, log: str) -> int:
+        """The number of shards that the file gives that log; 0: it is not sharded."""
+        return int(lib.quick.peers_shards(self, log.encode()))
+
+
+def shard_of(key: Body, shards: int) -> int:
+    """Which of so many shards has this key: 0..shards-1. The hash never changes."""
+    if not 1 <= shards <= SHARDS_MAX:
+        raise ValueError(f"`shards` is a number from 1 to {SHARDS_MAX}, not {shards!r}")
+    data = to_bytes(key, "the key")
+    return int(lib.quick.shard_of(data, len(data), shards))
 
 
 def _read(function: typing.Any, *source: object) -> Peers:

@@ -9,6 +9,7 @@ import ctypes
 import logging
 import math
 import os
+import re
 import typing
 
 from . import _library as lib
@@ -22,7 +23,7 @@ from .log import Log
 from .node import Node, encode, in_range
 from .peers import Peers
 from .results import Error, Path, check, failure
-from .state import State
+from .state import Shards, State
 from .status import LogEvent, LogStatus, PeerEvent, Timings, convert, read_log_status, read_timings
 
 T = typing.TypeVar("T")
@@ -31,6 +32,7 @@ AnyReplica = typing.TypeVar("AnyReplica", bound="Replica")
 
 STOP_SNAPSHOT_MAX_S = 86400
 GRACE_MAX_S = 60
+SHARD_NAME = re.compile(r"(.+)\.\d+-of-\d+")
 
 
 class Stopper:
@@ -101,7 +103,7 @@ class Replica(Node):
         on_log_event: typing.Callable[[LogEvent], object] | None = None,
         on_reload: typing.Callable[[], Peers] | None = None,
         stop_snapshot_timeout: float = 10,
-        state: State | None = None,
+        state: State | Shards | None = None,
         data_dir: Path | None = None,
         log: str = "",
         program: str = "",
@@ -335,7 +337,8 @@ class Replica(Node):
     ) -> T:
         """Run `function` between two entries, once this replica has applied all that was
         acknowledged anywhere before, and return its result. It may read the state, and must not
-        change it. A replica that keeps no state has to use read().
+        change it. A replica that keeps no state has to use read(). For a sharded log, `log` has
+        to be the name of a Shard that is here.
 
         Raises what the function raises, NoLeader, or another Error. After a timeout the function
         does not run."""
@@ -382,15 +385,20 @@ class Replica(Node):
         for log in self._logs:
             if name in (None, log.name):
                 return log
+        for log in self._logs:
+            for shard in list(log._shards.values()):
+                if name == shard.name:
+                    return shard
         if self._logs:
             raise failure(lib.ENOLOG, f"this replica has no replicated log {name!r}")
         raise failure(lib.ENOLOG, "this replica has no replicated log: give it state=")
 
     def _log_name(self, log: str | None) -> str:
-        found = self._find(log)
+        sharded = SHARD_NAME.fullmatch(log) if log else None
+        found = self._find(sharded[1] if sharded else log)  # the shard may be elsewhere
         if found._why_ended:
             raise failure(lib.ECLOSED, f"the replicated log has ended: {found._why_ended}")
-        return found.name
+        return log or found.name
 
     def _read_local(
         self, function: typing.Callable[[], object], log: str | None, timeout: float | None
@@ -398,6 +406,8 @@ class Replica(Node):
         raft = self._find(self._log_name(log))._raft
 
         def start(timeout_ms: int, number: int) -> object:
+            if not raft:  # a shard that has left
+                return lib.ECLOSED
             options = lib.LogCall(timeout_ms=timeout_ms)
             return lib.quick.raft_read_async(raft, options, self._calls.reader, number)
 

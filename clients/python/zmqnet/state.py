@@ -89,6 +89,33 @@ class State(typing.Protocol):
         """Replace the whole state by a snapshot. An exception stops the log."""
 
 
+@dataclasses.dataclass(frozen=True)
+class Shard:
+    """A shard at this replica. It has the keys for which shard_of() gives its number."""
+
+    number: int
+    count: int
+    name: str  # of its log, as in "users.17-of-256"
+
+
+class Shards:
+    """The `state` of a log to which the peers file gives "shards": `Shards(Users)` makes
+    `Users(shard)`, an empty State, for each Shard that is here. The methods of different shards run
+    at the same time. Beside those of State, the class may have:
+
+    drop(self, has_left: bool)
+        Its last call. With `has_left` the shard has moved elsewhere, so delete what it has on disk.
+        Otherwise the replica only stops.
+    on_leadership(self, term: int)
+        As that option of Log, for this shard."""
+
+    def __init__(self, state_class: type[State]) -> None:
+        if not isinstance(state_class, type):
+            raise TypeError("each shard needs a state of its own: give a class, Shards(Users)")
+        check_methods(state_class)
+        self.state_class: typing.Any = state_class
+
+
 def save_version() -> int:
     """In `save`, and in the function that it returns: the version of the program that is in force
     in the state, which says what format it may write. `load` gets it as Snapshot.version.
@@ -100,7 +127,14 @@ def save_version() -> int:
 def check_state(state: object) -> None:
     if isinstance(state, type):
         raise TypeError(f"the state is a class: give an object, state={state.__name__}()")
-    for method in "apply", "save", "load", "query", "digest", "sync":
+    check_methods(state)
+
+
+def check_methods(state: object) -> None:
+    methods: tuple[str, ...] = ("apply", "save", "load", "query", "digest", "sync")
+    if isinstance(state, type):  # of shards
+        methods += ("drop", "on_leadership")
+    for method in methods:
         if inspect.iscoroutinefunction(getattr(state, method, None)):
             raise TypeError(
                 f"`{method}` of the state is async, and the log awaits nothing: "
@@ -108,7 +142,8 @@ def check_state(state: object) -> None:
             )
     for method in "apply", "save", "load":
         if not has_method(state, method):
-            raise TypeError(f"the state, {type(state).__name__}, has no method `{method}`")
+            name = state.__name__ if isinstance(state, type) else type(state).__name__
+            raise TypeError(f"the state, {name}, has no method `{method}`")
 
 
 def has_method(state: object, name: str) -> bool:

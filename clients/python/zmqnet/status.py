@@ -28,7 +28,7 @@ class PeerEvent:
 class LogEvent:
     """Something about a replicated log that an operator has to hear of."""
 
-    log: str  # its name
+    log: str  # its name, or that of the shard
     kind: str  # "divergence", "cannot_apply", "disk_error", ...: see include/zmqnet_raft.h
     fatal: bool  # the log has stopped at this replica, which should exit
     index: int  # the entry that it is about; 0: none
@@ -110,6 +110,16 @@ class LogStatus:
     held_queries: int  # blocking queries that wait at this replica
     time_ahead_s: int  # at the leader: for how long the time of entries stands still
     replay_differs_to: int  # its replay from differs_since to here contradicts its record; or 0
+    shards: int  # not 0: the log has so many, which the following sum up
+    shards_held: int  # that vote at this replica
+    shards_led: int  # by this replica
+    shards_moving: int  # of all: their members are not yet those of the peers file
+    shards_leaderless: int
+    shards_degraded: int  # too few of their members are up and listed
+    shards_troubled: int  # a replica of theirs has stopped, diverged, or is impaired
+    leaderless: str  # their numbers, as many as fit: "3,17,200-255"
+    degraded: str
+    troubled: str
 
 
 @dataclasses.dataclass

@@ -44,8 +44,7 @@ static _Noreturn void file_failed(const struct backup *b)
     if (b->to.is_untrusted)
         zn_command_fail(
             &b->o, ZN_PROBLEM_FAILED, "name another file, or write to - and redirect",
-            "%s: no backup was made, since a link or pipe in this path is another user's",
-            b->path);
+            "%s: no backup was made, since a link or pipe in this path is another user's", b->path);
     zn_command_fail(&b->o, ZN_PROBLEM_FAILED, "", "%s: %s", b->path, strerror(errno));
 }
 
@@ -173,7 +172,8 @@ static void begin_timeout(const struct zn_options *o)
     zn_problem_set(&problem, ZN_PROBLEM_UNKNOWN,
                    "`zmqnet status` shows a `save` that hangs; otherwise give more time: it may "
                    "wait for another backup",
-                   "%s made within %s", o->all ? "not all backups were" : "no backup was", ZN_DURATION(o->timeout_us));
+                   "%s made within %s", o->all ? "not all backups were" : "no backup was",
+                   ZN_DURATION(o->timeout_us));
     if (o->json && strcmp(o->args[0], "-") != 0)
         zn_problem_object(&problem, &timeout_object);
     zn_text_printf(&timeout_line, "zmqnet: %s; %s\n", problem.message, problem.hint);
@@ -291,14 +291,14 @@ static int take(struct backup *b, const char *log, const char *path)
     b->path = path;
     open_destination(b); /* before the client has descriptors, which /dev/fd/N could name */
     b->job = (struct zn_backup){.options = {
-        .node = zn_command_client(&b->o, b->peers, NULL, false),
-        .log = log,
-        .from = b->o.name,
-        .survivors = b->o.survivors,
-        .shares_logger = true,
-        .on_progress = show_progress,
-        .on_failover = show_failover,
-    }};
+                                    .node = zn_command_client(&b->o, b->peers, NULL, false),
+                                    .log = log,
+                                    .from = b->o.name,
+                                    .survivors = b->o.survivors,
+                                    .shares_logger = true,
+                                    .on_progress = show_progress,
+                                    .on_failover = show_failover,
+                                }};
     int rc = zn_backup_choose(&b->job);
     explain_choice(b);
     b->asked_us = zn_clock_us();
@@ -359,8 +359,9 @@ static void find_logs(const struct backup *b, struct logs *logs)
     if (logs->n == 0)
         zn_command_fail(&b->o, ZN_PROBLEM_NO_QUORUM, "zmqnet status shows why",
                         "no backup was made, since no replica that answers keeps a log");
-    for (int i = 0; i < (int)b->peers->logs_n; i++)
-        add_log(b, logs, b->peers->logs[i].name, b->peers->logs[i].shards_n);
+    const char *name;
+    for (size_t i = 0; (name = zn_placement_log(b->peers, i)) != NULL; i++)
+        add_log(b, logs, name, zmqnet_peers_shards(b->peers, name));
 }
 
 static int take_into(struct backup *b, const char *log, const char *directory)

@@ -318,9 +318,9 @@ static void put_shards(const struct zn_survey_log *r, struct zn_text *out)
         zn_text_printf(out, "  without a leader: %s\n  start their members, or restore them\n",
                        log->leaderless);
     if (log->shards_troubled > 0)
-        zn_text_printf(out,
-                       "  %u stopped, diverged or impaired at some replica, whose log says why: %s\n",
-                       log->shards_troubled, log->troubled);
+        zn_text_printf(
+            out, "  %u stopped, diverged or impaired at some replica, whose log says why: %s\n",
+            log->shards_troubled, log->troubled);
     if (log->shards_degraded > 0)
         zn_text_printf(out, "  %u with too few members that are up and listed: %s\n",
                        log->shards_degraded, log->degraded);

@@ -390,6 +390,7 @@ ssize_t zn_fs_pwrite(int fd, const void *data, size_t bytes, uint64_t offset)
     sim_note(SIM_DETAIL, sim_this_machine()->name, "disk: write %s, %zu bytes at %" PRIu64,
              file->name, bytes, offset);
     sim_trace_add(data, bytes);
+    sim_this_machine()->written_bytes += bytes;
     if (trips(SIM_TRIP_WRITE, 0)) {
         interrupt_write(file, data, bytes, offset);
         sim_sleep(1); /* the crash comes now */

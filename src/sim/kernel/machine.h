@@ -5,7 +5,7 @@
 
 #include "sim/kernel/event.h"
 
-#define SIM_MACHINES_MAX 16
+#define SIM_MACHINES_MAX 32
 #define SIM_EPOCH_US (1800000000 * ZN_SECOND) /* each run begins in January 2027 */
 
 /* The comments say what the `amount` of a fault means. */
@@ -78,6 +78,8 @@ struct sim_machine {
     int64_t realtime_error_min_us, realtime_error_max_us; /* so far */
     uint64_t realtime_set_us;                             /* when it last changed */
     uint64_t link_busy_until_us;
+    uint64_t network_bytes; /* of packets from and to it */
+    uint64_t written_bytes;
 };
 
 struct sim_machine *sim_machine_new(const char *name, const struct sim_hardware *hardware);

@@ -232,6 +232,8 @@ static void transmit(void *socket)
     uint64_t begins_us = sim_max(machine->link_busy_until_us, sim_now_us());
     uint64_t ends_us = transmitted_at_us(machine, begins_us, HEADER_BYTES + segment->bytes);
     machine->link_busy_until_us = ends_us;
+    machine->network_bytes += HEADER_BYTES + segment->bytes;
+    s->remote->network_bytes += HEADER_BYTES + segment->bytes;
     segment->arrives_us = ends_us + sim_latency_us(latency_us);
     s->stats.rtt_us =
         (uint32_t)(begins_us - sim_now_us() + latency_us + s->remote->hardware.latency_us);

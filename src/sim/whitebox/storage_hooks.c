@@ -202,7 +202,8 @@ SIM_WRAP(zn_quarantine_log);
 int __wrap_zn_quarantine_log(struct zn_logdir *log, const char *name, uint64_t first_new,
                              struct zn_fault *fault)
 {
-    const struct sim_inode *file = log->fd < 0 ? NULL : sim_directory_find(sim_fs_inode(log->fd), name);
+    const struct sim_inode *file =
+        log->fd < 0 ? NULL : sim_directory_find(sim_fs_inode(log->fd), name);
     if (!file)
         file = sim_directory_find(sim_fs_inode(log->parent->fd), name);
     check_cause(file, name, &log_named(log->metadata.log)->gives_up_file);
@@ -355,8 +356,8 @@ int __wrap_zn_history_recover(struct zn_history *history, const struct zn_logdir
     if (rc != 0)
         return rc;
     log->gives_up_file = false;
-    if (files->fd >= 0 && log->directory == sim_fs_inode(files->fd) && log->loss == metadata->loss &&
-        !may_end_with(log, watched.last))
+    if (files->fd >= 0 && log->directory == sim_fs_inode(files->fd) &&
+        log->loss == metadata->loss && !may_end_with(log, watched.last))
         SIM_FAIL(DURABILITY, sim_this_host(), "log %u: a start %s", sim_log_named(metadata->log),
                  log->durable != 0 ? "lacks its last record, and knows of no loss"
                                    : "replays records that it has never written");

@@ -7,7 +7,7 @@
 static struct zn_roster roster = {
     .n = 2,
     .replicas = (struct zn_replica[]){{.wanted = ZMQNET_ROLE_MEMBER},
-                 {.is_up = true, .member.role = ZMQNET_ROLE_MEMBER}},
+                                      {.is_up = true, .member.role = ZMQNET_ROLE_MEMBER}},
 };
 static struct zn_health health;
 static struct zn_health_facts facts;

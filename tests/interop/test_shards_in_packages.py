@@ -1,0 +1,150 @@
+# SPDX-License-Identifier: MIT
+"""A sharded log in Python and in Node.js, with the programs of docs/guides/sharding.md."""
+
+import re
+
+import built
+import pytest
+
+from support import env, python
+from support.shards import LOG, ShardedMesh, holders, shard_of
+from support.wait import wait_until
+
+pytestmark = python.unsanitized
+
+GUIDE = (env.ROOT / "docs/guides/sharding.md").read_text()
+KEYS = [f"key{i}" for i in range(24)]
+# Shards print at the same time.
+WHOLE_LINES = 'import os\nprint = lambda *words: os.write(1, (" ".join(map(str, words)) + "\\n").encode())\n'
+
+
+def of_guide(language, number):
+    return re.findall(f"```{language}\n(.*?)```", GUIDE, re.S)[number].replace('"users"', f'"{LOG}"')
+
+
+def start(mesh, language, text, *args):
+    if language == "python":
+        return python.start(mesh, WHOLE_LINES + text, *args)
+    modules = mesh.dir / "node_modules"
+    if not modules.exists():
+        modules.symlink_to(built.package_node().parent)
+    program = mesh.dir / f"program{abs(hash(text))}.mjs"
+    program.write_text(text)
+    return mesh.spawn("node", program, *args)
+
+
+def run(mesh, language, text, *args):
+    program = start(mesh, language, text, *args)
+    assert program.wait(60) == 0, program.err.text()
+    return program.out.all()
+
+
+def said(replica, verb):
+    return {line.split()[1] for line in replica.out.matching(f"^{verb} ")}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("language", ["python", "js"])
+def test_the_programs_of_the_guide_keep_their_data_when_a_machine_joins(language):
+    with ShardedMesh(4, shards=8) as mesh:
+        replicas = {name: start(mesh, language, of_guide(language, 0), name) for name in mesh.listed}
+        mesh.settle()
+        assert run(mesh, language, of_guide(language, 1)) == ["ada@example.org"]
+        for key in KEYS:
+            assert mesh.zmqnet("send", "--ordered", "--shard-key", key, f"{key}={key}!").code == 0
+
+        mesh.list(*mesh.names)
+        replicas["delta"] = start(mesh, language, of_guide(language, 0), "delta")
+        mesh.reload()
+        mesh.settle()
+        shards = [mesh.shard_name(number) for number in range(mesh.shards)]
+        for name, replica in replicas.items():
+            kept = {shard for shard in shards if name in holders(shard, mesh.names)}
+            wait_until(lambda: said(replica, "has") - said(replica, "drops") == kept, 30, f"{name} has its shards")
+        assert said(replicas["delta"], "has") and not said(replicas["delta"], "drops")
+        for key in KEYS:
+            assert mesh.zmqnet("query", "-n", "delta", "--shard-key", key, key).out == f"{key}!\n"
+
+
+PYTHON = """
+import threading, zmqnet
+dropped, led, free = [], [], threading.Event()
+
+class Part:
+    def __init__(self, shard): self.shard, self.last = shard, b""
+    def apply(self, entry):
+        if entry.body == b"block": free.wait()
+        self.last = entry.body
+        return str(self.shard.number)
+    def query(self, query): return self.last
+    def save(self): return self.last
+    def load(self, file): self.last = file.read()
+    def drop(self, has_left): dropped.append((self.shard.name, has_left))
+    def on_leadership(self, term): led.append(self.shard.number)
+
+def refusal(call):
+    try: call()
+    except (zmqnet.Error, TypeError) as error: return str(error)
+
+assert "give a class" in refusal(lambda: zmqnet.Shards(Part(None)))
+assert "has no method `apply`" in refusal(lambda: zmqnet.Shards(dict))
+assert "without `create_shard`" in refusal(zmqnet.Replica("peers.json", "alpha", state=Part(None), log="kv").start)
+with zmqnet.Replica("peers.json", "alpha", state=zmqnet.Shards(Part), log="kv", timeout=60) as replica:
+    assert replica.peers.shards("kv") == 4
+    for key in "", "a", b"\\0b", "c":
+        print(zmqnet.shard_of(key, 4), replica.append(key, shard_key=key).reply.decode())
+    assert "needs a key" in refusal(lambda: replica.append("x"))
+    assert replica.log_status().shards == 4
+
+    # One that blocks delays no other.
+    other = next(key for key in map(str, range(99)) if zmqnet.shard_of(key, 4) != zmqnet.shard_of("a", 4))
+    blocked = threading.Thread(target=lambda: replica.append("block", shard_key="a"))
+    blocked.start()
+    for _ in range(20):
+        replica.append("goes on", shard_key=other)
+    assert next(replica.watch("", shard_key=other)).reply == b"goes on"
+    name = f"kv.{zmqnet.shard_of(other, 4)}-of-4"
+    assert replica.read_local(lambda: 7, log=name) == 7 and replica.log_status(name).leader == "alpha"
+    free.set()
+    blocked.join()
+assert sorted(dropped) == [(f"kv.{number}-of-4", False) for number in range(4)] and led
+"""
+
+JS = """
+import assert from "node:assert/strict";
+import { Replica, Shards, shardOf } from "zmqnet";
+const dropped = [];
+class Part {
+    last = "";
+    constructor(shard) { this.shard = shard; }
+    apply({ body }) { this.last = body; return String(this.shard.number); }
+    async query() { return this.last; }
+    save() { return this.last; }
+    load(saved) { this.last = saved; }
+    drop({ hasLeft }) { dropped.push([this.shard.name, hasLeft]); }
+}
+assert.throws(() => new Shards(new Part()), /give a class/);
+assert.throws(() => new Replica("peers.json", "alpha", { state: new Part(), log: "kv" }), /without `create_shard`/);
+const replica = new Replica("peers.json", "alpha", { state: new Shards(Part), log: "kv", timeout: 60000 });
+assert.equal(replica.peers({ log: "kv" }).shards, 4);
+for (const shardKey of ["", "a", Buffer.from("\\0b"), "c"])
+    console.log(`${shardOf(shardKey, 4)} ${(await replica.append(shardKey, { shardKey })).reply}`);
+await assert.rejects(replica.append("x"), /needs a key/);
+assert.equal(replica.logStatus().shards, 4);
+for await (const { reply } of replica.watch("", { shardKey: "c" })) {
+    assert.equal(String(reply), "c");
+    break;
+}
+const log = `kv.${shardOf("c", 4)}-of-4`;
+await replica.barrier({ log });
+assert.equal(replica.logStatus(log).leader, "alpha");
+await replica.close();
+assert.deepEqual(dropped.sort(), [0, 1, 2, 3].map((number) => [`kv.${number}-of-4`, false]));
+"""
+
+
+@pytest.mark.parametrize("language, program", [("python", PYTHON), ("js", JS)], ids=["python", "js"])
+def test_keys_and_the_life_of_a_shard(language, program):
+    with ShardedMesh(1, listed=1, shards=4, replicas=1) as mesh:
+        numbers = [shard_of(key, 4) for key in ("", "a", "\0b", "c")]
+        assert run(mesh, language, program) == [f"{number} {number}" for number in numbers]
