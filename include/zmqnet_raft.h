@@ -291,8 +291,8 @@ struct zmqnet_raft_options {
      * Runs in zmqnet_raft_open(), and later in that pool. Returns 0, or -1: the log does not open,
      * or the shard stops at this replica. */
     int (*create_shard)(const struct zmqnet_shard *shard, void **state, void *arg);
-    /* Free that state. Runs once, after all other callbacks of the shard: when its removal from this
-     * replica is committed, or when the log is closed. */
+    /* Free that state. Runs once, after all other callbacks of the shard: when its removal from
+     * this replica is committed, or when the log is closed. */
     void (*drop_shard)(const struct zmqnet_shard *shard, void *state, void *arg);
 };
 

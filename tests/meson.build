@@ -6,15 +6,15 @@ cmocka_dep = dependency('cmocka')
 test_inc = [inc, include_directories('.', 'unit')]
 
 unit_tests = {
-  'base': ['abi', 'blob', 'errors', 'fair_queue', 'heap', 'histogram', 'id', 'index', 'key', 'list', 'nearest', 'parse',
+  'base': ['abi', 'bitmap', 'blob', 'errors', 'fair_queue', 'heap', 'histogram', 'id', 'index', 'key', 'list', 'nearest', 'parse',
            'ranges'],
   'os': ['address', 'file', 'fork', 'rand', 'process', 'thread', 'worker'],
-  'config': ['peers', 'revoked'],
+  'config': ['peers', 'placement', 'revoked'],
   'wire': ['wire', 'wire_bad', 'wire_limits'],
   'mesh': ['failure_detector', 'mesh_calls', 'mesh_many', 'mesh_members', 'mesh_rare', 'mesh_rights', 'mesh_serve'],
   'raft': ['capacity', 'entry', 'entry_header', 'majority_clock', 'progress', 'raft_frame', 'record', 'replay', 'sessions', 'snapshot'],
-  'cluster': ['admission', 'bootstrap', 'contact', 'divergence', 'health', 'plan', 'reconcile', 'survivors',
-              'replay_check', 'snapshot_policy', 'throttle', 'upgrade'],
+  'cluster': ['admission', 'bootstrap', 'contact', 'divergence', 'founding', 'health', 'plan', 'reconcile',
+              'redundancy', 'survivors', 'replay_check', 'snapshot_policy', 'throttle', 'upgrade'],
   'storage': ['storage', 'storage_forged', 'storage_sweeps'],
   'store': ['store'],
   'rsm': ['pins'],

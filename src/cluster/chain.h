@@ -17,8 +17,8 @@ struct zn_checksum_chain {
     uint64_t version_index; /* other versions may have applied the entries up to here */
     uint64_t first_index, last_index;
     uint64_t sum; /* after the last entry */
-    /* The others are in a ring, which grows with use. Without memory for that, the chain is shorter,
-     * but never too short for a WAL record. */
+    /* The others are in a ring, which grows with use. Without memory for that, the chain is
+     * shorter, but never too short for a WAL record. */
     uint64_t *grown; /* NULL: `first_ring` is the one */
     uint32_t grown_n;
     uint32_t length_max; /* a power of two, or 0 for ZN_RAFT_CHECKSUMS_KEPT; constant */

@@ -7,8 +7,9 @@
  * whole state, so a message may be lost or repeated. The rules are ours.
  *
  *   1. The first replica by name is the founder. It begins an attempt when every replica runs with
- *      its peers file and its program, consents, and has not heard of the log. It aborts the attempt
- *      when that ceases to hold, when one of them has another data directory, and at a restart.
+ *      its peers file and its program, consents, and has not heard of the log. It aborts the
+ *      attempt when that ceases to hold, when one of them has another data directory, and at a
+ *      restart.
  *   2. A replica that is asked prepares: it stores the first configuration of each shard that the
  *      file places there, and only then its pledge. Prepared shards do not run. So whatever becomes
  *      of the file, the shards begin with the members that all have agreed on.
@@ -70,7 +71,8 @@ void zn_founding_receive(struct zn_founding *founding, const struct zn_roster *r
 struct zn_obstacle zn_founding_obstacle(const struct zn_founding *founding,
                                         const struct zn_roster *roster);
 
-/* The same at all replicas that have pledged. A member id is below any that a replica takes later. */
+/* The same at all replicas that have pledged. A member id is below any that a replica takes
+ * later. */
 uint64_t zn_founding_log_id(uint64_t attempt, const char *shard);
 uint64_t zn_founding_member_id(uint64_t attempt, const char *shard, const char *replica);
 /* NULL: out of memory. */

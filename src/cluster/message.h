@@ -187,7 +187,8 @@ struct zn_founding_report {
     uint64_t file_hash, storage_id;
     bool consents, has_heard;
     struct zn_pledge pledge; /* both as on its disk */
-    /* From a founder: asks this data directory of the receiver for a pledge; attempt 0: does not. */
+    /* From a founder: asks this data directory of the receiver for a pledge; attempt 0: does
+     * not. */
     uint64_t asked_attempt, asked_storage_id;
     uint32_t asked_version;
     uint64_t aborted_attempt; /* the receiver's; or 0 */
@@ -196,7 +197,8 @@ struct zn_founding_report {
 
 /* What a replica is to each shard. The last two only of those that it leads. */
 enum zn_shard_set {
-    ZN_SHARDS_HELD, /* it is a voter */
+    ZN_SHARDS_STORED, /* it has the files of a log that has begun, in any role or state */
+    ZN_SHARDS_HELD,   /* it is a voter */
     ZN_SHARDS_TROUBLED,
     ZN_SHARDS_LED,
     ZN_SHARDS_MOVING,

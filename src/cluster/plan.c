@@ -77,7 +77,8 @@ static bool keeps_any(const struct zn_plan_replica *replicas, int n, bool may_re
     return false;
 }
 
-/* Whether a voter may leave without waiting for a successor. If none stays, one has to come first. */
+/* Whether a voter may leave without waiting for a successor. If none stays, one has to come
+ * first. */
 static bool has_spare_voter(const struct zn_plan_replica *replicas, int n)
 {
     int voters_n = 0;

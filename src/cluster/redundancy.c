@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 #include "cluster/redundancy.h"
 
+#include "cluster/contact.h"
+
 bool zn_redundancy_respond(const struct zn_roster *roster, const struct zn_raft_status *raft,
                            const struct zn_raft_member_status *progress, int from,
                            const struct zn_quorum_request *request,
@@ -36,4 +38,21 @@ bool zn_redundancy_respond(const struct zn_roster *roster, const struct zn_raft_
 bool zn_redundancy_is_fresh(const struct zn_quorum_response *response, uint64_t now_us)
 {
     return now_us - response->sent_us <= ZN_RAFT_ELECTION_US;
+}
+
+bool zn_redundancy_is_removed(const struct zn_raft_status *raft, uint64_t log_id,
+                              const char *replica, const struct zn_removal *theirs)
+{
+    struct zn_raft_configuration conf;
+    if (raft->leader_id == 0 || raft->leader_id != raft->member_id)
+        return false;
+    if (theirs->log_id != 0 && theirs->log_id != log_id)
+        return false;
+    if (raft->term < theirs->term && raft->commit_index < theirs->last_index)
+        return false;
+    /* Until a leader has committed an entry, the configuration of an earlier one may come back. */
+    if (raft->catch_up_index > raft->commit_index || raft->configuration_index > raft->commit_index)
+        return false;
+    zn_raft_configuration_decode(raft->configuration, &conf);
+    return zn_contact_find(&conf, replica) < 0;
 }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * Sharded logs: which shard has a key, and which replicas are to keep a shard. Both are functions of
- * the peers file alone, and docs/reference/wire.md specifies them.
+ * Sharded logs: which shard has a key, and which replicas are to keep a shard. Both are functions
+ * of the peers file alone, and docs/reference/wire.md specifies them.
  *
  * A shard is a log named like "users.17-of-256". With the number of shards in its name, no client,
  * replica, subdirectory or backup that goes by another number can be mistaken for it.

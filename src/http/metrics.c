@@ -61,13 +61,16 @@
 
 /* Of sharded logs alone. No metric has a label for the shard: there may be a thousand. */
 #define SHARD_METRICS(X)                                                                           \
-    X(shards, "The number of shards of the log.")                                                  \
-    X(shards_held, "Shards that vote at this replica.")                                            \
-    X(shards_led, "Shards that this replica leads.")                                               \
-    X(shards_moving, "Shards whose members are not yet those of the peers file.")                  \
-    X(shards_leaderless, "Shards without a leader, as far as this replica has heard.")             \
-    X(shards_degraded, "Shards with too few members that are up and listed.")                      \
-    X(shards_troubled, "Shards that have stopped, diverged or are impaired at some replica.")
+    X(log_shards, shards, "The number of shards of the log.")                                      \
+    X(log_shards_held, shards_held, "Shards that vote at this replica.")                           \
+    X(log_shards_led, shards_led, "Shards that this replica leads.")                               \
+    X(log_shards_moving, shards_moving,                                                            \
+      "Shards whose members are not yet those of the peers file.")                                 \
+    X(log_shards_leaderless, shards_leaderless,                                                    \
+      "Shards without a leader, as far as this replica has heard.")                                \
+    X(log_shards_degraded, shards_degraded, "Shards with too few members that are up and listed.") \
+    X(log_shards_troubled, shards_troubled,                                                        \
+      "Shards that have stopped, diverged or are impaired at some replica.")
 
 static void metadata(struct zn_text *out, const char *name, const char *type, const char *help)
 {
@@ -115,11 +118,11 @@ static void shard_metrics(const zmqnet_status *s, struct zn_text *out)
         has_shards |= log->shards != 0;
     if (!has_shards)
         return;
-#define SHARD_METRIC(field, help)                                                                  \
-    metadata(out, "log_" #field, "gauge", help);                                                   \
+#define SHARD_METRIC(metric, field, help)                                                          \
+    metadata(out, #metric, "gauge", help);                                                         \
     for (const struct zmqnet_raft_status *log = s->logs; log < end; log++)                         \
         if (log->shards != 0)                                                                      \
-            log_sample(out, "log_" #field, log->name, log->field);
+            log_sample(out, #metric, log->name, log->field);
     SHARD_METRICS(SHARD_METRIC)
 #undef SHARD_METRIC
 }

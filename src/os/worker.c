@@ -129,11 +129,10 @@ static void submit_to_pool(struct zn_pool *pool, struct zn_worker *worker)
         pool->next_check_us = 0;
 }
 
-/* No thread reads a clock: one is blocked if two checks find it at the same job. */
-uint64_t zn_pool_turn(struct zn_pool *pool, uint64_t now_us)
+/* No thread reads a clock: one is blocked if two checks find it at the same job. Returns whether a
+ * worker waits. */
+static bool replace_blocked(struct zn_pool *pool)
 {
-    if (now_us < pool->next_check_us)
-        return pool->next_check_us;
     unsigned blocked_n = 0;
     zn_mutex_lock(&pool->lock);
     for (struct zn_pool_thread *thread = pool->threads; thread; thread = thread->next) {
@@ -142,8 +141,15 @@ uint64_t zn_pool_turn(struct zn_pool *pool, uint64_t now_us)
             thread->state = THREAD_SEEN_BUSY;
     }
     start_pool_threads(pool, blocked_n + ZN_POOL_THREADS);
-    pool->next_check_us = pool->first ? now_us + ZN_POOL_BLOCKED_US : UINT64_MAX;
+    bool is_any_waiting = pool->first != NULL;
     zn_mutex_unlock(&pool->lock);
+    return is_any_waiting;
+}
+
+uint64_t zn_pool_turn(struct zn_pool *pool, uint64_t now_us)
+{
+    if (now_us >= pool->next_check_us)
+        pool->next_check_us = replace_blocked(pool) ? now_us + ZN_POOL_BLOCKED_US : UINT64_MAX;
     return pool->next_check_us;
 }
 
@@ -155,8 +161,14 @@ static void leave_pool(struct zn_worker *worker)
         serve_first_worker(pool);
     zn_mutex_unlock(&pool->lock);
     zn_mutex_lock(&worker->lock);
-    while (worker->is_in_pool)
-        zn_cond_wait(&worker->has_work, &worker->lock);
+    while (worker->is_in_pool) {
+        zn_cond_wait_for(&worker->has_work, &worker->lock, ZN_POOL_BLOCKED_US);
+        if (!worker->is_in_pool)
+            break;
+        zn_mutex_unlock(&worker->lock);
+        (void)replace_blocked(pool); /* no loop does so any more */
+        zn_mutex_lock(&worker->lock);
+    }
     zn_mutex_unlock(&worker->lock);
 }
 
@@ -205,7 +217,7 @@ void zn_worker_open(struct zn_worker *worker, const sigset_t *mask, void (*wake)
 {
     *worker = (struct zn_worker){.wake = wake, .wake_arg = wake_arg, .wanted_mask = mask};
     pthread_mutex_init(&worker->lock, NULL);
-    pthread_cond_init(&worker->has_work, NULL);
+    zn_cond_init(&worker->has_work);
 }
 
 void zn_worker_open_in(struct zn_worker *worker, struct zn_pool *pool, void (*wake)(void *arg),

@@ -74,11 +74,30 @@ uint64_t zn_raft_shrink(struct zn_raft *r, uint64_t kept_bytes)
     return freed_bytes;
 }
 
+uint64_t zn_raft_memory_bytes(const struct zn_raft *r)
+{
+    return zn_raft_log_bytes(&r->log, r->log.base, r->log.last);
+}
+
+void zn_raft_limit_backlog(struct zn_raft *r, uint64_t bytes_max)
+{
+    r->backlog_bytes_max = bytes_max;
+}
+
+/* Only `apply` has to go on for room, and never a commit. */
+bool zn_raft_has_full_backlog(const struct zn_raft *r)
+{
+    uint64_t first = zn_raft_max(r->last_applied, r->log.base);
+    return r->backlog_bytes_max != 0 && first < r->commit_index &&
+           zn_raft_log_bytes(&r->log, first, r->commit_index) >= r->backlog_bytes_max;
+}
+
 bool zn_raft_reserve_entry(struct zn_raft *r)
 {
     assert(r->role == ZN_RAFT_ROLE_LEADER);
     zn_raft_evict(r);
-    return !is_pipeline_full(r) && !is_memory_full(r) && zn_raft_make_cell(r);
+    return !is_pipeline_full(r) && !is_memory_full(r) && !zn_raft_has_full_backlog(r) &&
+           zn_raft_make_cell(r);
 }
 
 const struct zn_raft_entry *zn_raft_batch(struct zn_raft *r, uint64_t first_index, uint64_t n)

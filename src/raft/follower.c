@@ -32,7 +32,7 @@ static bool matches(const struct zn_raft *r, uint64_t index, uint64_t term)
 static bool is_log_full(struct zn_raft *r)
 {
     const struct zn_raft_log *l = &r->log;
-    return !zn_raft_make_cell(r) ||
+    return !zn_raft_make_cell(r) || zn_raft_has_full_backlog(r) ||
            zn_raft_log_bytes(l, l->base, l->last) >= 2 * r->limits.log_bytes;
 }
 

@@ -260,6 +260,8 @@ struct zn_raft {
     struct zn_raft_refused refusals;
     uint64_t refusals_reported_us;
 
+    uint64_t backlog_bytes_max; /* see zn_raft_limit_backlog() */
+
     /* The entries of the last action or record; as long as log.allocated at least. */
     struct zn_raft_entry *batch;
 };
@@ -447,6 +449,7 @@ enum zn_raft_refusal zn_raft_validate(const struct zn_raft *r, int from,
 void zn_raft_evict(struct zn_raft *r);
 /* Whether the log can take another entry: it is not at its capacity, and there is memory. */
 bool zn_raft_make_cell(struct zn_raft *r);
+bool zn_raft_has_full_backlog(const struct zn_raft *r);
 /* Evicts, and returns whether a leader may append another command. */
 bool zn_raft_reserve_entry(struct zn_raft *r);
 /* In replay: drops the oldest entries up to this index, although they are not applied. */

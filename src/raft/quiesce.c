@@ -4,7 +4,8 @@
  * has nothing to do, if it learns in another way that the peers are alive.
  *
  * To Raft that is a pause, which is always safe. What the driver has heard meanwhile restarts
- * timers, and nothing else. It confirms no round of heartbeats, so no read and no lease rests on it.
+ * timers, and nothing else. It confirms no round of heartbeats, so no read and no lease rests on
+ * it.
  */
 #include "raft/internal.h"
 

@@ -249,6 +249,11 @@ void zn_raft_snapshot_taken(struct zn_raft *r, const struct zn_raft_snapshot *ta
 /* Evicts the entries that are applied and durable from memory, except for the latest `kept_bytes`,
  * and frees the room that they leave in the log. Returns the bytes evicted. */
 uint64_t zn_raft_shrink(struct zn_raft *r, uint64_t kept_bytes);
+/* Of the entries in memory. */
+uint64_t zn_raft_memory_bytes(const struct zn_raft *r);
+/* For logs that share a limit: this one takes no further entry while so many bytes are committed
+ * and not applied. 0, as at first: only its own limits hold. */
+void zn_raft_limit_backlog(struct zn_raft *r, uint64_t bytes_max);
 
 /* The driver has not sent the first chunk of a snapshot to this member, and takes one that it can
  * send. The transfer starts over after the next zn_raft_snapshot_taken(). */

@@ -146,6 +146,16 @@ static void found(struct zmqnet_raft *group)
         zn_events_out_of_memory(group);
 }
 
+static void try_found(struct zmqnet_raft *group)
+{
+    const char *peer;
+    if (group->shard.host && !zn_shard_map_allows_restore(group, &peer))
+        return;
+    if (zn_bootstrap_try_found(&group->bootstrap, &group->roster, group->now_us) ==
+        ZN_BOOTSTRAP_FOUND)
+        found(group);
+}
+
 /* ---- what the replica waits for ---- */
 
 static const char *backup_mismatch(const struct zn_bootstrap *bootstrap, int slot)
@@ -294,10 +304,11 @@ void zn_discovery_tick(struct zmqnet_raft *group)
         return;
     send_to_all(group);
     struct zn_bootstrap *bootstrap = &group->bootstrap;
-    if (zn_bootstrap_try_found(bootstrap, &group->roster, group->now_us) == ZN_BOOTSTRAP_FOUND)
-        found(group);
+    try_found(group);
     record_if_due(group);
-    if (!group->shard.host || group->options.restore) /* the status lists those without a leader */
+    /* The status lists the shards without a leader, and their host reports a restore that waits. */
+    const char *peer;
+    if (!group->shard.host || (group->options.restore && zn_shard_map_allows_restore(group, &peer)))
         report_obstacle(group,
                         zn_bootstrap_take_obstacle(bootstrap, &group->roster, group->now_us));
 }
@@ -334,9 +345,7 @@ void zn_discovery_receive(struct zmqnet_raft *group, int from, const struct zn_d
         return;
     }
     (void)zn_roster_announce(&group->roster, from, request->member_id, group->now_us);
-    if (zn_bootstrap_try_found(&group->bootstrap, &group->roster, group->now_us) ==
-        ZN_BOOTSTRAP_FOUND)
-        found(group); /* it had the last pledge */
+    try_found(group); /* it may have had the last pledge */
 }
 
 void zn_discovery_receive_response(struct zmqnet_raft *group, int from, uint64_t log_id,

@@ -398,9 +398,25 @@ static bool stays_quiesced(struct zmqnet_raft *group, bool has_completions)
     return true;
 }
 
+/* Each keeps its share of applied entries. Those that wait for `apply` may take more while the node
+ * has room. */
+static void share_memory(struct zmqnet_raft *group)
+{
+    struct zn_groups *groups = group->groups;
+    uint64_t share_bytes = ZN_RAFT_LOG_BYTES_MAX / groups->sharers_n;
+    groups->entry_bytes -= group->entry_bytes;
+    group->entry_bytes = 0;
+    if (groups->sharers_n == 1 || !zn_group_is_running(group))
+        return;
+    (void)zn_raft_shrink(group->raft, share_bytes);
+    group->entry_bytes = zn_raft_memory_bytes(group->raft);
+    groups->entry_bytes += group->entry_bytes;
+    bool is_full = groups->entry_bytes >= 2 * (uint64_t)ZN_RAFT_LOG_BYTES_MAX;
+    zn_raft_limit_backlog(group->raft, is_full ? share_bytes : 0);
+}
+
 static void end_turn(struct zmqnet_raft *group, bool has_more)
 {
-    unsigned sharers_n = group->groups->sharers_n;
     const struct zn_snapshot_take *take = &group->snapshot_take;
     if (take->state == ZN_TAKE_IDLE || zn_group_is_stopped(group) ||
         group->now_us >= take->started_us + ZN_SNAPSHOT_SLOW_US)
@@ -408,10 +424,10 @@ static void end_turn(struct zmqnet_raft *group, bool has_more)
     if (group->snapshots.loading_index == 0 || zn_group_is_stopped(group) ||
         zn_group_stuck_us(group) != 0)
         zn_schedule_leave(group, ZN_GATE_LOAD);
-    if (sharers_n > 1 && zn_group_is_running(group))
-        (void)zn_raft_shrink(group->raft, ZN_RAFT_LOG_BYTES_MAX / sharers_n);
+    share_memory(group);
     if (!has_more && zn_quiescence_try(group)) {
         (void)zn_driver_shrink(group, 0);
+        share_memory(group);
         zn_schedule_end_turn(group, zn_store_rests_until_us(group->store), false);
         return;
     }

@@ -190,6 +190,7 @@ struct zmqnet_raft {
     struct zn_watches *watches; /* NULL until the first blocking query */
     struct zn_forward_routes routes;
     uint64_t client_bytes; /* its part of groups->client_quotas */
+    uint64_t entry_bytes;  /* its part of those of the node */
     struct zn_diff diff;
     struct zn_events events;
     struct zn_records records;
@@ -226,6 +227,13 @@ static inline bool zn_group_is_driven(const struct zmqnet_raft *group)
 static inline bool zn_group_is_in_loop(const struct zmqnet_raft *group)
 {
     return zn_this_thread.node == group->node;
+}
+
+/* For code that is the loop's: that has ended, and the applier's thread finishes the group. Those
+ * of other groups do the same, so it must leave alone what they share. */
+static inline bool zn_group_is_draining(const struct zmqnet_raft *group)
+{
+    return zn_worker_is_this_thread(&group->applier.worker);
 }
 
 /* In a run of the applier, in the loop or in its thread. */

@@ -214,6 +214,7 @@ static void free_module(struct zn_groups *groups)
     zn_pool_close(&groups->callback_pool);
     zn_pool_close(&groups->file_pool);
     zn_schedule_close(&groups->schedule);
+    zn_pollers_close(&groups->pollers);
     zn_fair_queue_close(&groups->forwarder.calls);
     free(groups);
 }

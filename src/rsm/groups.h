@@ -11,6 +11,7 @@
 #include "node/module.h"
 #include "rsm/forward.h"
 #include "rsm/schedule.h"
+#include "rsm/watches.h"
 #include "store/store.h"
 
 struct zmqnet_raft;
@@ -22,12 +23,14 @@ struct zn_groups {
     struct zn_schedule schedule;
     struct zn_stores stores;
     struct zn_forwarder forwarder;
+    struct zn_pollers pollers;
     struct zn_pool callback_pool, file_pool; /* for the workers of shards */
     bool must_pin;         /* the node has yet to hear whom to stay connected to */
     uint64_t stop_left_us; /* of the time for snapshots at a clean stop, for all groups */
 
     /* These limits hold for the node (requests.h). */
     unsigned sharers_n;             /* the groups that it may have; constant while it runs */
+    uint64_t entry_bytes;           /* of entries in memory, as of each group's last turn */
     atomic_ullong call_bytes;       /* the bodies of open appends */
     struct zn_quotas client_quotas; /* bytes of open appends and queries, by owner */
     struct zn_quotas backup_quotas; /* chunks that are being read, by owner */

@@ -77,6 +77,7 @@ static bool has_snapshot_work(const struct zmqnet_raft *group)
     const struct zn_snapshots *snapshots = &group->snapshots;
     return group->snapshot_take.state != ZN_TAKE_IDLE || group->snapshot_policy.failures_n > 0 ||
            atomic_load(&group->shared.wants_snapshot) ||
+           zn_schedule_is_waiting(group, ZN_GATE_SNAPSHOT) ||
            group->snapshot_policy.wanted_index > zn_store_snapshot_index(group->store) ||
            snapshots->is_load_due || snapshots->loading_index != 0 || snapshots->old_pins_n > 0;
 }

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 /*
  * Quiescence: an idle shard gets no turns and sends no messages. One Heartbeat for each peer covers
- * all shards of a log that its sender leads and has quiesced. The rules are ours; raft/quiesce.c says
- * why only liveness depends on them.
+ * all shards of a log that its sender leads and has quiesced. The rules are ours; raft/quiesce.c
+ * says why only liveness depends on them.
  *
  *   1. A leader quiesces when it has been idle for ZN_QUIESCE_US, and every member that is up has
  *      all entries. It sends them Quiesce, and each that is idle as well follows.

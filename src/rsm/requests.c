@@ -32,7 +32,8 @@ void zn_requests_charge(struct zmqnet_raft *group, struct zn_charge charge)
 
 void zn_requests_discharge(struct zmqnet_raft *group, struct zn_charge charge)
 {
-    zn_quota_release(&group->groups->client_quotas, charge.bucket, charge.bytes);
+    if (!zn_group_is_draining(group))
+        zn_quota_release(&group->groups->client_quotas, charge.bucket, charge.bytes);
     group->client_bytes -= charge.bytes;
 }
 

@@ -72,8 +72,8 @@ struct zmqnet_raft *zn_schedule_next(const struct zn_schedule *schedule, int fir
 
 void zn_schedule_turn(struct zmqnet_raft *group)
 {
-    if (!group->groups)
-        return; /* it is being opened */
+    if (!group->groups || zn_group_is_draining(group))
+        return; /* it is being opened, or gets no more */
     group->now_us = zn_node_now_us(group->node);
     zn_bitmap_put(&group->groups->schedule.due, slot_of(group), true);
 }
@@ -87,21 +87,32 @@ void zn_schedule_signal(struct zmqnet_raft *group)
         zn_node_wake(group->node);
 }
 
-bool zn_schedule_enter(struct zmqnet_raft *group, enum zn_gate gate)
+static bool is_full(const struct zn_schedule *schedule, enum zn_gate gate)
 {
     static const uint32_t inside_max[ZN_GATES] = {ZN_SHARD_SNAPSHOTS_MAX, ZN_SHARD_LOADS_MAX};
+    return zn_bitmap_count(&schedule->gates[gate].inside) >= inside_max[gate];
+}
+
+bool zn_schedule_is_waiting(const struct zmqnet_raft *group, enum zn_gate gate)
+{
+    const struct zn_schedule *schedule = &group->groups->schedule;
+    return zn_bitmap_has(&schedule->gates[gate].waiting, slot_of(group)) && is_full(schedule, gate);
+}
+
+bool zn_schedule_enter(struct zmqnet_raft *group, enum zn_gate gate)
+{
     struct zn_bitmap *inside = &group->groups->schedule.gates[gate].inside;
     if (!group->shard.host || zn_bitmap_has(inside, slot_of(group)))
         return true;
-    bool has_room = zn_bitmap_count(inside) < inside_max[gate];
+    bool has_room = !is_full(&group->groups->schedule, gate);
     ZN_SOMETIMES(!has_room, "a shard waits for the snapshots of others");
     zn_bitmap_put(inside, slot_of(group), has_room);
     zn_bitmap_put(&group->groups->schedule.gates[gate].waiting, slot_of(group), !has_room);
     return has_room;
 }
 
-/* The next one in a circle, so that none starves. If it no longer needs to, the others come again at
- * their next heartbeat. */
+/* The next one in a circle, so that none starves. If it no longer needs to, the others come again
+ * at their next heartbeat. */
 void zn_schedule_leave(struct zmqnet_raft *group, enum zn_gate gate)
 {
     struct zn_schedule *schedule = &group->groups->schedule;

@@ -62,6 +62,7 @@ void zn_schedule_signal(struct zmqnet_raft *group);
  * another one leaves. Both may be repeated. */
 bool zn_schedule_enter(struct zmqnet_raft *group, enum zn_gate gate);
 void zn_schedule_leave(struct zmqnet_raft *group, enum zn_gate gate);
+bool zn_schedule_is_waiting(const struct zmqnet_raft *group, enum zn_gate gate);
 
 /* The slots that have their turn now. */
 struct zn_bitmap zn_schedule_take_due(struct zn_schedule *schedule, uint64_t now_us);

@@ -115,6 +115,7 @@ int zn_shard_open(struct zmqnet_raft *host, uint32_t number, const char *backup,
     }
     zn_group_init_from_files(group);
     add(group, ZN_SHARD_HELD);
+    zn_shard_map_update(group); /* the first report has to name it */
     zn_store_attach(group->store, &host->groups->stores);
     return 0;
 }
@@ -190,8 +191,11 @@ void zn_shard_delete(struct zmqnet_raft *group)
 
 void zn_shard_release(struct zmqnet_raft *group)
 {
-    if (!group->shutdown.is_over)
+    if (!group->shutdown.is_over) {
+        /* No loop has run. So no thread may start: the program may yet become a daemon. */
+        zn_worker_join(&group->applier.worker);
         zn_driver_end(group);
+    }
     zn_group_release(group);
     drop_state(group);
     free_shard(group);

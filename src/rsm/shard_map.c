@@ -63,6 +63,7 @@ void zn_shard_map_update(const struct zmqnet_raft *shard)
     bool runs = shard->shard.phase == ZN_SHARD_RUNNING;
     bool is_held = runs && raft.role == ZMQNET_ROLE_MEMBER;
     bool leads = runs && raft.leader_id != 0 && raft.leader_id == raft.member_id;
+    put(shard, ZN_SHARDS_STORED, shard->bootstrap.own.log_id != 0);
     put(shard, ZN_SHARDS_HELD, is_held);
     put(shard, ZN_SHARDS_TROUBLED, is_troubled(shard));
     put(shard, ZN_SHARDS_LED, leads);
@@ -201,6 +202,36 @@ bool zn_shard_map_concerns(const struct zmqnet_raft *shard, int slot)
     const struct zmqnet_raft *host = shard->shard.host;
     int in_host = zn_roster_find_name(&host->roster, replica->name);
     return in_host != ZN_NO_SLOT && has(host, in_host, ZN_SHARDS_HELD, shard->shard.shown.number);
+}
+
+/* The members that the file wants may all be new, and have the option left over from long ago. But
+ * whoever names the backup of one shard knows that the dropped machines which are silent are
+ * lost. */
+bool zn_shard_map_allows_restore(const struct zmqnet_raft *shard, const char **peer)
+{
+    const struct zmqnet_raft *host = shard->shard.host;
+    const struct zn_shards *shards = host->shards;
+    for (int i = 0; shards->restores_all && i < shards->guests_n; i++) {
+        *peer = shards->guests[i].contact.name;
+        int slot = zn_roster_find_name(&host->roster, *peer);
+        if (slot == ZN_NO_SLOT || shards->map.peers[slot].reported_us == 0)
+            return false;
+    }
+    for (int slot = 0; slot < host->roster.n; slot++) {
+        const struct zn_shard_view *view = &shards->map.peers[slot];
+        bool agrees = view->is_current &&
+                      shards->founding.peers[slot].report.file_hash == shards->placed_hash;
+        *peer = host->roster.replicas[slot].name;
+        if (slot == host->roster.self)
+            continue;
+        if (host->roster.replicas[slot].is_listed && !agrees)
+            return false;
+        if (!view->is_current && !shards->restores_all)
+            continue;
+        if (zn_bitmap_has(&view->sets.of[ZN_SHARDS_STORED], (int)shard->shard.shown.number))
+            return false;
+    }
+    return true;
 }
 
 /* ---- the status ---- */

@@ -4,7 +4,8 @@
  *
  * Each replica tells all others what it is to each shard, in a ShardReport: when that has changed,
  * and now and then. The map is a hint, and may be out of date. Calls are routed by it, shards are
- * asked for by it, and the status sums it up; but no vote and no deletion rests on it.
+ * asked for by it, and the status sums it up; but no vote and no deletion rests on it. It can hold
+ * up a restore.
  */
 #ifndef ZN_RSM_SHARD_MAP_H
 #define ZN_RSM_SHARD_MAP_H
@@ -52,11 +53,17 @@ uint64_t zn_shard_map_period_us(const struct zmqnet_raft *host);
 
 /* A slot of the host's roster, which may be its own; or ZN_NO_SLOT. */
 int zn_shard_map_leader(const struct zmqnet_raft *host, uint32_t number);
-/* The same for the likeliest replica to serve this shard, of those that are up and not in `asked`. */
+/* The same for the likeliest replica to serve this shard, of those that are up and not in
+ * `asked`. */
 int zn_shard_map_next_replica(const struct zmqnet_raft *host, const char *shard,
                               const struct zn_set *asked);
 /* Whether the replica in this slot of the shard's roster has the shard, or is to have it. */
 bool zn_shard_map_concerns(const struct zmqnet_raft *shard, int slot);
+
+/* Whether the shard may begin anew from a backup: all replicas run with this peers file, and
+ * neither they nor those that it has dropped have the shard. If not, sets *peer to a name that is
+ * in the way. */
+bool zn_shard_map_allows_restore(const struct zmqnet_raft *shard, const char **peer);
 
 /* Add to the status of the host: what is cheap enough for each turn; and the rest. */
 void zn_shard_map_count(const struct zmqnet_raft *host, struct zmqnet_raft_status *status);

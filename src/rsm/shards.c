@@ -8,6 +8,7 @@
 
 #include "base/errors.h"
 #include "base/le64.h"
+#include "cluster/redundancy.h"
 #include "config/placement.h"
 #include "os/entropy.h"
 #include "rsm/driver.h"
@@ -16,6 +17,7 @@
 
 /* A log that is just being founded has obstacles for a moment. */
 #define OBSTACLE_US (3 * ZN_SECOND)
+#define RESTORE_REMINDER_US (60 * ZN_SECOND)
 #define REMOVAL_US (5 * ZN_RAFT_HEARTBEAT_US)
 /* Longer than it takes a guest to learn of its last removal. */
 #define GUEST_US (10 * ZN_SECOND)
@@ -109,6 +111,7 @@ static int find_backups(struct found_shards *found, const char *restore, struct 
     char log[ZN_NAME_MAX + 1];
     if (zn_recover_is_directory(restore)) {
         found->numbers = host->shards->numbers;
+        host->shards->restores_all = true;
         return 0;
     }
     int rc = zn_recover_name_backup(restore, log, diag);
@@ -326,6 +329,30 @@ static void run_founding(struct zmqnet_raft *host)
                             is_bound ? shards->n : 0);
 }
 
+/* Once for all shards. */
+static void report_waiting_restore(struct zmqnet_raft *host)
+{
+    struct zn_shards *shards = host->shards;
+    bool is_first = shards->next_restore_check_us == 0;
+    if (host->now_us < shards->next_restore_check_us)
+        return;
+    shards->next_restore_check_us = host->now_us + (is_first ? OBSTACLE_US : RESTORE_REMINDER_US);
+    struct zn_bitmap waiting =
+        zn_bitmap_minus(&shards->hosted, &shards->map.own.of[ZN_SHARDS_STORED]);
+    waiting = zn_bitmap_minus(&waiting, &shards->map.all.of[ZN_SHARDS_LED]);
+    ZN_BITMAP_EACH (number, &waiting) {
+        const struct zmqnet_raft *shard = shards->at[number];
+        const char *peer;
+        if (is_first || !shard->options.restore || zn_shard_map_allows_restore(shard, &peer))
+            continue;
+        zn_events_report(host, ZN_CONTINUE, ZMQNET_RAFT_EVENT_WAITING,
+                         "the restore of %s waits for %s, which has to run with this peers file, "
+                         "and without that shard: to give it up there, start with the file %s",
+                         shard->options.name, peer, zn_datafile_removal(shard->options.name).name);
+        return;
+    }
+}
+
 /* ---- joining: rule 2 ---- */
 
 static int count_joins(const struct zn_shards *shards)
@@ -398,30 +425,16 @@ static void ask_for_removals(struct zmqnet_raft *host)
     }
 }
 
-static bool knows_of_removal(const struct zmqnet_raft *shard, const char *replica,
-                             const struct zn_removal *theirs)
-{
-    const struct zn_raft_status raft = zn_group_raft_status(shard);
-    struct zn_raft_configuration conf;
-    if (raft.leader_id == 0 || raft.leader_id != raft.member_id)
-        return false;
-    if (theirs->log_id != 0 && theirs->log_id != shard->bootstrap.own.log_id)
-        return false;
-    if (raft.term < theirs->term && raft.commit_index < theirs->last_index)
-        return false;
-    /* Until a leader has committed an entry, the configuration of an earlier one may come back. */
-    if (raft.catch_up_index > raft.commit_index || raft.configuration_index > raft.commit_index)
-        return false;
-    zn_raft_configuration_decode(raft.configuration, &conf);
-    return zn_contact_find(&conf, replica) < 0;
-}
-
 static void receive_removal(struct zmqnet_raft *host, int from, const struct zn_removal *removal)
 {
     const struct zmqnet_raft *shard = host->shards->at[removal->shard];
     const struct zn_cluster_message m = {.type = ZN_CLUSTER_MSG_REMOVAL_RESPONSE,
                                          .removal = *removal};
-    if (shard && knows_of_removal(shard, host->roster.replicas[from].name, removal))
+    if (!shard)
+        return;
+    const struct zn_raft_status raft = zn_group_raft_status(shard);
+    if (zn_redundancy_is_removed(&raft, shard->bootstrap.own.log_id,
+                                 host->roster.replicas[from].name, removal))
         zn_outbox_send(host, from, &m);
 }
 
@@ -660,6 +673,7 @@ static void tick(struct zmqnet_raft *host)
         }
     }
     if (shards->founding.durable.has_heard && host->shutdown.phase == ZN_SHUTDOWN_NONE) {
+        report_waiting_restore(host);
         join_shards(host);
         vouch_for_leaders(host);
         if (host->now_us >= shards->next_removal_us) {

@@ -5,14 +5,14 @@
  *
  *   1. The shards are founded together, once (cluster/founding.h).
  *   2. The replica asks for each shard that its peers file places here, once that has a leader:
- *      ZN_SHARD_JOINS_MAX at a time, and degraded ones first. The leader then changes the members as
- *      for any log (cluster/reconcile.h).
+ *      ZN_SHARD_JOINS_MAX at a time, and degraded ones first. The leader then changes the members
+ *      as for any log (cluster/reconcile.h).
  *   3. It deletes a shard when its file places that elsewhere, and the leader says that a
  *      configuration without it is committed. That leader has to be as far as this replica: an
  *      earlier one might not know that it has come back.
  *   4. A new file may drop all members of a shard, and a new machine would not know them. So the
- *      replicas that do vouch for such guests, while a shard of theirs has no other holder or moves.
- *      A file has to keep one machine for that.
+ *      replicas that do vouch for such guests, while a shard of theirs has no other holder or
+ *      moves. A file has to keep one machine for that.
  */
 #ifndef ZN_RSM_SHARDS_H
 #define ZN_RSM_SHARDS_H
@@ -43,6 +43,8 @@ struct zn_shards {
     struct zn_obstacle obstacle;
     uint64_t obstacle_us; /* when to report that; UINT64_MAX: it was */
     bool has_reported_mismatch;
+    bool restores_all; /* the option `restore` is a directory */
+    uint64_t next_restore_check_us;
 
     struct zn_shard_map map;
     struct zn_heartbeats heartbeats[ZN_REPLICAS_MAX]; /* by slot */

@@ -33,6 +33,7 @@ struct watcher {
         WATCHER_HELD,    /* the last run has given the known answer */
     } state;
     bool wants_interim;
+    uint32_t among_pollers;
     struct zmqnet_raft *group;
     struct zn_poller from;
     struct zn_charge charge;
@@ -91,7 +92,6 @@ struct zn_watches {
     uint32_t watchers_max;
     uint32_t fresh_watcher; /* the first slot never used */
     struct zn_list free_watchers, reading;
-    struct zn_index by_poller;
     struct zn_heap deadlines; /* of all watchers */
     uint64_t next_prune_us;
 
@@ -123,6 +123,42 @@ static bool reserve_slot(struct zn_index *index, uint32_t slot, uint32_t slots_m
     assert(slot < slots_max);
     return slot < index->slots_max ||
            zn_index_resize(index, zn_array_capacity(slot, slot + 1, slots_max));
+}
+
+/* ---- the pollers of the node ---- */
+
+static bool reserve_poller(struct zn_pollers *pollers, uint64_t seed)
+{
+    uint32_t before = pollers->index.slots_max;
+    if (pollers->n < before)
+        return true;
+    uint32_t capacity = zn_array_capacity(before, before + 1, UINT32_MAX);
+    if (!ZN_ARRAY_RESIZE(pollers->at, before, capacity))
+        return false;
+    if (before > 0)
+        return zn_index_resize(&pollers->index, capacity);
+    struct zn_index first;
+    if (zn_index_init(&first, capacity, seed) != 0)
+        return false;
+    pollers->index = first;
+    return true;
+}
+
+static void remove_poller(struct zn_pollers *pollers, uint32_t slot)
+{
+    uint32_t last = --pollers->n;
+    zn_index_del(&pollers->index, slot);
+    if (slot == last)
+        return;
+    zn_index_move(&pollers->index, last, slot);
+    pollers->at[slot] = pollers->at[last];
+    pollers->at[slot]->among_pollers = slot;
+}
+
+void zn_pollers_close(struct zn_pollers *pollers)
+{
+    zn_index_free(&pollers->index);
+    free(pollers->at);
 }
 
 /* ---- watches ---- */
@@ -235,7 +271,7 @@ static void drop(struct watcher *watcher)
     if (watcher->forwarded)
         zn_node_cancel_long_poll(watcher->forwarded);
     zn_timer_clear(&all->deadlines, &watcher->deadline);
-    zn_index_del(&all->by_poller, slot);
+    remove_poller(&group->groups->pollers, watcher->among_pollers);
     zn_quota_release(&watcher->group->groups->held_quotas, watcher->charge.bucket,
                      watcher->charge.bytes);
     watcher->state = WATCHER_FREE;
@@ -342,12 +378,12 @@ void zn_watches_turn(struct zmqnet_raft *group)
     }
 }
 
-void zn_watches_cancel(struct zmqnet_raft *group, struct zn_poller from)
+void zn_watches_cancel(const struct zn_pollers *pollers, struct zn_poller from)
 {
-    struct zn_watches *all = group->watches;
-    uint32_t slot = all ? zn_index_find(&all->by_poller, from.address, from.seq) : ZN_INDEX_NONE;
+    uint32_t slot =
+        pollers->n > 0 ? zn_index_find(&pollers->index, from.address, from.seq) : ZN_INDEX_NONE;
     if (slot != ZN_INDEX_NONE)
-        drop(&all->watchers[slot]);
+        drop(pollers->at[slot]);
 }
 
 void zn_watches_confirm(struct zmqnet_raft *group, uint64_t read_id, uint64_t read_index)
@@ -672,7 +708,6 @@ void zn_watches_close(struct zmqnet_raft *group)
     zn_fair_queue_close(&all->stale);
     zn_fair_queue_close(&all->joined);
     zn_index_free(&all->by_body);
-    zn_index_free(&all->by_poller);
     zn_heap_free(&all->deadlines);
     free(all->watches);
     free(all->watchers);
@@ -695,7 +730,6 @@ static bool open_tables(struct zmqnet_raft *group)
     all->watchers = malloc(all->watchers_max * sizeof *all->watchers);
     all->watches = malloc((all->watchers_max + RUN_WATCHES_MAX) * sizeof *all->watches);
     if (all->watchers && all->watches && zn_heap_init(&all->deadlines, all->watchers_max) == 0 &&
-        zn_index_init(&all->by_poller, ZN_ARRAY_FIRST_N, all->seed) == 0 &&
         zn_index_init(&all->by_body, ZN_ARRAY_FIRST_N, all->seed) == 0 &&
         zn_fair_queue_open(&all->joined, all->seed) == 0 &&
         zn_fair_queue_open(&all->stale, all->seed) == 0)
@@ -735,7 +769,8 @@ int zn_watches_add(struct zmqnet_raft *group, struct zn_poller from,
         return ZMQNET_EFULL;
 
     uint32_t slot = all->free_watchers.tail;
-    if (slot == NONE && !reserve_slot(&all->by_poller, all->fresh_watcher, all->watchers_max))
+    struct zn_pollers *pollers = &group->groups->pollers;
+    if (!reserve_poller(pollers, all->seed))
         return ZMQNET_EFULL;
     if (slot == NONE)
         slot = all->fresh_watcher++;
@@ -745,6 +780,7 @@ int zn_watches_add(struct zmqnet_raft *group, struct zn_poller from,
     *watcher = (struct watcher){
         .state = WATCHER_WAITING,
         .wants_interim = request->wants_interim,
+        .among_pollers = pollers->n++,
         .group = group,
         .from = from,
         .charge = {bucket, zn_log_held_bytes(request), request->caller},
@@ -755,7 +791,8 @@ int zn_watches_add(struct zmqnet_raft *group, struct zn_poller from,
     zn_timer_init(&watcher->deadline, slot);
     zn_timer_set(&all->deadlines, &watcher->deadline,
                  zn_node_now_us(group->node) + request->timeout_ms * ZN_MS);
-    zn_index_put(&all->by_poller, slot, from.address, from.seq);
+    pollers->at[watcher->among_pollers] = watcher;
+    zn_index_put(&pollers->index, watcher->among_pollers, from.address, from.seq);
     zn_quota_charge(&group->groups->held_quotas, bucket, watcher->charge.bytes);
     atomic_store_explicit(&group->shared.held_queries_n, all->deadlines.n, memory_order_relaxed);
     zn_schedule_turn(group);

@@ -19,6 +19,7 @@
 #ifndef ZN_RSM_WATCHES_H
 #define ZN_RSM_WATCHES_H
 
+#include "base/index.h"
 #include "node/module.h"
 #include "zmqnet_raft.h"
 
@@ -27,12 +28,21 @@ struct zn_watch;
 /* Set in the token of a watch's run. Those of the mesh have a slot there, which is lower. */
 #define ZN_WATCH_TOKEN (UINT64_C(1) << 31)
 
+/* The watchers of all groups of a node: a cancellation names no log. All zero is empty. */
+struct zn_pollers {
+    struct zn_index index;
+    struct watcher **at; /* without gaps */
+    uint32_t n;
+};
+
+void zn_pollers_close(struct zn_pollers *pollers);
+
 /* The request is authorized, and has its `caller` and `response_max`. Returns 0, or the status with
  * which to refuse it. */
 int zn_watches_add(struct zmqnet_raft *group, struct zn_poller from,
                    const struct zn_log_request *request);
 /* Drops this watcher without an answer, if there is one. */
-void zn_watches_cancel(struct zmqnet_raft *group, struct zn_poller from);
+void zn_watches_cancel(const struct zn_pollers *pollers, struct zn_poller from);
 /* For ZN_RAFT_ACT_READ. */
 void zn_watches_confirm(struct zmqnet_raft *group, uint64_t read_id, uint64_t read_index);
 /* As zmqnet_raft_answer(). Any thread. */

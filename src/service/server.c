@@ -581,8 +581,7 @@ void zn_server_handle_long_poll(zmqnet_node *node, const struct zn_long_poll_mes
 {
     const struct zn_groups *groups = arg;
     /* A message takes the place of the one with the same `seq`. */
-    ZN_GROUPS_EACH (group, &groups->schedule)
-        zn_watches_cancel(group, m->from);
+    zn_watches_cancel(&groups->pollers, m->from);
     char why[ZN_LOG_TEXT_MAX] = "";
     int status = m->body ? watch(node, groups, m, why) : 0;
     if (status != 0)

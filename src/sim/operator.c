@@ -535,18 +535,28 @@ static void reshuffle(const struct sim_host *stays)
             sim_service_stop(host);
 }
 
-/* New machines are all that runs, and may be all that the file wants for a shard. */
+/* New machines are all that runs, and may be all that the file wants for a shard. They have the
+ * options of the old ones. */
 static void start_newcomers_alone(void)
 {
     bool was_there[SIM_REPLICAS_MAX];
+    bool is_restore_left = false;
     SIM_EACH_REPLICA (host) {
+        is_restore_left |= host->restore;
         was_there[host->number] = host->listing.listed;
         sim_service_kill(host);
     }
     list_newcomers(4);
     for_each_replica(copy_file);
-    SIM_EACH_REPLICA (host)
+    SIM_EACH_REPLICA (host) {
         host->enabled = host->listing.listed && !was_there[host->number];
+        for (unsigned log = 0; host->enabled && is_restore_left && log < sim_world.plan->logs;
+             log++) {
+            const struct sim_path path = sim_path_of_backup(log);
+            sim_deploy_copy(path.text, host->machine, path.text);
+            host->restore = true;
+        }
+    }
     sim_sleep(MISTAKE_US);
     for_each_replica(start);
     reload_all();

@@ -14,7 +14,7 @@
 #include "base/limits.h"
 #include "storage/fault.h"
 
-#define ZN_FORMAT_VERSION 6
+#define ZN_FORMAT_VERSION 7
 /* Of earlier formats only the snapshots are read. Format 1, of 0.1.0, had no stamps. */
 #define ZN_FORMAT_OF_0_2 2
 #define ZN_FORMAT_DELTA_ENCODED 4 /* the first with the present headers of entries */

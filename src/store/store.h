@@ -198,7 +198,8 @@ struct zn_store_options {
     /* From another thread: a job has ended, so the loop should call zn_store_next(). */
     void (*wake)(void *arg);
     void *arg;
-    /* For one of very many: its jobs run there, and it holds no descriptor between them. Or NULL. */
+    /* For one of very many: its jobs run there, and it holds no descriptor between them. Or
+     * NULL. */
     struct zn_pool *pool;
 };
 
@@ -255,8 +256,8 @@ void zn_store_set_clofork(const struct zn_store *store, bool clofork);
 /* ---- a log that comes and goes while the loop runs ---- */
 
 /* In place of the start: makes a subdirectory beside that of `neighbour`, for a log that the data
- * directory lacks. zn_store_begin_log() is next. Ends in ZN_STORE_CREATED, and can be repeated after
- * a failure. The claim's string is kept. */
+ * directory lacks. zn_store_begin_log() is next. Ends in ZN_STORE_CREATED, and can be repeated
+ * after a failure. The claim's string is kept. */
 void zn_store_create(struct zn_store *store, const struct zn_store *neighbour,
                      const struct zn_claim *claim, const struct zn_recovery_reader *reader);
 /* Of a store that is stopped, idle and not appending: deletes all that the log has on disk. Ends in

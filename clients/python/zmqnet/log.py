@@ -32,7 +32,7 @@ class Log:
     """A replicated log with its state, for `logs=` of a Replica. include/zmqnet_raft.h has the
     details of each option.
 
-    state               see State, or Shards. Each start applies the log again, so it needs a new state.
+    state               a State, or Shards. Each start applies the log again: give a new state.
     data_dir            for this replica alone; made with its parents if it is missing.
     name                tells the logs of a mesh apart.
     program             the name of the program: no other one can hold its state or backups.

@@ -36,7 +36,8 @@ static bool check_keys(const struct zn_views *v, struct zn_text *lines)
     return lines->n == 0;
 }
 
-/* A replica that is disputed, whose `save` hangs, or that knows of a shard in trouble is ready; but somebody has to look. */
+/* A replica that is disputed, whose `save` hangs, or that knows of a shard in trouble is ready; but
+ * somebody has to look. */
 static bool has_alarm(const struct zn_views *v)
 {
     for (size_t i = 0; i < v->n; i++) {

@@ -110,6 +110,22 @@ TEST(stories_go_their_way)
     }
 }
 
+/* With fewer machines than it had members, all old ones are spare; but one has to stay for now. */
+TEST(a_shard_gets_a_new_member_before_the_last_old_ones_leave)
+{
+    struct zn_plan_replica replicas[] = {
+        {.role = ZMQNET_ROLE_MEMBER, .wanted = ZMQNET_ROLE_NONE, .is_up = true},
+        {.role = ZMQNET_ROLE_MEMBER, .wanted = ZMQNET_ROLE_NONE, .is_up = true},
+        {.role = ZMQNET_ROLE_LEARNER,
+         .wanted = ZMQNET_ROLE_MEMBER,
+         .is_up = true,
+         .is_caught_up = true},
+    };
+    const struct zn_plan_step step = zn_plan_next(replicas, 3, 0, true);
+    assert_int_equal(step.what, ZMQNET_CHANGE_BEGUN);
+    assert_true(step.slot == 2 && step.role == ZMQNET_ROLE_MEMBER);
+}
+
 /* bravo has another address, charlie has lost its data directory, and delta goes. */
 TEST(replicas_with_news_come_first)
 {

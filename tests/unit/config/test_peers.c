@@ -62,6 +62,19 @@ struct row {
 };
 
 static const struct row rows[] = {
+    {LOGS("{\"name\": \"a\", \"shards\": 1024}"), {0}},
+    {LOGS("{\"name\": \"a\", \"shards\": 1025, \"replicas\": 0}"),
+     {"logs[0].shards: 1025 is no number of shards; write 1 to 1024, without quotes",
+      "logs[0].replicas: 0 is no number of replicas; write 1 to 7, without quotes"}},
+    {LOGS("{\"name\": \"a\", \"shards\": 1000}, {\"name\": \"b\", \"shards\": 25}"),
+     {"logs[1].shards: 25 makes 1025 in all logs; write fewer, for at most 1024"}},
+    {LOGS("{\"name\": \"a\", \"shards\": 2, \"replicas\": 3}"),
+     {"warning: logs[0].replicas: 3, but only 2 can keep shards; each shard has so many until you "
+      "add more"}},
+    {LOGS("{\"name\": \"a\", \"replicas\": 3}"),
+     {"logs[0].replicas: 3 is for a sharded log; write \"shards\" too, or remove it"}},
+    {LOGS(LOG("a.1-of-2", "\"alpha\"")),
+     {"logs[0].name: \"a.1-of-2\" is the name of a shard; list its log, with \"shards\""}},
     {LOGS(LOG("paris", "\"alpha\", \"delta\"")),
      {"logs[0].members: [\"alpha\", \"delta\"] has delta, which is not among the replicas; correct "
       "or remove it"}},
@@ -81,7 +94,7 @@ static const struct row rows[] = {
       "security, "
       "info",
       "warning: replicas[0].rack: unknown key, ignored; the known ones are name, address, ipaddr, "
-      "port, key, log, lead, pid, host",
+      "port, key, log, lead, pid, host, zone",
       "warning: info.z: unknown key, ignored; the known ones are num_replicas, updated"}},
     {R(ALPHA ", " BRAVO("\"ipaddr\": \"::1\", \"port\": 3264")), {0}},
 

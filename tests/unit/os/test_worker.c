@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 #include <semaphore.h>
 
+#include "base/limits.h"
 #include "os/worker.h"
 #include "unit/unit.h"
 
@@ -83,4 +84,50 @@ CASE(a_join_waits_for_all_jobs_and_later_ones_run_in_the_caller)
     assert_false(zn_worker_is_this_thread(&worker));
     assert_ptr_equal(zn_worker_take(&worker), &early);
     assert_ptr_equal(zn_worker_take(&worker), &late);
+}
+
+/* ---- a pool ---- */
+
+enum { BLOCKED_N = 3 * ZN_POOL_THREADS };
+
+static sem_t begun, released;
+
+static void block(void *arg)
+{
+    (void)arg;
+    sem_post(&begun);
+    sem_wait(&released);
+}
+
+CASE(a_pool_replaces_the_threads_that_are_blocked)
+{
+    struct zn_pool pool;
+    struct zn_worker workers[BLOCKED_N];
+    struct zn_job jobs[BLOCKED_N][2];
+    sem_init(&begun, 0, 0);
+    sem_init(&released, 0, 0);
+    zn_pool_open(&pool, NULL, 2 * BLOCKED_N);
+    for (int i = 0; i < BLOCKED_N; i++) {
+        zn_worker_open_in(&workers[i], &pool, wake, &woken);
+        zn_worker_submit(&workers[i], &jobs[i][0], block, NULL);
+        zn_worker_submit(&workers[i], &jobs[i][1], block, NULL);
+    }
+    uint64_t now_us = 0;
+    for (int begun_n = 0; begun_n < BLOCKED_N; begun_n++) {
+        assert_true(now_us > 0 || pool.threads_n == ZN_POOL_THREADS);
+        for (int turn = 0; turn < 2 && begun_n > 0 && begun_n % ZN_POOL_THREADS == 0; turn++)
+            zn_pool_turn(&pool, now_us += ZN_POOL_BLOCKED_US);
+        sem_wait(&begun);
+    }
+    assert_int_equal(pool.threads_n, BLOCKED_N); /* a worker's second job gets none */
+
+    for (int i = 0; i < 2 * BLOCKED_N; i++)
+        sem_post(&released);
+    for (int i = 0; i < BLOCKED_N; i++) {
+        zn_worker_join(&workers[i]);
+        assert_ptr_equal(zn_worker_take(&workers[i]), &jobs[i][0]);
+        assert_ptr_equal(zn_worker_take(&workers[i]), &jobs[i][1]);
+        zn_worker_close(&workers[i]);
+    }
+    zn_pool_close(&pool);
 }

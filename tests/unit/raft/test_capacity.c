@@ -39,3 +39,19 @@ TEST(only_entries_that_are_applied_and_durable_leave)
     assert_int_equal(r->log.base, 8);
     zn_raft_close(&r);
 }
+
+TEST(a_shared_limit_counts_only_what_waits_for_apply)
+{
+    struct zn_raft *r = open_raft();
+    for (int i = 0; i < 10; i++)
+        apply_entry(r);
+    assert_int_equal(zn_raft_memory_bytes(r) / ENTRY_BYTES, 10);
+    r->last_applied = 2;
+    r->commit_index = 5;
+    assert_false(zn_raft_has_full_backlog(r));
+    zn_raft_limit_backlog(r, 3 * ENTRY_BYTES);
+    assert_true(zn_raft_has_full_backlog(r));
+    r->last_applied = 3; /* the five that are not committed stay */
+    assert_false(zn_raft_has_full_backlog(r));
+    zn_raft_close(&r);
+}
