@@ -107,6 +107,8 @@ static int identify(struct zn_datadir *dir, struct zn_fault *fault)
     else if (rc == 0 && of_wal)
         rc = zn_fault_corrupt(fault, ZN_MANIFEST_NAME, "the file is missing, though %s is there",
                               of_wal->name);
+    dir->may_have_quarantine =
+        zn_listing_find(&listing, ZN_DATAFILE_QUARANTINED) || dir->manifest.held_segment != 0;
     zn_listing_free(&listing);
     return rc;
 }
@@ -208,11 +210,14 @@ int zn_datadir_open(struct zn_datadir *dir, const char *path, struct zn_fault *f
         return zn_fault_io(fault, "", errno);
     dir->device = attributes.st_dev;
     dir->inode = attributes.st_ino;
-    return identify(dir, fault);
+    return 0;
 }
 
 int zn_datadir_lock(struct zn_datadir *dir, struct zn_fault *fault)
 {
+    /* Also before the lock, which would add a file to a directory that is refused. */
+    if (identify(dir, fault) != 0)
+        return fault->code;
     if (dir->manifest.wal_id == 0)
         share_new_directory(dir);
     int rc = lock(dir, fault);
@@ -301,6 +306,7 @@ int zn_datadir_note_loss(struct zn_datadir *dir, struct zn_tenant *tenant, uint6
 {
     struct zn_manifest *manifest = &dir->manifest;
     manifest->loss = zn_datadir_new_id(manifest->loss);
+    dir->may_have_quarantine = true;
     if (manifest->held_segment < held_segment)
         manifest->held_segment = held_segment;
     for (size_t i = 0; i < dir->tenants.n; i++)

@@ -64,16 +64,17 @@ struct zn_datadir {
     struct zn_mirror mirror;     /* while that is unsure, a checkpoint is written, changed or not */
     struct zn_manifest manifest; /* as of the last update that succeeded */
     struct zn_tenants tenants;   /* may be ahead of that; then `mirror` is unsure */
+    bool may_have_quarantine;    /* if not, a thousand logs need not each list the directory */
 };
 
 #define ZN_DATADIR_CLOSED                                                                          \
     ((struct zn_datadir){.fd = -1, .lock_fd = -1, .mutex = PTHREAD_MUTEX_INITIALIZER})
 
-/* Makes the directory if it is missing, and refuses one that cannot be used. Adds no file to it.
- * `path` is kept. zn_datadir_close() in any case. */
+/* Makes the directory if it is missing, and refuses one that another user can change. Reads none of
+ * its files. `path` is kept. zn_datadir_close() in any case. */
 int zn_datadir_open(struct zn_datadir *dir, const char *path, struct zn_fault *fault);
-/* Locks it, and reads or makes its manifest. On success, `fault` has code 0, or is about one copy
- * of the manifest, which the next update repairs. */
+/* Locks it, and reads or makes its manifest. One that is refused for its files stays untouched. On
+ * success, `fault` has code 0, or is about one copy of the manifest, which the next update repairs. */
 int zn_datadir_lock(struct zn_datadir *dir, struct zn_fault *fault);
 void zn_datadir_close(struct zn_datadir *dir);
 /* Whether a child of fork() closes the descriptors, as by default. One of them holds the lock. */

@@ -93,8 +93,10 @@ static bool parse_numbered(const char *name, enum zn_location location, struct z
     };
     const char *dash = strchr(name, '-');
     for (size_t i = 0; dash && i < sizeof forms / sizeof *forms; i++) {
+        if (forms[i].location != location || name[0] != forms[i].prefix[0])
+            continue;
         *file = numbered(forms[i].kind, forms[i].prefix, strtoull(dash + 1, NULL, 10));
-        if (forms[i].location == location && strcmp(name, file->name) == 0)
+        if (strcmp(name, file->name) == 0)
             return true;
     }
     return false;

@@ -135,7 +135,7 @@ bool zn_quarantine_exists(struct zn_logdir *log)
     struct zn_datadir *dir = log->parent;
     zn_mutex_lock(&dir->mutex);
     bool exists = zn_tenants_find(&dir->tenants, log->metadata.log)->loss != 0;
-    if (!is_needed(dir))
+    if (!is_needed(dir) && dir->may_have_quarantine)
         exists = dir->manifest.held_segment != 0 || may_have_files(dir->fd, ZN_IN_DATADIR);
     zn_mutex_unlock(&dir->mutex);
     return exists || may_have_files(log->fd, ZN_IN_SUBDIRECTORY);
@@ -169,8 +169,10 @@ static int release_wal(struct zn_datadir *dir, const struct zn_metadata *metadat
     if (!is_needed(dir))
         next.held_segment = 0;
     int rc = zn_datadir_update(dir, next, fault);
-    if (rc == 0 && !is_needed(dir))
+    if (rc == 0 && !is_needed(dir)) {
         rc = delete_files(dir->fd, ZN_IN_DATADIR, files_n, fault);
+        dir->may_have_quarantine = rc != 0;
+    }
     zn_datadir_measure(dir);
     return rc;
 }

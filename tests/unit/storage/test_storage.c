@@ -351,6 +351,7 @@ CASE(one_copy_of_the_manifest_is_enough)
     for (off_t copy = 0; copy < 2; copy++) { /* each start repairs it */
         flip("MANIFEST", copy * ZN_MANIFEST_SLOT_BYTES + 40);
         OK(zn_datadir_open(&s.dir, directory, &s.fault));
+        OK(zn_datadir_lock(&s.dir, &s.fault));
         assert_says(&s, "MANIFEST is corrupt");
         zn_datadir_close(&s.dir);
         assert_last_entry(3);
