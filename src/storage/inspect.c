@@ -541,6 +541,9 @@ static void inspect_named_log(struct zn_inspection *x, const struct directory *d
         return;
     int fd = zn_fs_open(dir->fd, zn_datafile_subdirectory(name).name, O_RDONLY | O_DIRECTORY);
     int error = errno;
+    if (fd < 0 && error == ENOENT &&
+        zn_fs_lstat(dir->fd, zn_datafile_deleted(name).name, &removal) == 0)
+        return;
     inspect_log(x, name, fd, error, zn_tenants_find(&dir->tenants, name));
     zn_fs_close(&fd);
 }

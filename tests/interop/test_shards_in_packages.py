@@ -7,8 +7,10 @@ import built
 import pytest
 
 from support import env, python
+from support.browser import Browser
 from support.shards import LOG, ShardedMesh, holders, shard_of
 from support.wait import wait_until
+from support.web import Web
 
 pytestmark = python.unsanitized
 
@@ -64,6 +66,23 @@ def test_the_programs_of_the_guide_keep_their_data_when_a_machine_joins(language
         assert said(replicas["delta"], "has") and not said(replicas["delta"], "drops")
         for key in KEYS:
             assert mesh.zmqnet("query", "-n", "delta", "--shard-key", key, key).out == f"{key}!\n"
+
+
+@pytest.mark.slow
+def test_the_page_lists_the_shards_that_need_attention():
+    with ShardedMesh(shards=8, replicas=1) as mesh:
+        web = Web(mesh)
+        program = of_guide("python", 0).replace("state=", "http=sys.argv[2], state=")
+        replicas = {name: start(mesh, "python", program, name, f"localhost:{web.port[name]}") for name in mesh.listed}
+        mesh.settle()
+        lost = [number for number in range(8) if "charlie" in holders(mesh.shard_name(number), mesh.names, 1)]
+        with Browser(f"http://localhost:{web.port['alpha']}/") as page:
+            def shown():
+                return " ".join(page.run("return document.querySelector('#log').innerText").split())
+            wait_until(lambda: "8 shards" in shown() and "leaderless" not in shown(), 20, "all is well")
+            replicas["charlie"].kill()
+            wait_until(lambda: f"leaderless {len(lost)} ({lost[0]}" in shown(), 20, "the shards of charlie are listed")
+            assert page.complaints() == []
 
 
 PYTHON = """

@@ -215,6 +215,37 @@ def test_a_replica_with_an_empty_directory_gets_its_shards_again():
 
 
 @pytest.mark.slow
+def test_a_replica_receives_few_shards_at_once():
+    with ShardedMesh(shards=64, replicas=1) as mesh:
+        begin(mesh)
+        mesh.kill("charlie")
+        mesh.list(*mesh.names, replicas=3)  # only charlie reads this, so no leader ends a join
+        mesh.run("charlie")
+        expected = len(placed(mesh, "charlie", 1)) + 16
+        wait_until(lambda: len(mesh.on_disk("charlie")) >= expected, 30, "the joins have begun")
+        holds_for(lambda: len(mesh.on_disk("charlie")) == expected < mesh.shards, 2, "the others wait")
+        mesh.reload()
+        wait_in_place(mesh)
+        assert read(mesh) == {"a"}
+
+
+@pytest.mark.slow
+def test_a_start_finishes_a_deletion_that_inspect_has_seen():
+    with ShardedMesh() as mesh:
+        begin(mesh)
+        mesh.kill("alpha")
+        directory, name = mesh.dir / "alpha", mesh.shard_name(7)
+        (directory / f"raft-{name}").rename(directory / f"deleted-raft-{name}")
+        inspected = mesh.zmqnet("inspect", directory)
+        assert inspected.code == 0 and f"deleted-raft-{name}" in inspected.out, inspected
+        mesh.run("alpha")
+        assert not (directory / f"deleted-raft-{name}").exists()
+        wait_in_place(mesh)
+        mesh.kill("bravo")
+        assert read(mesh, "alpha") == {"a"}
+
+
+@pytest.mark.slow
 def test_the_number_of_replicas_may_change():
     with ShardedMesh(5, listed=5) as mesh:
         begin(mesh)

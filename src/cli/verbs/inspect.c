@@ -78,6 +78,8 @@ static void put_log(const struct zn_inspection *x, const struct zn_inspected_log
         zn_text_printf(out, "storage id\t%016" PRIx64 "\n", log->storage_id);
     if (log->log_id != 0)
         zn_text_printf(out, "log id\t%016" PRIx64 "\n", log->log_id);
+    else if (log->metadata.shards_n != 0)
+        zn_text_printf(out, "shards\t%ju\n", log->metadata.shards_n);
     else if (log->metadata.storage_id != 0)
         zn_text_add(out, "log id\tnone yet\n");
     const struct zn_program program = zn_raft_configuration_program(log->members);
