@@ -62,7 +62,8 @@ const RULES = {
 
     state: [
         (value) => value instanceof Shards || isState(value),
-        "an object with the functions `apply`, `save` and `load`, such as `new State()`",
+        "an object with the functions `apply`, `save` and `load`, such as `new State()`; " +
+            "for a sharded log, `new Shards(State)`",
     ],
     dataDir: TEXT,
     log: TEXT,

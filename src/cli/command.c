@@ -306,7 +306,8 @@ void zn_command_log_problem(const struct zn_log_answer *answer, const char *via,
     else if (why.n == 0)
         zn_append_problem(via, response->status, problem);
     else if (response->status == ZMQNET_ENOLOG)
-        zn_problem_set(problem, ZN_PROBLEM_CONFIG, "--log-name names a log", "%s: %s", via,
+        zn_problem_set(problem, ZN_PROBLEM_CONFIG,
+                       "--log-name names a log, and --shard-key one of its shards", "%s: %s", via,
                        zn_text_string(&why));
     else
         zn_problem_set(problem, ZN_PROBLEM_REFUSED, "", "%s: %s", via, zn_text_string(&why));

@@ -148,8 +148,8 @@ static bool has_aborted(const struct zn_founding *founding, const struct zn_rost
            !(goal->has_heard && goal->pledge.attempt == 0);
 }
 
-struct zn_founding_report zn_founding_report(const struct zn_founding *founding,
-                                             const struct zn_roster *roster, int to)
+struct zn_founding_report zn_founding_report_for(const struct zn_founding *founding,
+                                                 const struct zn_roster *roster, int to)
 {
     const struct zn_founding_peer *peer = &founding->peers[to];
     struct zn_founding_report report = {

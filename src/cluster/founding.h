@@ -61,8 +61,8 @@ void zn_founding_start(struct zn_founding *founding, const struct zn_roster *ros
 /* Rules 1 and 3, in each turn. */
 void zn_founding_step(struct zn_founding *founding, const struct zn_roster *roster);
 
-struct zn_founding_report zn_founding_report(const struct zn_founding *founding,
-                                             const struct zn_roster *roster, int to);
+struct zn_founding_report zn_founding_report_for(const struct zn_founding *founding,
+                                                 const struct zn_roster *roster, int to);
 /* Rules 2, 4 and 5. If `goal` gets a pledge, the driver prepares by the present peers file. */
 void zn_founding_receive(struct zn_founding *founding, const struct zn_roster *roster, int from,
                          const struct zn_founding_report *report);

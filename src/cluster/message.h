@@ -199,6 +199,9 @@ struct zn_founding_report {
 enum zn_shard_set {
     ZN_SHARDS_STORED, /* it has the files of a log that has begun, in any role or state */
     ZN_SHARDS_HELD,   /* it is a voter */
+    /* A voter that knows no leader, nor that its configuration is committed. So the shard may be led
+     * by a member that it has removed too early. */
+    ZN_SHARDS_UNCONFIRMED,
     ZN_SHARDS_TROUBLED,
     ZN_SHARDS_LED,
     ZN_SHARDS_MOVING,

@@ -8,6 +8,7 @@
 #include "os/entropy.h"
 #include "rsm/group.h"
 #include "rsm/shard_map.h"
+#include "rsm/shards.h"
 
 void zn_discovery_init(struct zmqnet_raft *group)
 {
@@ -237,9 +238,10 @@ static void report_obstacle(struct zmqnet_raft *group, struct zn_obstacle obstac
         break;
     case ZN_OBSTACLE_PEER_SILENT:
         zn_events_report(group, ZN_CONTINUE, ZMQNET_RAFT_EVENT_WAITING,
-                         "the restore waits for %s, which does not respond: start it, or remove it "
-                         "from all peers files",
-                         peer);
+                         "the restore waits for %s, which %s", peer,
+                         group->shard.host
+                             ? "runs without this backup: start it with the option `restore`"
+                             : "does not respond: start it, or remove it from all peers files");
         break;
     case ZN_OBSTACLE_RENAME_OTHER_LOG:
         zn_events_report(group, ZN_CONTINUE, ZMQNET_RAFT_EVENT_WAITING,
@@ -359,6 +361,10 @@ void zn_discovery_receive_response(struct zmqnet_raft *group, int from, uint64_t
     case ZN_BOOTSTRAP_FOUND: found(group); break;
     case ZN_BOOTSTRAP_JOIN: start_persisting(group, log_id, NULL); break;
     case ZN_BOOTSTRAP_STOP_LOG_EXISTS:
+        /* The replicas give up one shard one at a time, so that the others go on. Its host says
+         * for whom it waits. */
+        if (group->shard.host && !group->shard.host->shards->restores_all)
+            break;
         zn_events_report(
             group, ZN_STOP, ZMQNET_RAFT_EVENT_MISMATCH,
             "%s still has a log, which did not begin with this backup, so nothing is "

@@ -219,7 +219,8 @@ void zn_membership_follow_raft(struct zmqnet_raft *group)
         zn_roster_set_own_id(roster, status.member_id);
         pin_later(group);
     }
-    if (roster->is_of_shard && status.role == ZMQNET_ROLE_MEMBER)
+    if (roster->is_of_shard && status.role == ZMQNET_ROLE_MEMBER &&
+        status.configuration_index <= status.commit_index)
         end_vouching(roster);
     if (status.configuration == roster->configuration)
         return;

@@ -313,8 +313,11 @@ static int restore(struct zmqnet_raft *group, struct zmqnet_diag *diag)
         if (!is_of_backup || (fault.error != ENOENT && fault.error != EACCES))
             return refuse(group, &fault, "restore a file that `zmqnet inspect` finds sound", diag);
         fault.code = ZMQNET_ECONFIG;
-        return zn_store_explain(group->store, &fault,
-                                "name a file of `zmqnet backup` that this user can read", diag);
+        const char *remedy = "name a file of `zmqnet backup` that this user can read";
+        if (path == in_directory)
+            remedy = "name a directory of `zmqnet backup --all` that this user can read, and give "
+                     "the log the name and the number of shards that its files have";
+        return zn_store_explain(group->store, &fault, remedy, diag);
     }
     if (has_log)
         zn_recover_report_leftover_restore(group);

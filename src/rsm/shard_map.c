@@ -65,6 +65,8 @@ void zn_shard_map_update(const struct zmqnet_raft *shard)
     bool leads = runs && raft.leader_id != 0 && raft.leader_id == raft.member_id;
     put(shard, ZN_SHARDS_STORED, shard->bootstrap.own.log_id != 0);
     put(shard, ZN_SHARDS_HELD, is_held);
+    put(shard, ZN_SHARDS_UNCONFIRMED,
+        is_held && raft.leader_id == 0 && raft.configuration_index > raft.commit_index);
     put(shard, ZN_SHARDS_TROUBLED, is_troubled(shard));
     put(shard, ZN_SHARDS_LED, leads);
     put(shard, ZN_SHARDS_MOVING, leads && is_moving(&shard->roster, &raft));
@@ -136,7 +138,9 @@ void zn_shard_map_sum_up(struct zmqnet_raft *host)
         if (!replica->is_listed)
             continue;
         const struct zn_shard_sets *sets = is_self ? &map->own : &view->sets;
-        map->orphans = zn_bitmap_minus(&map->orphans, &sets->of[ZN_SHARDS_HELD]);
+        const struct zn_bitmap confirmed =
+            zn_bitmap_minus(&sets->of[ZN_SHARDS_HELD], &sets->of[ZN_SHARDS_UNCONFIRMED]);
+        map->orphans = zn_bitmap_minus(&map->orphans, &confirmed);
         map->knows_all_holders = map->knows_all_holders && (is_self || view->reported_us != 0);
     }
     if (zn_bitmap_is_empty(&map->all.of[ZN_SHARDS_LED]))

@@ -22,9 +22,8 @@ struct zn_shard_sets {
 
 struct zn_shard_map {
     struct zn_shard_sets own;
-    struct zn_bitmap
-        behind;       /* of those that are held here: they have a leader, and are not ready */
-    bool has_changed; /* `own`, since the last report */
+    struct zn_bitmap behind; /* held here, and not ready */
+    bool has_changed;        /* `own`, since the last report */
 
     /* By the slots of the host's roster. */
     struct zn_shard_view {
@@ -35,7 +34,7 @@ struct zn_shard_map {
 
     /* As of zn_shard_map_sum_up(). */
     struct zn_shard_sets all; /* of this replica, and of the peers that are current */
-    struct zn_bitmap orphans; /* no replica of the peers file is known to hold them */
+    struct zn_bitmap orphans; /* no replica of the peers file is a confirmed voter */
     bool knows_all_holders;   /* each of those has reported */
     enum zn_unready readiness;
     uint64_t grace_end_us; /* until then one shard without a leader keeps it from being ready */

@@ -299,7 +299,8 @@ static void record_saved(struct zmqnet_raft *host)
                          shards->n);
     else if (zn_bitmap_is_empty(&shards->hosted))
         zn_events_report(host, ZN_CONTINUE, ZMQNET_RAFT_EVENT_JOINING,
-                         "the others have the log, and send the %u shards that are placed here",
+                         "the others have the log: the %u shards that are placed here come from "
+                         "their leaders",
                          zn_bitmap_count(&shards->placed));
 }
 
@@ -339,7 +340,8 @@ static void report_waiting_restore(struct zmqnet_raft *host)
     shards->next_restore_check_us = host->now_us + (is_first ? OBSTACLE_US : RESTORE_REMINDER_US);
     struct zn_bitmap waiting =
         zn_bitmap_minus(&shards->hosted, &shards->map.own.of[ZN_SHARDS_STORED]);
-    waiting = zn_bitmap_minus(&waiting, &shards->map.all.of[ZN_SHARDS_LED]);
+    if (shards->restores_all) /* then one that has a leader has joined it, or has stopped */
+        waiting = zn_bitmap_minus(&waiting, &shards->map.all.of[ZN_SHARDS_LED]);
     ZN_BITMAP_EACH (number, &waiting) {
         const struct zmqnet_raft *shard = shards->at[number];
         const char *peer;
@@ -519,16 +521,20 @@ static void hear_of_guests(struct zmqnet_raft *host, struct zn_reader in)
     }
 }
 
-/* A shard that joins accepts the guest that leads it, until it has a listed holder. */
+/* A shard accepts the guest that leads it, until it votes in a committed configuration. */
 static void vouch_for_leaders(struct zmqnet_raft *host)
 {
     const struct zn_shards *shards = host->shards;
-    const struct zn_bitmap joining =
-        zn_bitmap_minus(&shards->hosted, &shards->map.own.of[ZN_SHARDS_HELD]);
-    ZN_BITMAP_EACH (number, &joining) {
+    const struct zn_shard_sets *own = &shards->map.own;
+    struct zn_bitmap unsure = zn_bitmap_minus(&shards->hosted, &own->of[ZN_SHARDS_HELD]);
+    zn_bitmap_add_all(&unsure, &own->of[ZN_SHARDS_UNCONFIRMED]);
+    ZN_BITMAP_EACH (number, &unsure) {
         int leader = zn_shard_map_leader(host, (uint32_t)number);
         bool is_guest = leader != ZN_NO_SLOT && !host->roster.replicas[leader].is_listed;
-        ZN_SOMETIMES(is_guest, "a replica joins a shard whose members have all been dropped");
+        bool is_held = zn_bitmap_has(&own->of[ZN_SHARDS_HELD], number);
+        ZN_SOMETIMES(is_guest && !is_held,
+                     "a replica joins a shard whose members have all been dropped");
+        ZN_SOMETIMES(is_guest && is_held, "an unconfirmed voter accepts a dropped leader");
         if (is_guest && shards->at[number]->shard.phase == ZN_SHARD_RUNNING)
             zn_membership_vouch(shards->at[number], host->roster.replicas[leader].name);
     }
@@ -555,7 +561,7 @@ static void send_reports(struct zmqnet_raft *host)
     for (int slot = 0; slot < host->roster.n; slot++) {
         if (slot == host->roster.self || !host->roster.replicas[slot].is_up)
             continue;
-        m.shard_report.founding = zn_founding_report(&shards->founding, &host->roster, slot);
+        m.shard_report.founding = zn_founding_report_for(&shards->founding, &host->roster, slot);
         zn_outbox_send(host, slot, &m);
     }
     shards->map.has_changed = false;

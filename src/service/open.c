@@ -46,14 +46,17 @@ static int check_shards(zmqnet_node *node, const struct zmqnet_raft_options *opt
     uint32_t shards_n = zmqnet_peers_shards(file, options->name);
     zmqnet_peers_free(&file);
     if (shards_n > 0 && !options->create_shard)
-        return zn_error_set(diag, ZMQNET_ECONFIG,
-                            "the peers file gives the log %s %u shards, and the program opens it "
-                            "without `create_shard`: run a program that can, or remove \"shards\"",
-                            options->name, shards_n);
+        return zn_error_set(
+            diag, ZMQNET_ECONFIG,
+            "the peers file gives the log %s %u shards, and the program opens it "
+            "without `create_shard` (in Python and Node.js: `Shards`): add that, or "
+            "remove \"shards\"",
+            options->name, shards_n);
     if (shards_n == 0 && options->create_shard)
         return zn_error_set(diag, ZMQNET_ECONFIG,
                             "the program opens a sharded log, and the peers file has none of its "
-                            "name: add \"logs\": [{\"name\": \"%s\", \"shards\": 256}]",
+                            "name: give the program the name in the file, or add \"logs\": "
+                            "[{\"name\": \"%s\", \"shards\": 256}]",
                             options->name && *options->name ? options->name : "NAME");
     return 0;
 }

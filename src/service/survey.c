@@ -237,15 +237,15 @@ static void put_unsettled_shards(const struct zn_survey_log *r, const char *name
     if (own->disk_error != 0)
         add(why, "%s has a disk error: %s", name, strerror((int)own->disk_error));
     else if (own->shards_leaderless > 0)
-        add(why, "%s knows no leader of %u shards: %s", name, own->shards_leaderless,
+        add(why, "%s knows no leader of %u of the shards: %s", name, own->shards_leaderless,
             own->leaderless);
     else if (own->shards_troubled > 0)
-        add(why, "%u shards have stopped, diverged or are impaired at some replica: %s",
+        add(why, "stopped, diverged or impaired at some replica: %u of the shards: %s",
             own->shards_troubled, own->troubled);
     else if (own->shards_moving > 0)
-        add(why, "%u of %u shards have yet to move", own->shards_moving, own->shards);
+        add(why, "%u of %u shards yet to move", own->shards_moving, own->shards);
     else if (own->shards_degraded > 0)
-        add(why, "%u shards lack a member: %s", own->shards_degraded, own->degraded);
+        add(why, "too few members in %u of the shards: %s", own->shards_degraded, own->degraded);
     else if (own->shards_held != placed_n)
         add(why, "%s holds %u shards, and is to hold %u", name, own->shards_held, placed_n);
     else if (!own->ready)

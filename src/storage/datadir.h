@@ -74,7 +74,8 @@ struct zn_datadir {
  * its files. `path` is kept. zn_datadir_close() in any case. */
 int zn_datadir_open(struct zn_datadir *dir, const char *path, struct zn_fault *fault);
 /* Locks it, and reads or makes its manifest. One that is refused for its files stays untouched. On
- * success, `fault` has code 0, or is about one copy of the manifest, which the next update repairs. */
+ * success, `fault` has code 0, or is about one copy of the manifest, which the next update
+ * repairs. */
 int zn_datadir_lock(struct zn_datadir *dir, struct zn_fault *fault);
 void zn_datadir_close(struct zn_datadir *dir);
 /* Whether a child of fork() closes the descriptors, as by default. One of them holds the lock. */

@@ -631,6 +631,17 @@ static void judge_fit(struct zn_inspection *x, struct zn_inspected_log *log,
         overrule(x, log, fault.file, fault.what);
 }
 
+/* As from `zmqnet backup --all`, whose names look like those of subdirectories. */
+static bool has_only_backups(const struct zn_listing *listing)
+{
+    for (size_t i = 0; i < listing->n; i++) {
+        const char *suffix = strrchr(listing->files[i].name, '.');
+        if (!suffix || strcmp(suffix, ZN_BACKUP_SUFFIX) != 0)
+            return false;
+    }
+    return true;
+}
+
 /* `only`: the name of the log to look at, whose subdirectory is open as `only_fd`; NULL: all. */
 static int inspect_datadir(struct zn_inspection *x, struct directory *dir, const char *only,
                            int only_fd, struct zn_fault *fault)
@@ -641,6 +652,9 @@ static int inspect_datadir(struct zn_inspection *x, struct directory *dir, const
         return fault->code;
     if (dir->listing.n == 0 && !only)
         return zn_fault_refused(fault, "", "it is no data directory: it has no file of a log");
+    if (has_only_backups(&dir->listing) && !only)
+        return zn_fault_refused(fault, "", "it is a directory of backups: inspect each, such as %s",
+                                dir->listing.files[0].name);
     if (zn_former_manifest_check(dir->fd, &found) != 0) {
         judge_fault(x, NULL, &found);
         return 0;

@@ -462,7 +462,7 @@ void zn_store_create(struct zn_store *store, const struct zn_store *neighbour,
         store->files.parent = &store->dir->files;
         store->files.file = zn_datafile_subdirectory(store->options.log);
         atomic_fetch_add(&store->dir->owners_n, 1);
-        zn_store_attach(store, neighbour->stores);
+        store->stores = neighbour->stores;
     }
     job->reader = *reader;
     job->claim = *claim;

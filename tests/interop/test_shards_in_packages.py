@@ -16,8 +16,6 @@ pytestmark = python.unsanitized
 
 GUIDE = (env.ROOT / "docs/guides/sharding.md").read_text()
 KEYS = [f"key{i}" for i in range(24)]
-# Shards print at the same time.
-WHOLE_LINES = 'import os\nprint = lambda *words: os.write(1, (" ".join(map(str, words)) + "\\n").encode())\n'
 
 
 def of_guide(language, number):
@@ -26,7 +24,7 @@ def of_guide(language, number):
 
 def start(mesh, language, text, *args):
     if language == "python":
-        return python.start(mesh, WHOLE_LINES + text, *args)
+        return python.start(mesh, text, *args)
     modules = mesh.dir / "node_modules"
     if not modules.exists():
         modules.symlink_to(built.package_node().parent)

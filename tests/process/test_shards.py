@@ -196,7 +196,7 @@ def test_a_file_alone_deletes_nothing():
         holds_for(lambda: all(len(mesh.on_disk(name)) == mesh.shards for name in mesh.names[:3]), 3,
                   "the old machines keep all shards")
         assert read(mesh) == {"a"}
-        assert "have yet to move" in mesh.zmqnet("status").out
+        assert "yet to move" in mesh.zmqnet("status").out
         assert mesh.zmqnet("wait", "--log", "--timeout", "1s").code != 0
 
 
@@ -316,6 +316,24 @@ def test_a_shard_without_a_majority_waits_for_a_restore_and_the_others_go_on():
         mesh.settle()
         assert read(mesh, keys=lost_keys) == {"a"}
         assert read(mesh, keys=kept_keys) == {"b"}
+
+
+@pytest.mark.slow
+def test_a_sound_shard_is_rolled_back_one_replica_at_a_time():
+    with ShardedMesh(4, listed=4, shards=4) as mesh:
+        begin(mesh)
+        backups = back_up_all(mesh)
+        assert "a directory of backups" in mesh.zmqnet("inspect", backups).err
+        write(mesh, "b")
+        shard = mesh.shard_name(1)
+        kept_keys = [key for key in KEYS if shard_of(key, mesh.shards) != 1]
+        for name in mesh.names:
+            assert mesh.end(name) == 0
+            (mesh.dir / name / f"remove-raft-{shard}").touch()
+            mesh.run(name, restore=[backups / f"raft-{shard}.backup"])
+            assert read(mesh, name, kept_keys) == {"b"}
+        mesh.settle()
+        assert read(mesh, keys=set(KEYS) - set(kept_keys)) == {"a"}
 
 
 # ---- idle shards ----

@@ -187,7 +187,8 @@ OF_LOG = {  # what an error means for an entry or a query
     lib.ENEVERSENT: "never sent: no replica was reached; `zmqnet status` shows why",
     lib.ENOLOG: (
         "the replicas keep no such log, or it takes no clients or queries; "
-        "with several logs, give log=; a sharded one, and no other, needs a key as shard_key="
+        "with several logs, give log=; a sharded one, and no other, needs a key as shard_key=, "
+        "and the replicas' number of shards in this peers file"
     ),
 }
 

@@ -126,7 +126,10 @@ def save_version() -> int:
 
 def check_state(state: object) -> None:
     if isinstance(state, type):
-        raise TypeError(f"the state is a class: give an object, state={state.__name__}()")
+        raise TypeError(
+            f"the state is a class: give an object, state={state.__name__}(); "
+            f"for a sharded log, state=Shards({state.__name__})"
+        )
     check_methods(state)
 
 

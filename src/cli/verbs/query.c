@@ -13,6 +13,7 @@
 #include "cli/command.h"
 #include "cli/output.h"
 #include "cli/verbs/verbs.h"
+#include "config/placement.h"
 #include "zmqnet_raft.h"
 
 #define HOLD_MS 10000 /* of a blocking query; an outage shows after this time at the latest */
@@ -90,6 +91,15 @@ static int print_answer(const struct asker *a)
     return refusal.exit;
 }
 
+static bool is_sharded(const struct asker *a)
+{
+    char shard[ZN_NAME_MAX + 1];
+    zmqnet_peers *peers = zmqnet_node_peers(a->node);
+    bool has_shards = zn_shard_name_of_key(shard, peers, a->o->log_name, "", 0);
+    zmqnet_peers_free(&peers);
+    return has_shards;
+}
+
 static void describe_failure(const struct asker *a, struct zn_problem *problem)
 {
     const zmqnet_result *r = a->result;
@@ -98,8 +108,12 @@ static void describe_failure(const struct asker *a, struct zn_problem *problem)
     switch (r->status) {
     case ZMQNET_ENOLOG:
         what = "no such replicated log, or it takes no queries of clients";
-        hint = "the program needs `query` and `clients`; --log-name names one of several logs, and "
-               "--shard-key a shard";
+        hint = "the program needs `query` and `clients`; --log-name names one of several logs";
+        if (a->o->shard_key != NULL)
+            hint = "the program needs `query` and `clients`; zmqnet status shows whether your "
+                   "peers file has the right number of shards";
+        else if (is_sharded(a))
+            hint = "it is sharded, and needs --shard-key";
         break;
     case ZMQNET_ENOLEADER: what = "no leader has confirmed the query in time"; break;
     case ZMQNET_EUNKNOWN: what = "the query was not answered"; break;

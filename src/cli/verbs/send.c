@@ -290,7 +290,8 @@ int zn_cmd_send(const struct zn_options *o)
                         "only one of --to, --quorum and --ordered can be given");
     s.call = zn_command_call(o);
     if (o->log_name != NULL && !o->ordered)
-        zn_command_fail(o, ZN_PROBLEM_USAGE, "add --ordered", "--log-name is for a replicated log");
+        zn_command_fail(o, ZN_PROBLEM_USAGE, "add --ordered", "%s is for a replicated log",
+                        o->shard_key != NULL ? "--shard-key" : "--log-name");
     check_input(&s, messages, n);
     zn_command_block_signals();
     s.node = zn_command_client(o, s.peers, o->name, true);

@@ -299,7 +299,7 @@ static void put_shards_row(const struct zn_survey_log *r, const char *name, stru
     else if (own->ready)
         zn_text_add(out, "ready\n");
     else
-        zn_text_add(out, own->shards_leaderless > 0 ? "lacks leaders\n" : "catching up\n");
+        zn_text_add(out, own->shards_leaderless > 0 ? "knows too few leaders\n" : "catching up\n");
 }
 
 static void put_shards(const struct zn_survey_log *r, struct zn_text *out)
@@ -311,9 +311,12 @@ static void put_shards(const struct zn_survey_log *r, struct zn_text *out)
         zn_text_add(out, "each with a leader\n");
     else
         zn_text_printf(out, "%u with a leader\n", led_n);
+    uint32_t own_n = zmqnet_peers_shards(r->survey->peers, log->name);
+    if (own_n != log->shards)
+        zn_text_printf(out, "  your peers file gives it %u: correct that\n", own_n);
     if (led_n == 0)
-        zn_text_add(out, "  a new log begins when all replicas run, with the same peers file;\n"
-                         "  their log messages name who does not\n");
+        zn_text_add(out, "  a new log begins when all replicas run with the same peers file, and\n"
+                         "  the same `restore`, if any; their log messages name who does not\n");
     else if (led_n < log->shards)
         zn_text_printf(out, "  without a leader: %s\n  start their members, or restore them\n",
                        log->leaderless);
@@ -325,7 +328,7 @@ static void put_shards(const struct zn_survey_log *r, struct zn_text *out)
         zn_text_printf(out, "  %u with too few members that are up and listed: %s\n",
                        log->shards_degraded, log->degraded);
     if (log->shards_moving > 0)
-        zn_text_printf(out, "  %u have yet to move; %u %% are in place\n", log->shards_moving,
+        zn_text_printf(out, "  %u yet to move; %u %% are in place\n", log->shards_moving,
                        (log->shards - log->shards_moving) * 100 / log->shards);
     size_t table = out->n;
     zn_text_add(out, "  name\tplaced\theld\tleads\tsize\tsync p99\tstate\n");

@@ -56,7 +56,7 @@ static void run(void)
                 r->founding.durable = r->founding.goal;
             for (int to = 0; to < N && !r->is_silent; to++) {
                 const struct zn_founding_report report =
-                    zn_founding_report(&r->founding, &r->roster, to);
+                    zn_founding_report_for(&r->founding, &r->roster, to);
                 if (to != r->roster.self && !all[to].is_silent)
                     zn_founding_receive(&all[to].founding, &all[to].roster, r->roster.self,
                                         &report);

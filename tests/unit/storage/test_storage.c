@@ -332,8 +332,8 @@ CASE(other_formats_are_refused_by_name)
     store_close(&s);
     for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
         struct zn_bytes sound = get_file(names[i]);
-        put_stamp(names[i], (const char *)sound.data, 7);
-        assert_open_fails("alpha", ZMQNET_ECONFIG, "storage format 7");
+        put_stamp(names[i], (const char *)sound.data, 8);
+        assert_open_fails("alpha", ZMQNET_ECONFIG, "storage format 8");
         if (strcmp(names[i], "snapshot-1") != 0) {
             put_stamp(names[i], (const char *)sound.data, 5);
             assert_open_fails("alpha", ZMQNET_ECONFIG, "storage format 5");

@@ -286,7 +286,8 @@ static int tear_down(void **state)
 static void give_record(struct replica *replica)
 {
     replica->has_record = true;
-    zn_store_ask_to_append(replica->store);
+    if (replica->store)
+        zn_store_ask_to_append(replica->store);
 }
 
 static void begin_append(struct replica *replica)

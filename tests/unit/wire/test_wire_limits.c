@@ -253,7 +253,7 @@ TEST(a_large_body_is_copied_once)
 
 TEST(packing_costs_no_malloc)
 {
-    static uint8_t out[1u << 20];
+    static uint8_t out[2u << 20];
     struct zn_blob *body = blob("body");
     struct zn_msg msg;
     widest(&msg, ZN_SINGLE, ZN_REPLY, body);
