@@ -45,7 +45,9 @@ bool zn_word_nearer(const char *word, const char *name, size_t *distance)
         return false;
     /* The beginning of a name is as near as one typo. */
     size_t d = strncasecmp(word, name, n) == 0 ? 1 : edit_distance(word, name);
-    if (d >= *distance || d > 2 || d >= strlen(name))
+    /* Two other letters are half of a short name: "sned" is "send", but "role" is not "zone". */
+    size_t typos_max = strlen(name) > 4 || strspn(word, name) == n ? 2 : 1;
+    if (d >= *distance || d > typos_max || d >= strlen(name))
         return false;
     *distance = d;
     return true;

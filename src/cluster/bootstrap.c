@@ -254,7 +254,7 @@ static enum zn_obstacle_kind peer_obstacle(const struct zn_bootstrap *bootstrap,
 static bool may_found(const struct zn_bootstrap *bootstrap, const struct zn_roster *roster,
                       uint64_t now_us)
 {
-    if (!consents(bootstrap) || !is_first_member(roster))
+    if (!consents(bootstrap) || bootstrap->is_vetoed || !is_first_member(roster))
         return false;
     bool has_waited = bootstrap->first_discover_us != 0 &&
                       now_us >= bootstrap->first_discover_us + ZN_RAFT_ELECTION_US;

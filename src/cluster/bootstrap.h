@@ -122,6 +122,7 @@ struct zn_bootstrap {
     uint64_t members_hash;           /* by the peers file to which `replicas` have responded */
     struct zn_pledge durable_pledge; /* own.pledge, once the driver has recorded that */
     uint64_t attempt;                /* of this replica as the founder; 0: none is under way */
+    bool is_vetoed;                  /* the driver's: it knows a reason not to found the log now */
     struct zn_rand rand;
     uint64_t next_discover_us;
     uint64_t first_discover_us; /* 0: none was sent */

@@ -156,6 +156,7 @@ struct zn_founding_report zn_founding_report_for(const struct zn_founding *found
         .file_hash = zmqnet_peers_hash(roster->file),
         .storage_id = founding->storage_id,
         .consents = founding->consents && !founding->goal.has_heard,
+        .has_run = founding->goal.has_run,
         .has_heard = founding->durable.has_heard,
         .pledge = founding->durable.pledge,
         .program = founding->program,
@@ -179,7 +180,8 @@ static void hear_of_log(struct zn_founding *founding, uint64_t founded_attempt)
         return;
     ZN_SOMETIMES(goal->pledge.attempt != 0 && goal->pledge.attempt != founded_attempt,
                  "a replica has prepared shards for another founding");
-    *goal = (struct zn_founding_record){.has_heard = true, .pledge.attempt = founded_attempt};
+    goal->has_heard = true;
+    goal->pledge = (struct zn_pledge){.attempt = founded_attempt};
 }
 
 void zn_founding_receive(struct zn_founding *founding, const struct zn_roster *roster, int from,

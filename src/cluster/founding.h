@@ -19,6 +19,8 @@
  *      If that is the pledged one, the prepared shards run. Otherwise they are deleted.
  *   5. Any other replica records that it has heard of the log as soon as a peer has, or when it has
  *      a shard that has run, or a backup. It then takes part in no founding, and only joins shards.
+ *   6. A replica records that the log has run when it has seen a leader of every shard. While it is
+ *      listed, no shard begins from a directory of backups: that option can only be left over.
  */
 #ifndef ZN_CLUSTER_FOUNDING_H
 #define ZN_CLUSTER_FOUNDING_H
@@ -28,7 +30,7 @@
 
 /* What a replica keeps on disk. */
 struct zn_founding_record {
-    bool has_heard;
+    bool has_heard, has_run;
     struct zn_pledge pledge; /* once it has heard, `attempt` is the founding; 0: not known */
 };
 

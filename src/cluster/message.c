@@ -63,7 +63,7 @@ static size_t fixed_bytes(enum zn_cluster_message_type type)
     case ZN_CLUSTER_MSG_FITNESS: return 2 * WORD_BYTES;
     case ZN_CLUSTER_MSG_QUIESCE: return 2 * WORD_BYTES;
     case ZN_CLUSTER_MSG_SHARD_REPORT:
-        return (12 + ZN_SHARD_SETS * SET_WORDS) * WORD_BYTES + ZN_NAME_MAX;
+        return (13 + ZN_SHARD_SETS * SET_WORDS) * WORD_BYTES + ZN_NAME_MAX;
     case ZN_CLUSTER_MSG_HEARTBEAT:
     case ZN_CLUSTER_MSG_HEARTBEAT_RESPONSE: return (1 + SET_WORDS) * WORD_BYTES;
     case ZN_CLUSTER_MSG_REMOVAL:
@@ -146,6 +146,7 @@ static void put_shard_report(uint8_t **at, const struct zn_shard_report *report)
     put(at, founding->file_hash);
     put(at, founding->storage_id);
     put(at, founding->consents);
+    put(at, founding->has_run);
     put(at, founding->has_heard);
     put(at, founding->pledge.founder);
     put(at, founding->pledge.attempt);
@@ -169,6 +170,7 @@ static bool get_shard_report(struct zn_reader *in, struct zn_shard_report *repor
     founding->file_hash = get(in);
     founding->storage_id = get(in);
     founding->consents = get(in) != 0;
+    founding->has_run = get(in) != 0;
     founding->has_heard = get(in) != 0;
     founding->pledge.founder = get(in);
     founding->pledge.attempt = get(in);

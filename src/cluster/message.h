@@ -185,8 +185,8 @@ struct zn_heartbeat {
 /* As in founding.h. */
 struct zn_founding_report {
     uint64_t file_hash, storage_id;
-    bool consents, has_heard;
-    struct zn_pledge pledge; /* both as on its disk */
+    bool consents, has_run, has_heard;
+    struct zn_pledge pledge; /* this and has_heard as on its disk */
     /* From a founder: asks this data directory of the receiver for a pledge; attempt 0: does
      * not. */
     uint64_t asked_attempt, asked_storage_id;
@@ -199,8 +199,8 @@ struct zn_founding_report {
 enum zn_shard_set {
     ZN_SHARDS_STORED, /* it has the files of a log that has begun, in any role or state */
     ZN_SHARDS_HELD,   /* it is a voter */
-    /* A voter that knows no leader, nor that its configuration is committed. So the shard may be led
-     * by a member that it has removed too early. */
+    /* A voter that knows no leader, nor that its configuration is committed. So the shard may be
+     * led by a member that it has removed too early. */
     ZN_SHARDS_UNCONFIRMED,
     ZN_SHARDS_TROUBLED,
     ZN_SHARDS_LED,

@@ -72,7 +72,9 @@ static void record_if_due(struct zmqnet_raft *group)
     discovery->knows_of_log = own->knows_of_log;
     discovery->pledge = own->pledge;
     discovery->record = ZN_RECORD_SAVING;
-    zn_store_save_bootstrap(group->store, discovery->knows_of_log, discovery->pledge, 0);
+    const struct zn_bootstrap_record record = {.knows_of_log = own->knows_of_log,
+                                               .pledge = own->pledge};
+    zn_store_save_bootstrap(group->store, record);
 }
 
 /* ---- making the log id durable ---- */
@@ -147,11 +149,16 @@ static void found(struct zmqnet_raft *group)
         zn_events_out_of_memory(group);
 }
 
-static void try_found(struct zmqnet_raft *group)
+/* Before each call that may found the log. A shard begins by itself only from a backup. */
+static void update_veto(struct zmqnet_raft *group)
 {
     const char *peer;
-    if (group->shard.host && !zn_shard_map_allows_restore(group, &peer))
-        return;
+    group->bootstrap.is_vetoed = group->shard.host && !zn_shard_map_allows_restore(group, &peer);
+}
+
+static void try_found(struct zmqnet_raft *group)
+{
+    update_veto(group);
     if (zn_bootstrap_try_found(&group->bootstrap, &group->roster, group->now_us) ==
         ZN_BOOTSTRAP_FOUND)
         found(group);
@@ -309,8 +316,7 @@ void zn_discovery_tick(struct zmqnet_raft *group)
     try_found(group);
     record_if_due(group);
     /* The status lists the shards without a leader, and their host reports a restore that waits. */
-    const char *peer;
-    if (!group->shard.host || (group->options.restore && zn_shard_map_allows_restore(group, &peer)))
+    if (!group->shard.host || (group->options.restore && !bootstrap->is_vetoed))
         report_obstacle(group,
                         zn_bootstrap_take_obstacle(bootstrap, &group->roster, group->now_us));
 }
@@ -355,6 +361,7 @@ void zn_discovery_receive_response(struct zmqnet_raft *group, int from, uint64_t
 {
     if (group->roster.replicas[from].is_up)
         group->roster.replicas[from].announced = response->program;
+    update_veto(group);
     switch (zn_bootstrap_receive(&group->bootstrap, &group->roster, from, log_id, response,
                                  group->now_us)) {
     case ZN_BOOTSTRAP_WAIT: break;

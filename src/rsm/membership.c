@@ -244,12 +244,25 @@ void zn_membership_peer_changed(struct zmqnet_raft *group, int slot, enum zmqnet
         group->membership.peers[slot].has_new_connection = true;
 }
 
+/* Of a host. The dropped replica was asked to reload, in vain. */
+static void report_old_file(struct zmqnet_raft *host, int slot)
+{
+    const struct zn_shard_view *view = &host->shards->map.peers[slot];
+    if (view->is_current && !zn_bitmap_is_empty(&view->sets.of[ZN_SHARDS_LED]))
+        zn_events_report(host, ZN_CONTINUE, ZMQNET_RAFT_EVENT_WAITING,
+                         "%s still leads shards, and lacks the peers file that drops it: copy that "
+                         "to its machine",
+                         host->roster.replicas[slot].name);
+}
+
 void zn_membership_tick(struct zmqnet_raft *group, int slot)
 {
     struct zn_membership_peer *peer = &group->membership.peers[slot];
     bool is_reminder_due = peer->remind_us != 0 && group->now_us >= peer->remind_us;
     if (peer->has_new_connection || is_reminder_due)
         remind_if_removed(group, slot);
+    if (is_reminder_due && peer->remind_us != 0 && group->shards)
+        report_old_file(group, slot);
     if (peer->has_new_connection)
         zn_health_report_again(&group->health);
     peer->has_new_connection = false;

@@ -14,6 +14,7 @@
 #include "os/entropy.h"
 #include "os/fs.h"
 #include "rsm/group.h"
+#include "rsm/shards.h"
 #include "storage/inspect.h"
 
 #define QUARANTINE_CHECK_US ZN_SECOND
@@ -251,6 +252,11 @@ static int refuse_corrupt(const struct zmqnet_raft *group, const struct zn_fault
 void zn_recover_report_leftover_restore(struct zmqnet_raft *group)
 {
     const char *remedy = "";
+    struct zn_shards *shards = group->shard.host ? group->shard.host->shards : NULL;
+    if (shards && shards->has_reported_leftover)
+        return;
+    if (shards)
+        shards->has_reported_leftover = true;
     if (!group->options.replace)
         remedy = ": add the option `replace`, or machines that all boot without their disks "
                  "restore it again";

@@ -135,6 +135,9 @@ void zn_shard_map_sum_up(struct zmqnet_raft *host)
             replica->is_up && view->reported_us != 0 && host->now_us < view->reported_us + lasts_us;
         for (int set = 0; set < ZN_SHARD_SETS && view->is_current; set++)
             zn_bitmap_add_all(&map->all.of[set], &view->sets.of[set]);
+        /* A dropped leader may lack the new file, and think that its shard is in place. */
+        if (!replica->is_listed && view->is_current)
+            zn_bitmap_add_all(&map->all.of[ZN_SHARDS_MOVING], &view->sets.of[ZN_SHARDS_LED]);
         if (!replica->is_listed)
             continue;
         const struct zn_shard_sets *sets = is_self ? &map->own : &view->sets;
@@ -226,6 +229,10 @@ bool zn_shard_map_allows_restore(const struct zmqnet_raft *shard, const char **p
         bool agrees = view->is_current &&
                       shards->founding.peers[slot].report.file_hash == shards->placed_hash;
         *peer = host->roster.replicas[slot].name;
+        bool has_run = slot == host->roster.self ? shards->founding.goal.has_run
+                                                 : shards->founding.peers[slot].report.has_run;
+        if (shards->restores_all && has_run && host->roster.replicas[slot].is_listed)
+            return false;
         if (slot == host->roster.self)
             continue;
         if (host->roster.replicas[slot].is_listed && !agrees)

@@ -77,6 +77,7 @@ int zn_shards_init(struct zmqnet_raft *group, struct zmqnet_diag *diag)
     struct zn_founding *founding = &shards->founding;
     founding->durable.has_heard = metadata->knows_of_log && metadata->shards_n != 0;
     founding->goal.has_heard = metadata->knows_of_log; /* also if its subdirectory was lost */
+    founding->durable.has_run = metadata->shards_have_run;
     if (metadata->shards_n != 0)
         founding->durable.pledge = metadata->pledge;
     founding->storage_id = metadata->storage_id;
@@ -174,16 +175,25 @@ int zn_shards_check_file(const struct zmqnet_raft *group, const zmqnet_peers *fi
             name, zmqnet_peers_shards(file, name), n);
     if (n == 0 || is_forced || !group->shards->founding.goal.has_heard)
         return 0;
-    const zmqnet_peers *last = group->roster.file;
-    for (size_t i = 0; i < zmqnet_peers_count(last); i++)
-        if (zmqnet_peers_find(file, zmqnet_peers_get(last, i)->name) >= 0)
+    const struct zn_roster *roster = &group->roster;
+    const char *example = NULL;
+    for (int slot = roster->n - 1; slot >= 0; slot--) {
+        const struct zn_replica *replica = &roster->replicas[slot];
+        if (slot != roster->self && !group->shards->founding.peers[slot].report.has_heard)
+            continue;
+        if (zmqnet_peers_find(file, replica->name) >= 0)
             return 0;
+        if (replica->is_listed)
+            example = replica->name;
+    }
+    if (!example) /* it has been dropped, and has met none of the others since */
+        return 0;
     return zn_error_set(
         diag, ZMQNET_ECONFIG,
         "the new peers file keeps no replica that knows where the shards of %s are: "
         "keep %s until they have moved (zmqnet wait --log), and remove it with the "
         "next edit",
-        name, zmqnet_peers_get(last, 0)->name);
+        name, example);
 }
 
 /* ---- founding: rule 1 ---- */
@@ -279,7 +289,8 @@ static bool make_shards_fit(struct zmqnet_raft *host)
 
 static bool is_same(const struct zn_founding_record *a, const struct zn_founding_record *b)
 {
-    return a->has_heard == b->has_heard && a->pledge.attempt == b->pledge.attempt;
+    return a->has_heard == b->has_heard && a->has_run == b->has_run &&
+           a->pledge.attempt == b->pledge.attempt;
 }
 
 static void record_saved(struct zmqnet_raft *host)
@@ -304,6 +315,16 @@ static void record_saved(struct zmqnet_raft *host)
                          zn_bitmap_count(&shards->placed));
 }
 
+/* Leaders are not enough: while a backup waits here, they may be those of the log before it. */
+static bool do_all_run(const struct zn_shards *shards)
+{
+    const struct zn_shard_map *map = &shards->map;
+    const struct zn_bitmap waiting =
+        zn_bitmap_minus(&shards->hosted, &map->own.of[ZN_SHARDS_STORED]);
+    return zn_bitmap_count(&map->all.of[ZN_SHARDS_LED]) == shards->n &&
+           !(shards->restores_all && !zn_bitmap_is_empty(&waiting));
+}
+
 static void run_founding(struct zmqnet_raft *host)
 {
     struct zn_shards *shards = host->shards;
@@ -315,6 +336,7 @@ static void run_founding(struct zmqnet_raft *host)
     const struct zn_founding_record before = founding->goal;
     founding->has_shards = !zn_bitmap_is_empty(&shards->hosted) || state != ZN_RECORD_DURABLE;
     zn_founding_step(founding, &host->roster);
+    founding->goal.has_run |= founding->durable.has_heard && do_all_run(shards);
     shards->map.has_changed |= !is_same(&before, &founding->goal);
     watch_obstacle(host);
 
@@ -326,8 +348,13 @@ static void run_founding(struct zmqnet_raft *host)
     shards->saving = founding->goal;
     host->discovery.record = ZN_RECORD_SAVING;
     bool is_bound = founding->goal.has_heard || founding->goal.pledge.attempt != 0;
-    zn_store_save_bootstrap(host->store, founding->goal.has_heard, founding->goal.pledge,
-                            is_bound ? shards->n : 0);
+    const struct zn_bootstrap_record record = {
+        .knows_of_log = founding->goal.has_heard,
+        .pledge = founding->goal.pledge,
+        .shards_n = is_bound ? shards->n : 0,
+        .shards_have_run = founding->goal.has_run,
+    };
+    zn_store_save_bootstrap(host->store, record);
 }
 
 /* Once for all shards. */
@@ -347,6 +374,14 @@ static void report_waiting_restore(struct zmqnet_raft *host)
         const char *peer;
         if (is_first || !shard->options.restore || zn_shard_map_allows_restore(shard, &peer))
             continue;
+        if (shards->restores_all) {
+            zn_events_report(host, ZN_CONTINUE, ZMQNET_RAFT_EVENT_WAITING,
+                             "%s is not restored until %s runs with this peers file, and began "
+                             "with an empty data directory; if the option `restore` is only left "
+                             "over, take it out",
+                             shard->options.name, peer);
+            return;
+        }
         zn_events_report(host, ZN_CONTINUE, ZMQNET_RAFT_EVENT_WAITING,
                          "the restore of %s waits for %s, which has to run with this peers file, "
                          "and without that shard: to give it up there, start with the file %s",

@@ -12,7 +12,7 @@
  *      earlier one might not know that it has come back.
  *   4. A new file may drop all members of a shard, and a new machine would not know them. So the
  *      replicas that do vouch for such guests, while a shard of theirs has no other holder or
- *      moves. A file has to keep one machine for that.
+ *      moves. A file has to keep one machine that has heard of the log for that.
  */
 #ifndef ZN_RSM_SHARDS_H
 #define ZN_RSM_SHARDS_H
@@ -42,7 +42,7 @@ struct zn_shards {
     struct zn_founding_record saving;
     struct zn_obstacle obstacle;
     uint64_t obstacle_us; /* when to report that; UINT64_MAX: it was */
-    bool has_reported_mismatch;
+    bool has_reported_mismatch, has_reported_leftover;
     bool restores_all; /* the option `restore` is a directory */
     uint64_t next_restore_check_us;
 

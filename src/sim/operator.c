@@ -536,10 +536,11 @@ static void reshuffle(const struct sim_host *stays)
 }
 
 /* New machines are all that runs, and may be all that the file wants for a shard. They have the
- * options of the old ones. */
-static void start_newcomers_alone(void)
+ * options of the old ones. Or their file drops all old ones but `stays`, which runs too. */
+static void start_newcomers_alone(const struct sim_host *stays)
 {
     bool was_there[SIM_REPLICAS_MAX];
+    bool drops = stays->listing.listed && sim_one_in(2);
     bool is_restore_left = false;
     SIM_EACH_REPLICA (host) {
         is_restore_left |= host->restore;
@@ -547,17 +548,23 @@ static void start_newcomers_alone(void)
         sim_service_kill(host);
     }
     list_newcomers(4);
+    SIM_EACH_REPLICA (host)
+        if (drops && was_there[host->number] && host != stays)
+            host->listing.listed = false;
     for_each_replica(copy_file);
     SIM_EACH_REPLICA (host) {
-        host->enabled = host->listing.listed && !was_there[host->number];
-        for (unsigned log = 0; host->enabled && is_restore_left && log < sim_world.plan->logs;
-             log++) {
+        bool is_new = host->listing.listed && !was_there[host->number];
+        host->enabled = is_new || (drops && host == stays);
+        for (unsigned log = 0; is_new && is_restore_left && log < sim_world.plan->logs; log++) {
             const struct sim_path path = sim_path_of_backup(log);
             sim_deploy_copy(path.text, host->machine, path.text);
             host->restore = true;
         }
     }
     sim_sleep(MISTAKE_US);
+    SIM_EACH_REPLICA (host)
+        host->listing.listed |= was_there[host->number];
+    for_each_replica(copy_file);
     for_each_replica(start);
     reload_all();
 }
@@ -1351,7 +1358,7 @@ static void follow_recipe(const struct sim_step *step, struct sim_host *host)
             move(host);
         break;
     case SIM_DO_RESHUFFLE: reshuffle(host); break;
-    case SIM_DO_NEWCOMERS: start_newcomers_alone(); break;
+    case SIM_DO_NEWCOMERS: start_newcomers_alone(host); break;
     case SIM_DO_IDLE_FAILOVER:
     case SIM_DO_HUNG_SHARDS:
         wait_for_calm();

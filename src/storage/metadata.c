@@ -10,7 +10,7 @@
 #include "storage/names.h"
 
 #define ALARM_BYTES ((3 + 6 * (ZN_RAFT_MEMBERS_MAX + 1)) * 8)
-#define FIELDS_BYTES (16 * 8 + 2 * ZN_NAME_MAX + ALARM_BYTES) /* the configuration follows */
+#define FIELDS_BYTES (17 * 8 + 2 * ZN_NAME_MAX + ALARM_BYTES) /* the configuration follows */
 
 static const struct zn_mirror_format format = {ZN_METADATA_NAME, ZN_NEW_METADATA_NAME,
                                                ZN_MAGIC_METADATA, ZN_METADATA_SLOT_BYTES};
@@ -91,6 +91,7 @@ static bool encode(const struct zn_metadata *m, struct zn_bytes *fields)
     zn_field_put(&at, m->pledge.founder);
     zn_field_put(&at, m->pledge.attempt);
     zn_field_put(&at, m->shards_n);
+    zn_field_put(&at, m->shards_have_run);
     zn_field_put(&at, m->origin.log_id);
     zn_field_put(&at, m->origin.backup_id);
     zn_field_put(&at, m->origin.backup_index);
@@ -137,6 +138,7 @@ static int decode(const struct zn_bytes *fields, struct zn_metadata *m, struct z
     m->pledge.founder = zn_field_get(&at);
     m->pledge.attempt = zn_field_get(&at);
     m->shards_n = zn_field_get(&at);
+    m->shards_have_run = zn_field_get(&at) != 0;
     m->origin.log_id = zn_field_get(&at);
     m->origin.backup_id = zn_field_get(&at);
     m->origin.backup_index = zn_field_get(&at);

@@ -32,6 +32,7 @@ struct zn_metadata {
     struct zn_pledge pledge;   /* rule 8 there */
     /* Not 0: these two are the founding of a log with so many shards (cluster/founding.h). */
     uint64_t shards_n;
+    bool shards_have_run; /* rule 6 there */
     struct zn_origin origin;
     uint64_t snapshot_index;  /* 0: there is no snapshot */
     uint64_t snapshot_log_id; /* in its header: after a restore, that of the former log */

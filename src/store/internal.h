@@ -155,9 +155,7 @@ enum zn_metadata_part {
 
 struct zn_metadata_change {
     unsigned parts; /* only their fields count */
-    bool knows_of_log;
-    struct zn_pledge pledge;
-    uint32_t shards_n;
+    struct zn_bootstrap_record bootstrap;
     struct zn_alarm alarm;
 };
 

@@ -313,8 +313,15 @@ bool zn_store_read_entries(struct zn_store *store, struct zn_entries_read *read,
 
 /* ---- the metadata: one request of each kind at a time; both back off as ZN_WORK_METADATA ---- */
 
-void zn_store_save_bootstrap(struct zn_store *store, bool knows_of_log, struct zn_pledge pledge,
-                             uint32_t shards_n);
+/* As their namesakes in struct zn_metadata. */
+struct zn_bootstrap_record {
+    bool knows_of_log;
+    struct zn_pledge pledge;
+    uint32_t shards_n;
+    bool shards_have_run;
+};
+
+void zn_store_save_bootstrap(struct zn_store *store, struct zn_bootstrap_record record);
 void zn_store_save_alarm(struct zn_store *store, const struct zn_alarm *alarm);
 
 /* ---- snapshots: one at a time is taken, one installed, and one opened ---- */

@@ -187,6 +187,34 @@ def test_an_edit_may_drop_all_members_of_a_shard():
 
 
 @pytest.mark.slow
+def test_an_edit_has_to_keep_a_machine_that_has_heard_of_the_log():
+    with ShardedMesh(6) as mesh:
+        begin(mesh)
+        mesh.list("charlie", "delta", "echo")  # these two never start
+        assert mesh.zmqnet("reload", "-n", "charlie").code == 0
+        last = shutil.copy(mesh.path, mesh.dir / "last.json")
+        mesh.list("delta", "echo", "foxtrot")
+        refused = proc.zmqnet("-p", last, "reload", "-n", "charlie")
+        assert refused.code != 0 and "keep charlie until" in refused.err, refused
+
+
+@pytest.mark.slow
+def test_dropped_machines_with_the_old_file_are_named():
+    with ShardedMesh(5, listed=4, replicas=2) as mesh:
+        old = shutil.copy(mesh.path, mesh.dir / "old.json")
+        mesh.path_of = lambda name: mesh.path if name in ("alpha", "echo") else old
+        begin(mesh)
+        mesh.list("alpha", "echo")
+        mesh.run("echo")
+        mesh.reload()
+        wait_until(lambda: mesh.log("alpha")["shards_moving"] == mesh.shards, 20, "none is in place")
+        wait_until(lambda: mesh.procs["alpha"].err.matching("lacks the peers file that drops it"), 40, "the reason")
+        shutil.copy(mesh.path, old)
+        mesh.settle()
+        assert read(mesh) == {"a"}
+
+
+@pytest.mark.slow
 def test_a_file_alone_deletes_nothing():
     with ShardedMesh(6) as mesh:
         begin(mesh)
@@ -282,6 +310,30 @@ def test_all_shards_are_restored_from_a_directory():
         mesh.run("alpha", restore=[backups])  # an option that is left over does no harm
         write(mesh, "b")
         assert read(mesh, "alpha") == {"b"}
+
+
+@pytest.mark.slow
+def test_an_option_that_is_left_over_restores_no_shard_that_silent_machines_hold():
+    with ShardedMesh(7, listed=4) as mesh:
+        begin(mesh)
+        backups, old = back_up_all(mesh), mesh.listed
+        for name in old:
+            mesh.kill(name)
+            shutil.rmtree(mesh.dir / name)
+        mesh.run(restore=[backups])
+        mesh.settle()
+        write(mesh, "b")
+        for name in old:
+            assert mesh.end(name) == 0
+        mesh.list("alpha", *mesh.names[4:])
+        mesh.run(restore=[backups])
+        wait_until(lambda: mesh.procs["echo"].err.matching("is not restored until alpha"), 30, "the reason")
+        holds_for(lambda: mesh.log("alpha")["shards_leaderless"] == mesh.shards, 3, "no shard begins again")
+        mesh.list(*mesh.names)
+        mesh.run(*old[1:])
+        mesh.reload()
+        mesh.settle()
+        assert read(mesh) == {"b"}
 
 
 @pytest.mark.slow

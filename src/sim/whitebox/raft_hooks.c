@@ -337,6 +337,8 @@ int __wrap_zn_raft_replay(struct zn_raft *r, const struct zn_raft_record *record
 {
     uint64_t last_before = r->log.last;
     int rc = __real_zn_raft_replay(r, record);
+    if (rc == ZMQNET_ENOMEM) /* its ring grows, and the start fails like any other then */
+        return rc;
     uint64_t held_n = r->log.last - r->log.base;
     bool could_evict = r->log.last > last_before && r->log.base < record->commit_index;
     if (rc != 0 || (could_evict && held_n > r->limits.replay_entries))

@@ -13,10 +13,11 @@ TEST(distances)
         const char *word, *name;
         size_t distance; /* SIZE_MAX: not near */
     } rows[] = {
-        {"cddress", "address", 1}, {"adress", "address", 1}, {"addresses", "address", 2},
-        {"sned", "send", 2},       {"stat", "status", 1},    {"port", "port", 1},
-        {"xx", "up", SIZE_MAX},    {"", "up", SIZE_MAX},     {"pigeon", "address", SIZE_MAX},
-        {THIRTY, "up", SIZE_MAX},  {"up", THIRTY, SIZE_MAX}, {"LOGS", "log", 1},
+        {"cddress", "address", 1},  {"adress", "address", 1}, {"addresses", "address", 2},
+        {"sned", "send", 2},        {"stat", "status", 1},    {"port", "port", 1},
+        {"xx", "up", SIZE_MAX},     {"", "up", SIZE_MAX},     {"pigeon", "address", SIZE_MAX},
+        {THIRTY, "up", SIZE_MAX},   {"up", THIRTY, SIZE_MAX}, {"LOGS", "log", 1},
+        {"role", "zone", SIZE_MAX},
     };
     for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
         size_t distance = SIZE_MAX;
