@@ -8,8 +8,9 @@ import pytest
 import yaml
 from engines import DEPLOY
 
-from support import env, proc
+from support import env, proc, python
 from support.log import Log, texts
+from support.shards import LOG, ShardedMesh
 from support.wait import wait_until
 from support.web import Web
 
@@ -107,8 +108,9 @@ def test_real_replicas(tmp_path):
         assert log.append("one").code == 0
 
         exported = {metric.partition("{")[0] for metric in scrape("alpha")}
-        for rule in RULES.values():
-            assert set(re.findall(r"\bzmqnet_\w+", rule["expr"])) <= exported, rule
+        for alert, rule in RULES.items():
+            if alert != "ZmqnetShardsDown":  # only a sharded log has those: test_real_shards
+                assert set(re.findall(r"\bzmqnet_\w+", rule["expr"])) <= exported, rule
 
         for name in log.names:
             expect_once(name, [], log_ready=1, log_one_disk=0, replicas_reached=5)
@@ -122,3 +124,34 @@ def test_real_replicas(tmp_path):
         log.lose("charlie")
         expect_once("delta", ["ZmqnetReplicaDown", "ZmqnetNoMajority", "ZmqnetNoLeader", "ZmqnetReplicaNotReady"],
                     log_ready=0, log_has_leader=0, replicas_reached=2)
+
+
+SHARDED = f"""
+import signal, sys, zmqnet
+class Empty:
+    def __init__(self, shard): pass
+    def apply(self, entry): pass
+    def save(self): return b""
+    def load(self, file): pass
+with zmqnet.Replica("peers.json", "alpha", log="{LOG}", state=zmqnet.Shards(Empty), http=sys.argv[1]):
+    signal.pause()
+"""
+
+
+@pytest.mark.limit(90)
+def test_real_shards(tmp_path):
+    """A healthy sharded log has the metrics of its alert, and raises none."""
+    with ShardedMesh(1, listed=1, shards=2, replicas=1) as mesh:
+        web = Web(mesh)
+        python.start(mesh, SHARDED, f"localhost:{web.port['alpha']}")
+        mesh.settle()
+
+        def settled():
+            lines = [line for line in web.get("alpha", "/metrics").text.splitlines() if not line.startswith("#")]
+            metrics = dict(line.rsplit(" ", 1) for line in lines)
+            plain = {metric.partition("{")[0]: value for metric, value in metrics.items()}
+            return plain["zmqnet_log_last_entry"] == plain["zmqnet_log_committed_entry"] and (metrics, plain)
+
+        metrics, plain = wait_until(settled, 20, "no entry is in flight")
+        assert set(re.findall(r"\bzmqnet_\w+", RULES["ZmqnetShardsDown"]["expr"])) <= plain.keys()
+        expect(tmp_path, {metric: f"{value}x20" for metric, value in metrics.items()}, {20: []})

@@ -111,7 +111,7 @@ print(json.dumps(said))""", f"{shlex.quote(str(env.ZMQNET))} -p peers.json backu
             "the state, dict, has no method `apply`", "the code of a refusal is 1 to 65532, not 70000",
             "this replica has no replicated log: give it state=",
             "the replicas keep no such log, or it takes no clients or queries; with several logs, give log=; "
-            "a sharded one, and no other, needs a key as shard_key=",
+            "a sharded one, and no other, needs a key as shard_key=, and the replicas' number of shards in this peers file",
             "apply has failed: KeyError", "no such item"]
         assert re.fullmatch("the replicated log has ended: .*the snapshot cannot be loaded.*", said[6])
 
