@@ -74,8 +74,8 @@ void zn_logdir_suspend(struct zn_logdir *log, struct zn_fault *fault)
     if (log->fd >= 0 && zn_fs_fstat(log->fd, &own) == 0) {
         log->device = own.st_dev;
         log->inode = own.st_ino;
+        zn_fs_close(&log->fd); /* otherwise it stays open: nothing would identify it again */
     }
-    zn_fs_close(&log->fd);
     if (fault && log->resume_error != 0 && fault->error == EBADF)
         zn_fault_io(fault, log->file.name, log->resume_error);
 }
@@ -83,9 +83,8 @@ void zn_logdir_suspend(struct zn_logdir *log, struct zn_fault *fault)
 void zn_logdir_resume(struct zn_logdir *log)
 {
     struct stat named;
-    assert(log->fd < 0);
     log->resume_error = 0;
-    if (log->inode == 0)
+    if (log->fd >= 0 || log->inode == 0)
         return;
     log->fd = zn_fs_open(log->parent->fd, log->file.name, O_RDONLY | O_DIRECTORY);
     if (log->fd < 0 || zn_fs_fstat(log->fd, &named) != 0)
