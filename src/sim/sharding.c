@@ -14,6 +14,13 @@
 #define FAILOVER_US (10 * ZN_RAFT_ELECTION_US)
 #define HUNG_MS 20000
 
+/* While the shards hang. A host pauses for up to twice the mean time between its calls. */
+static bool do_all_hosts_call(void)
+{
+    const struct sim_plan *plan = sim_world.plan;
+    return 2000 * (plan->members + plan->clients) / plan->calls_per_s <= HUNG_MS / 4;
+}
+
 bool sim_sharding_allows(const struct sim_step *step)
 {
     bool is_member_or_none = step->role == ZMQNET_ROLE_MEMBER || step->role == ZMQNET_ROLE_NONE;
@@ -22,7 +29,7 @@ bool sim_sharding_allows(const struct sim_step *step)
     case SIM_DO_SET_ROLE:
     case SIM_DO_TAKE_BACK: return is_member_or_none;
     case SIM_DO_IDLE_FAILOVER: return sim_world.plan->watchers == 0;
-    case SIM_DO_HUNG_SHARDS: return !sim_world.plan->apply_in_loop;
+    case SIM_DO_HUNG_SHARDS: return !sim_world.plan->apply_in_loop && do_all_hosts_call();
     case SIM_DO_REMOVE:
     case SIM_DO_REPLACE:
     case SIM_DO_REPLACE_DEAD:

@@ -146,7 +146,9 @@ void sim_workload_check_amplification(const struct sim_host_log *at,
         sim_now_us() > window->begun_us + WINDOW_US)
         sim_workload_begin_window(at, status->term, status->last);
     uint64_t entries = status->last - window->last_index;
-    if (entries <= OWN_ENTRIES_MAX)
+    /* An edit may replace every member of a shard, with three entries each, and be taken back. */
+    uint64_t own_max = OWN_ENTRIES_MAX + 2 * 3 * (uint64_t)sim_world.plan->shard_replicas;
+    if (entries <= own_max)
         return;
 
     /* The tries that may have reached this leader in the window. One that has timed out may have
@@ -162,7 +164,7 @@ void sim_workload_check_amplification(const struct sim_host_log *at,
             continue;
         tries += 1 + call->retries;
     }
-    if (entries > 2 * tries + OWN_ENTRIES_MAX)
+    if (entries > 2 * tries + own_max)
         SIM_FAIL(AMPLIFICATION, at->host,
                  "log %u: %" PRIu64 " appends become %" PRIu64 " entries in one term", at->number,
                  tries, entries);
