@@ -776,6 +776,7 @@ int zn_watches_add(struct zmqnet_raft *group, struct zn_poller from,
         slot = all->fresh_watcher++;
     else
         zn_list_remove(&all->free_watchers, ZN_CHAIN(all->watchers, in_watch), slot);
+    assert(slot < all->watchers_max);
     struct watcher *watcher = &all->watchers[slot];
     *watcher = (struct watcher){
         .state = WATCHER_WAITING,
