@@ -125,7 +125,7 @@ def test_a_majority_does_not_found_the_shards():
         mesh.run("alpha", "bravo")
         wait_until(lambda: mesh.procs["alpha"].err.matching("charlie has not opened it"), 20, "the reason")
         assert mesh.on_disk("alpha") == set()
-        assert "0 with a leader" in mesh.zmqnet("status").out
+        wait_until(lambda: "0 with a leader" in mesh.zmqnet("status").out, 20, "the status says so")
         mesh.run("charlie")
         mesh.settle()
 
@@ -224,7 +224,7 @@ def test_a_file_alone_deletes_nothing():
         holds_for(lambda: all(len(mesh.on_disk(name)) == mesh.shards for name in mesh.names[:3]), 3,
                   "the old machines keep all shards")
         assert read(mesh) == {"a"}
-        assert "yet to move" in mesh.zmqnet("status").out
+        wait_until(lambda: "yet to move" in mesh.zmqnet("status").out, 20, "the status shows the move")
         assert mesh.zmqnet("wait", "--log", "--timeout", "1s").code != 0
 
 
@@ -234,7 +234,7 @@ def test_a_replica_with_an_empty_directory_gets_its_shards_again():
         begin(mesh)
         mesh.kill("alpha")
         wait_until(lambda: mesh.log("bravo")["degraded"] == "0-15", 20, "all shards lack a member")
-        assert mesh.zmqnet("status").code == 3
+        wait_until(lambda: mesh.zmqnet("status").code == 3, 20, "the status calls for attention")
         shutil.rmtree(mesh.dir / "alpha")
         mesh.run("alpha")
         wait_in_place(mesh)
@@ -353,8 +353,9 @@ def test_a_shard_without_a_majority_waits_for_a_restore_and_the_others_go_on():
             shutil.rmtree(mesh.dir / name)
         mesh.run(*gone)
         write(mesh, "b", kept_keys)
-        wait_until(lambda: mesh.log(gone[0])["shards_leaderless"] == len(lost), 30, "only those lack a leader")
-        assert "without a leader: 0" in mesh.zmqnet("status").out
+        for name in mesh.names:  # a survivor that led goes on saying so until CheckQuorum deposes it
+            wait_until(lambda: mesh.log(name)["shards_leaderless"] == len(lost), 30, "only those lack a leader")
+        wait_until(lambda: "without a leader: 0" in mesh.zmqnet("status").out, 30, "the status names them")
         partial = mesh.zmqnet("backup", "--all", "partial", seconds=120)
         assert partial.code == 3 and f"{len(lost)} of 4 logs and shards have no new backup" in partial.err, partial
 
