@@ -508,6 +508,18 @@ static struct zn_shard_guest *keep_guest(struct zmqnet_raft *host, const struct 
     return &shards->guests[i];
 }
 
+/* Whether a replica that the file has dropped may have a shard that has yet to leave it. */
+static bool is_needed(const struct zn_shards *shards, int slot, const struct zn_bitmap *unsettled)
+{
+    const struct zn_shard_view *view = &shards->map.peers[slot];
+    /* It has been down since this replica started, so it may be the one that has an orphan. */
+    if (view->reported_us == 0)
+        return shards->founding.durable.has_heard && !zn_bitmap_is_empty(&shards->map.orphans);
+    const struct zn_bitmap *held = &view->sets.of[ZN_SHARDS_HELD];
+    const struct zn_bitmap settled = zn_bitmap_minus(held, unsettled);
+    return zn_bitmap_count(&settled) < zn_bitmap_count(held);
+}
+
 static void vouch_for_guests(struct zmqnet_raft *host)
 {
     struct zn_shards *shards = host->shards;
@@ -519,11 +531,8 @@ static void vouch_for_guests(struct zmqnet_raft *host)
 
     for (int slot = 0; slot < host->roster.n; slot++) {
         const struct zn_replica *replica = &host->roster.replicas[slot];
-        if (replica->is_listed || replica->node_index < 0 || slot == host->roster.self)
-            continue;
-        const struct zn_bitmap *held = &shards->map.peers[slot].sets.of[ZN_SHARDS_HELD];
-        const struct zn_bitmap settled = zn_bitmap_minus(held, &unsettled);
-        if (zn_bitmap_count(&settled) == zn_bitmap_count(held))
+        if (replica->is_listed || replica->node_index < 0 || slot == host->roster.self ||
+            !is_needed(shards, slot, &unsettled))
             continue;
         const struct zn_contact contact = zn_node_contact(host->node, replica->node_index);
         struct zn_shard_guest *guest = keep_guest(host, &contact, host->now_us + GUEST_US);
