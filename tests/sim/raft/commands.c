@@ -51,6 +51,7 @@
  */
 #include "sim.h"
 
+#include <assert.h>
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
@@ -59,7 +60,7 @@
 #include "base/parse.h"
 #include "raft/internal.h"
 
-#define WORDS_MAX 16
+#define WORDS_MAX 32
 #define ALL ((1ull << SIM_REPLICAS_MAX) - 1)
 #define LEAD_US (5 * ZN_SECOND)
 #define WAIT_US (20 * ZN_SECOND)
@@ -414,8 +415,10 @@ const char *log_obey(struct sim *s, const char *line)
     snprintf(text, sizeof text, "%s", line);
     for (char *w = strtok_r(text, " ", &rest); w && n < WORDS_MAX; w = strtok_r(NULL, " ", &rest))
         words[n++] = w;
-    if (n == 0 || n == WORDS_MAX)
-        return n ? "too many words" : NULL;
+    /* No mere refusal: a random schedule ignores those, and would pass without its cluster. */
+    assert(n < WORDS_MAX);
+    if (n == 0)
+        return NULL;
     if (strcmp(words[0], "cluster") == 0)
         return s->n ? "there is one" : open_cluster(s, words, n);
     if (s->n == 0)
