@@ -49,8 +49,9 @@ struct sim *play_schedule(const struct schedule *l, FILE *trace)
         if (trace)
             fprintf(trace, "> %s\n", l->lines[i]);
         /* A command may be impossible: who makes a schedule does not know the processes that are
-         * alive. */
-        (void)play_with->obey(s, l->lines[i]);
+         * alive. But without its cluster a schedule would pass, and have tested nothing. */
+        const char *refusal = play_with->obey(s, l->lines[i]);
+        assert(refusal == NULL || strncmp(l->lines[i], "cluster ", strlen("cluster ")) != 0);
     }
     return s;
 }
