@@ -28,6 +28,8 @@ struct zn_shard_map {
     /* By the slots of the host's roster. */
     struct zn_shard_view {
         struct zn_shard_sets sets;
+        /* By any peers file since this replica has started: what it may have, until it reports. */
+        struct zn_bitmap ever_placed;
         uint64_t reported_us; /* 0: it never has */
         bool is_current;      /* it is up, and that was not long ago */
     } peers[ZN_REPLICAS_MAX];

@@ -34,6 +34,17 @@ static void follow_file(struct zmqnet_raft *host)
     shards->map.has_changed = true;
     shards->placed =
         zn_placement_shards_at(file, host->options.name, zn_roster_self(&host->roster)->name);
+    ZN_BITMAP_EACH (number, &shards->numbers) {
+        char name[ZN_NAME_MAX + 1];
+        zn_shard_name_write(name, host->options.name, (uint32_t)number, shards->n);
+        const struct zn_placement placement = zn_placement_of(file, name);
+        for (int i = 0; i < placement.n; i++) {
+            const char *replica = zmqnet_peers_get(file, (size_t)placement.replicas[i])->name;
+            int slot = zn_roster_find_name(&host->roster, replica);
+            if (slot != ZN_NO_SLOT)
+                zn_bitmap_put(&shards->map.peers[slot].ever_placed, number, true);
+        }
+    }
 }
 
 /* ---- open and close ---- */
@@ -508,16 +519,20 @@ static struct zn_shard_guest *keep_guest(struct zmqnet_raft *host, const struct 
     return &shards->guests[i];
 }
 
-/* Whether a replica that the file has dropped may have a shard that has yet to leave it. */
+static bool overlap(const struct zn_bitmap *a, const struct zn_bitmap *b)
+{
+    const struct zn_bitmap only_a = zn_bitmap_minus(a, b);
+    return zn_bitmap_count(&only_a) < zn_bitmap_count(a);
+}
+
+/* Whether a replica that the file has dropped may have a shard that has yet to leave it. Its key
+ * stays valid for so long, and for no other reason. */
 static bool is_needed(const struct zn_shards *shards, int slot, const struct zn_bitmap *unsettled)
 {
     const struct zn_shard_view *view = &shards->map.peers[slot];
-    /* It has been down since this replica started, so it may be the one that has an orphan. */
-    if (view->reported_us == 0)
-        return shards->founding.durable.has_heard && !zn_bitmap_is_empty(&shards->map.orphans);
-    const struct zn_bitmap *held = &view->sets.of[ZN_SHARDS_HELD];
-    const struct zn_bitmap settled = zn_bitmap_minus(held, unsettled);
-    return zn_bitmap_count(&settled) < zn_bitmap_count(held);
+    if (view->reported_us != 0)
+        return overlap(&view->sets.of[ZN_SHARDS_HELD], unsettled);
+    return shards->founding.durable.has_heard && overlap(&view->ever_placed, &shards->map.orphans);
 }
 
 static void vouch_for_guests(struct zmqnet_raft *host)

@@ -215,6 +215,24 @@ def test_dropped_machines_with_the_old_file_are_named():
 
 
 @pytest.mark.slow
+def test_of_dropped_machines_that_were_never_met_only_possible_holders_stay_accepted():
+    with ShardedMesh(5, listed=5, shards=8, replicas=1) as mesh:
+        mesh.rows["echo"]["log"] = "none"
+        mesh.list(*mesh.names)
+        begin(mesh)
+        assert mesh.on_disk("delta")
+        for name in mesh.names:
+            mesh.kill(name)
+        mesh.run(*mesh.names[:3])
+        mesh.list(*mesh.names[:3])
+        mesh.reload()
+        wait_until(lambda: mesh.view("alpha").get("guests") == "delta", 30, "echo is forgotten, and delta is not")
+        mesh.run("delta")
+        mesh.settle()
+        assert read(mesh) == {"a"}
+
+
+@pytest.mark.slow
 def test_a_file_alone_deletes_nothing():
     with ShardedMesh(6) as mesh:
         begin(mesh)

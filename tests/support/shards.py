@@ -18,14 +18,14 @@ class ShardedMesh(Mesh):
         super().__init__(count, run=0, **kwargs)
         self.shards = shards
         self._log = {"name": LOG, "shards": shards, "replicas": replicas}
-        self._rows = {row["name"]: row for row in json.loads(self.path.read_text())["replicas"]}
+        self.rows = {row["name"]: row for row in json.loads(self.path.read_text())["replicas"]}
         self.list(*self.names[:listed])
 
     def list(self, *names, **log):
         """Write the peers file with these replicas. Those that run do not know yet."""
         def change(file):
             file.pop("info", None)
-            file["replicas"] = [self._rows[name] for name in names]
+            file["replicas"] = [self.rows[name] for name in names]
             file["logs"] = [{**self._log, **log}]
         self.edit_peers(change)
         self.listed = names
