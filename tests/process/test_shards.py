@@ -125,7 +125,7 @@ def test_a_majority_does_not_found_the_shards():
         mesh.run("alpha", "bravo")
         wait_until(lambda: mesh.procs["alpha"].err.matching("charlie has not opened it"), 20, "the reason")
         assert mesh.on_disk("alpha") == set()
-        wait_until(lambda: "0 with a leader" in mesh.zmqnet("status").out, 20, "the status says so")
+        wait_until(lambda: ", 0 with a leader" in mesh.zmqnet("status").out, 20, "the status says so")
         mesh.run("charlie")
         mesh.settle()
 
