@@ -62,11 +62,11 @@ bench:  ## zmqnet beside plain libzmq, and its log beside libraft and etcd: docs
 	@scripts/bootstrap test bench
 	@test ! -d $(BUILD) -o -x $(BUILD)/bench/log_raft || $(MESON) setup --reconfigure $(BUILD) > /dev/null  # finds libraft
 	@$(MAKE) --no-print-directory built release
-	@scripts/bench --build $(BUILD) --command $(RELEASE)/zmqnet $(if $(QUICK),--quick) $(ONLY)
+	@bench/run --build $(BUILD) --command $(RELEASE)/zmqnet $(if $(QUICK),--quick) $(ONLY)
 
 far: bootstrap  ## replicas far from each other, on emulated links: how near they come to plain TCP; as root
 	@$(MAKE) --no-print-directory built release
-	@scripts/bench --build $(BUILD) --command $(RELEASE)/zmqnet --quick far
+	@bench/run --build $(BUILD) --command $(RELEASE)/zmqnet --quick far
 
 sim: with-tests  ## SEEDS=n runs of the whole system under faults, from SEED=n on: docs/internals/simulator.md
 	@$(call build_in,$(BUILD),tests/zmqnet-system-sim)

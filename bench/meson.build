@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-# What scripts/bench measures the mesh against. Replicas of the baselines use nothing of it but base. Their
+# What bench/run measures the mesh against. Replicas of the baselines use nothing of it but base. Their
 # clients are those of `zmqnet bench`, so that all are measured alike.
 
 executable('raw_tcp', 'load.c', 'raw.c', 'raw_tcp.c', 'tcp.c',

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""Puts the results of one part of scripts/bench into the pages, between the comments with the part's name.
+"""Puts the results of one part of bench/run into the pages, between the comments with the part's name.
 
 A figure is the median of the rounds. A ratio is the median of the ratios within the rounds, because
 both sides of such a ratio had the same minute of the machine.

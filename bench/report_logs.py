@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""The reports of scripts/bench about the replicated log."""
+"""The reports of bench/run about the replicated log."""
 import plot
 from logs import BOTTLENECKS, CLIENT, CLIENTS, EMBEDDED, IN_LOOP, IN_THREAD, KEEPS_UP, OFFERED, OVERLOAD, WATCH_OPEN, WATCHERS, WAYS
 from logs import SERVICE_LOADS, SERVICE_RECORDS, SERVICES

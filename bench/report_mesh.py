@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""The reports of scripts/bench about the mesh."""
+"""The reports of bench/run about the mesh."""
 import plot
 from report import MIB, Report, extremes, median, number, ratios, table
 from systems import LOADS, PATTERNS, SYSTEMS
