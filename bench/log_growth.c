@@ -93,7 +93,7 @@ static struct sample await_snapshots(int n)
             log_fail("a snapshot", "has failed");
         n -= status.snapshot_index != before;
     }
-    return (struct sample){zn_clock_us(), status.applied,
+    return (struct sample){zn_clock_us(), status.applied_index,
                            written_bytes(RUSAGE_SELF) + written_bytes(RUSAGE_CHILDREN)};
 }
 

@@ -101,7 +101,7 @@ def snapshot(peers, directory, name, records):
         for _ in range(int(records) // FILL_RECORDS):
             shop.call(Shop.fill, FILL_RECORDS)
         replica = shop._host.tenure.replica
-        index, begin, longest = replica.log_status().applied, time.monotonic(), 0
+        index, begin, longest = replica.log_status().applied_index, time.monotonic(), 0
         replica.snapshot()
         while replica.log_status().snapshot_index < index:
             before = time.monotonic()

@@ -120,7 +120,7 @@ static bool leads(const char *name)
 {
     struct zmqnet_raft_status status;
     zmqnet_raft_status_get(raft, &status, sizeof status);
-    return strcmp(status.leader, name) == 0 && status.committed > 0;
+    return strcmp(status.leader, name) == 0 && status.commit_index > 0;
 }
 
 int main(int argc, char **argv)

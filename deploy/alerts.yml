@@ -57,7 +57,7 @@ groups:
       - alert: ZmqnetOverloaded
         expr: >-
           rate(zmqnet_queue_full_total[5m]) + rate(zmqnet_calls_full_total[5m])
-          + rate(zmqnet_served_full_total[5m]) > 0
+          + rate(zmqnet_dedup_full_total[5m]) > 0
         labels:
           severity: warning
         annotations:
@@ -83,8 +83,8 @@ groups:
 
       - alert: ZmqnetLogStalled
         expr: >-
-          zmqnet_log_last_entry > zmqnet_log_committed_entry
-          and changes(zmqnet_log_committed_entry[1m]) == 0
+          zmqnet_log_last_index > zmqnet_log_commit_index
+          and changes(zmqnet_log_commit_index[1m]) == 0
         for: 30s
         labels:
           severity: critical
@@ -107,15 +107,15 @@ groups:
         annotations:
           summary: "The disk of {{ $labels.instance }} is full, fails or hangs"
 
-      - alert: ZmqnetStateDiffers
-        expr: zmqnet_log_differs_entry > 0
+      - alert: ZmqnetStateDiverged
+        expr: zmqnet_log_diverged_index > 0
         labels:
           severity: critical
         annotations:
-          summary: 'The state of {{ $labels.instance }} differs since entry {{ printf "%.0f" $value }}'
+          summary: 'The state of {{ $labels.instance }} diverged at entry {{ printf "%.0f" $value }}'
 
       - alert: ZmqnetCannotApply
-        expr: zmqnet_log_stopped_entry > 0
+        expr: zmqnet_log_stopped_index > 0
         labels:
           severity: critical
         annotations:
@@ -137,7 +137,7 @@ groups:
           summary: "{{ $value }} snapshots in a row have failed at {{ $labels.instance }}"
 
       - alert: ZmqnetShardsDown
-        expr: zmqnet_log_shards_leaderless > 0 or zmqnet_log_shards_troubled > 0
+        expr: zmqnet_log_shards_leaderless > 0 or zmqnet_log_shards_impaired > 0
         for: 1m
         labels:
           severity: critical

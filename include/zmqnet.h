@@ -845,7 +845,7 @@ struct zmqnet_peer_status {
     X(UNKNOWN, 0, "does not know")                                                                 \
     X(COMPLETE, 1, "needs no change")                                                              \
     X(BEGUN, 2, "joins or leaves")                                                                 \
-    X(LEARNS, 3, "learns")                                                                         \
+    X(CATCHING_UP, 3, "is catching up")                                                            \
     X(FILE_DIFFERS, 4, "has a different peers file than the leader")                               \
     X(AWAY, 5, "has to run before it can join")                                                    \
     X(NEEDED, 6, "cannot leave while other members are down")                                      \
@@ -863,95 +863,103 @@ enum zmqnet_change {
 /* The text of a change; "?" for any other number. Static text. Any thread. Does not block. */
 ZMQNET_API const char *zmqnet_change_text(enum zmqnet_change change);
 
-/* A replica of the peers file that is in the configuration of a replicated log. */
+/* A replica that is both in the peers file and in the configuration of a replicated log. */
 struct zmqnet_raft_member {
     const char *name;
-    enum zmqnet_role role; /* in this log, whatever the peers file says; not NONE */
-    /* The last entry on its disk, as the leader has said within the last second; 0: not known. */
-    uint64_t synced;
-    /* Of a learner, at the leader: how much of the log it has, and about how long the rest takes;
-     * 0: not known. */
-    uint32_t learned_percent, learns_s;
-    /* At the leader: how far its wall clock is from those of a majority of the voters; 0: within
-     * 5 s, or not known. If no majority agrees, all clocks are off. */
+    enum zmqnet_role role; /* in the configuration, which may lag the peers file; never NONE */
+    /* Raft's matchIndex: the last entry on the member's disk. A follower has it from the leader's
+     * report of each second. 0: unknown. */
+    uint64_t match_index;
+    /* Leader only, for a learner: the share of the log that it has received, and the estimated
+     * time for the rest. 0: unknown. */
+    uint32_t catch_up_percent;
+    uint32_t catch_up_eta_s;
+    /* Leader only: the offset of the member's wall clock from those of a majority of the voters.
+     * 0: at most 5 s, or unknown. If no majority agrees, every member reports a skew. */
     uint32_t clock_skew_s;
 };
 
-/* A replicated log of a replica (zmqnet_raft.h), as this replica knows it. */
+/* One replica's view of a replicated log (zmqnet_raft.h). Strings are never NULL. A list of names
+ * is separated by commas: "charlie,delta". zmqnet_raft_status_get() leaves `change`, `changing`,
+ * `absent`, `outdated` and the members empty; zmqnet_status_get() fills in everything. */
 struct zmqnet_raft_status {
-    const char *name;     /* of the log; "" if it has none */
-    const char *leader;   /* "" while none is known */
-    uint64_t term;        /* the current Raft term; 0: not bootstrapped yet */
-    uint64_t last;        /* the last entry in the log of this replica */
-    uint64_t committed;   /* the last entry that is known to be on the disks of a majority */
-    uint64_t applied;     /* the last entry that this replica has applied */
-    uint64_t disk_bytes;  /* its files at this replica, with all of a shared WAL */
-    uint32_t sync_p99_us; /* 99th percentile of recent disk sync latency; 0: none yet */
-    /* A member or an observer: it can write, has caught up, and knows a leader, or has just lost
-     * it. A witness: it can write. A replica that keeps no log, and has term 0: it reaches most
-     * members. */
+    const char *name;       /* "" for an unnamed log */
+    const char *leader;     /* "" while no leader is known */
+    uint64_t term;          /* the current Raft term; 0: not bootstrapped yet */
+    uint64_t last_index;    /* the last entry in this replica's log */
+    uint64_t commit_index;  /* the last entry known to be durable on a majority */
+    uint64_t applied_index; /* the last entry applied to this replica's state */
+    uint64_t disk_bytes;    /* the size of the log's files here; a shared WAL counts in full */
+    uint32_t sync_p99_us;   /* 99th percentile of recent disk sync latency; 0: no sync yet */
+    /* The replica can serve clients. A member or an observer is ready if its disk works, it has
+     * caught up, and it has heard from a leader recently. A witness needs only a working disk. A
+     * replica that does not store the log (its term is 0) has to reach a majority of the voters. */
     bool ready;
-    /* In recovery after data loss: counts for no quorum until the others have repaired it. */
+    /* The replica has lost data, and counts towards no quorum until it has caught up again. */
     bool recovering;
-    enum zmqnet_change change; /* of the configuration; UNKNOWN unless this replica leads */
-    const char *changing;      /* the replica that the change waits for; "": none */
-    /* The entry at which the state diverged from that of other replicas; 0: no known divergence. */
-    uint64_t differs_since;
-    bool diverged;    /* a majority contradicts this replica; otherwise nobody knows who is right */
-    uint64_t missing; /* the witness waits for this entry, which this replica lacks; 0: no */
-    uint32_t disk_error; /* an errno: this replica's disk fails, so it does not count; or 0 */
-    /* Voters that the peers file no longer lists, and that are down, as in "charlie,delta". They
-     * count towards the size of a majority until they have left. Like `change`, only in a
-     * zmqnet_status. */
+    enum zmqnet_change change; /* the state of a membership change; UNKNOWN except at the leader */
+    const char *changing;      /* the replica that the change waits for, or "" */
+    /* The first entry whose result differs between this replica and another one, or 0. */
+    uint64_t diverged_index;
+    /* This replica is the wrong one: a majority contradicts it. If false while `diverged_index` is
+     * set, no majority agrees on either result. */
+    bool diverged;
+    /* The witness refuses this replica its vote until its log reaches this index, or 0. */
+    uint64_t witness_index;
+    uint32_t disk_error; /* the errno of a failing disk, which counts towards no quorum; or 0 */
+    /* Voters that are down and no longer in the peers file. They count towards the size of a
+     * majority until they are removed from the configuration. */
     const char *absent;
-    const char *program;        /* that this replica runs: `program` of its options */
-    uint32_t version;           /* of the program, as of the last applied entry; 0: not known */
-    uint32_t announced_version; /* by this replica */
-    /* At the leader: the full members that hold up a version which another one announces, as in
-     * "charlie,delta". Only in a zmqnet_status. */
+    const char *program;        /* `program` of this replica's options */
+    uint32_t version;           /* the program version in effect at `applied_index`; 0: unknown */
+    uint32_t announced_version; /* the program version that this replica announces */
+    /* Leader only: the members that block an upgrade, because they announce a lower version than
+     * another member does. */
     const char *outdated;
-    uint64_t stopped_at; /* the entry that this replica cannot apply; 0: there is none */
-    size_t members_n;    /* in the order of the peers file. Only in a zmqnet_status */
+    uint64_t stopped_index; /* the entry that this replica cannot apply, or 0 */
+    size_t members_n;       /* for zmqnet_raft_status_member(), in the order of the peers file */
     const struct zmqnet_raft_member *ZMQNET_PRIVATE(members);
-    /* A callback that has not returned for 2 s, as "apply", or a "save" for 20 s; "": none. */
+    /* The name of a callback that has been running for 2 s ("save": for 20 s), or "". */
     const char *stuck;
-    uint32_t stuck_s; /* for how long */
-    /* At the leader: a follower that does not gain on the writers; "": none. They are slowed for it
-     * while `throttled`; otherwise that was tried, and has not helped. */
-    const char *lagging;
+    uint32_t stuck_s;    /* how long that callback has been running */
+    const char *lagging; /* leader only: a follower whose lag is not shrinking, or "" */
+    /* Writers are being slowed so that `lagging` can catch up. If false while `lagging` is set,
+     * throttling was tried and did not help. */
     bool throttled;
-    /* At the leader: the witness stands in for a member, so the latest acknowledged entries are on
-     * this disk alone. */
+    /* Leader only: the witness stands in for a member, so the latest acknowledged entries exist
+     * only on the leader's disk. */
     bool one_disk;
-    /* Snapshots that have failed in a row, so that the WAL grows. 0 again after one has succeeded,
-     * or when none is needed any more. */
+    /* Consecutive failed snapshots; the WAL grows meanwhile. Reset when a snapshot succeeds, or is
+     * no longer needed. */
     uint32_t snapshot_failures;
-    /* Why the last of them has: an errno, or the signal that has killed the child of `save`. With
-     * neither, a callback has failed, or `on_event` was told another cause. */
+    /* The cause of the last failure: an errno, or the signal that killed the process running
+     * `save`. If both are 0, a callback failed, or `on_event` has reported another cause. */
     uint32_t snapshot_error;
     uint32_t snapshot_signal;
-    uint64_t snapshot_index; /* the last entry of the latest durable snapshot; 0: there is none */
-    uint32_t held_queries;   /* blocking queries that wait at this replica */
-    /* At the leader: how far the time of the last entry is ahead of the clocks of a majority. The
-     * time of new entries stands still for so long. 0: by 5 s at most. */
+    uint64_t snapshot_index; /* the last entry covered by the latest durable snapshot, or 0 */
+    uint32_t held_queries;   /* blocking queries waiting at this replica */
+    /* Leader only: how far the last entry's timestamp is ahead of the clocks of a majority.
+     * Timestamps never decrease, so they stand still for this long. 0: at most 5 s. */
     uint32_t time_ahead_s;
-    /* Not 0: it is this replica's own record that contradicts it. Its replay of the entries from
-     * `differs_since` to this one has given other results than before. `diverged` is set. */
-    uint64_t replay_differs_to;
+    /* If not 0, replaying the entries from `diverged_index` to this index gave results other than
+     * those that this replica had recorded. `diverged` is then set. */
+    uint64_t replay_diverged_to;
 
-    /* Not 0: the log has so many shards, which the following sum up. It has no leader, term or
-     * members of its own; `last`, `committed` and `applied` are sums over the shards that are held
-     * here, except in zmqnet_raft_status_get(). */
+    /* The number of shards; 0: the log is not sharded. A sharded log has no leader, term or members
+     * of its own. Its `last_index`, `commit_index` and `applied_index` are sums over the shards at
+     * this replica, except in zmqnet_raft_status_get(). */
     uint32_t shards;
-    uint32_t shards_held; /* that vote at this replica */
-    uint32_t shards_led;  /* by this replica */
-    /* The rest is about all shards, as far as this replica has heard. */
-    uint32_t shards_moving;     /* their members are not yet those of the peers file */
-    uint32_t shards_leaderless; /* they take no calls */
-    uint32_t shards_degraded;   /* they have a leader, but too few members that are up and listed */
-    uint32_t shards_troubled;   /* a replica of theirs has stopped, diverged, or is impaired */
-    /* The numbers of the last three, as many as fit, as in "3,17,200-255". */
-    const char *leaderless, *degraded, *troubled;
+    uint32_t shards_held; /* shards in which this replica votes */
+    uint32_t shards_led;  /* shards that this replica leads */
+    /* These count among all shards of the log, by the latest reports of the replicas. */
+    uint32_t shards_moving;     /* their members do not match the peers file yet */
+    uint32_t shards_leaderless; /* without a leader, and so unavailable */
+    uint32_t shards_degraded;   /* with a leader, but too few members that are up and listed */
+    uint32_t shards_impaired;   /* stopped, diverged, stuck or on a failing disk at some replica */
+    /* The shards behind the last three counts, as in "3,17,200-255"; truncated if too long. */
+    const char *leaderless;
+    const char *degraded;
+    const char *impaired;
 };
 
 /* The i-th member of a log, owned by the status; NULL from members_n on. Any thread. Does not
@@ -1024,7 +1032,7 @@ typedef struct zmqnet_status {
     uint64_t keys_hash;  /* of that file (zmqnet_peers_keys_hash()) */
     /* Members of a replicated log that the file does not list, as in "charlie,delta". Until they
      * have left, they may vote and replicate under the keys that the log has for them. */
-    const char *guests;
+    const char *unlisted;
     size_t peers_n; /* every replica of the peers file */
     const struct zmqnet_peer_status *ZMQNET_PRIVATE(peers);
     size_t counters_n;

@@ -206,9 +206,9 @@ export interface LogStatus {
     /** "" while none is known. */
     leader: string;
     term: number;
-    last: number;
-    committed: number;
-    applied: number;
+    lastIndex: number;
+    commitIndex: number;
+    appliedIndex: number;
     diskBytes: number;
     syncP99Us: number;
     ready: boolean;
@@ -217,9 +217,9 @@ export interface LogStatus {
     change: string;
     changeText: string;
     changing: string;
-    differsSince: number;
+    divergedIndex: number;
     diverged: boolean;
-    missing: number;
+    witnessIndex: number;
     /** An errno, or 0. */
     diskError: number;
     absent: string;
@@ -229,13 +229,13 @@ export interface LogStatus {
     announcedVersion: number;
     outdated: string;
     /** The entry that this replica cannot apply, or 0. */
-    stoppedAt: number;
+    stoppedIndex: number;
     members: {
         name: string;
         role: Role;
-        synced: number;
-        learnedPercent: number;
-        learnsS: number;
+        matchIndex: number;
+        catchUpPercent: number;
+        catchUpEtaS: number;
         clockSkewS: number;
     }[];
     stuck: string;
@@ -249,8 +249,8 @@ export interface LogStatus {
     snapshotIndex: number;
     heldQueries: number;
     timeAheadS: number;
-    /** Its replay from `differsSince` to this entry contradicts its own record; or 0. */
-    replayDiffersTo: number;
+    /** Its replay from `divergedIndex` to this entry contradicts its own record; or 0. */
+    replayDivergedTo: number;
     /** Not 0: the log has so many shards, which the following sum up. */
     shards: number;
     /** That vote at this replica; that it leads. */
@@ -262,11 +262,11 @@ export interface LogStatus {
     /** Too few of their members are up and listed. */
     shardsDegraded: number;
     /** A replica of theirs has stopped, diverged, or is impaired. */
-    shardsTroubled: number;
+    shardsImpaired: number;
     /** Their numbers, as many as fit: "3,17,200-255". */
     leaderless: string;
     degraded: string;
-    troubled: string;
+    impaired: string;
 }
 
 export interface Step extends Reason {
@@ -285,7 +285,7 @@ export interface Status {
     uptimeUs: number;
     peersHash: string;
     keysHash: string;
-    guests: string;
+    unlisted: string;
     peers: PeerStatus[];
     counters: { name: string; value: number; text: string }[];
     /** What other replicas have said of their connections, in the order of `peers`. */

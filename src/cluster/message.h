@@ -202,7 +202,7 @@ enum zn_shard_set {
     /* A voter that knows no leader, nor that its configuration is committed. So the shard may be
      * led by a member that it has removed too early. */
     ZN_SHARDS_UNCONFIRMED,
-    ZN_SHARDS_TROUBLED,
+    ZN_SHARDS_IMPAIRED,
     ZN_SHARDS_LED,
     ZN_SHARDS_MOVING,
     ZN_SHARDS_DEGRADED,

@@ -133,7 +133,7 @@ struct zn_plan_step zn_plan_next(const struct zn_plan_replica *replicas, int n, 
         } else if (!zn_raft_is_voter(role)) {
             return step(ZMQNET_CHANGE_BEGUN, slot, role);
         } else if (!replica->is_caught_up && role != ZMQNET_ROLE_WITNESS) {
-            waiting = step(ZMQNET_CHANGE_LEARNS, slot, role);
+            waiting = step(ZMQNET_CHANGE_CATCHING_UP, slot, role);
         } else if (joining < 0 || replicas[joining].wanted == ZMQNET_ROLE_WITNESS) {
             joining = slot;
         }

@@ -237,7 +237,7 @@ bool zn_reconcile_is_at_rest(const struct zn_reconcile_facts *facts)
     }
     bool follows_file = find_dissenter(facts) == ZN_NO_SLOT;
     const struct zn_plan_step step = plan(facts, follows_file);
-    if (step.what == ZMQNET_CHANGE_BEGUN || step.what == ZMQNET_CHANGE_LEARNS)
+    if (step.what == ZMQNET_CHANGE_BEGUN || step.what == ZMQNET_CHANGE_CATCHING_UP)
         return false;
     bool may_transfer = follows_file && step.what == ZMQNET_CHANGE_COMPLETE;
     return zn_roster_self(roster)->is_listed && zn_upgrade_next_version(roster) == 0 &&
@@ -363,11 +363,11 @@ void zn_reconcile_estimate_learner(const struct zn_reconcile *reconcile,
     uint64_t percent = 100 * progress->match_index / (facts->last_index + 1);
     if (progress->snapshot_bytes > 0)
         percent = 100 * progress->snapshot_offset / progress->snapshot_bytes;
-    status->learned_percent = (uint32_t)(percent < 99 ? percent : 99);
+    status->catch_up_percent = (uint32_t)(percent < 99 ? percent : 99);
 
     uint64_t since_us = reconcile->learner_since_us[slot];
     if (since_us == 0 || percent == 0)
         return;
-    uint64_t remaining_us = (facts->now_us - since_us) * (100 - status->learned_percent) / percent;
-    status->learns_s = (uint32_t)(remaining_us / ZN_SECOND);
+    uint64_t remaining_us = (facts->now_us - since_us) * (100 - status->catch_up_percent) / percent;
+    status->catch_up_eta_s = (uint32_t)(remaining_us / ZN_SECOND);
 }

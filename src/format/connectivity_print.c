@@ -233,7 +233,7 @@ void zn_connectivity_json(const struct zn_connectivity *m, struct zn_text *out)
     zn_json_add(out, "'matrix':[");
     for (int i = 0; i < m->n; i++)
         row_json(m, i, out);
-    zn_json_add(out, "],'cuts':[");
+    zn_json_add(out, "],'broken_links':[");
     for (int i = 0; i < m->n; i++)
         for (int k = 0; k < m->n; k++)
             if (zn_connectivity_is_down(m, i, k))
@@ -244,7 +244,7 @@ void zn_connectivity_json(const struct zn_connectivity *m, struct zn_text *out)
     names_json(m, &m->majority, out);
     zn_json_add(out, "]");
     if (m->fix_from != m->fix_to) {
-        zn_json_add(out, "'mend':");
+        zn_json_add(out, "'fix_first':");
         connection_json(m, m->fix_from, m->fix_to, out);
     }
 }

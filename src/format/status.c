@@ -49,10 +49,11 @@ struct zmqnet_raft_member zn_status_member(const struct zmqnet_raft_status *log,
 
 static void member_json(struct zmqnet_raft_member member, struct zn_text *out)
 {
-    zn_json_add(out, "'synced':%ju,'role':%s", member.synced, zmqnet_role_name(member.role));
+    zn_json_add(out, "'match_index':%ju,'role':%s", member.match_index,
+                zmqnet_role_name(member.role));
     if (member.role == ZMQNET_ROLE_LEARNER)
-        zn_json_add(out, "'learned_percent':%u,'learns_s':%u", member.learned_percent,
-                    member.learns_s);
+        zn_json_add(out, "'catch_up_percent':%u,'catch_up_eta_s':%u", member.catch_up_percent,
+                    member.catch_up_eta_s);
     if (member.clock_skew_s != 0)
         zn_json_add(out, "'clock_skew_s':%u", member.clock_skew_s);
 }
@@ -61,11 +62,11 @@ static void shards_json(const struct zmqnet_raft_status *log, struct zn_text *ou
 {
     zn_json_add(out,
                 "'shards':%u,'shards_held':%u,'shards_led':%u,'shards_moving':%u,"
-                "'shards_leaderless':%u,'shards_degraded':%u,'shards_troubled':%u",
+                "'shards_leaderless':%u,'shards_degraded':%u,'shards_impaired':%u",
                 log->shards, log->shards_held, log->shards_led, log->shards_moving,
-                log->shards_leaderless, log->shards_degraded, log->shards_troubled);
-    zn_json_add(out, "'leaderless':%s,'degraded':%s,'troubled':%s", log->leaderless, log->degraded,
-                log->troubled);
+                log->shards_leaderless, log->shards_degraded, log->shards_impaired);
+    zn_json_add(out, "'leaderless':%s,'degraded':%s,'impaired':%s", log->leaderless, log->degraded,
+                log->impaired);
 }
 
 static void log_json(const struct zmqnet_raft_status *log, struct zn_text *out)
@@ -74,10 +75,10 @@ static void log_json(const struct zmqnet_raft_status *log, struct zn_text *out)
     if (log->name[0] != '\0')
         zn_json_add(out, "'name':%s", log->name);
     zn_json_add(out,
-                "'leader':%s,'term':%ju,'last':%ju,'committed':%ju,'applied':%ju,"
-                "'disk_bytes':%ju,'sync_p99_us':%u,'ready':%hhd,'healing':%hhd",
-                log->leader, log->term, log->last, log->committed, log->applied, log->disk_bytes,
-                log->sync_p99_us, log->ready, log->recovering);
+                "'leader':%s,'term':%ju,'last_index':%ju,'commit_index':%ju,'applied_index':%ju,"
+                "'disk_bytes':%ju,'sync_p99_us':%u,'ready':%hhd,'recovering':%hhd",
+                log->leader, log->term, log->last_index, log->commit_index, log->applied_index,
+                log->disk_bytes, log->sync_p99_us, log->ready, log->recovering);
     if (log->change != ZMQNET_CHANGE_UNKNOWN)
         zn_json_add(out, "'members_complete':%hhd", (bool)(log->change == ZMQNET_CHANGE_COMPLETE));
     if (log->changing[0] != '\0')
@@ -85,16 +86,17 @@ static void log_json(const struct zmqnet_raft_status *log, struct zn_text *out)
                     zmqnet_change_text(log->change));
     if (log->absent[0] != '\0')
         zn_json_add(out, "'absent':%s", log->absent);
-    if (log->differs_since != 0)
-        zn_json_add(out, "'differs_since':%ju,'diverged':%hhd", log->differs_since, log->diverged);
-    if (log->replay_differs_to != 0)
-        zn_json_add(out, "'replay_differs_to':%ju", log->replay_differs_to);
+    if (log->diverged_index != 0)
+        zn_json_add(out, "'diverged_index':%ju,'diverged':%hhd", log->diverged_index,
+                    log->diverged);
+    if (log->replay_diverged_to != 0)
+        zn_json_add(out, "'replay_diverged_to':%ju", log->replay_diverged_to);
     if (log->disk_error != 0)
         zn_json_add(out, "'disk_error':%s", strerror((int)log->disk_error));
-    if (log->missing > 0)
-        zn_json_add(out, "'missing':%ju", log->missing);
-    if (log->stopped_at != 0)
-        zn_json_add(out, "'stopped_at':%ju", log->stopped_at);
+    if (log->witness_index > 0)
+        zn_json_add(out, "'witness_index':%ju", log->witness_index);
+    if (log->stopped_index != 0)
+        zn_json_add(out, "'stopped_index':%ju", log->stopped_index);
     zn_json_add(out, "'program':%s,'version':%u,'announced_version':%u", log->program, log->version,
                 log->announced_version);
     if (log->outdated[0] != '\0')
@@ -154,8 +156,8 @@ void zn_status_json(const zmqnet_status *s, struct zn_text *out)
     for (size_t i = 0; i < s->peers_n; i++)
         peer_json(&s->peers[i], s->logs_n > 0 ? s->logs : NULL, out);
     zn_json_add(out, "]");
-    if (s->guests[0] != '\0')
-        zn_json_add(out, "'guests':%s", s->guests);
+    if (s->unlisted[0] != '\0')
+        zn_json_add(out, "'unlisted':%s", s->unlisted);
     zn_json_add(out, "'counters':{");
     for (size_t i = 0; i < s->counters_n; i++)
         zn_json_add(out, "%s:%ju", s->counters[i].name, s->counters[i].value);

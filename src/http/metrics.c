@@ -36,17 +36,17 @@
       "Whether this replica leads, and the members are those of its peers file.",                  \
       log->change == ZMQNET_CHANGE_COMPLETE)                                                       \
     X(log_term, 1, "The current Raft term.", log->term)                                            \
-    X(log_last_entry, 1, "The last entry in the log of this replica.", log->last)                  \
-    X(log_committed_entry, 1, "The last entry known to be on the disks of a majority.",            \
-      log->committed)                                                                              \
-    X(log_applied_entry, 1, "The last entry that this replica has applied.", log->applied)         \
-    X(log_differs_entry, 1, "The entry at which the state diverged; 0: no divergence.",            \
-      log->differs_since)                                                                          \
+    X(log_last_index, 1, "The last entry in the log of this replica.", log->last_index)            \
+    X(log_commit_index, 1, "The last entry known to be on the disks of a majority.",               \
+      log->commit_index)                                                                           \
+    X(log_applied_index, 1, "The last entry that this replica has applied.", log->applied_index)   \
+    X(log_diverged_index, 1, "The entry at which the state diverged; 0: no divergence.",           \
+      log->diverged_index)                                                                         \
     X(log_diverged, 1, "Whether a majority contradicts the state of this replica.", log->diverged) \
-    X(log_stopped_entry, 1, "The entry that this replica cannot apply; 0: there is none.",         \
-      log->stopped_at)                                                                             \
+    X(log_stopped_index, 1, "The entry that this replica cannot apply; 0: there is none.",         \
+      log->stopped_index)                                                                          \
     X(log_stuck_seconds, 1, "For how long a callback has been stuck; 0: none is.", log->stuck_s)   \
-    X(log_snapshot_entry, 1, "The last entry of the latest snapshot.", log->snapshot_index)        \
+    X(log_snapshot_index, 1, "The last entry of the latest snapshot.", log->snapshot_index)        \
     X(log_snapshot_failures, 1, "Snapshots that have failed in a row.", log->snapshot_failures)    \
     X(log_throttled, 1, "Whether this leader slows the writers for a lagging follower.",           \
       log->throttled)                                                                              \
@@ -69,7 +69,7 @@
     X(log_shards_leaderless, shards_leaderless,                                                    \
       "Shards without a leader, as far as this replica has heard.")                                \
     X(log_shards_degraded, shards_degraded, "Shards with too few members that are up and listed.") \
-    X(log_shards_troubled, shards_troubled,                                                        \
+    X(log_shards_impaired, shards_impaired,                                                        \
       "Shards that have stopped, diverged or are impaired at some replica.")
 
 static void metadata(struct zn_text *out, const char *name, const char *type, const char *help)
@@ -140,11 +140,12 @@ static void member_labels(struct zn_text *out, const char *metric, const char *l
 static void member_metrics(const zmqnet_status *s, struct zn_text *out)
 {
     const struct zmqnet_raft_status *end = s->logs + s->logs_n;
-    metadata(out, "log_member_entry", "gauge", "The last entry on a member's disk; 0: not known.");
+    metadata(out, "log_member_match_index", "gauge",
+             "The last entry on a member's disk; 0: not known.");
     for (const struct zmqnet_raft_status *log = s->logs; log < end; log++) {
         for (size_t i = 0; i < log->members_n; i++) {
-            member_labels(out, "log_member_entry", log->name, log->members[i].name);
-            zn_text_printf(out, "} %" PRIu64 "\n", log->members[i].synced);
+            member_labels(out, "log_member_match_index", log->name, log->members[i].name);
+            zn_text_printf(out, "} %" PRIu64 "\n", log->members[i].match_index);
         }
     }
     metadata(out, "log_member_clock_skew_seconds", "gauge",
@@ -171,7 +172,8 @@ static void peer_log_metrics(const zmqnet_status *s, struct zn_text *out)
     for (size_t i = 0; i < s->peers_n; i++)
         if (s->peers[i].state != ZMQNET_STATE_SELF)
             zn_text_printf(out, "zmqnet_peer_log_entry{peer=\"%s\"} %" PRIu64 "\n",
-                           s->peers[i].name, zn_status_member(s->logs, s->peers[i].name).synced);
+                           s->peers[i].name,
+                           zn_status_member(s->logs, s->peers[i].name).match_index);
     metadata(out, "peer_log_role", "gauge", "What a peer does in the replicated log, as a label.");
     for (size_t i = 0; i < s->peers_n; i++)
         zn_text_printf(out, "zmqnet_peer_log_role{peer=\"%s\",role=\"%s\"} 1\n", s->peers[i].name,

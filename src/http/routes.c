@@ -29,14 +29,13 @@ static enum MHD_Result handle_readyz(struct zn_http_exchange *x)
         zn_text_add(&line, "the replica is starting or stopping\n");
     else if (log && log->disk_error != 0)
         zn_text_printf(&line, "disk error: %s\n", strerror((int)log->disk_error));
-    else if (log && log->replay_differs_to != 0)
-        zn_text_printf(&line, "its replay differs in entries %ju..%ju\n", log->differs_since,
-                       log->replay_differs_to);
-    else if (log && log->differs_since != 0)
-        zn_text_printf(&line, "a different state than the others since entry %ju\n",
-                       log->differs_since);
-    else if (log && log->stopped_at != 0)
-        zn_text_printf(&line, "entry %ju cannot be applied\n", log->stopped_at);
+    else if (log && log->replay_diverged_to != 0)
+        zn_text_printf(&line, "its replay diverged in entries %ju..%ju\n", log->diverged_index,
+                       log->replay_diverged_to);
+    else if (log && log->diverged_index != 0)
+        zn_text_printf(&line, "its state diverged at entry %ju\n", log->diverged_index);
+    else if (log && log->stopped_index != 0)
+        zn_text_printf(&line, "entry %ju cannot be applied\n", log->stopped_index);
     else if (log && log->stuck[0] != '\0')
         zn_text_printf(&line, "`%s` has not returned for %u s\n", log->stuck, log->stuck_s);
     else if (log && log->shards_leaderless > 0)

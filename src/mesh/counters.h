@@ -31,7 +31,7 @@
     X(too_old, "requests", "requests older than the dedup table, refused")                         \
     X(wrong_incarnation, "requests",                                                               \
       "requests meant for another incarnation of this replica, refused")                           \
-    X(served_full, "requests", "requests refused because the dedup table was full")                \
+    X(dedup_full, "requests", "requests refused because the dedup table was full")                \
     X(calls_full, "requests", "requests refused because the request table was full")               \
     X(queue_full, "deliveries", "deliveries never sent because the peer's queue was full")         \
     X(closing, "requests", "requests refused because the replica is closing")                      \

@@ -164,7 +164,7 @@ static bool ensure_free_slot(struct zn_mesh *m, uint32_t bucket)
 static struct zn_dedup_entry *slot_alloc(struct zn_mesh *m, uint32_t bucket)
 {
     if (!may_run(m, bucket) || !ensure_free_slot(m, bucket) || !answers_fit(m, bucket)) {
-        zn_count(m, ZN_COUNT_served_full);
+        zn_count(m, ZN_COUNT_dedup_full);
         return NULL;
     }
     uint32_t slot = m->dedup.free;
@@ -413,7 +413,7 @@ int zn_dedup_find(struct zn_mesh *m, struct zmqnet_id id, uint32_t bucket, uint6
         return refuse_old(m); /* ids count from 1 */
     struct zn_origin *o = origin_touch(m, origin, bucket);
     if (!o) {
-        zn_count(m, ZN_COUNT_served_full);
+        zn_count(m, ZN_COUNT_dedup_full);
         return ZMQNET_EFULL;
     }
     low_watermark_raise(m, o, low_watermark);

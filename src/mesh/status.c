@@ -79,7 +79,7 @@ const zmqnet_status *zn_mesh_status(struct zn_mesh *m, uint64_t now_us)
         .uptime_us = now_us - m->opened_us,
         .peers_hash = m->peer_file->hash,
         .keys_hash = m->peer_file->keys_hash,
-        .guests = m->view.guests,
+        .unlisted = m->view.guests,
         .peers_n = peers_n,
         .peers = m->view.peers,
         .counters_n = ZN_COUNTERS_N,

@@ -135,7 +135,7 @@ int zn_checksums_accept(struct zmqnet_raft *group, uint64_t token, uint64_t firs
     }
     if (index != 0 && (last_index < first || index > last)) {
         char text[128];
-        snprintf(text, sizeof text, "its state differs since entry %" PRIu64 ", outside the range",
+        snprintf(text, sizeof text, "its state diverged at entry %" PRIu64 ", outside the range",
                  index);
         answer_accept(group, text);
         return ZMQNET_LATER;

@@ -377,8 +377,8 @@ void zn_membership_status(struct zmqnet_raft *group, struct zmqnet_raft_status *
         zn_upgrade_list_outdated(roster, group->membership.outdated);
         log->outdated = group->membership.outdated;
         /* As fresh as the change: what was published is from the last turn. */
-        log->last = facts.last_index;
-        log->committed = zn_group_raft_status(group).commit_index;
+        log->last_index = facts.last_index;
+        log->commit_index = zn_group_raft_status(group).commit_index;
         if (state.what != ZMQNET_CHANGE_COMPLETE)
             log->changing = roster->replicas[state.slot].name;
     }
@@ -392,7 +392,7 @@ void zn_membership_status(struct zmqnet_raft *group, struct zmqnet_raft_status *
         *member = (struct zmqnet_raft_member){
             .name = peers[i].name,
             .role = roster->replicas[slot].member.role,
-            .synced = zn_status_match_index(group, slot),
+            .match_index = zn_status_match_index(group, slot),
             .clock_skew_s = zn_status_clock_skew_s(group, slot),
         };
         if (is_leader && member->role == ZMQNET_ROLE_LEARNER)

@@ -218,9 +218,9 @@ void zn_records_overload(struct zmqnet_raft *group, const struct zmqnet_raft_sta
                now->stuck_s);
     if (now->one_disk && !before->one_disk)
         record(group, ZMQNET_LEVEL_WARN, "log.one_disk", "entry=%" PRIu64 " cause=\"%s\"",
-               now->committed, "the witness stands in for a member");
+               now->commit_index, "the witness stands in for a member");
     if (before->one_disk && !now->one_disk && zn_group_is_leader(group))
-        record(group, ZMQNET_LEVEL_INFO, "log.redundant", "entry=%" PRIu64, now->committed);
+        record(group, ZMQNET_LEVEL_INFO, "log.redundant", "entry=%" PRIu64, now->commit_index);
     record_throttle(group, before, now);
 }
 

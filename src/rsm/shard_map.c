@@ -48,12 +48,12 @@ static bool is_degraded(const struct zn_roster *roster)
     return missing_n > 0;
 }
 
-static bool is_troubled(const struct zmqnet_raft *shard)
+static bool is_impaired(const struct zmqnet_raft *shard)
 {
     const struct zmqnet_raft_status *status = &shard->shared.status;
     if (zn_group_is_stopped(shard))
         return shard->shard.phase <= ZN_SHARD_RUNNING && !shard->shutdown.is_closing;
-    return status->differs_since != 0 || status->stopped_at != 0 || status->stuck[0] != '\0' ||
+    return status->diverged_index != 0 || status->stopped_index != 0 || status->stuck[0] != '\0' ||
            status->snapshot_failures > 0 || zn_store_awaits_file(shard->store);
 }
 
@@ -67,13 +67,13 @@ void zn_shard_map_update(const struct zmqnet_raft *shard)
     put(shard, ZN_SHARDS_HELD, is_held);
     put(shard, ZN_SHARDS_UNCONFIRMED,
         is_held && raft.leader_id == 0 && raft.configuration_index > raft.commit_index);
-    put(shard, ZN_SHARDS_TROUBLED, is_troubled(shard));
+    put(shard, ZN_SHARDS_IMPAIRED, is_impaired(shard));
     put(shard, ZN_SHARDS_LED, leads);
     put(shard, ZN_SHARDS_MOVING, leads && is_moving(&shard->roster, &raft));
     put(shard, ZN_SHARDS_DEGRADED, leads && is_degraded(&shard->roster));
     bool is_wanted = zn_roster_self(&shard->roster)->wanted != ZMQNET_ROLE_NONE;
     zn_bitmap_put(&shard->shard.host->shards->map.behind, (int)shard->shard.shown.number,
-                  is_held && is_wanted && !shard->shared.status.ready && !is_troubled(shard));
+                  is_held && is_wanted && !shard->shared.status.ready && !is_impaired(shard));
 }
 
 void zn_shard_map_forget(const struct zmqnet_raft *shard)
@@ -106,7 +106,7 @@ static enum zn_unready judge_readiness(const struct zmqnet_raft *host)
     const struct zn_bitmap behind = zn_bitmap_minus(&map->behind, &leaderless);
     struct zn_bitmap awaited = zn_bitmap_minus(&shards->placed, &map->own.of[ZN_SHARDS_HELD]);
     awaited = zn_bitmap_minus(&awaited, &leaderless);
-    awaited = zn_bitmap_minus(&awaited, &map->own.of[ZN_SHARDS_TROUBLED]);
+    awaited = zn_bitmap_minus(&awaited, &map->own.of[ZN_SHARDS_IMPAIRED]);
     bool is_starting = !host->records.was_ever_ready;
     uint32_t leaderless_max = is_starting && host->now_us < map->grace_end_us ? 0 : shards->n / 2;
 
@@ -257,7 +257,7 @@ void zn_shard_map_count(const struct zmqnet_raft *host, struct zmqnet_raft_statu
     status->shards_moving = zn_bitmap_count(&map->all.of[ZN_SHARDS_MOVING]);
     status->shards_leaderless = zn_bitmap_count(&leaderless);
     status->shards_degraded = zn_bitmap_count(&map->all.of[ZN_SHARDS_DEGRADED]);
-    status->shards_troubled = zn_bitmap_count(&map->all.of[ZN_SHARDS_TROUBLED]);
+    status->shards_impaired = zn_bitmap_count(&map->all.of[ZN_SHARDS_IMPAIRED]);
 }
 
 static const char *list(char text[ZN_NAME_LIST_MAX + 1], const struct zn_bitmap *set)
@@ -290,12 +290,12 @@ void zn_shard_map_list(struct zmqnet_raft *host, struct zmqnet_raft_status *stat
     const struct zn_bitmap leaderless = find_leaderless(host->shards);
     ZN_BITMAP_EACH (number, &map->own.of[ZN_SHARDS_HELD]) {
         const struct zmqnet_raft *shard = host->shards->at[number];
-        status->last += shard->shared.status.last;
-        status->committed += shard->shared.status.committed;
-        status->applied += zn_group_applied_index(shard);
+        status->last_index += shard->shared.status.last_index;
+        status->commit_index += shard->shared.status.commit_index;
+        status->applied_index += zn_group_applied_index(shard);
         status->held_queries += shard->shared.status.held_queries;
     }
     status->leaderless = list(map->lists[0], &leaderless);
     status->degraded = list(map->lists[1], &map->all.of[ZN_SHARDS_DEGRADED]);
-    status->troubled = list(map->lists[2], &map->all.of[ZN_SHARDS_TROUBLED]);
+    status->impaired = list(map->lists[2], &map->all.of[ZN_SHARDS_IMPAIRED]);
 }

@@ -407,7 +407,7 @@ static int count_joins(const struct zn_shards *shards)
 {
     const struct zn_shard_map *map = &shards->map;
     struct zn_bitmap joining = zn_bitmap_minus(&shards->hosted, &map->own.of[ZN_SHARDS_HELD]);
-    joining = zn_bitmap_minus(&joining, &map->own.of[ZN_SHARDS_TROUBLED]);
+    joining = zn_bitmap_minus(&joining, &map->own.of[ZN_SHARDS_IMPAIRED]);
     int n = 0;
     ZN_BITMAP_EACH (number, &joining)
         n += zn_bitmap_has(&shards->placed, number) &&

@@ -23,7 +23,7 @@ void zn_status_init(struct zmqnet_raft *group)
     group->shared.status.lagging = "";
     group->shared.status.leaderless = "";
     group->shared.status.degraded = "";
-    group->shared.status.troubled = "";
+    group->shared.status.impaired = "";
     group->shared.status.program = group->options.program;
     group->shared.status.announced_version = group->options.announced_version;
 }
@@ -310,8 +310,8 @@ void zn_status_publish(struct zmqnet_raft *group)
         .name = group->options.name,
         .leader = intern_name(group, leader),
         .term = raft.term,
-        .last = raft.last_index,
-        .committed = raft.commit_index,
+        .last_index = raft.last_index,
+        .commit_index = raft.commit_index,
         .disk_bytes = zn_store_status(group->store).used_bytes,
         .ready = readiness == ZN_READY,
         .recovering = is_rejoining(group, raft.role),
@@ -320,20 +320,20 @@ void zn_status_publish(struct zmqnet_raft *group)
         .outdated = "",
         .leaderless = "",
         .degraded = "",
-        .troubled = "",
+        .impaired = "",
         .program = group->options.program,
         .announced_version = group->options.announced_version,
-        .stopped_at = has_state ? group->applier.stopped_index : 0,
-        .differs_since = has_state ? alarm->index : 0,
+        .stopped_index = has_state ? group->applier.stopped_index : 0,
+        .diverged_index = has_state ? alarm->index : 0,
         .diverged = has_state && alarm->is_diverged,
-        .missing = raft.missing_index,
+        .witness_index = raft.missing_index,
         .disk_error = (uint32_t)disk_error(group),
         .snapshot_index = raft.snapshot_index,
         .time_ahead_s = time_ahead_s(group),
     };
     if (has_state && alarm->replay.member_id != 0) {
-        status.differs_since = alarm->replay.first_index;
-        status.replay_differs_to = alarm->replay.last_index;
+        status.diverged_index = alarm->replay.first_index;
+        status.replay_diverged_to = alarm->replay.last_index;
         status.diverged = true;
     }
     describe_overload(group, &status);
@@ -393,7 +393,7 @@ void zn_status_get(struct zmqnet_raft *group, struct zmqnet_raft_status *status)
     memcpy(sync_us, shared->sync_us, n * sizeof *sync_us);
     zn_mutex_unlock(&shared->lock);
 
-    status->applied = zn_group_applied_index(group);
+    status->applied_index = zn_group_applied_index(group);
     status->version = atomic_load(&group->state_machine.published_version);
     status->held_queries = atomic_load(&shared->held_queries_n);
     qsort(sync_us, n, sizeof *sync_us, compare_u32);

@@ -146,7 +146,7 @@ static bool shards_tolerate_failure(const struct zn_survey_log *r, size_t *ready
         *ready += 1;
         led_n += own->shards_led;
         are_sound =
-            are_sound && own->shards_leaderless + own->shards_degraded + own->shards_troubled == 0;
+            are_sound && own->shards_leaderless + own->shards_degraded + own->shards_impaired == 0;
     }
     return are_sound && led_n == r->log->shards;
 }
@@ -193,10 +193,10 @@ bool zn_survey_tolerates_failure(const struct zn_survey *survey, struct zn_fragi
 
 void zn_survey_add_progress(struct zmqnet_raft_member member, char text[ZN_SURVEY_TEXT_MAX])
 {
-    if (member.learned_percent > 0)
-        add(text, ", %" PRIu32 " %%", member.learned_percent);
-    if (member.learns_s > 0)
-        add(text, ", about %" PRIu32 " s", member.learns_s);
+    if (member.catch_up_percent > 0)
+        add(text, ", %" PRIu32 " %%", member.catch_up_percent);
+    if (member.catch_up_eta_s > 0)
+        add(text, ", about %" PRIu32 " s", member.catch_up_eta_s);
 }
 
 /* Adds nothing if the replica is ready in the role that the leader has given it, not in its former
@@ -206,19 +206,19 @@ static void put_unready(const struct zn_survey_log *r, struct zmqnet_raft_member
 {
     const char *name = member.name;
     const struct zmqnet_raft_status *own = zn_survey_log_at(r, name);
-    bool is_sound = own != NULL && own->ready && own->differs_since == 0;
+    bool is_sound = own != NULL && own->ready && own->diverged_index == 0;
     if (is_sound && find_member(own, name).role == member.role)
         return;
-    if (own != NULL && own->replay_differs_to != 0)
+    if (own != NULL && own->replay_diverged_to != 0)
         add(why, "the replay of %s differs in entries %" PRIu64 "..%" PRIu64, name,
-            own->differs_since, own->replay_differs_to);
-    else if (own != NULL && own->differs_since != 0)
-        add(why, "%s differs since entry %" PRIu64 "%s", name, own->differs_since,
+            own->diverged_index, own->replay_diverged_to);
+    else if (own != NULL && own->diverged_index != 0)
+        add(why, "%s diverged at entry %" PRIu64 "%s", name, own->diverged_index,
             own->diverged ? "" : ", disputed");
     else if (own != NULL && own->disk_error != 0)
         add(why, "%s has a disk error: %s", name, strerror((int)own->disk_error));
-    else if (own != NULL && own->stopped_at != 0)
-        add(why, "%s cannot apply entry %" PRIu64, name, own->stopped_at);
+    else if (own != NULL && own->stopped_index != 0)
+        add(why, "%s cannot apply entry %" PRIu64, name, own->stopped_index);
     else if (own != NULL && own->stuck[0] != '\0')
         add(why, "%s is stuck in `%s`", name, own->stuck);
     else if (own == NULL && zn_survey_has_asked(r->survey, name))
@@ -239,9 +239,9 @@ static void put_unsettled_shards(const struct zn_survey_log *r, const char *name
     else if (own->shards_leaderless > 0)
         add(why, "%s knows no leader of %u of the shards: %s", name, own->shards_leaderless,
             own->leaderless);
-    else if (own->shards_troubled > 0)
+    else if (own->shards_impaired > 0)
         add(why, "stopped, diverged or impaired at some replica: %u of the shards: %s",
-            own->shards_troubled, own->troubled);
+            own->shards_impaired, own->impaired);
     else if (own->shards_moving > 0)
         add(why, "%u of %u shards yet to move", own->shards_moving, own->shards);
     else if (own->shards_degraded > 0)
@@ -286,7 +286,7 @@ static void put_incomplete(const struct zn_survey_log *r, char why[ZN_SURVEY_TEX
         add(why, "%s leads, and has a different peers file than this one", log->leader);
     } else if (log->change != ZMQNET_CHANGE_COMPLETE) {
         add(why, "%s %s", log->changing, zn_survey_change_text(r));
-        if (log->change == ZMQNET_CHANGE_LEARNS)
+        if (log->change == ZMQNET_CHANGE_CATCHING_UP)
             zn_survey_add_progress(find_member(log, log->changing), why);
     }
     for (size_t i = 0; why[0] == '\0' && i < log->members_n; i++)
@@ -317,9 +317,9 @@ bool zn_survey_has_other_keys(const struct zn_survey *survey, size_t i,
         add(why, "%s runs, and does not say which keys it accepts", name);
     } else if (s->keys_hash != keys_hash) {
         add(why, "%s has other keys than this peers file: copy the file there, and reload", name);
-    } else if (keys_hash != 0 && s->guests[0] != '\0') {
+    } else if (keys_hash != 0 && s->unlisted[0] != '\0') {
         add(why, "%s still accepts the key of %s, until the removal is committed there", name,
-            s->guests);
+            s->unlisted);
     } else {
         return false;
     }

@@ -107,7 +107,7 @@ static void check_complete(const struct sim_host *host, const zmqnet_status *sta
         if (status->logs[log].change != ZMQNET_CHANGE_COMPLETE ||
             at->configuration.recorded_us >= asked_us)
             continue;
-        if (status->logs[log].committed < at->configuration.index)
+        if (status->logs[log].commit_index < at->configuration.index)
             SIM_FAIL(INTEGRITY, host, "log %u: calls a change complete that is not committed", log);
     }
 }
@@ -179,8 +179,8 @@ static bool mesh_is_healthy(struct survey *survey, const struct client *client)
             return lacks(survey, host, "does not answer");
         if (status->peers_hash != client->peers_hash)
             return lacks(survey, host, "has another peers file");
-        if (status->guests[0] != '\0')
-            return lacks(survey, host, "still accepts %s", status->guests);
+        if (status->unlisted[0] != '\0')
+            return lacks(survey, host, "still accepts %s", status->unlisted);
         for (size_t i = 0; i < status->peers_n; i++) {
             const struct zmqnet_peer_status *peer = &status->peers[i];
             bool is_up = peer->state == ZMQNET_STATE_UP || peer->state == ZMQNET_STATE_SELF;
@@ -208,7 +208,7 @@ static bool log_is_healthy(struct survey *survey, unsigned log)
             return lacks(survey, host, "log %u: has version %u", log, status->version);
         if (host->listing.role == ZMQNET_ROLE_NONE && status->members_n != 0)
             return lacks(survey, host, "log %u: does not learn of its removal", log);
-        if (status->differs_since != 0)
+        if (status->diverged_index != 0)
             return lacks(survey, host, "log %u: has an alarm", log);
         if (!status->ready || status->recovering)
             return lacks(survey, host, "log %u: is not ready as %s", log,
@@ -216,7 +216,7 @@ static bool log_is_healthy(struct survey *survey, unsigned log)
     }
     if (survey->complete[log].term != leader->term) {
         survey->complete[log].term = leader->term;
-        survey->complete[log].index = leader->last;
+        survey->complete[log].index = leader->last_index;
     }
     return true;
 }
@@ -225,7 +225,7 @@ static bool log_has_caught_up(struct survey *survey, unsigned log)
 {
     uint64_t index = survey->complete[log].index;
     SIM_EACH_REPLICA (host)
-        if (sim_host_has_state(host) && survey->of[host->number]->logs[log].applied < index)
+        if (sim_host_has_state(host) && survey->of[host->number]->logs[log].applied_index < index)
             return lacks(survey, host, "log %u: does not apply entry %" PRIu64, log, index);
     return true;
 }
@@ -300,9 +300,9 @@ struct zmqnet_raft_status sim_command_status(const struct sim_host *replica, boo
         sim_keep_waiting(&wait, "gives no status");
     }
     const struct zmqnet_raft_status log = {
-        .differs_since = status->logs[0].differs_since,
+        .diverged_index = status->logs[0].diverged_index,
         .diverged = status->logs[0].diverged,
-        .replay_differs_to = status->logs[0].replay_differs_to,
+        .replay_diverged_to = status->logs[0].replay_diverged_to,
     };
     *leads = strcmp(status->logs[0].leader, replica->name) == 0;
     zmqnet_status_free(&status);

@@ -944,7 +944,7 @@ static bool wait_for_alarm(const struct sim_host *host, bool must_be_marked)
     for (;;) {
         bool leads;
         const struct zmqnet_raft_status status = sim_command_status(host, &leads);
-        if (status.differs_since != 0 && (status.diverged || !must_be_marked) &&
+        if (status.diverged_index != 0 && (status.diverged || !must_be_marked) &&
             !(status.diverged && leads))
             return status.diverged;
         sim_keep_waiting(&wait, "has another state, and %s",
@@ -958,7 +958,7 @@ static void check_that_alarm_lasts(struct sim_host *host)
     bool leads;
     sim_service_kill(host);
     start(host);
-    if (sim_command_status(host, &leads).differs_since == 0 && host->now.loaded_us == 0)
+    if (sim_command_status(host, &leads).diverged_index == 0 && host->now.loaded_us == 0)
         SIM_FAIL(DIVERGENCE, host, "has no alarm after a restart");
 }
 

@@ -300,7 +300,7 @@ static int save_begin(void *arg)
     /* The library cannot know the version of entries that its WAL has lost. */
     struct zmqnet_raft_status status;
     zmqnet_raft_status_get(log->raft, &status, sizeof status);
-    if (version < log->state.version && status.last >= log->state.index)
+    if (version < log->state.version && status.last_index >= log->state.index)
         SIM_FAIL(INTEGRITY, log->host, "is to save a later state as version %u", version);
     if (log->now.is_held)
         SIM_FAIL(CALLBACK, log->host, "no `save` has followed the last `save_begin`");

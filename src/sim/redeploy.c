@@ -104,7 +104,7 @@ static struct zmqnet_raft_status wait_for_alarm(const struct sim_host *host)
     for (;;) {
         bool leads;
         const struct zmqnet_raft_status status = sim_command_status(host, &leads);
-        if (status.differs_since != 0)
+        if (status.diverged_index != 0)
             return status;
         sim_keep_waiting(&wait, "has another result, and no alarm");
     }
@@ -167,8 +167,8 @@ static void redeploy_after_crash(struct sim_host *at, struct sim_host *absent)
         sim_sleep(MISTAKE_US);
         EACH_WITH_STATE (host) {
             const struct zmqnet_raft_status status = wait_for_alarm(host);
-            if (!status.diverged || status.differs_since != change.index ||
-                status.replay_differs_to != (host == absent ? 0 : change.index))
+            if (!status.diverged || status.diverged_index != change.index ||
+                status.replay_diverged_to != (host == absent ? 0 : change.index))
                 SIM_FAIL(DIVERGENCE, host, "has the wrong verdict on its replay");
         }
         stop_or_kill(at);

@@ -164,15 +164,16 @@ static void poll_status(struct sim_host_log *log)
     sim_note(SIM_DETAIL, log->host->name,
              "log %u: term %" PRIu64 ", leader \"%s\", last %" PRIu64 ", committed %" PRIu64
              ", applied %" PRIu64 "%s%s",
-             log->number, status.term, status.leader, status.last, status.committed, status.applied,
-             status.ready ? ", ready" : "", status.recovering ? ", healing" : "");
+             log->number, status.term, status.leader, status.last_index, status.commit_index,
+             status.applied_index, status.ready ? ", ready" : "",
+             status.recovering ? ", recovering" : "");
     /* For the built-in subject, whitebox/ notes each change at once. */
     if (leads && status.term != log->leads_term && !sim_world.subject->is_built_in)
         sim_note(SIM_STORY, log->host->name, "log %u: leads in term %" PRIu64 ", at entry %" PRIu64,
-                 log->number, status.term, status.last);
+                 log->number, status.term, status.last_index);
     log->leads_term = leads ? status.term : 0;
     sim_log_let_go(log);
-    log->last_index = status.last;
+    log->last_index = status.last_index;
     log->version = status.version;
     if (leads && sim_world.subject->is_built_in)
         sim_workload_check_amplification(log, &status);

@@ -142,10 +142,10 @@ void sim_workload_check_amplification(const struct sim_host_log *at,
                                       const struct zmqnet_raft_status *status)
 {
     const struct window *window = &windows[at->host->number][at->number];
-    if (status->term != window->term || status->last < window->last_index ||
+    if (status->term != window->term || status->last_index < window->last_index ||
         sim_now_us() > window->begun_us + WINDOW_US)
-        sim_workload_begin_window(at, status->term, status->last);
-    uint64_t entries = status->last - window->last_index;
+        sim_workload_begin_window(at, status->term, status->last_index);
+    uint64_t entries = status->last_index - window->last_index;
     /* An edit may replace every member of a shard, with three entries each, and be taken back. */
     uint64_t own_max = OWN_ENTRIES_MAX + 2 * 3 * (uint64_t)sim_world.plan->shard_replicas;
     if (entries <= own_max)

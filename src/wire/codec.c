@@ -337,7 +337,7 @@ READER(counters, struct zmqnet_counter, ZN_STATUS_COUNTERS_MAX, ZN_COUNTER_FIELD
 READER(steps, struct zmqnet_step, ZN_STEPS_MAX, ZN_STEP_FIELDS, .peer = -1)
 READER(logs, struct zmqnet_raft_status, ZN_RAFT_LOGS_MAX, ZN_LOG_FIELDS, .name = "", .leader = "",
        .changing = "", .absent = "", .program = "", .outdated = "", .stuck = "", .lagging = "",
-       .leaderless = "", .degraded = "", .troubled = "")
+       .leaderless = "", .degraded = "", .impaired = "")
 
 static void read_heard(struct zn_decoder *d, struct zn_span in)
 {
@@ -356,7 +356,7 @@ static void read_status(struct zn_decoder *d, struct zn_span in)
     zmqnet_status *m = &d->status;
     if (!d->msg->status)
         *m = (zmqnet_status){.name = "",
-                             .guests = "",
+                             .unlisted = "",
                              .peers = d->peers,
                              .counters = d->counters,
                              .heard = d->heard,

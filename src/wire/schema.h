@@ -71,7 +71,7 @@
     FIELD(LIST,         9, logs)            \
     FIELD(FIXED64,     10, peers_hash)      \
     FIELD(FIXED64,     11, keys_hash)       \
-    FIELD(NAMES,       12, guests)
+    FIELD(NAMES,       12, unlisted)
 
 #define ZN_PEER_FIELDS(FIELD)               \
     FIELD(NAME,         1, name)            \
@@ -114,9 +114,9 @@
 #define ZN_LOG_FIELDS(FIELD)                \
     FIELD(NAME,         1, leader)          \
     FIELD(NUMBER,       2, term)            \
-    FIELD(NUMBER,       3, last)            \
-    FIELD(NUMBER,       4, committed)       \
-    FIELD(NUMBER,       5, applied)         \
+    FIELD(NUMBER,       3, last_index)            \
+    FIELD(NUMBER,       4, commit_index)       \
+    FIELD(NUMBER,       5, applied_index)         \
     FIELD(NUMBER,       6, disk_bytes)      \
     FIELD(NUMBER,       7, sync_p99_us)     \
     FIELD(NUMBER,       8, ready)           \
@@ -124,8 +124,8 @@
     FIELD(NUMBER,      10, change)          \
     FIELD(NAME,        11, changing)        \
     FIELD(NAME,        12, name)            \
-    FIELD(NUMBER,      13, differs_since)   \
-    FIELD(NUMBER,      14, missing)         \
+    FIELD(NUMBER,      13, diverged_index)   \
+    FIELD(NUMBER,      14, witness_index)         \
     FIELD(NUMBER,      15, disk_error)      \
     FIELD(NAMES,       16, absent)          \
     FIELD(NUMBER,      17, diverged)        \
@@ -133,7 +133,7 @@
     FIELD(NUMBER,      19, version)         \
     FIELD(NUMBER,      20, announced_version) \
     FIELD(NAMES,       21, outdated)        \
-    FIELD(NUMBER,      22, stopped_at)      \
+    FIELD(NUMBER,      22, stopped_index)      \
     FIELD(MEMBERS,     23, members)         \
     FIELD(NAME,        24, stuck)           \
     FIELD(NUMBER,      25, stuck_s)         \
@@ -146,24 +146,24 @@
     FIELD(NUMBER,      32, snapshot_index)  \
     FIELD(NUMBER,      33, held_queries)    \
     FIELD(NUMBER,      34, time_ahead_s)    \
-    FIELD(NUMBER,      35, replay_differs_to) \
+    FIELD(NUMBER,      35, replay_diverged_to) \
     FIELD(NUMBER,      36, shards)          \
     FIELD(NUMBER,      37, shards_held)     \
     FIELD(NUMBER,      38, shards_led)      \
     FIELD(NUMBER,      39, shards_moving)   \
     FIELD(NUMBER,      40, shards_leaderless) \
     FIELD(NUMBER,      41, shards_degraded) \
-    FIELD(NUMBER,      42, shards_troubled) \
+    FIELD(NUMBER,      42, shards_impaired) \
     FIELD(NAMES,       43, leaderless)      \
     FIELD(NAMES,       44, degraded)        \
-    FIELD(NAMES,       45, troubled)
+    FIELD(NAMES,       45, impaired)
 
 #define ZN_MEMBER_FIELDS(FIELD)             \
     FIELD(NAME,         1, name)            \
     FIELD(NUMBER,       2, role)            \
-    FIELD(NUMBER,       3, synced)          \
-    FIELD(NUMBER,       4, learned_percent) \
-    FIELD(NUMBER,       5, learns_s)        \
+    FIELD(NUMBER,       3, match_index)          \
+    FIELD(NUMBER,       4, catch_up_percent) \
+    FIELD(NUMBER,       5, catch_up_eta_s)        \
     FIELD(NUMBER,       6, clock_skew_s)
 /* clang-format on */
 

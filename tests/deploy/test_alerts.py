@@ -28,15 +28,15 @@ CASES = {
     "ZmqnetUnknownOutcomes": ({'zmqnet_peer_deliveries_total{outcome="unknown"}': "7 7 8",
                                'zmqnet_peer_deliveries_total{outcome="acked"}': "0+9x2"}, [1], 2),
     "ZmqnetOverloaded": ({"zmqnet_queue_full_total": "7 7 7", "zmqnet_calls_full_total": "0 0 0",
-                          "zmqnet_served_full_total": "0 0 1"}, [1], 2),
+                          "zmqnet_dedup_full_total": "0 0 1"}, [1], 2),
     "ZmqnetUnauthorized": ({"zmqnet_unknown_key_total": "7 7 7", "zmqnet_no_right_total": "0 0 1"}, [1], 2),
     "ZmqnetNoLeader": ({"zmqnet_log_has_leader": "0 0 1 1 0 0", "zmqnet_log_ready": "1 1 0 0 0 0"}, [1, 3, 4], 5),
-    "ZmqnetLogStalled": ({"zmqnet_log_last_entry": "5 5 5 6 8 9 9 9",
-                          "zmqnet_log_committed_entry": "5 5 5 5 7 8 8 8"}, [2, 3, 5, 6], 7),
+    "ZmqnetLogStalled": ({"zmqnet_log_last_index": "5 5 5 6 8 9 9 9",
+                          "zmqnet_log_commit_index": "5 5 5 5 7 8 8 8"}, [2, 3, 5, 6], 7),
     "ZmqnetReplicaNotReady": ({"zmqnet_log_ready": "1 0x5"}, [5], 6),
     "ZmqnetDiskFailed": ({"zmqnet_log_disk_failed": "0 1 0 1 1"}, [1, 3], 4),
-    "ZmqnetStateDiffers": ({"zmqnet_log_differs_entry": "0 17"}, [0], 1),
-    "ZmqnetCannotApply": ({"zmqnet_log_stopped_entry": "0 17"}, [0], 1),
+    "ZmqnetStateDiverged": ({"zmqnet_log_diverged_index": "0 17"}, [0], 1),
+    "ZmqnetCannotApply": ({"zmqnet_log_stopped_index": "0 17"}, [0], 1),
     "ZmqnetCallbackStuck": ({"zmqnet_log_stuck_seconds": "0 25 85"}, [1], 2),
     "ZmqnetSnapshotsFail": ({"zmqnet_log_snapshot_failures": "1 1 1 2 3"}, [2, 3], 4),
     "ZmqnetShardsDown": ({"zmqnet_log_shards_leaderless": "0 3 0 2 2"}, [1, 3], 4),
@@ -92,7 +92,7 @@ def test_real_replicas(tmp_path):
         """Wait for a scrape with these values and with no entry in flight. If it stays so, these alerts fire."""
         def settled():
             metrics = scrape(name)
-            return (metrics["zmqnet_log_last_entry"] == metrics["zmqnet_log_committed_entry"] and
+            return (metrics["zmqnet_log_last_index"] == metrics["zmqnet_log_commit_index"] and
                     all(metrics[f"zmqnet_{key}"] == str(value) for key, value in wanted.items()) and metrics)
 
         metrics = wait_until(settled, 20, f"{name} has {wanted}")
@@ -150,7 +150,7 @@ def test_real_shards(tmp_path):
             lines = [line for line in web.get("alpha", "/metrics").text.splitlines() if not line.startswith("#")]
             metrics = dict(line.rsplit(" ", 1) for line in lines)
             plain = {metric.partition("{")[0]: value for metric, value in metrics.items()}
-            return plain["zmqnet_log_last_entry"] == plain["zmqnet_log_committed_entry"] and (metrics, plain)
+            return plain["zmqnet_log_last_index"] == plain["zmqnet_log_commit_index"] and (metrics, plain)
 
         metrics, plain = wait_until(settled, 20, "no entry is in flight")
         assert set(re.findall(r"\bzmqnet_\w+", RULES["ZmqnetShardsDown"]["expr"])) <= plain.keys()

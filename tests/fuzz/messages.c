@@ -50,8 +50,8 @@ static void same_connections(const struct zmqnet_connection *a, const struct zmq
 static void same_member(const struct zmqnet_raft_member *a, const struct zmqnet_raft_member *b)
 {
     same_text(a->name, b->name);
-    assert(a->synced == b->synced && a->role == b->role);
-    assert(a->learned_percent == b->learned_percent && a->learns_s == b->learns_s);
+    assert(a->match_index == b->match_index && a->role == b->role);
+    assert(a->catch_up_percent == b->catch_up_percent && a->catch_up_eta_s == b->catch_up_eta_s);
     assert(a->clock_skew_s == b->clock_skew_s);
 }
 
@@ -72,27 +72,27 @@ static void same_log(const struct zmqnet_raft_status *a, const struct zmqnet_raf
     assert(a->snapshot_failures == b->snapshot_failures);
     assert(a->snapshot_error == b->snapshot_error);
     assert(a->snapshot_signal == b->snapshot_signal);
-    assert(a->replay_differs_to == b->replay_differs_to);
+    assert(a->replay_diverged_to == b->replay_diverged_to);
     assert(a->shards == b->shards);
     assert(a->shards_held == b->shards_held);
     assert(a->shards_led == b->shards_led);
     assert(a->shards_moving == b->shards_moving);
     assert(a->shards_leaderless == b->shards_leaderless);
     assert(a->shards_degraded == b->shards_degraded);
-    assert(a->shards_troubled == b->shards_troubled);
+    assert(a->shards_impaired == b->shards_impaired);
     same_text(a->leaderless, b->leaderless);
     same_text(a->degraded, b->degraded);
-    same_text(a->troubled, b->troubled);
+    same_text(a->impaired, b->impaired);
     assert(a->snapshot_index == b->snapshot_index);
     assert(a->held_queries == b->held_queries);
     assert(a->time_ahead_s == b->time_ahead_s);
     assert(a->version == b->version && a->announced_version == b->announced_version);
-    assert(a->diverged == b->diverged && a->stopped_at == b->stopped_at);
-    assert(a->term == b->term && a->last == b->last);
-    assert(a->committed == b->committed && a->applied == b->applied);
+    assert(a->diverged == b->diverged && a->stopped_index == b->stopped_index);
+    assert(a->term == b->term && a->last_index == b->last_index);
+    assert(a->commit_index == b->commit_index && a->applied_index == b->applied_index);
     assert(a->disk_bytes == b->disk_bytes && a->sync_p99_us == b->sync_p99_us);
     assert(a->ready == b->ready && a->recovering == b->recovering && a->change == b->change);
-    assert(a->differs_since == b->differs_since && a->disk_error == b->disk_error);
+    assert(a->diverged_index == b->diverged_index && a->disk_error == b->disk_error);
 }
 
 static void same_status(const zmqnet_status *a, const zmqnet_status *b)
@@ -103,7 +103,7 @@ static void same_status(const zmqnet_status *a, const zmqnet_status *b)
     same_text(a->name, b->name);
     assert(a->incarnation == b->incarnation && a->uptime_us == b->uptime_us);
     assert(a->peers_hash == b->peers_hash && a->keys_hash == b->keys_hash);
-    same_text(a->guests, b->guests);
+    same_text(a->unlisted, b->unlisted);
     assert(a->peers_n == b->peers_n && a->counters_n == b->counters_n);
     for (size_t i = 0; i < a->peers_n; i++)
         same_peer(&a->peers[i], &b->peers[i]);

@@ -130,7 +130,7 @@ static void check_status(void)
     for (size_t i = 0; i < 2; i++) {
         const struct zmqnet_raft_status *log = zmqnet_status_log(status, i);
         assert(strcmp(zmqnet_status_peer(status, i)->name, names[i]) == 0);
-        assert(strcmp(log->name, log_names[i]) == 0 && log->applied > 0);
+        assert(strcmp(log->name, log_names[i]) == 0 && log->applied_index > 0);
         assert(log->members_n == 2 && zmqnet_raft_status_member(log, 2) == NULL);
         const struct zmqnet_raft_member *member = zmqnet_raft_status_member(log, 1);
         assert(strcmp(member->name, "bravo") == 0 && member->role == ZMQNET_ROLE_MEMBER);

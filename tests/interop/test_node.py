@@ -222,7 +222,7 @@ for (const log of ["jobs", "own"]) {
     await replica.barrier({ log });
     assert.equal(String(reply), log);
     assert.equal(String((await replica.read("x", { log })).reply), log);
-    assert.ok(replica.logStatus(log).applied >= index);
+    assert.ok(replica.logStatus(log).appliedIndex >= index);
     await until(() => replica.timings(log).fsync.counts.some((count) => count > 0));
     replica.snapshot(log);
     await until(() => replica.logStatus(log).snapshotIndex >= index);
@@ -288,7 +288,7 @@ def test_a_local_failure_is_no_result(failure, stops):
     run_alone(f"""
 const replica = alpha({{ state: state({{ apply() {{ {failure} }} }}) }});
 await assert.rejects(replica.append("x"), {{ name: "{'Unknown' if stops else 'Refused'}" }});
-if ({json.dumps(stops)}) await until(() => replica.logStatus().stoppedAt > 0);
+if ({json.dumps(stops)}) await until(() => replica.logStatus().stoppedIndex > 0);
 else await replica.barrier();
 await replica.close();""")
 
@@ -302,7 +302,7 @@ import {{ execFile }} from "node:child_process";
 import {{ promisify }} from "node:util";
 const replica = alpha({{ state: state({{ {method}() {{ throw new Stop("half way"); }} }}) }});
 await assert.rejects(replica.append("x"));
-await until(() => replica.logStatus().stoppedAt > 0);
+await until(() => replica.logStatus().stoppedIndex > 0);
 await assert.rejects(promisify(execFile)("{env.ZMQNET}", ["backup", "-n", "alpha", "copy"]), /the state cannot be saved/);
 await replica.close();""")
 

@@ -623,10 +623,10 @@ with zmqnet.Replica("peers.json", sys.argv[1], state=Jobs(), data_dir=sys.argv[1
             mesh.adopt(name, python(mesh, program, name, f"localhost:{web.port[name]}"))
         index = [mesh.zmqnet("send", "-n", "alpha", "--ordered", "--json", "-t", "5s", text).json["index"] for text in ("one", "when?", "two")][1]
         wait_until(lambda: web.get("charlie", "/readyz").text
-                   == f"not ready: a different state than the others since entry {index}\n", 20, "charlie is not ready")
+                   == f"not ready: its state diverged at entry {index}\n", 20, "charlie is not ready")
         wait_until(lambda: web.get("alpha", "/readyz").code == 200, 20, "the others are")
-        assert f"\nzmqnet_log_differs_entry {index}\n" in web.get("charlie", "/metrics").text
-        assert re.search(rf"charlie .* differs since entry {index}\n", mesh.zmqnet("status").out)
+        assert f"\nzmqnet_log_diverged_index {index}\n" in web.get("charlie", "/metrics").text
+        assert re.search(rf"charlie .* diverged at entry {index}\n", mesh.zmqnet("status").out)
         wait_until(lambda: mesh.procs["charlie"].err.matching(f"since entry {index} the state is not that of most members: "),
                    20, "charlie says so")
         shown = mesh.zmqnet("diff", f"{index}..{index}")
@@ -642,7 +642,7 @@ with zmqnet.Replica("peers.json", sys.argv[1], state=Jobs(), data_dir=sys.argv[1
         taken = mesh.zmqnet("backup", "-n", "charlie", mesh.dir / "copy")
         assert taken.code == 0 and "the state of charlie differs" in taken.err and "no leader" not in taken.err, taken
         missed = mesh.zmqnet("diff", "--accept", "1..1")
-        assert missed.code != 0 and f"differs since entry {index}" in missed.err, missed
+        assert missed.code != 0 and f"diverged at entry {index}" in missed.err, missed
         assert mesh.zmqnet("diff", "--accept", f"{index}..{index}").code == 0
         assert mesh.zmqnet("wait", "--log", "-t", "20s").code == 0
         for name in mesh.names:

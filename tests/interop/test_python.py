@@ -89,7 +89,7 @@ for i, fail in enumerate(local):
         error = raised(alpha.append, "7", timeout=1)
         assert not isinstance(error, zmqnet.Refused)
         event = next(event for event in iter(events.get, None) if event.kind == "cannot_apply")
-        assert event.index == until(lambda: alpha.log_status().stopped_at) > before
+        assert event.index == until(lambda: alpha.log_status().stopped_index) > before
         assert raised(alpha.read, "").name == "EAPPLY"
     with replica(state=Sum(), data_dir=str(i)) as alpha:
         assert alpha.read("").reply == b"8"
@@ -110,7 +110,7 @@ class Torn(Sum):
         raise {failure}
 with replica(state=Torn()) as alpha:
     raised(alpha.append, "1")
-    until(lambda: alpha.log_status().stopped_at)
+    until(lambda: alpha.log_status().stopped_index)
     done = subprocess.run([sys.argv[1], "backup", "-n", "alpha", "copy"], capture_output=True, text=True)
     assert "the state cannot be saved" in done.stderr and not os.path.exists("copy"), done
 """, env.ZMQNET)
@@ -202,7 +202,7 @@ class Short(Sum):
         raise MemoryError
 with replica(state=Sum()) as alpha, replica("bravo", state=Sum()), replica("charlie", state=Short()) as charlie:
     assert alpha.append("5").reply == b"5"
-    until(lambda: charlie.log_status().stopped_at)
+    until(lambda: charlie.log_status().stopped_index)
     assert raised(charlie.read, "").name == "EAPPLY"
     assert [client.read("").reply for _ in range(6)] == [b"5"] * 6
 """)
@@ -776,7 +776,7 @@ with replica(state=state, program="sum", on_event=events.put) as alpha, replica(
         index = charlie.append("7").index
         assert charlie.read("").reply == b"7" and alpha.read_local(lambda: state.n) == 7
         assert isinstance(raised(alpha.read_local, lambda: 1 / 0), ZeroDivisionError)
-        until(lambda: alpha.log_status().applied >= index and sum(alpha.timings().apply.counts))
+        until(lambda: alpha.log_status().applied_index >= index and sum(alpha.timings().apply.counts))
         until(lambda: alpha.status().peers["charlie"].state == "up")
         log = client.status("alpha").logs[""]
         assert (log.program, log.members["charlie"].role) == ("sum", "witness"), log
@@ -1066,7 +1066,7 @@ def test_a_disputed_state_gives_no_backup():
 wrong = Sum()
 with replica(state=Sum(), data_dir="a") as alpha, replica("bravo", state=wrong, data_dir="b"):
     wrong.n = 100
-    until(lambda: alpha.append("1") and alpha.log_status().differs_since)
+    until(lambda: alpha.append("1") and alpha.log_status().diverged_index)
     error = raised(alpha.backup, "copy")
 assert error.name == "EDIFFERS" and "that you trust" in str(error) and not os.path.exists("copy"), error
 """)

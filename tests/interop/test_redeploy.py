@@ -55,7 +55,7 @@ for _ in range(2):
         alpha.snapshot()
         assert raised(alpha.append, "1").name == "EDIFFERS"
         assert raised(alpha.read_local, lambda: 0).name == "EDIFFERS"
-        until(lambda: alpha.log_status().replay_differs_to)
+        until(lambda: alpha.log_status().replay_diverged_to)
         assert not alpha.log_status().ready
     assert snapshots() == []
 with replica(state=Sum(), data_dir="data") as alpha:

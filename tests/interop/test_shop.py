@@ -222,7 +222,7 @@ class Shops(Mesh):
         self.wait_healthy()
         wait_until(lambda: self.zmqnet("status").code == 0, 10, "`zmqnet status` finds nothing wrong")
         for name in self.names:
-            assert "differs_since" not in self.view(name)["log"]
+            assert "diverged_index" not in self.view(name)["log"]
         for server in self.all_servers:  # also none that has come and gone
             assert not server.proc.err.matching("Traceback|diverged|zmqnet diff")
 

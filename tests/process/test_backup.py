@@ -101,7 +101,7 @@ def test_an_equal_survivor_takes_over():
         log.wait_complete()
         log.kill("charlie")
         log.kill("delta")
-        wait_until(lambda: log.peer("alpha", "alpha")["synced"] == log.peer("bravo", "bravo")["synced"], 20, "equal logs")
+        wait_until(lambda: log.peer("alpha", "alpha")["match_index"] == log.peer("bravo", "bravo")["match_index"], 20, "equal logs")
         (log.dir / "alpha" / "raft/snapshot.new").mkdir()
         done = log.zmqnet("backup", "--survivors", "--json", "copy")
         assert done.code == 0 and done.json["via"] == "bravo" and is_sound(log, "copy"), done

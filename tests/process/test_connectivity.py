@@ -63,10 +63,10 @@ def test_one_way_partition_is_named_from_any_node():
         assert "fix first: alpha -> bravo (connection refused" in seen.out, seen
         assert "3/3 replicas answer\n" in seen.out, seen
         says = mesh.zmqnet("status", "--json").json
-        assert says["cuts"] == [
+        assert says["broken_links"] == [
             {"from": "alpha", "to": "bravo", "cause": "connection refused"},
             {"from": "bravo", "to": "alpha", "cause": "cannot connect back"}]
-        assert says["mend"] == says["cuts"][0]
+        assert says["fix_first"] == says["broken_links"][0]
         at_alpha = wait_says(mesh, told_by_alpha, mesh.dir / "alpha.json")
         assert at_alpha.code == 3 and "2/3 replicas answer\n" in at_alpha.out, at_alpha
         views = {"alpha": f"alpha cannot reach bravo (connection refused, 127.0.0.1:{nowhere})\n",

@@ -203,7 +203,7 @@ def test_clients_with_the_key_of_a_replica():
             log.kill("charlie")
             log.edit_peers(lambda file: (file["replicas"].pop(0), file.pop("info")))
             wait_until(lambda: log.zmqnet("reload", "-n", "bravo").code == 0, 20, "bravo has the new file")
-            assert "alpha" in log.view("bravo")["guests"]
+            assert "alpha" in log.view("bravo")["unlisted"]
             assert worker.submit("revoked").code == ESECURITY
 
 

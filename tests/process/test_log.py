@@ -44,9 +44,9 @@ def views_at_rest(log, web):
         logs = [replica.get("log") for replica in replicas]
         if not all(logs):  # on a busy machine an answer may be late
             return None
-        entries = {seen[entry] for seen in logs for entry in ("last", "committed", "applied")}
-        entries |= {peer["synced"] for replica in replicas for peer in replica["peers"]}
-        state = {(seen["leader"], seen["term"], seen["last"]) for seen in logs}
+        entries = {seen[entry] for seen in logs for entry in ("last_index", "commit_index", "applied_index")}
+        entries |= {peer["match_index"] for replica in replicas for peer in replica["peers"]}
+        state = {(seen["leader"], seen["term"], seen["last_index"]) for seen in logs}
         return (state, replicas) if len(entries) == len(state) == 1 else None
 
     before, human, metrics = at_rest(), log.zmqnet("status"), web.get("alpha", "/metrics").text
@@ -65,17 +65,17 @@ def test_status():
         log.wait_equal(1)
         replicas, human, metrics = wait_until(lambda: views_at_rest(log, web), 20, "all have applied the last entry")
         seen = replicas[0]["log"]
-        index = seen["last"]
+        index = seen["last_index"]
         assert seen["leader"] in log.names and seen["term"] > 0 and index >= appended
         assert all(replica["log"]["disk_bytes"] > 0 and replica["log"]["sync_p99_us"] > 0 for replica in replicas)
         assert f"replicated log: {seen['leader']} leads in term {seen['term']}, entry {index}\n" in human
         assert len(re.findall(rf"^  (alpha|bravo|charlie) +{index} +{index} +[\d.]+ \w+ +[\d.]+ \w+ +ready$", human, re.M)) == 3
-        assert f"\nzmqnet_log_applied_entry {index}\n" in metrics
+        assert f"\nzmqnet_log_applied_index {index}\n" in metrics
         assert f'\nzmqnet_peer_log_entry{{peer="charlie"}} {index}\n' in metrics
-        assert f'\nzmqnet_log_member_entry{{member="charlie"}} {index}\n' in metrics
+        assert f'\nzmqnet_log_member_match_index{{member="charlie"}} {index}\n' in metrics
         with Browser(f"http://localhost:{web.port['alpha']}/") as page:
             def shows_all():
-                last = web.get("alpha", "/status").json["log"]["last"]
+                last = web.get("alpha", "/status").json["log"]["last_index"]
                 rows = page.run("return document.querySelector('#log-members-0').innerText")
                 return rows.count(f"\t{last}\t0") == 3
             wait_until(shows_all, 20, "the page shows all three")

@@ -143,7 +143,7 @@ def test_sixteen_logs_share_a_mesh():
 def test_wait_checks_every_log(ready):
     """Regression: a rolling restart goes on, while a replica that is only in the second log still recovers."""
     peers = [{"name": name, "state": 2} for name in ("alpha", "bravo")]
-    members = [{"name": "alpha", "role": 1, "synced": 7}, {"name": "bravo", "role": 1, "synced": 5}]
+    members = [{"name": "alpha", "role": 1, "match_index": 7}, {"name": "bravo", "role": 1, "match_index": 5}]
     log = {"leader": "alpha", "term": 1, "change": 1, "ready": True, "members": members[:1]}
     paris = {**log, "name": "paris", "members": members}
     with Mesh(2, run=0) as mesh, FakeReplica(mesh, "alpha") as alpha, FakeReplica(mesh, "bravo") as bravo:
@@ -155,11 +155,11 @@ def test_wait_checks_every_log(ready):
         assert "bravo" not in first
         assert re.search(rf"^ paris: .*\n  bravo +5 [^\n]* {'ready' if ready else 'catching up'}\n", second, re.S), second
         shown = mesh.zmqnet("status", "--json", "-n", "bravo").out
-        assert '"members":[{"name":"alpha","synced":7,"role":"member"},{"name":"bravo","synced":5,"role":"member"}]' in shown
+        assert '"members":[{"name":"alpha","match_index":7,"role":"member"},{"name":"bravo","match_index":5,"role":"member"}]' in shown
 
 
 @pytest.mark.parametrize("change, other_file, why", [
-    (1, False, ""), (3, False, "in log paris, alpha learns"), (1, True, "in log paris, bravo leads, and has a different peers file")])
+    (1, False, ""), (3, False, "in log paris, alpha is catching up"), (1, True, "in log paris, bravo leads, and has a different peers file")])
 def test_wait_for_the_members_of_every_log(change, other_file, why):
     """Regression: `wait --log` allows stopping an old machine, which a second log still needs."""
     peers = [{"name": name, "state": 2} for name in ("alpha", "bravo")]
@@ -249,11 +249,11 @@ def test_a_former_member_has_no_guests():
         log.kill("echo")
         log.edit_peers(lambda file: (file["replicas"].pop(), file.pop("info", None)))
         log.reload()
-        assert "guests" not in log.view("delta")
+        assert "unlisted" not in log.view("delta")
         log.kill("delta")
         log.begin("delta")
         log.wait_complete()
-        assert "guests" not in log.view("delta")
+        assert "unlisted" not in log.view("delta")
 
 
 def test_a_guest_is_named():

@@ -70,7 +70,7 @@ def test_upgrade_and_its_backup():
         log.wait_complete()
         assert log.append("one").code == 0
         log.run("alpha", "bravo", version=2)
-        log.status_says("version 1 of tally is in force; the next one waits for charlie")
+        log.status_says("version 1 of tally is in effect; the next one waits for charlie")
         log.run("charlie", version=2)
         wait_until(lambda: "tally, version 2" in log.zmqnet("inspect", "charlie").out, 20, "the new version")
         log.wait_complete()

@@ -226,7 +226,7 @@ def test_of_dropped_machines_that_were_never_met_only_possible_holders_stay_acce
         mesh.run(*mesh.names[:3])
         mesh.list(*mesh.names[:3])
         mesh.reload()
-        wait_until(lambda: mesh.view("alpha").get("guests") == "delta", 30, "echo is forgotten, and delta is not")
+        wait_until(lambda: mesh.view("alpha").get("unlisted") == "delta", 30, "echo is forgotten, and delta is not")
         mesh.run("delta")
         mesh.settle()
         assert read(mesh) == {"a"}

@@ -332,9 +332,9 @@ static napi_value js_member(napi_env env, const struct zmqnet_raft_member *membe
     napi_value o = js_object(env);
     js_set(env, o, "name", js_text(env, member->name));
     js_set(env, o, "role", js_text(env, zmqnet_role_name(member->role)));
-    js_set(env, o, "synced", js_count(env, member->synced));
-    js_set(env, o, "learnedPercent", js_number(env, member->learned_percent));
-    js_set(env, o, "learnsS", js_number(env, member->learns_s));
+    js_set(env, o, "matchIndex", js_count(env, member->match_index));
+    js_set(env, o, "catchUpPercent", js_number(env, member->catch_up_percent));
+    js_set(env, o, "catchUpEtaS", js_number(env, member->catch_up_eta_s));
     js_set(env, o, "clockSkewS", js_number(env, member->clock_skew_s));
     return o;
 }
@@ -348,9 +348,9 @@ napi_value js_log_status(napi_env env, const struct zmqnet_raft_status *log)
     js_set(env, o, "name", js_text(env, log->name));
     js_set(env, o, "leader", js_text(env, log->leader));
     js_set(env, o, "term", js_count(env, log->term));
-    js_set(env, o, "last", js_count(env, log->last));
-    js_set(env, o, "committed", js_count(env, log->committed));
-    js_set(env, o, "applied", js_count(env, log->applied));
+    js_set(env, o, "lastIndex", js_count(env, log->last_index));
+    js_set(env, o, "commitIndex", js_count(env, log->commit_index));
+    js_set(env, o, "appliedIndex", js_count(env, log->applied_index));
     js_set(env, o, "diskBytes", js_count(env, log->disk_bytes));
     js_set(env, o, "syncP99Us", js_number(env, log->sync_p99_us));
     js_set(env, o, "ready", js_bool(env, log->ready));
@@ -358,16 +358,16 @@ napi_value js_log_status(napi_env env, const struct zmqnet_raft_status *log)
     js_set(env, o, "change", js_text(env, change_name((int)log->change)));
     js_set(env, o, "changeText", js_text(env, zmqnet_change_text(log->change)));
     js_set(env, o, "changing", js_text(env, log->changing));
-    js_set(env, o, "differsSince", js_count(env, log->differs_since));
+    js_set(env, o, "divergedIndex", js_count(env, log->diverged_index));
     js_set(env, o, "diverged", js_bool(env, log->diverged));
-    js_set(env, o, "missing", js_count(env, log->missing));
+    js_set(env, o, "witnessIndex", js_count(env, log->witness_index));
     js_set(env, o, "diskError", js_number(env, log->disk_error));
     js_set(env, o, "absent", js_text(env, log->absent));
     js_set(env, o, "program", js_text(env, log->program));
     js_set(env, o, "version", js_number(env, log->version));
     js_set(env, o, "announcedVersion", js_number(env, log->announced_version));
     js_set(env, o, "outdated", js_text(env, log->outdated));
-    js_set(env, o, "stoppedAt", js_count(env, log->stopped_at));
+    js_set(env, o, "stoppedIndex", js_count(env, log->stopped_index));
     js_set(env, o, "members", members);
     js_set(env, o, "stuck", js_text(env, log->stuck));
     js_set(env, o, "stuckS", js_number(env, log->stuck_s));
@@ -380,17 +380,17 @@ napi_value js_log_status(napi_env env, const struct zmqnet_raft_status *log)
     js_set(env, o, "snapshotIndex", js_count(env, log->snapshot_index));
     js_set(env, o, "heldQueries", js_number(env, log->held_queries));
     js_set(env, o, "timeAheadS", js_number(env, log->time_ahead_s));
-    js_set(env, o, "replayDiffersTo", js_count(env, log->replay_differs_to));
+    js_set(env, o, "replayDivergedTo", js_count(env, log->replay_diverged_to));
     js_set(env, o, "shards", js_number(env, log->shards));
     js_set(env, o, "shardsHeld", js_number(env, log->shards_held));
     js_set(env, o, "shardsLed", js_number(env, log->shards_led));
     js_set(env, o, "shardsMoving", js_number(env, log->shards_moving));
     js_set(env, o, "shardsLeaderless", js_number(env, log->shards_leaderless));
     js_set(env, o, "shardsDegraded", js_number(env, log->shards_degraded));
-    js_set(env, o, "shardsTroubled", js_number(env, log->shards_troubled));
+    js_set(env, o, "shardsImpaired", js_number(env, log->shards_impaired));
     js_set(env, o, "leaderless", js_text(env, log->leaderless));
     js_set(env, o, "degraded", js_text(env, log->degraded));
-    js_set(env, o, "troubled", js_text(env, log->troubled));
+    js_set(env, o, "impaired", js_text(env, log->impaired));
     return o;
 }
 
@@ -418,7 +418,7 @@ napi_value js_status(napi_env env, const zmqnet_status *status)
     js_set(env, o, "uptimeUs", js_count(env, status->uptime_us));
     js_set(env, o, "peersHash", js_hex(env, status->peers_hash));
     js_set(env, o, "keysHash", js_hex(env, status->keys_hash));
-    js_set(env, o, "guests", js_text(env, status->guests));
+    js_set(env, o, "unlisted", js_text(env, status->unlisted));
     js_set(env, o, "peers", peers);
     js_set(env, o, "counters", counters);
     js_set(env, o, "heard", heard);

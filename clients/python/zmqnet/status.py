@@ -65,9 +65,9 @@ class Member:
 
     name: str
     role: str  # "member", "learner", "observer" or "witness"
-    synced: int  # the last entry on its disk; 0: not known
-    learned_percent: int
-    learns_s: int
+    match_index: int  # the last entry on its disk; 0: not known
+    catch_up_percent: int
+    catch_up_eta_s: int
     clock_skew_s: int  # at the leader: how far its clock is off, if that is far
 
 
@@ -78,25 +78,25 @@ class LogStatus:
     name: str
     leader: str  # "" while none is known
     term: int
-    last: int
-    committed: int
-    applied: int
+    last_index: int
+    commit_index: int
+    applied_index: int
     disk_bytes: int
     sync_p99_us: int
     ready: bool
     recovering: bool
     change: str  # why the configuration does not match the peers file; said of `changing`
     changing: str
-    differs_since: int  # the entry at which the states have diverged; 0: none
+    diverged_index: int  # the entry at which the states have diverged; 0: none
     diverged: bool  # and a majority contradicts this replica
-    missing: int
+    witness_index: int
     disk_error: int  # an errno, or 0
     absent: str
     program: str
     version: int  # the one in force
     announced_version: int
     outdated: str
-    stopped_at: int  # the entry that this replica cannot apply; 0: none
+    stopped_index: int  # the entry that this replica cannot apply; 0: none
     members: dict[str, Member]
     stuck: str  # a method of the state that does not return; "": none
     stuck_s: int
@@ -109,17 +109,17 @@ class LogStatus:
     snapshot_index: int  # the last entry of the latest snapshot
     held_queries: int  # blocking queries that wait at this replica
     time_ahead_s: int  # at the leader: for how long the time of entries stands still
-    replay_differs_to: int  # its replay from differs_since to here contradicts its record; or 0
+    replay_diverged_to: int  # its replay from diverged_index to here contradicts its record; or 0
     shards: int  # not 0: the log has so many, which the following sum up
     shards_held: int  # that vote at this replica
     shards_led: int  # by this replica
     shards_moving: int  # of all: their members are not yet those of the peers file
     shards_leaderless: int
     shards_degraded: int  # too few of their members are up and listed
-    shards_troubled: int  # a replica of theirs has stopped, diverged, or is impaired
+    shards_impaired: int  # a replica of theirs has stopped, diverged, or is impaired
     leaderless: str  # their numbers, as many as fit: "3,17,200-255"
     degraded: str
-    troubled: str
+    impaired: str
 
 
 @dataclasses.dataclass
@@ -161,7 +161,7 @@ class Status:
     uptime_us: int
     peers_hash: int
     keys_hash: int
-    guests: str
+    unlisted: str
     peers: dict[str, PeerStatus]
     counters: dict[str, int]  # counter_text() explains each
     heard: dict[str, Heard]

@@ -43,8 +43,8 @@ static bool has_alarm(const struct zn_views *v)
     for (size_t i = 0; i < v->n; i++) {
         const zmqnet_status *s = v->views[i].status;
         for (size_t k = 0; s != NULL && k < s->logs_n; k++)
-            if (s->logs[k].differs_since != 0 || s->logs[k].stuck[0] != '\0' ||
-                s->logs[k].shards_leaderless + s->logs[k].shards_troubled > 0)
+            if (s->logs[k].diverged_index != 0 || s->logs[k].stuck[0] != '\0' ||
+                s->logs[k].shards_leaderless + s->logs[k].shards_impaired > 0)
                 return true;
     }
     return false;

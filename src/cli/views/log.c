@@ -47,14 +47,14 @@ static const char *state_name(enum zmqnet_role role, const struct zmqnet_raft_st
 }
 
 /* As far as any replica knows. */
-static uint64_t synced_index(const struct zn_survey_log *r, const char *name)
+static uint64_t highest_match_index(const struct zn_survey_log *r, const char *name)
 {
     uint64_t highest = 0;
     for (size_t i = 0; i < r->survey->n; i++) {
         const struct zmqnet_raft_status *log = zn_survey_log_at(r, r->survey->asked[i].name);
-        uint64_t synced = log != NULL ? zn_status_member(log, name).synced : 0;
-        if (synced > highest)
-            highest = synced;
+        uint64_t index = log != NULL ? zn_status_member(log, name).match_index : 0;
+        if (index > highest)
+            highest = index;
     }
     return highest;
 }
@@ -64,22 +64,22 @@ static void put_row(const struct zn_survey_log *r, struct zmqnet_raft_member mem
 {
     const struct zmqnet_raft_status *own = zn_survey_log_at(r, member.name);
     zn_text_printf(out, "  %s", member.name);
-    put_index(synced_index(r, member.name), out);
+    put_index(highest_match_index(r, member.name), out);
     if (own != NULL) {
-        put_index(member.role == ZMQNET_ROLE_WITNESS ? 0 : own->applied, out);
+        put_index(member.role == ZMQNET_ROLE_WITNESS ? 0 : own->applied_index, out);
         zn_text_printf(out, "\t%.1f MiB\t%s\t", (double)own->disk_bytes / (1 << 20),
                        ZN_DURATION(own->sync_p99_us));
         if (own->disk_error != 0)
             zn_text_printf(out, "disk error: %s", strerror((int)own->disk_error));
-        else if (own->stopped_at != 0)
-            zn_text_printf(out, "cannot apply entry %" PRIu64, own->stopped_at);
+        else if (own->stopped_index != 0)
+            zn_text_printf(out, "cannot apply entry %" PRIu64, own->stopped_index);
         else if (own->stuck[0] != '\0')
             zn_text_printf(out, "stuck in `%s` for %" PRIu32 " s", own->stuck, own->stuck_s);
-        else if (own->replay_differs_to != 0)
-            zn_text_printf(out, "replay differs in entries %" PRIu64 "..%" PRIu64,
-                           own->differs_since, own->replay_differs_to);
-        else if (own->differs_since != 0)
-            zn_text_printf(out, "differs since entry %" PRIu64 "%s", own->differs_since,
+        else if (own->replay_diverged_to != 0)
+            zn_text_printf(out, "replay diverged in entries %" PRIu64 "..%" PRIu64,
+                           own->diverged_index, own->replay_diverged_to);
+        else if (own->diverged_index != 0)
+            zn_text_printf(out, "diverged at entry %" PRIu64 "%s", own->diverged_index,
                            own->diverged ? "" : ", disputed");
         else
             zn_text_add(out, state_name(member.role, own));
@@ -110,7 +110,7 @@ static void put_leader(const struct zmqnet_raft_status *log, struct zn_text *out
         zn_text_printf(out, "no leader in term %" PRIu64 "\n", log->term);
     else
         zn_text_printf(out, "%s leads in term %" PRIu64 ", entry %" PRIu64 "\n", log->leader,
-                       log->term, log->committed);
+                       log->term, log->commit_index);
 }
 
 /* Why the log makes no progress. If most data directories are lost, so is the commit index. */
@@ -138,7 +138,7 @@ static void put_reasons(const struct zn_survey_log *r, struct zn_text *out)
             zn_text_printf(out, "  %s votes, and does not answer: start it\n", name);
         }
     }
-    if (has_leader && log->last > log->committed && writable <= members / 2)
+    if (has_leader && log->last_index > log->commit_index && writable <= members / 2)
         zn_text_printf(out, "  nothing is appended: only %zu of %zu members can write\n", writable,
                        members);
     if (!has_leader && recovering >= members - members / 2)
@@ -221,14 +221,14 @@ static void put_differences(const struct zn_survey_log *r, struct zn_text *out)
         const struct zmqnet_raft_status *own = zn_survey_log_at(r, r->status->peers[i].name);
         if (own == NULL)
             continue;
-        has_alarm |= own->differs_since != 0;
-        has_healthy |= own->ready && own->differs_since == 0 &&
+        has_alarm |= own->diverged_index != 0;
+        has_healthy |= own->ready && own->diverged_index == 0 &&
                        zn_status_member(own, r->status->peers[i].name).role == ZMQNET_ROLE_MEMBER;
         has_next_version |= own->version != 0 && own->announced_version > own->version;
-        if (own->differs_since != 0 && own->differs_since < first)
-            first = own->differs_since;
-        if (own->replay_differs_to > last)
-            last = own->replay_differs_to;
+        if (own->diverged_index != 0 && own->diverged_index < first)
+            first = own->diverged_index;
+        if (own->replay_diverged_to > last)
+            last = own->replay_diverged_to;
     }
     if (last != 0) {
         zn_text_add(out, "  a replay gives other results than callers were told: start the earlier "
@@ -260,13 +260,13 @@ static void put_log(const struct zn_survey_log *r, struct zn_text *out)
     put_failing_snapshots(r, out);
     put_differences(r, out);
     if (log->outdated[0] != '\0')
-        zn_text_printf(out, "  version %u of %s is in force; the next one waits for %s\n",
+        zn_text_printf(out, "  version %u of %s is in effect; the next one waits for %s\n",
                        log->version, zn_program_text(log->program), log->outdated);
-    if (log->missing > 0)
+    if (log->witness_index > 0)
         zn_text_printf(out,
                        "  the entries %" PRIu64 " to %" PRIu64 " were acknowledged, and no replica "
                        "that runs has them:\n  start the one that led last\n",
-                       log->last + 1, log->missing);
+                       log->last_index + 1, log->witness_index);
     size_t table = out->n;
     zn_text_add(out, "  name\ton disk\tapplied\tsize\tsync p99\tstate\n");
     bool awaits_bootstrap = log->term == 0 && !log->ready;
@@ -320,10 +320,10 @@ static void put_shards(const struct zn_survey_log *r, struct zn_text *out)
     else if (led_n < log->shards)
         zn_text_printf(out, "  without a leader: %s\n  start their members, or restore them\n",
                        log->leaderless);
-    if (log->shards_troubled > 0)
+    if (log->shards_impaired > 0)
         zn_text_printf(
             out, "  %u stopped, diverged or impaired at some replica, whose log says why: %s\n",
-            log->shards_troubled, log->troubled);
+            log->shards_impaired, log->impaired);
     if (log->shards_degraded > 0)
         zn_text_printf(out, "  %u with too few members that are up and listed: %s\n",
                        log->shards_degraded, log->degraded);

@@ -171,7 +171,7 @@ static void run(const char *line)
     } else {
         struct zmqnet_raft_status status;
         zmqnet_raft_status_get(raft, &status, sizeof status);
-        printf("= version %u stopped %d diverged %d\n", status.version, status.stopped_at != 0,
+        printf("= version %u stopped %d diverged %d\n", status.version, status.stopped_index != 0,
                status.diverged);
     }
 }

@@ -73,8 +73,8 @@ async function run(verb, body, peer) {
         const { have, of } = await replica.send(body);
         return `${have} of ${of}`;
     }
-    const { version, stoppedAt, diverged } = replica.logStatus();
-    return `version ${version} stopped ${Number(stoppedAt !== 0)} diverged ${Number(diverged)}`;
+    const { version, stoppedIndex, diverged } = replica.logStatus();
+    return `version ${version} stopped ${Number(stoppedIndex !== 0)} diverged ${Number(diverged)}`;
 }
 
 function describe(error) {

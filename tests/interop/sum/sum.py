@@ -85,7 +85,7 @@ def run(verb, body="", peer=""):
         receipt = replica.send(body)
         return f"{receipt.have} of {receipt.of}"
     status = replica.log_status()
-    return f"version {status.version} stopped {status.stopped_at != 0:d} diverged {status.diverged:d}"
+    return f"version {status.version} stopped {status.stopped_index != 0:d} diverged {status.diverged:d}"
 
 
 with replica:

@@ -87,7 +87,7 @@ static struct zn_plan_step go(struct zn_plan_replica *replicas, int n, int leade
 
 TEST(stories_go_their_way)
 {
-    static const char *const ends[] = {[ZMQNET_CHANGE_LEARNS] = "learns",
+    static const char *const ends[] = {[ZMQNET_CHANGE_CATCHING_UP] = "learns",
                                        [ZMQNET_CHANGE_AWAY] = "is away",
                                        [ZMQNET_CHANGE_NEEDED] = "is needed",
                                        [ZMQNET_CHANGE_BLOCKED] = "is blocked",

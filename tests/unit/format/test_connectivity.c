@@ -239,11 +239,12 @@ TEST(a_replica_that_nobody_reaches)
         "{\"from\":\"bravo\",\"source\":\"itself\",\"to\":"
         "{\"alpha\":\"up\",\"bravo\":\"self\",\"charlie\":\"down\"}},"
         "{\"from\":\"charlie\",\"source\":\"none\",\"to\":{}}],"
-        "\"cuts\":[{\"from\":\"alpha\",\"to\":\"charlie\",\"cause\":\"connection refused\"},"
+        "\"broken_links\":[{\"from\":\"alpha\",\"to\":\"charlie\",\"cause\":\"connection "
+        "refused\"},"
         "{\"from\":\"bravo\",\"to\":\"charlie\",\"cause\":\"connection refused\"}],"
         "\"connected\":[\"alpha\",\"bravo\"],\"exact\":true,"
         "\"majority\":[\"alpha\",\"bravo\"],"
-        "\"mend\":{\"from\":\"alpha\",\"to\":\"charlie\",\"cause\":\"connection refused\"}}");
+        "\"fix_first\":{\"from\":\"alpha\",\"to\":\"charlie\",\"cause\":\"connection refused\"}}");
 }
 
 TEST(nobody_answers)

@@ -95,7 +95,7 @@ TEST(each_log_is_shown)
                                                .outdated = "",
                                                .stuck = "",
                                                .lagging = ""}};
-    const zmqnet_status status = {.name = "alpha", .guests = "", .logs_n = 3, .logs = logs};
+    const zmqnet_status status = {.name = "alpha", .unlisted = "", .logs_n = 3, .logs = logs};
     struct zn_text text = {0};
     zn_status_json(&status, &text);
     assert_non_null(strstr(text.bytes, ",\"log\":{\"leader\":\"alpha\","));

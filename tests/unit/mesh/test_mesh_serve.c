@@ -122,7 +122,7 @@ TEST(a_crowd_of_callers_keeps_no_other_owner_out)
         next++;
     assert_int_equal(next - CLIENTS, (ORIGINS_MAX - 3 + 1) / 2);
     assert_int_equal(d->reply.status, ZMQNET_EFULL);
-    assert_int_equal(counted(d, ZN_COUNT_served_full), 1);
+    assert_int_equal(counted(d, ZN_COUNT_dedup_full), 1);
 
     for (zn_connection other = 6; other < 10; other++)
         assert_true(submit_runs_from(d, other, 2 * CLIENTS + other, 1));
@@ -356,7 +356,7 @@ TEST(stored_answers_of_open_broadcasts_are_bounded)
     assert_int_equal(d->deliveries, 3);
     assert_int_equal(d->m->dedup.bytes.total, 1500);
     assert_int_equal(d->reply.status, ZMQNET_EFULL);
-    assert_int_equal(counted(d, ZN_COUNT_served_full), 17);
+    assert_int_equal(counted(d, ZN_COUNT_dedup_full), 17);
     drive_for(d, 10 * ZN_SECOND);
     drive_submit(d, 5, (struct zmqnet_id){INCARNATION_OF_CLIENT, 21});
     assert_int_equal(d->deliveries, 4);

@@ -901,10 +901,10 @@ LOG(a_stop_does_not_wait_for_apply)
     hold(APPLY);
     struct caller *applied = spawn(append);
     POLL(program.is_blocked);
-    uint64_t last = status_of(raft).last;
+    uint64_t last = status_of(raft).last_index;
     struct caller *reader = spawn(read_state);
     struct caller *queued = spawn(append);
-    POLL(status_of(raft).last > last);
+    POLL(status_of(raft).last_index > last);
     OK(append_async());
     OK(zmqnet_stop(alpha, 0));
     assert_int_equal(join(applied), ZMQNET_EUNKNOWN);
@@ -938,9 +938,9 @@ LOG(a_close_waits_for_apply_and_not_for_later_entries)
     start();
     stop_snapshot_ms = 0;
     block_in_apply();
-    uint64_t last = status_of(raft).last;
+    uint64_t last = status_of(raft).last_index;
     OK(append_async());
-    POLL(status_of(raft).committed > last);
+    POLL(status_of(raft).commit_index > last);
     finish_close(begin_close());
     assert_true(program.calls[DONE] == 2 && program.status == ZMQNET_EUNKNOWN);
     zmqnet_close(&alpha);

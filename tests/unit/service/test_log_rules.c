@@ -456,7 +456,7 @@ LOG(a_replica_stops_before_an_entry_that_it_cannot_apply)
 
     AWAIT(strstr(TEXT_OF(full, CANNOT_APPLY), "no space") && term_of(full) == 0);
     assert_true(EVENT_OF(full, CANNOT_APPLY).index == index && !EVENT_OF(full, CANNOT_APPLY).fatal);
-    POLL(status_of(full).stopped_at == index && !status_of(full).ready);
+    POLL(status_of(full).stopped_index == index && !status_of(full).ready);
     assert_int_not_equal(await_leader(&term), full);
     assert_int_equal(try_append(full, "lost"), ZMQNET_EAPPLY);
     assert_int_equal(zmqnet_raft_read(counters[full].raft, &patient, NULL, NULL), ZMQNET_EAPPLY);
@@ -466,7 +466,7 @@ LOG(a_replica_stops_before_an_entry_that_it_cannot_apply)
 
     stop((full + 2) % SEATS);
     append(other, "it still stores entries");
-    assert_true(counters[full].count == 1 && status_of(full).applied < index);
+    assert_true(counters[full].count == 1 && status_of(full).applied_index < index);
 
     stop(full);
     start(full);
@@ -475,7 +475,7 @@ LOG(a_replica_stops_before_an_entry_that_it_cannot_apply)
     counters[full].is_full = false;
     start(full);
     assert_int_equal(count_at(full), 3 + 2 * SEATS);
-    assert_int_equal(status_of(full).stopped_at, 0);
+    assert_int_equal(status_of(full).stopped_index, 0);
 }
 
 /* ---- programs and versions ---- */
@@ -544,7 +544,7 @@ LOG(another_program_holds_no_state)
     counters[CHARLIE].options.program = "other";
     start_all();
     AWAIT(strstr(TEXT_OF(ALPHA, WAITING), "charlie runs the program other"));
-    assert_int_equal(status_of(ALPHA).last, 0);
+    assert_int_equal(status_of(ALPHA).last_index, 0);
     counters[CHARLIE].options.program = "counter";
     restart_as(CHARLIE, 1, 0);
     append(CHARLIE, "one");

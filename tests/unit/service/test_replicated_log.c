@@ -640,8 +640,8 @@ static bool goes_on_without_apply(void)
     uint64_t led_us = zn_clock_us() - begin_us;
     const struct zmqnet_raft_status after = status_of(leader);
     pthread_mutex_unlock(&members[leader].gate);
-    assert_true(after.applied < after.committed);
-    assert_true(after.committed > before.committed + 2);
+    assert_true(after.applied_index < after.commit_index);
+    assert_true(after.commit_index > before.commit_index + 2);
     return led_us >= 2 * ZN_RAFT_ELECTION_US;
 }
 
@@ -906,7 +906,7 @@ LOG(a_failure_during_bootstrap_harms_nothing)
     for (uint64_t end_us = zn_clock_us() + DEADLINE_S * ZN_SECOND;
          status.term == 0 && zn_clock_us() < end_us;)
         zmqnet_raft_status_get(members[ALPHA].raft, &status, sizeof status);
-    assert_true(status.last > 0);
+    assert_true(status.last_index > 0);
 }
 
 /* Its status changes without a callback. */
@@ -1676,7 +1676,7 @@ static bool is_different(int i)
 static void await_difference(int i, uint64_t index)
 {
     AWAIT(strstr(members[i].why, "the state is not that of"));
-    assert_int_equal(status_of(i).differs_since, index);
+    assert_int_equal(status_of(i).diverged_index, index);
 }
 
 /* A user would have seen: the answer depends on the replica that is asked, for months. */
@@ -1751,7 +1751,7 @@ ON_DISK(states_on_disk_are_compared_after_restarts)
     leave();
     while (!is_different(BRAVO))
         append_fault(ALPHA);
-    assert_true(status_of(BRAVO).differs_since > before);
+    assert_true(status_of(BRAVO).diverged_index > before);
 }
 
 #define ENTRIES 70000 /* more than the log has in memory */
@@ -1951,7 +1951,7 @@ ON_DISK(a_state_on_disk_stays_contradicted)
     members[CHARLIE].is_faulty = true;
     for (int i = 0; i < 2; i++) {
         start(CHARLIE);
-        POLL(status_of(CHARLIE).replay_differs_to != 0);
+        POLL(status_of(CHARLIE).replay_diverged_to != 0);
         assert_int_equal(zmqnet_raft_read(members[CHARLIE].raft, NULL, NULL, NULL),
                          ZMQNET_EDIFFERS);
         assert_int_equal(status_of(CHARLIE).snapshot_index, 0);

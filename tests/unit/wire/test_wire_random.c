@@ -136,7 +136,7 @@ static void want_text(const char *s, size_t max)
 static void want_status(const Zmqnet__Wire__StatusView *v)
 {
     want_text(v->name, ZN_NAME_MAX);
-    want_text(v->guests, ZN_NAME_LIST_MAX);
+    want_text(v->unlisted, ZN_NAME_LIST_MAX);
     want(v->n_peers <= ZN_REPLICAS_MAX && v->n_counters <= ZN_STATUS_COUNTERS_MAX,
          ZN_REFUSED_over_limit);
     want(v->n_heard <= ZN_REPLICAS_MAX, ZN_REFUSED_over_limit);
@@ -155,7 +155,7 @@ static void want_status(const Zmqnet__Wire__StatusView *v)
         want_text(v->logs[i]->lagging, ZN_NAME_MAX);
         want_text(v->logs[i]->leaderless, ZN_NAME_LIST_MAX);
         want_text(v->logs[i]->degraded, ZN_NAME_LIST_MAX);
-        want_text(v->logs[i]->troubled, ZN_NAME_LIST_MAX);
+        want_text(v->logs[i]->impaired, ZN_NAME_LIST_MAX);
     }
     for (size_t i = 0; i < v->n_peers; i++) {
         want_text(v->peers[i]->name, ZN_NAME_MAX);
@@ -263,9 +263,9 @@ static void fill_member(Zmqnet__Wire__LogMember *to, const struct zmqnet_raft_me
     zmqnet__wire__log_member__init(to);
     to->name = text(s->name);
     to->role = s->role;
-    to->synced = s->synced;
-    to->learned_percent = s->learned_percent;
-    to->learns_s = s->learns_s;
+    to->match_index = s->match_index;
+    to->catch_up_percent = s->catch_up_percent;
+    to->catch_up_eta_s = s->catch_up_eta_s;
     to->clock_skew_s = s->clock_skew_s;
 }
 
@@ -278,16 +278,16 @@ static void fill_log(Zmqnet__Wire__LogView *to, const struct zmqnet_raft_status 
         fill_member(to->members[i] = &theirs.members[to - theirs.logs][i], &s->members[i]);
     to->leader = text(s->leader);
     to->term = s->term;
-    to->last = s->last;
-    to->committed = s->committed;
-    to->applied = s->applied;
+    to->last_index = s->last_index;
+    to->commit_index = s->commit_index;
+    to->applied_index = s->applied_index;
     to->disk_bytes = s->disk_bytes;
     to->sync_p99_us = s->sync_p99_us;
     to->ready = s->ready;
     to->recovering = s->recovering;
     to->change = s->change;
-    to->differs_since = s->differs_since;
-    to->missing = s->missing;
+    to->diverged_index = s->diverged_index;
+    to->witness_index = s->witness_index;
     to->disk_error = s->disk_error;
     to->changing = text(s->changing);
     to->absent = text(s->absent);
@@ -296,7 +296,7 @@ static void fill_log(Zmqnet__Wire__LogView *to, const struct zmqnet_raft_status 
     to->version = s->version;
     to->announced_version = s->announced_version;
     to->outdated = text(s->outdated);
-    to->stopped_at = s->stopped_at;
+    to->stopped_index = s->stopped_index;
     to->stuck = text(s->stuck);
     to->stuck_s = s->stuck_s;
     to->lagging = text(s->lagging);
@@ -308,17 +308,17 @@ static void fill_log(Zmqnet__Wire__LogView *to, const struct zmqnet_raft_status 
     to->snapshot_index = s->snapshot_index;
     to->held_queries = s->held_queries;
     to->time_ahead_s = s->time_ahead_s;
-    to->replay_differs_to = s->replay_differs_to;
+    to->replay_diverged_to = s->replay_diverged_to;
     to->shards = s->shards;
     to->shards_held = s->shards_held;
     to->shards_led = s->shards_led;
     to->shards_moving = s->shards_moving;
     to->shards_leaderless = s->shards_leaderless;
     to->shards_degraded = s->shards_degraded;
-    to->shards_troubled = s->shards_troubled;
+    to->shards_impaired = s->shards_impaired;
     to->leaderless = text(s->leaderless);
     to->degraded = text(s->degraded);
-    to->troubled = text(s->troubled);
+    to->impaired = text(s->impaired);
     to->name = text(s->name);
 }
 
@@ -343,7 +343,7 @@ static Zmqnet__Wire__StatusView *fill_status(const zmqnet_status *s)
     to->uptime_us = s->uptime_us;
     to->peers_hash = s->peers_hash;
     to->keys_hash = s->keys_hash;
-    to->guests = text(s->guests);
+    to->unlisted = text(s->unlisted);
     to->n_peers = s->peers_n;
     to->peers = theirs.peers_at;
     for (size_t i = 0; i < s->peers_n; i++)
@@ -659,7 +659,7 @@ static struct zmqnet_raft_status some_log(void)
         .version = (uint32_t)number(),
         .announced_version = (uint32_t)number(),
         .outdated = some_text(ZN_NAME_LIST_MAX),
-        .stopped_at = number(),
+        .stopped_index = number(),
         .stuck = some_text(ZN_NAME_MAX),
         .stuck_s = (uint32_t)number(),
         .lagging = some_text(ZN_NAME_MAX),
@@ -671,24 +671,24 @@ static struct zmqnet_raft_status some_log(void)
         .snapshot_index = number(),
         .held_queries = (uint32_t)number(),
         .time_ahead_s = (uint32_t)number(),
-        .replay_differs_to = number(),
+        .replay_diverged_to = number(),
         .shards = (uint32_t)number(),
         .shards_held = (uint32_t)number(),
         .shards_led = (uint32_t)number(),
         .shards_moving = (uint32_t)number(),
         .shards_leaderless = (uint32_t)number(),
         .shards_degraded = (uint32_t)number(),
-        .shards_troubled = (uint32_t)number(),
+        .shards_impaired = (uint32_t)number(),
         .leaderless = some_text(ZN_NAME_LIST_MAX),
         .degraded = some_text(ZN_NAME_LIST_MAX),
-        .troubled = some_text(ZN_NAME_LIST_MAX),
+        .impaired = some_text(ZN_NAME_LIST_MAX),
         .term = number(),
-        .last = number(),
-        .committed = number(),
-        .applied = number(),
+        .last_index = number(),
+        .commit_index = number(),
+        .applied_index = number(),
         .disk_bytes = number(),
-        .differs_since = number(),
-        .missing = number(),
+        .diverged_index = number(),
+        .witness_index = number(),
         .sync_p99_us = (uint32_t)number(),
         .disk_error = (uint32_t)number(),
         .ready = one_in(2),
@@ -706,7 +706,7 @@ static const zmqnet_status *some_status(void)
         .uptime_us = number(),
         .peers_hash = number(),
         .keys_hash = number(),
-        .guests = some_text(ZN_NAME_LIST_MAX),
+        .unlisted = some_text(ZN_NAME_LIST_MAX),
         .peers_n = some_length(ZN_REPLICAS_MAX),
         .peers = ours.peers,
         .counters_n = some_length(ZN_STATUS_COUNTERS_MAX),
@@ -723,9 +723,9 @@ static const zmqnet_status *some_status(void)
         ours.members[i] = (struct zmqnet_raft_member){
             .name = some_text(ZN_NAME_MAX),
             .role = (enum zmqnet_role)below(6),
-            .synced = number(),
-            .learned_percent = (uint32_t)number(),
-            .learns_s = (uint32_t)number(),
+            .match_index = number(),
+            .catch_up_percent = (uint32_t)number(),
+            .catch_up_eta_s = (uint32_t)number(),
             .clock_skew_s = (uint32_t)number(),
         };
     for (size_t i = 0; i < s->logs_n; i++)

@@ -170,21 +170,21 @@ static const zmqnet_status golden_steps_status = {
 
 /* alpha leads the replicated log, and charlie is behind. */
 static const struct zmqnet_raft_member golden_members[] = {
-    {.name = "alpha", .role = ZMQNET_ROLE_MEMBER, .synced = 300},
-    {.name = "bravo", .role = ZMQNET_ROLE_MEMBER, .synced = 300},
-    {.name = "charlie", .role = ZMQNET_ROLE_LEARNER, .synced = 299, .learned_percent = 99, .learns_s = 1,
+    {.name = "alpha", .role = ZMQNET_ROLE_MEMBER, .match_index = 300},
+    {.name = "bravo", .role = ZMQNET_ROLE_MEMBER, .match_index = 300},
+    {.name = "charlie", .role = ZMQNET_ROLE_LEARNER, .match_index = 299, .catch_up_percent = 99, .catch_up_eta_s = 1,
      .clock_skew_s = 7},
 };
 static const struct zmqnet_raft_status golden_log = {
     .members_n = 3, .members = golden_members,
-    .leader = "alpha", .term = 2, .last = 300, .committed = 300, .applied = 299, .disk_bytes = 65536,
-    .sync_p99_us = 1500, .ready = true, .recovering = true, .differs_since = 299, .disk_error = 28,
+    .leader = "alpha", .term = 2, .last_index = 300, .commit_index = 300, .applied_index = 299, .disk_bytes = 65536,
+    .sync_p99_us = 1500, .ready = true, .recovering = true, .diverged_index = 299, .disk_error = 28,
     .time_ahead_s = 8,
 };
 static const zmqnet_status golden_log_status = {
     .name = "bravo", .incarnation = INCARNATION_B, .uptime_us = 1500000,
     .peers_n = 3, .peers = golden_short_peers, .logs_n = 1, .logs = &golden_log,
-    .keys_hash = 0x0807060504030201, .guests = "delta",
+    .keys_hash = 0x0807060504030201, .unlisted = "delta",
 };
 
 /* `body` is the text of the body. */
@@ -366,11 +366,11 @@ const struct golden goldens[GOLDENS] = {
     /* kind:REPLY origin:0xc0ffee00c0ffee seq:4
      * status{name:"bravo" incarnation:0x2b7e151628aed2a6 uptime_us:1500000
      *   peers{name:"alpha" state:2} peers{name:"bravo" state:4}
-     *   peers{name:"charlie" state:3} log{leader:"alpha" term:2 last:300 committed:300
-     *   applied:299 disk_bytes:65536 sync_p99_us:1500 ready:true recovering:true differs_since:299
-     *   disk_error:28 members{name:"alpha" role:1 synced:300} members{name:"bravo" role:1 synced:300}
-     *   members{name:"charlie" role:3 synced:299 learned_percent:99 learns_s:1 clock_skew_s:7} time_ahead_s:8}
-     *   keys_hash:0x807060504030201 guests:"delta"} */
+     *   peers{name:"charlie" state:3} log{leader:"alpha" term:2 last_index:300 commit_index:300
+     *   applied_index:299 disk_bytes:65536 sync_p99_us:1500 ready:true recovering:true diverged_index:299
+     *   disk_error:28 members{name:"alpha" role:1 match_index:300} members{name:"bravo" role:1 match_index:300}
+     *   members{name:"charlie" role:3 match_index:299 catch_up_percent:99 catch_up_eta_s:1 clock_skew_s:7} time_ahead_s:8}
+     *   keys_hash:0x807060504030201 unlisted:"delta"} */
     {"",
      {.kind = ZN_REPLY, .id = {INCARNATION_C, 4}, .status = &golden_log_status},
      "200629eeffc000eeffc0003004ba01a3010a05627261766f11a6d2ae2816157e2b18e0c65b22090a05616c70"
@@ -489,25 +489,25 @@ void widest(struct zn_msg *msg, enum zn_type type, enum zn_kind kind, struct zn_
             .snapshot_index = UINT64_MAX,
             .held_queries = UINT32_MAX,
             .time_ahead_s = UINT32_MAX,
-            .replay_differs_to = UINT64_MAX,
+            .replay_diverged_to = UINT64_MAX,
             .shards = UINT32_MAX,
             .shards_held = UINT32_MAX,
             .shards_led = UINT32_MAX,
             .shards_moving = UINT32_MAX,
             .shards_leaderless = UINT32_MAX,
             .shards_degraded = UINT32_MAX,
-            .shards_troubled = UINT32_MAX,
+            .shards_impaired = UINT32_MAX,
             .leaderless = long_name,
             .degraded = long_name,
-            .troubled = long_name,
+            .impaired = long_name,
             .term = UINT64_MAX,
-            .last = UINT64_MAX,
-            .committed = UINT64_MAX,
-            .applied = UINT64_MAX,
+            .last_index = UINT64_MAX,
+            .commit_index = UINT64_MAX,
+            .applied_index = UINT64_MAX,
             .disk_bytes = UINT64_MAX,
-            .differs_since = UINT64_MAX,
-            .missing = UINT64_MAX,
-            .stopped_at = UINT64_MAX,
+            .diverged_index = UINT64_MAX,
+            .witness_index = UINT64_MAX,
+            .stopped_index = UINT64_MAX,
             .sync_p99_us = UINT32_MAX,
             .disk_error = UINT32_MAX,
             .version = UINT32_MAX,
