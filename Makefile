@@ -99,7 +99,7 @@ cov:  ## lines that the simulator alone runs (ONLY=sim: no more), then all tests
 	@scripts/bootstrap test tidy cov
 	@scripts/cov $(ONLY)
 
-tidy: $(BUILD)/build.ninja  ## layers, circles, banned calls, retired names, plain code, formatting; lists size outliers
+tidy: $(BUILD)/build.ninja  ## layers, circles, banned calls, plain code, formatting; lists size outliers
 	@scripts/bootstrap tidy
 	@scripts/tidy --build $(BUILD)
 

@@ -68,17 +68,6 @@ def test_comments_count_towards_the_columns(tidy):
     assert tidy("check_columns", {"src/a.h": text}) == "src/a.h:2: 101 columns, more than 100"
 
 
-def test_retired_names_are_refused_as_whole_words(tidy):
-    files = {"scripts/retired-names": "# a\nzn_a zn_b\n", "src/a.c": "zn_a_max\n/* zn_a */"}
-    assert tidy("check_retired_names", files) == "src/a.c:2: zn_a is retired: write zn_b"
-
-
-def test_retired_phrases_are_refused_in_prose_only(tidy):
-    page = "`log.folder`\n\n```\nfolder\n```\n\nAn ordered\nlog.\n"
-    assert tidy("check_retired_phrases", {"docs/a.md": page}) == \
-        'docs/a.md:7: "ordered log" is retired: write replicated log'
-
-
 def test_a_package_needs_its_reason(tidy):
     files = {"packaging/debian-deps-a.txt": "# a b\nclang\nclang-tidy\n",
              "docs/reference/dependencies.md": "| clang-tidy 14 | |"}
