@@ -23,7 +23,7 @@ struct put {
     uint8_t padding[LOG_ENTRY_BYTES - 16];
 };
 
-static const struct zmqnet_raft_call patient = {.timeout_ms = 20000};
+static const struct zmqnet_raft_call long_call = {.timeout_ms = 20000};
 static zmqnet_peers *peers;
 static zmqnet_node *node;
 
@@ -85,7 +85,8 @@ static void append(void)
 {
     static const struct put put = {.key = KEYS - 1};
     for (; leads && open_n < open_max; open_n++)
-        check(zmqnet_raft_append_async(raft, &put, sizeof put, &patient, appended, NULL), "append");
+        check(zmqnet_raft_append_async(raft, &put, sizeof put, &long_call, appended, NULL),
+              "append");
 }
 
 static void appended(const zmqnet_result *result, void *arg)
@@ -154,7 +155,7 @@ static uint64_t change(uint64_t key)
 {
     const struct put put = {.key = key, .value = zn_clock_us()};
     zmqnet_result *result;
-    check(zmqnet_raft_submit(node, NULL, &put, sizeof put, &patient, &result), "a change");
+    check(zmqnet_raft_submit(node, NULL, &put, sizeof put, &long_call, &result), "a change");
     uint64_t index = result->index;
     zmqnet_result_free(&result);
     return index;
@@ -177,7 +178,7 @@ static void watch(unsigned watchers_n, unsigned ms)
 {
     zmqnet_result *leader;
     connect_to(NULL);
-    check(zmqnet_raft_query(node, NULL, NULL, 0, &patient, &leader), "the leader");
+    check(zmqnet_raft_query(node, NULL, NULL, 0, &long_call, &leader), "the leader");
     connect_to(leader->reply);
     for (unsigned key = 0; key < watchers_n; key++) {
         hashes[key] = 1; /* of no answer */

@@ -16,9 +16,9 @@
  *
  * Threads. Exactly one thread drives a node: the thread that zmqnet_start() makes, or the caller of
  * zmqnet_process(). This thread is called "the loop". Callbacks (handler, completion, progress,
- * log, event) run in the loop and must not block. A slow handler returns ZMQNET_LATER and answers
- * later, or the program uses zmqnet_take() instead of callbacks. Any thread may call any function,
- * unless the comment of the function says otherwise.
+ * logger, event) run in the loop and must not block. A slow handler returns ZMQNET_LATER and
+ * answers later, or the program uses zmqnet_take() instead of callbacks. Any thread may call any
+ * function, unless the comment of the function says otherwise.
  *
  * Results. Functions that can fail return 0 or a negative ZMQNET_E... code. Names ending in _us are
  * microseconds, names ending in _ms milliseconds. Sizes are bytes.
@@ -91,7 +91,7 @@ extern "C" {
     X(ECLASH, -21, "another replica runs under this name")                                         \
     X(EPROTO, -22, "the message cannot be understood")                                             \
     X(ESECURITY, -23, "refused for security")                                                      \
-    X(EDIFFERS, -24, "the state differs from that of other replicas, or from its own past")        \
+    X(EDIVERGED, -24, "the state differs from that of other replicas, or from its own past")       \
     X(ENOLEADER, -25, "there was no leader: never applied")                                        \
     X(ENOLOG, -26, "no such replicated log, or it takes no clients, or needs a key")               \
     X(EAPPLY, -27, "the replica has stopped before an entry, or failed at a query")                \
@@ -322,7 +322,7 @@ ZMQNET_API const char *zmqnet_outcome_name(enum zmqnet_outcome outcome);
     X(NO_HELLO, 8, "connected, but no hello")                                                      \
     X(SILENT, 9, "silent")                                                                         \
     X(RESTARTED, 10, "restarted")                                                                  \
-    X(LEFT, 11, "ended")                                                                           \
+    X(LEFT, 11, "shut down")                                                                       \
     X(NAME, 12, "another replica answers there")                                                   \
     X(OURSELVES, 13, "this replica itself answers there")                                          \
     X(UNLISTED, 14, "one of the two is not in the other's peers file")                             \
@@ -344,7 +344,7 @@ ZMQNET_API const char *zmqnet_outcome_name(enum zmqnet_outcome outcome);
     X(NO_REPLICA, 30, "no replica was reached")                                                    \
     X(NO_RECEIPT, 31, "its coordinator did not answer")                                            \
     X(NOT_REACHED, 32, "its coordinator was not reached")                                          \
-    X(EVICTED, 33, "given up to make room")                                                        \
+    X(EVICTED, 33, "evicted")                                                                      \
     X(REPLY_DROPPED, 34, "its reply did not fit the receipt")                                      \
     X(EARLIER, 35, "an earlier coordinator may have sent it")                                      \
     X(MESH, 36, "belongs to a different mesh")                                                     \
@@ -465,13 +465,13 @@ ZMQNET_API ZMQNET_CHECKED int zmqnet_answer(zmqnet_node *node, uint64_t token, i
 #define ZMQNET_CHANNEL_REPLICAS 128
 #define ZMQNET_CHANNEL_MAX 255
 
-/* ---- log and events ----------------------------------------------------------------------- */
+/* ---- logging and events ------------------------------------------------------------------- */
 
 enum zmqnet_level { ZMQNET_LEVEL_DEBUG, ZMQNET_LEVEL_INFO, ZMQNET_LEVEL_WARN, ZMQNET_LEVEL_ERROR };
 
-/* Receive a log record. docs/reference/events.md lists every `id` ("peer.down"). `text` is
+/* Receive a log line. docs/reference/events.md lists every `id` ("peer.down"). `text` is
  * "key=value ...". While a node is opened there is no loop yet, and this runs in the caller. */
-typedef void (*zmqnet_log)(enum zmqnet_level level, const char *id, const char *text, void *arg);
+typedef void (*zmqnet_logger)(enum zmqnet_level level, const char *id, const char *text, void *arg);
 
 /* The states of a peer, as a replica sees them: name, value, text. The values are part of the wire
  * format: never renumber. docs/internals/failure-detector.md has the rules.
@@ -537,15 +537,15 @@ struct zmqnet_options {
     size_t message_max;
     zmqnet_handler handler; /* NULL: every message is acked */
     void *handler_arg;
-    zmqnet_log log; /* NULL: no records */
-    void *log_arg;
+    zmqnet_logger logger; /* NULL: nothing is logged */
+    void *logger_arg;
     enum zmqnet_level log_level; /* the lowest level to log */
     zmqnet_on_event on_event;    /* NULL: no events */
     void *event_arg;
     zmqnet_on_reload on_reload; /* NULL: operators cannot reload this replica */
     void *reload_arg;
-    /* The program uses zmqnet_take(): messages without `handler` and log records without `log` wait
-     * there, and so do the results of calls without `done`. */
+    /* The program uses zmqnet_take(): messages without `handler` and log lines without `logger`
+     * wait there, and so do the results of calls without `done`. */
     bool queued;
     /* How long the snapshots of a clean stop (zmqnet_raft_close()) may take, for all replicated
      * logs together. 0: ZMQNET_STOP_SNAPSHOT_MS; ZMQNET_NO_SNAPSHOT: take none. */
@@ -603,8 +603,8 @@ ZMQNET_API ZMQNET_CHECKED int zmqnet_open_channel(zmqnet_node *node, unsigned ch
  * program adds to its node, as zmqnet_http.h does. Each function may be NULL. */
 struct zmqnet_observer {
     size_t size; /* 0, or sizeof this struct */
-    zmqnet_log log;
-    enum zmqnet_level log_level; /* the lowest level for this `log` */
+    zmqnet_logger logger;
+    enum zmqnet_level log_level; /* the lowest level for this `logger` */
     zmqnet_on_event on_event;
     /* Runs in zmqnet_close(), when all calls are complete. Afterwards the node is freed. */
     void (*on_close)(void *arg);
@@ -780,8 +780,8 @@ enum zmqnet_queue { ZMQNET_QUEUE_MESSAGES, ZMQNET_QUEUE_RESULTS };
 enum zmqnet_item_kind {
     /* Messages. */
     ZMQNET_ITEM_MESSAGE = 1, /* data: struct zmqnet_message; zmqnet_answer() gives the answer */
-    /* A log record. data: text, "ID key=value ..."; status: enum zmqnet_level. */
-    ZMQNET_ITEM_RECORD,
+    /* A log line. data: text, "ID key=value ..."; status: enum zmqnet_level. */
+    ZMQNET_ITEM_LOG_LINE,
     /* Results. */
     ZMQNET_ITEM_RECEIPT, /* data: zmqnet_receipt; NULL if no memory was left */
     ZMQNET_ITEM_RESULT,  /* data: zmqnet_result (zmqnet_raft.h), as for a receipt */

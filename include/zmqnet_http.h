@@ -56,8 +56,8 @@ ZMQNET_API void zmqnet_http_ready(zmqnet_http *http, bool ready);
 ZMQNET_API int zmqnet_http_number(zmqnet_http *http, const char *name, const char *help,
                                   double value);
 
-/* Add a record of the program to /events, where those of the node are already. Any thread. Does not
- * block. */
+/* Add a log line of the program to /events, where those of the node are already. Any thread. Does
+ * not block. */
 ZMQNET_API void zmqnet_http_log(zmqnet_http *http, enum zmqnet_level level, const char *id,
                                 const char *text);
 

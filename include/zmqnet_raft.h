@@ -63,7 +63,7 @@ struct zmqnet_entry {
      * token. The index alone is none: it goes back when a backup is restored. */
     uint64_t term;
     uint64_t log_id;  /* random and not 0; new for each log, also for a restored one */
-    uint32_t version; /* of the program: the one in force at this entry */
+    uint32_t version; /* of the program: the one in effect at this entry */
     /* When the leader appended it, in microseconds since 1970 (UTC): the highest time that the
      * clocks of a majority of the voters had reached. It never decreases within a log, but entries
      * may share it, and it stands still while those clocks are behind it. A restored log begins its
@@ -75,13 +75,13 @@ struct zmqnet_query {
     const void *body; /* NULL if body_bytes is 0 */
     size_t body_bytes;
     uint64_t token;   /* for zmqnet_raft_answer() */
-    uint32_t version; /* of the program: the one in force */
+    uint32_t version; /* of the program: the one in effect */
 };
 
 struct zmqnet_snapshot {
     uint64_t index;   /* the last entry that it covers */
     uint64_t log_id;  /* of this log. A backup was taken from another one */
-    uint32_t version; /* of the program: the one in force in its state */
+    uint32_t version; /* of the program: the one in effect in its state */
 };
 
 /* How far a state on disk is: `log_id` and `index` of its last entry, or both 0. Never grows. */
@@ -103,7 +103,7 @@ struct zmqnet_position {
  * DISK_ERROR     the log cannot read or write a file, and retries
  * RECOVERED      an error of the disk has ended, or a file was repaired
  * BAD_MESSAGE    a peer has sent what no correct replica sends
- * DIVERGENCE     the states of replicas differ since the entry `index`, or the replay of that entry
+ * DIVERGED       the states of replicas differ since the entry `index`, or the replay of that entry
  *                has given another result than before the restart
  * CANNOT_APPLY   the replica has stopped before the entry `index`
  * SLOW_CALLBACK  a callback of the program holds up the log
@@ -117,7 +117,7 @@ struct zmqnet_position {
     X(DISK_ERROR, 6, "disk_error")                                                                 \
     X(RECOVERED, 7, "recovered")                                                                   \
     X(BAD_MESSAGE, 8, "bad_message")                                                               \
-    X(DIVERGENCE, 9, "divergence")                                                                 \
+    X(DIVERGED, 9, "diverged")                                                                     \
     X(CANNOT_APPLY, 10, "cannot_apply")                                                            \
     X(SLOW_CALLBACK, 11, "slow_callback")                                                          \
     X(NO_MEMORY, 12, "no_memory")
@@ -170,11 +170,11 @@ struct zmqnet_raft_options {
      * replica of another program cannot hold its state, nor restore its backups. */
     const char *program;
     /* The highest version of the program's entries that this replica can apply; it must apply all
-     * lower ones as they always were. 0 is the same as 1. The leader puts a higher version in force
-     * once every full member announces it. A replica that cannot apply that version stops there, as
-     * after ZMQNET_CANNOT_APPLY. (As the machine versions of RabbitMQ's ra.) */
+     * lower ones as they always were. 0 is the same as 1. The leader puts a higher version in
+     * effect once every full member announces it. A replica that cannot apply that version stops
+     * there, as after ZMQNET_CANNOT_APPLY. (As the machine versions of RabbitMQ's ra.) */
     uint32_t version;
-    /* 1..version; 0: `version`. While one member announces the version in force, every replica can
+    /* 1..version; 0: `version`. While one member announces the version in effect, every replica can
      * be rolled back. */
     uint32_t announced_version;
 
@@ -279,7 +279,7 @@ struct zmqnet_raft_options {
     bool leases;
     /* Stop the log at this replica if its state diverges from that of a majority. It then stops at
      * each start, too, unless its replay agrees with a majority. */
-    bool stop_on_difference;
+    bool stop_on_divergence;
     /* `restore` may be the backup of a log with another name. Otherwise that is refused, as a
      * mix-up of files. Backups from before zmqnet 0.3.0 name no log, and fit any. */
     bool restore_other_log;
@@ -296,9 +296,9 @@ struct zmqnet_raft_options {
     void (*drop_shard)(const struct zmqnet_shard *shard, void *state, void *arg);
 };
 
-/* In `save_begin` and `save`: the version of the program that is in force in the state to be saved.
- * `load` will be told the same, and only replicas that support it load the snapshot. So it says
- * which format `save` may write.
+/* In `save_begin` and `save`: the version of the program that is in effect in the state to be
+ * saved. `load` will be told the same, and only replicas that support it load the snapshot. So it
+ * says which format `save` may write.
  * Returns 1..options.version; 0 outside of these callbacks. In their thread. Does not block. */
 ZMQNET_API uint32_t zmqnet_raft_save_version(void);
 
@@ -332,7 +332,7 @@ ZMQNET_API ZMQNET_CHECKED int zmqnet_raft_open(zmqnet_raft **raft, zmqnet_node *
 /* ---- appends, queries and reads ------------------------------------------------------------- */
 
 /* What a retry needs of the first try. All zero: there was none. Never grows. */
-struct zmqnet_ticket {
+struct zmqnet_retry_token {
     struct zmqnet_id id;
     uint64_t since; /* an entry that was committed before the first try */
 };
@@ -340,12 +340,12 @@ struct zmqnet_ticket {
 struct zmqnet_raft_call {
     size_t size;         /* 0, or sizeof this struct */
     uint32_t timeout_ms; /* 1..ZMQNET_TIMEOUT_MAX_MS; 0: ZMQNET_TIMEOUT_MS */
-    /* Of an append: the ticket of a result with ZMQNET_EUNKNOWN, from the same log and handle, with
-     * the same body. All tries together are applied once at most. A retry that fails ends as
+    /* Of an append: the retry token of a result with ZMQNET_EUNKNOWN, from the same log and handle,
+     * with the same body. All tries together are applied once at most. A retry that fails ends as
      * ZMQNET_EUNKNOWN again; so it does for good once its client session has expired (Raft
      * dissertation, 6.3), which takes 32768 later appends or 32 MiB of replies at least. Usually
      * it takes far more: the log first forgets the results that their callers have got. */
-    struct zmqnet_ticket retry;
+    struct zmqnet_retry_token retry;
     /* Of a query: the `hash` of the result that the caller has. It makes this a blocking query,
      * see zmqnet_raft_query(). 0: an ordinary one. Appends and reads take only 0. */
     uint64_t known_hash;
@@ -360,12 +360,12 @@ struct zmqnet_raft_call {
 typedef struct zmqnet_result {
     /* 0           an append is on the disks of a majority, and applied; a query is answered
      * EREPLY      the same, but the reply is missing: it was too long, or could not be made
-     * EUNKNOWN    an append may have been applied, or may be later: retry with `ticket`
+     * EUNKNOWN    an append may have been applied, or may be later: retry with `retry_token`
      * EUNCHANGED  a blocking query has waited for its timeout, and the answer is the known one
      * After any other status, an append was not applied and never will be:
      * ENOLEADER   no replica that was asked knew a leader in time
      * ENOLOG      the replicas have no such log, or it takes no clients or no queries
-     * EDIFFERS    the state of the replica has diverged, or its replay contradicts its record
+     * EDIVERGED   the state of the replica has diverged, or its replay contradicts its record
      * EAPPLY      the replica has stopped before an entry that it cannot apply, or its `query`
      *             has returned ZMQNET_CANNOT_APPLY
      * ENEVERSENT  no replica was reached
@@ -380,7 +380,7 @@ typedef struct zmqnet_result {
     int code;            /* status 0: what `apply` or `query` has returned */
     const void *reply;   /* NULL if reply_bytes is 0 */
     size_t reply_bytes;
-    struct zmqnet_ticket ticket; /* all zero, unless an append has ended as EUNKNOWN */
+    struct zmqnet_retry_token retry_token; /* all zero, unless an append has ended as EUNKNOWN */
     /* Status 0 of a query: of `code` and `reply`, the same at every replica, and never 0.
      * Otherwise 0. */
     uint64_t hash;
@@ -481,7 +481,7 @@ typedef void zmqnet_raft_reader(int status, void *arg);
  * zmqnet_raft_query(); so has a sharded log, which gives ZMQNET_EINVAL, unless it names a shard's.
  * call       NULL: every default.
  * reader     runs only with the status 0. May be NULL, for a state that any thread can read.
- * Returns 0, ZMQNET_ENOLEADER (none has confirmed the read in time), ZMQNET_EDIFFERS,
+ * Returns 0, ZMQNET_ENOLEADER (none has confirmed the read in time), ZMQNET_EDIVERGED,
  * ZMQNET_EAPPLY, ZMQNET_EINVAL, ZMQNET_EFULL (too many calls are open, or the callbacks had no time
  * for this one), ZMQNET_ECLOSED, ZMQNET_EDEADLK, ZMQNET_ESTATE, ZMQNET_ENOMEM.
  * Any thread. Blocks for at most the timeout; or, if `reader` has begun by then, until it returns.
@@ -524,9 +524,9 @@ ZMQNET_API void zmqnet_raft_snapshot(zmqnet_raft *raft);
  * diag       on failure: the problem; may be NULL.
  * Returns 0, ZMQNET_EINVAL (also for a pipe or device), ZMQNET_ESYSTEM (the file cannot be written
  * or read back), ZMQNET_ENOLEADER (also from a replica without a state), ZMQNET_ENOLOG,
- * ZMQNET_ENEVERSENT (the replica is not reached), ZMQNET_EUNKNOWN (a timeout), ZMQNET_EDIFFERS (the
- * state has diverged, or is disputed), ZMQNET_EAPPLY, ZMQNET_EPROTO (the snapshot is corrupt or
- * gone, three times), ZMQNET_ESTATE (the replica cannot save, or has not started),
+ * ZMQNET_ENEVERSENT (the replica is not reached), ZMQNET_EUNKNOWN (a timeout), ZMQNET_EDIVERGED
+ * (the state has diverged, or is disputed), ZMQNET_EAPPLY, ZMQNET_EPROTO (the snapshot is corrupt
+ * or gone, three times), ZMQNET_ESTATE (the replica cannot save, or has not started),
  * ZMQNET_ESECURITY (see options.clients), ZMQNET_ECLOSED, ZMQNET_EDEADLK (from a callback),
  * ZMQNET_EFULL, ZMQNET_ENOFILE, ZMQNET_ENOMEM.
  * Any thread, also several at once. Blocks for at most the timeout, and for the disk. zmqnet_stop()

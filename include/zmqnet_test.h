@@ -77,7 +77,7 @@ struct zmqnet_test {
     /* Is this the right result for the client of that entry or query? It may have any status. */
     const char *(*check_result)(const void *body, size_t body_bytes, const zmqnet_result *result);
     /* The release before this one. The replicas begin with it, and get a rolling upgrade, in which
-     * some are rolled back before the new version is in force. Used are its `log`, its `handler`,
+     * some are rolled back before the new version is in effect. Used are its `log`, its `handler`,
      * and the callbacks for the process of a replica. */
     const struct zmqnet_test *previous;
 

@@ -75,7 +75,7 @@ const RULES = {
     restoreOtherLog: FLAG,
     clients: FLAG,
     leases: FLAG,
-    stopOnDifference: FLAG,
+    stopOnDivergence: FLAG,
 
     timeout: whole(1, 300000, "milliseconds"),
     signal: [(value) => value instanceof AbortSignal, "an AbortSignal"],
@@ -89,7 +89,8 @@ const RULES = {
     onProgress: [isFunction, "a function"],
     waitAll: FLAG,
     retry: [
-        (value) => !value || (value instanceof MeshError && value.receipt?.ticket !== undefined),
+        (value) =>
+            !value || (value instanceof MeshError && value.receipt?.retryToken !== undefined),
         "the Unknown of an append",
     ],
     knownHash: [(value) => isText(value) && /^[0-9a-f]{16}$/.test(value), "the `hash` of a result"],

@@ -66,7 +66,7 @@ const CLASSES = {
     [STATUS.EUNCHANGED]: Unchanged,
 };
 
-const FOREIGN_TICKET =
+const FOREIGN_TOKEN =
     "only the client or replica of the first try can retry it; that try may be applied";
 const TURNED_DOWN = ["EFULL", "ECLOSED", "ENOMEM", "EUNKNOWN"];
 
@@ -100,10 +100,10 @@ export function errorOfResult(result) {
     return errorOf(result.status, textOf(result.status) + why, result);
 }
 
-/* A retry that the library has not taken must not say "never applied", nor lose the ticket. */
+/* A retry that the library has not taken must not say "never applied", nor lose the retry token. */
 export function errorOfRetry(error, earlier) {
     if (!(error instanceof MeshError) || error.receipt !== undefined) return error;
-    if (error.kind === "EINVAL") return errorOf(error.status, FOREIGN_TICKET, earlier.receipt);
+    if (error.kind === "EINVAL") return errorOf(error.status, FOREIGN_TOKEN, earlier.receipt);
     if (!TURNED_DOWN.includes(error.kind)) return error;
     const text = `an earlier try may be applied; this one: ${error.message}`;
     return errorOf(STATUS.EUNKNOWN, text, earlier.receipt);

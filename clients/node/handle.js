@@ -44,7 +44,7 @@ export class Handle {
         blockingQuery: new Window(Infinity), // a turn would come only with the timeouts of others
         barrier: new Window(WINDOW_CALLS),
         status: new Window(WINDOW_CALLS),
-        errand: new Window(1),
+        job: new Window(1),
         backup: new Window(1),
     };
     #inFlight = new Map();
@@ -77,7 +77,7 @@ export class Handle {
      * mayRestart: whether it starts again after "full".
      */
     call(kind, { bytes = 0, timeout, signal, onProgress, cancel, mayRestart }, start, settle) {
-        mayRestart ??= kind !== "errand" && kind !== "backup"; // their "full" may be for good
+        mayRestart ??= kind !== "job" && kind !== "backup"; // their "full" may be for good
         return new Promise((resolve, reject) => {
             signal?.throwIfAborted();
             const window = this.#windows[kind];
@@ -119,8 +119,8 @@ export class Handle {
     }
 
     /* A call without a value, that waits for its turn however long. */
-    errand(start) {
-        return this.call("errand", { timeout: Infinity }, start, checkStatus);
+    job(start) {
+        return this.call("job", { timeout: Infinity }, start, checkStatus);
     }
 
     #complete(number, value, status) {
@@ -142,8 +142,8 @@ export class Handle {
     async #close(graceMs) {
         try {
             addon.httpReady(this.native, false);
-            await this.errand((native, number) => addon.stop(native, number, graceMs));
-            await this.errand(addon.close);
+            await this.job((native, number) => addon.stop(native, number, graceMs));
+            await this.job(addon.close);
         } finally {
             this.destroy();
         }

@@ -130,7 +130,7 @@ export interface Delivery extends Reason {
 export interface Receipt extends Reason {
     /** 0, or an error of zmqnet.h. */
     status: number;
-    /** As records and commands show it. */
+    /** As log lines and commands show it. */
     id: string;
     /** The coordinator; "": none answered. */
     via: string;
@@ -158,7 +158,7 @@ export interface Result extends Reason {
     code: number;
     reply: Buffer;
     /** Of an append that is Unknown: what its retry needs. Opaque. */
-    ticket?: string;
+    retryToken?: string;
     /** Of the code and the reply of a query, for `knownHash`. 16 hex digits. */
     hash?: string;
 }
@@ -224,7 +224,7 @@ export interface LogStatus {
     diskError: number;
     absent: string;
     program: string;
-    /** The one in force. */
+    /** The one in effect. */
     version: number;
     announcedVersion: number;
     outdated: string;
@@ -315,7 +315,7 @@ export interface Timings {
 export type Level = "debug" | "info" | "warn" | "error";
 
 /** docs/reference/events.md lists the ids. */
-export interface LogRecord {
+export interface LogLine {
     level: Level;
     id: string;
     text: string;
@@ -342,7 +342,7 @@ export interface LogEvent {
         | "disk_error"
         | "recovered"
         | "bad_message"
-        | "divergence"
+        | "diverged"
         | "cannot_apply"
         | "slow_callback"
         | "no_memory";
@@ -354,11 +354,11 @@ export interface LogEvent {
     text: string;
 }
 
-/** While the event loop is blocked, about 1 MiB of "peer" and "record" wait. More are dropped. */
+/** While the event loop is blocked, about 1 MiB of "peer" and "logLine" wait. More are dropped. */
 export interface NodeEvents {
     peer: [PeerChange];
-    /** Without a listener, records go to console.error(). */
-    record: [LogRecord];
+    /** Without a listener, log lines go to console.error(). */
+    logLine: [LogLine];
     /** Another replica runs under this name, or a log has stopped. As always in Node.js, the
      * process exits unless there is a listener. */
     error: [MeshError];
@@ -445,7 +445,7 @@ export interface NodeOptions {
     log?: string;
     /** Bytes of the largest message or reply; 16 MiB by default. */
     messageMax?: number;
-    /** The lowest level of records; by default "info" at a replica, and none at a client. */
+    /** The lowest level of log lines; by default "info" at a replica, and none at a client. */
     logLevel?: Level;
 }
 
@@ -564,7 +564,7 @@ export interface Position {
 }
 
 export interface Snapshot extends Position {
-    /** Of the program: the one in force. */
+    /** Of the program: the one in effect. */
     version: number;
 }
 
@@ -647,7 +647,7 @@ export interface LogOptions {
     /** Leader leases: faster reads, which depend on clocks. */
     leases?: boolean;
     /** Stop the log at this replica if its state diverges from that of a majority. */
-    stopOnDifference?: boolean;
+    stopOnDivergence?: boolean;
 }
 
 export interface ReplicaOptions extends NodeOptions, Partial<LogOptions> {
@@ -678,7 +678,7 @@ export class Replica extends MeshNode<ReplicaEvents> implements AsyncIterable<Me
     /**
      * Wait until this replica's state has every entry that was acknowledged before. Reading the
      * state is then linearizable. Not at a witness, or another replica that keeps no entries.
-     * @throws {NoLeader | MeshError} EDIFFERS, EAPPLY
+     * @throws {NoLeader | MeshError} EDIVERGED, EAPPLY
      */
     barrier(options?: ReadOptions): Promise<void>;
     /** As in status(), but at once, and without `members`, `absent` and `outdated`. */
@@ -697,8 +697,8 @@ export class Replica extends MeshNode<ReplicaEvents> implements AsyncIterable<Me
      * @throws {MeshError} EINVAL (the name), EFULL (more than 64 names)
      */
     number(name: string, value: number, help?: string): void;
-    /** Add a record of the program to /events. */
-    record(level: Level, id: string, text?: string): void;
+    /** Add a log line of the program to /events. */
+    logLine(level: Level, id: string, text?: string): void;
 }
 
 export {};

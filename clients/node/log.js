@@ -18,7 +18,7 @@ export const LOG_OPTIONS = [
     "restoreOtherLog",
     "clients",
     "leases",
-    "stopOnDifference",
+    "stopOnDivergence",
 ];
 
 const LATER = -1000; // ZMQNET_LATER

@@ -146,8 +146,8 @@ class MeshNode extends EventEmitter {
         this.#timeout = timeout;
         this.#logName = log;
         this.#logs = logs;
-        handle.handlers.record = (level, { id, text }) => {
-            const isHeard = this.emit("record", { level: LEVELS[level], id, text });
+        handle.handlers.logLine = (level, { id, text }) => {
+            const isHeard = this.emit("logLine", { level: LEVELS[level], id, text });
             if (!isHeard) printError(`${id} ${text}`);
         };
         handle.handlers.peer = (_, change, status) => {
@@ -199,9 +199,9 @@ class MeshNode extends EventEmitter {
         const hasShardKey = shardKey !== undefined;
         const own = hasShardKey ? undefined : this.#logs.find(({ name }) => name === options.log);
         options.bytes = body.length;
-        const ticket = options.retry?.receipt?.ticket;
+        const retryToken = options.retry?.receipt?.retryToken;
         const start = (native, call, left) => {
-            const forAddon = { timeout: left, ticket, shardKey, hasShardKey };
+            const forAddon = { timeout: left, retryToken, shardKey, hasShardKey };
             addon.append(native, call, forAddon, body, options.log, own?.number);
         };
         try {
@@ -261,7 +261,7 @@ class MeshNode extends EventEmitter {
         const options = this.#options(given, [...CALL_OPTIONS, "force"]);
         const start = (native, call, left) =>
             addon.reload(native, call, { ...options, timeout: left }, name);
-        return this.#handle.call("errand", options, start, settleStatus);
+        return this.#handle.call("job", options, start, settleStatus);
     }
 
     peers(options) {
@@ -416,11 +416,9 @@ export class Replica extends MeshNode {
 
     async transferLeadership(log) {
         const { number } = this.#ownLog(log);
-        // A shard could leave under the errand.
+        // A shard could leave under the job.
         if (this.#shards.has(number)) throw new TypeError("`log` has to be the whole sharded log");
-        return this.#handle.errand((native, call) =>
-            addon.transferLeadership(native, call, number),
-        );
+        return this.#handle.job((native, call) => addon.transferLeadership(native, call, number));
     }
 
     /* ---- HTTP ---- */
@@ -435,9 +433,9 @@ export class Replica extends MeshNode {
         addon.httpNumber(this.#handle.native, name, help, value);
     }
 
-    record(level, id, text = "") {
+    logLine(level, id, text = "") {
         checkRequired({ level, id, text });
-        addon.httpRecord(this.#handle.native, LEVELS.indexOf(level), id, text);
+        addon.httpLog(this.#handle.native, LEVELS.indexOf(level), id, text);
     }
 
     close(options) {

@@ -13,7 +13,7 @@ const HOLD_MS = 30000; // of a blocking query; an abandoned one keeps its room f
 const RETRY_MS = 500;
 
 const OUTAGES = ["ENOLEADER", "ENEVERSENT", "EUNKNOWN", "EFULL"];
-export const IMPAIRMENTS = ["EDIFFERS", "EAPPLY"];
+export const IMPAIRMENTS = ["EDIVERGED", "EAPPLY"];
 const WRONG_KEYS = ["MESH", "SECURITY", "ITS_KEY", "OUR_KEY", "NO_RIGHT"];
 
 export const isOutage = ({ kind, receipt }) =>

@@ -49,7 +49,8 @@ static const char *change(zmqnet_node *node, const char *line)
         int rc = zmqnet_raft_submit(node, log_name, line, strlen(line), &call, &result);
         int code = result ? result->code : 0;
         if (rc == ZMQNET_EUNKNOWN)
-            call.retry = result->ticket; /* with it, all tries together are applied once at most */
+            /* With it, all tries together are applied once at most. */
+            call.retry = result->retry_token;
         zmqnet_result_free(&result);
         if (rc == 0)
             return code == STORE_OK ? "ok" : "refused";

@@ -19,7 +19,7 @@ struct addressee {
     enum zn_ask ask;
     const char *target; /* NULL: all, or any */
     uint32_t preferred; /* as in struct zn_call_spec */
-    bool is_patient;    /* likewise */
+    bool is_sticky;     /* likewise */
     uint32_t batch_n;   /* likewise */
     uint64_t asked_us;  /* as in struct zn_any_request */
 };
@@ -39,7 +39,7 @@ static int spec_fill(const zmqnet_node *node, const struct zmqnet_call *call,
     if (all && call->quorum < ZMQNET_QUORUM_MAJORITY)
         return ZMQNET_EINVAL;
     spec->timeout_us = timeout_ms * ZN_MS;
-    spec->is_firm = call->timeout_ms != 0;
+    spec->has_fixed_deadline = call->timeout_ms != 0;
     spec->attempts = attempts;
     spec->quorum = all ? call->quorum : 0;
     spec->idempotent = call->idempotent;
@@ -74,8 +74,8 @@ static int ask(zmqnet_node *node, struct addressee to, const void *body, size_t 
     struct zn_pending p = {
         .call.ask = to.ask,
         .call.preferred = to.preferred,
-        .call.is_patient = to.is_patient,
-        .call.is_declined = to.is_patient ? zn_log_is_shed : NULL,
+        .call.is_sticky = to.is_sticky,
+        .call.is_declined = to.is_sticky ? zn_log_is_shed : NULL,
         .call.batch_n = to.batch_n,
         .asked_us = to.asked_us,
         .done = done,
@@ -131,7 +131,7 @@ int zn_request_any_async(zmqnet_node *client, struct zn_any_request how, const v
     const struct addressee to = {
         .ask = ZN_ASK_ONE,
         .preferred = (uint32_t)(how.preferred + 1),
-        .is_patient = true,
+        .is_sticky = true,
         .batch_n = how.batch_n,
         .asked_us = how.asked_us,
     };

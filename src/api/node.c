@@ -58,12 +58,12 @@ int zmqnet_observe(zmqnet_node *node, const struct zmqnet_observer *observer)
     struct zmqnet_observer own;
     if (zn_abi_copy_in(&own, sizeof own, observer, ZN_OBSERVER_SIZE_0_2) != 0)
         return ZMQNET_EINVAL;
-    if (atomic_load(&node->owner) != 0 || (node->log.next != NULL) == (observer != NULL))
+    if (atomic_load(&node->owner) != 0 || (node->logger.next != NULL) == (observer != NULL))
         return ZMQNET_ESTATE;
     node->observer = own;
-    node->observer_log =
-        (struct zn_log){node->observer.log, node->observer.arg, node->observer.log_level, NULL};
-    node->log.next = observer ? &node->observer_log : NULL;
+    node->observer_logger = (struct zn_logger){node->observer.logger, node->observer.arg,
+                                               node->observer.log_level, NULL};
+    node->logger.next = observer ? &node->observer_logger : NULL;
     return 0;
 }
 

@@ -103,8 +103,8 @@
 #define ZN_SHUTDOWN_ACK_US ZN_SECOND
 /* How long the dedup table remembers an idle caller. */
 #define ZN_ORIGIN_KEEP_US (330 * ZN_SECOND)
-/* Log records per second about deliveries that were not acked. */
-#define ZN_FAILED_NOTES 10
+/* Log lines per second about deliveries that were not acked. */
+#define ZN_FAILED_NOTIFICATIONS 10
 /* A failed broadcast waits this long, plus a round trip, for replies in flight. */
 #define ZN_STRAGGLER_WAIT_US (20 * ZN_MS)
 /* The longest back-off between the attempts of a call. */
@@ -114,8 +114,8 @@
 
 /* ---- The queues of zmqnet_take() ---- */
 
-/* Queued log records. */
-#define ZN_QUEUED_RECORDS_MAX 1000
+/* Queued log lines. */
+#define ZN_QUEUED_LOG_LINES_MAX 1000
 /* Queued messages. */
 #define ZN_QUEUED_BYTES_MAX (256u << 20)
 /* What each is charged beside its body. */
@@ -391,7 +391,7 @@
 /* It resumes when a peer has been silent for so long, and two round trips. */
 #define ZN_RESUME_US (ZN_RAFT_ELECTION_US / 2)
 /* Machines that the peers file has dropped, and that a sharded log still needs. */
-#define ZN_SHARD_GUESTS_MAX 32
+#define ZN_SHARD_UNLISTED_MAX 32
 /* What one shard has in place of ZN_RAFT_ANSWERS_MAX and ZN_RAFT_ANSWER_BYTES_MAX. The client
  * sessions are replicated, so these are the same at every replica, whatever else it keeps. */
 #define ZN_SHARD_ANSWERS_MAX 4096

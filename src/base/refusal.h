@@ -25,8 +25,8 @@
       "or were changed or repeated")                                                               \
     X(unknown_key, "connections", "connections with a key that is not in the peers file")          \
     X(slow_handshake, "connections", "connections whose handshake took too long")                  \
-    X(strangers_full, "connections",                                                               \
-      "connections closed without a valid message, to make room for another one")                  \
+    X(unauthenticated_full, "connections",                                                         \
+      "unauthenticated connections that were evicted for new ones")                  \
     X(clients_full, "connections",                                                                 \
       "connections refused because as many clients were connected as are allowed")                 \
     X(memory_full, "connections",                                                                  \

@@ -13,7 +13,7 @@
 #include <unistd.h>
 
 #include "base/limits.h"
-#include "base/log.h"
+#include "base/logger.h"
 #include "base/names.h"
 #include "base/parse.h"
 #include "cli/keys.h"
@@ -227,8 +227,8 @@ zmqnet_node *zn_command_client(const struct zn_options *o, const zmqnet_peers *p
     struct zmqnet_options options = {
         .via = via,
         .key = zn_keys_path(o, peers, "client", path),
-        .log = log_to_stderr,
-        .log_arg = (void *)o,
+        .logger = log_to_stderr,
+        .logger_arg = (void *)o,
         .log_level = zn_command_level(o, false),
         .queued = starts,
     };

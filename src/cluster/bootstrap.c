@@ -172,7 +172,7 @@ struct zn_discover_response zn_bootstrap_respond(struct zn_bootstrap *bootstrap,
         .storage_id = consents(bootstrap) ? bootstrap->own.storage_id : 0,
         .backup_id = bootstrap->own.backup_id,
         .backup_index = bootstrap->own.backup_index,
-        .admission = ZN_ADMISSION_NONE,
+        .join = ZN_JOIN_NONE,
         .is_removed = is_removed,
         .members_hash = request->members_hash,
         .agreement = agreement_with(bootstrap, roster, from, request->members_hash),
@@ -185,9 +185,9 @@ struct zn_discover_response zn_bootstrap_respond(struct zn_bootstrap *bootstrap,
     bool is_first_configuration = raft->configuration_index == bootstrap->own.backup_index + 1;
     if (is_first_configuration &&
         zn_raft_configuration_has(raft->configuration, request->member_id))
-        response.admission = ZN_ADMISSION_AS_FOUNDER;
+        response.join = ZN_JOIN_AS_FOUNDER;
     else if (raft->leader_id != 0)
-        response.admission = ZN_ADMISSION_BY_LEADER;
+        response.join = ZN_JOIN_BY_LEADER;
     return response;
 }
 
@@ -380,11 +380,11 @@ static bool may_join(const struct zn_bootstrap *bootstrap, const struct zn_roste
 {
     if (responder->log_id == 0)
         return false;
-    if (responder->admission == ZN_ADMISSION_AS_FOUNDER)
+    if (responder->join == ZN_JOIN_AS_FOUNDER)
         return true;
     if (majority_has_log(bootstrap, roster, responder->log_id))
         return true;
-    return responder->admission == ZN_ADMISSION_BY_LEADER &&
+    return responder->join == ZN_JOIN_BY_LEADER &&
            now_us >= bootstrap->first_discover_us + CHECK_QUORUM_WAIT_US;
 }
 
@@ -403,7 +403,7 @@ static bool record(struct zn_discovered *discovered, uint64_t log_id,
     bool is_news = !discovered->has_responded || discovered->log_id != log_id ||
                    discovered->storage_id != response->storage_id ||
                    discovered->backup_id != response->backup_id ||
-                   discovered->admission != response->admission ||
+                   discovered->join != response->join ||
                    discovered->agreement != response->agreement;
     if (discovered->storage_id != response->storage_id)
         discovered->attempt = 0;
@@ -411,7 +411,7 @@ static bool record(struct zn_discovered *discovered, uint64_t log_id,
     discovered->storage_id = response->storage_id;
     discovered->log_id = log_id;
     discovered->backup_id = response->backup_id;
-    discovered->admission = response->admission;
+    discovered->join = response->join;
     discovered->agreement = response->agreement;
     discovered->program = response->program;
     return is_news;
@@ -435,8 +435,8 @@ zn_bootstrap_receive(struct zn_bootstrap *bootstrap, const struct zn_roster *ros
         own->pledge = (struct zn_pledge){0};
     }
     /* A log that was founded with it may need its vote, whatever its file says by now. */
-    if (!is_to_keep_log(roster, roster->self) && response->admission != ZN_ADMISSION_AS_FOUNDER) {
-        if (response->admission == ZN_ADMISSION_BY_LEADER)
+    if (!is_to_keep_log(roster, roster->self) && response->join != ZN_JOIN_AS_FOUNDER) {
+        if (response->join == ZN_JOIN_BY_LEADER)
             own->pledge = (struct zn_pledge){0}; /* rule 5 binds it from now on */
         return ZN_BOOTSTRAP_WAIT;
     }
@@ -455,7 +455,7 @@ zn_bootstrap_receive(struct zn_bootstrap *bootstrap, const struct zn_roster *ros
     if (!may_join(bootstrap, roster, responder, now_us))
         return ZN_BOOTSTRAP_WAIT;
     bootstrap->state = ZN_BOOTSTRAP_PERSISTING;
-    bootstrap->is_founder = responder->admission == ZN_ADMISSION_AS_FOUNDER;
+    bootstrap->is_founder = responder->join == ZN_JOIN_AS_FOUNDER;
     ZN_SOMETIMES(own->backup_id != response->backup_id,
                  "a replica joins a restored log without the backup");
     own->backup_id = response->backup_id;
@@ -486,8 +486,7 @@ static struct zn_obstacle find_peer_with(const struct zn_bootstrap *bootstrap,
 static bool is_admitted(const struct zn_bootstrap *bootstrap, const struct zn_roster *roster)
 {
     for (int slot = 0; slot < roster->n; slot++)
-        if (roster->replicas[slot].is_up &&
-            bootstrap->replicas[slot].admission != ZN_ADMISSION_NONE)
+        if (roster->replicas[slot].is_up && bootstrap->replicas[slot].join != ZN_JOIN_NONE)
             return true;
     return false;
 }

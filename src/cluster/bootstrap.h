@@ -64,7 +64,7 @@ struct zn_discovered {
     uint64_t storage_id; /* 0: unknown, or no log may be founded with it */
     uint64_t log_id;     /* 0: it belongs to no log */
     uint64_t backup_id;
-    enum zn_admission admission;
+    enum zn_join join;
     enum zn_agreement agreement;
     uint64_t attempt; /* to which the directory with that storage id is pledged */
     struct zn_program program;

@@ -80,7 +80,7 @@ size_t zn_cluster_message_bytes(const struct zn_cluster_message *m)
     if (m->type == ZN_CLUSTER_MSG_PROGRESS)
         bytes += m->progress.matches_n * 2 * WORD_BYTES;
     if (m->type == ZN_CLUSTER_MSG_SHARD_REPORT)
-        bytes += zn_reader_left(&m->shard_report.guests);
+        bytes += zn_reader_left(&m->shard_report.unlisted);
     return bytes;
 }
 
@@ -157,10 +157,10 @@ static void put_shard_report(uint8_t **at, const struct zn_shard_report *report)
     put_program(at, &founding->program);
     for (int i = 0; i < ZN_SHARD_SETS; i++)
         put_set(at, &report->sets[i]);
-    size_t guests_bytes = zn_reader_left(&report->guests);
-    if (guests_bytes > 0)
-        memcpy(*at, report->guests.at, guests_bytes);
-    *at += guests_bytes;
+    size_t unlisted_bytes = zn_reader_left(&report->unlisted);
+    if (unlisted_bytes > 0)
+        memcpy(*at, report->unlisted.at, unlisted_bytes);
+    *at += unlisted_bytes;
 }
 
 static bool get_shard_report(struct zn_reader *in, struct zn_shard_report *report)
@@ -187,7 +187,7 @@ static bool get_shard_report(struct zn_reader *in, struct zn_shard_report *repor
         if (zn_bitmap_next(&report->sets[i], (int)report->shards_n) >= 0)
             return false;
     }
-    report->guests = *in;
+    report->unlisted = *in;
     return true;
 }
 
@@ -207,7 +207,7 @@ void zn_cluster_message_encode(uint8_t *at, const struct zn_cluster_message *m)
         put(&at, m->discover_response.storage_id);
         put(&at, m->discover_response.backup_id);
         put(&at, m->discover_response.backup_index);
-        put(&at, m->discover_response.admission);
+        put(&at, m->discover_response.join);
         put(&at, m->discover_response.is_removed);
         put(&at, m->discover_response.members_hash);
         put(&at, m->discover_response.agreement);
@@ -299,15 +299,15 @@ static bool decode_discover_response(struct zn_reader *in, struct zn_discover_re
     response->storage_id = get(in);
     response->backup_id = get(in);
     response->backup_index = get(in);
-    uint64_t admission = get(in);
+    uint64_t join = get(in);
     response->is_removed = get(in) != 0;
     response->members_hash = get(in);
     uint64_t agreement = get(in);
     response->aborted_attempt = get(in);
-    if (!get_program(in, &response->program) || admission > ZN_ADMISSION_AS_FOUNDER ||
+    if (!get_program(in, &response->program) || join > ZN_JOIN_AS_FOUNDER ||
         agreement > ZN_AGREEMENT_RIVAL)
         return false;
-    response->admission = (enum zn_admission)admission;
+    response->join = (enum zn_join)join;
     response->agreement = (enum zn_agreement)agreement;
     return true;
 }

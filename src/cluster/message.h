@@ -65,10 +65,10 @@ struct zn_discover {
 };
 
 /* How the sender of a Discover could join the responder's log. */
-enum zn_admission {
-    ZN_ADMISSION_NONE,       /* there is no log, or it has no leader */
-    ZN_ADMISSION_BY_LEADER,  /* a leader can add it */
-    ZN_ADMISSION_AS_FOUNDER, /* the first configuration has its id */
+enum zn_join {
+    ZN_JOIN_NONE,       /* there is no log, or it has no leader */
+    ZN_JOIN_BY_LEADER,  /* a leader can add it */
+    ZN_JOIN_AS_FOUNDER, /* the first configuration has its id */
 };
 
 /* What the responder's peers file makes of the asker's members. */
@@ -83,7 +83,7 @@ struct zn_discover_response {
     uint64_t storage_id;   /* of the responder; 0: no log may be founded with it */
     uint64_t backup_id;    /* of the backup with which its log begins; 0: with none */
     uint64_t backup_index; /* the last entry of that backup */
-    enum zn_admission admission;
+    enum zn_join join;
     bool is_removed;       /* it knows that its removal from its log is committed */
     uint64_t members_hash; /* echoed */
     enum zn_agreement agreement;
@@ -215,7 +215,7 @@ struct zn_shard_report {
     struct zn_founding_report founding;
     struct zn_bitmap sets[ZN_SHARD_SETS];
     /* The rest of the message: contacts (contact.h), each behind a word with its length. */
-    struct zn_reader guests;
+    struct zn_reader unlisted;
 };
 
 /* Removal: is the sender's removal from this shard committed? A leader that knows it is echoes the

@@ -90,10 +90,10 @@ static bool has_other_member(const struct zn_roster *roster)
     return false;
 }
 
-bool zn_roster_needs_guests(const struct zn_roster *roster)
+bool zn_roster_needs_unlisted(const struct zn_roster *roster)
 {
     const struct zn_replica *self = zn_roster_self(roster);
-    if (self->member.id != 0) /* a sole member's former name is no guest */
+    if (self->member.id != 0) /* a sole member's former name does not count */
         return is_in_configuration(self) && has_other_member(roster);
     return self->wanted != ZMQNET_ROLE_NONE; /* it joins, with the configuration of a leader */
 }
@@ -129,7 +129,7 @@ static int allocate_slot(struct zn_roster *roster, const struct zn_raft_configur
 {
     for (int slot = 0; slot < roster->n; slot++) {
         const struct zn_replica *replica = &roster->replicas[slot];
-        if (slot == roster->self || replica->is_pinned || replica->is_vouched)
+        if (slot == roster->self || replica->is_pinned || replica->is_accepted_leader)
             continue;
         if (zn_contact_find(conf, replica->name) < 0 && zn_roster_file_index(roster, slot) < 0)
             return slot;
@@ -219,7 +219,7 @@ void zn_roster_set_configuration(struct zn_roster *roster, struct zn_raft_comman
     }
 }
 
-int zn_roster_add_guest(struct zn_roster *roster, const char *name, bool is_new[ZN_REPLICAS_MAX])
+int zn_roster_add_unlisted(struct zn_roster *roster, const char *name, bool is_new[ZN_REPLICAS_MAX])
 {
     struct zn_raft_configuration conf;
     zn_raft_configuration_decode(roster->configuration, &conf);
@@ -229,7 +229,7 @@ int zn_roster_add_guest(struct zn_roster *roster, const char *name, bool is_new[
 
 void zn_roster_set_self(struct zn_roster *roster, const char *name, bool is_new[ZN_REPLICAS_MAX])
 {
-    roster->self = zn_roster_add_guest(roster, name, is_new);
+    roster->self = zn_roster_add_unlisted(roster, name, is_new);
     assert(roster->self != ZN_NO_SLOT); /* the node has a slot for it, too */
 }
 
@@ -276,9 +276,10 @@ bool zn_roster_may_send(const struct zn_roster *roster, int slot, enum zn_cluste
     const struct zn_replica *sender = &roster->replicas[slot];
     if (sender->is_listed)
         return true;
-    if (sender->is_vouched && type == ZN_CLUSTER_MSG_DISCOVER_RESPONSE)
+    if (sender->is_accepted_leader && type == ZN_CLUSTER_MSG_DISCOVER_RESPONSE)
         return true;
-    if (!sender->is_vouched && (sender->member.id == 0 || !zn_roster_needs_guests(roster)))
+    if (!sender->is_accepted_leader &&
+        (sender->member.id == 0 || !zn_roster_needs_unlisted(roster)))
         return false; /* it is connected for another log */
     switch (type) {
     case ZN_CLUSTER_MSG_RAFT:

@@ -15,24 +15,24 @@
  * This layer decides, and does nothing: facts and the time go in, decisions come out, and src/rsm
  * carries them out. Each file calls only files further down; `make tidy` checks the order.
  *
- *   bootstrap.c   founds a log or joins one; tells different logs apart
- *   founding.c    founds all shards of a log at once
- *   reconcile.c   makes the configuration follow the peers file
- *   upgrade.c     which version of the program is in force
- *   plan.c        the next single-server change on that way
- *   admission.c   which command the leader appends when
- *   throttle.c    slows the writers for a lagging follower
+ *   bootstrap.c        founds a log or joins one; tells different logs apart
+ *   founding.c         founds all shards of a log at once
+ *   membership.c       makes the configuration follow the peers file
+ *   upgrade.c          which version of the program is in effect
+ *   plan.c             the next single-server change on that way
+ *   admission.c        which command the leader appends when
+ *   throttle.c         slows the writers for a lagging follower
  *   snapshot_policy.c  when to take a snapshot
- *   divergence.c  compares checksums of the state machines
- *   comparison.c  finds the first entry at which one member differs
- *   replay_check.c  records checksums with the WAL, and holds a replay against them
- *   chain.c       the checksums of recent entries
- *   redundancy.c  whether the log can do without one replica's files
- *   survivors.c   whose backup to restore when the majority is lost
- *   health.c      whether a replica is ready, and whether it serves clients
- *   roster.c      names, member ids and slots
- *   contact.c     a member's name, address and keys in the configuration
- *   message.c     messages between the drivers of two replicas <-> bytes
+ *   divergence.c       compares checksums of the state machines
+ *   comparison.c       finds the first entry at which one member differs
+ *   replay_check.c     records checksums with the WAL, and holds a replay against them
+ *   chain.c            the checksums of recent entries
+ *   redundancy.c       whether the log can do without one replica's files
+ *   survivors.c        whose backup to restore when the majority is lost
+ *   health.c           whether a replica is ready, and whether it serves clients
+ *   roster.c           names, member ids and slots
+ *   contact.c          a member's name, address and keys in the configuration
+ *   message.c          messages between the drivers of two replicas <-> bytes
  */
 #ifndef ZN_CLUSTER_ROSTER_H
 #define ZN_CLUSTER_ROSTER_H
@@ -50,7 +50,7 @@ struct zn_replica {
     bool is_up;                   /* connected */
     bool is_closing;              /* not up, but its logs still answer */
     bool is_pinned;               /* a job refers to the slot, so it must not be reused */
-    bool is_vouched;              /* may lead this shard, although nothing here lists it */
+    bool is_accepted_leader;      /* may lead this shard, although nothing here lists it */
     bool is_listed;               /* in the peers file */
     enum zmqnet_role wanted;      /* by the peers file; NONE also if it is not there */
     struct zn_raft_member member; /* in the configuration; id 0: it is not there */
@@ -100,7 +100,7 @@ bool zn_roster_is_wanted_majority(const struct zn_roster *roster, const struct z
  * hears of no further change, so its configuration may have keys that were revoked long ago. Nor
  * can anybody need its vote: it gives up its member id only for a removal that is committed, or
  * when it has lost data. */
-bool zn_roster_needs_guests(const struct zn_roster *roster);
+bool zn_roster_needs_unlisted(const struct zn_roster *roster);
 
 /* The voters that the peers file does not list and that are down: as many names as fit, with commas
  * between them. */
@@ -120,7 +120,8 @@ void zn_roster_set_configuration(struct zn_roster *roster, struct zn_raft_comman
 void zn_roster_set_self(struct zn_roster *roster, const char *name, bool is_new[ZN_REPLICAS_MAX]);
 
 /* The slot of a replica that neither the file nor the configuration may have; or ZN_NO_SLOT. */
-int zn_roster_add_guest(struct zn_roster *roster, const char *name, bool is_new[ZN_REPLICAS_MAX]);
+int zn_roster_add_unlisted(struct zn_roster *roster, const char *name,
+                           bool is_new[ZN_REPLICAS_MAX]);
 
 /* A faulty replica that has announced this id before we knew it loses it. */
 void zn_roster_set_own_id(struct zn_roster *roster, uint64_t member_id);

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * Upgrades: which version of the program is in force. After the machine versions of RabbitMQ's ra.
+ * Upgrades: which version of the program is in effect. After the machine versions of RabbitMQ's ra.
  *
- *   1. The configuration has the program's name and version. So a version takes force at one entry
+ *   1. The configuration has the program's name and version. So a version takes effect at one entry
  *      of the log, the same at every replica and on every replay, and every snapshot has it.
  *   2. A new log has the name that all its full members announce, and the lowest of their versions.
  *      A restored log has those of the backup.

@@ -169,7 +169,7 @@ static void place(zmqnet_peers *placed, size_t to, const struct zn_peers_replica
     point_to_texts(&placed->replicas[to]);
 }
 
-const zmqnet_peers *zn_peers_place(const zmqnet_peers *file, const zmqnet_peers *guests,
+const zmqnet_peers *zn_peers_place(const zmqnet_peers *file, const zmqnet_peers *unlisted,
                                    const uint8_t *slots)
 {
     zmqnet_peers *placed = malloc(sizeof *placed);
@@ -184,12 +184,12 @@ const zmqnet_peers *zn_peers_place(const zmqnet_peers *file, const zmqnet_peers 
         placed->sorted[i] = slots[file->sorted[i]];
         place(placed, slots[i], &file->replicas[i]);
     }
-    for (size_t i = 0; guests && i < guests->n; i++) {
+    for (size_t i = 0; unlisted && i < unlisted->n; i++) {
         uint8_t to = slots[file->n + i];
         if (placed->replicas[to].shown.name)
             continue;
-        zn_set_add(&placed->guests, to);
-        place(placed, to, &guests->replicas[i]);
+        zn_set_add(&placed->unlisted, to);
+        place(placed, to, &unlisted->replicas[i]);
     }
     return placed;
 }
@@ -247,19 +247,19 @@ bool zn_keys_have(const struct zn_keys *keys, const uint8_t key[ZN_KEY_BYTES])
     return false;
 }
 
-/* The index for zn_peers_at(), or -1. A guest loses a key that the file gives to another name, as
- * when a member is renamed. */
+/* The index for zn_peers_at(), or -1. An unlisted member loses a key that the file gives to another
+ * name, as when a member is renamed. */
 static int find_key(const zmqnet_peers *peers, const uint8_t key[ZN_KEY_BYTES])
 {
-    int guest = -1;
+    int unlisted = -1;
     for (size_t i = 0; i < peers->n + peers->clients_n; i++) {
         if (!zn_keys_have(&zn_peers_at(peers, i)->keys, key))
             continue;
-        if (i >= peers->n || !zn_set_has(&peers->guests, (int)i))
+        if (i >= peers->n || !zn_set_has(&peers->unlisted, (int)i))
             return (int)i;
-        guest = (int)i;
+        unlisted = (int)i;
     }
-    return guest;
+    return unlisted;
 }
 
 bool zn_peers_owner(const zmqnet_peers *peers, const uint8_t key[ZN_KEY_BYTES],

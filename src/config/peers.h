@@ -80,9 +80,9 @@ struct zn_principal {
 
 struct zmqnet_peers {
     atomic_uint refs;
-    size_t n;             /* 1..ZN_REPLICAS_MAX; after zn_peers_place() some of these may be free */
-    size_t members_n;     /* replicas of the file; n for a file as read */
-    struct zn_set guests; /* other replicas, to which connections are kept: zn_peers_place() */
+    size_t n;         /* 1..ZN_REPLICAS_MAX; after zn_peers_place() some of these may be free */
+    size_t members_n; /* replicas of the file; n for a file as read */
+    struct zn_set unlisted; /* other replicas, to which connections are kept: zn_peers_place() */
     /* FNV-1a 64 (wire.md): over all that is read of the file; over the names of the replicas alone;
      * over who is admitted. */
     uint64_t hash, names_hash, keys_hash;
@@ -105,9 +105,9 @@ void zn_peers_complete(zmqnet_peers *peers);
 /* Add a reference. */
 const zmqnet_peers *zn_peers_ref(const zmqnet_peers *peers);
 /* Copies the file with replica i at index slots[i], since a running node keeps indices stable.
- * After the file's entries, `slots` has those of `guests` (may be NULL); a guest that is also in
- * the file has the same slot in both. NULL: out of memory. */
-const zmqnet_peers *zn_peers_place(const zmqnet_peers *file, const zmqnet_peers *guests,
+ * After the file's entries, `slots` has those of `unlisted` (may be NULL); an unlisted member that
+ * is also in the file has the same slot in both. NULL: out of memory. */
+const zmqnet_peers *zn_peers_place(const zmqnet_peers *file, const zmqnet_peers *unlisted,
                                    const uint8_t *slots);
 void zn_peers_drop(const zmqnet_peers **peers);
 

@@ -181,7 +181,7 @@ void zn_append_problem(const char *via, int status, struct zn_problem *problem)
         zn_problem_set(problem, ZN_PROBLEM_NO_QUORUM, "zmqnet status shows which replicas are up",
                        "%s: no majority has elected a leader in time; the message was not appended",
                        via);
-    else if (status == ZMQNET_EDIFFERS)
+    else if (status == ZMQNET_EDIVERGED)
         zn_problem_set(problem, ZN_PROBLEM_FAILED,
                        "use another replica; zmqnet status shows the entry",
                        "%s: its state differs from that of most members or from its own past, so "

@@ -13,7 +13,7 @@
 #include <string.h>
 #include <time.h>
 
-#include "base/log.h"
+#include "base/logger.h"
 #include "base/parse.h"
 #include "format/json.h"
 #include "os/clock.h"
@@ -69,10 +69,10 @@ static void add(struct zn_http_events *e, const char *kind, const char *event,
 }
 
 void zn_http_events_log(struct zn_http_events *e, enum zmqnet_level level, const char *id,
-                        const char *record)
+                        const char *line)
 {
     struct zn_text members = {0};
-    zn_json_add(&members, "'level':%s,'id':%s,'text':%s", zn_level_name(level), id, record);
+    zn_json_add(&members, "'level':%s,'id':%s,'text':%s", zn_level_name(level), id, line);
     add(e, id, "log", &members);
 }
 

@@ -16,7 +16,7 @@ struct zn_http_events {
     pthread_cond_t changed; /* there is a new event, or `ended` */
     struct zn_http_event {
         uint64_t id;                 /* strictly increasing */
-        char kind[ZN_HTTP_KIND_MAX]; /* the id of a log record; "state" */
+        char kind[ZN_HTTP_KIND_MAX]; /* the id of a log line; "state" */
         struct zn_text text;
     } at[ZN_HTTP_EVENTS_MAX]; /* the oldest first */
     size_t n;

@@ -55,7 +55,7 @@
     X(log_held_queries, 1, "Blocking queries that wait at this replica.", log->held_queries)       \
     X(log_time_ahead_seconds, 1, "At the leader: for how long the time of entries stands still.",  \
       log->time_ahead_s)                                                                           \
-    X(log_version, 1, "The version of the program that is in force.", log->version)                \
+    X(log_version, 1, "The version of the program that is in effect.", log->version)               \
     X(log_disk_bytes, 1, "Size of the data directory.", log->disk_bytes)                           \
     X(log_sync_p99_seconds, 1e6, "99th percentile of recent disk sync latency.", log->sync_p99_us)
 

@@ -355,7 +355,7 @@ int zmqnet_http_open(zmqnet_http **out, zmqnet_node *node, zmqnet_raft *log, con
     if (self >= 0)
         snprintf(h->host, sizeof h->host, "%s", zmqnet_peers_get(peers, (size_t)self)->host);
     zmqnet_peers_free(&peers);
-    const struct zmqnet_observer observer = {.log = on_log,
+    const struct zmqnet_observer observer = {.logger = on_log,
                                              .log_level = ZMQNET_LEVEL_INFO,
                                              .on_event = on_event,
                                              .on_close = on_close,

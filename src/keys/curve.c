@@ -140,7 +140,7 @@ static size_t metadata_write(uint8_t *out, bool dialer, bool aes)
 static enum zn_refusal hello_write(struct zn_curve *c, struct zn_zmtp_step *step)
 {
     static const uint8_t zeros[64];
-    step->out_bytes = zn_command_write_name(step->out, "HELLO");
+    step->out_bytes = zn_zmtp_command_write_name(step->out, "HELLO");
     struct hello *h = (struct hello *)(step->out + step->out_bytes);
     step->out_bytes += sizeof *h;
     *h = (struct hello){.version = {1, 0}};
@@ -160,7 +160,7 @@ static enum zn_refusal initiate_write(struct zn_curve *c, struct zn_zmtp_step *s
         struct identity who;
         uint8_t metadata[ZN_METADATA_BYTES_MAX];
     } plain;
-    if (!zn_command_is(&step->in, "WELCOME") || step->in.data_bytes != sizeof *w)
+    if (!zn_zmtp_command_is(&step->in, "WELCOME") || step->in.data_bytes != sizeof *w)
         return ZN_REFUSED_bad_command;
     struct nonce n = nonce_of("WELCOME-", w->random, RANDOM_BYTES);
     if (crypto_box_open_easy((uint8_t *)&offer, w->box, sizeof w->box, n.bytes, c->their_key,
@@ -176,7 +176,7 @@ static enum zn_refusal initiate_write(struct zn_curve *c, struct zn_zmtp_step *s
         crypto_box_beforenm(c->secret_key, offer.listener, c->secret_key) != 0)
         return ZN_REFUSED_wrong_key;
 
-    step->out_bytes = zn_command_write_name(step->out, "INITIATE");
+    step->out_bytes = zn_zmtp_command_write_name(step->out, "INITIATE");
     struct initiate *i = (struct initiate *)(step->out + step->out_bytes);
     bool aes = zn_cipher_begin(&c->aes, c->secret_key, true);
     size_t plain_bytes = sizeof plain.who + metadata_write(plain.metadata, true, aes);
@@ -191,7 +191,7 @@ static enum zn_refusal ready_read(struct zn_curve *c, struct zn_zmtp_step *step)
 {
     const struct ready *r = (const struct ready *)step->in.data;
     uint8_t metadata[ZN_ZMTP_COMMAND_MAX];
-    if (!zn_command_is(&step->in, "READY") || step->in.data_bytes < sizeof *r)
+    if (!zn_zmtp_command_is(&step->in, "READY") || step->in.data_bytes < sizeof *r)
         return ZN_REFUSED_bad_command;
     size_t n = step->in.data_bytes - sizeof *r;
     struct nonce nonce = nonce_of("CurveZMQREADY---", r->number, NUMBER_BYTES);
@@ -212,7 +212,7 @@ static enum zn_refusal welcome_write(struct zn_curve *c, struct zn_zmtp_step *st
     struct short_keys keys;
     struct offer offer;
     uint8_t zeros[64], shared_key[ZN_KEY_BYTES];
-    if (!zn_command_is(&step->in, "HELLO") || step->in.data_bytes != sizeof *h ||
+    if (!zn_zmtp_command_is(&step->in, "HELLO") || step->in.data_bytes != sizeof *h ||
         h->version[0] != 1)
         return ZN_REFUSED_bad_command;
     struct nonce n = nonce_of("CurveZMQHELLO---", h->number, NUMBER_BYTES);
@@ -228,7 +228,7 @@ static enum zn_refusal welcome_write(struct zn_curve *c, struct zn_zmtp_step *st
     crypto_secretbox_easy(offer.cookie.box, (uint8_t *)&keys, sizeof keys, n.bytes, c->secret_key);
     sodium_memzero(&keys, sizeof keys);
 
-    step->out_bytes = zn_command_write_name(step->out, "WELCOME");
+    step->out_bytes = zn_zmtp_command_write_name(step->out, "WELCOME");
     struct welcome *w = (struct welcome *)(step->out + step->out_bytes);
     step->out_bytes += sizeof *w;
     n = nonce_random("WELCOME-", w->random);
@@ -272,7 +272,7 @@ static enum zn_refusal ready_write(struct zn_curve *c, struct zn_zmtp_step *step
     const struct initiate *i = (const struct initiate *)step->in.data;
     uint8_t plain[ZN_ZMTP_COMMAND_MAX], metadata[ZN_METADATA_BYTES_MAX];
     const struct identity *who = (const struct identity *)plain;
-    if (!zn_command_is(&step->in, "INITIATE") ||
+    if (!zn_zmtp_command_is(&step->in, "INITIATE") ||
         step->in.data_bytes < sizeof *i + sizeof(struct identity))
         return ZN_REFUSED_bad_command;
     size_t n = step->in.data_bytes - sizeof *i;
@@ -283,7 +283,7 @@ static enum zn_refusal ready_write(struct zn_curve *c, struct zn_zmtp_step *step
     if (error)
         return error;
 
-    step->out_bytes = zn_command_write_name(step->out, "READY");
+    step->out_bytes = zn_zmtp_command_write_name(step->out, "READY");
     struct ready *r = (struct ready *)(step->out + step->out_bytes);
     bool aes = zn_properties_has(plain + sizeof *who, n - sizeof *who, CIPHER, AES) &&
                zn_cipher_begin(&c->aes, c->secret_key, false);

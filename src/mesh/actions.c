@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * Actions, messages, notes and counters.
+ * Actions, messages, notifications and counters.
  */
 #include "mesh/actions.h"
 
@@ -33,16 +33,16 @@ struct zn_action *zn_actions_deliver(struct zn_mesh *m, uint64_t token, const ch
     return a;
 }
 
-/* ---- notes ---- */
+/* ---- notifications ---- */
 
 /* The caller fills in the rest. */
-static struct zn_note *note(struct zn_mesh *m, enum zn_note_id id, int peer)
+static struct zn_notification *notification(struct zn_mesh *m, enum zn_notification_id id, int peer)
 {
-    struct zn_action *a = zn_actions_emit(m, ZN_ACT_NOTE);
+    struct zn_action *a = zn_actions_emit(m, ZN_ACT_NOTIFY);
     const char *name = peer >= 0 ? m->peers[peer].name : NULL;
-    a->note =
-        (struct zn_note){.id = id, .peer = peer, .name = name ? name : "", .address = m->address};
-    return &a->note;
+    a->notification = (struct zn_notification){
+        .id = id, .peer = peer, .name = name ? name : "", .address = m->address};
+    return &a->notification;
 }
 
 bool zn_rate_limit_allow(const struct zn_mesh *m, struct zn_rate_limit *s, uint32_t max)
@@ -59,33 +59,34 @@ bool zn_rate_limit_allow(const struct zn_mesh *m, struct zn_rate_limit *s, uint3
 void zn_count_bad(struct zn_mesh *m, enum zn_counter c, int peer)
 {
     m->counts.at[c]++;
-    if (!zn_rate_limit_allow(m, &m->counts.notes[c], 1))
+    if (!zn_rate_limit_allow(m, &m->counts.notifications[c], 1))
         return;
-    struct zn_note *n = note(m, ZN_NOTE_BAD_INPUT, peer);
+    struct zn_notification *n = notification(m, ZN_NOTIFICATION_BAD_INPUT, peer);
     n->counter = c;
     n->count = m->counts.at[c] - m->counts.noted[c];
     m->counts.noted[c] = m->counts.at[c];
 }
 
 /* It is normal that a peer refuses connections before it starts, and sends BYE when it stops. */
-static bool is_expected(const struct zn_mesh *m, enum zn_note_id id, int peer,
+static bool is_expected(const struct zn_mesh *m, enum zn_notification_id id, int peer,
                         enum zmqnet_cause cause)
 {
-    if (id == ZN_NOTE_PEER_DOWN)
+    if (id == ZN_NOTIFICATION_PEER_DOWN)
         return cause == ZMQNET_CAUSE_LEFT || cause == ZMQNET_CAUSE_REMOVED ||
                (cause == ZMQNET_CAUSE_REFUSED && m->peers[peer].incarnation == 0);
-    if (id == ZN_NOTE_CONFIG_DIFFERS) /* after a reload of one side; the other side may follow */
+    /* After a reload of one side; the other side may follow. */
+    if (id == ZN_NOTIFICATION_CONFIG_DIFFERS)
         return m->peers[peer].link.state == ZN_LINK_OPEN;
-    return id == ZN_NOTE_PEER_RESTARTED && m->peers[peer].left;
+    return id == ZN_NOTIFICATION_PEER_RESTARTED && m->peers[peer].left;
 }
 
-struct zn_note *zn_actions_note_peer(struct zn_mesh *m, enum zn_note_id id, int peer,
-                                     enum zmqnet_cause cause)
+struct zn_notification *zn_actions_notify_peer(struct zn_mesh *m, enum zn_notification_id id,
+                                               int peer, enum zmqnet_cause cause)
 {
-    struct zn_note *n = note(m, id, peer);
+    struct zn_notification *n = notification(m, id, peer);
     n->cause = cause;
     n->expected = is_expected(m, id, peer, cause);
-    if (id == ZN_NOTE_PEER_UP) {
+    if (id == ZN_NOTIFICATION_PEER_UP) {
         n->count = m->peers[peer].failed;
         m->peers[peer].failed = 0;
     }
@@ -93,7 +94,7 @@ struct zn_note *zn_actions_note_peer(struct zn_mesh *m, enum zn_note_id id, int 
 }
 
 /* While a peer is away its failures are only counted, and reported when it is up again. */
-void zn_actions_note_failed(struct zn_mesh *m, const struct zn_call *c, int peer)
+void zn_actions_notify_failed(struct zn_mesh *m, const struct zn_call *c, int peer)
 {
     const struct zmqnet_delivery *r = zn_call_delivery(m, c, peer);
     if (r->outcome == ZMQNET_OUTCOME_REFUSED) /* the application's business */
@@ -102,11 +103,11 @@ void zn_actions_note_failed(struct zn_mesh *m, const struct zn_call *c, int peer
         m->peers[peer].failed++;
         return;
     }
-    if (!zn_rate_limit_allow(m, &m->failed_noted, ZN_FAILED_NOTES)) {
+    if (!zn_rate_limit_allow(m, &m->failed_notified, ZN_FAILED_NOTIFICATIONS)) {
         m->failed_suppressed++;
         return;
     }
-    struct zn_note *n = note(m, ZN_NOTE_DELIVERY_FAILED, peer);
+    struct zn_notification *n = notification(m, ZN_NOTIFICATION_DELIVERY_FAILED, peer);
     n->name = r->name; /* the peer may be removed */
     n->cause = r->cause;
     n->expected = r->outcome != ZMQNET_OUTCOME_UNKNOWN;
@@ -116,13 +117,14 @@ void zn_actions_note_failed(struct zn_mesh *m, const struct zn_call *c, int peer
     m->failed_suppressed = 0;
 }
 
-void zn_actions_note_hello(struct zn_mesh *m, enum zn_note_id id, int peer, enum zmqnet_cause cause)
+void zn_actions_notify_hello(struct zn_mesh *m, enum zn_notification_id id, int peer,
+                             enum zmqnet_cause cause)
 {
-    struct zn_last_note *last = peer < 0 ? &m->unknown_noted : &m->peers[peer].noted;
+    struct zn_last_notification *last = peer < 0 ? &m->unknown_notified : &m->peers[peer].notified;
     bool again = cause != ZMQNET_CAUSE_NONE && last->cause == cause;
     uint64_t interval_us = again ? 60 * ZN_SECOND : ZN_SECOND;
     if (last->at_us != 0 && m->now_us - last->at_us < interval_us)
         return;
-    *last = (struct zn_last_note){m->now_us, cause};
-    zn_actions_note_peer(m, id, peer, cause);
+    *last = (struct zn_last_notification){m->now_us, cause};
+    zn_actions_notify_peer(m, id, peer, cause);
 }

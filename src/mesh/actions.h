@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-/* Actions, notes and counters. */
+/* Actions, notifications and counters. */
 #ifndef ZN_MESH_ACTIONS_H
 #define ZN_MESH_ACTIONS_H
 
@@ -12,8 +12,8 @@ struct zn_rate_limit {
     uint32_t n;
 };
 
-/* The last note about an event that anybody can trigger at will. */
-struct zn_last_note {
+/* The last notification about an event that anybody can trigger at will. */
+struct zn_last_notification {
     uint64_t at_us;
     enum zmqnet_cause cause;
 };
@@ -21,7 +21,7 @@ struct zn_last_note {
 struct zn_counts {
     uint64_t at[ZN_COUNTERS_N];
     uint64_t noted[ZN_COUNTERS_N]; /* value in the last log line */
-    struct zn_rate_limit notes[ZN_COUNTERS_N];
+    struct zn_rate_limit notifications[ZN_COUNTERS_N];
 };
 
 /* Hands a message to our handler. */
@@ -34,16 +34,16 @@ struct zn_action *zn_actions_send(struct zn_mesh *m, zn_return_address to, enum 
 
 /* Counts an event. Returns false if there were already `max` in this second. */
 bool zn_rate_limit_allow(const struct zn_mesh *m, struct zn_rate_limit *s, uint32_t max);
-/* Counts bad input, with a note at most once a second. */
+/* Counts bad input, with a notification at most once a second. */
 void zn_count_bad(struct zn_mesh *m, enum zn_counter c, int peer);
-struct zn_note *zn_actions_note_peer(struct zn_mesh *m, enum zn_note_id id, int peer,
-                                     enum zmqnet_cause cause);
-/* A delivery of the call was not acked. At most ZN_FAILED_NOTES notes a second; the others are
- * counted. */
-void zn_actions_note_failed(struct zn_mesh *m, const struct zn_call *c, int peer);
-/* Emits a note about a HELLO. Anybody can send HELLOs, so the limit is one note per peer and
- * second, and one per minute for the same cause. */
-void zn_actions_note_hello(struct zn_mesh *m, enum zn_note_id id, int peer,
-                           enum zmqnet_cause cause);
+struct zn_notification *zn_actions_notify_peer(struct zn_mesh *m, enum zn_notification_id id,
+                                               int peer, enum zmqnet_cause cause);
+/* A delivery of the call was not acked. At most ZN_FAILED_NOTIFICATIONS notifications a second; the
+ * others are counted. */
+void zn_actions_notify_failed(struct zn_mesh *m, const struct zn_call *c, int peer);
+/* Emits a notification about a HELLO. Anybody can send HELLOs, so the limit is one notification per
+ * peer and second, and one per minute for the same cause. */
+void zn_actions_notify_hello(struct zn_mesh *m, enum zn_notification_id id, int peer,
+                             enum zmqnet_cause cause);
 
 #endif

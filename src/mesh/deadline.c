@@ -70,7 +70,7 @@ bool zn_mesh_waits(struct zn_mesh *m, struct zmqnet_id id, zn_connection link)
 void zn_deadline_extend(struct zn_mesh *m, struct zmqnet_id id, zn_connection link)
 {
     struct zn_call *c = zn_dedup_find_call(m, id);
-    if (!c || c->owner != 0 || c->spec.is_firm || !zn_mesh_waits(m, id, link))
+    if (!c || c->owner != 0 || c->spec.has_fixed_deadline || !zn_mesh_waits(m, id, link))
         return;
     uint64_t at_us = m->now_us + c->spec.timeout_us;
     uint64_t max_us = deadline_max_us(c);

@@ -94,7 +94,7 @@ bool zn_delivery_is_ready(const struct zn_mesh *m, int peer)
     if (head == ZN_NONE || p->link.state != ZN_LINK_OPEN ||
         (p->link.legacy && p->link.legacy_inflight > 0))
         return false;
-    if (zn_is_guest(m, peer))
+    if (zn_is_unlisted(m, peer))
         return false; /* the next tick gives it up */
     /* A resend is always within the limit. */
     if (p->sendings[head].state == ZN_DELIVERY_RETRY)
@@ -248,7 +248,7 @@ void zn_delivery_settle(struct zn_mesh *m, struct zn_call *c, int peer, enum zmq
     if (outcome == ZMQNET_OUTCOME_SELF || outcome == ZMQNET_OUTCOME_ACKED)
         c->have++;
     else if (c->traced && cause != ZMQNET_CAUSE_COORDINATOR) /* whose refusal is noted already */
-        zn_actions_note_failed(m, c, peer);
+        zn_actions_notify_failed(m, c, peer);
     emit_progress(m, c, peer);
     zn_call_changed(m, c);
 }
@@ -405,7 +405,7 @@ void zn_delivery_undo(struct zn_mesh *m, struct zn_call *c, int peer)
 void zn_delivery_peer_changed(struct zn_mesh *m, int peer)
 {
     struct zn_peer *p = &m->peers[peer];
-    while (zn_is_guest(m, peer) && p->deliveries.tail != ZN_NONE)
+    while (zn_is_unlisted(m, peer) && p->deliveries.tail != ZN_NONE)
         zn_delivery_give_up(m, &m->calls.at[p->deliveries.tail], peer, ZMQNET_CAUSE_REMOVED);
 
     bool closing = p->state == ZMQNET_STATE_CLOSING; /* it still answers what is in flight */

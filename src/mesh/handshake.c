@@ -66,7 +66,7 @@ void zn_handshake_refuse(struct zn_mesh *m, zn_return_address to, const char *na
         zn_reachability_attach(m, msg);
         cause = m->peers[peer].cause;
     }
-    zn_actions_note_hello(m, ZN_NOTE_HELLO_REFUSED, peer, cause);
+    zn_actions_notify_hello(m, ZN_NOTIFICATION_HELLO_REFUSED, peer, cause);
 }
 
 /* ---- receiving ---- */
@@ -121,5 +121,5 @@ void zn_handshake_record(struct zn_mesh *m, int peer, const struct zn_msg *msg, 
     if (p->peers_hash == m->peer_file->hash)
         return;
     zn_count(m, ZN_COUNT_config_differs);
-    zn_actions_note_hello(m, ZN_NOTE_CONFIG_DIFFERS, peer, ZMQNET_CAUSE_NONE);
+    zn_actions_notify_hello(m, ZN_NOTIFICATION_CONFIG_DIFFERS, peer, ZMQNET_CAUSE_NONE);
 }

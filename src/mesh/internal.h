@@ -24,7 +24,7 @@
  *   call_table.c       allocates and finds calls
  *   status.c           status reports
  *   reachability.c     the link states that peers report
- *   actions.c          actions, notes and counters
+ *   actions.c          actions, notifications and counters
  *   failure_detector.c the failure detector
  *
  * A slot is an index into a preallocated table; ZN_NONE is no slot. The memory of a slot is first
@@ -99,12 +99,12 @@ struct zn_mesh {
     struct zn_trace trace; /* of a replica */
 
     struct zn_counts counts;
-    struct zn_last_note unknown_noted;
-    struct zn_rate_limit failed_noted;                     /* deliveries that were not acked */
-    uint64_t failed_suppressed;                            /* since the last note of them */
+    struct zn_last_notification unknown_notified;
+    struct zn_rate_limit failed_notified;                  /* deliveries that were not acked */
+    uint64_t failed_suppressed;                            /* since the last notification of them */
     struct zmqnet_connection connections[ZN_REPLICAS_MAX]; /* our row, in name order */
     struct zn_reachability heard[ZN_REPLICAS_MAX]; /* not in `peers`, which is on the hot path */
-    struct zn_view view;
+    struct zn_status_buffer view;
 };
 
 /* In the tag of a peer's timer; a call's timer has the slot. */
@@ -113,16 +113,17 @@ struct zn_mesh {
 
 static inline bool zn_is_client(const struct zn_mesh *m) { return m->self < 0; }
 
-/* Is the replica in the peers file? Else the slot is free, or has a guest (reconfigure.c). */
+/* Is the replica in the peers file? Else the slot is free, or has an unlisted member
+ * (reconfigure.c). */
 static inline bool zn_is_member(const struct zn_mesh *m, int peer)
 {
-    return m->peers[peer].name && !zn_set_has(&m->peer_file->guests, peer);
+    return m->peers[peer].name && !zn_set_has(&m->peer_file->unlisted, peer);
 }
 
 /* Connected only because a replicated log has it as a member (reconfigure.c). */
-static inline bool zn_is_guest(const struct zn_mesh *m, int peer)
+static inline bool zn_is_unlisted(const struct zn_mesh *m, int peer)
 {
-    return zn_set_has(&m->peer_file->guests, peer);
+    return zn_set_has(&m->peer_file->unlisted, peer);
 }
 
 static inline struct zmqnet_delivery *zn_call_delivery(struct zn_mesh *m, const struct zn_call *c,
@@ -150,7 +151,7 @@ static inline bool zn_call_has_member(const struct zn_mesh *m, const struct zn_c
     return c->spec.ask == ZN_ASK_ALL || peer == c->spec.target;
 }
 
-/* ---- inline, because they run forevery message ---- */
+/* ---- inline, because they run for every message ---- */
 
 static inline struct zn_action *zn_actions_emit(struct zn_mesh *m, enum zn_action_type type)
 {

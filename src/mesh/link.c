@@ -80,7 +80,7 @@ static struct zn_set watch_choose(const struct zn_mesh *m)
     struct zn_set watched = {0};
     if (!watch_is_needed(m))
         return watched;
-    while (at + 1 < n && sorted[at] != m->self) /* a guest is not in the ring */
+    while (at + 1 < n && sorted[at] != m->self) /* an unlisted member is not in the ring */
         at++;
     const uint32_t offsets[] = {0, n / 3 + 1, n - n / 3 - 1};
     for (uint32_t i = 1; i < n + 3 && zn_set_count(&watched) < ZN_WATCHED; i++) {
@@ -451,9 +451,10 @@ void zn_link_answered(struct zn_mesh *m, int peer, const struct zn_msg *msg)
     }
     zn_count(m, ZN_COUNT_hello_refused);
     if (fault == ZMQNET_CAUSE_CLASH)
-        zn_actions_note_peer(m, ZN_NOTE_NAME_CLASH, peer, fault)->state = ZMQNET_STATE_DOWN;
+        zn_actions_notify_peer(m, ZN_NOTIFICATION_NAME_CLASH, peer, fault)->state =
+            ZMQNET_STATE_DOWN;
     else if (p->state != ZMQNET_STATE_DOWN || p->cause != fault)
-        zn_actions_note_peer(m, ZN_NOTE_HELLO_REFUSED, peer, fault);
+        zn_actions_notify_peer(m, ZN_NOTIFICATION_HELLO_REFUSED, peer, fault);
     dial_failed(m, peer, fault);
 }
 
@@ -643,7 +644,7 @@ void zn_link_tick(struct zn_mesh *m, int peer)
         zn_delivery_peer_changed(m, peer);
         return;
     }
-    if (zn_is_guest(m, peer))
+    if (zn_is_unlisted(m, peer))
         zn_delivery_peer_changed(m, peer);
     if (!is_connected(p)) /* the timer was set for those deliveries alone */
         return;

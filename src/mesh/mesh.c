@@ -244,7 +244,7 @@ static void link_message(struct zn_mesh *m, int peer, zn_return_address from, st
     case ZN_BYE:
         if (msg->id.origin == 0)
             zn_link_bye(m, peer);
-        else if (!zn_is_guest(m, peer)) /* which would end the ids of a client */
+        else if (!zn_is_unlisted(m, peer)) /* which would end the ids of a client */
             zn_dedup_bye(m, msg->id.origin, 0);
         return;
     case ZN_LEGACY: zn_legacy_answer(m, peer, msg); return;

@@ -73,13 +73,13 @@ struct zn_call_spec {
     int32_t quorum;
     uint32_t channel;
     bool idempotent;
-    bool is_firm; /* the caller has set the timeout, so no long body extends it */
+    bool has_fixed_deadline; /* the caller has set the timeout, so no long body extends it */
     /* Its answer may wait for a later call, so it does not count towards the in-flight limit. */
     bool is_query;
     /* Of a client's call for any replica: the one to prefer, plus 1; 0: none. */
     uint32_t preferred;
     /* Such a call stays with a replica that is slow, as long as that answers other calls. */
-    bool is_patient;
+    bool is_sticky;
     /* For such a call; or NULL. Whether a final refusal promises that the handler has done nothing,
      * as ZMQNET_CODE_TRY_ANOTHER does. */
     bool (*is_declined)(const struct zmqnet_delivery *answer);
@@ -133,7 +133,8 @@ struct zn_event {
     int code;
     struct zn_blob *body; /* borrowed; the mesh takes its own reference */
     enum zn_counter counter;
-    const char *address; /* DIAL_FAILED, COUNT: of the other side, for notes; NULL: unknown */
+    /* DIAL_FAILED, COUNT: of the other side, for notifications; NULL: unknown. */
+    const char *address;
 };
 
 /* ---- actions ---- */
@@ -153,11 +154,11 @@ enum zn_action_type {
     /* to, reload: reload the configuration, then resubmit the query without `reload`. */
     ZN_ACT_RELOAD,
     ZN_ACT_LONG_POLL, /* to, peer (-1: a client), long_poll: the driver serves it */
-    ZN_ACT_NOTE,      /* note: for the log and the user */
+    ZN_ACT_NOTIFY,    /* notification: for the log and the user */
 };
 
-/* The subjects of notes, with id and level; docs/reference/events.md explains them. */
-#define ZN_NOTES(X)                                                                                \
+/* The subjects of notifications, with id and level; docs/reference/events.md explains them. */
+#define ZN_NOTIFICATIONS(X)                                                                        \
     X(PEER_UP, "peer.up", ZMQNET_LEVEL_INFO)                                                       \
     X(PEER_CONNECTING, "peer.connecting", ZMQNET_LEVEL_INFO)                                       \
     X(PEER_SUSPECT, "peer.suspect", ZMQNET_LEVEL_WARN)                                             \
@@ -171,15 +172,15 @@ enum zn_action_type {
     X(BAD_INPUT, "input.bad", ZMQNET_LEVEL_WARN)                                                   \
     X(DELIVERY_FAILED, "delivery.failed", ZMQNET_LEVEL_WARN)
 
-enum zn_note_id {
-#define ZN_NOTE_ENUM(name, id, level) ZN_NOTE_##name,
-    ZN_NOTES(ZN_NOTE_ENUM)
-#undef ZN_NOTE_ENUM
-        ZN_NOTES_N
+enum zn_notification_id {
+#define ZN_NOTIFICATION_ENUM(name, id, level) ZN_NOTIFICATION_##name,
+    ZN_NOTIFICATIONS(ZN_NOTIFICATION_ENUM)
+#undef ZN_NOTIFICATION_ENUM
+        ZN_NOTIFICATIONS_N
 };
 
-struct zn_note {
-    enum zn_note_id id;
+struct zn_notification {
+    enum zn_notification_id id;
     int peer;            /* -1: none */
     const char *name;    /* of the peer, which may be removed by now; "": none */
     const char *address; /* of the event */
@@ -187,8 +188,8 @@ struct zn_note {
     enum zmqnet_state state; /* the new one, which the user hears of; 0: none */
     bool expected;           /* no warning: an ordinary start or shutdown, or a certain outcome */
     enum zn_counter counter; /* BAD_INPUT: the counter */
-    /* BAD_INPUT: occurrences since the last note. DELIVERY_FAILED: suppressed notes. PEER_UP:
-     * deliveries that failed while the peer was away. */
+    /* BAD_INPUT: occurrences since the last notification. DELIVERY_FAILED: suppressed
+     * notifications. PEER_UP: deliveries that failed while the peer was away. */
     uint64_t count;
     struct zmqnet_id message; /* DELIVERY_FAILED only, as is `outcome` */
     enum zmqnet_outcome outcome;
@@ -233,7 +234,7 @@ struct zn_action {
             struct zn_caller caller;
             const struct zn_blob *body;
         } long_poll;
-        struct zn_note note;
+        struct zn_notification notification;
     };
 };
 
@@ -280,10 +281,10 @@ enum zn_update_fault {
 };
 
 struct zn_update {
-    const zmqnet_peers *file;   /* as read */
-    const zmqnet_peers *guests; /* other replicas whose connections are kept; NULL: none */
-    bool force;                 /* allow OTHER_FILE */
-    const char *name;           /* set with a fault */
+    const zmqnet_peers *file;     /* as read */
+    const zmqnet_peers *unlisted; /* other replicas whose connections are kept; NULL: none */
+    bool force;                   /* allow OTHER_FILE */
+    const char *name;             /* set with a fault */
     /* Set if taken, valid until the next update: the file with the indices that events and actions
      * have from now on. */
     const zmqnet_peers *placed;

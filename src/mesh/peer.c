@@ -20,14 +20,15 @@
 #define TO(state) (1u << ZMQNET_STATE_##state)
 static const struct {
     unsigned transitions;
-    enum zn_note_id note;
+    enum zn_notification_id notification;
 } states[] = {
-    [ZMQNET_STATE_CONNECTING] = {TO(UP) | TO(CLOSING) | TO(DOWN), ZN_NOTE_PEER_CONNECTING},
-    [ZMQNET_STATE_UP] = {TO(SUSPECT) | TO(CLOSING) | TO(CONNECTING) | TO(DOWN), ZN_NOTE_PEER_UP},
+    [ZMQNET_STATE_CONNECTING] = {TO(UP) | TO(CLOSING) | TO(DOWN), ZN_NOTIFICATION_PEER_CONNECTING},
+    [ZMQNET_STATE_UP] = {TO(SUSPECT) | TO(CLOSING) | TO(CONNECTING) | TO(DOWN),
+                         ZN_NOTIFICATION_PEER_UP},
     [ZMQNET_STATE_SUSPECT] = {TO(UP) | TO(CLOSING) | TO(CONNECTING) | TO(DOWN),
-                              ZN_NOTE_PEER_SUSPECT},
-    [ZMQNET_STATE_CLOSING] = {TO(UP) | TO(CONNECTING) | TO(DOWN), ZN_NOTE_PEER_CLOSING},
-    [ZMQNET_STATE_DOWN] = {TO(UP) | TO(CLOSING), ZN_NOTE_PEER_DOWN},
+                              ZN_NOTIFICATION_PEER_SUSPECT},
+    [ZMQNET_STATE_CLOSING] = {TO(UP) | TO(CONNECTING) | TO(DOWN), ZN_NOTIFICATION_PEER_CLOSING},
+    [ZMQNET_STATE_DOWN] = {TO(UP) | TO(CLOSING), ZN_NOTIFICATION_PEER_DOWN},
     [ZMQNET_STATE_SELF] = {0},
 };
 
@@ -72,8 +73,9 @@ void zn_peer_set_state(struct zn_mesh *m, int peer, enum zmqnet_state to, enum z
     assert(states[p->state].transitions & (1u << to));
     p->state = to;
     p->since_us = m->now_us;
-    struct zn_note *note = zn_actions_note_peer(m, states[to].note, peer, cause);
-    note->state = to;
+    struct zn_notification *notification =
+        zn_actions_notify_peer(m, states[to].notification, peer, cause);
+    notification->state = to;
 }
 
 void zn_peer_change(struct zn_mesh *m, int peer, enum zmqnet_state to, enum zmqnet_cause cause)
@@ -88,7 +90,7 @@ void zn_peer_up(struct zn_mesh *m, int peer, uint64_t incarnation, bool closing)
     assert(incarnation != 0);
     bool restarted = p->incarnation != 0 && p->incarnation != incarnation && !p->link.legacy;
     if (restarted)
-        zn_actions_note_peer(m, ZN_NOTE_PEER_RESTARTED, peer, ZMQNET_CAUSE_RESTARTED);
+        zn_actions_notify_peer(m, ZN_NOTIFICATION_PEER_RESTARTED, peer, ZMQNET_CAUSE_RESTARTED);
     if (p->incarnation != incarnation)
         p->claims_client = zn_id_needs_proof(incarnation) ||
                            zn_index_find(&m->origins.by_number, incarnation, 0) != ZN_NONE;
@@ -108,5 +110,5 @@ void zn_peer_mtu_ok(struct zn_mesh *m, int peer)
     if (p->cause != ZMQNET_CAUSE_LARGE_LOST)
         return;
     p->cause = ZMQNET_CAUSE_NONE;
-    zn_actions_note_peer(m, ZN_NOTE_PEER_MTU_OK, peer, ZMQNET_CAUSE_NONE);
+    zn_actions_notify_peer(m, ZN_NOTIFICATION_PEER_MTU_OK, peer, ZMQNET_CAUSE_NONE);
 }

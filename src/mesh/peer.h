@@ -28,12 +28,12 @@ struct zn_peer {
     bool left;            /* the incarnation has sent BYE */
     uint64_t avoid_until_us;               /* client only: prefer other coordinators until then */
     struct zn_route routes[ZN_ASK_STATUS]; /* client only; by enum zn_ask */
-    uint64_t peers_hash;       /* of its peers file; 0: not reported since ours changed */
-    uint32_t abilities;        /* from its last HELLO */
-    uint64_t names_hash;       /* of the names there; 0: unknown */
-    bool without_key;          /* the last message had no key, during a migration to keys */
-    struct zn_last_note noted; /* of its HELLOs */
-    uint64_t failed;           /* failed deliveries since the peer was last up */
+    uint64_t peers_hash; /* of its peers file; 0: not reported since ours changed */
+    uint32_t abilities;  /* from its last HELLO */
+    uint64_t names_hash; /* of the names there; 0: unknown */
+    bool without_key;    /* the last message had no key, during a migration to keys */
+    struct zn_last_notification notified; /* of its HELLOs */
+    uint64_t failed;                      /* failed deliveries since the peer was last up */
 
     struct zn_link link;
     struct zn_failure_detector detector;

@@ -235,7 +235,7 @@ bool zn_quorum_try_another(struct zn_mesh *m, struct zn_call *c, int code)
     /* IDLE: the call has just come back to this one, and several attempts were due at once. */
     if (t->sends == 0 || t->state == ZN_DELIVERY_IDLE)
         return false;
-    if (code == 0 && c->spec.is_patient && makes_progress(m, c))
+    if (code == 0 && c->spec.is_sticky && makes_progress(m, c))
         return false;
     t->unfit = code != 0;
     m->peers[c->via].avoid_until_us = m->now_us + ZN_AVOID_US;

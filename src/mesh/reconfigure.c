@@ -8,16 +8,16 @@
  * Receipts are kept for retries and refer to names, so the name of a removed replica is freed in a
  * later update, when no call refers to it.
  *
- * A broadcast takes its deliveries and quorum from the file in force when it begins. Majorities of
+ * A broadcast takes its deliveries and quorum from the file in effect when it begins. Majorities of
  * different files need not intersect. So while a connected peer still has the previous file, a
  * majority is enlarged until it intersects every majority of that file, and a third file is
  * refused. The exception: if half of the replicas are removed at once, these alone could form a
  * majority. A removed replica cannot block the change, since its key may be stolen.
  *
- * Guests are replicas outside the file that stay connected because a replicated log needs them.
- * They get no calls, not even open ones, and count towards no quorum. Their keys may be revoked
- * ones, so nothing that they send reaches a handler: only their posts to the log are accepted
- * (recv_request.c).
+ * Unlisted members are replicas outside the file that stay connected because a replicated log needs
+ * them. They get no calls, not even open ones, and count towards no quorum. Their keys may be
+ * revoked ones, so nothing that they send reaches a handler: only their posts to the log are
+ * accepted (recv_request.c).
  */
 #include "mesh/reconfigure.h"
 
@@ -72,7 +72,7 @@ static enum zn_update_fault check(const struct zn_mesh *m, struct zn_update *u)
 {
     int fixed = zn_is_client(m) ? m->via_only : m->self;
     const char *name = fixed < 0 ? NULL : m->peers[fixed].name;
-    if (name && !has(u->file, name) && !has(u->guests, name))
+    if (name && !has(u->file, name) && !has(u->unlisted, name))
         return refuse(u, ZN_UPDATE_NOT_SELF, name);
     if (zn_is_client(m) || u->force || u->file->names_hash == m->peer_file->names_hash)
         return ZN_UPDATE_TAKEN;
@@ -178,26 +178,26 @@ static int slot_alloc(struct zn_mesh *m, const struct zn_update *u, const struct
         return (int)(*n)++;
     for (int p = 0; p < (int)m->n; p++)
         if (!zn_set_has(taken, p) && m->peers[p].name && !has(u->file, m->peers[p].name) &&
-            !has(u->guests, m->peers[p].name) && !is_in_use(m, p))
+            !has(u->unlisted, m->peers[p].name) && !is_in_use(m, p))
             return p;
     return -1;
 }
 
-/* Chooses the slots for the replicas of the file, then for the guests, and the length of the
- * rows. */
+/* Chooses the slots for the replicas of the file, then for the unlisted members, and the length of
+ * the rows. */
 static enum zn_update_fault assign_slots(struct zn_mesh *m, struct zn_update *u, uint32_t *n)
 {
     uint8_t slots[2 * ZN_REPLICAS_MAX];
     struct zn_set taken = {0};
-    size_t all = u->file->n + (u->guests ? u->guests->n : 0);
+    size_t all = u->file->n + (u->unlisted ? u->unlisted->n : 0);
     names_free_unused(m);
     for (size_t i = 0; i < all; i++) {
-        bool is_guest = i >= u->file->n;
-        const zmqnet_peers *list = is_guest ? u->guests : u->file;
-        size_t index = is_guest ? i - u->file->n : i;
+        bool is_unlisted = i >= u->file->n;
+        const zmqnet_peers *list = is_unlisted ? u->unlisted : u->file;
+        size_t index = is_unlisted ? i - u->file->n : i;
         const char *name = zn_peers_at(list, index)->name;
         int slot = zmqnet_peers_find(m->peer_file, name);
-        int in_file = is_guest ? zmqnet_peers_find(u->file, name) : -1;
+        int in_file = is_unlisted ? zmqnet_peers_find(u->file, name) : -1;
         if (in_file >= 0)
             slot = slots[in_file];
         else if (slot < 0)
@@ -209,7 +209,7 @@ static enum zn_update_fault assign_slots(struct zn_mesh *m, struct zn_update *u,
         zn_set_add(&taken, slot);
         slots[i] = (uint8_t)slot;
     }
-    u->placed = zn_peers_place(u->file, u->guests, slots);
+    u->placed = zn_peers_place(u->file, u->unlisted, slots);
     if (!u->placed)
         return refuse(u, ZN_UPDATE_NO_MEMORY, "");
     return ZN_UPDATE_TAKEN;
@@ -256,7 +256,7 @@ static uint32_t intersecting_n(const zmqnet_peers *last, const zmqnet_peers *pla
     uint32_t n = (uint32_t)placed->members_n;
     for (size_t i = 0; i < placed->members_n; i++) {
         int p = zmqnet_peers_find(last, placed->replicas[placed->sorted[i]].owner.name);
-        if (p >= 0 && !zn_set_has(&last->guests, p))
+        if (p >= 0 && !zn_set_has(&last->unlisted, p))
             in_both++;
     }
     uint32_t need = n - in_both + last_n - last_n / 2;
@@ -293,7 +293,7 @@ static void change(struct zn_mesh *m, const zmqnet_peers *placed)
     if (!zn_is_client(m))
         zn_link_announce_config(m);
     for (uint32_t p = 0; p < m->n; p++) /* as in member_remove() */
-        if (zn_is_guest(m, (int)p) && m->peers[p].deliveries.tail != ZN_NONE)
+        if (zn_is_unlisted(m, (int)p) && m->peers[p].deliveries.tail != ZN_NONE)
             zn_timer_set(&m->heap, &m->peers[p].timer, m->now_us);
 }
 

@@ -87,7 +87,7 @@ static void delivery_misdirected(struct zn_mesh *m, struct zn_call *c, int peer,
     ZN_SOMETIMES(!is_reload, "a request meets another peers file");
     if (zn_is_client(m) && zn_quorum_redirect(m, c))
         return;
-    /* We are its guest, and may have become that after an earlier attempt. */
+    /* Its file lacks us, and may have dropped us after an earlier attempt. */
     if (!zn_is_client(m) && code == ZMQNET_ECONFIG) {
         delivery_not_run(m, c, peer, ZMQNET_CAUSE_UNLISTED);
         return;

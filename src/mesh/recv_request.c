@@ -207,7 +207,7 @@ void zn_recv_request(struct zn_mesh *m, int peer, zn_return_address from, struct
 {
     const struct zn_peer *p = &m->peers[peer];
     bool is_post = msg->id.seq == 0 && msg->id.origin == p->incarnation; /* without an answer */
-    if (zn_is_guest(m, peer) && !(is_post && msg->channel == ZMQNET_CHANNEL_MAX)) {
+    if (zn_is_unlisted(m, peer) && !(is_post && msg->channel == ZMQNET_CHANNEL_MAX)) {
         zn_count_bad(m, ZN_COUNT_no_right, peer);
         if (!is_post)
             zn_recv_request_refuse(m, from, msg, ZMQNET_ECONFIG);
@@ -319,7 +319,7 @@ static void serve_submit(struct zn_mesh *m, zn_return_address from, struct zn_ms
 {
     struct zmqnet_id id = {origin_of(who, msg->id.origin), msg->id.seq};
     int target = *msg->target ? zmqnet_peers_find(m->peer_file, msg->target) : -1;
-    if (target >= 0 && target != m->self && zn_is_guest(m, target))
+    if (target >= 0 && target != m->self && zn_is_unlisted(m, target))
         target = -1;
     bool known = !*msg->target || target >= 0;
     bool possible = known && msg->quorum >= ZMQNET_QUORUM_MAJORITY &&
@@ -422,7 +422,7 @@ void zn_recv_request_ping(struct zn_mesh *m, int peer, zn_return_address from,
 void zn_recv_request_long_poll(struct zn_mesh *m, int peer, zn_return_address from,
                                const struct zn_msg *msg, const struct zn_principal *who)
 {
-    if (peer >= 0 && zn_is_guest(m, peer)) {
+    if (peer >= 0 && zn_is_unlisted(m, peer)) {
         zn_recv_request_refuse(m, from, msg, ZMQNET_ECONFIG);
     } else if (m->phase >= ZN_PHASE_DRAINING) {
         zn_recv_request_refuse(m, from, msg, ZMQNET_ECLOSED);
@@ -462,9 +462,9 @@ static bool client_may(enum zmqnet_right may, const struct zn_msg *msg)
     }
 }
 
-/* A guest may open a link, and is no client. A REQUEST gets the usual refusal for lack of a
- * link. */
-static bool guest_may(const struct zn_msg *msg)
+/* An unlisted member may open a link, and is no client. A REQUEST gets the usual refusal for lack
+ * of a link. */
+static bool unlisted_may(const struct zn_msg *msg)
 {
     return msg->kind == ZN_HELLO || msg->kind == ZN_PING || msg->kind == ZN_PONG ||
            msg->kind == ZN_REQUEST || msg->kind == ZN_REPLY;
@@ -478,7 +478,7 @@ static bool is_authorized(const struct zn_mesh *m, const struct zn_principal *wh
     case ZN_PROOF_MISSING: return !msg->reload;
     case ZN_PROOF_CLIENT: return client_may(who->may, msg);
     case ZN_PROOF_REPLICA:
-        if (zn_is_guest(m, who->index) && !guest_may(msg))
+        if (zn_is_unlisted(m, who->index) && !unlisted_may(msg))
             return false;
         return msg->kind == ZN_REQUEST || strcmp(msg->sender, m->peers[who->index].name) == 0;
     }
@@ -531,11 +531,12 @@ static void serve_bye(struct zn_mesh *m, const struct zn_msg *msg, const struct 
 }
 
 /* A replica names itself in all but REQUEST and REPLY. So this message is from another process that
- * has its key, such as a worker of the same server. A guest's key may be a stolen one. */
+ * has its key, such as a worker of the same server. An unlisted member's key may be a stolen
+ * one. */
 static bool is_client_with_replica_key(const struct zn_mesh *m, const struct zn_principal *who,
                                        const struct zn_msg *msg)
 {
-    return who->proof == ZN_PROOF_REPLICA && !zn_is_guest(m, who->index) &&
+    return who->proof == ZN_PROOF_REPLICA && !zn_is_unlisted(m, who->index) &&
            msg->sender[0] == '\0' && msg->kind != ZN_REQUEST && msg->kind != ZN_REPLY;
 }
 

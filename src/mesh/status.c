@@ -64,12 +64,12 @@ const zmqnet_status *zn_mesh_status(struct zn_mesh *m, uint64_t now_us)
     if (now_us < m->now_us)
         now_us = m->now_us;
     size_t peers_n = 0;
-    m->view.guests[0] = '\0';
+    m->view.unlisted[0] = '\0';
     for (int p = 0; p < (int)m->n; p++) {
         if (zn_is_member(m, p))
             m->view.peers[peers_n++] = peer_view(m, p, now_us);
-        else if (zn_is_guest(m, p) && p != m->self)
-            zn_names_add(m->view.guests, m->peers[p].name);
+        else if (zn_is_unlisted(m, p) && p != m->self)
+            zn_names_add(m->view.unlisted, m->peers[p].name);
     }
     for (enum zn_counter c = 0; c < ZN_COUNTERS_N; c++)
         m->view.counters[c] = (struct zmqnet_counter){zn_counter_name(c), m->counts.at[c]};
@@ -79,7 +79,7 @@ const zmqnet_status *zn_mesh_status(struct zn_mesh *m, uint64_t now_us)
         .uptime_us = now_us - m->opened_us,
         .peers_hash = m->peer_file->hash,
         .keys_hash = m->peer_file->keys_hash,
-        .unlisted = m->view.guests,
+        .unlisted = m->view.unlisted,
         .peers_n = peers_n,
         .peers = m->view.peers,
         .counters_n = ZN_COUNTERS_N,

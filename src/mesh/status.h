@@ -6,8 +6,8 @@
 #include "mesh/mesh.h"
 
 /* The last status report, with everything that it points to. */
-struct zn_view {
-    char guests[ZN_NAME_LIST_MAX + 1];
+struct zn_status_buffer {
+    char unlisted[ZN_NAME_LIST_MAX + 1];
     zmqnet_status status;
     struct zmqnet_peer_status peers[ZN_REPLICAS_MAX];
     struct zmqnet_counter counters[ZN_COUNTERS_N];

@@ -76,11 +76,11 @@ static void call(zmqnet_node *node, struct zn_pending *p)
     p->call.target = -1;
     if (*p->target)
         p->call.target = zmqnet_peers_find(node->peers, p->target);
-    /* Only guests may be left to serve a shard. */
-    bool is_guest = p->call.target >= 0 && p->call.target != node->self &&
-                    p->call.channel != ZMQNET_CHANNEL_LOG &&
-                    zn_set_has(&node->peers->guests, p->call.target);
-    if (*p->target && (p->call.target < 0 || is_guest)) {
+    /* Only unlisted members may be left to serve a shard. */
+    bool is_unlisted = p->call.target >= 0 && p->call.target != node->self &&
+                       p->call.channel != ZMQNET_CHANNEL_LOG &&
+                       zn_set_has(&node->peers->unlisted, p->call.target);
+    if (*p->target && (p->call.target < 0 || is_unlisted)) {
         zn_node_done(node, p, &(struct zn_action){.done = {.status = ZMQNET_ENOPEER, .via = ""}});
         return;
     }
@@ -187,7 +187,7 @@ static void timer_arm(zmqnet_node *node)
         return;
     if (next_us == 0)
         next_us = 1; /* zero disarms */
-    int rc = zn_alarm_set(node->timer_fd, next_us);
+    int rc = zn_timerfd_set(node->timer_fd, next_us);
     assert(rc == 0);
     node->armed_us = next_us;
 }

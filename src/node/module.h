@@ -12,7 +12,7 @@
 #include "base/blob.h"
 #include "base/caller.h"
 #include "base/limits.h"
-#include "base/log.h"
+#include "base/logger.h"
 #include "base/ranges.h"
 #include "base/set.h"
 #include "config/contact.h"
@@ -98,8 +98,8 @@ int zn_node_find(const zmqnet_node *node, const char *name);
 bool zn_node_is_up(const zmqnet_node *node, int peer);
 bool zn_node_config_matches(const zmqnet_node *node, int peer);
 /* From the end of this turn on, keeps the node connected to these replicas. Those that its own file
- * does not list are guests (mesh/reconfigure.c). A node that is pinned itself accepts a file
- * without its name. Returns 0 or ZMQNET_ENOMEM. */
+ * does not list are unlisted members (mesh/reconfigure.c). A node that is pinned itself accepts a
+ * file without its name. Returns 0 or ZMQNET_ENOMEM. */
 int zn_node_pin_peers(zmqnet_node *node, const struct zn_contact *contacts, size_t n);
 
 /* Reserves n bytes for a message to the module of a peer. zn_node_post_end() sends it, and returns
@@ -168,8 +168,8 @@ void zn_node_cancel_long_poll(struct zn_long_poll *poll);
 /* When this turn of the loop began. */
 uint64_t zn_node_now_us(const zmqnet_node *node);
 
-/* For the node's records (docs/reference/events.md). */
-const struct zn_log *zn_node_log(const zmqnet_node *node);
+/* For the node's log lines (docs/reference/events.md). */
+const struct zn_logger *zn_node_logger(const zmqnet_node *node);
 
 /* Wakes the loop when the descriptor becomes readable. Edge-triggered, so it need not be read.
  * Returns 0, ZMQNET_ESYSTEM. */

@@ -194,14 +194,14 @@ static int options_read(zmqnet_node *node, const struct zmqnet_options *o, struc
     uint32_t snapshot_ms = o->stop_snapshot_ms ? o->stop_snapshot_ms : ZMQNET_STOP_SNAPSHOT_MS;
     node->stop_snapshot_us = snapshot_ms == ZMQNET_NO_SNAPSHOT ? 0 : snapshot_ms * ZN_MS;
     node->options = *o;
-    node->log = (struct zn_log){o->log, o->log_arg, o->log_level, NULL};
+    node->logger = (struct zn_logger){o->logger, o->logger_arg, o->log_level, NULL};
     if (o->queued && !o->handler) {
         node->options.handler = zn_queue_message;
         node->options.handler_arg = &node->queues[ZMQNET_QUEUE_MESSAGES];
     }
-    if (o->queued && !o->log)
-        node->log = (struct zn_log){zn_queue_record, &node->queues[ZMQNET_QUEUE_MESSAGES],
-                                    o->log_level, NULL};
+    if (o->queued && !o->logger)
+        node->logger = (struct zn_logger){zn_queue_log_line, &node->queues[ZMQNET_QUEUE_MESSAGES],
+                                          o->log_level, NULL};
     return 0;
 }
 
@@ -217,7 +217,7 @@ static void shared_open(zmqnet_node *node)
         zn_queue_open(&node->queues[i]);
 }
 
-/* Places this replica behind those of the file, as a guest. */
+/* Places this replica behind those of the file, as an unlisted member. */
 static int pin_self(zmqnet_node *node, const struct zn_contact *contact, struct zmqnet_diag *diag)
 {
     const zmqnet_peers *file = node->file;
@@ -309,8 +309,8 @@ int zn_node_open_unlisted(zmqnet_node **out, const zmqnet_peers *peers,
 {
     int rc = open_node(out, peers, contact, NULL, o, diag);
     if (rc == 0)
-        zn_log_write(&(*out)->log, ZMQNET_LEVEL_INFO, "peers.removed", "hash=%08x",
-                     (unsigned)(peers->hash >> 32));
+        zn_logger_write(&(*out)->logger, ZMQNET_LEVEL_INFO, "peers.removed", "hash=%08x",
+                        (unsigned)(peers->hash >> 32));
     return rc;
 }
 
@@ -383,7 +383,7 @@ bool zn_node_is_revoked(const zmqnet_node *node, struct zn_caller caller)
 
 uint64_t zn_node_now_us(const zmqnet_node *node) { return node->now_us; }
 
-const struct zn_log *zn_node_log(const zmqnet_node *node) { return &node->log; }
+const struct zn_logger *zn_node_logger(const zmqnet_node *node) { return &node->logger; }
 
 const sigset_t *zn_node_signal_mask(const zmqnet_node *node) { return &node->signal_mask; }
 
@@ -480,7 +480,7 @@ static int loop_open(zmqnet_node *node)
     for (int i = 0; i < ZN_QUEUES && rc == 0 && node->options.queued; i++)
         rc = zn_queue_begin(&node->queues[i]);
     node->epoll_fd = zn_poller_open();
-    node->timer_fd = zn_alarm_open();
+    node->timer_fd = zn_timerfd_open();
     node->armed_us = UINT64_MAX;
     if (rc == 0 && (node->epoll_fd < 0 || node->timer_fd < 0))
         rc = ZMQNET_ESYSTEM;

@@ -5,18 +5,18 @@
  *
  * Each file calls only files further down; `make tidy` holds the order.
  *
- *   node.c      open and close; the order of acquiring and releasing
- *   loop.c      the turn: clock, sockets, commands, timers, flush; the thread; shutdown
- *   inbound.c   bytes -> messages -> events of the mesh
- *   update.c    reloading the peers file and the keys
- *   post.c      messages of the replicated log
- *   outbound.c  steps of the mesh; its actions -> bytes -> connections; running the handler
- *   long_polls.c  blocking queries of the replicated log, beside the tables of the mesh
- *   notes.c     notes of the mesh -> log records and events
- *   results.c   completed calls and queries -> receipts and statuses for the user
- *   commands.c  commands of other threads for the loop
- *   queue.c     results and messages that the program takes itself
- *   burst.c     when to give memory back
+ *   node.c           open and close; the order of acquiring and releasing
+ *   loop.c           the turn: clock, sockets, commands, timers, flush; the thread; shutdown
+ *   inbound.c        bytes -> messages -> events of the mesh
+ *   update.c         reloading the peers file and the keys
+ *   post.c           messages of the replicated log
+ *   outbound.c       steps of the mesh; its actions -> bytes -> connections; running the handler
+ *   long_polls.c     blocking queries of the replicated log, beside the tables of the mesh
+ *   notifications.c  notifications of the mesh -> log lines and events
+ *   results.c        completed calls and queries -> receipts and statuses for the user
+ *   commands.c       commands of other threads for the loop
+ *   queue.c          results and messages that the program takes itself
+ *   burst.c          when to give memory back
  *
  * All fields belong to the loop, except `commands`, the thread, and constant fields.
  */
@@ -30,7 +30,7 @@
 #include <stddef.h>
 
 #include "base/index.h"
-#include "base/log.h"
+#include "base/logger.h"
 #include "config/revoked.h"
 #include "mesh/mesh.h"
 #include "node/burst.h"
@@ -98,9 +98,9 @@ struct zmqnet_node {
     size_t message_max;
     uint64_t stop_snapshot_us;
     struct zmqnet_options options; /* the functions and their arguments; its texts may be gone */
-    struct zn_log log;
+    struct zn_logger logger;
     struct zmqnet_observer observer;
-    struct zn_log observer_log; /* the next one after `log` */
+    struct zn_logger observer_logger; /* the next one after `logger` */
     struct zn_channel channels[ZN_CHANNELS_MAX];
     size_t channels_n;
 
@@ -221,7 +221,7 @@ void zn_node_report_status(zmqnet_node *node, struct zn_pending *p);
 /* The status of the mesh, plus that of the replicated logs. Valid until the next call. */
 const zmqnet_status *zn_node_status(zmqnet_node *node, const zmqnet_status *of_mesh);
 
-/* notes.c */
-void zn_node_note(zmqnet_node *node, const struct zn_note *note);
+/* notifications.c */
+void zn_node_notify(zmqnet_node *node, const struct zn_notification *notification);
 
 #endif

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /*
  * Executes the actions of the mesh, in the loop: messages for connections, handlers, completions,
- * notes.
+ * notifications.
  *
  * A message is encoded directly into the buffer of its connection, and a message to several peers
  * once for all.
@@ -182,7 +182,7 @@ static void execute(zmqnet_node *node, struct zn_action *a, struct zn_event *ans
     case ZN_ACT_DONE: zn_node_done(node, pending, a); return;
     case ZN_ACT_RELOAD: reload(node, a); return;
     case ZN_ACT_LONG_POLL: zn_long_polls_serve(node, a); return;
-    case ZN_ACT_NOTE: zn_node_note(node, &a->note); return;
+    case ZN_ACT_NOTIFY: zn_node_notify(node, &a->notification); return;
     }
 }
 

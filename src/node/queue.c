@@ -90,8 +90,8 @@ void zn_completion_post(struct zn_completion *p, enum zmqnet_item_kind kind, int
         wake(q);
     *q->end = p;
     q->end = &p->next;
-    if (kind == ZMQNET_ITEM_RECORD)
-        q->records++;
+    if (kind == ZMQNET_ITEM_LOG_LINE)
+        q->log_lines++;
     zn_mutex_unlock(&q->lock);
 }
 
@@ -134,13 +134,13 @@ int zn_queue_message(zmqnet_node *node, const struct zmqnet_message *m, void *qu
     return ZMQNET_LATER;
 }
 
-/* Drops the record if the queue is full or memory is short. */
-void zn_queue_record(enum zmqnet_level level, const char *id, const char *text, void *queue)
+/* Drops the log line if the queue is full or memory is short. */
+void zn_queue_log_line(enum zmqnet_level level, const char *id, const char *text, void *queue)
 {
     struct zn_queue *q = queue;
     size_t bytes = strlen(id) + strlen(text) + 2;
     zn_mutex_lock(&q->lock);
-    bool fits = q->records < ZN_QUEUED_RECORDS_MAX;
+    bool fits = q->log_lines < ZN_QUEUED_LOG_LINES_MAX;
     zn_mutex_unlock(&q->lock);
     if (!fits)
         return;
@@ -153,7 +153,7 @@ void zn_queue_record(enum zmqnet_level level, const char *id, const char *text, 
         return;
     }
     snprintf(copy, bytes, "%s %s", id, text);
-    zn_completion_post(p, ZMQNET_ITEM_RECORD, (int)level, copy);
+    zn_completion_post(p, ZMQNET_ITEM_LOG_LINE, (int)level, copy);
 }
 
 /* ---- taking ---- */
@@ -166,9 +166,9 @@ int zn_queue_take(struct zn_queue *q, struct zmqnet_item *items, size_t max)
     for (; n < max && q->first; n++) {
         struct zn_completion *p = q->first;
         items[n] = p->item;
-        if (p->item.kind == ZMQNET_ITEM_RECORD) {
-            assert(q->records > 0);
-            q->records--;
+        if (p->item.kind == ZMQNET_ITEM_LOG_LINE) {
+            assert(q->log_lines > 0);
+            q->log_lines--;
         }
         q->bytes -= p->bytes;
         q->first = p->next;

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * What waits for zmqnet_take(): messages, results and log records. Any thread may put and take.
+ * What waits for zmqnet_take(): messages, results and log lines. Any thread may put and take.
  *
  * A call allocates its completion before it starts, so posting a result cannot fail. Results are
- * bounded by the calls of the program, log records by ZN_QUEUED_RECORDS_MAX, and messages, which
+ * bounded by the calls of the program, log lines by ZN_QUEUED_LOG_LINES_MAX, and messages, which
  * may outlive their calls, by ZN_QUEUED_BYTES_MAX.
  */
 #ifndef ZN_NODE_QUEUE_H
@@ -21,7 +21,7 @@
 struct zn_queue {
     pthread_mutex_t lock;
     struct zn_completion *first, **end;
-    unsigned records;    /* of the log, among them */
+    unsigned log_lines;  /* among them */
     atomic_size_t bytes; /* of the messages among them */
     bool ended;          /* the loop puts nothing more */
     /* A pipe, readable while there is an item, or after the end; -1: the node has not begun. The
@@ -46,7 +46,7 @@ struct zn_completion *zn_completion_new(struct zn_queue *q, void *arg);
 
 /* Callbacks whose `arg` is the queue, and one whose `arg` is a completion. */
 int zn_queue_message(zmqnet_node *node, const struct zmqnet_message *message, void *queue);
-void zn_queue_record(enum zmqnet_level level, const char *id, const char *text, void *queue);
+void zn_queue_log_line(enum zmqnet_level level, const char *id, const char *text, void *queue);
 void zn_queue_receipt(zmqnet_node *node, const zmqnet_receipt *receipt, void *completion);
 
 #endif

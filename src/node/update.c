@@ -43,25 +43,25 @@ static int describe_fault(const zmqnet_node *node, enum zn_update_fault fault, c
 void zn_node_warn_if_open(const zmqnet_node *node)
 {
     if (node->peers->security == ZMQNET_SECURITY_NONE && !zn_transport_is_local(node->transport))
-        zn_log_write(&node->log, ZMQNET_LEVEL_WARN, "mesh.open",
-                     "there are no keys: whoever reaches this port can read and send messages");
+        zn_logger_write(&node->logger, ZMQNET_LEVEL_WARN, "mesh.open",
+                        "there are no keys: whoever reaches this port can read and send messages");
 }
 
 static void log_change(const zmqnet_node *node, const zmqnet_peers *last)
 {
     const zmqnet_peers *now = node->peers;
     if (now->hash != last->hash)
-        zn_log_write(&node->log, ZMQNET_LEVEL_INFO, "peers.changed", "hash=%08x replicas=%zu",
-                     (unsigned)(now->hash >> 32), now->members_n);
-    if (node->self >= 0 && zn_set_has(&now->guests, node->self) &&
-        !zn_set_has(&last->guests, node->self))
-        zn_log_write(&node->log, ZMQNET_LEVEL_INFO, "peers.removed", "hash=%08x",
-                     (unsigned)(now->hash >> 32));
+        zn_logger_write(&node->logger, ZMQNET_LEVEL_INFO, "peers.changed", "hash=%08x replicas=%zu",
+                        (unsigned)(now->hash >> 32), now->members_n);
+    if (node->self >= 0 && zn_set_has(&now->unlisted, node->self) &&
+        !zn_set_has(&last->unlisted, node->self))
+        zn_logger_write(&node->logger, ZMQNET_LEVEL_INFO, "peers.removed", "hash=%08x",
+                        (unsigned)(now->hash >> 32));
     if (node->self < 0 ||
         strcmp(now->replicas[node->self].endpoint, last->replicas[node->self].endpoint) == 0)
         return;
-    zn_log_write(&node->log, ZMQNET_LEVEL_INFO, "peers.moved", "address=%s",
-                 now->replicas[node->self].endpoint);
+    zn_logger_write(&node->logger, ZMQNET_LEVEL_INFO, "peers.moved", "address=%s",
+                    now->replicas[node->self].endpoint);
     zn_node_warn_if_open(node);
 }
 
@@ -88,7 +88,7 @@ static void install(zmqnet_node *node, struct zn_update_request *r, const zmqnet
 
 int zn_node_update(zmqnet_node *node, struct zn_update_request *r)
 {
-    struct zn_update update = {.file = r->file, .guests = node->pinned, .force = r->force};
+    struct zn_update update = {.file = r->file, .unlisted = node->pinned, .force = r->force};
     bool reloading = node->reloading;
     /* The new file may have another address for this replica. */
     int self = node->self < 0 ? -1 : zmqnet_peers_find(r->file, node->name);

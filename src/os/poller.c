@@ -42,7 +42,7 @@ int zn_poll_writable(int fd)
     return poll(&watched, 1, -1);
 }
 
-int zn_alarm_open(void)
+int zn_timerfd_open(void)
 {
     zn_fork_lock();
     int fd = timerfd_create(ZN_CLOCK, TFD_NONBLOCK | TFD_CLOEXEC);
@@ -51,7 +51,7 @@ int zn_alarm_open(void)
     return fd;
 }
 
-int zn_alarm_set(int fd, uint64_t at_us)
+int zn_timerfd_set(int fd, uint64_t at_us)
 {
     const struct itimerspec at = {.it_value = zn_timespec(at_us)};
     return timerfd_settime(fd, TFD_TIMER_ABSTIME, &at, NULL);

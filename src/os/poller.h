@@ -21,8 +21,8 @@ int zn_poll_readable(int fd, int timeout_ms);
 int zn_poll_writable(int fd);
 
 /* timerfd_create(); timerfd_settime() to a time of zn_clock_us(), which is not 0. */
-int zn_alarm_open(void);
-int zn_alarm_set(int fd, uint64_t at_us);
+int zn_timerfd_open(void);
+int zn_timerfd_set(int fd, uint64_t at_us);
 
 /* eventfd(), readable at once; eventfd_write(). */
 int zn_wakeup_open(void);

@@ -190,7 +190,7 @@ static void begin_batch_if_quick(struct zmqnet_raft *group)
 {
     struct zn_applier *applier = &group->applier;
     if (applier->run.entries_n < ZN_APPLIER_BATCH_ENTRIES_MIN ||
-        group->intake.queue.apply_ns > ZN_APPLIER_BATCH_ENTRY_NS_MAX)
+        group->admission_driver.queue.apply_ns > ZN_APPLIER_BATCH_ENTRY_NS_MAX)
         return;
     atomic_store(&group->shared.callback, "apply"); /* if the thread is late, too */
     atomic_store(&applier->batch_end_us, zn_clock_us() + ZN_APPLIER_SLICE_US);
@@ -231,7 +231,7 @@ static void stop_before(struct zmqnet_raft *group, uint64_t index, const char *w
 
 static bool is_from_leader(const struct zmqnet_raft *group, const struct zn_raft_snapshot *snapshot)
 {
-    return snapshot->index > group->recover.found.snapshot.index;
+    return snapshot->index > group->startup.found.snapshot.index;
 }
 
 static void resume_checksums(struct zmqnet_raft *group)
@@ -286,7 +286,7 @@ static void snapshot_loaded(struct zmqnet_raft *group, const struct zn_fault *fa
         group->snapshot_policy.wanted_index = run->snapshot.index + 1;
     if (!is_from_leader(group, &run->snapshot))
         return;
-    zn_records_installed(group, &run->snapshot);
+    zn_logging_installed(group, &run->snapshot);
     zn_proposals_find_results(group);
 }
 
@@ -331,7 +331,7 @@ static void callbacks_ended(struct zmqnet_raft *group)
     if (run->applied_n > 0) {
         zn_status_record_time(group, ZN_TIMING_APPLY, run->apply_us);
         zn_snapshot_policy_time_apply(&group->snapshot_policy, run->apply_us);
-        zn_admission_time_apply(&group->intake.queue, run->applied_n, run->apply_us);
+        zn_admission_time_apply(&group->admission_driver.queue, run->applied_n, run->apply_us);
     }
     if (applier->queued_n == 0)
         zn_raft_applied(group->raft);
@@ -586,7 +586,7 @@ static void watch_run(struct zmqnet_raft *group, uint64_t due_us)
         struct zn_proposal *proposal = atomic_exchange(&entry->proposal, NULL);
         ZN_SOMETIMES(proposal != NULL, "an append times out while its entry waits for `apply`");
         const zmqnet_result unknown =
-            zn_result_failure(zn_ticket_of(entry->command), ZMQNET_EUNKNOWN);
+            zn_result_failure(zn_retry_token_of(entry->command), ZMQNET_EUNKNOWN);
         if (proposal)
             zn_proposal_complete(proposal, &unknown);
     }

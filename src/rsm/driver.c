@@ -54,7 +54,8 @@ void zn_driver_report_malformed(struct zmqnet_raft *group, int from,
 
 static void receive_raft(struct zmqnet_raft *group, int from, struct zn_reader body)
 {
-    if (!zn_group_is_running(group) || zn_reconcile_ignores(&group->reconcile, from, group->now_us))
+    if (!zn_group_is_running(group) ||
+        zn_membership_ignores(&group->membership, from, group->now_us))
         return;
     struct zn_raft_message m;
     struct zn_entries entries = {0};
@@ -86,7 +87,7 @@ void zn_driver_receive(struct zmqnet_raft *group, int peer, uint64_t incarnation
         return;
     if (!zn_roster_accept_incarnation(&group->roster, from, incarnation))
         return;
-    if (!zn_discovery_is_same_log(group, from, header))
+    if (!zn_bootstrap_driver_is_same_log(group, from, header))
         return;
     if (header->type == ZN_CLUSTER_MSG_RAFT) {
         receive_raft(group, from, body);
@@ -101,11 +102,11 @@ void zn_driver_receive(struct zmqnet_raft *group, int peer, uint64_t incarnation
         return;
     }
     switch (m.type) {
-    case ZN_CLUSTER_MSG_PROPOSE: zn_intake_receive(group, from, &m.propose); break;
+    case ZN_CLUSTER_MSG_PROPOSE: zn_admission_driver_receive(group, from, &m.propose); break;
     case ZN_CLUSTER_MSG_PROPOSE_REFUSED: zn_proposals_refused(group, &m.propose_refused); break;
-    case ZN_CLUSTER_MSG_DISCOVER: zn_discovery_receive(group, from, &m.discover); break;
+    case ZN_CLUSTER_MSG_DISCOVER: zn_bootstrap_driver_receive(group, from, &m.discover); break;
     case ZN_CLUSTER_MSG_DISCOVER_RESPONSE:
-        zn_discovery_receive_response(group, from, header->log_id, &m.discover_response);
+        zn_bootstrap_driver_receive_response(group, from, header->log_id, &m.discover_response);
         break;
     case ZN_CLUSTER_MSG_PROGRESS: zn_status_receive_progress(group, from, &m.progress); break;
     case ZN_CLUSTER_MSG_FITNESS:
@@ -119,9 +120,9 @@ void zn_driver_receive(struct zmqnet_raft *group, int peer, uint64_t incarnation
         zn_divergence_receive_response(&group->divergence, &group->roster, from,
                                        &m.checksum_response, group->now_us);
         break;
-    case ZN_CLUSTER_MSG_QUORUM: zn_recover_receive(group, from, &m.quorum); break;
+    case ZN_CLUSTER_MSG_QUORUM: zn_startup_receive(group, from, &m.quorum); break;
     case ZN_CLUSTER_MSG_QUORUM_RESPONSE:
-        zn_recover_receive_response(group, &m.quorum_response);
+        zn_startup_receive_response(group, &m.quorum_response);
         break;
     case ZN_CLUSTER_MSG_SNAPSHOTTING: group->snapshot_policy.peer_us = group->now_us; break;
     case ZN_CLUSTER_MSG_REMOVED: zn_node_request_reload(group->node); break;
@@ -148,7 +149,7 @@ void zn_driver_peer_changed(struct zmqnet_raft *group, const struct zmqnet_event
     const struct zn_replica *replica = &group->roster.replicas[slot];
     if (replica->member.id != 0 || replica->wanted != ZMQNET_ROLE_NONE)
         zn_quiescence_resume(group);
-    zn_membership_peer_changed(group, slot, event->state);
+    zn_membership_driver_peer_changed(group, slot, event->state);
     if (!zn_group_is_running(group) || group->quiescence.is_quiesced)
         return;
     if (slot == group->leader && event->state == ZMQNET_STATE_UP)
@@ -168,7 +169,7 @@ static void send_raft(struct zmqnet_raft *group, const struct zn_raft_message *m
     if (m->type != ZN_RAFT_MSG_INSTALL_SNAPSHOT || install->chunk_bytes == 0)
         zn_outbox_send_raft(group, m, NULL);
     else if (!zn_divergence_may_share(&group->divergence, &group->roster, install->last_index))
-        zn_checksums_withheld(group, m->to);
+        zn_divergence_driver_withheld(group, m->to);
     else if (install->offset > 0 || zn_snapshot_take_ensure_full(group, install->last_index))
         zn_snapshot_transfer_send_chunk(group, m);
     else
@@ -198,8 +199,8 @@ static void execute_all(struct zmqnet_raft *group)
 {
     if (!zn_group_is_running(group))
         return;
-    zn_membership_follow_raft(group);
-    zn_membership_stop_other_program(group);
+    zn_membership_driver_follow_raft(group);
+    zn_membership_driver_stop_other_program(group);
     struct zn_raft_action action;
     if (zn_group_is_running(group) && zn_replayer_next(group, &action))
         execute(group, &action);
@@ -211,7 +212,7 @@ static void execute_all(struct zmqnet_raft *group)
 
 static void complete(struct zmqnet_raft *group, const struct zn_store_completion *c)
 {
-    if (c->is_shared && group->shard.host) { /* the host tells the operator, once */
+    if (c->is_shared && group->shard.parent) { /* the parent tells the operator, once */
         if (c->type == ZN_STORE_FAILING)
             zn_events_note_fault(group, &c->fault);
         return;
@@ -225,14 +226,14 @@ static void complete(struct zmqnet_raft *group, const struct zn_store_completion
         group->shard.is_busy = false;
         break;
     case ZN_STORE_APPENDED: zn_wal_writer_appended(group, &c->appended); break;
-    case ZN_STORE_BOOTSTRAP_SAVED: zn_discovery_recorded(group, c); break;
-    case ZN_STORE_ALARM_SAVED: zn_checksums_saved(group, c); break;
+    case ZN_STORE_BOOTSTRAP_SAVED: zn_bootstrap_driver_recorded(group, c); break;
+    case ZN_STORE_ALARM_SAVED: zn_divergence_driver_saved(group, c); break;
     case ZN_STORE_LOG_BEGUN:
         if (group->shard.phase == ZN_SHARD_BEGINNING)
             group->shard.is_busy = false;
-        zn_discovery_persisted(group, c);
+        zn_bootstrap_driver_persisted(group, c);
         break;
-    case ZN_STORE_RECOVERED: zn_recover_resume(group, c); break;
+    case ZN_STORE_RECOVERED: zn_startup_resume(group, c); break;
     case ZN_STORE_ENTRIES_READ:
         if (c->entries->is_replay)
             zn_replayer_entries_read(group, c);
@@ -256,9 +257,9 @@ static void complete(struct zmqnet_raft *group, const struct zn_store_completion
     case ZN_STORE_BAD_FILE: zn_repair_begin(group, &c->file, &c->fault); break;
     case ZN_STORE_REPAIRED: zn_repair_end(group, &c->file); break;
     case ZN_STORE_SCRUBBED:
-        zn_records_scrubbed(group, c->scrubbed.took_us, c->scrubbed.is_first);
+        zn_logging_scrubbed(group, c->scrubbed.took_us, c->scrubbed.is_first);
         break;
-    case ZN_STORE_UNREADABLE: zn_recover_ask_for_quorum(group); break;
+    case ZN_STORE_UNREADABLE: zn_startup_ask_for_quorum(group); break;
     case ZN_STORE_BAD_BACKUP:
     case ZN_STORE_BAD_COPY:
     case ZN_STORE_TORN:
@@ -268,7 +269,7 @@ static void complete(struct zmqnet_raft *group, const struct zn_store_completion
     case ZN_STORE_UNOPENED_IS_BAD:
     case ZN_STORE_ABANDONED:
     case ZN_STORE_QUARANTINED:
-    case ZN_STORE_RELEASED: zn_recover_report(group, c); break;
+    case ZN_STORE_RELEASED: zn_startup_report(group, c); break;
     }
 }
 
@@ -313,27 +314,28 @@ static void tick_running(struct zmqnet_raft *group)
         zn_raft_tick(group->raft, group->now_us);
     if (ZN_BUGGIFY(NEEDLESS_TRANSFER))
         (void)!zn_raft_transfer_leadership(group->raft, group->now_us, 0);
-    zn_membership_follow_role(group);
-    zn_membership_reconcile(group);
-    zn_intake_tick(group);
+    zn_membership_driver_follow_role(group);
+    zn_membership_driver_reconcile(group);
+    zn_admission_driver_tick(group);
     zn_status_send_progress(group);
     zn_store_tick(group->store, group->now_us);
     zn_repair_tick(group);
-    zn_checksums_tick(group);
+    zn_divergence_driver_tick(group);
 }
 
 static void tick(struct zmqnet_raft *group)
 {
-    zn_recover_tick(group);
+    zn_startup_tick(group);
     if (!zn_store_awaits_file(group->store)) {
         for (int slot = 0; slot < group->roster.n; slot++) {
             /* So a replica with the wrong data directory learns that at once. */
-            if (zn_membership_has_new_connection(&group->membership, slot) && !group->shards)
-                zn_discovery_send(group, slot);
-            zn_membership_tick(group, slot);
+            if (zn_membership_driver_has_new_connection(&group->membership_driver, slot) &&
+                !group->shards)
+                zn_bootstrap_driver_send(group, slot);
+            zn_membership_driver_tick(group, slot);
         }
         if (!group->shards)
-            zn_discovery_tick(group);
+            zn_bootstrap_driver_tick(group);
     }
     if (group->raft)
         tick_running(group);
@@ -380,7 +382,7 @@ uint64_t zn_driver_shrink(struct zmqnet_raft *group, uint64_t kept_bytes)
 {
     zn_catchup_shrink(group);
     zn_proposals_shrink(&group->proposals);
-    zn_admission_shrink(&group->intake.queue);
+    zn_admission_shrink(&group->admission_driver.queue);
     zn_applier_shrink(&group->applier);
     return zn_raft_shrink(group->raft, kept_bytes);
 }
@@ -452,7 +454,7 @@ void zn_driver_turn(struct zmqnet_raft *group)
             zn_raft_set_clock(group->raft, zn_clock_us(), zn_clock_read_us(CLOCK_REALTIME));
         zn_proposals_turn(group); /* first, so that they leave with a new leader's first entry */
         execute_all(group);
-        zn_discovery_check_member_id(group);
+        zn_bootstrap_driver_check_member_id(group);
         zn_status_publish(group);
         zn_leadership_publish(group);
         if (has_called_back && has_run_enough(group))

@@ -12,7 +12,7 @@
 static void enqueue(struct zmqnet_raft *group, enum zn_consequence consequence,
                     const struct zn_raft_event *event)
 {
-    struct zmqnet_raft *teller = group->shard.host ? group->shard.host : group;
+    struct zmqnet_raft *teller = group->shard.parent ? group->shard.parent : group;
     struct zn_events *events = &teller->events;
     bool is_routine = teller != group && (event->kind == ZMQNET_RAFT_EVENT_BOOTSTRAPPED ||
                                           event->kind == ZMQNET_RAFT_EVENT_JOINING);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /* Events for the operator. They wait here until the applier passes them to options.on_event.
- * Those of a shard wait at its host, for which none of them is fatal. */
+ * Those of a shard wait at its parent, for which none of them is fatal. */
 #ifndef ZN_RSM_EVENTS_H
 #define ZN_RSM_EVENTS_H
 
@@ -38,7 +38,7 @@ void zn_events_report(struct zmqnet_raft *group, enum zn_consequence consequence
 void zn_events_report_entry(struct zmqnet_raft *group, enum zn_consequence consequence,
                             enum zmqnet_raft_event_kind kind, uint64_t index, const char *format,
                             ...) __attribute__((format(printf, 5, 6)));
-/* For one that the host of a shard reports. */
+/* For one that the parent of a shard reports. */
 void zn_events_note_fault(struct zmqnet_raft *group, const struct zn_fault *fault);
 /* remedy NULL: that for the fault's errno. */
 void zn_events_report_fault(struct zmqnet_raft *group, enum zn_consequence consequence,

@@ -17,7 +17,7 @@ static int open_files(struct zmqnet_raft *group, struct zmqnet_diag *diag)
         rc = zn_shards_init(group, diag);
     if (rc == 0 && !group->shards)
         rc = zn_group_open_state(group, diag);
-    return rc != 0 ? rc : zn_recover_rename(group, diag);
+    return rc != 0 ? rc : zn_startup_rename(group, diag);
 }
 
 int zn_group_open(struct zmqnet_raft **out, zmqnet_node *node,

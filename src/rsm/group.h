@@ -15,16 +15,16 @@
  *   invariants.c         what holds after each turn
  *   shutdown.c           a clean stop, with its snapshot; the threads that wait for it
  *   quiescence.c         idle shards, and the heartbeats that cover them
- *   discovery.c          runs cluster/bootstrap.h
- *   membership.c         runs cluster/roster.h and cluster/reconcile.h
- *   checksums.c          runs cluster/divergence.h
+ *   bootstrap_driver.c   runs cluster/bootstrap.h
+ *   membership_driver.c  runs cluster/roster.h and cluster/membership.h
+ *   divergence_driver.c  runs cluster/divergence.h
  *   diff.c               entries and their replies, for `zmqnet diff`
- *   recover.c            from the store to a Raft instance; when a quarantine may begin and end
+ *   startup.c            from the store to a Raft instance; when a quarantine may begin and end
  *   repair.c             replaces bad files from memory
  *   applier.c            schedules the program's callbacks
  *   leadership.c         tells the program when this replica leads
  *   proposals.c          appends, from the call until their entry is applied
- *   intake.c             runs cluster/admission.h and cluster/throttle.h
+ *   admission_driver.c   runs cluster/admission.h and cluster/throttle.h
  *   forward.c            to a member, at a replica that keeps no log
  *   watches.c            blocking queries
  *   reads.c              linearizable reads (ReadIndex)
@@ -40,7 +40,7 @@
  *   respond.c            answers a request of a client
  *   status.c             runs cluster/health.h, and publishes the status
  *   shard_map.c          which replicas hold and lead which shards
- *   records.c            what has happened, as records of the node
+ *   logging.c            what has happened, as log lines
  *   events.c             what the operator has to hear of
  *   outbox.c             messages to other replicas; backpressure
  *   schedule.c           which groups get a turn
@@ -61,26 +61,25 @@
 #include "cluster/bootstrap.h"
 #include "cluster/divergence.h"
 #include "cluster/health.h"
-#include "cluster/reconcile.h"
+#include "cluster/membership.h"
 #include "cluster/roster.h"
 #include "node/module.h"
 #include "os/thread.h"
+#include "rsm/admission_driver.h"
 #include "rsm/applier.h"
+#include "rsm/bootstrap_driver.h"
 #include "rsm/catchup.h"
-#include "rsm/checksums.h"
 #include "rsm/diff.h"
-#include "rsm/discovery.h"
+#include "rsm/divergence_driver.h"
 #include "rsm/events.h"
 #include "rsm/forward.h"
-#include "rsm/intake.h"
 #include "rsm/leadership.h"
-#include "rsm/membership.h"
+#include "rsm/logging.h"
+#include "rsm/membership_driver.h"
 #include "rsm/outbox.h"
 #include "rsm/proposals.h"
 #include "rsm/quiescence.h"
 #include "rsm/reads.h"
-#include "rsm/records.h"
-#include "rsm/recover.h"
 #include "rsm/repair.h"
 #include "rsm/replayer.h"
 #include "rsm/schedule.h"
@@ -89,6 +88,7 @@
 #include "rsm/snapshot_take.h"
 #include "rsm/snapshot_transfer.h"
 #include "rsm/snapshots.h"
+#include "rsm/startup.h"
 #include "rsm/state_machine.h"
 #include "rsm/status.h"
 #include "rsm/wal_writer.h"
@@ -98,7 +98,7 @@
 
 /* A group only moves down this list. */
 enum zn_group_state {
-    /* No Raft instance yet: bootstrap is not done, or a file cannot be read (recover.h). */
+    /* No Raft instance yet: bootstrap is not done, or a file cannot be read (startup.h). */
     ZN_GROUP_STARTING,
     ZN_GROUP_RUNNING,
     /* Closed, or failed. Raft is no longer driven, and the open calls end. */
@@ -151,20 +151,20 @@ struct zmqnet_raft {
     zmqnet_node *node;
     struct zn_groups *groups;
 
-    /* A group is an ordinary log, the host of a sharded one, or a shard (shards.h). */
-    struct zn_shards *shards; /* constant; NULL: it is no host */
+    /* A group is an ordinary log, the parent of a sharded one, or a shard (shards.h). */
+    struct zn_shards *shards; /* constant; NULL: it is no parent */
     struct zn_shard shard;
     struct zn_quiescence quiescence;
 
     /* The other replicas. */
     struct zn_roster roster;
     struct zn_bootstrap bootstrap;
-    struct zn_reconcile reconcile;
+    struct zn_membership membership;
     struct zn_divergence divergence;
     struct zn_health health;
-    struct zn_discovery discovery;
-    struct zn_membership membership;
-    struct zn_checksums checksums;
+    struct zn_bootstrap_driver bootstrap_driver;
+    struct zn_membership_driver membership_driver;
+    struct zn_divergence_driver divergence_driver;
     struct zn_progress_reports reports;
     struct zn_commit_probe commit_probe;
     struct zn_outbox outbox;
@@ -178,14 +178,14 @@ struct zmqnet_raft {
     struct zn_snapshot_policy snapshot_policy;
     struct zn_snapshot_take snapshot_take;
     struct zn_snapshot_transfer snapshot_transfer;
-    struct zn_recover recover;
+    struct zn_startup startup;
 
     /* The program and its clients. */
     struct zn_state_machine state_machine;
     struct zn_applier applier;
     struct zn_leadership leadership;
     struct zn_proposals proposals;
-    struct zn_intake intake;
+    struct zn_admission_driver admission_driver;
     struct zn_reads reads;
     struct zn_watches *watches; /* NULL until the first blocking query */
     struct zn_forward_routes routes;
@@ -193,7 +193,7 @@ struct zmqnet_raft {
     uint64_t entry_bytes;  /* its part of those of the node */
     struct zn_diff diff;
     struct zn_events events;
-    struct zn_records records;
+    struct zn_logging logging;
     struct zn_shutdown shutdown;
 };
 
@@ -221,7 +221,7 @@ static inline uint64_t zn_group_name_hash(const char *name)
 static inline bool zn_group_is_driven(const struct zmqnet_raft *group)
 {
     enum zn_shard_phase phase = group->shard.phase;
-    return !group->shard.host || phase == ZN_SHARD_RUNNING || phase == ZN_SHARD_STOPPING;
+    return !group->shard.parent || phase == ZN_SHARD_RUNNING || phase == ZN_SHARD_STOPPING;
 }
 
 static inline bool zn_group_is_in_loop(const struct zmqnet_raft *group)
@@ -309,7 +309,7 @@ static inline void zn_group_progress(const struct zmqnet_raft *group,
 static inline bool zn_group_keeps_state(const struct zmqnet_raft *group)
 {
     enum zmqnet_role role = zn_roster_self(&group->roster)->wanted;
-    return group->shard.host || (role != ZMQNET_ROLE_NONE && role != ZMQNET_ROLE_WITNESS);
+    return group->shard.parent || (role != ZMQNET_ROLE_NONE && role != ZMQNET_ROLE_WITNESS);
 }
 
 /* Its removal is committed. What it still knows of the log is of that day. */
@@ -342,11 +342,11 @@ static inline bool zn_group_is_frozen(const struct zmqnet_raft *group)
     return group->shutdown.phase > ZN_SHUTDOWN_CATCHING_UP;
 }
 
-/* Why the state serves no caller: ZMQNET_EDIFFERS, ZMQNET_EAPPLY or ZMQNET_ECLOSED; or 0. */
+/* Why the state serves no caller: ZMQNET_EDIVERGED, ZMQNET_EAPPLY or ZMQNET_ECLOSED; or 0. */
 static inline int zn_group_state_error(const struct zmqnet_raft *group)
 {
     if (zn_group_is_diverged(group))
-        return ZMQNET_EDIFFERS;
+        return ZMQNET_EDIVERGED;
     if (group->applier.stopped_index != 0)
         return ZMQNET_EAPPLY;
     return zn_group_is_frozen(group) ? ZMQNET_ECLOSED : 0;

@@ -44,7 +44,7 @@ static int on_check_file(void *arg, const zmqnet_peers *file, bool is_forced,
         if (!group->is_detached)
             rc = zn_shards_check_file(group, file, is_forced, diag);
         if (rc == 0 && !group->is_detached && !is_forced && !group->shards)
-            rc = zn_membership_check_file(group, file, diag);
+            rc = zn_membership_driver_check_file(group, file, diag);
     }
     return rc;
 }
@@ -56,8 +56,8 @@ static void warn_of_unknown_logs(const struct zn_groups *groups)
     zmqnet_peers *file = zmqnet_node_peers(node);
     for (size_t i = 0; i < file->logs_n; i++)
         if (!zn_groups_find(groups, file->logs[i].name))
-            zn_log_write(zn_node_log(node), ZMQNET_LEVEL_WARN, "peers.unknown_log", "name=%s",
-                         file->logs[i].name);
+            zn_logger_write(zn_node_logger(node), ZMQNET_LEVEL_WARN, "peers.unknown_log", "name=%s",
+                            file->logs[i].name);
     zmqnet_peers_free(&file);
 }
 
@@ -83,7 +83,7 @@ static void on_file(void *arg)
     ZN_GROUPS_EACH (group, &groups->schedule) {
         if (group->roster.file != file)
             zn_quiescence_resume(group);
-        zn_membership_file_changed(group);
+        zn_membership_driver_file_changed(group);
     }
     zmqnet_peers_free(&file);
     drop_revoked(groups);
@@ -104,13 +104,13 @@ static uint64_t on_turn(void *arg, uint64_t now_us)
         group->now_us = now_us;
         if (group->shards)
             zn_shards_turn(group);
-        else if (group->shard.host)
+        else if (group->shard.parent)
             zn_shard_turn(group);
         else
             zn_driver_turn(group);
     }
     if (groups->must_pin)
-        zn_membership_pin(groups);
+        zn_membership_driver_pin(groups);
     next_us = zn_earlier(next_us, zn_pool_turn(&groups->callback_pool, now_us));
     next_us = zn_earlier(next_us, zn_pool_turn(&groups->file_pool, now_us));
     next_us = zn_earlier(next_us, zn_schedule_next_us(&groups->schedule));
@@ -158,7 +158,7 @@ static size_t on_status(void *arg, struct zmqnet_raft_status *logs,
             continue;
         struct zmqnet_raft_status *log = &logs[logs_n++];
         zn_status_get(groups->logs[i], log);
-        zn_membership_status(groups->logs[i], log, peers, peers_n);
+        zn_membership_driver_status(groups->logs[i], log, peers, peers_n);
         if (groups->logs[i]->shards)
             zn_shard_map_list(groups->logs[i], log);
     }

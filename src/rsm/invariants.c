@@ -41,7 +41,7 @@ void zn_invariants_assert(const struct zmqnet_raft *group)
     assert(leader_term == 0 || (leader_term == raft.term && raft.leader_id == raft.member_id));
     assert(leader_term == 0 || zn_group_state_error(group) == 0);
 
-    const struct zn_admission_queue *queue = &group->intake.queue;
+    const struct zn_admission_queue *queue = &group->admission_driver.queue;
     assert(queue->first <= queue->end && queue->waiting.items_n <= queue->fresh);
     assert(queue->term <= raft.term);
 }

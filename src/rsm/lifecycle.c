@@ -16,7 +16,7 @@
 static int refuse(const struct zmqnet_raft *group, struct zmqnet_diag *diag, int code,
                   const char *why)
 {
-    const char *shard = group->shard.host ? group->options.name : "";
+    const char *shard = group->shard.parent ? group->options.name : "";
     return zn_error_set(diag, code, "%.200s: %s%s%s", group->options.data_dir, shard,
                         *shard ? ": " : "", why);
 }
@@ -44,21 +44,21 @@ static bool copy_options(struct zmqnet_raft *group, const struct zmqnet_raft_opt
 /* In a worker's thread. */
 static void on_job_ended(void *group) { zn_schedule_signal(group); }
 
-static bool open_store(struct zmqnet_raft *group, struct zmqnet_raft *host)
+static bool open_store(struct zmqnet_raft *group, struct zmqnet_raft *parent)
 {
     const struct zn_store_options options = {
         .path = group->options.data_dir,
         .log = group->options.name,
         .wake = on_job_ended,
         .arg = group,
-        .pool = host ? &host->groups->file_pool : NULL,
+        .pool = parent ? &parent->groups->file_pool : NULL,
     };
     group->store = zn_store_open(&options);
     return group->store != NULL;
 }
 
 /* Cannot fail. From here on, the group can be freed. */
-static void init(struct zmqnet_raft *group, zmqnet_node *node, struct zmqnet_raft *host)
+static void init(struct zmqnet_raft *group, zmqnet_node *node, struct zmqnet_raft *parent)
 {
     group->state = ZN_GROUP_STARTING;
     group->leader = ZN_NO_SLOT;
@@ -67,17 +67,17 @@ static void init(struct zmqnet_raft *group, zmqnet_node *node, struct zmqnet_raf
     pthread_mutex_init(&group->shared.lock, NULL);
     pthread_mutex_init(&group->release_lock, NULL);
     zn_status_init(group);
-    if (!host) {
+    if (!parent) {
         zn_worker_open(&group->applier.worker, zn_node_signal_mask(node), on_job_ended, group);
         zn_worker_open(&group->snapshot_take.worker, zn_node_signal_mask(node), on_job_ended,
                        group);
         return;
     }
-    struct zn_pool *pool = &host->groups->callback_pool;
+    struct zn_pool *pool = &parent->groups->callback_pool;
     zn_worker_open_in(&group->applier.worker, pool, on_job_ended, group);
     zn_worker_open_in(&group->snapshot_take.worker, pool, on_job_ended, group);
-    group->shard.host = host;
-    group->now_us = host->now_us;
+    group->shard.parent = parent;
+    group->now_us = parent->now_us;
     group->shared.is_closed = true; /* until it runs */
     group->roster.is_of_shard = true;
     group->divergence.chain.length_max = ZN_SHARD_CHECKSUMS_KEPT;
@@ -85,20 +85,20 @@ static void init(struct zmqnet_raft *group, zmqnet_node *node, struct zmqnet_raf
 
 static int open_tables(struct zmqnet_raft *group)
 {
-    zn_membership_file_changed(group);
+    zn_membership_driver_file_changed(group);
     int rc = zn_group_is_stopped(group) ? ZMQNET_ENOMEM : zn_proposals_open(&group->proposals);
     if (rc == 0)
         rc = zn_fair_queue_open(&group->reads.open, zn_rand_incarnation());
     if (rc == 0)
-        rc = zn_admission_open(&group->intake.queue, zn_rand_incarnation());
+        rc = zn_admission_open(&group->admission_driver.queue, zn_rand_incarnation());
     if (rc == 0)
         rc = zn_state_machine_open(&group->state_machine, &group->options,
-                                   group->shard.host != NULL);
+                                   group->shard.parent != NULL);
     return rc;
 }
 
 int zn_group_new(struct zmqnet_raft **out, zmqnet_node *node,
-                 const struct zmqnet_raft_options *options, struct zmqnet_raft *host,
+                 const struct zmqnet_raft_options *options, struct zmqnet_raft *parent,
                  struct zmqnet_diag *diag)
 {
     struct zmqnet_raft *group = calloc(1, sizeof *group);
@@ -106,12 +106,12 @@ int zn_group_new(struct zmqnet_raft **out, zmqnet_node *node,
         free(group);
         return zn_error_set(diag, ZMQNET_ENOMEM, "out of memory");
     }
-    if (!open_store(group, host)) {
+    if (!open_store(group, parent)) {
         free(group->option_strings);
         free(group);
         return zn_error_set(diag, ZMQNET_ENOMEM, "out of memory");
     }
-    init(group, node, host);
+    init(group, node, parent);
     if (open_tables(group) != 0) {
         zn_group_release(group);
         zn_group_free(group);
@@ -126,7 +126,7 @@ int zn_group_new(struct zmqnet_raft **out, zmqnet_node *node,
 int zn_group_open_state(struct zmqnet_raft *group, struct zmqnet_diag *diag)
 {
     const struct zmqnet_raft_options *options = &group->options;
-    const struct zn_origin *origin = &group->recover.origin;
+    const struct zn_log_origin *origin = &group->startup.origin;
     struct zn_state_machine *machine = &group->state_machine;
     struct zmqnet_position position = {0};
     if (options->sync && options->sync(&position, options->arg) != 0)
@@ -153,15 +153,15 @@ int zn_group_open_files(struct zmqnet_raft *group, struct zmqnet_diag *diag)
 {
     const struct zn_module *module = *zn_node_module(group->node);
     const struct zn_groups *groups = module ? module->arg : NULL;
-    int rc = zn_recover_open(group, groups ? &groups->stores : NULL, diag);
+    int rc = zn_startup_open(group, groups ? &groups->stores : NULL, diag);
     (void)zn_driver_complete(group);
-    return rc != 0 ? rc : zn_membership_check_program(group, diag);
+    return rc != 0 ? rc : zn_membership_driver_check_program(group, diag);
 }
 
 void zn_group_init_from_files(struct zmqnet_raft *group)
 {
-    zn_discovery_init(group);
-    zn_checksums_init(group);
+    zn_bootstrap_driver_init(group);
+    zn_divergence_driver_init(group);
     group->state_machine.storage_id = group->bootstrap.own.storage_id;
 }
 
@@ -177,7 +177,7 @@ void zn_group_release(struct zmqnet_raft *group)
     (void)zn_driver_complete(group);
     zn_state_machine_close(&group->state_machine);
     zn_store_finish(group->store);
-    zn_recover_close(&group->recover);
+    zn_startup_close(&group->startup);
     group->has_no_threads = true;
 }
 
@@ -190,14 +190,14 @@ void zn_group_free(struct zmqnet_raft *group)
     zn_divergence_close(&group->divergence);
     zn_proposals_close(&group->proposals);
     zn_fair_queue_close(&group->reads.open);
-    zn_admission_close(&group->intake.queue);
+    zn_admission_close(&group->admission_driver.queue);
     zn_catchup_release(group);
     zn_replayer_release(&group->replayer);
     zn_raft_close(&group->raft);
     zn_store_close(&group->store);
     zn_status_close(group);
-    zn_records_close(&group->records);
-    zn_membership_close(group);
+    zn_logging_close(&group->logging);
+    zn_membership_driver_close(group);
     pthread_mutex_destroy(&group->shared.lock);
     pthread_mutex_destroy(&group->release_lock);
     free(group->shards);

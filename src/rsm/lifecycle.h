@@ -5,10 +5,10 @@
 
 #include "zmqnet_raft.h"
 
-/* Only memory. The options are valid, and are copied. `host`: of a shard; else NULL. Like the next
- * two, it returns 0 or the code of `diag`. */
+/* Only memory. The options are valid, and are copied. `parent`: of a shard; else NULL. Like the
+ * next two, it returns 0 or the code of `diag`. */
 int zn_group_new(struct zmqnet_raft **group, zmqnet_node *node,
-                 const struct zmqnet_raft_options *options, struct zmqnet_raft *host,
+                 const struct zmqnet_raft_options *options, struct zmqnet_raft *parent,
                  struct zmqnet_diag *diag);
 /* Both block: the data directory; and a state on disk, which has to fit that. */
 int zn_group_open_files(struct zmqnet_raft *group, struct zmqnet_diag *diag);

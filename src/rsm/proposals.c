@@ -121,7 +121,7 @@ static struct zn_proposal *new_own(struct zmqnet_raft *group, const struct zn_ow
                                    bool is_batched)
 {
     struct zn_proposal_batch *batch = &group->proposals.batch;
-    const struct zmqnet_ticket *retry = &append->retry;
+    const struct zmqnet_retry_token *retry = &append->retry;
     struct zn_proposal *proposal = NULL;
     struct zn_raft_command *command;
     if (is_batched) {
@@ -183,7 +183,7 @@ void zn_proposals_complete_first(struct zn_proposal **ended)
 {
     struct zn_proposal *proposal = *ended;
     const zmqnet_result failure =
-        zn_result_failure(zn_ticket_of(proposal->command), proposal->status);
+        zn_result_failure(zn_retry_token_of(proposal->command), proposal->status);
     *ended = proposal->next;
     zn_proposal_complete(proposal,
                          proposal->forwarded_result ? proposal->forwarded_result : &failure);
@@ -253,7 +253,7 @@ static void on_forwarded(struct zmqnet_raft *group, struct zmqnet_id id, uint64_
         schedule(proposals, proposal->resend_us);
     } else {
         const zmqnet_result result =
-            zn_result_of_response(zn_ticket_of(proposal->command), response);
+            zn_result_of_response(zn_retry_token_of(proposal->command), response);
         end_with_result(take(group, slot), &result);
     }
 }
@@ -371,15 +371,15 @@ static void send_proposal(struct zmqnet_raft *group, struct zn_proposal *proposa
     /* A last try, whose refusal comes too late, would only turn "full" into "unknown". */
     if (!is_here && proposal->was_too_many && time_left_us(proposal) < 2 * refusal_us(group))
         return;
-    if (is_here ? zn_intake_offer(group, proposal->command, proposal->charge.caller,
-                                  proposal->deadline_us)
+    if (is_here ? zn_admission_driver_offer(group, proposal->command, proposal->charge.caller,
+                                            proposal->deadline_us)
                 : send_to_leader(group, proposal)) {
         proposal->tries_n++;
         return;
     }
     /* The queue is full, or the link. */
-    proposal->was_too_many =
-        is_here ? group->intake.queue.term != 0 : group->roster.replicas[group->leader].is_up;
+    proposal->was_too_many = is_here ? group->admission_driver.queue.term != 0
+                                     : group->roster.replicas[group->leader].is_up;
     pause_after_refusal(proposal);
 }
 
@@ -674,7 +674,7 @@ static void send_due(struct zmqnet_raft *group, bool sends_all)
 void zn_proposals_drop_revoked(struct zmqnet_raft *group)
 {
     struct zn_proposals *proposals = &group->proposals;
-    zn_intake_drop_revoked(group, zn_proposals_refused);
+    zn_admission_driver_drop_revoked(group, zn_proposals_refused);
     for (uint32_t slot = proposals->open_n; slot-- > 0;) {
         const struct zn_proposal *proposal = proposals->open[slot];
         int status = proposal->tries_n > 0 ? ZMQNET_EUNKNOWN : ZMQNET_ESECURITY;
@@ -689,7 +689,7 @@ void zn_proposals_turn(struct zmqnet_raft *group)
     bool sends_all = is_time_to_resend_all(group);
     if (proposals->open_n > 0 && zn_group_keeps_state(group) && ZN_BUGGIFY(NEEDLESS_RETRY))
         send_proposal(group, proposals->open[0]);
-    zn_intake_run(group, zn_proposals_refused);
+    zn_admission_driver_run(group, zn_proposals_refused);
     bool ends_all = zn_group_is_stopped(group) || state_error(group) != 0;
     bool is_serving = zn_status_is_serving(group);
     bool has_ceased_serving = proposals->was_serving && !is_serving;
@@ -698,12 +698,12 @@ void zn_proposals_turn(struct zmqnet_raft *group)
         return;
     end_overdue(group, ends_all, has_ceased_serving);
     send_due(group, sends_all);
-    zn_intake_run(group, zn_proposals_refused);
+    zn_admission_driver_run(group, zn_proposals_refused);
 }
 
 uint64_t zn_proposals_next_us(const struct zmqnet_raft *group)
 {
-    return zn_earlier(group->proposals.next_us, zn_intake_next_us(group));
+    return zn_earlier(group->proposals.next_us, zn_admission_driver_next_us(group));
 }
 
 void zn_proposals_end_all(struct zmqnet_raft *group)

@@ -7,12 +7,12 @@
 #include "rsm/group.h"
 #include "rsm/shards.h"
 
-/* NULL: the host has not heard of this replica. */
+/* NULL: the parent has not heard of this replica. */
 static struct zn_heartbeats *heartbeats_of(const struct zmqnet_raft *shard, int slot)
 {
-    const struct zmqnet_raft *host = shard->shard.host;
-    int in_host = zn_roster_find_name(&host->roster, shard->roster.replicas[slot].name);
-    return in_host == ZN_NO_SLOT ? NULL : &host->shards->heartbeats[in_host];
+    const struct zmqnet_raft *parent = shard->shard.parent;
+    int in_parent = zn_roster_find_name(&parent->roster, shard->roster.replicas[slot].name);
+    return in_parent == ZN_NO_SLOT ? NULL : &parent->shards->heartbeats[in_parent];
 }
 
 static void cover(struct zn_cover *cover, const struct zmqnet_raft *shard)
@@ -43,12 +43,12 @@ void zn_quiescence_resume(struct zmqnet_raft *group)
     struct zn_quiescence *quiescence = &group->quiescence;
     if (!quiescence->is_quiesced && !quiescence->is_offered)
         return;
-    const struct zmqnet_raft *host = group->shard.host;
+    const struct zmqnet_raft *parent = group->shard.parent;
     zn_schedule_turn(group);
-    for (int slot = 0; slot < host->roster.n; slot++) {
-        struct zn_heartbeats *heartbeats = &host->shards->heartbeats[slot];
-        uncover(&heartbeats->leading, group, host->roster.replicas[slot].name);
-        uncover(&heartbeats->following, group, host->roster.replicas[slot].name);
+    for (int slot = 0; slot < parent->roster.n; slot++) {
+        struct zn_heartbeats *heartbeats = &parent->shards->heartbeats[slot];
+        uncover(&heartbeats->leading, group, parent->roster.replicas[slot].name);
+        uncover(&heartbeats->following, group, parent->roster.replicas[slot].name);
     }
     if (quiescence->is_quiesced) /* or it would have resumed before */
         group->health.leader_seen_us = group->now_us;
@@ -93,7 +93,7 @@ bool zn_quiescence_is_idle(const struct zmqnet_raft *group)
         zn_leadership_is_due(group))
         return false;
     return !has_snapshot_work(group) && !zn_wal_writer_has_unrecorded(group) &&
-           !group->checksums.is_saving && !group->checksums.is_unsaved &&
+           !group->divergence_driver.is_saving && !group->divergence_driver.is_unsaved &&
            zn_store_rests_until_us(group->store) != 0;
 }
 
@@ -130,7 +130,8 @@ static bool try_as_leader(struct zmqnet_raft *group)
     if (group->now_us < quiescence->next_try_us)
         return false;
     quiescence->next_try_us = group->now_us + ZN_RESUME_US;
-    if (!is_at_rest(group) || !are_members_current(group) || !zn_membership_is_at_rest(group))
+    if (!is_at_rest(group) || !are_members_current(group) ||
+        !zn_membership_driver_is_at_rest(group))
         return false;
     const struct zn_cluster_message m = {
         .type = ZN_CLUSTER_MSG_QUIESCE,
@@ -149,7 +150,7 @@ static bool try_as_leader(struct zmqnet_raft *group)
 void zn_quiescence_receive(struct zmqnet_raft *group, int from, const struct zn_quiesce *quiesce)
 {
     const struct zn_raft_status raft = zn_group_raft_status(group);
-    if (!group->shard.host || from != zn_group_find_leader(group) || !heartbeats_of(group, from))
+    if (!group->shard.parent || from != zn_group_find_leader(group) || !heartbeats_of(group, from))
         return;
     if (quiesce->term != raft.term || quiesce->last_index != raft.last_index)
         return;
@@ -160,7 +161,7 @@ void zn_quiescence_receive(struct zmqnet_raft *group, int from, const struct zn_
 bool zn_quiescence_try(struct zmqnet_raft *group)
 {
     struct zn_quiescence *quiescence = &group->quiescence;
-    if (!group->shard.host || !zn_group_is_running(group)) {
+    if (!group->shard.parent || !zn_group_is_running(group)) {
         zn_quiescence_resume(group);
         return false;
     }
@@ -183,68 +184,68 @@ bool zn_quiescence_try(struct zmqnet_raft *group)
 
 /* ---- heartbeats: rules 2 to 4 ---- */
 
-static void resume_all(struct zmqnet_raft *host, struct zn_bitmap shards)
+static void resume_all(struct zmqnet_raft *parent, struct zn_bitmap shards)
 {
     ZN_BITMAP_EACH (number, &shards)
-        zn_quiescence_resume(host->shards->at[number]);
+        zn_quiescence_resume(parent->shards->at[number]);
 }
 
-static void resume_if_silent(struct zmqnet_raft *host, const struct zn_cover *cover, int slot)
+static void resume_if_silent(struct zmqnet_raft *parent, const struct zn_cover *cover, int slot)
 {
-    uint64_t rtt_us = zn_node_rtt_us(host->node, host->roster.replicas[slot].node_index);
+    uint64_t rtt_us = zn_node_rtt_us(parent->node, parent->roster.replicas[slot].node_index);
     uint64_t since_us = cover->heard_us > cover->since_us ? cover->heard_us : cover->since_us;
-    if (host->now_us < since_us + ZN_RESUME_US + 2 * rtt_us || zn_bitmap_is_empty(&cover->shards))
+    if (parent->now_us < since_us + ZN_RESUME_US + 2 * rtt_us || zn_bitmap_is_empty(&cover->shards))
         return;
     ZN_SOMETIMES(true, "shards resume because a peer is silent");
-    resume_all(host, cover->shards);
+    resume_all(parent, cover->shards);
 }
 
-static void send_heartbeat(struct zmqnet_raft *host, int to, enum zn_cluster_message_type type,
+static void send_heartbeat(struct zmqnet_raft *parent, int to, enum zn_cluster_message_type type,
                            const struct zn_bitmap *shards)
 {
     const struct zn_cluster_message m = {
         .type = type,
         .heartbeat = {zn_clock_read_us(CLOCK_REALTIME), *shards},
     };
-    zn_outbox_send(host, to, &m);
+    zn_outbox_send(parent, to, &m);
 }
 
-void zn_quiescence_tick(struct zmqnet_raft *host)
+void zn_quiescence_tick(struct zmqnet_raft *parent)
 {
-    for (int slot = 0; slot < host->roster.n; slot++) {
-        const struct zn_heartbeats *heartbeats = &host->shards->heartbeats[slot];
-        resume_if_silent(host, &heartbeats->leading, slot);
-        resume_if_silent(host, &heartbeats->following, slot);
+    for (int slot = 0; slot < parent->roster.n; slot++) {
+        const struct zn_heartbeats *heartbeats = &parent->shards->heartbeats[slot];
+        resume_if_silent(parent, &heartbeats->leading, slot);
+        resume_if_silent(parent, &heartbeats->following, slot);
         if (!zn_bitmap_is_empty(&heartbeats->leading.shards))
-            send_heartbeat(host, slot, ZN_CLUSTER_MSG_HEARTBEAT, &heartbeats->leading.shards);
+            send_heartbeat(parent, slot, ZN_CLUSTER_MSG_HEARTBEAT, &heartbeats->leading.shards);
     }
 }
 
 /* Not the time of the turn, which may be from before a pause: the clock would seem ahead. */
-static void hear(struct zn_cover *cover, const struct zmqnet_raft *host, uint64_t unix_us)
+static void hear(struct zn_cover *cover, const struct zmqnet_raft *parent, uint64_t unix_us)
 {
-    cover->heard_us = host->now_us;
-    uint64_t late_us = zn_clock_us() - host->now_us;
+    cover->heard_us = parent->now_us;
+    uint64_t late_us = zn_clock_us() - parent->now_us;
     cover->unix_us = unix_us > late_us && unix_us < UINT64_MAX / 2 ? unix_us - late_us : 0;
 }
 
-void zn_quiescence_receive_heartbeat(struct zmqnet_raft *host, int from,
+void zn_quiescence_receive_heartbeat(struct zmqnet_raft *parent, int from,
                                      const struct zn_heartbeat *heartbeat)
 {
-    struct zn_cover *cover = &host->shards->heartbeats[from].following;
+    struct zn_cover *cover = &parent->shards->heartbeats[from].following;
     const struct zn_bitmap dropped = zn_bitmap_minus(&cover->shards, &heartbeat->shards);
     ZN_SOMETIMES(!zn_bitmap_is_empty(&dropped), "a heartbeat no longer covers a shard");
-    resume_all(host, dropped);
-    hear(cover, host, heartbeat->unix_us);
+    resume_all(parent, dropped);
+    hear(cover, parent, heartbeat->unix_us);
     const struct zn_bitmap refused = zn_bitmap_minus(&heartbeat->shards, &cover->shards);
-    send_heartbeat(host, from, ZN_CLUSTER_MSG_HEARTBEAT_RESPONSE, &refused);
+    send_heartbeat(parent, from, ZN_CLUSTER_MSG_HEARTBEAT_RESPONSE, &refused);
 }
 
-void zn_quiescence_receive_response(struct zmqnet_raft *host, int from,
+void zn_quiescence_receive_response(struct zmqnet_raft *parent, int from,
                                     const struct zn_heartbeat *response)
 {
-    struct zn_cover *cover = &host->shards->heartbeats[from].leading;
+    struct zn_cover *cover = &parent->shards->heartbeats[from].leading;
     const struct zn_bitmap confirmed = zn_bitmap_minus(&cover->shards, &response->shards);
-    resume_all(host, zn_bitmap_minus(&cover->shards, &confirmed));
-    hear(cover, host, response->unix_us);
+    resume_all(parent, zn_bitmap_minus(&cover->shards, &confirmed));
+    hear(cover, parent, response->unix_us);
 }

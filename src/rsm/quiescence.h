@@ -53,11 +53,11 @@ bool zn_quiescence_is_idle(const struct zmqnet_raft *group);
 /* At the end of a turn. Returns whether the group has quiesced. */
 bool zn_quiescence_try(struct zmqnet_raft *group);
 
-/* Rules 2 to 4, at the host of the shards. */
-void zn_quiescence_tick(struct zmqnet_raft *host);
-void zn_quiescence_receive_heartbeat(struct zmqnet_raft *host, int from,
+/* Rules 2 to 4, at the parent of the shards. */
+void zn_quiescence_tick(struct zmqnet_raft *parent);
+void zn_quiescence_receive_heartbeat(struct zmqnet_raft *parent, int from,
                                      const struct zn_heartbeat *heartbeat);
-void zn_quiescence_receive_response(struct zmqnet_raft *host, int from,
+void zn_quiescence_receive_response(struct zmqnet_raft *parent, int from,
                                     const struct zn_heartbeat *response);
 
 #endif

@@ -96,26 +96,26 @@ int zn_requests_may_block(const zmqnet_node *node, const char *log)
 
 /* ---- results ---- */
 
-zmqnet_result zn_result_failure(struct zmqnet_ticket ticket, int status)
+zmqnet_result zn_result_failure(struct zmqnet_retry_token retry_token, int status)
 {
     assert(!zn_log_is_done(status));
-    zmqnet_result result = {.status = status, .id = ticket.id};
+    zmqnet_result result = {.status = status, .id = retry_token.id};
     if (status == ZMQNET_EUNKNOWN)
-        result.ticket = ticket;
+        result.retry_token = retry_token;
     return result;
 }
 
-zmqnet_result zn_result_of_response(struct zmqnet_ticket ticket,
+zmqnet_result zn_result_of_response(struct zmqnet_retry_token retry_token,
                                     const struct zn_log_response *response)
 {
     if (!zn_log_is_done(response->status)) {
-        zmqnet_result failure = zn_result_failure(ticket, response->status);
+        zmqnet_result failure = zn_result_failure(retry_token, response->status);
         failure.cause = response->is_expired ? ZMQNET_CAUSE_TOO_OLD : ZMQNET_CAUSE_NONE;
         return failure;
     }
     return (zmqnet_result){
         .status = response->status,
-        .id = ticket.id,
+        .id = retry_token.id,
         .index = response->index,
         .code = response->code,
         .reply = response->reply,

@@ -51,14 +51,14 @@ bool zn_requests_is_in_loop(const struct zmqnet_raft *group);
  * ZMQNET_EDEADLK (in a callback), ZMQNET_ESTATE (no other thread drives the node). */
 int zn_requests_may_block(const zmqnet_node *node, const char *log);
 
-static inline struct zmqnet_ticket zn_ticket_of(const struct zn_raft_command *command)
+static inline struct zmqnet_retry_token zn_retry_token_of(const struct zn_raft_command *command)
 {
-    return (struct zmqnet_ticket){command->id, command->since};
+    return (struct zmqnet_retry_token){command->id, command->since};
 }
 
 /* The result of a call without a reply; and that of one which another replica has served. */
-zmqnet_result zn_result_failure(struct zmqnet_ticket ticket, int status);
-zmqnet_result zn_result_of_response(struct zmqnet_ticket ticket,
+zmqnet_result zn_result_failure(struct zmqnet_retry_token retry_token, int status);
+zmqnet_result zn_result_of_response(struct zmqnet_retry_token retry_token,
                                     const struct zn_log_response *response);
 
 #endif

@@ -102,7 +102,7 @@ bool zn_schedule_is_waiting(const struct zmqnet_raft *group, enum zn_gate gate)
 bool zn_schedule_enter(struct zmqnet_raft *group, enum zn_gate gate)
 {
     struct zn_bitmap *inside = &group->groups->schedule.gates[gate].inside;
-    if (!group->shard.host || zn_bitmap_has(inside, slot_of(group)))
+    if (!group->shard.parent || zn_bitmap_has(inside, slot_of(group)))
         return true;
     bool has_room = !is_full(&group->groups->schedule, gate);
     ZN_SOMETIMES(!has_room, "a shard waits for the snapshots of others");

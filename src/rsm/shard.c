@@ -16,7 +16,7 @@
 static void make_state(struct zmqnet_raft *group)
 {
     struct zn_shard *shard = &group->shard;
-    const struct zmqnet_raft_options *options = &shard->host->options;
+    const struct zmqnet_raft_options *options = &shard->parent->options;
     struct zn_callback_frame frame;
     zn_requests_enter_callback(&frame, group);
     shard->has_state = options->create_shard(&shard->shown, &shard->state, options->arg) == 0;
@@ -40,7 +40,7 @@ static void drop_state(void *arg)
 {
     struct zmqnet_raft *group = arg;
     struct zn_shard *shard = &group->shard;
-    const struct zmqnet_raft_options *options = &shard->host->options;
+    const struct zmqnet_raft_options *options = &shard->parent->options;
     zn_process_close(&group->snapshot_take.child); /* which may take long to die */
     if (!shard->has_state)
         return;
@@ -53,36 +53,36 @@ static void drop_state(void *arg)
 
 /* ---- coming ---- */
 
-static int make_group(struct zmqnet_raft **group, struct zmqnet_raft *host, uint32_t number,
+static int make_group(struct zmqnet_raft **group, struct zmqnet_raft *parent, uint32_t number,
                       const char *backup, struct zmqnet_diag *diag)
 {
     char name[ZN_NAME_MAX + 1];
-    zn_shard_name_write(name, host->options.name, number, host->shards->n);
-    struct zmqnet_raft_options options = host->options;
+    zn_shard_name_write(name, parent->options.name, number, parent->shards->n);
+    struct zmqnet_raft_options options = parent->options;
     options.name = name;
     options.restore = backup;
-    options.replace = host->options.replace || !backup; /* cluster/founding.h, rule 5 */
+    options.replace = parent->options.replace || !backup; /* cluster/founding.h, rule 5 */
     options.on_event = NULL;
     options.create_shard = NULL;
     options.drop_shard = NULL;
     options.arg = NULL;
-    int rc = zn_group_new(group, host->node, &options, host, diag);
+    int rc = zn_group_new(group, parent->node, &options, parent, diag);
     if (rc != 0)
         return rc;
     (*group)->shard.shown =
-        (struct zmqnet_shard){number, host->shards->n, (*group)->options.name, *group, false};
+        (struct zmqnet_shard){number, parent->shards->n, (*group)->options.name, *group, false};
     return 0;
 }
 
 static void add(struct zmqnet_raft *group, enum zn_shard_phase phase)
 {
-    struct zmqnet_raft *host = group->shard.host;
+    struct zmqnet_raft *parent = group->shard.parent;
     uint32_t number = group->shard.shown.number;
-    assert(!host->shards->at[number]);
-    host->shards->at[number] = group;
-    zn_bitmap_put(&host->shards->hosted, (int)number, true);
+    assert(!parent->shards->at[number]);
+    parent->shards->at[number] = group;
+    zn_bitmap_put(&parent->shards->hosted, (int)number, true);
     group->shard.phase = phase;
-    group->groups = host->groups;
+    group->groups = parent->groups;
     zn_schedule_add(group);
 }
 
@@ -96,11 +96,11 @@ static int open_state(struct zmqnet_raft *group, struct zmqnet_diag *diag)
     return zn_group_open_state(group, diag);
 }
 
-int zn_shard_open(struct zmqnet_raft *host, uint32_t number, const char *backup,
+int zn_shard_open(struct zmqnet_raft *parent, uint32_t number, const char *backup,
                   struct zmqnet_diag *diag)
 {
     struct zmqnet_raft *group;
-    int rc = make_group(&group, host, number, backup, diag);
+    int rc = make_group(&group, parent, number, backup, diag);
     if (rc != 0)
         return rc;
     rc = zn_group_open_files(group, diag);
@@ -116,31 +116,31 @@ int zn_shard_open(struct zmqnet_raft *host, uint32_t number, const char *backup,
     zn_group_init_from_files(group);
     add(group, ZN_SHARD_HELD);
     zn_shard_map_update(group); /* the first report has to name it */
-    zn_store_attach(group->store, &host->groups->stores);
+    zn_store_attach(group->store, &parent->groups->stores);
     return 0;
 }
 
-void zn_shard_join(struct zmqnet_raft *host, uint32_t number)
+void zn_shard_join(struct zmqnet_raft *parent, uint32_t number)
 {
     struct zmqnet_raft *group;
     struct zmqnet_diag diag;
-    if (make_group(&group, host, number, NULL, &diag) == 0)
+    if (make_group(&group, parent, number, NULL, &diag) == 0)
         add(group, ZN_SHARD_CREATING);
 }
 
-void zn_shard_prepare(struct zmqnet_raft *host, uint32_t number)
+void zn_shard_prepare(struct zmqnet_raft *parent, uint32_t number)
 {
-    const struct zn_founding *founding = &host->shards->founding;
+    const struct zn_founding *founding = &parent->shards->founding;
     uint64_t attempt = founding->goal.pledge.attempt;
     struct zmqnet_raft *group;
     struct zmqnet_diag diag;
-    if (make_group(&group, host, number, NULL, &diag) != 0)
+    if (make_group(&group, parent, number, NULL, &diag) != 0)
         return;
     struct zn_shard *shard = &group->shard;
     const char *name = group->options.name;
     shard->log_id = zn_founding_log_id(attempt, name);
-    shard->member_id = zn_founding_member_id(attempt, name, zn_roster_self(&host->roster)->name);
-    shard->first_configuration = zn_founding_configuration(founding, host->roster.file, name);
+    shard->member_id = zn_founding_member_id(attempt, name, zn_roster_self(&parent->roster)->name);
+    shard->first_configuration = zn_founding_configuration(founding, parent->roster.file, name);
     if (shard->first_configuration) {
         add(group, ZN_SHARD_CREATING);
         return;
@@ -153,7 +153,7 @@ void zn_shard_prepare(struct zmqnet_raft *host, uint32_t number)
 
 static void free_shard(struct zmqnet_raft *group)
 {
-    struct zn_shards *shards = group->shard.host->shards;
+    struct zn_shards *shards = group->shard.parent->shards;
     uint32_t number = group->shard.shown.number;
     zn_shard_map_forget(group);
     shards->at[number] = NULL;
@@ -234,7 +234,7 @@ static void create(struct zmqnet_raft *group)
         zn_group_init_from_files(group);
         enter(group, shard->first_configuration ? ZN_SHARD_BEGINNING : ZN_SHARD_HELD);
     } else if (start_job(group)) {
-        zn_recover_create(group, shard->host->store, shard->member_id);
+        zn_startup_create(group, shard->parent->store, shard->member_id);
     }
 }
 
@@ -244,7 +244,7 @@ static void begin(struct zmqnet_raft *group)
     if (group->bootstrap.state == ZN_BOOTSTRAP_DONE)
         enter(group, ZN_SHARD_HELD);
     else if (start_job(group))
-        zn_discovery_begin_with(group, shard->log_id, shard->first_configuration);
+        zn_bootstrap_driver_begin_with(group, shard->log_id, shard->first_configuration);
 }
 
 static void make(struct zmqnet_raft *group)
@@ -271,7 +271,7 @@ static void make(struct zmqnet_raft *group)
 static void stop(struct zmqnet_raft *group)
 {
     bool must_wait = group->shard.shown.has_left && zn_store_status(group->store).is_appending &&
-                     !group->shard.host->shutdown.is_closing;
+                     !group->shard.parent->shutdown.is_closing;
     if (!zn_group_is_stopped(group) || !zn_shutdown_is_idle(group) || must_wait)
         return;
     zn_shutdown_release_all(&group->shutdown);
@@ -288,7 +288,7 @@ static bool delete_files(struct zmqnet_raft *group)
         return false;
     if (!shard->shown.has_left || has_succeeded(shard))
         return true;
-    if (shard->host->shutdown.is_closing)
+    if (shard->parent->shutdown.is_closing)
         return true;
     if (start_job(group))
         zn_store_delete(group->store);
@@ -299,7 +299,7 @@ static bool delete_files(struct zmqnet_raft *group)
 static bool advance(struct zmqnet_raft *group)
 {
     struct zn_shard *shard = &group->shard;
-    const struct zn_founding *founding = &shard->host->shards->founding;
+    const struct zn_founding *founding = &shard->parent->shards->founding;
     if (shard->is_ending && shard->phase < ZN_SHARD_STOPPING && !shard->is_busy) {
         if (shard->phase != ZN_SHARD_RUNNING)
             zn_group_stop(group);
@@ -342,8 +342,8 @@ void zn_shard_turn(struct zmqnet_raft *group)
     }
     if (advance(group)) {
         if (shard->shown.has_left && has_succeeded(shard) && group->raft)
-            zn_records_shard_left(group);
-        zn_schedule_turn(shard->host);
+            zn_logging_shard_left(group);
+        zn_schedule_turn(shard->parent);
         zn_group_release(group);
         free_shard(group);
         return;

@@ -29,7 +29,7 @@ enum zn_shard_phase {
 };
 
 struct zn_shard {
-    struct zmqnet_raft *host; /* constant; NULL: the group is no shard */
+    struct zmqnet_raft *parent; /* constant; NULL: the group is no shard */
     struct zmqnet_shard shown;
     enum zn_shard_phase phase;
     bool is_busy;      /* the job of that phase */
@@ -50,12 +50,12 @@ struct zn_shard {
 
 /* At the start: opens one that the data directory has, or that begins with `backup`; that may be
  * NULL. Blocks. Returns 0, or the code of `diag`. */
-int zn_shard_open(struct zmqnet_raft *host, uint32_t number, const char *backup,
+int zn_shard_open(struct zmqnet_raft *parent, uint32_t number, const char *backup,
                   struct zmqnet_diag *diag);
-/* In the loop: makes one that is to join its log; or prepares one for the host's pledge. Both do
+/* In the loop: makes one that is to join its log; or prepares one for the parent's pledge. Both do
  * nothing if memory is short. */
-void zn_shard_join(struct zmqnet_raft *host, uint32_t number);
-void zn_shard_prepare(struct zmqnet_raft *host, uint32_t number);
+void zn_shard_join(struct zmqnet_raft *parent, uint32_t number);
+void zn_shard_prepare(struct zmqnet_raft *parent, uint32_t number);
 
 /* It stops and is freed: cleanly; or at once, and with its files. */
 void zn_shard_close(struct zmqnet_raft *shard);

@@ -18,7 +18,7 @@
 
 static void put(const struct zmqnet_raft *shard, enum zn_shard_set set, bool is_member)
 {
-    struct zn_shard_map *map = &shard->shard.host->shards->map;
+    struct zn_shard_map *map = &shard->shard.parent->shards->map;
     int number = (int)shard->shard.shown.number;
     map->has_changed |= zn_bitmap_has(&map->own.of[set], number) != is_member;
     zn_bitmap_put(&map->own.of[set], number, is_member);
@@ -72,7 +72,7 @@ void zn_shard_map_update(const struct zmqnet_raft *shard)
     put(shard, ZN_SHARDS_MOVING, leads && is_moving(&shard->roster, &raft));
     put(shard, ZN_SHARDS_DEGRADED, leads && is_degraded(&shard->roster));
     bool is_wanted = zn_roster_self(&shard->roster)->wanted != ZMQNET_ROLE_NONE;
-    zn_bitmap_put(&shard->shard.host->shards->map.behind, (int)shard->shard.shown.number,
+    zn_bitmap_put(&shard->shard.parent->shards->map.behind, (int)shard->shard.shown.number,
                   is_held && is_wanted && !shard->shared.status.ready && !is_impaired(shard));
 }
 
@@ -80,14 +80,14 @@ void zn_shard_map_forget(const struct zmqnet_raft *shard)
 {
     for (int set = 0; set < ZN_SHARD_SETS; set++)
         put(shard, (enum zn_shard_set)set, false);
-    zn_bitmap_put(&shard->shard.host->shards->map.behind, (int)shard->shard.shown.number, false);
+    zn_bitmap_put(&shard->shard.parent->shards->map.behind, (int)shard->shard.shown.number, false);
 }
 
 /* ---- all replicas ---- */
 
-uint64_t zn_shard_map_period_us(const struct zmqnet_raft *host)
+uint64_t zn_shard_map_period_us(const struct zmqnet_raft *parent)
 {
-    uint64_t n = zmqnet_peers_count(host->roster.file);
+    uint64_t n = zmqnet_peers_count(parent->roster.file);
     return n <= REPORTS_PER_SECOND ? ZN_SECOND : n * ZN_SECOND / REPORTS_PER_SECOND;
 }
 
@@ -98,17 +98,17 @@ static struct zn_bitmap find_leaderless(const struct zn_shards *shards)
 
 /* It forwards what it cannot serve. So a shard that is down must not take all replicas out of
  * service, nor does one that is on its way here. */
-static enum zn_unready judge_readiness(const struct zmqnet_raft *host)
+static enum zn_unready judge_readiness(const struct zmqnet_raft *parent)
 {
-    const struct zn_shards *shards = host->shards;
+    const struct zn_shards *shards = parent->shards;
     const struct zn_shard_map *map = &shards->map;
     const struct zn_bitmap leaderless = find_leaderless(shards);
     const struct zn_bitmap behind = zn_bitmap_minus(&map->behind, &leaderless);
     struct zn_bitmap awaited = zn_bitmap_minus(&shards->placed, &map->own.of[ZN_SHARDS_HELD]);
     awaited = zn_bitmap_minus(&awaited, &leaderless);
     awaited = zn_bitmap_minus(&awaited, &map->own.of[ZN_SHARDS_IMPAIRED]);
-    bool is_starting = !host->records.was_ever_ready;
-    uint32_t leaderless_max = is_starting && host->now_us < map->grace_end_us ? 0 : shards->n / 2;
+    bool is_starting = !parent->logging.was_ever_ready;
+    uint32_t leaderless_max = is_starting && parent->now_us < map->grace_end_us ? 0 : shards->n / 2;
 
     if (!shards->founding.durable.has_heard)
         return ZN_UNREADY_NO_ROLE;
@@ -119,20 +119,20 @@ static enum zn_unready judge_readiness(const struct zmqnet_raft *host)
     return zn_bitmap_is_empty(&behind) ? ZN_READY : ZN_UNREADY_BEHIND;
 }
 
-void zn_shard_map_sum_up(struct zmqnet_raft *host)
+void zn_shard_map_sum_up(struct zmqnet_raft *parent)
 {
-    const struct zn_roster *roster = &host->roster;
-    struct zn_shard_map *map = &host->shards->map;
-    uint64_t lasts_us = MISSED_REPORTS_MAX * zn_shard_map_period_us(host);
+    const struct zn_roster *roster = &parent->roster;
+    struct zn_shard_map *map = &parent->shards->map;
+    uint64_t lasts_us = MISSED_REPORTS_MAX * zn_shard_map_period_us(parent);
     map->all = map->own;
-    map->orphans = host->shards->numbers;
+    map->without_listed_voter = parent->shards->numbers;
     map->knows_all_holders = true;
     for (int slot = 0; slot < roster->n; slot++) {
         const struct zn_replica *replica = &roster->replicas[slot];
         struct zn_shard_view *view = &map->peers[slot];
         bool is_self = slot == roster->self;
-        view->is_current =
-            replica->is_up && view->reported_us != 0 && host->now_us < view->reported_us + lasts_us;
+        view->is_current = replica->is_up && view->reported_us != 0 &&
+                           parent->now_us < view->reported_us + lasts_us;
         for (int set = 0; set < ZN_SHARD_SETS && view->is_current; set++)
             zn_bitmap_add_all(&map->all.of[set], &view->sets.of[set]);
         /* A dropped leader may lack the new file, and think that its shard is in place. */
@@ -143,54 +143,55 @@ void zn_shard_map_sum_up(struct zmqnet_raft *host)
         const struct zn_shard_sets *sets = is_self ? &map->own : &view->sets;
         const struct zn_bitmap confirmed =
             zn_bitmap_minus(&sets->of[ZN_SHARDS_HELD], &sets->of[ZN_SHARDS_UNCONFIRMED]);
-        map->orphans = zn_bitmap_minus(&map->orphans, &confirmed);
+        map->without_listed_voter = zn_bitmap_minus(&map->without_listed_voter, &confirmed);
         map->knows_all_holders = map->knows_all_holders && (is_self || view->reported_us != 0);
     }
     if (zn_bitmap_is_empty(&map->all.of[ZN_SHARDS_LED]))
-        map->grace_end_us = host->now_us + GRACE_US;
-    map->readiness = judge_readiness(host);
+        map->grace_end_us = parent->now_us + GRACE_US;
+    map->readiness = judge_readiness(parent);
 }
 
-static bool has(const struct zmqnet_raft *host, int slot, enum zn_shard_set set, uint32_t number)
+static bool has(const struct zmqnet_raft *parent, int slot, enum zn_shard_set set, uint32_t number)
 {
-    const struct zn_shard_map *map = &host->shards->map;
-    if (slot == host->roster.self)
+    const struct zn_shard_map *map = &parent->shards->map;
+    if (slot == parent->roster.self)
         return zn_bitmap_has(&map->own.of[set], (int)number);
     const struct zn_shard_view *view = &map->peers[slot];
-    return view->is_current && host->roster.replicas[slot].is_up &&
+    return view->is_current && parent->roster.replicas[slot].is_up &&
            zn_bitmap_has(&view->sets.of[set], (int)number);
 }
 
 /* A replica that the peers file has dropped is believed only where there is nobody else. */
-static int find(const struct zmqnet_raft *host, enum zn_shard_set set, uint32_t number,
+static int find(const struct zmqnet_raft *parent, enum zn_shard_set set, uint32_t number,
                 const struct zn_set *asked)
 {
-    const struct zn_shard_map *map = &host->shards->map;
-    bool is_orphan = map->knows_all_holders && zn_bitmap_has(&map->orphans, (int)number);
-    for (int slot = 0; slot < host->roster.n; slot++)
-        if (!zn_set_has(asked, slot) && has(host, slot, set, number) &&
-            (host->roster.replicas[slot].is_listed || is_orphan))
+    const struct zn_shard_map *map = &parent->shards->map;
+    bool lacks_listed_voter =
+        map->knows_all_holders && zn_bitmap_has(&map->without_listed_voter, (int)number);
+    for (int slot = 0; slot < parent->roster.n; slot++)
+        if (!zn_set_has(asked, slot) && has(parent, slot, set, number) &&
+            (parent->roster.replicas[slot].is_listed || lacks_listed_voter))
             return slot;
     return ZN_NO_SLOT;
 }
 
-int zn_shard_map_leader(const struct zmqnet_raft *host, uint32_t number)
+int zn_shard_map_leader(const struct zmqnet_raft *parent, uint32_t number)
 {
-    return find(host, ZN_SHARDS_LED, number, &(struct zn_set){0});
+    return find(parent, ZN_SHARDS_LED, number, &(struct zn_set){0});
 }
 
-int zn_shard_map_next_replica(const struct zmqnet_raft *host, const char *shard,
+int zn_shard_map_next_replica(const struct zmqnet_raft *parent, const char *shard,
                               const struct zn_set *asked)
 {
     struct zn_shard_name name;
     bool is_shard = zn_shard_name_parse(shard, &name);
-    assert(is_shard && name.count == host->shards->n);
-    int slot = find(host, ZN_SHARDS_LED, name.number, asked);
+    assert(is_shard && name.count == parent->shards->n);
+    int slot = find(parent, ZN_SHARDS_LED, name.number, asked);
     if (slot == ZN_NO_SLOT)
-        slot = find(host, ZN_SHARDS_HELD, name.number, asked);
+        slot = find(parent, ZN_SHARDS_HELD, name.number, asked);
     if (slot != ZN_NO_SLOT)
         return slot;
-    const struct zn_roster *roster = &host->roster;
+    const struct zn_roster *roster = &parent->roster;
     const struct zn_placement placement = zn_placement_of(roster->file, shard);
     for (int i = 0; i < placement.n; i++) {
         size_t index = (size_t)placement.replicas[i];
@@ -206,9 +207,10 @@ bool zn_shard_map_concerns(const struct zmqnet_raft *shard, int slot)
     const struct zn_replica *replica = &shard->roster.replicas[slot];
     if (replica->wanted != ZMQNET_ROLE_NONE || replica->member.id != 0)
         return true;
-    const struct zmqnet_raft *host = shard->shard.host;
-    int in_host = zn_roster_find_name(&host->roster, replica->name);
-    return in_host != ZN_NO_SLOT && has(host, in_host, ZN_SHARDS_HELD, shard->shard.shown.number);
+    const struct zmqnet_raft *parent = shard->shard.parent;
+    int in_parent = zn_roster_find_name(&parent->roster, replica->name);
+    return in_parent != ZN_NO_SLOT &&
+           has(parent, in_parent, ZN_SHARDS_HELD, shard->shard.shown.number);
 }
 
 /* The members that the file wants may all be new, and have the option left over from long ago. But
@@ -216,26 +218,26 @@ bool zn_shard_map_concerns(const struct zmqnet_raft *shard, int slot)
  * lost. */
 bool zn_shard_map_allows_restore(const struct zmqnet_raft *shard, const char **peer)
 {
-    const struct zmqnet_raft *host = shard->shard.host;
-    const struct zn_shards *shards = host->shards;
-    for (int i = 0; shards->restores_all && i < shards->guests_n; i++) {
-        *peer = shards->guests[i].contact.name;
-        int slot = zn_roster_find_name(&host->roster, *peer);
+    const struct zmqnet_raft *parent = shard->shard.parent;
+    const struct zn_shards *shards = parent->shards;
+    for (int i = 0; shards->restores_all && i < shards->unlisted_n; i++) {
+        *peer = shards->unlisted[i].contact.name;
+        int slot = zn_roster_find_name(&parent->roster, *peer);
         if (slot == ZN_NO_SLOT || shards->map.peers[slot].reported_us == 0)
             return false;
     }
-    for (int slot = 0; slot < host->roster.n; slot++) {
+    for (int slot = 0; slot < parent->roster.n; slot++) {
         const struct zn_shard_view *view = &shards->map.peers[slot];
         bool agrees = view->is_current &&
                       shards->founding.peers[slot].report.file_hash == shards->placed_hash;
-        *peer = host->roster.replicas[slot].name;
-        bool has_run = slot == host->roster.self ? shards->founding.goal.has_run
-                                                 : shards->founding.peers[slot].report.has_run;
-        if (shards->restores_all && has_run && host->roster.replicas[slot].is_listed)
+        *peer = parent->roster.replicas[slot].name;
+        bool has_run = slot == parent->roster.self ? shards->founding.goal.has_run
+                                                   : shards->founding.peers[slot].report.has_run;
+        if (shards->restores_all && has_run && parent->roster.replicas[slot].is_listed)
             return false;
-        if (slot == host->roster.self)
+        if (slot == parent->roster.self)
             continue;
-        if (host->roster.replicas[slot].is_listed && !agrees)
+        if (parent->roster.replicas[slot].is_listed && !agrees)
             return false;
         if (!view->is_current && !shards->restores_all)
             continue;
@@ -247,11 +249,11 @@ bool zn_shard_map_allows_restore(const struct zmqnet_raft *shard, const char **p
 
 /* ---- the status ---- */
 
-void zn_shard_map_count(const struct zmqnet_raft *host, struct zmqnet_raft_status *status)
+void zn_shard_map_count(const struct zmqnet_raft *parent, struct zmqnet_raft_status *status)
 {
-    const struct zn_shard_map *map = &host->shards->map;
-    const struct zn_bitmap leaderless = find_leaderless(host->shards);
-    status->shards = host->shards->n;
+    const struct zn_shard_map *map = &parent->shards->map;
+    const struct zn_bitmap leaderless = find_leaderless(parent->shards);
+    status->shards = parent->shards->n;
     status->shards_held = zn_bitmap_count(&map->own.of[ZN_SHARDS_HELD]);
     status->shards_led = zn_bitmap_count(&map->own.of[ZN_SHARDS_LED]);
     status->shards_moving = zn_bitmap_count(&map->all.of[ZN_SHARDS_MOVING]);
@@ -278,18 +280,18 @@ static const char *list(char text[ZN_NAME_LIST_MAX + 1], const struct zn_bitmap 
     return text;
 }
 
-void zn_shard_map_list(struct zmqnet_raft *host, struct zmqnet_raft_status *status)
+void zn_shard_map_list(struct zmqnet_raft *parent, struct zmqnet_raft_status *status)
 {
-    struct zn_shard_map *map = &host->shards->map;
+    struct zn_shard_map *map = &parent->shards->map;
     /* The last turns may be from before a new peers file, and `zmqnet wait` would return early. */
-    ZN_BITMAP_EACH (number, &host->shards->hosted)
-        zn_shard_map_update(host->shards->at[number]);
-    zn_shard_map_sum_up(host);
-    zn_shard_map_count(host, status);
+    ZN_BITMAP_EACH (number, &parent->shards->hosted)
+        zn_shard_map_update(parent->shards->at[number]);
+    zn_shard_map_sum_up(parent);
+    zn_shard_map_count(parent, status);
 
-    const struct zn_bitmap leaderless = find_leaderless(host->shards);
+    const struct zn_bitmap leaderless = find_leaderless(parent->shards);
     ZN_BITMAP_EACH (number, &map->own.of[ZN_SHARDS_HELD]) {
-        const struct zmqnet_raft *shard = host->shards->at[number];
+        const struct zmqnet_raft *shard = parent->shards->at[number];
         status->last_index += shard->shared.status.last_index;
         status->commit_index += shard->shared.status.commit_index;
         status->applied_index += zn_group_applied_index(shard);

@@ -19,28 +19,28 @@
 #define OBSTACLE_US (3 * ZN_SECOND)
 #define RESTORE_REMINDER_US (60 * ZN_SECOND)
 #define REMOVAL_US (5 * ZN_RAFT_HEARTBEAT_US)
-/* Longer than it takes a guest to learn of its last removal. */
-#define GUEST_US (10 * ZN_SECOND)
+/* Longer than it takes an unlisted member to learn of its last removal. */
+#define UNLISTED_US (10 * ZN_SECOND)
 
 #define FIXED_TEXT "the number of shards never changes"
 
-static void follow_file(struct zmqnet_raft *host)
+static void follow_file(struct zmqnet_raft *parent)
 {
-    struct zn_shards *shards = host->shards;
-    const zmqnet_peers *file = host->roster.file;
+    struct zn_shards *shards = parent->shards;
+    const zmqnet_peers *file = parent->roster.file;
     if (shards->placed_hash == zmqnet_peers_hash(file))
         return;
     shards->placed_hash = zmqnet_peers_hash(file);
     shards->map.has_changed = true;
     shards->placed =
-        zn_placement_shards_at(file, host->options.name, zn_roster_self(&host->roster)->name);
+        zn_placement_shards_at(file, parent->options.name, zn_roster_self(&parent->roster)->name);
     ZN_BITMAP_EACH (number, &shards->numbers) {
         char name[ZN_NAME_MAX + 1];
-        zn_shard_name_write(name, host->options.name, (uint32_t)number, shards->n);
+        zn_shard_name_write(name, parent->options.name, (uint32_t)number, shards->n);
         const struct zn_placement placement = zn_placement_of(file, name);
         for (int i = 0; i < placement.n; i++) {
             const char *replica = zmqnet_peers_get(file, (size_t)placement.replicas[i])->name;
-            int slot = zn_roster_find_name(&host->roster, replica);
+            int slot = zn_roster_find_name(&parent->roster, replica);
             if (slot != ZN_NO_SLOT)
                 zn_bitmap_put(&shards->map.peers[slot].ever_placed, number, true);
         }
@@ -99,7 +99,7 @@ int zn_shards_init(struct zmqnet_raft *group, struct zmqnet_diag *diag)
 }
 
 struct found_shards {
-    const struct zmqnet_raft *host;
+    const struct zmqnet_raft *parent;
     struct zn_bitmap numbers;
     uint32_t other_count; /* of a shard of this log that does not fit; or 0 */
 };
@@ -108,9 +108,9 @@ static void note_log(const char *name, void *arg)
 {
     struct found_shards *found = arg;
     struct zn_shard_name shard;
-    if (!zn_shard_name_parse(name, &shard) || strcmp(shard.log, found->host->options.name) != 0)
+    if (!zn_shard_name_parse(name, &shard) || strcmp(shard.log, found->parent->options.name) != 0)
         return;
-    if (shard.count == found->host->shards->n)
+    if (shard.count == found->parent->shards->n)
         zn_bitmap_put(&found->numbers, (int)shard.number, true);
     else
         found->other_count = shard.count;
@@ -119,38 +119,38 @@ static void note_log(const char *name, void *arg)
 /* The shards that `restore` has a backup for. */
 static int find_backups(struct found_shards *found, const char *restore, struct zmqnet_diag *diag)
 {
-    const struct zmqnet_raft *host = found->host;
+    const struct zmqnet_raft *parent = found->parent;
     char log[ZN_NAME_MAX + 1];
-    if (zn_recover_is_directory(restore)) {
-        found->numbers = host->shards->numbers;
-        host->shards->restores_all = true;
+    if (zn_startup_is_directory(restore)) {
+        found->numbers = parent->shards->numbers;
+        parent->shards->restores_all = true;
         return 0;
     }
-    int rc = zn_recover_name_backup(restore, log, diag);
+    int rc = zn_startup_name_backup(restore, log, diag);
     if (rc == 0)
         note_log(log, found);
     if (rc == 0 && zn_bitmap_is_empty(&found->numbers))
         rc = zn_error_set(diag, ZMQNET_ECONFIG,
                           "%.200s is a backup of the log %s, which is none of the %u shards of %s: "
                           "name one of those, or a directory from `zmqnet backup --all`",
-                          restore, *log ? log : "without a name", host->shards->n,
-                          host->options.name);
+                          restore, *log ? log : "without a name", parent->shards->n,
+                          parent->options.name);
     return rc;
 }
 
-int zn_shards_open(struct zmqnet_raft *host, const char *restore, struct zmqnet_diag *diag)
+int zn_shards_open(struct zmqnet_raft *parent, const char *restore, struct zmqnet_diag *diag)
 {
-    struct zn_shards *shards = host->shards;
-    struct found_shards stored = {.host = host};
-    struct found_shards backups = {.host = host};
+    struct zn_shards *shards = parent->shards;
+    struct found_shards stored = {.parent = parent};
+    struct found_shards backups = {.parent = parent};
     struct zn_fault fault;
-    if (zn_store_list_logs(host->store, note_log, &stored, &fault) != 0)
-        return zn_store_explain(host->store, &fault, NULL, diag);
+    if (zn_store_list_logs(parent->store, note_log, &stored, &fault) != 0)
+        return zn_store_explain(parent->store, &fault, NULL, diag);
     if (stored.other_count != 0)
         return zn_error_set(diag, ZMQNET_ECONFIG,
                             "%.200s: it has shards of a log %s with %u, and the peers file gives "
                             "that %u: " FIXED_TEXT ", so write \"shards\": %u",
-                            host->options.data_dir, host->options.name, stored.other_count,
+                            parent->options.data_dir, parent->options.name, stored.other_count,
                             shards->n, stored.other_count);
     int rc = restore ? find_backups(&backups, restore, diag) : 0;
     bool has_heard = restore || shards->founding.goal.has_heard;
@@ -159,18 +159,18 @@ int zn_shards_open(struct zmqnet_raft *host, const char *restore, struct zmqnet_
             zn_bitmap_has(&backups.numbers, number) && zn_bitmap_has(&shards->placed, number);
         if (!restores && !zn_bitmap_has(&stored.numbers, number))
             continue;
-        rc = zn_shard_open(host, (uint32_t)number, restores ? restore : NULL, diag);
+        rc = zn_shard_open(parent, (uint32_t)number, restores ? restore : NULL, diag);
         has_heard = has_heard || (rc == 0 && shards->at[number]->shard.had_data);
     }
-    zn_founding_start(&shards->founding, &host->roster, has_heard, zn_rand_incarnation());
+    zn_founding_start(&shards->founding, &parent->roster, has_heard, zn_rand_incarnation());
     shards->founding.has_shards = !zn_bitmap_is_empty(&shards->hosted);
     return rc;
 }
 
-void zn_shards_release(struct zmqnet_raft *host)
+void zn_shards_release(struct zmqnet_raft *parent)
 {
-    ZN_BITMAP_EACH (number, &host->shards->hosted)
-        zn_shard_release(host->shards->at[number]);
+    ZN_BITMAP_EACH (number, &parent->shards->hosted)
+        zn_shard_release(parent->shards->at[number]);
 }
 
 int zn_shards_check_file(const struct zmqnet_raft *group, const zmqnet_peers *file, bool is_forced,
@@ -209,12 +209,12 @@ int zn_shards_check_file(const struct zmqnet_raft *group, const zmqnet_peers *fi
 
 /* ---- founding: rule 1 ---- */
 
-static void report_obstacle(struct zmqnet_raft *host, struct zn_obstacle obstacle)
+static void report_obstacle(struct zmqnet_raft *parent, struct zn_obstacle obstacle)
 {
     const char *peer = "a replica of an earlier peers file";
     const char *why;
     if (obstacle.slot != ZN_NO_SLOT)
-        peer = host->roster.replicas[obstacle.slot].name;
+        peer = parent->roster.replicas[obstacle.slot].name;
     switch (obstacle.kind) {
     case ZN_OBSTACLE_PEER_SILENT:
         why = "has not opened it: start every replica of the peers file, with this log";
@@ -236,21 +236,21 @@ static void report_obstacle(struct zmqnet_raft *host, struct zn_obstacle obstacl
         break;
     default: return;
     }
-    zn_events_report(host, ZN_CONTINUE, ZMQNET_RAFT_EVENT_WAITING,
+    zn_events_report(parent, ZN_CONTINUE, ZMQNET_RAFT_EVENT_WAITING,
                      "the sharded log is not known to be founded, and %s %s", peer, why);
 }
 
-static void watch_obstacle(struct zmqnet_raft *host)
+static void watch_obstacle(struct zmqnet_raft *parent)
 {
-    struct zn_shards *shards = host->shards;
-    const struct zn_obstacle found = zn_founding_obstacle(&shards->founding, &host->roster);
+    struct zn_shards *shards = parent->shards;
+    const struct zn_obstacle found = zn_founding_obstacle(&shards->founding, &parent->roster);
     if (found.kind != shards->obstacle.kind || found.slot != shards->obstacle.slot)
-        shards->obstacle_us = host->now_us + OBSTACLE_US;
+        shards->obstacle_us = parent->now_us + OBSTACLE_US;
     shards->obstacle = found;
-    if (host->now_us < shards->obstacle_us)
+    if (parent->now_us < shards->obstacle_us)
         return;
     shards->obstacle_us = UINT64_MAX;
-    report_obstacle(host, found);
+    report_obstacle(parent, found);
 }
 
 /* Returns whether none is left. A shard that has ever run is never among them. */
@@ -268,20 +268,20 @@ static bool delete_prepared(struct zn_shards *shards)
 }
 
 /* At once, since the peers file is still that of the attempt. */
-static void prepare(struct zmqnet_raft *host)
+static void prepare(struct zmqnet_raft *parent)
 {
-    struct zn_shards *shards = host->shards;
+    struct zn_shards *shards = parent->shards;
     shards->prepared_attempt = shards->founding.goal.pledge.attempt;
     ZN_BITMAP_EACH (number, &shards->placed)
-        zn_shard_prepare(host, (uint32_t)number);
+        zn_shard_prepare(parent, (uint32_t)number);
     if (memcmp(&shards->hosted, &shards->placed, sizeof shards->placed) != 0)
-        zn_events_out_of_memory(host);
+        zn_events_out_of_memory(parent);
 }
 
 /* Returns whether the shards are as the founding's goal needs them. */
-static bool make_shards_fit(struct zmqnet_raft *host)
+static bool make_shards_fit(struct zmqnet_raft *parent)
 {
-    struct zn_shards *shards = host->shards;
+    struct zn_shards *shards = parent->shards;
     const struct zn_founding *founding = &shards->founding;
     uint64_t attempt = founding->goal.pledge.attempt;
     if (founding->durable.has_heard)
@@ -291,11 +291,11 @@ static bool make_shards_fit(struct zmqnet_raft *host)
     if (attempt == 0 || !is_of_use)
         return delete_prepared(shards);
     if (shards->prepared_attempt != attempt)
-        prepare(host);
+        prepare(parent);
     ZN_BITMAP_EACH (number, &shards->hosted)
         if (shards->at[number]->shard.phase != ZN_SHARD_HELD)
             return false;
-    return !zn_group_is_stopped(host);
+    return !zn_group_is_stopped(parent);
 }
 
 static bool is_same(const struct zn_founding_record *a, const struct zn_founding_record *b)
@@ -304,9 +304,9 @@ static bool is_same(const struct zn_founding_record *a, const struct zn_founding
            a->pledge.attempt == b->pledge.attempt;
 }
 
-static void record_saved(struct zmqnet_raft *host)
+static void record_saved(struct zmqnet_raft *parent)
 {
-    struct zn_shards *shards = host->shards;
+    struct zn_shards *shards = parent->shards;
     struct zn_founding *founding = &shards->founding;
     bool is_news = shards->saving.has_heard && !founding->durable.has_heard;
     founding->durable = shards->saving;
@@ -316,11 +316,11 @@ static void record_saved(struct zmqnet_raft *host)
     ZN_BITMAP_EACH (number, &shards->hosted)
         zn_schedule_turn(shards->at[number]);
     if (shards->prepared_attempt != 0)
-        zn_events_report(host, ZN_CONTINUE, ZMQNET_RAFT_EVENT_BOOTSTRAPPED,
+        zn_events_report(parent, ZN_CONTINUE, ZMQNET_RAFT_EVENT_BOOTSTRAPPED,
                          "a new log begins with %u shards, since no replica had heard of it",
                          shards->n);
     else if (zn_bitmap_is_empty(&shards->hosted))
-        zn_events_report(host, ZN_CONTINUE, ZMQNET_RAFT_EVENT_JOINING,
+        zn_events_report(parent, ZN_CONTINUE, ZMQNET_RAFT_EVENT_JOINING,
                          "the others have the log: the %u shards that are placed here come from "
                          "their leaders",
                          zn_bitmap_count(&shards->placed));
@@ -336,28 +336,28 @@ static bool do_all_run(const struct zn_shards *shards)
            !(shards->restores_all && !zn_bitmap_is_empty(&waiting));
 }
 
-static void run_founding(struct zmqnet_raft *host)
+static void run_founding(struct zmqnet_raft *parent)
 {
-    struct zn_shards *shards = host->shards;
+    struct zn_shards *shards = parent->shards;
     struct zn_founding *founding = &shards->founding;
-    enum zn_record_state state = host->discovery.record;
+    enum zn_record_state state = parent->bootstrap_driver.record;
     if (shards->is_saving && state == ZN_RECORD_DURABLE)
-        record_saved(host);
+        record_saved(parent);
     shards->is_saving = state == ZN_RECORD_SAVING;
     const struct zn_founding_record before = founding->goal;
     founding->has_shards = !zn_bitmap_is_empty(&shards->hosted) || state != ZN_RECORD_DURABLE;
-    zn_founding_step(founding, &host->roster);
+    zn_founding_step(founding, &parent->roster);
     founding->goal.has_run |= founding->durable.has_heard && do_all_run(shards);
     shards->map.has_changed |= !is_same(&before, &founding->goal);
-    watch_obstacle(host);
+    watch_obstacle(parent);
 
     bool is_due = !is_same(&founding->goal, &founding->durable) || state == ZN_RECORD_FAILED;
-    if (!make_shards_fit(host) || !is_due || shards->is_saving ||
-        zn_store_backs_off(host->store, ZN_WORK_METADATA, host->now_us))
+    if (!make_shards_fit(parent) || !is_due || shards->is_saving ||
+        zn_store_backs_off(parent->store, ZN_WORK_METADATA, parent->now_us))
         return;
     shards->is_saving = true;
     shards->saving = founding->goal;
-    host->discovery.record = ZN_RECORD_SAVING;
+    parent->bootstrap_driver.record = ZN_RECORD_SAVING;
     bool is_bound = founding->goal.has_heard || founding->goal.pledge.attempt != 0;
     const struct zn_bootstrap_record record = {
         .knows_of_log = founding->goal.has_heard,
@@ -365,17 +365,17 @@ static void run_founding(struct zmqnet_raft *host)
         .shards_n = is_bound ? shards->n : 0,
         .shards_have_run = founding->goal.has_run,
     };
-    zn_store_save_bootstrap(host->store, record);
+    zn_store_save_bootstrap(parent->store, record);
 }
 
 /* Once for all shards. */
-static void report_waiting_restore(struct zmqnet_raft *host)
+static void report_waiting_restore(struct zmqnet_raft *parent)
 {
-    struct zn_shards *shards = host->shards;
+    struct zn_shards *shards = parent->shards;
     bool is_first = shards->next_restore_check_us == 0;
-    if (host->now_us < shards->next_restore_check_us)
+    if (parent->now_us < shards->next_restore_check_us)
         return;
-    shards->next_restore_check_us = host->now_us + (is_first ? OBSTACLE_US : RESTORE_REMINDER_US);
+    shards->next_restore_check_us = parent->now_us + (is_first ? OBSTACLE_US : RESTORE_REMINDER_US);
     struct zn_bitmap waiting =
         zn_bitmap_minus(&shards->hosted, &shards->map.own.of[ZN_SHARDS_STORED]);
     if (shards->restores_all) /* then one that has a leader has joined it, or has stopped */
@@ -386,14 +386,14 @@ static void report_waiting_restore(struct zmqnet_raft *host)
         if (is_first || !shard->options.restore || zn_shard_map_allows_restore(shard, &peer))
             continue;
         if (shards->restores_all) {
-            zn_events_report(host, ZN_CONTINUE, ZMQNET_RAFT_EVENT_WAITING,
+            zn_events_report(parent, ZN_CONTINUE, ZMQNET_RAFT_EVENT_WAITING,
                              "%s is not restored until %s runs with this peers file, and began "
                              "with an empty data directory; if the option `restore` is only left "
                              "over, take it out",
                              shard->options.name, peer);
             return;
         }
-        zn_events_report(host, ZN_CONTINUE, ZMQNET_RAFT_EVENT_WAITING,
+        zn_events_report(parent, ZN_CONTINUE, ZMQNET_RAFT_EVENT_WAITING,
                          "the restore of %s waits for %s, which has to run with this peers file, "
                          "and without that shard: to give it up there, start with the file %s",
                          shard->options.name, peer, zn_datafile_removal(shard->options.name).name);
@@ -415,25 +415,25 @@ static int count_joins(const struct zn_shards *shards)
     return n;
 }
 
-static void join_shards(struct zmqnet_raft *host)
+static void join_shards(struct zmqnet_raft *parent)
 {
-    struct zn_shards *shards = host->shards;
+    struct zn_shards *shards = parent->shards;
     const struct zn_bitmap *degraded = &shards->map.all.of[ZN_SHARDS_DEGRADED];
     const struct zn_bitmap missing = zn_bitmap_minus(&shards->placed, &shards->hosted);
     if (zn_bitmap_is_empty(&missing))
         return;
     const struct zn_bitmap moves = zn_bitmap_minus(&missing, degraded);
     const struct zn_bitmap repairs = zn_bitmap_minus(&missing, &moves);
-    const struct zn_bitmap later = zn_bitmap_minus(&repairs, &shards->map.orphans);
+    const struct zn_bitmap later = zn_bitmap_minus(&repairs, &shards->map.without_listed_voter);
     const struct zn_bitmap in_order[] = {zn_bitmap_minus(&repairs, &later), later, moves};
     int joins_n = count_joins(shards);
     for (size_t i = 0; i < sizeof in_order / sizeof *in_order; i++) {
         ZN_BITMAP_EACH (number, &in_order[i]) {
             if (joins_n >= ZN_SHARD_JOINS_MAX)
                 return;
-            if (zn_shard_map_leader(host, (uint32_t)number) == ZN_NO_SLOT)
+            if (zn_shard_map_leader(parent, (uint32_t)number) == ZN_NO_SLOT)
                 continue;
-            zn_shard_join(host, (uint32_t)number);
+            zn_shard_join(parent, (uint32_t)number);
             joins_n++;
         }
     }
@@ -451,46 +451,46 @@ static struct zn_removal removal_of(const struct zmqnet_raft *shard)
 /* A file that it cannot read may say that it is further than any leader. */
 static bool may_leave(const struct zmqnet_raft *shard)
 {
-    const struct zn_shards *shards = shard->shard.host->shards;
+    const struct zn_shards *shards = shard->shard.parent->shards;
     return shard->shard.phase == ZN_SHARD_RUNNING &&
            !zn_bitmap_has(&shards->placed, (int)shard->shard.shown.number) &&
            !zn_store_awaits_file(shard->store) && shard->bootstrap.state != ZN_BOOTSTRAP_PERSISTING;
 }
 
-static void ask_for_removals(struct zmqnet_raft *host)
+static void ask_for_removals(struct zmqnet_raft *parent)
 {
-    const struct zn_shards *shards = host->shards;
+    const struct zn_shards *shards = parent->shards;
     const struct zn_bitmap unwanted = zn_bitmap_minus(&shards->hosted, &shards->placed);
     ZN_BITMAP_EACH (number, &unwanted) {
-        int leader = zn_shard_map_leader(host, (uint32_t)number);
-        if (leader == ZN_NO_SLOT || leader == host->roster.self || !may_leave(shards->at[number]))
+        int leader = zn_shard_map_leader(parent, (uint32_t)number);
+        if (leader == ZN_NO_SLOT || leader == parent->roster.self || !may_leave(shards->at[number]))
             continue;
         const struct zn_cluster_message m = {
             .type = ZN_CLUSTER_MSG_REMOVAL,
             .removal = removal_of(shards->at[number]),
         };
-        zn_outbox_send(host, leader, &m);
+        zn_outbox_send(parent, leader, &m);
     }
 }
 
-static void receive_removal(struct zmqnet_raft *host, int from, const struct zn_removal *removal)
+static void receive_removal(struct zmqnet_raft *parent, int from, const struct zn_removal *removal)
 {
-    const struct zmqnet_raft *shard = host->shards->at[removal->shard];
+    const struct zmqnet_raft *shard = parent->shards->at[removal->shard];
     const struct zn_cluster_message m = {.type = ZN_CLUSTER_MSG_REMOVAL_RESPONSE,
                                          .removal = *removal};
     if (!shard)
         return;
     const struct zn_raft_status raft = zn_group_raft_status(shard);
     if (zn_redundancy_is_removed(&raft, shard->bootstrap.own.log_id,
-                                 host->roster.replicas[from].name, removal))
-        zn_outbox_send(host, from, &m);
+                                 parent->roster.replicas[from].name, removal))
+        zn_outbox_send(parent, from, &m);
 }
 
-static void receive_removal_response(struct zmqnet_raft *host, int from,
+static void receive_removal_response(struct zmqnet_raft *parent, int from,
                                      const struct zn_removal *echoed)
 {
-    struct zmqnet_raft *shard = host->shards->at[echoed->shard];
-    if (!shard || !may_leave(shard) || !host->roster.replicas[from].is_listed)
+    struct zmqnet_raft *shard = parent->shards->at[echoed->shard];
+    if (!shard || !may_leave(shard) || !parent->roster.replicas[from].is_listed)
         return;
     const struct zn_removal now = removal_of(shard);
     if (memcmp(&now, echoed, sizeof now) != 0)
@@ -499,24 +499,24 @@ static void receive_removal_response(struct zmqnet_raft *host, int from,
     zn_shard_delete(shard);
 }
 
-/* ---- guests: rule 4 ---- */
+/* ---- unlisted members: rule 4 ---- */
 
-static struct zn_shard_guest *keep_guest(struct zmqnet_raft *host, const struct zn_contact *contact,
-                                         uint64_t until_us)
+static struct zn_unlisted_holder *keep_unlisted(struct zmqnet_raft *parent,
+                                                const struct zn_contact *contact, uint64_t until_us)
 {
-    struct zn_shards *shards = host->shards;
+    struct zn_shards *shards = parent->shards;
     int i = 0;
-    while (i < shards->guests_n && strcmp(shards->guests[i].contact.name, contact->name) != 0)
+    while (i < shards->unlisted_n && strcmp(shards->unlisted[i].contact.name, contact->name) != 0)
         i++;
-    if (i == ZN_SHARD_GUESTS_MAX)
+    if (i == ZN_SHARD_UNLISTED_MAX)
         return NULL;
-    if (i == shards->guests_n) {
-        shards->guests[shards->guests_n++] = (struct zn_shard_guest){.contact = *contact};
-        host->groups->must_pin = true;
+    if (i == shards->unlisted_n) {
+        shards->unlisted[shards->unlisted_n++] = (struct zn_unlisted_holder){.contact = *contact};
+        parent->groups->must_pin = true;
     }
-    if (shards->guests[i].until_us < until_us)
-        shards->guests[i].until_us = until_us;
-    return &shards->guests[i];
+    if (shards->unlisted[i].until_us < until_us)
+        shards->unlisted[i].until_us = until_us;
+    return &shards->unlisted[i];
 }
 
 static bool overlap(const struct zn_bitmap *a, const struct zn_bitmap *b)
@@ -532,41 +532,43 @@ static bool is_needed(const struct zn_shards *shards, int slot, const struct zn_
     const struct zn_shard_view *view = &shards->map.peers[slot];
     if (view->reported_us != 0)
         return overlap(&view->sets.of[ZN_SHARDS_HELD], unsettled);
-    return shards->founding.durable.has_heard && overlap(&view->ever_placed, &shards->map.orphans);
+    return shards->founding.durable.has_heard &&
+           overlap(&view->ever_placed, &shards->map.without_listed_voter);
 }
 
-static void vouch_for_guests(struct zmqnet_raft *host)
+static void advertise_unlisted(struct zmqnet_raft *parent)
 {
-    struct zn_shards *shards = host->shards;
-    struct zn_bitmap unsettled = shards->map.orphans;
-    for (int slot = 0; slot < host->roster.n; slot++)
-        if (host->roster.replicas[slot].is_listed && shards->map.peers[slot].is_current)
+    struct zn_shards *shards = parent->shards;
+    struct zn_bitmap unsettled = shards->map.without_listed_voter;
+    for (int slot = 0; slot < parent->roster.n; slot++)
+        if (parent->roster.replicas[slot].is_listed && shards->map.peers[slot].is_current)
             zn_bitmap_add_all(&unsettled, &shards->map.peers[slot].sets.of[ZN_SHARDS_MOVING]);
     zn_bitmap_add_all(&unsettled, &shards->map.own.of[ZN_SHARDS_MOVING]);
 
-    for (int slot = 0; slot < host->roster.n; slot++) {
-        const struct zn_replica *replica = &host->roster.replicas[slot];
-        if (replica->is_listed || replica->node_index < 0 || slot == host->roster.self ||
+    for (int slot = 0; slot < parent->roster.n; slot++) {
+        const struct zn_replica *replica = &parent->roster.replicas[slot];
+        if (replica->is_listed || replica->node_index < 0 || slot == parent->roster.self ||
             !is_needed(shards, slot, &unsettled))
             continue;
-        const struct zn_contact contact = zn_node_contact(host->node, replica->node_index);
-        struct zn_shard_guest *guest = keep_guest(host, &contact, host->now_us + GUEST_US);
-        if (guest) {
-            shards->map.has_changed |= guest->vouched_until_us <= host->now_us;
-            guest->vouched_until_us = host->now_us + GUEST_US;
+        const struct zn_contact contact = zn_node_contact(parent->node, replica->node_index);
+        struct zn_unlisted_holder *unlisted =
+            keep_unlisted(parent, &contact, parent->now_us + UNLISTED_US);
+        if (unlisted) {
+            shards->map.has_changed |= unlisted->advertised_until_us <= parent->now_us;
+            unlisted->advertised_until_us = parent->now_us + UNLISTED_US;
         }
     }
-    for (int i = shards->guests_n; i-- > 0;) {
-        if (host->now_us < shards->guests[i].until_us)
+    for (int i = shards->unlisted_n; i-- > 0;) {
+        if (parent->now_us < shards->unlisted[i].until_us)
             continue;
-        shards->guests[i] = shards->guests[--shards->guests_n];
-        host->groups->must_pin = true;
+        shards->unlisted[i] = shards->unlisted[--shards->unlisted_n];
+        parent->groups->must_pin = true;
     }
 }
 
-static void hear_of_guests(struct zmqnet_raft *host, struct zn_reader in)
+static void hear_of_unlisted(struct zmqnet_raft *parent, struct zn_reader in)
 {
-    uint64_t until_us = host->now_us + 3 * zn_shard_map_period_us(host);
+    uint64_t until_us = parent->now_us + 3 * zn_shard_map_period_us(parent);
     while (zn_reader_left(&in) >= 8) {
         uint64_t bytes = zn_le64_get(in.at);
         in.at += 8;
@@ -575,73 +577,76 @@ static void hear_of_guests(struct zmqnet_raft *host, struct zn_reader in)
         const struct zn_raft_member member = {.context = in.at, .context_bytes = (uint32_t)bytes};
         const struct zn_contact contact = zn_contact_of_member(&member);
         in.at += bytes;
-        if (contact.name[0] != '\0' && zmqnet_peers_find(host->roster.file, contact.name) < 0)
-            (void)keep_guest(host, &contact, until_us);
+        if (contact.name[0] != '\0' && zmqnet_peers_find(parent->roster.file, contact.name) < 0)
+            (void)keep_unlisted(parent, &contact, until_us);
     }
 }
 
-/* A shard accepts the guest that leads it, until it votes in a committed configuration. */
-static void vouch_for_leaders(struct zmqnet_raft *host)
+/* A shard accepts the unlisted member that leads it, until it votes in a committed
+ * configuration. */
+static void accept_leaders(struct zmqnet_raft *parent)
 {
-    const struct zn_shards *shards = host->shards;
+    const struct zn_shards *shards = parent->shards;
     const struct zn_shard_sets *own = &shards->map.own;
     struct zn_bitmap unsure = zn_bitmap_minus(&shards->hosted, &own->of[ZN_SHARDS_HELD]);
     zn_bitmap_add_all(&unsure, &own->of[ZN_SHARDS_UNCONFIRMED]);
     ZN_BITMAP_EACH (number, &unsure) {
-        int leader = zn_shard_map_leader(host, (uint32_t)number);
-        bool is_guest = leader != ZN_NO_SLOT && !host->roster.replicas[leader].is_listed;
+        int leader = zn_shard_map_leader(parent, (uint32_t)number);
+        bool is_unlisted = leader != ZN_NO_SLOT && !parent->roster.replicas[leader].is_listed;
         bool is_held = zn_bitmap_has(&own->of[ZN_SHARDS_HELD], number);
-        ZN_SOMETIMES(is_guest && !is_held,
+        ZN_SOMETIMES(is_unlisted && !is_held,
                      "a replica joins a shard whose members have all been dropped");
-        ZN_SOMETIMES(is_guest && is_held, "an unconfirmed voter accepts a dropped leader");
-        if (is_guest && shards->at[number]->shard.phase == ZN_SHARD_RUNNING)
-            zn_membership_vouch(shards->at[number], host->roster.replicas[leader].name);
+        ZN_SOMETIMES(is_unlisted && is_held, "an unconfirmed voter accepts a dropped leader");
+        if (is_unlisted && shards->at[number]->shard.phase == ZN_SHARD_RUNNING)
+            zn_membership_driver_accept_leader(shards->at[number],
+                                               parent->roster.replicas[leader].name);
     }
 }
 
 /* ---- messages ---- */
 
-static void send_reports(struct zmqnet_raft *host)
+static void send_reports(struct zmqnet_raft *parent)
 {
-    struct zn_shards *shards = host->shards;
-    uint8_t guests[ZN_SHARD_GUESTS_MAX * (8 + ZN_CONTACT_BYTES_MAX)];
-    uint8_t *end = guests;
-    for (int i = 0; i < shards->guests_n; i++) {
-        if (host->now_us >= shards->guests[i].vouched_until_us)
+    struct zn_shards *shards = parent->shards;
+    uint8_t unlisted[ZN_SHARD_UNLISTED_MAX * (8 + ZN_CONTACT_BYTES_MAX)];
+    uint8_t *end = unlisted;
+    for (int i = 0; i < shards->unlisted_n; i++) {
+        if (parent->now_us >= shards->unlisted[i].advertised_until_us)
             continue;
-        uint32_t bytes = zn_contact_write(&shards->guests[i].contact, end + 8);
+        uint32_t bytes = zn_contact_write(&shards->unlisted[i].contact, end + 8);
         zn_le64_put(end, bytes);
         end += 8 + bytes;
     }
     struct zn_cluster_message m = {.type = ZN_CLUSTER_MSG_SHARD_REPORT};
     m.shard_report.shards_n = shards->n;
-    m.shard_report.guests = (struct zn_reader){guests, end};
+    m.shard_report.unlisted = (struct zn_reader){unlisted, end};
     memcpy(m.shard_report.sets, shards->map.own.of, sizeof m.shard_report.sets);
-    for (int slot = 0; slot < host->roster.n; slot++) {
-        if (slot == host->roster.self || !host->roster.replicas[slot].is_up)
+    for (int slot = 0; slot < parent->roster.n; slot++) {
+        if (slot == parent->roster.self || !parent->roster.replicas[slot].is_up)
             continue;
-        m.shard_report.founding = zn_founding_report_for(&shards->founding, &host->roster, slot);
-        zn_outbox_send(host, slot, &m);
+        m.shard_report.founding = zn_founding_report_for(&shards->founding, &parent->roster, slot);
+        zn_outbox_send(parent, slot, &m);
     }
     shards->map.has_changed = false;
-    shards->next_report_us = host->now_us + zn_shard_map_period_us(host);
+    shards->next_report_us = parent->now_us + zn_shard_map_period_us(parent);
 }
 
-static void report_mismatch(struct zmqnet_raft *host, int from, const char *what)
+static void report_mismatch(struct zmqnet_raft *parent, int from, const char *what)
 {
-    if (!host->shards->has_reported_mismatch)
-        zn_events_report(host, ZN_CONTINUE, ZMQNET_RAFT_EVENT_MISMATCH, "%s %s",
-                         host->roster.replicas[from].name, what);
-    host->shards->has_reported_mismatch = true;
+    if (!parent->shards->has_reported_mismatch)
+        zn_events_report(parent, ZN_CONTINUE, ZMQNET_RAFT_EVENT_MISMATCH, "%s %s",
+                         parent->roster.replicas[from].name, what);
+    parent->shards->has_reported_mismatch = true;
 }
 
-static void receive_report(struct zmqnet_raft *host, int from, const struct zn_shard_report *report)
+static void receive_report(struct zmqnet_raft *parent, int from,
+                           const struct zn_shard_report *report)
 {
-    struct zn_shards *shards = host->shards;
+    struct zn_shards *shards = parent->shards;
     struct zn_founding *founding = &shards->founding;
     struct zn_shard_view *view = &shards->map.peers[from];
     if (report->shards_n != shards->n) {
-        report_mismatch(host, from,
+        report_mismatch(parent, from,
                         "has the log with another number of shards, and is ignored: " FIXED_TEXT
                         ", so give all replicas the peers file with which it began");
         return;
@@ -649,7 +654,7 @@ static void receive_report(struct zmqnet_raft *host, int from, const struct zn_s
     uint64_t own_id = founding->durable.has_heard ? founding->durable.pledge.attempt : 0;
     uint64_t their_id = report->founding.has_heard ? report->founding.pledge.attempt : 0;
     if (own_id != 0 && their_id != 0 && own_id != their_id) {
-        report_mismatch(host, from,
+        report_mismatch(parent, from,
                         "has the data directory of a different sharded log, and is ignored: choose "
                         "one, and start the replicas of the other with empty directories");
         return;
@@ -659,115 +664,118 @@ static void receive_report(struct zmqnet_raft *host, int from, const struct zn_s
         ZN_BITMAP_EACH (number, &shards->map.own.of[ZN_SHARDS_LED])
             zn_quiescence_resume(shards->at[number]);
     memcpy(view->sets.of, report->sets, sizeof view->sets.of);
-    view->reported_us = host->now_us;
-    if (!host->roster.replicas[from].is_listed) {
+    view->reported_us = parent->now_us;
+    if (!parent->roster.replicas[from].is_listed) {
         founding->peers[from].report.file_hash = report->founding.file_hash;
         return;
     }
-    hear_of_guests(host, report->guests);
-    founding->has_shards =
-        !zn_bitmap_is_empty(&shards->hosted) || host->discovery.record != ZN_RECORD_DURABLE;
-    zn_founding_receive(founding, &host->roster, from, &report->founding);
-    follow_file(host);
-    (void)make_shards_fit(host);
+    hear_of_unlisted(parent, report->unlisted);
+    founding->has_shards = !zn_bitmap_is_empty(&shards->hosted) ||
+                           parent->bootstrap_driver.record != ZN_RECORD_DURABLE;
+    zn_founding_receive(founding, &parent->roster, from, &report->founding);
+    follow_file(parent);
+    (void)make_shards_fit(parent);
 }
 
-void zn_shards_receive(struct zmqnet_raft *host, int peer, uint64_t incarnation,
+void zn_shards_receive(struct zmqnet_raft *parent, int peer, uint64_t incarnation,
                        const struct zn_cluster_header *header, struct zn_reader body)
 {
     struct zn_cluster_message m;
     struct zn_match matches[ZN_RAFT_MEMBERS_MAX];
-    if (zn_group_is_stopped(host) || host->shards->is_closing)
+    if (zn_group_is_stopped(parent) || parent->shards->is_closing)
         return;
-    zn_schedule_turn(host);
-    int from = zn_roster_find_node_index(&host->roster, peer);
+    zn_schedule_turn(parent);
+    int from = zn_roster_find_node_index(&parent->roster, peer);
     if (from == ZN_NO_SLOT)
-        from = zn_membership_add_guest(host, zn_node_contact(host->node, peer).name);
-    if (from == ZN_NO_SLOT || from == host->roster.self ||
-        !zn_roster_accept_incarnation(&host->roster, from, incarnation))
+        from = zn_membership_driver_add_unlisted(parent, zn_node_contact(parent->node, peer).name);
+    if (from == ZN_NO_SLOT || from == parent->roster.self ||
+        !zn_roster_accept_incarnation(&parent->roster, from, incarnation))
         return;
     if (header->type > ZN_CLUSTER_MSG_LAST)
         return;
     if (header->type < ZN_CLUSTER_MSG_SHARD_REPORT && header->type != ZN_CLUSTER_MSG_REMOVED) {
-        report_mismatch(host, from,
+        report_mismatch(parent, from,
                         "runs the log without shards, and is ignored: give all replicas the same "
                         "peers file");
         return;
     }
     if (!zn_cluster_message_decode(body, header->type, &m, matches)) {
-        zn_driver_report_malformed(host, from, header->type);
+        zn_driver_report_malformed(parent, from, header->type);
         return;
     }
     switch (m.type) {
-    case ZN_CLUSTER_MSG_SHARD_REPORT: receive_report(host, from, &m.shard_report); break;
-    case ZN_CLUSTER_MSG_HEARTBEAT: zn_quiescence_receive_heartbeat(host, from, &m.heartbeat); break;
-    case ZN_CLUSTER_MSG_HEARTBEAT_RESPONSE:
-        zn_quiescence_receive_response(host, from, &m.heartbeat);
+    case ZN_CLUSTER_MSG_SHARD_REPORT: receive_report(parent, from, &m.shard_report); break;
+    case ZN_CLUSTER_MSG_HEARTBEAT:
+        zn_quiescence_receive_heartbeat(parent, from, &m.heartbeat);
         break;
-    case ZN_CLUSTER_MSG_REMOVAL: receive_removal(host, from, &m.removal); break;
-    case ZN_CLUSTER_MSG_REMOVAL_RESPONSE: receive_removal_response(host, from, &m.removal); break;
+    case ZN_CLUSTER_MSG_HEARTBEAT_RESPONSE:
+        zn_quiescence_receive_response(parent, from, &m.heartbeat);
+        break;
+    case ZN_CLUSTER_MSG_REMOVAL: receive_removal(parent, from, &m.removal); break;
+    case ZN_CLUSTER_MSG_REMOVAL_RESPONSE: receive_removal_response(parent, from, &m.removal); break;
     default:
         assert(m.type == ZN_CLUSTER_MSG_REMOVED);
-        if (host->roster.replicas[from].is_listed)
-            zn_node_request_reload(host->node);
+        if (parent->roster.replicas[from].is_listed)
+            zn_node_request_reload(parent->node);
     }
 }
 
 /* ---- the turn ---- */
 
-static void follow_connections(struct zmqnet_raft *host)
+static void follow_connections(struct zmqnet_raft *parent)
 {
-    struct zn_shards *shards = host->shards;
-    host->roster.replicas[host->roster.self].is_up = true; /* it forwards to itself, too */
-    for (int slot = 0; slot < host->roster.n; slot++) {
-        if (!host->roster.replicas[slot].is_up)
+    struct zn_shards *shards = parent->shards;
+    parent->roster.replicas[parent->roster.self].is_up = true; /* it forwards to itself, too */
+    for (int slot = 0; slot < parent->roster.n; slot++) {
+        if (!parent->roster.replicas[slot].is_up)
             shards->founding.peers[slot].has_reported = false;
-        shards->map.has_changed |= zn_membership_has_new_connection(&host->membership, slot);
+        shards->map.has_changed |=
+            zn_membership_driver_has_new_connection(&parent->membership_driver, slot);
     }
 }
 
-static void tick(struct zmqnet_raft *host)
+static void tick(struct zmqnet_raft *parent)
 {
-    struct zn_shards *shards = host->shards;
-    shards->next_tick_us = host->now_us + ZN_RAFT_HEARTBEAT_US;
-    zn_quiescence_tick(host);
-    if (atomic_exchange(&host->shared.wants_snapshot, false)) {
+    struct zn_shards *shards = parent->shards;
+    shards->next_tick_us = parent->now_us + ZN_RAFT_HEARTBEAT_US;
+    zn_quiescence_tick(parent);
+    if (atomic_exchange(&parent->shared.wants_snapshot, false)) {
         ZN_BITMAP_EACH (number, &shards->hosted) {
             atomic_store(&shards->at[number]->shared.wants_snapshot, true);
             zn_schedule_turn(shards->at[number]);
         }
     }
-    if (shards->founding.durable.has_heard && host->shutdown.phase == ZN_SHUTDOWN_NONE) {
-        report_waiting_restore(host);
-        join_shards(host);
-        vouch_for_leaders(host);
-        if (host->now_us >= shards->next_removal_us) {
-            shards->next_removal_us = host->now_us + REMOVAL_US;
-            ask_for_removals(host);
+    if (shards->founding.durable.has_heard && parent->shutdown.phase == ZN_SHUTDOWN_NONE) {
+        report_waiting_restore(parent);
+        join_shards(parent);
+        accept_leaders(parent);
+        if (parent->now_us >= shards->next_removal_us) {
+            shards->next_removal_us = parent->now_us + REMOVAL_US;
+            ask_for_removals(parent);
         }
     }
-    if (shards->map.has_changed || host->now_us >= shards->next_report_us ||
+    if (shards->map.has_changed || parent->now_us >= shards->next_report_us ||
         !shards->founding.durable.has_heard)
-        send_reports(host);
+        send_reports(parent);
 }
 
-void zn_shards_turn(struct zmqnet_raft *host)
+void zn_shards_turn(struct zmqnet_raft *parent)
 {
-    struct zn_shards *shards = host->shards;
-    (void)zn_driver_complete(host);
-    if (!shards->is_closing && (host->shutdown.is_closing || zn_group_is_stopped(host))) {
+    struct zn_shards *shards = parent->shards;
+    (void)zn_driver_complete(parent);
+    if (!shards->is_closing && (parent->shutdown.is_closing || zn_group_is_stopped(parent))) {
         shards->is_closing = true;
         ZN_BITMAP_EACH (number, &shards->hosted)
             zn_shard_close(shards->at[number]);
     }
     if (!shards->is_closing) {
-        follow_file(host);
-        follow_connections(host);
-        run_founding(host);
-        zn_shard_map_sum_up(host);
-        vouch_for_guests(host);
-        if (host->now_us >= shards->next_tick_us)
-            tick(host);
+        follow_file(parent);
+        follow_connections(parent);
+        run_founding(parent);
+        zn_shard_map_sum_up(parent);
+        advertise_unlisted(parent);
+        if (parent->now_us >= shards->next_tick_us)
+            tick(parent);
     }
-    zn_driver_turn(host);
+    zn_driver_turn(parent);
 }

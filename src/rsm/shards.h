@@ -1,17 +1,18 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * A sharded log at one replica. Its handle is a group without a state or a Raft instance, the host,
- * and each shard here is a group of its own (shard.h). The host forwards the calls for all others.
+ * A sharded log at one replica. Its handle is a group without a state or a Raft instance, the
+ * parent, and each shard here is a group of its own (shard.h). The parent forwards the calls for
+ * all others.
  *
  *   1. The shards are founded together, once (cluster/founding.h).
  *   2. The replica asks for each shard that its peers file places here, once that has a leader:
  *      ZN_SHARD_JOINS_MAX at a time, and degraded ones first. The leader then changes the members
- *      as for any log (cluster/reconcile.h).
+ *      as for any log (cluster/membership.h).
  *   3. It deletes a shard when its file places that elsewhere, and the leader says that a
  *      configuration without it is committed. That leader has to be as far as this replica: an
  *      earlier one might not know that it has come back.
  *   4. A new file may drop all members of a shard, and a new machine would not know them. So the
- *      replicas that do vouch for such guests, while a shard of theirs has no other holder or
+ *      replicas that do advertise them, while a shard of theirs has no other holder or
  *      moves. A file has to keep one machine that has heard of the log for that.
  */
 #ifndef ZN_RSM_SHARDS_H
@@ -22,10 +23,10 @@
 #include "rsm/quiescence.h"
 #include "rsm/shard_map.h"
 
-struct zn_shard_guest {
+struct zn_unlisted_holder {
     struct zn_contact contact;
-    uint64_t vouched_until_us; /* by this replica, to the others */
-    uint64_t until_us;         /* by any */
+    uint64_t advertised_until_us; /* by this replica, to the others */
+    uint64_t until_us;            /* by any */
 };
 
 struct zn_shards {
@@ -48,21 +49,22 @@ struct zn_shards {
 
     struct zn_shard_map map;
     struct zn_heartbeats heartbeats[ZN_REPLICAS_MAX]; /* by slot */
-    struct zn_shard_guest guests[ZN_SHARD_GUESTS_MAX];
-    int guests_n;
+    struct zn_unlisted_holder unlisted[ZN_SHARD_UNLISTED_MAX];
+    int unlisted_n;
 
     uint64_t next_tick_us, next_report_us, next_removal_us;
     bool is_closing;
 };
 
-/* With the host's files, before its state: checks them and the peers file against the options, and
- * makes group->shards if the log is sharded. Returns 0, or the code of `diag`. */
+/* With the parent's files, before its state: checks them and the peers file against the options,
+ * and makes group->shards if the log is sharded. Returns 0, or the code of `diag`. */
 int zn_shards_init(struct zmqnet_raft *group, struct zmqnet_diag *diag);
-/* Once the host is among the node's groups: opens its shards. `restore` as in the options. Blocks.
- * Returns 0, or the code of `diag`; then close the host. */
-int zn_shards_open(struct zmqnet_raft *host, const char *restore, struct zmqnet_diag *diag);
-/* Before the host is released: closes the shards that the loop has not. Blocks. */
-void zn_shards_release(struct zmqnet_raft *host);
+/* Once the parent is among the node's groups: opens its shards. `restore` as in the options.
+ * Blocks.
+ * Returns 0, or the code of `diag`; then close the parent. */
+int zn_shards_open(struct zmqnet_raft *parent, const char *restore, struct zmqnet_diag *diag);
+/* Before the parent is released: closes the shards that the loop has not. Blocks. */
+void zn_shards_release(struct zmqnet_raft *parent);
 
 /* For any group that the program has opened. Returns 0, or ZMQNET_ECONFIG if the file has another
  * number of shards for it, or breaks rule 4 and is not forced. */
@@ -70,8 +72,8 @@ int zn_shards_check_file(const struct zmqnet_raft *group, const zmqnet_peers *fi
                          struct zmqnet_diag *diag);
 
 /* In place of zn_driver_receive() and zn_driver_turn(). */
-void zn_shards_receive(struct zmqnet_raft *host, int peer, uint64_t incarnation,
+void zn_shards_receive(struct zmqnet_raft *parent, int peer, uint64_t incarnation,
                        const struct zn_cluster_header *header, struct zn_reader body);
-void zn_shards_turn(struct zmqnet_raft *host);
+void zn_shards_turn(struct zmqnet_raft *parent);
 
 #endif

@@ -39,7 +39,7 @@ static void enter(struct zmqnet_raft *group, enum zn_shutdown_phase phase, uint6
 static void do_without_snapshot(struct zmqnet_raft *group, const char *cause)
 {
     if (group->shutdown.wants_snapshot)
-        zn_records_no_snapshot(group, zn_store_snapshot_index(group->store) + 1, cause);
+        zn_logging_no_snapshot(group, zn_store_snapshot_index(group->store) + 1, cause);
     group->shutdown.wants_snapshot = false;
 }
 
@@ -109,7 +109,7 @@ static void freeze(struct zmqnet_raft *group, bool is_overdue)
         do_without_snapshot(group, "it cannot apply an entry");
     uint64_t applied_index = zn_group_applied_index(group);
     if (group->shutdown.wants_snapshot && applied_index < group->shutdown.catch_up_index)
-        zn_records_no_snapshot(group, applied_index + 1,
+        zn_logging_no_snapshot(group, applied_index + 1,
                                "it has not applied all committed entries");
     if (!has_unsaved_results(group))
         group->shutdown.wants_snapshot = false;

@@ -225,7 +225,7 @@ static struct zn_snapshot_facts gather_facts(const struct zmqnet_raft *group)
         .free_bytes = disk.is_compacting ? UINT64_MAX : disk.free_bytes,
         .members_n = 1,
     };
-    if (group->shard.host)
+    if (group->shard.parent)
         facts.wal_bytes_min = zn_earlier(
             larger(ZN_SHARDS_WAL_BYTES / group->groups->sharers_n, ZN_SHARD_WAL_BYTES_MIN),
             ZN_SNAPSHOT_WAL_BYTES);
@@ -326,7 +326,7 @@ void zn_snapshot_take_published(struct zmqnet_raft *group,
         zn_events_report(group, ZN_CONTINUE, ZMQNET_RAFT_EVENT_RECOVERED,
                          "snapshots can be taken again");
     take->failure = (struct zn_snapshot_failure){0};
-    zn_records_snapshot(group, &take->snapshot, took_us, cause_of(take, purpose));
+    zn_logging_snapshot(group, &take->snapshot, took_us, cause_of(take, purpose));
     zn_status_record_time(group, ZN_TIMING_SNAPSHOT, took_us);
     zn_snapshot_policy_succeeded(&group->snapshot_policy, take->is_full ? 0 : took_us);
 

@@ -151,7 +151,7 @@ static void set_result(zmqnet_result *result, struct zmqnet_id id,
 
 static zmqnet_result expired(const struct zn_raft_command *command)
 {
-    zmqnet_result result = zn_result_failure(zn_ticket_of(command), ZMQNET_EUNKNOWN);
+    zmqnet_result result = zn_result_failure(zn_retry_token_of(command), ZMQNET_EUNKNOWN);
     result.cause = ZMQNET_CAUSE_TOO_OLD;
     return result;
 }
@@ -419,7 +419,7 @@ static void finish_load(struct zmqnet_raft *group, const struct zn_raft_snapshot
     set_configuration(&group->state_machine, configuration);
     group->state_machine.applied_term = snapshot->term;
     /* A restored log begins its time anew: that is the way back from a time in the future. */
-    if (snapshot->index == group->recover.origin.backup_index)
+    if (snapshot->index == group->startup.origin.backup_index)
         set_time(&group->state_machine, 0);
     atomic_store(&group->shared.applied_index, snapshot->index);
 }

@@ -39,7 +39,7 @@ struct zn_state_machine {
     uint64_t on_disk_index;
     struct zn_version_at saved; /* from the label of the last snapshot that was opened */
     bool is_foreign;  /* a state on disk that belongs to another log, until it is replaced */
-    uint32_t version; /* of the program, in force as of the last applied entry */
+    uint32_t version; /* of the program, in effect as of the last applied entry */
     atomic_uint published_version; /* the same, for any thread */
     char refusal[256];             /* why the last result was ZMQNET_EAPPLY */
     bool was_replaced; /* by the last snapshot; not so a state on disk that had all of it */

@@ -190,8 +190,8 @@ static void add(atomic_ullong *counter, uint64_t n)
 void zn_status_record_time(struct zmqnet_raft *group, enum zn_timing_kind kind,
                            uint64_t duration_us)
 {
-    if (group->shard.host)
-        zn_status_record_time(group->shard.host, kind, duration_us);
+    if (group->shard.parent)
+        zn_status_record_time(group->shard.parent, kind, duration_us);
     struct zn_timing *timing = &group->shared.timings[kind];
     unsigned bucket = 0;
     while (bucket < ZMQNET_TIMING_BUCKETS - 1 && duration_us > ZMQNET_TIMING_BOUND_US(bucket))
@@ -262,7 +262,7 @@ void zn_status_close(struct zmqnet_raft *group)
 
 static void describe_overload(struct zmqnet_raft *group, struct zmqnet_raft_status *status)
 {
-    const struct zn_throttle *throttle = &group->intake.throttle;
+    const struct zn_throttle *throttle = &group->admission_driver.throttle;
     uint64_t stuck_us = zn_group_stuck_us(group);
     status->stuck = stuck_us == 0 ? "" : atomic_load(&group->shared.callback);
     if (stuck_us == 0) {
@@ -273,7 +273,7 @@ static void describe_overload(struct zmqnet_raft *group, struct zmqnet_raft_stat
     bool lags = throttle->state != ZN_THROTTLE_IDLE;
     status->lagging = intern_name(group, lags ? throttle->slot : ZN_NO_SLOT);
     status->throttled = throttle->state == ZN_THROTTLE_SLOWING;
-    status->one_disk = zn_intake_is_on_one_disk(&group->intake);
+    status->one_disk = zn_admission_driver_is_on_one_disk(&group->admission_driver);
 }
 
 /* Its own store has no log, and so never notices that the WAL fails. */
@@ -284,9 +284,9 @@ static int disk_error(const struct zmqnet_raft *group)
                           group->now_us);
 }
 
-static enum zn_unready host_readiness(const struct zmqnet_raft *host)
+static enum zn_unready host_readiness(const struct zmqnet_raft *parent)
 {
-    return disk_error(host) != 0 ? ZN_UNREADY_DISK : host->shards->map.readiness;
+    return disk_error(parent) != 0 ? ZN_UNREADY_DISK : parent->shards->map.readiness;
 }
 
 void zn_status_publish(struct zmqnet_raft *group)
@@ -301,7 +301,7 @@ void zn_status_publish(struct zmqnet_raft *group)
     enum zn_unready readiness = zn_health_readiness(&group->health, &group->roster, &facts);
     if (group->shards && !facts.is_stopped)
         readiness = host_readiness(group);
-    zn_records_update(group, &raft, readiness);
+    zn_logging_update(group, &raft, readiness);
     time_commit(group, &raft);
 
     const struct zn_alarm *alarm = &group->divergence.saved;
@@ -351,7 +351,7 @@ void zn_status_publish(struct zmqnet_raft *group)
     /* Only the loop writes, so it may read without the lock. */
     if (memcmp(&status, &shared->status, sizeof status) == 0)
         return;
-    zn_records_overload(group, &shared->status, &status);
+    zn_logging_overload(group, &shared->status, &status);
     zn_mutex_lock(&shared->lock);
     shared->status = status;
     zn_mutex_unlock(&shared->lock);
@@ -359,7 +359,7 @@ void zn_status_publish(struct zmqnet_raft *group)
 
 void zn_status_record_sync(struct zmqnet_raft *group, uint64_t duration_us)
 {
-    struct zn_shared *shared = group->shard.host ? &group->shard.host->shared : &group->shared;
+    struct zn_shared *shared = group->shard.parent ? &group->shard.parent->shared : &group->shared;
     zn_status_record_time(group, ZN_TIMING_FSYNC, duration_us);
     uint32_t clamped_us = duration_us < UINT32_MAX ? (uint32_t)duration_us : UINT32_MAX;
     zn_mutex_lock(&shared->lock);

@@ -51,7 +51,8 @@ void zn_wal_writer_appended(struct zmqnet_raft *group, const struct zn_appended 
 {
     group->wal_writer.has_checksums = false;
     zn_status_record_sync(group, appended->took_us);
-    zn_admission_time_write(&group->intake.queue, appended->batch_bytes, appended->took_us);
+    zn_admission_time_write(&group->admission_driver.queue, appended->batch_bytes,
+                            appended->took_us);
     /* A single block is mostly padding. */
     if (appended->batch_bytes > ZN_BLOCK_BYTES)
         zn_node_add_load(group->node, appended->bytes);

@@ -726,7 +726,7 @@ static bool open_tables(struct zmqnet_raft *group)
     zn_list_init(&all->reading);
     zn_list_init(&all->free_watches);
     zn_list_init(&all->idle);
-    all->watchers_max = group->shard.host ? ZN_SHARD_HELD_QUERIES_MAX : ZN_HELD_QUERIES_MAX;
+    all->watchers_max = group->shard.parent ? ZN_SHARD_HELD_QUERIES_MAX : ZN_HELD_QUERIES_MAX;
     all->watchers = malloc(all->watchers_max * sizeof *all->watchers);
     all->watches = malloc((all->watchers_max + RUN_WATCHES_MAX) * sizeof *all->watches);
     if (all->watchers && all->watches && zn_heap_init(&all->deadlines, all->watchers_max) == 0 &&

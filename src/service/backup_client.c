@@ -83,9 +83,9 @@ static int connect_to(struct zn_backup *b, const char *name)
         return 0;
     struct zmqnet_options options = {.via = name, .queued = true, .log_level = ZMQNET_LEVEL_ERROR};
     if (b->options.shares_logger) {
-        const struct zn_log *logger = zn_node_log(node);
-        options.log = logger->write;
-        options.log_arg = logger->arg;
+        const struct zn_logger *logger = zn_node_logger(node);
+        options.logger = logger->write;
+        options.logger_arg = logger->arg;
         options.log_level = logger->level;
     }
     zmqnet_close(&b->client);
@@ -321,7 +321,7 @@ int zn_backup_choose(struct zn_backup *b)
     } else if (b->options.survivors && !is_bad_name) {
         rc = choose_survivor(b, b->sources.peers);
     } else if (b->options.from && is_unconfirmed(b)) {
-        b->is_diverged = response->status == ZMQNET_EDIFFERS;
+        b->is_diverged = response->status == ZMQNET_EDIVERGED;
         snprintf(b->via, sizeof b->via, "%s", b->options.from);
     } else {
         rc = fail_by_response(b);
@@ -492,7 +492,7 @@ static int back_up_to_file(struct zn_backup *b, struct zn_destination *to, const
         return rc;
     /* The command warns. Here nobody would read that, and a good backup would be replaced. */
     if (b->is_disputed)
-        return fail(b, ZN_BACKUP_REQUEST, ZMQNET_EDIFFERS,
+        return fail(b, ZN_BACKUP_REQUEST, ZMQNET_EDIVERGED,
                     "its state differs from that of another member; `zmqnet backup -n NAME` takes "
                     "the one that you trust");
     rc = zn_backup_fetch(b, to);

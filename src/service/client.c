@@ -153,18 +153,18 @@ static void on_batch_reply(zmqnet_node *client, struct zmqnet_id id,
         has_hint = true;
         ZN_SOMETIMES(!reply->name,
                      "an append ends while its replica works on the rest of its batch");
-        const struct zmqnet_ticket ticket = {{id.origin, first_seq + position},
-                                             call->request.since};
-        const zmqnet_result result = zn_result_of_response(ticket, &one);
+        const struct zmqnet_retry_token retry_token = {{id.origin, first_seq + position},
+                                                       call->request.since};
+        const zmqnet_result result = zn_result_of_response(retry_token, &one);
         end_append(batch, position, &result);
     }
 }
 
 /* For an append whose result was in a reply that got lost. Returns whether it goes on. */
-static bool retry_alone(const struct call *call, struct caller caller, struct zmqnet_ticket ticket,
-                        const void *body, size_t body_bytes)
+static bool retry_alone(const struct call *call, struct caller caller,
+                        struct zmqnet_retry_token retry_token, const void *body, size_t body_bytes)
 {
-    const struct zmqnet_raft_call retry = {.timeout_ms = time_left_ms(call), .retry = ticket};
+    const struct zmqnet_raft_call retry = {.timeout_ms = time_left_ms(call), .retry = retry_token};
     const char *log = call->request.has_name ? call->request.name : NULL;
     ZN_SOMETIMES(true, "an append of a batch has lost its result, and is retried alone");
     return retry.timeout_ms > 0 && zmqnet_raft_submit_async(call->client, log, body, body_bytes,
@@ -192,17 +192,17 @@ static void end_batch(const struct call *call, const zmqnet_result *whole)
     const void *body;
     size_t body_bytes;
     for (uint32_t i = 0; zn_log_take_body(&bodies, &body, &body_bytes); i++) {
-        struct zmqnet_ticket ticket = {whole->id, call->request.since};
-        if (ticket.id.seq != 0)
-            ticket.id.seq += i;
+        struct zmqnet_retry_token retry_token = {whole->id, call->request.since};
+        if (retry_token.id.seq != 0)
+            retry_token.id.seq += i;
         if (!batch->callers[i].done ||
-            (is_done && retry_alone(call, batch->callers[i], ticket, body, body_bytes)))
+            (is_done && retry_alone(call, batch->callers[i], retry_token, body, body_bytes)))
             continue;
         bool is_in_doubt = is_done || (batch->maybe_applied >> i & 1);
         ZN_SOMETIMES(is_in_doubt && whole->status == ZMQNET_EFULL,
                      "a batch is shed, but for an append in the log");
         zmqnet_result result =
-            zn_result_failure(ticket, is_in_doubt ? ZMQNET_EUNKNOWN : whole->status);
+            zn_result_failure(retry_token, is_in_doubt ? ZMQNET_EUNKNOWN : whole->status);
         result.cause = whole->cause;
         end_append(batch, i, &result);
     }
@@ -246,12 +246,12 @@ static void on_response(zmqnet_node *client, const zmqnet_receipt *receipt, void
     if (receipt->cause == ZMQNET_CAUSE_TOO_OLD && send_anew(call, receipt))
         return;
     struct zn_log_response response = zn_log_response_of(receipt, request->operation);
-    struct zmqnet_ticket ticket = {0};
+    struct zmqnet_retry_token retry_token = {0};
     if (request->operation == ZN_LOG_APPEND) {
         bool is_retry = request->id.seq != 0;
-        ticket = (struct zmqnet_ticket){receipt->id, request->since};
+        retry_token = (struct zmqnet_retry_token){receipt->id, request->since};
         if (is_retry)
-            ticket.id = (struct zmqnet_id){zn_node_origin(client), request->id.seq};
+            retry_token.id = (struct zmqnet_id){zn_node_origin(client), request->id.seq};
         bool is_answered = zn_log_is_done(response.status) || response.is_expired;
         if (is_answered && !call->batch) /* an expired one has the index 0 */
             zn_node_set_log_hint(client, call->log_key, response.index, response.leader);
@@ -260,7 +260,7 @@ static void on_response(zmqnet_node *client, const zmqnet_receipt *receipt, void
     }
     if (request->operation == ZN_LOG_QUERY && *response.leader) /* of a shard that has moved */
         zn_node_set_log_hint(client, call->log_key, 0, response.leader);
-    complete(call, zn_result_of_response(ticket, &response), receipt);
+    complete(call, zn_result_of_response(retry_token, &response), receipt);
 }
 
 static void on_commit_index(zmqnet_node *client, const zmqnet_receipt *receipt, void *arg)
@@ -279,7 +279,7 @@ static void on_commit_index(zmqnet_node *client, const zmqnet_receipt *receipt, 
         rc = send_request(call, call->request, left_ms, on_response);
     }
     if (rc != 0)
-        complete(call, zn_result_failure((struct zmqnet_ticket){0}, rc), receipt);
+        complete(call, zn_result_failure((struct zmqnet_retry_token){0}, rc), receipt);
 }
 
 /* ---- calls ---- */
@@ -466,7 +466,7 @@ static void on_long_poll_done(const struct zn_log_response *response, enum zmqne
                               void *arg)
 {
     struct caller *caller = arg;
-    zmqnet_result result = zn_result_of_response((struct zmqnet_ticket){0}, response);
+    zmqnet_result result = zn_result_of_response((struct zmqnet_retry_token){0}, response);
     result.cause = cause;
     caller->done(&result, caller->arg);
     free(caller);

@@ -84,7 +84,7 @@ int zmqnet_raft_open_node(zmqnet_node **node, const zmqnet_peers *peers,
     if (rc != ZMQNET_ENOPEER || !options->name || !data_dir)
         return rc;
     if (zmqnet_peers_find(peers, options->name) >= 0 ||
-        !zn_recover_find_contact(data_dir, options->name, &contact))
+        !zn_startup_find_contact(data_dir, options->name, &contact))
         return rc;
     if (!diag)
         diag = &unread;
@@ -161,7 +161,7 @@ int zmqnet_raft_timings_get(zmqnet_node *node, const char *log, struct zmqnet_ra
 void zmqnet_raft_snapshot(zmqnet_raft *raft)
 {
     atomic_store(&raft->shared.wants_snapshot, true);
-    if (raft->shard.host && !atomic_load(&raft->shared.is_closed)) /* it may be quiesced */
+    if (raft->shard.parent && !atomic_load(&raft->shared.is_closed)) /* it may be quiesced */
         zn_schedule_signal(raft);
 }
 
@@ -169,7 +169,7 @@ void zmqnet_raft_transfer_leadership(zmqnet_raft *raft) { zn_shutdown_transfer_l
 
 void zmqnet_raft_close(zmqnet_raft **raft)
 {
-    if (*raft && !(*raft)->shard.host)
+    if (*raft && !(*raft)->shard.parent)
         zn_group_close(*raft);
     *raft = NULL; /* only now: the last callbacks may have used the variable */
 }

@@ -348,7 +348,7 @@ static int serve(const struct incoming *in)
     case ZN_LOG_BACKUP_CHUNK: return zn_backup_serve_chunk(group, in->token, request);
     case ZN_LOG_POSITION: return zn_backup_serve_position(group, in->token);
     case ZN_LOG_ACCEPT:
-        return zn_checksums_accept(group, in->token, request->index, request->last_index);
+        return zn_divergence_driver_accept(group, in->token, request->index, request->last_index);
     case ZN_LOG_ENTRY:
         if (zn_diff_answer(group, in->token, request->index, charge_for(in)))
             return ZMQNET_LATER;
@@ -406,21 +406,21 @@ static bool serves_here(struct zmqnet_raft *shard, const struct zn_log_request *
     return zn_status_is_serving(shard) && (stays || was_forwarded || zn_group_is_leader(shard));
 }
 
-/* For a shard that this replica cannot serve, its host. NULL: the name is no good. */
+/* For a shard that this replica cannot serve, its parent. NULL: the name is no good. */
 static struct zmqnet_raft *find_group(const struct zn_groups *groups,
                                       const struct zn_log_request *request, bool was_forwarded)
 {
     struct zn_shard_name name;
     struct zmqnet_raft *group =
         request->has_name ? zn_groups_find(groups, request->name) : only_group(groups);
-    if (group && !group->shard.host)
+    if (group && !group->shard.parent)
         return group->shards ? NULL : group;
     if (serves_here(group, request, was_forwarded))
         return group;
     if (!request->has_name || !zn_shard_name_parse(request->name, &name))
         return NULL;
-    struct zmqnet_raft *host = zn_groups_find(groups, name.log);
-    return host && host->shards && host->shards->n == name.count ? host : NULL;
+    struct zmqnet_raft *parent = zn_groups_find(groups, name.log);
+    return parent && parent->shards && parent->shards->n == name.count ? parent : NULL;
 }
 
 static bool explain_shards(const struct zn_groups *groups, const struct zn_log_request *request,
@@ -428,13 +428,13 @@ static bool explain_shards(const struct zn_groups *groups, const struct zn_log_r
 {
     struct zn_shard_name name;
     bool is_shard = request->has_name && zn_shard_name_parse(request->name, &name);
-    const struct zmqnet_raft *host = only_group(groups);
+    const struct zmqnet_raft *parent = only_group(groups);
     if (request->has_name)
-        host = zn_groups_find(groups, is_shard ? name.log : request->name);
-    if (!host || !host->shards)
+        parent = zn_groups_find(groups, is_shard ? name.log : request->name);
+    if (!parent || !parent->shards)
         return false;
-    const char *log = host->options.name;
-    uint32_t n = host->shards->n;
+    const char *log = parent->options.name;
+    uint32_t n = parent->shards->n;
     if (is_shard)
         snprintf(why, ZN_LOG_TEXT_MAX,
                  "its log %s has %u shards, and not %u: correct the peers file of the caller", log,

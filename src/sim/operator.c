@@ -19,11 +19,11 @@
 #include "sim/verdict.h"
 #include "sim/workload.h"
 
-#define SETTLE_US (3 * ZN_SECOND)  /* replicas record each other's progress within a second */
-#define MISTAKE_US (4 * ZN_SECOND) /* until the operator notices one */
-#define ROT_MS 20000               /* at most, between a corruption and the next start */
-#define SILENCE_MS 6000            /* after which connections are given up */
-#define ORPHAN_US (15 * ZN_SECOND) /* without faults, a shard has moved by then */
+#define SETTLE_US (3 * ZN_SECOND)      /* replicas record each other's progress within a second */
+#define MISTAKE_US (4 * ZN_SECOND)     /* until the operator notices one */
+#define ROT_MS 20000                   /* at most, between a corruption and the next start */
+#define SILENCE_MS 6000                /* after which connections are given up */
+#define SHARD_MOVE_US (15 * ZN_SECOND) /* without faults, a shard has moved by then */
 #define RIVAL_ROUNDS 8
 
 static uintptr_t recipe_thread;
@@ -235,8 +235,8 @@ static void wait_for_calm(void)
     sim_command_wait();
 }
 
-/* A witness "cannot make up for the loss of the only folder with the newest entries", which there
- * is while it stands in for a member. */
+/* A witness "cannot make up for the loss of the only directory with the newest entries", which
+ * there is while it stands in for a member. */
 static void lose_machine(struct sim_host *host)
 {
     if (sim_count_role(ZMQNET_ROLE_WITNESS) > 0 && host->listing.role == ZMQNET_ROLE_MEMBER)
@@ -261,13 +261,14 @@ static void add(enum zmqnet_role role)
     reload_all();
 }
 
-static bool has_orphan(void)
+static bool has_shard_without_listed_voter(void)
 {
     for (unsigned log = 0; sim_is_sharded() && log < sim_world.plan->logs; log++) {
-        bool is_orphan = true;
+        bool lacks_listed_voter = true;
         SIM_EACH_REPLICA (host)
-            is_orphan &= !host->listing.listed || sim_world.voters[log].ids[host->number] == 0;
-        if (is_orphan)
+            lacks_listed_voter &=
+                !host->listing.listed || sim_world.voters[log].ids[host->number] == 0;
+        if (lacks_listed_voter)
             return true;
     }
     return false;
@@ -286,9 +287,10 @@ static bool has_any_restarted(uint64_t since_us)
 static void wait_for_move(uint64_t edited_us)
 {
     bool was_dropped[SIM_REPLICAS_MAX];
-    while (has_orphan() && sim_now_us() < sim_max(edited_us, sim_world.faults_until_us) + ORPHAN_US)
+    while (has_shard_without_listed_voter() &&
+           sim_now_us() < sim_max(edited_us, sim_world.faults_until_us) + SHARD_MOVE_US)
         sim_sleep(100 * ZN_MS);
-    if (has_orphan() && has_any_restarted(edited_us)) {
+    if (has_shard_without_listed_voter() && has_any_restarted(edited_us)) {
         sim_note(SIM_STORY, "OPERATOR", "lists the dropped machines again");
         SIM_EACH_REPLICA (host) {
             was_dropped[host->number] = host->enabled && !host->listing.listed;
@@ -1285,13 +1287,13 @@ static void omit_log(struct sim_host *host, uint32_t damage)
     }
     const enum sim_action moves[] = {SIM_DO_BUGGIFY_KIND(SHORT_SEGMENT),
                                      SIM_DO_BUGGIFY_KIND(NEEDLESS_MOVE)};
-    uint32_t patience_ms = damage == 4 ? ZN_ABANDON_TRIES * ZN_RAFT_RETRY_US / ZN_MS : 0;
+    uint32_t give_up_ms = damage == 4 ? ZN_ABANDON_TRIES * ZN_RAFT_RETRY_US / ZN_MS : 0;
     for (size_t i = 0; i < SIM_COUNT(moves); i++)
         sim_nemesis_strike_now(&(struct sim_step){.action = moves[i],
                                                   .target = host->number,
-                                                  .for_ms = patience_ms + ROT_MS / 2,
+                                                  .for_ms = give_up_ms + ROT_MS / 2,
                                                   .amount = 1});
-    sim_sleep((patience_ms + sim_random_below(ROT_MS)) * ZN_MS);
+    sim_sleep((give_up_ms + sim_random_below(ROT_MS)) * ZN_MS);
 
     if (sim_one_in(2))
         sim_service_kill(host);

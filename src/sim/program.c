@@ -355,7 +355,7 @@ static int load(FILE *from, const struct zmqnet_snapshot *snapshot, void *arg)
              log->number, state.index);
     if (snapshot->version != state.version)
         SIM_FAIL(INTEGRITY, log->host, "`load` is told another version than `save` was");
-    state.version = 0; /* it may have come in force after the last append */
+    state.version = 0; /* it may have come in effect after the last append */
     sim_history_state(log, &state);
     bool is_banned = state.spoiled_index != 0 && state.spoiled_index == sim_world.banned_index;
     if (log->number == 0 && is_banned && log->host->number != sim_world.recipe.target)

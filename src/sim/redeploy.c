@@ -143,7 +143,7 @@ static void redeploy_cleanly(struct sim_host *host)
     install_everywhere(change, sim_world.version_max);
 }
 
-/* The other logs would put the next version in force, and so prevent the rollback. */
+/* The other logs would put the next version in effect, and so prevent the rollback. */
 static bool may_raise_version(void) { return sim_world.plan->logs == 1; }
 
 /* `absent` may be NULL. */

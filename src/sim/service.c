@@ -109,7 +109,7 @@ static void on_log_event(const struct zmqnet_raft_event *event, void *arg)
     struct sim_host *host = log->host;
     sim_program_enter(log, "on_event");
     sim_note(SIM_STORY, host->name, "reports: %s", event->text);
-    bool is_false_divergence = event->kind == ZMQNET_RAFT_EVENT_DIVERGENCE && !sim_world.may_differ;
+    bool is_false_divergence = event->kind == ZMQNET_RAFT_EVENT_DIVERGED && !sim_world.may_differ;
     if (is_false_divergence || event->kind == ZMQNET_RAFT_EVENT_BAD_MESSAGE)
         SIM_FAIL(FALSE_ALARM, host, "%s", event->text);
     /* Those of a shard come in the thread of the sharded log, in no order with its callbacks. */
@@ -140,7 +140,7 @@ static void note_configuration(struct sim_host *host, const char *text)
     }
 }
 
-static void on_record(enum zmqnet_level level, const char *id, const char *text, void *arg)
+static void on_log_line(enum zmqnet_level level, const char *id, const char *text, void *arg)
 {
     struct sim_host *host = arg;
     if (host->now.node && zn_node_runs(host->now.node) && zn_this_thread.node != host->now.node)
@@ -191,8 +191,8 @@ static int read_configuration(struct sim_host *host, struct zmqnet_diag *diag)
         .key = sim_world.plan->keys ? key.text : NULL,
         .handler = sim_world.subject->handle,
         .handler_arg = host,
-        .log = on_record,
-        .log_arg = host,
+        .logger = on_log_line,
+        .logger_arg = host,
         .log_level = ZMQNET_LEVEL_INFO,
         .on_event = on_event,
         .event_arg = host,

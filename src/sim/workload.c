@@ -241,7 +241,7 @@ static void appended(const zmqnet_result *result, void *arg)
                !call->at->host->now.terminate && sim_one_in(2)) {
         retry(call, result);
     } else if (status == ZMQNET_EUNKNOWN) {
-        abandoned[abandoned_n++ % SIM_COUNT(abandoned)] = result->ticket.id;
+        abandoned[abandoned_n++ % SIM_COUNT(abandoned)] = result->retry_token.id;
     }
 }
 
@@ -302,7 +302,7 @@ static int append_async(struct call *call, const zmqnet_result *unknown, const v
     size_t bytes = call->body->bytes;
     struct zmqnet_raft_call options = {.timeout_ms = call->timeout_ms};
     if (unknown)
-        options.retry = unknown->ticket;
+        options.retry = unknown->retry_token;
     if (call->kind == SUBMIT)
         return zmqnet_raft_submit_async(at->host->now.node, name_for(at, &options), data, bytes,
                                         &options, appended, call);

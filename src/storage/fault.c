@@ -63,7 +63,7 @@ const char *zn_fault_remedy(int error)
 {
     switch (error) {
     case ENOSPC:
-    case EDQUOT: return "make room on the disk";
+    case EDQUOT: return "free some disk space";
     case EACCES:
     case EPERM:
     case EROFS: return "let this user write there";

@@ -41,17 +41,17 @@ static struct zn_inspected_file *find_file(const struct zn_inspection *x,
 /* `log`: in whose subdirectory the file is, or which it is all about; else NULL. */
 __attribute__((format(printf, 5, 6))) static void judge(struct zn_inspection *x,
                                                         struct zn_inspected_log *log,
-                                                        const char *name, enum zn_verdict verdict,
+                                                        const char *name, enum zn_integrity verdict,
                                                         const char *format, ...)
 {
     static const bool is_healthy[] = {
 #define IS_HEALTHY(name, word, is_healthy) is_healthy,
-        ZN_VERDICTS(IS_HEALTHY)
+        ZN_INTEGRITIES(IS_HEALTHY)
 #undef IS_HEALTHY
     };
     x->is_sound &= is_healthy[verdict];
     for (size_t i = 0; i < x->logs_n; i++)
-        if (!is_healthy[verdict] && verdict != ZN_VERDICT_QUARANTINED &&
+        if (!is_healthy[verdict] && verdict != ZN_INTEGRITY_QUARANTINED &&
             (!log || log == &x->logs[i]))
             x->logs[i].is_whole = false;
     if (x->files_n == x->files_max) {
@@ -73,11 +73,11 @@ __attribute__((format(printf, 5, 6))) static void judge(struct zn_inspection *x,
     va_end(args);
 }
 
-static enum zn_verdict verdict_of(const struct zn_fault *fault)
+static enum zn_integrity verdict_of(const struct zn_fault *fault)
 {
     if (fault->error != 0)
-        return ZN_VERDICT_UNREADABLE;
-    return fault->code == ZMQNET_EPROTO ? ZN_VERDICT_CORRUPT : ZN_VERDICT_REFUSED;
+        return ZN_INTEGRITY_UNREADABLE;
+    return fault->code == ZMQNET_EPROTO ? ZN_INTEGRITY_CORRUPT : ZN_INTEGRITY_REFUSED;
 }
 
 static void judge_fault(struct zn_inspection *x, struct zn_inspected_log *log,
@@ -94,7 +94,7 @@ static void overrule(struct zn_inspection *x, struct zn_inspected_log *log, cons
     x->is_sound = false;
     if (!file)
         return;
-    file->verdict = ZN_VERDICT_CORRUPT;
+    file->verdict = ZN_INTEGRITY_CORRUPT;
     snprintf(file->detail, sizeof file->detail, "%s", why);
 }
 
@@ -108,7 +108,7 @@ static void judge_mirror(struct zn_inspection *x, struct zn_inspected_log *log, 
         judge(x, log, name, verdict_of(fault),
               "one of its two copies, which the replica repairs: %s", fault->what);
     else
-        judge(x, log, name, ZN_VERDICT_SOUND, log ? "the log's metadata" : "the manifest");
+        judge(x, log, name, ZN_INTEGRITY_SOUND, log ? "the log's metadata" : "the manifest");
 }
 
 /* NULL: out of memory. Moves the others. */
@@ -285,11 +285,11 @@ static void judge_records(const struct reading *reading, const struct zn_segment
     const char *name = reader->input.name;
     const char *torn = reader->is_torn ? "; its last record is torn, as after a power loss" : "";
     if (reading->logs_n > 1)
-        judge(x, NULL, name, ZN_VERDICT_SOUND, "records of %zu logs%s", reading->logs_n, torn);
+        judge(x, NULL, name, ZN_INTEGRITY_SOUND, "records of %zu logs%s", reading->logs_n, torn);
     else if (reading->first >= reading->end || reading->log->entries_n == 0)
-        judge(x, reading->log, name, ZN_VERDICT_SOUND, "no entries%s", torn);
+        judge(x, reading->log, name, ZN_INTEGRITY_SOUND, "no entries%s", torn);
     else
-        judge(x, reading->log, name, ZN_VERDICT_SOUND, "entries %" PRIu64 "..%" PRIu64 "%s%s%s",
+        judge(x, reading->log, name, ZN_INTEGRITY_SOUND, "entries %" PRIu64 "..%" PRIu64 "%s%s%s",
               reading->first, reading->end - 1, x->logs_n > 1 && *reading->log->name ? " of " : "",
               x->logs_n > 1 ? reading->log->name : "", torn);
 }
@@ -300,7 +300,8 @@ static void judge_snapshot(struct zn_inspection *x, struct zn_inspected_log *log
     log->snapshot = reader->header.of;
     log->term = log->snapshot.term;
     set_configuration(log, reader->members);
-    judge(x, log, reader->input.name, ZN_VERDICT_SOUND, "%" PRIu64 " bytes%s", log->snapshot.bytes,
+    judge(x, log, reader->input.name, ZN_INTEGRITY_SOUND, "%" PRIu64 " bytes%s",
+          log->snapshot.bytes,
           reader->is_format_1 ? "; of zmqnet 0.1.0, so its index and term are unchecked" : "");
 }
 
@@ -358,7 +359,7 @@ static void inspect_lone_segment(struct zn_inspection *x, const char *path)
         zn_segment_read_tail(&reader, &visitor, &fault) != 0)
         judge_fault(x, NULL, &fault);
     else if (reader.is_torn) /* without the manifest, nobody knows that it was never durable */
-        judge(x, NULL, path, ZN_VERDICT_CORRUPT, "its last record is torn or corrupt");
+        judge(x, NULL, path, ZN_INTEGRITY_CORRUPT, "its last record is torn or corrupt");
     else
         judge_records(&reading, &reader);
     zn_segment_salvage(&reader, &visitor);
@@ -382,7 +383,7 @@ static uint64_t oldest_number(const struct zn_listing *listing, enum zn_datafile
 static void judge_obsolete(struct zn_inspection *x, struct zn_inspected_log *log, const char *name,
                            const struct zn_fault *fault)
 {
-    judge(x, log, name, ZN_VERDICT_UNUSED, "obsolete, so this does no harm: %s: %s", fault->file,
+    judge(x, log, name, ZN_INTEGRITY_UNUSED, "obsolete, so this does no harm: %s: %s", fault->file,
           fault->what);
 }
 
@@ -393,7 +394,7 @@ static void judge_removal(struct zn_inspection *x, const struct zn_listing *list
     bool is_there = false;
     for (size_t i = 0; i < listing->n; i++)
         is_there |= strcmp(listing->files[i].name, subdirectory.name) == 0;
-    judge(x, NULL, request->name, ZN_VERDICT_SOUND, "the next start removes %s, which %s",
+    judge(x, NULL, request->name, ZN_INTEGRITY_SOUND, "the next start removes %s, which %s",
           subdirectory.name, is_there ? "you can still inspect by itself" : "is not here");
 }
 
@@ -407,17 +408,17 @@ static void judge_others(struct zn_inspection *x, struct zn_inspected_log *log,
         if (file->kind == ZN_DATAFILE_SUBDIRECTORY || find_file(x, log, name))
             continue;
         if (file->kind == ZN_DATAFILE_QUARANTINED)
-            judge(x, log, name, ZN_VERDICT_QUARANTINED, "kept until the replica has caught up");
+            judge(x, log, name, ZN_INTEGRITY_QUARANTINED, "kept until the replica has caught up");
         else if (file->kind == ZN_DATAFILE_UNFINISHED)
-            judge(x, log, name, ZN_VERDICT_UNUSED, "unfinished");
+            judge(x, log, name, ZN_INTEGRITY_UNUSED, "unfinished");
         else if (file->kind == ZN_DATAFILE_DELETED)
-            judge(x, log, name, ZN_VERDICT_UNUSED, "of a shard that has left; being deleted");
+            judge(x, log, name, ZN_INTEGRITY_UNUSED, "of a shard that has left; being deleted");
         else if (file->kind == ZN_DATAFILE_REMOVAL)
             judge_removal(x, listing, file);
         else if (!has_mirror)
-            judge(x, log, name, ZN_VERDICT_UNCHECKED, "for lack of %s: inspect it alone", mirror);
+            judge(x, log, name, ZN_INTEGRITY_UNCHECKED, "for lack of %s: inspect it alone", mirror);
         else
-            judge(x, log, name, ZN_VERDICT_UNUSED, "%s does not name it", mirror);
+            judge(x, log, name, ZN_INTEGRITY_UNUSED, "%s does not name it", mirror);
     }
 }
 
@@ -468,7 +469,7 @@ static void inspect_subdirectory(struct zn_inspection *x, struct zn_inspected_lo
     judge_mirror(x, log, ZN_METADATA_NAME, rc, &fault);
     if (rc == 0) {
         if (strcmp(metadata->log, log->name) != 0)
-            judge(x, log, zn_datafile_subdirectory(log->name).name, ZN_VERDICT_REFUSED,
+            judge(x, log, zn_datafile_subdirectory(log->name).name, ZN_INTEGRITY_REFUSED,
                   "it belongs to %s", zn_name_phrase("log", metadata->log).text);
         log->log_id = metadata->origin.log_id;
         log->member_id = log->storage_id = metadata->storage_id;
@@ -496,7 +497,7 @@ static void inspect_log(struct zn_inspection *x, const char *name, int dir, int 
                     (listing.n == 1 && strcmp(listing.files[0].name, ZN_NEW_METADATA_NAME) == 0);
     struct zn_inspected_log *log = error == 0 && is_empty && !tenant ? NULL : add_log(x);
     if (!log) {
-        judge(x, NULL, subdirectory.name, ZN_VERDICT_UNUSED, "empty");
+        judge(x, NULL, subdirectory.name, ZN_INTEGRITY_UNUSED, "empty");
         zn_listing_free(&listing);
         return;
     }
@@ -505,12 +506,12 @@ static void inspect_log(struct zn_inspection *x, const char *name, int dir, int 
     if (tenant)
         log->storage_id = tenant->storage_id;
     if (error == ENOENT || (error == 0 && is_empty))
-        judge(x, log, subdirectory.name, ZN_VERDICT_CORRUPT,
+        judge(x, log, subdirectory.name, ZN_INTEGRITY_CORRUPT,
               "it is missing or empty: other members can send the log; if it is to go, make the "
               "file %s",
               zn_datafile_removal(name).name);
     else if (error != 0)
-        judge(x, log, subdirectory.name, ZN_VERDICT_UNREADABLE, "%s", strerror(error));
+        judge(x, log, subdirectory.name, ZN_INTEGRITY_UNREADABLE, "%s", strerror(error));
     else
         inspect_subdirectory(x, log, dir, &listing);
     if (tenant && log->wal_first < tenant->wal_first)
@@ -582,7 +583,7 @@ static bool inspect_segment(struct zn_inspection *x, struct directory *dir, uint
     else if (!reading.is_needed)
         judge_obsolete(x, NULL, name, &fault);
     else if (strcmp(fault.file, name) != 0)
-        judge(x, NULL, name, ZN_VERDICT_UNCHECKED, "because of %s: %s", fault.file, fault.what);
+        judge(x, NULL, name, ZN_INTEGRITY_UNCHECKED, "because of %s: %s", fault.file, fault.what);
     else if (is_required)
         judge_fault(x, NULL, &fault);
     if (is_open && rc == ZMQNET_EPROTO)
@@ -604,13 +605,13 @@ static void inspect_wal(struct zn_inspection *x, struct directory *dir)
         number++;
     const struct zn_datafile next = zn_datafile_segment(dir->next_segment);
     const struct zn_inspected_file *judged = find_file(x, NULL, next.name);
-    if (dir->has_gap && judged && judged->verdict == ZN_VERDICT_SOUND)
+    if (dir->has_gap && judged && judged->verdict == ZN_INTEGRITY_SOUND)
         overrule(x, NULL, next.name, "its records are gone");
     for (size_t i = 0; i < dir->listing.n; i++) {
         const struct zn_datafile *file = &dir->listing.files[i];
         if (file->number > manifest->last_segment && !find_file(x, NULL, file->name) &&
             zn_segment_is_ours(dir->fd, manifest->wal_id, file))
-            judge(x, NULL, file->name, ZN_VERDICT_CORRUPT, "a segment before it is missing");
+            judge(x, NULL, file->name, ZN_INTEGRITY_CORRUPT, "a segment before it is missing");
     }
 }
 
@@ -626,7 +627,7 @@ static void judge_fit(struct zn_inspection *x, struct zn_inspected_log *log,
                                             dir->next_segment);
     zn_history_compact(&log->history, metadata->snapshot_index, 0, 0);
     if (why && metadata->origin.log_id != 0)
-        judge(x, log, zn_datafile_subdirectory(log->name).name, ZN_VERDICT_CORRUPT, "%s", why);
+        judge(x, log, zn_datafile_subdirectory(log->name).name, ZN_INTEGRITY_CORRUPT, "%s", why);
     else if (zn_history_check(&log->history, metadata->snapshot_index, &fault) != 0)
         overrule(x, log, fault.file, fault.what);
 }

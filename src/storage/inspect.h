@@ -10,7 +10,7 @@
 #include "storage/history.h"
 
 /* Name, word, and whether such a file is healthy. */
-#define ZN_VERDICTS(X)                                                                             \
+#define ZN_INTEGRITIES(X)                                                                          \
     X(SOUND, "sound", true)                                                                        \
     X(UNUSED, "unused", true)                                                                      \
     X(CORRUPT, "corrupt", false)                                                                   \
@@ -19,14 +19,14 @@
     X(QUARANTINED, "quarantined", false)                                                           \
     X(UNCHECKED, "unchecked", false)
 
-enum zn_verdict {
-#define ZN_VERDICT_ENUM(name, word, is_healthy) ZN_VERDICT_##name,
-    ZN_VERDICTS(ZN_VERDICT_ENUM)
-#undef ZN_VERDICT_ENUM
+enum zn_integrity {
+#define ZN_INTEGRITY_ENUM(name, word, is_healthy) ZN_INTEGRITY_##name,
+    ZN_INTEGRITIES(ZN_INTEGRITY_ENUM)
+#undef ZN_INTEGRITY_ENUM
 };
 
 struct zn_inspected_file {
-    enum zn_verdict verdict;
+    enum zn_integrity verdict;
     char name[200];
     char detail[400];
 };

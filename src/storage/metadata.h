@@ -15,7 +15,7 @@
 #define ZN_METADATA_SLOT_BYTES (32u << 10) /* holds the longest configuration */
 
 /* Which log a subdirectory belongs to, and how that log began. */
-struct zn_origin {
+struct zn_log_origin {
     uint64_t log_id;                 /* random; 0: of no log yet */
     uint64_t backup_id;              /* of the backup with which the log begins; 0: with none */
     uint64_t backup_index;           /* the last entry of that backup */
@@ -33,7 +33,7 @@ struct zn_metadata {
     /* Not 0: these two are the founding of a log with so many shards (cluster/founding.h). */
     uint64_t shards_n;
     bool shards_have_run; /* rule 6 there */
-    struct zn_origin origin;
+    struct zn_log_origin origin;
     uint64_t snapshot_index;  /* 0: there is no snapshot */
     uint64_t snapshot_log_id; /* in its header: after a restore, that of the former log */
     /* Its records are those of the files moved-N in this range, and then those of the WAL from the

@@ -71,7 +71,7 @@ int zn_scrub_wal_step(struct zn_scrub *scrub, struct zn_datadir *dir, struct zn_
 
 /* ---- a log ---- */
 
-/* This reads more than a step, so it is done once: afterwards the checksums vouch for it. */
+/* This reads more than a step, so it is done once: afterwards the checksums cover it. */
 static int validate_once(struct zn_logdir *log, struct zn_snapshot_reader *reader,
                          struct zn_fault *fault)
 {

@@ -39,7 +39,7 @@ void zn_snapshot_header_encode(const struct zn_snapshot_header *header,
 int zn_snapshot_header_decode(const uint8_t *data, size_t bytes, struct zn_snapshot_header *header,
                               const char *file, struct zn_fault *fault);
 
-/* This version of the program is in force at this entry. All zero: nothing is known. */
+/* This version of the program is in effect at this entry. All zero: nothing is known. */
 struct zn_version_at {
     uint64_t index;
     uint32_t version;

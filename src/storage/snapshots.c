@@ -303,7 +303,7 @@ int zn_snapshot_undo_restore(struct zn_logdir *log, struct zn_fault *fault)
     if (next.snapshot_index == 0)
         return 0;
     const struct zn_datafile file = zn_datafile_snapshot(next.snapshot_index);
-    next.origin = (struct zn_origin){0};
+    next.origin = (struct zn_log_origin){0};
     next.snapshot_index = 0;
     next.snapshot_log_id = 0;
     int rc = zn_logdir_update(log, next, fault);

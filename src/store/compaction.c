@@ -125,7 +125,7 @@ static int move_records(struct zn_logdir *files, struct zn_file_job *file_job)
     struct zn_fault *fault = &file_job->fault;
     int rc = file_job->rc != 0 ? file_job->rc : zn_move_run(files, &job->move, fault);
     job->free_bytes = zn_datadir_free_bytes(files->parent);
-    if (!job->visit.is_guest)
+    if (!job->visit.is_unopened)
         zn_logdir_measure(files);
     if (rc == 0 || job->wal_end == 0 || !is_hopeless(fault, job->is_last_try))
         return rc;

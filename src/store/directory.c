@@ -33,7 +33,7 @@ static struct zn_directory *new_directory(const char *path)
     dir->wal = ZN_WAL_CLOSED;
     dir->recovery.job.wal = ZN_WAL_CLOSED;
     zn_worker_open(&dir->worker, NULL, wake_loop, dir);
-    zn_worker_open(&dir->guest_worker, NULL, wake_loop, dir);
+    zn_worker_open(&dir->unopened_worker, NULL, wake_loop, dir);
     zn_worker_open(&dir->appender.worker, NULL, wake_loop, dir);
     return dir;
 }
@@ -242,7 +242,7 @@ bool zn_directory_can_spare(const struct zn_directory *dir, const struct zn_stor
 {
     return has_other_store(dir, store) ||
            (dir->appender.state != ZN_APPENDER_WRITING && zn_worker_is_idle(&dir->worker) &&
-            zn_worker_is_idle(&dir->guest_worker));
+            zn_worker_is_idle(&dir->unopened_worker));
 }
 
 static void detach(struct zn_directory *dir)
@@ -305,10 +305,10 @@ static void close_directory(struct zn_directory *dir)
     struct zn_fault fault;
     assert(!dir->stores);
     zn_worker_join(&dir->worker);
-    zn_worker_join(&dir->guest_worker);
+    zn_worker_join(&dir->unopened_worker);
     zn_worker_join(&dir->appender.worker);
     (void)zn_worker_take(&dir->appender.worker);
-    while (zn_worker_take(&dir->guest_worker)) { /* their results are of no use any more */
+    while (zn_worker_take(&dir->unopened_worker)) { /* their results are of no use any more */
     }
     while (zn_jobs_end_one(dir)) {
     }
@@ -316,7 +316,7 @@ static void close_directory(struct zn_directory *dir)
     (void)zn_wal_finish(&dir->wal, &dir->files, &fault);
 
     zn_worker_close(&dir->worker);
-    zn_worker_close(&dir->guest_worker);
+    zn_worker_close(&dir->unopened_worker);
     zn_worker_close(&dir->appender.worker);
     zn_wal_close(&dir->wal);
     zn_wal_close(&dir->recovery.job.wal);

@@ -9,19 +9,19 @@
  *
  * Each file calls only files further down; `make tidy` checks the order.
  *
- *   store.c       opens and closes a store; its turn
- *   open.c        from a subdirectory to a log that takes records; its quarantine
- *   directory.c   opens and closes a data directory; its turn; checkpoints
- *   recovery.c    from a data directory to a WAL that takes batches
- *   append.c      gathers and writes batches, and preallocates segments
- *   read.c        entries from the WAL, and chunks of snapshots
- *   compaction.c  frees segments: deletes them, and moves out what is left in them
- *   snapshots.c   snapshots that are taken, received or loaded; compaction of one log
- *   scrubber.c    rereads all files, a step at a time
- *   metadata.c    what the metadata of a log should say
- *   bad_files.c   which files have turned out corrupt or unreadable
- *   jobs.c        jobs, completions, and the back-off
- *   wal_ring.c    the writes of all directories of a node, through one io_uring
+ *   store.c         opens and closes a store; its turn
+ *   open.c          from a subdirectory to a log that takes records; its quarantine
+ *   directory.c     opens and closes a data directory; its turn; checkpoints
+ *   wal_recovery.c  from a data directory to a WAL that takes batches
+ *   append.c        gathers and writes batches, and preallocates segments
+ *   read.c          entries from the WAL, and chunks of snapshots
+ *   compaction.c    frees segments: deletes them, and moves out what is left in them
+ *   snapshots.c     snapshots that are taken, received or loaded; compaction of one log
+ *   scrubber.c      rereads all files, a step at a time
+ *   metadata.c      what the metadata of a log should say
+ *   bad_files.c     which files have turned out corrupt or unreadable
+ *   jobs.c          jobs, completions, and the back-off
+ *   wal_ring.c      the writes of all directories of a node, through one io_uring
  *
  * In each file a job is a struct that begins with one of three kinds, and two functions: `run` has
  * the files and that struct, and `end` has their owner in the loop, too.
@@ -61,13 +61,15 @@ struct zn_wal_job {
     struct zn_fault fault;
 };
 
-/* In the worker of the log's store; if it has none, in that for guests, which opens its files. */
+/* In the worker of the log's store; if it has none, in that for unopened logs, which opens its
+ * files. */
 struct zn_visit {
-    struct zn_file_job job; /* first; `run` finds there whether a guest's metadata could be read */
+    /* First; `run` finds there whether an unopened log's metadata could be read. */
+    struct zn_file_job job;
     struct zn_resident *resident;
     void (*end)(struct zn_directory *dir, struct zn_visit *visit);
-    bool is_guest;
-    struct zn_logdir guest;
+    bool is_unopened;
+    struct zn_logdir unopened;
     char name[ZN_NAME_MAX + 1];
 };
 
@@ -182,7 +184,7 @@ struct zn_scrubber {
     struct zn_log_scrub_job {
         struct zn_visit visit;
         struct zn_scrub scrub;
-        uint64_t trusted_snapshot; /* of a guest, between the steps */
+        uint64_t trusted_snapshot; /* of an unopened log, between the steps */
     } log;
     struct zn_resident *resident; /* whose turn it is; NULL: that of the WAL */
     bool is_at_wal, is_at_log;    /* that job runs */
@@ -309,7 +311,7 @@ void zn_appender_poll_ring(struct zn_wal_ring *ring);
 /* Ends a write that has completed, or reports one that is too slow. */
 void zn_appender_poll(struct zn_directory *dir);
 
-/* ---- recovery.c ---- */
+/* ---- wal_recovery.c ---- */
 
 /* The wait for a file that may be sound. All zero: there is none. */
 struct zn_wait {
@@ -383,8 +385,9 @@ struct zn_directory {
     bool is_locked;
     struct zn_datadir files;
     struct zn_worker worker; /* for all files outside the subdirectories but the open segment */
-    struct zn_worker guest_worker; /* for visits; they may take long, and the next segment cannot */
-    struct zn_wal wal;             /* closed until has_wal */
+    /* For visits; they may take long, and the next segment cannot. */
+    struct zn_worker unopened_worker;
+    struct zn_wal wal; /* closed until has_wal */
     bool has_wal;
     struct zn_backoff backoffs[ZN_WORKS_N];
 
@@ -429,7 +432,7 @@ struct zn_recovery_job {
     struct zn_fault dispensable; /* as in struct zn_wait */
     uint64_t first_new;          /* the first segment that can get new records; 0: no WAL yet */
     struct zn_history in_wal;    /* a copy of its runs there */
-    struct zn_origin origin;     /* of a log that begins */
+    struct zn_log_origin origin; /* of a log that begins */
     struct zn_claim claim;       /* of a subdirectory that is created */
     const char *log;             /* likewise */
 

@@ -44,13 +44,13 @@ void zn_jobs_submit_wal(struct zn_directory *dir, struct zn_wal_job *job,
     zn_worker_submit(&dir->worker, &job->job, run_wal_job, job);
 }
 
-static void run_as_guest(void *arg)
+static void run_unopened(void *arg)
 {
     struct zn_visit *visit = arg;
     struct zn_file_job *job = &visit->job;
-    job->rc = zn_logdir_read(&visit->guest, visit->guest.parent, visit->name, &job->fault);
-    job->rc = job->run(&visit->guest, job);
-    zn_logdir_close(&visit->guest);
+    job->rc = zn_logdir_read(&visit->unopened, visit->unopened.parent, visit->name, &job->fault);
+    job->rc = job->run(&visit->unopened, job);
+    zn_logdir_close(&visit->unopened);
 }
 
 /* If the store has left, the loop has ended. */
@@ -68,15 +68,15 @@ void zn_jobs_visit(struct zn_directory *dir, struct zn_resident *resident, struc
     assert(dir->stores);
     visit->resident = resident;
     visit->end = end;
-    visit->is_guest = !resident->store;
+    visit->is_unopened = !resident->store;
     if (resident->store) {
         zn_jobs_submit(resident->store, &visit->job, run, end_visit);
         return;
     }
     memcpy(visit->name, resident->name, sizeof visit->name);
-    visit->guest.parent = &dir->files;
+    visit->unopened.parent = &dir->files;
     visit->job = (struct zn_file_job){.run = run};
-    zn_worker_submit(&dir->guest_worker, &visit->job.job, run_as_guest, visit);
+    zn_worker_submit(&dir->unopened_worker, &visit->job.job, run_unopened, visit);
 }
 
 bool zn_jobs_end_one(struct zn_directory *dir)
@@ -86,7 +86,7 @@ bool zn_jobs_end_one(struct zn_directory *dir)
         job->end(dir, job);
         return true;
     }
-    struct zn_visit *visit = (struct zn_visit *)zn_worker_take(&dir->guest_worker);
+    struct zn_visit *visit = (struct zn_visit *)zn_worker_take(&dir->unopened_worker);
     if (visit)
         visit->end(dir, visit);
     return visit != NULL;

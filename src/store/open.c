@@ -527,7 +527,7 @@ static void log_begun(struct zn_store *store, struct zn_file_job *job)
     zn_jobs_complete(store, ZN_STORE_LOG_BEGUN, job)->recovered = opener->job.recovered;
 }
 
-void zn_store_begin_log(struct zn_store *store, const struct zn_origin *origin)
+void zn_store_begin_log(struct zn_store *store, const struct zn_log_origin *origin)
 {
     const struct zn_directory *dir = store->dir;
     assert(!store->has_log && !zn_store_is_waiting(store));

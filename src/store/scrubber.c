@@ -42,7 +42,7 @@ static int step_in_log(struct zn_logdir *files, struct zn_file_job *file_job)
 {
     struct zn_log_scrub_job *job = (struct zn_log_scrub_job *)file_job;
     struct zn_fault *fault = &file_job->fault;
-    if (!job->visit.is_guest)
+    if (!job->visit.is_unopened)
         return zn_scrub_log_step(&job->scrub, files, fault);
 
     /* Opening it has verified both copies of its metadata. */
@@ -88,7 +88,7 @@ static void stepped_in_log(struct zn_directory *dir, struct zn_visit *visit)
     end_step(dir);
     if (visit->job.rc == 0)
         return;
-    if (visit->is_guest)
+    if (visit->is_unopened)
         zn_jobs_notice_of(dir, visit->resident, ZN_STORE_UNOPENED_IS_BAD, fault);
     else if (is_of_backup(store, fault))
         report_bad_backup(store, fault);

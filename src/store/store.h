@@ -268,7 +268,7 @@ void zn_store_delete(struct zn_store *store);
 
 /* Enters the log into a subdirectory that has none, and recovers with the reader of
  * zn_store_recover(). Undoes a restore unless the log begins with that backup. */
-void zn_store_begin_log(struct zn_store *store, const struct zn_origin *origin);
+void zn_store_begin_log(struct zn_store *store, const struct zn_log_origin *origin);
 /* For an unreadable file. */
 bool zn_store_awaits_file(const struct zn_store *store);
 /* The log can do without this replica's files. After ZN_UNREADABLE_TRIES, the store then tries once

@@ -161,7 +161,7 @@ struct zn_conn *zn_conn_open(struct zn_transport *t, int fd, int peer,
 
 void zn_conn_clear_readable(struct zn_transport *t, struct zn_conn *c)
 {
-    struct zn_reader *r = &t->readers[c->bucket];
+    struct zn_receiver *r = &t->readers[c->bucket];
     if (!c->readable)
         return;
     c->readable = false;

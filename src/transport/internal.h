@@ -47,7 +47,7 @@ struct zn_transport {
     size_t client_bytes;                  /* memory of all connections but those of replicas */
     struct zn_hash quota_hash;
     struct zn_quotas clients; /* connections of clients */
-    struct zn_reader readers[ZN_QUOTA_BUCKETS];
+    struct zn_receiver readers[ZN_QUOTA_BUCKETS];
     struct zn_list reading; /* these buckets are read round-robin */
     uint64_t turn, contended_until_us;
     uint32_t last_bucket;

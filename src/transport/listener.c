@@ -190,7 +190,7 @@ static void evict_unauthenticated(struct zn_transport *t)
         slot = t->conns[slot].links.next;
     struct zn_conn *c = &t->conns[slot];
     if (c->state != ZN_CONN_LINGERING)
-        zn_conn_refused(t, c, ZN_REFUSED_strangers_full);
+        zn_conn_refused(t, c, ZN_REFUSED_unauthenticated_full);
     zn_conn_lost(t, c);
 }
 

@@ -263,7 +263,7 @@ void zn_receive(struct zn_transport *t, struct zn_conn *c, size_t *left)
 
 void zn_receive_later(struct zn_transport *t, struct zn_conn *c)
 {
-    struct zn_reader *r = &t->readers[c->bucket];
+    struct zn_receiver *r = &t->readers[c->bucket];
     if (c->readable)
         return;
     c->readable = true;
@@ -285,7 +285,7 @@ static size_t next_quantum(size_t quantum, size_t read, uint64_t took_us)
 }
 
 /* Reads an owner's connections round-robin until the quantum is used up. Returns what is left. */
-static size_t read_quantum(struct zn_transport *t, struct zn_reader *r, size_t quantum)
+static size_t read_quantum(struct zn_transport *t, struct zn_receiver *r, size_t quantum)
 {
     while (quantum > 0 && r->conns.head != ZN_LIST_NONE) {
         struct zn_conn *c = &t->conns[r->conns.head];
@@ -311,7 +311,7 @@ void zn_receive_clients(struct zn_transport *t, uint64_t since_us)
     t->turn++;
     while (t->reading.head != ZN_LIST_NONE && since_us < end_us) {
         uint32_t bucket = t->reading.head;
-        struct zn_reader *r = &t->readers[bucket];
+        struct zn_receiver *r = &t->readers[bucket];
         if (bucket != t->last_bucket)
             t->contended_until_us = since_us + ZN_CONTENDED_US;
         bool contended = since_us < t->contended_until_us;

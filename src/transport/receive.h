@@ -6,7 +6,7 @@
 #include "transport/connection.h"
 
 /* The connections of an owner that have something to read. */
-struct zn_reader {
+struct zn_receiver {
     struct zn_list conns;
     struct zn_links links; /* in zn_transport.reading, while there are such connections */
     size_t quantum_bytes;  /* bytes per read, sized to take about ZN_QUANTUM_US */

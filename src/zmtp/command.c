@@ -11,7 +11,7 @@
 
 /* ---- commands ---- */
 
-bool zn_command_read(const uint8_t *in, size_t n, struct zn_command *command)
+bool zn_zmtp_command_read(const uint8_t *in, size_t n, struct zn_zmtp_command *command)
 {
     if (n < 2 || in[0] == 0 || in[0] > n - 1)
         return false;
@@ -22,13 +22,13 @@ bool zn_command_read(const uint8_t *in, size_t n, struct zn_command *command)
     return true;
 }
 
-bool zn_command_is(const struct zn_command *command, const char *name)
+bool zn_zmtp_command_is(const struct zn_zmtp_command *command, const char *name)
 {
     return command->name_bytes == strlen(name) &&
            memcmp(command->name, name, command->name_bytes) == 0;
 }
 
-size_t zn_command_write_name(uint8_t *out, const char *name)
+size_t zn_zmtp_command_write_name(uint8_t *out, const char *name)
 {
     size_t n = strlen(name);
     out[0] = (uint8_t)n;
@@ -40,7 +40,7 @@ size_t zn_command_write_name(uint8_t *out, const char *name)
 
 size_t zn_property_write(uint8_t *out, const char *name, const char *value)
 {
-    size_t at = zn_command_write_name(out, name);
+    size_t at = zn_zmtp_command_write_name(out, name);
     size_t n = strlen(value);
     zn_number_write(out + at, VALUE_LENGTH_BYTES, n);
     memcpy(out + at + VALUE_LENGTH_BYTES, value, n);
@@ -54,9 +54,9 @@ size_t zn_properties_write(uint8_t *out, bool dialer)
 }
 
 /* Reads a property, with its value as `data`, and advances to the next. */
-static bool property_read(const uint8_t **in, size_t *n, struct zn_command *property)
+static bool property_read(const uint8_t **in, size_t *n, struct zn_zmtp_command *property)
 {
-    if (!zn_command_read(*in, *n, property) || property->data_bytes < VALUE_LENGTH_BYTES)
+    if (!zn_zmtp_command_read(*in, *n, property) || property->data_bytes < VALUE_LENGTH_BYTES)
         return false;
     uint64_t bytes = zn_number_read(property->data, VALUE_LENGTH_BYTES);
     size_t left = property->data_bytes - VALUE_LENGTH_BYTES;
@@ -72,7 +72,7 @@ static bool property_read(const uint8_t **in, size_t *n, struct zn_command *prop
 /* Names are case-insensitive, values are case-sensitive. */
 bool zn_properties_has(const uint8_t *in, size_t n, const char *name, const char *value)
 {
-    struct zn_command p;
+    struct zn_zmtp_command p;
     while (n > 0 && property_read(&in, &n, &p))
         if (p.name_bytes == strlen(name) && strncasecmp(p.name, name, p.name_bytes) == 0)
             return p.data_bytes == strlen(value) && memcmp(p.data, value, p.data_bytes) == 0;
@@ -83,7 +83,7 @@ enum zn_refusal zn_properties_check(const uint8_t *in, size_t n, bool dialer)
 {
     const uint8_t *at = in;
     size_t left = n;
-    struct zn_command property;
+    struct zn_zmtp_command property;
     while (left > 0)
         if (!property_read(&at, &left, &property))
             return ZN_REFUSED_bad_command;

@@ -12,7 +12,7 @@
 #define ZN_METADATA_BYTES_MAX 64      /* of one of our sides */
 #define ZN_PING_CONTEXT_BYTES_MAX 16u /* echoed in the PONG */
 
-struct zn_command {
+struct zn_zmtp_command {
     const char *name; /* not terminated */
     size_t name_bytes;
     const uint8_t *data;
@@ -20,10 +20,10 @@ struct zn_command {
 };
 
 /* Splits a command. False: the name is empty or longer than the command. */
-bool zn_command_read(const uint8_t *in, size_t n, struct zn_command *command);
-bool zn_command_is(const struct zn_command *command, const char *name);
+bool zn_zmtp_command_read(const uint8_t *in, size_t n, struct zn_zmtp_command *command);
+bool zn_zmtp_command_is(const struct zn_zmtp_command *command, const char *name);
 /* Writes the name; returns its length on the wire. The data follow it. */
-size_t zn_command_write_name(uint8_t *out, const char *name);
+size_t zn_zmtp_command_write_name(uint8_t *out, const char *name);
 
 /* The dialer's socket is a DEALER, the listener's a ROUTER. Returns the length. A mechanism may add
  * properties. */

@@ -72,7 +72,7 @@ void zn_zmtp_greet(const struct zn_zmtp *z, struct zn_zmtp_input *in)
 
 /* `command` has no name when the dialer begins. */
 static enum zn_zmtp_event handshake(struct zn_zmtp *z, struct zn_zmtp_input *in,
-                                    const struct zn_command *command)
+                                    const struct zn_zmtp_command *command)
 {
     /* The command is written where a header of either length fits in front. */
     struct zn_zmtp_step step = {.in = *command, .out = in->answer + ZN_FRAME_HEADER_MAX};
@@ -107,7 +107,7 @@ static enum zn_zmtp_event greeting_next(struct zn_zmtp *z, struct zn_zmtp_input 
         return failed(z, ZN_REFUSED_other_mechanism);
     in->at += ZN_GREETING_BYTES;
     if (z->dialer)
-        return handshake(z, in, &(struct zn_command){0});
+        return handshake(z, in, &(struct zn_zmtp_command){0});
     greeting_write(in->answer, z->mechanism);
     return answer(in, START_BYTES, ZN_GREETING_BYTES - START_BYTES);
 }
@@ -167,7 +167,7 @@ static enum zn_zmtp_event command_write(struct zn_zmtp *z, struct zn_zmtp_input 
     size_t n = 1 + strlen(name) + data_bytes;
     size_t frame = zn_zmtp_frame_bytes(z, n);
     uint8_t *body = in->answer + frame - n;
-    body += zn_command_write_name(body, name);
+    body += zn_zmtp_command_write_name(body, name);
     memcpy(body, data, data_bytes);
     zn_zmtp_frame_write(z, in->answer, n, ZN_FRAME_COMMAND);
     return answer(in, 0, frame);
@@ -182,7 +182,7 @@ void zn_zmtp_ping(struct zn_zmtp *z, struct zn_zmtp_input *in)
 
 /* Answers a PING. */
 static enum zn_zmtp_event pong(struct zn_zmtp *z, struct zn_zmtp_input *in,
-                               const struct zn_command *ping)
+                               const struct zn_zmtp_command *ping)
 {
     if (ping->data_bytes < PING_TTL_BYTES ||
         ping->data_bytes > PING_TTL_BYTES + ZN_PING_CONTEXT_BYTES_MAX)
@@ -194,7 +194,7 @@ static enum zn_zmtp_event pong(struct zn_zmtp *z, struct zn_zmtp_input *in,
 /* The next event after the greeting. */
 static enum zn_zmtp_event command_next(struct zn_zmtp *z, struct zn_zmtp_input *in)
 {
-    struct zn_command command;
+    struct zn_zmtp_command command;
     unsigned flags;
     for (;;) {
         enum zn_zmtp_event event = frame_next(z, in, &flags);
@@ -204,13 +204,13 @@ static enum zn_zmtp_event command_next(struct zn_zmtp *z, struct zn_zmtp_input *
         if (!(flags & ZN_FRAME_COMMAND))
             return ZN_ZMTP_FRAME;
 
-        if (!zn_command_read(in->data, in->bytes, &command))
+        if (!zn_zmtp_command_read(in->data, in->bytes, &command))
             return failed(z, ZN_REFUSED_bad_command);
-        if (zn_command_is(&command, "ERROR"))
+        if (zn_zmtp_command_is(&command, "ERROR"))
             return failed(z, ZN_REFUSED_error_command);
         if (!z->open)
             return handshake(z, in, &command);
-        if (zn_command_is(&command, "PING"))
+        if (zn_zmtp_command_is(&command, "PING"))
             return pong(z, in, &command);
         /* Skips PONG, unknown commands, and commands for other types of sockets. */
     }

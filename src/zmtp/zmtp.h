@@ -28,10 +28,10 @@ struct zn_zmtp;
 
 /* A step of a handshake. */
 struct zn_zmtp_step {
-    struct zn_command in; /* from the other side; without a name: the dialer begins */
-    uint8_t *out;         /* capacity: ZN_ZMTP_ANSWER_MAX bytes */
-    size_t out_bytes;     /* length of the command written there; 0: no answer */
-    bool done;            /* messages may follow in both directions */
+    struct zn_zmtp_command in; /* from the other side; without a name: the dialer begins */
+    uint8_t *out;              /* capacity: ZN_ZMTP_ANSWER_MAX bytes */
+    size_t out_bytes;          /* length of the command written there; 0: no answer */
+    bool done;                 /* messages may follow in both directions */
 };
 
 struct zn_mechanism {

@@ -29,7 +29,7 @@ def token(engine):
 
 
 def wait_refuses_to_bootstrap(engine):
-    refusal = "log.folder.*may only join one.*without the option `replace`"
+    refusal = "log.waiting.*may only join one.*without the option `replace`"
     for name in engine.replicas:
         wait_until(lambda: engine.procs[name].err.matching(refusal), 20, f"{name} waits for a log")
 
@@ -46,7 +46,7 @@ def restart_keeps_the_log(engine, restart, start):
     engine.follow(f"{zmqnet} wait --log -t 60s\n{zmqnet} send --ordered next")
     for name in engine.replicas:
         assert index_of(name, "next") > before[name]
-        assert not engine.procs[name].err.matching("log.formed")
+        assert not engine.procs[name].err.matching("log.bootstrapped")
 
 
 def test_compose():

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /*
  * The whole node without its sockets: core, fed with what the decoder makes of bytes, on the
- * connections to its peers and on those of strangers, by a driver that knows as little as the
+ * connections to its peers and on those of outsiders, by a driver that knows as little as the
  * network does. The first bytes of the input choose the mesh and its tables, the rest is a list of
  * things that happen.
  *
@@ -30,8 +30,8 @@
 #define CALLS_MAX 256
 #define RAN_MAX 512
 #define TOKENS 8
-#define CONNECTIONS 64u /* numbers of them; those from STRANGERS on were accepted */
-#define STRANGERS 48u
+#define CONNECTIONS 64u /* numbers of them; those from OUTSIDERS on were accepted */
+#define OUTSIDERS 48u
 #define CUSTOMER 47u /* the connection of the honest client */
 #define CUSTOMER_ORIGIN 0x99u
 #define OWED_MAX 1024
@@ -90,7 +90,7 @@ struct world {
     uint64_t customer_seq, customer_answered;
 };
 
-static const char *const names[] = {"r0", "r1", "r2", "r3", "", "stranger"};
+static const char *const names[] = {"r0", "r1", "r2", "r3", "", "outsider"};
 
 /* ---- opening ---- */
 
@@ -268,7 +268,9 @@ static void carry(struct world *w, struct zn_action *a)
     case ZN_ACT_PROVE: assert(is_open(w, a->connection)); return;
     case ZN_ACT_LONG_POLL: return;
     case ZN_ACT_RELOAD: assert(false); return; /* nobody has a key */
-    case ZN_ACT_NOTE: assert(a->note.id < ZN_NOTES_N && a->note.peer < w->n); return;
+    case ZN_ACT_NOTIFY:
+        assert(a->notification.id < ZN_NOTIFICATIONS_N && a->notification.peer < w->n);
+        return;
     }
     assert(false);
 }
@@ -559,19 +561,19 @@ static void message_of_peer(struct world *w, struct fuzz_in *in)
 }
 
 /* It may turn out to be a replica. */
-static zn_connection a_stranger(struct world *w, struct fuzz_in *in)
+static zn_connection an_outsider(struct world *w, struct fuzz_in *in)
 {
-    zn_connection from = STRANGERS + fuzz_u8(in) % (CONNECTIONS - STRANGERS);
+    zn_connection from = OUTSIDERS + fuzz_u8(in) % (CONNECTIONS - OUTSIDERS);
     w->open |= 1ull << from;
     return from;
 }
 
-static void message_of_stranger(struct world *w, struct fuzz_in *in)
+static void message_of_outsider(struct world *w, struct fuzz_in *in)
 {
     size_t n;
     uint8_t *bytes = message_make(w, in, false, &n);
     if (w->self >= 0)
-        bytes_arrive(w, a_stranger(w, in), bytes, n);
+        bytes_arrive(w, an_outsider(w, in), bytes, n);
     free(bytes);
 }
 
@@ -583,7 +585,7 @@ static void bytes_came(struct world *w, struct fuzz_in *in)
     if (w->m->link_connections[peer] != 0)
         bytes_arrive(w, w->m->link_connections[peer], bytes, n);
     else if (w->self >= 0)
-        bytes_arrive(w, a_stranger(w, in), bytes, n);
+        bytes_arrive(w, an_outsider(w, in), bytes, n);
     free(bytes);
 }
 
@@ -593,7 +595,7 @@ static void connection_moves(struct world *w, struct fuzz_in *in)
     int peer = a_peer(w, in);
     struct zn_event e = {.peer = peer, .cause = ZMQNET_CAUSE_REFUSED + how / 8 % 6};
     e.connection =
-        how & 128 ? STRANGERS + how % (CONNECTIONS - STRANGERS) : w->m->link_connections[peer];
+        how & 128 ? OUTSIDERS + how % (CONNECTIONS - OUTSIDERS) : w->m->link_connections[peer];
     switch (how % 5) {
     case 0:
         if (w->dialling >> peer & 1)
@@ -707,7 +709,7 @@ static void happen(struct world *w, struct fuzz_in *in)
     case 0:
     case 1: message_of_peer(w, in); return;
     case 2:
-    case 3: message_of_stranger(w, in); return;
+    case 3: message_of_outsider(w, in); return;
     case 4: connection_moves(w, in); return;
     case 5: greet(w, in); return;
     case 6: call(w, in); return;

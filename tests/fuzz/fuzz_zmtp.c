@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * What a stranger says on a connection. The first byte chooses the side that reads it, the mechanism,
+ * What an outsider says on a connection. The first byte chooses the side that reads it, the mechanism,
  * and whether a good handshake comes before the rest; then follow the lengths of the pieces in which
  * all arrives, up to a 0, and the stream.
  *

@@ -62,7 +62,7 @@ def test_only_small_values_never_grow():
     names = {struct["name"] for header in ("zmqnet.h", "zmqnet_raft.h")
              for struct in abi.STRUCT.finditer((INCLUDE / header).read_text())}
     assert names - abi.growable() == {
-        f"zmqnet_{name}" for name in ("connection", "diag", "id", "item", "position", "ticket", "timing")}
+        f"zmqnet_{name}" for name in ("connection", "diag", "id", "item", "position", "retry_token", "timing")}
 
 
 @pytest.mark.parametrize("array", ["receipt->deliveries", "status->peers", "status->counters", "status->heard",

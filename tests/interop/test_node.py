@@ -77,12 +77,12 @@ CALLS = {
     "raft_snapshot": "snapshot",
     "raft_status_get": "logStatus", "raft_timings_get": "timings", "raft_transfer_leadership": "transferLeadership",
     "http_open": "http", "http_close": "close", "http_ready": "setReady", "http_number": "number",
-    "http_log": "record", "raft_backup_until": "backup", "raft_save_version": "save",
+    "http_log": "logLine", "raft_backup_until": "backup", "raft_save_version": "save",
     "peers_shards": "shards", "shard_of": "shardOf",
 }
 # The counterparts of options and of members of results that are not simply the name in camel case.
 RENAMED = {
-    "options.handler": "Message", "options.log": "LogRecord", "options.on_event": "PeerChange",
+    "options.handler": "Message", "options.log": "LogLine", "options.on_event": "PeerChange",
     "options.on_reload": "reload", "service.handler": "channels", "call.timeout_ms": "timeout",
     "call.progress": "onProgress", "call.follow_up": "waitAll", "raft_options.name": "log",
     "raft_options.save_begin": "save", "raft_options.on_leadership": "leadership",
@@ -104,7 +104,7 @@ LEFT_OUT = {
     "an EventEmitter takes any number of listeners": ["observe", "observer.*"],
     "JavaScript has it at hand": ["open", "node_name", "peers_find"],
     "a promise or a method stands for it": ["receipt.follows", "message.token", "query.token"],
-    "it is part of a string": ["id.*", "ticket.*", "diag.*"],
+    "it is part of a string": ["id.*", "retry_token.*", "diag.*"],
 }
 
 
@@ -193,7 +193,7 @@ def test_channels_progress_status_and_trace():
         mesh.start("bravo", "charlie")
         run(mesh, """
 const replica = alpha({ channels: [7], messageMax: 100, logLevel: "debug" }), outside = client();
-const [record] = await once(replica, "record");
+const [record] = await once(replica, "logLine");
 assert.match(record.id, /^\\w+\\.\\w+/);
 serve(replica, (message) => message.answer(`${message.channel} ${message.sender}`));
 assert.equal(String((await outside.ask("alpha", "x", { channel: 7 })).reply), "7 client");
@@ -266,7 +266,7 @@ const replica = alpha({ http: process.argv[2] });
 const isReady = async () => (await fetch(`http://${process.argv[2]}/readyz`)).ok;
 await until(isReady);
 replica.setReady(false);
-replica.record("warn", "app.paused");
+replica.logLine("warn", "app.paused");
 assert.equal(await isReady(), false);
 await replica.close();""", f"127.0.0.1:{ports.take(1)[0]}")
 

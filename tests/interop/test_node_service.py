@@ -385,7 +385,7 @@ for (const _ of [1, 2]) {
     assert.deepEqual(await s.news(), [1, [1, 3]]);
     await s.close();
 }
-await assert.rejects(opened(2), /Shop has the version 2, but 3 is in force/);
+await assert.rejects(opened(2), /Shop has the version 2, but 3 is in effect/);
 """)
 
 
@@ -576,7 +576,7 @@ def test_rolling_deploy():
                 workers[name].stop()
                 member(mesh, name).opened().stop()
                 workers[name] = member(mesh, name, "shop(2)").opened()
-        wait_until(lambda: "value" in caller.attempt("s.news()"), 15, "version 2 is in force")
+        wait_until(lambda: "value" in caller.attempt("s.news()"), 15, "version 2 is in effect")
         caller.wait_for_load()
         results = caller("stopLoad()")
         assert_once_each(results, caller("s.left(tea)"))

@@ -572,7 +572,7 @@ def test_a_member_starts_with_the_file_that_removes_it(start, program):
         assert proc.wait() == 0, proc.err.text()
 
 
-def test_node_retries_with_the_ticket():
+def test_node_retries_with_the_retry_token():
     """A slow `apply` at alpha leaves the first try unknown."""
     with Mesh(1, run=0) as mesh:
         alpha = python(mesh, PREAMBLES[python] + """

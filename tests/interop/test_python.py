@@ -158,7 +158,7 @@ def test_a_retry_that_fails_here_stays_unknown():
     """Regression: NeverSent and EFULL said that the entry is never applied."""
     alone(HELD + """
 def check(error):
-    assert isinstance(error, zmqnet.Unknown) and error.receipt.ticket == first.receipt.ticket, repr(error)
+    assert isinstance(error, zmqnet.Unknown) and error.receipt.retry_token == first.receipt.retry_token, repr(error)
 async def main():
     zmqnet._calls.OPEN_MAX = 0
     late, waiting = (alpha.append_async("1", retry=first, timeout=t) for t in (0.1, 60))
@@ -221,9 +221,9 @@ class Silent(Sum):
         return -self.n
 events = queue.Queue()
 with replica(state=Silent(1)) as alpha, replica("bravo", state=Silent(1)):
-    with replica("charlie", state=Silent(2), on_log_event=events.put, stop_on_difference=True):
+    with replica("charlie", state=Silent(2), on_log_event=events.put, stop_on_divergence=True):
         index = alpha.append("").index
-        event = next(event for event in iter(events.get, None) if event.kind == "divergence" and event.fatal)
+        event = next(event for event in iter(events.get, None) if event.kind == "diverged" and event.fatal)
         assert event.index == index, event
 """)
 
@@ -850,7 +850,7 @@ with replica(http=sys.argv[1]) as alpha:
     assert raised(get, "readyz").code == 503
     alpha.set_ready(True), get("readyz")
     events = get("events")
-    alpha.record("job.done", "n=7")
+    alpha.log_line("job.done", "n=7")
     next(line for line in events if b"job.done" in line)""", f"localhost:{ports.take(1)[0]}")
 
 
@@ -1068,5 +1068,5 @@ with replica(state=Sum(), data_dir="a") as alpha, replica("bravo", state=wrong, 
     wrong.n = 100
     until(lambda: alpha.append("1") and alpha.log_status().diverged_index)
     error = raised(alpha.backup, "copy")
-assert error.name == "EDIFFERS" and "that you trust" in str(error) and not os.path.exists("copy"), error
+assert error.name == "EDIVERGED" and "that you trust" in str(error) and not os.path.exists("copy"), error
 """)

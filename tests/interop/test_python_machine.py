@@ -40,7 +40,7 @@ HOUR_US = 3600 * 10**6
 
 
 class Member:
-    """A machine, as the log drives it. Its schema is in force, unless it begins with that of another class."""
+    """A machine, as the log drives it. Its schema is in effect, unless it begins with that of another class."""
 
     def __init__(self, cls, first=None):
         self.machine = Machine(Definition(cls))
@@ -596,7 +596,7 @@ class V3(V2):
 TEA = {"item": "tea"}
 
 
-def test_a_newer_class_follows_the_schema_in_force():
+def test_a_newer_class_follows_the_schema_in_effect():
     old, new = Member(V1), Member(V2, first=V1)
     calls = [(0, "order", {"order": TEA}), (501, "clear", {}), (501, "order", {"order": TEA, "note": "x"}),
              (501, "order", {"order": {**TEA, "seen": 1}}), (400, "order", {"order": TEA, "size": "l"})]
@@ -766,7 +766,7 @@ def test_not_even_a_sole_member_may_reorder_a_named_tuple():
 
 
 def test_an_older_class_is_refused():
-    assert "S has the version 1, but 2 is in force" in objection("S", service(2), service(1), is_sole=True)
+    assert "S has the version 1, but 2 is in effect" in objection("S", service(2), service(1), is_sole=True)
 
 
 # ---- snapshots ----

@@ -91,7 +91,7 @@ COUNTERPARTS = {
 
     "Log": "raft_open",
     **{f"Log({name})": f"raft_options.{name}" for name in """data_dir name program version announced_version replace
-       restore restore_other_log clients leases stop_on_difference on_leadership""".split()},
+       restore restore_other_log clients leases stop_on_divergence on_leadership""".split()},
     "State": "raft_options.sync raft_options.digest",
     "Shards": "raft_options.create_shard raft_options.drop_shard",
     "State.apply": "raft_options.apply",
@@ -215,7 +215,7 @@ for name, value in {**vars(lib), "Test": zmqnet._simulation.Test}.items():
             equal(f"sizeof(({struct} *)0)->{field.rstrip('_')}", getattr(value, field).size)
         equal(f"sizeof({struct})", ctypes.sizeof(value))
     elif type(value) is int:
-        kind = "QUEUE_" * (name in ("MESSAGES", "RESULTS")) + "ITEM_" * (name in ("MESSAGE", "RECORD", "RECEIPT", "RESULT"))
+        kind = "QUEUE_" * (name in ("MESSAGES", "RESULTS")) + "ITEM_" * (name in ("MESSAGE", "LOG_LINE", "RECEIPT", "RESULT"))
         equal(f"ZMQNET_{kind}{name}", value)""")
     assert lines.count("_Static_assert") > 400
     source = tmp_path / "layout.c"

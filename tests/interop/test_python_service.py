@@ -252,7 +252,7 @@ def test_calls_count_once_through_crashes():
 
 
 @pytest.mark.slow
-def test_a_call_that_is_unknown_is_retried_with_its_ticket():
+def test_a_call_that_is_unknown_is_retried_with_its_retry_token():
     """The first try is applied, and its answer dies with the replica."""
     source = V1.replace("        return self.stock[item]\n", """        if not os.path.exists("crashed"):
             open("crashed", "w").close()
@@ -282,7 +282,7 @@ def test_a_rolling_deploy():
             new = programs[name] = replica(mesh, V2, name)
             assert new("shop.call(Shop.add, 'tea', 0, by=''), shop.call(Shop.order, Line('tea', 1))") == (
                 "(0, Line(item='tea', n=1, note=''))")
-            assert new("shop.call(Shop.add, 'tea', by='me')") == "Refused 501 add has no 'by' in version 1, which is in force"
+            assert new("shop.call(Shop.add, 'tea', by='me')") == "Refused 501 add has no 'by' in version 1, which is in effect"
             assert new("shop.call(Shop.order, Line('tea', 1, 'x'))").startswith("Refused 501 order.line has no 'note'")
             assert new("shop.call(Shop.count)").startswith("Refused 501 there is no command 'count'")
             assert is_healthy(mesh)
@@ -294,7 +294,7 @@ def test_a_rolling_deploy():
             programs[name] = replica(mesh, V2, name)
             assert programs[name].answer() == "None" and is_healthy(mesh)
 
-        wait_until(lambda: programs["alpha"]("shop.call(Shop.count)").isdigit(), 30, "version 2 is in force")
+        wait_until(lambda: programs["alpha"]("shop.call(Shop.count)").isdigit(), 30, "version 2 is in effect")
         assert client("load.end()") == client("shop.call(Shop.left, 'load')")
         states = {program("shop._host.tenure.replica.read_local(lambda: shop._host.tenure.machine.contents.state)")
                   for program in programs.values()}
@@ -304,7 +304,7 @@ def test_a_rolling_deploy():
 
         programs["alpha"].end()
         assert replica(mesh, V2, "alpha")("shop.close()") == "None"
-        assert replica(mesh, V1, "alpha").answer().startswith("Error Shop has the version 1, but 2 is in force")
+        assert replica(mesh, V1, "alpha").answer().startswith("Error Shop has the version 1, but 2 is in effect")
         (mesh.dir / "alpha/replica.json").unlink()  # it may lag, so the log has the last word
         assert re.match("Error .*needs version 2 of the program", replica(mesh, V1, "alpha").answer())
 

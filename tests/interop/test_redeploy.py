@@ -53,8 +53,8 @@ with replica(state=Killed(), data_dir="data") as alpha:
 for _ in range(2):
     with replica(state=Doubling(), data_dir="data") as alpha:
         alpha.snapshot()
-        assert raised(alpha.append, "1").name == "EDIFFERS"
-        assert raised(alpha.read_local, lambda: 0).name == "EDIFFERS"
+        assert raised(alpha.append, "1").name == "EDIVERGED"
+        assert raised(alpha.read_local, lambda: 0).name == "EDIVERGED"
         until(lambda: alpha.log_status().replay_diverged_to)
         assert not alpha.log_status().ready
     assert snapshots() == []
@@ -69,7 +69,7 @@ def test_a_fix_ends_a_mark_that_stops_the_log():
         passes(mesh, CHANGED + """
 events = []
 def charlie(state):
-    return replica("charlie", state=state, data_dir="c", stop_on_difference=True, on_log_event=events.append)
+    return replica("charlie", state=state, data_dir="c", stop_on_divergence=True, on_log_event=events.append)
 with replica(state=Sum(), data_dir="a") as alpha, replica("bravo", state=Sum(), data_dir="b"):
     for _ in range(2):
         with charlie(Doubling()):

@@ -172,9 +172,9 @@ def test_the_digest_finds_a_divergence_that_no_reply_shows(language):
         service.start("charlie", SKEW="1")
         service.run("wait", "-t", "60s")
         service.increment("alpha")
-        service.wait_printed("charlie", "^event divergence")
+        service.wait_printed("charlie", "^event diverged")
         service.wait_answer("charlie", "status", "version 1 stopped 0 diverged 1")
-        assert service.append("charlie", "increment") == "EDIFFERS"
+        assert service.append("charlie", "increment") == "EDIVERGED"
 
         service.restart("charlie")  # with the fix
         service.wait_answer("charlie", "read now", "0 1")
@@ -213,9 +213,9 @@ def test_a_replay_with_other_results_serves_nobody(language, remedy):
         service.stop(*names)
         service.start(*names, REFUSES="1", VERSION="2")
         for name in names:
-            assert service.append(name, "nonsense") == "EDIFFERS"
-            event = service.wait_printed(name, "^event divergence .*start the earlier program.* --accept ")[0]
-            assert service.say(name, "read now") == "EDIFFERS"
+            assert service.append(name, "nonsense") == "EDIVERGED"
+            event = service.wait_printed(name, "^event diverged .*start the earlier program.* --accept ")[0]
+            assert service.say(name, "read now") == "EDIVERGED"
             assert not service.terms(name)
         entries = event.split()[-1]
         status = service.mesh.zmqnet("status")
@@ -239,7 +239,7 @@ def test_versions_that_differ_in_a_code_dispute_until_the_rollback():
         service.restart("charlie", VERSION="2", REFUSES="1")
         service.increment("alpha")
         for name in service.mesh.names:
-            service.wait_printed(name, "^event divergence .*another version")
+            service.wait_printed(name, "^event diverged .*another version")
             service.wait_answer(name, "status", "version 1 stopped 0 diverged 0")
         service.restart("charlie")
         service.run("wait", "--log", "-t", "60s")

@@ -395,7 +395,7 @@ def kill_workers_and_servers(shops, load):
 def deploy(shops, load):
     """Leaves the price of tea at 500."""
     shops.code = copy_example(shops.dir / "version-2", VERSION_2)
-    refusal = "there is no command 'set_price' in version 1, which is in force"
+    refusal = "there is no command 'set_price' in version 1, which is in effect"
     earlier_failures, upgraded = len(load.failures), []
 
     def is_refused_alike():
@@ -417,7 +417,7 @@ def deploy(shops, load):
         answer = server.ask("PUT", "/prices/tea?price=500")
         assert answer.code in (200, 501), answer
         return answer.code == 200
-    wait_until(lambda: set_price(shops.servers["alpha"]), 20, "version 2 is in force")
+    wait_until(lambda: set_price(shops.servers["alpha"]), 20, "version 2 is in effect")
     assert all(map(set_price, shops.servers.values()))
     load.goes_on()
 

@@ -66,7 +66,7 @@ def test_half_open_handshakes():
         mesh.kill("charlie")
         mesh.start("charlie")
         mesh.linked()
-        mesh.wait_counted("alpha", "strangers_full")
+        mesh.wait_counted("alpha", "unauthenticated_full")
 
 
 # ---- with the key of a client ----

@@ -189,7 +189,7 @@ def test_hello_that_cannot_be(fields):
             assert mesh.counters("alpha")["hello_refused"] >= 1
             request = attacker.ask(charlie.request("let me in"))
             assert request.code < 0
-            wait_until(lambda: mesh.procs["alpha"].err.matching("hello.refused"), 5, "a log record")
+            wait_until(lambda: mesh.procs["alpha"].err.matching("hello.refused"), 5, "a log line")
         mesh.finish()
         assert not mesh.deliveries("alpha", "let me in")
 

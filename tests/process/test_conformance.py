@@ -17,7 +17,7 @@ TRAFFIC = {"messages_in", "messages_out", "delivered", "broadcasts",
            "requests", "retries", "duplicate", "late_reply", "loop_late"}
 
 
-def troubles(mesh):
+def problems(mesh):
     """Counters that rise only after a fault."""
     found = []
     for name in mesh.names:
@@ -46,7 +46,7 @@ def test_every_replica_asks_every_other(count):
                 answers = take_answers(client, len(others))
                 assert [deliveries_of(answers[seq]) for seq in sorted(answers)] == [
                     [(other, "ACKED")] for other in others]
-        assert not troubles(mesh)
+        assert not problems(mesh)
         mesh.finish()
         for name in names:
             wanted = [(by, f"{by} to all") for by in names]

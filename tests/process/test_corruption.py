@@ -146,8 +146,8 @@ def test_scrubbing_repairs_every_file_of_every_replica():
         flip(log.dir / "charlie" / "wal-1", FIRST_RECORD)
         request_scrub(log, "alpha", "charlie")
         for name in log.names:
-            says(log, name, "warn +log.folder .*wal-1 is corrupt")
-            says(log, name, "info +log.disk .*wal-1 is repaired")
+            says(log, name, "warn +log.corruption .*wal-1 is corrupt")
+            says(log, name, "info +log.recovered .*wal-1 is repaired")
             wait_until(lambda n=name: log.zmqnet("inspect", n).code == 0, 30, f"{name} is sound")
         for name in log.names:
             log.kill(name)

@@ -52,7 +52,7 @@ def test_full_disk():
         with full(disk):
             for entry in entries:
                 assert log.append(entry).code == 0
-            wait_until(lambda: "make room on the disk" in bravo.err.text(), 20, "bravo says why its log waits")
+            wait_until(lambda: "free some disk space" in bravo.err.text(), 20, "bravo says why its log waits")
             sent = log.zmqnet("send", "-n", "alpha", "hello")
             assert sent.code == 0, sent
             wait_until(lambda: (status := log.zmqnet("status")).code == 3 and
@@ -61,7 +61,7 @@ def test_full_disk():
             assert log.append("too much", "-t", "1s").code == 5
             assert "nothing is appended: only 1 of 3 members can write" in log.zmqnet("status").out
             log.begin("charlie")
-        wait_until(lambda: bravo.err.matching("info +log.disk .*the disk works again"), 20, "good news is no error")
+        wait_until(lambda: bravo.err.matching("info +log.recovered .*the disk works again"), 20, "good news is no error")
         wait_until(lambda: len(log.applied("bravo")) > len(entries), 20, "bravo applies all")
 
 
@@ -132,7 +132,7 @@ def test_leader_with_a_failing_disk(sick):
             return leader() not in ("", first)
         with SICK[sick](disks[first]):
             wait_until(another_leads, 20, "a replica whose disk works leads")
-            wait_until(lambda: " log.disk " in log.procs[first].err.text(), 20, f"{first} reports its disk")
+            wait_until(lambda: " log.disk_error " in log.procs[first].err.text(), 20, f"{first} reports its disk")
         for proc in log.procs.values():
             proc.kill()
 
@@ -148,7 +148,7 @@ def test_small_disk():
         for _ in range(32):  # twice as much as the disk takes
             assert log.zmqnet("send", "--ordered", "-t", "5s", stdin=b"x" * 1_000_000).code == 0
         wait_until(lambda: len(log.applied("bravo")) == 32, 20, "bravo applies all")
-        assert "log.disk" not in bravo.err.text()
+        assert "log.disk_error" not in bravo.err.text()
 
 
 @pytest.mark.slow

@@ -123,7 +123,7 @@ def elsewhere(come, *limits):
 
 
 def test_log_on_a_full_disk():
-    """Log records are lost if they cannot be written; the replica works on, when other replicas
+    """Log lines are lost if they cannot be written; the replica works on, when other replicas
     come and go and when attackers are reported."""
     def come(mesh):
         return _until(attackers.malformed(mesh.port["charlie"]), 10)
@@ -193,11 +193,11 @@ def test_descriptor_limit():
     def come(mesh):
         charlie, port = mesh.procs["charlie"], mesh.port["charlie"]
         with attackers.crowd(port, 3 * most):
-            yield lambda: (charlie.err.matching("reason=strangers_full") and not waiting_at(port)
+            yield lambda: (charlie.err.matching("reason=unauthenticated_full") and not waiting_at(port)
                            and len(os.listdir(f"/proc/{charlie.pid}/fd")) < most)
     with Mesh(run=2) as mesh:
         start_limited(mesh, limit)
-        survive(mesh, stays_up(mesh, come), counted="strangers_full", calm=elsewhere(come, limit))
+        survive(mesh, stays_up(mesh, come), counted="unauthenticated_full", calm=elsewhere(come, limit))
 
 
 @contextlib.contextmanager
@@ -209,7 +209,7 @@ def _until(attack, count):
 
 # ---- attackers ----
 
-STRANGERS = {
+OUTSIDERS = {
     "silent": (attackers.silent, 250, None),
     "flood": (attackers.flood, 500, None),
     "garbage": (attackers.garbage, 50, "not_zmtp"),
@@ -219,7 +219,7 @@ STRANGERS = {
 
 
 @pytest.mark.parametrize("come, count, counter",
-                         **cases(STRANGERS, ["silent", "flood", "malformed", "huge frames"]))
+                         **cases(OUTSIDERS, ["silent", "flood", "malformed", "huge frames"]))
 @pytest.mark.slow
 def test_unauthenticated_connections(come, count, counter):
     """This many attackers come to charlie's port. charlie counts them, and stays up at the other

@@ -196,7 +196,7 @@ def test_clients_with_the_key_of_a_replica():
         assert "does not allow" in (done := log.zmqnet("reload", *key)).out + done.err, done
         log.wait_complete()
 
-        # Without alpha's vote the log cannot remove it, so its key stays that of a guest.
+        # Without alpha's vote the log cannot remove it, so its key stays that of an unlisted member.
         with log.client("bravo", key="alpha") as worker:
             assert worker.status().peers
             log.kill("alpha")

@@ -61,7 +61,7 @@ ROWS = {
     "shards of a node that take a snapshot at a time; that load one": "ZN_SHARD_SNAPSHOTS_MAX, ZN_SHARD_LOADS_MAX",
     "replies in the client sessions of a shard; their bytes": "ZN_SHARD_ANSWERS_MAX, ZN_SHARD_ANSWER_BYTES_MAX B",
     "blocking queries that a shard holds": "ZN_SHARD_HELD_QUERIES_MAX",
-    "dropped machines that a sharded log still needs": "ZN_SHARD_GUESTS_MAX",
+    "dropped machines that a sharded log still needs": "ZN_SHARD_UNLISTED_MAX",
     "threads for the files of shards": "ZN_FILE_THREADS_MAX",
     "request table: open calls, and receipts kept for retries": "ZN_CALLS_MAX",
     "its bodies and replies": "ZN_CALL_BYTES_MAX B",
@@ -74,7 +74,7 @@ ROWS = {
         "ZN_COMMANDS_MAX, ZN_COMMAND_BYTES_MAX B",
     "messages that wait for `zmqnet_take()`; overhead charged for each":
         "ZN_QUEUED_BYTES_MAX B, ZN_QUEUED_MESSAGE_BYTES B",
-    "log records that wait for `zmqnet_take()`": "ZN_QUEUED_RECORDS_MAX",
+    "log lines that wait for `zmqnet_take()`": "ZN_QUEUED_LOG_LINES_MAX",
     "steps kept for `zmqnet trace`; steps reported for one message": "ZN_TRACE_MAX, ZN_STEPS_MAX",
     "connections of clients": "ZN_CLIENTS_MAX",
     "unauthenticated connections, which have sent no valid message": "ZN_UNAUTHENTICATED_MAX",

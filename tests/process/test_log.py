@@ -211,7 +211,7 @@ def test_lost_data_dir(old_copy):
         log.begin("bravo")
         assert log.append("two", via="bravo").code == 0
         assert texts(log.wait_equal(2)) == ["one", "two"]
-        assert old_copy or log.procs["bravo"].err.matching("log.folder .*the data directory is new, and the others have a log")
+        assert old_copy or log.procs["bravo"].err.matching("log.joining .*the data directory is new, and the others have a log")
         assert log.zmqnet("wait", "-t", "20s").code == 0
         log.end("charlie")  # the new data directory counts like the others
         assert log.append("three", "-t", "20s").code == 0
@@ -255,7 +255,7 @@ def test_all_volumes_are_missing():
             (log.dir / name).rename(log.dir / f"{name}.volume")
         log.begin(*log.names)
         assert log.append("two").code == 0
-        assert log.procs["alpha"].err.matching("log.formed .*a new log begins")
+        assert log.procs["alpha"].err.matching("log.bootstrapped .*a new log begins")
         log.end("alpha")
         (log.dir / "alpha").rename(log.dir / "empty")
         (log.dir / "alpha.volume").rename(log.dir / "alpha")

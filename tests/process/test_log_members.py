@@ -239,7 +239,7 @@ def test_a_member_starts_with_the_file_that_removes_it(keyed):
 
 
 @pytest.mark.slow
-def test_a_former_member_has_no_guests():
+def test_a_former_member_has_no_unlisted_members():
     """delta hears of no change after it has left. It would accept the key of echo for good, and forward its appends."""
     with Log(5, keyed=True) as log:
         log.begin(*log.names)
@@ -256,7 +256,7 @@ def test_a_former_member_has_no_guests():
         assert "unlisted" not in log.view("delta")
 
 
-def test_a_guest_is_named():
+def test_an_unlisted_member_is_named():
     """The log cannot remove bravo without its vote, and so accepts its key."""
     with Log(2, keyed=True) as log:
         log.begin(*log.names)

@@ -63,13 +63,13 @@ with zmqnet.Replica("peers.json", "alpha", state=State()) as replica:
 @python.unsanitized
 @pytest.mark.slow
 @pytest.mark.limit(180)
-def test_a_failed_backup_of_a_state_on_disk_leaves_no_trouble():
+def test_a_failed_backup_of_a_state_on_disk_leaves_no_problem():
     with Log(1) as log:
         proc = log.spawn(sys.executable, "-c", ON_DISK, extra_env=python.ENVIRONMENT)
         wait_until(proc.out.all, 60, "its start")
         assert log.append("one").code == 0
         assert "cannot be saved" in log.zmqnet("backup", log.dir / "copy").err
-        wait_until(lambda: "snapshots fail" not in log.zmqnet("status").out, 90, "the end of the trouble")
+        wait_until(lambda: "snapshots fail" not in log.zmqnet("status").out, 90, "the end of the problem")
         before = set(log.dir.glob("alpha.log/raft/snapshot-*"))
         assert log.append("snapshot").code == 0
         wait_until(lambda: set(log.dir.glob("alpha.log/raft/snapshot-*")) - before, 60, "a snapshot without the state")

@@ -21,7 +21,7 @@ from support.wait import wait_until
 _libc = ctypes.CDLL(None)
 _PR_SET_PDEATHSIG = 1
 SHOWN_LINES = 100  # kept of the output, the last lines
-_TROUBLE = re.compile(r"(Address|Leak|Thread)Sanitizer|runtime error:|Assertion .* failed")
+_CRASH = re.compile(r"(Address|Leak|Thread)Sanitizer|runtime error:|Assertion .* failed")
 
 
 class Lines:
@@ -118,7 +118,7 @@ class Proc(contextlib.AbstractContextManager):
 
     def crash_lines(self):
         """Lines in which a sanitizer or an assertion speaks."""
-        return self.err.matching(_TROUBLE)
+        return self.err.matching(_CRASH)
 
     def show(self):
         print(f"---- {self} (exit code {self.code})")
@@ -210,7 +210,7 @@ def run(*argv, cwd=None, extra_env=None, stdin=b"", seconds=20):
                           timeout=seconds * env.DEADLINE_SCALE, start_new_session=True, check=False)
     result = Result(argv, done.returncode, done.stdout.decode(), done.stderr.decode(),
                     time.monotonic() - start)
-    assert not _TROUBLE.search(result.err), result
+    assert not _CRASH.search(result.err), result
     assert result.code >= -2 or result.code == -15, result
     return result
 

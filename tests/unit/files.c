@@ -136,7 +136,7 @@ int files_unreadable_reads(void) { return unreadable_reads_n; }
 
 unsigned long files_read_bytes(void) { return read_bytes; }
 
-int files_remove_folder(const char *path)
+int files_remove_directory(const char *path)
 {
     DIR *d = opendir(path);
     for (struct dirent *e; d && (e = readdir(d)) != NULL;) {
@@ -144,7 +144,7 @@ int files_remove_folder(const char *path)
         snprintf(inner, sizeof inner, "%s/%s", path, e->d_name);
         bool is_dots = strcmp(e->d_name, ".") == 0 || strcmp(e->d_name, "..") == 0;
         if (!is_dots && unlink(inner) != 0)
-            files_remove_folder(inner);
+            files_remove_directory(inner);
     }
     if (d)
         closedir(d);

@@ -23,6 +23,6 @@ int files_unreadable_reads(void);
 /* What all reads have asked for. */
 unsigned long files_read_bytes(void);
 /* With all that is in it. Returns what rmdir() does. */
-int files_remove_folder(const char *path);
+int files_remove_directory(const char *path);
 
 #endif

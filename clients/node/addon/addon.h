@@ -23,7 +23,7 @@
     X(open_http, openHttp)       /* handle, log, address, tokenFile */                             \
     X(http_ready, httpReady)     /* handle, ready */                                               \
     X(http_number, httpNumber)   /* handle, name, help, value */                                   \
-    X(http_record, httpRecord)   /* handle, level, id, text */                                     \
+    X(http_log, httpLog)         /* handle, level, id, text */                                     \
     /* log.c */                                                                                    \
     X(open_log, openLog)         /* handle, log, options */                                        \
     X(answer_query, answerQuery) /* handle, log, token, code, reply */                             \
@@ -43,7 +43,7 @@
     /* locks.c */                                                                                  \
     X(set_lock, setLock)   /* fd, byte, kind */                                                    \
     X(is_locked, isLocked) /* fd, byte */                                                          \
-    /* errands.c */                                                                                \
+    /* jobs.c */                                                                                   \
     X(reload, reload)                          /* handle, call, options, peer */                   \
     X(transfer_leadership, transferLeadership) /* handle, call, log */                             \
     X(stop, stop)                              /* handle, call, grace */                           \

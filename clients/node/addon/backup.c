@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * A backup blocks, as the functions of errands.c do. It has a thread apart from theirs, since it
+ * A backup blocks, as the functions of jobs.c do. It has a thread apart from theirs, since it
  * may take hours, and is ended by one of them: `stop`.
  */
 #include <stdlib.h>

@@ -134,7 +134,7 @@ static struct zmqnet_raft_call log_options(napi_env env, napi_value given)
         .key = key.data,
         .key_bytes = key.bytes,
         .timeout_ms = js_to_uint32(env, js_get(env, given, "timeout")),
-        .retry = js_to_ticket(env, js_get(env, given, "ticket")),
+        .retry = js_to_retry_token(env, js_get(env, given, "retryToken")),
     };
 }
 

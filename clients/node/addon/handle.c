@@ -19,11 +19,11 @@ static void drop_owner(napi_env env, void *arg, void *hint)
     free(handle);
 }
 
-void handle_join_errand(struct handle *handle)
+void handle_join_job(struct handle *handle)
 {
-    if (handle->has_errand)
-        pthread_join(handle->errand, NULL);
-    handle->has_errand = false;
+    if (handle->has_job)
+        pthread_join(handle->job, NULL);
+    handle->has_job = false;
 }
 
 void handle_join_backup(struct handle *handle)
@@ -57,7 +57,7 @@ static void close_now(void *arg)
     struct handle *handle = arg;
     handle->is_closed = true;
     mailbox_shut(&handle->mailbox);
-    handle_join_errand(handle);
+    handle_join_job(handle);
     handle_close_library(handle);
     mailbox_close(&handle->mailbox);
 }

@@ -33,7 +33,7 @@ struct channel {
 struct handle {
     struct mailbox mailbox;
     struct quota messages;
-    struct quota notices; /* records, and changes of peers */
+    struct quota notices; /* log lines, and changes of peers */
     zmqnet_node *node;
     zmqnet_http *http; /* may be NULL */
     struct log *logs;
@@ -45,9 +45,9 @@ struct handle {
     char *key_path;   /* for reloads; NULL: the key lies beside the peers file, if anywhere */
 
     /* Only for the JavaScript thread. */
-    pthread_t errand; /* see errands.c */
-    bool has_errand;
-    bool is_closed;    /* `node`, `http`, `logs` and `backup` are gone, or belong to the errand */
+    pthread_t job; /* see jobs.c */
+    bool has_job;
+    bool is_closed;    /* `node`, `http`, `logs` and `backup` are gone, or belong to the job */
     unsigned owners_n; /* the JavaScript value, and the mailbox */
 };
 
@@ -60,7 +60,7 @@ struct handle *handle_of(napi_env env, napi_value value);
 /* NULL if there is none, as for undefined. */
 zmqnet_raft *handle_find_log(const struct handle *handle, napi_value number);
 
-void handle_join_errand(struct handle *handle);
+void handle_join_job(struct handle *handle);
 void handle_join_backup(struct handle *handle);
 
 /* Closes the logs, the node and the HTTP server. Blocks, and needs the JavaScript thread to answer,

@@ -260,7 +260,7 @@ napi_value addon_open_log(napi_env env, napi_callback_info info)
         .arg = log,
         .clients = js_to_bool(env, js_get(env, given, "clients")),
         .leases = js_to_bool(env, js_get(env, given, "leases")),
-        .stop_on_difference = js_to_bool(env, js_get(env, given, "stopOnDifference")),
+        .stop_on_divergence = js_to_bool(env, js_get(env, given, "stopOnDivergence")),
         .create_shard = is_sharded ? on_create_shard : NULL,
         .drop_shard = is_sharded ? on_drop_shard : NULL,
     };

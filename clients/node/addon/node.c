@@ -89,25 +89,25 @@ static int on_message(zmqnet_node *node, const struct zmqnet_message *message, v
 }
 
 /* `data` is two strings, one behind the other. */
-static napi_value record_to_js(napi_env env, const void *data)
+static napi_value line_to_js(napi_env env, const void *data)
 {
     const char *id = data;
-    napi_value record = js_object(env);
-    js_set(env, record, "id", js_text(env, id));
-    js_set(env, record, "text", js_text(env, id + strlen(id) + 1));
-    return record;
+    napi_value line = js_object(env);
+    js_set(env, line, "id", js_text(env, id));
+    js_set(env, line, "text", js_text(env, id + strlen(id) + 1));
+    return line;
 }
 
-static void on_record(enum zmqnet_level level, const char *id, const char *text, void *arg)
+static void on_log_line(enum zmqnet_level level, const char *id, const char *text, void *arg)
 {
     struct handle *handle = arg;
     size_t id_bytes = strlen(id) + 1;
     size_t text_bytes = strlen(text) + 1;
     struct event *event =
-        event_new(&handle->mailbox, "record", level, &handle->notices, id_bytes + text_bytes);
+        event_new(&handle->mailbox, "logLine", level, &handle->notices, id_bytes + text_bytes);
     if (!event)
         return;
-    event->to_js = record_to_js;
+    event->to_js = line_to_js;
     event->data = memcpy(event->extra, id, id_bytes);
     memcpy(event->extra + id_bytes, text, text_bytes);
     event_post(event);
@@ -178,8 +178,8 @@ static int open_node(struct handle *handle, const zmqnet_peers *peers, napi_valu
         .stop_snapshot_ms = js_to_uint32(env, js_get(env, given, "stopSnapshotMs")),
         .handler = on_message,
         .handler_arg = &handle->channels[0],
-        .log = on_record,
-        .log_arg = handle,
+        .logger = on_log_line,
+        .logger_arg = handle,
         .log_level = js_to_uint32(env, js_get(env, given, "logLevel")),
         .on_event = on_peer_event,
         .event_arg = handle,
@@ -309,7 +309,7 @@ napi_value addon_http_number(napi_env env, napi_callback_info info)
     return js_check(env, zmqnet_http_number(handle->http, name, help, value), NULL);
 }
 
-napi_value addon_http_record(napi_env env, napi_callback_info info)
+napi_value addon_http_log(napi_env env, napi_callback_info info)
 {
     struct js_arguments arguments = js_arguments(env, info);
     struct handle *handle = handle_of(env, arguments.at[0]);

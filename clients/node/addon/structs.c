@@ -3,7 +3,7 @@
 
 #include <inttypes.h>
 
-#define ID_TEXT_MAX 64 /* also of a ticket */
+#define ID_TEXT_MAX 64 /* also of a retry token */
 
 /* ---- ids and vocabularies ---- */
 
@@ -14,26 +14,29 @@ static napi_value js_id(napi_env env, struct zmqnet_id id)
     return js_text(env, text);
 }
 
-static napi_value js_ticket(napi_env env, struct zmqnet_ticket ticket)
+static napi_value js_retry_token(napi_env env, struct zmqnet_retry_token retry_token)
 {
     char text[ID_TEXT_MAX];
-    snprintf(text, sizeof text, "%016" PRIx64 "-%" PRIu64 "-%" PRIu64, ticket.id.origin,
-             ticket.id.seq, ticket.since);
+    snprintf(text, sizeof text, "%016" PRIx64 "-%" PRIu64 "-%" PRIu64, retry_token.id.origin,
+             retry_token.id.seq, retry_token.since);
     return js_text(env, text);
 }
 
-struct zmqnet_ticket js_to_ticket(napi_env env, napi_value value)
+struct zmqnet_retry_token js_to_retry_token(napi_env env, napi_value value)
 {
-    struct zmqnet_ticket ticket = {0};
+    struct zmqnet_retry_token retry_token = {0};
     const char *text = JS_TO_TEXT(env, value);
     if (text)
-        sscanf(text, "%" SCNx64 "-%" SCNu64 "-%" SCNu64, &ticket.id.origin, &ticket.id.seq,
-               &ticket.since);
-    return ticket;
+        sscanf(text, "%" SCNx64 "-%" SCNu64 "-%" SCNu64, &retry_token.id.origin,
+               &retry_token.id.seq, &retry_token.since);
+    return retry_token;
 }
 
-/* A ticket begins with its id. */
-struct zmqnet_id js_to_id(napi_env env, napi_value value) { return js_to_ticket(env, value).id; }
+/* A retry token begins with its id. */
+struct zmqnet_id js_to_id(napi_env env, napi_value value)
+{
+    return js_to_retry_token(env, value).id;
+}
 
 #define NAME_OF(name, value, text)                                                                 \
     case value: return #name;
@@ -177,8 +180,8 @@ napi_value js_result(napi_env env, const zmqnet_result *result)
     js_set(env, o, "index", js_count(env, result->index));
     js_set(env, o, "code", js_number(env, result->code));
     js_set(env, o, "reply", js_bytes(env, result->reply, result->reply_bytes));
-    if (result->ticket.id.origin != 0)
-        js_set(env, o, "ticket", js_ticket(env, result->ticket));
+    if (result->retry_token.id.origin != 0)
+        js_set(env, o, "retryToken", js_retry_token(env, result->retry_token));
     if (result->hash != 0)
         js_set(env, o, "hash", js_hex(env, result->hash));
     return o;

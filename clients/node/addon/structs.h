@@ -5,9 +5,9 @@
 
 #include "values.h"
 
-/* Ids and tickets are strings, which survive JSON. Any other value gives zero. */
+/* Ids and retry tokens are strings, which survive JSON. Any other value gives zero. */
 struct zmqnet_id js_to_id(napi_env env, napi_value value);
-struct zmqnet_ticket js_to_ticket(napi_env env, napi_value value);
+struct zmqnet_retry_token js_to_retry_token(napi_env env, napi_value value);
 
 /* {-1: {name: "EINVAL", text: "invalid argument"}, ...} */
 napi_value js_errors(napi_env env);

@@ -26,7 +26,7 @@ async function persist(host, { timeout, signal }, attempt, mayRetry = () => true
     }
 }
 
-/* After Unknown, only its ticket keeps the next try from being applied too. */
+/* After Unknown, only its retry token keeps the next try from being applied too. */
 function append(host, body, options) {
     let retry;
     const attempt = (timeout) =>
@@ -34,7 +34,7 @@ function append(host, body, options) {
     return persist(host, options, attempt, (error) => {
         if (!(error instanceof Unknown)) return true;
         retry = error;
-        return error.receipt?.ticket !== undefined && error.receipt.cause !== "TOO_OLD";
+        return error.receipt?.retryToken !== undefined && error.receipt.cause !== "TOO_OLD";
     });
 }
 

@@ -14,7 +14,7 @@
  *     log/           the data directory of the log
  *     workers.lock   the locks
  *     claim.json     rule 2: the latest code, and the replica that the directory is open for
- *     replica.json   the code of the replica when it was last ready, and the schema in force
+ *     replica.json   the code of the replica when it was last ready, and the schema in effect
  *     peers.json     without a peers file of the program: that of the one replica, beside keys/
  */
 import cluster from "node:cluster";
@@ -133,7 +133,7 @@ export class Election {
         return runsAnyCode || this.#read("replica.json")?.hash === this.#code.hash;
     }
 
-    /* The one in force when the replica was last ready, unless its log has been removed. */
+    /* The one in effect when the replica was last ready, unless its log has been removed. */
     lastSchema() {
         const log = this.#path("log");
         const hasLog = fs.existsSync(log) && fs.readdirSync(log).length > 0;

@@ -3,7 +3,7 @@
  * A service in one process: its client, and a loop that runs its replica while it is elected.
  *
  * All calls go through the client, also in the process that is the replica. So their retries, with
- * the tickets that make them count once, outlast any number of takeovers.
+ * the retry tokens that make them count once, outlast any number of takeovers.
  */
 import { statSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";

@@ -119,7 +119,7 @@ export interface Context {
     readonly time: Date;
     /** The same in microseconds since 1970. */
     readonly timeUs: number;
-    /** Of the schema in force. During a rolling deploy it is still the previous one. */
+    /** Of the schema in effect. During a rolling deploy it is still the previous one. */
     readonly version: number;
     readonly term: number;
     readonly index: number;
@@ -196,7 +196,7 @@ export type Returned<T> = T extends void ? null : T;
  * Commands and queries as async functions. A call retries until its timeout, and takes effect once
  * at most. It rejects with:
  *
- * - `Refused`: by the command; or 400 (malformed), 422 (see `key`), 501 (not yet in force)
+ * - `Refused`: by the command; or 400 (malformed), 422 (see `key`), 501 (not yet in effect)
  * - {@link Failed}: the command has thrown something else
  * - `Unknown`: the time is up, and the command may take effect. Call again with the same `key`
  * - `NoLeader`, `NeverSent`, `Full`: the time is up, and the command has had no effect

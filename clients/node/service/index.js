@@ -6,7 +6,7 @@
  *     calls       commands, queries and watches, with their retries
  *     host        runs the replica while this worker is elected; the leader's tasks
  *     election    which worker that is: the locks and files in the service's directory
- *     tenure      that replica, and how its schema comes into force
+ *     tenure      that replica, and how its schema takes effect
  *     machine     the state behind the log: entries, queries, and the start of a version
  *     definition  service()
  *     context     context()

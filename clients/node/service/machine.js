@@ -2,7 +2,7 @@
 /*
  * A service as the `state` of a Replica: docs/reference/service-protocol.md.
  *
- * What it does with an entry depends on the schema in force, which is part of the state, and not
+ * What it does with an entry depends on the schema in effect, which is part of the state, and not
  * on the version of this program. No reply has a text of V8, which differs between its releases.
  */
 import { createHash } from "node:crypto";
@@ -85,8 +85,8 @@ export class Machine {
     /* A command or a migration has thrown Stop. */
     hasStopped = false;
     #definition;
-    #schema = null; // the one in force
-    /* `this` of commands: the fields of the schema in force, and #newFields. */
+    #schema = null; // the one in effect
+    /* `this` of commands: the fields of the schema in effect, and #newFields. */
     #state;
     /* Those of this program that the schema lacks. Older replicas have no place for them. */
     #newFields;
@@ -143,7 +143,7 @@ export class Machine {
         const noun = part === "commands" ? "command" : "query";
         const text = this.#schema
             ? `there is no ${noun} ${JSON.stringify(name.slice(0, SHOWN_MAX))} ` +
-              `in version ${this.#schema.version}, which is in force`
+              `in version ${this.#schema.version}, which is in effect`
             : "the service has no schema yet";
         throw new Refused(NOT_IN_SCHEMA, text);
     }
@@ -160,13 +160,13 @@ export class Machine {
     /* Any client can append a schema, and a wrong one would drop fields. So after the first, one
      * counts only if it is this program's; for a later program in a replay, if it only adds. */
     #follows(schema, isOfSoleMember) {
-        const [inForce, own] = [this.#schema, this.#definition.schema];
-        if (!inForce) return true;
-        if (schema.version === inForce.version)
-            return isOfSoleMember && isSame(schema, own) && !isSame(schema, inForce);
+        const [inEffect, own] = [this.#schema, this.#definition.schema];
+        if (!inEffect) return true;
+        if (schema.version === inEffect.version)
+            return isOfSoleMember && isSame(schema, own) && !isSame(schema, inEffect);
         if (schema.version === own.version) return isSame(schema, own);
-        const isBetween = inForce.version < schema.version && schema.version < own.version;
-        return isBetween && removals(inForce, schema).length === 0;
+        const isBetween = inEffect.version < schema.version && schema.version < own.version;
+        return isBetween && removals(inEffect, schema).length === 0;
     }
 
     #applySchema(message, entry) {
@@ -175,7 +175,7 @@ export class Machine {
         const { schema } = message;
         if (!isSchema(schema)) throw new Refused(MALFORMED, "the schema is malformed");
         if (schema.version > entry.version || !this.#follows(schema, message.sole === true))
-            throw new Refused(MALFORMED, "this schema does not follow the one in force");
+            throw new Refused(MALFORMED, "this schema does not follow the one in effect");
 
         const previous = this.#schema;
         const kept = this.#values();

@@ -64,22 +64,22 @@ export const isSame = (a, b) => a.version === b.version && differences(a, b).len
 export const removals = (before, after) =>
     differences(before, after).filter(({ isRemoval }) => isRemoval);
 
-function objection({ name, version, schema }, inForce, isSole) {
-    if (version < inForce.version)
+function objection({ name, version, schema }, inEffect, isSole) {
+    if (version < inEffect.version)
         return (
-            `${name} has the version ${version}, but ${inForce.version} is in force: ` +
+            `${name} has the version ${version}, but ${inEffect.version} is in effect: ` +
             "start the newer program, or restore a backup from before it"
         );
     if (isSole) return undefined;
-    const changes = differences(inForce, schema);
-    const gone = removals(inForce, schema);
+    const changes = differences(inEffect, schema);
+    const gone = removals(inEffect, schema);
     const list = (some) => some.map(({ text }) => text).join("; ");
     if (gone.length > 0)
         return (
-            `${name} cannot follow version ${inForce.version}, which is in force: ` +
+            `${name} cannot follow version ${inEffect.version}, which is in effect: ` +
             `${list(gone)}. Keep what that version has, and add to it`
         );
-    if (changes.length > 0 && version === inForce.version)
+    if (changes.length > 0 && version === inEffect.version)
         return (
             `${name} has changed, but its version has not: ${list(changes)}. ` +
             `Write \`version: ${version + 1}\` into the service`
@@ -87,8 +87,8 @@ function objection({ name, version, schema }, inForce, isSole) {
     return undefined;
 }
 
-/* Throws if the service must not run in a log with the schema `inForce`. */
-export function checkFit(definition, inForce, isSole) {
-    const why = objection(definition, inForce, isSole);
+/* Throws if the service must not run in a log with the schema `inEffect`. */
+export function checkFit(definition, inEffect, isSole) {
+    const why = objection(definition, inEffect, isSole);
     if (why) throw errorOf(STATUS.ECONFIG, why);
 }

@@ -8,7 +8,7 @@ import { checkFit, isSame, removals } from "./schema.js";
 
 /* Of the host's own calls: it also has to notice that it is no longer wanted. */
 export const ASK_MS = 1000;
-const TROUBLES = ["waiting", "mismatch", "divergence", "cannot_apply"];
+const NEEDS_OPERATOR = ["waiting", "mismatch", "diverged", "cannot_apply"];
 
 export const hasOneMember = (peers) =>
     peers.replicas.filter(({ role }) => role !== "none").length === 1;
@@ -16,13 +16,13 @@ export const hasOneMember = (peers) =>
 export class Tenure {
     /* The latest; its signal says whether it has ended. */
     leadership;
-    /* The schema in force when it was last ready; undefined until it is. */
+    /* The schema in effect when it was last ready; undefined until it is. */
     settled;
     waitsFor = "its replica is starting";
     #definition;
     #machine;
     #replica;
-    #trouble; // the text of the last event that needs an operator
+    #problem; // the text of the last event that needs an operator
     #failure;
 
     constructor(definition, settings) {
@@ -39,7 +39,7 @@ export class Tenure {
         this.#replica.on("leadership", (leadership) => (this.leadership = leadership));
         this.#replica.on("error", (error) => (this.#failure = error));
         this.#replica.on("logEvent", ({ kind, fatal, text }) => {
-            if (TROUBLES.includes(kind)) this.#trouble = text;
+            if (NEEDS_OPERATOR.includes(kind)) this.#problem = text;
             // It needs a later version, or another program. replica.json may lag behind that.
             if (kind === "cannot_apply" && !this.#machine.hasStopped)
                 this.#failure = errorOf(STATUS.ECONFIG, text);
@@ -60,12 +60,12 @@ export class Tenure {
 
         const view = await this.#look();
         if (!view) return;
-        const { inForce, isSole } = view;
-        if (inForce) this.#checkFit(inForce, isSole);
-        const isBehind = !inForce || !isSame(inForce, schema);
-        if (isBehind && isDue) await this.#appendSchema(inForce, isSole);
-        else if (inForce && !(isBehind && isSole)) this.settled = inForce;
-        else this.waitsFor = `version ${version} is not in force: see \`announcedVersion\``;
+        const { inEffect, isSole } = view;
+        if (inEffect) this.#checkFit(inEffect, isSole);
+        const isBehind = !inEffect || !isSame(inEffect, schema);
+        if (isBehind && isDue) await this.#appendSchema(inEffect, isSole);
+        else if (inEffect && !(isBehind && isSole)) this.settled = inEffect;
+        else this.waitsFor = `version ${version} is not in effect: see \`announcedVersion\``;
     }
 
     /* By a query, which is linearizable, and works at a witness too. Undefined: no answer. */
@@ -73,30 +73,30 @@ export class Tenure {
         const isAlone = hasOneMember(this.#replica.peers());
         try {
             const status = () => this.#replica.status(undefined, { timeout: ASK_MS });
-            this.waitsFor = this.#trouble ?? whyNotReady(await status());
+            this.waitsFor = this.#problem ?? whyNotReady(await status());
             const { reply } = await this.#replica.read(SCHEMA_QUERY, { timeout: ASK_MS });
             // After the read, so the configuration is the latest.
             const isSole = isAlone && (await status()).logs[0].members.length === 1;
-            return { inForce: JSON.parse(reply), isSole };
+            return { inEffect: JSON.parse(reply), isSole };
         } catch (error) {
             if (!(error instanceof MeshError)) throw error;
             // An impaired member of several still votes, and the others may repair it.
-            const isImpaired = [STATUS.EDIFFERS, STATUS.EAPPLY].includes(error.status);
-            if (isImpaired && isAlone && this.#trouble) throw errorOf(error.status, this.#trouble);
+            const isImpaired = [STATUS.EDIVERGED, STATUS.EAPPLY].includes(error.status);
+            if (isImpaired && isAlone && this.#problem) throw errorOf(error.status, this.#problem);
             return undefined;
         }
     }
 
-    #checkFit(inForce, isSole) {
+    #checkFit(inEffect, isSole) {
         try {
-            checkFit(this.#definition, inForce, isSole);
+            checkFit(this.#definition, inEffect, isSole);
         } catch (error) {
             this.#machine.objection = error;
             throw error;
         }
     }
 
-    async #appendSchema(inForce, isSole) {
+    async #appendSchema(inEffect, isSole) {
         const { name, schema } = this.#definition;
         const entry = isSole ? { schema, sole: true } : { schema };
         try {
@@ -105,9 +105,9 @@ export class Tenure {
             // Another replica may have been first. The next look shows what has become of it.
             if (!(error instanceof MeshError)) throw error;
         }
-        if (!inForce || !isSole) return;
+        if (!inEffect || !isSole) return;
         this.#replica.snapshot(); // the next program could not replay that entry
-        for (const { text } of removals(inForce, schema))
+        for (const { text } of removals(inEffect, schema))
             printError(`${name} has changed, and discards any data that goes with it: ${text}`);
     }
 }

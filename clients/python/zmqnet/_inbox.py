@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""Brings messages, events and log records from a replica's node to the program, in threads of
+"""Brings messages, events and log lines from a replica's node to the program, in threads of
 Python, so that the node's loop never runs code of the program."""
 
 from __future__ import annotations
@@ -183,7 +183,7 @@ class Inbox:
                 lib.quick.item_free(item)
 
     def _take(self, item: lib.Item) -> None:
-        if item.kind == lib.RECORD:
+        if item.kind == lib.LOG_LINE:
             logger.log(10 * (item.status + 1), "%s", lib.text(ctypes.string_at(item.data)))
         elif item.kind == lib.MESSAGE:
             m = lib.Message.from_address(item.data)

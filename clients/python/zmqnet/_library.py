@@ -112,8 +112,8 @@ class Options(Sized):
         ("message_max", c_size_t),
         ("handler", c_void_p),
         ("handler_arg", c_void_p),
-        ("log", c_void_p),
-        ("log_arg", c_void_p),
+        ("logger", c_void_p),
+        ("logger_arg", c_void_p),
         ("log_level", c_int),
         ("on_event", c_void_p),
         ("event_arg", c_void_p),
@@ -170,7 +170,7 @@ class Shard(ctypes.Structure):
     ]
 
 
-class Ticket(ctypes.Structure):
+class RetryToken(ctypes.Structure):
     _fields_ = [("id", Id), ("since", c_uint64)]
 
 
@@ -178,7 +178,7 @@ class LogCall(Sized):
     _fields_ = [
         ("size", c_size_t),
         ("timeout_ms", c_uint32),
-        ("retry", Ticket),
+        ("retry", RetryToken),
         ("known_hash", c_uint64),
         ("key", c_char_p),
         ("key_bytes", c_size_t),
@@ -194,7 +194,7 @@ class Result(ctypes.Structure):
         ("code", c_int),
         ("reply", c_void_p),
         ("reply_bytes", c_size_t),
-        ("ticket", Ticket),
+        ("retry_token", RetryToken),
         ("hash", c_uint64),
     ]
 
@@ -222,7 +222,7 @@ class LogOptions(Sized):
         ("clients", c_bool),
         ("apply_in_loop", c_bool),
         ("leases", c_bool),
-        ("stop_on_difference", c_bool),
+        ("stop_on_divergence", c_bool),
         ("restore_other_log", c_bool),
         ("create_shard", c_void_p),
         ("drop_shard", c_void_p),
@@ -405,7 +405,7 @@ class LogTimings(ctypes.Structure):
 
 
 MESSAGES, RESULTS = 0, 1  # enum zmqnet_queue
-MESSAGE, RECORD, RECEIPT, RESULT = 1, 2, 3, 4  # enum zmqnet_item_kind
+MESSAGE, LOG_LINE, RECEIPT, RESULT = 1, 2, 3, 4  # enum zmqnet_item_kind
 CAUSE_MESH, CAUSE_NO_RIGHT = 36, 40  # the first and the last that is about keys
 
 # Constants of the headers, without "ZMQNET_".
@@ -421,7 +421,7 @@ EUNKNOWN = -15
 ENEVERSENT = -16
 EREFUSED = -17
 ECLASH = -21
-EDIFFERS = -24
+EDIVERGED = -24
 ENOLEADER = -25
 ENOLOG = -26
 EAPPLY = -27

@@ -37,14 +37,14 @@ class Log:
     name                tells the logs of a mesh apart.
     program             the name of the program: no other one can hold its state or backups.
     version             the highest version of the program's entries that this replica can apply.
-                        It comes into force, as Entry.version, once all members announce it.
+                        It takes effect, as Entry.version, once all members announce it.
     announced_version   1..version; None: `version`. A lower one keeps a rollback possible.
     replace             this replica joins an existing log, and never founds one.
     restore             a file or directory from `zmqnet backup`, from which a new log begins.
     restore_other_log   that may be the backup of a log with another name.
     clients             clients of the mesh may append and read.
     leases              faster reads, which rely on clocks running at similar rates.
-    stop_on_difference  stop the log here if the state diverges from that of a majority.
+    stop_on_divergence  stop the log here if the state diverges from that of a majority.
     on_leadership       gets the term when this replica begins to lead, and 0 when it ceases to.
                         Runs in order with `apply`. The term is a fencing token."""
 
@@ -62,7 +62,7 @@ class Log:
         restore_other_log: bool = False,
         clients: bool = True,
         leases: bool = False,
-        stop_on_difference: bool = False,
+        stop_on_divergence: bool = False,
         on_leadership: typing.Callable[[int], object] | None = None,
     ) -> None:
         if not isinstance(state, Shards):
@@ -88,7 +88,7 @@ class Log:
             restore_other_log=restore_other_log,
             clients=clients,
             leases=leases,
-            stop_on_difference=stop_on_difference,
+            stop_on_divergence=stop_on_divergence,
         )
         self._raft = ctypes.c_void_p()
         self._shards: dict[int, Log] = {}  # that are here, by their `arg`; changed with `lock`

@@ -30,7 +30,7 @@ from .results import (
     check,
     error_of_retry,
     failure,
-    ticket_of,
+    retry_token_of,
     to_bytes,
 )
 from .status import Status, take_status
@@ -45,7 +45,7 @@ TIMEOUT_MAX_S = lib.TIMEOUT_MAX_MS // 1000
 BACKUP_TIMEOUT_MAX_S = (1 << 32) // 1000
 MESSAGE_MAX_MAX = 1 << 30
 HASH_MAX = (1 << 64) - 1
-NO_RECORDS = lib.LEVEL_ERROR + 1
+NO_LOGGING = lib.LEVEL_ERROR + 1
 
 nodes: weakref.WeakSet[Node] = weakref.WeakSet()
 closers: set[Thread] = set()  # of clients
@@ -237,7 +237,7 @@ class Node:
 
         log        the name of the log; None: the one that this node was given.
         shard_key  for a sharded log, and only for one: it chooses the shard, and is not sent.
-        retry      the Unknown that the same append has raised here. With its ticket, all tries
+        retry      the Unknown that the same append has raised here. With its retry token, all tries
                    together are applied once at most. A retry that fails raises Unknown again.
 
         Raises Refused (by `apply`), ReplyLost (applied), Unknown (perhaps applied). After NoLeader,
@@ -476,7 +476,7 @@ class Node:
         options = log_options(shard_key)
         options.timeout_ms = self._timeout_ms(timeout)
         if retry is not None:
-            options.retry = ticket_of(retry)
+            options.retry = retry_token_of(retry)
         try:
             name = self._log_name(log)
         except Error as error:
@@ -565,7 +565,7 @@ class Client(Node):
     ) -> None:
         super().__init__(peers, key, timeout, message_max)
         self._log = log
-        self._open(lib.Options(via=encode(via), log_level=NO_RECORDS), None)
+        self._open(lib.Options(via=encode(via), log_level=NO_LOGGING), None)
         self._finalizer = weakref.finalize(self, close_client, self._handle, self._calls)
 
     def trace(self, name: str, id: str, *, timeout: float | None = None) -> Status:

@@ -114,7 +114,7 @@ class Replica(Node):
         restore_other_log: bool = False,
         clients: bool = True,
         leases: bool = False,
-        stop_on_difference: bool = False,
+        stop_on_divergence: bool = False,
         on_leadership: typing.Callable[[int], object] | None = None,
         logs: typing.Iterable[Log] = (),
     ) -> None:
@@ -141,7 +141,7 @@ class Replica(Node):
                 restore_other_log=restore_other_log,
                 clients=clients,
                 leases=leases,
-                stop_on_difference=stop_on_difference,
+                stop_on_divergence=stop_on_divergence,
                 on_leadership=on_leadership,
             )
             self._logs.insert(0, first)
@@ -427,8 +427,8 @@ class Replica(Node):
         replica does not run."""
         self._tell_http("http_ready", ready)
 
-    def record(self, id: str, text: str, level: int = logging.INFO) -> None:
-        """Add a record of the program to /events: an `id` such as "job.done", a `text` of
+    def log_line(self, id: str, text: str, level: int = logging.INFO) -> None:
+        """Add a log line of the program to /events: an `id` such as "job.done", a `text` of
         "key=value ...", and a level of `logging`. Raises Error if the replica does not run."""
         native_level = min(max(level // 10 - 1, lib.LEVEL_DEBUG), lib.LEVEL_ERROR)
         self._tell_http("http_log", native_level, id.encode(), text.encode())

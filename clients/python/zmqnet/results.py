@@ -99,7 +99,7 @@ class Result:
     code: int  # of a refusal by `apply`
     reply: bytes  # of `apply`
     why: str  # of a failure, if known
-    ticket: bytes  # of an append that is Unknown: what its retry needs; opaque
+    retry_token: bytes  # of an append that is Unknown: what its retry needs; opaque
     hash: int  # of the code and the reply of a query, for `known_hash`; otherwise 0
 
     @property
@@ -258,7 +258,7 @@ def error_of_result(result: Result) -> Error | None:
 
 def error_of_retry(error: Error, earlier: Error | None) -> Error:
     """For a call that the library has not taken, or not completed. If it retries an append that was
-    `earlier` Unknown, it must not say "never applied", nor lose the ticket."""
+    `earlier` Unknown, it must not say "never applied", nor lose the retry token."""
     if earlier is not None and error.status == lib.EINVAL:
         text = "only the client or replica of the first try can retry it; that try may be applied"
         return failure(lib.EINVAL, text, earlier.receipt)
@@ -293,17 +293,19 @@ def take_result(address: int) -> Result:
     """Of an entry or a query, whose memory is freed."""
     r = lib.Result.from_address(address)
     try:
-        ticket = bytes(r.ticket) if r.status == lib.EUNKNOWN and r.ticket.since else b""
+        retry_token = (
+            bytes(r.retry_token) if r.status == lib.EUNKNOWN and r.retry_token.since else b""
+        )
         reply = lib.memory(r.reply, r.reply_bytes)
         why = cause_text(r.cause)
-        return Result(r.status, id_text(r.id), r.index, r.code, reply, why, ticket, r.hash)
+        return Result(r.status, id_text(r.id), r.index, r.code, reply, why, retry_token, r.hash)
     finally:
         lib.quick.result_free(ctypes.c_void_p(address))
 
 
-def ticket_of(unknown: Error) -> lib.Ticket:
+def retry_token_of(unknown: Error) -> lib.RetryToken:
     """Of an append that has raised Unknown, for the library."""
-    ticket = getattr(getattr(unknown, "receipt", None), "ticket", None)
-    if not ticket:
+    retry_token = getattr(getattr(unknown, "receipt", None), "retry_token", None)
+    if not retry_token:
         raise TypeError("`retry` has to be the Unknown that append() has raised")
-    return lib.Ticket.from_buffer_copy(ticket)
+    return lib.RetryToken.from_buffer_copy(retry_token)

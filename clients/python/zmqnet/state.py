@@ -28,7 +28,7 @@ class Entry:
     body: bytes
     term: int  # (term, index) is a fencing token: it grows from entry to entry
     log_id: int  # new for each log, also for a restored one
-    version: int  # of the program: the one in force at this entry
+    version: int  # of the program: the one in effect at this entry
     # When it was appended, in microseconds since 1970, by the clocks of a majority. It never
     # decreases within a log.
     time_us: int = 0
@@ -37,7 +37,7 @@ class Entry:
 class Query(bytes):
     """The body of a query."""
 
-    version: int  # of the program: the one in force
+    version: int  # of the program: the one in effect
 
 
 class Snapshot(io.BufferedReader):
@@ -45,7 +45,7 @@ class Snapshot(io.BufferedReader):
 
     index: int  # the last entry that it covers
     log_id: int  # of this log. A backup was taken from another one
-    version: int  # of the program: the one in force in its state
+    version: int  # of the program: the one in effect in its state
 
 
 class Stop(Exception):
@@ -117,7 +117,7 @@ class Shards:
 
 
 def save_version() -> int:
-    """In `save`, and in the function that it returns: the version of the program that is in force
+    """In `save`, and in the function that it returns: the version of the program that is in effect
     in the state, which says what format it may write. `load` gets it as Snapshot.version.
     Elsewhere 0."""
     greenlet = stand_in()

@@ -29,7 +29,7 @@ class LogEvent:
     """Something about a replicated log that an operator has to hear of."""
 
     log: str  # its name, or that of the shard
-    kind: str  # "divergence", "cannot_apply", "disk_error", ...: see include/zmqnet_raft.h
+    kind: str  # "diverged", "cannot_apply", "disk_error", ...: see include/zmqnet_raft.h
     fatal: bool  # the log has stopped at this replica, which should exit
     index: int  # the entry that it is about; 0: none
     text: str  # for people, with the remedy
@@ -93,7 +93,7 @@ class LogStatus:
     disk_error: int  # an errno, or 0
     absent: str
     program: str
-    version: int  # the one in force
+    version: int  # the one in effect
     announced_version: int
     outdated: str
     stopped_index: int  # the entry that this replica cannot apply; 0: none

@@ -21,7 +21,7 @@ HOLD_SECONDS = 30.0  # of a blocking query; an abandoned one keeps its room for 
 RETRY_SECONDS = 0.5
 
 OUTAGES = (lib.ENOLEADER, lib.ENEVERSENT, lib.EUNKNOWN, lib.EFULL)
-IMPAIRMENTS = (lib.EDIFFERS, lib.EAPPLY)
+IMPAIRMENTS = (lib.EDIVERGED, lib.EAPPLY)
 WRONG_KEYS = {cause_text(cause) for cause in range(lib.CAUSE_MESH, lib.CAUSE_NO_RIGHT + 1)}
 
 

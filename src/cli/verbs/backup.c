@@ -61,7 +61,7 @@ static int report_answer(const struct backup *b, const struct zn_log_answer *ans
                        "--survivors takes the most up-to-date log that is left, and -n NAME that "
                        "of one replica",
                        "%s: no backup was made, since no majority has a leader", via);
-    else if (result == ZMQNET_EDIFFERS)
+    else if (result == ZMQNET_EDIVERGED)
         zn_problem_set(&problem, ZN_PROBLEM_FAILED, "start the other members, or name it with -n",
                        "%s: no backup was made, since its state differs from that of most members, "
                        "or from its own past",

@@ -20,7 +20,7 @@
 
 static const char *const verdicts[] = {
 #define WORD(name, word, is_healthy) word,
-    ZN_VERDICTS(WORD)
+    ZN_INTEGRITIES(WORD)
 #undef WORD
 };
 

@@ -185,27 +185,24 @@ static int load_nothing(FILE *from, const struct zmqnet_snapshot *snapshot, void
     return fgetc(from) == EOF ? 0 : -1;
 }
 
-static void log_raft_event(struct server *s, const struct zmqnet_raft_event *event)
+static enum zmqnet_level level_of(enum zmqnet_raft_event_kind kind)
 {
-    const char *text = event->text;
-    switch (event->kind) {
-    case ZMQNET_RAFT_EVENT_BOOTSTRAPPED: log_event(s, ZMQNET_LEVEL_WARN, "log.formed", text); break;
+    switch (kind) {
+    case ZMQNET_RAFT_EVENT_RECOVERED: return ZMQNET_LEVEL_INFO;
+    case ZMQNET_RAFT_EVENT_BOOTSTRAPPED:
     case ZMQNET_RAFT_EVENT_JOINING:
     case ZMQNET_RAFT_EVENT_WAITING:
     case ZMQNET_RAFT_EVENT_MISMATCH:
-    case ZMQNET_RAFT_EVENT_CORRUPTION: log_event(s, ZMQNET_LEVEL_WARN, "log.folder", text); break;
-    case ZMQNET_RAFT_EVENT_RECOVERED: log_event(s, ZMQNET_LEVEL_INFO, "log.disk", text); break;
-    case ZMQNET_RAFT_EVENT_DISK_ERROR:
-    case ZMQNET_RAFT_EVENT_NO_MEMORY: log_event(s, ZMQNET_LEVEL_ERROR, "log.disk", text); break;
-    case ZMQNET_RAFT_EVENT_BAD_MESSAGE:
-        log_event(s, ZMQNET_LEVEL_ERROR, "log.refused", text);
-        break;
-    case ZMQNET_RAFT_EVENT_DIVERGENCE: log_event(s, ZMQNET_LEVEL_ERROR, "log.differs", text); break;
-    case ZMQNET_RAFT_EVENT_CANNOT_APPLY:
-    case ZMQNET_RAFT_EVENT_SLOW_CALLBACK:
-        log_event(s, ZMQNET_LEVEL_ERROR, "log.stalled", text);
-        break;
+    case ZMQNET_RAFT_EVENT_CORRUPTION: return ZMQNET_LEVEL_WARN;
+    default: return ZMQNET_LEVEL_ERROR;
     }
+}
+
+static void log_raft_event(struct server *s, const struct zmqnet_raft_event *event)
+{
+    char id[ZN_NAME_MAX];
+    snprintf(id, sizeof id, "log.%s", zmqnet_raft_event_name(event->kind));
+    log_event(s, level_of(event->kind), id, event->text);
 }
 
 static void on_raft_event(const struct zmqnet_raft_event *event, void *arg)
@@ -324,8 +321,8 @@ static int open_node(struct server *s)
         .listen = o->listen,
         .handler = on_message,
         .handler_arg = s,
-        .log = on_log,
-        .log_arg = s,
+        .logger = on_log,
+        .logger_arg = s,
         .log_level = zn_command_level(o, true),
         .on_event = on_event,
         .event_arg = s,

@@ -158,9 +158,9 @@ static int flag_open(bool raised)
     return sim_descriptor_install(&flag->descriptor, &flag_type);
 }
 
-int zn_alarm_open(void) { return flag_open(false); }
+int zn_timerfd_open(void) { return flag_open(false); }
 
-int zn_alarm_set(int fd, uint64_t at_us)
+int zn_timerfd_set(int fd, uint64_t at_us)
 {
     const struct sim_machine *machine = sim_this_machine();
     struct flag *flag = sim_descriptor_get(fd, &flag_type);

@@ -9,7 +9,7 @@
 enum sim_verbosity {
     SIM_SILENT,
     SIM_STORY,  /* faults, the operator's steps, starts, leaders, what replicas report */
-    SIM_DETAIL, /* also each call, applied entry, log record and change to a disk */
+    SIM_DETAIL, /* also each call, applied entry, log line and change to a disk */
 };
 
 void sim_trace_open(enum sim_verbosity verbosity);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * Carries out the actions of a mesh: messages, handlers, connections, notes. The trace and the
+ * Carries out the actions of a mesh: messages, handlers, connections, notifications. The trace and the
  * ghost get each action.
  *
  * Every message goes through the codec: bytes travel, never pointers.
@@ -164,38 +164,41 @@ void sim_handler_due(struct sim *s, const struct sim_due *due)
 
 /* ---- actions ---- */
 
-static void share_note(struct sim *s, const char *name, const char *id, const char *peer,
-                       enum zmqnet_cause cause)
+static void share_notification(struct sim *s, const char *name, const char *id, const char *peer,
+                               enum zmqnet_cause cause)
 {
     char does[SIM_TEXT_MAX], why[SIM_TEXT_MAX] = "";
-    snprintf(does, sizeof does, "note %s", id);
+    snprintf(does, sizeof does, "logs %s", id);
     if (cause)
         snprintf(why, sizeof why, " (%s)", zmqnet_cause_text(cause));
     sim_share(s, name, does, peer, why);
 }
 
-static void carry_note(struct sim *s, int node, const struct zn_note *note)
+static void carry_notification(struct sim *s, int node, const struct zn_notification *notification)
 {
-    static const char *const ids[ZN_NOTES_N] = {
-#define NOTE_ID(name, id, level) [ZN_NOTE_##name] = id,
-        ZN_NOTES(NOTE_ID)
-#undef NOTE_ID
+    static const char *const ids[ZN_NOTIFICATIONS_N] = {
+#define NOTIFICATION_ID(name, id, level) [ZN_NOTIFICATION_##name] = id,
+        ZN_NOTIFICATIONS(NOTIFICATION_ID)
+#undef NOTIFICATION_ID
     };
     static const char *const counters[ZN_COUNTERS_N] = {
 #define COUNTER_NAME(name, unit, help) [ZN_COUNT_##name] = #name,
         ZN_COUNTERS(COUNTER_NAME)
 #undef COUNTER_NAME
     };
-    const char *peer = note->peer >= 0 ? s->nodes[note->peer].name : "-";
-    sim_ghost_note(s, node, note);
-    if (note->id == ZN_NOTE_NAME_CLASH && !s->impostors && !s->liars && s->outsiders_n == 0)
+    const char *peer = notification->peer >= 0 ? s->nodes[notification->peer].name : "-";
+    sim_ghost_notification(s, node, notification);
+    if (notification->id == ZN_NOTIFICATION_NAME_CLASH && !s->impostors && !s->liars &&
+        s->outsiders_n == 0)
         sim_fail(s, "%s is told of a second replica of its name, and there is none",
                  s->nodes[node].name);
-    if (note->id == ZN_NOTE_BAD_INPUT)
-        sim_say(s, "%s note %s %s %s count=%" PRIu64, s->nodes[node].name, ids[note->id], peer,
-                counters[note->counter], note->count);
-    else if (note->id != ZN_NOTE_PEER_UP || note->cause != ZMQNET_CAUSE_RESTARTED) /* said before */
-        share_note(s, s->nodes[node].name, ids[note->id], peer, note->cause);
+    if (notification->id == ZN_NOTIFICATION_BAD_INPUT)
+        sim_say(s, "%s logs %s %s %s count=%" PRIu64, s->nodes[node].name, ids[notification->id],
+                peer, counters[notification->counter], notification->count);
+    else if (notification->id != ZN_NOTIFICATION_PEER_UP ||
+             notification->cause != ZMQNET_CAUSE_RESTARTED) /* said before */
+        share_notification(s, s->nodes[node].name, ids[notification->id], peer,
+                           notification->cause);
 }
 
 static void carry_prove(struct sim *s, int node, const struct zn_action *a)
@@ -216,8 +219,8 @@ void sim_carry_out(struct sim *s, int node)
     const struct zn_actions *out = &s->nodes[node].out;
     for (size_t i = 0; i < out->n; i++) {
         struct zn_action *a = &out->at[i];
-        if (a->type == ZN_ACT_NOTE)
-            a->note.peer = sim_replica(s, node, a->note.peer);
+        if (a->type == ZN_ACT_NOTIFY)
+            a->notification.peer = sim_replica(s, node, a->notification.peer);
         else if (a->peer >= 0)
             a->peer = sim_replica(s, node, a->peer);
         switch (a->type) {
@@ -239,9 +242,10 @@ void sim_carry_out(struct sim *s, int node)
             break;
         case ZN_ACT_LONG_POLL: break; /* of a liar */
         case ZN_ACT_RELOAD: sim_fail(s, "a reload without a key"); break;
-        case ZN_ACT_NOTE:
-            if (a->note.id != ZN_NOTE_DELIVERY_FAILED) /* the receipt says the same */
-                carry_note(s, node, &a->note);
+        case ZN_ACT_NOTIFY:
+            if (a->notification.id !=
+                ZN_NOTIFICATION_DELIVERY_FAILED) /* the receipt says the same */
+                carry_notification(s, node, &a->notification);
             break;
         default: sim_fail(s, "%s emitted action %d", s->nodes[node].name, (int)a->type);
         }

@@ -9,7 +9,7 @@
  *   - a process that was stopped, partitioned or ended for dead_us() is up for no running process
  *   - a process is up for all others a few messages after the start
  *   - a row is recent, and from a time when the owner could tell the row
- *   - after all faults are healed every process is up forevery other, each pair has a single
+ *   - after all faults are healed every process is up for every other, each pair has a single
  *     connection known to both sides, and each row agrees with the owner
  *   - reading a status changes nothing
  *   - no peer fills the log by connecting repeatedly
@@ -95,19 +95,22 @@ static void count_up(struct sim *s, int node, int peer)
                  s->nodes[peer].name);
 }
 
-void sim_ghost_note(struct sim *s, int node, const struct zn_note *note)
+void sim_ghost_notification(struct sim *s, int node, const struct zn_notification *notification)
 {
     struct sim_node *n = &s->nodes[node];
-    if (note->peer < 0)
+    if (notification->peer < 0)
         return;
-    if (note->id == ZN_NOTE_PEER_UP)
-        count_up(s, node, note->peer);
-    bool accuses = note->id == ZN_NOTE_PEER_DOWN ||
-                   (note->id == ZN_NOTE_PEER_SUSPECT && is_near(s, node, note->peer));
-    if (accuses && note->cause != ZMQNET_CAUSE_REMOVED && is_accused_falsely(s, node, note->peer))
-        sim_fail(s, "%s calls %s %s (%s), which is well", n->name, s->nodes[note->peer].name,
-                 note->id == ZN_NOTE_PEER_DOWN ? "down" : "suspect",
-                 zmqnet_cause_text(note->cause));
+    if (notification->id == ZN_NOTIFICATION_PEER_UP)
+        count_up(s, node, notification->peer);
+    bool accuses =
+        notification->id == ZN_NOTIFICATION_PEER_DOWN ||
+        (notification->id == ZN_NOTIFICATION_PEER_SUSPECT && is_near(s, node, notification->peer));
+    if (accuses && notification->cause != ZMQNET_CAUSE_REMOVED &&
+        is_accused_falsely(s, node, notification->peer))
+        sim_fail(s, "%s calls %s %s (%s), which is well", n->name,
+                 s->nodes[notification->peer].name,
+                 notification->id == ZN_NOTIFICATION_PEER_DOWN ? "down" : "suspect",
+                 zmqnet_cause_text(notification->cause));
 }
 
 /* ---- dead peers are down ---- */

@@ -32,7 +32,7 @@
 
 /* The number of an end: generation, slot, side. */
 #define SLOT_BITS 16
-#define STRANGERS (UINT64_C(1) << (ZN_CONNECTION_BITS - 1))
+#define OUTSIDERS (UINT64_C(1) << (ZN_CONNECTION_BITS - 1))
 
 static_assert(SIM_CONNECTIONS_MAX <= 1 << SLOT_BITS, "slots fit");
 
@@ -67,12 +67,12 @@ zn_connection sim_pair(const struct sim *s, int node, int peer)
     return slot >= 0 && m->peers[slot].link.state == ZN_LINK_OPEN ? m->link_connections[slot] : 0;
 }
 
-zn_return_address sim_outsider_return(int outsider) { return STRANGERS + (uint64_t)outsider; }
+zn_return_address sim_outsider_return(int outsider) { return OUTSIDERS + (uint64_t)outsider; }
 
 int sim_return_outsider(zn_return_address to)
 {
     zn_connection number = zn_return_connection(to);
-    return number >= STRANGERS ? (int)(number - STRANGERS) : -1;
+    return number >= OUTSIDERS ? (int)(number - OUTSIDERS) : -1;
 }
 
 int sim_return_node(struct sim *s, zn_return_address to)

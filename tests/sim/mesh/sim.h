@@ -243,8 +243,8 @@ struct sim_node {
     struct sim_dial dials[SIM_REPLICAS_MAX];
     zn_connection proved[SIM_REPLICAS_MAX]; /* the last connection to each replica, */
     uint64_t up_us[SIM_REPLICAS_MAX];       /* and since when */
-    uint64_t ups_us[SIM_REPLICAS_MAX];      /* the second in which these notes were counted: */
-    uint32_t ups_n[SIM_REPLICAS_MAX];       /* the replica is up */
+    uint64_t ups_us[SIM_REPLICAS_MAX]; /* the second in which these notifications were counted: */
+    uint32_t ups_n[SIM_REPLICAS_MAX];  /* the replica is up */
 
     /* the ghost's records of this incarnation */
     uint64_t open_until_us; /* by the clock of the process: until then a call may be open */
@@ -583,12 +583,12 @@ void sim_check_end(struct sim *s);
 
 /* The status of a process. Reading changes nothing. */
 const zmqnet_status *sim_look(struct sim *s, int node);
-/* Checks a note about a peer. */
-void sim_ghost_note(struct sim *s, int node, const struct zn_note *note);
+/* Checks a notification about a peer. */
+void sim_ghost_notification(struct sim *s, int node, const struct zn_notification *notification);
 /* Since then the connection had no fault, and the peer was running. */
 bool sim_is_quiet(struct sim *s, int node, int peer, uint64_t since_us);
 void sim_check_views(struct sim *s, int node, const zmqnet_status *view);
-/* All faults are healed: every process must be up forevery other. */
+/* All faults are healed: every process must be up for every other. */
 void sim_check_rest(struct sim *s);
 
 /* ---- trace.c ---- */

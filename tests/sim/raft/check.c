@@ -220,7 +220,7 @@ void sim_expect(struct sim *s, uint64_t set)
     }
     if (s->betrayed)
         return;
-    uint64_t patience_us = EXPECT_US + EXPECT_SYNCS * sync_us, until_us = s->now_us + patience_us,
+    uint64_t timeout_us = EXPECT_US + EXPECT_SYNCS * sync_us, until_us = s->now_us + timeout_us,
              before = s->truth_n;
     for (int tries = 0; s->now_us < until_us && !s->failed; tries++) {
         if (!sim_may_go_on(s, whole) || (s->truth_n > before + 1 && !has_leader_with_hung_disk(s)))
@@ -230,7 +230,7 @@ void sim_expect(struct sim *s, uint64_t set)
         log_run(s, s->now_us + 10 * ZN_MS);
     }
     log_fail(
-        s, "a majority is connected, and for %lu s %s", (unsigned long)(patience_us / ZN_SECOND),
+        s, "a majority is connected, and for %lu s %s", (unsigned long)(timeout_us / ZN_SECOND),
         has_leader_with_hung_disk(s) ? "a replica leads whose disk hangs" : "nothing is committed");
 }
 

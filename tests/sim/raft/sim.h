@@ -123,7 +123,7 @@ struct sim_node {
 
     struct {
         uint64_t read_id, floor;
-    } reads[SIM_READS_MAX]; /* ticket 0: none */
+    } reads[SIM_READS_MAX]; /* id 0: none */
 };
 
 /* ---- the truth ---- */

@@ -139,8 +139,8 @@ struct zmqnet_options options_of(struct seat *s, const char *name)
         .stop_snapshot_ms = stop_snapshot_ms,
         .handler = handle,
         .handler_arg = s,
-        .log = see_log,
-        .log_arg = s,
+        .logger = see_log,
+        .logger_arg = s,
         .on_event = see_event,
         .event_arg = s,
     };

@@ -48,7 +48,7 @@ static struct seat seats[SEATS];
 static zmqnet_peers *peers;
 static char body[BODY_BYTES], reply[REPLY_BYTES];
 
-static const struct zmqnet_call patient = {.timeout_ms = 10000, .attempts = 100};
+static const struct zmqnet_call long_call = {.timeout_ms = 10000, .attempts = 100};
 /* Whatever was lost for want of memory is asked for again soon. */
 static const struct zmqnet_call hasty = {.timeout_ms = 200, .attempts = 4};
 
@@ -204,7 +204,7 @@ static int begin(struct seat *s, const struct zmqnet_call *call)
 static void broadcast_works(struct seat *s)
 {
     unsigned before = s->lasted;
-    assert_int_equal(begin(s, &patient), 0);
+    assert_int_equal(begin(s, &long_call), 0);
     DRIVE_UNTIL(s->lasted > before);
     assert_int_equal(s->lasted, before + 1);
     if (s->receipt.status != 0)
@@ -334,13 +334,13 @@ CASE(open_is_done_or_enomem)
 
 static int by_request(void)
 {
-    return zmqnet_request_async(seats[ALPHA].node, "bravo", body, sizeof body, &patient, complete,
+    return zmqnet_request_async(seats[ALPHA].node, "bravo", body, sizeof body, &long_call, complete,
                                 &seats[ALPHA]);
 }
 
-static int by_broadcast(void) { return begin(&seats[ALPHA], &patient); }
+static int by_broadcast(void) { return begin(&seats[ALPHA], &long_call); }
 
-static int by_client(void) { return begin(&seats[CLIENT], &patient); }
+static int by_client(void) { return begin(&seats[CLIENT], &long_call); }
 
 /* The token is none, which is found out later. */
 static int by_answer(void) { return zmqnet_answer(seats[ALPHA].node, 1, 0, reply, sizeof reply); }
@@ -498,7 +498,7 @@ CASE(ending_needs_no_memory)
     for (size_t n = 0; n < 6; n++) {
         unsigned lasted = seats[ALPHA].lasted;
         mesh_open();
-        assert_int_equal(begin(&seats[ALPHA], &patient), 0);
+        assert_int_equal(begin(&seats[ALPHA], &long_call), 0);
         allocs_fail(n, ALLOCS_OF_THIS_THREAD);
         assert_int_equal(zmqnet_stop(seats[ALPHA].node, 0), 0);
         zmqnet_close(&seats[ALPHA].node);

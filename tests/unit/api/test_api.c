@@ -449,12 +449,12 @@ ALONE(test_full_queue)
 ALONE(test_an_answer_without_a_reply_always_fits)
 {
     static const char body[ZMQNET_MESSAGE_MAX];
-    const struct zmqnet_call patient = {.timeout_ms = 60000, .attempts = 1};
+    const struct zmqnet_call long_call = {.timeout_ms = 60000, .attempts = 1};
     int rc;
     seat_open(ALPHA);
     zmqnet_node *node = seats[ALPHA].node;
     on_message(ALPHA, never_answer);
-    assert_int_equal(zmqnet_request_async(node, "alpha", "x", 1, &patient, collect, &done), 0);
+    assert_int_equal(zmqnet_request_async(node, "alpha", "x", 1, &long_call, collect, &done), 0);
     assert_int_equal(zmqnet_process(node), 0);
     while ((rc = zmqnet_request_async(node, "nobody", body, sizeof body, NULL, collect, &none)) ==
            0) {
@@ -488,8 +488,8 @@ MESH(test_message_sizes)
     assert_int_equal(zmqnet_broadcast_async(node, big, max + 1, NULL, collect, &none),
                      ZMQNET_ETOOBIG);
     assert_null(r);
-    const struct zmqnet_call patient = {.timeout_ms = 15000, .attempts = 1};
-    assert_int_equal(zmqnet_broadcast(node, big, max, &patient, &r), 0);
+    const struct zmqnet_call long_call = {.timeout_ms = 15000, .attempts = 1};
+    assert_int_equal(zmqnet_broadcast(node, big, max, &long_call, &r), 0);
     assert_int_equal(r->have, SEATS);
     zmqnet_receipt_free(&r);
     assert_int_equal(zmqnet_broadcast(node, NULL, 0, NULL, &r), 0);
@@ -503,11 +503,11 @@ MESH(test_message_sizes)
 static void ask_often(zmqnet_node *node, const zmqnet_receipt *receipt, void *arg)
 {
     static char body[1000];
-    const struct zmqnet_call patient = {.timeout_ms = 15000, .attempts = 1};
+    const struct zmqnet_call long_call = {.timeout_ms = 15000, .attempts = 1};
     (void)receipt, (void)arg;
     for (int i = 0; i < 1000; i++) {
-        int rc =
-            zmqnet_request_async(node, "bravo", body, sizeof body, &patient, collect, &burst.done);
+        int rc = zmqnet_request_async(node, "bravo", body, sizeof body, &long_call, collect,
+                                      &burst.done);
         enter();
         burst.rc = burst.rc ? burst.rc : rc;
         leave();
@@ -535,11 +535,12 @@ ALONE(test_full_batches_of_a_small_limit)
 /* Answers that leave in one turn stay within what the other side takes as one frame. */
 MESH(test_large_replies_together)
 {
-    const struct zmqnet_call patient = {.timeout_ms = 15000, .attempts = 1};
+    const struct zmqnet_call long_call = {.timeout_ms = 15000, .attempts = 1};
     on_message(BRAVO, answer_large);
     for (int i = 0; i < 4; i++)
         assert_int_equal(
-            zmqnet_request_async(seats[ALPHA].node, "bravo", "x", 1, &patient, collect, &done), 0);
+            zmqnet_request_async(seats[ALPHA].node, "bravo", "x", 1, &long_call, collect, &done),
+            0);
     AWAIT(done.times == 4);
     for (int i = 0; i < 4; i++)
         assert_int_equal(done.statuses[i], 0);

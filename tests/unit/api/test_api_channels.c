@@ -43,7 +43,7 @@ static void start(void)
         {.handler = answer_channel, .arg = open},
         {.handler = answer_channel, .arg = closed},
     };
-    const struct zmqnet_observer observer = {.log = on_log,
+    const struct zmqnet_observer observer = {.logger = on_log,
                                              .log_level = ZMQNET_LEVEL_INFO,
                                              .on_event = on_event,
                                              .on_close = on_close,

@@ -61,10 +61,10 @@ MESH(test_client_progress)
 MESH(test_client_large_receipt)
 {
     zmqnet_receipt *r = NULL;
-    const struct zmqnet_call patient = {.timeout_ms = 15000, .attempts = 1};
+    const struct zmqnet_call long_call = {.timeout_ms = 15000, .attempts = 1};
     client_start("alpha");
     on_message_all(answer_large);
-    assert_int_equal(zmqnet_broadcast(outsider.node, "x", 1, &patient, &r), 0);
+    assert_int_equal(zmqnet_broadcast(outsider.node, "x", 1, &long_call, &r), 0);
     zmqnet_receipt_free(&r);
 }
 
@@ -153,7 +153,7 @@ MESH(test_events)
     assert_int_equal(seats[ALPHA].causes[CHARLIE], ZMQNET_CAUSE_LEFT);
     AWAIT(strstr(seats[ALPHA].log, "peer.up peer=charlie\n") &&
           strstr(seats[ALPHA].log, "peer.closing peer=charlie\n") &&
-          strstr(seats[ALPHA].log, "peer.down peer=charlie cause=\"ended\"\n"));
+          strstr(seats[ALPHA].log, "peer.down peer=charlie cause=\"shut down\"\n"));
     seat_start(CHARLIE);
     AWAIT(all_up());
     AWAIT(strstr(seats[ALPHA].log, "peer.restarted peer=charlie\npeer.up peer=charlie\n"));

@@ -13,7 +13,7 @@
 #define CHUNK (64u << 10)
 #define MIB (1u << 20)
 
-static const struct zmqnet_call patient = {.timeout_ms = 60000, .attempts = 1};
+static const struct zmqnet_call long_call = {.timeout_ms = 60000, .attempts = 1};
 
 static char *pattern(size_t n)
 {
@@ -56,7 +56,7 @@ MESH(test_all_ways)
         for (int from = 0; from < SEATS; from++)
             for (int to = 0; to < SEATS; to++)
                 assert_int_equal(zmqnet_request_async(seats[from].node, names[to], body, lengths[i],
-                                                      &patient, compare, &e),
+                                                      &long_call, compare, &e),
                                  0);
         AWAIT(e.right + e.wrong == SEATS * SEATS);
         assert_int_equal(e.wrong, 0);
@@ -86,9 +86,9 @@ MESH(test_lost)
     e = (struct echoed){body, 4 * MIB, 0, 0};
     on_message(BRAVO, echo);
     for (int i = 0; i < CALLS; i++)
-        assert_int_equal(
-            zmqnet_request_async(seats[ALPHA].node, "bravo", body, e.bytes, &patient, compare, &e),
-            0);
+        assert_int_equal(zmqnet_request_async(seats[ALPHA].node, "bravo", body, e.bytes, &long_call,
+                                              compare, &e),
+                         0);
     int severed = 0;
     for (unsigned right = 0; right < CALLS / 2; right++) {
         AWAIT(e.right + e.wrong > right);
@@ -119,7 +119,8 @@ ALONE(test_longer_than_a_clients)
     seats_start(0);
     on_message_all(echo);
     assert_int_equal(
-        zmqnet_request_async(seats[ALPHA].node, "bravo", body, e.bytes, &patient, compare, &e), 0);
+        zmqnet_request_async(seats[ALPHA].node, "bravo", body, e.bytes, &long_call, compare, &e),
+        0);
     AWAIT(e.right == 1);
     free(body);
 }
@@ -131,16 +132,16 @@ ALONE(test_too_long_for_the_receiver)
     char *body = pattern(3 * MIB);
     seats_start(2 * MIB);
     zmqnet_node *alpha = seats[ALPHA].node;
-    assert_int_equal(zmqnet_request(alpha, "charlie", body, 3 * MIB, &patient, &r),
+    assert_int_equal(zmqnet_request(alpha, "charlie", body, 3 * MIB, &long_call, &r),
                      ZMQNET_ENEVERSENT);
     assert_int_equal(r->deliveries[0].cause, ZMQNET_CAUSE_REJECTED);
     zmqnet_receipt_free(&r);
-    assert_int_equal(zmqnet_request(alpha, "charlie", body, 2 * MIB, &patient, &r), 0);
+    assert_int_equal(zmqnet_request(alpha, "charlie", body, 2 * MIB, &long_call, &r), 0);
     zmqnet_receipt_free(&r);
 
     /* An answer that is too long counts without its body. */
     on_message(ALPHA, answer_large);
-    assert_int_equal(zmqnet_request(seats[CHARLIE].node, "alpha", "x", 1, &patient, &r), 0);
+    assert_int_equal(zmqnet_request(seats[CHARLIE].node, "alpha", "x", 1, &long_call, &r), 0);
     assert_int_equal(r->deliveries[0].cause, ZMQNET_CAUSE_REPLY_DROPPED);
     assert_int_equal(r->deliveries[0].reply_bytes, 0);
     zmqnet_receipt_free(&r);
@@ -161,7 +162,7 @@ static void ends_after_its_answers(int first, int second, int asker, const char 
     on_message(other, echo);
     for (unsigned i = 0; i < n; i++)
         assert_int_equal(zmqnet_request_async(seats[asker].node, names[other], body, bytes,
-                                              &patient, compare, &e),
+                                              &long_call, compare, &e),
                          0);
     AWAIT(seats[other].handled == n);
     assert_int_equal(zmqnet_stop(seats[other].node, 60000), 0);

@@ -106,7 +106,7 @@ static int large(zmqnet_node *node, const struct zmqnet_message *message, void *
 /* While it is under way, or asked for, small ones are sent to the same peer. */
 static void small_ones_pass(size_t alpha_max, size_t bravo_max, const char *body, size_t bytes)
 {
-    const struct zmqnet_call patient = {.timeout_ms = 2000}, quick = {.timeout_ms = 10000};
+    const struct zmqnet_call long_call = {.timeout_ms = 2000}, quick = {.timeout_ms = 10000};
     int rcs[3];
     message_max = alpha_max;
     seat_start(ALPHA);
@@ -116,7 +116,8 @@ static void small_ones_pass(size_t alpha_max, size_t bravo_max, const char *body
     AWAIT(sees(&seats[ALPHA], BRAVO, ZMQNET_STATE_UP) &&
           sees(&seats[BRAVO], ALPHA, ZMQNET_STATE_UP));
     assert_int_equal(
-        zmqnet_request_async(seats[ALPHA].node, "bravo", body, bytes, &patient, collect, &done), 0);
+        zmqnet_request_async(seats[ALPHA].node, "bravo", body, bytes, &long_call, collect, &done),
+        0);
     for (int i = 0; i < 3; i++) {
         zmqnet_receipt *r = NULL;
         rcs[i] = zmqnet_request(seats[ALPHA].node, "bravo", "x", 1, &quick, &r);

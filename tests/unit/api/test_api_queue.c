@@ -16,13 +16,13 @@ static void queued_start(struct seat *s, const char *name)
     assert_int_equal(zmqnet_start(s->node), 0);
 }
 
-/* The next message or result; log records are dropped. */
+/* The next message or result; log lines are dropped. */
 static struct zmqnet_item take(zmqnet_node *node, enum zmqnet_queue queue)
 {
     struct zmqnet_item item = {.kind = 0};
     int n;
     while ((n = zmqnet_take(node, queue, &item, 1, 1000 * DEADLINE_S)) == 1 &&
-           item.kind == ZMQNET_ITEM_RECORD)
+           item.kind == ZMQNET_ITEM_LOG_LINE)
         zmqnet_item_free(&item);
     assert_int_equal(n, 1);
     return item;

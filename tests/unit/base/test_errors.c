@@ -10,7 +10,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "base/log.h"
+#include "base/logger.h"
 
 struct number {
     int value;
@@ -96,15 +96,15 @@ static void keep(enum zmqnet_level level, const char *id, const char *text, void
 TEST(log_makes_records_from_its_level_on)
 {
     struct record r = {0};
-    struct zn_log log = {.write = keep, .arg = &r, .level = ZMQNET_LEVEL_WARN};
-    zn_log_write(&log, ZMQNET_LEVEL_INFO, "peer.up", "name=%s", "bravo");
+    struct zn_logger log = {.write = keep, .arg = &r, .level = ZMQNET_LEVEL_WARN};
+    zn_logger_write(&log, ZMQNET_LEVEL_INFO, "peer.up", "name=%s", "bravo");
     assert_int_equal(r.n, 0);
-    zn_log_write(&log, ZMQNET_LEVEL_WARN, "peer.down", "name=%s silent_ms=%d", "bravo", 750);
+    zn_logger_write(&log, ZMQNET_LEVEL_WARN, "peer.down", "name=%s silent_ms=%d", "bravo", 750);
     assert_int_equal(r.n, 1);
     assert_int_equal(r.level, ZMQNET_LEVEL_WARN);
     assert_string_equal(r.id, "peer.down");
     assert_string_equal(r.text, "name=bravo silent_ms=750");
-    zn_log_write(&(struct zn_log){0}, ZMQNET_LEVEL_ERROR, "nobody.listens", "x=1");
+    zn_logger_write(&(struct zn_logger){0}, ZMQNET_LEVEL_ERROR, "nobody.listens", "x=1");
     assert_int_equal(r.n, 1);
 }
 
@@ -112,26 +112,26 @@ TEST(log_makes_records_from_its_level_on)
 TEST(long_log_records_are_truncated)
 {
     struct record r = {0};
-    struct zn_log log = {.write = keep, .arg = &r};
+    struct zn_logger log = {.write = keep, .arg = &r};
     char value[1001];
     for (size_t i = 0; i < 1000; i += 2)
         memcpy(value + i, "\xc3\xa9", 2);
     value[1000] = '\0';
-    zn_log_write(&log, ZMQNET_LEVEL_INFO, "x", "%s", value);
+    zn_logger_write(&log, ZMQNET_LEVEL_INFO, "x", "%s", value);
     assert_int_equal(strlen(r.text), 511);
     assert_string_equal(r.text + 506, "\xc3\xa9...");
-    zn_log_write(&log, ZMQNET_LEVEL_INFO, "x", "v%s", value);
+    zn_logger_write(&log, ZMQNET_LEVEL_INFO, "x", "v%s", value);
     assert_int_equal(strlen(r.text), 511);
     assert_string_equal(r.text + 505, "\xc3\xa9?...");
     value[510] = '\0';
-    zn_log_write(&log, ZMQNET_LEVEL_INFO, "x", "%s", value);
+    zn_logger_write(&log, ZMQNET_LEVEL_INFO, "x", "%s", value);
     assert_string_equal(r.text, value);
 }
 
 TEST(log_record_is_one_line)
 {
     struct record r = {0};
-    struct zn_log log = {.write = keep, .arg = &r};
-    zn_log_write(&log, ZMQNET_LEVEL_INFO, "x", "name=%s", "a\nb\033[1m\x7f");
+    struct zn_logger log = {.write = keep, .arg = &r};
+    zn_logger_write(&log, ZMQNET_LEVEL_INFO, "x", "name=%s", "a\nb\033[1m\x7f");
     assert_string_equal(r.text, "name=a?b?[1m?");
 }

@@ -10,7 +10,7 @@
 
 static struct zn_roster roster;
 
-/* Version 2 is in force. A digit for each replica: what it announces; x: version 9 of another program. */
+/* Version 2 is in effect. A digit for each replica: what it announces; x: version 9 of another program. */
 static void announce(const char *versions)
 {
     static const enum zmqnet_role roles[N] = {ZMQNET_ROLE_MEMBER,   ZMQNET_ROLE_MEMBER,

@@ -559,19 +559,19 @@ TEST(deep_nesting_is_an_error)
 
 /* ---- files ---- */
 
-static char folder[64];
+static char directory[64];
 
 static int make_directory(void **state)
 {
     (void)state;
-    snprintf(folder, sizeof folder, "/tmp/zmqnet-test-peers-XXXXXX");
-    return mkdtemp(folder) ? 0 : -1;
+    snprintf(directory, sizeof directory, "/tmp/zmqnet-test-peers-XXXXXX");
+    return mkdtemp(directory) ? 0 : -1;
 }
 
 static int remove_directory(void **state)
 {
     (void)state;
-    return rmdir(folder);
+    return rmdir(directory);
 }
 
 #define CASE(name) TEST_WITH(name, make_directory, remove_directory)
@@ -579,7 +579,7 @@ static int remove_directory(void **state)
 static const char *path_of(const char *name)
 {
     static char path[128];
-    snprintf(path, sizeof path, "%s/%s", folder, name);
+    snprintf(path, sizeof path, "%s/%s", directory, name);
     return path;
 }
 
@@ -610,7 +610,7 @@ CASE(files_load_or_say_why_not)
 {
     const char *path = path_of("peers.json");
     check_load(path, ": No such file or directory; create it, or give the path of a peers file");
-    check_load(folder, ": Is a directory; give the path of a peers file");
+    check_load(directory, ": Is a directory; give the path of a peers file");
     write_file(path, seed_file, sizeof seed_file - 1);
     check_load(path, NULL);
     assert_int_equal(truncate(path, 0), 0);

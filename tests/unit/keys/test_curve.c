@@ -64,10 +64,10 @@ static void set_key(void *socket, int option, const uint8_t *key)
 
 static void *make(void *context, int type, const struct zn_key_pair *keys)
 {
-    int zero = 0, patience_ms = 20000, ivl_ms = 100;
+    int zero = 0, give_up_ms = 20000, ivl_ms = 100;
     void *socket = zmq_socket(context, type);
     zmq_setsockopt(socket, ZMQ_LINGER, &zero, sizeof zero);
-    zmq_setsockopt(socket, ZMQ_RCVTIMEO, &patience_ms, sizeof patience_ms);
+    zmq_setsockopt(socket, ZMQ_RCVTIMEO, &give_up_ms, sizeof give_up_ms);
     zmq_setsockopt(socket, ZMQ_HEARTBEAT_IVL, &ivl_ms, sizeof ivl_ms);
     set_key(socket, ZMQ_CURVE_PUBLICKEY, keys->public_key);
     set_key(socket, ZMQ_CURVE_SECRETKEY, keys->secret_key);

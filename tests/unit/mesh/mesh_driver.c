@@ -153,7 +153,7 @@ static void carry(struct driver *d, struct zn_action *a)
     case ZN_ACT_PROGRESS: d->progresses++; return;
     case ZN_ACT_LONG_POLL: return;
     case ZN_ACT_RELOAD: d->reloads++; return;
-    case ZN_ACT_NOTE: d->notes++; return;
+    case ZN_ACT_NOTIFY: d->notifications++; return;
     case ZN_ACT_DIAL: d->dials++; return;
     case ZN_ACT_PROVE:
         if (a->peer < 0)

@@ -39,7 +39,7 @@ struct driver {
     /* how often, since the beginning; replies are answers to others, and refusals */
     size_t sent[ZN_KINDS], requests_to[ZN_REPLICAS_MAX];
     uint64_t proved; /* the origin of the last client that has proved one */
-    size_t deliveries, replies, dones, progresses, reloads, notes, dials;
+    size_t deliveries, replies, dones, progresses, reloads, notifications, dials;
 
     /* the last one */
     struct driver_sent to[ZN_REPLICAS_MAX]; /* REQUEST or SUBMIT */

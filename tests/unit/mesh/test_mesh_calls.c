@@ -314,7 +314,7 @@ TEST(the_preferred_replica_is_asked_unless_another_answers_sooner)
 }
 
 /* A user would have seen: an overloaded log gets each append three times, and completes few. */
-TEST(a_patient_call_leaves_only_a_replica_that_answers_nothing)
+TEST(a_sticky_call_leaves_only_a_replica_that_answers_nothing)
 {
     const struct zn_call_spec spec = {
         .ask = ZN_ASK_ONE,
@@ -323,7 +323,7 @@ TEST(a_patient_call_leaves_only_a_replica_that_answers_nothing)
         .attempts = 3,
         .idempotent = true,
         .preferred = 1,
-        .is_patient = true,
+        .is_sticky = true,
     };
     struct driver *d = client_open(2, (struct zn_mesh_config){.via = -1, .calls_max = 8});
     d->m->peers[0].routes[ZN_ASK_ONE] = (struct zn_route){.seq = 1, .took_us = 1};

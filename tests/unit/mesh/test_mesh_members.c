@@ -9,7 +9,7 @@
 #include "mesh_driver.h"
 
 /* Replica r0, and n others from number `first` on. If we are not r0, a replicated log keeps the
- * last replicas as guests. */
+ * last replicas as unlisted members. */
 static enum zn_update_fault take(struct driver *d, int first, int n)
 {
     static char text[ZN_REPLICAS_MAX * 64];
@@ -19,7 +19,7 @@ static enum zn_update_fault take(struct driver *d, int first, int n)
         end += (size_t)snprintf(text + end, sizeof text - end,
                                 ",{\"name\":\"r%d\",\"address\":\"10.0.0.1:%d\"}", i, i + 1);
     end += (size_t)snprintf(text + end, sizeof text - end, "]}");
-    struct zn_update u = {.force = true, .guests = d->m->self > 0 ? d->peers : NULL};
+    struct zn_update u = {.force = true, .unlisted = d->m->self > 0 ? d->peers : NULL};
     zmqnet_peers *file;
     assert_int_equal(zmqnet_peers_parse(text, end, &file, NULL, 0, NULL), 0);
     u.file = file;
@@ -144,7 +144,7 @@ TEST(a_removed_replica_coordinates_no_retry)
 
 /* A user would have seen: a request that was open when its replica left the file went to whoever
  * had that replica's revoked key. */
-TEST(a_new_guest_gets_no_open_request)
+TEST(a_new_unlisted_member_gets_no_open_request)
 {
     struct driver *d = drive_open_greeted(3, 1, (struct zn_mesh_config){.calls_max = 8});
     drive_ask(d, 2);
@@ -158,7 +158,7 @@ TEST(a_new_guest_gets_no_open_request)
 }
 
 /* A user would have seen: a reload aborts a replica that has open calls to an unreachable one. */
-TEST(a_new_guest_may_be_without_a_connection)
+TEST(a_new_unlisted_may_be_without_a_connection)
 {
     struct driver *d = drive_open(3, 1, (struct zn_mesh_config){.calls_max = 8});
     drive_tick(d);

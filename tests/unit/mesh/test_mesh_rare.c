@@ -234,7 +234,7 @@ TEST(a_client_serves_no_requests)
     drive_close(&d);
 }
 
-/* A dead peer under load does not fill the log: the note of its return has the number of
+/* A dead peer under load does not fill the log: the notification of its return has the number of
  * failures. */
 TEST(failures_while_a_peer_is_away_are_counted)
 {
@@ -242,17 +242,17 @@ TEST(failures_while_a_peer_is_away_are_counted)
     drive_tick(d);
     drive_dial_failed(d, 1);
     assert_int_equal(d->m->peers[1].state, ZMQNET_STATE_DOWN);
-    size_t before = d->notes;
+    size_t before = d->notifications;
     for (int i = 0; i < 7; i++)
         drive_ask(d, 1);
-    assert_int_equal(d->notes, before);
+    assert_int_equal(d->notifications, before);
     assert_int_equal(d->m->peers[1].failed, 7);
     drive_greet(d, 1, incarnation_of(1));
     assert_int_equal(d->m->peers[1].failed, 0);
     drive_close(&d);
 }
 
-/* Nor does a peer with a full queue; the next note says how many were left out. */
+/* Nor does a peer with a full queue; the next notification says how many were left out. */
 TEST(notes_of_failed_deliveries_are_few)
 {
     struct driver *d = drive_open(2, 0, (struct zn_mesh_config){.queue_messages_max = 1});
@@ -262,14 +262,14 @@ TEST(notes_of_failed_deliveries_are_few)
     drive_flush(d);
     d->now_us += ZN_STALLED_US; /* else calls would wait for room */
     drive_ask(d, 1);
-    size_t before = d->notes;
-    for (int i = 0; i < ZN_FAILED_NOTES + 7; i++)
+    size_t before = d->notifications;
+    for (int i = 0; i < ZN_FAILED_NOTIFICATIONS + 7; i++)
         drive_ask(d, 1);
-    assert_int_equal(d->notes, before + ZN_FAILED_NOTES);
+    assert_int_equal(d->notifications, before + ZN_FAILED_NOTIFICATIONS);
     assert_int_equal(d->m->failed_suppressed, 7);
     d->now_us += ZN_SECOND;
     drive_ask(d, 1);
-    assert_int_equal(d->notes, before + ZN_FAILED_NOTES + 1);
+    assert_int_equal(d->notifications, before + ZN_FAILED_NOTIFICATIONS + 1);
     assert_int_equal(d->m->failed_suppressed, 0);
     drive_close(&d);
 }

@@ -7,7 +7,7 @@
 #include "mesh_driver.h"
 #include "unit.h"
 
-#define STRANGER 666u /* a connection on which nobody says HELLO */
+#define OUTSIDER 666u /* a connection on which nobody says HELLO */
 #define INCARNATION_B 0x1001u
 #define CLIENTS 0x100000u /* origins of clients count up from here */
 #define ORIGINS_MAX 128u
@@ -60,7 +60,7 @@ TEST(unauthenticated_bye_forgets_no_replica)
 {
     struct driver *d = server_open((struct zn_mesh_config){.calls_max = 8});
     request_runs(d, 1);
-    drive_bye_from(d, STRANGER, "", INCARNATION_B);
+    drive_bye_from(d, OUTSIDER, "", INCARNATION_B);
     request_runs(d, 2);
     drive_close(&d);
 }
@@ -68,7 +68,7 @@ TEST(unauthenticated_bye_forgets_no_replica)
 TEST(our_own_ids_are_for_nobody_else)
 {
     struct driver *d = server_open((struct zn_mesh_config){.calls_max = 8});
-    drive_submit(d, STRANGER, (struct zmqnet_id){incarnation_of(0), UINT64_MAX});
+    drive_submit(d, OUTSIDER, (struct zmqnet_id){incarnation_of(0), UINT64_MAX});
     assert_int_equal(d->deliveries, 0);
     assert_int_equal(d->reply.status, ZMQNET_EHELLO);
     drive_ask(d, 1);
@@ -84,7 +84,7 @@ TEST(message_without_a_kind_has_no_id)
     struct driver *d = server_open((struct zn_mesh_config){.calls_max = 8});
     struct zn_msg msg = drive_msg(ZN_BOUNCE, ZN_LEGACY, "whoever");
     msg.id = (struct zmqnet_id){INCARNATION_B, 1};
-    drive_msg_from(d, STRANGER, msg);
+    drive_msg_from(d, OUTSIDER, msg);
     assert_int_equal(d->deliveries, 1);
     drive_answer(d, 0, NULL);
     drive_flush(d);
@@ -98,12 +98,12 @@ TEST(channels_of_replicas_are_closed_to_others)
     struct zn_msg msg = drive_msg(ZN_SINGLE, ZN_SUBMIT, "");
     msg.id = (struct zmqnet_id){CLIENTS, 1};
     msg.channel = ZMQNET_CHANNEL_REPLICAS;
-    drive_msg_from(d, STRANGER, msg);
+    drive_msg_from(d, OUTSIDER, msg);
     assert_int_equal(d->deliveries, 0);
     assert_int_equal(d->reply.status, ZMQNET_EINVAL);
     msg = drive_msg(ZN_BOUNCE, ZN_LEGACY, "whoever");
     msg.channel = ZMQNET_CHANNEL_REPLICAS;
-    drive_msg_from(d, STRANGER, msg);
+    drive_msg_from(d, OUTSIDER, msg);
     assert_int_equal(d->deliveries, 1);
     assert_int_equal(d->channel, 0);
     drive_close(&d);

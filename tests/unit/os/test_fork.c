@@ -62,7 +62,7 @@ static void *open_and_close(void *is_done)
 {
     while (!atomic_load((atomic_bool *)is_done)) {
         int fds[6] = {
-            -1, -1, zn_socket_open(AF_INET), zn_poller_open(), zn_alarm_open(), zn_wakeup_open()};
+            -1, -1, zn_socket_open(AF_INET), zn_poller_open(), zn_timerfd_open(), zn_wakeup_open()};
         zn_pipe_open(fds);
         for (int i = 0; i < 6; i++)
             zn_fd_close(&fds[i]);

@@ -144,7 +144,7 @@ static void start(bool apply_in_loop)
         append(raft, append_again);
     do {
         commit(4 * OPEN_N); /* past the slow start, and the pace of the first entries */
-    } while (raft->intake.queue.apply_ns > ZN_APPLIER_BATCH_ENTRY_NS_MAX);
+    } while (raft->admission_driver.queue.apply_ns > ZN_APPLIER_BATCH_ENTRY_NS_MAX);
 }
 
 static void stop(void)
@@ -160,7 +160,7 @@ static void finish(void)
     stop();
     zmqnet_raft_close(&raft);
     zmqnet_close(&node);
-    files_remove_folder(data_dir);
+    files_remove_directory(data_dir);
     assert_int_equal(program.ended_n, program.started_n);
 }
 

@@ -12,7 +12,7 @@
 #include "wire/log_protocol.h"
 #include "zmqnet_raft.h"
 
-#define PATIENT_MS ZMQNET_TIMEOUT_MAX_MS /* even its 64th outlasts a stall */
+#define LONG_TIMEOUT_MS ZMQNET_TIMEOUT_MAX_MS /* even its 64th outlasts a stall */
 #define APPENDS_MAX (ZN_CALLS_MAX + 100)
 
 static char dirs[SEATS][64];
@@ -117,7 +117,7 @@ static int tear_down(void **state)
     zmqnet_close(&outsider.node);
     for (int i = 0; i < SEATS; i++) {
         zmqnet_raft_close(&logs[i]);
-        files_remove_folder(dirs[i]);
+        files_remove_directory(dirs[i]);
     }
     for (unsigned i = 0; i < made_n; i++)
         zmqnet_result_free(&results[i]);
@@ -129,7 +129,7 @@ static int tear_down(void **state)
 CLIENT(appends_share_messages_and_keep_their_ids_and_results)
 {
     start_replicas();
-    submit(3 * ZN_BATCH_APPENDS_MAX + 1, NULL, PATIENT_MS);
+    submit(3 * ZN_BATCH_APPENDS_MAX + 1, NULL, LONG_TIMEOUT_MS);
     run_client_until(made_n);
     for (unsigned i = 0; i < made_n; i++)
         assert_applied(i);
@@ -138,10 +138,10 @@ CLIENT(appends_share_messages_and_keep_their_ids_and_results)
 
 CLIENT(each_has_its_own_timeout_and_log)
 {
-    submit(2, "first", PATIENT_MS);
+    submit(2, "first", LONG_TIMEOUT_MS);
     submit(2, "first", 20);
-    submit(2, "second", PATIENT_MS);
-    submit(1, "first", PATIENT_MS);
+    submit(2, "second", LONG_TIMEOUT_MS);
+    submit(1, "first", LONG_TIMEOUT_MS);
     run_client_until(2);
     start_replicas();
     AWAIT(ended_n == made_n);
@@ -155,7 +155,7 @@ CLIENT(their_replies_need_not_fit_into_one_message)
 {
     reply_length = ZMQNET_ENTRY_MAX;
     start_replicas();
-    submit(ZMQNET_MESSAGE_MAX / ZMQNET_ENTRY_MAX + 2, NULL, PATIENT_MS);
+    submit(ZMQNET_MESSAGE_MAX / ZMQNET_ENTRY_MAX + 2, NULL, LONG_TIMEOUT_MS);
     run_client_until(made_n);
     for (unsigned i = 0; i < made_n; i++)
         assert_applied(i);
@@ -163,9 +163,9 @@ CLIENT(their_replies_need_not_fit_into_one_message)
 
 CLIENT(a_close_ends_each_one)
 {
-    submit(3, NULL, PATIENT_MS);
+    submit(3, NULL, LONG_TIMEOUT_MS);
     assert_int_equal(zmqnet_stop(outsider.node, 0), 0);
-    const struct zmqnet_raft_call call = {.timeout_ms = PATIENT_MS};
+    const struct zmqnet_raft_call call = {.timeout_ms = LONG_TIMEOUT_MS};
     assert_int_equal(zmqnet_raft_submit_async(outsider.node, NULL, "", 0, &call, keep, NULL),
                      ZMQNET_ECLOSED);
     zmqnet_close(&outsider.node);
@@ -175,7 +175,7 @@ CLIENT(a_close_ends_each_one)
 
 CLIENT(each_counts_as_an_open_call)
 {
-    submit(APPENDS_MAX, NULL, PATIENT_MS);
+    submit(APPENDS_MAX, NULL, LONG_TIMEOUT_MS);
     run_client_until(APPENDS_MAX - ZN_CALLS_MAX);
     AWAIT(results[APPENDS_MAX - 1]);
     assert_int_equal(results[APPENDS_MAX - 1]->status, ZMQNET_EFULL);
@@ -229,7 +229,7 @@ static void run_script(unsigned appends_n, struct answer first, struct answer se
     const struct zmqnet_service service = {.handler = follow_script};
     assert_int_equal(zmqnet_open_channel(seats[ALPHA].node, ZMQNET_CHANNEL_LOG, &service), 0);
     assert_int_equal(zmqnet_start(seats[ALPHA].node), 0);
-    submit(appends_n, NULL, PATIENT_MS);
+    submit(appends_n, NULL, LONG_TIMEOUT_MS);
     run_client_until(made_n);
     assert_int_equal(results[0]->index, SINCE + 1);
 }
@@ -241,11 +241,11 @@ CLIENT(only_what_some_try_may_have_appended_is_unknown)
     const struct answer second = {.code = ZN_LOG_REFUSED, .response.status = ZMQNET_EFULL};
     run_script(3, first, second);
     assert_int_equal(results[1]->status, ZMQNET_EUNKNOWN);
-    assert_int_equal(results[1]->ticket.id.seq, results[0]->id.seq + 1);
-    assert_int_equal(results[1]->ticket.since, SINCE);
+    assert_int_equal(results[1]->retry_token.id.seq, results[0]->id.seq + 1);
+    assert_int_equal(results[1]->retry_token.since, SINCE);
     assert_int_equal(results[2]->status, ZMQNET_EFULL);
 
-    submit(1, NULL, PATIENT_MS);
+    submit(1, NULL, LONG_TIMEOUT_MS);
     AWAIT(ended_n == made_n);
     assert_int_equal(script[2].request.confirmed.last, results[0]->id.seq);
 }

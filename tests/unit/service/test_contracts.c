@@ -460,9 +460,9 @@ static int end_program(void **state)
     hold(NOTHING);
     zmqnet_raft_close(&second);
     close_both();
-    files_remove_folder(data_dir);
-    files_remove_folder(second_dir);
-    files_remove_folder(base_dir);
+    files_remove_directory(data_dir);
+    files_remove_directory(second_dir);
+    files_remove_directory(base_dir);
     if (program.broken_line != 0)
         print_error("the expectation in line %d has failed\n", program.broken_line);
     return program.broken_line;
@@ -502,7 +502,7 @@ LOG(the_stream_of_load_is_what_save_wrote)
     leave_snapshot();
     start();
     close_both();
-    files_remove_folder(data_dir);
+    files_remove_directory(data_dir);
     options.restore = backup_path;
     start();
     assert_int_equal(program.calls[LOAD], 2);
@@ -1000,7 +1000,7 @@ LOG(a_close_does_not_wait_for_another_log)
 LOG(a_close_before_the_start_leaves_only_the_calls)
 {
     leave_snapshot();
-    files_remove_folder(data_dir);
+    files_remove_directory(data_dir);
     options.restore = backup_path;
     start();
     close_both();

@@ -16,7 +16,7 @@
 #define SECOND SEATS /* the replicas of a second log come behind those of the first one */
 #define TERMS_MAX 64
 
-static const struct zmqnet_raft_call patient = {.timeout_ms = 20000};
+static const struct zmqnet_raft_call long_call = {.timeout_ms = 20000};
 static char base_dir[64];
 
 static struct counter {
@@ -189,14 +189,14 @@ static void assert_refused(int i, const char *text)
 
 static int try_append(int i, const char *text)
 {
-    return zmqnet_raft_append(counters[i].raft, text, strlen(text), &patient, NULL);
+    return zmqnet_raft_append(counters[i].raft, text, strlen(text), &long_call, NULL);
 }
 
 static void append(int i, const char *text) { assert_int_equal(try_append(i, text), 0); }
 
 static uint64_t count_at(int i)
 {
-    assert_int_equal(zmqnet_raft_read(counters[i].raft, &patient, NULL, NULL), 0);
+    assert_int_equal(zmqnet_raft_read(counters[i].raft, &long_call, NULL, NULL), 0);
     enter();
     uint64_t count = counters[i].count;
     leave();
@@ -240,8 +240,8 @@ static int tear_down(void **state)
     for (int i = 0; i < SEATS; i++)
         stop(i);
     for (int i = 0; i < SECOND + SEATS; i++)
-        files_remove_folder(data_dir_of(i));
-    files_remove_folder(base_dir);
+        files_remove_directory(data_dir_of(i));
+    files_remove_directory(base_dir);
     return close_all(state);
 }
 
@@ -316,11 +316,11 @@ LOG(a_long_reply_is_no_empty_success)
     zmqnet_node *const callers[] = {NULL, outsider.node};
     for (size_t i = 0; i < 2; i++) {
         zmqnet_result *first, *again;
-        assert_int_equal(call_at(callers[i], "longest", &patient, &first), 0);
+        assert_int_equal(call_at(callers[i], "longest", &long_call, &first), 0);
         assert_int_equal(first->reply_bytes, ZMQNET_ENTRY_MAX);
         zmqnet_result_free(&first);
 
-        assert_int_equal(call_at(callers[i], "too long", &patient, &first), ZMQNET_EREPLY);
+        assert_int_equal(call_at(callers[i], "too long", &long_call, &first), ZMQNET_EREPLY);
         const struct zmqnet_raft_call retry = {.timeout_ms = 20000, .retry = {first->id, 1}};
         assert_int_equal(call_at(callers[i], "too long", &retry, &again), ZMQNET_EREPLY);
         assert_true(first->index > 0 && again->index == first->index);
@@ -336,17 +336,17 @@ LOG(a_log_without_clients_takes_only_replicas)
         counters[i].options.clients = false;
     start_all();
     client_start(NULL);
-    assert_int_equal(call_at(seats[BRAVO].node, "one", &patient, NULL), 0);
-    assert_int_equal(call_at(outsider.node, "two", &patient, NULL), ZMQNET_ENOLOG);
+    assert_int_equal(call_at(seats[BRAVO].node, "one", &long_call, NULL), 0);
+    assert_int_equal(call_at(outsider.node, "two", &long_call, NULL), ZMQNET_ENOLOG);
     assert_int_equal(send_request(outsider.node, valid), ZMQNET_ENOLOG);
-    assert_int_equal(zmqnet_raft_query(outsider.node, NULL, NULL, 0, &patient, NULL),
+    assert_int_equal(zmqnet_raft_query(outsider.node, NULL, NULL, 0, &long_call, NULL),
                      ZMQNET_ENOLOG);
     assert_int_equal(count_at(ALPHA), 1);
 }
 
 static int submit_to(const char *log)
 {
-    return zmqnet_raft_submit(outsider.node, log, "one", 3, &patient, NULL);
+    return zmqnet_raft_submit(outsider.node, log, "one", 3, &long_call, NULL);
 }
 
 LOG(one_of_several_logs_needs_its_name)
@@ -450,7 +450,7 @@ LOG(a_replica_stops_before_an_entry_that_it_cannot_apply)
     const int full = await_leader(&term), other = (full + 1) % SEATS;
     assert_int_equal(count_at(full), 1);
     counters[full].is_full = true;
-    assert_int_equal(zmqnet_raft_append(counters[other].raft, "grow", 4, &patient, &result), 0);
+    assert_int_equal(zmqnet_raft_append(counters[other].raft, "grow", 4, &long_call, &result), 0);
     const uint64_t index = result->index;
     zmqnet_result_free(&result);
 
@@ -459,7 +459,7 @@ LOG(a_replica_stops_before_an_entry_that_it_cannot_apply)
     POLL(status_of(full).stopped_index == index && !status_of(full).ready);
     assert_int_not_equal(await_leader(&term), full);
     assert_int_equal(try_append(full, "lost"), ZMQNET_EAPPLY);
-    assert_int_equal(zmqnet_raft_read(counters[full].raft, &patient, NULL, NULL), ZMQNET_EAPPLY);
+    assert_int_equal(zmqnet_raft_read(counters[full].raft, &long_call, NULL, NULL), ZMQNET_EAPPLY);
     client_start(NULL);
     for (int i = 0; i < 2 * SEATS; i++)
         assert_int_equal(submit_to(NULL), 0);
@@ -555,7 +555,7 @@ LOG(another_program_holds_no_state)
     counters[CHARLIE].options.program = "other";
     assert_refused(CHARLIE, "the log is that of the program counter");
 
-    files_remove_folder(data_dir_of(CHARLIE));
+    files_remove_directory(data_dir_of(CHARLIE));
     start(CHARLIE);
     AWAIT(EVENT_OF(CHARLIE, MISMATCH).fatal);
     assert_non_null(strstr(TEXT_OF(CHARLIE, MISMATCH), "the log is that of the program counter"));
@@ -578,7 +578,7 @@ LOG(a_state_of_another_log_is_never_served)
     start(CHARLIE);
     assert_int_equal(count_at(CHARLIE), 1);
     stop(CHARLIE);
-    files_remove_folder(data_dir_of(CHARLIE));
+    files_remove_directory(data_dir_of(CHARLIE));
     assert_refused(CHARLIE, "the data directory is new, but the program's state on disk is not");
 }
 
@@ -657,11 +657,11 @@ LOG(open_appends_are_bounded_in_bytes_and_a_retry_stays_unknown)
     static const char body[ZMQNET_ENTRY_MAX];
     zmqnet_result *first, *again;
     start_all();
-    assert_int_equal(zmqnet_raft_append(counters[ALPHA].raft, "x", 1, &patient, &first), 0);
+    assert_int_equal(zmqnet_raft_append(counters[ALPHA].raft, "x", 1, &long_call, &first), 0);
     stop(BRAVO);
     stop(CHARLIE);
     size_t open_n = 0;
-    while (zmqnet_raft_append_async(counters[ALPHA].raft, body, sizeof body, &patient,
+    while (zmqnet_raft_append_async(counters[ALPHA].raft, body, sizeof body, &long_call,
                                     ignore_result, NULL) == 0)
         assert_true(++open_n <= 256);
     assert_int_equal(open_n, 256);
@@ -669,7 +669,7 @@ LOG(open_appends_are_bounded_in_bytes_and_a_retry_stays_unknown)
 
     const struct zmqnet_raft_call retry = {.retry = {first->id, 1}};
     assert_int_equal(call_at(NULL, "x", &retry, &again), ZMQNET_EUNKNOWN);
-    assert_memory_equal(&again->ticket, &retry.retry, sizeof retry.retry);
+    assert_memory_equal(&again->retry_token, &retry.retry, sizeof retry.retry);
     zmqnet_result_free(&first);
     zmqnet_result_free(&again);
 }

@@ -53,7 +53,7 @@
 
 static char base_dir[64];
 static const char *first_name; /* of the first log; NULL: it has none */
-static bool apply_in_loop, save_in_thread, state_on_disk, stop_on_difference;
+static bool apply_in_loop, save_in_thread, state_on_disk, stop_on_divergence;
 
 static struct member {
     zmqnet_raft *raft;
@@ -288,7 +288,7 @@ static void open_log(int i)
                                           .sync = state_on_disk ? sync_state : NULL,
                                           .load = load,
                                           .digest = digest,
-                                          .stop_on_difference = stop_on_difference,
+                                          .stop_on_divergence = stop_on_divergence,
                                           .on_event = on_event,
                                           .arg = &members[i],
                                           .apply_in_loop = apply_in_loop,
@@ -332,16 +332,16 @@ static void stop_all(void)
             stop(i);
 }
 
-static void lose_folder_named(const char *name)
+static void lose_directory_named(const char *name)
 {
     char path[128];
     snprintf(path, sizeof path, "%s/%s", base_dir, name);
-    files_remove_folder(path);
+    files_remove_directory(path);
 }
 
-static void lose_folder(int i) { lose_folder_named(names[i]); }
+static void lose_directory(int i) { lose_directory_named(names[i]); }
 
-static int with_folder(void **state)
+static int with_directory(void **state)
 {
     snprintf(base_dir, sizeof base_dir, "/tmp/zmqnet-log-XXXXXX");
     ring_refused = false;
@@ -357,16 +357,16 @@ static int with_folder(void **state)
 }
 
 /* The same with the callbacks in the loop. */
-static int with_folder_in_loop(void **state)
+static int with_directory_in_loop(void **state)
 {
     apply_in_loop = true;
-    return with_folder(state);
+    return with_directory(state);
 }
 
-static int with_folder_and_thread(void **state)
+static int with_directory_and_thread(void **state)
 {
     save_in_thread = true;
-    return with_folder(state);
+    return with_directory(state);
 }
 
 static int with_state_on_disk(void **state)
@@ -374,7 +374,7 @@ static int with_state_on_disk(void **state)
     state_on_disk = true;
     for (int i = 0; i < SEATS; i++)
         members[i] = (struct member){.gate = PTHREAD_MUTEX_INITIALIZER};
-    return with_folder(state);
+    return with_directory(state);
 }
 
 static int end_all(void **state)
@@ -384,13 +384,13 @@ static int end_all(void **state)
     files_end();
     for (int i = 0; i < SEATS; i++) {
         snprintf(second, sizeof second, "%s-second", names[i]);
-        lose_folder(i);
-        lose_folder_named(second);
+        lose_directory(i);
+        lose_directory_named(second);
     }
     first_name = NULL;
-    files_remove_folder(base_dir);
+    files_remove_directory(base_dir);
     munmap(shared, sizeof *shared);
-    apply_in_loop = save_in_thread = state_on_disk = stop_on_difference = false;
+    apply_in_loop = save_in_thread = state_on_disk = stop_on_divergence = false;
     memset(members, 0, sizeof members);
     return close_all(state);
 }
@@ -469,7 +469,7 @@ static struct zn_log_response send_request(zmqnet_node *from, int to,
 
 /* ---- tests ---- */
 
-#define LOG(name) TEST_WITH(name, with_folder, end_all)
+#define LOG(name) TEST_WITH(name, with_directory, end_all)
 #define ON_DISK(name) TEST_WITH(name, with_state_on_disk, end_all)
 
 LOG(all_replicas_apply_the_same)
@@ -872,7 +872,7 @@ static void open_files(struct zn_datadir *dir, struct zn_logdir *log, const char
 }
 
 /* A new data directory, as it is made when the clock was set back. */
-static void make_folder_with_low_number(int i)
+static void make_directory_with_low_number(int i)
 {
     char path[128];
     snprintf(path, sizeof path, "%s/%s", base_dir, names[i]);
@@ -923,13 +923,13 @@ LOG(a_lost_data_directory_is_repaired)
     append(ALPHA, "one ");
     append(BRAVO, "two ");
     stop(BRAVO);
-    lose_folder(BRAVO);
+    lose_directory(BRAVO);
     start(BRAVO);
     append(BRAVO, "three ");
     assert_true(has(BRAVO, "one two three "));
     stop(BRAVO);
-    lose_folder(BRAVO);
-    make_folder_with_low_number(BRAVO);
+    lose_directory(BRAVO);
+    make_directory_with_low_number(BRAVO);
     start(BRAVO);
     append(BRAVO, "four");
     await_ready(BRAVO);
@@ -954,13 +954,13 @@ LOG(a_corrupt_wal_is_repaired)
     append(CHARLIE, "!"); /* with bravo's vote */
 }
 
-static void copy_folder(const char *from, const char *to)
+static void copy_directory(const char *from, const char *to)
 {
     char path[128];
     snprintf(path, sizeof path, "%s/%s", base_dir, from);
     DIR *d = opendir(path);
     assert_non_null(d);
-    lose_folder_named(to);
+    lose_directory_named(to);
     snprintf(path, sizeof path, "%s/%s", base_dir, to);
     assert_int_equal(mkdir(path, 0700), 0);
     int target = open(path, O_RDONLY | O_DIRECTORY);
@@ -969,7 +969,7 @@ static void copy_folder(const char *from, const char *to)
             char inner_from[64], inner_to[64];
             snprintf(inner_from, sizeof inner_from, "%s/raft", from);
             snprintf(inner_to, sizeof inner_to, "%s/raft", to);
-            copy_folder(inner_from, inner_to);
+            copy_directory(inner_from, inner_to);
             continue;
         }
         int in = openat(dirfd(d), e->d_name, O_RDONLY);
@@ -990,15 +990,15 @@ LOG(a_stale_data_directory_is_repaired)
     start_all();
     append(ALPHA, "one ");
     stop(BRAVO);
-    copy_folder("bravo", "aside");
+    copy_directory("bravo", "aside");
     start(BRAVO);
     await_ready(BRAVO);
     stop(CHARLIE);
     append(ALPHA, "two ");
     append(BRAVO, "three ");
     stop(BRAVO);
-    copy_folder("aside", "bravo");
-    lose_folder_named("aside");
+    copy_directory("aside", "bravo");
+    lose_directory_named("aside");
     start(CHARLIE);
     start(BRAVO);
     AWAIT(strstr(members[BRAVO].why, "the data directory is stale"));
@@ -1020,13 +1020,13 @@ LOG(a_minority_repairs_nobody)
     stop(ALPHA);
     stop(CHARLIE);
     assert_int_equal(rename(path, aside), 0);
-    lose_folder(CHARLIE);
+    lose_directory(CHARLIE);
     start(ALPHA);
     start(CHARLIE);
     AWAIT(strstr(members[CHARLIE].why, "most other replicas have lost theirs"));
     AWAIT(strstr(members[ALPHA].why, "most other replicas have lost theirs"));
     stop(ALPHA);
-    lose_folder(ALPHA);
+    lose_directory(ALPHA);
     assert_int_equal(rename(aside, path), 0);
     start(ALPHA);
     append(CHARLIE, " two");
@@ -1121,8 +1121,8 @@ LOG(a_retry_without_a_leader_is_unknown)
     POLL(leader_of(ALPHA) < 0);
     assert_int_equal(zmqnet_raft_append(raft, "one ", 4, RETRY(first, 50), &again),
                      ZMQNET_EUNKNOWN);
-    assert_int_equal(again->ticket.id.seq, first->id.seq);
-    assert_int_equal(again->ticket.since, 1);
+    assert_int_equal(again->retry_token.id.seq, first->id.seq);
+    assert_int_equal(again->retry_token.since, 1);
     zmqnet_result_free(&first);
     zmqnet_result_free(&again);
 }
@@ -1621,7 +1621,7 @@ ON_DISK(a_lost_state_on_disk_is_noticed)
     AWAIT(bravo->fatal == ZMQNET_RAFT_EVENT_MISMATCH);
     assert_non_null(strstr(bravo->why, "state is older than the log"));
     stop(BRAVO);
-    lose_folder(BRAVO);
+    lose_directory(BRAVO);
     start(BRAVO);
     append(BRAVO, "two");
     assert_true(has(BRAVO, "one two"));
@@ -1645,7 +1645,7 @@ ON_DISK(no_log_begins_with_an_old_state)
     start(ALPHA);
     append(ALPHA, "one");
     stop(ALPHA);
-    lose_folder(ALPHA);
+    lose_directory(ALPHA);
     seat_open(ALPHA);
     assert_int_equal(zmqnet_raft_open(&members[ALPHA].raft, seats[ALPHA].node, &o, &diag),
                      ZMQNET_ECONFIG);
@@ -1692,16 +1692,16 @@ LOG(a_replica_with_another_state_is_named)
     assert_true(status_of(CHARLIE).diverged);
     assert_false(status_of(CHARLIE).ready);
     assert_int_equal(zmqnet_raft_append(members[CHARLIE].raft, "four", 4, WITHIN(20000), NULL),
-                     ZMQNET_EDIFFERS);
+                     ZMQNET_EDIVERGED);
     assert_int_equal(zmqnet_raft_query(seats[CHARLIE].node, NULL, "all", 3, WITHIN(20000), NULL),
-                     ZMQNET_EDIFFERS);
+                     ZMQNET_EDIVERGED);
     await_ready(ALPHA);
     await_ready(BRAVO);
     stop(CHARLIE);
     start(CHARLIE); /* which changes nothing */
     await_difference(CHARLIE, index);
     stop(CHARLIE);
-    lose_folder(CHARLIE);
+    lose_directory(CHARLIE);
     members[CHARLIE].is_faulty = false;
     start(CHARLIE);
     await_ready(CHARLIE);
@@ -1715,7 +1715,7 @@ LOG(of_two_replicas_both_are_named)
     append(CHARLIE, "two ");
     stop(ALPHA);
     stop(BRAVO);
-    members[BRAVO].is_faulty = stop_on_difference = true;
+    members[BRAVO].is_faulty = stop_on_divergence = true;
     start(BRAVO);
     uint64_t index = append_fault(CHARLIE);
     append(CHARLIE, "three");
@@ -1723,7 +1723,7 @@ LOG(of_two_replicas_both_are_named)
     await_difference(CHARLIE, index);
     assert_true(status_of(BRAVO).ready && status_of(CHARLIE).ready);
     start(ALPHA);
-    AWAIT(members[BRAVO].fatal == ZMQNET_RAFT_EVENT_DIVERGENCE);
+    AWAIT(members[BRAVO].fatal == ZMQNET_RAFT_EVENT_DIVERGED);
 
     /* An empty answer would have `zmqnet backup` wait for ever. */
     const struct zn_log_request backup = {.operation = ZN_LOG_BACKUP_CHUNK};
@@ -1848,7 +1848,7 @@ ON_DISK(a_diverged_state_on_disk_is_replaced_whatever_its_index)
 /* ---- some of them again ---- */
 
 #define AGAIN(name, how, setup) unit_add((struct CMUnitTest){#name how, name, setup, end_all, NULL})
-#define IN_LOOP(name) AGAIN(name, " (in the loop, with leases)", with_folder_in_loop)
+#define IN_LOOP(name) AGAIN(name, " (in the loop, with leases)", with_directory_in_loop)
 
 __attribute__((constructor)) static void add_again(void)
 {
@@ -1861,7 +1861,7 @@ __attribute__((constructor)) static void add_again(void)
     IN_LOOP(a_lagging_follower_gets_a_snapshot);
     IN_LOOP(a_replica_with_another_state_is_named);
     AGAIN(a_lagging_follower_gets_a_snapshot, " (state on disk)", with_state_on_disk);
-    AGAIN(entries_are_applied_during_a_snapshot, " (in a thread)", with_folder_and_thread);
+    AGAIN(entries_are_applied_during_a_snapshot, " (in a thread)", with_directory_and_thread);
 }
 
 /* ---- the snapshot of a clean stop ---- */
@@ -1904,7 +1904,8 @@ LOG(a_clean_stop_gives_up_a_child_at_its_limit)
     assert_int_equal(kill(shared->saver, 0), -1);
 }
 
-TEST_WITH(a_clean_stop_fails_the_writes_of_a_thread_at_its_limit, with_folder_and_thread, end_all)
+TEST_WITH(a_clean_stop_fails_the_writes_of_a_thread_at_its_limit, with_directory_and_thread,
+          end_all)
 {
     stop_with_endless_save();
 }
@@ -1953,7 +1954,7 @@ ON_DISK(a_state_on_disk_stays_contradicted)
         start(CHARLIE);
         POLL(status_of(CHARLIE).replay_diverged_to != 0);
         assert_int_equal(zmqnet_raft_read(members[CHARLIE].raft, NULL, NULL, NULL),
-                         ZMQNET_EDIFFERS);
+                         ZMQNET_EDIVERGED);
         assert_int_equal(status_of(CHARLIE).snapshot_index, 0);
         stop(CHARLIE);
         members[CHARLIE].is_faulty = false;

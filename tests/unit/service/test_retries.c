@@ -94,7 +94,7 @@ static int end_all(void **state)
         zmqnet_raft_close(&rafts[i]);
     int rc = close_all(state);
     for (int i = 0; i < SEATS; i++)
-        files_remove_folder(dirs[i]);
+        files_remove_directory(dirs[i]);
     return rc;
 }
 
@@ -151,7 +151,7 @@ static void retry_after_flood(struct caller caller)
     }
     hold(false);
     flood(caller);
-    call = (struct zmqnet_raft_call){.timeout_ms = LONG_MS, .retry = result->ticket};
+    call = (struct zmqnet_raft_call){.timeout_ms = LONG_MS, .retry = result->retry_token};
     OK(append(caller, call, &result));
     assert_int_equal(result->reply_bytes, 4);
     zmqnet_result_free(&result);

@@ -11,7 +11,7 @@
 #include "unit.h"
 #include "zmqnet_raft.h"
 
-#define PATIENT_MS ZMQNET_TIMEOUT_MAX_MS
+#define LONG_TIMEOUT_MS ZMQNET_TIMEOUT_MAX_MS
 #define QUOTA (ZN_HELD_QUERIES_MAX / 2)
 
 static char dirs[SEATS][64];
@@ -59,17 +59,17 @@ static int load(FILE *from, const struct zmqnet_snapshot *snapshot, void *state)
 
 /* ---- callers ---- */
 
-static const struct zmqnet_raft_call patient = {.timeout_ms = DEADLINE_S * 1000};
+static const struct zmqnet_raft_call long_call = {.timeout_ms = DEADLINE_S * 1000};
 
 static void put(uint8_t value)
 {
-    assert_int_equal(zmqnet_raft_submit(outsider.node, NULL, &value, 1, &patient, NULL), 0);
+    assert_int_equal(zmqnet_raft_submit(outsider.node, NULL, &value, 1, &long_call, NULL), 0);
 }
 
 static uint64_t present_hash(void)
 {
     zmqnet_result *result;
-    assert_int_equal(zmqnet_raft_query(outsider.node, NULL, NULL, 0, &patient, &result), 0);
+    assert_int_equal(zmqnet_raft_query(outsider.node, NULL, NULL, 0, &long_call, &result), 0);
     uint64_t hash = result->hash;
     zmqnet_result_free(&result);
     return hash;
@@ -90,7 +90,7 @@ static void count(const zmqnet_result *result, void *arg)
 
 static int try_watch(zmqnet_node *node, unsigned key, uint64_t hash)
 {
-    const struct zmqnet_raft_call call = {.timeout_ms = PATIENT_MS, .known_hash = hash};
+    const struct zmqnet_raft_call call = {.timeout_ms = LONG_TIMEOUT_MS, .known_hash = hash};
     return zmqnet_raft_query_async(node, NULL, &key, sizeof key, &call, count, NULL);
 }
 
@@ -139,7 +139,7 @@ static uint64_t start(const char *via)
     }
     client_start(via);
     put(1);
-    assert_int_equal(zmqnet_raft_read(logs[BRAVO], &patient, NULL, NULL), 0);
+    assert_int_equal(zmqnet_raft_read(logs[BRAVO], &long_call, NULL, NULL), 0);
     return present_hash();
 }
 
@@ -161,7 +161,7 @@ static int tear_down(void **state)
     zmqnet_close(&outsider.node);
     for (int i = 0; i < SEATS; i++) {
         zmqnet_raft_close(&logs[i]);
-        files_remove_folder(dirs[i]);
+        files_remove_directory(dirs[i]);
     }
     return close_all(state);
 }
@@ -189,7 +189,7 @@ WATCH(the_timeout_says_unchanged_and_the_code_is_part_of_the_answer)
 {
     struct zmqnet_raft_call call = {.timeout_ms = 25, .known_hash = start("alpha")};
     int rc;
-    do { /* in a stall, nobody has vouched for it in time */
+    do { /* in a stall, nobody has confirmed it in time */
         call.timeout_ms *= 2;
         rc = zmqnet_raft_query(outsider.node, NULL, NULL, 0, &call, NULL);
     } while (rc != 0 && rc != ZMQNET_EUNCHANGED && call.timeout_ms < 5000);

@@ -35,7 +35,7 @@ int directory_remove(void **state)
 {
     (void)state;
     files_end();
-    return files_remove_folder(directory);
+    return files_remove_directory(directory);
 }
 
 /* ---- contents ---- */
@@ -194,7 +194,7 @@ int store_quarantine(struct store *store)
                              &store->fault);
 }
 
-int store_set_origin(struct store *store, struct log *log, const struct zn_origin *origin)
+int store_set_origin(struct store *store, struct log *log, const struct zn_log_origin *origin)
 {
     struct zn_metadata next = log->files.metadata;
     next.origin = *origin;

@@ -47,7 +47,7 @@ int directory_remove(void **state);
 int store_try_open(struct store *store, const char *replica);
 int store_recover(struct store *store);
 int store_quarantine(struct store *store); /* what has failed that */
-int store_set_origin(struct store *store, struct log *log, const struct zn_origin *origin);
+int store_set_origin(struct store *store, struct log *log, const struct zn_log_origin *origin);
 int store_preallocate(struct store *store, struct zn_preallocation *plan);
 int store_write(struct store *store, struct zn_batch *batch);
 int store_append(struct store *store, uint64_t index, uint32_t padding_bytes);

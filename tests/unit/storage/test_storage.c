@@ -185,13 +185,13 @@ CASE(records_come_back)
 CASE(the_origin_is_remembered)
 {
     struct zn_raft_command *members = one_member();
-    const struct zn_origin origin = {UINT64_MAX, 2, 3, members};
+    const struct zn_log_origin origin = {UINT64_MAX, 2, 3, members};
     store_open(&s);
     OK(store_set_origin(&s, &s.log, &origin));
     store_close(&s);
     store_open(&s);
-    const struct zn_origin *found = &s.log.files.metadata.origin;
-    assert_memory_equal(found, &origin, offsetof(struct zn_origin, members));
+    const struct zn_log_origin *found = &s.log.files.metadata.origin;
+    assert_memory_equal(found, &origin, offsetof(struct zn_log_origin, members));
     assert_int_equal(found->members->bytes, members->bytes);
     assert_memory_equal(found->members->body, members->body, members->bytes);
     store_close(&s);
@@ -230,7 +230,7 @@ CASE(a_new_directory_is_synced_in_its_parent)
     OK(zn_datadir_lock(&s.dir, &s.fault));
     zn_datadir_close(&s.dir);
     assert_true(watched_sync);
-    files_remove_folder(path_of("data"));
+    files_remove_directory(path_of("data"));
 }
 
 /* In the later rounds "a" is there, as after a start that was killed before its syncs. */
@@ -246,7 +246,7 @@ CASE(parents_are_made_and_synced)
         OK(zn_datadir_lock(&s.dir, &s.fault));
         zn_datadir_close(&s.dir);
         assert_true(watched_sync);
-        files_remove_folder(path_of("a/b/data"));
+        files_remove_directory(path_of("a/b/data"));
         OK(rmdir(path_of("a/b")));
     }
     OK(rmdir(path_of("a")));
@@ -295,14 +295,14 @@ static void assert_inspect_refuses(void)
 {
     struct zn_inspection inspection = {0};
     OK(zn_inspect(&inspection, directory, &s.fault));
-    assert_true(!inspection.is_sound && inspection.files[0].verdict == ZN_VERDICT_REFUSED);
+    assert_true(!inspection.is_sound && inspection.files[0].verdict == ZN_INTEGRITY_REFUSED);
     zn_inspection_free(&inspection);
 }
 
 /* Its files have other names, so it must not pass for an empty one. */
 CASE(a_directory_of_an_earlier_version_is_refused_untouched)
 {
-    static const char old[] = "zmqnet ordered log, version 1\nreplica alpha\nfolder 77\n";
+    static const char old[] = "zmqnet ordered log, version 1\nreplica alpha\ndirectory 77\n";
     put_file("owner", old, strlen(old));
     assert_open_fails("alpha", ZMQNET_ECONFIG, "storage format 1, of zmqnet 0.1.0");
     assert_inspect_refuses();
@@ -772,7 +772,7 @@ CASE(a_write_that_failed_is_repeated)
         int rc = store_append(&s, index, 0);
         failed = files_end();
         if (rc != 0) {
-            assert_says(&s, "No space left on device: make room on the disk");
+            assert_says(&s, "No space left on device: free some disk space");
             OK(store_append(&s, index, 0));
         }
         store_crash(&s);
@@ -819,7 +819,7 @@ CASE(a_snapshot_travels_in_chunks)
     struct zn_snapshot_reader reader;
     state_bytes = 200000;
     store_open(&s);
-    OK(store_set_origin(&s, &s.log, &(struct zn_origin){.log_id = LOG_ID}));
+    OK(store_set_origin(&s, &s.log, &(struct zn_log_origin){.log_id = LOG_ID}));
     OK(store_snapshot(&s, &snapshot));
     OK(zn_snapshot_open(&reader, s.log.files.fd, zn_datafile_snapshot(9), ZN_IO_CACHED, &s.fault));
     for (int is_corrupt = 1; is_corrupt >= 0; is_corrupt--) {
@@ -1178,7 +1178,7 @@ CASE(the_scrubber_notices_the_snapshot_of_another_log)
 CASE(only_an_empty_directory_replaces_a_removed_one)
 {
     store_open(&s);
-    OK(files_remove_folder(directory));
+    OK(files_remove_directory(directory));
     assert_int_equal(zn_datadir_update(&s.dir, s.dir.manifest, &s.fault), ZMQNET_ESYSTEM);
     assert_int_equal(s.fault.error, ENOENT);
     assert_int_equal(zn_logdir_update(&s.log.files, s.log.files.metadata, &s.fault),
@@ -1226,8 +1226,8 @@ static void write_two_logs(void)
 {
     has_other_log = true;
     store_open(&s);
-    OK(store_set_origin(&s, &s.log, &(struct zn_origin){.log_id = LOG_ID}));
-    OK(store_set_origin(&s, &s.other, &(struct zn_origin){.log_id = LOG_ID + 1}));
+    OK(store_set_origin(&s, &s.log, &(struct zn_log_origin){.log_id = LOG_ID}));
+    OK(store_set_origin(&s, &s.other, &(struct zn_log_origin){.log_id = LOG_ID + 1}));
     store_close(&s);
     for (uint64_t i = 1; i <= 5; i += 2)
         write_and_close(i, i + 1);
@@ -1444,7 +1444,7 @@ CASE(the_records_of_a_removed_log_never_come_back)
     store_close(&s);
 
     /* Not even with its subdirectory. */
-    OK(files_remove_folder(path_of("raft")));
+    OK(files_remove_directory(path_of("raft")));
     OK(rename(aside, path_of("raft")));
     for (int i = 0; i < 2; i++) {
         store_open(&s);
@@ -1594,7 +1594,7 @@ CASE(bytes_are_those_recorded)
                                         2,
                                         12,
                                         {10, 12, 3, 1, (const uint8_t *)"checksum"}};
-    const struct zn_origin origin = {LOG_ID, 22, 23, members};
+    const struct zn_log_origin origin = {LOG_ID, 22, 23, members};
     const struct zn_raft_frame m = {ZN_RAFT_MSG_APPEND_ENTRIES,
                                     false,
                                     true,

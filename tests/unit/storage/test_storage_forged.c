@@ -113,7 +113,7 @@ static int restore(void)
 
 static int install(void)
 {
-    OK(store_set_origin(&s, &s.log, &(struct zn_origin){.log_id = LOG_ID}));
+    OK(store_set_origin(&s, &s.log, &(struct zn_log_origin){.log_id = LOG_ID}));
     forge(ZN_INCOMING_NAME);
     return zn_snapshot_install(&s.log.files, &(struct zn_raft_snapshot){INDEX, f.term, 0}, NULL,
                                &s.fault);

@@ -46,7 +46,7 @@ static struct zn_bytes pristine[FILES_N], leaders_snapshot;
 
 static void reset_to_empty(void)
 {
-    OK(files_remove_folder(directory));
+    OK(files_remove_directory(directory));
     OK(mkdir(directory, 0700));
 }
 
@@ -75,7 +75,7 @@ static int make_samples(void **state)
     write_and_close(1, 2);
     write_and_close(3, 4);
     store_open(&s);
-    struct zn_origin origin = {.log_id = LOG_ID, .members = one_member()};
+    struct zn_log_origin origin = {.log_id = LOG_ID, .members = one_member()};
     OK(store_set_origin(&s, &s.log, &origin));
     OK(store_set_origin(&s, &s.other, &origin));
     zn_raft_command_drop(&origin.members);

@@ -106,7 +106,7 @@ static bool is_quiet(const struct replica *replica)
 {
     const struct zn_directory *dir = replica->store->dir;
     return zn_store_is_idle(replica->store) && dir->appender.state == ZN_APPENDER_IDLE &&
-           zn_worker_is_idle(&dir->worker) && zn_worker_is_idle(&dir->guest_worker);
+           zn_worker_is_idle(&dir->worker) && zn_worker_is_idle(&dir->unopened_worker);
 }
 
 /* Turns until there is a completion, or nothing is left to do at this time. */
@@ -244,7 +244,7 @@ static void restart(void)
 static void start_log(struct replica *replica)
 {
     assert_int_equal(start(replica, true), 0);
-    zn_store_begin_log(replica->store, &(struct zn_origin){.log_id = LOG_ID});
+    zn_store_begin_log(replica->store, &(struct zn_log_origin){.log_id = LOG_ID});
     EXPECT_AT(replica, ZN_STORE_LOG_BEGUN);
     assert_int_equal(last.rc, 0);
     EXPECT_AT(replica, NONE); /* so that the WAL's first job does not meet the test's fault */
@@ -275,7 +275,7 @@ static int tear_down(void **state)
     if (bravo.store)
         stop(&bravo);
     sem_destroy(&woken);
-    files_remove_folder(bravo.path);
+    files_remove_directory(bravo.path);
     return directory_remove(state);
 }
 
@@ -432,7 +432,7 @@ STORE(a_log_that_has_failed_to_begin_can_begin_again)
 {
     assert_int_equal(start(&alpha, true), 0);
     EXPECT(NONE);
-    struct zn_origin origin = {.log_id = LOG_ID, .members = one_member()};
+    struct zn_log_origin origin = {.log_id = LOG_ID, .members = one_member()};
     files_fail(0, FOREVER, ENOSPC);
     zn_store_begin_log(alpha.store, &origin);
     EXPECT(ZN_STORE_LOG_BEGUN);
@@ -897,7 +897,7 @@ STORE(a_removed_directory_loses_all_files_at_once)
     start_log(&alpha);
     append(2);
     take_snapshot(ZN_SNAPSHOT_FOR_COMPACTION);
-    assert_int_equal(files_remove_folder(directory), 0);
+    assert_int_equal(files_remove_directory(directory), 0);
     assert_int_equal(tick_for(PASS_US), ZN_STORE_FAILING);
     assert_int_equal(last.fault.error, ENOENT);
     assert_int_equal(tick_for(ZN_RAFT_RETRY_US), ZN_STORE_FAILING); /* the metadata */
@@ -918,7 +918,7 @@ STORE(a_removed_subdirectory_is_made_again)
     start_log(&alpha);
     append(2);
     take_snapshot(ZN_SNAPSHOT_FOR_COMPACTION);
-    assert_int_equal(files_remove_folder(path_of("raft")), 0);
+    assert_int_equal(files_remove_directory(path_of("raft")), 0);
     assert_int_equal(tick_for(PASS_US), ZN_STORE_BAD_FILE);
     repair_all();
     restart();
@@ -929,10 +929,10 @@ STORE(a_removed_subdirectory_is_made_again)
 STORE(a_log_that_begins_in_a_replaced_directory_needs_no_repair)
 {
     assert_int_equal(start(&alpha, true), 0);
-    assert_int_equal(files_remove_folder(directory), 0);
+    assert_int_equal(files_remove_directory(directory), 0);
     assert_int_equal(mkdir(directory, 0700), 0);
     run_for(PASS_US);
-    zn_store_begin_log(alpha.store, &(struct zn_origin){.log_id = LOG_ID});
+    zn_store_begin_log(alpha.store, &(struct zn_log_origin){.log_id = LOG_ID});
     EXPECT_OK(ZN_STORE_LOG_BEGUN);
     tick_after(0);
     assert_false(zn_bad_files_any(bad_files()));
@@ -1010,7 +1010,7 @@ STORE(a_start_that_fails_tells_of_its_quarantine)
             told_n++;
         }
         stop(&alpha);
-        assert_int_equal(files_remove_folder(directory), 0);
+        assert_int_equal(files_remove_directory(directory), 0);
         assert_int_equal(mkdir(directory, 0700), 0);
     }
     assert_true(told_n > 0);
@@ -1339,7 +1339,7 @@ STORE(a_missing_subdirectory_holds_up_compaction_for_a_minute)
 {
     start_both_logs();
     stop(&beside);
-    assert_int_equal(files_remove_folder(path_of("raft-other")), 0);
+    assert_int_equal(files_remove_directory(path_of("raft-other")), 0);
     keep_alpha_busy();
     run_for(ZN_ABANDON_TRIES / 2 * ZN_RAFT_RETRY_US);
     now_us += 3600 * ZN_SECOND; /* failures of long ago do not count */
@@ -1421,14 +1421,14 @@ STORE(a_log_without_its_subdirectory_only_joins)
 {
     start_both_logs();
     stop_both();
-    assert_int_equal(files_remove_folder(path_of("raft-other")), 0);
+    assert_int_equal(files_remove_directory(path_of("raft-other")), 0);
     for (int i = 0; i < 2; i++) {
         assert_int_equal(try_lock(&beside, false), ZMQNET_EPROTO);
         stop(&beside);
     }
     /* However its first start is cut short. */
     for (int calls_n = 0, rc = -1; rc != 0; calls_n++) {
-        files_remove_folder(path_of("raft-other"));
+        files_remove_directory(path_of("raft-other"));
         files_fail(calls_n, FOREVER, EMFILE);
         rc = try_lock(&beside, true);
         files_end();

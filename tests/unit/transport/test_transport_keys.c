@@ -9,7 +9,7 @@
 #include "transport/internal.h"
 #include "transport_driver.h"
 
-enum { SERVER, PEER, CLIENT, STRANGER, OWNERS };
+enum { SERVER, PEER, CLIENT, OUTSIDER, OWNERS };
 
 static struct zn_key_pair keys[OWNERS];
 
@@ -95,12 +95,12 @@ static void assert_refused(struct host *dialer, enum zn_refusal why, enum zmqnet
 CASE(test_unknown_key)
 {
     open_as(0, SERVER);
-    assert_refused(open_as(-1, STRANGER), ZN_REFUSED_unknown_key, ZMQNET_CAUSE_OUR_KEY);
+    assert_refused(open_as(-1, OUTSIDER), ZN_REFUSED_unknown_key, ZMQNET_CAUSE_OUR_KEY);
 }
 
 CASE(test_other_server)
 {
-    open_as(0, STRANGER);
+    open_as(0, OUTSIDER);
     assert_refused(open_as(-1, CLIENT), ZN_REFUSED_wrong_key, ZMQNET_CAUSE_ITS_KEY);
 }
 
@@ -151,7 +151,7 @@ CASE(test_key_moves_while_dialling)
     turn_all();
     changed = peers;
     changed.replicas[0].owner.keys = (struct zn_keys){0};
-    add(&changed.replicas[0].owner.keys, STRANGER);
+    add(&changed.replicas[0].owner.keys, OUTSIDER);
     changed.replicas[1].owner.keys = peers.replicas[0].owner.keys;
     zn_transport_update(peer->t, &changed, &keys[PEER]);
     UNTIL(peer->dialled + peer->dial_failed > 0);
@@ -179,7 +179,7 @@ CASE(test_full)
 CASE(test_second_key)
 {
     peers.replicas[0].owner.keys.n = 0;
-    add(&peers.replicas[0].owner.keys, STRANGER);
+    add(&peers.replicas[0].owner.keys, OUTSIDER);
     add(&peers.replicas[0].owner.keys, SERVER);
     open_as(0, SERVER);
     struct host *peer = open_as(1, PEER);
@@ -218,7 +218,7 @@ CASE(test_own_key_changes)
         zn_transport_dial(client->t, 0, false);
         for (int i = 0; i < turns; i++)
             turn_all();
-        zn_transport_update(server->t, &peers, &keys[STRANGER]);
+        zn_transport_update(server->t, &peers, &keys[OUTSIDER]);
         UNTIL(client->dialled + client->dial_failed > 0);
         assert_int_not_equal(client->cause, ZMQNET_CAUSE_OUR_KEY);
         teardown(state);

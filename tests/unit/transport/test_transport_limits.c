@@ -125,7 +125,7 @@ CASE(test_unauthenticated)
         fds[i] = plain(0);
         turn_all();
     }
-    UNTIL(server->refused[ZN_REFUSED_strangers_full] == 20);
+    UNTIL(server->refused[ZN_REFUSED_unauthenticated_full] == 20);
     for (int i = 0; i < ZN_UNAUTHENTICATED_MAX + 20; i++) {
         assert_int_equal(plain_closed(fds[i]), i < 20);
         close(fds[i]);

@@ -14,18 +14,18 @@ static enum zn_refusal mask_shake(struct zn_zmtp *z, struct zn_zmtp_step *step)
     const char *name = NULL;
     if (step->in.name_bytes == 0) {
         name = "HELLO";
-    } else if (z->dialer && zn_command_is(&step->in, "WELCOME")) {
+    } else if (z->dialer && zn_zmtp_command_is(&step->in, "WELCOME")) {
         name = "READY";
-    } else if (!z->dialer && zn_command_is(&step->in, "HELLO")) {
+    } else if (!z->dialer && zn_zmtp_command_is(&step->in, "HELLO")) {
         name = "WELCOME";
-    } else if (zn_command_is(&step->in, "READY")) {
+    } else if (zn_zmtp_command_is(&step->in, "READY")) {
         step->done = true;
         name = z->dialer ? NULL : "READY";
     } else {
         return ZN_REFUSED_bad_command;
     }
     if (name)
-        step->out_bytes = zn_command_write_name(step->out, name);
+        step->out_bytes = zn_zmtp_command_write_name(step->out, name);
     return ZN_REFUSED_NOT;
 }
 

@@ -65,7 +65,7 @@ class Signature:
         self.result = Codec(self.returns)
 
     def encode_args(self, args: tuple[object, ...], kwargs: dict[str, object]) -> bytes:
-        """Those that the caller has given: the schema in force has the defaults of the others."""
+        """Those that the caller has given: the schema in effect has the defaults of the others."""
         if [*map(type, args)] == self._plain_args and not kwargs:
             try:
                 return to_json(dict(zip(self._positional, args)))

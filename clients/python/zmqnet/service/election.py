@@ -94,7 +94,7 @@ class Election:
     log/           the data directory of the log
     workers.lock   the locks
     claim.json     rule 2: the latest code, and the replica that the directory is open for
-    replica.json   the code of the replica when it was last ready, and the schema in force
+    replica.json   the code of the replica when it was last ready, and the schema in effect
     peers.json     without a peers file of the program: that of the one replica, beside keys/"""
 
     def __init__(self, directory: pathlib.Path, code: Code, is_dedicated: bool) -> None:
@@ -179,9 +179,9 @@ class Election:
     def win(self) -> bool:
         return self._locks.take(REPLICA)
 
-    def announce(self, in_force: Schema) -> None:
+    def announce(self, in_effect: Schema) -> None:
         """The replica in this process is ready."""
-        self._write("replica.json", {**self._code._asdict(), "schema": in_force.data})
+        self._write("replica.json", {**self._code._asdict(), "schema": in_effect.data})
         self._locks.take(READY)
 
     def resign(self) -> None:
@@ -195,7 +195,7 @@ class Election:
         return bool(record) and (runs_any_code or record["hash"] == self._code.hash)
 
     def last_schema(self) -> Schema | None:
-        """The one in force when the replica was last ready, unless its log has been removed."""
+        """The one in effect when the replica was last ready, unless its log has been removed."""
         record = self._read("replica.json")
         has_log = any(self.directory.glob("log/*"))
         return Schema(record["schema"]) if record and has_log else None

@@ -198,7 +198,7 @@ class Call:
         self.host = host
         self.signature = signature
         self.body = body
-        self.unknown: Error | None = None  # of an earlier try, with its ticket
+        self.unknown: Error | None = None  # of an earlier try, with its retry token
         self.deadline = time.monotonic() + timeout
         self.seconds_left = timeout
 
@@ -234,18 +234,18 @@ class Call:
         if self.host.is_closed or (error.receipt and error.receipt.why in WRONG_KEYS):
             return False
         if isinstance(error, Unknown) and self.signature.is_command:
-            return bool(getattr(error.receipt, "ticket", None))
+            return bool(getattr(error.receipt, "retry_token", None))
         return error.status in TRANSIENT
 
     def _leave_out_new_defaults(self) -> bool:
         """A call uses nothing new if it gives the new parameters and fields only their defaults."""
-        own, in_force = self.host.definition.schema, self.host.in_force
+        own, in_effect = self.host.definition.schema, self.host.in_effect
         kind, name = "commands" if self.signature.is_command else "queries", self.signature.name
-        if not in_force or name not in in_force.data[kind]:
+        if not in_effect or name not in in_effect.data[kind]:
             return False
         call = from_json(self.body)
         args, own_type = call["args"], own.data[kind][name]["args"]
-        call["args"] = in_force.project(args, in_force.data[kind][name]["args"])
+        call["args"] = in_effect.project(args, in_effect.data[kind][name]["args"])
         full, again = (own.project(a, own_type, Defaults.FILL) for a in (args, call["args"]))
         if full != again or call["args"] == args:
             return False
@@ -339,7 +339,7 @@ class Service(Handle[S]):
 
         Raises TypeError for wrong arguments. Raises Refused: by the method; with 400 for an
         argument beyond its constraints, 422 for a key that is used up, or 501 for what is not yet
-        in force. Raises Failed or ReplyLost after a command has run, and Unknown if it may have:
+        in effect. Raises Failed or ReplyLost after a command has run, and Unknown if it may have:
         only a call with the same key can safely repeat it. After any other Error it has not run."""
         call, client = self._call(method, args, kwargs), self._host.client
         while True:

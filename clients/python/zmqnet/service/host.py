@@ -2,7 +2,7 @@
 """A service in one process: its client, and a thread that runs its replica while it is elected.
 
 All calls go through the client, also in the process that is the replica. So their retries, with
-the tickets that make them count once, outlast any number of takeovers."""
+the retry tokens that make them count once, outlast any number of takeovers."""
 
 from __future__ import annotations
 
@@ -102,7 +102,7 @@ class Tenure:
     def __init__(self, definition: Definition, settings: Settings) -> None:
         self.machine = Machine(definition)
         self.leadership: Leadership | None = None
-        self.trouble: LogEvent | None = None  # the last event that needs an operator
+        self.problem: LogEvent | None = None  # the last event that needs an operator
         self.announced: Schema | None = None  # None: it has not been ready yet
         self.append_at = 0.0  # its schema, after a try that has failed
         self.replica = Replica(
@@ -126,8 +126,8 @@ class Tenure:
             ended._end()
 
     def _hear(self, event: LogEvent) -> None:
-        if event.fatal or event.kind in ("waiting", "mismatch", "divergence", "cannot_apply"):
-            self.trouble = event
+        if event.fatal or event.kind in ("waiting", "mismatch", "diverged", "cannot_apply"):
+            self.problem = event
 
     def stop(self) -> None:
         if self.leadership:
@@ -137,7 +137,7 @@ class Tenure:
     def is_of_wrong_program(self) -> bool:
         """The log has stopped before an entry, and not for a command: it needs a later version, or
         another program. replica.json usually tells that before the start, but it may lag."""
-        has_stopped = self.trouble is not None and self.trouble.kind == "cannot_apply"
+        has_stopped = self.problem is not None and self.problem.kind == "cannot_apply"
         return has_stopped and not self.replica._find(None)._is_torn
 
     def is_sole(self) -> bool:
@@ -145,8 +145,8 @@ class Tenure:
         return len(members) == 1 and has_one_member(self.replica.peers)
 
     def why_not_ready(self) -> str:
-        if self.trouble:
-            return self.trouble.text
+        if self.problem:
+            return self.problem.text
         peers = self.replica.status(timeout=ASK_SECONDS).peers.values()
         if down := [f"{peer.name} ({peer.why})" for peer in peers if peer.why]:
             return (
@@ -167,7 +167,7 @@ class Host:
         self.waits_for = "its replica is starting"
         if not settings.is_candidate:
             self.waits_for = f"it is only a client of {settings.peers}, and no replica has answered"
-        self.in_force: Schema | None = None  # when it became ready
+        self.in_effect: Schema | None = None  # when it became ready
         self.tenure: Tenure | None = None
         self.tasks: list[Starter] = []
         self.running_tasks: set[asyncio.Task[None]] = set()  # a loop keeps only weak references
@@ -294,7 +294,7 @@ class Host:
             except Error as error:
                 self.waits_for = f"it is only a client of {self.settings.peers}: {error}"
                 return
-        self.in_force = data and Schema(data)
+        self.in_effect = data and Schema(data)
         self.is_ready = bool(data)
 
     def _take_part(self, election: Election) -> None:
@@ -320,7 +320,7 @@ class Host:
             why = election.why_not or "another worker runs it, whose log says more"
             self.waits_for = f"it waits for its replica, since {why}"
             if not self.settings.is_dedicated and election.is_other_ready(not is_eligible):
-                self.in_force = election.last_schema()
+                self.in_effect = election.last_schema()
                 self.is_ready = True
 
     def _start(self) -> Tenure:
@@ -347,13 +347,13 @@ class Host:
     # ---- while this process is the replica ----
 
     def _tend(self, tenure: Tenure, election: Election) -> None:
-        if tenure.trouble and tenure.trouble.fatal:
-            text = tenure.trouble.text
+        if tenure.problem and tenure.problem.fatal:
+            text = tenure.problem.text
             if tenure.machine.load_error:
                 text += f". It does not fit the class: {tenure.machine.load_error}"
             raise Error(text, lib.ECONFIG)
-        if tenure.trouble and tenure.is_of_wrong_program():
-            raise Error(tenure.trouble.text, lib.ECONFIG)
+        if tenure.problem and tenure.is_of_wrong_program():
+            raise Error(tenure.problem.text, lib.ECONFIG)
         own = self.definition.schema
         is_due = tenure.replica.log_status().version >= own.version
         if not tenure.announced or (is_due and tenure.announced.version < own.version):
@@ -365,7 +365,7 @@ class Host:
             self._started = (leadership, len(tasks))
 
     def _settle(self, tenure: Tenure, election: Election, is_due: bool) -> None:
-        """Learn the schema in force, and append ours if the log has reached its version."""
+        """Learn the schema in effect, and append ours if the log has reached its version."""
         own, replica = self.definition.schema, tenure.replica
         try:
             self.waits_for = tenure.why_not_ready()
@@ -373,30 +373,30 @@ class Host:
             is_sole = tenure.is_sole()  # after the read, so the configuration is the latest
         except Error as error:
             # Others would repair a member. A dedicated one stays, for `zmqnet diff --accept`.
-            is_hopeless = error.status in (lib.EDIFFERS, lib.EAPPLY) and tenure.trouble
+            is_hopeless = error.status in (lib.EDIVERGED, lib.EAPPLY) and tenure.problem
             if is_hopeless and has_one_member(replica.peers) and not self.settings.is_dedicated:
                 raise Error(tenure.why_not_ready(), error.status) from None
             return
 
-        in_force = data and Schema(data)
-        if in_force:
+        in_effect = data and Schema(data)
+        if in_effect:
             try:
-                self._check(in_force, is_sole)
+                self._check(in_effect, is_sole)
             except Error:
                 replica._find(None)._tear()  # no snapshot may keep what this class has applied
                 raise
-        is_behind = not in_force or not is_same(in_force, own)
+        is_behind = not in_effect or not is_same(in_effect, own)
         if is_behind and is_due and time.monotonic() > tenure.append_at:
-            self._append_schema(tenure, in_force, is_sole)
-        elif not in_force or (is_behind and is_sole and self._announces_own_version()):
-            self.waits_for = f"its version {own.version} is not in force; see `zmqnet status`"
-        elif not tenure.announced or tenure.announced.version != in_force.version:
-            election.announce(in_force)
-            tenure.announced = in_force
-            self.in_force = self.in_force or in_force
+            self._append_schema(tenure, in_effect, is_sole)
+        elif not in_effect or (is_behind and is_sole and self._announces_own_version()):
+            self.waits_for = f"its version {own.version} is not in effect; see `zmqnet status`"
+        elif not tenure.announced or tenure.announced.version != in_effect.version:
+            election.announce(in_effect)
+            tenure.announced = in_effect
+            self.in_effect = self.in_effect or in_effect
             self.is_ready = True
 
-    def _append_schema(self, tenure: Tenure, in_force: Schema | None, is_sole: bool) -> None:
+    def _append_schema(self, tenure: Tenure, in_effect: Schema | None, is_sole: bool) -> None:
         own, name = self.definition.schema, self.definition.name
         entry = {"schema": own.data, **({"sole": True} if is_sole else {})}
         try:
@@ -407,9 +407,9 @@ class Host:
                 tenure.append_at = time.monotonic() + REPORT_SECONDS
         except Error:
             pass
-        if in_force and is_sole:
+        if in_effect and is_sole:
             tenure.replica.snapshot()  # the next class could not replay that entry
-            for change in changes(in_force, own):
+            for change in changes(in_effect, own):
                 if change.is_breaking:
                     text = "%s has changed, and discards any data that goes with it: %s"
                     logger.warning(text, name, change.text)
@@ -417,10 +417,10 @@ class Host:
     def _announces_own_version(self) -> bool:
         return self.settings.options["announced_version"] in (None, self.definition.version)
 
-    def _check(self, in_force: Schema, is_sole: bool) -> None:
+    def _check(self, in_effect: Schema, is_sole: bool) -> None:
         """A sole member that holds its version back has to follow the old schema, as others do."""
         is_free = is_sole and self._announces_own_version()
-        if why := objection(self.definition.name, in_force, self.definition.schema, is_free):
+        if why := objection(self.definition.name, in_effect, self.definition.schema, is_free):
             raise Error(why, lib.ECONFIG)
 
 

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: MIT
 """The State behind the log of a service.
 
-  1. The schema in force decides which calls there are, their defaults, and the fields of results
+  1. The schema in effect decides which calls there are, their defaults, and the fields of results
      and snapshots. So a replica with a newer class does as the older ones do.
   2. A version begins at the entry with its schema. There its new fields get their defaults,
      whatever a newer class has put into them so far, and then the migrations run.
@@ -41,7 +41,7 @@ LOCAL = (Stop, MemoryError)
 
 
 class Route:
-    """A method of the class, under the schema in force."""
+    """A method of the class, under the schema in effect."""
 
     def __init__(self, definition: Definition, signature: Signature, schema: Schema) -> None:
         types = (schema.commands if signature.is_command else schema.queries)[signature.name]
@@ -72,7 +72,7 @@ class Route:
         except Mismatch as mismatch:
             text = f"{name}{mismatch.path} {mismatch.what}"
             if mismatch.code == NOT_IN_FORCE:
-                text += f" in version {self._schema.version}, which is in force"
+                text += f" in version {self._schema.version}, which is in effect"
             raise Refused(mismatch.code, text) from None
         except pydantic.ValidationError as error:
             first = error.errors()[0]
@@ -123,7 +123,7 @@ class Machine:
         self._is_current = schema is not None and is_same(schema, own.schema)
         self._commands: dict[str, Route] = {}
         self._queries: dict[str, Route] = {}
-        self._early_fields: list[str] = []  # of the class, but not yet in force
+        self._early_fields: list[str] = []  # of the class, but not yet in effect
         if schema:
             for name in own.commands.keys() & schema.commands.keys():
                 self._commands[name] = Route(own, own.commands[name], schema)
@@ -175,7 +175,7 @@ class Machine:
         kind = "command" if routes is self._commands else "query"
         if name in schema.commands and kind == "query":
             raise Refused(NOT_IN_FORCE, f"{name} is a command: append it, as by `send --ordered`")
-        where = f"in version {schema.version}, which is in force"
+        where = f"in version {schema.version}, which is in effect"
         raise Refused(NOT_IN_FORCE, f"there is no {kind} {name[:SHOWN_MAX]!a} {where}")
 
     def _run(self, route: Route, args: dict[str, object]) -> bytes:
@@ -231,7 +231,7 @@ class Machine:
         except ValueError as error:
             raise Refused(MALFORMED, error) from None
         if schema.version > entry.version or not self._follows(schema, message.get("sole") is True):
-            raise Refused(MALFORMED, "this schema does not follow the one in force")
+            raise Refused(MALFORMED, "this schema does not follow the one in effect")
 
         current.set(Context(entry, schema.version))
         values = Upgrade(self.definition, old.schema, schema).values(old.state)
@@ -252,15 +252,15 @@ class Machine:
 
     def _follows(self, schema: Schema, is_of_sole_member: bool) -> bool:
         """Rule 4."""
-        in_force, own = self.contents.schema, self.definition.schema
-        if not in_force:
+        in_effect, own = self.contents.schema, self.definition.schema
+        if not in_effect:
             return schema.version > 0
-        if schema.version == in_force.version:
+        if schema.version == in_effect.version:
             return is_of_sole_member and not self._is_current and is_same(schema, own)
         if schema.version == own.version:
             return is_same(schema, own)
-        is_between = in_force.version < schema.version < own.version
-        return is_between and not any(change.is_breaking for change in changes(in_force, schema))
+        is_between = in_effect.version < schema.version < own.version
+        return is_between and not any(change.is_breaking for change in changes(in_effect, schema))
 
     def _own_default(self, name: str) -> object:
         default = self.definition.schema.fields[name]["default"]

@@ -149,7 +149,7 @@ class Context:
 
     @property
     def version(self) -> int:
-        """The `__version__` in force, which during a deploy is below that of the class."""
+        """The `__version__` in effect, which during a deploy is below that of the class."""
         return self._version
 
     @property

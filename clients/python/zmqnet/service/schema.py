@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: MIT
 """The schema of a service, and JSON values against its types.
 
-A replica has only its own classes, but follows the schema in force, which may be that of an older
+A replica has only its own classes, but follows the schema in effect, which may be that of an older
 program. So whatever all replicas must decide alike is decided here, from the schema alone. Types
 are the part of JSON Schema that describe.py writes."""
 
@@ -346,20 +346,20 @@ def is_same(old: Schema, new: Schema) -> bool:
     return old.version == new.version and not changes(old, new)
 
 
-def objection(name: str, in_force: Schema, own: Schema, is_sole: bool) -> str:
+def objection(name: str, in_effect: Schema, own: Schema, is_sole: bool) -> str:
     """Why the class of that name must not run in a log with this schema; "": it may."""
-    if own.version < in_force.version:
+    if own.version < in_effect.version:
         return (
-            f"{name} has the version {own.version}, but {in_force.version} is in force: "
+            f"{name} has the version {own.version}, but {in_effect.version} is in effect: "
             "start the newer program, or restore a backup from before it"
         )
-    found = [change for change in changes(in_force, own) if change.misreads or not is_sole]
+    found = [change for change in changes(in_effect, own) if change.misreads or not is_sole]
     if breaking := [change.text for change in found if change.is_breaking]:
         return (
-            f"{name} cannot follow version {in_force.version}, which is in force: "
+            f"{name} cannot follow version {in_effect.version}, which is in effect: "
             f"{'; '.join(breaking)}. Keep what that version has, and add to it"
         )
-    if found and own.version == in_force.version:
+    if found and own.version == in_effect.version:
         return (
             f"{name} has changed, but its version has not: {'; '.join(c.text for c in found)}. "
             f"Write `__version__ = {own.version + 1}` into the class"

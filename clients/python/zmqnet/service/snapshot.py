@@ -58,7 +58,7 @@ class Contents:
     """All that is replicated."""
 
     state: typing.Any
-    schema: Schema | None = None  # the one in force
+    schema: Schema | None = None  # the one in effect
     keys: Keys = dataclasses.field(default_factory=Keys)
 
 
@@ -79,7 +79,7 @@ class Unrestorable(Exception):
 def save(
     definition: Definition, contents: Contents, is_current: bool, may_fork: bool
 ) -> bytes | Writer:
-    """`is_current`: the schema in force is that of the class. Raises Unrestorable, here or in the
+    """`is_current`: the schema in effect is that of the class. Raises Unrestorable, here or in the
     writer."""
     lines = verified_lines(definition, contents, is_current)
     if may_fork and not is_small(contents):

@@ -54,7 +54,7 @@ define = functools.lru_cache(1)(Definition)
 
 
 class Subject(Machine):
-    """A service whose own schema is in force."""
+    """A service whose own schema is in effect."""
 
     def __init__(self, cls: type) -> None:
         own = define(cls)

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""The library beside the signals and the children of a C program (support/guest.c)."""
+"""The library beside the signals and the children of a C program (support/embedded.c)."""
 
 import contextlib
 import pathlib
@@ -28,10 +28,10 @@ def succeed(mesh, *command):
 
 
 @contextlib.contextmanager
-def guest(option):
+def embedded(option):
     [http] = ports.take(1)
     with Mesh(1, run=0) as mesh:
-        proc = mesh.spawn(build.program("guest.c", libraries=("-lzmqnet-http",)), f"127.0.0.1:{http}", option)
+        proc = mesh.spawn(build.program("embedded.c", libraries=("-lzmqnet-http",)), f"127.0.0.1:{http}", option)
         mesh.adopt("alpha", proc)
         mesh.wait_ready("alpha")
         succeed(mesh, "send", "--ordered", "entry")
@@ -41,7 +41,7 @@ def guest(option):
 
 @pytest.mark.parametrize("option", ["plain", "save_begin", "apply_in_loop"])
 def test_callbacks_have_the_mask_of_the_thread_that_started_the_node(option):
-    with guest(option) as (mesh, proc, _):
+    with embedded(option) as (mesh, proc, _):
         succeed(mesh, "send", "message")
         succeed(mesh, "backup", "copy")
         wait_until(lambda: proc.out.matching("^mask save"), 10, "the line of `save`")
@@ -57,14 +57,14 @@ def test_no_thread_blocks_the_signals_of_a_crash():
                 if is_ours and int(re.search(r"SigBlk:\t(\w+)", status)[1], 16) & bits(*CRASHES):
                     yield task
 
-    with guest("plain") as (_, proc, _):  # libc blocks everything for a moment while it starts a thread
+    with embedded("plain") as (_, proc, _):  # libc blocks everything for a moment while it starts a thread
         wait_until(lambda: not any(blockers()), 10, "no thread that blocks them")
 
 
 def test_connections_and_writes_change_no_mask():
     """A thread that does so takes the signal for which Linux has just woken the main thread. A user would have seen a
     program that stays in pause() or Event.wait() after SIGTERM."""
-    with guest("plain") as (mesh, proc, _):
+    with embedded("plain") as (mesh, proc, _):
         for _ in range(30):
             succeed(mesh, "send", "--ordered", "entry")
         wait_until(lambda: len(proc.out.matching("^mask apply")) > 30, 10, "the lines of all entries")
@@ -72,7 +72,7 @@ def test_connections_and_writes_change_no_mask():
 
 
 def test_a_handler_may_interrupt_the_threads():
-    with guest("plain") as (mesh, proc, _):
+    with embedded("plain") as (mesh, proc, _):
         for n in range(5):
             proc.signal(signal.SIGUSR2)
             wait_until(lambda: len(proc.out.matching("^signal")) > n, 10, "the handler")
@@ -81,7 +81,7 @@ def test_a_handler_may_interrupt_the_threads():
 
 @pytest.mark.parametrize("option, command", [("plain", "send --ordered entry"), ("plain", "backup copy"), ("save_begin", "backup copy")])
 def test_a_limit_on_file_size_raises_no_signal(option, command):
-    with guest(option) as (mesh, proc, _):
+    with embedded(option) as (mesh, proc, _):
         resource.prlimit(proc.pid, resource.RLIMIT_FSIZE, (0, 0))
         mesh.spawn_zmqnet(*command.split())
         wait_until(lambda: proc.out.matching("^event .*too large") or proc.code is not None, 20, "the failed write")
@@ -91,7 +91,7 @@ def test_a_limit_on_file_size_raises_no_signal(option, command):
 @pytest.mark.parametrize("option", ["plain", "save_begin", "daemon"])
 def test_a_child_holds_nothing_of_the_replica(option):
     """While connections come and go, and a snapshot is taken."""
-    with guest(option) as (mesh, proc, http), socket.create_connection(("127.0.0.1", http)):
+    with embedded(option) as (mesh, proc, http), socket.create_connection(("127.0.0.1", http)):
         backup = mesh.spawn_zmqnet("backup", "copy")
         for _ in range(50):
             proc.write("x")

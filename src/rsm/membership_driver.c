@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "rsm/membership.h"
+#include "rsm/membership_driver.h"
 
 #include <assert.h>
 #include <stdio.h>
@@ -17,18 +17,18 @@
 /* ---- connections to the members ---- */
 
 /* Any replica may be the last to hold a shard when the next file drops it. */
-static void add_holders(struct zn_contacts *all, const struct zmqnet_raft *host)
+static void add_holders(struct zn_contacts *all, const struct zmqnet_raft *parent)
 {
-    const struct zn_shards *shards = host->shards;
-    for (size_t i = 0; i < zmqnet_peers_count(host->roster.file); i++) {
-        const struct zn_contact contact = zn_contact_from_peers(host->roster.file, (int)i);
+    const struct zn_shards *shards = parent->shards;
+    for (size_t i = 0; i < zmqnet_peers_count(parent->roster.file); i++) {
+        const struct zn_contact contact = zn_contact_from_peers(parent->roster.file, (int)i);
         zn_contact_add(all, &contact);
     }
-    for (int i = 0; i < shards->guests_n; i++)
-        zn_contact_add(all, &shards->guests[i].contact);
+    for (int i = 0; i < shards->unlisted_n; i++)
+        zn_contact_add(all, &shards->unlisted[i].contact);
 }
 
-void zn_membership_pin(struct zn_groups *groups)
+void zn_membership_driver_pin(struct zn_groups *groups)
 {
     zmqnet_node *node = groups->logs[0]->node;
     struct zn_contacts *all = malloc(sizeof *all);
@@ -41,7 +41,7 @@ void zn_membership_pin(struct zn_groups *groups)
         is_needed = is_needed || group->shards || group->roster.configuration;
         if (group->shards)
             add_holders(all, group);
-        else if (zn_roster_needs_guests(&group->roster))
+        else if (zn_roster_needs_unlisted(&group->roster))
             zn_contact_merge(all, group->roster.configuration);
     }
     zn_contact_sort(all); /* so that it changes only when a replica comes or goes */
@@ -75,7 +75,7 @@ static bool reserve_slots(struct zmqnet_raft *group, int needed)
     return true;
 }
 
-void zn_membership_close(struct zmqnet_raft *group)
+void zn_membership_driver_close(struct zmqnet_raft *group)
 {
     zn_roster_close(&group->roster);
     free(group->roster.replicas);
@@ -90,13 +90,13 @@ static void reset_slot(struct zmqnet_raft *group, int slot)
     assert(!group->catchup.reads[slot]);
     /* Another group may have connected it already, and then no event will say so. */
     replica->is_up = zn_node_is_up(group->node, replica->node_index);
-    group->membership.peers[slot] =
+    group->membership_driver.peers[slot] =
         (struct zn_membership_peer){.has_new_connection = replica->is_up};
     zn_bootstrap_forget(&group->bootstrap, slot);
-    zn_reconcile_forget(&group->reconcile, slot);
+    zn_membership_forget(&group->membership, slot);
     zn_divergence_forget(&group->divergence, slot);
     zn_health_forget(&group->health, slot);
-    zn_discovery_forget(&group->discovery, slot);
+    zn_bootstrap_driver_forget(&group->bootstrap_driver, slot);
     zn_status_forget(&group->reports, slot);
     zn_outbox_forget(&group->outbox, slot);
     if (group->shards) {
@@ -118,31 +118,31 @@ static void roster_changed(struct zmqnet_raft *group, const bool is_new[ZN_REPLI
     pin_later(group);
 }
 
-int zn_membership_add_guest(struct zmqnet_raft *group, const char *name)
+int zn_membership_driver_add_unlisted(struct zmqnet_raft *group, const char *name)
 {
     bool is_new[ZN_REPLICAS_MAX] = {false};
     if (!reserve_slots(group, zn_roster_slots_needed(&group->roster, NULL, NULL)))
         return ZN_NO_SLOT;
-    int slot = zn_roster_add_guest(&group->roster, name, is_new);
+    int slot = zn_roster_add_unlisted(&group->roster, name, is_new);
     roster_changed(group, is_new);
     return slot;
 }
 
-static void end_vouching(struct zn_roster *roster)
+static void forget_accepted_leader(struct zn_roster *roster)
 {
     for (int slot = 0; slot < roster->n; slot++)
-        roster->replicas[slot].is_vouched = false;
+        roster->replicas[slot].is_accepted_leader = false;
 }
 
-void zn_membership_vouch(struct zmqnet_raft *group, const char *name)
+void zn_membership_driver_accept_leader(struct zmqnet_raft *group, const char *name)
 {
     int slot = zn_roster_find_name(&group->roster, name);
-    if (slot != ZN_NO_SLOT && group->roster.replicas[slot].is_vouched)
+    if (slot != ZN_NO_SLOT && group->roster.replicas[slot].is_accepted_leader)
         return;
-    end_vouching(&group->roster);
-    slot = zn_membership_add_guest(group, name);
+    forget_accepted_leader(&group->roster);
+    slot = zn_membership_driver_add_unlisted(group, name);
     if (slot != ZN_NO_SLOT)
-        group->roster.replicas[slot].is_vouched = true;
+        group->roster.replicas[slot].is_accepted_leader = true;
 }
 
 /* A replica that the new file removes has that file too, but `reload` does not ask it. Its read may
@@ -150,16 +150,16 @@ void zn_membership_vouch(struct zmqnet_raft *group, const char *name)
 static void remind_if_removed(struct zmqnet_raft *group, int slot)
 {
     const struct zn_replica *replica = &group->roster.replicas[slot];
-    group->membership.peers[slot].remind_us = 0;
+    group->membership_driver.peers[slot].remind_us = 0;
     bool is_needed = group->shards ? replica->node_index >= 0 : replica->member.id != 0;
-    if (slot == group->roster.self || !is_needed || group->shard.host) /* its host reminds */
+    if (slot == group->roster.self || !is_needed || group->shard.parent) /* its parent reminds */
         return;
     if (replica->is_listed)
         return;
     if (zn_node_config_matches(group->node, replica->node_index))
         return;
     zn_outbox_send(group, slot, &(struct zn_cluster_message){.type = ZN_CLUSTER_MSG_REMOVED});
-    group->membership.peers[slot].remind_us = group->now_us + REMIND_US;
+    group->membership_driver.peers[slot].remind_us = group->now_us + REMIND_US;
 }
 
 static void compare_files(const struct zmqnet_raft *group, bool has_same_file[ZN_REPLICAS_MAX])
@@ -170,13 +170,13 @@ static void compare_files(const struct zmqnet_raft *group, bool has_same_file[ZN
     }
 }
 
-int zn_membership_check_file(const struct zmqnet_raft *group, const zmqnet_peers *file,
-                             struct zmqnet_diag *diag)
+int zn_membership_driver_check_file(const struct zmqnet_raft *group, const zmqnet_peers *file,
+                                    struct zmqnet_diag *diag)
 {
     bool has_same_file[ZN_REPLICAS_MAX];
     compare_files(group, has_same_file);
-    int member = zn_reconcile_check_file(&group->roster, file, has_same_file,
-                                         group->bootstrap.own.knows_of_log);
+    int member = zn_membership_check_file(&group->roster, file, has_same_file,
+                                          group->bootstrap.own.knows_of_log);
     if (member == ZN_NO_SLOT)
         return 0;
     const char *name = group->options.name;
@@ -187,7 +187,7 @@ int zn_membership_check_file(const struct zmqnet_raft *group, const zmqnet_peers
                         *name ? " " : "", name, group->roster.replicas[member].name);
 }
 
-void zn_membership_file_changed(struct zmqnet_raft *group)
+void zn_membership_driver_file_changed(struct zmqnet_raft *group)
 {
     zn_schedule_turn(group);
     zmqnet_peers *file = zmqnet_node_peers(group->node);
@@ -208,10 +208,10 @@ void zn_membership_file_changed(struct zmqnet_raft *group)
     for (int slot = 0; slot < group->roster.n; slot++)
         remind_if_removed(group, slot);
     zn_bootstrap_follow_file(&group->bootstrap, &group->roster, group->now_us);
-    zn_reconcile_file_changed(&group->reconcile);
+    zn_membership_file_changed(&group->membership);
 }
 
-void zn_membership_follow_raft(struct zmqnet_raft *group)
+void zn_membership_driver_follow_raft(struct zmqnet_raft *group)
 {
     struct zn_roster *roster = &group->roster;
     const struct zn_raft_status status = zn_group_raft_status(group);
@@ -221,7 +221,7 @@ void zn_membership_follow_raft(struct zmqnet_raft *group)
     }
     if (roster->is_of_shard && status.role == ZMQNET_ROLE_MEMBER &&
         status.configuration_index <= status.commit_index)
-        end_vouching(roster);
+        forget_accepted_leader(roster);
     if (status.configuration == roster->configuration)
         return;
     if (!reserve_slots(group, zn_roster_slots_needed(roster, NULL, status.configuration)))
@@ -233,7 +233,7 @@ void zn_membership_follow_raft(struct zmqnet_raft *group)
     roster_changed(group, is_new);
 }
 
-void zn_membership_peer_changed(struct zmqnet_raft *group, int slot, enum zmqnet_state state)
+void zn_membership_driver_peer_changed(struct zmqnet_raft *group, int slot, enum zmqnet_state state)
 {
     group->roster.replicas[slot].is_up = state == ZMQNET_STATE_UP || state == ZMQNET_STATE_SUSPECT;
     group->roster.replicas[slot].is_closing = state == ZMQNET_STATE_CLOSING;
@@ -241,23 +241,23 @@ void zn_membership_peer_changed(struct zmqnet_raft *group, int slot, enum zmqnet
         group->roster.replicas[slot].announced = (struct zn_program){0};
     /* Nothing is sent before the tick: the mesh's handshake has to leave first. */
     if (state == ZMQNET_STATE_UP)
-        group->membership.peers[slot].has_new_connection = true;
+        group->membership_driver.peers[slot].has_new_connection = true;
 }
 
-/* Of a host. The dropped replica was asked to reload, in vain. */
-static void report_old_file(struct zmqnet_raft *host, int slot)
+/* Of a parent. The dropped replica was asked to reload, in vain. */
+static void report_old_file(struct zmqnet_raft *parent, int slot)
 {
-    const struct zn_shard_view *view = &host->shards->map.peers[slot];
+    const struct zn_shard_view *view = &parent->shards->map.peers[slot];
     if (view->is_current && !zn_bitmap_is_empty(&view->sets.of[ZN_SHARDS_LED]))
-        zn_events_report(host, ZN_CONTINUE, ZMQNET_RAFT_EVENT_WAITING,
+        zn_events_report(parent, ZN_CONTINUE, ZMQNET_RAFT_EVENT_WAITING,
                          "%s still leads shards, and lacks the peers file that drops it: copy that "
                          "to its machine",
-                         host->roster.replicas[slot].name);
+                         parent->roster.replicas[slot].name);
 }
 
-void zn_membership_tick(struct zmqnet_raft *group, int slot)
+void zn_membership_driver_tick(struct zmqnet_raft *group, int slot)
 {
-    struct zn_membership_peer *peer = &group->membership.peers[slot];
+    struct zn_membership_peer *peer = &group->membership_driver.peers[slot];
     bool is_reminder_due = peer->remind_us != 0 && group->now_us >= peer->remind_us;
     if (peer->has_new_connection || is_reminder_due)
         remind_if_removed(group, slot);
@@ -270,13 +270,13 @@ void zn_membership_tick(struct zmqnet_raft *group, int slot)
 
 /* A start begins with the latest snapshot, but the program cannot undo what it has applied since.
  * So the restart waits for a snapshot of all that. */
-void zn_membership_follow_role(struct zmqnet_raft *group)
+void zn_membership_driver_follow_role(struct zmqnet_raft *group)
 {
     const struct zn_raft_status status = zn_group_raft_status(group);
     bool is_unwanted = zn_roster_self(&group->roster)->wanted == ZMQNET_ROLE_NONE;
     if (is_unwanted && status.role == ZMQNET_ROLE_WITNESS)
         zn_raft_expect_removal(group->raft);
-    if (group->shard.host || !zn_reconcile_is_restart_due(&group->roster, &status))
+    if (group->shard.parent || !zn_membership_is_restart_due(&group->roster, &status))
         return;
     if (zn_raft_is_at_snapshot(group->raft))
         (void)!zn_raft_restart(group->raft, group->now_us); /* or in a later turn */
@@ -291,7 +291,7 @@ static bool is_other_program(const struct zmqnet_raft *group, const struct zn_pr
     return zn_group_keeps_state(group) && zn_program_is_other(program, group->options.program);
 }
 
-int zn_membership_check_program(const struct zmqnet_raft *group, struct zmqnet_diag *diag)
+int zn_membership_driver_check_program(const struct zmqnet_raft *group, struct zmqnet_diag *diag)
 {
     const struct zn_program program =
         zn_raft_configuration_program(zn_group_raft_status(group).configuration);
@@ -302,7 +302,7 @@ int zn_membership_check_program(const struct zmqnet_raft *group, struct zmqnet_d
                         zn_program_text(group->options.program));
 }
 
-void zn_membership_stop_other_program(struct zmqnet_raft *group)
+void zn_membership_driver_stop_other_program(struct zmqnet_raft *group)
 {
     const struct zn_program *program = &group->roster.program;
     if (is_other_program(group, program))
@@ -312,7 +312,7 @@ void zn_membership_stop_other_program(struct zmqnet_raft *group)
 
 /* ---- at the leader ---- */
 
-static void gather_facts(const struct zmqnet_raft *group, struct zn_reconcile_facts *facts)
+static void gather_facts(const struct zmqnet_raft *group, struct zn_membership_facts *facts)
 {
     assert(group->raft);
     facts->roster = &group->roster;
@@ -331,21 +331,21 @@ static void gather_facts(const struct zmqnet_raft *group, struct zn_reconcile_fa
     zn_group_progress(group, facts->progress);
 }
 
-void zn_membership_reconcile(struct zmqnet_raft *group)
+void zn_membership_driver_reconcile(struct zmqnet_raft *group)
 {
-    struct zn_reconcile_facts facts;
+    struct zn_membership_facts facts;
     int leader = zn_group_find_leader(group);
     bool is_dropped = leader != ZN_NO_SLOT && !group->roster.replicas[leader].is_listed;
-    if (is_dropped || group->reconcile.dropped_leader_us != 0) {
+    if (is_dropped || group->membership.dropped_leader_us != 0) {
         gather_facts(group, &facts);
-        zn_reconcile_watch_leader(&group->reconcile, &facts, leader);
+        zn_membership_watch_leader(&group->membership, &facts, leader);
     }
-    if (!zn_reconcile_is_due(&group->reconcile, leader == group->roster.self, group->now_us))
+    if (!zn_membership_is_due(&group->membership, leader == group->roster.self, group->now_us))
         return;
     gather_facts(group, &facts);
     if (zn_upgrade_next_version(&group->roster) != 0)
         zn_divergence_hurry(&group->divergence);
-    struct zn_reconcile_actions actions = zn_reconcile_step(&group->reconcile, &facts);
+    struct zn_membership_actions actions = zn_membership_step(&group->membership, &facts);
     if (actions.transfer_to != ZN_NO_SLOT) {
         uint64_t member_id = group->roster.replicas[actions.transfer_to].member_id;
         (void)!zn_raft_transfer_leadership(group->raft, group->now_us, member_id);
@@ -355,40 +355,40 @@ void zn_membership_reconcile(struct zmqnet_raft *group)
     zn_raft_command_drop(&actions.configuration);
 }
 
-bool zn_membership_is_at_rest(const struct zmqnet_raft *group)
+bool zn_membership_driver_is_at_rest(const struct zmqnet_raft *group)
 {
-    struct zn_reconcile_facts facts;
+    struct zn_membership_facts facts;
     gather_facts(group, &facts);
-    return zn_reconcile_is_at_rest(&facts);
+    return zn_membership_is_at_rest(&facts);
 }
 
-void zn_membership_status(struct zmqnet_raft *group, struct zmqnet_raft_status *log,
-                          const struct zmqnet_peer_status *peers, size_t peers_n)
+void zn_membership_driver_status(struct zmqnet_raft *group, struct zmqnet_raft_status *log,
+                                 const struct zmqnet_peer_status *peers, size_t peers_n)
 {
     const struct zn_roster *roster = &group->roster;
-    struct zn_reconcile_facts facts;
-    zn_roster_list_absent(roster, group->membership.absent);
-    log->absent = zn_group_has_left(group) ? "" : group->membership.absent;
+    struct zn_membership_facts facts;
+    zn_roster_list_absent(roster, group->membership_driver.absent);
+    log->absent = zn_group_has_left(group) ? "" : group->membership_driver.absent;
     bool is_leader = zn_group_is_leader(group);
     if (is_leader) {
         gather_facts(group, &facts);
-        const struct zn_plan_step state = zn_reconcile_state(&facts);
+        const struct zn_plan_step state = zn_membership_state(&facts);
         log->change = state.what;
-        zn_upgrade_list_outdated(roster, group->membership.outdated);
-        log->outdated = group->membership.outdated;
+        zn_upgrade_list_outdated(roster, group->membership_driver.outdated);
+        log->outdated = group->membership_driver.outdated;
         /* As fresh as the change: what was published is from the last turn. */
         log->last_index = facts.last_index;
         log->commit_index = zn_group_raft_status(group).commit_index;
         if (state.what != ZMQNET_CHANGE_COMPLETE)
             log->changing = roster->replicas[state.slot].name;
     }
-    log->members = group->membership.members;
+    log->members = group->membership_driver.members;
     for (size_t i = 0; i < peers_n && !zn_group_has_left(group); i++) {
         int slot = zn_roster_find_name(roster, peers[i].name);
         if (slot == ZN_NO_SLOT || roster->replicas[slot].member.role == ZMQNET_ROLE_NONE)
             continue;
         assert(log->members_n < ZN_RAFT_MEMBERS_MAX);
-        struct zmqnet_raft_member *member = &group->membership.members[log->members_n++];
+        struct zmqnet_raft_member *member = &group->membership_driver.members[log->members_n++];
         *member = (struct zmqnet_raft_member){
             .name = peers[i].name,
             .role = roster->replicas[slot].member.role,
@@ -396,6 +396,6 @@ void zn_membership_status(struct zmqnet_raft *group, struct zmqnet_raft_status *
             .clock_skew_s = zn_status_clock_skew_s(group, slot),
         };
         if (is_leader && member->role == ZMQNET_ROLE_LEARNER)
-            zn_reconcile_estimate_learner(&group->reconcile, &facts, slot, member);
+            zn_membership_estimate_learner(&group->membership, &facts, slot, member);
     }
 }

@@ -11,8 +11,8 @@
  *                or the replica is to keep no log, also when a leader says that a majority of full
  *                members has all that is committed.
  */
-#ifndef ZN_RSM_RECOVER_H
-#define ZN_RSM_RECOVER_H
+#ifndef ZN_RSM_STARTUP_H
+#define ZN_RSM_STARTUP_H
 
 #include "cluster/contact.h"
 #include "cluster/message.h"
@@ -27,54 +27,54 @@ struct zn_raft_loader {
     bool leases;
     uint32_t replay_entries;                /* as in struct zn_raft_limits */
     uint64_t snapshot_index, cleared_index; /* no checksum up to either is of use */
-    struct zn_raft *raft;                   /* until zn_recover_start_raft() */
+    struct zn_raft *raft;                   /* until zn_startup_start_raft() */
     struct zn_recorded recorded;            /* likewise */
 };
 
-struct zn_recover {
+struct zn_startup {
     struct zn_raft_loader loader;
-    struct zn_origin origin;     /* as in the metadata, or about to be */
+    struct zn_log_origin origin; /* as in the metadata, or about to be */
     struct zn_recovered found;   /* by the last recovery */
     uint64_t next_quarantine_us; /* when to look whether its files can go */
 };
 
 /* Finds the replica in the last configuration of a log in its data directory. Returns false if
  * none can need its vote. Blocks, and changes nothing. */
-bool zn_recover_find_contact(const char *path, const char *name, struct zn_contact *contact);
+bool zn_startup_find_contact(const char *path, const char *name, struct zn_contact *contact);
 
 /* Both block, and are for options.restore: whether it is a directory; else the name of its log. */
-bool zn_recover_is_directory(const char *restore);
-int zn_recover_name_backup(const char *restore, char log[ZN_NAME_MAX + 1],
+bool zn_startup_is_directory(const char *restore);
+int zn_startup_name_backup(const char *restore, char log[ZN_NAME_MAX + 1],
                            struct zmqnet_diag *diag);
 
 /* Opens the data directory, and blocks. The group stays STARTING if that belongs to no log yet, or
  * has an unreadable file. `others`: as for zn_store_lock(). */
-int zn_recover_open(struct zmqnet_raft *group, const struct zn_stores *others,
+int zn_startup_open(struct zmqnet_raft *group, const struct zn_stores *others,
                     struct zmqnet_diag *diag);
 /* In its place, for a shard that comes while the loop runs: as zn_store_create(). */
-void zn_recover_create(struct zmqnet_raft *group, const struct zn_store *neighbour,
+void zn_startup_create(struct zmqnet_raft *group, const struct zn_store *neighbour,
                        uint64_t storage_id);
 /* Gives the directory of a sole member this replica's name, if it has another. Comes after all that
  * may refuse the start, and blocks. The leader then changes the configuration. */
-int zn_recover_rename(struct zmqnet_raft *group, struct zmqnet_diag *diag);
+int zn_startup_rename(struct zmqnet_raft *group, struct zmqnet_diag *diag);
 /* Warns that options.restore has no effect. */
-void zn_recover_report_leftover_restore(struct zmqnet_raft *group);
+void zn_startup_report_leftover_restore(struct zmqnet_raft *group);
 /* After zn_store_drain(). */
-void zn_recover_close(struct zn_recover *recover);
+void zn_startup_close(struct zn_startup *startup);
 
 /* A recovery has succeeded: gives its Raft instance to the group. */
-void zn_recover_start_raft(struct zmqnet_raft *group, const struct zn_recovered *found);
+void zn_startup_start_raft(struct zmqnet_raft *group, const struct zn_recovered *found);
 /* For ZN_STORE_RECOVERED. */
-void zn_recover_resume(struct zmqnet_raft *group, const struct zn_store_completion *recovered);
+void zn_startup_resume(struct zmqnet_raft *group, const struct zn_store_completion *recovered);
 /* Tells the operator of a notice about what a start finds, a quarantine, or another log. */
-void zn_recover_report(struct zmqnet_raft *group, const struct zn_store_completion *notice);
+void zn_startup_report(struct zmqnet_raft *group, const struct zn_store_completion *notice);
 
 /* Asks whether the log can do without this replica's files. */
-void zn_recover_ask_for_quorum(struct zmqnet_raft *group);
-void zn_recover_tick(struct zmqnet_raft *group);
-void zn_recover_receive(struct zmqnet_raft *group, int from,
+void zn_startup_ask_for_quorum(struct zmqnet_raft *group);
+void zn_startup_tick(struct zmqnet_raft *group);
+void zn_startup_receive(struct zmqnet_raft *group, int from,
                         const struct zn_quorum_request *request);
-void zn_recover_receive_response(struct zmqnet_raft *group,
+void zn_startup_receive_response(struct zmqnet_raft *group,
                                  const struct zn_quorum_response *response);
 
 #endif

@@ -30,14 +30,14 @@
  *      the full members that have this file are a majority, they ignore it for a while, and elect
  *      one of their own. To Raft that is a loss of messages.
  */
-#ifndef ZN_CLUSTER_RECONCILE_H
-#define ZN_CLUSTER_RECONCILE_H
+#ifndef ZN_CLUSTER_MEMBERSHIP_H
+#define ZN_CLUSTER_MEMBERSHIP_H
 
 #include "cluster/plan.h"
 #include "cluster/roster.h"
 #include "raft/raft.h"
 
-struct zn_reconcile {
+struct zn_membership {
     uint64_t next_step_us;
     uint64_t next_preference_us;                /* no transfer by rule 4 before that */
     uint64_t learner_since_us[ZN_REPLICAS_MAX]; /* when this leader added it; 0: it did not */
@@ -46,7 +46,7 @@ struct zn_reconcile {
 };
 
 /* What the leader knows of its log now. The arrays are by slot. */
-struct zn_reconcile_facts {
+struct zn_membership_facts {
     const struct zn_roster *roster;
     uint64_t now_us;
     uint64_t name_hash; /* of the log; 0: it has no name */
@@ -58,48 +58,49 @@ struct zn_reconcile_facts {
     struct zn_raft_member_status progress[ZN_REPLICAS_MAX];
 };
 
-struct zn_reconcile_actions {
+struct zn_membership_actions {
     int transfer_to; /* a slot; ZN_NO_SLOT: leadership stays */
     /* To propose and drop; NULL: none. If Raft refuses it, the next step has it again. */
     struct zn_raft_command *configuration;
 };
 
 /* At any replica, in each turn: whether to take a step now. */
-bool zn_reconcile_is_due(struct zn_reconcile *reconcile, bool is_leader, uint64_t now_us);
-struct zn_reconcile_actions zn_reconcile_step(struct zn_reconcile *reconcile,
-                                              const struct zn_reconcile_facts *facts);
+bool zn_membership_is_due(struct zn_membership *membership, bool is_leader, uint64_t now_us);
+struct zn_membership_actions zn_membership_step(struct zn_membership *membership,
+                                                const struct zn_membership_facts *facts);
 /* At the leader: whether no step has anything to do until a peer, or a file, changes. */
-bool zn_reconcile_is_at_rest(const struct zn_reconcile_facts *facts);
+bool zn_membership_is_at_rest(const struct zn_membership_facts *facts);
 /* There is a new peers file, which may prefer another leader. */
-void zn_reconcile_file_changed(struct zn_reconcile *reconcile);
+void zn_membership_file_changed(struct zn_membership *membership);
 
 /* Rule 5, at any replica. */
-bool zn_reconcile_is_restart_due(const struct zn_roster *roster, const struct zn_raft_status *raft);
+bool zn_membership_is_restart_due(const struct zn_roster *roster,
+                                  const struct zn_raft_status *raft);
 /* Rule 7, at any replica: in each turn, with the slot of the leader or ZN_NO_SLOT; and for each
  * message of Raft. */
-void zn_reconcile_watch_leader(struct zn_reconcile *reconcile,
-                               const struct zn_reconcile_facts *facts, int leader);
-static inline bool zn_reconcile_ignores(const struct zn_reconcile *reconcile, int slot,
-                                        uint64_t now_us)
+void zn_membership_watch_leader(struct zn_membership *membership,
+                                const struct zn_membership_facts *facts, int leader);
+static inline bool zn_membership_ignores(const struct zn_membership *membership, int slot,
+                                         uint64_t now_us)
 {
-    return now_us < reconcile->ignored_until_us[slot];
+    return now_us < membership->ignored_until_us[slot];
 }
 /* Rule 6. Returns ZN_NO_SLOT if the file may be used, and otherwise a member that it could keep. */
-int zn_reconcile_check_file(const struct zn_roster *roster, const zmqnet_peers *file,
-                            const bool has_same_file[ZN_REPLICAS_MAX], bool knows_of_log);
+int zn_membership_check_file(const struct zn_roster *roster, const zmqnet_peers *file,
+                             const bool has_same_file[ZN_REPLICAS_MAX], bool knows_of_log);
 
 /* For the status: the state, and the replica that it is about. */
-struct zn_plan_step zn_reconcile_state(const struct zn_reconcile_facts *facts);
+struct zn_plan_step zn_membership_state(const struct zn_membership_facts *facts);
 /* For the status: how much a learner has, and how long the rest takes at that pace. */
-void zn_reconcile_estimate_learner(const struct zn_reconcile *reconcile,
-                                   const struct zn_reconcile_facts *facts, int slot,
-                                   struct zmqnet_raft_member *status);
+void zn_membership_estimate_learner(const struct zn_membership *membership,
+                                    const struct zn_membership_facts *facts, int slot,
+                                    struct zmqnet_raft_member *status);
 
 /* The slot has a new name. */
-static inline void zn_reconcile_forget(struct zn_reconcile *reconcile, int slot)
+static inline void zn_membership_forget(struct zn_membership *membership, int slot)
 {
-    reconcile->learner_since_us[slot] = 0;
-    reconcile->ignored_until_us[slot] = 0;
+    membership->learner_since_us[slot] = 0;
+    membership->ignored_until_us[slot] = 0;
 }
 
 #endif

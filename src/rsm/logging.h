@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * What happened to a log, as records of the node (docs/reference/events.md): one for each change,
+ * What happened to a log, as log lines of the node (docs/reference/events.md): one for each change,
  * with its cause. Most are found by comparing each turn with the last, so no path can forget one.
  */
-#ifndef ZN_RSM_RECORDS_H
-#define ZN_RSM_RECORDS_H
+#ifndef ZN_RSM_LOGGING_H
+#define ZN_RSM_LOGGING_H
 
 #include "cluster/divergence.h"
 #include "cluster/health.h"
@@ -13,7 +13,7 @@
 struct zmqnet_raft;
 
 /* As last recorded. */
-struct zn_records {
+struct zn_logging {
     uint64_t leader_term; /* 0: there was no leader yet */
     char leader[ZN_NAME_MAX + 1];
     uint64_t member_id; /* 0: there was no Raft instance yet */
@@ -25,22 +25,22 @@ struct zn_records {
 };
 
 /* In each turn. */
-void zn_records_update(struct zmqnet_raft *group, const struct zn_raft_status *raft,
+void zn_logging_update(struct zmqnet_raft *group, const struct zn_raft_status *raft,
                        enum zn_unready readiness);
 /* When the status changes. */
-void zn_records_overload(struct zmqnet_raft *group, const struct zmqnet_raft_status *before,
+void zn_logging_overload(struct zmqnet_raft *group, const struct zmqnet_raft_status *before,
                          const struct zmqnet_raft_status *now);
-void zn_records_close(struct zn_records *records);
+void zn_logging_close(struct zn_logging *logging);
 
-void zn_records_snapshot(struct zmqnet_raft *group, const struct zn_raft_snapshot *taken,
+void zn_logging_snapshot(struct zmqnet_raft *group, const struct zn_raft_snapshot *taken,
                          uint64_t took_us, const char *cause);
 /* A clean stop leaves the entries from this index on to the next program. */
-void zn_records_no_snapshot(struct zmqnet_raft *group, uint64_t index, const char *cause);
-void zn_records_installed(struct zmqnet_raft *group, const struct zn_raft_snapshot *installed);
+void zn_logging_no_snapshot(struct zmqnet_raft *group, uint64_t index, const char *cause);
+void zn_logging_installed(struct zmqnet_raft *group, const struct zn_raft_snapshot *installed);
 /* A pass of the scrubber has ended. */
-void zn_records_shard_left(struct zmqnet_raft *group);
-void zn_records_scrubbed(struct zmqnet_raft *group, uint64_t took_us, bool is_first);
+void zn_logging_shard_left(struct zmqnet_raft *group);
+void zn_logging_scrubbed(struct zmqnet_raft *group, uint64_t took_us, bool is_first);
 /* The alarm about this entry has ended. */
-void zn_records_agrees(struct zmqnet_raft *group, uint64_t index, enum zn_alarm_end end);
+void zn_logging_converged(struct zmqnet_raft *group, uint64_t index, enum zn_alarm_end end);
 
 #endif

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * The replica alpha in a program that uses signals and fork(): guest HTTP_ADDRESS [OPTION]
+ * The replica alpha in a program that uses signals and fork(): embedded HTTP_ADDRESS [OPTION]
  *
  * Options: save_begin, apply_in_loop, daemon (it forks between the opening and the start).
  * It starts the node with SIGUSR1 and SIGBUS blocked, and leaves SIGUSR2 to the library's threads.

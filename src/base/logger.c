@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * Makes log records for the user's callback. No state; any thread allowed by the callback. Control
- * characters are replaced, because a record may cite text of a peer: each record is a single line.
+ * Makes log lines for the user's callback. No state; any thread allowed by the callback. Control
+ * characters are replaced, because a log line may cite text of a peer: it must not forge another
+ * line.
  */
-#include "base/log.h"
+#include "base/logger.h"
 
 #include <stdarg.h>
 #include <stdio.h>
@@ -13,12 +14,12 @@
 
 #define TEXT_BYTES_MAX 512
 
-void zn_log_write(const struct zn_log *log, enum zmqnet_level level, const char *id,
-                  const char *format, ...)
+void zn_logger_write(const struct zn_logger *logger, enum zmqnet_level level, const char *id,
+                     const char *format, ...)
 {
-    while (log && (!log->write || level < log->level))
-        log = log->next;
-    if (!log)
+    while (logger && (!logger->write || level < logger->level))
+        logger = logger->next;
+    if (!logger)
         return;
     char text[TEXT_BYTES_MAX];
     va_list args;
@@ -30,9 +31,9 @@ void zn_log_write(const struct zn_log *log, enum zmqnet_level level, const char 
     if (n >= (int)sizeof text)
         memcpy(text + sizeof text - sizeof "...", "...", sizeof "...");
     zn_make_printable(text);
-    for (; log; log = log->next)
-        if (log->write && level >= log->level)
-            log->write(level, id, text, log->arg);
+    for (; logger; logger = logger->next)
+        if (logger->write && level >= logger->level)
+            logger->write(level, id, text, logger->arg);
 }
 
 const char *zn_level_name(enum zmqnet_level level)

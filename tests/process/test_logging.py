@@ -42,7 +42,7 @@ def test_leaders_members_and_snapshots():
 
 
 @pytest.mark.slow
-def test_the_end_of_a_trouble():
+def test_the_end_of_a_problem():
     with Log(2) as log:
         log.begin(*log.names)
         log.wait_complete()

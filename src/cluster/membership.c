@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "cluster/reconcile.h"
+#include "cluster/membership.h"
 
 #include <assert.h>
 
@@ -18,7 +18,7 @@
 /* ---- the next change ---- */
 
 /* Rule 1. A voter with another file, if too many have one; otherwise ZN_NO_SLOT. */
-static int find_dissenter(const struct zn_reconcile_facts *facts)
+static int find_dissenter(const struct zn_membership_facts *facts)
 {
     const struct zn_roster *roster = facts->roster;
     int voters_n = 0;
@@ -43,7 +43,7 @@ static bool has_new_id(const struct zn_replica *replica, uint64_t now_us)
            now_us >= replica->announced_us + ZN_RAFT_ELECTION_US;
 }
 
-static struct zn_plan_replica describe(const struct zn_reconcile_facts *facts, int slot,
+static struct zn_plan_replica describe(const struct zn_membership_facts *facts, int slot,
                                        bool follows_file)
 {
     const struct zn_roster *roster = facts->roster;
@@ -73,7 +73,7 @@ static struct zn_plan_replica describe(const struct zn_reconcile_facts *facts, i
 }
 
 /* Whether this member is to leave, and every one that stays is impaired. */
-static bool is_last_healthy_member(const struct zn_reconcile_facts *facts,
+static bool is_last_healthy_member(const struct zn_membership_facts *facts,
                                    const struct zn_plan_replica *replicas, int leaving)
 {
     const struct zn_plan_replica *replica = &replicas[leaving];
@@ -87,7 +87,7 @@ static bool is_last_healthy_member(const struct zn_reconcile_facts *facts,
     return true;
 }
 
-static struct zn_plan_step plan(const struct zn_reconcile_facts *facts, bool follows_file)
+static struct zn_plan_step plan(const struct zn_membership_facts *facts, bool follows_file)
 {
     const struct zn_roster *roster = facts->roster;
     struct zn_plan_replica replicas[ZN_REPLICAS_MAX];
@@ -102,7 +102,7 @@ static struct zn_plan_step plan(const struct zn_reconcile_facts *facts, bool fol
 }
 
 /* The configuration after this step. NULL: it is full, or memory is. */
-static struct zn_raft_command *next_configuration(const struct zn_reconcile_facts *facts,
+static struct zn_raft_command *next_configuration(const struct zn_membership_facts *facts,
                                                   const struct zn_plan_step *step,
                                                   bool follows_file)
 {
@@ -144,7 +144,7 @@ static struct zn_raft_command *next_configuration(const struct zn_reconcile_fact
 /* The highest wins. The top two bits are the file's wish, and a hash breaks ties, so that the
  * leaders of named logs spread over the replicas. A replica that the file drops comes last: a new
  * member may not know it, and would refuse its connections. */
-static uint64_t leader_priority(const struct zn_reconcile_facts *facts, int slot)
+static uint64_t leader_priority(const struct zn_membership_facts *facts, int slot)
 {
     const struct zn_roster *roster = facts->roster;
     int index = zn_roster_file_index(roster, slot);
@@ -160,7 +160,7 @@ static uint64_t leader_priority(const struct zn_reconcile_facts *facts, int slot
 }
 
 /* ZN_NO_SLOT: this replica. */
-static int find_preferred_leader(const struct zn_reconcile_facts *facts)
+static int find_preferred_leader(const struct zn_membership_facts *facts)
 {
     const struct zn_roster *roster = facts->roster;
     int best = roster->self;
@@ -180,26 +180,26 @@ static int find_preferred_leader(const struct zn_reconcile_facts *facts)
 
 /* ---- steps ---- */
 
-bool zn_reconcile_is_due(struct zn_reconcile *reconcile, bool is_leader, uint64_t now_us)
+bool zn_membership_is_due(struct zn_membership *membership, bool is_leader, uint64_t now_us)
 {
-    if (now_us < reconcile->next_step_us)
+    if (now_us < membership->next_step_us)
         return false;
-    reconcile->next_step_us = now_us + ZN_RAFT_HEARTBEAT_US;
+    membership->next_step_us = now_us + ZN_RAFT_HEARTBEAT_US;
     if (!is_leader)
-        reconcile->next_preference_us = now_us + PREFERENCE_DELAY_US;
+        membership->next_preference_us = now_us + PREFERENCE_DELAY_US;
     return is_leader;
 }
 
-void zn_reconcile_file_changed(struct zn_reconcile *reconcile)
+void zn_membership_file_changed(struct zn_membership *membership)
 {
-    reconcile->next_preference_us = 0;
+    membership->next_preference_us = 0;
 }
 
-struct zn_reconcile_actions zn_reconcile_step(struct zn_reconcile *reconcile,
-                                              const struct zn_reconcile_facts *facts)
+struct zn_membership_actions zn_membership_step(struct zn_membership *membership,
+                                                const struct zn_membership_facts *facts)
 {
     const struct zn_roster *roster = facts->roster;
-    struct zn_reconcile_actions actions = {.transfer_to = ZN_NO_SLOT};
+    struct zn_membership_actions actions = {.transfer_to = ZN_NO_SLOT};
     bool follows_file = find_dissenter(facts) == ZN_NO_SLOT;
     const struct zn_plan_step step = plan(facts, follows_file);
 
@@ -207,15 +207,15 @@ struct zn_reconcile_actions zn_reconcile_step(struct zn_reconcile *reconcile,
                  "a change goes on while the peers files differ");
     bool is_dropped = !zn_roster_self(roster)->is_listed;
     bool may_transfer = follows_file && (step.what == ZMQNET_CHANGE_COMPLETE || is_dropped);
-    if (may_transfer && facts->now_us >= reconcile->next_preference_us) {
+    if (may_transfer && facts->now_us >= membership->next_preference_us) {
         actions.transfer_to = find_preferred_leader(facts);
-        reconcile->next_preference_us = facts->now_us + PREFERENCE_DELAY_US;
+        membership->next_preference_us = facts->now_us + PREFERENCE_DELAY_US;
     }
 
     if (step.what == ZMQNET_CHANGE_BEGUN)
         actions.configuration = next_configuration(facts, &step, follows_file);
     if (actions.configuration && step.role == ZMQNET_ROLE_LEARNER)
-        reconcile->learner_since_us[step.slot] = facts->now_us;
+        membership->learner_since_us[step.slot] = facts->now_us;
     if (step.what != ZMQNET_CHANGE_BEGUN && !facts->may_need_rollback)
         actions.configuration = zn_upgrade_next_configuration(roster);
     if (!actions.configuration && ZN_BUGGIFY(NEEDLESS_CHANGE)) {
@@ -225,7 +225,7 @@ struct zn_reconcile_actions zn_reconcile_step(struct zn_reconcile *reconcile,
     return actions;
 }
 
-bool zn_reconcile_is_at_rest(const struct zn_reconcile_facts *facts)
+bool zn_membership_is_at_rest(const struct zn_membership_facts *facts)
 {
     const struct zn_roster *roster = facts->roster;
     for (int slot = 0; slot < roster->n; slot++) {
@@ -244,7 +244,7 @@ bool zn_reconcile_is_at_rest(const struct zn_reconcile_facts *facts)
            !(may_transfer && find_preferred_leader(facts) != ZN_NO_SLOT);
 }
 
-static bool can_do_without(const struct zn_reconcile_facts *facts, int leader)
+static bool can_do_without(const struct zn_membership_facts *facts, int leader)
 {
     const struct zn_roster *roster = facts->roster;
     int voters_n = 0;
@@ -260,23 +260,23 @@ static bool can_do_without(const struct zn_reconcile_facts *facts, int leader)
     return agreeing_n > voters_n / 2;
 }
 
-void zn_reconcile_watch_leader(struct zn_reconcile *reconcile,
-                               const struct zn_reconcile_facts *facts, int leader)
+void zn_membership_watch_leader(struct zn_membership *membership,
+                                const struct zn_membership_facts *facts, int leader)
 {
     const struct zn_roster *roster = facts->roster;
     if (leader == ZN_NO_SLOT || leader == roster->self || roster->replicas[leader].is_listed ||
         facts->has_same_file[leader] || !can_do_without(facts, leader)) {
-        reconcile->dropped_leader_us = 0;
-    } else if (reconcile->dropped_leader_us == 0) {
-        reconcile->dropped_leader_us = facts->now_us;
-    } else if (facts->now_us >= reconcile->dropped_leader_us + DROPPED_LEADER_US) {
-        reconcile->dropped_leader_us = 0;
+        membership->dropped_leader_us = 0;
+    } else if (membership->dropped_leader_us == 0) {
+        membership->dropped_leader_us = facts->now_us;
+    } else if (facts->now_us >= membership->dropped_leader_us + DROPPED_LEADER_US) {
+        membership->dropped_leader_us = 0;
         ZN_SOMETIMES(true, "followers depose a leader that their file has dropped");
-        reconcile->ignored_until_us[leader] = facts->now_us + IGNORE_US;
+        membership->ignored_until_us[leader] = facts->now_us + IGNORE_US;
     }
 }
 
-bool zn_reconcile_is_restart_due(const struct zn_roster *roster, const struct zn_raft_status *raft)
+bool zn_membership_is_restart_due(const struct zn_roster *roster, const struct zn_raft_status *raft)
 {
     enum zmqnet_role wanted = zn_roster_self(roster)->wanted;
     return raft->is_demoted && (wanted == ZMQNET_ROLE_WITNESS || wanted == ZMQNET_ROLE_NONE);
@@ -299,8 +299,8 @@ static int check_against_file(const struct zn_roster *roster, const zmqnet_peers
     return dropped;
 }
 
-int zn_reconcile_check_file(const struct zn_roster *roster, const zmqnet_peers *file,
-                            const bool has_same_file[ZN_REPLICAS_MAX], bool knows_of_log)
+int zn_membership_check_file(const struct zn_roster *roster, const zmqnet_peers *file,
+                             const bool has_same_file[ZN_REPLICAS_MAX], bool knows_of_log)
 {
     /* A replica outside the log hears of no change, so its configuration proves nothing. One that
      * is to stay outside need not even hear of the bootstrap. */
@@ -326,7 +326,7 @@ int zn_reconcile_check_file(const struct zn_roster *roster, const zmqnet_peers *
 /* ---- status ---- */
 
 /* A voter that holds up the commit. A witness lags anyway, unless a member does, too. */
-static int find_laggard(const struct zn_reconcile_facts *facts)
+static int find_laggard(const struct zn_membership_facts *facts)
 {
     const struct zn_roster *roster = facts->roster;
     int laggard = roster->self;
@@ -342,7 +342,7 @@ static int find_laggard(const struct zn_reconcile_facts *facts)
     return laggard;
 }
 
-struct zn_plan_step zn_reconcile_state(const struct zn_reconcile_facts *facts)
+struct zn_plan_step zn_membership_state(const struct zn_membership_facts *facts)
 {
     int dissenter = find_dissenter(facts);
     if (dissenter != ZN_NO_SLOT)
@@ -355,9 +355,9 @@ struct zn_plan_step zn_reconcile_state(const struct zn_reconcile_facts *facts)
     return (struct zn_plan_step){.what = ZMQNET_CHANGE_UNCOMMITTED, .slot = find_laggard(facts)};
 }
 
-void zn_reconcile_estimate_learner(const struct zn_reconcile *reconcile,
-                                   const struct zn_reconcile_facts *facts, int slot,
-                                   struct zmqnet_raft_member *status)
+void zn_membership_estimate_learner(const struct zn_membership *membership,
+                                    const struct zn_membership_facts *facts, int slot,
+                                    struct zmqnet_raft_member *status)
 {
     const struct zn_raft_member_status *progress = &facts->progress[slot];
     uint64_t percent = 100 * progress->match_index / (facts->last_index + 1);
@@ -365,7 +365,7 @@ void zn_reconcile_estimate_learner(const struct zn_reconcile *reconcile,
         percent = 100 * progress->snapshot_offset / progress->snapshot_bytes;
     status->catch_up_percent = (uint32_t)(percent < 99 ? percent : 99);
 
-    uint64_t since_us = reconcile->learner_since_us[slot];
+    uint64_t since_us = membership->learner_since_us[slot];
     if (since_us == 0 || percent == 0)
         return;
     uint64_t remaining_us = (facts->now_us - since_us) * (100 - status->catch_up_percent) / percent;

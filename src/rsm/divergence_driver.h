@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: MIT */
 /* Runs cluster/divergence.h: its messages, its disk write, its events. */
-#ifndef ZN_RSM_CHECKSUMS_H
-#define ZN_RSM_CHECKSUMS_H
+#ifndef ZN_RSM_DIVERGENCE_DRIVER_H
+#define ZN_RSM_DIVERGENCE_DRIVER_H
 
 #include "cluster/divergence.h"
 #include "store/store.h"
 
 struct zmqnet_raft;
 
-struct zn_checksums {
+struct zn_divergence_driver {
     bool is_saving; /* the store is at it */
     struct zn_alarm to_save;
     bool is_unsaved;                   /* the disk lacks what counts as saved */
@@ -16,20 +16,21 @@ struct zn_checksums {
     enum zn_divergence_state reported; /* to the operator */
     uint64_t report_us;                /* not before, if a majority may yet end the alarm */
     uint64_t accept_token;             /* of a client that waits for the disk; 0: none does */
-    uint64_t next_transfer_us;         /* see zn_checksums_withheld() */
+    uint64_t next_transfer_us;         /* see zn_divergence_driver_withheld() */
 };
 
-/* After zn_recover_open(), when the state on disk is known. */
-void zn_checksums_init(struct zmqnet_raft *group);
+/* After zn_startup_open(), when the state on disk is known. */
+void zn_divergence_driver_init(struct zmqnet_raft *group);
 /* In each turn. */
-void zn_checksums_tick(struct zmqnet_raft *group);
+void zn_divergence_driver_tick(struct zmqnet_raft *group);
 /* For ZN_STORE_ALARM_SAVED. */
-void zn_checksums_saved(struct zmqnet_raft *group, const struct zn_store_completion *saved);
+void zn_divergence_driver_saved(struct zmqnet_raft *group, const struct zn_store_completion *saved);
 
 /* For `zmqnet diff --accept`: ends an alarm at an entry of first..last, and answers the message
  * when that is durable. Returns as a handler. */
-int zn_checksums_accept(struct zmqnet_raft *group, uint64_t token, uint64_t first, uint64_t last);
+int zn_divergence_driver_accept(struct zmqnet_raft *group, uint64_t token, uint64_t first,
+                                uint64_t last);
 /* At the leader: this replica needs a snapshot, which rule 6 of cluster/divergence.h forbids. */
-void zn_checksums_withheld(struct zmqnet_raft *group, uint64_t member_id);
+void zn_divergence_driver_withheld(struct zmqnet_raft *group, uint64_t member_id);
 
 #endif

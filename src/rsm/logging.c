@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "rsm/records.h"
+#include "rsm/logging.h"
 
 #include <inttypes.h>
 #include <stdarg.h>
@@ -10,23 +10,23 @@
 
 #define TEXT_MAX 512
 
-__attribute__((format(printf, 4, 5))) static void record(const struct zmqnet_raft *group,
-                                                         enum zmqnet_level level, const char *id,
-                                                         const char *format, ...)
+__attribute__((format(printf, 4, 5))) static void log_line(const struct zmqnet_raft *group,
+                                                           enum zmqnet_level level, const char *id,
+                                                           const char *format, ...)
 {
-    const struct zn_log *log = zn_node_log(group->node);
+    const struct zn_logger *log = zn_node_logger(group->node);
     char text[TEXT_MAX];
     va_list args;
     va_start(args, format);
     vsnprintf(text, sizeof text, format, args);
     va_end(args);
-    /* A thousand shards would all say the same. The host sums them up. */
-    if (group->shard.host && (level == ZMQNET_LEVEL_INFO || strcmp(id, "log.unready") == 0))
+    /* A thousand shards would all say the same. The parent sums them up. */
+    if (group->shard.parent && (level == ZMQNET_LEVEL_INFO || strcmp(id, "log.unready") == 0))
         level = ZMQNET_LEVEL_DEBUG;
     if (group->options.name[0] == '\0')
-        zn_log_write(log, level, id, "%s", text);
+        zn_logger_write(log, level, id, "%s", text);
     else
-        zn_log_write(log, level, id, "log=%s %s", group->options.name, text);
+        zn_logger_write(log, level, id, "log=%s %s", group->options.name, text);
 }
 
 /* ---- the leader ---- */
@@ -38,18 +38,18 @@ static void update_leader(struct zmqnet_raft *group, const struct zn_raft_status
         ZN_RAFT_LEADER_CHANGES(CAUSE)
 #undef CAUSE
     };
-    struct zn_records *records = &group->records;
-    if (raft->term == records->leader_term)
+    struct zn_logging *logging = &group->logging;
+    if (raft->term == logging->leader_term)
         return;
     int slot = zn_roster_find_id(&group->roster, raft->leader_id);
     if (slot == ZN_NO_SLOT)
         return;
     const char *leader = group->roster.replicas[slot].name;
-    record(group, ZMQNET_LEVEL_INFO, "log.leader", "leader=%s term=%" PRIu64 " was=%s cause=\"%s\"",
-           leader, raft->term, records->leader_term == 0 ? "-" : records->leader,
-           causes[raft->leader_change]);
-    records->leader_term = raft->term;
-    memcpy(records->leader, leader, sizeof records->leader);
+    log_line(group, ZMQNET_LEVEL_INFO, "log.leader",
+             "leader=%s term=%" PRIu64 " was=%s cause=\"%s\"", leader, raft->term,
+             logging->leader_term == 0 ? "-" : logging->leader, causes[raft->leader_change]);
+    logging->leader_term = raft->term;
+    memcpy(logging->leader, leader, sizeof logging->leader);
 }
 
 /* ---- the configuration ---- */
@@ -90,10 +90,10 @@ static void record_member(struct zmqnet_raft *group, const char *name,
     const char *cause = cause_of_change(before, now, wanted);
     if (!cause)
         return;
-    record(group, ZMQNET_LEVEL_INFO, "log.members",
-           "replica=%s role=%s was=%s entry=%" PRIu64 " cause=\"%s\"", name,
-           zmqnet_role_name(now ? now->role : ZMQNET_ROLE_NONE),
-           zmqnet_role_name(before ? before->role : ZMQNET_ROLE_NONE), index, cause);
+    log_line(group, ZMQNET_LEVEL_INFO, "log.members",
+             "replica=%s role=%s was=%s entry=%" PRIu64 " cause=\"%s\"", name,
+             zmqnet_role_name(now ? now->role : ZMQNET_ROLE_NONE),
+             zmqnet_role_name(before ? before->role : ZMQNET_ROLE_NONE), index, cause);
 }
 
 /* Returns whether that is what has happened between the two. */
@@ -107,22 +107,22 @@ static bool record_rename(struct zmqnet_raft *group, const struct zn_raft_config
     if (strcmp(old.name, new.name) == 0)
         return false;
     ZN_SOMETIMES(true, "a sole member is renamed");
-    record(group, ZMQNET_LEVEL_WARN, "log.renamed",
-           "replica=%s was=%s entry=%" PRIu64
-           " cause=\"the sole member was started under another name\"",
-           new.name, old.name, index);
+    log_line(group, ZMQNET_LEVEL_WARN, "log.renamed",
+             "replica=%s was=%s entry=%" PRIu64
+             " cause=\"the sole member was started under another name\"",
+             new.name, old.name, index);
     return true;
 }
 
-/* A change of one voter gives one record. A replica that catches up sees several at once. */
+/* A change of one voter gives one log line. A replica that catches up sees several at once. */
 static void update_configuration(struct zmqnet_raft *group, uint64_t index)
 {
-    struct zn_records *records = &group->records;
-    if (records->configuration == group->roster.configuration)
+    struct zn_logging *logging = &group->logging;
+    if (logging->configuration == group->roster.configuration)
         return;
     struct zn_raft_configuration before;
     struct zn_raft_configuration now;
-    zn_raft_configuration_decode(records->configuration, &before);
+    zn_raft_configuration_decode(logging->configuration, &before);
     zn_raft_configuration_decode(group->roster.configuration, &now);
     bool is_rename = record_rename(group, &before, &now, index);
     for (int i = 0; !is_rename && i < before.n; i++) {
@@ -131,41 +131,41 @@ static void update_configuration(struct zmqnet_raft *group, uint64_t index)
                       index);
     }
     if (before.n > 0 && now.program.version > before.program.version)
-        record(group, ZMQNET_LEVEL_INFO, "log.version",
-               "version=%u was=%u entry=%" PRIu64 " cause=\"every full member has announced it\"",
-               now.program.version, before.program.version, index);
+        log_line(group, ZMQNET_LEVEL_INFO, "log.version",
+                 "version=%u was=%u entry=%" PRIu64 " cause=\"every full member has announced it\"",
+                 now.program.version, before.program.version, index);
     /* The first configuration that a process knows is no change. */
     for (int i = 0; !is_rename && before.n > 0 && i < now.n; i++) {
         const struct zn_contact contact = zn_contact_of_member(&now.members[i]);
         if (!find_member(&before, contact.name))
             record_member(group, contact.name, NULL, &now.members[i], index);
     }
-    zn_raft_command_drop(&records->configuration);
-    records->configuration = zn_raft_command_ref(group->roster.configuration);
+    zn_raft_command_drop(&logging->configuration);
+    logging->configuration = zn_raft_command_ref(group->roster.configuration);
 }
 
 static void update_role(struct zmqnet_raft *group, const struct zn_raft_status *raft)
 {
-    struct zn_records *records = &group->records;
+    struct zn_logging *logging = &group->logging;
     const char *cause = "the configuration has changed";
-    if (records->member_id == 0)
+    if (logging->member_id == 0)
         cause = "this replica has started";
-    else if (records->member_id != raft->member_id && zn_group_keeps_state(group))
+    else if (logging->member_id != raft->member_id && zn_group_keeps_state(group))
         cause = "its data directory is stale";
-    else if (records->member_id != raft->member_id)
+    else if (logging->member_id != raft->member_id)
         cause = "it has learned of its removal";
-    if (records->role != raft->role)
-        record(group, ZMQNET_LEVEL_INFO, "log.role", "role=%s was=%s cause=\"%s\"",
-               zmqnet_role_name(raft->role), zmqnet_role_name(records->role), cause);
-    if (group->shard.host && records->role == ZMQNET_ROLE_LEARNER &&
+    if (logging->role != raft->role)
+        log_line(group, ZMQNET_LEVEL_INFO, "log.role", "role=%s was=%s cause=\"%s\"",
+                 zmqnet_role_name(raft->role), zmqnet_role_name(logging->role), cause);
+    if (group->shard.parent && logging->role == ZMQNET_ROLE_LEARNER &&
         raft->role == ZMQNET_ROLE_MEMBER)
-        record(group->shard.host, ZMQNET_LEVEL_INFO, "log.shard_joined", "shard=%u",
-               group->shard.shown.number);
-    records->member_id = raft->member_id;
-    records->role = raft->role;
+        log_line(group->shard.parent, ZMQNET_LEVEL_INFO, "log.shard_joined", "shard=%u",
+                 group->shard.shown.number);
+    logging->member_id = raft->member_id;
+    logging->role = raft->role;
 }
 
-/* ---- readiness: the beginning and the end of any trouble ---- */
+/* ---- readiness: the beginning and the end of any problem ---- */
 
 static void update_readiness(struct zmqnet_raft *group, enum zn_unready readiness)
 {
@@ -174,20 +174,20 @@ static void update_readiness(struct zmqnet_raft *group, enum zn_unready readines
         ZN_UNREADY(CAUSE)
 #undef CAUSE
     };
-    struct zn_records *records = &group->records;
-    if (readiness != ZN_READY && records->unready_since_us == 0) {
-        records->unready_since_us = group->now_us;
-        records->readiness = readiness;
-        if (records->was_ever_ready)
-            record(group, ZMQNET_LEVEL_WARN, "log.unready", "cause=\"%s\"", causes[readiness]);
-    } else if (readiness == ZN_READY && records->unready_since_us != 0) {
-        const char *trouble =
-            records->was_ever_ready ? causes[records->readiness] : "it was starting";
-        record(group, ZMQNET_LEVEL_INFO, "log.ready", "after_ms=%" PRIu64 " was=\"%s\"",
-               (uint64_t)((group->now_us - records->unready_since_us) / ZN_MS), trouble);
-        records->unready_since_us = 0;
+    struct zn_logging *logging = &group->logging;
+    if (readiness != ZN_READY && logging->unready_since_us == 0) {
+        logging->unready_since_us = group->now_us;
+        logging->readiness = readiness;
+        if (logging->was_ever_ready)
+            log_line(group, ZMQNET_LEVEL_WARN, "log.unready", "cause=\"%s\"", causes[readiness]);
+    } else if (readiness == ZN_READY && logging->unready_since_us != 0) {
+        const char *problem =
+            logging->was_ever_ready ? causes[logging->readiness] : "it was starting";
+        log_line(group, ZMQNET_LEVEL_INFO, "log.ready", "after_ms=%" PRIu64 " was=\"%s\"",
+                 (uint64_t)((group->now_us - logging->unready_since_us) / ZN_MS), problem);
+        logging->unready_since_us = 0;
     }
-    records->was_ever_ready = records->was_ever_ready || readiness == ZN_READY;
+    logging->was_ever_ready = logging->was_ever_ready || readiness == ZN_READY;
 }
 
 /* ---- overload ---- */
@@ -196,37 +196,37 @@ static void record_throttle(struct zmqnet_raft *group, const struct zmqnet_raft_
                             const struct zmqnet_raft_status *now)
 {
     if (now->throttled && !before->throttled)
-        record(group, ZMQNET_LEVEL_WARN, "log.throttled", "replica=%s per_s=%" PRIu64, now->lagging,
-               (uint64_t)(ZN_SECOND / group->intake.throttle.entry_us));
+        log_line(group, ZMQNET_LEVEL_WARN, "log.throttled", "replica=%s per_s=%" PRIu64,
+                 now->lagging, (uint64_t)(ZN_SECOND / group->admission_driver.throttle.entry_us));
     if (now->throttled || !before->throttled)
         return;
     if (now->lagging[0] != '\0')
-        record(group, ZMQNET_LEVEL_WARN, "log.unthrottled", "replica=%s cause=\"%s\"",
-               before->lagging, "it does not catch up even so");
+        log_line(group, ZMQNET_LEVEL_WARN, "log.unthrottled", "replica=%s cause=\"%s\"",
+                 before->lagging, "it does not catch up even so");
     else
-        record(group, ZMQNET_LEVEL_INFO, "log.unthrottled", "replica=%s cause=\"%s\"",
-               before->lagging, "it has caught up or is gone, or this replica no longer leads");
+        log_line(group, ZMQNET_LEVEL_INFO, "log.unthrottled", "replica=%s cause=\"%s\"",
+                 before->lagging, "it has caught up or is gone, or this replica no longer leads");
 }
 
-void zn_records_overload(struct zmqnet_raft *group, const struct zmqnet_raft_status *before,
+void zn_logging_overload(struct zmqnet_raft *group, const struct zmqnet_raft_status *before,
                          const struct zmqnet_raft_status *now)
 {
     if (zn_group_is_stopped(group))
         return;
     if (now->stuck[0] != '\0' && before->stuck[0] == '\0')
-        record(group, ZMQNET_LEVEL_WARN, "log.stuck", "callback=%s for_s=%u", now->stuck,
-               now->stuck_s);
+        log_line(group, ZMQNET_LEVEL_WARN, "log.stuck", "callback=%s for_s=%u", now->stuck,
+                 now->stuck_s);
     if (now->one_disk && !before->one_disk)
-        record(group, ZMQNET_LEVEL_WARN, "log.one_disk", "entry=%" PRIu64 " cause=\"%s\"",
-               now->commit_index, "the witness stands in for a member");
+        log_line(group, ZMQNET_LEVEL_WARN, "log.one_disk", "entry=%" PRIu64 " cause=\"%s\"",
+                 now->commit_index, "the witness stands in for a member");
     if (before->one_disk && !now->one_disk && zn_group_is_leader(group))
-        record(group, ZMQNET_LEVEL_INFO, "log.redundant", "entry=%" PRIu64, now->commit_index);
+        log_line(group, ZMQNET_LEVEL_INFO, "log.redundant", "entry=%" PRIu64, now->commit_index);
     record_throttle(group, before, now);
 }
 
 /* ---- the turn ---- */
 
-void zn_records_update(struct zmqnet_raft *group, const struct zn_raft_status *raft,
+void zn_logging_update(struct zmqnet_raft *group, const struct zn_raft_status *raft,
                        enum zn_unready readiness)
 {
     if (zn_group_is_stopped(group))
@@ -240,44 +240,44 @@ void zn_records_update(struct zmqnet_raft *group, const struct zn_raft_status *r
         update_readiness(group, readiness);
 }
 
-void zn_records_close(struct zn_records *records) { zn_raft_command_drop(&records->configuration); }
+void zn_logging_close(struct zn_logging *logging) { zn_raft_command_drop(&logging->configuration); }
 
 /* ---- the state ---- */
 
-void zn_records_snapshot(struct zmqnet_raft *group, const struct zn_raft_snapshot *taken,
+void zn_logging_snapshot(struct zmqnet_raft *group, const struct zn_raft_snapshot *taken,
                          uint64_t took_us, const char *cause)
 {
-    record(group, ZMQNET_LEVEL_INFO, "log.snapshot",
-           "entry=%" PRIu64 " bytes=%" PRIu64 " took_ms=%" PRIu64 " cause=\"%s\"", taken->index,
-           taken->bytes, (uint64_t)(took_us / ZN_MS), cause);
+    log_line(group, ZMQNET_LEVEL_INFO, "log.snapshot",
+             "entry=%" PRIu64 " bytes=%" PRIu64 " took_ms=%" PRIu64 " cause=\"%s\"", taken->index,
+             taken->bytes, (uint64_t)(took_us / ZN_MS), cause);
 }
 
-void zn_records_no_snapshot(struct zmqnet_raft *group, uint64_t index, const char *cause)
+void zn_logging_no_snapshot(struct zmqnet_raft *group, uint64_t index, const char *cause)
 {
-    record(group, ZMQNET_LEVEL_WARN, "log.no_snapshot", "replays_from=%" PRIu64 " cause=\"%s\"",
-           index, cause);
+    log_line(group, ZMQNET_LEVEL_WARN, "log.no_snapshot", "replays_from=%" PRIu64 " cause=\"%s\"",
+             index, cause);
 }
 
-void zn_records_installed(struct zmqnet_raft *group, const struct zn_raft_snapshot *installed)
+void zn_logging_installed(struct zmqnet_raft *group, const struct zn_raft_snapshot *installed)
 {
-    record(group, ZMQNET_LEVEL_INFO, "log.installed",
-           "entry=%" PRIu64 " bytes=%" PRIu64 " cause=\"%s\"", installed->index, installed->bytes,
-           "the leader has compacted entries that this replica lacks");
+    log_line(group, ZMQNET_LEVEL_INFO, "log.installed",
+             "entry=%" PRIu64 " bytes=%" PRIu64 " cause=\"%s\"", installed->index, installed->bytes,
+             "the leader has compacted entries that this replica lacks");
 }
 
-void zn_records_shard_left(struct zmqnet_raft *group)
+void zn_logging_shard_left(struct zmqnet_raft *group)
 {
-    record(group->shard.host, ZMQNET_LEVEL_INFO, "log.shard_left", "shard=%u",
-           group->shard.shown.number);
+    log_line(group->shard.parent, ZMQNET_LEVEL_INFO, "log.shard_left", "shard=%u",
+             group->shard.shown.number);
 }
 
-void zn_records_scrubbed(struct zmqnet_raft *group, uint64_t took_us, bool is_first)
+void zn_logging_scrubbed(struct zmqnet_raft *group, uint64_t took_us, bool is_first)
 {
-    record(group, is_first ? ZMQNET_LEVEL_DEBUG : ZMQNET_LEVEL_INFO, "log.scrubbed",
-           "took_ms=%" PRIu64, (uint64_t)(took_us / ZN_MS));
+    log_line(group, is_first ? ZMQNET_LEVEL_DEBUG : ZMQNET_LEVEL_INFO, "log.scrubbed",
+             "took_ms=%" PRIu64, (uint64_t)(took_us / ZN_MS));
 }
 
-void zn_records_agrees(struct zmqnet_raft *group, uint64_t index, enum zn_alarm_end end)
+void zn_logging_converged(struct zmqnet_raft *group, uint64_t index, enum zn_alarm_end end)
 {
     static const char *const causes[] = {
         [ZN_ALARM_END_OPPONENTS_GONE] = "those that contradicted it have diverged, left, or agree",
@@ -287,5 +287,5 @@ void zn_records_agrees(struct zmqnet_raft *group, uint64_t index, enum zn_alarm_
             "its replay agrees with a majority, and the results that it gave before are void",
     };
     enum zmqnet_level level = end == ZN_ALARM_END_CORRECTED ? ZMQNET_LEVEL_WARN : ZMQNET_LEVEL_INFO;
-    record(group, level, "log.agrees", "entry=%" PRIu64 " cause=\"%s\"", index, causes[end]);
+    log_line(group, level, "log.converged", "entry=%" PRIu64 " cause=\"%s\"", index, causes[end]);
 }

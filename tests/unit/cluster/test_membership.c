@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "cluster/contact.h"
-#include "cluster/reconcile.h"
+#include "cluster/membership.h"
 
 #define N 4
 
@@ -32,9 +32,9 @@ static zmqnet_peers *file_of(const char *roles)
 }
 
 /* The configuration is that of the file. a leads, and all are up and have entry 10. */
-static struct zn_reconcile_facts begin(const char *roles)
+static struct zn_membership_facts begin(const char *roles)
 {
-    struct zn_reconcile_facts facts = {.roster = &roster, .now_us = 100 * ZN_SECOND};
+    struct zn_membership_facts facts = {.roster = &roster, .now_us = 100 * ZN_SECOND};
     struct zn_raft_configuration conf = {0};
     uint8_t contacts[N][ZN_CONTACT_BYTES_MAX];
     bool is_new[ZN_REPLICAS_MAX];
@@ -66,15 +66,15 @@ static void edit(const char *roles)
 
 TEST(a_change_is_complete_when_it_is_committed)
 {
-    struct zn_reconcile_facts facts = begin("MWM");
+    struct zn_membership_facts facts = begin("MWM");
     facts.uncommitted_index = 11;
     facts.progress[0].match_index = 11;
-    struct zn_plan_step step = zn_reconcile_state(&facts);
+    struct zn_plan_step step = zn_membership_state(&facts);
     assert_int_equal(step.what, ZMQNET_CHANGE_UNCOMMITTED);
     assert_int_equal(step.slot, 2);
 
     facts.uncommitted_index = 0;
-    assert_int_equal(zn_reconcile_state(&facts).what, ZMQNET_CHANGE_COMPLETE);
+    assert_int_equal(zn_membership_state(&facts).what, ZMQNET_CHANGE_COMPLETE);
     zn_roster_close(&roster);
 }
 
@@ -93,14 +93,14 @@ static void set_sole_member(int slot, uint64_t member_id)
 
 TEST(a_renamed_member_takes_its_name_before_it_adds_anybody)
 {
-    struct zn_reconcile_facts facts = begin("MMM");
+    struct zn_membership_facts facts = begin("MMM");
     roster.self = 2;
     set_sole_member(1, 3);
     assert_int_equal(roster.replicas[1].member.id, 0);
-    assert_false(zn_roster_needs_guests(&roster));
+    assert_false(zn_roster_needs_unlisted(&roster));
 
     struct zn_raft_command *next =
-        zn_reconcile_step(&(struct zn_reconcile){0}, &facts).configuration;
+        zn_membership_step(&(struct zn_membership){0}, &facts).configuration;
     struct zn_raft_configuration conf;
     zn_raft_configuration_decode(next, &conf);
     assert_true(zn_raft_is_sole_member(&conf, 3));
@@ -146,14 +146,14 @@ TEST(a_demoted_replica_restarts_only_if_its_file_agrees)
 {
     const struct zn_raft_status demoted = {.is_demoted = true}, member = {0};
     begin("MMM");
-    assert_false(zn_reconcile_is_restart_due(&roster, &demoted));
+    assert_false(zn_membership_is_restart_due(&roster, &demoted));
     edit("OMM");
-    assert_false(zn_reconcile_is_restart_due(&roster, &demoted));
+    assert_false(zn_membership_is_restart_due(&roster, &demoted));
     edit("WMM");
-    assert_false(zn_reconcile_is_restart_due(&roster, &member));
-    assert_true(zn_reconcile_is_restart_due(&roster, &demoted));
+    assert_false(zn_membership_is_restart_due(&roster, &member));
+    assert_true(zn_membership_is_restart_due(&roster, &demoted));
     edit(".MM");
-    assert_true(zn_reconcile_is_restart_due(&roster, &demoted));
+    assert_true(zn_membership_is_restart_due(&roster, &demoted));
     zn_roster_close(&roster);
 }
 
@@ -163,7 +163,7 @@ static bool accepts(const char *roles)
 {
     zmqnet_peers *file = file_of(roles);
     bool is_accepted =
-        zn_reconcile_check_file(&roster, file, has_same_file, knows_of_log) == ZN_NO_SLOT;
+        zn_membership_check_file(&roster, file, has_same_file, knows_of_log) == ZN_NO_SLOT;
     zmqnet_peers_free(&file);
     return is_accepted;
 }
@@ -209,16 +209,16 @@ TEST(a_replica_outside_the_log_refuses_what_members_refuse)
 
 TEST(the_last_healthy_member_stays)
 {
-    struct zn_reconcile_facts facts = begin("MMM");
+    struct zn_membership_facts facts = begin("MMM");
     edit("MM.");
     facts.progress[0].is_impaired = true;
-    assert_int_equal(zn_reconcile_state(&facts).what, ZMQNET_CHANGE_BEGUN);
+    assert_int_equal(zn_membership_state(&facts).what, ZMQNET_CHANGE_BEGUN);
     facts.progress[1].is_impaired = true;
-    const struct zn_plan_step step = zn_reconcile_state(&facts);
+    const struct zn_plan_step step = zn_membership_state(&facts);
     assert_int_equal(step.what, ZMQNET_CHANGE_LAST_HEALTHY);
     assert_int_equal(step.slot, 2);
     facts.progress[2].is_impaired = true;
-    assert_int_equal(zn_reconcile_state(&facts).what, ZMQNET_CHANGE_BEGUN);
+    assert_int_equal(zn_membership_state(&facts).what, ZMQNET_CHANGE_BEGUN);
     zn_roster_close(&roster);
 }
 
@@ -226,19 +226,19 @@ TEST(the_last_healthy_member_stays)
 static bool ignores_leader(const char *roles, const char *edited, bool b_has_file,
                            unsigned timeouts)
 {
-    struct zn_reconcile reconcile = {0};
-    struct zn_reconcile_facts facts = begin(roles);
+    struct zn_membership membership = {0};
+    struct zn_membership_facts facts = begin(roles);
     edit(edited);
     facts.has_same_file[1] = b_has_file;
     facts.has_same_file[2] = false;
     for (unsigned i = 0; i <= timeouts; i++) {
         facts.now_us += ZN_RAFT_ELECTION_US;
-        zn_reconcile_watch_leader(&reconcile, &facts, 2);
+        zn_membership_watch_leader(&membership, &facts, 2);
     }
     zn_roster_close(&roster);
-    assert_false(zn_reconcile_ignores(&reconcile, 1, facts.now_us));
-    assert_false(zn_reconcile_ignores(&reconcile, 2, facts.now_us + 10 * ZN_RAFT_ELECTION_US));
-    return zn_reconcile_ignores(&reconcile, 2, facts.now_us);
+    assert_false(zn_membership_ignores(&membership, 1, facts.now_us));
+    assert_false(zn_membership_ignores(&membership, 2, facts.now_us + 10 * ZN_RAFT_ELECTION_US));
+    return zn_membership_ignores(&membership, 2, facts.now_us);
 }
 
 TEST(a_majority_ignores_a_leader_that_has_missed_its_removal)
@@ -251,20 +251,20 @@ TEST(a_majority_ignores_a_leader_that_has_missed_its_removal)
 }
 
 /* Its configuration is as old as its removal, and may have keys that were revoked since. */
-TEST(a_former_member_accepts_no_guests_when_it_is_wanted_again)
+TEST(a_former_member_accepts_no_unlisted_members_when_it_is_wanted_again)
 {
     begin("MMM");
     edit(".MM");
-    assert_true(zn_roster_needs_guests(&roster));
+    assert_true(zn_roster_needs_unlisted(&roster));
     zn_roster_set_own_id(&roster, 99);
-    assert_false(zn_roster_needs_guests(&roster));
+    assert_false(zn_roster_needs_unlisted(&roster));
     edit("MMM");
-    assert_false(zn_roster_needs_guests(&roster));
+    assert_false(zn_roster_needs_unlisted(&roster));
     zn_roster_close(&roster);
 
     begin(".MM");
-    assert_false(zn_roster_needs_guests(&roster));
+    assert_false(zn_roster_needs_unlisted(&roster));
     edit("MMM");
-    assert_true(zn_roster_needs_guests(&roster));
+    assert_true(zn_roster_needs_unlisted(&roster));
     zn_roster_close(&roster);
 }

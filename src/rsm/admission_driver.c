@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "rsm/intake.h"
+#include "rsm/admission_driver.h"
 
 #include "rsm/group.h"
 
@@ -17,12 +17,12 @@ static uint64_t applied_index(const struct zmqnet_raft *group, const struct zn_r
 /* Commands of an earlier term are refused first. */
 static void follow_term(struct zmqnet_raft *group, const struct zn_raft_status *raft)
 {
-    struct zn_admission_queue *queue = &group->intake.queue;
+    struct zn_admission_queue *queue = &group->admission_driver.queue;
     if (queue->term == leading_term(raft))
         return;
     queue->term = 0;
     zn_admission_applied(queue, UINT64_MAX);
-    zn_throttle_reset(&group->intake.throttle);
+    zn_throttle_reset(&group->admission_driver.throttle);
     if (leading_term(raft) == 0 || zn_admission_has_waiting(queue))
         return;
     queue->term = raft->term;
@@ -38,15 +38,15 @@ static void follow_term(struct zmqnet_raft *group, const struct zn_raft_status *
 
 static bool take_offer(struct zmqnet_raft *group, const struct zn_admission_offer *offer)
 {
-    struct zn_intake *intake = &group->intake;
-    if (!zn_admission_offer(&intake->queue, offer, zn_node_now_us(group->node)))
+    struct zn_admission_driver *driver = &group->admission_driver;
+    if (!zn_admission_offer(&driver->queue, offer, zn_node_now_us(group->node)))
         return false;
-    intake->scan_us = zn_earlier(intake->scan_us, offer->deadline_us);
+    driver->scan_us = zn_earlier(driver->scan_us, offer->deadline_us);
     return true;
 }
 
-bool zn_intake_offer(struct zmqnet_raft *group, struct zn_raft_command *command,
-                     struct zn_caller caller, uint64_t deadline_us)
+bool zn_admission_driver_offer(struct zmqnet_raft *group, struct zn_raft_command *command,
+                               struct zn_caller caller, uint64_t deadline_us)
 {
     const struct zn_admission_offer offer = {command, caller, group->roster.self, deadline_us};
     return take_offer(group, &offer);
@@ -61,11 +61,12 @@ static void send_refusal(struct zmqnet_raft *group, int to, struct zn_propose_re
     zn_outbox_send(group, to, &m);
 }
 
-void zn_intake_receive(struct zmqnet_raft *group, int from, const struct zn_propose *propose)
+void zn_admission_driver_receive(struct zmqnet_raft *group, int from,
+                                 const struct zn_propose *propose)
 {
     /* Its sender proposes the command again in each term. On a slow link those tries pile up, and
      * each that arrives after the command was applied would cost an entry. */
-    if (propose->term < group->intake.queue.term) {
+    if (propose->term < group->admission_driver.queue.term) {
         ZN_SOMETIMES(true, "a leader gets a proposal of an earlier term");
         send_refusal(group, from, (struct zn_propose_refused){propose->id, false, 1});
         return;
@@ -84,7 +85,7 @@ void zn_intake_receive(struct zmqnet_raft *group, int from, const struct zn_prop
     bool is_revoked = zn_node_is_revoked(group->node, offer.caller);
     ZN_SOMETIMES(is_revoked, "a follower proposes for a key that the leader has revoked");
     if (!offer.command || is_revoked || !take_offer(group, &offer)) {
-        bool is_full = group->intake.queue.term != 0 && !is_revoked;
+        bool is_full = group->admission_driver.queue.term != 0 && !is_revoked;
         send_refusal(group, from, (struct zn_propose_refused){propose->id, is_full, 1});
     }
     zn_raft_command_drop(&offer.command);
@@ -101,12 +102,12 @@ static void refuse(struct zmqnet_raft *group, struct zn_admission_item *item, bo
         else
             send_refusal(group, proposer->slot, refusal);
     }
-    zn_admission_remove(&group->intake.queue, item);
+    zn_admission_remove(&group->admission_driver.queue, item);
 }
 
-void zn_intake_drop_revoked(struct zmqnet_raft *group, zn_refused_fn *refused)
+void zn_admission_driver_drop_revoked(struct zmqnet_raft *group, zn_refused_fn *refused)
 {
-    struct zn_admission_item *next = zn_admission_head(&group->intake.queue);
+    struct zn_admission_item *next = zn_admission_head(&group->admission_driver.queue);
     while (next) {
         struct zn_admission_item *item = next;
         next = zn_admission_next(item);
@@ -119,25 +120,25 @@ void zn_intake_drop_revoked(struct zmqnet_raft *group, zn_refused_fn *refused)
  * log. */
 static void refuse_overdue(struct zmqnet_raft *group, zn_refused_fn *refused)
 {
-    struct zn_intake *intake = &group->intake;
-    if (group->now_us < intake->scan_us)
+    struct zn_admission_driver *driver = &group->admission_driver;
+    if (group->now_us < driver->scan_us)
         return;
-    intake->scan_us = UINT64_MAX;
-    struct zn_admission_item *next = zn_admission_head(&intake->queue);
+    driver->scan_us = UINT64_MAX;
+    struct zn_admission_item *next = zn_admission_head(&driver->queue);
     while (next) {
         struct zn_admission_item *item = next;
         next = zn_admission_next(item);
         if (item->deadline_us < group->now_us + ZN_CALLS_SCAN_US)
             refuse(group, item, true, refused);
         else
-            intake->scan_us = zn_earlier(intake->scan_us, item->deadline_us);
+            driver->scan_us = zn_earlier(driver->scan_us, item->deadline_us);
     }
 }
 
-void zn_intake_run(struct zmqnet_raft *group, zn_refused_fn *refused)
+void zn_admission_driver_run(struct zmqnet_raft *group, zn_refused_fn *refused)
 {
-    struct zn_intake *intake = &group->intake;
-    struct zn_admission_queue *queue = &intake->queue;
+    struct zn_admission_driver *driver = &group->admission_driver;
+    struct zn_admission_queue *queue = &driver->queue;
     const struct zn_raft_status raft = zn_group_raft_status(group);
     follow_term(group, &raft);
     uint64_t applied = applied_index(group, &raft);
@@ -151,10 +152,10 @@ void zn_intake_run(struct zmqnet_raft *group, zn_refused_fn *refused)
         struct zn_admission_item *head = zn_admission_head(queue);
         if (verdict == ZN_ADMISSION_APPEND) {
             /* Raft has no room until more is committed, or is transferring leadership. */
-            if (group->now_us < zn_throttle_next_us(&intake->throttle) ||
+            if (group->now_us < zn_throttle_next_us(&driver->throttle) ||
                 zn_raft_propose(group->raft, head->command) != 0)
                 break;
-            zn_throttle_appended(&intake->throttle, group->now_us);
+            zn_throttle_appended(&driver->throttle, group->now_us);
             zn_admission_pop(queue, ++last_index);
         } else {
             refuse(group, head, queue->term != 0, refused);
@@ -164,13 +165,13 @@ void zn_intake_run(struct zmqnet_raft *group, zn_refused_fn *refused)
     follow_term(group, &raft);
 }
 
-uint64_t zn_intake_next_us(const struct zmqnet_raft *group)
+uint64_t zn_admission_driver_next_us(const struct zmqnet_raft *group)
 {
-    const struct zn_intake *intake = &group->intake;
-    if (!zn_admission_has_waiting(&intake->queue))
+    const struct zn_admission_driver *driver = &group->admission_driver;
+    if (!zn_admission_has_waiting(&driver->queue))
         return UINT64_MAX;
-    uint64_t throttle_us = zn_throttle_next_us(&intake->throttle);
-    return zn_earlier(intake->scan_us, throttle_us > group->now_us ? throttle_us : UINT64_MAX);
+    uint64_t throttle_us = zn_throttle_next_us(&driver->throttle);
+    return zn_earlier(driver->scan_us, throttle_us > group->now_us ? throttle_us : UINT64_MAX);
 }
 
 /* ---- lagging followers ---- */
@@ -185,12 +186,12 @@ static bool is_only_copy(const struct zmqnet_raft *group, const struct zn_thrott
     return facts->needs_witness;
 }
 
-void zn_intake_tick(struct zmqnet_raft *group)
+void zn_admission_driver_tick(struct zmqnet_raft *group)
 {
-    struct zn_intake *intake = &group->intake;
-    if (intake->queue.term == 0)
-        intake->one_disk_since_us = 0;
-    if (intake->queue.term == 0 || !zn_throttle_is_sample_due(&intake->throttle, group->now_us))
+    struct zn_admission_driver *driver = &group->admission_driver;
+    if (driver->queue.term == 0)
+        driver->one_disk_since_us = 0;
+    if (driver->queue.term == 0 || !zn_throttle_is_sample_due(&driver->throttle, group->now_us))
         return;
     const struct zn_raft_status raft = zn_group_raft_status(group);
     struct zn_throttle_facts facts = {
@@ -202,10 +203,10 @@ void zn_intake_tick(struct zmqnet_raft *group)
     for (int slot = 0; slot < group->roster.n; slot++)
         facts.has_backlog[slot] = zn_outbox_take_had_backlog(&group->outbox, slot);
     zn_group_progress(group, facts.progress);
-    zn_throttle_sample(&intake->throttle, &facts);
+    zn_throttle_sample(&driver->throttle, &facts);
 
     if (!is_only_copy(group, &facts))
-        intake->one_disk_since_us = 0;
-    else if (intake->one_disk_since_us == 0)
-        intake->one_disk_since_us = group->now_us;
+        driver->one_disk_since_us = 0;
+    else if (driver->one_disk_since_us == 0)
+        driver->one_disk_since_us = group->now_us;
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "rsm/recover.h"
+#include "rsm/startup.h"
 
 #include <assert.h>
 #include <errno.h>
@@ -19,7 +19,7 @@
 
 #define QUARANTINE_CHECK_US ZN_SECOND
 
-/* ---- the loader: in zn_recover_open(), or in the store's thread ---- */
+/* ---- the loader: in zn_startup_open(), or in the store's thread ---- */
 
 static void discard(struct zn_raft_loader *loader)
 {
@@ -65,25 +65,25 @@ static int replay_record(const struct zn_raft_record *record, void *arg)
 
 /* The founder's first entry may never have reached the WAL. In a later term, a founder without
  * entries has become the witness. */
-static bool lacks_first_entry(const struct zn_recover *recover, const struct zn_raft *raft)
+static bool lacks_first_entry(const struct zn_startup *startup, const struct zn_raft *raft)
 {
     struct zn_raft_status status;
     zn_raft_status(raft, &status);
-    return recover->origin.members && recover->found.loss == 0 &&
-           status.last_index == recover->origin.backup_index &&
+    return startup->origin.members && startup->found.loss == 0 &&
+           status.last_index == startup->origin.backup_index &&
            status.last_index == status.snapshot_index &&
-           status.term == recover->found.snapshot.term;
+           status.term == startup->found.snapshot.term;
 }
 
-void zn_recover_start_raft(struct zmqnet_raft *group, const struct zn_recovered *found)
+void zn_startup_start_raft(struct zmqnet_raft *group, const struct zn_recovered *found)
 {
-    struct zn_recover *recover = &group->recover;
-    struct zn_raft_loader *loader = &recover->loader;
+    struct zn_startup *startup = &group->startup;
+    struct zn_raft_loader *loader = &startup->loader;
     assert(loader->raft);
     assert(!group->raft);
-    recover->found = *found;
-    if (lacks_first_entry(recover, loader->raft))
-        zn_raft_bootstrap(loader->raft, recover->origin.members);
+    startup->found = *found;
+    if (lacks_first_entry(startup, loader->raft))
+        zn_raft_bootstrap(loader->raft, startup->origin.members);
     zn_raft_data_lost(loader->raft, found->loss);
     group->raft = loader->raft;
     loader->raft = NULL;
@@ -94,17 +94,17 @@ void zn_recover_start_raft(struct zmqnet_raft *group, const struct zn_recovered 
     if (found->snapshot.index > 0)
         zn_snapshots_request_load(&group->snapshots, &found->snapshot);
     /* A program that cannot load it could take no other one for a follower. */
-    if (group->options.sync && found->snapshot.index > recover->origin.backup_index)
+    if (group->options.sync && found->snapshot.index > startup->origin.backup_index)
         zn_snapshots_set_full(group, &found->snapshot, found->is_snapshot_full);
 }
 
-void zn_recover_resume(struct zmqnet_raft *group, const struct zn_store_completion *recovered)
+void zn_startup_resume(struct zmqnet_raft *group, const struct zn_store_completion *recovered)
 {
     if (recovered->rc != 0) {
         zn_events_report_fault(group, ZN_STOP, &recovered->fault, NULL);
         return;
     }
-    zn_recover_start_raft(group, &recovered->recovered);
+    zn_startup_start_raft(group, &recovered->recovered);
     zn_divergence_begin(&group->divergence, zn_rand_incarnation(),
                         group->state_machine.on_disk_index);
     zn_reads_restart(group);
@@ -120,7 +120,7 @@ static void report_unopened(struct zmqnet_raft *group, const struct zn_fault *fa
     zn_events_report_fault(group, ZN_CONTINUE, fault, remedy);
 }
 
-void zn_recover_report(struct zmqnet_raft *group, const struct zn_store_completion *notice)
+void zn_startup_report(struct zmqnet_raft *group, const struct zn_store_completion *notice)
 {
     switch (notice->type) {
     case ZN_STORE_BAD_BACKUP:
@@ -182,7 +182,7 @@ static bool find_voter(const struct zn_inspected_log *log, const char *name,
     return true;
 }
 
-bool zn_recover_find_contact(const char *path, const char *name, struct zn_contact *contact)
+bool zn_startup_find_contact(const char *path, const char *name, struct zn_contact *contact)
 {
     struct zn_inspection inspection = {0};
     struct zn_fault fault;
@@ -197,7 +197,7 @@ bool zn_recover_find_contact(const char *path, const char *name, struct zn_conta
 static bool wants_other_member(const struct zn_roster *roster)
 {
     uint32_t shards_n = zmqnet_peers_shards(roster->file, roster->log_name);
-    if (shards_n > 0) { /* its host is the first to open the WAL of all its shards */
+    if (shards_n > 0) { /* its parent is the first to open the WAL of all its shards */
         char shard[ZN_NAME_MAX + 1];
         zn_shard_name_write(shard, roster->log_name, 0, shards_n);
         return zn_placement_of(roster->file, shard).n > 1;
@@ -249,10 +249,10 @@ static int refuse_corrupt(const struct zmqnet_raft *group, const struct zn_fault
     return refuse(group, fault, remedy, diag);
 }
 
-void zn_recover_report_leftover_restore(struct zmqnet_raft *group)
+void zn_startup_report_leftover_restore(struct zmqnet_raft *group)
 {
     const char *remedy = "";
-    struct zn_shards *shards = group->shard.host ? group->shard.host->shards : NULL;
+    struct zn_shards *shards = group->shard.parent ? group->shard.parent->shards : NULL;
     if (shards && shards->has_reported_leftover)
         return;
     if (shards)
@@ -265,7 +265,7 @@ void zn_recover_report_leftover_restore(struct zmqnet_raft *group)
         "the log has already begun with the backup of the option `restore`, and goes on%s", remedy);
 }
 
-bool zn_recover_is_directory(const char *restore)
+bool zn_startup_is_directory(const char *restore)
 {
     int fd = zn_fs_open(AT_FDCWD, restore, O_RDONLY | O_DIRECTORY);
     bool is_directory = fd >= 0;
@@ -273,7 +273,7 @@ bool zn_recover_is_directory(const char *restore)
     return is_directory;
 }
 
-int zn_recover_name_backup(const char *restore, char log[ZN_NAME_MAX + 1], struct zmqnet_diag *diag)
+int zn_startup_name_backup(const char *restore, char log[ZN_NAME_MAX + 1], struct zmqnet_diag *diag)
 {
     struct zn_inspection found = {0};
     struct zn_fault fault;
@@ -294,7 +294,7 @@ static int restore(struct zmqnet_raft *group, struct zmqnet_diag *diag)
 {
     char in_directory[PATH_MAX];
     const char *path = group->options.restore;
-    if (zn_recover_is_directory(path)) {
+    if (zn_startup_is_directory(path)) {
         snprintf(in_directory, sizeof in_directory, "%s/%s" ZN_BACKUP_SUFFIX, path,
                  zn_datafile_subdirectory(group->options.name).name);
         path = in_directory;
@@ -326,7 +326,7 @@ static int restore(struct zmqnet_raft *group, struct zmqnet_diag *diag)
         return zn_store_explain(group->store, &fault, remedy, diag);
     }
     if (has_log)
-        zn_recover_report_leftover_restore(group);
+        zn_startup_report_leftover_restore(group);
     if (is_format_1)
         zn_events_report(group, ZN_CONTINUE, ZMQNET_RAFT_EVENT_MISMATCH,
                          "%.200s is a backup of zmqnet 0.1.0: its state is verified, but its "
@@ -362,7 +362,7 @@ static bool may_rename(const struct zmqnet_raft *group, const struct zn_raft_com
            zn_roster_self(&group->roster)->wanted == ZMQNET_ROLE_MEMBER;
 }
 
-/* A sole member's directory is opened under its former name, until zn_recover_rename(). Recovery
+/* A sole member's directory is opened under its former name, until zn_startup_rename(). Recovery
  * writes, so an inspection decides that: any other directory stays untouched. */
 static int open_directory(struct zmqnet_raft *group, const struct zn_stores *others,
                           struct zn_fault *fault)
@@ -392,7 +392,7 @@ static int open_directory(struct zmqnet_raft *group, const struct zn_stores *oth
     return rc;
 }
 
-int zn_recover_rename(struct zmqnet_raft *group, struct zmqnet_diag *diag)
+int zn_startup_rename(struct zmqnet_raft *group, struct zmqnet_diag *diag)
 {
     if (!has_other_name(group))
         return 0;
@@ -411,13 +411,13 @@ int zn_recover_rename(struct zmqnet_raft *group, struct zmqnet_diag *diag)
 
 static struct zn_recovery_reader reader_for(struct zmqnet_raft *group)
 {
-    struct zn_raft_loader *loader = &group->recover.loader;
+    struct zn_raft_loader *loader = &group->startup.loader;
     loader->leases = group->options.leases;
-    loader->replay_entries = group->shard.host ? ZN_SHARD_REPLAY_ENTRIES : 0;
+    loader->replay_entries = group->shard.parent ? ZN_SHARD_REPLAY_ENTRIES : 0;
     return (struct zn_recovery_reader){begin_replay, {replay_record, loader}};
 }
 
-void zn_recover_create(struct zmqnet_raft *group, const struct zn_store *neighbour,
+void zn_startup_create(struct zmqnet_raft *group, const struct zn_store *neighbour,
                        uint64_t storage_id)
 {
     const struct zn_claim claim = {
@@ -429,10 +429,10 @@ void zn_recover_create(struct zmqnet_raft *group, const struct zn_store *neighbo
     zn_store_create(group->store, neighbour, &claim, &reader);
 }
 
-int zn_recover_open(struct zmqnet_raft *group, const struct zn_stores *others,
+int zn_startup_open(struct zmqnet_raft *group, const struct zn_stores *others,
                     struct zmqnet_diag *diag)
 {
-    struct zn_recover *recover = &group->recover;
+    struct zn_startup *startup = &group->startup;
     struct zn_fault fault;
     if (open_directory(group, others, &fault) != 0)
         return refuse_corrupt(group, &fault, diag);
@@ -440,35 +440,35 @@ int zn_recover_open(struct zmqnet_raft *group, const struct zn_stores *others,
         return diag->code;
     if (has_unused_backup(group) && drop_bad_backup(group, &fault) != 0)
         return refuse(group, &fault, NULL, diag);
-    recover->origin = zn_store_metadata(group->store)->origin;
-    zn_raft_command_ref(recover->origin.members);
+    startup->origin = zn_store_metadata(group->store)->origin;
+    zn_raft_command_ref(startup->origin.members);
 
-    bool has_log = recover->origin.log_id != 0;
+    bool has_log = startup->origin.log_id != 0;
     bool has_other_members = wants_other_member(&group->roster) && !has_other_name(group);
     const struct zn_recovery_reader reader = reader_for(group);
-    if (zn_store_recover(group->store, &reader, has_other_members, &recover->found, &fault) != 0) {
+    if (zn_store_recover(group->store, &reader, has_other_members, &startup->found, &fault) != 0) {
         struct zn_datafile file;
         if (!has_log && zn_datafile_parse(fault.file, ZN_IN_SUBDIRECTORY, &file))
             return refuse(group, &fault, "start with the option `restore` again", diag);
         return refuse_corrupt(group, &fault, diag);
     }
     if (has_log && !zn_store_awaits_file(group->store))
-        zn_recover_start_raft(group, &recover->found);
+        zn_startup_start_raft(group, &startup->found);
     else
-        discard(&recover->loader); /* a later recovery makes another one */
+        discard(&startup->loader); /* a later recovery makes another one */
     return 0;
 }
 
-void zn_recover_close(struct zn_recover *recover)
+void zn_startup_close(struct zn_startup *startup)
 {
-    discard(&recover->loader);
-    zn_raft_command_drop(&recover->origin.members);
+    discard(&startup->loader);
+    zn_raft_command_drop(&startup->origin.members);
 }
 
 /* ---- whether the log can do without this replica's files ---- */
 
 /* To all, since a replica without a Raft instance knows no leader. */
-void zn_recover_ask_for_quorum(struct zmqnet_raft *group)
+void zn_startup_ask_for_quorum(struct zmqnet_raft *group)
 {
     const struct zn_cluster_message m = {
         .type = ZN_CLUSTER_MSG_QUORUM,
@@ -479,7 +479,7 @@ void zn_recover_ask_for_quorum(struct zmqnet_raft *group)
             zn_outbox_send(group, slot, &m);
 }
 
-void zn_recover_receive(struct zmqnet_raft *group, int from,
+void zn_startup_receive(struct zmqnet_raft *group, int from,
                         const struct zn_quorum_request *request)
 {
     const struct zn_raft_status status = zn_group_raft_status(group);
@@ -496,7 +496,7 @@ static bool may_never_catch_up(const struct zmqnet_raft *group)
            zn_roster_self(&group->roster)->wanted == ZMQNET_ROLE_NONE;
 }
 
-void zn_recover_receive_response(struct zmqnet_raft *group,
+void zn_startup_receive_response(struct zmqnet_raft *group,
                                  const struct zn_quorum_response *response)
 {
     if (!zn_redundancy_is_fresh(response, group->now_us))
@@ -522,16 +522,16 @@ static bool is_caught_up_member(const struct zmqnet_raft *group)
            status.configuration_index <= persisted_index;
 }
 
-void zn_recover_tick(struct zmqnet_raft *group)
+void zn_startup_tick(struct zmqnet_raft *group)
 {
-    struct zn_recover *recover = &group->recover;
-    if (group->now_us < recover->next_quarantine_us)
+    struct zn_startup *startup = &group->startup;
+    if (group->now_us < startup->next_quarantine_us)
         return;
-    recover->next_quarantine_us = group->now_us + QUARANTINE_CHECK_US;
+    startup->next_quarantine_us = group->now_us + QUARANTINE_CHECK_US;
     if (!zn_group_is_running(group) || !zn_store_status(group->store).has_quarantine)
         return;
     if (is_caught_up_member(group))
         zn_store_release_quarantine(group->store);
     else if (may_never_catch_up(group))
-        zn_recover_ask_for_quorum(group);
+        zn_startup_ask_for_quorum(group);
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "rsm/discovery.h"
+#include "rsm/bootstrap_driver.h"
 
 #include <assert.h>
 #include <inttypes.h>
@@ -10,9 +10,9 @@
 #include "rsm/shard_map.h"
 #include "rsm/shards.h"
 
-void zn_discovery_init(struct zmqnet_raft *group)
+void zn_bootstrap_driver_init(struct zmqnet_raft *group)
 {
-    const struct zn_origin *origin = &group->recover.origin;
+    const struct zn_log_origin *origin = &group->startup.origin;
     const struct zn_metadata *metadata = zn_store_metadata(group->store);
     const struct zn_bootstrap_identity own = {
         .storage_id = metadata->storage_id,
@@ -21,7 +21,7 @@ void zn_discovery_init(struct zmqnet_raft *group)
         .backup_index = origin->backup_index,
         .knows_of_log = metadata->knows_of_log,
         .pledge = metadata->pledge,
-        .backup_program = group->recover.found.snapshot_program,
+        .backup_program = group->startup.found.snapshot_program,
     };
     const struct zn_bootstrap_options options = {
         .restores = group->options.restore != NULL,
@@ -31,8 +31,8 @@ void zn_discovery_init(struct zmqnet_raft *group)
     };
     zn_bootstrap_init(&group->bootstrap, &own, options);
     zn_bootstrap_follow_file(&group->bootstrap, &group->roster, group->now_us);
-    group->discovery.knows_of_log = own.knows_of_log;
-    group->discovery.pledge = own.pledge;
+    group->bootstrap_driver.knows_of_log = own.knows_of_log;
+    group->bootstrap_driver.pledge = own.pledge;
 }
 
 /* A replica that hears of its committed removal takes a new member id (raft/recovery.c), and keeps
@@ -48,30 +48,31 @@ static bool is_removed(const struct zmqnet_raft *group)
 
 /* ---- recording that there is a log, or a pledge ---- */
 
-void zn_discovery_recorded(struct zmqnet_raft *group, const struct zn_store_completion *saved)
+void zn_bootstrap_driver_recorded(struct zmqnet_raft *group,
+                                  const struct zn_store_completion *saved)
 {
-    group->discovery.record = saved->rc == 0 ? ZN_RECORD_DURABLE : ZN_RECORD_FAILED;
+    group->bootstrap_driver.record = saved->rc == 0 ? ZN_RECORD_DURABLE : ZN_RECORD_FAILED;
     if (saved->rc == 0)
-        zn_bootstrap_recorded(&group->bootstrap, group->discovery.pledge);
+        zn_bootstrap_recorded(&group->bootstrap, group->bootstrap_driver.pledge);
     else
-        group->discovery.has_failed = true; /* the store has told */
+        group->bootstrap_driver.has_failed = true; /* the store has told */
 }
 
 static void record_if_due(struct zmqnet_raft *group)
 {
     const struct zn_bootstrap_identity *own = &group->bootstrap.own;
-    struct zn_discovery *discovery = &group->discovery;
-    if (group->bootstrap.state != ZN_BOOTSTRAP_DISCOVERING || discovery->record == ZN_RECORD_SAVING)
+    struct zn_bootstrap_driver *driver = &group->bootstrap_driver;
+    if (group->bootstrap.state != ZN_BOOTSTRAP_DISCOVERING || driver->record == ZN_RECORD_SAVING)
         return;
-    bool is_due = discovery->knows_of_log != own->knows_of_log ||
-                  discovery->pledge.attempt != own->pledge.attempt;
-    if (discovery->record == ZN_RECORD_FAILED)
+    bool is_due =
+        driver->knows_of_log != own->knows_of_log || driver->pledge.attempt != own->pledge.attempt;
+    if (driver->record == ZN_RECORD_FAILED)
         is_due = !zn_store_backs_off(group->store, ZN_WORK_METADATA, group->now_us);
     if (!is_due)
         return;
-    discovery->knows_of_log = own->knows_of_log;
-    discovery->pledge = own->pledge;
-    discovery->record = ZN_RECORD_SAVING;
+    driver->knows_of_log = own->knows_of_log;
+    driver->pledge = own->pledge;
+    driver->record = ZN_RECORD_SAVING;
     const struct zn_bootstrap_record record = {.knows_of_log = own->knows_of_log,
                                                .pledge = own->pledge};
     zn_store_save_bootstrap(group->store, record);
@@ -84,23 +85,24 @@ static void persist_failed(struct zmqnet_raft *group, const struct zn_fault *fau
 {
     if (rc != ZMQNET_ESYSTEM)
         zn_events_report_fault(group, ZN_STOP, fault, NULL);
-    else if (!group->discovery.has_failed)
+    else if (!group->bootstrap_driver.has_failed)
         zn_events_report_fault(group, ZN_CONTINUE, fault, NULL);
-    group->discovery.has_failed = true;
+    group->bootstrap_driver.has_failed = true;
     zn_bootstrap_persisted(&group->bootstrap, 0);
 }
 
-void zn_discovery_persisted(struct zmqnet_raft *group, const struct zn_store_completion *begun)
+void zn_bootstrap_driver_persisted(struct zmqnet_raft *group,
+                                   const struct zn_store_completion *begun)
 {
     if (begun->rc != 0) {
         persist_failed(group, &begun->fault, begun->rc);
         return;
     }
-    zn_bootstrap_persisted(&group->bootstrap, group->recover.origin.log_id);
-    zn_recover_start_raft(group, &begun->recovered);
+    zn_bootstrap_persisted(&group->bootstrap, group->startup.origin.log_id);
+    zn_startup_start_raft(group, &begun->recovered);
     zn_reads_restart(group);
     if (!group->bootstrap.is_founder && group->bootstrap.options.restores)
-        zn_recover_report_leftover_restore(group);
+        zn_startup_report_leftover_restore(group);
     bool is_shared = zn_store_place(group->store).name[0] != '\0';
     if (!group->bootstrap.is_founder)
         zn_events_report(group, ZN_CONTINUE, ZMQNET_RAFT_EVENT_JOINING,
@@ -120,7 +122,7 @@ void zn_discovery_persisted(struct zmqnet_raft *group, const struct zn_store_com
 static void start_persisting(struct zmqnet_raft *group, uint64_t log_id,
                              struct zn_raft_command *first_configuration)
 {
-    struct zn_origin *origin = &group->recover.origin;
+    struct zn_log_origin *origin = &group->startup.origin;
     assert(group->bootstrap.state == ZN_BOOTSTRAP_PERSISTING);
     assert(!group->raft);
     origin->log_id = log_id;
@@ -131,8 +133,8 @@ static void start_persisting(struct zmqnet_raft *group, uint64_t log_id,
     zn_store_begin_log(group->store, origin);
 }
 
-void zn_discovery_begin_with(struct zmqnet_raft *group, uint64_t log_id,
-                             struct zn_raft_command *first_configuration)
+void zn_bootstrap_driver_begin_with(struct zmqnet_raft *group, uint64_t log_id,
+                                    struct zn_raft_command *first_configuration)
 {
     zn_bootstrap_found(&group->bootstrap);
     start_persisting(group, log_id, zn_raft_command_ref(first_configuration));
@@ -153,7 +155,7 @@ static void found(struct zmqnet_raft *group)
 static void update_veto(struct zmqnet_raft *group)
 {
     const char *peer;
-    group->bootstrap.is_vetoed = group->shard.host && !zn_shard_map_allows_restore(group, &peer);
+    group->bootstrap.is_vetoed = group->shard.parent && !zn_shard_map_allows_restore(group, &peer);
 }
 
 static void try_found(struct zmqnet_raft *group)
@@ -246,7 +248,7 @@ static void report_obstacle(struct zmqnet_raft *group, struct zn_obstacle obstac
     case ZN_OBSTACLE_PEER_SILENT:
         zn_events_report(group, ZN_CONTINUE, ZMQNET_RAFT_EVENT_WAITING,
                          "the restore waits for %s, which %s", peer,
-                         group->shard.host
+                         group->shard.parent
                              ? "runs without this backup: start it with the option `restore`"
                              : "does not respond: start it, or remove it from all peers files");
         break;
@@ -269,7 +271,7 @@ static void report_obstacle(struct zmqnet_raft *group, struct zn_obstacle obstac
 
 /* ---- Discover ---- */
 
-void zn_discovery_send(struct zmqnet_raft *group, int to)
+void zn_bootstrap_driver_send(struct zmqnet_raft *group, int to)
 {
     struct zn_cluster_message m = {.type = ZN_CLUSTER_MSG_DISCOVER};
     m.discover.member_id = group->bootstrap.own.storage_id;
@@ -279,27 +281,28 @@ void zn_discovery_send(struct zmqnet_raft *group, int to)
     else
         m.discover.pledge = group->bootstrap.durable_pledge;
     if (to != group->roster.self &&
-        (!group->shard.host || group->options.restore || zn_shard_map_concerns(group, to)))
+        (!group->shard.parent || group->options.restore || zn_shard_map_concerns(group, to)))
         zn_outbox_send(group, to, &m);
 }
 
 static void send_to_all(struct zmqnet_raft *group)
 {
     for (int slot = 0; slot < group->roster.n; slot++)
-        zn_discovery_send(group, slot);
+        zn_bootstrap_driver_send(group, slot);
 }
 
 static void ask_for_programs(struct zmqnet_raft *group)
 {
-    if (group->leader != group->roster.self || group->now_us < group->discovery.ask_programs_us)
+    if (group->leader != group->roster.self ||
+        group->now_us < group->bootstrap_driver.ask_programs_us)
         return;
-    group->discovery.ask_programs_us = group->now_us + ZN_RAFT_HEARTBEAT_US;
+    group->bootstrap_driver.ask_programs_us = group->now_us + ZN_RAFT_HEARTBEAT_US;
     for (int slot = 0; slot < group->roster.n; slot++)
         if (zn_upgrade_must_ask(&group->roster, slot))
-            zn_discovery_send(group, slot);
+            zn_bootstrap_driver_send(group, slot);
 }
 
-void zn_discovery_tick(struct zmqnet_raft *group)
+void zn_bootstrap_driver_tick(struct zmqnet_raft *group)
 {
     record_if_due(group);
     ask_for_programs(group);
@@ -315,17 +318,18 @@ void zn_discovery_tick(struct zmqnet_raft *group)
     struct zn_bootstrap *bootstrap = &group->bootstrap;
     try_found(group);
     record_if_due(group);
-    /* The status lists the shards without a leader, and their host reports a restore that waits. */
-    if (!group->shard.host || (group->options.restore && !bootstrap->is_vetoed))
+    /* The status lists the shards without a leader, and their parent reports a restore that
+     * waits. */
+    if (!group->shard.parent || (group->options.restore && !bootstrap->is_vetoed))
         report_obstacle(group,
                         zn_bootstrap_take_obstacle(bootstrap, &group->roster, group->now_us));
 }
 
-void zn_discovery_check_member_id(struct zmqnet_raft *group)
+void zn_bootstrap_driver_check_member_id(struct zmqnet_raft *group)
 {
-    uint64_t before = group->discovery.member_id;
-    group->discovery.member_id = zn_group_raft_status(group).member_id;
-    if (before == 0 || before == group->discovery.member_id)
+    uint64_t before = group->bootstrap_driver.member_id;
+    group->bootstrap_driver.member_id = zn_group_raft_status(group).member_id;
+    if (before == 0 || before == group->bootstrap_driver.member_id)
         return;
     send_to_all(group);
     if (zn_roster_self(&group->roster)->wanted == ZMQNET_ROLE_NONE)
@@ -335,7 +339,8 @@ void zn_discovery_check_member_id(struct zmqnet_raft *group)
                      "until then this replica neither votes nor counts");
 }
 
-void zn_discovery_receive(struct zmqnet_raft *group, int from, const struct zn_discover *request)
+void zn_bootstrap_driver_receive(struct zmqnet_raft *group, int from,
+                                 const struct zn_discover *request)
 {
     const struct zn_raft_status status = zn_group_raft_status(group);
     const struct zn_cluster_message response = {
@@ -356,8 +361,8 @@ void zn_discovery_receive(struct zmqnet_raft *group, int from, const struct zn_d
     try_found(group); /* it may have had the last pledge */
 }
 
-void zn_discovery_receive_response(struct zmqnet_raft *group, int from, uint64_t log_id,
-                                   const struct zn_discover_response *response)
+void zn_bootstrap_driver_receive_response(struct zmqnet_raft *group, int from, uint64_t log_id,
+                                          const struct zn_discover_response *response)
 {
     if (group->roster.replicas[from].is_up)
         group->roster.replicas[from].announced = response->program;
@@ -368,9 +373,9 @@ void zn_discovery_receive_response(struct zmqnet_raft *group, int from, uint64_t
     case ZN_BOOTSTRAP_FOUND: found(group); break;
     case ZN_BOOTSTRAP_JOIN: start_persisting(group, log_id, NULL); break;
     case ZN_BOOTSTRAP_STOP_LOG_EXISTS:
-        /* The replicas give up one shard one at a time, so that the others go on. Its host says
+        /* The replicas give up one shard one at a time, so that the others go on. Its parent says
          * for whom it waits. */
-        if (group->shard.host && !group->shard.host->shards->restores_all)
+        if (group->shard.parent && !group->shard.parent->shards->restores_all)
             break;
         zn_events_report(
             group, ZN_STOP, ZMQNET_RAFT_EVENT_MISMATCH,
@@ -388,18 +393,18 @@ static bool is_from_old_version(struct zmqnet_raft *group, int from,
                                 enum zn_cluster_message_type type)
 {
     bool is_old = type < ZN_CLUSTER_MSG_RAFT;
-    if (is_old && !group->discovery.runs_old_version[from])
+    if (is_old && !group->bootstrap_driver.runs_old_version[from])
         zn_events_report(group, ZN_CONTINUE, ZMQNET_RAFT_EVENT_MISMATCH,
                          "%s runs the log of zmqnet %s, and is ignored: take a backup with that "
                          "version, and restore it with this one at all replicas",
                          group->roster.replicas[from].name,
                          type < ZN_CLUSTER_MSG_FIRST_OF_0_2 ? "0.1.0" : "0.2.0");
-    group->discovery.runs_old_version[from] = is_old;
+    group->bootstrap_driver.runs_old_version[from] = is_old;
     return is_old;
 }
 
-bool zn_discovery_is_same_log(struct zmqnet_raft *group, int from,
-                              const struct zn_cluster_header *header)
+bool zn_bootstrap_driver_is_same_log(struct zmqnet_raft *group, int from,
+                                     const struct zn_cluster_header *header)
 {
     if (is_from_old_version(group, from, header->type))
         return false;

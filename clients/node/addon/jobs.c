@@ -1,0 +1,123 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * The few functions of the library that only exist in a blocking form. They run in a thread, one at
+ * a time for each handle. The pool of libuv will not do: Node.js waits for it before any cleanup,
+ * while these may be waiting for JavaScript.
+ */
+#include <stdlib.h>
+
+#include "addon.h"
+#include "calls.h"
+
+struct job {
+    void (*run)(const struct job *job); /* posts the completion */
+    struct handle *handle;
+    struct event *completion;
+    uint32_t ms; /* a timeout, or the grace */
+    bool force;
+    zmqnet_raft *raft;
+    char peer[PATH_MAX]; /* "": this node */
+};
+
+static void *run_job(void *arg)
+{
+    struct job *job = arg;
+    job->run(job);
+    free(job);
+    return NULL;
+}
+
+/* JavaScript starts a job only after the completion of the one before. */
+static int start(const struct call *call, const struct job *prepared)
+{
+    struct handle *handle = call->handle;
+    struct job *job = malloc(sizeof *job);
+    if (!job)
+        return ZMQNET_ENOMEM;
+    *job = *prepared;
+    job->handle = handle;
+    job->completion = call->completion;
+    handle_join_job(handle);
+    if (pthread_create(&handle->job, NULL, run_job, job) != 0) {
+        free(job);
+        return ZMQNET_ESYSTEM;
+    }
+    handle->has_job = true;
+    return 0;
+}
+
+static void reload(const struct job *job)
+{
+    const char *peer = job->peer[0] != '\0' ? job->peer : NULL;
+    zmqnet_status *status = NULL;
+    enum zmqnet_cause cause = ZMQNET_CAUSE_NONE;
+    struct zmqnet_diag diag = {0};
+    int rc = zmqnet_reload(job->handle->node, peer, job->force, job->ms, &status, &cause, &diag);
+    call_complete_status(job->completion, rc, status, cause, diag.text);
+}
+
+napi_value addon_reload(napi_env env, napi_callback_info info)
+{
+    struct call call;
+    if (!call_begin(env, info, &call))
+        return NULL;
+    struct job job = {
+        .run = reload,
+        .ms = js_to_uint32(env, js_get(env, call.arguments.at[2], "timeout")),
+        .force = js_to_bool(env, js_get(env, call.arguments.at[2], "force")),
+    };
+    js_to_text(env, call.arguments.at[3], job.peer);
+    return call_started(&call, start(&call, &job));
+}
+
+static void transfer_leadership(const struct job *job)
+{
+    zmqnet_raft_transfer_leadership(job->raft);
+    event_post(job->completion);
+}
+
+napi_value addon_transfer_leadership(napi_env env, napi_callback_info info)
+{
+    struct call call;
+    if (!call_begin(env, info, &call))
+        return NULL;
+    const struct job job = {
+        .run = transfer_leadership,
+        .raft = handle_find_log(call.handle, call.arguments.at[2]),
+    };
+    return call_started(&call, start(&call, &job));
+}
+
+/* Meanwhile JavaScript still answers messages and queries. */
+static void stop(const struct job *job)
+{
+    for (const struct log *log = job->handle->logs; log; log = log->next)
+        zmqnet_raft_transfer_leadership(log->raft);
+    job->completion->status = zmqnet_stop(job->handle->node, job->ms);
+    event_post(job->completion);
+}
+
+napi_value addon_stop(napi_env env, napi_callback_info info)
+{
+    struct call call;
+    if (!call_begin(env, info, &call))
+        return NULL;
+    const struct job job = {.run = stop, .ms = js_to_uint32(env, call.arguments.at[2])};
+    return call_started(&call, start(&call, &job));
+}
+
+/* Its completion is the last event: all other calls have posted theirs. */
+static void close_library(const struct job *job)
+{
+    handle_close_library(job->handle);
+    event_post(job->completion);
+}
+
+napi_value addon_close(napi_env env, napi_callback_info info)
+{
+    struct call call;
+    if (!call_begin(env, info, &call))
+        return NULL;
+    call.handle->is_closed = true;
+    return call_started(&call, start(&call, &(struct job){.run = close_library}));
+}
