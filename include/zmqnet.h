@@ -62,7 +62,7 @@ extern "C" {
 #define ZMQNET_PRIVATE(member) private_##member
 #endif
 
-#define ZMQNET_VERSION "0.3.0-dev"
+#define ZMQNET_VERSION "0.3.0"
 
 /* ---- errors ------------------------------------------------------------------------------- */
 

@@ -278,7 +278,7 @@ library_layers = layers.keys()
 zmqnet_deps = [crypto_dep, jansson_dep, sodium_dep, threads_dep, uring_dep]
 
 # Of all shared libraries. CONTRIBUTING.md, "What a release promises", says when these change.
-versioned = {'version': numeric_version, 'soversion': '1', 'link_depends': files('zmqnet.map')}
+versioned = {'version': numeric_version, 'soversion': '2', 'link_depends': files('zmqnet.map')}
 symbol_versions = '-Wl,--version-script=' + meson.current_source_dir() / 'zmqnet.map'
 
 zmqnet_so = shared_library('zmqnet',

@@ -238,7 +238,7 @@ for module in zmqnet, zmqnet.testing:
 
 def test_the_loader_refuses_an_older_library(tmp_path):
     version = re.search(r'#define ZMQNET_VERSION "([\d.]+)', (env.ROOT / "include/zmqnet.h").read_text())[1]
-    subprocess.run(["cc", "-shared", "-fPIC", "-xc", "-", "-o", tmp_path / "libzmqnet.so.1"], check=True,
+    subprocess.run(["cc", "-shared", "-fPIC", "-xc", "-", "-o", tmp_path / "libzmqnet.so.2"], check=True,
                    input=b'const char *zmqnet_version(void) { return "0.1.10"; }')
     done = subprocess.run([sys.executable, "-c", "import zmqnet"], capture_output=True, text=True,
                           env=env.clean(python.ENVIRONMENT | {"LD_LIBRARY_PATH": str(tmp_path)}))

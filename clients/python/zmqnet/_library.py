@@ -587,7 +587,7 @@ class Functions:
 def path_of(name: str) -> str:
     """A wheel has the libraries in the package. Otherwise they are those of the system."""
     directory = pathlib.Path(__file__).parent / "lib"
-    file = f"lib{name}.so.1"
+    file = f"lib{name}.so.2"
     return str(directory / file) if directory.is_dir() else file
 
 

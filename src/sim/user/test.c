@@ -14,7 +14,7 @@
 #include "sim/user/log.h"
 
 #define STACK_BYTES (8u << 20) /* as a thread of glibc has */
-#define TEST_SIZE_0_2 ZN_SIZE_THROUGH(struct zmqnet_test, check)
+#define TEST_SIZE_0_3 ZN_SIZE_THROUGH(struct zmqnet_test, check)
 #define CALM_US ZN_SECOND
 
 static const char usage[] =
@@ -91,11 +91,11 @@ static const char *add_release(const struct zmqnet_test *given)
 {
     struct sim_release *release = &sim_user.releases[sim_user.releases_n++];
     struct zmqnet_test *test = &release->test;
-    if (zn_abi_copy_in(test, sizeof *test, given, TEST_SIZE_0_2) != 0)
+    if (zn_abi_copy_in(test, sizeof *test, given, TEST_SIZE_0_3) != 0)
         return ZN_ABI_PROBLEM;
     if (test->log) {
         if (zn_abi_copy_in(&release->log, sizeof release->log, test->log,
-                           ZN_RAFT_OPTIONS_SIZE_0_2) != 0)
+                           ZN_RAFT_OPTIONS_SIZE_0_3) != 0)
             return ZN_ABI_PROBLEM;
         test->log = &release->log;
     }
