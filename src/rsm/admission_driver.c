@@ -11,10 +11,12 @@ static uint64_t leading_term(const struct zn_raft_status *raft)
 static uint64_t applied_index(const struct zmqnet_raft *group, const struct zn_raft_status *raft)
 {
     uint64_t index = zn_group_applied_index(group);
-    return index > raft->snapshot_index ? index : raft->snapshot_index; /* which is being loaded */
+    /* The snapshot is ahead while it is being loaded. */
+    return index > raft->snapshot_index ? index : raft->snapshot_index;
 }
 
-/* Commands of an earlier term are refused first. */
+/* Resets the queue when leadership changes. It opens for a new term only after the waiting commands
+ * of the earlier one have been refused. */
 static void follow_term(struct zmqnet_raft *group, const struct zn_raft_status *raft)
 {
     struct zn_admission_queue *queue = &group->admission_driver.queue;
@@ -116,8 +118,8 @@ void zn_admission_driver_drop_revoked(struct zmqnet_raft *group, zn_refused_fn *
     }
 }
 
-/* Wherever they are in the queue: a caller that hears nothing cannot know that it is not in the
- * log. */
+/* Refuses overdue commands anywhere in the queue: without a refusal, the caller could not know that
+ * its command is not in the log. */
 static void refuse_overdue(struct zmqnet_raft *group, zn_refused_fn *refused)
 {
     struct zn_admission_driver *driver = &group->admission_driver;

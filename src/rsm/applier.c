@@ -18,8 +18,8 @@ static bool is_batched(const struct zn_applier *applier)
     return atomic_load(&applier->batch_end_us) != 0;
 }
 
-/* Before each callback of a run, for a loop that wants to know what it waits for. Returns whether
- * the run has time left. */
+/* Publishes which callback is about to run, so that the loop can report one that hangs. Returns
+ * whether the run has time left. */
 static bool announce(struct zmqnet_raft *group, const char *callback)
 {
     const struct zn_applier_run *run = &group->applier.run;
@@ -58,7 +58,7 @@ static void complete_proposal(struct zmqnet_raft *group, struct zn_committed_ent
     tell_leadership(group);
 }
 
-/* At least one, if `must_progress`. */
+/* Applies entries until the time slice is used up; at least one if `must_progress`. */
 static void apply_entries(struct zmqnet_raft *group, bool must_progress)
 {
     struct zn_applier *applier = &group->applier;
@@ -192,7 +192,7 @@ static void begin_batch_if_quick(struct zmqnet_raft *group)
     if (applier->run.entries_n < ZN_APPLIER_BATCH_ENTRIES_MIN ||
         group->admission_driver.queue.apply_ns > ZN_APPLIER_BATCH_ENTRY_NS_MAX)
         return;
-    atomic_store(&group->shared.callback, "apply"); /* if the thread is late, too */
+    atomic_store(&group->shared.callback, "apply"); /* in case the thread starts late */
     atomic_store(&applier->batch_end_us, zn_clock_us() + ZN_APPLIER_SLICE_US);
     zn_proposals_begin_batch(group);
 }
@@ -266,7 +266,8 @@ static void snapshot_loaded(struct zmqnet_raft *group, const struct zn_fault *fa
         stop_before(group, run->snapshot.index, "the snapshot at entry");
         ZN_SOMETIMES(true, "the program cannot load a snapshot");
         if (!group->snapshots.is_load_due)
-            zn_snapshots_request_load(&group->snapshots, &run->snapshot); /* for good */
+            /* The load stays due for good, though may_load() never allows it again. */
+            zn_snapshots_request_load(&group->snapshots, &run->snapshot);
         return;
     }
     if (run->rc != 0) {
@@ -281,7 +282,8 @@ static void snapshot_loaded(struct zmqnet_raft *group, const struct zn_fault *fa
     if (zn_state_machine_has_tail(machine))
         return;
     resume_checksums(group);
-    /* The tail has no record, so only a snapshot keeps a changed program from rewriting it. */
+    /* No checksums are recorded for the tail, so only a snapshot keeps a changed program from
+     * replaying it with other results. */
     if (run->kind == ZN_RUN_APPLY_TAIL && !group->options.sync)
         group->snapshot_policy.wanted_index = run->snapshot.index + 1;
     if (!is_from_leader(group, &run->snapshot))
@@ -432,7 +434,8 @@ static void clear_queue(struct zn_applier *applier)
     applier->queued_n = 0;
 }
 
-/* Their callers get the results from the snapshot's client sessions. */
+/* Drops the queued entries if a snapshot has overtaken them. Their callers get the results from the
+ * snapshot's client sessions. */
 static void skip_covered_entries(struct zmqnet_raft *group)
 {
     struct zn_applier *applier = &group->applier;
@@ -469,7 +472,7 @@ void zn_applier_snapshot_opened(struct zmqnet_raft *group, const struct zn_store
     applier->fault = opened->fault;
 }
 
-/* Between two runs: whether the state is in part that of a snapshot. */
+/* Between two runs: whether a snapshot is partly loaded. */
 static bool is_loading(const struct zmqnet_raft *group)
 {
     return group->applier.load_state != ZN_LOAD_IDLE ||
@@ -516,7 +519,7 @@ static bool gather_callbacks(struct zmqnet_raft *group)
     run->ended = zn_proposals_take_ended(group);
     run->is_state_whole = !is_loading(group);
     run->reads = zn_reads_gather(group, run->is_state_whole);
-    /* Then even an empty run is due, since the tail goes on after it. */
+    /* With a tail, even an empty run is due, since the tail goes on after it. */
     bool has_tail = zn_group_is_running(group) && zn_state_machine_has_tail(&group->state_machine);
     bool may_apply = !zn_group_is_stopped(group) && applier->stopped_index == 0 &&
                      run->is_state_whole && !group->snapshots.is_load_due &&

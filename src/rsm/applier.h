@@ -36,12 +36,13 @@ struct zn_committed_entry {
     uint64_t term;
     struct zn_raft_command *command; /* a reference; NULL: a no-op */
     uint64_t time_us;
-    /* Of a caller that waits at this replica; or NULL. Whoever takes it out completes it. */
+    /* The append that waits for the entry at this replica; or NULL. The thread that swaps the
+     * pointer out completes it. */
     _Atomic(struct zn_proposal *) proposal;
-    uint64_t deadline_us; /* of that, if its completion is direct; else UINT64_MAX */
-    bool needs_serving;   /* as in that */
-    bool is_answered;     /* the run has told that caller its outcome */
-    uint64_t checksum;    /* of its result */
+    uint64_t deadline_us; /* the proposal's, if its completion is direct; else UINT64_MAX */
+    bool needs_serving;   /* copied from a direct proposal */
+    bool is_answered;     /* the run has given the caller a definite outcome */
+    uint64_t checksum;    /* of the entry's result */
 };
 
 struct zn_applier_run {
@@ -49,22 +50,22 @@ struct zn_applier_run {
         ZN_RUN_CALLBACKS, /* the next five fields, in their order */
         ZN_RUN_TAKE_SNAPSHOT,
         ZN_RUN_LOAD_SNAPSHOT,
-        ZN_RUN_APPLY_TAIL, /* of that snapshot (struct zn_log_tail) */
+        ZN_RUN_APPLY_TAIL, /* of the loaded snapshot (struct zn_log_tail) */
         ZN_RUN_LAST_SYNC,
     } kind;
     struct zn_raft_event event;
-    struct zn_proposal *ended; /* without an entry that is applied here */
+    struct zn_proposal *ended; /* proposals that ended without an entry applied here */
     struct zn_read *reads;
     uint32_t entries_n; /* to apply: all that are queued, or none */
     struct zn_watch *watches;
     struct zn_raft_snapshot snapshot; /* to load */
-    bool must_replace;                /* even a state on disk that has all of it */
+    bool must_replace;                /* load even if the state on disk is up to date */
     uint32_t applied_n;               /* fewer than entries_n if rc is not 0, or time is up */
     uint64_t slice_end_us;
     bool is_in_thread;
     bool is_state_whole;       /* if not, the callbacks of this run must leave the state alone */
     bool are_entries_first;    /* the last run has used up its time on reads */
-    bool were_watches_skipped; /* or has left none for them */
+    bool were_watches_skipped; /* the last run had no time left for watches */
     uint64_t apply_us;         /* how long the entries took */
     int rc;
 };
@@ -80,14 +81,14 @@ struct zn_applier {
     struct zn_applier_run run;
     enum zn_load_state {
         ZN_LOAD_IDLE,
-        ZN_LOAD_OPENING, /* run.snapshot, by the store, which has the state machine */
-        ZN_LOAD_OPENED,  /* or that has failed; ZN_RUN_LOAD_SNAPSHOT is due */
+        ZN_LOAD_OPENING, /* the store opens run.snapshot, and owns the state machine meanwhile */
+        ZN_LOAD_OPENED,  /* successfully or not; ZN_RUN_LOAD_SNAPSHOT is due */
     } load_state;
     int open_rc;           /* OPENED: the result */
     struct zn_fault fault; /* why opening or loading has failed */
-    /* Of a state on disk, at a clean stop. After a failure it is NONE again. */
+    /* The final `sync` of a state on disk, at a clean stop. A failure resets it to NONE. */
     enum { ZN_LAST_SYNC_NONE, ZN_LAST_SYNC_DUE, ZN_LAST_SYNC_DONE } last_sync;
-    /* From Raft, which gives no more until these are applied. */
+    /* Committed entries. Raft delivers no more until these are applied. */
     struct zn_committed_entry *queue;
     uint64_t first_index;
     uint32_t queued_n, queued_max;
@@ -97,10 +98,10 @@ struct zn_applier {
     uint64_t next_deadline_us; /* of the running run's entries */
 };
 
-/* For ZN_RAFT_ACT_APPLY. Returns false if memory is short. */
+/* Queues the entries of a ZN_RAFT_ACT_APPLY. Returns false if memory is short. */
 bool zn_applier_enqueue(struct zn_applier *applier, uint64_t first_index,
                         const struct zn_raft_entry *entries, uint32_t entries_n);
-/* Frees what only load needs. */
+/* Frees the queue's memory if the queue is empty. */
 void zn_applier_shrink(struct zn_applier *applier);
 /* For ZN_STORE_SNAPSHOT_OPENED. */
 void zn_applier_snapshot_opened(struct zmqnet_raft *group,
@@ -112,10 +113,11 @@ void zn_applier_poll(struct zmqnet_raft *group);
 bool zn_applier_turn(struct zmqnet_raft *group);
 /* While a run is under way: when its batch ends, or a direct call of it is overdue. */
 uint64_t zn_applier_next_us(const struct zn_applier *applier);
-/* The loop ends, and with it the direct calls. The others end where all callbacks have run. */
+/* When the loop ends: fails the direct calls at once. The other calls are completed by the thread
+ * that normally runs the callbacks. */
 void zn_applier_end(struct zmqnet_raft *group);
-/* After that, in the loop's thread. With apply_in_loop, a snapshot may have held up the last
- * callbacks: waits for its run, and then runs them. */
+/* After zn_applier_end(), in the loop's thread. With apply_in_loop, a snapshot may have held up the
+ * last callbacks: waits for its run, and then runs them. */
 void zn_applier_drain(struct zmqnet_raft *group);
 /* After the end of the loop. Waits for the thread. */
 void zn_applier_close(struct zmqnet_raft *group);

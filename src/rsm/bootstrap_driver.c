@@ -55,7 +55,7 @@ void zn_bootstrap_driver_recorded(struct zmqnet_raft *group,
     if (saved->rc == 0)
         zn_bootstrap_recorded(&group->bootstrap, group->bootstrap_driver.pledge);
     else
-        group->bootstrap_driver.has_failed = true; /* the store has told */
+        group->bootstrap_driver.has_failed = true; /* the store has reported the fault */
 }
 
 static void record_if_due(struct zmqnet_raft *group)
@@ -358,7 +358,7 @@ void zn_bootstrap_driver_receive(struct zmqnet_raft *group, int from,
         return;
     }
     (void)zn_roster_announce(&group->roster, from, request->member_id, group->now_us);
-    try_found(group); /* it may have had the last pledge */
+    try_found(group); /* the request may have brought the last pledge */
 }
 
 void zn_bootstrap_driver_receive_response(struct zmqnet_raft *group, int from, uint64_t log_id,
@@ -373,8 +373,8 @@ void zn_bootstrap_driver_receive_response(struct zmqnet_raft *group, int from, u
     case ZN_BOOTSTRAP_FOUND: found(group); break;
     case ZN_BOOTSTRAP_JOIN: start_persisting(group, log_id, NULL); break;
     case ZN_BOOTSTRAP_STOP_LOG_EXISTS:
-        /* The replicas give up one shard one at a time, so that the others go on. Its parent says
-         * for whom it waits. */
+        /* To restore a single shard, the replicas remove it one after another, so that the other
+         * shards stay available. So keep waiting; the parent reports for which replica. */
         if (group->shard.parent && !group->shard.parent->shards->restores_all)
             break;
         zn_events_report(

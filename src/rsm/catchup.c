@@ -8,7 +8,7 @@
 
 struct zn_catchup_read {
     struct zn_entries_read entries; /* first */
-    bool is_done;                   /* until then, the store has that */
+    bool is_done;                   /* until then, the store owns `entries` */
     int to;
     uint64_t sent_us;               /* when the follower last got some of the entries */
     struct zn_raft_message message; /* that waits for the entries */
@@ -102,10 +102,10 @@ void zn_catchup_send(struct zmqnet_raft *group, const struct zn_raft_message *m)
     assert(m->type == ZN_RAFT_MSG_APPEND_ENTRIES);
     int to = zn_roster_find_id(&group->roster, m->to);
     if (to == ZN_NO_SLOT)
-        return; /* like a lost message */
+        return; /* Raft retries, as after a lost message */
     struct zn_catchup_read *read = group->catchup.reads[to];
     if (read && !read->is_done)
-        return; /* so is this */
+        return; /* one read at a time for each follower; Raft retries */
     uint64_t first_index = m->append_entries.prev_log_index + 1;
     if (read && has_entry(&read->entries.wal, first_index)) {
         send_entries(group, to, *m);

@@ -3,7 +3,8 @@
  * Catch-up: AppendEntries for a lagging follower, with entries that Raft no longer has in memory.
  *
  * The store reads many at a time. They stay in memory until the follower has been sent them
- * all, or until the next snapshot. They outlive terms, so they are committed ones only.
+ * all, or until the next snapshot. Only committed entries are read, since the cache outlives
+ * terms, and a later leader may overwrite the others.
  */
 #ifndef ZN_RSM_CATCHUP_H
 #define ZN_RSM_CATCHUP_H
@@ -19,11 +20,11 @@ struct zn_catchup {
 
 /* For ZN_RAFT_ACT_SEND_FROM_WAL. */
 void zn_catchup_send(struct zmqnet_raft *group, const struct zn_raft_message *m);
-/* For a ZN_STORE_ENTRIES_READ that follows from it. */
+/* Sends the entries that zn_catchup_send() has asked the store for (ZN_STORE_ENTRIES_READ). */
 void zn_catchup_entries_read(struct zmqnet_raft *group, struct zn_entries_read *entries);
 /* Frees the entries that were read. */
 void zn_catchup_release(struct zmqnet_raft *group);
-/* The same for followers that have stopped taking them. */
+/* Frees the entries of followers that have been sent none for ZN_IDLE_PERIOD_US. */
 void zn_catchup_shrink(struct zmqnet_raft *group);
 
 #endif

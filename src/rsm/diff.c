@@ -10,7 +10,7 @@
 #include "rsm/group.h"
 #include "rsm/respond.h"
 
-#define LEADER_WAIT_MS 500 /* without a leader, the answer comes then */
+#define LEADER_WAIT_MS 500 /* without a leader, answer after this time */
 
 struct lookup {
     struct zmqnet_raft *group;
@@ -54,7 +54,8 @@ static void keep(struct zn_diff *diff, const struct zn_log_response *response)
     diff->kept_index = at ? response->index : 0;
 }
 
-/* As a read, for the sake of the sessions. A stale state will do. */
+/* The lookup runs as a read, since only a callback may use the client sessions. It goes ahead even
+ * if the read has failed: a stale state will do. */
 static void on_read(int status, void *arg)
 {
     struct lookup *lookup = arg;

@@ -8,8 +8,8 @@
 
 struct zmqnet_raft;
 
-/* The first divergent entry, which a busy log would forget within seconds. Belongs to the
- * callbacks, as the client sessions do. */
+/* A copy of the first divergent entry, which a busy log would evict within seconds. Like the client
+ * sessions, it belongs to the applier's run. */
 struct zn_diff {
     uint64_t kept_index;  /* 0: there is none */
     struct zn_bytes kept; /* an encoded response */
@@ -21,7 +21,7 @@ void zn_diff_close(struct zn_diff *diff);
 void zn_diff_keep(struct zmqnet_raft *group, uint64_t index);
 
 /* Answers the client's message, later, with the first applied entry from `index` on. Returns false
- * if it cannot, as above the owner's quota of open calls. */
+ * if it cannot, for example because the owner's quota of open calls is used up. */
 bool zn_diff_answer(struct zmqnet_raft *group, uint64_t token, uint64_t index,
                     struct zn_charge charge);
 

@@ -11,7 +11,7 @@
 #include "rsm/respond.h"
 
 #define TRANSFER_INTERVAL_US (10 * ZN_SECOND)
-/* For a majority to confirm a fix, before its alarm is reported, and perhaps stops the log. */
+/* How long a majority has to confirm a fix before the alarm is reported, which may stop the log. */
 #define CONFIRMATION_US (3 * ZN_SECOND)
 
 void zn_divergence_driver_init(struct zmqnet_raft *group)
@@ -109,7 +109,7 @@ static void report(struct zmqnet_raft *group)
     driver->reported = state;
 }
 
-/* why NULL: it has succeeded. */
+/* Answers the client of `zmqnet diff --accept`, if one waits. A NULL `why` means success. */
 static void answer_accept(struct zmqnet_raft *group, const char *why)
 {
     uint64_t token = group->divergence_driver.accept_token;
@@ -142,14 +142,16 @@ int zn_divergence_driver_accept(struct zmqnet_raft *group, uint64_t token, uint6
         return ZMQNET_LATER;
     }
     zn_divergence_clear(&group->divergence, zn_rand_incarnation(), ZN_ALARM_END_ACCEPTED);
-    atomic_store(&group->shared.wants_snapshot, true); /* no record guards these entries now */
+    /* No recorded checksums guard a replay of these entries any more. */
+    atomic_store(&group->shared.wants_snapshot, true);
     zn_schedule_turn(group);
     return ZMQNET_LATER;
 }
 
 /* ---- the disk ---- */
 
-/* A failing disk must not keep an alarm quiet, so it counts as saved, and is written again. */
+/* A failing disk must not suppress an alarm. So even after a failed write the alarm counts as
+ * saved, and the write is retried. */
 void zn_divergence_driver_saved(struct zmqnet_raft *group, const struct zn_store_completion *saved)
 {
     struct zn_divergence_driver *driver = &group->divergence_driver;
@@ -171,7 +173,8 @@ static void save_if_due(struct zmqnet_raft *group)
                !zn_store_backs_off(group->store, ZN_WORK_METADATA, group->now_us)) {
         driver->is_saving = true;
         driver->to_save = group->divergence.alarm;
-        /* A record that has given way should not outlast the alarm that allowed it. */
+        /* If a correction has superseded the recorded checksums, write the new ones now: the old
+         * ones should not stay on disk after the alarm has ended. */
         if (zn_wal_writer_has_unrecorded(group))
             zn_raft_force_record(group->raft);
         zn_store_save_alarm(group->store, &driver->to_save);

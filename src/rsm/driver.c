@@ -11,7 +11,7 @@
 #include "rsm/invariants.h"
 #include "rsm/shards.h"
 
-/* For callbacks in the loop; the rest waits for the next turn. */
+/* How long callbacks may run in the loop in one turn; the rest waits for the next turn. */
 #define CALLBACKS_BUDGET_US (5 * ZN_MS)
 /* Obsolete WAL segments that call for compaction at a witness. */
 #define WITNESS_SEGMENTS_MAX 2
@@ -127,12 +127,13 @@ void zn_driver_receive(struct zmqnet_raft *group, int peer, uint64_t incarnation
     case ZN_CLUSTER_MSG_SNAPSHOTTING: group->snapshot_policy.peer_us = group->now_us; break;
     case ZN_CLUSTER_MSG_REMOVED: zn_node_request_reload(group->node); break;
     case ZN_CLUSTER_MSG_QUIESCE: zn_quiescence_receive(group, from, &m.quiesce); break;
-    case ZN_CLUSTER_MSG_SHARD_REPORT: /* its file has shards for this log, and it says so itself */
+    /* The sender has this log sharded, and reports the mismatch. */
+    case ZN_CLUSTER_MSG_SHARD_REPORT:
     case ZN_CLUSTER_MSG_HEARTBEAT:
     case ZN_CLUSTER_MSG_HEARTBEAT_RESPONSE:
     case ZN_CLUSTER_MSG_REMOVAL:
     case ZN_CLUSTER_MSG_REMOVAL_RESPONSE:
-    case ZN_CLUSTER_MSG_WRONG_LOG: /* its header says it all */
+    case ZN_CLUSTER_MSG_WRONG_LOG: /* handled by the check of the log id above */
     case ZN_CLUSTER_MSG_RAFT: break;
     }
 }
@@ -328,7 +329,7 @@ static void tick(struct zmqnet_raft *group)
     zn_startup_tick(group);
     if (!zn_store_awaits_file(group->store)) {
         for (int slot = 0; slot < group->roster.n; slot++) {
-            /* So a replica with the wrong data directory learns that at once. */
+            /* Discover on each new connection exposes a wrong data directory at once. */
             if (zn_membership_driver_has_new_connection(&group->membership_driver, slot) &&
                 !group->shards)
                 zn_bootstrap_driver_send(group, slot);
@@ -343,7 +344,7 @@ static void tick(struct zmqnet_raft *group)
         zn_store_tick(group->store, group->now_us);
 }
 
-/* A turn for each heartbeat is enough for all that is retried. */
+/* Retries need no timers of their own: a turn comes at least once per heartbeat interval. */
 static uint64_t next_turn_us(const struct zmqnet_raft *group)
 {
     uint64_t next_us = zn_reads_next_us(&group->reads, group->now_us);
@@ -364,14 +365,16 @@ static uint64_t next_turn_us(const struct zmqnet_raft *group)
 
 /* ---- the turn ---- */
 
-/* For calls that other threads have given up, and for a child's exit. */
+/* Whether the group needs a turn whenever the loop has one, since it waits for something that does
+ * not schedule it: another thread giving up a call, or the exit of the snapshot's child. */
 static bool is_polled(const struct zmqnet_raft *group)
 {
     return group->shutdown.waiters || group->snapshot_take.state == ZN_TAKE_WRITING;
 }
 
-/* After a run of callbacks in the loop. Messages and the WAL's record leave only behind the turn.
- * So a full run ends it, and the peers and the disk work during the next one. */
+/* Whether to end the turn after a run of callbacks in the loop. Messages and the WAL record leave
+ * only after the turn. So a full run ends it, and the peers and the disk work during the next
+ * run. */
 static bool has_run_enough(const struct zmqnet_raft *group)
 {
     return group->applier.run.applied_n == ZN_RAFT_MESSAGE_ENTRIES_MAX ||
@@ -400,8 +403,8 @@ static bool stays_quiesced(struct zmqnet_raft *group, bool has_completions)
     return true;
 }
 
-/* Each keeps its share of applied entries. Those that wait for `apply` may take more while the node
- * has room. */
+/* Divides the node's memory for entries among its groups. Each keeps its share of applied entries.
+ * Those that wait for `apply` may take more while the node has room. */
 static void share_memory(struct zmqnet_raft *group)
 {
     struct zn_groups *groups = group->groups;

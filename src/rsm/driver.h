@@ -20,16 +20,16 @@ void zn_driver_report_malformed(struct zmqnet_raft *group, int from,
                                 enum zn_cluster_message_type type);
 void zn_driver_peer_changed(struct zmqnet_raft *group, const struct zmqnet_event *event);
 
-/* Takes the store's completions. A turn does; so do opening and closing, which have none. Returns
- * whether there were any. */
+/* Handles the store's completions, and returns whether there were any. Called in each turn, and
+ * while the group is opened or closed, when it gets no turns. */
 bool zn_driver_complete(struct zmqnet_raft *group);
 
 void zn_driver_turn(struct zmqnet_raft *group);
-/* Of a group that runs: frees what only load needs, but for so many bytes of entries. Returns the
- * bytes of those that it has freed. */
+/* Frees the memory that a running group needs only while it is busy, but keeps `kept_bytes` of
+ * cached entries. Returns the bytes of the entries that it has freed. */
 uint64_t zn_driver_shrink(struct zmqnet_raft *group, uint64_t kept_bytes);
 
-/* The loop ends, and there is no further turn. */
+/* Stops the group and ends its open calls when the loop ends. No turn follows. */
 void zn_driver_end(struct zmqnet_raft *group);
 
 #endif

@@ -9,7 +9,7 @@
 #include "rsm/groups.h"
 #include "rsm/shard_map.h"
 
-/* It is freed when it has ended, and all its tries have their receipts. */
+/* A forwarded call. It is freed when it has ended, and all its tries have their receipts. */
 struct forward {
     struct zn_fair_item in_queue; /* first */
     enum { WAITING, UNDER_WAY, ENDED } state;
@@ -21,12 +21,12 @@ struct forward {
     zn_forwarded_fn *done;
 
     uint64_t start_us;
-    uint64_t next_us;    /* when to think of another try */
+    uint64_t next_us;    /* when to consider another try */
     struct zn_set open;  /* the members that have a try */
     struct zn_set asked; /* those that have had one in this round */
     bool may_be_applied; /* a member has had it, and could not say what became of it */
     bool was_too_many;   /* a member has had no room */
-    bool is_shed;        /* nor will any other */
+    bool is_shed;        /* shed as overload: no other member would take it */
     uint8_t body[];
 };
 
@@ -65,7 +65,7 @@ static struct zn_quotas *under_way_quotas(const struct forward *forward)
     return is_query(forward) ? &forwarder->queries_under_way : &forwarder->under_way;
 }
 
-/* For each log, so that a slow one holds up no other. */
+/* An owner has a separate quota for each log, so that a slow log holds up no other. */
 static uint32_t under_way_bucket(const struct forward *forward)
 {
     const struct zmqnet_raft *group = forward->group;
@@ -88,7 +88,8 @@ static uint64_t last_try_us(const struct forward *forward)
     return forward->start_us + timeout_us(forward) - timeout_us(forward) / 8;
 }
 
-/* How long a member may serve nothing. If a callback takes longer, the member is impaired. */
+/* How long a member may serve nothing before the next one is asked, too. At most
+ * ZN_CALLBACK_STUCK_US, after which a member counts as impaired. */
 static uint64_t hedge_us(const struct forward *forward)
 {
     uint64_t part_us = timeout_us(forward) / ZMQNET_ATTEMPTS;
@@ -144,7 +145,7 @@ static bool ask(struct forward *forward, int slot, uint64_t now_us)
     struct zn_log_request request = forward->request;
     request.timeout_ms -= (uint32_t)((now_us - forward->start_us) / ZN_MS);
     request.leader_wait_ms = 0;
-    /* Not idempotent, so that it ends with the member's process. */
+    /* Not marked idempotent, so that the mesh ends the call if the member's process exits. */
     const struct zmqnet_call call = {
         .channel = ZMQNET_CHANNEL_LOG,
         .timeout_ms = request.timeout_ms,
@@ -188,7 +189,7 @@ static bool ask_next_member(struct forward *forward, uint64_t now_us)
     return false;
 }
 
-/* Whether a member that is up has a try, and has served some call since then. */
+/* Whether a member that is up has a try, and has served some call since `since_us`. */
 static bool is_at_member(const struct forward *forward, uint64_t since_us)
 {
     const struct zmqnet_raft *group = forward->group;
@@ -198,7 +199,7 @@ static bool is_at_member(const struct forward *forward, uint64_t since_us)
     return false;
 }
 
-/* Rule 2. Returns when to come again; 0: the call has failed. */
+/* Asks another member if rule 2 says so. Returns when to check again; 0: the call has failed. */
 static uint64_t try_further(struct forward *forward, uint64_t now_us)
 {
     bool is_held = is_at_member(forward, 0);
@@ -221,7 +222,7 @@ static uint64_t try_further(struct forward *forward, uint64_t now_us)
     return zn_earlier(now_us + ZN_RAFT_HEARTBEAT_US, last_try_us(forward));
 }
 
-/* Rule 3. */
+/* Starts a waiting call if its owner's quota allows (rule 3). */
 static void start_if_allowed(struct forward *forward, uint64_t now_us)
 {
     struct zn_forwarder *forwarder = forwarder_of(forward->group);
@@ -307,7 +308,7 @@ int zn_forward(struct zmqnet_raft *group, const struct zn_log_request *request, 
 {
     assert(request->id.origin != 0);
     struct zn_forwarder *forwarder = forwarder_of(group);
-    /* The members would refuse one that is not listed. */
+    /* The members would refuse a replica that the peers file does not list. */
     if (zn_group_is_stopped(group) || !zn_roster_self(&group->roster)->is_listed)
         return ZMQNET_ENOLEADER;
     uint32_t bucket = zn_node_owner_bucket(group->node, request->caller.owner);
@@ -335,7 +336,7 @@ int zn_forward(struct zmqnet_raft *group, const struct zn_log_request *request, 
     zn_quota_charge(&forwarder->held, bucket, held_bytes(request));
 
     forwarder->waiting_n++;
-    if (forwarder->waiting_n == 1) /* it overtakes none */
+    if (forwarder->waiting_n == 1) /* no earlier call is waiting */
         start_if_allowed(forward, now_us);
     ZN_SOMETIMES(forward->state == WAITING, "a call waits to be forwarded");
     schedule(forwarder, forward->state == WAITING ? 0 : forward->next_us, now_us);

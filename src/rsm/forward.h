@@ -20,24 +20,24 @@
 #include "wire/log_protocol.h"
 #include "zmqnet_raft.h"
 
-/* Of a node, since its logs share the connections. */
+/* One for each node, since its logs share the connections. */
 struct zn_forwarder {
     struct zn_fair_queue calls; /* all that have not ended */
-    uint32_t waiting_n;         /* of those, by rule 3 */
-    struct zn_quotas held;      /* by the calls of clients, as at a member */
+    uint32_t waiting_n;         /* calls that rule 3 holds back */
+    struct zn_quotas held;      /* bytes of clients' calls, limited as at a member */
     struct zn_quotas under_way, queries_under_way;
-    uint32_t query_tries_n; /* without a receipt */
+    uint32_t query_tries_n; /* tries of queries that await their receipt */
     uint64_t next_us;       /* when the calls have to be looked at again */
 };
 
-/* Of a log, for rule 2; by slot. */
+/* One for each log: which member to ask next (rule 2). Members are named by their slots. */
 struct zn_forward_routes {
     int first;
     uint64_t served_us[ZN_REPLICAS_MAX];
 };
 
-/* Gets a member's response, or a failure that says whether any member may have acted. It forwards
- * nothing after a failure. */
+/* Receives a member's response, or a failure that says whether any member may have acted. After a
+ * failure, the callback must not call zn_forward(). */
 typedef void zn_forwarded_fn(struct zmqnet_raft *group, struct zmqnet_id id, uint64_t token,
                              const struct zn_log_response *response);
 
@@ -49,10 +49,11 @@ bool zn_forward_has_room(const struct zmqnet_raft *group, const struct zn_log_re
 int zn_forward(struct zmqnet_raft *group, const struct zn_log_request *request, uint64_t token,
                zn_forwarded_fn *done);
 
-/* In each turn of the loop, before those of the groups. */
+/* Starts, retries or fails the calls that are due. Runs before the turns of the groups. */
 void zn_forwarder_turn(struct zn_forwarder *forwarder, uint64_t now_us);
-/* These fail the calls whose key is revoked, after a reload; and all, when the loop ends. */
+/* After a reload of the peers file: fails the calls whose key is revoked. */
 void zn_forwarder_drop_revoked(struct zn_forwarder *forwarder);
+/* Fails all calls, when the loop ends. */
 void zn_forwarder_end(struct zn_forwarder *forwarder);
 
 #endif

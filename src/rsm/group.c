@@ -25,7 +25,7 @@ int zn_group_open(struct zmqnet_raft **out, zmqnet_node *node,
 {
     struct zmqnet_raft_options own = *options;
     if (own.create_shard)
-        own.restore = NULL; /* that is for its shards */
+        own.restore = NULL; /* the shards are restored, not their parent */
     struct zmqnet_raft *group;
     int rc = zn_group_new(&group, node, &own, NULL, diag);
     if (rc != 0)

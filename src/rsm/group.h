@@ -9,7 +9,7 @@
  *   group.c              opens and closes a group
  *   groups.c             the groups of a node, as a module of its loop
  *   shards.c             a sharded log: runs cluster/founding.h; which shards come and go
- *   shard.c              one of them, from its subdirectory to its deletion
+ *   shard.c              one shard, from its creation to its deletion
  *   lifecycle.c          makes and frees a group
  *   driver.c             a turn: messages, time and the store's completions in, Raft's actions out
  *   invariants.c         what holds after each turn
@@ -25,7 +25,7 @@
  *   leadership.c         tells the program when this replica leads
  *   proposals.c          appends, from the call until their entry is applied
  *   admission_driver.c   runs cluster/admission.h and cluster/throttle.h
- *   forward.c            to a member, at a replica that keeps no log
+ *   forward.c            forwards calls to a member, at a replica without a state
  *   watches.c            blocking queries
  *   reads.c              linearizable reads (ReadIndex)
  *   snapshot_take.c      runs cluster/snapshot_policy.h; takes a snapshot beside `apply`
@@ -41,7 +41,7 @@
  *   status.c             runs cluster/health.h, and publishes the status
  *   shard_map.c          which replicas hold and lead which shards
  *   logging.c            what has happened, as log lines
- *   events.c             what the operator has to hear of
+ *   events.c             events for the operator
  *   outbox.c             messages to other replicas; backpressure
  *   schedule.c           which groups get a turn
  *
@@ -105,7 +105,7 @@ enum zn_group_state {
     ZN_GROUP_STOPPED,
 };
 
-/* All that the loop changes while other threads may look. */
+/* The part of a group that other threads may access while the loop runs. */
 struct zn_shared {
     atomic_bool is_closed;    /* takes no more calls */
     atomic_uint calls_n;      /* open appends and reads */
@@ -115,13 +115,13 @@ struct zn_shared {
     atomic_bool cancels_save;   /* the writes of a snapshot in a thread are to fail */
     atomic_uint held_queries_n;
     atomic_ullong leader_term; /* leadership.h; 0: this replica does not lead, or should not */
-    /* The callback that runs in the applier's thread, which writes these; in a batched run
-     * (applier.h) the loop does, too. */
+    /* The name and start time of the callback that runs in the applier's thread. That thread writes
+     * them; in a batched run (applier.h) the loop does, too. */
     _Atomic(const char *) callback;
-    atomic_ullong callback_us; /* since when; 0: none does */
+    atomic_ullong callback_us; /* 0: no callback is running */
     struct zn_timing timings[ZN_TIMINGS];
 
-    pthread_mutex_t lock; /* for the rest, which only the loop writes */
+    pthread_mutex_t lock; /* guards the fields below, which only the loop writes */
     struct zmqnet_raft_status status;
     struct zn_interned_name *names;       /* the status points into these; they never change */
     uint32_t sync_us[ZN_RAFT_SYNCS_KEPT]; /* a ring: how long the last WAL writes took */
@@ -132,17 +132,17 @@ struct zn_shared {
 struct zmqnet_raft {
     enum zn_group_state state;
     uint64_t now_us;            /* of this turn */
-    struct zn_timer timer;      /* of the next one; its tag is the slot (schedule.h) */
+    struct zn_timer timer;      /* for the next turn; its tag is the slot (schedule.h) */
     struct zn_raft *raft;       /* NULL until RUNNING */
-    int leader;                 /* its slot when proposals were last sent; or ZN_NO_SLOT */
+    int leader;                 /* its slot, as of zn_proposals_turn(); or ZN_NO_SLOT */
     uint64_t next_malformed_us; /* when another malformed message may be reported */
     struct zn_shared shared;
 
-    /* The end (group.c). */
-    bool is_detached;             /* the loop has let go of it */
-    bool has_no_threads;          /* then they are joined, and the data directory is free */
+    /* Closing (group.c). */
+    bool is_detached;             /* the loop no longer uses the group */
+    bool has_no_threads;          /* they are joined, and the data directory is released */
     atomic_int owners_n;          /* of its memory: the program's handle, and the node */
-    pthread_mutex_t release_lock; /* either of them may join the threads */
+    pthread_mutex_t release_lock; /* either owner may join the threads */
 
     /* Constant after zn_group_open(). */
     struct zmqnet_raft_options options;
@@ -190,7 +190,7 @@ struct zmqnet_raft {
     struct zn_watches *watches; /* NULL until the first blocking query */
     struct zn_forward_routes routes;
     uint64_t client_bytes; /* its part of groups->client_quotas */
-    uint64_t entry_bytes;  /* its part of those of the node */
+    uint64_t entry_bytes;  /* its part of groups->entry_bytes */
     struct zn_diff diff;
     struct zn_events events;
     struct zn_logging logging;
@@ -211,13 +211,14 @@ static inline uint64_t zn_earlier(uint64_t a_us, uint64_t b_us)
     return a_us < b_us ? a_us : b_us;
 }
 
-/* As in messages; 0 for the log without a name. */
+/* The hash that names a log in message headers; 0 for the log without a name. */
 static inline uint64_t zn_group_name_hash(const char *name)
 {
     return *name ? zn_name_hash(name, 0) : 0;
 }
 
-/* Whether it gets messages and calls: a shard does not before it runs, nor once it has stopped. */
+/* Whether the group gets messages and calls: a shard does not before it runs, nor once it has
+ * stopped. */
 static inline bool zn_group_is_driven(const struct zmqnet_raft *group)
 {
     enum zn_shard_phase phase = group->shard.phase;
@@ -229,14 +230,15 @@ static inline bool zn_group_is_in_loop(const struct zmqnet_raft *group)
     return zn_this_thread.node == group->node;
 }
 
-/* For code that is the loop's: that has ended, and the applier's thread finishes the group. Those
- * of other groups do the same, so it must leave alone what they share. */
+/* Whether the loop has ended, and the applier's thread runs the loop's code to finish the group.
+ * The threads of other groups do so concurrently, so state that groups share must not be
+ * touched. */
 static inline bool zn_group_is_draining(const struct zmqnet_raft *group)
 {
     return zn_worker_is_this_thread(&group->applier.worker);
 }
 
-/* In a run of the applier, in the loop or in its thread. */
+/* Whether the caller is in a run of the applier, be that in the loop or in the applier's thread. */
 static inline bool zn_group_is_in_applier(const struct zmqnet_raft *group)
 {
     const struct zn_callback_frame *frame = zn_this_thread.log;
@@ -304,23 +306,25 @@ static inline void zn_group_progress(const struct zmqnet_raft *group,
     }
 }
 
-/* By the peers file. Otherwise it forwards, whatever is left in its data directory. A shard is
- * kept until it is deleted, since the file may have dropped all its members. */
+/* Whether the peers file gives this replica a role with a state. If not, it forwards calls,
+ * whatever is left in its data directory. A shard keeps its state until it is deleted, since the
+ * file may have dropped all its members. */
 static inline bool zn_group_keeps_state(const struct zmqnet_raft *group)
 {
     enum zmqnet_role role = zn_roster_self(&group->roster)->wanted;
     return group->shard.parent || (role != ZMQNET_ROLE_NONE && role != ZMQNET_ROLE_WITNESS);
 }
 
-/* Its removal is committed. What it still knows of the log is of that day. */
+/* Whether this replica is out of the log, both by the peers file and by its role in Raft. What it
+ * knows of the log dates from its removal. */
 static inline bool zn_group_has_left(const struct zmqnet_raft *group)
 {
     return zn_roster_self(&group->roster)->wanted == ZMQNET_ROLE_NONE &&
            zn_group_raft_status(group).role == ZMQNET_ROLE_NONE;
 }
 
-/* Then it gives its state to nobody, and no result to any caller. That begins before the verdict is
- * durable, and ends after. */
+/* A diverged replica sends its state to no peer, and gives no result to any caller. That holds from
+ * before the alarm is durable until the end of the alarm is durable. */
 static inline bool zn_group_is_diverged(const struct zmqnet_raft *group)
 {
     const struct zn_alarm *alarm = &group->divergence.alarm;
@@ -329,14 +333,15 @@ static inline bool zn_group_is_diverged(const struct zmqnet_raft *group)
            saved->replay.member_id != 0;
 }
 
-/* Whether the earlier program may yet need the WAL, which is then not compacted. */
+/* Whether the replay is unchecked, or has contradicted the recorded results. A rollback to the
+ * earlier program would need the WAL, so the snapshot policy is suspended. */
 static inline bool zn_group_has_unproven_replay(const struct zmqnet_raft *group)
 {
     return zn_divergence_is_replaying(&group->divergence) ||
            group->divergence.alarm.replay.member_id != 0;
 }
 
-/* For a clean stop: no further entry is applied. */
+/* Whether a clean stop has reached the point from which no further entry is applied. */
 static inline bool zn_group_is_frozen(const struct zmqnet_raft *group)
 {
     return group->shutdown.phase > ZN_SHUTDOWN_CATCHING_UP;
@@ -360,7 +365,8 @@ static inline uint64_t zn_group_stuck_us(const struct zmqnet_raft *group)
     return is_stuck ? group->now_us - since_us : 0;
 }
 
-/* For the `since` of a command. The first entry is a configuration, so 1 is always true enough. */
+/* A committed index, for the `since` of a command. Never 0, which means "not set". 1 is safe even
+ * before any commit: the first entry is a configuration, so every command comes after it. */
 static inline uint64_t zn_group_committed_index(const struct zmqnet_raft *group)
 {
     uint64_t index = group->raft ? zn_raft_commit_index(group->raft) : 0;

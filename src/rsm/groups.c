@@ -49,7 +49,8 @@ static int on_check_file(void *arg, const zmqnet_peers *file, bool is_forced,
     return rc;
 }
 
-/* Probably a typo; but the next version of the program may open it. */
+/* A log in the peers file that is not open is probably a typo. It is only a warning, since the next
+ * version of the program may open it. */
 static void warn_of_unknown_logs(const struct zn_groups *groups)
 {
     zmqnet_node *node = groups->logs[0]->node;

@@ -25,11 +25,11 @@ struct zn_groups {
     struct zn_forwarder forwarder;
     struct zn_pollers pollers;
     struct zn_pool callback_pool, file_pool; /* for the workers of shards */
-    bool must_pin;         /* the node has yet to hear whom to stay connected to */
+    bool must_pin;                           /* zn_membership_driver_pin() is due */
     uint64_t stop_left_us; /* of the time for snapshots at a clean stop, for all groups */
 
     /* These limits hold for the node (requests.h). */
-    unsigned sharers_n;             /* the groups that it may have; constant while it runs */
+    unsigned sharers_n;             /* groups that may share them; constant while the node runs */
     uint64_t entry_bytes;           /* of entries in memory, as of each group's last turn */
     atomic_ullong call_bytes;       /* the bodies of open appends */
     struct zn_quotas client_quotas; /* bytes of open appends and queries, by owner */

@@ -5,8 +5,8 @@
 
 struct zmqnet_raft;
 
-/* At the end of each turn, in all builds. It takes constant time, and reads nothing that a job may
- * own. */
+/* Asserts the invariants at the end of each turn, in all builds. It takes constant time, and reads
+ * nothing that a job may own. */
 void zn_invariants_assert(const struct zmqnet_raft *group);
 
 #endif

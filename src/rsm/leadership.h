@@ -20,11 +20,11 @@ struct zn_leadership {
     uint64_t told_term;
 };
 
-/* In the loop, in each turn, before the applier's. */
+/* Updates shared.leader_term. The loop calls it in each turn, before zn_applier_turn(). */
 void zn_leadership_publish(struct zmqnet_raft *group);
-/* In the loop, while no run is under way: whether one is needed. */
+/* Whether on_leadership() has to be called. The loop may ask only while no run is under way. */
 bool zn_leadership_is_due(const struct zmqnet_raft *group);
-/* In a run. */
+/* In a run of the applier: calls on_leadership() until the program is up to date. */
 void zn_leadership_tell(struct zmqnet_raft *group);
 
 #endif

@@ -121,8 +121,9 @@ int zn_group_new(struct zmqnet_raft **out, zmqnet_node *node,
     return 0;
 }
 
-/* Beside a new data directory, nothing says which log a state belongs to, or whether it was marked
- * as diverged. Nor can the others replace it: they may have no snapshot, only entries. */
+/* A state on disk is refused if the data directory is new: nothing says which log it belongs to, or
+ * whether it was marked as diverged. Nor can the others replace it: they may have no snapshot, only
+ * entries. */
 int zn_group_open_state(struct zmqnet_raft *group, struct zmqnet_diag *diag)
 {
     const struct zmqnet_raft_options *options = &group->options;

@@ -5,15 +5,17 @@
 
 #include "zmqnet_raft.h"
 
-/* Only memory. The options are valid, and are copied. `parent`: of a shard; else NULL. Like the
- * next two, it returns 0 or the code of `diag`. */
+/* Allocates a group, without touching the disk. The options are valid, and are copied. `parent` is
+ * NULL except for a shard. Like the next two functions, it returns 0 or the code of `diag`. */
 int zn_group_new(struct zmqnet_raft **group, zmqnet_node *node,
                  const struct zmqnet_raft_options *options, struct zmqnet_raft *parent,
                  struct zmqnet_diag *diag);
-/* Both block: the data directory; and a state on disk, which has to fit that. */
+/* Opens the data directory. Blocks. */
 int zn_group_open_files(struct zmqnet_raft *group, struct zmqnet_diag *diag);
+/* Checks that the program's state on disk, if any, belongs to the data directory. Blocks. */
 int zn_group_open_state(struct zmqnet_raft *group, struct zmqnet_diag *diag);
-/* After those, or after the store has created its subdirectory. */
+/* Initializes the modules that depend on the metadata, once the files are open or the store has
+ * created the subdirectory of a new shard. */
 void zn_group_init_from_files(struct zmqnet_raft *group);
 
 /* When the loop has let go of the group, or has ended: joins its threads, and closes its files. */

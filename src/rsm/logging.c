@@ -54,7 +54,8 @@ static void update_leader(struct zmqnet_raft *group, const struct zn_raft_status
 
 /* ---- the configuration ---- */
 
-/* A member of either may be NULL. Returns NULL if they are the same. */
+/* Why a member differs between two configurations; NULL if it does not. `before` is NULL for an
+ * added member, and `now` for a removed one. */
 static const char *cause_of_change(const struct zn_raft_member *before,
                                    const struct zn_raft_member *now, enum zmqnet_role wanted)
 {
@@ -96,7 +97,7 @@ static void record_member(struct zmqnet_raft *group, const char *name,
              zmqnet_role_name(before ? before->role : ZMQNET_ROLE_NONE), index, cause);
 }
 
-/* Returns whether that is what has happened between the two. */
+/* Logs the renaming of a sole member. Returns false if the change is something else. */
 static bool record_rename(struct zmqnet_raft *group, const struct zn_raft_configuration *before,
                           const struct zn_raft_configuration *now, uint64_t index)
 {

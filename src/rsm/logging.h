@@ -12,7 +12,7 @@
 
 struct zmqnet_raft;
 
-/* As last recorded. */
+/* What was last logged, for comparison with the current turn. */
 struct zn_logging {
     uint64_t leader_term; /* 0: there was no leader yet */
     char leader[ZN_NAME_MAX + 1];
@@ -24,10 +24,10 @@ struct zn_logging {
     uint64_t unready_since_us; /* 0: it is ready */
 };
 
-/* In each turn. */
+/* In each turn: logs any change of the configuration, the role, the leader or the readiness. */
 void zn_logging_update(struct zmqnet_raft *group, const struct zn_raft_status *raft,
                        enum zn_unready readiness);
-/* When the status changes. */
+/* When the status changes: logs a stuck callback, throttling, and entries on one disk only. */
 void zn_logging_overload(struct zmqnet_raft *group, const struct zmqnet_raft_status *before,
                          const struct zmqnet_raft_status *now);
 void zn_logging_close(struct zn_logging *logging);
@@ -37,8 +37,9 @@ void zn_logging_snapshot(struct zmqnet_raft *group, const struct zn_raft_snapsho
 /* A clean stop leaves the entries from this index on to the next program. */
 void zn_logging_no_snapshot(struct zmqnet_raft *group, uint64_t index, const char *cause);
 void zn_logging_installed(struct zmqnet_raft *group, const struct zn_raft_snapshot *installed);
-/* A pass of the scrubber has ended. */
+/* A shard that has left this replica is deleted. */
 void zn_logging_shard_left(struct zmqnet_raft *group);
+/* A pass of the scrubber has ended. */
 void zn_logging_scrubbed(struct zmqnet_raft *group, uint64_t took_us, bool is_first);
 /* The alarm about this entry has ended. */
 void zn_logging_converged(struct zmqnet_raft *group, uint64_t index, enum zn_alarm_end end);

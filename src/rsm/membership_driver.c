@@ -57,7 +57,7 @@ static void pin_later(struct zmqnet_raft *group)
 
 /* ---- the roster ---- */
 
-/* The large tables by slot have only as many as the roster needs. */
+/* Grows the large per-slot tables, which have only as many slots as the roster needs. */
 static bool reserve_slots(struct zmqnet_raft *group, int needed)
 {
     struct zn_roster *roster = &group->roster;
@@ -83,7 +83,7 @@ void zn_membership_driver_close(struct zmqnet_raft *group)
     free(group->divergence.peers);
 }
 
-/* The slot has a new name: no module may take it for the former one. */
+/* The slot now belongs to another replica, so every module forgets the former one. */
 static void reset_slot(struct zmqnet_raft *group, int slot)
 {
     struct zn_replica *replica = &group->roster.replicas[slot];
@@ -112,7 +112,7 @@ static void roster_changed(struct zmqnet_raft *group, const bool is_new[ZN_REPLI
         replica->node_index = zn_node_find(group->node, replica->name);
         if (is_new[slot])
             reset_slot(group, slot);
-        if (group->shards) /* what it has said of its shards outlasts a file that drops it */
+        if (group->shards) /* keep its shard reports, even if the peers file drops it */
             replica->is_pinned = replica->node_index >= 0;
     }
     pin_later(group);
@@ -145,14 +145,15 @@ void zn_membership_driver_accept_leader(struct zmqnet_raft *group, const char *n
         group->roster.replicas[slot].is_accepted_leader = true;
 }
 
-/* A replica that the new file removes has that file too, but `reload` does not ask it. Its read may
- * fail, so it is reminded for as long as it is a member. */
+/* Asks a replica that the new peers file removes to reload that file, since `zmqnet reload` does
+ * not contact it. The reload may fail, so the request is repeated for as long as it is a member. */
 static void remind_if_removed(struct zmqnet_raft *group, int slot)
 {
     const struct zn_replica *replica = &group->roster.replicas[slot];
     group->membership_driver.peers[slot].remind_us = 0;
     bool is_needed = group->shards ? replica->node_index >= 0 : replica->member.id != 0;
-    if (slot == group->roster.self || !is_needed || group->shard.parent) /* its parent reminds */
+    /* A shard leaves this to its parent. */
+    if (slot == group->roster.self || !is_needed || group->shard.parent)
         return;
     if (replica->is_listed)
         return;
@@ -226,7 +227,7 @@ void zn_membership_driver_follow_raft(struct zmqnet_raft *group)
         return;
     if (!reserve_slots(group, zn_roster_slots_needed(roster, NULL, status.configuration)))
         return;
-    /* Only the count of references changes. */
+    /* Casting const away is safe: only the reference count changes. */
     struct zn_raft_command *configuration = (void *)(uintptr_t)status.configuration;
     bool is_new[ZN_REPLICAS_MAX];
     zn_roster_set_configuration(roster, zn_raft_command_ref(configuration), is_new);
@@ -244,7 +245,7 @@ void zn_membership_driver_peer_changed(struct zmqnet_raft *group, int slot, enum
         group->membership_driver.peers[slot].has_new_connection = true;
 }
 
-/* Of a parent. The dropped replica was asked to reload, in vain. */
+/* Warns of a dropped replica that still leads shards, although it was asked to reload. */
 static void report_old_file(struct zmqnet_raft *parent, int slot)
 {
     const struct zn_shard_view *view = &parent->shards->map.peers[slot];
@@ -268,8 +269,8 @@ void zn_membership_driver_tick(struct zmqnet_raft *group, int slot)
     peer->has_new_connection = false;
 }
 
-/* A start begins with the latest snapshot, but the program cannot undo what it has applied since.
- * So the restart waits for a snapshot of all that. */
+/* Raft restarts from the latest snapshot, but the program cannot undo what it has applied since. So
+ * the restart waits for a snapshot that covers all applied entries. */
 void zn_membership_driver_follow_role(struct zmqnet_raft *group)
 {
     const struct zn_raft_status status = zn_group_raft_status(group);
@@ -279,7 +280,8 @@ void zn_membership_driver_follow_role(struct zmqnet_raft *group)
     if (group->shard.parent || !zn_membership_is_restart_due(&group->roster, &status))
         return;
     if (zn_raft_is_at_snapshot(group->raft))
-        (void)!zn_raft_restart(group->raft, group->now_us); /* or in a later turn */
+        /* Retried in a later turn if it fails. */
+        (void)!zn_raft_restart(group->raft, group->now_us);
     else if (!zn_snapshot_take_is_paused(group))
         zn_snapshot_take_request(group, status.commit_index);
 }
@@ -376,7 +378,7 @@ void zn_membership_driver_status(struct zmqnet_raft *group, struct zmqnet_raft_s
         log->change = state.what;
         zn_upgrade_list_outdated(roster, group->membership_driver.outdated);
         log->outdated = group->membership_driver.outdated;
-        /* As fresh as the change: what was published is from the last turn. */
+        /* The published indexes are from the last turn, and could be older than `change`. */
         log->last_index = facts.last_index;
         log->commit_index = zn_group_raft_status(group).commit_index;
         if (state.what != ZMQNET_CHANGE_COMPLETE)

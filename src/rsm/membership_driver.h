@@ -14,7 +14,7 @@ struct zmqnet_raft;
 struct zn_groups;
 
 struct zn_membership_driver {
-    char absent[ZN_NAME_LIST_MAX + 1]; /* for the last status */
+    char absent[ZN_NAME_LIST_MAX + 1]; /* the last status points into these three */
     char outdated[ZN_NAME_LIST_MAX + 1];
     struct zmqnet_raft_member members[ZN_RAFT_MEMBERS_MAX];
     struct zn_membership_peer {
@@ -32,7 +32,7 @@ int zn_membership_driver_check_file(const struct zmqnet_raft *group, const zmqne
 void zn_membership_driver_file_changed(struct zmqnet_raft *group);
 void zn_membership_driver_peer_changed(struct zmqnet_raft *group, int slot,
                                        enum zmqnet_state state);
-/* Raft may have another configuration, or another id for this replica. */
+/* Updates the roster if Raft has a new configuration, or a new id for this replica. */
 void zn_membership_driver_follow_raft(struct zmqnet_raft *group);
 
 static inline bool
@@ -41,22 +41,26 @@ zn_membership_driver_has_new_connection(const struct zn_membership_driver *drive
     return driver->peers[slot].has_new_connection;
 }
 
-/* Tells the node whom the groups need beside the replicas of its file. */
+/* Tells the node which peers the groups need connections to, besides those of its peers file. */
 void zn_membership_driver_pin(struct zn_groups *groups);
-/* The slot of a replica that the node is connected to for any reason; or ZN_NO_SLOT. */
+/* Adds a connected replica to the roster, even though the peers file does not list it. Returns its
+ * slot, or ZN_NO_SLOT. */
 int zn_membership_driver_add_unlisted(struct zmqnet_raft *group, const char *name);
-/* A shard accepts this unlisted member, and no other, as its leader until it is a member
- * (shards.h). */
+/* Lets a shard accept this unlisted replica, and no other, as its leader, until this replica is a
+ * member in a committed configuration (shards.h). */
 void zn_membership_driver_accept_leader(struct zmqnet_raft *group, const char *name);
-/* In each turn, for each replica. */
+/* In each turn, for each replica: handles a new connection, and reminds a removed replica to reload
+ * its peers file. */
 void zn_membership_driver_tick(struct zmqnet_raft *group, int slot);
-/* A replica that is to keep the state has to run the log's program. At the start, where this
- * returns 0 or ZMQNET_ECONFIG; and before any entry is applied, where it stops the group. */
+/* A replica that is to keep the state has to run the log's program. Checks that at the start, and
+ * returns 0 or ZMQNET_ECONFIG. */
 int zn_membership_driver_check_program(const struct zmqnet_raft *group, struct zmqnet_diag *diag);
+/* Repeats the check before entries are applied, and stops the group if it fails. */
 void zn_membership_driver_stop_other_program(struct zmqnet_raft *group);
-/* In each turn. A replica that has stopped keeping the log takes its new role. */
+/* In each turn: restarts Raft if a replica that had stopped keeping the log has a new role. */
 void zn_membership_driver_follow_role(struct zmqnet_raft *group);
-/* In each turn. A leader may propose a configuration, or transfer leadership. */
+/* In each turn: moves the configuration towards the peers file. A leader may propose a
+ * configuration, or transfer leadership. */
 void zn_membership_driver_reconcile(struct zmqnet_raft *group);
 /* At the leader: as zn_membership_is_at_rest(). */
 bool zn_membership_driver_is_at_rest(const struct zmqnet_raft *group);

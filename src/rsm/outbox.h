@@ -30,7 +30,7 @@ bool zn_outbox_send(struct zmqnet_raft *group, int to, const struct zn_cluster_m
 void zn_outbox_send_raft(struct zmqnet_raft *group, const struct zn_raft_message *m,
                          const void *chunk);
 
-/* Around a read from the disk for this peer. */
+/* Hold back entries and chunks for this peer while the store reads the next ones from the disk. */
 void zn_outbox_pause_for_disk(struct zmqnet_raft *group, int to);
 void zn_outbox_resume(struct zmqnet_raft *group, int to);
 /* After the loop has flushed. Asks for another turn if a backlog has drained. Returns whether
@@ -50,7 +50,7 @@ static inline bool zn_outbox_take_had_backlog(struct zn_outbox *outbox, int slot
     return had_backlog;
 }
 
-/* The slot has a new name. */
+/* Resets a roster slot that now belongs to another replica. */
 static inline void zn_outbox_forget(struct zn_outbox *outbox, int slot)
 {
     outbox->links[slot] = (struct zn_outbox_link){0};

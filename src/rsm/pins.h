@@ -31,13 +31,13 @@ struct zn_pins {
 
 /* Whether the holder has a pin, or may get one. */
 bool zn_pins_admit(const struct zn_pins *pins, struct zn_pin_holder holder, uint64_t now_us);
-/* After that: sets, moves or renews its pin. */
+/* Sets, moves or renews the holder's pin. zn_pins_admit() must have returned true. */
 void zn_pins_set(struct zn_pins *pins, struct zn_pin_holder holder, uint64_t index,
                  uint64_t now_us);
 void zn_pins_release(struct zn_pins *pins, struct zn_pin_holder holder);
 
 bool zn_pins_has(const struct zn_pins *pins, uint64_t index, uint64_t now_us);
-/* Returns how many there are. */
+/* Writes the snapshot index of each live pin, and returns their number. */
 size_t zn_pins_list(const struct zn_pins *pins, uint64_t now_us,
                     uint64_t indexes[ZN_RAFT_BACKUPS_MAX]);
 

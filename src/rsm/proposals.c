@@ -10,7 +10,7 @@
 #include "rsm/forward.h"
 #include "rsm/group.h"
 
-/* For a busy leader to refuse a proposal, beside the round trips. */
+/* The time that a busy leader needs to refuse a proposal, excluding round trips. */
 #define REFUSAL_US (50 * ZN_MS)
 
 /* ---- the table ---- */
@@ -42,7 +42,7 @@ void zn_proposals_shrink(struct zn_proposals *proposals)
         (void)ZN_ARRAY_RESIZE(proposals->open, n, ZN_ARRAY_FIRST_N);
 }
 
-/* For a call that was admitted, so only memory can be short. */
+/* Makes room for one more proposal. The call was admitted, so only allocation can fail. */
 static bool reserve_slot(struct zn_proposals *proposals)
 {
     uint32_t n = proposals->open_n;
@@ -55,7 +55,7 @@ static bool reserve_slot(struct zn_proposals *proposals)
 
 static uint32_t find(const struct zn_proposals *proposals, struct zmqnet_id id)
 {
-    if (proposals->open_n == 0) /* as at most followers, which ask for each entry */
+    if (proposals->open_n == 0) /* fast path: followers look up every entry, and mostly have none */
         return ZN_INDEX_NONE;
     return zn_index_find(&proposals->by_id, id.origin, id.seq);
 }
@@ -68,7 +68,7 @@ static void put(struct zn_proposals *proposals, uint32_t slot, struct zn_proposa
     zn_index_put(&proposals->by_id, slot, id.origin, id.seq);
 }
 
-/* The last one moves into its slot. */
+/* Removes a proposal from the table. The last one moves into its slot. */
 static struct zn_proposal *take(struct zmqnet_raft *group, uint32_t slot)
 {
     struct zn_proposals *proposals = &group->proposals;
@@ -189,7 +189,7 @@ void zn_proposals_complete_first(struct zn_proposal **ended)
                          proposal->forwarded_result ? proposal->forwarded_result : &failure);
 }
 
-/* It is not open. */
+/* Ends a proposal without an applied entry. It must not be in the table of open ones. */
 static void end_early(struct zn_proposal *proposal, int status)
 {
     struct zmqnet_raft *group = proposal->group;
@@ -209,7 +209,7 @@ static void end_with_result(struct zn_proposal *proposal, const zmqnet_result *r
     ZN_SOMETIMES(zn_group_keeps_state(proposal->group),
                  "an append finds its result in a leader's snapshot");
     proposal->forwarded_result = zmqnet_result_copy(result);
-    end_early(proposal, ZMQNET_EUNKNOWN); /* without that copy */
+    end_early(proposal, ZMQNET_EUNKNOWN); /* the status counts only if the copy has failed */
 }
 
 /* ---- at a replica that keeps no log ---- */
@@ -230,7 +230,7 @@ static void on_forwarded(struct zmqnet_raft *group, struct zmqnet_id id, uint64_
     int status = response->status;
     zn_schedule_turn(group);
     bool is_answered = zn_log_is_done(status) || response->is_expired;
-    if (is_answered) /* an index of 0 says that ours was too old */
+    if (is_answered) /* an index of 0 means that our `since` was too old */
         zn_node_set_log_hint(group->node, group->name_hash, response->index, "");
 
     bool is_refused = !is_answered && status != ZMQNET_EUNKNOWN;
@@ -240,7 +240,7 @@ static void on_forwarded(struct zmqnet_raft *group, struct zmqnet_id id, uint64_
     bool is_transient =
         status == ZMQNET_ENOLEADER || status == ZMQNET_EUNKNOWN || status == ZMQNET_EFULL;
     if (!is_answered && is_transient && !response->is_shed) {
-        /* All are asked again. */
+        /* Try all members again after a pause. */
         proposal->was_too_many = status == ZMQNET_EFULL;
         proposal->resend_us = group->now_us + ZN_RAFT_HEARTBEAT_US;
         schedule(proposals, proposal->resend_us);
@@ -258,13 +258,14 @@ static void on_forwarded(struct zmqnet_raft *group, struct zmqnet_id id, uint64_
     }
 }
 
-/* Only our own: one that another replica has forwarded to us would go round in circles. */
+/* Only our own proposals are forwarded: one that another replica has forwarded to us could go round
+ * in circles. */
 static bool goes_to_member(const struct zmqnet_raft *group, const struct zn_proposal *proposal)
 {
     return !zn_group_keeps_state(group) && proposal->command->id.origin == group->proposals.origin;
 }
 
-/* Without a `since`, it asks for that first. */
+/* Forwards the proposal. If no `since` is known for it, first asks for the commit index. */
 static void send_to_member(struct zmqnet_raft *group, struct zn_proposal *proposal)
 {
     struct zn_raft_command *command = proposal->command;
@@ -348,7 +349,7 @@ static bool send_to_leader(struct zmqnet_raft *group, const struct zn_proposal *
     return zn_outbox_send(group, group->leader, &m);
 }
 
-/* Its result would come from the wrong state, or never. */
+/* The error with which proposals fail if their result would come from a wrong state, or never. */
 static int state_error(const struct zmqnet_raft *group)
 {
     return zn_group_keeps_state(group) ? zn_group_state_error(group) : 0;
@@ -365,7 +366,8 @@ static void send_proposal(struct zmqnet_raft *group, struct zn_proposal *proposa
     }
     if (group->leader == ZN_NO_SLOT || zn_divergence_is_replaying(&group->divergence))
         return;
-    if (proposal->command->since == 0) /* as late as can be, and nobody else has the command yet */
+    /* Set as late as possible, while the command is still unshared. */
+    if (proposal->command->since == 0)
         proposal->command->since = zn_group_committed_index(group);
     bool is_here = group->leader == group->roster.self;
     /* A last try, whose refusal comes too late, would only turn "full" into "unknown". */
@@ -377,13 +379,14 @@ static void send_proposal(struct zmqnet_raft *group, struct zn_proposal *proposa
         proposal->tries_n++;
         return;
     }
-    /* The queue is full, or the link. */
+    /* The admission queue or the link has not taken it. */
     proposal->was_too_many = is_here ? group->admission_driver.queue.term != 0
                                      : group->roster.replicas[group->leader].is_up;
     pause_after_refusal(proposal);
 }
 
-/* Every loss should have a reason that this replica sees. This is for those that have none. */
+/* A fallback timeout, with exponential back-off, for proposals that were lost without a cause that
+ * this replica can see, such as a new term or connection. */
 static bool is_silence_too_long(struct zmqnet_raft *group, const struct zn_raft_status *raft)
 {
     struct zn_silence *silence = &group->proposals.silence;
@@ -417,7 +420,8 @@ static bool has_reason_to_resend_all(struct zmqnet_raft *group)
     struct zn_proposals *proposals = &group->proposals;
     const struct zn_raft_status raft = zn_group_raft_status(group);
     int leader = zn_roster_find_id(&group->roster, raft.leader_id);
-    /* One that is stuck or left behind cannot tell which of its commands the log has already. */
+    /* A replica that is stuck or left behind cannot tell which of its commands the log has
+     * already. */
     bool has_reconnected = proposals->has_reconnected && zn_status_is_serving(group);
     bool is_replaying = zn_divergence_is_replaying(&group->divergence);
     bool has_reason = leader != group->leader || raft.term != proposals->term || has_reconnected ||
@@ -434,7 +438,8 @@ static bool has_reason_to_resend_all(struct zmqnet_raft *group)
     return leader != ZN_NO_SLOT && is_silence_too_long(group, &raft);
 }
 
-/* Reasons may come faster than a slow link carries the tries, which would pile up in its queue. */
+/* Reasons to resend may come faster than a slow link carries the tries, which would pile up in its
+ * queue. */
 static bool is_time_to_resend_all(struct zmqnet_raft *group)
 {
     struct zn_proposals *proposals = &group->proposals;
@@ -540,10 +545,10 @@ void zn_proposals_end_batch(struct zmqnet_raft *group)
     }
 }
 
-/* The call was admitted. */
+/* Makes the proposal of an admitted call, and hands it to the batch or to the loop. */
 static int pass_to_loop(struct zmqnet_raft *group, const struct zn_own_append *append)
 {
-    /* Otherwise zn_node_run() says why not. */
+    /* If the node takes no calls, zn_node_run() below returns the error. */
     bool takes_calls = !zn_node_is_stopping(group->node) && !zn_node_is_inherited(group->node);
     bool is_batched = takes_calls && is_in_batch(group);
     struct zn_proposal *proposal = new_own(group, append, is_batched);
@@ -579,7 +584,8 @@ int zn_proposal_start_client(struct zn_proposal *proposal)
 {
     struct zmqnet_raft *group = proposal->group;
     const struct zmqnet_id id = proposal->command->id;
-    /* Origin 0 would make it a configuration. Ours, a faulty replica has read in the log. */
+    /* Origin 0 would make the command a configuration. Our own origin can only come from a faulty
+     * replica that has read it in the log. */
     if (id.origin == 0 || id.origin == group->proposals.origin ||
         find(&group->proposals, id) != ZN_INDEX_NONE)
         return ZMQNET_ESTATE;
@@ -661,7 +667,7 @@ static void send_due(struct zmqnet_raft *group, bool sends_all)
     proposals->next_us = UINT64_MAX;
     for (uint32_t i = 0; i < proposals->open_n; i++) {
         struct zn_proposal *proposal = proposals->open[i];
-        /* A forwarded one does not depend on the leader that this replica knows. */
+        /* A forwarded proposal does not depend on the leader that this replica knows. */
         bool is_affected = sends_all && !goes_to_member(group, proposal);
         if (is_affected || proposal->resend_us <= group->now_us)
             send_proposal(group, proposal);

@@ -25,7 +25,7 @@ struct zn_proposal {
 
     /* From the caller. */
     struct zmqnet_raft *group;
-    struct zn_raft_command *command; /* of this replica, it gets its id and `since` if they are 0 */
+    struct zn_raft_command *command; /* an own append gets its id and `since` later if they are 0 */
     uint64_t deadline_us;            /* while it is gathered: its timeout */
     uint64_t leader_deadline_us;     /* it fails unless it was sent by then; UINT64_MAX: no limit */
     bool needs_serving;              /* it fails as soon as this replica is not serving */
@@ -36,15 +36,15 @@ struct zn_proposal {
     bool is_borrowed; /* the caller keeps its memory, and may free that in `done` */
     void *arg;
 
-    uint32_t tries_n;   /* that a leader may have; unless there is none, a failure is "unknown" */
+    uint32_t tries_n;   /* tries that a leader may have; if any, a failure is ZMQNET_EUNKNOWN */
     bool was_too_many;  /* a leader has refused it for lack of room */
     uint32_t pause_us;  /* after the last refusal */
     uint64_t resend_us; /* UINT64_MAX: not without a new reason */
 
-    /* When it has ended without an entry that is applied here. */
+    /* For a proposal that has ended without an entry that is applied here. */
     struct zn_proposal *next; /* also while it is gathered */
     int status;
-    zmqnet_result *forwarded_result; /* a member's, which counts instead; or NULL */
+    zmqnet_result *forwarded_result; /* overrides `status`; or NULL */
 };
 
 struct zn_proposal_batch {
@@ -65,15 +65,15 @@ struct zn_proposals {
     uint64_t next_us;                      /* when one has to be resent, or times out */
     struct zn_confirmations confirmations; /* of this replica's ids */
     bool was_serving;
-    bool was_replaying;   /* then none is sent */
+    bool was_replaying;   /* no proposal is sent during a replay */
     uint64_t term;        /* of group->leader */
-    bool has_reconnected; /* to that one, since all were sent */
-    bool is_resend_due;   /* of all; it waits for a backlog */
+    bool has_reconnected; /* to the leader, since all proposals were last sent */
+    bool is_resend_due;   /* all are to be resent, once the link's backlog has drained */
     uint64_t resent_us;   /* when all were last sent */
     struct zn_silence {
         uint64_t since_us; /* when one was last applied, or all were sent */
         uint64_t limit_us;
-        uint64_t last_index, applied_index; /* at the last look */
+        uint64_t last_index, applied_index; /* as of `looked_us` */
         uint64_t looked_us;
     } silence;
 };
@@ -81,7 +81,7 @@ struct zn_proposals {
 /* Returns 0 or ZMQNET_ENOMEM. */
 int zn_proposals_open(struct zn_proposals *proposals);
 void zn_proposals_close(struct zn_proposals *proposals);
-/* Frees what only load needs. */
+/* Shrinks the table to its initial size if no proposal is open. */
 void zn_proposals_shrink(struct zn_proposals *proposals);
 
 /* An append of this replica's program. */
@@ -97,39 +97,45 @@ struct zn_own_append {
 
 /* Any thread. Returns 0 (`done` will run), ZMQNET_ECLOSED, ZMQNET_EFULL, ZMQNET_ENOMEM. */
 int zn_proposal_start_own(struct zmqnet_raft *group, const struct zn_own_append *append);
-/* If this returns 0, `done` will run, and then the proposal and its command are freed. Otherwise:
- * ZMQNET_ECLOSED, ZMQNET_EFULL, or ZMQNET_ESTATE (an earlier try is open). */
+/* Opens a client's append. If this returns 0, `done` will run, and then the command is freed, as is
+ * the proposal unless it is borrowed. Otherwise: ZMQNET_ECLOSED, ZMQNET_EFULL, ZMQNET_ENOMEM, or
+ * ZMQNET_ESTATE (an earlier try is open, or no client may use the id). */
 int zn_proposal_start_client(struct zn_proposal *proposal); /* in the loop */
 
-/* In each turn: sends those that are due, runs the leader's intake, and ends those that are
- * overdue. */
+/* In each turn: sends the proposals that are due, runs the leader's admission control, and ends the
+ * overdue proposals. */
 void zn_proposals_turn(struct zmqnet_raft *group);
-/* When that is due again. */
+/* When zn_proposals_turn() next has work to do. */
 uint64_t zn_proposals_next_us(const struct zmqnet_raft *group);
-/* A message has brought this refusal. */
+/* Handles the leader's refusal: the proposal is sent again after a back-off. */
 void zn_proposals_refused(struct zmqnet_raft *group, const struct zn_propose_refused *refusal);
-/* After a reload: ends those whose key is revoked, also in the intake. */
+/* After a reload of the peers file: ends the proposals whose key is revoked, including those in the
+ * leader's admission queue. */
 void zn_proposals_drop_revoked(struct zmqnet_raft *group);
-/* Between runs of the applier, after a snapshot from the leader: that may have their results. */
+/* Ends the open proposals whose results are in the client sessions. Called between runs of the
+ * applier, after a snapshot from the leader was loaded. */
 void zn_proposals_find_results(struct zmqnet_raft *group);
 
-/* In the loop. The second one opens what callbacks have appended since the first. */
+/* In the loop. What callbacks append during a batch is gathered, and opened when the batch ends. */
 void zn_proposals_begin_batch(struct zmqnet_raft *group);
 void zn_proposals_end_batch(struct zmqnet_raft *group);
 
 /* For the applier. Takes the open proposal with this id; NULL: there is none. */
 struct zn_proposal *zn_proposals_take(struct zmqnet_raft *group, struct zmqnet_id id);
-/* The caller has an outcome other than ZMQNET_EUNKNOWN. Clients confirm for themselves. */
+/* Notes that an own append will never be retried, since its caller has an outcome other than
+ * ZMQNET_EUNKNOWN. Ignores the ids of clients, which confirm for themselves. */
 void zn_proposals_confirm(struct zn_proposals *proposals, struct zmqnet_id id);
-/* The run has not got to its entry. */
+/* Undoes zn_proposals_take(), for a proposal whose entry the run has not applied. */
 void zn_proposals_put_back(struct zn_proposal *proposal);
-/* After a stop. */
+/* Ends all open proposals of a stopped group. */
 void zn_proposals_end_all(struct zmqnet_raft *group);
-/* Takes the list of those that have ended without an entry; after a stop, of all. */
+/* Takes the list of proposals that have ended without an entry. In a stopped group, it first ends
+ * all open ones. */
 struct zn_proposal *zn_proposals_take_ended(struct zmqnet_raft *group);
 
-/* In a run of the applier: calls `done`, and frees. The second one takes it off the list. */
+/* Calls `done` and frees the proposal. Only in a run of the applier, unless it is direct. */
 void zn_proposal_complete(struct zn_proposal *proposal, const zmqnet_result *result);
+/* Removes the first proposal from a list of ended ones, and completes it. */
 void zn_proposals_complete_first(struct zn_proposal **ended);
 
 #endif

@@ -50,7 +50,7 @@ void zn_quiescence_resume(struct zmqnet_raft *group)
         uncover(&heartbeats->leading, group, parent->roster.replicas[slot].name);
         uncover(&heartbeats->following, group, parent->roster.replicas[slot].name);
     }
-    if (quiescence->is_quiesced) /* or it would have resumed before */
+    if (quiescence->is_quiesced) /* the leader was alive, or the shard would have resumed earlier */
         group->health.leader_seen_us = group->now_us;
     quiescence->is_quiesced = false;
     quiescence->is_offered = false;
@@ -146,7 +146,7 @@ static bool try_as_leader(struct zmqnet_raft *group)
     return true;
 }
 
-/* It is covered at once: the Heartbeat may be here before the turn. */
+/* The shard counts as covered at once, since the next Heartbeat may arrive before its turn. */
 void zn_quiescence_receive(struct zmqnet_raft *group, int from, const struct zn_quiesce *quiesce)
 {
     const struct zn_raft_status raft = zn_group_raft_status(group);
@@ -221,7 +221,8 @@ void zn_quiescence_tick(struct zmqnet_raft *parent)
     }
 }
 
-/* Not the time of the turn, which may be from before a pause: the clock would seem ahead. */
+/* Notes that the peer was heard. Its wall clock is dated back to the start of the turn: the process
+ * may have paused since, and the peer's clock would then seem ahead. */
 static void hear(struct zn_cover *cover, const struct zmqnet_raft *parent, uint64_t unix_us)
 {
     cover->heard_us = parent->now_us;

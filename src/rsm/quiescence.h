@@ -22,35 +22,36 @@
 
 struct zmqnet_raft;
 
-/* Of a shard. */
+/* The state of one shard. */
 struct zn_quiescence {
     bool is_quiesced;
-    bool is_offered; /* by the leader, since the last turn */
+    bool is_offered; /* the leader has sent Quiesce since the last turn */
     uint64_t term, last_index;
-    uint64_t next_try_us; /* of a leader */
+    uint64_t next_try_us; /* when a leader next tries to quiesce */
 };
 
-/* Of a sharded log, for one peer: as the leader of quiesced shards, and as their follower. */
+/* The quiesced shards of a log that are shared with one peer: those that this replica leads, and
+ * those in which it follows that peer. */
 struct zn_heartbeats {
     struct zn_cover {
         struct zn_bitmap shards;
-        uint64_t since_us; /* there have been any */
+        uint64_t since_us; /* when `shards` last became non-empty */
         uint64_t heard_us;
-        uint64_t unix_us; /* the peer's, then */
+        uint64_t unix_us; /* the peer's wall clock at `heard_us`; 0: unknown */
     } leading, following;
 };
 
-/* Before anything is asked of a group's Raft instance. Does nothing unless it is quiesced. */
+/* Resumes the group if it is quiesced. Call it before asking anything of the Raft instance. */
 void zn_quiescence_resume(struct zmqnet_raft *group);
-/* The same for a call, which also keeps it from quiescing for a while. */
+/* Resumes the group for a call, and keeps it from quiescing for ZN_QUIESCE_US. */
 void zn_quiescence_touch(struct zmqnet_raft *group);
-/* Whether this message only answers a heartbeat from before, and so may be dropped. */
+/* Whether the message only answers a heartbeat from before quiescing, and so may be dropped. */
 bool zn_quiescence_is_echo(const struct zmqnet_raft *group, const struct zn_raft_message *m);
 void zn_quiescence_receive(struct zmqnet_raft *group, int from, const struct zn_quiesce *quiesce);
 
 /* Whether nothing at this replica calls for a turn. */
 bool zn_quiescence_is_idle(const struct zmqnet_raft *group);
-/* At the end of a turn. Returns whether the group has quiesced. */
+/* At the end of a turn: quiesces the group if rule 1 allows. Returns whether it has. */
 bool zn_quiescence_try(struct zmqnet_raft *group);
 
 /* Rules 2 to 4, at the parent of the shards. */

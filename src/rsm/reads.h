@@ -20,25 +20,25 @@ struct zn_reads {
 /* As zmqnet_raft_read_async(). Any thread, but only the loop may pass a charge. */
 int zn_reads_start(struct zmqnet_raft *group, uint32_t timeout_ms, zmqnet_raft_reader *callback,
                    void *arg, enum zn_completion_kind kind, struct zn_charge charge);
-/* There is a Raft instance now, for the reads that have begun without one. */
+/* Requests a read index for the reads that began before the group had a Raft instance. */
 void zn_reads_restart(struct zmqnet_raft *group);
 /* For ZN_RAFT_ACT_READ. */
 void zn_reads_confirm(struct zn_reads *reads, uint64_t read_id, uint64_t read_index);
-/* When the next one times out; not one that has. */
+/* The earliest deadline of a read that lies after `now_us`; or UINT64_MAX. */
 uint64_t zn_reads_next_us(const struct zn_reads *reads, uint64_t now_us);
 
 /* In each turn: fails the direct reads that are overdue, also those of a running run. */
 void zn_reads_expire(struct zmqnet_raft *group);
-/* After a reload: fails those whose key is revoked. */
+/* After a reload of the peers file: fails the reads whose key is revoked. */
 void zn_reads_drop_revoked(struct zmqnet_raft *group);
 
 /* For the applier, between runs. Frees the reads that have ended, and chains up those that can run
  * or have failed; after a stop, all. They stay open, so a run need not get to all of them. None
  * can run unless `is_state_whole`. */
 struct zn_read *zn_reads_gather(struct zmqnet_raft *group, bool is_state_whole);
-/* In that run: calls the first one back, and takes it off the chain. */
+/* In the applier's run: removes the first read from the chain, and calls its callback. */
 void zn_reads_complete_first(struct zn_read **chain);
-/* Whether that one may read the state; otherwise it only fails. */
+/* Whether the first read of the chain may read the state. If not, its callback gets an error. */
 bool zn_reads_is_success(const struct zn_read *first);
 
 #endif

@@ -41,7 +41,7 @@ void zn_repair_end(struct zmqnet_raft *group, const struct zn_datafile *file)
                      is_shared ? "" : "/", file->name, how);
 }
 
-/* `index`: as of zn_store_take_wal_repair(). */
+/* Takes the next step in the repair of a segment. `index` is from zn_store_take_wal_repair(). */
 static void repair_wal(struct zmqnet_raft *group, uint64_t index)
 {
     bool keeps_log = zn_roster_self(&group->roster)->wanted != ZMQNET_ROLE_NONE;

@@ -39,7 +39,7 @@ uint32_t zn_replayer_read(struct zmqnet_raft *group, uint64_t index,
 
     zn_replayer_release(replayer);
     uint64_t last_index = zn_raft_replay_index(group->raft);
-    /* Recovery has seen it, and no snapshot covers it. */
+    /* The WAL must have the entry: recovery has seen it, and no snapshot covers it. */
     assert(zn_store_has_entry(group->store, index, last_index));
     wal->first = index;
     replayer->read.is_replay = true;

@@ -18,14 +18,14 @@
 struct zmqnet_raft;
 
 struct zn_replayer {
-    bool is_reading; /* then the store has `read` */
+    bool is_reading; /* the store owns `read` meanwhile */
     struct zn_entries_read read;
 };
 
 /* As zn_raft_next(), for the APPLY of entries that are only in the WAL. */
 bool zn_replayer_next(struct zmqnet_raft *group, struct zn_raft_action *action);
-/* Such entries from `index` on, valid until the next call. Returns their number; 0: they have to
- * be read, so ask again in the next turn. */
+/* Gets entries of the WAL from `index` on, valid until the next call. Returns their number; 0: they
+ * have to be read, so ask again in the next turn. */
 uint32_t zn_replayer_read(struct zmqnet_raft *group, uint64_t index,
                           const struct zn_raft_entry **entries);
 /* For the ZN_STORE_ENTRIES_READ of a replay. */

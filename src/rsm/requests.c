@@ -39,12 +39,13 @@ void zn_requests_discharge(struct zmqnet_raft *group, struct zn_charge charge)
 
 int zn_requests_admit(struct zmqnet_raft *group, uint32_t body_bytes, struct zn_charge charge)
 {
-    /* A flood of the program leaves the clients their room. */
+    /* Clients have higher limits, so that the program's own calls cannot crowd them out. */
     bool is_of_client = charge.bytes > 0;
     unsigned calls_max = is_of_client ? ZN_RAFT_CALLS_MAX : ZN_RAFT_APPENDS_MAX;
     uint64_t bytes_max = ZN_RAFT_APPEND_BYTES_MAX + (is_of_client ? ZN_RAFT_CLIENT_BYTES_MAX : 0);
 
-    /* Counted first: whoever has closed the group, and then sees no call, will never see one. */
+    /* Count the call before checking is_closed: a thread that closes the group and then finds no
+     * open call can be sure that none will be admitted. */
     unsigned before = atomic_fetch_add(&group->shared.calls_n, 1);
     if (atomic_load(&group->shared.is_closed)) { /* its node may be gone */
         atomic_fetch_sub(&group->shared.calls_n, 1);
@@ -124,7 +125,7 @@ zmqnet_result zn_result_of_response(struct zmqnet_retry_token retry_token,
     };
 }
 
-/* With its reply, in one block. */
+/* The copy and its reply share one allocation. */
 zmqnet_result *zmqnet_result_copy(const zmqnet_result *result)
 {
     zmqnet_result *copy = malloc(sizeof *copy + result->reply_bytes);

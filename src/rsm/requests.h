@@ -7,7 +7,7 @@
 #include "wire/log_protocol.h"
 #include "zmqnet_raft.h"
 
-/* Whose an open call is, and what it holds of its owner's quota (base/quota.h). */
+/* The owner of an open call, and how much of the owner's quota it holds (base/quota.h). */
 struct zn_charge {
     uint32_t bucket;
     uint32_t bytes;
@@ -17,11 +17,12 @@ struct zn_charge {
 /* For the calls of this replica's own program. */
 #define ZN_NO_CHARGE ((struct zn_charge){0})
 
-/* The limits in bytes hold for all groups of a node together. But each has a small share for
- * certain, so that one which is stuck locks no other out. */
+/* The limits in bytes hold for all groups of a node together. But each group is guaranteed a small
+ * share, so that a stuck group cannot lock the others out. */
 
-/* In the loop: whether the quota of this owner admits another call; and what that holds of it. */
+/* In the loop: whether the quota of this owner admits another call. */
 bool zn_requests_has_quota(const struct zmqnet_raft *group, uint32_t bucket);
+/* In the loop: add a call's bytes to its owner's quota, and take them off again. */
 void zn_requests_charge(struct zmqnet_raft *group, struct zn_charge charge);
 void zn_requests_discharge(struct zmqnet_raft *group, struct zn_charge charge);
 
@@ -31,9 +32,10 @@ void zn_requests_release(struct zmqnet_raft *group, uint32_t body_bytes);
 
 /* Where the completion of a call may run. */
 enum zn_completion_kind {
-    ZN_COMPLETION_CALLBACK, /* it is the program's, so only in a run of the applier */
-    /* It is ours, never blocks, and touches the state only on success. So a failure need not wait
-     * for the program: the loop completes the call, even while a callback hangs. */
+    ZN_COMPLETION_CALLBACK, /* the program's callback: only in a run of the applier */
+    /* The library's own callback, which never blocks, and touches the state only on success. So a
+     * failure need not wait for the program: the loop completes the call, even while a callback
+     * hangs. */
     ZN_COMPLETION_DIRECT,
 };
 
@@ -56,8 +58,9 @@ static inline struct zmqnet_retry_token zn_retry_token_of(const struct zn_raft_c
     return (struct zmqnet_retry_token){command->id, command->since};
 }
 
-/* The result of a call without a reply; and that of one which another replica has served. */
+/* The result of a call that has failed without a reply. */
 zmqnet_result zn_result_failure(struct zmqnet_retry_token retry_token, int status);
+/* The result of a call that another replica has served. */
 zmqnet_result zn_result_of_response(struct zmqnet_retry_token retry_token,
                                     const struct zn_log_response *response);
 

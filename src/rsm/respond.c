@@ -77,7 +77,8 @@ int zn_respond_failure(zmqnet_node *node, uint64_t token, enum zn_log_operation 
 
 uint64_t zn_respond_hash(int code, const void *reply, size_t reply_bytes)
 {
-    /* Not as the seed: for short inputs, XXH3 only adds that to their bytes. */
+    /* The code is added, not used as the seed: for short inputs XXH3 only combines the seed with
+     * their bytes, so different answers would collide. */
     uint64_t hash = XXH3_64bits(reply, reply_bytes) + (uint64_t)code;
     return hash != 0 ? hash : 1;
 }

@@ -14,10 +14,10 @@ int zn_respond(zmqnet_node *node, uint64_t token, const struct zn_log_response *
 int zn_respond_failure(zmqnet_node *node, uint64_t token, enum zn_log_operation operation,
                        int status, const char *why);
 
-/* Ahead of those, with some results of a batch. It may be lost. */
+/* Sends some results of a batch ahead of the final response. The message may be lost. */
 void zn_respond_interim(zmqnet_node *node, uint64_t token, const struct zn_log_response *response);
 
-/* Of the answer to a query (docs/reference/log-protocol.md). */
+/* The hash of the answer to a query (docs/reference/log-protocol.md); never 0. */
 uint64_t zn_respond_hash(int code, const void *reply, size_t reply_bytes);
 /* NULL: out of memory. */
 struct zn_blob *zn_respond_encode(const struct zn_log_response *response);

@@ -53,7 +53,7 @@ void zn_schedule_remove(struct zmqnet_raft *group)
     schedule->at[slot] = NULL;
 }
 
-/* Of several with one name, only the last can be open. */
+/* Of several groups with one name, only the one that was added last can be open. */
 struct zmqnet_raft *zn_schedule_find(const struct zn_schedule *schedule, uint64_t name_hash)
 {
     uint32_t slot = zn_index_find(&schedule->by_name, name_hash, 0);
@@ -73,7 +73,7 @@ struct zmqnet_raft *zn_schedule_next(const struct zn_schedule *schedule, int fir
 void zn_schedule_turn(struct zmqnet_raft *group)
 {
     if (!group->groups || zn_group_is_draining(group))
-        return; /* it is being opened, or gets no more */
+        return; /* the group is being opened, or gets no more turns */
     group->now_us = zn_node_now_us(group->node);
     zn_bitmap_put(&group->groups->schedule.due, slot_of(group), true);
 }
@@ -111,8 +111,8 @@ bool zn_schedule_enter(struct zmqnet_raft *group, enum zn_gate gate)
     return has_room;
 }
 
-/* The next one in a circle, so that none starves. If it no longer needs to, the others come again
- * at their next heartbeat. */
+/* Wakes the next waiting group, round-robin so that none starves. If that group no longer needs the
+ * gate, the others try again at their next heartbeat. */
 void zn_schedule_leave(struct zmqnet_raft *group, enum zn_gate gate)
 {
     struct zn_schedule *schedule = &group->groups->schedule;
@@ -148,7 +148,8 @@ struct zn_bitmap zn_schedule_take_due(struct zn_schedule *schedule, uint64_t now
 void zn_schedule_end_turn(struct zmqnet_raft *group, uint64_t next_us, bool is_polled)
 {
     struct zn_schedule *schedule = &group->groups->schedule;
-    zn_bitmap_put(&schedule->due, slot_of(group), false); /* the turn has seen to what it caused */
+    /* The turn has already handled whatever it scheduled for its own group. */
+    zn_bitmap_put(&schedule->due, slot_of(group), false);
     zn_bitmap_put(&schedule->polled, slot_of(group), is_polled);
     if (next_us != UINT64_MAX)
         zn_timer_set(&schedule->timers, &group->timer, next_us);

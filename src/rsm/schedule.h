@@ -17,7 +17,7 @@
 
 struct zmqnet_raft;
 
-/* What only so many shards of a node do at a time. */
+/* A gate limits how many shards of a node take, or load, a snapshot at the same time. */
 enum zn_gate { ZN_GATE_SNAPSHOT, ZN_GATE_LOAD, ZN_GATES };
 
 struct zn_schedule {
@@ -37,38 +37,38 @@ struct zn_schedule {
     atomic_ullong signalled[ZN_BITMAP_WORDS];
 };
 
-/* Returns 0 or ZMQNET_ENOMEM. It has to be all zero, and may be closed in any case. */
+/* `schedule` must be zeroed. Returns 0 or ZMQNET_ENOMEM; it may be closed in either case. */
 int zn_schedule_open(struct zn_schedule *schedule);
 void zn_schedule_close(struct zn_schedule *schedule);
 
-/* The group has its `groups`, which have a free slot. It is due. */
+/* Gives the group a slot, and makes it due. group->groups must be set, and have a free slot. */
 void zn_schedule_add(struct zmqnet_raft *group);
-/* None of its workers has a job. */
+/* Frees the group's slot. None of its workers may have a job. */
 void zn_schedule_remove(struct zmqnet_raft *group);
 
-/* Both return NULL if there is none, or it is detached. */
+/* Both skip detached groups, and return NULL if they find no group. */
 struct zmqnet_raft *zn_schedule_find(const struct zn_schedule *schedule, uint64_t name_hash);
 struct zmqnet_raft *zn_schedule_next(const struct zn_schedule *schedule, int first_slot);
 #define ZN_GROUPS_EACH(group, schedule)                                                            \
     for (struct zmqnet_raft *group = zn_schedule_next(schedule, 0); group;                         \
          group = zn_schedule_next(schedule, (int)group->timer.tag + 1))
 
-/* In the loop: something has happened to the group. It gets the time, and a turn. */
+/* In the loop: makes the group due for a turn, and updates group->now_us. */
 void zn_schedule_turn(struct zmqnet_raft *group);
-/* From any thread: it gets a turn, and the loop wakes. */
+/* From any thread: makes the group due for a turn, and wakes the loop. */
 void zn_schedule_signal(struct zmqnet_raft *group);
 
-/* Whether the group may go ahead; always, unless it is a shard. Otherwise it gets a turn when
- * another one leaves. Both may be repeated. */
+/* Returns whether the group may pass the gate. Only a shard can be refused, and it then gets a turn
+ * when another one leaves. Entering and leaving are idempotent. */
 bool zn_schedule_enter(struct zmqnet_raft *group, enum zn_gate gate);
 void zn_schedule_leave(struct zmqnet_raft *group, enum zn_gate gate);
 bool zn_schedule_is_waiting(const struct zmqnet_raft *group, enum zn_gate gate);
 
 /* The slots that have their turn now. */
 struct zn_bitmap zn_schedule_take_due(struct zn_schedule *schedule, uint64_t now_us);
-/* After the turn of a group: when it needs the next one; or UINT64_MAX. */
+/* Ends a group's turn. `next_us` is when it needs the next one; or UINT64_MAX. */
 void zn_schedule_end_turn(struct zmqnet_raft *group, uint64_t next_us, bool is_polled);
-/* After all of them: when the loop has to come again. */
+/* After the turns of all groups: when the next group is due. */
 uint64_t zn_schedule_next_us(const struct zn_schedule *schedule);
 
 #endif

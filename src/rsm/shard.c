@@ -23,7 +23,8 @@ static void make_state(struct zmqnet_raft *group)
     zn_requests_leave_callback(&frame);
 }
 
-/* What a state on disk has kept of an earlier stay would be taken for the beginning of this one. */
+/* Makes the state of a new shard, which has to be empty. A state on disk that is left from when the
+ * shard was last here would be taken for the beginning of the new one. */
 static void make_empty_state(void *arg)
 {
     struct zmqnet_raft *group = arg;
@@ -51,7 +52,7 @@ static void drop_state(void *arg)
     shard->has_state = false;
 }
 
-/* ---- coming ---- */
+/* ---- adding a shard ---- */
 
 static int make_group(struct zmqnet_raft **group, struct zmqnet_raft *parent, uint32_t number,
                       const char *backup, struct zmqnet_diag *diag)
@@ -149,7 +150,7 @@ void zn_shard_prepare(struct zmqnet_raft *parent, uint32_t number)
     zn_group_free(group);
 }
 
-/* ---- going ---- */
+/* ---- removing a shard ---- */
 
 static void free_shard(struct zmqnet_raft *group)
 {
@@ -280,7 +281,7 @@ static void stop(struct zmqnet_raft *group)
     zn_worker_submit(&group->applier.worker, &group->shard.job, drop_state, group);
 }
 
-/* Returns whether it can be freed. A close does not wait for a disk that fails. */
+/* Returns whether the shard can be freed. A close does not wait for a disk that fails. */
 static bool delete_files(struct zmqnet_raft *group)
 {
     const struct zn_shard *shard = &group->shard;
@@ -295,7 +296,7 @@ static bool delete_files(struct zmqnet_raft *group)
     return false;
 }
 
-/* Returns whether it can be freed. */
+/* Takes the next step of the current phase. Returns whether the shard can be freed. */
 static bool advance(struct zmqnet_raft *group)
 {
     struct zn_shard *shard = &group->shard;

@@ -6,9 +6,9 @@
  *        |                        ^                     ^                         |           |
  *        +--- one that joins -----+     from the disk --+          it is closed --+--> freed -+
  *
- * Only RUNNING and STOPPING are Raft's; any earlier phase may go on to STOPPING once its job has
- * ended. The program drops the state before the files go, so that a crash leaves no state without
- * them.
+ * Raft is driven only in RUNNING and STOPPING. Any earlier phase may go on to STOPPING once its job
+ * has ended. The program drops the state before the files are deleted, so that a crash leaves no
+ * state without its files.
  */
 #ifndef ZN_RSM_SHARD_H
 #define ZN_RSM_SHARD_H
@@ -32,13 +32,13 @@ struct zn_shard {
     struct zmqnet_raft *parent; /* constant; NULL: the group is no shard */
     struct zmqnet_shard shown;
     enum zn_shard_phase phase;
-    bool is_busy;      /* the job of that phase */
-    int rc;            /* of the last one */
-    uint64_t retry_us; /* when it begins, if it has not succeeded */
+    bool is_busy;      /* the job of the current phase is running */
+    int rc;            /* the result of the last job */
+    uint64_t retry_us; /* when a failed job is retried; 0: none has started in this phase */
     bool is_ending;    /* it is closed, or has left */
     bool had_data;     /* at the start, as of zn_store_has_data() */
 
-    /* Of one that is prepared. */
+    /* Set only for a shard that is prepared for a founding (cluster/founding.h). */
     uint64_t log_id, member_id;
     struct zn_raft_command *first_configuration;
 
@@ -48,22 +48,23 @@ struct zn_shard {
     void *state;
 };
 
-/* At the start: opens one that the data directory has, or that begins with `backup`; that may be
- * NULL. Blocks. Returns 0, or the code of `diag`. */
+/* At the start: opens a shard that the data directory has, or that is restored from `backup`, which
+ * may be NULL. Blocks. Returns 0, or the code of `diag`. */
 int zn_shard_open(struct zmqnet_raft *parent, uint32_t number, const char *backup,
                   struct zmqnet_diag *diag);
-/* In the loop: makes one that is to join its log; or prepares one for the parent's pledge. Both do
- * nothing if memory is short. */
+/* In the loop: creates a shard that is to join an existing log. Does nothing if memory is short. */
 void zn_shard_join(struct zmqnet_raft *parent, uint32_t number);
+/* Like zn_shard_join(), but prepares the shard for the founding that the parent pledges to. */
 void zn_shard_prepare(struct zmqnet_raft *parent, uint32_t number);
 
-/* It stops and is freed: cleanly; or at once, and with its files. */
+/* Begins a clean stop. A later turn frees the shard. */
 void zn_shard_close(struct zmqnet_raft *shard);
+/* Stops the shard at once. Later turns delete its files, and free it. */
 void zn_shard_delete(struct zmqnet_raft *shard);
 
 /* In place of zn_driver_turn(). It may free the shard. */
 void zn_shard_turn(struct zmqnet_raft *shard);
-/* When the loop has ended, or has never run: the same as a close, but it blocks. */
+/* Closes and frees the shard when the loop has ended, or has never run. Blocks. */
 void zn_shard_release(struct zmqnet_raft *shard);
 
 #endif

@@ -8,10 +8,10 @@
 #include "rsm/group.h"
 #include "rsm/shards.h"
 
-/* So that an idle mesh of any size sends about as many reports to each replica. */
+/* Limits the periodic reports that a replica receives, whatever the size of the mesh. */
 #define REPORTS_PER_SECOND 50
 #define MISSED_REPORTS_MAX 4
-/* For the first elections of a start. */
+/* How long a starting replica waits for all shards to elect a leader. */
 #define GRACE_US (5 * ZN_RAFT_ELECTION_US)
 
 /* ---- this replica ---- */
@@ -96,8 +96,8 @@ static struct zn_bitmap find_leaderless(const struct zn_shards *shards)
     return zn_bitmap_minus(&shards->numbers, &shards->map.all.of[ZN_SHARDS_LED]);
 }
 
-/* It forwards what it cannot serve. So a shard that is down must not take all replicas out of
- * service, nor does one that is on its way here. */
+/* A replica forwards the calls that it cannot serve. So one shard that is down must not take all
+ * replicas out of service, and a shard that is moving here counts only during the start. */
 static enum zn_unready judge_readiness(const struct zmqnet_raft *parent)
 {
     const struct zn_shards *shards = parent->shards;
@@ -213,9 +213,9 @@ bool zn_shard_map_concerns(const struct zmqnet_raft *shard, int slot)
            has(parent, in_parent, ZN_SHARDS_HELD, shard->shard.shown.number);
 }
 
-/* The members that the file wants may all be new, and have the option left over from long ago. But
- * whoever names the backup of one shard knows that the dropped machines which are silent are
- * lost. */
+/* Dropped replicas count, too: the members that the file wants may all be new, with the option
+ * `restore` left over from long ago. The exception is the restore of a single shard: an operator
+ * who names its backup knows that the silent dropped machines are lost. */
 bool zn_shard_map_allows_restore(const struct zmqnet_raft *shard, const char **peer)
 {
     const struct zmqnet_raft *parent = shard->shard.parent;

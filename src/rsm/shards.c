@@ -15,7 +15,7 @@
 #include "rsm/group.h"
 #include "rsm/groups.h"
 
-/* A log that is just being founded has obstacles for a moment. */
+/* An obstacle is reported only after this time, since every founding has some for a moment. */
 #define OBSTACLE_US (3 * ZN_SECOND)
 #define RESTORE_REMINDER_US (60 * ZN_SECOND)
 #define REMOVAL_US (5 * ZN_RAFT_HEARTBEAT_US)
@@ -101,7 +101,7 @@ int zn_shards_init(struct zmqnet_raft *group, struct zmqnet_diag *diag)
 struct found_shards {
     const struct zmqnet_raft *parent;
     struct zn_bitmap numbers;
-    uint32_t other_count; /* of a shard of this log that does not fit; or 0 */
+    uint32_t other_count; /* a shard count in a name that differs from ours; or 0 */
 };
 
 static void note_log(const char *name, void *arg)
@@ -197,7 +197,7 @@ int zn_shards_check_file(const struct zmqnet_raft *group, const zmqnet_peers *fi
         if (replica->is_listed)
             example = replica->name;
     }
-    if (!example) /* it has been dropped, and has met none of the others since */
+    if (!example) /* this replica has been dropped, and has met none of the others since */
         return 0;
     return zn_error_set(
         diag, ZMQNET_ECONFIG,
@@ -253,7 +253,7 @@ static void watch_obstacle(struct zmqnet_raft *parent)
     report_obstacle(parent, found);
 }
 
-/* Returns whether none is left. A shard that has ever run is never among them. */
+/* Deletes the prepared shards, but never one that has run. Returns whether none is left. */
 static bool delete_prepared(struct zn_shards *shards)
 {
     bool is_done = true;
@@ -267,7 +267,7 @@ static bool delete_prepared(struct zn_shards *shards)
     return is_done;
 }
 
-/* At once, since the peers file is still that of the attempt. */
+/* Prepares all shards at once, while the peers file is still that of the attempt. */
 static void prepare(struct zmqnet_raft *parent)
 {
     struct zn_shards *shards = parent->shards;
@@ -286,7 +286,8 @@ static bool make_shards_fit(struct zmqnet_raft *parent)
     uint64_t attempt = founding->goal.pledge.attempt;
     if (founding->durable.has_heard)
         return true;
-    /* A founding that it has not pledged itself to has gone on without these. */
+    /* If the log was founded without this replica's durable pledge, its prepared shards are no part
+     * of it. */
     bool is_of_use = !founding->goal.has_heard || attempt == founding->durable.pledge.attempt;
     if (attempt == 0 || !is_of_use)
         return delete_prepared(shards);
@@ -326,7 +327,8 @@ static void record_saved(struct zmqnet_raft *parent)
                          zn_bitmap_count(&shards->placed));
 }
 
-/* Leaders are not enough: while a backup waits here, they may be those of the log before it. */
+/* Whether all shards run. That each has a leader is not enough: while a restore waits here, the
+ * leaders may be those of the log that it is to replace. */
 static bool do_all_run(const struct zn_shards *shards)
 {
     const struct zn_shard_map *map = &shards->map;
@@ -368,7 +370,7 @@ static void run_founding(struct zmqnet_raft *parent)
     zn_store_save_bootstrap(parent->store, record);
 }
 
-/* Once for all shards. */
+/* Reports what a restore waits for, with one event for all shards. */
 static void report_waiting_restore(struct zmqnet_raft *parent)
 {
     struct zn_shards *shards = parent->shards;
@@ -378,7 +380,7 @@ static void report_waiting_restore(struct zmqnet_raft *parent)
     shards->next_restore_check_us = parent->now_us + (is_first ? OBSTACLE_US : RESTORE_REMINDER_US);
     struct zn_bitmap waiting =
         zn_bitmap_minus(&shards->hosted, &shards->map.own.of[ZN_SHARDS_STORED]);
-    if (shards->restores_all) /* then one that has a leader has joined it, or has stopped */
+    if (shards->restores_all) /* then a shard with a leader has joined it, or has stopped */
         waiting = zn_bitmap_minus(&waiting, &shards->map.all.of[ZN_SHARDS_LED]);
     ZN_BITMAP_EACH (number, &waiting) {
         const struct zmqnet_raft *shard = shards->at[number];
@@ -448,7 +450,7 @@ static struct zn_removal removal_of(const struct zmqnet_raft *shard)
                                raft.last_index};
 }
 
-/* A file that it cannot read may say that it is further than any leader. */
+/* A shard with an unreadable file stays: the file may show that it is ahead of any leader. */
 static bool may_leave(const struct zmqnet_raft *shard)
 {
     const struct zn_shards *shards = shard->shard.parent->shards;
@@ -582,7 +584,7 @@ static void hear_of_unlisted(struct zmqnet_raft *parent, struct zn_reader in)
     }
 }
 
-/* A shard accepts the unlisted member that leads it, until it votes in a committed
+/* A shard accepts an unlisted replica as its leader, until this replica is a voter in a committed
  * configuration. */
 static void accept_leaders(struct zmqnet_raft *parent)
 {
@@ -659,7 +661,7 @@ static void receive_report(struct zmqnet_raft *parent, int from,
                         "one, and start the replicas of the other with empty directories");
         return;
     }
-    /* A change of members may have waited for its file. */
+    /* A membership change may have waited for this peer to get the new peers file. */
     if (report->founding.file_hash != founding->peers[from].report.file_hash)
         ZN_BITMAP_EACH (number, &shards->map.own.of[ZN_SHARDS_LED])
             zn_quiescence_resume(shards->at[number]);

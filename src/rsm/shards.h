@@ -2,18 +2,18 @@
 /*
  * A sharded log at one replica. Its handle is a group without a state or a Raft instance, the
  * parent, and each shard here is a group of its own (shard.h). The parent forwards the calls for
- * all others.
+ * shards that are elsewhere.
  *
  *   1. The shards are founded together, once (cluster/founding.h).
  *   2. The replica asks for each shard that its peers file places here, once that has a leader:
  *      ZN_SHARD_JOINS_MAX at a time, and degraded ones first. The leader then changes the members
  *      as for any log (cluster/membership.h).
  *   3. It deletes a shard when its file places that elsewhere, and the leader says that a
- *      configuration without it is committed. That leader has to be as far as this replica: an
- *      earlier one might not know that it has come back.
+ *      configuration without it is committed. That leader has to be as up to date as this replica:
+ *      an earlier one might not know that the replica has rejoined.
  *   4. A new file may drop all members of a shard, and a new machine would not know them. So the
- *      replicas that do advertise them, while a shard of theirs has no other holder or
- *      moves. A file has to keep one machine that has heard of the log for that.
+ *      replicas that know the dropped members advertise them, while one of their shards is moving
+ *      or has no other holder. A new file must therefore keep a machine that has heard of the log.
  */
 #ifndef ZN_RSM_SHARDS_H
 #define ZN_RSM_SHARDS_H
@@ -25,15 +25,15 @@
 
 struct zn_unlisted_holder {
     struct zn_contact contact;
-    uint64_t advertised_until_us; /* by this replica, to the others */
-    uint64_t until_us;            /* by any */
+    uint64_t advertised_until_us; /* until then this replica advertises it */
+    uint64_t until_us;            /* until then it is kept, whoever has advertised it */
 };
 
 struct zn_shards {
     uint32_t n;               /* constant */
     struct zn_bitmap numbers; /* 0..n-1 */
-    struct zn_bitmap placed;  /* here, by `placed_hash` */
-    uint64_t placed_hash;     /* of the peers file */
+    struct zn_bitmap placed;  /* the shards that the peers file places here */
+    uint64_t placed_hash;     /* the hash of that file */
     struct zn_bitmap hosted;  /* those in `at` */
     struct zmqnet_raft *at[ZN_SHARDS_MAX];
 
@@ -42,7 +42,7 @@ struct zn_shards {
     bool is_saving;
     struct zn_founding_record saving;
     struct zn_obstacle obstacle;
-    uint64_t obstacle_us; /* when to report that; UINT64_MAX: it was */
+    uint64_t obstacle_us; /* when to report the obstacle; UINT64_MAX: already reported */
     bool has_reported_mismatch, has_reported_leftover;
     bool restores_all; /* the option `restore` is a directory */
     uint64_t next_restore_check_us;
@@ -56,12 +56,11 @@ struct zn_shards {
     bool is_closing;
 };
 
-/* With the parent's files, before its state: checks them and the peers file against the options,
- * and makes group->shards if the log is sharded. Returns 0, or the code of `diag`. */
+/* After zn_group_open_files(): checks the metadata against the peers file, and allocates
+ * group->shards if the log is sharded. Returns 0, or the code of `diag`. */
 int zn_shards_init(struct zmqnet_raft *group, struct zmqnet_diag *diag);
 /* Once the parent is among the node's groups: opens its shards. `restore` as in the options.
- * Blocks.
- * Returns 0, or the code of `diag`; then close the parent. */
+ * Blocks. Returns 0, or the code of `diag`; then close the parent. */
 int zn_shards_open(struct zmqnet_raft *parent, const char *restore, struct zmqnet_diag *diag);
 /* Before the parent is released: closes the shards that the loop has not. Blocks. */
 void zn_shards_release(struct zmqnet_raft *parent);

@@ -10,7 +10,7 @@
 #define TRANSFER_TIMEOUT_US (490 * ZN_MS)
 #define COMMIT_US (100 * ZN_MS) /* to hear that the last entries are committed */
 #define COMPARE_US ZN_SECOND
-/* Even if there is no time for a snapshot: for the applier's run, and for the last WAL record. */
+/* Time for the applier's run and for the last WAL record, even if none is left for a snapshot. */
 #define LAST_RECORD_US (250 * ZN_MS)
 
 struct zn_shutdown_waiter {
@@ -197,7 +197,7 @@ void zn_shutdown_advance(struct zmqnet_raft *group)
 
 /* ---- waiters, in the loop ---- */
 
-/* Returns whether any has begun. */
+/* Transfers the leadership of the group, or of its shards. Returns whether a transfer has begun. */
 static bool transfer_leadership(struct zmqnet_raft *group)
 {
     bool has_begun = false;
@@ -256,7 +256,7 @@ static bool is_over(const struct zmqnet_raft *group, const struct zn_shutdown_wa
     return leader != ZN_NO_SLOT && leader != group->roster.self;
 }
 
-/* The waiter is gone when this returns. */
+/* Wakes the waiter's thread. The waiter is on that thread's stack, so it is invalid afterwards. */
 static void release(struct zn_shutdown_waiter **link)
 {
     struct zn_shutdown_waiter *waiter = *link;
@@ -310,7 +310,8 @@ static void wait_for(struct zmqnet_raft *group, struct zn_shutdown_waiter *waite
         (void)zn_node_run_and_wait(group->node, &waiter->task, &waiter->latch);
 }
 
-/* The loop would wait for itself; another callback would drive the node beside the program. */
+/* The loop must not wait for itself. If the node has no thread, waiting drives it, which a callback
+ * must not do concurrently with the program. */
 static bool may_wait(const zmqnet_node *node)
 {
     if (zn_node_has_thread(node))

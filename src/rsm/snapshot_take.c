@@ -11,7 +11,7 @@
 #include "rsm/group.h"
 #include "rsm/groups.h"
 
-/* The facts for the policy take a pass over the segments of the WAL. */
+/* How often the policy is consulted: gathering its facts takes a pass over the WAL's segments. */
 #define CHECK_US (10 * ZN_MS)
 
 static uint64_t larger(uint64_t a, uint64_t b) { return a > b ? a : b; }
@@ -39,7 +39,7 @@ static void take_failed(struct zmqnet_raft *group, struct zn_fault fault)
         zn_events_report_fault(group, ZN_CONTINUE, &fault, NULL);
     zn_snapshot_policy_failed(&group->snapshot_policy, take->is_full,
                               group->now_us - take->started_us, group->now_us);
-    /* Whoever needs such a one asks again. */
+    /* Whoever needs a full snapshot or a leaderless backup asks again. */
     take->is_full = false;
     take->is_leaderless_backup = false;
 }
@@ -64,8 +64,9 @@ static int add_to_tail(struct zn_bytes *tail, uint64_t index, const struct zn_ra
     return zn_raft_record_encode(tail, &record);
 }
 
-/* With the configurations, for their versions of the program. Returns 0, or an errno; EAGAIN:
- * `apply` has stopped amid a replay, and the next entries are being read from the WAL. */
+/* Copies unapplied entries to the tail, including configurations, which carry the program's
+ * version. Returns 0, or an errno; EAGAIN: `apply` has stopped amid a replay, and the next entries
+ * are being read from the WAL. */
 static int copy_entries(struct zmqnet_raft *group, uint64_t last_index)
 {
     struct zn_snapshot_take *take = &group->snapshot_take;
@@ -217,7 +218,8 @@ static struct zn_snapshot_facts gather_facts(const struct zmqnet_raft *group)
         .now_us = group->now_us,
         .applied_index = applied_index,
         .snapshot_index = zn_store_snapshot_index(group->store),
-        /* Of a state on disk the latest may be a full one, but the next has only the sessions. */
+        /* With a state on disk the latest snapshot may be full, but the next has only the
+         * sessions. */
         .snapshot_bytes = group->options.sync ? 0 : disk.snapshot_bytes,
         .wal_bytes = saving.bytes,
         .segments_n = saving.segments_n,
@@ -258,7 +260,8 @@ static void start_if_due(struct zmqnet_raft *group)
     take->cause = cause;
 }
 
-/* Commits wait only for the disks of full members. */
+/* Tells the other full members that a snapshot is under way, so that they can put theirs off. Other
+ * roles are left out, since commits wait only for the disks of full members. */
 static void announce(struct zmqnet_raft *group)
 {
     struct zn_snapshot_take *take = &group->snapshot_take;
@@ -353,7 +356,7 @@ static void release_captured(struct zn_snapshot_take *take)
     zn_bytes_free(&take->log_tail);
 }
 
-/* Whether or not writing has succeeded. */
+/* Hands the file to the store, even if writing has failed: the completion then reports that. */
 static void start_publishing(struct zmqnet_raft *group)
 {
     struct zn_snapshot_take *take = &group->snapshot_take;
@@ -456,7 +459,7 @@ static bool reap_child(struct zn_snapshot_take *take)
     return true;
 }
 
-/* Perhaps for ever: a child waits in vain for a lock that another thread held during fork(). */
+/* `save` may never return: a child deadlocks on a lock that another thread held during fork(). */
 static void report_if_too_slow(struct zmqnet_raft *group)
 {
     struct zn_snapshot_take *take = &group->snapshot_take;
@@ -496,16 +499,16 @@ bool zn_snapshot_take_is_due(const struct zmqnet_raft *group)
         return false;
     if (take->is_full)
         return true;
-    /* The state of the latest snapshot needs no other one, unless that is bad. */
+    /* A second snapshot of the same state is useful only if the first one's file is bad. */
     uint64_t applied_index = zn_group_applied_index(group);
     bool is_of_use = applied_index > zn_store_snapshot_index(group->store) ||
                      zn_store_bad_files(group->store).snapshot_index != 0;
-    /* The last state that this process will have. */
+    /* If no further entry will be applied, do not wait for the requested index. */
     bool is_last = group->applier.stopped_index != 0 || zn_group_is_frozen(group);
     return is_of_use && (applied_index >= take->snapshot.index || is_last);
 }
 
-/* Without memory for them, the state is worth more than its checksums. */
+/* Copies the checksums for the snapshot. If memory is short, it is taken without them. */
 static void copy_results(struct zmqnet_raft *group)
 {
     struct zn_snapshot_take *take = &group->snapshot_take;
@@ -521,8 +524,9 @@ static void copy_results(struct zmqnet_raft *group)
         };
 }
 
-/* Until the replay has caught up with it, a state on disk is ahead of the applied entries, and so
- * perhaps of their version. Waiting for that will not do: there may be no majority to commit. */
+/* Works out the version of the state that will be saved. Until the replay has caught up with it, a
+ * state on disk is ahead of the applied entries, and so perhaps of their version. Waiting for that
+ * will not do: there may be no majority to commit. */
 void zn_snapshot_take_prepare(struct zmqnet_raft *group)
 {
     const struct zn_state_machine *machine = &group->state_machine;
@@ -549,14 +553,14 @@ void zn_snapshot_take_prepare(struct zmqnet_raft *group)
     }
     ZN_SOMETIMES(version > larger(machine->version, 1), "a saved state is a version ahead");
     group->snapshot_take.saved = (struct zn_version_at){state_index, (uint32_t)version};
-    group->snapshot_take.started_us = group->now_us; /* the wait for `apply` is not its cost */
+    group->snapshot_take.started_us = group->now_us; /* the wait for `apply` does not count */
     if (group->snapshot_take.is_leaderless_backup)
         return;
     zn_snapshot_policy_captured(&group->snapshot_policy);
     copy_results(group);
 }
 
-/* The child is killed when this thread exits, which lives as long as the group. */
+/* The child is killed when the forking thread exits, but that lives as long as the group. */
 static int capture_by_fork(struct zmqnet_raft *group)
 {
     struct zn_snapshot_take *take = &group->snapshot_take;
@@ -604,7 +608,8 @@ static int capture_for_thread(struct zmqnet_raft *group)
     return has_sessions ? 0 : ENOMEM;
 }
 
-/* See set_saved_version() in state_machine.c. Returns false if memory is short. */
+/* Prepends the saved state's configuration to the tail, for set_saved_version() in state_machine.c.
+ * Returns false if memory is short. */
 static bool begin_tail_with_configuration(struct zmqnet_raft *group)
 {
     struct zn_snapshot_take *take = &group->snapshot_take;

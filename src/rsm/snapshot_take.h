@@ -16,14 +16,14 @@
 
 struct zmqnet_raft;
 
-/* A straight line, and back to IDLE. Each state says who owns the struct. */
+/* The states follow each other in this order, then IDLE again. Each says who owns the struct. */
 enum zn_snapshot_take_state {
     ZN_TAKE_IDLE,
     ZN_TAKE_CREATING,   /* the store creates the file */
     ZN_TAKE_COPYING,    /* of a leaderless backup: the loop copies the unapplied entries */
     ZN_TAKE_DUE,        /* the applier captures the state, once it has applied snapshot.index */
     ZN_TAKE_WRITING,    /* the child or `worker` */
-    ZN_TAKE_PUBLISHING, /* the store gives it its name */
+    ZN_TAKE_PUBLISHING, /* the store gives the file its final name */
 };
 
 struct zn_snapshot_take {
@@ -37,7 +37,7 @@ struct zn_snapshot_take {
     struct zn_raft_snapshot snapshot;
     bool is_full;
     bool is_leaderless_backup;
-    enum zn_snapshot_cause cause; /* NONE: not the policy has asked for it */
+    enum zn_snapshot_cause cause; /* NONE: not requested by the policy */
 
     /* What was captured. */
     struct zn_process *child; /* NULL: none writes */
@@ -48,14 +48,14 @@ struct zn_snapshot_take {
     char *sessions;             /* a copy, for the thread */
     size_t sessions_bytes;
     struct zn_snapshot_results results;
-    uint8_t *checksum_words;  /* of these */
+    uint8_t *checksum_words;  /* the memory of results.checksums */
     struct zn_bytes log_tail; /* of a leaderless backup: WAL records */
-    uint64_t copied_index;    /* how far that reaches, while COPYING */
+    uint64_t copied_index;    /* the last entry copied to `log_tail`, while COPYING */
 
     struct zn_snapshot_writer writer;
     int error;         /* of the writer: 0, or an errno */
     int signal;        /* that has killed the child; or 0 */
-    bool was_too_slow; /* and that was reported */
+    bool was_too_slow; /* a slow `save` has been reported */
 
     /* Of the last try that has ended; all zero if it has succeeded. */
     struct zn_snapshot_failure {
@@ -67,14 +67,16 @@ struct zn_snapshot_take {
 /* Takes a snapshot once this index is applied. One that is under way will do: the caller asks
  * again if that is too old. None begins while the replayer is at work. */
 void zn_snapshot_take_request(struct zmqnet_raft *group, uint64_t index);
-/* The same, unless that would have to wait. */
+/* Like zn_snapshot_take_request(), but does nothing unless the snapshot can begin at once. */
 void zn_snapshot_take_for_repair(struct zmqnet_raft *group, uint64_t index);
 /* Whether the snapshot at this index, or ZN_LEADERLESS_BACKUP_INDEX, can be sent. If not, one that
  * can is taken: ask again. */
 bool zn_snapshot_take_ensure_full(struct zmqnet_raft *group, uint64_t index);
 
-/* For the applier: whether to capture; before its run; in that run; and after that, in the loop. */
+/* For the applier: whether the state should be captured now. */
 bool zn_snapshot_take_is_due(const struct zmqnet_raft *group);
+/* The three steps of capturing: in the loop before the applier's run, in the run, and in the loop
+ * after the run. */
 void zn_snapshot_take_prepare(struct zmqnet_raft *group);
 void zn_snapshot_take_capture(struct zmqnet_raft *group);
 void zn_snapshot_take_captured(struct zmqnet_raft *group);
@@ -84,14 +86,14 @@ void zn_snapshot_take_created(struct zmqnet_raft *group, const struct zn_store_c
 void zn_snapshot_take_published(struct zmqnet_raft *group,
                                 const struct zn_store_completion *published);
 
-/* In each turn: has the child or the thread finished? */
+/* In each turn: continues COPYING, and publishes the snapshot once it is written. */
 void zn_snapshot_take_poll(struct zmqnet_raft *group);
 /* Begins a snapshot if the policy says so, and announces one that is under way. */
 void zn_snapshot_take_tick(struct zmqnet_raft *group);
 /* After zn_applier_close(), and before zn_store_drain(). */
 void zn_snapshot_take_close(struct zmqnet_raft *group);
 
-/* The last try has failed, and it is too early for another. */
+/* Whether the last try has failed, and it is too early for another. */
 bool zn_snapshot_take_is_paused(const struct zmqnet_raft *group);
 
 /* How long the snapshot that is being written has taken, if that is too long; else 0. */

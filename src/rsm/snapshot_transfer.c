@@ -29,7 +29,7 @@ static void on_chunk_read(struct zmqnet_raft *group, struct zn_snapshot_chunk *c
     free(outgoing);
 }
 
-/* Each early return is like a lost message. */
+/* An early return is safe: Raft retries, as after a lost message. */
 void zn_snapshot_transfer_send_chunk(struct zmqnet_raft *group, const struct zn_raft_message *m)
 {
     assert(m->type == ZN_RAFT_MSG_INSTALL_SNAPSHOT);
@@ -89,7 +89,8 @@ static void adopt(struct zmqnet_raft *group, struct zn_raft_command *configurati
     const struct zn_raft_snapshot *snapshot = &group->snapshot_transfer.snapshot;
     zn_raft_snapshot_installed(group->raft, group->now_us, configuration);
     zn_snapshots_request_load(&group->snapshots, snapshot);
-    /* As the leader it could take no full snapshot of its own before it has loaded this one. */
+    /* If it becomes the leader, it has to pass this snapshot on: it can take no full snapshot of
+     * its own before it has loaded this one. */
     if (group->options.sync)
         zn_snapshots_set_full(group, snapshot, true);
     zn_snapshot_policy_installed(&group->snapshot_policy);

@@ -11,9 +11,9 @@ struct zmqnet_raft;
 /* At the follower. */
 struct zn_snapshot_transfer {
     struct zn_raft_snapshot snapshot; /* that is being installed */
-    bool has_failed;                  /* that; Raft hears of it after the store's back-off */
+    bool has_failed;                  /* to install it; Raft is told after the store's back-off */
     uint64_t unwritten_bytes;         /* of chunks that wait for the disk */
-    uint32_t unwritten_n;             /* such chunks */
+    uint32_t unwritten_n;             /* the number of those chunks */
 };
 
 /* At the leader: reads the chunk that the message names, then sends both. */

@@ -47,7 +47,7 @@ static size_t count_old_pins(const struct zmqnet_raft *group)
 static void compact(struct zmqnet_raft *group, uint64_t latest_bytes)
 {
     struct zn_snapshots *snapshots = &group->snapshots;
-    /* As much of the WAL stays as the state is long. A follower that receives the state then finds
+    /* Keep as many bytes of the WAL as the state has. A follower that receives the state then finds
      * the entries that came meanwhile, provided that its link is faster than they come. */
     uint64_t full_bytes = snapshots->full.bytes;
     uint64_t kept_bytes = latest_bytes > full_bytes ? latest_bytes : full_bytes;

@@ -20,15 +20,16 @@ struct zmqnet_raft;
 #define ZN_LEADERLESS_AWAITED_US (2 * ZN_SECOND)
 
 struct zn_snapshots {
-    struct zn_raft_snapshot full; /* the last one that was taken as such */
-    uint64_t full_us;             /* when; it stays for a while, for whoever has asked for it */
+    struct zn_raft_snapshot full; /* the latest full snapshot */
+    uint64_t full_us;             /* when it was made; it is kept for a while for its requester */
     /* The last index of the log, and the current term, when it was taken; index 0: none. */
     struct zn_raft_snapshot leaderless_backup;
-    /* Until then it is for the client that has asked for it, even if the log has grown since. */
+    /* Until then the leaderless backup counts as current, even if the log has grown, so that the
+     * client that has asked for it can begin to read it. */
     uint64_t leaderless_awaited_us;
     struct zn_pins pins;
-    size_t old_pins_n;   /* at the last compaction: those of other snapshots than the latest */
-    uint64_t kept_bytes; /* of the WAL, by that compaction */
+    size_t old_pins_n;   /* pins of older snapshots than the latest, at the last compaction */
+    uint64_t kept_bytes; /* how much of the WAL that compaction was to keep */
     bool is_load_due;
     struct zn_raft_snapshot to_load;
     uint64_t loading_index; /* of the file that is being loaded; or 0 */
@@ -37,7 +38,7 @@ struct zn_snapshots {
 void zn_snapshots_request_load(struct zn_snapshots *snapshots,
                                const struct zn_raft_snapshot *which);
 struct zn_raft_snapshot zn_snapshots_take_due_load(struct zn_snapshots *snapshots);
-/* That one's file is closed again. */
+/* The file of the snapshot that was being loaded is closed, so compaction may delete it. */
 void zn_snapshots_end_load(struct zmqnet_raft *group);
 
 /* A new snapshot is durable, and Raft knows it, or a later one from the leader. Compacts. */
@@ -47,10 +48,10 @@ void zn_snapshots_compact(struct zmqnet_raft *group);
 /* Compacts once a backup has let go of an old snapshot: the next one may need the space. */
 void zn_snapshots_tick(struct zmqnet_raft *group);
 
-/* Whether a snapshot that was just taken or received has the program's state. */
+/* Notes whether a snapshot that was just taken or received has the program's state. */
 void zn_snapshots_set_full(struct zmqnet_raft *group, const struct zn_raft_snapshot *taken,
                            bool is_full);
-/* That one's index, while its file is certain to be there; else 0. */
+/* The index of the latest full snapshot, while its file is certain to be there; else 0. */
 static inline uint64_t zn_snapshots_recent_full(const struct zn_snapshots *snapshots,
                                                 uint64_t now_us)
 {
@@ -59,7 +60,7 @@ static inline uint64_t zn_snapshots_recent_full(const struct zn_snapshots *snaps
 /* A client reads this snapshot as a backup, so compaction leaves it alone for a while. */
 void zn_snapshots_hold_for_backup(struct zn_snapshots *snapshots, struct zn_pin_holder holder,
                                   uint64_t index, uint64_t now_us);
-/* After a reload: unpins those whose reader's key is revoked. */
+/* After a reload of the peers file: releases the pins whose holder's key is revoked. */
 void zn_snapshots_drop_revoked(struct zmqnet_raft *group);
 
 static inline void zn_snapshots_set_leaderless_backup(struct zn_snapshots *snapshots,

@@ -48,7 +48,8 @@ static int begin_replay(const struct zn_metadata *metadata,
     };
     if (zn_raft_open(&loader->raft, &options) != 0)
         return ZMQNET_ENOMEM;
-    /* A directory without records may be stale, too. After this empty one, Raft asks the others. */
+    /* A directory without records may be stale, too. Replaying an empty record makes Raft check
+     * that with the other replicas. */
     (void)!zn_raft_replay(loader->raft, &(struct zn_raft_record){.state = options.state});
     return 0;
 }
@@ -93,7 +94,7 @@ void zn_startup_start_raft(struct zmqnet_raft *group, const struct zn_recovered 
         group->state = ZN_GROUP_RUNNING;
     if (found->snapshot.index > 0)
         zn_snapshots_request_load(&group->snapshots, &found->snapshot);
-    /* A program that cannot load it could take no other one for a follower. */
+    /* Reuse a full snapshot for followers: a program that cannot load it could take no other. */
     if (group->options.sync && found->snapshot.index > startup->origin.backup_index)
         zn_snapshots_set_full(group, &found->snapshot, found->is_snapshot_full);
 }
@@ -221,7 +222,7 @@ static int refuse(const struct zmqnet_raft *group, const struct zn_fault *fault,
     return zn_store_explain(group->store, fault, remedy, diag);
 }
 
-/* Rather than of the WAL. */
+/* Whether the fault is in this log's own files, rather than in the shared WAL. */
 static bool is_of_log(const struct zn_fault *fault)
 {
     struct zn_datafile file;
@@ -230,7 +231,7 @@ static bool is_of_log(const struct zn_fault *fault)
            file.kind == ZN_DATAFILE_SUBDIRECTORY;
 }
 
-/* With the remedy for what no quarantine has helped against. */
+/* Refuses the start, with a remedy for corruption that a quarantine could not handle. */
 static int refuse_corrupt(const struct zmqnet_raft *group, const struct zn_fault *fault,
                           struct zmqnet_diag *diag)
 {
@@ -467,7 +468,7 @@ void zn_startup_close(struct zn_startup *startup)
 
 /* ---- whether the log can do without this replica's files ---- */
 
-/* To all, since a replica without a Raft instance knows no leader. */
+/* Asks all replicas, since one without a Raft instance knows no leader. */
 void zn_startup_ask_for_quorum(struct zmqnet_raft *group)
 {
     const struct zn_cluster_message m = {

@@ -22,28 +22,29 @@
 
 struct zmqnet_raft;
 
-/* The reader of the store's recoveries, to which it belongs during one. */
+/* Builds a Raft instance from what the store recovers. The store owns it during a recovery. */
 struct zn_raft_loader {
     bool leases;
     uint32_t replay_entries;                /* as in struct zn_raft_limits */
-    uint64_t snapshot_index, cleared_index; /* no checksum up to either is of use */
+    uint64_t snapshot_index, cleared_index; /* checksums up to either index are ignored */
     struct zn_raft *raft;                   /* until zn_startup_start_raft() */
-    struct zn_recorded recorded;            /* likewise */
+    struct zn_recorded recorded;            /* the WAL's checksums; handed over with `raft` */
 };
 
 struct zn_startup {
     struct zn_raft_loader loader;
     struct zn_log_origin origin; /* as in the metadata, or about to be */
     struct zn_recovered found;   /* by the last recovery */
-    uint64_t next_quarantine_us; /* when to look whether its files can go */
+    uint64_t next_quarantine_us; /* when to check whether quarantined files can be deleted */
 };
 
 /* Finds the replica in the last configuration of a log in its data directory. Returns false if
  * none can need its vote. Blocks, and changes nothing. */
 bool zn_startup_find_contact(const char *path, const char *name, struct zn_contact *contact);
 
-/* Both block, and are for options.restore: whether it is a directory; else the name of its log. */
+/* Whether options.restore names a directory. Blocks. */
 bool zn_startup_is_directory(const char *restore);
+/* Reads the log's name from the backup file `restore`. Blocks. Returns 0, or the code of `diag`. */
 int zn_startup_name_backup(const char *restore, char log[ZN_NAME_MAX + 1],
                            struct zmqnet_diag *diag);
 
@@ -51,7 +52,8 @@ int zn_startup_name_backup(const char *restore, char log[ZN_NAME_MAX + 1],
  * has an unreadable file. `others`: as for zn_store_lock(). */
 int zn_startup_open(struct zmqnet_raft *group, const struct zn_stores *others,
                     struct zmqnet_diag *diag);
-/* In its place, for a shard that comes while the loop runs: as zn_store_create(). */
+/* Replaces zn_startup_open() for a shard that is added while the loop runs. The parameters are
+ * those of zn_store_create(). */
 void zn_startup_create(struct zmqnet_raft *group, const struct zn_store *neighbour,
                        uint64_t storage_id);
 /* Gives the directory of a sole member this replica's name, if it has another. Comes after all that
@@ -66,7 +68,8 @@ void zn_startup_close(struct zn_startup *startup);
 void zn_startup_start_raft(struct zmqnet_raft *group, const struct zn_recovered *found);
 /* For ZN_STORE_RECOVERED. */
 void zn_startup_resume(struct zmqnet_raft *group, const struct zn_store_completion *recovered);
-/* Tells the operator of a notice about what a start finds, a quarantine, or another log. */
+/* Turns a notice of the store into an event: about damage found at the start, a quarantine, or
+ * another log in the data directory. */
 void zn_startup_report(struct zmqnet_raft *group, const struct zn_store_completion *notice);
 
 /* Asks whether the log can do without this replica's files. */

@@ -68,7 +68,7 @@ static uint64_t hash_entry(const struct zn_raft_command *command,
         seed += XXH3_64bits(result->reply, result->bytes);
     size_t bytes = command->bytes < HASHED_BYTES_MAX ? command->bytes : HASHED_BYTES_MAX;
     uint64_t of_all = XXH3_64bits_withSeed(command->body, bytes, seed);
-    /* With the index, or two entries that swap their codes would have the same sum. */
+    /* Include the index, or two entries that swap their codes would have the same sum. */
     uint8_t word[8];
     zn_le64_put(word, result->index + ((uint64_t)result->code << 44));
     uint64_t of_code = XXH3_64bits(word, sizeof word);
@@ -91,7 +91,7 @@ static int refuse_entry(struct zn_state_machine *machine, const char *why, size_
     return ZMQNET_EAPPLY;
 }
 
-/* Clocks go back, and leaders differ. The time of the log then stands still. */
+/* The time of the log never decreases, even if a clock is set back or a new leader's is behind. */
 static uint64_t time_at(const struct zn_state_machine *machine, const struct zn_raft_entry *entry)
 {
     uint64_t before_us = atomic_load_explicit(&machine->time_us, memory_order_relaxed);
@@ -180,7 +180,8 @@ static int apply_command(struct zmqnet_raft *group, uint64_t index,
     const struct zn_raft_command *command = entry->command;
     if (zn_state_machine_find_result(group, command, result))
         return 0;
-    /* The call began in the log of which this one is a backup, and `since` proves nothing here. */
+    /* The call began in the log from whose backup this one was restored, so its `since` proves
+     * nothing here. */
     if (command->since >= index) {
         *result = expired(command);
         return 0;
@@ -198,7 +199,8 @@ static int apply_command(struct zmqnet_raft *group, uint64_t index,
         *result = expired(command);
         return 0;
     }
-    /* The program's own bytes end with its next callback, be that `digest` or `done`. */
+    /* Use the session's copy: the program's reply is valid only until its next callback, be that
+     * `digest` or `done`. */
     cached.reply = zn_sessions_last_reply(machine->sessions);
     uint64_t digest = group->options.digest ? group->options.digest(group->options.arg) : 0;
     machine->checksum = hash_entry(command, &cached, digest);
@@ -297,7 +299,7 @@ static int load_state_on_disk(struct zmqnet_raft *group, struct zn_snapshot_read
     const struct zmqnet_raft_options *options = &group->options;
     struct zn_state_machine *machine = &group->state_machine;
     uint64_t needed_index = zn_sessions_last_index(machine->sessions);
-    /* An empty state takes what there is: that of a backup may be ahead of its sessions. */
+    /* Never skip the load for an empty state: a backup's state may be ahead of its sessions. */
     if (!must_replace && machine->on_disk_index > 0 && machine->on_disk_index >= needed_index)
         return 0;
     int first = fgetc(reader->stream);
@@ -418,7 +420,7 @@ static void finish_load(struct zmqnet_raft *group, const struct zn_raft_snapshot
     raise_version(&group->state_machine, zn_raft_configuration_program(configuration).version);
     set_configuration(&group->state_machine, configuration);
     group->state_machine.applied_term = snapshot->term;
-    /* A restored log begins its time anew: that is the way back from a time in the future. */
+    /* A restore resets the time of the log: that is how to recover from a time in the future. */
     if (snapshot->index == group->startup.origin.backup_index)
         set_time(&group->state_machine, 0);
     atomic_store(&group->shared.applied_index, snapshot->index);

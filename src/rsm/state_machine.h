@@ -21,9 +21,9 @@
  * they are. All zero: no such snapshot is being loaded. */
 struct zn_log_tail {
     struct zn_bytes records;               /* a WAL record for each entry */
-    size_t applied_bytes;                  /* of these */
-    struct zn_raft_snapshot snapshot;      /* that they belong to */
-    struct zn_raft_command *configuration; /* of that */
+    size_t applied_bytes;                  /* how much of `records` is applied */
+    struct zn_raft_snapshot snapshot;      /* the backup that has the records */
+    struct zn_raft_command *configuration; /* of that backup */
 };
 
 struct zn_state_machine {
@@ -42,11 +42,12 @@ struct zn_state_machine {
     uint32_t version; /* of the program, in effect as of the last applied entry */
     atomic_uint published_version; /* the same, for any thread */
     char refusal[256];             /* why the last result was ZMQNET_EAPPLY */
-    bool was_replaced; /* by the last snapshot; not so a state on disk that had all of it */
-    struct zn_program other_program; /* if that was the reason for the refusal; else all zero */
+    bool was_replaced; /* the last snapshot went to `load`; an up-to-date state on disk skips it */
+    struct zn_program other_program; /* the log's program, if it is not ours; else all zero */
     bool has_open_snapshot;
-    struct zn_snapshot_reader reader; /* of that, where the program's state begins */
-    /* Of the last snapshot, without checksums unless this replica took it; and their memory. */
+    struct zn_snapshot_reader reader; /* the open snapshot, positioned at the program's state */
+    /* The results stored in the last snapshot, without checksums unless this replica took it. They
+     * point into `results_section`. */
     struct zn_snapshot_results results;
     struct zn_bytes results_section;
     struct zn_log_tail tail;
@@ -76,8 +77,9 @@ bool zn_state_machine_find_result(const struct zmqnet_raft *group,
 void zn_state_machine_open_snapshot(struct zn_state_machine *machine, struct zn_store *store,
                                     uint64_t index);
 
-/* After that: replaces the program's state; one on disk that has all of the snapshot only if
- * `must_replace`. Blocks. Returns 0, or the code of `fault`: then the state is undefined. */
+/* Replaces the program's state with that of the opened snapshot. A state on disk that already has
+ * all of the snapshot is replaced only if `must_replace`. Blocks. Returns 0, or the code of
+ * `fault`: then the state is undefined. */
 int zn_state_machine_load(struct zmqnet_raft *group, const struct zn_raft_snapshot *snapshot,
                           bool must_replace, struct zn_fault *fault);
 
@@ -97,7 +99,7 @@ int zn_state_machine_apply_tail(struct zmqnet_raft *group, struct zn_fault *faul
     "the program's state on disk belongs to another log: bring back the right one; or, if other "  \
     "members have it, move both aside and start again"
 
-/* A result of `apply` or `query`. */
+/* Maps the return value of `apply` or `query` to the caller's code: 1 if it is out of range. */
 static inline int zn_application_code(int code)
 {
     return code >= 0 && code <= ZMQNET_CODE_MAX ? code : 1;

@@ -155,7 +155,7 @@ static bool is_rejoining(const struct zmqnet_raft *group, enum zmqnet_role role)
 
 /* ---- clocks ---- */
 
-/* Less may be the delay of a message. */
+/* A clock difference in seconds; 0 if it is small enough to be the delay of a message. */
 static uint32_t notable_s(uint64_t difference_us)
 {
     if (difference_us <= ZN_RAFT_CLOCK_SKEW_US)
@@ -276,7 +276,8 @@ static void describe_overload(struct zmqnet_raft *group, struct zmqnet_raft_stat
     status->one_disk = zn_admission_driver_is_on_one_disk(&group->admission_driver);
 }
 
-/* Its own store has no log, and so never notices that the WAL fails. */
+/* A parent asks one of its shards: its own store has no log, and never notices that the WAL
+ * fails. */
 static int disk_error(const struct zmqnet_raft *group)
 {
     int number = group->shards ? zn_bitmap_next(&group->shards->map.own.of[ZN_SHARDS_HELD], 0) : -1;

@@ -68,11 +68,11 @@ void zn_status_record_time(struct zmqnet_raft *group, enum zn_timing_kind kind,
 
 /* Any thread. */
 void zn_status_get_timings(const struct zmqnet_raft *group, struct zmqnet_raft_timings *timings);
-/* Any thread. The second is a cheap part of the first. */
+/* Any thread. zn_status_leader_name() is cheaper if only the leader is needed. */
 void zn_status_get(struct zmqnet_raft *group, struct zmqnet_raft_status *status);
 const char *zn_status_leader_name(struct zmqnet_raft *group);
 
-/* The slot has a new name. */
+/* Resets a roster slot that now belongs to another replica. */
 static inline void zn_status_forget(struct zn_progress_reports *reports, int slot)
 {
     reports->match_index[slot] = 0;

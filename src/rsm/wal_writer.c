@@ -5,7 +5,8 @@
 
 #include "rsm/group.h"
 
-/* For a record that takes checksums along. A heartbeat and the write make it less than a second. */
+/* How long checksums wait for a WAL record to carry them, before they get one of their own. With a
+ * heartbeat interval and the write, the total stays below a second. */
 #define CHECKSUMS_WAIT_US (700 * ZN_MS)
 
 bool zn_wal_writer_has_unrecorded(const struct zmqnet_raft *group)

@@ -9,8 +9,8 @@
 struct zmqnet_raft;
 
 struct zn_wal_writer {
-    bool has_checksums;        /* the record that is not durable yet; false: there is none */
-    uint64_t checksums_due_us; /* when they get a record of their own; 0: none wait */
+    bool has_checksums;        /* a record with checksums is not durable yet */
+    uint64_t checksums_due_us; /* when waiting checksums get a record of their own; 0: none wait */
 };
 
 /* For zn_stores_write(): adds Raft's next record, if any, to the batch. */

@@ -40,13 +40,13 @@ struct watcher {
     uint32_t response_max;
     uint64_t known_hash;
     uint64_t read_id, read_index;
-    struct zn_watch *watch;         /* NULL by rule 6 */
-    struct zn_long_poll *forwarded; /* in its place, until it has ended */
+    struct zn_watch *watch;         /* NULL if the query is forwarded (rule 6) */
+    struct zn_long_poll *forwarded; /* the long poll of rule 6, until it has ended */
     struct zn_links in_watch;       /* or in the free list */
     struct zn_links in_reading;
 };
 
-/* Of a run. */
+/* The result of one run of a watch. */
 struct result {
     int status;               /* or ZMQNET_LATER */
     uint64_t hash;            /* of an answer; else 0 */
@@ -68,7 +68,8 @@ struct zn_watch {
     bool is_in_run;
     bool has_joiners;        /* that came while it was WATCH_LATER */
     struct zn_list watchers; /* in the order of arrival, and so of read indexes */
-    /* The held watchers know this one, and come before all others. 0: that may not be so. */
+    /* The hash of the answer that all held watchers know; they come first in `watchers`. 0: neither
+     * is guaranteed. */
     uint64_t hash;
     struct zn_blob *body;
 
@@ -86,7 +87,7 @@ struct late_answer {
     struct result result;
 };
 
-/* Comes with the first watcher. A slot's memory is first touched when it is used. */
+/* Allocated for the first watcher. A slot's memory is first touched when it is used. */
 struct zn_watches {
     struct watcher *watchers;
     uint32_t watchers_max;
@@ -104,12 +105,13 @@ struct zn_watches {
 
     struct {
         uint64_t idle_index;               /* no idle watch has run before this entry */
-        uint64_t next_sweep_us;            /* when they are looked at again */
+        uint64_t next_sweep_us;            /* when idle watches are next checked */
         uint64_t paid_us;                  /* rule 3: reruns wait until then */
         uint64_t run_start_us, run_end_us; /* the run's; 0: it has not begun */
     } pace;
 
-    /* Under the lock of zn_shared, which `is_any` saves. */
+    /* Answers after ZMQNET_LATER, under the lock of zn_shared. `is_any` is read without the
+     * lock. */
     struct {
         atomic_bool is_any;
         bool is_any_lost;
@@ -117,7 +119,7 @@ struct zn_watches {
     } late;
 };
 
-/* Before a slot is first used. */
+/* Grows the index, if needed, before a slot is first used. */
 static bool reserve_slot(struct zn_index *index, uint32_t slot, uint32_t slots_max)
 {
     assert(slot < slots_max);
@@ -291,7 +293,8 @@ static void end_all(struct zn_watches *all, int status)
         end_with((struct watcher *)all->deadlines.slots[all->deadlines.n - 1], status);
 }
 
-/* Returns false, and keeps the watcher, by rule 5. */
+/* Answers the watcher and drops it. Returns false, and keeps it, if its caller is too slow for a
+ * long answer (rule 5). */
 static bool answer(struct watcher *watcher, const struct result *result)
 {
     zmqnet_node *node = watcher->group->node;
@@ -323,7 +326,7 @@ static int refusal(const struct zmqnet_raft *group)
 {
     if (atomic_load(&group->shared.is_closed) || zn_node_is_stopping(group->node))
         return ZMQNET_ENOLEADER;
-    if (!zn_group_keeps_state(group)) /* the members would refuse one that is not listed */
+    if (!zn_group_keeps_state(group)) /* the members would refuse an unlisted replica */
         return zn_roster_self(&group->roster)->is_listed ? 0 : ZMQNET_ENOLEADER;
     if (zn_group_state_error(group) != 0)
         return zn_group_state_error(group);
@@ -331,7 +334,7 @@ static int refusal(const struct zmqnet_raft *group)
     return is_current ? 0 : ZMQNET_ENOLEADER;
 }
 
-/* Returns whether it has. */
+/* Ends all watchers if rule 4 applies. Returns whether it does. */
 static bool refuse_all_if_unfit(struct zmqnet_raft *group)
 {
     int status = refusal(group);
@@ -423,7 +426,7 @@ static struct result result_of(const struct zmqnet_raft *group, int code, const 
     return result.response ? result : (struct result){.status = ZMQNET_EFULL};
 }
 
-/* If the answer is the same as before, that is news only to those behind the held watchers. */
+/* The first watcher that needs the result. An unchanged answer skips the held watchers. */
 static uint32_t first_to_tell(const struct zn_watches *all, const struct zn_watch *watch)
 {
     if (watch->hash == 0 || watch->hash != watch->result.hash)
@@ -515,7 +518,7 @@ static void publish_late_answers(struct zmqnet_raft *group)
         }
         free(late);
     }
-    if (is_any_lost) /* nobody knows which watch would wait for ever */
+    if (is_any_lost) /* an answer was lost, and its watch, which is unknown, would wait for ever */
         end_all(all, ZMQNET_EFULL);
 }
 
@@ -704,7 +707,7 @@ void zn_watches_close(struct zmqnet_raft *group)
     if (!all)
         return;
     assert(all->deadlines.n == 0);
-    publish_late_answers(group); /* to nobody */
+    publish_late_answers(group); /* only frees them: no watcher is left */
     zn_fair_queue_close(&all->stale);
     zn_fair_queue_close(&all->joined);
     zn_index_free(&all->by_body);

@@ -25,7 +25,8 @@
 
 struct zn_watch;
 
-/* Set in the token of a watch's run. Those of the mesh have a slot there, which is lower. */
+/* Marks the token of a watch's run. The mesh's tokens never have this bit: their low half is a slot
+ * number, which is smaller. */
 #define ZN_WATCH_TOKEN (UINT64_C(1) << 31)
 
 /* The watchers of all groups of a node: a cancellation names no log. All zero is empty. */
@@ -37,8 +38,8 @@ struct zn_pollers {
 
 void zn_pollers_close(struct zn_pollers *pollers);
 
-/* The request is authorized, and has its `caller` and `response_max`. Returns 0, or the status with
- * which to refuse it. */
+/* Adds a watcher. The request must be authorized, and have its `caller` and `response_max`. Returns
+ * 0, or the status with which to refuse it. */
 int zn_watches_add(struct zmqnet_raft *group, struct zn_poller from,
                    const struct zn_log_request *request);
 /* Drops this watcher without an answer, if there is one. */
@@ -49,7 +50,7 @@ void zn_watches_confirm(struct zmqnet_raft *group, uint64_t read_id, uint64_t re
 void zn_watches_answer(struct zmqnet_raft *group, uint64_t token, int code, const void *reply,
                        size_t reply_bytes);
 
-/* In each turn, and when the group has stopped: timeouts, and rule 4. */
+/* In each turn, and when the group has stopped: ends the overdue watchers, and applies rule 4. */
 void zn_watches_turn(struct zmqnet_raft *group);
 uint64_t zn_watches_next_us(const struct zmqnet_raft *group);
 /* Drops the watchers whose caller has gone, or has lost its key. Turns do so now and then. */
@@ -57,9 +58,10 @@ void zn_watches_prune(struct zmqnet_raft *group);
 
 /* For the applier, between runs, with a whole state: chains up watches that are due; or NULL. */
 struct zn_watch *zn_watches_gather(struct zmqnet_raft *group);
-/* In that run: runs the first one, and returns the next; NULL if there is none, or time is up. */
+/* In the applier's run: calls `query` for the first watch of the chain, and returns the next one;
+ * NULL if there is none, or time is up. */
 struct zn_watch *zn_watches_run(struct zmqnet_raft *group, struct zn_watch *first);
-/* After it, with the whole chain: answers the watchers. */
+/* After the run, with the whole chain: answers the watchers. */
 void zn_watches_end_run(struct zmqnet_raft *group, struct zn_watch *chain);
 
 void zn_watches_close(struct zmqnet_raft *group);
