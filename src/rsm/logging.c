@@ -83,9 +83,9 @@ static const struct zn_raft_member *find_member(const struct zn_raft_configurati
     return position < 0 ? NULL : &conf->members[position];
 }
 
-static void record_member(struct zmqnet_raft *group, const char *name,
-                          const struct zn_raft_member *before, const struct zn_raft_member *now,
-                          uint64_t index)
+static void log_member(struct zmqnet_raft *group, const char *name,
+                       const struct zn_raft_member *before, const struct zn_raft_member *now,
+                       uint64_t index)
 {
     enum zmqnet_role wanted = zmqnet_peers_role(group->roster.file, group->options.name, name);
     const char *cause = cause_of_change(before, now, wanted);
@@ -98,8 +98,8 @@ static void record_member(struct zmqnet_raft *group, const char *name,
 }
 
 /* Logs the renaming of a sole member. Returns false if the change is something else. */
-static bool record_rename(struct zmqnet_raft *group, const struct zn_raft_configuration *before,
-                          const struct zn_raft_configuration *now, uint64_t index)
+static bool log_rename(struct zmqnet_raft *group, const struct zn_raft_configuration *before,
+                       const struct zn_raft_configuration *now, uint64_t index)
 {
     if (before->n != 1 || !zn_raft_is_sole_member(now, before->members[0].id))
         return false;
@@ -125,11 +125,10 @@ static void update_configuration(struct zmqnet_raft *group, uint64_t index)
     struct zn_raft_configuration now;
     zn_raft_configuration_decode(logging->configuration, &before);
     zn_raft_configuration_decode(group->roster.configuration, &now);
-    bool is_rename = record_rename(group, &before, &now, index);
+    bool is_rename = log_rename(group, &before, &now, index);
     for (int i = 0; !is_rename && i < before.n; i++) {
         const struct zn_contact contact = zn_contact_of_member(&before.members[i]);
-        record_member(group, contact.name, &before.members[i], find_member(&now, contact.name),
-                      index);
+        log_member(group, contact.name, &before.members[i], find_member(&now, contact.name), index);
     }
     if (before.n > 0 && now.program.version > before.program.version)
         log_line(group, ZMQNET_LEVEL_INFO, "log.version",
@@ -139,7 +138,7 @@ static void update_configuration(struct zmqnet_raft *group, uint64_t index)
     for (int i = 0; !is_rename && before.n > 0 && i < now.n; i++) {
         const struct zn_contact contact = zn_contact_of_member(&now.members[i]);
         if (!find_member(&before, contact.name))
-            record_member(group, contact.name, NULL, &now.members[i], index);
+            log_member(group, contact.name, NULL, &now.members[i], index);
     }
     zn_raft_command_drop(&logging->configuration);
     logging->configuration = zn_raft_command_ref(group->roster.configuration);
@@ -193,8 +192,8 @@ static void update_readiness(struct zmqnet_raft *group, enum zn_unready readines
 
 /* ---- overload ---- */
 
-static void record_throttle(struct zmqnet_raft *group, const struct zmqnet_raft_status *before,
-                            const struct zmqnet_raft_status *now)
+static void log_throttle(struct zmqnet_raft *group, const struct zmqnet_raft_status *before,
+                         const struct zmqnet_raft_status *now)
 {
     if (now->throttled && !before->throttled)
         log_line(group, ZMQNET_LEVEL_WARN, "log.throttled", "replica=%s per_s=%" PRIu64,
@@ -222,7 +221,7 @@ void zn_logging_overload(struct zmqnet_raft *group, const struct zmqnet_raft_sta
                  now->commit_index, "the witness stands in for a member");
     if (before->one_disk && !now->one_disk && zn_group_is_leader(group))
         log_line(group, ZMQNET_LEVEL_INFO, "log.redundant", "entry=%" PRIu64, now->commit_index);
-    record_throttle(group, before, now);
+    log_throttle(group, before, now);
 }
 
 /* ---- the turn ---- */

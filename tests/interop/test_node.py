@@ -82,7 +82,7 @@ CALLS = {
 }
 # The counterparts of options and of members of results that are not simply the name in camel case.
 RENAMED = {
-    "options.handler": "Message", "options.log": "LogLine", "options.on_event": "PeerChange",
+    "options.handler": "Message", "options.logger": "LogLine", "options.on_event": "PeerChange",
     "options.on_reload": "reload", "service.handler": "channels", "call.timeout_ms": "timeout",
     "call.progress": "onProgress", "call.follow_up": "waitAll", "raft_options.name": "log",
     "raft_options.save_begin": "save", "raft_options.on_leadership": "leadership",

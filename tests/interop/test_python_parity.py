@@ -68,7 +68,7 @@ COUNTERPARTS = {
     "Delivery.why": "cause_text",
     "Result": "result_copy result_free",
 
-    "Replica": "raft_open_node options.log options.log_level",  # records go to `logging`
+    "Replica": "raft_open_node options.logger options.log_level",  # log lines go to `logging`
     "Replica(name)": "options.name",
     "Replica(listen)": "options.listen",
     "Replica(stop_snapshot_timeout)": "options.stop_snapshot_ms",
@@ -87,7 +87,7 @@ COUNTERPARTS = {
     "Replica.timings": "raft_timings_get",
     "Replica.set_ready": "http_ready",
     "Replica.number": "http_number",
-    "Replica.record": "http_log",
+    "Replica.log_line": "http_log",
 
     "Log": "raft_open",
     **{f"Log({name})": f"raft_options.{name}" for name in """data_dir name program version announced_version replace
@@ -115,7 +115,7 @@ COUNTERPARTS = {
 # The package's README.md says the same to users.
 LEFT_OUT = {
     "raft_options.apply_in_loop": "the node's loop must not wait for the GIL",
-    "observe observer.log observer.log_level observer.on_event observer.on_close":
+    "observe observer.logger observer.log_level observer.on_event observer.on_close":
         "for C libraries; the HTTP server is the one observer, and a program has `on_event` and `logging`",
 }
 

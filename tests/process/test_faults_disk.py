@@ -148,7 +148,7 @@ def test_small_disk():
         for _ in range(32):  # twice as much as the disk takes
             assert log.zmqnet("send", "--ordered", "-t", "5s", stdin=b"x" * 1_000_000).code == 0
         wait_until(lambda: len(log.applied("bravo")) == 32, 20, "bravo applies all")
-        assert "log.disk_error" not in bravo.err.text()
+        assert not bravo.err.matching("log.disk_error|log.recovered")
 
 
 @pytest.mark.slow
