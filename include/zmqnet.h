@@ -28,10 +28,12 @@
  * Compatibility. A program runs with every later library of the same soversion, although structs
  * grow at their end, unless their comment says that they never do.
  * - A struct that the program fills in begins with `size`. C and C++ may leave it 0, which means
- *   the struct of the release that the program is built with. Whoever finds functions with dlsym(),
- *   as bindings do, sets it. Members that the program does not know get their defaults. Those that
- *   the library does not know must be zero, or the call fails with ZMQNET_EINVAL (as openat2(2)).
- * - A function that fills in a struct of the program takes its size, and zeroes what it lacks.
+ *   the struct of the release that the program is built with. Code that finds functions with
+ *   dlsym(), as bindings do, must set `size`. Members that the program does not know get their
+ *   defaults. Those that the library does not know must be zero, or the call fails with
+ *   ZMQNET_EINVAL (as openat2(2)).
+ * - A function that fills in a struct of the program takes its size, and zeroes the members that
+ *   the library does not know.
  * - All other structs are made by the library alone. Their arrays are read through accessors.
  *
  * "The legacy program" is the older Go program that zmqnet grew out of, and still understands.
@@ -55,7 +57,8 @@ extern "C" {
 #define ZMQNET_CHECKED
 #endif
 
-/* An array whose elements may grow. Only the library can index it, and others use its accessor. */
+/* Marks an array whose element type may grow in a later release. Only the library knows the element
+ * size, so programs must use the array's accessor. */
 #ifdef ZMQNET_INTERNAL
 #define ZMQNET_PRIVATE(member) member
 #else
@@ -116,7 +119,7 @@ ZMQNET_API const char *zmqnet_version(void);
 /* An error or a warning about the input. `text` is a sentence without a full stop: the location,
  * the problem and the remedy ("peers.json: replicas[1].port: 70000 is not a port (1..65535)"). The
  * location is the file, with line and column if known, or the path of the value. Never grows:
- * programs have arrays of it, and the text can say whatever is new. */
+ * programs have arrays of it, and new information can go into the text. */
 struct zmqnet_diag {
     int code;         /* ZMQNET_E...; 0: a warning */
     int line, column; /* from 1; 0: not known */
@@ -125,7 +128,7 @@ struct zmqnet_diag {
 
 /* ---- the peers file ----------------------------------------------------------------------- */
 
-typedef struct zmqnet_peers zmqnet_peers; /* never changes */
+typedef struct zmqnet_peers zmqnet_peers; /* immutable */
 
 /* What a replica does for the replicated log (zmqnet_raft.h): name, value, text. The values are
  * part of the wire format: never renumber.
@@ -133,8 +136,8 @@ typedef struct zmqnet_peers zmqnet_peers; /* never changes */
  * MEMBER    keeps the log, and votes
  * OBSERVER  keeps the log, and never votes
  * LEARNER   only in a status: becomes a member once it has caught up
- * WITNESS   votes, and keeps no entries: the members call on it when one of them is missing.
- *           Otherwise as NONE */
+ * WITNESS   votes, and keeps no entries: it stands in when a member is missing. Otherwise as
+ *           NONE */
 #define ZMQNET_ROLES(X)                                                                            \
     X(NONE, 0, "none")                                                                             \
     X(MEMBER, 1, "member")                                                                         \
@@ -160,7 +163,7 @@ struct zmqnet_replica {
     /* `log` in the file; by default MEMBER for the first 7 of the file, then NONE. */
     enum zmqnet_role role;
     int lead;         /* `lead` in the file, the leader preference: 1 first, -1 last; 0: none */
-    const char *zone; /* `zone` in the file: a shard is kept in different ones; "": none */
+    const char *zone; /* `zone` in the file; a shard is spread over zones; "": none */
 };
 
 /* Read a peers file.
@@ -190,8 +193,8 @@ ZMQNET_API int zmqnet_peers_find(const zmqnet_peers *peers, const char *name);
 /* A hash of all that zmqnet reads in the file, keys and rights included, in any order. The commands
  * print its first 8 digits. Any thread. Does not block. */
 ZMQNET_API uint64_t zmqnet_peers_hash(const zmqnet_peers *peers);
-/* The same for names, keys and rights alone: two files with the same hash admit the same keys. 0:
- * the mesh has none. Any thread. Does not block. */
+/* A hash of the names, keys and rights alone: two files with the same hash admit the same keys. 0:
+ * the mesh has no keys. Any thread. Does not block. */
 ZMQNET_API uint64_t zmqnet_peers_keys_hash(const zmqnet_peers *peers);
 
 /* ---- keys in the peers file ---- */
@@ -233,8 +236,8 @@ struct zmqnet_key_owner {
 
 /* The role that the file wants for a replica in a replicated log: by "logs" if that lists the log,
  * and otherwise the replica's own. NONE if the file lacks the replica.
- * log   the name of the log; NULL or "": it has none. A sharded log has no members of its own: name
- *       a shard, as in "users.17-of-256".
+ * log   the name of the log; NULL or "": the unnamed log. A sharded log has no members of its own:
+ *       name a shard, as in "users.17-of-256".
  * Any thread. Does not block. */
 ZMQNET_API enum zmqnet_role zmqnet_peers_role(const zmqnet_peers *peers, const char *log,
                                               const char *name);
@@ -243,7 +246,7 @@ ZMQNET_API enum zmqnet_role zmqnet_peers_role(const zmqnet_peers *peers, const c
  * block. */
 ZMQNET_API uint32_t zmqnet_peers_shards(const zmqnet_peers *peers, const char *log);
 
-/* Which of so many shards has this key: 0..shards-1. The hash never changes, and is specified in
+/* The shard that a key belongs to: 0..shards-1. The hash never changes, and is specified in
  * docs/reference/wire.md. `key` may be NULL if key_bytes is 0. Any thread. Does not block. */
 ZMQNET_API uint32_t zmqnet_shard_of(const void *key, size_t key_bytes, uint32_t shards);
 
@@ -258,7 +261,7 @@ ZMQNET_API bool zmqnet_peers_owner(const zmqnet_peers *peers, size_t i,
 /* Make the keys of a mesh. Each replica and client of the peers file that has no key gets one. If
  * the file lists no clients, there will be one, "client", which may operate. The secret keys go to
  * files DIR/NAME.key, which only their owner can read, the public ones into the peers file, which
- * is replaced in one step. A file of keys that exists is used and never overwritten.
+ * is replaced atomically. An existing key file is used and never overwritten.
  * peers_path  the peers file.
  * dir         made if it does not exist.
  * diag        on failure: a sentence with the remedy; may be NULL.
@@ -267,7 +270,7 @@ ZMQNET_API bool zmqnet_peers_owner(const zmqnet_peers *peers, size_t i,
 ZMQNET_API ZMQNET_CHECKED int zmqnet_keys_init(const char *peers_path, const char *dir,
                                                struct zmqnet_diag *diag);
 
-/* Make one key, in a new file. `public_key` is set to what belongs into the peers file.
+/* Make one key, in a new file. `public_key` is set to the public key, for the peers file.
  * Returns 0, ZMQNET_ESTATE (the file exists), ZMQNET_ESYSTEM; otherwise as zmqnet_keys_init(). */
 ZMQNET_API ZMQNET_CHECKED int zmqnet_key_new(const char *path, char public_key[ZMQNET_KEY_TEXT_MAX],
                                              struct zmqnet_diag *diag);
@@ -279,7 +282,7 @@ ZMQNET_API void zmqnet_peers_free(zmqnet_peers **peers);
 
 typedef struct zmqnet_node zmqnet_node;
 
-/* Of a call. Never grows. */
+/* The id of a call. Never grows. */
 struct zmqnet_id {
     uint64_t origin; /* random, new for every incarnation of the caller; 0: no id */
     uint64_t seq;    /* counts up from 1 */
@@ -390,9 +393,9 @@ typedef struct zmqnet_receipt {
     uint32_t of;         /* number of replicas asked */
     uint64_t elapsed_us; /* from the call to the receipt, at the caller */
     uint32_t attempts;   /* number of attempts */
-    bool follows;        /* call.follow_up: another receipt has the last outcomes */
-    /* Of the peers file of `via` when the call began there: the deliveries and the quorum follow
-     * this file. */
+    bool follows;        /* call.follow_up: a second receipt will have the final outcomes */
+    /* The hash of the peers file that `via` had when the call began there. That file determines the
+     * deliveries and the quorum. */
     uint64_t peers_hash;
     bool config_differs; /* client: `via` has a different peers file than the client */
     size_t deliveries_n; /* request: 1; broadcast: every replica of that peers file */
@@ -432,15 +435,15 @@ struct zmqnet_message {
 
 #define ZMQNET_LATER (-1000)  /* the answer comes through zmqnet_answer() */
 #define ZMQNET_CODE_MAX 65535 /* largest code of a refusal */
-/* A replica cannot handle the message now. TRY_ANOTHER: its handler has done nothing. MAYBE_DONE:
- * it may have done something. If a client's request is idempotent and may go to any replica, the
- * client asks the next one, and all again until its time is nearly up. So the handler may run again
- * for the same id. */
+/* Refusal codes for a replica that cannot handle the message now. TRY_ANOTHER: its handler has done
+ * nothing. MAYBE_DONE: it may have done something. If a client's request is idempotent and may go
+ * to any replica, the client asks the next one, and keeps cycling through them until shortly before
+ * its timeout. So the handler may run again for the same id. */
 #define ZMQNET_CODE_TRY_ANOTHER 65534
 #define ZMQNET_CODE_MAYBE_DONE 65533
 
 /* Handle a message. Runs in the loop, at most once for an id in one run of the process, except
- * after these two codes.
+ * after ZMQNET_CODE_TRY_ANOTHER or ZMQNET_CODE_MAYBE_DONE.
  * Returns 0: success. 1..ZMQNET_CODE_MAX: refused with this code; those up to 65532 are free for
  * the program. ZMQNET_LATER: zmqnet_answer() gives the result. Any other value counts as refused
  * with code 1. The handler may start requests with the _async functions. */
@@ -470,7 +473,8 @@ ZMQNET_API ZMQNET_CHECKED int zmqnet_answer(zmqnet_node *node, uint64_t token, i
 enum zmqnet_level { ZMQNET_LEVEL_DEBUG, ZMQNET_LEVEL_INFO, ZMQNET_LEVEL_WARN, ZMQNET_LEVEL_ERROR };
 
 /* Receive a log line. docs/reference/events.md lists every `id` ("peer.down"). `text` is
- * "key=value ...". While a node is opened there is no loop yet, and this runs in the caller. */
+ * "key=value ...". While a node is being opened there is no loop yet, so the logger runs in the
+ * calling thread. */
 typedef void (*zmqnet_logger)(enum zmqnet_level level, const char *id, const char *text, void *arg);
 
 /* The states of a peer, as a replica sees them: name, value, text. The values are part of the wire
@@ -528,7 +532,8 @@ struct zmqnet_options {
     const char *name; /* the name of this replica; NULL: a client */
     const char *via;  /* client: the only replica to use as coordinator; NULL: any */
     /* File with the node's own key; NULL: none. Required if the peers file requires keys. A client
-     * may use the file of a replica, also while that one runs, and then has ZMQNET_RIGHT_SEND. */
+     * may use the file of a replica, also while that replica runs, and then has
+     * ZMQNET_RIGHT_SEND. */
     const char *key;
     /* Where to listen: "ADDRESS[:PORT]", numeric, or "localhost"; NULL: the address in the peers
      * file. */
@@ -566,13 +571,13 @@ struct zmqnet_options {
  * Signals: the library installs no handler, and its writes raise neither SIGPIPE nor SIGXFSZ
  * (unless RLIMIT_FSIZE is lowered during a write). Its threads that run callbacks, and so their
  * children, have the signal mask of the thread that starts the node: block signals for sigwait() or
- * signalfd() before that. None blocks those of a crash.
- * fork(): a client works in the child too, as another client: its first use makes new connections,
- * and a thread if the parent's client has one. Calls that were open complete in the parent alone. A
- * replica belongs to the first process that drives it, so a program may become a daemon between
- * zmqnet_open() and zmqnet_start(). A child forked after that holds none of its descriptors: there
- * zmqnet_close() only sets the handle to NULL, and every other function returns ZMQNET_ESTATE at
- * once. A child that is forked in a callback must not return from it.
+ * signalfd() before starting it. Its threads never block the signals of a crash, such as SIGSEGV.
+ * fork(): a client works in the child too, under a new identity: its first use makes new
+ * connections, and a thread if the parent's client has one. Calls that were open complete in the
+ * parent alone. A replica belongs to the first process that drives it, so a program may become a
+ * daemon between zmqnet_open() and zmqnet_start(). A child forked after that holds none of its
+ * descriptors: there zmqnet_close() only sets the handle to NULL, and every other function returns
+ * ZMQNET_ESTATE at once. A child that is forked in a callback must not return from it.
  * Returns 0, ZMQNET_EINVAL, ZMQNET_ENOPEER (options.name or .via is not in the file),
  * ZMQNET_EADDRINUSE, ZMQNET_EADDR, ZMQNET_ESECURITY (options.key is unusable, or the peers file has
  * a different key for this replica), ZMQNET_ENOFILE, ZMQNET_ESYSTEM, ZMQNET_ENOMEM.
@@ -612,9 +617,9 @@ struct zmqnet_observer {
 };
 
 /* Set the observer of a node that has not started.
- * observer   copied; NULL: take it away again.
- * Returns 0, ZMQNET_EINVAL, ZMQNET_ESTATE (started, or there is an observer already, or none). Not
- * from several threads at once. Does not block. */
+ * observer   copied; NULL: remove the observer.
+ * Returns 0, ZMQNET_EINVAL, ZMQNET_ESTATE (started, or there is an observer already, or none to
+ * remove). Not from several threads at once. Does not block. */
 ZMQNET_API ZMQNET_CHECKED int zmqnet_observe(zmqnet_node *node,
                                              const struct zmqnet_observer *observer);
 
@@ -689,7 +694,8 @@ ZMQNET_API int zmqnet_stop(zmqnet_node *node, uint32_t grace_ms);
 /* Stop the node with a grace of 0 unless it has stopped, free everything, and set *node to NULL.
  * All completion callbacks have run before the return. *node may be NULL. Not from a callback.
  * A node that has had a replicated log takes a grace of 100 ms, for the last answers. Logs that are
- * still open stop as in zmqnet_stop(); zmqnet_raft_close() is all that they take then.
+ * still open stop as in zmqnet_stop(); afterwards their handles are valid only for
+ * zmqnet_raft_close().
  * Blocks for their running callbacks and their disk calls in flight. Calls that block in other
  * threads return; no thread may begin a new one. */
 ZMQNET_API void zmqnet_close(zmqnet_node **node);
@@ -714,22 +720,23 @@ typedef void (*zmqnet_done)(zmqnet_node *node, const zmqnet_receipt *receipt, vo
 
 struct zmqnet_call {
     size_t size; /* 0, or sizeof this struct */
-    /* A limit for all attempts together, 1..ZMQNET_TIMEOUT_MAX_MS. 0: the default, which at a
-     * replica starts again while a body above 16 KiB moves, to ten times as long at most. */
+    /* A limit for all attempts together, 1..ZMQNET_TIMEOUT_MAX_MS. 0: the default. A replica
+     * extends the default, up to tenfold, while the transfer of a body above 16 KiB makes
+     * progress. */
     uint32_t timeout_ms;
     uint32_t attempts; /* 1..ZMQNET_ATTEMPTS_MAX, in equal parts of the time; 0: the default */
     /* Broadcast: ZMQNET_QUORUM_..., or a number of replicas, from 1. If the peers file lists fewer,
      * the receipt has the status ZMQNET_EINVAL. */
     int quorum;
-    /* A second run does no harm: retry after a restart of a replica too. A client may then hand the
-     * message to another coordinator. */
+    /* Handling the message twice does no harm, so it is retried even after a replica restarts. A
+     * client may then hand the message to another coordinator. */
     bool idempotent;
     unsigned channel;         /* 0..ZMQNET_CHANNEL_MAX; of a client below ZMQNET_CHANNEL_REPLICAS */
     zmqnet_progress progress; /* broadcast by a replica: runs for each outcome; may be NULL */
     void *progress_arg;
-    /* Broadcast by a replica: if a quorum is reached before every delivery has its last outcome,
-     * `done` runs again when all have it. A blocking call waits for this receipt. A client can ask
-     * zmqnet_trace_async(). */
+    /* Broadcast by a replica: if a quorum is reached before every delivery has its final outcome,
+     * `done` runs again once all outcomes are final. A blocking call waits for that second receipt.
+     * A client can ask zmqnet_trace_async(). */
     bool follow_up;
 };
 
@@ -744,8 +751,8 @@ struct zmqnet_call {
  * Returns the receipt's status, or, with *receipt left NULL, ZMQNET_EINVAL, ZMQNET_ETOOBIG,
  * ZMQNET_EFULL, ZMQNET_ECLOSED, ZMQNET_EDEADLK (from a callback), ZMQNET_ESTATE (the node has no
  * thread of its own), ZMQNET_ENOMEM.
- * Any thread except the loop. Blocks for at most timeout_ms (above, for long bodies), one turn of
- * the loop, and the time that the loop needs for earlier calls. */
+ * Any thread except the loop. Blocks for at most timeout_ms (see struct zmqnet_call for long
+ * bodies), one turn of the loop, and the time that the loop needs for earlier calls. */
 ZMQNET_API ZMQNET_CHECKED int zmqnet_broadcast(zmqnet_node *node, const void *body,
                                                size_t body_bytes, const struct zmqnet_call *call,
                                                zmqnet_receipt **receipt);
@@ -758,8 +765,9 @@ ZMQNET_API ZMQNET_CHECKED int zmqnet_request(zmqnet_node *node, const char *peer
                                              size_t body_bytes, const struct zmqnet_call *call,
                                              zmqnet_receipt **receipt);
 
-/* The same without blocking. `done` runs in the loop if, and only if, the function returns 0. NULL:
- * zmqnet_take() gives the receipt. Any thread, also inside callbacks. */
+/* As zmqnet_broadcast() and zmqnet_request(), but without blocking. `done` runs in the loop if, and
+ * only if, the function returns 0. NULL: zmqnet_take() gives the receipt. Any thread, also inside
+ * callbacks. */
 ZMQNET_API ZMQNET_CHECKED int zmqnet_broadcast_async(zmqnet_node *node, const void *body,
                                                      size_t body_bytes,
                                                      const struct zmqnet_call *call,
@@ -772,9 +780,9 @@ ZMQNET_API ZMQNET_CHECKED int zmqnet_request_async(zmqnet_node *node, const char
 /* ---- queues instead of callbacks ------------------------------------------------------------ */
 
 /* For event loops and other languages: with options.queued the loop never waits for the program.
- * The node has its own thread, and the program takes messages and results when it has time, from a
- * queue for each: a handler that takes its time delays no result. Backpressure: while 256 MiB of
- * messages wait, further ones are refused with ZMQNET_CODE_TRY_ANOTHER. */
+ * The node has its own thread, and the program takes messages and results when it has time, from
+ * separate queues, so that a slow handler delays no result. Backpressure: while 256 MiB of messages
+ * wait, further ones are refused with ZMQNET_CODE_TRY_ANOTHER. */
 enum zmqnet_queue { ZMQNET_QUEUE_MESSAGES, ZMQNET_QUEUE_RESULTS };
 
 enum zmqnet_item_kind {
@@ -784,10 +792,11 @@ enum zmqnet_item_kind {
     ZMQNET_ITEM_LOG_LINE,
     /* Results. */
     ZMQNET_ITEM_RECEIPT, /* data: zmqnet_receipt; NULL if no memory was left */
-    ZMQNET_ITEM_RESULT,  /* data: zmqnet_result (zmqnet_raft.h), as for a receipt */
+    ZMQNET_ITEM_RESULT,  /* data: zmqnet_result (zmqnet_raft.h); NULL if no memory was left */
 };
 
-/* Never grows: programs have arrays of it, and what is new becomes a kind, or part of `data`. */
+/* Never grows, because programs have arrays of it. New information becomes a new kind, or part of
+ * `data`. */
 struct zmqnet_item {
     enum zmqnet_item_kind kind;
     int status; /* of the receipt, or of the result */
@@ -795,9 +804,9 @@ struct zmqnet_item {
     void *data; /* free with zmqnet_item_free(), or as any receipt or result */
 };
 
-/* A descriptor for poll() or epoll, readable while zmqnet_take() has something, and after the end.
- * The node owns the descriptor; in a child of fork(), a client has another one. -1: the node has
- * not started. Any thread. */
+/* A descriptor for poll() or epoll, readable while zmqnet_take() has an item, and once the node has
+ * stopped. The node owns the descriptor; in a child of fork(), a client has another one. -1: the
+ * node has not started. Any thread. */
 ZMQNET_API int zmqnet_queue_fd(zmqnet_node *node, enum zmqnet_queue queue);
 
 /* Take the oldest items.
@@ -1091,14 +1100,15 @@ ZMQNET_API ZMQNET_CHECKED int zmqnet_reload(zmqnet_node *node, const char *peer,
 typedef void (*zmqnet_got_status)(zmqnet_node *node, int rc, zmqnet_status *status,
                                   enum zmqnet_cause cause, void *arg);
 
-/* The same without blocking: `got` runs in the loop if, and only if, 0 is returned. Any thread,
- * callbacks included. */
+/* As zmqnet_status_get(), but without blocking: `got` runs in the loop if, and only if, 0 is
+ * returned. Any thread, callbacks included. */
 ZMQNET_API ZMQNET_CHECKED int zmqnet_status_async(zmqnet_node *node, const char *peer,
                                                   uint32_t timeout_ms, zmqnet_got_status got,
                                                   void *arg);
 
 /* Ask a replica for its view, and for all steps of the message `id` that the replica remembers. The
- * node is a client; in a mesh with keys its key may operate. Otherwise as zmqnet_status_async(). */
+ * node is a client; in a mesh with keys its key must allow `operate`. Otherwise as
+ * zmqnet_status_async(). */
 ZMQNET_API ZMQNET_CHECKED int zmqnet_trace_async(zmqnet_node *node, const char *peer,
                                                  struct zmqnet_id id, uint32_t timeout_ms,
                                                  zmqnet_got_status got, void *arg);

@@ -32,12 +32,12 @@ typedef struct zmqnet_http zmqnet_http;
  *             metrics cover all logs of the node.
  * address     "ADDRESS:PORT": numeric, or localhost.
  * token_file  holds the token that requests need, at least 16 characters, and nobody else may read
- *             it. NULL: everybody who reaches the address may ask; but in a mesh with keys nobody,
- *             except for the health.
+ *             it. NULL: everybody who reaches the address may ask; but a mesh with keys then
+ *             answers only health checks.
  * diag        on failure: the problem and the remedy; may be NULL.
  * Returns 0, ZMQNET_EINVAL (the address, or the token), ZMQNET_ESECURITY (others can read the
  * token), ZMQNET_EADDRINUSE, ZMQNET_EADDR, ZMQNET_ESTATE (also: libzmqnet is of another release),
- * ZMQNET_ESYSTEM, ZMQNET_ENOMEM. Become a daemon before this call.
+ * ZMQNET_ESYSTEM, ZMQNET_ENOMEM. A program that daemonizes must do so before this call.
  * Blocks only to read the file. */
 ZMQNET_API ZMQNET_CHECKED int zmqnet_http_open(zmqnet_http **http, zmqnet_node *node,
                                                zmqnet_raft *log, const char *address,
@@ -56,13 +56,13 @@ ZMQNET_API void zmqnet_http_ready(zmqnet_http *http, bool ready);
 ZMQNET_API int zmqnet_http_number(zmqnet_http *http, const char *name, const char *help,
                                   double value);
 
-/* Add a log line of the program to /events, where those of the node are already. Any thread. Does
- * not block. */
+/* Add a log line of the program to /events, which already has the node's log lines. Any thread.
+ * Does not block. */
 ZMQNET_API void zmqnet_http_log(zmqnet_http *http, enum zmqnet_level level, const char *id,
                                 const char *text);
 
-/* Send the last answers, for a second at most, and free *http, which may be NULL. The node has to
- * be closed. A child of fork() has none of the sockets; there it only sets *http to NULL. */
+/* Send the last answers, for a second at most, and free *http, which may be NULL. Close the node
+ * first. A child of fork() has none of the sockets; there it only sets *http to NULL. */
 ZMQNET_API void zmqnet_http_close(zmqnet_http **http);
 
 #ifdef __cplusplus

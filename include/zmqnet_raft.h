@@ -29,13 +29,13 @@
  * `drop_shard`, and its calls give a key (docs/guides/sharding.md).
  *
  * Threads. The callbacks of a log run one at a time, in a thread of their own, and may block; with
- * `apply_in_loop` most of them run in the node's loop. While one has not returned for 2 s, the
- * replica is impaired: it sends its clients elsewhere, and transfers leadership. Only `save` runs
- * beside the others. Any thread may call the functions. Functions that block must not be called
- * from callbacks of the log or of the node, and need a thread that drives the node
- * (zmqnet_start()). The log has no thread before the node runs, so a program may become a daemon in
- * between. If the program forks while the log runs, the child holds neither its files nor its lock,
- * and may only call zmqnet_raft_close().
+ * `apply_in_loop` most of them run in the node's loop. While a callback has been running for 2 s or
+ * more, the replica is impaired: it sends its clients elsewhere, and transfers leadership. Only
+ * `save` runs concurrently with the others. Any thread may call the functions. Functions that block
+ * must not be called from callbacks of the log or of the node, and need a thread that drives the
+ * node (zmqnet_start()). The log has no thread before the node runs, so a program may become a
+ * daemon in between. If the program forks while the log runs, the child holds neither its files nor
+ * its lock, and may only call zmqnet_raft_close().
  */
 #ifndef ZMQNET_RAFT_H
 #define ZMQNET_RAFT_H
@@ -53,17 +53,17 @@ typedef struct zmqnet_raft zmqnet_raft;
 
 /* ---- what the callbacks get ----------------------------------------------------------------- */
 
-/* Everything in it is the same at every replica, and on every replay. */
+/* An entry of the log. All fields are the same at every replica, and on every replay. */
 struct zmqnet_entry {
     uint64_t index;      /* increasing, with gaps */
     struct zmqnet_id id; /* of the append, which is applied once */
     const void *body;    /* NULL if body_bytes is 0 */
     size_t body_bytes;
-    /* Of the leader that has appended it. (term, index) grows from entry to entry, and is a fencing
-     * token. The index alone is none: it goes back when a backup is restored. */
+    /* The term of the leader that appended the entry. (term, index) grows from entry to entry, and
+     * is a fencing token. The index alone is not: it goes back when a backup is restored. */
     uint64_t term;
     uint64_t log_id;  /* random and not 0; new for each log, also for a restored one */
-    uint32_t version; /* of the program: the one in effect at this entry */
+    uint32_t version; /* the program version in effect at this entry */
     /* When the leader appended it, in microseconds since 1970 (UTC): the highest time that the
      * clocks of a majority of the voters had reached. It never decreases within a log, but entries
      * may share it, and it stands still while those clocks are behind it. A restored log begins its
@@ -75,16 +75,16 @@ struct zmqnet_query {
     const void *body; /* NULL if body_bytes is 0 */
     size_t body_bytes;
     uint64_t token;   /* for zmqnet_raft_answer() */
-    uint32_t version; /* of the program: the one in effect */
+    uint32_t version; /* the program version in effect */
 };
 
 struct zmqnet_snapshot {
     uint64_t index;   /* the last entry that it covers */
-    uint64_t log_id;  /* of this log. A backup was taken from another one */
-    uint32_t version; /* of the program: the one in effect in its state */
+    uint64_t log_id;  /* of this log, even if the snapshot is a backup of another log */
+    uint32_t version; /* the program version in effect at `index` */
 };
 
-/* How far a state on disk is: `log_id` and `index` of its last entry, or both 0. Never grows. */
+/* The last entry applied to a state on disk; both fields are 0 if there is none. Never grows. */
 struct zmqnet_position {
     uint64_t log_id;
     uint64_t index;
@@ -93,7 +93,7 @@ struct zmqnet_position {
 /* The result of `apply` for an entry that this replica cannot apply, although others may. */
 #define ZMQNET_CANNOT_APPLY (-1001)
 
-/* What an operator has to hear of: name, value, text.
+/* The events that an operator needs to know about: name, value, text.
  * BOOTSTRAPPED   a new log begins, empty or with a backup
  * JOINING        the data directory is new or stale, and the others send the log
  * WAITING        the replica can neither found a log nor join one, or as a renamed sole member
@@ -144,11 +144,11 @@ struct zmqnet_raft_event {
 struct zmqnet_shard {
     uint32_t number, count; /* it has the keys for which zmqnet_shard_of() gives this number */
     const char *name;       /* of its log, as in "users.17-of-256" */
-    /* That log, for zmqnet_raft_answer(), reads, appends and its status. Until the shard
+    /* The shard's log, for zmqnet_raft_answer(), reads, appends and its status. Until the shard
      * runs, and once it leaves, calls end as ZMQNET_ECLOSED. Never close it. */
     zmqnet_raft *raft;
-    /* In `drop_shard`: it has moved elsewhere, so delete what it has on disk. Otherwise the log is
-     * only being closed. */
+    /* In `drop_shard`: true if the shard has moved to other replicas, so the program should delete
+     * its state on disk; false if the log is only being closed. */
     bool has_left;
 };
 
@@ -157,25 +157,28 @@ struct zmqnet_shard {
 struct zmqnet_raft_options {
     size_t size; /* 0, or sizeof this struct */
     /* Exclusive to this replica; created if missing, with its parents (mode 0700). The logs of a
-     * node that name the same one share its WAL, and each has a subdirectory. If that is of a log's
-     * sole member, without learners or observers, a member of another name takes it over: the
-     * member is renamed, and keeps all data. It leads only once all others that are to keep the log
-     * have said that they have no other one (docs/guides/members.md). */
+     * node that name the same one share its WAL, and each has a subdirectory. If the directory
+     * belongs to a log's sole member, without learners or observers, a member of another name may
+     * open it: this renames the member, and keeps all data. The renamed member leads only once all
+     * other replicas that are to keep the log have confirmed that they hold no different log
+     * (docs/guides/members.md). */
     const char *data_dir;
     /* Tells the logs of a mesh apart: the same at all replicas. At most 64 characters of
      * [A-Za-z0-9._-]. NULL is the same as "". */
     const char *name;
 
-    /* The name of the program, with the same limits. The log keeps the name with which it began. A
-     * replica of another program cannot hold its state, nor restore its backups. */
+    /* The name of the program, with the same limits as `name`. The log keeps the name with which it
+     * began. A replica of another program cannot hold its state, nor restore its backups. */
     const char *program;
     /* The highest version of the program's entries that this replica can apply; it must apply all
-     * lower ones as they always were. 0 is the same as 1. The leader puts a higher version in
-     * effect once every full member announces it. A replica that cannot apply that version stops
-     * there, as after ZMQNET_CANNOT_APPLY. (As the machine versions of RabbitMQ's ra.) */
+     * lower versions exactly as earlier releases did. 0 is the same as 1. The leader puts a higher
+     * version in effect once every full member announces it. A replica that cannot apply that
+     * version stops there, as after ZMQNET_CANNOT_APPLY. (As the machine versions of RabbitMQ's
+     * ra.) */
     uint32_t version;
-    /* 1..version; 0: `version`. While one member announces the version in effect, every replica can
-     * be rolled back. */
+    /* The version that this replica announces to the leader, 1..version; 0: `version`. As long as
+     * one member announces only the version in effect, no higher one takes effect, so every replica
+     * can still be rolled back. */
     uint32_t announced_version;
 
     /* Join an existing log: never bootstrap, even if all data directories are empty, or from
@@ -196,18 +199,19 @@ struct zmqnet_raft_options {
      *                      next callback. For a longer one, the caller gets ZMQNET_EREPLY.
      * Returns what the caller gets: 0, a code of 1..ZMQNET_CODE_MAX, or ZMQNET_EREPLY if the
      * entry is applied, but its reply cannot be made. Any other value counts as 1, except
-     * ZMQNET_CANNOT_APPLY: the entry has failed for a reason of this replica, such as a full disk,
-     * and the state is as before it. The reply then says why, as text. The replica applies nothing
-     * more, serves no reads, sends its callers elsewhere and gives up leadership. It still votes
-     * and stores entries. Its next start tries again. */
+     * ZMQNET_CANNOT_APPLY: the entry has failed for a local reason, such as a full disk, and the
+     * state is unchanged. The reply then says why, as text. The replica applies nothing more,
+     * serves no reads, sends its callers elsewhere and gives up leadership. It still votes and
+     * stores entries. Its next start tries again. */
     int (*apply)(const struct zmqnet_entry *entry, const void **reply, size_t *reply_bytes,
                  void *arg);
     /* Answer zmqnet_raft_query(), and change nothing. Linearizable: the state includes everything
      * acknowledged anywhere before the query arrived. The reply may be as long as a message.
      * Returns a code as `apply` does, or ZMQNET_LATER: zmqnet_raft_answer() gives the answer.
      * ZMQNET_CANNOT_APPLY stops nothing here, and sends this caller to another replica.
-     * A blocking query runs again after later entries, but never while a run of it is open; equal
-     * ones share these runs. So equal states should give equal bytes, at every replica.
+     * A blocking query runs again after later entries, but never while its previous run is
+     * unanswered; identical queries share these runs. So equal states should give equal bytes, at
+     * every replica.
      * NULL: queries fail with ZMQNET_ENOLOG. */
     int (*query)(const struct zmqnet_query *query, const void **reply, size_t *reply_bytes,
                  void *arg);
@@ -224,16 +228,18 @@ struct zmqnet_raft_options {
     int (*save)(FILE *to, void *arg);
     /* For programs that cannot take a snapshot in a child, for example because the state is behind
      * locks: hold the state as it is now, with a read transaction or a copy. Runs in order with
-     * `apply`. Returns 0: `save` follows once, in a thread beside all callbacks but `load`, and
-     * writes what is held. Or -1: the log tries again later. NULL: `save` runs in a child. */
+     * `apply`. Returns 0: `save` follows once, in another thread, concurrently with any callback
+     * but `load`, and writes the held state. Or -1: the log tries again later. NULL: `save` runs in
+     * a child. */
     int (*save_begin)(void *arg);
-    /* For programs whose state is on disk, for example in a database; beside save_begin. `apply`
-     * writes entry->log_id and entry->index there in one transaction with its changes, also if it
-     * refuses the entry. This function makes the state durable, and sets *position to them. After a
-     * restart only what the state lacks is applied, and `save_begin` and `save` run only when
-     * another replica needs the state. `load` replaces it in one transaction, in which it keeps
-     * the saved index and writes snapshot->log_id. A state of another log is never served: `load`
-     * replaces it, or the log stops. Runs in zmqnet_raft_open(), and then in order with `apply`.
+    /* For programs whose state is on disk, for example in a database; used together with
+     * `save_begin`. `apply` writes entry->log_id and entry->index there in one transaction with its
+     * changes, also if it refuses the entry. This function makes the state durable, and sets
+     * *position to those two values. After a restart only what the state lacks is applied, and
+     * `save_begin` and `save` run only when another replica needs the state. `load` replaces the
+     * state in one transaction, in which it keeps the saved index and writes snapshot->log_id. A
+     * state of another log is never served: `load` replaces it, or the log stops. Runs in
+     * zmqnet_raft_open(), and then in order with `apply`.
      * Returns 0, or -1: the log tries again later, or does not open. NULL: the state is in memory.
      */
     int (*sync)(struct zmqnet_position *position, void *arg);
@@ -247,29 +253,30 @@ struct zmqnet_raft_options {
     /* The replicas compare checksums of what `apply` replies, to detect divergence. A program that
      * keeps a digest of its state, for example the sum of the hashes of all records, can have that
      * compared, too. Runs after each `apply`, and returns at once. Programs of different
-     * versions have to agree only in the codes. NULL: there is none. */
+     * versions have to agree only in the codes that `apply` returns. NULL: no digest. */
     uint64_t (*digest)(void *arg);
 
     /* This replica leads in `term`, and has applied all entries of earlier terms. With 0: it has
-     * ceased to lead, or has diverged, `apply` has stopped, or the log closes. The two alternate,
-     * beginning with a term, and run in order with `apply`. The call with 0 waits only for the
-     * running callback. A leadership that has ended before its turn gets neither call. Elections
-     * wait for neither.
-     * This is no mutual exclusion: a replica that is paused or partitioned hears late that another
-     * one leads. The term is a fencing token; have whatever the leader writes to refuse lower ones.
-     * It grows across a restore only by the clock: a restored log begins above the backup's term,
-     * and above the Unix time of its founder, in seconds. May be NULL. */
+     * ceased to lead, or has diverged, `apply` has stopped, or the log closes. The two kinds of
+     * call alternate, beginning with a term, and run in order with `apply`. The call with 0 waits
+     * only for the running callback. A leadership that has ended before its first call could run is
+     * not reported. Elections do not wait for this callback.
+     * This is not mutual exclusion: a replica that is paused or partitioned hears late that another
+     * one leads. The term is a fencing token; any system that the leader writes to should refuse
+     * lower terms. The term grows across a restore only by the clock: a restored log begins above
+     * the backup's term, and above the Unix time of its founder, in seconds. May be NULL. */
     void (*on_leadership)(uint64_t term, void *arg);
     /* May be NULL. */
     void (*on_event)(const struct zmqnet_raft_event *event, void *arg);
     void *arg; /* of all callbacks */
 
-    /* Clients of the mesh may append and query. Without it they get ZMQNET_ENOLOG, and `zmqnet
+    /* Clients of the mesh may append and query. If false, they get ZMQNET_ENOLOG, and `zmqnet
      * backup` and `zmqnet diff` need a key that may operate. */
     bool clients;
     /* Run all callbacks in the node's loop, except those for snapshots. That saves two context
      * switches for each entry. None of them may block then. If the node stops during a callback for
-     * a snapshot, the last ones follow it: in the node's thread, or without one in the close. */
+     * a snapshot, the remaining callbacks run after it: in the node's thread, or, if the node has
+     * none, in the call that closes. */
     bool apply_in_loop;
     /* Leader leases (Raft dissertation, 6.4.1): the leader serves reads without a round of
      * messages, and a follower asks only the leader. After a leader crashes, writes wait a second
@@ -284,21 +291,22 @@ struct zmqnet_raft_options {
      * mix-up of files. Backups from before zmqnet 0.3.0 name no log, and fit any. */
     bool restore_other_log;
 
-    /* For a sharded log, and only for one. A shard is here, from the data directory or newly: make
-     * its empty state, and set *state. That is the `arg` of all callbacks of this shard, but for
-     * `on_event`, which stays the log's. Those of one shard run one at a time, those of different
-     * ones at the same time, in any thread of a pool; one that blocks holds up only its shard.
+    /* Required for a sharded log, and not allowed otherwise. A shard was found in the data
+     * directory, or is newly placed at this replica: create its empty state, and set *state. This
+     * pointer becomes the `arg` of all callbacks of the shard, except `on_event`, which keeps the
+     * log's `arg`. The callbacks of one shard run one at a time, those of different shards
+     * concurrently, in any thread of a pool; one that blocks holds up only its shard.
      * Runs in zmqnet_raft_open(), and later in that pool. Returns 0, or -1: the log does not open,
      * or the shard stops at this replica. */
     int (*create_shard)(const struct zmqnet_shard *shard, void **state, void *arg);
-    /* Free that state. Runs once, after all other callbacks of the shard: when its removal from
-     * this replica is committed, or when the log is closed. */
+    /* Free the state that `create_shard` made. Runs once, after all other callbacks of the shard:
+     * when its removal from this replica is committed, or when the log is closed. */
     void (*drop_shard)(const struct zmqnet_shard *shard, void *state, void *arg);
 };
 
 /* In `save_begin` and `save`: the version of the program that is in effect in the state to be
- * saved. `load` will be told the same, and only replicas that support it load the snapshot. So it
- * says which format `save` may write.
+ * saved. `load` will get the same version, and only replicas that support it load the snapshot. So
+ * the version says which format `save` may write.
  * Returns 1..options.version; 0 outside of these callbacks. In their thread. Does not block. */
 ZMQNET_API uint32_t zmqnet_raft_save_version(void);
 
@@ -321,9 +329,9 @@ ZMQNET_API ZMQNET_CHECKED int zmqnet_raft_open_node(zmqnet_node **node, const zm
  * program, is used by another process, does not fit `restore` or the state on disk, or has
  * corruption that no other replica can repair), ZMQNET_ESYSTEM, ZMQNET_ENOMEM, ZMQNET_ESTATE (the
  * node runs, has a log of this name, or uses ZMQNET_CHANNEL_LOG otherwise), ZMQNET_EFULL. After an
- * error the node is unchanged. Other corruption is no error: it is an event, and the others send
- * what is missing. Nor is a file that the disk cannot read, if there are other members: the log
- * waits for it (docs/internals/storage.md).
+ * error the node is unchanged. Other corruption is reported as an event, and the other replicas
+ * send what is missing. An unreadable file does not fail the call either, if there are other
+ * members: the log waits for the file (docs/internals/storage.md).
  * Not from several threads at once. Blocks while the data directory is read. */
 ZMQNET_API ZMQNET_CHECKED int zmqnet_raft_open(zmqnet_raft **raft, zmqnet_node *node,
                                                const struct zmqnet_raft_options *options,
@@ -331,7 +339,8 @@ ZMQNET_API ZMQNET_CHECKED int zmqnet_raft_open(zmqnet_raft **raft, zmqnet_node *
 
 /* ---- appends, queries and reads ------------------------------------------------------------- */
 
-/* What a retry needs of the first try. All zero: there was none. Never grows. */
+/* Identifies the first try of an append, so that a retry is not applied twice. All zero: there was
+ * no earlier try. Never grows. */
 struct zmqnet_retry_token {
     struct zmqnet_id id;
     uint64_t since; /* an entry that was committed before the first try */
@@ -340,18 +349,19 @@ struct zmqnet_retry_token {
 struct zmqnet_raft_call {
     size_t size;         /* 0, or sizeof this struct */
     uint32_t timeout_ms; /* 1..ZMQNET_TIMEOUT_MAX_MS; 0: ZMQNET_TIMEOUT_MS */
-    /* Of an append: the retry token of a result with ZMQNET_EUNKNOWN, from the same log and handle,
-     * with the same body. All tries together are applied once at most. A retry that fails ends as
-     * ZMQNET_EUNKNOWN again; so it does for good once its client session has expired (Raft
-     * dissertation, 6.3), which takes 32768 later appends or 32 MiB of replies at least. Usually
-     * it takes far more: the log first forgets the results that their callers have got. */
+    /* To retry an append: the retry token of a result with ZMQNET_EUNKNOWN, from the same log and
+     * handle, with the same body. All tries together are applied once at most. A retry that fails
+     * ends as ZMQNET_EUNKNOWN again. Every retry ends that way once the client session has expired
+     * (Raft dissertation, 6.3), which takes 32768 later appends or 32 MiB of replies at least.
+     * Usually it takes far more: the log first forgets the results that their callers have got. */
     struct zmqnet_retry_token retry;
-    /* Of a query: the `hash` of the result that the caller has. It makes this a blocking query,
+    /* For a query: the `hash` of the result that the caller has. It makes this a blocking query,
      * see zmqnet_raft_query(). 0: an ordinary one. Appends and reads take only 0. */
     uint64_t known_hash;
-    /* For a sharded log, and only for one: the call goes to the shard of this key, by the caller's
-     * peers file. The key is not sent, so put it into the body as well. NULL: there is none.
-     * A key that is missing, or is given for another log, ends the call as ZMQNET_ENOLOG. */
+    /* Required for a sharded log: the call goes to the shard of this key, by the caller's peers
+     * file. The key is not sent, so put it into the body as well. NULL: there is none.
+     * A key that is missing, or is given for a log without shards, ends the call as
+     * ZMQNET_ENOLOG. */
     const void *key;
     size_t key_bytes;
 };
@@ -372,17 +382,17 @@ typedef struct zmqnet_result {
      * EFULL       the log is overloaded, and had no room for the call in time
      * and ECLOSED, ESECURITY, EPROTO. */
     int status;
-    /* Of a client's failure in the mesh, if known. ZMQNET_CAUSE_TOO_OLD: the client session has
-     * expired, and no retry can tell more. */
+    /* Why a client's call failed in the mesh, if known. ZMQNET_CAUSE_TOO_OLD: the client session
+     * has expired, and no retry can learn the outcome. */
     enum zmqnet_cause cause;
     struct zmqnet_id id; /* of an append, as in its entry; 0 if it never had one */
-    uint64_t index;      /* status 0 or EREPLY of an append: of its entry. Otherwise 0 */
+    uint64_t index;      /* the entry of an append with status 0 or EREPLY; otherwise 0 */
     int code;            /* status 0: what `apply` or `query` has returned */
     const void *reply;   /* NULL if reply_bytes is 0 */
     size_t reply_bytes;
     struct zmqnet_retry_token retry_token; /* all zero, unless an append has ended as EUNKNOWN */
-    /* Status 0 of a query: of `code` and `reply`, the same at every replica, and never 0.
-     * Otherwise 0. */
+    /* For a query with status 0: a hash of `code` and `reply`, the same at every replica, and never
+     * 0. Otherwise 0. */
     uint64_t hash;
 } zmqnet_result;
 
@@ -396,9 +406,9 @@ ZMQNET_API void zmqnet_result_free(zmqnet_result **result);
 /* A call is complete. `result` is valid during the callback. */
 typedef void zmqnet_raft_done(const zmqnet_result *result, void *arg);
 
-/* Append an entry, and wait until this replica has applied it; or a member, if this replica has no
- * state. Entries of calls that are open at the same time have no certain order. For a sharded log
- * this is zmqnet_raft_submit(), and the next function zmqnet_raft_submit_async().
+/* Append an entry, and wait until this replica has applied it. A replica without a state waits
+ * until a member has. The order of concurrent appends is unspecified. For a sharded log this acts
+ * as zmqnet_raft_submit(), and zmqnet_raft_append_async() as zmqnet_raft_submit_async().
  * body       body_bytes bytes, at most ZMQNET_ENTRY_MAX; copied; may be NULL if 0.
  * call       NULL: every default.
  * result     set whenever the call was accepted, whatever its status; free with
@@ -415,29 +425,30 @@ ZMQNET_API ZMQNET_CHECKED int zmqnet_raft_append(zmqnet_raft *raft, const void *
                                                  const struct zmqnet_raft_call *call,
                                                  zmqnet_result **result);
 
-/* The same without blocking. `done` runs, as a callback of the log, if and only if the function
- * returns 0; after a timeout it waits only for the running callback. Any other value says nothing
- * of an earlier try. NULL: zmqnet_take() gives the result. Any thread, also inside callbacks. */
+/* As zmqnet_raft_append(), but without blocking. `done` runs, as a callback of the log, if and only
+ * if the function returns 0; after a timeout it waits only for the running callback. An error
+ * returned for a retry says nothing about earlier tries. If `done` is NULL, zmqnet_take() gives the
+ * result. Any thread, also inside callbacks. */
 ZMQNET_API ZMQNET_CHECKED int zmqnet_raft_append_async(zmqnet_raft *raft, const void *body,
                                                        size_t body_bytes,
                                                        const struct zmqnet_raft_call *call,
                                                        zmqnet_raft_done *done, void *arg);
 
 /* Append an entry from a client of the mesh, and wait until a replica has applied it.
- * client     a node with a thread of its own. One without a name asks options.via, or else any
- *            replica where the log works: after a refusal or a timeout another one. A replica asks
+ * client     a node with a thread of its own. A client asks options.via, or else any replica where
+ *            the log works, and tries another one after a refusal or a timeout. A replica asks
  *            itself.
- * log        the name of the log. NULL: the only one of the replicas; ZMQNET_ENOLOG if they have
- *            several.
+ * log        the name of the log. NULL: the replicas' only log; ZMQNET_ENOLOG if they have several.
  * Otherwise as zmqnet_raft_append(). Blocks for at most the timeout. */
 ZMQNET_API ZMQNET_CHECKED int zmqnet_raft_submit(zmqnet_node *client, const char *log,
                                                  const void *body, size_t body_bytes,
                                                  const struct zmqnet_raft_call *call,
                                                  zmqnet_result **result);
 
-/* The same without blocking. `done` runs in the loop of the client if, and only if, the function
- * returns 0. NULL: zmqnet_take() gives the result. Short appends that are made together share
- * messages, and still succeed or fail one by one. Any thread, also inside callbacks. */
+/* As zmqnet_raft_submit(), but without blocking. `done` runs in the loop of the client if, and only
+ * if, the function returns 0. NULL: zmqnet_take() gives the result. Short appends that are made
+ * together share messages, and still succeed or fail one by one. Any thread, also inside
+ * callbacks. */
 ZMQNET_API ZMQNET_CHECKED int zmqnet_raft_submit_async(zmqnet_node *client, const char *log,
                                                        const void *body, size_t body_bytes,
                                                        const struct zmqnet_raft_call *call,
@@ -452,7 +463,7 @@ ZMQNET_API ZMQNET_CHECKED int zmqnet_raft_submit_async(zmqnet_node *client, cons
  * one. At its timeout the call ends with ZMQNET_EUNCHANGED, if a replica holds it: the known answer
  * was the right one after the call began, and no other has come since. Otherwise it fails as a
  * query does. A client leaves a replica that is down, cut off or impaired within seconds, and the
- * call goes on at another one. A replica, or a client with options.via, has no other: its call
+ * call goes on at another one. A replica, or a client with options.via, cannot fail over: its call
  * fails once it has been turned away for 3 s. Blocking queries have limits of their own
  * (docs/reference/limits.md), and do not delay zmqnet_stop(): they end with ZMQNET_ECLOSED. */
 ZMQNET_API ZMQNET_CHECKED int zmqnet_raft_query(zmqnet_node *client, const char *log,
@@ -473,48 +484,50 @@ ZMQNET_API ZMQNET_CHECKED int zmqnet_raft_query_async(zmqnet_node *client, const
 ZMQNET_API int zmqnet_raft_answer(zmqnet_raft *raft, uint64_t token, int code, const void *reply,
                                   size_t reply_bytes);
 
-/* Gets 0 if it may read the state now; otherwise the status of a read that has failed. */
+/* The callback of a read. Status 0: the state may be read now. Otherwise the read has failed. */
 typedef void zmqnet_raft_reader(int status, void *arg);
 
 /* A linearizable read: run reader(0, arg) as a callback of the log, once this replica has applied
  * everything that was acknowledged anywhere before this call. A replica without a state has to use
- * zmqnet_raft_query(); so has a sharded log, which gives ZMQNET_EINVAL, unless it names a shard's.
+ * zmqnet_raft_query(). The handle of a sharded log gives ZMQNET_EINVAL: use a query, or the handle
+ * of one shard (struct zmqnet_shard).
  * call       NULL: every default.
  * reader     runs only with the status 0. May be NULL, for a state that any thread can read.
  * Returns 0, ZMQNET_ENOLEADER (none has confirmed the read in time), ZMQNET_EDIVERGED,
  * ZMQNET_EAPPLY, ZMQNET_EINVAL, ZMQNET_EFULL (too many calls are open, or the callbacks had no time
  * for this one), ZMQNET_ECLOSED, ZMQNET_EDEADLK, ZMQNET_ESTATE, ZMQNET_ENOMEM.
  * Any thread. Blocks for at most the timeout; or, if `reader` has begun by then, until it returns.
- * It never runs afterwards. */
+ * `reader` never runs after this function has returned. */
 ZMQNET_API ZMQNET_CHECKED int zmqnet_raft_read(zmqnet_raft *raft,
                                                const struct zmqnet_raft_call *call,
                                                zmqnet_raft_reader *reader, void *arg);
 
-/* The same without blocking. `reader` is not NULL, and runs, with any status, if and only if the
- * function returns 0. Any thread, also inside callbacks. */
+/* As zmqnet_raft_read(), but without blocking. `reader` is not NULL, and runs, with any status, if
+ * and only if the function returns 0. Any thread, also inside callbacks. */
 ZMQNET_API ZMQNET_CHECKED int zmqnet_raft_read_async(zmqnet_raft *raft,
                                                      const struct zmqnet_raft_call *call,
                                                      zmqnet_raft_reader *reader, void *arg);
 
 /* ---- snapshots and backups ------------------------------------------------------------------ */
 
-/* Take a snapshot at this replica now, for example to shorten its next start. The log takes them
- * without being asked, too (docs/guides/large-state.md). This one begins within 0.1 s, or after one
- * that is under way, the pause behind a failed one, or the replay of a start. It covers every entry
- * that was applied here before the call, or is being applied; `snapshot_index` of the status shows
- * when it is durable.
- * Does nothing if the latest snapshot covers them, or if the replica has no state or has stopped.
+/* Take a snapshot at this replica now, for example to shorten its next start. The log also takes
+ * snapshots automatically (docs/guides/large-state.md). This one begins within 0.1 s, unless it has
+ * to wait for a snapshot in progress, the back-off after a failed one, or the replay at startup. It
+ * covers every entry that was applied here before the call, or is being applied; `snapshot_index`
+ * of the status shows when it is durable.
+ * Does nothing if the latest snapshot covers those entries, or if the replica has no state or has
+ * stopped.
  * Any thread, also inside callbacks. Does not block. */
 ZMQNET_API void zmqnet_raft_snapshot(zmqnet_raft *raft);
 
 /* Write a backup for options.restore, as `zmqnet backup` does, while all replicas go on. It has
- * every entry that was acknowledged before this call, which takes a leader. The file is synced and
- * read back before it gets its name, so `path` never holds a part of a backup. After an error it is
- * as before; or has the new backup, if only the sync of its directory has failed.
+ * every entry that was acknowledged before this call, so it needs a leader. The file is synced and
+ * read back before it gets its name, so `path` never holds a part of a backup. After an error
+ * `path` is unchanged; or it has the new backup, if only the sync of its directory has failed.
  * node       a client takes the state of options.via, or else of any replica where the log works,
  *            over connections of its own; if that one fails or stalls, of another one. A replica
  *            takes its own state, and needs zmqnet_start().
- * log        the name of the log. NULL: the only one of the replicas.
+ * log        the name of the log. NULL: the replicas' only log.
  * path       of a regular file, which is replaced, or of a new one; it gets the mode 0600, or 0640
  *            in the volume of a group (docs/reference/security.md). Symbolic links of this user
  *            and of root are followed.
@@ -535,25 +548,25 @@ ZMQNET_API ZMQNET_CHECKED int zmqnet_raft_backup(zmqnet_node *node, const char *
                                                  const char *path, uint32_t timeout_ms,
                                                  uint64_t *index, struct zmqnet_diag *diag);
 
-/* The same, but gives up with ZMQNET_ECLOSED, and leaves `path` as it was, once is_cancelled(arg)
- * returns true. That is called in this thread: for each chunk, every 50 ms while a client waits,
- * and before the file gets its name. NULL: never. */
+/* As zmqnet_raft_backup(), but gives up with ZMQNET_ECLOSED, and leaves `path` as it was, once
+ * is_cancelled(arg) returns true. The calling thread polls `is_cancelled`: for each chunk, every 50
+ * ms while a client waits, and before the file gets its name. NULL: never. */
 ZMQNET_API ZMQNET_CHECKED int zmqnet_raft_backup_until(zmqnet_node *node, const char *log,
                                                        const char *path, uint32_t timeout_ms,
                                                        bool (*is_cancelled)(void *arg), void *arg,
                                                        uint64_t *index, struct zmqnet_diag *diag);
 
-/* ---- status, and the end -------------------------------------------------------------------- */
+/* ---- status and closing --------------------------------------------------------------------- */
 
-/* The log at this replica. `leader` is valid until zmqnet_raft_close(). zmqnet_status_get() has the
- * same, and also the members, and how far each is.
+/* Get the status of the log at this replica. `leader` is valid until zmqnet_raft_close().
+ * zmqnet_status_get() also reports the members and their progress.
  * size       sizeof *status.
  * Any thread. Does not block. */
 ZMQNET_API void zmqnet_raft_status_get(zmqnet_raft *raft, struct zmqnet_raft_status *status,
                                        size_t size);
 
-/* A histogram of durations since the log was opened. counts[i] is the number of those above the
- * bound before it, and up to ZMQNET_TIMING_BOUND_US(i); the last bucket has no bound. Never
+/* A histogram of durations since the log was opened. counts[i] is the number of durations above the
+ * previous bucket's bound, and up to ZMQNET_TIMING_BOUND_US(i); the last bucket has no bound. Never
  * grows. */
 #define ZMQNET_TIMING_BUCKETS 22
 #define ZMQNET_TIMING_BOUND_US(i) (UINT64_C(32) << (i))
@@ -563,10 +576,10 @@ struct zmqnet_timing {
 };
 
 struct zmqnet_raft_timings {
-    struct zmqnet_timing commit;   /* while leading: of one entry at a time, from its append */
+    struct zmqnet_timing commit;   /* leader: append to commit, sampling one entry at a time */
     struct zmqnet_timing fsync;    /* of each WAL record, until it is durable */
     struct zmqnet_timing apply;    /* of each batch of entries */
-    struct zmqnet_timing snapshot; /* of each one that was taken here, until it is durable */
+    struct zmqnet_timing snapshot; /* of each snapshot taken here, until it is durable */
 };
 
 /* The timings of a log of this node.
@@ -590,12 +603,13 @@ ZMQNET_API void zmqnet_raft_transfer_leadership(zmqnet_raft *raft);
  * First it applies what is committed, and takes a snapshot; a state on disk gets `sync` instead.
  * So a changed program starts from the state, and not from its history. Keep the state usable, and
  * hold no lock that a callback needs. There is no snapshot if nothing was applied since the last
- * one, nor of a state that has stopped, or differs from a member's. At the node's
- * options.stop_snapshot_ms, of which `apply` gets half, a child is killed, and a `save` in a thread
- * sees its writes fail as they leave the stream's buffer. The next start then checks its replay.
+ * one, nor of a state that has stopped, or differs from a member's. The time limit is the node's
+ * options.stop_snapshot_ms, of which `apply` gets half. When it expires, a child that runs `save`
+ * is killed, and a `save` in a thread sees its writes fail as they leave the stream's buffer. The
+ * next start then checks its replay.
  * Not from a callback. Blocks for that limit and a second at most; and for the running callback, a
  * `save` in a thread, the disk calls in flight, and one completion of each open call.
- * If the program drives the node, this function and the one above run turns of
+ * If the program drives the node, this function and zmqnet_raft_transfer_leadership() run turns of
  * the loop, so no other thread may do so meanwhile. */
 ZMQNET_API void zmqnet_raft_close(zmqnet_raft **raft);
 

@@ -35,7 +35,7 @@ extern "C" {
 struct zmqnet_test_message {
     const void *body; /* NULL if body_bytes is 0 */
     size_t body_bytes;
-    /* At this replica, as the receipt of the sender says:
+    /* The outcome at this replica, according to the sender's receipt:
      * ACKED    also of the replica that has sent the message itself
      * REFUSED  the handler has refused
      * UNKNOWN  there is no receipt, or not yet, or it cannot tell: perhaps acked, perhaps
@@ -47,14 +47,14 @@ struct zmqnet_test_message {
  * Bodies that often touch the same keys or rows find the most bugs. */
 typedef size_t zmqnet_test_generator(char *body, size_t capacity);
 
-/* It needs `open`, `close`, and either `log` and `entry`, or `handler` and `message`, or both. A
- * check returns NULL, or what is wrong, as text that stays valid until the next callback. */
+/* A test needs `open`, `close`, and either `log` and `entry`, or `handler` and `message`, or both.
+ * A check returns NULL, or what is wrong, as text that stays valid until the next callback. */
 struct zmqnet_test {
     size_t size; /* 0, or sizeof this struct */
 
     /* ---- the process of a replica ---- */
 
-    /* The state of a replica that starts. It becomes `arg` of the callbacks. */
+    /* Create the state of a replica that starts. It becomes `arg` of the callbacks. */
     void *(*open)(void);
     /* The node and its log are open, and have yet to start. `raft` is NULL without `log`. */
     void (*start)(void *state, zmqnet_node *node, zmqnet_raft *raft);
@@ -67,18 +67,19 @@ struct zmqnet_test {
 
     /* ---- a program on the log ---- */
 
-    /* As for zmqnet_raft_open(). Used are `program`, `version`, `apply_in_loop`, `leases`, and the
-     * callbacks except `on_event`. States are compared by `digest`; without one by what `save`
+    /* As for zmqnet_raft_open(). The test uses `program`, `version`, `apply_in_loop`, `leases`, and
+     * the callbacks except `on_event`. States are compared by `digest`; without one by what `save`
      * writes, unless the state is on disk. `save` never runs in a child: it must change nothing. */
     const struct zmqnet_raft_options *log;
     zmqnet_test_generator *entry;
-    /* Queries whose answer depends on the state alone. NULL: they are empty, or like entries. */
+    /* Makes queries whose answer depends on the state alone. NULL: queries are empty, or are made
+     * by `entry`. */
     zmqnet_test_generator *query;
     /* Is this the right result for the client of that entry or query? It may have any status. */
     const char *(*check_result)(const void *body, size_t body_bytes, const zmqnet_result *result);
     /* The release before this one. The replicas begin with it, and get a rolling upgrade, in which
-     * some are rolled back before the new version is in effect. Used are its `log`, its `handler`,
-     * and the callbacks for the process of a replica. */
+     * some are rolled back before the new version is in effect. The test uses its `log`, its
+     * `handler`, and the callbacks for the process of a replica. */
     const struct zmqnet_test *previous;
 
     /* ---- a program with a handler ---- */

@@ -7,15 +7,15 @@
 #include "base/array.h"
 #include "base/simulation.h"
 
-/* There is always room for so much, so that batches can form and the pace is measured anew. */
+/* A smaller backlog counts as no work, so that batches can form and the pace is measured anew. */
 #define BACKLOG_ENTRIES_MIN 4
 #define BACKLOG_BYTES_MIN (512u << 10)
-/* The time of a shorter WAL record is that of the sync, not of its bytes. */
+/* Shorter WAL records say nothing about throughput: the sync dominates their latency. */
 #define LONG_RECORD_BYTES (128u << 10)
 #define DISK_WINDOW_US (2 * ZN_SECOND)
-/* A burst is over when it has not needed a larger window for so long. */
+/* The window returns to its minimum when no larger one has been needed for this long. */
 #define BURST_PAUSE_US (2 * ZN_SECOND)
-/* Rule 2. So all the appends that one replica's program may have open fit. */
+/* Rule 2. Large enough that all the appends that one replica's program may have open fit. */
 #define HELD_PER_FREE 3
 
 /* ---- the tables ---- */
@@ -68,7 +68,7 @@ static uint32_t position_of(const struct zn_admission_queue *queue, uint64_t num
     return (uint32_t)number & (queue->capacity - 1);
 }
 
-/* Both in `by_id`. */
+/* Items and ring entries share `by_id`, in alternating slots. */
 static uint32_t item_slot(const struct zn_admission_item *item) { return 2 * item->number; }
 static uint32_t entry_slot(uint32_t position) { return 2 * position + 1; }
 
@@ -105,7 +105,7 @@ static struct zn_admission_item *take_item(struct zn_admission_queue *queue)
 
 /* ---- estimates ---- */
 
-/* How long `apply` and the disk need for so much, at their recent pace. */
+/* How long `apply` and the disk need for this backlog, at their recent pace. */
 static uint64_t work_us(const struct zn_admission_queue *queue, uint64_t entries_n, uint64_t bytes)
 {
     uint64_t apply_us = 0;
@@ -117,15 +117,16 @@ static uint64_t work_us(const struct zn_admission_queue *queue, uint64_t entries
     return apply_us > disk_us ? apply_us : disk_us;
 }
 
-/* With a half more for the error of the estimate. A short wait is the normal state. */
+/* Rule 4. Adds 50% to the wait as a margin for the estimate. A short wait is normal, and is
+ * ignored. */
 static bool is_too_late(uint64_t wait_us, uint64_t deadline_us, uint64_t now_us)
 {
     uint64_t needed_us = wait_us < ZN_ADMISSION_BACKLOG_US / 8 ? 0 : wait_us + wait_us / 2;
     return deadline_us <= now_us + needed_us;
 }
 
-/* Before an owner's next command come the log, its own, and for each of these one of every other
- * owner that has so many. */
+/* The work ahead of an owner's next command: the unapplied entries, the owner's queued commands,
+ * and up to one command of every other owner in each turn of the round-robin. */
 static uint64_t work_ahead_us(const struct zn_admission_queue *queue, struct zn_fair_flow own)
 {
     const struct zn_fair_queue *waiting = &queue->waiting;
@@ -261,8 +262,9 @@ enum zn_admission_verdict zn_admission_judge(struct zn_admission_queue *queue, u
         return ZN_ADMISSION_WAIT;
 
     uint64_t wait_us = work_us(queue, unapplied_n, queue->unapplied_bytes);
+    /* Cap the estimate, because a single stall inflates the average for a while. */
     if (wait_us > ZN_ADMISSION_BACKLOG_US + ZN_SECOND)
-        wait_us = ZN_ADMISSION_BACKLOG_US + ZN_SECOND; /* one hang spoils the average for a while */
+        wait_us = ZN_ADMISSION_BACKLOG_US + ZN_SECOND;
     if (queue->term == 0 || is_too_late(wait_us, zn_admission_head(queue)->deadline_us, now_us))
         return ZN_ADMISSION_REFUSE;
     ZN_SOMETIMES(wait_us >= ZN_ADMISSION_BACKLOG_US, "a command waits for the backlog");
@@ -309,7 +311,8 @@ void zn_admission_time_apply(struct zn_admission_queue *queue, uint32_t entries_
         queue->window.entries_n += entries_n;
 }
 
-/* Sums, since an average of rates would all but ignore the one write in many that stalls. */
+/* Keeps sums of bytes and time, since an average of rates would all but ignore the one write in
+ * many that stalls. */
 void zn_admission_time_write(struct zn_admission_queue *queue, uint64_t bytes, uint64_t took_us)
 {
     if (bytes < LONG_RECORD_BYTES)

@@ -4,17 +4,19 @@
  *
  *     offer --> waiting for room (a fair queue) --> in the log, unapplied (a ring)
  *
- *   1. A command that is here already is not taken again. So a retry costs no second entry.
- *   2. Owners take turns, through whichever replicas their commands come. The queue is bounded in
- *      number and in bytes, and an owner that holds three times as much as is free is refused.
+ *   1. A command that is already queued, or in the log and unapplied, is not added again. So a
+ *      retry costs no second entry.
+ *   2. Owners are served round-robin, whichever replicas forward their commands. The queue is
+ *      bounded in number and in bytes, and an owner that holds three times as much as is free is
+ *      refused.
  *   3. There is room while `apply` and the disk can work off what is in the log within
  *      ZN_ADMISSION_BACKLOG_US, at their recent pace. A longer backlog would only add latency. That
- *      pace says nothing about a new burst, so this begins with a small window of entries, which
+ *      pace says nothing about a new burst, so a burst begins with a small window of entries, which
  *      doubles as they are applied (slow start, RFC 5681).
  *   4. A command whose caller would give up before all that is ahead of it is worked off is
  *      refused: when it arrives, and again when it is first in the queue. So under overload, the
  *      work goes to callers that still wait (load shedding).
- *   5. A new term refuses all that wait.
+ *   5. A new term refuses all queued commands.
  *   6. A refusal answers every try of the command, of every replica, while all of them still wait.
  *      So each can tell its caller "never applied".
  */
@@ -36,14 +38,14 @@ struct zn_admission_offer {
 
 /* A command that waits. */
 struct zn_admission_item {
-    struct zn_fair_item in_queue;    /* first; `next` also links the free ones */
+    struct zn_fair_item in_queue;    /* must be first; `next` also links the free list */
     struct zn_raft_command *command; /* a reference */
     struct zn_caller caller;
     uint32_t number;      /* in `items` */
-    uint64_t deadline_us; /* the earliest of its tries */
+    uint64_t deadline_us; /* the earliest deadline among its tries */
     struct zn_admission_proposer {
         int16_t slot;
-        uint16_t tries_n; /* 0: there is none */
+        uint16_t tries_n; /* 0: this element is unused */
     } proposers[ZN_ADMISSION_PROPOSERS_MAX];
 };
 
@@ -60,26 +62,26 @@ struct zn_admission_queue {
     uint32_t fresh; /* the first item never used */
 
     struct zn_admission_entry *entries; /* number i is at i % capacity */
-    uint64_t first, end;                /* numbers */
+    uint64_t first, end;                /* the ring holds the numbers [first, end) */
     uint64_t unapplied_bytes;
 
-    struct zn_index by_id; /* its even slots are those of the items, the odd ones of the entries */
+    struct zn_index by_id; /* command id -> slot: even for items, odd for entries */
 
     uint64_t term; /* in which this replica leads; 0: it does not */
     /* The recent pace; 0: not known. */
-    uint64_t apply_ns;                  /* a moving average, for an entry */
+    uint64_t apply_ns;                  /* time to apply one entry: a moving average */
     uint64_t written_bytes, written_us; /* decaying sums, of long WAL records */
     struct zn_admission_window {
         uint64_t entries_n;
-        uint64_t needed_us; /* when the smallest window would last have been full */
-        bool is_full;       /* nothing else holds the first command back */
+        uint64_t needed_us; /* when the backlog last reached ZN_ADMISSION_WINDOW_MIN */
+        bool is_full;       /* only the window holds back the head of the queue */
     } window;
 };
 
 /* Returns 0 or ZMQNET_ENOMEM. The seed is secret. An all-zero queue may be closed. */
 int zn_admission_open(struct zn_admission_queue *queue, uint64_t seed);
 void zn_admission_close(struct zn_admission_queue *queue);
-/* Frees what only load needs. */
+/* Shrinks the tables to their initial size, if the queue and the ring are empty. */
 void zn_admission_shrink(struct zn_admission_queue *queue);
 
 /* Rules 1, 2 and 4. Takes a reference. Returns false if the command is refused. */
@@ -87,7 +89,7 @@ bool zn_admission_offer(struct zn_admission_queue *queue, const struct zn_admiss
                         uint64_t now_us);
 
 enum zn_admission_verdict {
-    ZN_ADMISSION_WAIT, /* or nothing waits */
+    ZN_ADMISSION_WAIT, /* also if the queue is empty */
     ZN_ADMISSION_APPEND,
     ZN_ADMISSION_REFUSE,
 };
@@ -95,7 +97,7 @@ enum zn_admission_verdict {
 /* Rules 3 to 5, for the first command that waits. `unapplied_n`: entries in the log. */
 enum zn_admission_verdict zn_admission_judge(struct zn_admission_queue *queue, uint64_t unapplied_n,
                                              uint64_t now_us);
-/* NULL: there is none. */
+/* NULL: the queue is empty. */
 static inline struct zn_admission_item *zn_admission_head(const struct zn_admission_queue *queue)
 {
     return (struct zn_admission_item *)queue->waiting.head;
@@ -106,9 +108,9 @@ static inline struct zn_admission_item *zn_admission_next(const struct zn_admiss
     return (struct zn_admission_item *)item->in_queue.next;
 }
 
-/* The first one has become this entry. */
+/* The head of the queue was appended at `index`: moves it to the ring. */
 void zn_admission_pop(struct zn_admission_queue *queue, uint64_t index);
-/* Any one is refused. */
+/* Removes a refused command, from any position in the queue. */
 void zn_admission_remove(struct zn_admission_queue *queue, struct zn_admission_item *item);
 
 static inline bool zn_admission_has_waiting(const struct zn_admission_queue *queue)
@@ -116,9 +118,10 @@ static inline bool zn_admission_has_waiting(const struct zn_admission_queue *que
     return queue->waiting.head != NULL;
 }
 
-/* Forgets the entries up to this one. */
+/* Drops the entries up to `index` from the ring. */
 void zn_admission_applied(struct zn_admission_queue *queue, uint64_t index);
-/* For a new leader, while nothing waits: its log has this unapplied entry, behind all others. */
+/* Adds an unapplied entry that a new leader finds in its log, so that rule 1 covers it. Call in log
+ * order, while the queue is empty. */
 void zn_admission_adopt(struct zn_admission_queue *queue, const struct zn_raft_command *command,
                         uint64_t index);
 

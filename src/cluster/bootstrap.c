@@ -66,7 +66,7 @@ static uint64_t founder_id(const struct zn_roster *roster, int slot)
     return zn_name_hash(roster->replicas[slot].name, 0);
 }
 
-/* Also while a pledge is on its way to the disk, or off it. */
+/* Also true while a pledge, or its release, is not durable yet. */
 static bool is_pledged(const struct zn_bootstrap *bootstrap)
 {
     return bootstrap->state != ZN_BOOTSTRAP_DONE &&
@@ -83,7 +83,8 @@ static enum zn_agreement agreement_with(const struct zn_bootstrap *bootstrap,
                                         const struct zn_roster *roster, int asker,
                                         uint64_t members_hash)
 {
-    /* Its file has changed under a founding, which may still succeed. */
+    /* Our peers file dropped us from the log after we pledged, but that attempt may still
+     * succeed. */
     if (is_pledged(bootstrap) && !is_to_keep_log(roster, roster->self))
         return ZN_AGREEMENT_RIVAL;
     if (members_hash == bootstrap->members_hash)
@@ -92,8 +93,8 @@ static enum zn_agreement agreement_with(const struct zn_bootstrap *bootstrap,
     return is_rival ? ZN_AGREEMENT_RIVAL : ZN_AGREEMENT_OTHER;
 }
 
-/* It goes by the disk: a write of the log id that has failed may have reached it all the same, and
- * only the next write of the manifest undoes that. */
+/* Checks the durable pledge, not the one in memory: a failed write of the log id may still have
+ * reached the disk, and only the next write of the manifest undoes it. */
 static bool has_aborted(const struct zn_bootstrap *bootstrap, const struct zn_roster *roster,
                         struct zn_pledge pledge)
 {
@@ -267,14 +268,15 @@ static bool may_found(const struct zn_bootstrap *bootstrap, const struct zn_rost
             return false;
         if (!is_to_keep_log(roster, slot))
             continue;
-        /* Nobody stays pledged for as long as one of them is down. */
+        /* Abort if a participant is down, so that the others do not stay pledged during its
+         * outage. */
         if (!roster->replicas[slot].is_up || !is_storage_id_unique(bootstrap, roster, slot))
             return false;
     }
     return true;
 }
 
-/* Begins an attempt, or aborts one. A pledge to another founder comes first. */
+/* Begins or aborts our own attempt, unless we are pledged to another founder. */
 static void update_attempt(struct zn_bootstrap *bootstrap, const struct zn_roster *roster,
                            uint64_t now_us)
 {
@@ -424,20 +426,21 @@ zn_bootstrap_receive(struct zn_bootstrap *bootstrap, const struct zn_roster *ros
     assert(0 <= from && from < roster->n && from != roster->self);
     struct zn_bootstrap_identity *own = &bootstrap->own;
     if (roster->has_former_name && response->asker_id == zn_roster_self(roster)->member_id)
-        bootstrap->replicas[from].has_responded = true; /* one of another log was dropped */
+        bootstrap->replicas[from].has_responded = true; /* a wrong log id never gets here */
     if (bootstrap->state != ZN_BOOTSTRAP_DISCOVERING)
         return ZN_BOOTSTRAP_WAIT;
     if (response->asker_id != own->storage_id || response->members_hash != bootstrap->members_hash)
-        return ZN_BOOTSTRAP_WAIT; /* for an earlier data directory, or peers file */
+        return ZN_BOOTSTRAP_WAIT; /* stale: meant for an earlier data directory or peers file */
     if (own->pledge.founder == founder_id(roster, from) &&
         own->pledge.attempt == response->aborted_attempt) {
         ZN_SOMETIMES(true, "a founder releases a replica from its pledge");
         own->pledge = (struct zn_pledge){0};
     }
-    /* A log that was founded with it may need its vote, whatever its file says by now. */
+    /* Our file gives us no role. Join only if the first configuration has us, since the log may
+     * then need our vote. */
     if (!is_to_keep_log(roster, roster->self) && response->join != ZN_JOIN_AS_FOUNDER) {
         if (response->join == ZN_JOIN_BY_LEADER)
-            own->pledge = (struct zn_pledge){0}; /* rule 5 binds it from now on */
+            own->pledge = (struct zn_pledge){0}; /* from now on, rule 5 prevents founding */
         return ZN_BOOTSTRAP_WAIT;
     }
 
@@ -564,7 +567,7 @@ struct zn_obstacle zn_bootstrap_take_obstacle(struct zn_bootstrap *bootstrap,
     const struct zn_obstacle found = bootstrap->state == ZN_BOOTSTRAP_DISCOVERING
                                          ? find_obstacle(bootstrap, roster)
                                          : find_rename_obstacle(bootstrap, roster);
-    /* A log that is just being founded looks like any of them for a moment. */
+    /* A normal bootstrap briefly looks like an obstacle, so wait until the responses settle. */
     if (bootstrap->state == ZN_BOOTSTRAP_PERSISTING ||
         now_us < bootstrap->news_us + CHECK_QUORUM_WAIT_US)
         return none;
@@ -604,7 +607,7 @@ enum zn_log_id_verdict zn_bootstrap_check_log_id(struct zn_bootstrap *bootstrap,
     if (!sender->has_wrong_log)
         return ZN_LOG_ID_OURS;
     if (roster->has_former_name && is_to_keep_log(roster, from))
-        return ZN_LOG_ID_WRONG; /* rule 9 reports it */
+        return ZN_LOG_ID_WRONG; /* reported as an obstacle instead (rule 9) */
 
     bool is_former_member = is_removed && !is_to_keep_log(roster, roster->self);
     if (!is_former_member && is_outvoted(bootstrap, roster))

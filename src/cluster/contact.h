@@ -14,13 +14,13 @@
 #define ZN_CONTACT_BYTES_MAX                                                                       \
     (1 + ZN_NAME_MAX + 1 + ZN_HOST_MAX + 2 + ZMQNET_KEYS_MAX * ZN_KEY_BYTES)
 
-/* The contact of the replica with this index in the file. Returns its length. */
+/* Encodes the contact of the replica with this index in the file. Returns the length. */
 uint32_t zn_contact_encode(const zmqnet_peers *file, int index, uint8_t out[ZN_CONTACT_BYTES_MAX]);
 
-/* The same for any contact. */
+/* Encodes a contact. Returns the length. */
 uint32_t zn_contact_write(const struct zn_contact *contact, uint8_t out[ZN_CONTACT_BYTES_MAX]);
 
-/* All zero, and so without a name, if no correct leader has made the member's context. */
+/* Decodes the member's context. If it is missing or malformed, returns all zero: an empty name. */
 struct zn_contact zn_contact_of_member(const struct zn_raft_member *member);
 
 /* Whether the member has the contact of the replica with this index in the file. */
@@ -35,9 +35,9 @@ struct zn_contacts {
     struct zn_contact at[ZN_REPLICAS_MAX];
 };
 
-/* Unless `all` has its name or address, or is full. */
+/* Adds a contact, unless its name is empty, or `all` is full or already has its name or address. */
 void zn_contact_add(struct zn_contacts *all, const struct zn_contact *contact);
-/* By name. */
+/* Sorts by name. */
 void zn_contact_sort(struct zn_contacts *all);
 /* Adds the members of a configuration to `all`, unless that has their name or address. A new member
  * may have taken the address of a dead one, so the newest go first. */

@@ -66,7 +66,7 @@ static bool is_full_member(const struct zn_roster *roster, int slot)
     return roster->replicas[slot].member.role == ZMQNET_ROLE_MEMBER;
 }
 
-/* Replicas that stop together still compare. */
+/* A peer that is shutting down counts, so that replicas that stop together still compare. */
 static bool runs(const struct zn_roster *roster, int slot)
 {
     return roster->replicas[slot].is_up || roster->replicas[slot].is_closing;
@@ -138,8 +138,8 @@ void zn_divergence_begin(struct zn_divergence *divergence, uint64_t chain_id,
 
 /* ---- comparing two chains: rule 2 ---- */
 
-/* As early as possible, but the ring must not have dropped it when the answer comes. The first try
- * of a round shows how far the ring moves meanwhile. */
+/* The index at which to take the offset between two chains: as early as possible, but still in our
+ * ring when the answer comes. The first try of a round shows how far the ring moves meanwhile. */
 static uint64_t index_for_offset(const struct zn_divergence *divergence)
 {
     const struct zn_checksum_chain *chain = &divergence->chain;
@@ -155,7 +155,8 @@ static void request(struct zn_divergence_peer *peer, uint64_t index)
     peer->request_index = index;
 }
 
-/* A comparison of codes halts at that index, where it takes the offset for all the rest. */
+/* Asks for the sum at the round's index. A comparison of codes first stops where both sides begin
+ * to use the same version, to take the offset for comparing whole checksums. */
 static void request_next(struct zn_divergence *divergence, struct zn_divergence_peer *peer)
 {
     uint64_t halt = UINT64_MAX;
@@ -184,7 +185,7 @@ static void begin_comparison(struct zn_divergence *divergence, struct zn_diverge
         request_next(divergence, peer);
 }
 
-/* Keeps the earlier one, or else the narrower one. */
+/* Keeps the earlier of the known and the new contradiction; if they end together, the narrower. */
 static void note_contradiction(struct zn_divergence_peer *peer, struct zn_contradiction found,
                                uint64_t dispute_us)
 {
@@ -197,7 +198,7 @@ static void note_contradiction(struct zn_divergence_peer *peer, struct zn_contra
         peer->contradiction = found;
 }
 
-/* A question and a verdict should name one entry, and so wait for this. */
+/* Questions and verdicts wait for the bisection to end, so that they name a single entry. */
 static bool is_bisecting(const struct zn_divergence *divergence, const struct zn_roster *roster,
                          int slot)
 {
@@ -205,7 +206,7 @@ static bool is_bisecting(const struct zn_divergence *divergence, const struct zn
            zn_comparison_next_probe(&divergence->chain, &divergence->peers[slot].comparison) != 0;
 }
 
-/* Contradictions take turns. */
+/* The contradiction that this round asks about: that of our replay, or else the peers' in turn. */
 static struct zn_contradiction next_question(struct zn_divergence *divergence,
                                              const struct zn_roster *roster)
 {
@@ -236,16 +237,19 @@ static void start_round(struct zn_divergence *divergence, const struct zn_roster
     for (int slot = 0; slot < roster->n; slot++) {
         struct zn_divergence_peer *peer = &divergence->peers[slot];
         const struct zn_chain_comparison *comparison = &peer->comparison;
-        /* Any other replica is asked only for rule 7, or to hear when its difference has ended. */
+        /* A replica that is not a full member is asked only for rule 7, or to learn when its
+         * difference has ended. */
         bool has_difference = peer->sender.has_difference || is_contradicted(divergence);
         bool is_asked =
             is_full_member(roster, slot) || (has_difference && has_state(&roster->replicas[slot]));
         if (slot == roster->self || !is_asked)
             continue;
-        /* So an idle log sends nothing. Otherwise the messages also say who is DIVERGED. */
+        /* Skip a peer that agrees up to our last entry, so that an idle log sends nothing. While
+         * there is a difference, keep asking: the messages also say who is DIVERGED. */
         bool is_settled = comparison->last_equal >= chain->last_index && !has_alarm &&
                           !has_question && !has_difference;
-        /* Nobody asks an observer, so no request would tell it of the new chain. */
+        /* Ask a restarted peer anyway. An observer gets no requests, so it has no other way to
+         * learn of the peer's new chain. */
         bool has_restarted = peer->incarnation != roster->replicas[slot].incarnation;
         peer->has_retried = false;
         if (!comparison->has_offset)
@@ -291,8 +295,9 @@ static bool is_alike(struct zn_testimony a, struct zn_testimony b, bool codes_on
 
 static bool is_same(struct zn_testimony a, struct zn_testimony b) { return is_alike(a, b, false); }
 
-/* The alarm comes first: a restart may have lost the entries, or have replayed them otherwise.
- * But who asks about a replay wants to know how they are applied now. */
+/* Our checksum of the entries in question; all zero if unknown. The one saved in the alarm takes
+ * precedence, since a restart may have lost the entries or replayed them differently. A question
+ * about a replay, however, gets the current result. */
 static struct zn_testimony testify(const struct zn_divergence *divergence,
                                    const struct zn_contradiction *question)
 {
@@ -398,8 +403,8 @@ static void judge_by_records(struct zn_divergence *divergence, const struct zn_r
 
 /* ---- DISPUTED: rule 4 ---- */
 
-/* The opponent has applied the entries anew, as we did, and has no record of anything else. Or rule
- * 5 has ended its part, and a majority says that ours is the right one. */
+/* Whether the opponent's contradiction no longer stands. Either it has replayed the entries with
+ * our result, or it has cleared its alarm by rule 5 and a majority confirms our result. */
 static bool is_withdrawn(const struct zn_divergence *divergence, const struct zn_roster *roster,
                          const struct zn_divergence_peer *opponent)
 {
@@ -431,7 +436,7 @@ static void add_opponent(struct zn_alarm *alarm, const struct zn_contradiction *
 {
     if (alarm->index == 0 || contradiction->last_index < alarm->index)
         alarm->index = contradiction->last_index;
-    assert(alarm->opponents_n < ZN_RAFT_MEMBERS_MAX); /* all are in the configuration */
+    assert(alarm->opponents_n < ZN_RAFT_MEMBERS_MAX); /* opponents are in the configuration */
     ZN_SOMETIMES(true, "a divergence is disputed");
     ZN_SOMETIMES(contradiction->codes_only, "two versions dispute a code");
     alarm->opponents[alarm->opponents_n++] = *contradiction;
@@ -441,8 +446,8 @@ static void update_dispute(struct zn_divergence *divergence, const struct zn_ros
                            uint64_t now_us)
 {
     const struct zn_alarm *before = &divergence->alarm;
-    /* Until the replica has got that far again, its configuration may be from before the
-     * dispute. */
+    /* Until the replay reaches the disputed entry, the configuration may be older than the dispute,
+     * and lack the opponents. */
     if (before->is_diverged || divergence->chain.last_index < before->index)
         return;
     if (is_contradicted(divergence))
@@ -450,7 +455,7 @@ static void update_dispute(struct zn_divergence *divergence, const struct zn_ros
     struct zn_alarm alarm = {.cleared_index = before->cleared_index};
     for (int slot = 0; slot < roster->n; slot++) {
         struct zn_divergence_peer *peer = &divergence->peers[slot];
-        for (uint32_t i = 0; i < before->opponents_n; i++) /* it may be from before a restart */
+        for (uint32_t i = 0; i < before->opponents_n; i++) /* restore them after a restart */
             if (before->opponents[i].member_id == roster->replicas[slot].member.id)
                 note_contradiction(peer, before->opponents[i], now_us);
         if (!still_opposes(divergence, roster, slot))
@@ -523,13 +528,15 @@ static bool confirms(const struct zn_divergence *divergence, const struct zn_div
     if (!zn_comparison_agrees(&peer->comparison))
         return false;
     bool has_entry = peer->comparison.base_index < index;
+    /* A peer with a difference may just have been marked DIVERGED by our record (rule 7). */
     if (replay_verdict(divergence) == ZN_REPLAY_CONTRADICTED)
-        return has_entry && !peer->sender.has_difference; /* our record may just have marked it */
+        return has_entry && !peer->sender.has_difference;
     if (has_entry)
         return true;
 
-    /* The chains no longer have the entry. But the peer may have replayed it under an alarm, too;
-     * and ours has what the opponents made of it. */
+    /* The comparison began after the entry. Accept the peer's testimony if it matches our replay:
+     * the peer may have replayed the entry under an alarm, too. Otherwise our replay must match the
+     * opponents' checksums, which our alarm has kept. */
     const struct zn_retrial *retrial = &divergence->retrial;
     bool is_other_version = peer->sender.version != divergence->chain.version;
     struct zn_testimony replayed = own_side(&retrial->before[0]);
@@ -586,7 +593,7 @@ bool zn_divergence_must_save(const struct zn_divergence *divergence)
 void zn_divergence_saved(struct zn_divergence *divergence, const struct zn_alarm *alarm)
 {
     divergence->saved = *alarm;
-    divergence->next_round_us = 0; /* which tells the others */
+    divergence->next_round_us = 0; /* start a round now, to tell the peers */
 }
 
 /* ---- events ---- */
@@ -619,8 +626,8 @@ static void hear(struct zn_divergence_peer *peer, const struct zn_checksum_sende
     peer->sender = *sender;
 }
 
-/* A member says that we have contradicted it. That is believed only if we know no better: otherwise
- * one faulty member could have all others marked. */
+/* A member says that we have contradicted it. Ignore the claim if our own checksum refutes it:
+ * otherwise one faulty member could have all others marked DIVERGED. */
 static void hear_accusation(struct zn_divergence *divergence, const struct zn_roster *roster,
                             int from, const struct zn_contradiction *theirs, uint64_t now_us)
 {
@@ -648,7 +655,8 @@ void zn_divergence_receive_request(struct zn_divergence *divergence, const struc
     struct zn_divergence_peer *peer = &divergence->peers[from];
     hear(peer, &request->sender);
     peer->response_index = request->index;
-    /* Otherwise a replica that lags by more than a round would never answer. */
+    /* The previous request is still unanswered, so answer with what is applied. Otherwise a replica
+     * that lags by more than a round would never answer. */
     if (peer->is_response_due)
         peer->response_index = min(request->index, divergence->chain.last_index);
     peer->is_response_due = true;
@@ -684,7 +692,8 @@ static void continue_comparison(struct zn_divergence *divergence, const struct z
             peer, zn_comparison_contradiction(comparison, roster->replicas[from].member.id),
             now_us + DISPUTE_AFTER_US);
     uint64_t probe = zn_comparison_next_probe(chain, comparison);
-    if (comparison->codes_only && probe == 0 && !was_found) { /* no verdict is to be waited for */
+    /* A contradiction between versions marks nobody (rule 3), so dispute it at once. */
+    if (comparison->codes_only && probe == 0 && !was_found) {
         peer->dispute_us = now_us;
         zn_divergence_hurry(divergence);
     }
@@ -704,7 +713,7 @@ void zn_divergence_receive_response(struct zn_divergence *divergence,
     if (!is_full_member(roster, from) || zn_divergence_is_replaying(divergence))
         return;
     peer->incarnation = roster->replicas[from].incarnation;
-    /* Of any version: it counts only if it equals one side's sum. */
+    /* The peer's version does not matter: testimony counts only if it equals one side's sum. */
     peer->testimony = response->testimony;
     if (peer->comparison.has_offset)
         continue_comparison(divergence, roster, from, response, now_us);
@@ -780,7 +789,8 @@ bool zn_divergence_is_suspect(const struct zn_divergence *divergence,
                               const struct zn_roster *roster)
 {
     for (int slot = 0; slot < roster->n; slot++) {
-        /* It is outvoted, but the majority may be that of a bad release. */
+        /* A DIVERGED member casts doubt on our state too: the majority may be running a bad
+         * release. */
         bool is_outvoted = is_full_member(roster, slot) && runs(roster, slot) &&
                            divergence->peers[slot].sender.is_diverged;
         if (is_outvoted || shares_false_replay(divergence, roster, slot))
@@ -816,7 +826,7 @@ bool zn_divergence_next_message(struct zn_divergence *divergence, const struct z
     struct zn_divergence_peer *peer = &divergence->peers[to];
     if (!(peer->is_request_due || peer->is_response_due) || zn_divergence_is_replaying(divergence))
         return false;
-    /* Only now: the entries may have been applied since the request. */
+    /* Judge here, not on receipt: the entries may have been applied since the request came. */
     if (peer->question.member_id == ZN_OWN_RECORD && !divergence->alarm.is_diverged &&
         !is_contradicted(divergence))
         judge_by_records(divergence, roster);

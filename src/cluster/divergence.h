@@ -17,27 +17,29 @@
  *      that both have applied themselves are compared, and a deterministic program raises no alarm.
  *      Of entries that two versions of the program have applied, only the codes are compared.
  *   3. It is DIVERGED if a majority of all full members, none of them DIVERGED, agree with each
- *      other and not with it. Chains begin and end at any time, so it asks all members to testify
- *      how they have applied the entry of a contradiction. That also tells the opponent of the
- *      contradiction, if it has restarted too soon to find it. A contradiction between versions
- *      marks nobody: the majority only shows how far the upgrade is.
- *   4. Otherwise it is DISPUTED when a member has contradicted it, and is not DIVERGED after a
+ *      other and not with it. Chains begin and end at any time, so it asks all members for their
+ *      checksum of the contradicted entry (their testimony). That also informs the member that
+ *      contradicts it (the opponent), which may have restarted too soon to notice. A contradiction
+ *      between versions marks nobody: the majority only shows how far the upgrade is.
+ *   4. Otherwise a replica is DISPUTED when it has an opponent that is still not DIVERGED after a
  *      while. That ends when each such opponent is DIVERGED; or has left the configuration, as it
  *      does when it gets a new data directory; or has been corrected, see is_withdrawn().
- *   5. Both are durable before anybody hears of them. Both end when the replica gets the state of
- *      another one, or when the operator accepts the difference.
+ *   5. DIVERGED and DISPUTED (the alarm) are durable before they are reported. Both end when the
+ *      replica gets the state of another one, or when the operator accepts the difference.
  *   6. A state that is DIVERGED, or that a member contradicts, goes to no other replica. The copy
  *      would testify for it, and could outvote the right one.
- *   7. A replica is silent until its replay is checked (replay_check.h). If that contradicts its
- *      record, it is CONTRADICTED, whatever else it is, and rules 5 and 6 hold as well. It goes on
- *      comparing, but no verdict follows, neither here nor elsewhere; with one exception. A replica
- *      that was down or behind has no record. It is DIVERGED if it has the very results that a
- *      member's record contradicts; and any replica is if the records of a majority do.
+ *   7. A replica is silent until its replay is checked (replay_check.h). If the replay contradicts
+ *      the checksums in its WAL (its record), it is CONTRADICTED, which overrides the other states,
+ *      and rules 5 and 6 hold as well. It goes on comparing, but no verdict follows, neither here
+ *      nor elsewhere; with one exception. A replica that was down or behind has no record. It
+ *      becomes DIVERGED if it has the same results that one member's record contradicts. Any other
+ *      replica becomes DIVERGED if the records of a majority contradict its results.
  *   8. A fix or a rollback ends any of these states: a replay from before the entry that has
- *      changed its result, and with which a majority agrees. The record gives way. A CONTRADICTED
- *      member counts only if its record was under an alarm; or else a changed program that is
- *      started everywhere would confirm itself. And codes change only to those of a sound member:
- *      an alarm about one reply must not let all replicas undo a refusal.
+ *      changed its result, and with which a majority agrees. The new results then replace the
+ *      record. A CONTRADICTED member counts only if its record was under an alarm; or else a
+ *      changed program that is started everywhere would confirm itself. And codes change only to
+ *      those of a member that is not CONTRADICTED: an alarm about one reply must not let all
+ *      replicas undo a refusal.
  */
 #ifndef ZN_CLUSTER_DIVERGENCE_H
 #define ZN_CLUSTER_DIVERGENCE_H
@@ -65,44 +67,45 @@ struct zn_divergence_peer {
     struct zn_checksum_sender sender; /* as of its last message */
     uint64_t incarnation;             /* as of its last response */
     struct zn_chain_comparison comparison;
-    /* The earliest one. It outlives the comparison, which a restart of either side ends. */
+    /* The earliest contradiction with this peer. It outlives the comparison, which a restart of
+     * either side ends. */
     struct zn_contradiction contradiction;
-    uint64_t dispute_us;           /* when that becomes a dispute */
+    uint64_t dispute_us;           /* when the contradiction becomes a dispute */
     struct zn_testimony testimony; /* of its last response */
 
     bool is_request_due;
-    bool has_retried; /* to get the offset, in this round */
+    bool has_retried; /* the request for the offset was already repeated in this round */
     uint64_t request_index;
     bool is_response_due; /* as soon as this replica has applied response_index */
     uint64_t response_index;
     struct zn_contradiction question; /* of its last request */
 };
 
-/* Rule 8: the contradictions with which this process has started, and what its replay makes of
- * their entries. */
+/* Rule 8: the contradictions in the alarm at startup (`before`), and the checksums that this
+ * process gets when it replays their entries (`sums`). */
 struct zn_retrial {
     uint32_t n;
     struct zn_contradiction before[ZN_RAFT_MEMBERS_MAX];
     uint64_t sums[ZN_RAFT_MEMBERS_MAX];
-    uint64_t first_index, last_index; /* of all of them */
-    bool has_changed_code;            /* of any recorded entry */
+    uint64_t first_index, last_index; /* the range that spans all of `before` */
+    bool has_changed_code;            /* the replay changed a recorded code */
     bool is_over;
 };
 
 struct zn_divergence {
-    struct zn_alarm alarm; /* as concluded */
+    struct zn_alarm alarm; /* the current verdict, perhaps not durable yet */
     struct zn_alarm saved; /* as the data directory has it, and as others are told */
-    enum zn_alarm_end end; /* of the last one */
-    uint64_t chain_id;     /* another one voids all comparisons with this replica */
+    enum zn_alarm_end end; /* why the last alarm ended */
+    uint64_t chain_id;     /* a new id makes peers restart their comparisons with us */
     struct zn_checksum_chain chain;
     struct zn_replay_check replay;
     struct zn_retrial retrial;
     /* Rule 7: entries that were committed before this process began, and of which it has no record.
-     * The driver sets the last one. */
+     * The driver sets unproven.last. */
     struct zn_range unproven;
     uint64_t round_index;
     struct zn_contradiction question; /* that this round asks about; or all zero */
-    int question_slot;                /* whose it is */
+    int question_slot;                /* the peer whose contradiction is asked about */
     uint64_t round_us, next_round_us;
     uint64_t keep_index;              /* see zn_divergence_take_keep_index() */
     struct zn_divergence_peer *peers; /* by slot; the driver's memory */
@@ -117,11 +120,11 @@ enum zn_divergence_state zn_alarm_state(const struct zn_alarm *alarm);
 bool zn_divergence_init(struct zn_divergence *divergence, uint32_t version,
                         const struct zn_alarm *saved, uint64_t state_index);
 void zn_divergence_close(struct zn_divergence *divergence);
-/* The slot has a new name. */
+/* Clears a slot that the roster has given to another replica. */
 void zn_divergence_forget(struct zn_divergence *divergence, int slot);
 
-/* The driver has set the state machine, and the chain with it. A state on disk may have more, up to
- * on_disk_index: those entries are not applied again. chain_id is random. */
+/* Call once the driver has set up the state machine and the chain. A state on disk may be ahead, up
+ * to on_disk_index: those entries are not applied again. chain_id is random. */
 void zn_divergence_begin(struct zn_divergence *divergence, uint64_t chain_id,
                          uint64_t on_disk_index);
 /* The next entry has been applied. checksum 0: the program was not given it. */
@@ -137,25 +140,26 @@ static inline bool zn_divergence_is_replaying(const struct zn_divergence *diverg
 /* Rule 8: whether the alarm may be about to end. */
 bool zn_divergence_may_be_corrected(const struct zn_divergence *divergence);
 
-/* Before a snapshot would make the state final: whether a member that runs has yet to be compared
- * up to the last entry; and whether any result is in doubt. */
+/* Checked before a snapshot, after which the entries can no longer be replayed. is_comparing: a
+ * running member has yet to be compared up to the last entry. is_suspect: some result is in
+ * doubt. */
 bool zn_divergence_is_comparing(const struct zn_divergence *divergence,
                                 const struct zn_roster *roster);
 bool zn_divergence_is_suspect(const struct zn_divergence *divergence,
                               const struct zn_roster *roster);
-/* Before a new version would make the program final: whether the present process of every full
- * member was compared with this one, and nobody knows of a difference. */
+/* Checked before a new version takes effect, which rules out a rollback: whether the present
+ * process of every full member was compared with this one, and nobody knows of a difference. */
 bool zn_divergence_is_unanimous(const struct zn_divergence *divergence,
                                 const struct zn_roster *roster);
 /* Whether all members that run agree up to the last entry, and no message is due. */
 bool zn_divergence_is_at_rest(const struct zn_divergence *divergence,
                               const struct zn_roster *roster);
-/* For who waits for either: the next round comes sooner. */
+/* Starts the next round sooner, for a caller that waits for the comparisons to finish. */
 void zn_divergence_hurry(struct zn_divergence *divergence);
 /* Before a stop: each contradiction becomes a dispute at once, and so durable. */
 void zn_divergence_conclude(struct zn_divergence *divergence, const struct zn_roster *roster);
 
-/* Rule 5. What was applied so far is never compared again. */
+/* Ends the alarm by rule 5. The entries applied so far are never compared again. */
 void zn_divergence_clear(struct zn_divergence *divergence, uint64_t chain_id,
                          enum zn_alarm_end end);
 
@@ -163,7 +167,7 @@ void zn_divergence_clear(struct zn_divergence *divergence, uint64_t chain_id,
 bool zn_divergence_may_share(const struct zn_divergence *divergence, const struct zn_roster *roster,
                              uint64_t index);
 
-/* Whether `alarm` has to be made durable; and after that. */
+/* Whether `alarm` has to be made durable. The driver calls zn_divergence_saved() once it is. */
 bool zn_divergence_must_save(const struct zn_divergence *divergence);
 void zn_divergence_saved(struct zn_divergence *divergence, const struct zn_alarm *alarm);
 

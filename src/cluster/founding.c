@@ -8,7 +8,8 @@
 #include "cluster/contact.h"
 #include "config/placement.h"
 
-/* Later ids have the milliseconds since 1970 above 22 random bits. */
+/* Keeps the first member ids below later ones, which have the milliseconds since 1970 above 22
+ * random bits. */
 #define MEMBER_ID_BITS 56
 
 static uint64_t founder_id(const struct zn_roster *roster, int slot)
@@ -123,7 +124,8 @@ void zn_founding_step(struct zn_founding *founding, const struct zn_roster *rost
         const struct zn_founding_peer *peer = &founding->peers[slot];
         if (!is_listed_peer(roster, slot))
             continue;
-        /* Both directories would have the same member ids. */
+        /* Abort if a peer has changed its data directory: the old and the new one would both hold
+         * shards with the same member ids. */
         holds = holds && peer->report.storage_id == peer->asked_storage_id;
         have_all_pledged = have_all_pledged && peer->report.pledge.attempt == attempt;
     }
@@ -137,8 +139,9 @@ void zn_founding_step(struct zn_founding *founding, const struct zn_roster *rost
 
 /* ---- reports ---- */
 
-/* It goes by the disk, too: a commit that has failed may have reached it all the same. A founder
- * that has heard of the log, but not of which founding, has lost its record. */
+/* Checks the durable pledge too, since a failed write of the commit may still have reached the
+ * disk. A founder that knows of the log but not of its founding has lost its record, and so cannot
+ * say that the attempt was aborted. */
 static bool has_aborted(const struct zn_founding *founding, const struct zn_roster *roster,
                         struct zn_pledge pledge)
 {

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 /*
  * Founding a sharded log: one decision for all its shards, so that none is ever founded twice. A
- * shard by itself cannot tell: a new machine may be all that runs of those that are to keep it.
+ * single shard cannot decide this: of the replicas that are to keep it, only new machines may be
+ * running.
  *
  * It is a two-phase commit among all replicas of the peers file. They keep telling each other their
  * whole state, so a message may be lost or repeated. The rules are ours.
@@ -16,11 +17,13 @@
  *   3. The founder commits when all have pledged: it records that it has heard of the log. The
  *      attempt is the id of the founding from then on.
  *   4. A pledge binds until the founder says that it has aborted, or any replica names a founding.
- *      If that is the pledged one, the prepared shards run. Otherwise they are deleted.
+ *      If that founding is the pledged attempt, the prepared shards run. Otherwise they are
+ *      deleted.
  *   5. Any other replica records that it has heard of the log as soon as a peer has, or when it has
  *      a shard that has run, or a backup. It then takes part in no founding, and only joins shards.
- *   6. A replica records that the log has run when it has seen a leader of every shard. While it is
- *      listed, no shard begins from a directory of backups: that option can only be left over.
+ *   6. A replica records that the log has run when it has seen a leader of every shard. While such
+ *      a replica is in the peers file, no shard is restored from a directory of backups: the option
+ *      can only be left over from an earlier start.
  */
 #ifndef ZN_CLUSTER_FOUNDING_H
 #define ZN_CLUSTER_FOUNDING_H
@@ -31,20 +34,20 @@
 /* What a replica keeps on disk. */
 struct zn_founding_record {
     bool has_heard, has_run;
-    struct zn_pledge pledge; /* once it has heard, `attempt` is the founding; 0: not known */
+    struct zn_pledge pledge; /* with has_heard, `attempt` is the founding's id; 0: unknown */
 };
 
 struct zn_founding_peer {
     bool has_reported; /* on its present connection */
     struct zn_founding_report report;
-    uint64_t asked_storage_id; /* by the founder, in its present attempt */
+    uint64_t asked_storage_id; /* founder only: the peer's storage id when the attempt began */
 };
 
 struct zn_founding {
-    /* The driver makes `goal` durable, after it has prepared or deleted shards as that needs. */
+    /* The driver prepares or deletes shards as `goal` requires, and then makes `goal` durable. */
     struct zn_founding_record goal, durable;
     uint32_t version; /* of the program in the first configurations of `goal` */
-    bool has_shards;  /* the driver's: those of an earlier attempt are not deleted yet */
+    bool has_shards;  /* set by the driver: shards of an earlier attempt still exist */
 
     /* Constant. */
     uint64_t storage_id;
@@ -56,7 +59,8 @@ struct zn_founding {
     struct zn_founding_peer peers[ZN_REPLICAS_MAX];
 };
 
-/* The constant fields and `durable` are set. `has_heard`: by rule 5, from what it has on disk. */
+/* The caller has set the constant fields and `durable`. `has_heard`: the replica's files show that
+ * the log exists (rule 5). */
 void zn_founding_start(struct zn_founding *founding, const struct zn_roster *roster, bool has_heard,
                        uint64_t seed);
 
@@ -69,15 +73,15 @@ struct zn_founding_report zn_founding_report_for(const struct zn_founding *found
 void zn_founding_receive(struct zn_founding *founding, const struct zn_roster *roster, int from,
                          const struct zn_founding_report *report);
 
-/* What keeps the log from being founded; NONE if it is, or is about to be. */
+/* What keeps the log from being founded; NONE if it is founded, or is about to be. */
 struct zn_obstacle zn_founding_obstacle(const struct zn_founding *founding,
                                         const struct zn_roster *roster);
 
-/* The same at all replicas that have pledged. A member id is below any that a replica takes
- * later. */
+/* A shard's ids derive from the attempt, so all pledged replicas compute the same ones. Such a
+ * member id is lower than any that a replica takes later. */
 uint64_t zn_founding_log_id(uint64_t attempt, const char *shard);
 uint64_t zn_founding_member_id(uint64_t attempt, const char *shard, const char *replica);
-/* NULL: out of memory. */
+/* The first configuration of a shard. NULL: out of memory. */
 struct zn_raft_command *zn_founding_configuration(const struct zn_founding *founding,
                                                   const zmqnet_peers *file, const char *shard);
 

@@ -4,7 +4,8 @@
 #define ROUND_US (2 * ZN_RAFT_ELECTION_US)
 #define REPORT_LASTS_US (2 * ZN_RAFT_ELECTION_US)
 #define PACE_WINDOW_US (4 * ZN_SECOND)
-/* A replica that starts cannot know yet how much it has to replay. This is just enough to count. */
+/* A starting replica cannot know yet how much it has to replay. It reports at least this backlog,
+ * which is just enough to rank it below a replica that has caught up. */
 #define STARTING_BACKLOG_US ((ZN_BACKLOG_FACTOR + 1) * ZN_BACKLOG_NOISE_US)
 #define LEADERLESS_GRACE_US (2 * ZN_RAFT_ELECTION_US)
 
@@ -23,14 +24,15 @@ static void measure_backlog(struct zn_backlog *backlog, const struct zn_raft_sta
     if (backlog->began_us == 0)
         *backlog = (struct zn_backlog){
             .began_us = now_us, .since_us = now_us, .since_index = applied_index};
-    if (applied_index < raft->snapshot_index) { /* loading that counts as one entry */
+    if (applied_index < raft->snapshot_index) { /* loading the snapshot counts as one entry */
         applied_index = raft->snapshot_index - 1;
         backlog->since_index = applied_index;
     }
     uint64_t elapsed_us = now_us - backlog->since_us;
     uint64_t done_n = applied_index - backlog->since_index;
     uint64_t estimate_us = (raft->commit_index - applied_index) * elapsed_us / (done_n + 1);
-    /* One hiccup before a large batch says little. */
+    /* Cap the estimate by the backlog's age, or one short stall before a large batch would inflate
+     * it. */
     uint64_t credible_us = ZN_BACKLOG_FACTOR * (now_us - backlog->began_us);
     backlog->estimate_us = estimate_us < credible_us ? estimate_us : credible_us;
     if (elapsed_us > PACE_WINDOW_US) {
@@ -153,7 +155,7 @@ struct zn_fitness zn_health_fitness(const struct zn_health *health,
 bool zn_health_is_report_due(struct zn_health *health, struct zn_fitness own, uint64_t now_us)
 {
     bool is_unfit = own.is_impaired || own.backlog_us > ZN_BACKLOG_NOISE_US;
-    /* Good news goes at once: the leader may be the next one to restart. */
+    /* Report a recovery at once: the leader may be the next to restart, and needs a successor. */
     bool is_due = is_unfit ? now_us >= health->next_report_us : health->was_unfit;
     if (!is_due)
         return false;

@@ -18,8 +18,8 @@
  * An election alone changes none of these: a leader counts as known for two election timeouts.
  *
  * A member that is impaired or has an apply backlog keeps reporting its fitness (base/fitness.h),
- * so that any leader or candidate knows; silence means that all is well. A round that is missed for
- * `apply` alone counts only if some member is fitter.
+ * so that any leader or candidate knows; silence means that all is well. A round that is missed
+ * only because `apply` is slow counts only if some member is fitter.
  */
 #ifndef ZN_CLUSTER_HEALTH_H
 #define ZN_CLUSTER_HEALTH_H
@@ -35,9 +35,9 @@ enum zn_health_state {
 
 /* The pace of `apply` since it last had nothing to do. */
 struct zn_backlog {
-    uint64_t began_us;    /* 0: there is none */
+    uint64_t began_us;    /* 0: there is no backlog */
     uint64_t since_us;    /* the start of a decaying window */
-    uint64_t since_index; /* was applied by then */
+    uint64_t since_index; /* the applied index at since_us */
     uint64_t estimate_us;
 };
 
@@ -59,14 +59,17 @@ struct zn_health {
 struct zn_health_facts {
     uint64_t now_us;
     enum zmqnet_role role; /* in the configuration */
-    bool is_stopped;       /* or about to */
+    bool is_stopped;       /* the log has stopped, or is about to */
     bool is_diverged;      /* from a majority, or from its own record */
     bool is_replaying;     /* and its results are not checked yet */
     bool cannot_apply;
     bool is_stuck;        /* in a callback */
     bool is_disk_failing; /* it is full, fails or hangs */
-    bool is_disk_slow;    /* only the last. All disks may be; raft/transfer.c compares them */
-    bool is_left_behind;  /* because of that: another disk has entries that are not applied here */
+    /* The disk only hangs. That does not impair the replica, since all disks may be slow;
+     * raft/transfer.c compares them. */
+    bool is_disk_slow;
+    /* A follower's disk is failing, and another disk has entries that are not applied here. */
+    bool is_left_behind;
 };
 
 void zn_health_init(struct zn_health *health);
@@ -100,16 +103,17 @@ bool zn_health_is_serving(const struct zn_health *health, const struct zn_health
 
 struct zn_fitness zn_health_fitness(const struct zn_health *health,
                                     const struct zn_health_facts *facts);
-/* Whether to send that to the others now. */
+/* Whether to send this replica's fitness to the others now. */
 bool zn_health_is_report_due(struct zn_health *health, struct zn_fitness own, uint64_t now_us);
-/* There is a new connection, on which silence must not be taken for a report. */
+/* Call on a new connection. An unfit replica then reports at once, since the peer would take
+ * silence for good health. */
 static inline void zn_health_report_again(struct zn_health *health) { health->next_report_us = 0; }
 void zn_health_receive(struct zn_health *health, int from, struct zn_fitness fitness,
                        uint64_t now_us);
-/* One that is down has an endless backlog. */
+/* The fitness that a peer has recently reported. A peer that is down has an infinite backlog. */
 struct zn_fitness zn_health_peer_fitness(const struct zn_health *health,
                                          const struct zn_roster *roster, int slot, uint64_t now_us);
-/* The slot has a new name. */
+/* Clears a slot that the roster has given to another replica. */
 void zn_health_forget(struct zn_health *health, int slot);
 
 #endif

@@ -8,10 +8,10 @@
 #include "cluster/upgrade.h"
 #include "config/placement.h"
 
-/* How long a leader keeps its office against a preference. It may have got it for a better reason,
- * such as a slow disk at the preferred member. */
+/* How long a new leader waits before it transfers leadership to the preferred member. It may lead
+ * for a good reason, such as a slow disk at that member. */
 #define PREFERENCE_DELAY_US (10 * ZN_SECOND)
-/* Rule 7. A leader that has the file transfers leadership sooner. */
+/* Rule 7. Long enough for a leader that does have the new file to transfer leadership itself. */
 #define DROPPED_LEADER_US (3 * ZN_RAFT_ELECTION_US)
 #define IGNORE_US (5 * ZN_RAFT_ELECTION_US)
 
@@ -31,7 +31,7 @@ static int find_dissenter(const struct zn_membership_facts *facts)
         if (slot == roster->self || facts->has_same_file[slot])
             agreeing_n++;
         else if (dissenter == ZN_NO_SLOT || roster->replicas[slot].is_up)
-            dissenter = slot; /* of one that is down, nobody knows the file */
+            dissenter = slot; /* prefer a voter that is up, since only then is its file known */
     }
     return agreeing_n > voters_n / 2 ? ZN_NO_SLOT : dissenter;
 }
@@ -101,7 +101,7 @@ static struct zn_plan_step plan(const struct zn_membership_facts *facts, bool fo
     return step;
 }
 
-/* The configuration after this step. NULL: it is full, or memory is. */
+/* The configuration after this step. NULL: the configuration is full, or out of memory. */
 static struct zn_raft_command *next_configuration(const struct zn_membership_facts *facts,
                                                   const struct zn_plan_step *step,
                                                   bool follows_file)
@@ -141,9 +141,9 @@ static struct zn_raft_command *next_configuration(const struct zn_membership_fac
 
 /* ---- the preferred leader: rule 4 ---- */
 
-/* The highest wins. The top two bits are the file's wish, and a hash breaks ties, so that the
- * leaders of named logs spread over the replicas. A replica that the file drops comes last: a new
- * member may not know it, and would refuse its connections. */
+/* The member with the highest priority should lead. The top two bits are `lead` from the file, and
+ * a hash breaks ties, so that the leaders of named logs spread over the replicas. A replica that
+ * the file drops comes last: a new member may not know it, and would refuse its connections. */
 static uint64_t leader_priority(const struct zn_membership_facts *facts, int slot)
 {
     const struct zn_roster *roster = facts->roster;
@@ -152,14 +152,14 @@ static uint64_t leader_priority(const struct zn_membership_facts *facts, int slo
     if (index >= 0)
         wish = (uint64_t)(2 + zmqnet_peers_get(roster->file, (size_t)index)->lead);
     uint64_t tie_break = 0;
-    if (roster->is_of_shard) /* so a client can tell from its file */
+    if (roster->is_of_shard) /* clients can compute this score, and so find the leader */
         tie_break = zn_placement_score(roster->log_name, roster->replicas[slot].name);
     else if (facts->name_hash != 0)
         tie_break = zn_name_hash(roster->replicas[slot].name, facts->name_hash);
     return wish << 62 | tie_break >> 2;
 }
 
-/* ZN_NO_SLOT: this replica. */
+/* Returns ZN_NO_SLOT if this replica should stay the leader. */
 static int find_preferred_leader(const struct zn_membership_facts *facts)
 {
     const struct zn_roster *roster = facts->roster;
@@ -168,7 +168,8 @@ static int find_preferred_leader(const struct zn_membership_facts *facts)
         const struct zn_plan_replica replica = describe(facts, slot, false);
         bool is_eligible =
             replica.role == ZMQNET_ROLE_MEMBER && replica.is_up && replica.is_caught_up;
-        /* A dropped leader cannot wait for a backlog, which may never end. */
+        /* Skip a less fit member, unless the file drops this leader: then it cannot wait for the
+         * member's backlog, which may never end. */
         if (facts->progress[slot].is_less_fit && zn_roster_self(roster)->is_listed)
             continue;
         if (is_eligible && !facts->progress[slot].is_impaired &&
@@ -231,7 +232,7 @@ bool zn_membership_is_at_rest(const struct zn_membership_facts *facts)
     for (int slot = 0; slot < roster->n; slot++) {
         const struct zn_replica *replica = &roster->replicas[slot];
         if (replica->member.id != 0 && replica->member.id != replica->member_id)
-            return false; /* rule 3 waits for a time */
+            return false; /* the timeout of rule 3 needs further steps */
         if (zn_upgrade_must_ask(roster, slot))
             return false;
     }
@@ -282,7 +283,8 @@ bool zn_membership_is_restart_due(const struct zn_roster *roster, const struct z
     return raft->is_demoted && (wanted == ZMQNET_ROLE_WITNESS || wanted == ZMQNET_ROLE_NONE);
 }
 
-/* Our present file may be old, too. It counts only while one of its members runs with it. */
+/* Rule 6 for a replica outside the log. Our present file may be stale, so it is a reason to refuse
+ * the new one only while one of its members still runs with it. */
 static int check_against_file(const struct zn_roster *roster, const zmqnet_peers *file,
                               const bool has_same_file[ZN_REPLICAS_MAX])
 {
@@ -325,7 +327,8 @@ int zn_membership_check_file(const struct zn_roster *roster, const zmqnet_peers 
 
 /* ---- status ---- */
 
-/* A voter that holds up the commit. A witness lags anyway, unless a member does, too. */
+/* A voter that holds up the commit. A member is named in preference to the witness, which normally
+ * lags: it is needed only when a member lags. */
 static int find_laggard(const struct zn_membership_facts *facts)
 {
     const struct zn_roster *roster = facts->roster;

@@ -21,11 +21,11 @@
  *
  * And at every replica:
  *
- *   5. One that stops keeping the log gets no entry that says so. When a peer tells it, and its own
- *      file agrees, it restarts Raft, and so takes its role as it would at a start. The peer alone
- *      would not do: a faulty one could make all others discard their logs.
- *   6. A new file has to keep a member. The replicas of one that keeps none could not tell it from
- *      the file of a new log. A replica outside the log goes by the members of its present file.
+ *   5. A replica that stops keeping the log gets no entry that says so. When a peer tells it, and
+ *      its own file agrees, it restarts Raft, and so takes its role as it would at a start. The
+ *      peer's word is not enough: a faulty peer could make all others discard their logs.
+ *   6. A new file has to keep a member. Otherwise its replicas could not tell it from the file of a
+ *      new log. A replica outside the log goes by the members of its present file.
  *   7. A leader that has missed the file which drops it would lead for ever, with its old keys. If
  *      the full members that have this file are a majority, they ignore it for a while, and elect
  *      one of their own. To Raft that is a loss of messages.
@@ -51,7 +51,8 @@ struct zn_membership_facts {
     uint64_t now_us;
     uint64_t name_hash; /* of the log; 0: it has no name */
     uint64_t last_index;
-    /* An entry that has to be committed before the configuration is certain; 0: it is. */
+    /* The entry that has to be committed before the configuration is final; 0: it is final
+     * already. */
     uint64_t uncommitted_index;
     bool may_need_rollback; /* upgrade.h, rule 6 */
     bool has_same_file[ZN_REPLICAS_MAX];
@@ -60,7 +61,8 @@ struct zn_membership_facts {
 
 struct zn_membership_actions {
     int transfer_to; /* a slot; ZN_NO_SLOT: leadership stays */
-    /* To propose and drop; NULL: none. If Raft refuses it, the next step has it again. */
+    /* The caller proposes it and drops the reference; NULL: no change. If Raft refuses it, the next
+     * step returns it again. */
     struct zn_raft_command *configuration;
 };
 
@@ -68,7 +70,7 @@ struct zn_membership_actions {
 bool zn_membership_is_due(struct zn_membership *membership, bool is_leader, uint64_t now_us);
 struct zn_membership_actions zn_membership_step(struct zn_membership *membership,
                                                 const struct zn_membership_facts *facts);
-/* At the leader: whether no step has anything to do until a peer, or a file, changes. */
+/* At the leader: whether there is nothing to do until a peer or a peers file changes. */
 bool zn_membership_is_at_rest(const struct zn_membership_facts *facts);
 /* There is a new peers file, which may prefer another leader. */
 void zn_membership_file_changed(struct zn_membership *membership);
@@ -76,8 +78,8 @@ void zn_membership_file_changed(struct zn_membership *membership);
 /* Rule 5, at any replica. */
 bool zn_membership_is_restart_due(const struct zn_roster *roster,
                                   const struct zn_raft_status *raft);
-/* Rule 7, at any replica: in each turn, with the slot of the leader or ZN_NO_SLOT; and for each
- * message of Raft. */
+/* Rule 7, at any replica. Call zn_membership_watch_leader() in each turn, with the leader's slot or
+ * ZN_NO_SLOT, and zn_membership_ignores() for each Raft message. */
 void zn_membership_watch_leader(struct zn_membership *membership,
                                 const struct zn_membership_facts *facts, int leader);
 static inline bool zn_membership_ignores(const struct zn_membership *membership, int slot,
@@ -96,7 +98,7 @@ void zn_membership_estimate_learner(const struct zn_membership *membership,
                                     const struct zn_membership_facts *facts, int slot,
                                     struct zmqnet_raft_member *status);
 
-/* The slot has a new name. */
+/* Clears a slot that the roster has given to another replica. */
 static inline void zn_membership_forget(struct zn_membership *membership, int slot)
 {
     membership->learner_since_us[slot] = 0;

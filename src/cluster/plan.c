@@ -18,7 +18,8 @@ static bool counts_for_quorum(const struct zn_plan_replica *replica)
 /* The next role on the way to the wanted one. */
 static enum zmqnet_role next_role(const struct zn_plan_replica *replica)
 {
-    /* A witness has no log to catch up on. It is removed and added, to become one or to cease. */
+    /* A witness has no log, so a replica becomes one, or ceases to be one, by being removed and
+     * added again. */
     if (replica->role == ZMQNET_ROLE_WITNESS) {
         bool stays = replica->wanted == ZMQNET_ROLE_WITNESS && !replica->has_new_id;
         return stays ? ZMQNET_ROLE_WITNESS : ZMQNET_ROLE_NONE;
@@ -77,8 +78,8 @@ static bool keeps_any(const struct zn_plan_replica *replicas, int n, bool may_re
     return false;
 }
 
-/* Whether a voter may leave without waiting for a successor. If none stays, one has to come
- * first. */
+/* Whether a voter may leave without waiting for a successor. If no present voter stays, a successor
+ * has to join first. */
 static bool has_spare_voter(const struct zn_plan_replica *replicas, int n)
 {
     int voters_n = 0;
@@ -101,7 +102,8 @@ struct zn_plan_step zn_plan_next(const struct zn_plan_replica *replicas, int n, 
     if (!keeps_any(replicas, n, may_replace_all))
         return step(ZMQNET_CHANGE_NONE_STAYS, 0, ZMQNET_ROLE_NONE);
     const struct census census = take_census(replicas, n);
-    /* It may have a new name, which has to be in the configuration before anybody else is. */
+    /* A sole member may have been renamed. Its new name has to be in the configuration before any
+     * other replica is added. */
     if (census.members_n == 1 && replicas[leader].has_new_contact)
         return step(ZMQNET_CHANGE_BEGUN, leader, replicas[leader].role);
 
@@ -141,7 +143,8 @@ struct zn_plan_step zn_plan_next(const struct zn_plan_replica *replicas, int n, 
 
     bool is_witness_next = joining >= 0 && replicas[joining].wanted == ZMQNET_ROLE_WITNESS;
     if (is_witness_next && waiting.what != ZMQNET_CHANGE_COMPLETE) {
-        joining = -1; /* it joins last: beside a single member it is one more point of failure */
+        /* A witness joins last: beside a single member it is one more point of failure. */
+        joining = -1;
     } else if (is_witness_next && !has_quorum_with_new_witness(&census)) {
         waiting = step(ZMQNET_CHANGE_BLOCKED, joining, ZMQNET_ROLE_WITNESS);
         joining = -1;

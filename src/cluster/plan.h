@@ -8,7 +8,8 @@
  * The old one leaves first only if the new one cannot join beside it:
  *
  *   - A witness joins only if the voters that are up are a majority without it (raft/confchange.c).
- *     Two members and a dead witness are not, but they are once the dead one has left.
+ *     Two members and a dead witness are no such majority, but the two are once the dead witness
+ *     has left.
  *   - The configuration is full.
  *
  * A pure function: the leader asks for the next step each time, and remembers nothing. So another
@@ -35,8 +36,9 @@ struct zn_plan_step {
     enum zmqnet_role role; /* that the replica gets; NONE: it leaves the configuration */
 };
 
-/* The leader is removed last, so that leadership changes only once. `may_replace_all`: the new
- * members could not take the file for that of a new log, as with a shard (founding.h). */
+/* The leader is removed last, so that leadership changes only once. `may_replace_all`: no present
+ * member has to stay. This is safe for a shard, whose new members cannot mistake it for a new log
+ * (founding.h). */
 struct zn_plan_step zn_plan_next(const struct zn_plan_replica *replicas, int n, int leader,
                                  bool may_replace_all);
 

@@ -22,8 +22,9 @@ bool zn_redundancy_respond(const struct zn_roster *roster, const struct zn_raft_
 
 bool zn_redundancy_is_fresh(const struct zn_quorum_response *response, uint64_t now_us);
 
-/* Whether a replica with this much of a shard may delete it: we lead, its removal is committed, and
- * we are not behind it. A deposed leader might not know that it has come back. */
+/* Whether `replica`, whose copy of a shard `theirs` describes, may delete that copy: we lead, its
+ * removal is committed, and we are not behind it. The last condition guards against a deposed
+ * leader, which might not know that the replica was added again. */
 bool zn_redundancy_is_removed(const struct zn_raft_status *raft, uint64_t log_id,
                               const char *replica, const struct zn_removal *theirs);
 

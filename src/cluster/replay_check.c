@@ -20,7 +20,8 @@ static bool merge(struct zn_recorded_range *range, const struct zn_recorded_rang
     return true;
 }
 
-/* A gap lies among entries that a state on disk has, so the range before it can go. */
+/* Merges the ranges in pairs. If a pair has a gap, its first range is dropped: gaps occur only
+ * among entries that a state on disk already has, and those are not replayed. */
 static void halve(struct zn_recorded *recorded)
 {
     static_assert(ZN_REPLAY_CHECKSUMS_MAX % 2 == 0, "pairs");

@@ -2,10 +2,10 @@
 /*
  * A replay has to give the results that callers were told (as Temporal demands of a workflow).
  *
- *   1. Each WAL record takes along the checksums of the entries that were applied since the last
- *      one. Like entries, they replace all earlier ones from their first index on.
- *   2. A start collects them, and holds the replay against them: whole, or only the codes if
- *      another version of the program has recorded them.
+ *   1. Each WAL record carries the checksums of the entries that were applied since the previous
+ *      record. Like entries, they replace all earlier ones from their first index on.
+ *   2. At startup they are collected, and the replay is checked against them: whole checksums, or
+ *      only the codes if another version of the program has recorded them.
  *   3. A state on disk is not given the entries that it has. Their checksums come from the record.
  *
  * divergence.h says what follows from a contradiction.
@@ -19,14 +19,14 @@
 struct zn_recorded_range {
     uint64_t first_index, last_index;
     uint64_t sum;
-    uint32_t version; /* 0: several */
+    uint32_t version; /* of the program that applied the entries; 0: several versions */
 };
 
-/* What the WAL has: ascending, perhaps with gaps. All zero is empty. */
+/* The checksums found in the WAL, in ascending order, perhaps with gaps. All zero is empty. */
 struct zn_recorded {
     struct zn_recorded_range *ranges;
     size_t n, capacity;
-    unsigned halvings_n; /* to stay within the limit, a range has 2^this entries */
+    unsigned halvings_n; /* to bound memory, ranges are merged to 2^halvings_n entries */
 };
 
 /* For each WAL record. Leaves out what a snapshot covers, and what begins among the entries that
@@ -49,12 +49,13 @@ struct zn_replay_check {
     struct zn_recorded recorded;
     size_t next; /* the range that is being replayed */
     bool has_sum_before;
-    uint64_t sum_before;         /* that range */
-    struct zn_chain_point start; /* this process applies the entries behind it */
-    struct zn_chain_point end;   /* of the record */
+    uint64_t sum_before;         /* the chain's sum before range `next` */
+    struct zn_chain_point start; /* this process applies the entries after this one */
+    struct zn_chain_point end;   /* the last entry whose checksum is recorded */
 };
 
-/* The chain has begun. Up to start_index, entries are skipped, or their results void. */
+/* Call once the chain is set up. Entries up to start_index are not checked: they are not applied
+ * again, or their results were cleared. */
 void zn_replay_check_begin(struct zn_replay_check *check, struct zn_checksum_chain *chain,
                            uint64_t start_index);
 /* Adds the next entry, up to end.index, to the chain. Returns how that contradicts the record; or
@@ -69,11 +70,13 @@ static inline bool zn_replay_check_has_unrecorded(const struct zn_replay_check *
     return chain->last_index > check->end.index && chain->sum != check->end.sum;
 }
 
-/* Rule 1: those results, which count as recorded from now on. The list points into `words`. */
+/* Rule 1: returns the unrecorded checksums for the next WAL record, and counts them as recorded.
+ * The list points into `words`. */
 struct zn_checksum_list zn_replay_check_record(struct zn_replay_check *check,
                                                const struct zn_checksum_chain *chain,
                                                uint8_t words[8 * ZN_RECORD_CHECKSUMS_MAX]);
-/* After the replay: the next WAL record puts its results in the place of the recorded ones. */
+/* Accepts the replay: the next WAL record replaces the recorded checksums with the replayed
+ * ones. */
 static inline void zn_replay_check_give_way(struct zn_replay_check *check)
 {
     check->end = check->start;

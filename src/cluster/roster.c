@@ -95,7 +95,7 @@ bool zn_roster_needs_unlisted(const struct zn_roster *roster)
     const struct zn_replica *self = zn_roster_self(roster);
     if (self->member.id != 0) /* a sole member's former name does not count */
         return is_in_configuration(self) && has_other_member(roster);
-    return self->wanted != ZMQNET_ROLE_NONE; /* it joins, with the configuration of a leader */
+    return self->wanted != ZMQNET_ROLE_NONE; /* a joining replica has a leader's configuration */
 }
 
 void zn_roster_list_absent(const struct zn_roster *roster, char names[ZN_NAME_LIST_MAX + 1])
@@ -146,7 +146,7 @@ static void add_name(struct zn_roster *roster, const struct zn_raft_configuratio
         return;
     int slot = allocate_slot(roster, conf);
     if (slot == ZN_NO_SLOT)
-        return; /* nor could the mesh connect to one more */
+        return; /* the roster is full, and the mesh could not connect to another replica either */
     struct zn_replica *replica = &roster->replicas[slot];
     *replica = (struct zn_replica){.node_index = -1};
     snprintf(replica->name, sizeof replica->name, "%s", name);
@@ -185,8 +185,9 @@ void zn_roster_set_file(struct zn_roster *roster, zmqnet_peers *file, bool is_ne
     refresh(roster, is_new);
 }
 
-/* Whether a replica that announces a member id is believed, although another name has that. A
- * replica that joins passes through old configurations, and the leader may have been renamed. */
+/* Whether a replica that announces a member id is believed, although that id belongs to another
+ * name. A replica that joins passes through old configurations, and the leader may have been
+ * renamed. */
 static bool trusts_announcements(const struct zn_roster *roster)
 {
     return !is_in_configuration(zn_roster_self(roster));
@@ -230,7 +231,7 @@ int zn_roster_add_unlisted(struct zn_roster *roster, const char *name, bool is_n
 void zn_roster_set_self(struct zn_roster *roster, const char *name, bool is_new[ZN_REPLICAS_MAX])
 {
     roster->self = zn_roster_add_unlisted(roster, name, is_new);
-    assert(roster->self != ZN_NO_SLOT); /* the node has a slot for it, too */
+    assert(roster->self != ZN_NO_SLOT); /* the node found a slot, so the roster has one */
 }
 
 /* ---- what a replica says of itself ---- */
@@ -240,7 +241,8 @@ void zn_roster_set_own_id(struct zn_roster *roster, uint64_t member_id)
     assign_id(roster, roster->self, member_id);
 }
 
-/* Only an id that the configuration has given, and only for a replica of the peers file. */
+/* Whether `slot` may take over the member id of `owner`: only if `owner` has the id from the
+ * configuration, and the peers file lists `slot`. */
 static bool may_take_id(const struct zn_roster *roster, int slot, int owner)
 {
     return trusts_announcements(roster) && roster->replicas[slot].is_listed &&

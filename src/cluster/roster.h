@@ -19,13 +19,13 @@
  *   founding.c         founds all shards of a log at once
  *   membership.c       makes the configuration follow the peers file
  *   upgrade.c          which version of the program is in effect
- *   plan.c             the next single-server change on that way
+ *   plan.c             the next single-server change towards the peers file
  *   admission.c        which command the leader appends when
  *   throttle.c         slows the writers for a lagging follower
  *   snapshot_policy.c  when to take a snapshot
  *   divergence.c       compares checksums of the state machines
  *   comparison.c       finds the first entry at which one member differs
- *   replay_check.c     records checksums with the WAL, and holds a replay against them
+ *   replay_check.c     records checksums with the WAL, and checks a replay against them
  *   chain.c            the checksums of recent entries
  *   redundancy.c       whether the log can do without one replica's files
  *   survivors.c        whose backup to restore when the majority is lost
@@ -64,13 +64,14 @@ struct zn_replica {
 struct zn_roster {
     int self, n;
     struct zn_replica *replicas;           /* the driver's memory */
-    int slots_max;                         /* of that; ZN_REPLICAS_MAX at most */
+    int slots_max;                         /* the capacity of `replicas`; <= ZN_REPLICAS_MAX */
     zmqnet_peers *file;                    /* a reference */
     struct zn_raft_command *configuration; /* a reference; NULL: unknown */
     struct zn_program program;             /* of that configuration */
-    bool has_former_name;                  /* that configuration, for this sole member */
-    const char *log_name;                  /* "": the log has none */
-    bool is_of_shard;                      /* constant */
+    /* This sole member was renamed, and the configuration still has its old name. */
+    bool has_former_name;
+    const char *log_name; /* "": the log has no name */
+    bool is_of_shard;     /* constant */
 };
 
 void zn_roster_close(struct zn_roster *roster);
@@ -96,17 +97,18 @@ int zn_roster_position(const struct zn_roster *roster, const struct zn_raft_conf
 /* Whether these slots are a majority of the voters that the peers file wants. */
 bool zn_roster_is_wanted_majority(const struct zn_roster *roster, const struct zn_set *slots);
 
-/* Whether this replica accepts members that its peers file does not list. One that has left the log
- * hears of no further change, so its configuration may have keys that were revoked long ago. Nor
- * can anybody need its vote: it gives up its member id only for a removal that is committed, or
- * when it has lost data. */
+/* Whether this replica accepts members that its peers file does not list. A replica that has left
+ * the log hears of no further change, so its configuration may have keys that were revoked long
+ * ago. Nor can anybody need its vote: it gives up its member id only for a removal that is
+ * committed, or when it has lost data. */
 bool zn_roster_needs_unlisted(const struct zn_roster *roster);
 
 /* The voters that the peers file does not list and that are down: as many names as fit, with commas
  * between them. */
 void zn_roster_list_absent(const struct zn_roster *roster, char names[ZN_NAME_LIST_MAX + 1]);
 
-/* The most slots that it can have after this file, or after this configuration if that is NULL. */
+/* An upper bound on the slots needed after setting `file` or `configuration`; either may be
+ * NULL. */
 int zn_roster_slots_needed(const struct zn_roster *roster, const zmqnet_peers *file,
                            const struct zn_raft_command *configuration);
 
@@ -116,14 +118,16 @@ void zn_roster_set_file(struct zn_roster *roster, zmqnet_peers *file, bool is_ne
 void zn_roster_set_configuration(struct zn_roster *roster, struct zn_raft_command *configuration,
                                  bool is_new[ZN_REPLICAS_MAX]);
 
-/* After the first file. If that does not list this replica, it gets a new slot. */
+/* Call after the first zn_roster_set_file(). If the file lacks this replica, it gets a new slot. */
 void zn_roster_set_self(struct zn_roster *roster, const char *name, bool is_new[ZN_REPLICAS_MAX]);
 
-/* The slot of a replica that neither the file nor the configuration may have; or ZN_NO_SLOT. */
+/* Finds or allocates a slot for a replica that need not be in the file or the configuration.
+ * ZN_NO_SLOT: the roster is full. */
 int zn_roster_add_unlisted(struct zn_roster *roster, const char *name,
                            bool is_new[ZN_REPLICAS_MAX]);
 
-/* A faulty replica that has announced this id before we knew it loses it. */
+/* Sets this replica's member id. If a faulty peer has already announced that id, the peer loses
+ * it. */
 void zn_roster_set_own_id(struct zn_roster *roster, uint64_t member_id);
 
 /* The replica says that this is its member id. Returns false if that cannot be true. */
@@ -142,7 +146,7 @@ bool zn_roster_may_send(const struct zn_roster *roster, int slot,
  * heard already: Raft must not see the messages of two processes interleaved. */
 bool zn_roster_accept_incarnation(struct zn_roster *roster, int slot, uint64_t incarnation);
 
-/* Not 0, but for one name in 2^64. */
+/* Callers use 0 for "no name". A name hashes to 0 with a negligible probability of 2^-64. */
 uint64_t zn_name_hash(const char *name, uint64_t seed);
 
 #endif

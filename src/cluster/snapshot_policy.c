@@ -6,11 +6,12 @@
 #include "base/limits.h"
 #include "base/simulation.h"
 
-/* So many are long enough: each start begins one, however few entries follow. */
+/* This many segments count as the minimum size of rule 1, however few entries they hold. Each start
+ * begins a new segment, so restarts would otherwise pile them up. */
 #define SEGMENTS_MAX 32
 /* Without an announcement for so many heartbeat intervals, a peer's snapshot has ended. */
 #define SILENT_HEARTBEATS 3
-/* The pause after a try that has cost nothing doubles so often. */
+/* How many times the minimum back-off doubles after consecutive failures. */
 #define DOUBLINGS_MAX 4
 /* Whoever still needs a snapshot asks again within this time. */
 #define DEMAND_US (10 * ZN_SECOND)
@@ -19,7 +20,8 @@ static uint64_t larger(uint64_t a, uint64_t b) { return a > b ? a : b; }
 
 static uint64_t smaller(uint64_t a, uint64_t b) { return a < b ? a : b; }
 
-/* Of those that have waited for the same peer, the lowest rank begins, and the others hear it. */
+/* Rule 3. The wait grows with the rank: of the replicas that waited for the same peer, the lowest
+ * rank begins first, and the others hear its announcement in time. */
 static bool is_peers_turn(const struct zn_snapshot_policy *policy,
                           const struct zn_snapshot_facts *facts)
 {

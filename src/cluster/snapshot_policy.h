@@ -13,9 +13,10 @@
  *   4. A small disk comes first: the WAL takes at most half as much as the next snapshot would
  *      leave free.
  *   5. A failed snapshot is retried, after ZN_SNAPSHOT_PAUSE_FACTOR times as long as the try took.
- *      Whoever needs one (the program, a follower, a backup, a repair) waits only once as long.
+ *      Whoever needs one (the program, a follower, a backup, a repair) waits only as long as the
+ *      try took.
  *   6. But a copy for somebody else (a full snapshot, rsm/snapshots.h) is retried only on demand.
- *      It may fail where the ordinary ones would not, so these go on.
+ *      It may fail where the ordinary ones would not, so ordinary snapshots continue.
  */
 #ifndef ZN_CLUSTER_SNAPSHOT_POLICY_H
 #define ZN_CLUSTER_SNAPSHOT_POLICY_H
@@ -23,7 +24,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* Name, text. */
+/* Why a snapshot is due: name, text. */
 #define ZN_SNAPSHOT_CAUSES(X)                                                                      \
     X(SIZE, "the size of the WAL")                                                                 \
     X(TIME, "the time that a replay would take")                                                   \
@@ -42,21 +43,21 @@ enum zn_snapshot_cause {
 /* Begins as all zero. */
 struct zn_snapshot_policy {
     uint64_t replay_us;    /* what `apply` has taken since the latest snapshot */
-    uint64_t captured_us;  /* the part of that which the snapshot under way covers */
+    uint64_t captured_us;  /* the part of replay_us that the snapshot under way covers */
     uint64_t cost_us;      /* of the last snapshot; 0: not measured yet */
     uint64_t wanted_index; /* the program has asked for a snapshot that covers it */
     uint64_t peer_us;      /* when a peer last announced a snapshot; 0: never */
     uint32_t failures_n;   /* in a row */
-    bool was_copy;         /* the last of them */
+    bool was_copy;         /* the last failure was that of a copy (rule 6) */
     uint64_t pause_end_us; /* no try before this time */
-    uint64_t retry_us;     /* and before this one, only for somebody who needs it */
+    uint64_t retry_us;     /* before this time, tries are made only on demand (rule 5) */
 };
 
 struct zn_snapshot_facts {
     uint64_t now_us;
     uint64_t applied_index;
-    uint64_t snapshot_index; /* of the latest one */
-    uint64_t snapshot_bytes; /* to be expected */
+    uint64_t snapshot_index; /* the last entry of the latest snapshot */
+    uint64_t snapshot_bytes; /* the expected size of the next snapshot */
     uint64_t wal_bytes;      /* between the two indexes */
     uint64_t wal_bytes_min;  /* in place of ZN_SNAPSHOT_WAL_BYTES; or 0 */
     /* The segments that a snapshot would make obsolete, and the length of their files. */
@@ -69,7 +70,8 @@ struct zn_snapshot_facts {
 enum zn_snapshot_cause zn_snapshot_policy_due(const struct zn_snapshot_policy *policy,
                                               const struct zn_snapshot_facts *facts);
 
-/* A try captures the state; then it succeeds or fails. cost_us 0: it says nothing of the next. */
+/* A try captures the state; then it succeeds or fails. cost_us 0: the try's duration does not
+ * predict that of the next snapshot. */
 void zn_snapshot_policy_captured(struct zn_snapshot_policy *policy);
 void zn_snapshot_policy_succeeded(struct zn_snapshot_policy *policy, uint64_t cost_us);
 void zn_snapshot_policy_failed(struct zn_snapshot_policy *policy, bool is_copy, uint64_t cost_us,

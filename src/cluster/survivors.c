@@ -18,7 +18,8 @@ static bool is_candidate(const struct zn_log_position *position)
            position->holds == ZN_LOG_HOLDS_STOPPED_STATE;
 }
 
-/* A program whose `apply` has stopped may refuse to save. That is no reason to lose entries. */
+/* A program whose `apply` has stopped may refuse to save, so it loses a tie. It still wins if it is
+ * ahead, since entries would otherwise be lost. */
 static bool is_better(const struct zn_log_position *a, const struct zn_log_position *b)
 {
     if (zn_survivors_is_ahead(b, a))

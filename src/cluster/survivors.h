@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * Which survivor of a log that has lost its majority has the most: the one whose log is the most
- * up-to-date, by the term of the last entry and then its index (Raft dissertation, 3.6.1). That log
- * has every committed entry that any of the others has. The longest log need not: a deposed
- * leader's ends with entries that were never committed.
+ * Which survivor of a log that has lost its majority has the most data: the one whose log is the
+ * most up-to-date, by the term of the last entry and then its index (Raft dissertation, 3.6.1).
+ * That log has every committed entry that any of the others has. The longest log need not: a
+ * deposed leader's ends with entries that were never committed.
  */
 #ifndef ZN_CLUSTER_SURVIVORS_H
 #define ZN_CLUSTER_SURVIVORS_H
@@ -11,10 +11,10 @@
 #include "wire/log_protocol.h"
 
 #define ZN_SURVIVORS_NONE (-1)
-#define ZN_SURVIVORS_TIE (-2) /* as many have one log as have another */
+#define ZN_SURVIVORS_TIE (-2) /* two different logs have equally many survivors */
 
-/* Among the undiverged states of the log that most of them have. Returns an index, or one of the
- * above. */
+/* Chooses among the undiverged states of the log that most survivors have. Returns an index into
+ * `positions`, ZN_SURVIVORS_NONE or ZN_SURVIVORS_TIE. */
 int zn_survivors_choose(const struct zn_log_position *positions, int n);
 
 /* Whether a is more up-to-date than b. Both are of the same log. */

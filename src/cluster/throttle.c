@@ -7,13 +7,13 @@
 #include "base/simulation.h"
 
 #define SAMPLE_US ZN_SECOND
-#define LOSSES_MAX 2 /* then the writers are slowed */
-#define MISSES_MAX 4 /* then they are no longer; queues on the way have to drain first */
+#define LOSSES_MAX 2 /* samples with a lag that is not shrinking, before writers are slowed */
+#define MISSES_MAX 4 /* samples before a rate counts as no help; queues have to drain first */
 #define GIVEN_UP_US (60 * ZN_SECOND)
 #define BURST_US (50 * ZN_MS)
-#define WRITERS_PER_S_MIN 8 /* below that, a count of entries says nothing */
+#define WRITERS_PER_S_MIN 8 /* lower rates are too noisy to act on */
 
-/* One follower between two samples. */
+/* The progress of one follower between two samples. */
 struct course {
     bool counts; /* rule 1 */
     bool lags;

@@ -10,7 +10,7 @@ static bool has_say(const struct zn_replica *replica)
     return role == ZMQNET_ROLE_MEMBER || role == ZMQNET_ROLE_LEARNER;
 }
 
-/* 0: nothing, or another program. */
+/* 0: the replica has announced nothing, or another program. */
 static uint32_t announced_version(const struct zn_roster *roster, const struct zn_replica *replica)
 {
     const struct zn_program *announced = &replica->announced;
