@@ -74,7 +74,7 @@ static void add(zmqnet_raft *raft, const char *number)
     zmqnet_result *result = NULL;
     int rc = zmqnet_raft_append(raft, number, strlen(number), &call, &result);
     for (int tries = 1; rc == ZMQNET_EUNKNOWN && tries < TRIES_MAX; tries++) {
-        call.retry = result->retry_token; /* with it, the number is added once at most */
+        call.retry = result->retry_token; /* so the number is added at most once */
         zmqnet_result_free(&result);
         rc = zmqnet_raft_append(raft, number, strlen(number), &call, &result);
     }

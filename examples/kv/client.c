@@ -48,8 +48,8 @@ static const char *change(zmqnet_node *node, const char *line)
         zmqnet_result *result = NULL;
         int rc = zmqnet_raft_submit(node, log_name, line, strlen(line), &call, &result);
         int code = result ? result->code : 0;
+        /* With the retry token, all tries together are applied at most once. */
         if (rc == ZMQNET_EUNKNOWN)
-            /* With it, all tries together are applied once at most. */
             call.retry = result->retry_token;
         zmqnet_result_free(&result);
         if (rc == 0)

@@ -19,8 +19,8 @@ struct addressee {
     enum zn_ask ask;
     const char *target; /* NULL: all, or any */
     uint32_t preferred; /* as in struct zn_call_spec */
-    bool is_sticky;     /* likewise */
-    uint32_t batch_n;   /* likewise */
+    bool is_sticky;     /* as in struct zn_call_spec */
+    uint32_t batch_n;   /* as in struct zn_call_spec */
     uint64_t asked_us;  /* as in struct zn_any_request */
 };
 

@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /*
  * Makes log lines for the user's callback. No state; any thread allowed by the callback. Control
- * characters are replaced, because a log line may cite text of a peer: it must not forge another
- * line.
+ * characters are replaced, so that text quoted from a peer cannot forge another log line.
  */
 #include "base/logger.h"
 

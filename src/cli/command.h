@@ -81,7 +81,7 @@ static inline const char *zn_diag_text(const struct zmqnet_diag *diag, int rc)
 /* The lowest level to log. `is_daemon`: for `serve` and `up`, which log from info on; other
  * commands log only errors by default. */
 enum zmqnet_level zn_command_level(const struct zn_options *o, bool is_daemon);
-/* A log line as a line for standard error: time, level, id, text. */
+/* Formats a log line for standard error: time, level, id, text. */
 void zn_command_log_line(const struct zn_options *o, enum zmqnet_level level, const char *id,
                          const char *text, struct zn_text *out);
 

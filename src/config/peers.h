@@ -105,8 +105,8 @@ void zn_peers_complete(zmqnet_peers *peers);
 /* Add a reference. */
 const zmqnet_peers *zn_peers_ref(const zmqnet_peers *peers);
 /* Copies the file with replica i at index slots[i], since a running node keeps indices stable.
- * After the file's entries, `slots` has those of `unlisted` (may be NULL); an unlisted member that
- * is also in the file has the same slot in both. NULL: out of memory. */
+ * After the file's entries, `slots` has those of `unlisted` (may be NULL); a replica that is in
+ * both lists has the same slot in both. NULL: out of memory. */
 const zmqnet_peers *zn_peers_place(const zmqnet_peers *file, const zmqnet_peers *unlisted,
                                    const uint8_t *slots);
 void zn_peers_drop(const zmqnet_peers **peers);

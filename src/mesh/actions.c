@@ -74,7 +74,7 @@ static bool is_expected(const struct zn_mesh *m, enum zn_notification_id id, int
     if (id == ZN_NOTIFICATION_PEER_DOWN)
         return cause == ZMQNET_CAUSE_LEFT || cause == ZMQNET_CAUSE_REMOVED ||
                (cause == ZMQNET_CAUSE_REFUSED && m->peers[peer].incarnation == 0);
-    /* After a reload of one side; the other side may follow. */
+    /* On an open link, one side has just reloaded its file, and the other may follow. */
     if (id == ZN_NOTIFICATION_CONFIG_DIFFERS)
         return m->peers[peer].link.state == ZN_LINK_OPEN;
     return id == ZN_NOTIFICATION_PEER_RESTARTED && m->peers[peer].left;

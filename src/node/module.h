@@ -98,8 +98,8 @@ int zn_node_find(const zmqnet_node *node, const char *name);
 bool zn_node_is_up(const zmqnet_node *node, int peer);
 bool zn_node_config_matches(const zmqnet_node *node, int peer);
 /* From the end of this turn on, keeps the node connected to these replicas. Those that its own file
- * does not list are unlisted members (mesh/reconfigure.c). A node that is pinned itself accepts a
- * file without its name. Returns 0 or ZMQNET_ENOMEM. */
+ * does not list get the limited rights of unlisted members (mesh/reconfigure.c). A node that is
+ * pinned itself accepts a file without its name. Returns 0 or ZMQNET_ENOMEM. */
 int zn_node_pin_peers(zmqnet_node *node, const struct zn_contact *contacts, size_t n);
 
 /* Reserves n bytes for a message to the module of a peer. zn_node_post_end() sends it, and returns

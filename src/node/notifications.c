@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * Turns the notifications of the mesh into log lines, and notifications about peers also into
- * events for the user. ZN_NOTIFICATIONS in mesh/mesh.h and docs/reference/events.md list the ids
- * and levels.
+ * Turns the notifications of the mesh into log lines, and those about peers also into events for
+ * the user. ZN_NOTIFICATIONS in mesh/mesh.h and docs/reference/events.md list the ids and levels.
  */
 #include "node/node.h"
 

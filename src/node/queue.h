@@ -21,8 +21,8 @@
 struct zn_queue {
     pthread_mutex_t lock;
     struct zn_completion *first, **end;
-    unsigned log_lines;  /* among them */
-    atomic_size_t bytes; /* of the messages among them */
+    unsigned log_lines;  /* how many of the queued items are log lines */
+    atomic_size_t bytes; /* of the queued messages */
     bool ended;          /* the loop puts nothing more */
     /* A pipe, readable while there is an item, or after the end; -1: the node has not begun. The
      * event loop of Node.js can wait for a pipe, but not for an eventfd. */

@@ -235,8 +235,8 @@ static void wait_for_calm(void)
     sim_command_wait();
 }
 
-/* A witness "cannot make up for the loss of the only directory with the newest entries", which
- * there is while it stands in for a member. */
+/* While a witness stands in for a member, only one data directory has the newest entries, and the
+ * witness cannot make up for its loss. */
 static void lose_machine(struct sim_host *host)
 {
     if (sim_count_role(ZMQNET_ROLE_WITNESS) > 0 && host->listing.role == ZMQNET_ROLE_MEMBER)

@@ -61,10 +61,10 @@ struct zn_wal_job {
     struct zn_fault fault;
 };
 
-/* In the worker of the log's store; if it has none, in that for unopened logs, which opens its
- * files. */
+/* Runs in the worker of the log's store. If the log is not open, it runs in `unopened_worker`,
+ * which opens the log's files. */
 struct zn_visit {
-    /* First; `run` finds there whether an unopened log's metadata could be read. */
+    /* Must be first. Tells `run` whether an unopened log's metadata could be read. */
     struct zn_file_job job;
     struct zn_resident *resident;
     void (*end)(struct zn_directory *dir, struct zn_visit *visit);
@@ -385,7 +385,8 @@ struct zn_directory {
     bool is_locked;
     struct zn_datadir files;
     struct zn_worker worker; /* for all files outside the subdirectories but the open segment */
-    /* For visits; they may take long, and the next segment cannot. */
+    /* For visits to logs that are not open. They may be slow, and must not delay the preallocation
+     * of the next segment in `worker`. */
     struct zn_worker unopened_worker;
     struct zn_wal wal; /* closed until has_wal */
     bool has_wal;
