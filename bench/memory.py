@@ -16,6 +16,6 @@ for name in sys.argv[1:] or [burst.__name__ for burst in bursts.ALL]:
         getattr(bursts, name)(log)
         time.sleep(IDLE_SECONDS)
         peak, idle = bursts.resident_mib(log, "VmHWM"), bursts.resident_mib(log)
-        leader = log.view("alpha")["log"]["leader"]
+        leader = log.view("alpha")["logs"][0]["leader"]
         figures = (f"{replica} {peak[replica]:3} -> {idle[replica]:3}" for replica in log.names)
         print(f"{name:16}", *figures, f"led by {leader}", sep="   ", flush=True)

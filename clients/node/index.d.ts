@@ -201,6 +201,15 @@ export interface PeerStatus extends PeerChange {
     withoutKey: boolean;
 }
 
+export interface LogMember {
+    name: string;
+    role: Role;
+    matchIndex: number;
+    catchUpPercent: number;
+    catchUpEtaS: number;
+    clockSkewS: number;
+}
+
 export interface LogStatus {
     name: string;
     /** "" while none is known. */
@@ -230,14 +239,7 @@ export interface LogStatus {
     outdated: string;
     /** The entry that this replica cannot apply, or 0. */
     stoppedIndex: number;
-    members: {
-        name: string;
-        role: Role;
-        matchIndex: number;
-        catchUpPercent: number;
-        catchUpEtaS: number;
-        clockSkewS: number;
-    }[];
+    members: LogMember[];
     stuck: string;
     stuckS: number;
     lagging: string;

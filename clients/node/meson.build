@@ -30,7 +30,7 @@ shared_module('zmqnet',
   objects: [zmqnet_objects, http_lib.extract_all_objects(recursive: true), format_lib.extract_all_objects(recursive: true)],
   name_prefix: '',
   name_suffix: 'node',
-  include_directories: public_inc,
+  include_directories: inc,  # for the tables of base/status_fields.h
   c_args: ['-idirafter', node_include],
   dependencies: addon_deps,
   # Node.js unloads an addon with the last worker that uses it, while a look-up of a name may still run.

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/status_fields.h"
 #include "format/json.h"
 
 bool zn_status_is_up(enum zmqnet_state state)
@@ -47,91 +48,43 @@ struct zmqnet_raft_member zn_status_member(const struct zmqnet_raft_status *log,
     return (struct zmqnet_raft_member){.name = name, .role = ZMQNET_ROLE_NONE};
 }
 
-static void member_json(struct zmqnet_raft_member member, struct zn_text *out)
-{
-    zn_json_add(out, "'match_index':%ju,'role':%s", member.match_index,
-                zmqnet_role_name(member.role));
-    if (member.role == ZMQNET_ROLE_LEARNER)
-        zn_json_add(out, "'catch_up_percent':%u,'catch_up_eta_s':%u", member.catch_up_percent,
-                    member.catch_up_eta_s);
-    if (member.clock_skew_s != 0)
-        zn_json_add(out, "'clock_skew_s':%u", member.clock_skew_s);
-}
+/* Each adds a field of *from to `out`. */
+#define JSON(type, number, member, ...) JSON_##type(#member, from->member);
+#define JSON_NUMBER(key, value) zn_json_add(out, "%s:%ju", key, (uintmax_t)(value))
+#define JSON_BOOL(key, value) zn_json_add(out, "%s:%hhd", key, value)
+#define JSON_NAME(key, value) zn_json_add(out, "%s:%s", key, value)
+#define JSON_NAMES JSON_NAME
+#define JSON_ERRNO(key, value) JSON_NAME(key, (value) != 0 ? strerror((int)(value)) : "")
+#define JSON_CHANGE(key, value) JSON_NAME(key, zmqnet_change_text(value))
+#define JSON_ROLE(key, value) JSON_NAME(key, zmqnet_role_name(value))
+#define JSON_MEMBERS(key, value) members_json(key, value, from->members_n, out)
 
-static void shards_json(const struct zmqnet_raft_status *log, struct zn_text *out)
+static void members_json(const char *key, const struct zmqnet_raft_member *members, size_t n,
+                         struct zn_text *out)
 {
-    zn_json_add(out,
-                "'shards':%u,'shards_held':%u,'shards_led':%u,'shards_moving':%u,"
-                "'shards_leaderless':%u,'shards_degraded':%u,'shards_impaired':%u",
-                log->shards, log->shards_held, log->shards_led, log->shards_moving,
-                log->shards_leaderless, log->shards_degraded, log->shards_impaired);
-    zn_json_add(out, "'leaderless':%s,'degraded':%s,'impaired':%s", log->leaderless, log->degraded,
-                log->impaired);
-}
-
-static void log_json(const struct zmqnet_raft_status *log, struct zn_text *out)
-{
-    zn_json_add(out, "{");
-    if (log->name[0] != '\0')
-        zn_json_add(out, "'name':%s", log->name);
-    zn_json_add(out,
-                "'leader':%s,'term':%ju,'last_index':%ju,'commit_index':%ju,'applied_index':%ju,"
-                "'disk_bytes':%ju,'sync_p99_us':%u,'ready':%hhd,'recovering':%hhd",
-                log->leader, log->term, log->last_index, log->commit_index, log->applied_index,
-                log->disk_bytes, log->sync_p99_us, log->ready, log->recovering);
-    if (log->change != ZMQNET_CHANGE_UNKNOWN)
-        zn_json_add(out, "'members_complete':%hhd", (bool)(log->change == ZMQNET_CHANGE_COMPLETE));
-    if (log->changing[0] != '\0')
-        zn_json_add(out, "'changing':%s,'cause':%s", log->changing,
-                    zmqnet_change_text(log->change));
-    if (log->absent[0] != '\0')
-        zn_json_add(out, "'absent':%s", log->absent);
-    if (log->diverged_index != 0)
-        zn_json_add(out, "'diverged_index':%ju,'diverged':%hhd", log->diverged_index,
-                    log->diverged);
-    if (log->replay_diverged_to != 0)
-        zn_json_add(out, "'replay_diverged_to':%ju", log->replay_diverged_to);
-    if (log->disk_error != 0)
-        zn_json_add(out, "'disk_error':%s", strerror((int)log->disk_error));
-    if (log->witness_index > 0)
-        zn_json_add(out, "'witness_index':%ju", log->witness_index);
-    if (log->stopped_index != 0)
-        zn_json_add(out, "'stopped_index':%ju", log->stopped_index);
-    zn_json_add(out, "'program':%s,'version':%u,'announced_version':%u", log->program, log->version,
-                log->announced_version);
-    if (log->outdated[0] != '\0')
-        zn_json_add(out, "'outdated':%s", log->outdated);
-    if (log->stuck[0] != '\0')
-        zn_json_add(out, "'stuck':%s,'stuck_s':%u", log->stuck, log->stuck_s);
-    if (log->lagging[0] != '\0')
-        zn_json_add(out, "'lagging':%s,'throttled':%hhd", log->lagging, log->throttled);
-    if (log->held_queries != 0)
-        zn_json_add(out, "'held_queries':%u", log->held_queries);
-    if (log->one_disk)
-        zn_json_add(out, "'one_disk':%hhd", log->one_disk);
-    if (log->time_ahead_s != 0)
-        zn_json_add(out, "'time_ahead_s':%u", log->time_ahead_s);
-    if (log->snapshot_index != 0)
-        zn_json_add(out, "'snapshot_index':%ju", log->snapshot_index);
-    if (log->snapshot_failures != 0) {
-        char why[ZN_SNAPSHOT_FAILURE_MAX];
-        zn_status_snapshot_failure(log, why);
-        zn_json_add(out, "'snapshot_failures':%u,'snapshot_error':%s", log->snapshot_failures, why);
-    }
-    if (log->shards != 0)
-        shards_json(log, out);
-    zn_json_add(out, "'members':[");
-    for (size_t i = 0; i < log->members_n; i++) {
-        zn_json_add(out, "{'name':%s", log->members[i].name);
-        member_json(log->members[i], out);
+    zn_json_add(out, "%s:[", key);
+    for (size_t i = 0; i < n; i++) {
+        const struct zmqnet_raft_member *from = &members[i];
+        zn_json_add(out, "{");
+        ZN_MEMBER_FIELDS(JSON)
         zn_json_add(out, "}");
     }
-    zn_json_add(out, "]}");
+    zn_json_add(out, "]");
 }
 
-/* A peer repeats its row of the first log, which may be NULL. */
-static void peer_json(const struct zmqnet_peer_status *p,
-                      const struct zmqnet_raft_status *first_log, struct zn_text *out)
+static void log_json(const struct zmqnet_raft_status *from, struct zn_text *out)
+{
+    zn_json_add(out, "{");
+    ZN_LOG_FIELDS(JSON)
+    /* `change` is a sentence for people, which a script should not have to compare. */
+    if (from->change == ZMQNET_CHANGE_UNKNOWN)
+        zn_json_add(out, "'members_complete':null");
+    else
+        zn_json_add(out, "'members_complete':%hhd", (bool)(from->change == ZMQNET_CHANGE_COMPLETE));
+    zn_json_add(out, "}");
+}
+
+static void peer_json(const struct zmqnet_peer_status *p, struct zn_text *out)
 {
     zn_json_add(out, "{'name':%s,'endpoint':%s,'state':%s,'since_us':%ju", p->name, p->endpoint,
                 zmqnet_state_name(p->state), p->since_us);
@@ -144,8 +97,6 @@ static void peer_json(const struct zmqnet_peer_status *p,
                 "'late':%ju,'config_differs':%hhd,'without_key':%hhd",
                 p->sent, p->acked, p->refused, p->unknown, p->never_sent, p->retries, p->late,
                 p->config_differs, p->without_key);
-    if (first_log != NULL)
-        member_json(zn_status_member(first_log, p->name), out);
     zn_json_add(out, "}");
 }
 
@@ -154,21 +105,15 @@ void zn_status_json(const zmqnet_status *s, struct zn_text *out)
     zn_json_add(out, "'incarnation':'%016jx','uptime_us':%ju,'peers_hash':%s,'peers':[",
                 s->incarnation, s->uptime_us, ZN_HASH(s->peers_hash));
     for (size_t i = 0; i < s->peers_n; i++)
-        peer_json(&s->peers[i], s->logs_n > 0 ? s->logs : NULL, out);
+        peer_json(&s->peers[i], out);
     zn_json_add(out, "]");
     if (s->unlisted[0] != '\0')
         zn_json_add(out, "'unlisted':%s", s->unlisted);
     zn_json_add(out, "'counters':{");
     for (size_t i = 0; i < s->counters_n; i++)
         zn_json_add(out, "%s:%ju", s->counters[i].name, s->counters[i].value);
-    zn_json_add(out, "}");
-    if (s->logs_n > 0)
-        zn_json_add(out, "'log':");
-    for (size_t i = 0; i < s->logs_n; i++) {
-        if (i == 1)
-            zn_json_add(out, "'logs':[");
+    zn_json_add(out, "},'logs':[");
+    for (size_t i = 0; i < s->logs_n; i++)
         log_json(&s->logs[i], out);
-    }
-    if (s->logs_n > 1)
-        zn_json_add(out, "]");
+    zn_json_add(out, "]");
 }

@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/status_fields.h"
 #include "format/status.h"
 #include "http/exchange.h"
 
@@ -22,55 +23,6 @@
       p->config_differs)                                                                           \
     X(peer_without_key, gauge, 1, "Whether its connection has no key, in a mesh with keys.",       \
       p->without_key)
-
-/* Per-log gauges: name, divisor, help, expression of `log`. */
-#define LOG_METRICS(X)                                                                             \
-    X(log_leads, 1, "Whether the replica leads the replicated log.",                               \
-      strcmp(log->leader, s->name) == 0)                                                           \
-    X(log_has_leader, 1, "Whether the replica knows a leader, or one of each shard.",              \
-      log->leader[0] != '\0' || (log->shards != 0 && log->shards_leaderless == 0))                 \
-    X(log_ready, 1, "Whether the replica votes, counts, has caught up, and knows a leader.",       \
-      log->ready)                                                                                  \
-    X(log_disk_failed, 1, "Whether the replica cannot use its disk.", log->disk_error != 0)        \
-    X(log_members_complete, 1,                                                                     \
-      "Whether this replica leads, and the members are those of its peers file.",                  \
-      log->change == ZMQNET_CHANGE_COMPLETE)                                                       \
-    X(log_term, 1, "The current Raft term.", log->term)                                            \
-    X(log_last_index, 1, "The last entry in the log of this replica.", log->last_index)            \
-    X(log_commit_index, 1, "The last entry known to be on the disks of a majority.",               \
-      log->commit_index)                                                                           \
-    X(log_applied_index, 1, "The last entry that this replica has applied.", log->applied_index)   \
-    X(log_diverged_index, 1, "The entry at which the state diverged; 0: no divergence.",           \
-      log->diverged_index)                                                                         \
-    X(log_diverged, 1, "Whether a majority contradicts the state of this replica.", log->diverged) \
-    X(log_stopped_index, 1, "The entry that this replica cannot apply; 0: there is none.",         \
-      log->stopped_index)                                                                          \
-    X(log_stuck_seconds, 1, "For how long a callback has been stuck; 0: none is.", log->stuck_s)   \
-    X(log_snapshot_index, 1, "The last entry of the latest snapshot.", log->snapshot_index)        \
-    X(log_snapshot_failures, 1, "Snapshots that have failed in a row.", log->snapshot_failures)    \
-    X(log_throttled, 1, "Whether this leader slows the writers for a lagging follower.",           \
-      log->throttled)                                                                              \
-    X(log_one_disk, 1, "Whether acknowledged entries are on the disk of this leader alone.",       \
-      log->one_disk)                                                                               \
-    X(log_held_queries, 1, "Blocking queries that wait at this replica.", log->held_queries)       \
-    X(log_time_ahead_seconds, 1, "At the leader: for how long the time of entries stands still.",  \
-      log->time_ahead_s)                                                                           \
-    X(log_version, 1, "The version of the program that is in effect.", log->version)               \
-    X(log_disk_bytes, 1, "Size of the data directory.", log->disk_bytes)                           \
-    X(log_sync_p99_seconds, 1e6, "99th percentile of recent disk sync latency.", log->sync_p99_us)
-
-/* Of sharded logs alone. No metric has a label for the shard: there may be a thousand. */
-#define SHARD_METRICS(X)                                                                           \
-    X(log_shards, shards, "The number of shards of the log.")                                      \
-    X(log_shards_held, shards_held, "Shards that vote at this replica.")                           \
-    X(log_shards_led, shards_led, "Shards that this replica leads.")                               \
-    X(log_shards_moving, shards_moving,                                                            \
-      "Shards whose members are not yet those of the peers file.")                                 \
-    X(log_shards_leaderless, shards_leaderless,                                                    \
-      "Shards without a leader, as far as this replica has heard.")                                \
-    X(log_shards_degraded, shards_degraded, "Shards with too few members that are up and listed.") \
-    X(log_shards_impaired, shards_impaired,                                                        \
-      "Shards that have stopped, diverged or are impaired at some replica.")
 
 static void metadata(struct zn_text *out, const char *name, const char *type, const char *help)
 {
@@ -99,32 +51,66 @@ static void log_sample(struct zn_text *out, const char *metric, const char *log,
         zn_text_printf(out, "zmqnet_%s{log=\"%s\"} %.15g\n", metric, log, value);
 }
 
+/* The value of a field as a gauge, by its type in base/status_fields.h. */
+#define GAUGE_NUMBER(value) (double)(value)
+#define GAUGE_BOOL(value) (value)
+#define GAUGE_ERRNO(value) ((value) != 0)
+#define GAUGE_CHANGE(value) ((value) == ZMQNET_CHANGE_COMPLETE)
+#define GAUGE_ROLE(value) 0
+#define GAUGE_NAME(value) 0
+#define GAUGE_NAMES(value) 0
+#define GAUGE_MEMBERS(value) 0
+#define GAUGE_VALUE(type, number, member, ...) GAUGE_##type(from->member),
+#define GAUGE_ROW(type, number, member, metric, help) {#member, metric, help},
+
+struct gauge {
+    const char *field;
+    const char *metric; /* NULL: the field is not exported */
+    const char *help;
+};
+
+static const struct gauge log_gauges[] = {ZN_LOG_FIELDS(GAUGE_ROW)};
+static const struct gauge member_gauges[] = {ZN_MEMBER_FIELDS(GAUGE_ROW)};
+
+/* Prometheus wants times in seconds. */
+static double in_base_unit(const struct gauge *gauge, double value)
+{
+    const char *unit = strrchr(gauge->field, '_');
+    return unit != NULL && strcmp(unit, "_us") == 0 ? value / 1e6 : value;
+}
+
+static double log_value(const struct zmqnet_raft_status *from, size_t row)
+{
+    const double values[] = {ZN_LOG_FIELDS(GAUGE_VALUE)};
+    return in_base_unit(&log_gauges[row], values[row]);
+}
+
+static double member_value(const struct zmqnet_raft_member *from, size_t row)
+{
+    const double values[] = {ZN_MEMBER_FIELDS(GAUGE_VALUE)};
+    return in_base_unit(&member_gauges[row], values[row]);
+}
+
+/* No metric has a label for the shard: there may be a thousand. */
 static void log_metrics(const zmqnet_status *s, struct zn_text *out)
 {
     const struct zmqnet_raft_status *end = s->logs + s->logs_n;
-#define LOG_METRIC(metric, unit, help, value)                                                      \
-    metadata(out, #metric, "gauge", help);                                                         \
-    for (const struct zmqnet_raft_status *log = s->logs; log < end; log++)                         \
-        log_sample(out, #metric, log->name, (double)(value) / (unit));
-    LOG_METRICS(LOG_METRIC)
-#undef LOG_METRIC
-}
-
-static void shard_metrics(const zmqnet_status *s, struct zn_text *out)
-{
-    const struct zmqnet_raft_status *end = s->logs + s->logs_n;
-    bool has_shards = false;
+    metadata(out, "log_leads", "gauge", "Whether the replica leads the replicated log.");
     for (const struct zmqnet_raft_status *log = s->logs; log < end; log++)
-        has_shards |= log->shards != 0;
-    if (!has_shards)
-        return;
-#define SHARD_METRIC(metric, field, help)                                                          \
-    metadata(out, #metric, "gauge", help);                                                         \
-    for (const struct zmqnet_raft_status *log = s->logs; log < end; log++)                         \
-        if (log->shards != 0)                                                                      \
-            log_sample(out, #metric, log->name, log->field);
-    SHARD_METRICS(SHARD_METRIC)
-#undef SHARD_METRIC
+        log_sample(out, "log_leads", log->name, strcmp(log->leader, s->name) == 0);
+    metadata(out, "log_has_leader", "gauge",
+             "Whether the replica knows a leader, or one of each shard.");
+    for (const struct zmqnet_raft_status *log = s->logs; log < end; log++)
+        log_sample(out, "log_has_leader", log->name,
+                   log->leader[0] != '\0' || (log->shards != 0 && log->shards_leaderless == 0));
+    for (size_t row = 0; row < sizeof log_gauges / sizeof *log_gauges; row++) {
+        const struct gauge *gauge = &log_gauges[row];
+        if (gauge->metric == NULL)
+            continue;
+        metadata(out, gauge->metric, "gauge", gauge->help);
+        for (const struct zmqnet_raft_status *log = s->logs; log < end; log++)
+            log_sample(out, gauge->metric, log->name, log_value(log, row));
+    }
 }
 
 /* The name and the labels of a sample, without the closing brace. */
@@ -140,20 +126,16 @@ static void member_labels(struct zn_text *out, const char *metric, const char *l
 static void member_metrics(const zmqnet_status *s, struct zn_text *out)
 {
     const struct zmqnet_raft_status *end = s->logs + s->logs_n;
-    metadata(out, "log_member_match_index", "gauge",
-             "The last entry on a member's disk; 0: not known.");
-    for (const struct zmqnet_raft_status *log = s->logs; log < end; log++) {
-        for (size_t i = 0; i < log->members_n; i++) {
-            member_labels(out, "log_member_match_index", log->name, log->members[i].name);
-            zn_text_printf(out, "} %" PRIu64 "\n", log->members[i].match_index);
-        }
-    }
-    metadata(out, "log_member_clock_skew_seconds", "gauge",
-             "At the leader: how far a clock is from a majority's; 0: not far.");
-    for (const struct zmqnet_raft_status *log = s->logs; log < end; log++) {
-        for (size_t i = 0; i < log->members_n; i++) {
-            member_labels(out, "log_member_clock_skew_seconds", log->name, log->members[i].name);
-            zn_text_printf(out, "} %" PRIu32 "\n", log->members[i].clock_skew_s);
+    for (size_t row = 0; row < sizeof member_gauges / sizeof *member_gauges; row++) {
+        const struct gauge *gauge = &member_gauges[row];
+        if (gauge->metric == NULL)
+            continue;
+        metadata(out, gauge->metric, "gauge", gauge->help);
+        for (const struct zmqnet_raft_status *log = s->logs; log < end; log++) {
+            for (size_t i = 0; i < log->members_n; i++) {
+                member_labels(out, gauge->metric, log->name, log->members[i].name);
+                zn_text_printf(out, "} %.15g\n", member_value(&log->members[i], row));
+            }
         }
     }
     metadata(out, "log_member_role", "gauge", "What a member does in a log, as a label.");
@@ -163,21 +145,6 @@ static void member_metrics(const zmqnet_status *s, struct zn_text *out)
             zn_text_printf(out, ",role=\"%s\"} 1\n", zmqnet_role_name(log->members[i].role));
         }
     }
-}
-
-/* The same by peer, of the first log alone. */
-static void peer_log_metrics(const zmqnet_status *s, struct zn_text *out)
-{
-    metadata(out, "peer_log_entry", "gauge", "The last entry on the disk of a peer; 0: not known.");
-    for (size_t i = 0; i < s->peers_n; i++)
-        if (s->peers[i].state != ZMQNET_STATE_SELF)
-            zn_text_printf(out, "zmqnet_peer_log_entry{peer=\"%s\"} %" PRIu64 "\n",
-                           s->peers[i].name,
-                           zn_status_member(s->logs, s->peers[i].name).match_index);
-    metadata(out, "peer_log_role", "gauge", "What a peer does in the replicated log, as a label.");
-    for (size_t i = 0; i < s->peers_n; i++)
-        zn_text_printf(out, "zmqnet_peer_log_role{peer=\"%s\",role=\"%s\"} 1\n", s->peers[i].name,
-                       zmqnet_role_name(zn_status_member(s->logs, s->peers[i].name).role));
 }
 
 void zn_metrics_text(const zmqnet_status *s, struct zn_text *out)
@@ -205,9 +172,7 @@ void zn_metrics_text(const zmqnet_status *s, struct zn_text *out)
     deliveries(s, out);
     if (s->logs_n > 0) {
         log_metrics(s, out);
-        shard_metrics(s, out);
         member_metrics(s, out);
-        peer_log_metrics(s, out);
     }
 
     for (size_t i = 0; i < s->counters_n; i++) {

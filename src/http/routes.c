@@ -16,6 +16,14 @@ static enum MHD_Result handle_livez(struct zn_http_exchange *x)
     return zn_http_respond_line(x, MHD_HTTP_OK, "alive");
 }
 
+static bool stores_a_log(const zmqnet_status *s)
+{
+    for (size_t i = 0; i < s->logs_n; i++)
+        if (s->logs[i].term != 0 || s->logs[i].shards != 0)
+            return true;
+    return false;
+}
+
 static enum MHD_Result handle_readyz(struct zn_http_exchange *x)
 {
     const zmqnet_status *s = x->status;
@@ -43,7 +51,7 @@ static enum MHD_Result handle_readyz(struct zn_http_exchange *x)
                        log->shards);
     else if (log && log->shards > 0)
         zn_text_add(&line, "the shards that are placed here have not caught up\n");
-    else if (ready && s->logs_n > 0 && s->logs->term == 0 && s->logs->shards == 0)
+    else if (ready && s->logs_n > 0 && !stores_a_log(s))
         zn_text_add(&line, "other replicas keep the replicated log, and are reached\n");
     else if (log && log->leader[0] == '\0')
         zn_text_add(&line, "the replicated log has no leader\n");

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/status_fields.h"
 #include "os/thread.h"
 #include "rsm/group.h"
 #include "rsm/shards.h"
@@ -15,17 +16,9 @@ void zn_status_init(struct zmqnet_raft *group)
     zn_health_init(&group->health);
     group->reports.reporter = ZN_NO_SLOT;
     group->shared.status.name = group->options.name;
-    group->shared.status.leader = "";
-    group->shared.status.changing = "";
-    group->shared.status.absent = "";
-    group->shared.status.outdated = "";
-    group->shared.status.stuck = "";
-    group->shared.status.lagging = "";
-    group->shared.status.leaderless = "";
-    group->shared.status.degraded = "";
-    group->shared.status.impaired = "";
     group->shared.status.program = group->options.program;
     group->shared.status.announced_version = group->options.announced_version;
+    zn_status_default_strings(&group->shared.status);
 }
 
 /* ---- how far each replica is ---- */
@@ -316,12 +309,6 @@ void zn_status_publish(struct zmqnet_raft *group)
         .disk_bytes = zn_store_status(group->store).used_bytes,
         .ready = readiness == ZN_READY,
         .recovering = is_rejoining(group, raft.role),
-        .changing = "",
-        .absent = "",
-        .outdated = "",
-        .leaderless = "",
-        .degraded = "",
-        .impaired = "",
         .program = group->options.program,
         .announced_version = group->options.announced_version,
         .stopped_index = has_state ? group->applier.stopped_index : 0,
@@ -332,6 +319,7 @@ void zn_status_publish(struct zmqnet_raft *group)
         .snapshot_index = raft.snapshot_index,
         .time_ahead_s = time_ahead_s(group),
     };
+    zn_status_default_strings(&status);
     if (has_state && alarm->replay.member_id != 0) {
         status.diverged_index = alarm->replay.first_index;
         status.replay_diverged_to = alarm->replay.last_index;

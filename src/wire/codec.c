@@ -15,6 +15,7 @@
 #include <stdlib.h>
 
 #include "base/parse.h"
+#include "base/status_fields.h"
 #include "wire/protobuf.h"
 #include "wire/schema.h"
 
@@ -24,6 +25,18 @@ static_assert(sizeof(struct zmqnet_connection) == 2, "a connection is two bytes,
 
 #define NUMBERS_MAX 192 /* bytes of all numbers of a message, each with its tag */
 
+/* The bytes of all strings in a table of base/status_fields.h. */
+#define STRINGS_MAX(FIELDS) (0 FIELDS(STRING_MAX))
+#define STRING_MAX(type, ...) +STRING_MAX_##type
+#define STRING_MAX_NAME ZN_NAME_MAX
+#define STRING_MAX_NAMES ZN_NAME_LIST_MAX
+#define STRING_MAX_NUMBER 0
+#define STRING_MAX_BOOL 0
+#define STRING_MAX_ERRNO 0
+#define STRING_MAX_CHANGE 0
+#define STRING_MAX_ROLE 0
+#define STRING_MAX_MEMBERS 0
+
 /* The numbers of a status take at most twice as much as in memory, each with its tag. */
 static size_t status_size_max(const zmqnet_status *s)
 {
@@ -31,8 +44,8 @@ static size_t status_size_max(const zmqnet_status *s)
     for (size_t i = 0; i < s->logs_n; i++)
         members_n += s->logs[i].members_n;
     return 2 * sizeof *s + ZN_NAME_MAX + ZN_NAME_LIST_MAX +
-           s->logs_n * (2 * sizeof *s->logs + 6 * ZN_NAME_MAX + 5 * ZN_NAME_LIST_MAX) +
-           members_n * (2 * sizeof *s->logs->members + ZN_NAME_MAX) +
+           s->logs_n * (2 * sizeof *s->logs + STRINGS_MAX(ZN_LOG_FIELDS)) +
+           members_n * (2 * sizeof *s->logs->members + STRINGS_MAX(ZN_MEMBER_FIELDS)) +
            s->peers_n * (2 * sizeof *s->peers + ZN_NAME_MAX + ZN_ENDPOINT_MAX) +
            s->counters_n * (2 * sizeof *s->counters + ZN_NAME_MAX) +
            s->heard_n * (2 * sizeof *s->heard + ZN_NAME_MAX + 2 * s->peers_n) +
@@ -62,9 +75,16 @@ ZN_PROTO_INLINE void put_text(struct zn_out *o, unsigned field, const char *s, s
     zn_proto_put_bytes(o, field, s, n);
 }
 
+/* Calls `macro` without the columns that a table may have after the member. */
+#define WITH_MEMBER(macro, number, member, ...) macro(number, member)
+
 /* Each writes a member of *m to *o. */
-#define PUT(type, number, member) PUT_##type(number, member);
+#define PUT(type, ...) WITH_MEMBER(PUT_##type, __VA_ARGS__, );
 #define PUT_NUMBER(number, member) zn_proto_put_number(o, number, (uint64_t)m->member)
+#define PUT_BOOL PUT_NUMBER
+#define PUT_ERRNO PUT_NUMBER
+#define PUT_CHANGE PUT_NUMBER
+#define PUT_ROLE PUT_NUMBER
 #define PUT_ENUM(number, member) zn_proto_put_number(o, number, (uint64_t)(int32_t)m->member)
 #define PUT_PEER(number, member) zn_proto_put_number(o, number, (uint64_t)(m->member + 1))
 #define PUT_SIGNED(number, member) zn_proto_put_sint32(o, number, m->member)
@@ -250,7 +270,7 @@ static struct zn_span skip_unknown(struct zn_span in, uint64_t tag, unsigned n)
 }
 
 /* Each reads a member of *m from `in`. */
-#define READ(type, number, member) READ_##type(number, member);
+#define READ(type, ...) WITH_MEMBER(READ_##type, __VA_ARGS__, );
 #define READ_VARINT(number, member, value)                                                         \
     case ZN_PROTO_TAG(number, ZN_PROTO_VARINT):                                                    \
         m->member = (__typeof__(m->member))(value);                                                \
@@ -260,6 +280,10 @@ static struct zn_span skip_unknown(struct zn_span in, uint64_t tag, unsigned n)
         read;                                                                                      \
         break
 #define READ_NUMBER(number, member) READ_VARINT(number, member, zn_proto_take_number(&in))
+#define READ_BOOL READ_NUMBER
+#define READ_ERRNO READ_NUMBER
+#define READ_CHANGE READ_NUMBER
+#define READ_ROLE READ_NUMBER
 #define READ_ENUM(number, member) READ_VARINT(number, member, zn_proto_take_number(&in))
 #define READ_PEER(number, member) READ_VARINT(number, member, zn_proto_take_number(&in) - 1)
 #define READ_SIGNED(number, member) READ_VARINT(number, member, zn_proto_take_sint32(&in))
@@ -284,7 +308,7 @@ static struct zn_span skip_unknown(struct zn_span in, uint64_t tag, unsigned n)
 #define READ_HEARD READ_LIST
 #define READ_MESSAGE READ_LIST
 
-#define ONE(type, number, member) +1
+#define ONE(...) +1
 #define COUNT(FIELDS) (1 FIELDS(ONE)) /* the message itself is a field, too */
 static_assert(ZN_MESSAGE_FIELDS_MAX >
                   2 * (COUNT(ZN_BODY_FIELDS) + COUNT(ZN_STATUS_FIELDS) +
@@ -335,9 +359,14 @@ READER(peers, struct zmqnet_peer_status, ZN_REPLICAS_MAX, ZN_PEER_FIELDS, .name 
        .endpoint = "")
 READER(counters, struct zmqnet_counter, ZN_STATUS_COUNTERS_MAX, ZN_COUNTER_FIELDS, .name = "")
 READER(steps, struct zmqnet_step, ZN_STEPS_MAX, ZN_STEP_FIELDS, .peer = -1)
-READER(logs, struct zmqnet_raft_status, ZN_RAFT_LOGS_MAX, ZN_LOG_FIELDS, .name = "", .leader = "",
-       .changing = "", .absent = "", .program = "", .outdated = "", .stuck = "", .lagging = "",
-       .leaderless = "", .degraded = "", .impaired = "")
+
+static void read_logs(struct zn_decoder *d, struct zn_span in)
+{
+    struct zmqnet_raft_status *m = &d->logs[next_index(d, &d->status.logs_n, ZN_RAFT_LOGS_MAX)];
+    *m = (struct zmqnet_raft_status){0};
+    zn_status_default_strings(m);
+    READ_ALL(ZN_LOG_FIELDS)
+}
 
 static void read_heard(struct zn_decoder *d, struct zn_span in)
 {

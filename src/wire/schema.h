@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 /*
  * The fields of all messages of proto/zmqnet.proto: FIELD(type, number, member of the struct).
- * codec.c writes and reads by these lists. The numbers begin with 1 and have no gap.
+ * codec.c writes and reads by these lists. The numbers begin with 1 and have no gap. The lists
+ * of LogView and LogMember have more users and more columns, and are in base/status_fields.h.
  *
  * NUMBER, ENUM     any integer, bool or enum; an enum that protobuf sees as signed
  * SIGNED, FIXED64  as in protobuf
@@ -110,61 +111,6 @@
     FIELD(ENUM,         5, outcome)         \
     FIELD(ENUM,         6, cause)           \
     FIELD(SIGNED,       7, code)
-
-#define ZN_LOG_FIELDS(FIELD)                \
-    FIELD(NAME,         1, leader)          \
-    FIELD(NUMBER,       2, term)            \
-    FIELD(NUMBER,       3, last_index)            \
-    FIELD(NUMBER,       4, commit_index)       \
-    FIELD(NUMBER,       5, applied_index)         \
-    FIELD(NUMBER,       6, disk_bytes)      \
-    FIELD(NUMBER,       7, sync_p99_us)     \
-    FIELD(NUMBER,       8, ready)           \
-    FIELD(NUMBER,       9, recovering)      \
-    FIELD(NUMBER,      10, change)          \
-    FIELD(NAME,        11, changing)        \
-    FIELD(NAME,        12, name)            \
-    FIELD(NUMBER,      13, diverged_index)   \
-    FIELD(NUMBER,      14, witness_index)         \
-    FIELD(NUMBER,      15, disk_error)      \
-    FIELD(NAMES,       16, absent)          \
-    FIELD(NUMBER,      17, diverged)        \
-    FIELD(NAME,        18, program)         \
-    FIELD(NUMBER,      19, version)         \
-    FIELD(NUMBER,      20, announced_version) \
-    FIELD(NAMES,       21, outdated)        \
-    FIELD(NUMBER,      22, stopped_index)      \
-    FIELD(MEMBERS,     23, members)         \
-    FIELD(NAME,        24, stuck)           \
-    FIELD(NUMBER,      25, stuck_s)         \
-    FIELD(NAME,        26, lagging)         \
-    FIELD(NUMBER,      27, throttled)       \
-    FIELD(NUMBER,      28, one_disk)        \
-    FIELD(NUMBER,      29, snapshot_failures) \
-    FIELD(NUMBER,      30, snapshot_error)  \
-    FIELD(NUMBER,      31, snapshot_signal) \
-    FIELD(NUMBER,      32, snapshot_index)  \
-    FIELD(NUMBER,      33, held_queries)    \
-    FIELD(NUMBER,      34, time_ahead_s)    \
-    FIELD(NUMBER,      35, replay_diverged_to) \
-    FIELD(NUMBER,      36, shards)          \
-    FIELD(NUMBER,      37, shards_held)     \
-    FIELD(NUMBER,      38, shards_led)      \
-    FIELD(NUMBER,      39, shards_moving)   \
-    FIELD(NUMBER,      40, shards_leaderless) \
-    FIELD(NUMBER,      41, shards_degraded) \
-    FIELD(NUMBER,      42, shards_impaired) \
-    FIELD(NAMES,       43, leaderless)      \
-    FIELD(NAMES,       44, degraded)        \
-    FIELD(NAMES,       45, impaired)
-
-#define ZN_MEMBER_FIELDS(FIELD)             \
-    FIELD(NAME,         1, name)            \
-    FIELD(NUMBER,       2, role)            \
-    FIELD(NUMBER,       3, match_index)          \
-    FIELD(NUMBER,       4, catch_up_percent) \
-    FIELD(NUMBER,       5, catch_up_eta_s)        \
-    FIELD(NUMBER,       6, clock_skew_s)
 /* clang-format on */
 
 #endif

@@ -7,6 +7,8 @@
  */
 #include "messages.h"
 
+#include "base/status_fields.h"
+
 #include "fuzz.h"
 
 static void same_text(const char *a, const char *b) { assert(strcmp(a ? a : "", b ? b : "") == 0); }
@@ -47,52 +49,26 @@ static void same_connections(const struct zmqnet_connection *a, const struct zmq
         assert(a[i].state == b[i].state && a[i].cause == b[i].cause);
 }
 
+#define SAME(type, number, member, ...) SAME_##type(member);
+#define SAME_NUMBER(member) assert(a->member == b->member)
+#define SAME_BOOL SAME_NUMBER
+#define SAME_ERRNO SAME_NUMBER
+#define SAME_CHANGE SAME_NUMBER
+#define SAME_ROLE SAME_NUMBER
+#define SAME_NAME(member) same_text(a->member, b->member)
+#define SAME_NAMES SAME_NAME
+#define SAME_MEMBERS(member) SAME_NUMBER(member##_n)
+
 static void same_member(const struct zmqnet_raft_member *a, const struct zmqnet_raft_member *b)
 {
-    same_text(a->name, b->name);
-    assert(a->match_index == b->match_index && a->role == b->role);
-    assert(a->catch_up_percent == b->catch_up_percent && a->catch_up_eta_s == b->catch_up_eta_s);
-    assert(a->clock_skew_s == b->clock_skew_s);
+    ZN_MEMBER_FIELDS(SAME)
 }
 
 static void same_log(const struct zmqnet_raft_status *a, const struct zmqnet_raft_status *b)
 {
-    assert(a->members_n == b->members_n);
+    ZN_LOG_FIELDS(SAME)
     for (size_t i = 0; i < a->members_n; i++)
         same_member(&a->members[i], &b->members[i]);
-    same_text(a->name, b->name);
-    assert(strcmp(a->leader, b->leader) == 0);
-    same_text(a->changing, b->changing);
-    same_text(a->absent, b->absent);
-    same_text(a->program, b->program);
-    same_text(a->outdated, b->outdated);
-    same_text(a->stuck, b->stuck);
-    same_text(a->lagging, b->lagging);
-    assert(a->stuck_s == b->stuck_s && a->throttled == b->throttled && a->one_disk == b->one_disk);
-    assert(a->snapshot_failures == b->snapshot_failures);
-    assert(a->snapshot_error == b->snapshot_error);
-    assert(a->snapshot_signal == b->snapshot_signal);
-    assert(a->replay_diverged_to == b->replay_diverged_to);
-    assert(a->shards == b->shards);
-    assert(a->shards_held == b->shards_held);
-    assert(a->shards_led == b->shards_led);
-    assert(a->shards_moving == b->shards_moving);
-    assert(a->shards_leaderless == b->shards_leaderless);
-    assert(a->shards_degraded == b->shards_degraded);
-    assert(a->shards_impaired == b->shards_impaired);
-    same_text(a->leaderless, b->leaderless);
-    same_text(a->degraded, b->degraded);
-    same_text(a->impaired, b->impaired);
-    assert(a->snapshot_index == b->snapshot_index);
-    assert(a->held_queries == b->held_queries);
-    assert(a->time_ahead_s == b->time_ahead_s);
-    assert(a->version == b->version && a->announced_version == b->announced_version);
-    assert(a->diverged == b->diverged && a->stopped_index == b->stopped_index);
-    assert(a->term == b->term && a->last_index == b->last_index);
-    assert(a->commit_index == b->commit_index && a->applied_index == b->applied_index);
-    assert(a->disk_bytes == b->disk_bytes && a->sync_p99_us == b->sync_p99_us);
-    assert(a->ready == b->ready && a->recovering == b->recovering && a->change == b->change);
-    assert(a->diverged_index == b->diverged_index && a->disk_error == b->disk_error);
 }
 
 static void same_status(const zmqnet_status *a, const zmqnet_status *b)

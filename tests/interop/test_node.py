@@ -125,9 +125,10 @@ def test_parity():
                for member in names if not re.fullmatch(r"size|(\w+_)?arg|private_\w+|\w+_n|(body|reply)_bytes", member)]
 
     def has_member(name):
-        member = name.partition(".")[2]
+        struct, member = name.split(".")
         camel_case = re.sub(r"_(\w)", lambda found: found[1].upper(), member)
-        return re.search(rf"(\.|->){member}\b", addon) and RENAMED.get(name, camel_case) in declared
+        is_used = member in public.status_fields().get(f"zmqnet_{struct}", ()) or re.search(rf"(\.|->){member}\b", addon)
+        return is_used and RENAMED.get(name, camel_case) in declared
 
     missing = [name for name in calls if not (f"zmqnet_{name}(" in addon and CALLS.get(name) in declared)]
     missing += [name for name in members if not has_member(name)]

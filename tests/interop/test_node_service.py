@@ -549,7 +549,7 @@ await s.close();
 # ---- three replicas ----
 
 def log_of(mesh, name):
-    return mesh.view(name)["log"]
+    return mesh.view(name)["logs"][0]
 
 
 @pytest.mark.slow
@@ -586,7 +586,7 @@ def test_rolling_deploy():
         calls, opened = news[0]
         assert news == [news[0]] * 3 and calls > 0 and opened + calls == len(results)
         assert caller("s.clear()") is None
-        assert not any("diverged_index" in log_of(mesh, name) for name in mesh.names)
+        assert not any(log_of(mesh, name)["diverged_index"] for name in mesh.names)
         assert not [line for worker in everyone for line in worker.proc.err.matching("differ|diverg|has failed")]
 
 
@@ -608,7 +608,7 @@ def test_growth_from_one_to_three():
             worker.opened()
         wait_until(lambda: [m["role"] for m in log_of(mesh, "alpha")["members"]] == ["member"] * 3, 30, "three members")
         assert mesh.zmqnet("wait", "-t", "60s", seconds=60).code == 0
-        assert not any("diverged_index" in log_of(mesh, name) for name in mesh.names)
+        assert not any(log_of(mesh, name)["diverged_index"] for name in mesh.names)
         alpha.proc.kill()
         assert others[0]("s.using({ key: 'first' }).add(oneTea)") == 1
         assert others[1]("s.add(oneTea)") == 2

@@ -195,7 +195,7 @@ class Shops(Mesh):
 
     def leader(self):
         asked = next(name for name, server in self.servers.items() if server.is_up)
-        return wait_until(lambda: self.view(asked)["log"]["leader"], 10, "a leader")
+        return wait_until(lambda: self.view(asked)["logs"][0]["leader"], 10, "a leader")
 
     def follower(self):
         leader = self.leader()
@@ -222,7 +222,7 @@ class Shops(Mesh):
         self.wait_healthy()
         wait_until(lambda: self.zmqnet("status").code == 0, 10, "`zmqnet status` finds nothing wrong")
         for name in self.names:
-            assert "diverged_index" not in self.view(name)["log"]
+            assert self.view(name)["logs"][0]["diverged_index"] == 0
         for server in self.all_servers:  # also none that has come and gone
             assert not server.proc.err.matching("Traceback|diverged|zmqnet diff")
 
@@ -384,7 +384,7 @@ def kill_workers_and_servers(shops, load):
         assert shops.replica_worker(name) != killed
 
     name = shops.leader()
-    token = shops.view(name)["log"]["term"]
+    token = shops.view(name)["logs"][0]["term"]
     shops.servers[name].kill()
     load.goes_on()
     shops.serve(name)

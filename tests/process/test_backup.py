@@ -101,7 +101,7 @@ def test_an_equal_survivor_takes_over():
         log.wait_complete()
         log.kill("charlie")
         log.kill("delta")
-        wait_until(lambda: log.peer("alpha", "alpha")["match_index"] == log.peer("bravo", "bravo")["match_index"], 20, "equal logs")
+        wait_until(lambda: log.member("alpha", "alpha")["match_index"] == log.member("bravo", "bravo")["match_index"], 20, "equal logs")
         (log.dir / "alpha" / "raft/snapshot.new").mkdir()
         done = log.zmqnet("backup", "--survivors", "--json", "copy")
         assert done.code == 0 and done.json["via"] == "bravo" and is_sound(log, "copy"), done
@@ -202,7 +202,7 @@ def test_backup_of_0_2_0(name):
         copy.touch(0o600)
         copy.write_bytes(zlib.decompress(recorded_backup("0.2.0", name)))
         shown = mesh.zmqnet("inspect", "--json", copy).json
-        assert shown["ok"] and "log" not in shown
+        assert shown["ok"] and "name" not in shown["logs"][0]
         for _ in range(2):
             kv.start(mesh, "alpha", restore=[copy])
             wait_until(lambda: client.ask("get colour") == name, 20, "the new log has the old state")
@@ -224,9 +224,9 @@ def test_backup_of_0_1_0(name):
         mesh.kill("alpha")
         kv.start(mesh, "alpha", restore=[copy])
         wait_until(lambda: client.ask("get colour") == name, 20, "the same command line works again")
-        assert "program" not in mesh.zmqnet("inspect", "--json", copy).json
+        assert "program" not in mesh.zmqnet("inspect", "--json", copy).json["logs"][0]
         assert mesh.zmqnet("backup", "new").code == 0
-        assert mesh.zmqnet("inspect", "--json", "new").json["program"] == "kv"  # which has restored it
+        assert mesh.zmqnet("inspect", "--json", "new").json["logs"][0]["program"] == "kv"  # which has restored it
         flip(copy, copy.stat().st_size - 1)
         assert not is_sound(mesh, copy)
 

@@ -47,14 +47,16 @@ def test_inspect():
         done = log.zmqnet("inspect", "--json", "--entries", "1..99", "alpha")
         summary, *entries = map(json.loads, done.out.splitlines())
         assert done.code == 0 and contents(log.dir / "alpha") == before
-        assert list(summary) == "v ok kind replica log_id log members program version term snapshot first last files".split()
+        assert list(summary) == "v ok kind logs files".split()
+        [summary] = summary["logs"]
+        assert list(summary) == "replica log_id name members program version term snapshot_index first_index last_index storage_id".split()
         assert summary["members"] == entries[0]["members"] == [{"name": "alpha", "role": "member"}]
-        assert (summary["first"], summary["last"], summary["term"]) == (1, entries[-1]["index"], entries[-1]["term"])
+        assert (summary["first_index"], summary["last_index"], summary["term"]) == (1, entries[-1]["index"], entries[-1]["term"])
         entry = entries[last["index"] - 1]
         assert (entry["id"], entry["message"]) == (last["id"], long)
         assert long.replace("\n", "\\n") in log.zmqnet("inspect", "--entries", "1..99", "alpha/wal-1").out
         backup = log.zmqnet("inspect", "--json", "copy").json
-        assert (backup["kind"], backup["log_id"], backup["last"]) == ("backup", summary["log_id"], summary["snapshot"])
+        assert (backup["kind"], backup["logs"][0]["log_id"], backup["logs"][0]["last_index"]) == ("backup", summary["log_id"], summary["snapshot_index"])
 
         flip(log.dir / "alpha" / "wal-1", before["wal-1"].index(b"xxxx"))
         assert verdicts(log, "alpha").items() >= {("MANIFEST", "sound"), ("wal-1", "corrupt")}
@@ -167,7 +169,7 @@ def test_a_former_member_gets_rid_of_a_corrupt_segment(found_by):
         log.edit_peers(lambda file: file["replicas"][2].update(log="none"))
         for name in "alpha", "bravo":
             assert log.zmqnet("reload", "-n", name).code == 0
-        wait_until(lambda: log.peer("alpha", of="charlie")["role"] == "none", 30, "charlie is removed")
+        wait_until(lambda: log.member("alpha", of="charlie")["role"] == "none", 30, "charlie is removed")
         if found_by == "scrubbing":
             log.begin("charlie")
         flip(log.dir / "charlie" / "wal-1", FIRST_RECORD)

@@ -123,7 +123,7 @@ def test_leader_with_a_failing_disk(sick):
         log.begin(*log.names)
 
         def leader():
-            seen = [replica["log"] for replica in log.zmqnet("status", "--json").json["replicas"] if "log" in replica]
+            seen = [state for replica in log.zmqnet("status", "--json").json["replicas"] for state in replica.get("logs", [])]
             return max(((state["term"], state["leader"]) for state in seen), default=(0, ""))[1]
         first = wait_until(leader, 20, "a leader")
 

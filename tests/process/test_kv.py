@@ -130,8 +130,8 @@ def test_backup_after_a_power_failure():
         kv.start(mesh, *mesh.names)
         for colour in ("red", "green"):  # without a snapshot, and with an older one
             assert client.ask(f"put colour {colour}") == "ok"
-            index = mesh.view("charlie")["log"]["commit_index"]  # the disks of the other two were enough for the "ok"
-            wait_until(lambda: mesh.peer("charlie", "charlie")["match_index"] >= index, 20, "it is on charlie's disk")
+            index = mesh.view("charlie")["logs"][0]["commit_index"]  # the disks of the other two were enough for the "ok"
+            wait_until(lambda: mesh.member("charlie", "charlie")["match_index"] >= index, 20, "it is on charlie's disk")
             for name in mesh.names:
                 mesh.kill(name)
             kv.start(mesh, "charlie")

@@ -10,6 +10,7 @@ import threading
 
 import pytest
 from support import attackers, env, ports
+from support import public
 from support.browser import Browser
 from support.mesh import Mesh, peers_text
 from support.log import Log, log_with, texts
@@ -41,11 +42,11 @@ def views_at_rest(log, web):
     last entry, else none. On a busy machine an election may come at any time, and adds an entry."""
     def at_rest():
         replicas = log.zmqnet("status", "--json").json["replicas"]
-        logs = [replica.get("log") for replica in replicas]
-        if not all(logs):  # on a busy machine an answer may be late
+        logs = [seen for replica in replicas for seen in replica.get("logs", [])]
+        if len(logs) < len(replicas):  # on a busy machine an answer may be late
             return None
         entries = {seen[entry] for seen in logs for entry in ("last_index", "commit_index", "applied_index")}
-        entries |= {peer["match_index"] for replica in replicas for peer in replica["peers"]}
+        entries |= {member["match_index"] for seen in logs for member in seen["members"]}
         state = {(seen["leader"], seen["term"], seen["last_index"]) for seen in logs}
         return (state, replicas) if len(entries) == len(state) == 1 else None
 
@@ -64,18 +65,19 @@ def test_status():
         appended = log.append("one").json["index"]
         log.wait_equal(1)
         replicas, human, metrics = wait_until(lambda: views_at_rest(log, web), 20, "all have applied the last entry")
-        seen = replicas[0]["log"]
+        seen = replicas[0]["logs"][0]
         index = seen["last_index"]
         assert seen["leader"] in log.names and seen["term"] > 0 and index >= appended
-        assert all(replica["log"]["disk_bytes"] > 0 and replica["log"]["sync_p99_us"] > 0 for replica in replicas)
+        assert all(replica["logs"][0]["disk_bytes"] > 0 and replica["logs"][0]["sync_p99_us"] > 0 for replica in replicas)
         assert f"replicated log: {seen['leader']} leads in term {seen['term']}, entry {index}\n" in human
         assert len(re.findall(rf"^  (alpha|bravo|charlie) +{index} +{index} +[\d.]+ \w+ +[\d.]+ \w+ +ready$", human, re.M)) == 3
         assert f"\nzmqnet_log_applied_index {index}\n" in metrics
-        assert f'\nzmqnet_peer_log_entry{{peer="charlie"}} {index}\n' in metrics
+        assert list(seen) == [*public.status_fields()["zmqnet_raft_status"], "members_complete"]
+        assert float(re.search(r"^zmqnet_log_sync_p99_seconds (.*)", metrics, re.M)[1]) > 0
         assert f'\nzmqnet_log_member_match_index{{member="charlie"}} {index}\n' in metrics
         with Browser(f"http://localhost:{web.port['alpha']}/") as page:
             def shows_all():
-                last = web.get("alpha", "/status").json["log"]["last_index"]
+                last = web.get("alpha", "/status").json["logs"][0]["last_index"]
                 rows = page.run("return document.querySelector('#log-members-0').innerText")
                 return rows.count(f"\t{last}\t0") == 3
             wait_until(shows_all, 20, "the page shows all three")
@@ -84,7 +86,7 @@ def test_status():
         wait_until(lambda: any(sum(replica.get("leads", False) for replica in json.loads(look)["replicas"]) == 1
                                for look in top.out.all()), 10, "top shows one leader")
     with Mesh() as mesh:
-        assert "log" not in mesh.view("alpha") and "log" not in mesh.zmqnet("status").out
+        assert mesh.view("alpha")["logs"] == [] and "log" not in mesh.zmqnet("status").out
 
 
 def applied_under(up, names):

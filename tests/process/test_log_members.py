@@ -28,9 +28,9 @@ def append_until(ends, log, number):
 def members(log):
     """As the leader says."""
     views = log.zmqnet("status", "--json").json["replicas"]
-    leader = next(view["log"]["leader"] for view in views if "log" in view)
+    leader = next(view["logs"][0]["leader"] for view in views if view.get("logs"))
     view = next(view for view in views if view["name"] == leader)
-    return [peer["name"] for peer in view["peers"] if peer["role"] == "member"]
+    return [member["name"] for member in view["logs"][0]["members"] if member["role"] == "member"]
 
 
 @pytest.mark.slow
@@ -154,8 +154,9 @@ def test_wait_checks_every_log(ready):
         first, second = mesh.zmqnet("status").out.split("replicated log")[1:]
         assert "bravo" not in first
         assert re.search(rf"^ paris: .*\n  bravo +5 [^\n]* {'ready' if ready else 'catching up'}\n", second, re.S), second
-        shown = mesh.zmqnet("status", "--json", "-n", "bravo").out
-        assert '"members":[{"name":"alpha","match_index":7,"role":"member"},{"name":"bravo","match_index":5,"role":"member"}]' in shown
+        shown = mesh.zmqnet("status", "--json", "-n", "bravo").json["logs"]
+        assert [each["name"] for each in shown] == ["", "paris"]
+        assert [(m["name"], m["match_index"], m["role"]) for m in shown[1]["members"]] == [("alpha", 7, "member"), ("bravo", 5, "member")]
 
 
 @pytest.mark.parametrize("change, other_file, why", [
@@ -185,7 +186,7 @@ def test_status_names_voters_outside_the_file():
         log.begin("alpha", "bravo")
         wait_until(lambda: "still voting: charlie,delta" in log.zmqnet("status").out, 20, "status names them")
         wait_until(lambda: "are down: charlie,delta" in log.zmqnet("wait", "--log", "-t", "1s").err, 20, "so does wait")
-        assert log.zmqnet("status", "-n", "alpha", "--json").json["log"]["absent"] == "charlie,delta"
+        assert log.zmqnet("status", "-n", "alpha", "--json").json["logs"][0]["absent"] == "charlie,delta"
 
 
 def test_reload_refuses_a_file_that_keeps_no_member():

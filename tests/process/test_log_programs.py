@@ -173,7 +173,7 @@ def test_a_subdirectory_names_its_log():
         log.run("alpha", log="users")
         log.wait_complete()
         assert log.end("alpha") == 0
-        assert log.zmqnet("inspect", "--json", "alphausers").json["log"] == "users"
+        assert log.zmqnet("inspect", "--json", "alphausers").json["logs"][0]["name"] == "users"
         (log.dir / "alphausers").rename(log.dir / "alphajobs")
         (log.dir / "alphajobs/raft-users").rename(log.dir / "alphajobs/raft-jobs")
         assert 'belongs to the log "users"' in log.refusal("alpha", log="jobs")

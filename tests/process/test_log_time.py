@@ -52,7 +52,7 @@ class Clocks(Tally):
         wait_until(lambda: named() == names, 20, f"status names the clocks {names}")
 
     def own_status(self, name):
-        return self.zmqnet("status", "-n", name, "--json").json["log"]
+        return self.zmqnet("status", "-n", name, "--json").json["logs"][0]
 
 
 @pytest.mark.parametrize("wrong", [1970, 2100])

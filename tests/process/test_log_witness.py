@@ -62,7 +62,7 @@ def test_a_former_member():
         log.edit_peers(lambda file: file["replicas"][2].update(log="none"))
         log.reload()
         assert "ask a member" in log.zmqnet("backup", "-n", "charlie", log.dir / "copy").err
-        wait_until(lambda: (own := log.zmqnet("status", "-n", "charlie", "--json").json["log"])["ready"] and not own["leader"], 20, "ready")
+        wait_until(lambda: (own := log.zmqnet("status", "-n", "charlie", "--json").json["logs"][0])["ready"] and not own["leader"], 20, "ready")
 
 
 @pytest.mark.slow
@@ -144,7 +144,7 @@ def test_a_running_member_becomes_the_witness_and_a_member_again():
         wait_until(lambda: log.applied("charlie"), 20, "charlie applies")
         log.edit_peers(lambda file: file["replicas"][2].update(log="witness"))
         log.reload()
-        assert log.peer("charlie", of="charlie")["role"] == "witness"
+        assert log.member("charlie", of="charlie")["role"] == "witness"
         assert log.append("meanwhile").code == 0
         log.edit_peers(lambda file: file["replicas"][2].update(log="member"))
         log.reload()

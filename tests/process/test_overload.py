@@ -51,7 +51,7 @@ def test_diff_has_a_quota():
         request = protocol.Request(operation=protocol.ENTRY, index=index).SerializeToString()
         with log.client("alpha", sort="dealer") as client:
             client.send(client.append_body("hangs", 60000, target="alpha"))
-            wait_until(lambda: log.zmqnet("status", "-n", "alpha", "--json").json["log"]["commit_index"] > index, 20, "`apply`")
+            wait_until(lambda: log.zmqnet("status", "-n", "alpha", "--json").json["logs"][0]["commit_index"] > index, 20, "`apply`")
             for _ in range(400):
                 client.send(client.submit_body("", message=request, channel=wire.LOG_CHANNEL, target="alpha", budget_ms=60000))
             wait_until(lambda: (answer := client.recv(1)) and (response := wire.log_response(answer)).status != 0 and

@@ -95,7 +95,7 @@ def test_the_survivor_that_knows_most():
         log.wait_complete()
         log.kill("alpha")
         index = wait_until(lambda: (done := log.append("precious")).code == 0 and done.json["index"], 20, "an append")
-        wait_until(lambda: log.peer("bravo", "bravo")["match_index"] >= index, 20, "bravo has it")
+        wait_until(lambda: log.member("bravo", "bravo")["match_index"] >= index, 20, "bravo has it")
         for name in log.names[1:]:
             log.kill(name)
         log.begin("alpha", "bravo")

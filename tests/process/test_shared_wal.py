@@ -41,7 +41,7 @@ def test_the_logs_share_a_wal_and_inspect_tells_them_apart():
         begin(log)
         assert sorted(contents(log.dir / "alpha")) == ["MANIFEST", "lock", "raft-../METADATA", "raft-users/METADATA", "wal-1"]
         found = log.zmqnet("inspect", "--json", "alpha").json
-        assert found["ok"] and [(each["log"], each["last"]) for each in found["logs"]] == [("users", 3), ("..", 4)]
+        assert found["ok"] and [(each["name"], each["last_index"]) for each in found["logs"]] == [("users", 3), ("..", 4)]
         assert {"name": "wal-1", "verdict": "sound", "detail": "records of 2 logs"} in found["files"]
         one = log.zmqnet("inspect", "--entries", "1..9", "alpha/raft-users")
         assert one.code == 0 and one.out.count(" one\n") == 1 and "raft-.." not in one.out, one

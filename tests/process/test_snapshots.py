@@ -19,7 +19,7 @@ def test_a_snapshot_covers_the_apply_that_asks_for_it():
         log.run("alpha")
         log.wait_complete()
         assert log.append("snapshot").code == 0
-        wait_until(lambda: "snapshot_index" in log.zmqnet("status", "--json").out, 20, "a snapshot")
+        wait_until(lambda: log.view("alpha")["logs"][0]["snapshot_index"], 20, "a snapshot")
         log.kill("alpha")
         log.run("alpha")
         log.prints("alpha", "^load 1 ")

@@ -237,6 +237,11 @@ class Mesh:
         """The delivery of `of` in the view of `name`."""
         return peers_of(self.view(name))[of]
 
+    def member(self, name, of):
+        """`of` in the only log of `name`; with the role "none" if it is not in the configuration."""
+        [log] = self.view(name)["logs"]
+        return next((member for member in log["members"] if member["name"] == of), {"role": "none", "match_index": 0})
+
     def wire_peer(self, name, of):
         """The same as a message of the wire, without running the command."""
         with self.client(name) as client:

@@ -53,3 +53,10 @@ def events():
     a log can report."""
     states = [f"ZMQNET_STATE_{name}" for name in vocabulary("STATES")]
     return states + [f"ZMQNET_RAFT_EVENT_{name}" for name in vocabulary("RAFT_EVENTS")]
+
+
+def status_fields():
+    """The tables of src/base/status_fields.h: {"zmqnet_raft_status": {"leader": ("NAME", 1), ...}, ...}."""
+    text = (INCLUDE.parent / "src/base/status_fields.h").read_text().replace("\\\n", "")
+    return {struct: {member: (kind, int(number)) for kind, number, member in re.findall(r"X\((\w+), (\d+), (\w+),", rows)}
+            for struct, rows in re.findall(r"/\* struct (\w+) \*/\n#define (.*)", text)}

@@ -43,7 +43,7 @@ class ShardedMesh(Mesh):
 
     def log(self, name):
         """What this replica says of the sharded log."""
-        return self.view(name)["log"]
+        return self.view(name)["logs"][0]
 
     def on_disk(self, name):
         """The numbers of the shards in its data directory."""

@@ -3,6 +3,8 @@
 
 #include <inttypes.h>
 
+#include "base/status_fields.h"
+
 #define ID_TEXT_MAX 64 /* also of a retry token */
 
 /* ---- ids and vocabularies ---- */
@@ -330,70 +332,50 @@ static napi_value js_step(napi_env env, const struct zmqnet_step *step, const zm
     return o;
 }
 
-static napi_value js_member(napi_env env, const struct zmqnet_raft_member *member)
+/* Sets `lastIndex` for the member `last_index`. */
+static void set_camel_case(napi_env env, napi_value object, const char *member, napi_value value)
 {
-    napi_value o = js_object(env);
-    js_set(env, o, "name", js_text(env, member->name));
-    js_set(env, o, "role", js_text(env, zmqnet_role_name(member->role)));
-    js_set(env, o, "matchIndex", js_count(env, member->match_index));
-    js_set(env, o, "catchUpPercent", js_number(env, member->catch_up_percent));
-    js_set(env, o, "catchUpEtaS", js_number(env, member->catch_up_eta_s));
-    js_set(env, o, "clockSkewS", js_number(env, member->clock_skew_s));
-    return o;
+    char name[64];
+    size_t n = 0;
+    for (const char *at = member; *at != '\0' && n < sizeof name - 1; at++) {
+        if (*at == '_')
+            continue;
+        bool begins_word = at > member && at[-1] == '_';
+        name[n++] = (char)(begins_word ? *at - 'a' + 'A' : *at);
+    }
+    name[n] = '\0';
+    js_set(env, object, name, value);
 }
 
-napi_value js_log_status(napi_env env, const struct zmqnet_raft_status *log)
+/* Sets a field of *from in the object `o`. */
+#define SET_FIELD(type, number, member, ...)                                                       \
+    set_camel_case(env, o, #member, FROM_##type(from->member));
+#define FROM_NUMBER(value) js_count(env, value)
+#define FROM_ERRNO FROM_NUMBER
+#define FROM_BOOL(value) js_bool(env, value)
+#define FROM_NAME(value) js_text(env, value)
+#define FROM_NAMES FROM_NAME
+#define FROM_CHANGE(value) js_text(env, change_name((int)(value)))
+#define FROM_ROLE(value) js_text(env, zmqnet_role_name(value))
+#define FROM_MEMBERS(value) js_members(env, from)
+
+static napi_value js_members(napi_env env, const struct zmqnet_raft_status *log)
 {
     napi_value members = js_array(env);
-    for (size_t i = 0; i < log->members_n; i++)
-        js_set_at(env, members, i, js_member(env, zmqnet_raft_status_member(log, i)));
+    for (size_t i = 0; i < log->members_n; i++) {
+        const struct zmqnet_raft_member *from = zmqnet_raft_status_member(log, i);
+        napi_value o = js_object(env);
+        ZN_MEMBER_FIELDS(SET_FIELD)
+        js_set_at(env, members, i, o);
+    }
+    return members;
+}
+
+napi_value js_log_status(napi_env env, const struct zmqnet_raft_status *from)
+{
     napi_value o = js_object(env);
-    js_set(env, o, "name", js_text(env, log->name));
-    js_set(env, o, "leader", js_text(env, log->leader));
-    js_set(env, o, "term", js_count(env, log->term));
-    js_set(env, o, "lastIndex", js_count(env, log->last_index));
-    js_set(env, o, "commitIndex", js_count(env, log->commit_index));
-    js_set(env, o, "appliedIndex", js_count(env, log->applied_index));
-    js_set(env, o, "diskBytes", js_count(env, log->disk_bytes));
-    js_set(env, o, "syncP99Us", js_number(env, log->sync_p99_us));
-    js_set(env, o, "ready", js_bool(env, log->ready));
-    js_set(env, o, "recovering", js_bool(env, log->recovering));
-    js_set(env, o, "change", js_text(env, change_name((int)log->change)));
-    js_set(env, o, "changeText", js_text(env, zmqnet_change_text(log->change)));
-    js_set(env, o, "changing", js_text(env, log->changing));
-    js_set(env, o, "divergedIndex", js_count(env, log->diverged_index));
-    js_set(env, o, "diverged", js_bool(env, log->diverged));
-    js_set(env, o, "witnessIndex", js_count(env, log->witness_index));
-    js_set(env, o, "diskError", js_number(env, log->disk_error));
-    js_set(env, o, "absent", js_text(env, log->absent));
-    js_set(env, o, "program", js_text(env, log->program));
-    js_set(env, o, "version", js_number(env, log->version));
-    js_set(env, o, "announcedVersion", js_number(env, log->announced_version));
-    js_set(env, o, "outdated", js_text(env, log->outdated));
-    js_set(env, o, "stoppedIndex", js_count(env, log->stopped_index));
-    js_set(env, o, "members", members);
-    js_set(env, o, "stuck", js_text(env, log->stuck));
-    js_set(env, o, "stuckS", js_number(env, log->stuck_s));
-    js_set(env, o, "lagging", js_text(env, log->lagging));
-    js_set(env, o, "throttled", js_bool(env, log->throttled));
-    js_set(env, o, "oneDisk", js_bool(env, log->one_disk));
-    js_set(env, o, "snapshotFailures", js_number(env, log->snapshot_failures));
-    js_set(env, o, "snapshotError", js_number(env, log->snapshot_error));
-    js_set(env, o, "snapshotSignal", js_number(env, log->snapshot_signal));
-    js_set(env, o, "snapshotIndex", js_count(env, log->snapshot_index));
-    js_set(env, o, "heldQueries", js_number(env, log->held_queries));
-    js_set(env, o, "timeAheadS", js_number(env, log->time_ahead_s));
-    js_set(env, o, "replayDivergedTo", js_count(env, log->replay_diverged_to));
-    js_set(env, o, "shards", js_number(env, log->shards));
-    js_set(env, o, "shardsHeld", js_number(env, log->shards_held));
-    js_set(env, o, "shardsLed", js_number(env, log->shards_led));
-    js_set(env, o, "shardsMoving", js_number(env, log->shards_moving));
-    js_set(env, o, "shardsLeaderless", js_number(env, log->shards_leaderless));
-    js_set(env, o, "shardsDegraded", js_number(env, log->shards_degraded));
-    js_set(env, o, "shardsImpaired", js_number(env, log->shards_impaired));
-    js_set(env, o, "leaderless", js_text(env, log->leaderless));
-    js_set(env, o, "degraded", js_text(env, log->degraded));
-    js_set(env, o, "impaired", js_text(env, log->impaired));
+    ZN_LOG_FIELDS(SET_FIELD)
+    js_set(env, o, "changeText", js_text(env, zmqnet_change_text(from->change)));
     return o;
 }
 

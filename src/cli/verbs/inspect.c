@@ -139,30 +139,25 @@ static void put_log_json(const struct zn_inspected_log *log, struct zn_text *out
 {
     zn_json_add(out, "'replica':%s,'log_id':%s", log->metadata.replica, id_text(log->log_id).text);
     if (log->names_log)
-        zn_json_add(out, "'log':%s", log->name);
+        zn_json_add(out, "'name':%s", log->name);
     put_members(log->members, true, out);
     const struct zn_program program = zn_raft_configuration_program(log->members);
     if (program.version != 0)
         zn_json_add(out, "'program':%s,'version':%u", program.name, program.version);
-    zn_json_add(out, "'term':%ju,'snapshot':%ju,'first':%ju,'last':%ju", log->term,
-                log->snapshot.index, first_index(log), last_index(log));
+    zn_json_add(out, "'term':%ju,'snapshot_index':%ju,'first_index':%ju,'last_index':%ju",
+                log->term, log->snapshot.index, first_index(log), last_index(log));
 }
 
 static void put_summary_json(const struct zn_inspection *x, struct zn_text *out)
 {
-    static const struct zn_inspected_log none;
     zn_json_add(out, "{'v':1,'ok':%hhd,'kind':%s", x->is_sound, kinds[x->kind]);
-    if (x->logs_n <= 1) {
-        put_log_json(x->logs_n == 1 ? &x->logs[0] : &none, out);
-    } else {
-        zn_json_add(out, "'logs':[");
-        for (size_t i = 0; i < x->logs_n; i++) {
-            zn_json_add(out, "{");
-            put_log_json(&x->logs[i], out);
-            zn_json_add(out, "'storage_id':%s}", id_text(x->logs[i].storage_id).text);
-        }
-        zn_json_add(out, "]");
+    zn_json_add(out, "'logs':[");
+    for (size_t i = 0; i < x->logs_n; i++) {
+        zn_json_add(out, "{");
+        put_log_json(&x->logs[i], out);
+        zn_json_add(out, "'storage_id':%s}", id_text(x->logs[i].storage_id).text);
     }
+    zn_json_add(out, "]");
     zn_json_add(out, "'files':[");
     for (const struct zn_inspected_file *f = x->files; f < x->files + x->files_n; f++)
         zn_json_add(out, "{'name':%s,'verdict':%s,'detail':%s}", f->name, verdicts[f->verdict],

@@ -7,6 +7,7 @@
 #include <math.h>
 #include <string.h>
 
+#include "base/status_fields.h"
 #include "format/json.h"
 #include "format/status.h"
 
@@ -68,38 +69,27 @@ TEST(bodies)
     body_gives("\xff\x00\xfe\x01", 4, "\"message_base64\":\"/wD+AQ==\"");
 }
 
-/* A script that reads `log` finds the first log as before, and the others beside it. */
-TEST(each_log_is_shown)
+TEST(all_logs_are_in_one_array)
 {
-    const struct zmqnet_raft_status logs[] = {{.name = "",
-                                               .leader = "alpha",
-                                               .changing = "",
-                                               .absent = "",
-                                               .program = "",
-                                               .outdated = "",
-                                               .stuck = "",
-                                               .lagging = ""},
-                                              {.name = "users",
-                                               .leader = "bravo",
-                                               .changing = "",
-                                               .absent = "",
-                                               .program = "",
-                                               .outdated = "",
-                                               .stuck = "",
-                                               .lagging = ""},
-                                              {.name = "paris",
-                                               .leader = "",
-                                               .changing = "",
-                                               .absent = "",
-                                               .program = "",
-                                               .outdated = "",
-                                               .stuck = "",
-                                               .lagging = ""}};
-    const zmqnet_status status = {.name = "alpha", .unlisted = "", .logs_n = 3, .logs = logs};
-    struct zn_text text = {0};
-    zn_status_json(&status, &text);
-    assert_non_null(strstr(text.bytes, ",\"log\":{\"leader\":\"alpha\","));
-    assert_non_null(strstr(text.bytes, "},\"logs\":[{\"name\":\"users\",\"leader\":\"bravo\","));
-    assert_non_null(strstr(text.bytes, "},{\"name\":\"paris\",\"leader\":\"\","));
-    zn_text_free(&text);
+    struct zmqnet_raft_status logs[] = {
+        {.leader = "alpha"}, {.name = "users", .leader = "bravo"}, {.name = "paris"}};
+    const char *const expected[] = {"},\"logs\":[{\"leader\":\"alpha\",",
+                                    "\"name\":\"\"",
+                                    "},{\"leader\":\"bravo\",",
+                                    "\"name\":\"users\"",
+                                    "},{\"leader\":\"\",",
+                                    "\"name\":\"paris\""};
+    for (size_t n = 1; n <= 3; n++) {
+        zn_status_default_strings(&logs[n - 1]);
+        const zmqnet_status status = {.name = "alpha", .unlisted = "", .logs_n = n, .logs = logs};
+        struct zn_text text = {0};
+        zn_status_json(&status, &text);
+        const char *at = text.bytes;
+        for (size_t i = 0; i < 2 * n; i++) {
+            at = strstr(at, expected[i]);
+            assert_non_null(at);
+        }
+        assert_null(strstr(text.bytes, "\"log\":"));
+        zn_text_free(&text);
+    }
 }

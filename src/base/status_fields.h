@@ -1,0 +1,111 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * The fields of a replicated log's status: X(type, number, member, metric, help).
+ *
+ * The wire codec (which also copies a status), the JSON, the metrics and the Node.js addon expand
+ * these tables. zmqnet.h documents each field. tests/install/test_status_fields.py fails if it, or
+ * another declaration that is written by hand, disagrees with them.
+ *
+ * number   of the protobuf field: from 1, without gaps, in ascending order
+ * member   of the C struct, and the key in JSON
+ * metric   the name of its gauge after "zmqnet_", or NULL. A member in _us is exported in seconds.
+ *
+ * type     in C                      in JSON           as a gauge
+ * NUMBER   uint32_t or uint64_t      a number          its value
+ * BOOL     bool                      a boolean         0 or 1
+ * ERRNO    uint32_t                  its text, or ""   1 unless it is 0
+ * CHANGE   enum zmqnet_change        its text          1 if it is COMPLETE
+ * ROLE     enum zmqnet_role          its name
+ * NAME     up to ZN_NAME_MAX         a string
+ * NAMES    up to ZN_NAME_LIST_MAX    a string
+ * MEMBERS  an array, and `member`_n  an array
+ */
+#ifndef ZN_BASE_STATUS_FIELDS_H
+#define ZN_BASE_STATUS_FIELDS_H
+
+#include "zmqnet.h"
+
+/* struct zmqnet_raft_status */
+#define ZN_LOG_FIELDS(X)                                                                           \
+    X(NAME, 1, leader, NULL, NULL)                                                                 \
+    X(NUMBER, 2, term, "log_term", "The current Raft term.")                                       \
+    X(NUMBER, 3, last_index, "log_last_index", "The last entry in the log of this replica.")       \
+    X(NUMBER, 4, commit_index, "log_commit_index",                                                 \
+      "The last entry known to be durable on a majority.")                                         \
+    X(NUMBER, 5, applied_index, "log_applied_index",                                               \
+      "The last entry that this replica has applied.")                                             \
+    X(NUMBER, 6, disk_bytes, "log_disk_bytes", "Size of the data directory.")                      \
+    X(NUMBER, 7, sync_p99_us, "log_sync_p99_seconds",                                              \
+      "99th percentile of recent disk sync latency.")                                              \
+    X(BOOL, 8, ready, "log_ready", "Whether the replica can serve clients.")                       \
+    X(BOOL, 9, recovering, NULL, NULL)                                                             \
+    X(CHANGE, 10, change, "log_members_complete",                                                  \
+      "Whether this replica leads, and the members are those of its peers file.")                  \
+    X(NAME, 11, changing, NULL, NULL)                                                              \
+    X(NAME, 12, name, NULL, NULL)                                                                  \
+    X(NUMBER, 13, diverged_index, "log_diverged_index",                                            \
+      "The entry at which states diverged, or 0.")                                                 \
+    X(NUMBER, 14, witness_index, NULL, NULL)                                                       \
+    X(ERRNO, 15, disk_error, "log_disk_failed", "Whether the replica cannot use its disk.")        \
+    X(NAMES, 16, absent, NULL, NULL)                                                               \
+    X(BOOL, 17, diverged, "log_diverged", "Whether a majority contradicts this replica's state.")  \
+    X(NAME, 18, program, NULL, NULL)                                                               \
+    X(NUMBER, 19, version, "log_version", "The program version that is in effect.")                \
+    X(NUMBER, 20, announced_version, NULL, NULL)                                                   \
+    X(NAMES, 21, outdated, NULL, NULL)                                                             \
+    X(NUMBER, 22, stopped_index, "log_stopped_index", "The entry that cannot be applied, or 0.")   \
+    X(MEMBERS, 23, members, NULL, NULL)                                                            \
+    X(NAME, 24, stuck, NULL, NULL)                                                                 \
+    X(NUMBER, 25, stuck_s, "log_stuck_seconds", "For how long a callback has been stuck, or 0.")   \
+    X(NAME, 26, lagging, NULL, NULL)                                                               \
+    X(BOOL, 27, throttled, "log_throttled", "Whether writers are slowed for a lagging follower.")  \
+    X(BOOL, 28, one_disk, "log_one_disk", "Whether acknowledged entries are on this disk alone.")  \
+    X(NUMBER, 29, snapshot_failures, "log_snapshot_failures", "Consecutive failed snapshots.")     \
+    X(ERRNO, 30, snapshot_error, NULL, NULL)                                                       \
+    X(NUMBER, 31, snapshot_signal, NULL, NULL)                                                     \
+    X(NUMBER, 32, snapshot_index, "log_snapshot_index", "The last entry of the latest snapshot.")  \
+    X(NUMBER, 33, held_queries, "log_held_queries", "Blocking queries waiting at this replica.")   \
+    X(NUMBER, 34, time_ahead_s, "log_time_ahead_seconds",                                          \
+      "At the leader: for how long the time of entries stands still.")                             \
+    X(NUMBER, 35, replay_diverged_to, NULL, NULL)                                                  \
+    X(NUMBER, 36, shards, "log_shards", "The number of shards of the log.")                        \
+    X(NUMBER, 37, shards_held, "log_shards_held", "Shards in which this replica votes.")           \
+    X(NUMBER, 38, shards_led, "log_shards_led", "Shards that this replica leads.")                 \
+    X(NUMBER, 39, shards_moving, "log_shards_moving",                                              \
+      "Shards whose members do not match the peers file yet.")                                     \
+    X(NUMBER, 40, shards_leaderless, "log_shards_leaderless", "Shards without a known leader.")    \
+    X(NUMBER, 41, shards_degraded, "log_shards_degraded",                                          \
+      "Shards with too few members that are up and listed.")                                       \
+    X(NUMBER, 42, shards_impaired, "log_shards_impaired",                                          \
+      "Shards that are impaired at some replica.")                                                 \
+    X(NAMES, 43, leaderless, NULL, NULL)                                                           \
+    X(NAMES, 44, degraded, NULL, NULL)                                                             \
+    X(NAMES, 45, impaired, NULL, NULL)
+
+/* struct zmqnet_raft_member */
+#define ZN_MEMBER_FIELDS(X)                                                                        \
+    X(NAME, 1, name, NULL, NULL)                                                                   \
+    X(ROLE, 2, role, NULL, NULL)                                                                   \
+    X(NUMBER, 3, match_index, "log_member_match_index",                                            \
+      "The last entry on a member's disk; 0: unknown.")                                            \
+    X(NUMBER, 4, catch_up_percent, NULL, NULL)                                                     \
+    X(NUMBER, 5, catch_up_eta_s, NULL, NULL)                                                       \
+    X(NUMBER, 6, clock_skew_s, "log_member_clock_skew_seconds",                                    \
+      "At the leader: how far a clock is from a majority's; 0: not far.")
+
+static inline void zn_status_default_string(const char **field)
+{
+    if (field != NULL && *field == NULL)
+        *field = "";
+}
+
+/* zmqnet.h promises that no string is NULL: this sets those that are to "". */
+static inline void zn_status_default_strings(struct zmqnet_raft_status *log)
+{
+#define ZN_DEFAULT(type, number, member, ...)                                                      \
+    zn_status_default_string(_Generic(&log->member, const char ** : &log->member, default : NULL));
+    ZN_LOG_FIELDS(ZN_DEFAULT)
+#undef ZN_DEFAULT
+}
+
+#endif

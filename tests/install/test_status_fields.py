@@ -1,0 +1,62 @@
+# SPDX-License-Identifier: MIT
+"""The declarations of a log's status that are written by hand agree with src/base/status_fields.h.
+
+scripts/tidy compares docs/reference/metrics.md with it, and test_python_parity.py the ctypes structures with the header."""
+
+import re
+
+import pytest
+
+from support import public
+from support.env import ROOT
+
+LOG, MEMBER = "zmqnet_raft_status", "zmqnet_raft_member"
+C, PROTO, PYTHON, TYPESCRIPT = range(4)
+TYPES = {
+    "NUMBER": ("uint(32|64)_t", "uint(32|64)", "int", "number"),
+    "BOOL": ("bool", "bool", "bool", "boolean"),
+    "ERRNO": ("uint32_t", "uint32", "int", "number"),
+    "CHANGE": ("enum zmqnet_change", "uint32", "str", "string"),
+    "ROLE": ("enum zmqnet_role", "uint32", "str", "Role"),
+    "NAME": ("const char", "string", "str", "string"),
+    "NAMES": ("const char", "string", "str", "string"),
+    "MEMBERS": ("const struct zmqnet_raft_member", "repeated LogMember", "dict", "LogMember"),
+}
+
+
+def block(path, begin, end="\n}"):
+    return (ROOT / path).read_text().split(begin)[1].split(end)[0]
+
+
+def assert_agrees(struct, language, declared):
+    """`declared` is {member: its type in that language}."""
+    table = public.status_fields()[struct]
+    assert sorted(declared) == sorted(table)
+    for member, (kind, _) in table.items():
+        assert re.fullmatch(TYPES[kind][language], declared[member]), member
+
+
+@pytest.mark.parametrize("struct", [LOG, MEMBER])
+def test_header(struct):
+    rows = re.findall(r"^    (\w.*?) \*?(?:ZMQNET_PRIVATE\()?(\w+)\)?;", block("include/zmqnet.h", f"struct {struct} {{"), re.M)
+    assert_agrees(struct, C, {member: kind for kind, member in rows if member != "members_n"})
+
+
+@pytest.mark.parametrize("struct, message", [(LOG, "LogView"), (MEMBER, "LogMember")])
+def test_proto(struct, message):
+    rows = re.findall(r"^  (\w.*?) (\w+) = (\d+);", block("proto/zmqnet.proto", f"message {message} {{"), re.M)
+    assert_agrees(struct, PROTO, {member: kind for kind, member, _ in rows})
+    for _, member, number in rows:
+        assert int(number) == public.status_fields()[struct][member][1], member
+
+
+@pytest.mark.parametrize("struct, name", [(LOG, "LogStatus"), (MEMBER, "Member")])
+def test_python(struct, name):
+    text = block("clients/python/zmqnet/status.py", f"class {name}:", "\n\n\n")
+    assert_agrees(struct, PYTHON, dict(re.findall(r"^    (\w+): (\w+)", text, re.M)))
+
+
+@pytest.mark.parametrize("struct, name", [(LOG, "LogStatus"), (MEMBER, "LogMember")])
+def test_typescript(struct, name):
+    rows = re.findall(r"^    (\w+): (\w+)", block("clients/node/index.d.ts", f"interface {name} {{"), re.M)
+    assert_agrees(struct, TYPESCRIPT, {re.sub("([A-Z])", r"_\1", key).lower(): kind for key, kind in rows if key != "changeText"})
