@@ -74,8 +74,18 @@ def test_a_dead_replica_does_not_follow():
             assert "appends" in text("#rates")
             heads = page.run("return [...document.querySelectorAll('#matrix th')].map(th => th.innerText)")
             assert heads[1:4] == heads[4:], "columns and rows"
+            wait_until(lambda: text("#leader").startswith(f"{leader} leads in term "), 20, "the leader is at the top")
+            wait_until(lambda: text("#problem").startswith("No problem"), 20, "all is well")
             log.kill(dead)
+            wait_until(lambda: text("#problem").startswith(f"{dead} is down"), 20, "the problem is at the top")
             wait_until(lambda: roles().get(dead) == "down", 20, "the dead one has none")
             log.kill(leader)
             wait_until(lambda: roles().get(seen_by) == "member", 20, "without a leader, nobody follows")
+            wait_until(lambda: text("#leader") == "no leader", 20, "the top says so")
+            wait_until(lambda: re.fullmatch(r"\w+ is down.* \(and 2 more\)", text("#problem")), 20, "and names the cause")
+            failing = """const status = structuredClone(before.status);
+                         status.logs.push({...status.logs[0], name: "users", disk_error: "No space left on device"});
+                         draw(status);
+                         return byId("problem").textContent"""
+            assert page.run(failing).startswith("users: disk error: No space left on device"), "of any log, and first"
             assert page.complaints() == []
