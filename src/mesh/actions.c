@@ -29,7 +29,10 @@ struct zn_action *zn_actions_deliver(struct zn_mesh *m, uint64_t token, const ch
     a->message =
         (struct zmqnet_message){from, sender, id, zn_blob_data(body), zn_blob_bytes(body), token};
     a->channel = channel;
-    zn_count(m, ZN_COUNT_delivered);
+    /* Raft's heartbeats would make an idle replica look busy. */
+    bool is_between_logs = channel == ZMQNET_CHANNEL_MAX && token == ZN_TOKEN_NONE;
+    if (!is_between_logs)
+        zn_count(m, ZN_COUNT_delivered);
     return a;
 }
 

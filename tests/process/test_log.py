@@ -89,6 +89,14 @@ def test_status():
         assert mesh.view("alpha")["logs"] == [] and "log" not in mesh.zmqnet("status").out
 
 
+def test_raft_messages_do_not_count_as_delivered():
+    """The status page and `top` showed an idle log as handling messages."""
+    with Log() as log:
+        log.begin(*log.names)
+        wait_until(lambda: log.view("alpha")["logs"][0]["ready"], 20, "alpha is ready")
+        assert log.counters("alpha")["delivered"] == 0
+
+
 def applied_under(up, names):
     """The apply lines of each replica under `up`, if all have printed the same, else none."""
     lines = [[line.partition("| ")[2] for line in up.out.matching(rf"^{name} *\| apply ")] for name in names]
