@@ -108,9 +108,8 @@ def test_real_replicas(tmp_path):
         assert log.append("one").code == 0
 
         exported = {metric.partition("{")[0] for metric in scrape("alpha")}
-        for alert, rule in RULES.items():
-            if alert != "ZmqnetShardsDown":  # only a sharded log has those: test_real_shards
-                assert set(re.findall(r"\bzmqnet_\w+", rule["expr"])) <= exported, rule
+        for rule in RULES.values():
+            assert set(re.findall(r"\bzmqnet_\w+", rule["expr"])) <= exported, rule
 
         for name in log.names:
             expect_once(name, [], log_ready=1, log_one_disk=0, replicas_reached=5)
