@@ -74,7 +74,7 @@ def test_a_dead_replica_does_not_follow():
             assert "appends" in text("#rates")
             heads = page.run("return [...document.querySelectorAll('#matrix th')].map(th => th.innerText)")
             assert heads[1:4] == heads[4:], "columns and rows"
-            wait_until(lambda: text("#leader").startswith(f"{leader} leads in term "), 20, "the leader is at the top")
+            wait_until(lambda: roles().get(text("#leader").partition(" leads in term ")[0]) == "leader", 20, "the leader is at the top")
             wait_until(lambda: text("#problem").startswith("No problem"), 20, "all is well")
             log.kill(dead)
             wait_until(lambda: text("#problem").startswith(f"{dead} is down"), 20, "the problem is at the top")
