@@ -294,15 +294,33 @@ uint64_t sim_directory_bytes(const struct sim_inode *directory)
     return bytes;
 }
 
+/* Whether none of the changes from the `first` one on renames or unlinks the file. */
+static bool stays(const struct sim_inode *file, size_t first)
+{
+    const struct sim_links *changes = &file->parent->changes;
+    for (size_t i = first; i < changes->n; i++)
+        if (changes->at[i].inode == file)
+            return false;
+    return true;
+}
+
 bool sim_inode_has_durable_path(const struct sim_inode *inode)
 {
-    const struct sim_inode *directory = inode->parent;
-    if (directory == inode)
-        return true;
-    for (size_t i = 0; i < directory->changes.n; i++)
-        if (directory->changes.at[i].inode == inode)
+    return inode->parent == inode || (stays(inode, 0) && sim_inode_has_durable_path(inode->parent));
+}
+
+bool sim_directory_keeps_name(const struct sim_inode *directory, const char *name)
+{
+    for (size_t i = 0; i < directory->changes.n; i++) {
+        const struct sim_link *change = &directory->changes.at[i];
+        if (strcmp(change->name, name) != 0)
+            continue;
+        if (!stays(change->inode, i + 1) || !sim_file_is_durable(change->inode, 0, UINT64_MAX))
             return false;
-    return sim_inode_has_durable_path(directory);
+    }
+    const struct sim_link *synced = links_find(&directory->durable_links, name);
+    return synced && sim_inode_has_durable_path(synced->inode) &&
+           sim_file_is_durable(synced->inode, 0, UINT64_MAX);
 }
 
 void sim_directory_copy(struct sim_disk *disk, const struct sim_inode *from, struct sim_inode *to)

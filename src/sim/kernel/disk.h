@@ -78,6 +78,9 @@ void sim_directory_rename(struct sim_inode *directory, const char *from, const c
 void sim_directory_sync(struct sim_inode *directory);
 /* Whether a power loss would leave its name as it is, and those of the directories above. */
 bool sim_inode_has_durable_path(const struct sim_inode *inode);
+/* Whether a power loss would leave a whole file under this name: the one of the last sync,
+ * or one that has been renamed over it since. */
+bool sim_directory_keeps_name(const struct sim_inode *directory, const char *name);
 /* All that is in and below `from`, at one moment; the copy is durable. `to` is on `disk`. */
 void sim_directory_copy(struct sim_disk *disk, const struct sim_inode *from, struct sim_inode *to);
 /* Of all files in and below it. */

@@ -116,10 +116,29 @@ static void check_file(struct place place, const char *name, uint64_t from, uint
         SIM_FAIL(DURABILITY, sim_this_host(), "%s %s when %s", name, problem, place.when);
 }
 
+/* The preallocated segment is replaced under its name if it is too short. If the sync of the
+ * directory fails then, a power loss leaves either file, and neither has a record. */
+static bool is_replaced_while_empty(struct sim_inode *directory, uint64_t number)
+{
+    const struct written_wal *wal = wal_in(directory);
+    if (wal->process != sim_this_process() || number != wal->manifest.last_segment)
+        return false;
+    if (number <= wal->manifest.checkpoint.segment ||
+        (wal->batch.directory == directory && number <= wal->batch.segment))
+        return false;
+    const struct zn_datafile file = zn_datafile_segment(number);
+    return sim_directory_keeps_name(directory, file.name) &&
+           !sim_inode_has_durable_path(sim_directory_find(directory, file.name));
+}
+
 static void check_segments(struct place place, const struct zn_manifest *manifest)
 {
     const struct zn_checkpoint *checkpoint = &manifest->checkpoint;
     for (uint64_t number = checkpoint->first; number <= manifest->last_segment; number++) {
+        if (is_replaced_while_empty(place.directory, number)) {
+            ZN_SOMETIMES(true, "the manifest names a segment whose replacement is not durable");
+            continue;
+        }
         uint64_t bytes =
             number == checkpoint->segment ? checkpoint->bytes : ZN_SEGMENT_HEADER_BYTES;
         check_file(place, zn_datafile_segment(number).name, 0, bytes);
@@ -279,7 +298,7 @@ void __wrap_zn_wal_written(struct zn_wal *wal, struct zn_batch *batch,
 
 /* ---- a start ---- */
 
-/* Only a quarantine may take batches away. But a corrupt last one looks torn. */
+/* Only compaction or a quarantine may take batches away. But a corrupt last one looks torn. */
 static void check_end_of_wal(const struct zn_wal *wal, const struct zn_datadir *dir)
 {
     const struct sim_host *host = sim_this_host();
@@ -290,6 +309,12 @@ static void check_end_of_wal(const struct zn_wal *wal, const struct zn_datadir *
     written->gives_up_file = false;
     if (last.directory != directory || last.loss != dir->manifest.loss)
         return;
+    /* Compaction may pass the last batch while the first write to the next segment fails. That no
+     * log needed it shows in its replay. */
+    if (last.segment < dir->manifest.checkpoint.first) {
+        ZN_SOMETIMES(true, "a start finds the last written segment compacted");
+        return;
+    }
     const struct zn_segment *found = &wal->current.segment;
     uint64_t end = found->number == last.segment ? found->bytes : ZN_SEGMENT_HEADER_BYTES;
     if (found->number > last.segment || end > last.offset)
