@@ -12,6 +12,8 @@
 /* On the slowest clock: CheckQuorum and a heartbeat; and an election after several split votes. */
 #define STEP_DOWN_US (ZN_RAFT_ELECTION_US + 4 * ZN_RAFT_HEARTBEAT_US)
 #define FAILOVER_US (10 * ZN_RAFT_ELECTION_US)
+#define TRANSFER_US ZN_RAFT_ELECTION_US
+#define POLL_US (10 * ZN_MS)
 #define HUNG_MS 20000
 
 /* While the shards hang. A host pauses for up to twice the mean time between its calls. */
@@ -88,6 +90,27 @@ static uint64_t on_slowest_clock(uint64_t duration_us)
            4 * sim_world.plan->latency_us;
 }
 
+/* A new leader may be transferring leadership to the preferred member just then. So a shard may
+ * lack a leader at the deadline if it has one both before and after, at most TRANSFER_US apart. */
+static void check_leaders_at(uint64_t deadline_us)
+{
+    uint64_t led_us[SIM_LOGS_MAX] = {0};
+    for (bool is_done = false; !is_done;) {
+        sim_sleep(POLL_US);
+        is_done = true;
+        for (unsigned log = 0; log < sim_world.plan->logs; log++) {
+            if (count_members(log) < 3 || led_us[log] >= deadline_us)
+                continue;
+            is_done = false;
+            uint64_t due_us = sim_max(deadline_us, led_us[log] + on_slowest_clock(TRANSFER_US));
+            if (is_led(log))
+                led_us[log] = sim_now_us();
+            else if (sim_now_us() >= due_us)
+                SIM_FAIL(LIVENESS, NULL, "log %u: is idle, and gets no new leader", log);
+        }
+    }
+}
+
 void sim_sharding_idle_failover(const struct sim_host *host)
 {
     struct sim_wait wait = sim_wait_for(NULL);
@@ -107,10 +130,7 @@ void sim_sharding_idle_failover(const struct sim_host *host)
     for (unsigned log = 0; log < sim_world.plan->logs; log++)
         if (leads(&host->logs[log]) && count_members(log) > 1)
             SIM_FAIL(LEADERSHIP, host, "log %u: is cut off while idle, and goes on leading", log);
-    sim_sleep(failover_us);
-    for (unsigned log = 0; log < sim_world.plan->logs; log++)
-        if (count_members(log) >= 3 && !is_led(log))
-            SIM_FAIL(LIVENESS, NULL, "log %u: is idle, and gets no new leader", log);
+    check_leaders_at(sim_now_us() + failover_us);
     sim_world.is_silent = false;
     sim_nemesis_suspend(); /* ends the partition */
 }
