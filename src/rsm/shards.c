@@ -32,8 +32,7 @@ static void follow_file(struct zmqnet_raft *parent)
         return;
     shards->placed_hash = zmqnet_peers_hash(file);
     shards->map.has_changed = true;
-    shards->placed =
-        zn_placement_shards_at(file, parent->options.name, zn_roster_self(&parent->roster)->name);
+    shards->placed = (struct zn_bitmap){0};
     ZN_BITMAP_EACH (number, &shards->numbers) {
         char name[ZN_NAME_MAX + 1];
         zn_shard_name_write(name, parent->options.name, (uint32_t)number, shards->n);
@@ -43,6 +42,8 @@ static void follow_file(struct zmqnet_raft *parent)
             int slot = zn_roster_find_name(&parent->roster, replica);
             if (slot != ZN_NO_SLOT)
                 zn_bitmap_put(&shards->map.peers[slot].ever_placed, number, true);
+            if (slot == parent->roster.self)
+                zn_bitmap_put(&shards->placed, number, true);
         }
     }
 }
