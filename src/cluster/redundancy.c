@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 #include "cluster/redundancy.h"
 
+#include "base/simulation.h"
 #include "cluster/contact.h"
 
 bool zn_redundancy_respond(const struct zn_roster *roster, const struct zn_raft_status *raft,
@@ -48,7 +49,9 @@ bool zn_redundancy_is_removed(const struct zn_raft_status *raft, uint64_t log_id
         return false;
     if (theirs->log_id != 0 && theirs->log_id != log_id)
         return false;
-    if (raft->term < theirs->term && raft->commit_index < theirs->last_index)
+    bool is_deposed = raft->term < theirs->term && raft->commit_index < theirs->last_index;
+    ZN_SOMETIMES(is_deposed, "a deposed leader is asked to confirm a removal");
+    if (is_deposed)
         return false;
     /* Until a leader has committed an entry, the configuration of an earlier one may come back. */
     if (raft->catch_up_index > raft->commit_index || raft->configuration_index > raft->commit_index)

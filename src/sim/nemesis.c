@@ -276,6 +276,26 @@ void sim_nemesis_ambush(struct sim_host *host, uint32_t changes)
     lay_ambush(host, &step, SIM_TRIP_NAME, sim_one_in(2) ? SIM_DO_KILL : SIM_DO_POWER_LOSS);
 }
 
+void sim_nemesis_freeze(struct sim_host *host, uint64_t for_us, const struct sim_host *reachable)
+{
+    struct sim_machine *machine = host->machine;
+    uint64_t lost_us = sim_machine_to_local_us(machine, for_us);
+    uint64_t healed_us = sim_now_us() + for_us + 2 * ZN_RAFT_ELECTION_US;
+    assert(!sim_world.plan->leases && lost_us < machine->monotonic_offset_us);
+    sim_nemesis_strike_now(&(struct sim_step){.action = SIM_DO_PAUSE,
+                                              .target = host->number,
+                                              .for_ms = (uint32_t)(for_us / ZN_MS),
+                                              .role = ZMQNET_ROLE_MEMBER});
+    machine->monotonic_offset_us -= lost_us;
+    SIM_EACH_REPLICA (other) {
+        if (other == host || other == reachable)
+            continue;
+        partition(machine, other->machine, healed_us);
+        partition(other->machine, machine, healed_us);
+    }
+    sim_world.faults_until_us = sim_max(sim_world.faults_until_us, healed_us);
+}
+
 void sim_nemesis_finish(void)
 {
     while (sim_now_us() < sim_world.faults_until_us)

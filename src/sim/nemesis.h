@@ -23,4 +23,8 @@ void sim_nemesis_strike_now(const struct sim_step *step);
 /* Also while suspended: a short crash after so many more changes to the host's directories. */
 void sim_nemesis_ambush(struct sim_host *host, uint32_t changes);
 
+/* A pause that no monotonic clock counts, as of a virtual machine: so CheckQuorum comes late, and
+ * leases would be unsafe. Until that has come, the host reaches only one other replica. */
+void sim_nemesis_freeze(struct sim_host *host, uint64_t for_us, const struct sim_host *reachable);
+
 #endif

@@ -24,6 +24,7 @@
 #define ROT_MS 20000                   /* at most, between a corruption and the next start */
 #define SILENCE_MS 6000                /* after which connections are given up */
 #define SHARD_MOVE_US (15 * ZN_SECOND) /* without faults, a shard has moved by then */
+#define FREEZE_US (8 * ZN_SECOND)      /* enough for an election and a promotion */
 #define RIVAL_ROUNDS 8
 
 static uintptr_t recipe_thread;
@@ -499,12 +500,33 @@ static void give_file_and_start(struct sim_host *host)
 }
 
 /* As a mistaken `zmqnet reload` would: it may be refused, and nobody checks. */
-static void perhaps_copy_and_hang_up(struct sim_host *host)
+static void copy_and_hang_up(struct sim_host *host)
 {
-    if (sim_one_in(3))
-        return;
     copy_file(host);
     sim_service_hang_up(host);
+}
+
+static void perhaps_copy_and_hang_up(struct sim_host *host)
+{
+    if (!sim_one_in(3))
+        copy_and_hang_up(host);
+}
+
+static void strike(enum sim_action fault, const struct sim_host *host, uint64_t for_us)
+{
+    sim_nemesis_strike(&(struct sim_step){.action = fault,
+                                          .target = host->number,
+                                          .for_ms = (uint32_t)(for_us / ZN_MS),
+                                          .role = ZMQNET_ROLE_MEMBER});
+}
+
+static void finish_reshuffle(uint64_t edited_us)
+{
+    publish_edit();
+    wait_for_move(edited_us);
+    SIM_EACH_REPLICA (host)
+        if (!host->listing.listed)
+            sim_service_stop(host);
 }
 
 /* "Any edit of the machines is allowed": this host stays, any other may go, and new ones come. The
@@ -530,11 +552,46 @@ static void reshuffle(const struct sim_host *stays)
             host->is_listed_again |= goes[host->number];
         }
     }
-    publish_edit();
-    wait_for_move(edited_us);
+    finish_reshuffle(edited_us);
+}
+
+/* All others go. The host gets that file last, appends a removal, steps down before it is sent,
+ * and is cut off. So the member that it has removed may succeed it. */
+static void drop_all_but_partitioned(struct sim_host *stays)
+{
+    wait_for_calm();
+    sim_nemesis_resume();
     SIM_EACH_REPLICA (host)
-        if (!host->listing.listed)
-            sim_service_stop(host);
+        host->listing.listed = host == stays;
+    SIM_EACH_REPLICA (host)
+        if (host->enabled && host != stays)
+            copy_and_hang_up(host);
+    sim_sleep(SETTLE_US);
+    strike(SIM_DO_BUGGIFY_KIND(STEP_DOWN_AFTER_CHANGE), stays, ZN_SECOND);
+    copy_and_hang_up(stays);
+    sim_sleep(ZN_SECOND / 2);
+    strike(SIM_DO_PARTITION, stays, MISTAKE_US);
+    finish_reshuffle(sim_now_us());
+}
+
+/* Shards come to the host while the first replica is frozen, and then the host alone gets the old
+ * file back. It asks that replica, which wakes up as a leader of configurations without it. */
+static void take_back_behind_leader(struct sim_host *host)
+{
+    struct sim_host *leader = &sim_world.hosts[0];
+    enum zmqnet_role before = host->listing.role;
+    wait_for_calm();
+    sim_nemesis_resume();
+    sim_nemesis_freeze(leader, FREEZE_US, host);
+    host->listing.role = ZMQNET_ROLE_MEMBER;
+    SIM_EACH_REPLICA (other)
+        if (other->listing.listed && other != leader)
+            copy_and_hang_up(other);
+    sim_sleep(FREEZE_US - ZN_SECOND);
+    host->listing.role = before;
+    copy_and_hang_up(host);
+    sim_sleep(MISTAKE_US);
+    publish_edit();
 }
 
 /* New machines are all that runs, and may be all that the file wants for a shard. They have the
@@ -1352,14 +1409,24 @@ static void follow_recipe(const struct sim_step *step, struct sim_host *host)
         break;
     case SIM_DO_REPLACE_STOLEN: replace_stolen(host); break;
     case SIM_DO_SET_ROLE: set_role(host, step->role); break;
-    case SIM_DO_TAKE_BACK: take_back(host, step->role); break;
+    case SIM_DO_TAKE_BACK:
+        if (step->amount == 1 && step->role == ZMQNET_ROLE_MEMBER && !sim_world.plan->leases)
+            take_back_behind_leader(host);
+        else
+            take_back(host, step->role);
+        break;
     case SIM_DO_MOVE:
         if (can_be_renamed(host) && (step->amount > 0 || sim_one_in(2)))
             rename_sole_member(host, step->amount == 2 || sim_one_in(4));
         else
             move(host);
         break;
-    case SIM_DO_RESHUFFLE: reshuffle(host); break;
+    case SIM_DO_RESHUFFLE:
+        if (step->amount == 1 && host->listing.role == ZMQNET_ROLE_MEMBER)
+            drop_all_but_partitioned(host);
+        else
+            reshuffle(host);
+        break;
     case SIM_DO_NEWCOMERS: start_newcomers_alone(host); break;
     case SIM_DO_IDLE_FAILOVER:
     case SIM_DO_HUNG_SHARDS:
@@ -1488,6 +1555,10 @@ static void copy_either_file(struct sim_host *host, bool is_rival)
 /* The first member keeps its file, and the others change theirs back and forth. */
 static void *start_with_rival_file(void *unused)
 {
+    if (sim_world.plan->rival_file == 2) {
+        copy_either_file(&sim_world.hosts[1], true);
+        sim_sleep(MISTAKE_US);
+    }
     bool is_rival = sim_one_in(2);
     for (unsigned n = 0; n < RIVAL_ROUNDS && sim_world.log_ids[0] == 0; n++) {
         SIM_EACH_REPLICA (host) {

@@ -39,7 +39,7 @@
     X(observers, 0, 0, 1)                                                                          \
     X(relays, 0, 0, 1) /* "log": "none" */                                                         \
     X(preferred_leader, 0, 0, 1)                                                                   \
-    X(rival_file, 0, 0, 1) /* while they start, another file comes and goes */                     \
+    X(rival_file, 0, 0, 2) /* comes and goes while they start; 2: at first only bravo has it */    \
     X(keys, 0, 0, 1)                                                                               \
     X(dns, 0, 0, 1)                                                                                \
     /* The program. */                                                                             \
@@ -122,9 +122,10 @@ enum sim_actor { SIM_NEMESIS, SIM_OPERATOR, SIM_BUGGIFY };
     X(REPLACE_DEAD, "replace-dead", OPERATOR, 0)                                                   \
     X(REPLACE_STOLEN, "replace-stolen", OPERATOR, 0)                                               \
     X(SET_ROLE, "set-role", OPERATOR, 0)                                                           \
-    X(TAKE_BACK, "take-back", OPERATOR, 0)                                                         \
+    X(TAKE_BACK, "take-back", OPERATOR, 0) /* 1: of a promotion that alpha has missed */           \
     X(MOVE, "move", OPERATOR, 0) /* 1: a sole member is renamed; 2: and starts before its peers */ \
-    X(RESHUFFLE, "reshuffle", OPERATOR, 0) /* this and the next three: of a sharded log */         \
+    /* The next four: of a sharded log. */                                                         \
+    X(RESHUFFLE, "reshuffle", OPERATOR, 0) /* 1: all others go, and a removal is undone */         \
     X(NEWCOMERS, "newcomers", OPERATOR, 0)                                                         \
     X(IDLE_FAILOVER, "idle-failover", OPERATOR, 0)                                                 \
     X(HUNG_SHARDS, "hung-shards", OPERATOR, 0)                                                     \
