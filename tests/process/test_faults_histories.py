@@ -6,6 +6,8 @@ replicas still recover from the one before.
 """
 
 import math
+import os
+import pathlib
 import random
 import resource
 import threading
@@ -23,6 +25,7 @@ from support.wait import wait_until
 NAMES = 3            # of values, in a history
 OPS = 60             # completed by all clients together in each phase
 RESULTS = {"(none)": None, "unknown": UNKNOWN, "": UNKNOWN}  # "": the client has exited
+SAVE_IN = os.environ.get("ZMQNET_HISTORIES")  # a directory, which `make faults` gives to Porcupine
 
 
 class Client(threading.Thread):
@@ -183,6 +186,8 @@ def check(mesh, number, fault):
     fault(history, victim)
     history.wait_for_more()
     history.finish()
+    if SAVE_IN:
+        linear.save(history.ops, pathlib.Path(SAVE_IN, f"{number}-{fault.__name__}.json"))
     wrong = linear.check(history.ops)
     assert not wrong, f"history {number}: {fault.__name__} {victim}: {wrong}"
     assert not [line for proc in mesh.procs.values() for line in proc.err.matching("the state is not that of")]

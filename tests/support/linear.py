@@ -10,6 +10,7 @@ happened unless a later one needs that (Lowe, "Testing for linearizability", 201
 """
 
 import collections
+import json
 import math
 
 # result: "ok", "refused", of a get the value or None; UNKNOWN: perhaps it happens at some time after `begin`.
@@ -75,6 +76,15 @@ def check(ops):
             return f"{name}: no order explains the last line:\n" + "\n".join(
                 map(show, [*before, wrong]))
     return None
+
+
+def save(ops, path):
+    """Writes a history for tests/porcupine."""
+    def record(op):
+        call = {"begin": round(op.begin * 1e9), "verb": op.verb, "name": op.name, "args": op.args}
+        return call if op.result is UNKNOWN else {**call, "end": round(op.end * 1e9), "result": op.result or ""}
+
+    path.write_text("[\n" + ",\n".join(json.dumps(record(op)) for op in ops) + "\n]\n")
 
 
 def show(op):
