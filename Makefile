@@ -58,7 +58,7 @@ check: bootstrap  ## all tests with -Werror + tidy, model and mutants in small +
 platforms:  ## other compilers, musl, Arm and Debian 13; ONLY="musl armhf" chooses: docs/reference/platforms.md
 	@scripts/platforms $(ONLY)
 
-bench:  ## zmqnet beside plain libzmq, and its log beside libraft and etcd: docs/benchmarks.md; ONLY=log chooses, QUICK=1 shortens
+bench:  ## zmqnet beside plain libzmq, and its log beside dragonboat, etcd and others: docs/benchmarks.md; ONLY=log chooses, QUICK=1 shortens
 	@scripts/bootstrap test bench
 	@test ! -d $(BUILD) -o -x $(BUILD)/bench/log_raft || $(MESON) setup --reconfigure $(BUILD) > /dev/null  # finds libraft
 	@$(MAKE) --no-print-directory built release

@@ -25,10 +25,15 @@ from support.proc import Proc
 from support.wait import wait_until
 
 IN_LOOP, IN_THREAD, CLIENT = "zmqnet, `apply` in the loop", "zmqnet, `apply` in a thread", "zmqnet"
+NATS, NATS_UNSYNCED, PYSYNCOBJ = "NATS, `sync_interval: always`", "NATS, no sync", "PySyncObj, no sync"
+OURS = (IN_LOOP, IN_THREAD, CLIENT)
 # The logs that are compared, by the number of open appends.
-EMBEDDED = {1: (IN_LOOP, IN_THREAD, "libraft", "PySyncObj"), 64: (IN_LOOP, IN_THREAD, "libraft", "PySyncObj"),
-            4000: (IN_LOOP, IN_THREAD, "libraft")}
-CLIENTS = {1: (CLIENT, "etcd", "NATS"), 64: (CLIENT, "etcd", "NATS"), 1000: (CLIENT, "etcd", IN_LOOP)}
+EMBEDDED = {1: (IN_LOOP, IN_THREAD, "dragonboat", "libraft", PYSYNCOBJ),
+            64: (IN_LOOP, IN_THREAD, "dragonboat", "libraft", PYSYNCOBJ),
+            4000: (IN_LOOP, IN_THREAD, "dragonboat", "libraft")}
+CLIENTS = {1: (CLIENT, "etcd", NATS, NATS_UNSYNCED),
+           64: (CLIENT, "etcd", NATS, NATS_UNSYNCED),
+           1000: (CLIENT, "etcd", NATS, NATS_UNSYNCED, IN_LOOP)}
 OFFERED = (200, 500, 1000, 2000, 5000, 10_000, 20_000, 50_000, 100_000, 200_000, 500_000, 1_000_000)  # appends a second
 KEEPS_UP = 0.9  # the share of an offered load that a log completes, unless it is saturated
 ENTRY_BYTES = 32  # bench/log.h
@@ -47,7 +52,6 @@ SERVICE_RECORDS = 250_000
 SEVERAL = (16, 1)  # logs on one mesh
 NAMES = ("alpha", "bravo", "charlie")
 START_SECONDS = 20
-PYSYNCOBJ = pathlib.Path(__file__).parent / "log_pysyncobj.py"
 GOPATH = pathlib.Path("/usr/share/gocode")  # of Debian's packages
 HASHES = 1000  # bench/log.h
 COUNTERS = 6  # of the key-value store, for the pauses
@@ -61,20 +65,29 @@ CHANGES = {"growing from 3 replicas to 5 and back": grow_and_shrink, "replacing 
 
 
 def missing(log):
-    """Why this log cannot be measured here; None: it can."""
+    """Why this log cannot be measured here; None: it can. Builds those that are Go modules."""
     if log == "libraft" and not _program("log_raft").exists():
         return "not measured: apt-get install libraft-dev libuv1-dev"
     if log == "etcd" and not shutil.which("etcd"):
         return "not measured: apt-get install etcd-server"
     if log == "etcd" and not (shutil.which("go") and (GOPATH / "src/go.etcd.io/etcd/clientv3").exists()):
         return "not measured: apt-get install golang-go golang-etcd-server-dev"
-    if log == "NATS" and not shutil.which("nats-server"):
-        return "not measured: apt-get install nats-server"
-    if log == "PySyncObj" and not importlib.util.find_spec("pysyncobj"):
+    if log == "dragonboat" and not _build_go("log_dragonboat", "."):
+        return "not measured: bench/log_dragonboat did not build; it needs Go, and fetches modules"
+    if log in (NATS, NATS_UNSYNCED) and not _build_go("log_nats", ".", "tool"):
+        return "not measured: bench/log_nats did not build; it needs Go 1.26, and fetches modules"
+    if log == PYSYNCOBJ and not importlib.util.find_spec("pysyncobj"):
         return "not measured: scripts/bootstrap bench"
     if log == "Node.js" and not NODE_ADDON.exists():
         return f"not measured: scripts/bootstrap, and meson setup --reconfigure {env.BUILD.name}"
     return None
+
+
+@functools.cache
+def _build_go(module, *packages):
+    """Whether it has worked. Go's own messages go to the terminal."""
+    command = ["go", "build", "-buildvcs=false", "-o", f"{env.BUILD}/bench/", *packages]
+    return shutil.which("go") and subprocess.run(command, cwd=env.ROOT / "bench" / module, check=False).returncode == 0
 
 
 def rate(log, open_, seconds, directory):
@@ -347,11 +360,11 @@ def _submit(procs, scratch, open_, ms, logs=1):
     return _client(procs, ms / 1000, _program("log_several"), _start_several(procs, scratch, logs), open_, ms, logs)
 
 
-def _libraft(procs, scratch, open_, ms):
+def _raft_library(program, procs, scratch, open_, ms):
     addresses = [f"127.0.0.1:{port}" for port in ports.take(3)]
     for i, name in enumerate(NAMES):
         (scratch / name).mkdir()
-        procs.append(Proc([_program("log_raft"), i, scratch / name, open_, ms, *addresses]))
+        procs.append(Proc([_program(program), i, scratch / name, open_, ms, *addresses]))
     return _result(procs, ms / 1000)
 
 
@@ -386,16 +399,19 @@ def _leads_etcd(address):
     return status.get("leader") == status["header"]["member_id"]
 
 
-def _nats(procs, scratch, open_, ms):
-    """A stream on the disks of three servers. The clients ask its leader."""
+def _nats(procs, scratch, open_, ms, settings=""):
+    """A stream on the disks of three servers. The client asks its leader."""
     clients, peers = ([f"127.0.0.1:{port}" for port in ports.take(3)] for _ in range(2))
     for name, client, peer in zip(NAMES, clients, peers):
         config = scratch / f"{name}.conf"
         config.write_text(f"""server_name: {name}
 listen: {client}
-jetstream {{ store_dir: {scratch / name} }}
+jetstream {{
+  store_dir: "{scratch / name}"
+  {settings}
+}}
 cluster {{ name: logs, listen: {peer}, routes: [{", ".join(f"nats://{route}" for route in peers)}] }}""")
-        procs.append(Proc(["nats-server", "-c", config]))
+        procs.append(Proc([_program("nats-server"), "-c", config]))
     stream = wait_until(lambda: _make_stream(clients[0]), START_SECONDS, "a stream of NATS")
     return _client(procs, ms / 1000, _program("log_nats"), open_, ms, clients[NAMES.index(stream["cluster"]["leader"])])
 
@@ -415,12 +431,14 @@ def _make_stream(address):
 def _pysyncobj(procs, scratch, open_, ms):
     addresses = [f"127.0.0.1:{port}" for port in ports.take(3)]
     for i, name in enumerate(NAMES):
-        procs.append(Proc([sys.executable, PYSYNCOBJ, open_, ms, scratch / name, *addresses[i:], *addresses[:i]]))
+        procs.append(Proc([sys.executable, env.ROOT / "bench/log_pysyncobj.py", open_, ms, scratch / name, *addresses[i:], *addresses[:i]]))
     return _result(procs, ms / 1000)
 
 
 START = {IN_LOOP: _zmqnet, IN_THREAD: functools.partial(_zmqnet, apply="thread"), CLIENT: _submit,
-         "libraft": _libraft, "etcd": _etcd, "NATS": _nats, "PySyncObj": _pysyncobj}
+         "dragonboat": functools.partial(_raft_library, "log_dragonboat"), "libraft": functools.partial(_raft_library, "log_raft"),
+         NATS: functools.partial(_nats, settings="sync_interval: always"), NATS_UNSYNCED: _nats,
+         "etcd": _etcd, PYSYNCOBJ: _pysyncobj}
 
 
 @contextlib.contextmanager

@@ -53,10 +53,6 @@ executable('log_shards_sim', 'log_shards_sim.c',
   link_args: system_sim_link_args,
   dependencies: system_sim_deps)
 
-executable('log_nats', 'log_nats.c', 'raw.c', 'tcp.c',
-  include_directories: inc,
-  link_with: layers['os'])
-
 raft_dep = dependency('raft', required: false)
 uv_dep = dependency('libuv', required: false)
 if raft_dep.found() and uv_dep.found()

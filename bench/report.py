@@ -6,6 +6,7 @@ both sides of such a ratio had the same minute of the machine.
 """
 import collections
 import json
+import re
 import statistics
 
 from support import env
@@ -60,6 +61,19 @@ def table(head, rows):
     return "".join("| " + " | ".join(line) + " |\n" for line in lines)
 
 
+def lead(what, factors):
+    """[a line for ahead()] if another system is better in the median, else []. factors: how many times better it is, in each round."""
+    if not factors or median(factors) <= 1:
+        return []
+    return [f"{what}, by a factor of {spread(factors, 2)}"]
+
+
+def ahead(leads):
+    if not leads:
+        return "\nNo other system that has figures here is ahead.\n"
+    return "\n**Where another system is ahead:**\n\n" + "".join(f"- {line}\n" for line in leads)
+
+
 def _goals_table(rows):
     def reached(bound, goal, value):
         if value is None:
@@ -72,10 +86,13 @@ def _goals_table(rows):
 
 def _origin(part, results):
     m, others = results.machine, results.end["other_cores"]
-    return (f"<sub>`make bench ONLY={part}` at commit {m['commit']}, {m['date']}. {m['cpu']}, {m['cores']} cores, {m['kernel']}; "
+    failed = collections.Counter(r["system"] for r in results.of("failed"))
+    gaps = "".join(f" Runs of {system} that failed, and are left out: {count}." for system, count in failed.items())
+    return (f"<sub>`make bench ONLY={part}`, zmqnet {m['version']} at commit {m['commit']}, {m['date']}. "
+            f"{m['cpu']}, {m['cores']} cores, {m['kernel']}; "
             f"{m['disk']}. Load average {m['load_average']:.1f} before and {results.end['load_average']:.1f} after; "
             f"other work took {others:.2f} cores{', which disturbs the figures' if others > OTHER_CORES_MAX else ''}."
-            f"{'' if m['pinned'] else ' No process could be pinned to a core.'}</sub>\n")
+            f"{'' if m['pinned'] else ' No process could be pinned to a core.'}{gaps}</sub>\n")
 
 
 def _replace(page, part, text):
@@ -85,6 +102,16 @@ def _replace(page, part, text):
     page.write_text(f"{head}{begin}\n{text}\n{end}{tail}", encoding="utf-8")
 
 
+def drop_other_versions(page, version):
+    """So that a run of some parts leaves no figures of an earlier version beside its own. 0.3.0-dev and 0.3.1 both count as 0.3."""
+    major, minor, _ = version.split(".")
+    for part, text in re.findall(r"<!-- (\w+) -->\n(.*?)<!-- end of \1 -->", page.read_text(encoding="utf-8"), re.S):
+        if f", zmqnet {major}.{minor}." not in text:
+            for plot in re.findall(r"\]\(([\w-]+\.svg)\)", text):
+                (page.parent / plot).unlink(missing_ok=True)
+            _replace(page, part, f"Not measured for this version. `make bench ONLY={part}` writes the figures here.\n")
+
+
 def write(part, results, report, drafts):
     """Returns the text for the terminal. A quick run changes no page, and its plots go to the folder `drafts`."""
     is_quick, origin = results.machine["quick"], _origin(part, results)
@@ -92,6 +119,9 @@ def write(part, results, report, drafts):
     for name, svg in report.plots.items():
         ((drafts if is_quick else PAGE.parent) / name).write_text(svg, encoding="utf-8")
     for page, text in texts.items():
-        if text and not is_quick:
+        if is_quick:
+            break
+        if text:
             _replace(page, part, f"{text}\n{origin}")
+        drop_other_versions(page, results.machine["version"])
     return "\n".join(filter(None, [*texts.values(), origin]))

@@ -2,8 +2,8 @@
 """The reports of bench/run about the replicated log."""
 import plot
 from logs import BOTTLENECKS, CLIENT, CLIENTS, EMBEDDED, IN_LOOP, IN_THREAD, KEEPS_UP, OFFERED, OVERLOAD, WATCH_OPEN, WATCHERS, WAYS
-from logs import SERVICE_LOADS, SERVICE_RECORDS, SERVICES
-from report import MIB, Report, median, number, ratios, spread, table
+from logs import NATS, OURS, SERVICE_LOADS, SERVICE_RECORDS, SERVICES
+from report import MIB, Report, ahead, lead, median, number, ratios, spread, table
 
 # By open appends, against libraft.
 EMBEDDED_GOALS = {IN_LOOP: {1: 0.95, 64: 3.5, 4000: 15}, IN_THREAD: {1: 0.85, 64: 2.5}}
@@ -27,22 +27,29 @@ def _ratios(results, ours, theirs, open_):
     return ratios(*(_rounds(results, "log", "rate", system=log, open=open_) for log in (ours, theirs)))
 
 
-def _rates_table(results, cases, ours, theirs):
+def _rate_leads(results, cases):
+    ours = [log for log in cases[1] if log in OURS]
+    return [line for theirs in cases[1] if theirs not in OURS for open_ in cases for log in ours
+            for line in lead(f"{theirs}, with {number(open_)} open: more commits than {log}", _ratios(results, theirs, log, open_))]
+
+
+def _rates_table(results, cases, ours, *durable):
     rows = [[log, *(spread(_rounds(results, "log", "rate", system=log, open=open_).values()) for open_ in cases)]
             for log in cases[1]]
-    rows.append([f"**{ours} / {theirs}**", *(spread(_ratios(results, ours, theirs, open_), 1) for open_ in cases)])
-    return table(["commits a second", *(f"{number(open_)} open" for open_ in cases)], rows) + _left_out(results)
+    rows += [[f"**{ours} / {theirs}**", *(spread(_ratios(results, ours, theirs, open_), 2) for open_ in cases)] for theirs in durable]
+    return (table(["commits a second", *(f"{number(open_)} open" for open_ in cases)], rows)
+            + ahead(_rate_leads(results, cases)) + _left_out(results))
 
 
 def embedded(results):
-    return Report(_rates_table(results, EMBEDDED, IN_LOOP, "libraft"),
+    return Report(_rates_table(results, EMBEDDED, IN_LOOP, "dragonboat", "libraft"),
                   [(f"commits in the leader's process, {number(open_)} open; {log}", "at least", goal,
                     median(_ratios(results, log, "libraft", open_)), "x the rate of libraft")
                    for log, goals in EMBEDDED_GOALS.items() for open_, goal in goals.items()])
 
 
 def clients(results):
-    return Report(_rates_table(results, CLIENTS, CLIENT, "etcd"),
+    return Report(_rates_table(results, CLIENTS, CLIENT, "etcd", NATS),
                   [("commits from a client, 1 000 open", "at least", 0.6, median(_ratios(results, CLIENT, IN_LOOP, 1000)),
                     "x the rate in the leader's process"),
                    ("commits from a client, 64 open", "at least", 12, median(_ratios(results, CLIENT, "etcd", 64)),
@@ -63,6 +70,22 @@ def _point(at, values):
     return at, median(values), min(values), max(values)
 
 
+def _latency_leads(results, sustained, keys):
+    def times(log, offered, key):
+        return {r["round"]: step[key] for r in results.of("latency", system=log) for step in r["steps"]
+                if step["offered"] == offered and step[key]}
+
+    leads = []
+    for offered in sustained.get("etcd", ()):
+        what = f"etcd, at {number(offered)} a second"
+        if offered not in sustained.get(CLIENT, ()):
+            leads.append(f"{what}: keeps up, and zmqnet does not")
+            continue
+        for title, key in keys.items():
+            leads += lead(f"{what}: a lower {title.lower()}", ratios(times(CLIENT, offered, key), times("etcd", offered, key)))
+    return leads
+
+
 def latency(results):
     logs = {log: loads for log in (CLIENT, "etcd") if (loads := _sustained(results, log))}
     if not logs:
@@ -78,7 +101,8 @@ def latency(results):
     rows = [[number(load), *(spread([step[key] / 1000 for step in loads.get(load, ())], 2)
                              for loads in logs.values() for key in keys.values())] for load in offered]
     head = ["offered, a second", *(f"{log}: {title.lower()}, ms" for log in logs for title in keys)]
-    return Report("![Median and 99th percentile of latency against offered load](bench-latency.svg)\n\n" + table(head, rows) + _left_out(results),
+    return Report("![Median and 99th percentile of latency against offered load](bench-latency.svg)\n\n" + table(head, rows)
+                  + ahead(_latency_leads(results, logs, keys)) + _left_out(results),
                   plots={"bench-latency.svg": plot.curves(charts)})
 
 

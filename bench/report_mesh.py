@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: MIT
 """The reports of bench/run about the mesh."""
 import plot
-from report import MIB, Report, extremes, median, number, ratios, table
+from report import MIB, Report, ahead, extremes, lead, median, number, ratios, table
 from systems import LOADS, PATTERNS, SYSTEMS
 
 FLOOR = "raw_tcp"
@@ -42,6 +42,18 @@ def _picture(results):
     ])
 
 
+def _leads(results):
+    leads = []
+    for system in SYSTEMS:
+        for load, dead in [*((load, False) for load in LOADS), ("27 clients at one replica", True)]:
+            leads += lead(f"`{system}`, with {load}{', another replica dead' if dead else ''}: more broadcasts",
+                          ratios(*(_rounds(results, s, load, dead=dead) for s in (system, "zmqnet"))))
+        for title, key in (("median", MEDIAN), ("99th percentile", P99)):
+            leads += lead(f"`{system}`, with 1 client: a lower {title}",
+                          ratios(*(_rounds(results, s, "1 client", key) for s in ("zmqnet", system))))
+    return leads
+
+
 def broadcasts(results):
     def row(title, load, key=RATE, dead=False):
         def cell(system):
@@ -54,7 +66,9 @@ def broadcasts(results):
             row("1 client: median time, us", "1 client", MEDIAN), row("1 client: 99th percentile, us", "1 client", P99)]
     failed = {system: sum(r["failed"] for r in results.of("load", system=system)) for system in SYSTEMS}
     failures = ", ".join(f"{system} {number(count)}" for system, count in failed.items() if count)
-    return Report(table(["", *SYSTEMS, "spread of zmqnet"], rows) + f"\nBroadcasts that failed: {failures or 'none'}.\n",
+    return Report("![Time and rate of broadcasts, for zmqnet and three patterns of plain libzmq](bench.svg)\n\n"
+                  + table(["", *SYSTEMS, "spread of zmqnet"], rows) + ahead(_leads(results))
+                  + f"\nBroadcasts that failed: {failures or 'none'}.\n",
                   [(load, "at least", goal, _ratio(results, "zmqnet", load), f"x the rate of {FLOOR}") for load, goal in GOALS],
                   {"bench.svg": _picture(results)})
 

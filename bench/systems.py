@@ -4,6 +4,7 @@ import collections
 import json
 import os
 import pathlib
+import re
 import resource
 import statistics
 import subprocess
@@ -268,6 +269,7 @@ def machine():
         model = next((line.split(":")[1].strip() for line in file if line.startswith("model name")),
                      "unknown processor")
     commit = _run(["sh", "-c", 'git -C "$0" rev-parse --short=8 HEAD', env.ROOT]).stdout.strip()
-    return {"commit": commit or "unknown", "load_average": os.getloadavg()[0],
+    version = re.search(r"\d+\.\d+\.\d+(-\w+)?", _run([env.ZMQNET, "version"]).stdout)[0]
+    return {"version": version, "commit": commit or "unknown", "load_average": os.getloadavg()[0],
             "cpu": model, "cores": len(os.sched_getaffinity(0)), "pinned": can_pin(),
             "kernel": f"{os.uname().sysname} {os.uname().release}"}

@@ -1,0 +1,80 @@
+# SPDX-License-Identifier: MIT
+"""What `make bench` writes into the pages, from made-up results."""
+
+import json
+import shutil
+import sys
+
+import pytest
+
+from support import env
+
+sys.path.append(str(env.ROOT / "bench"))
+import logs
+import report
+import report_logs
+import report_mesh
+
+
+@pytest.fixture(name="write")
+def write_to_copies(tmp_path, monkeypatch):
+    """A function that reports the records of a part, and returns the page."""
+    for name in ("PAGE", "GOALS_PAGE"):
+        monkeypatch.setattr(report, name, shutil.copy(getattr(report, name), tmp_path / name))
+
+    def write(part, records, version="90.1.0"):
+        machine = {"section": "machine", "version": version, "quick": False, "load_average": 0,
+                   **dict.fromkeys(("commit", "date", "cpu", "cores", "kernel", "disk", "pinned"), "x")}
+        end = {"section": "end", "other_cores": 0, "load_average": 0}
+        path = tmp_path / "results"
+        path.write_text("".join(json.dumps(record) + "\n" for record in (machine, *records, end)))
+        results = report.Results(path)
+        report.write(part.__name__, results, part(results), tmp_path)
+        return report.PAGE.read_text(encoding="utf-8")
+
+    return write
+
+
+def rates(system, *rounds):
+    return [{"section": "log", "system": system, "open": 64, "round": i, "rate": rate} for i, rate in enumerate(rounds)]
+
+
+def latency(system, p50_us, p99_us, *loads):
+    return {"section": "latency", "system": system, "round": 0,
+            "steps": [{"offered": load, "rate": load, "p50_us": p50_us, "p99_us": p99_us} for load in loads]}
+
+
+def leads(page):
+    return page.split("**Where another system is ahead:**\n\n")[1].split("\n\n")[0].splitlines()
+
+
+def test_a_higher_median_rate_is_ahead(write):
+    page = write(report_logs.embedded, rates(logs.IN_THREAD, 10, 10, 10) + rates("dragonboat", 5, 20, 30) + rates("libraft", 5, 9, 30))
+    assert leads(page) == [f"- dragonboat, with 64 open: more commits than {logs.IN_THREAD}, by a factor of 2.00 (0.50–3.00)"]
+
+
+def test_a_lower_latency_is_ahead(write):
+    page = write(report_logs.latency, [latency("zmqnet", 100, 900, 200), latency("etcd", 200, 300, 200, 500)])
+    assert leads(page) == ["- etcd, at 200 a second: a lower 99th percentile, by a factor of 3.00 (3.00–3.00)",
+                           "- etcd, at 500 a second: keeps up, and zmqnet does not"]
+
+
+def test_a_baseline_of_broadcasts_is_ahead(write):
+    page = write(report_mesh.broadcasts, [{"section": "load", "system": system, "round": 0, "load": "1 client", "dead": False, "failed": 0,
+                                           report_mesh.RATE: rate, "p50_us": p50_us, "p99_us": 9}
+                                          for system, rate, p50_us in (("zmqnet", 2, 4), ("raw_tcp", 4, 1), ("raw_zmq", 1, 8))])
+    assert leads(page) == ["- `raw_tcp`, with 1 client: more broadcasts, by a factor of 2.00 (2.00–2.00)",
+                           "- `raw_tcp`, with 1 client: a lower median, by a factor of 4.00 (4.00–4.00)"]
+
+
+def test_a_failed_run_is_named(write):
+    assert "Runs of etcd that failed, and are left out: 1." in write(report_logs.clients, [{"section": "failed", "system": "etcd"}])
+
+
+def test_one_part_removes_the_figures_of_earlier_versions_only(write, tmp_path):
+    write(report_logs.latency, [latency("zmqnet", 100, 900, 200, 500)])
+    assert write(report_logs.clients, [], "90.1.1").count("<sub>") == 2
+    assert (tmp_path / "bench-latency.svg").exists()
+    page = write(report_logs.embedded, [], "90.2.0")
+    assert page.count("<sub>") == report.GOALS_PAGE.read_text(encoding="utf-8").count("<sub>") == 1
+    assert ".svg" not in page and not (tmp_path / "bench-latency.svg").exists()
