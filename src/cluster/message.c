@@ -274,9 +274,12 @@ void zn_cluster_message_encode(uint8_t *at, const struct zn_cluster_message *m)
         break;
     case ZN_CLUSTER_MSG_SHARD_REPORT: put_shard_report(&at, &m->shard_report); break;
     case ZN_CLUSTER_MSG_HEARTBEAT:
-    case ZN_CLUSTER_MSG_HEARTBEAT_RESPONSE:
         put(&at, m->heartbeat.unix_us);
         put_set(&at, &m->heartbeat.shards);
+        break;
+    case ZN_CLUSTER_MSG_HEARTBEAT_RESPONSE:
+        put(&at, m->heartbeat_response.unix_us);
+        put_set(&at, &m->heartbeat_response.refused);
         break;
     case ZN_CLUSTER_MSG_REMOVAL:
     case ZN_CLUSTER_MSG_REMOVAL_RESPONSE:
@@ -409,9 +412,12 @@ bool zn_cluster_message_decode(struct zn_reader in, enum zn_cluster_message_type
         return true;
     case ZN_CLUSTER_MSG_SHARD_REPORT: return get_shard_report(&in, &m->shard_report);
     case ZN_CLUSTER_MSG_HEARTBEAT:
-    case ZN_CLUSTER_MSG_HEARTBEAT_RESPONSE:
         m->heartbeat.unix_us = get(&in);
         m->heartbeat.shards = get_set(&in);
+        return true;
+    case ZN_CLUSTER_MSG_HEARTBEAT_RESPONSE:
+        m->heartbeat_response.unix_us = get(&in);
+        m->heartbeat_response.refused = get_set(&in);
         return true;
     case ZN_CLUSTER_MSG_REMOVAL:
     case ZN_CLUSTER_MSG_REMOVAL_RESPONSE:

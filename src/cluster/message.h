@@ -175,11 +175,15 @@ struct zn_quiesce {
     uint64_t term, last_index;
 };
 
-/* Heartbeat: the sender still leads these quiesced shards. In the response: those of them that the
- * follower does not have quiesced under it. */
+/* Heartbeat: the sender still leads these quiesced shards. */
 struct zn_heartbeat {
     uint64_t unix_us;
     struct zn_bitmap shards;
+};
+
+struct zn_heartbeat_response {
+    uint64_t unix_us;
+    struct zn_bitmap refused; /* those of them that the follower does not have quiesced under it */
 };
 
 /* As in founding.h. */
@@ -241,6 +245,7 @@ struct zn_cluster_message {
         struct zn_quorum_response quorum_response;
         struct zn_quiesce quiesce;
         struct zn_heartbeat heartbeat;
+        struct zn_heartbeat_response heartbeat_response;
         struct zn_shard_report shard_report;
         struct zn_removal removal;
     };

@@ -6,13 +6,14 @@
 #include <string.h>
 
 #include "base/le64.h"
+#include "raft/fields.h"
 #include "zmqnet_raft.h"
 
 enum {
     WORD_BYTES = 8,
     RECORD_HEADER_BYTES = 10 * WORD_BYTES,
     PROMISE_BYTES = 5 * WORD_BYTES,
-    FRAME_HEADER_BYTES = 16 * WORD_BYTES,
+    MESSAGE_HEADER_BYTES = 5 * WORD_BYTES,
 };
 
 static void put_word(uint8_t **at, uint64_t word)
@@ -367,118 +368,119 @@ int zn_raft_record_upgrade(struct zn_reader *r, struct zn_bytes *b)
     return at ? 0 : ZMQNET_ENOMEM;
 }
 
-/* ---- frames ---- */
+/* ---- messages: a header, the fields of the type, and then entries or a snapshot chunk ---- */
 
-size_t zn_raft_frame_bytes(const struct zn_raft_frame *f)
+static bool has_entries(enum zn_raft_message_type type)
 {
-    return FRAME_HEADER_BYTES + (size_t)f->bytes + entries_bytes(f->entries, f->entries_n);
+    return zn_raft_message_entries_max(type) > 0;
 }
 
-void zn_raft_frame_encode(uint8_t *at, const struct zn_raft_frame *f, const void *chunk)
+static uint64_t chunk_bytes(const struct zn_raft_message *m)
 {
-    assert(f->bytes == 0 || f->entries_n == 0);
-    put_word(&at, f->type);
-    put_word(&at, f->reject);
-    put_word(&at, f->leases);
-    put_word(&at, f->entries_n);
-    put_word(&at, f->from);
-    put_word(&at, f->to);
-    put_word(&at, f->term);
-    put_word(&at, f->index);
-    put_word(&at, f->log_term);
-    put_word(&at, f->hint);
-    put_word(&at, f->commit);
-    put_word(&at, f->round);
-    put_word(&at, f->request_id);
-    put_word(&at, f->offset);
-    put_word(&at, f->bytes);
-    put_word(&at, f->total);
-    if (f->bytes > 0)
-        memcpy(at, chunk, (size_t)f->bytes);
-    else
-        put_entries(&at, f->entries, f->entries_n);
+    return m->type == ZN_RAFT_MSG_INSTALL_SNAPSHOT ? m->install_snapshot.chunk_bytes : 0;
 }
-
-static uint32_t entries_max(enum zn_raft_message_type type)
-{
-    switch (type) {
-    case ZN_RAFT_MSG_APPEND_ENTRIES: return ZN_RAFT_MESSAGE_ENTRIES_MAX;
-    case ZN_RAFT_MSG_RECOVERY_RESPONSE:
-    case ZN_RAFT_MSG_WITNESS: return 1; /* a configuration */
-    default: return 0;
-    }
-}
-
-static bool get_frame_header(struct zn_reader *r, struct zn_raft_frame *f)
-{
-    if (zn_reader_left(r) < FRAME_HEADER_BYTES)
-        return false;
-    uint64_t type = get_word(r);
-    uint64_t reject = get_word(r);
-    uint64_t leases = get_word(r);
-    uint64_t entries_n = get_word(r);
-    if (type > ZN_RAFT_MSG_CLOCK || reject > 1 || leases > 1)
-        return false;
-    f->type = (enum zn_raft_message_type)type;
-    if (entries_n > entries_max(f->type))
-        return false;
-    f->reject = reject == 1;
-    f->leases = leases == 1;
-    f->entries_n = (uint32_t)entries_n;
-    f->from = get_word(r);
-    f->to = get_word(r);
-    f->term = get_word(r);
-    f->index = get_word(r);
-    f->log_term = get_word(r);
-    f->hint = get_word(r);
-    f->commit = get_word(r);
-    f->round = get_word(r);
-    f->request_id = get_word(r);
-    f->offset = get_word(r);
-    f->bytes = get_word(r);
-    f->total = get_word(r);
-    return f->bytes == 0 || f->type == ZN_RAFT_MSG_INSTALL_SNAPSHOT;
-}
-
-/* Checks the form only; validate.c checks the values. */
-int zn_raft_frame_decode(struct zn_reader *r, struct zn_raft_frame *f, struct zn_entries *entries,
-                         const void **chunk)
-{
-    *chunk = NULL;
-    if (!get_frame_header(r, f))
-        return ZMQNET_EPROTO;
-    int rc = get_entries(r, f->entries_n, entries);
-    if (rc != 0)
-        return rc;
-    f->entries = entries->at;
-    if (zn_reader_left(r) != f->bytes)
-        return ZMQNET_EPROTO;
-    if (f->type == ZN_RAFT_MSG_INSTALL_SNAPSHOT)
-        *chunk = r->at;
-    r->at = r->end;
-    return 0;
-}
-
-/* ---- messages ---- */
 
 size_t zn_raft_message_bytes(const struct zn_raft_message *m)
 {
-    const struct zn_raft_frame f = zn_raft_frame_pack(m);
-    return zn_raft_frame_bytes(&f);
+    size_t bytes = MESSAGE_HEADER_BYTES + (size_t)chunk_bytes(m);
+    for (const struct zn_raft_field *field = zn_raft_fields(m->type); field->name; field++)
+        bytes += WORD_BYTES;
+    if (has_entries(m->type)) {
+        const struct zn_raft_entry *entries;
+        uint32_t n = zn_raft_message_entries(m, &entries);
+        bytes += WORD_BYTES + entries_bytes(entries, n);
+    }
+    return bytes;
 }
 
 void zn_raft_message_encode(uint8_t *at, const struct zn_raft_message *m, const void *chunk)
 {
-    const struct zn_raft_frame f = zn_raft_frame_pack(m);
-    zn_raft_frame_encode(at, &f, chunk);
+    put_word(&at, m->type);
+    put_word(&at, m->from);
+    put_word(&at, m->to);
+    put_word(&at, m->term);
+    put_word(&at, m->leases);
+    for (const struct zn_raft_field *field = zn_raft_fields(m->type); field->name; field++)
+        put_word(&at, zn_raft_field_get(m, field));
+    if (has_entries(m->type)) {
+        const struct zn_raft_entry *entries;
+        uint32_t n = zn_raft_message_entries(m, &entries);
+        put_word(&at, n);
+        put_entries(&at, entries, n);
+    }
+    if (chunk_bytes(m) > 0)
+        memcpy(at, chunk, (size_t)chunk_bytes(m));
 }
 
+static bool get_message_header(struct zn_reader *r, struct zn_raft_message *m)
+{
+    if (zn_reader_left(r) < MESSAGE_HEADER_BYTES)
+        return false;
+    uint64_t type = get_word(r);
+    m->from = get_word(r);
+    m->to = get_word(r);
+    m->term = get_word(r);
+    uint64_t leases = get_word(r);
+    if (type > ZN_RAFT_MSG_CLOCK || leases > 1)
+        return false;
+    m->type = (enum zn_raft_message_type)type;
+    m->leases = leases == 1;
+    return true;
+}
+
+static bool get_fields(struct zn_reader *r, struct zn_raft_message *m)
+{
+    for (const struct zn_raft_field *field = zn_raft_fields(m->type); field->name; field++) {
+        if (zn_reader_left(r) < WORD_BYTES)
+            return false;
+        uint64_t word = get_word(r);
+        if (field->is_flag && word > 1)
+            return false;
+        zn_raft_field_set(m, field, word);
+    }
+    return true;
+}
+
+/* validate.c bounds only the fields that `success` selects, so the others have to be 0. */
+static bool has_one_outcome(const struct zn_raft_append_entries_response *response)
+{
+    static const struct zn_raft_rejection none;
+    if (response->success)
+        return memcmp(&response->rejection, &none, sizeof none) == 0;
+    return response->match_index == 0;
+}
+
+static int get_message_entries(struct zn_reader *r, struct zn_raft_message *m,
+                               struct zn_entries *entries)
+{
+    if (zn_reader_left(r) < WORD_BYTES)
+        return ZMQNET_EPROTO;
+    uint64_t n = get_word(r);
+    if (n > zn_raft_message_entries_max(m->type))
+        return ZMQNET_EPROTO;
+    int rc = get_entries(r, (uint32_t)n, entries);
+    zn_raft_message_set_entries(m, entries->at, entries->n);
+    return rc;
+}
+
+/* Checks the form only; validate.c checks the values. */
 int zn_raft_message_decode(struct zn_reader *r, struct zn_raft_message *m,
                            struct zn_entries *entries, const void **chunk)
 {
-    struct zn_raft_frame f;
-    int rc = zn_raft_frame_decode(r, &f, entries, chunk);
-    if (rc == 0)
-        *m = zn_raft_frame_unpack(&f);
-    return rc;
+    memset(m, 0, sizeof *m); /* an initializer need only clear the union's first member */
+    *chunk = NULL;
+    if (!get_message_header(r, m) || !get_fields(r, m))
+        return ZMQNET_EPROTO;
+    if (m->type == ZN_RAFT_MSG_APPEND_ENTRIES_RESPONSE &&
+        !has_one_outcome(&m->append_entries_response))
+        return ZMQNET_EPROTO;
+    int rc = has_entries(m->type) ? get_message_entries(r, m, entries) : 0;
+    if (rc != 0)
+        return rc;
+    if (zn_reader_left(r) != chunk_bytes(m))
+        return ZMQNET_EPROTO;
+    if (m->type == ZN_RAFT_MSG_INSTALL_SNAPSHOT)
+        *chunk = r->at;
+    r->at = r->end;
+    return 0;
 }

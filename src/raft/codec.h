@@ -10,7 +10,6 @@
 #define ZN_RAFT_CODEC_H
 
 #include "base/buffer.h"
-#include "raft/frame.h"
 #include "raft/raft.h"
 
 /* Decoded entries, with a reference to each command. */
@@ -37,11 +36,5 @@ size_t zn_raft_message_bytes(const struct zn_raft_message *m);
 void zn_raft_message_encode(uint8_t *at, const struct zn_raft_message *m, const void *chunk);
 int zn_raft_message_decode(struct zn_reader *r, struct zn_raft_message *m,
                            struct zn_entries *entries, const void **chunk);
-
-/* The same for a frame, including the words that its type does not use. */
-size_t zn_raft_frame_bytes(const struct zn_raft_frame *f);
-void zn_raft_frame_encode(uint8_t *at, const struct zn_raft_frame *f, const void *chunk);
-int zn_raft_frame_decode(struct zn_reader *r, struct zn_raft_frame *f, struct zn_entries *entries,
-                         const void **chunk);
 
 #endif

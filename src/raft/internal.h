@@ -25,9 +25,9 @@
  *   progress.c       a leader's view of one follower
  *   clock.c          the time that a majority's clocks show (ours)
  *   log.c            the in-memory tail of the log
- *   codec.c          frames and WAL records <-> bytes
+ *   codec.c          messages and WAL records <-> bytes
  *   configuration.c  configurations <-> bytes
- *   frame.c          messages <-> frames, their flat form on the wire
+ *   fields.c         the fields of each type of message, in their order on the wire
  *   sessions.c       client sessions, for the state machine and its snapshots (6.3)
  *   entry.c          reference-counted commands
  *

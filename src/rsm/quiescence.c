@@ -200,11 +200,10 @@ static void resume_if_silent(struct zmqnet_raft *parent, const struct zn_cover *
     resume_all(parent, cover->shards);
 }
 
-static void send_heartbeat(struct zmqnet_raft *parent, int to, enum zn_cluster_message_type type,
-                           const struct zn_bitmap *shards)
+static void send_heartbeat(struct zmqnet_raft *parent, int to, const struct zn_bitmap *shards)
 {
     const struct zn_cluster_message m = {
-        .type = type,
+        .type = ZN_CLUSTER_MSG_HEARTBEAT,
         .heartbeat = {zn_clock_read_us(CLOCK_REALTIME), *shards},
     };
     zn_outbox_send(parent, to, &m);
@@ -217,7 +216,7 @@ void zn_quiescence_tick(struct zmqnet_raft *parent)
         resume_if_silent(parent, &heartbeats->leading, slot);
         resume_if_silent(parent, &heartbeats->following, slot);
         if (!zn_bitmap_is_empty(&heartbeats->leading.shards))
-            send_heartbeat(parent, slot, ZN_CLUSTER_MSG_HEARTBEAT, &heartbeats->leading.shards);
+            send_heartbeat(parent, slot, &heartbeats->leading.shards);
     }
 }
 
@@ -239,14 +238,18 @@ void zn_quiescence_receive_heartbeat(struct zmqnet_raft *parent, int from,
     resume_all(parent, dropped);
     hear(cover, parent, heartbeat->unix_us);
     const struct zn_bitmap refused = zn_bitmap_minus(&heartbeat->shards, &cover->shards);
-    send_heartbeat(parent, from, ZN_CLUSTER_MSG_HEARTBEAT_RESPONSE, &refused);
+    const struct zn_cluster_message m = {
+        .type = ZN_CLUSTER_MSG_HEARTBEAT_RESPONSE,
+        .heartbeat_response = {zn_clock_read_us(CLOCK_REALTIME), refused},
+    };
+    zn_outbox_send(parent, from, &m);
 }
 
 void zn_quiescence_receive_response(struct zmqnet_raft *parent, int from,
-                                    const struct zn_heartbeat *response)
+                                    const struct zn_heartbeat_response *response)
 {
     struct zn_cover *cover = &parent->shards->heartbeats[from].leading;
-    const struct zn_bitmap confirmed = zn_bitmap_minus(&cover->shards, &response->shards);
+    const struct zn_bitmap confirmed = zn_bitmap_minus(&cover->shards, &response->refused);
     resume_all(parent, zn_bitmap_minus(&cover->shards, &confirmed));
     hear(cover, parent, response->unix_us);
 }

@@ -59,6 +59,6 @@ void zn_quiescence_tick(struct zmqnet_raft *parent);
 void zn_quiescence_receive_heartbeat(struct zmqnet_raft *parent, int from,
                                      const struct zn_heartbeat *heartbeat);
 void zn_quiescence_receive_response(struct zmqnet_raft *parent, int from,
-                                    const struct zn_heartbeat *response);
+                                    const struct zn_heartbeat_response *response);
 
 #endif

@@ -712,7 +712,7 @@ void zn_shards_receive(struct zmqnet_raft *parent, int peer, uint64_t incarnatio
         zn_quiescence_receive_heartbeat(parent, from, &m.heartbeat);
         break;
     case ZN_CLUSTER_MSG_HEARTBEAT_RESPONSE:
-        zn_quiescence_receive_response(parent, from, &m.heartbeat);
+        zn_quiescence_receive_response(parent, from, &m.heartbeat_response);
         break;
     case ZN_CLUSTER_MSG_REMOVAL: receive_removal(parent, from, &m.removal); break;
     case ZN_CLUSTER_MSG_REMOVAL_RESPONSE: receive_removal_response(parent, from, &m.removal); break;

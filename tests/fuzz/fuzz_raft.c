@@ -9,24 +9,26 @@
 #include "fuzz.h"
 
 #include "raft/codec.h"
+#include "raft/fields.h"
 #include "raft/internal.h"
 
-static void write_message(struct zn_bytes *b, const struct zn_raft_frame *m, const void *chunk)
+static void write_message(struct zn_bytes *b, const struct zn_raft_message *m, const void *chunk)
 {
-    uint8_t *at = zn_bytes_add(b, zn_raft_frame_bytes(m));
+    uint8_t *at = zn_bytes_add(b, zn_raft_message_bytes(m));
     assert(at);
-    zn_raft_frame_encode(at, m, chunk);
+    zn_raft_message_encode(at, m, chunk);
 }
 
 static void read_message(struct zn_reader r)
 {
     const uint8_t *begin = r.at;
-    struct zn_raft_frame m;
+    struct zn_raft_message m;
     struct zn_entries entries = {0};
     struct zn_bytes again = {0};
     const void *chunk;
-    if (zn_raft_frame_decode(&r, &m, &entries, &chunk) == 0) {
-        assert(r.at == r.end && m.entries_n == entries.n);
+    if (zn_raft_message_decode(&r, &m, &entries, &chunk) == 0) {
+        const struct zn_raft_entry *first;
+        assert(r.at == r.end && zn_raft_message_entries(&m, &first) == entries.n);
         write_message(&again, &m, chunk);
         assert(again.n == (size_t)(r.end - begin) && memcmp(again.data, begin, again.n) == 0);
     }
@@ -163,32 +165,32 @@ static void receive(struct session *s, uint64_t from)
     struct zn_raft_entry entries[4] = {0};
     uint8_t *body, kind = fuzz_u8(&s->in), n = fuzz_u8(&s->in);
     size_t bytes = fuzz_bytes(&s->in, BODY_MAX, &body);
-    struct zn_raft_frame m = {
-        .type = (enum zn_raft_message_type)(kind % (ZN_RAFT_MSG_TIMEOUT_NOW + 1)),
-        .reject = n & 0x80,
+    struct zn_raft_message m = {
+        .type = (enum zn_raft_message_type)(kind % (ZN_RAFT_MSG_CLOCK + 1)),
         .from = from,
         .to = s->r->state.member_id + (n >> 4 & 1),
         .term = near(s),
-        .index = near(s),
-        .log_term = near(s),
-        .entries = entries,
     };
-    uint64_t *const others[] = {&m.hint, &m.commit, &m.round, &m.request_id, &m.offset, &m.total};
-    for (size_t i = 0; i < sizeof others / sizeof others[0]; i++)
-        *others[i] = near(s);
-    if (m.type == ZN_RAFT_MSG_TIMEOUT_NOW && m.reject) /* neither has a use for that flag */
-        m.type = ZN_RAFT_MSG_CLOCK;
+    bool agrees = !(n & 0x80);
+    for (const struct zn_raft_field *field = zn_raft_fields(m.type); field->name; field++)
+        zn_raft_field_set(&m, field, field->is_flag ? agrees : near(s));
+    if (m.type == ZN_RAFT_MSG_APPEND_ENTRIES_RESPONSE && agrees)
+        m.append_entries_response.rejection = (struct zn_raft_rejection){0};
+    if (m.type == ZN_RAFT_MSG_APPEND_ENTRIES_RESPONSE && !agrees)
+        m.append_entries_response.match_index = 0;
     if (m.type == ZN_RAFT_MSG_INSTALL_SNAPSHOT)
-        m.bytes = bytes;
+        m.install_snapshot.chunk_bytes = bytes;
     unsigned entries_n =
         m.type == ZN_RAFT_MSG_APPEND_ENTRIES ? n & 3 : m.type == ZN_RAFT_MSG_RECOVERY_RESPONSE;
-    for (; m.entries_n < entries_n; m.entries_n++) {
-        entries[m.entries_n] = (struct zn_raft_entry){
-            near(s), zn_raft_command_new((struct zmqnet_id){1, n}, 1, body, (uint32_t)bytes),
-            m.hint};
-        assert(entries[m.entries_n].command);
+    for (unsigned i = 0; i < entries_n; i++) {
+        entries[i].term = near(s);
+        entries[i].time_us = near(s);
+        entries[i].command =
+            zn_raft_command_new((struct zmqnet_id){1, n}, 1, body, (uint32_t)bytes);
+        assert(entries[i].command);
     }
-    if (m.entries_n > 0 && n & 0x40) { /* a list of members, or garbage */
+    zn_raft_message_set_entries(&m, entries, entries_n);
+    if (entries_n > 0 && n & 0x40) { /* a list of members, or garbage */
         zn_raft_command_drop(&entries[0].command);
         entries[0].command =
             n & 0x20 ? zn_raft_command_ref(s->members)

@@ -10,7 +10,7 @@ from support import env
 # changed what is recorded of them, or the code that defines them. This file is in the list to rule
 # out the commits before it, which do not compile on every supported system.
 BASELINE = ("tests/recorded src/storage src/raft/codec.c src/cluster/message.c src/wire/log_protocol.c "
-            "tests/support/earlier.py")
+            "src/raft/fields.c tests/support/earlier.py")
 COMMAND = f"""cd '{env.ROOT}'
 test -e .git
 git describe --tags --abbrev=0 HEAD~ 2> /dev/null || git log -1 --format=%H -- {BASELINE} | grep ."""

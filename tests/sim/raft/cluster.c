@@ -82,7 +82,7 @@ void sim_later(struct sim *s, uint64_t delay_us, struct sim_event event)
 
 static void event_free(struct sim_event *e)
 {
-    for (uint32_t i = 0; i < e->message.entries_n; i++)
+    for (uint32_t i = 0; i < e->entries_n; i++)
         zn_raft_command_drop(&e->entries[i].command);
     free(e->entries);
     sim_bytes_drop(&e->bytes);
@@ -91,39 +91,62 @@ static void event_free(struct sim_event *e)
 
 /* ---- the network ---- */
 
-static void show_message(struct sim *s, int from, int to, const struct zn_raft_frame *m)
+static void show_message(struct sim *s, int from, int to, const struct zn_raft_message *m)
 {
     static const char *const kinds[] = {
 #define KIND_TEXT(name, text) text,
         ZN_RAFT_MESSAGE_TYPES(KIND_TEXT)
 #undef KIND_TEXT
     };
-    const struct {
-        const char *name;
-        uint64_t value;
-    } fields[] = {
-        {"term", m->term},         {"index", m->index},   {"log_term", m->log_term},
-        {"hint", m->hint},         {"commit", m->commit}, {"round", m->round},
-        {"entries", m->entries_n}, {"offset", m->offset}, {"bytes", m->bytes},
-    };
-    char text[256] = "";
+    char text[512] = "";
     size_t n = 0;
-    for (size_t i = 0; i < sizeof fields / sizeof fields[0]; i++)
-        if (fields[i].value)
-            n += (size_t)snprintf(text + n, sizeof text - n, " %s=%lu", fields[i].name,
-                                  (unsigned long)fields[i].value);
-    sim_trace(s, "%s -> %s %s%s%s", sim_names[from], sim_names[to], kinds[m->type], text,
-              m->reject ? " reject" : "");
+    for (const struct zn_raft_field *field = zn_raft_fields(m->type); field->name; field++) {
+        const char *dot = strrchr(field->name, '.'); /* the clock has none, and is left out */
+        uint64_t value = zn_raft_field_get(m, field);
+        if (dot && (value != 0 || field->is_flag))
+            n += (size_t)snprintf(text + n, sizeof text - n, " %s=%lu", dot + 1,
+                                  (unsigned long)value);
+    }
+    const struct zn_raft_entry *entries;
+    uint32_t entries_n = zn_raft_message_entries(m, &entries);
+    if (entries_n > 0)
+        snprintf(text + n, sizeof text - n, " entries=%u", entries_n);
+    sim_trace(s, "%s -> %s %s term=%lu%s", sim_names[from], sim_names[to], kinds[m->type],
+              (unsigned long)m->term, text);
+}
+
+/* Gives the event what the wire carries of a message, and no more. */
+static void copy_message(struct sim_event *e, const struct zn_raft_message *m)
+{
+    memset(&e->message, 0, sizeof e->message);
+    e->message.type = m->type;
+    e->message.from = m->from;
+    e->message.to = m->to;
+    e->message.term = m->term;
+    e->message.leases = m->leases;
+    for (const struct zn_raft_field *field = zn_raft_fields(m->type); field->name; field++)
+        zn_raft_field_set(&e->message, field, zn_raft_field_get(m, field));
+    const struct zn_raft_entry *entries;
+    e->entries_n = zn_raft_message_entries(m, &entries);
+    if (e->entries_n == 0)
+        return;
+    e->entries = calloc(e->entries_n, sizeof *e->entries);
+    assert(e->entries);
+    memcpy(e->entries, entries, e->entries_n * sizeof *entries);
+    zn_raft_entries_ref(e->entries, e->entries_n);
+    zn_raft_message_set_entries(&e->message, e->entries, e->entries_n);
 }
 
 /* Entries and snapshot chunks fill a slow link, one after the other. All other messages pass them,
  * as they do in the transport. Returns how long this message waits and travels. */
-static uint64_t occupy_link(struct sim *s, int from, int to, const struct zn_raft_frame *m)
+static uint64_t occupy_link(struct sim *s, int from, int to, const struct zn_raft_message *m)
 {
-    uint64_t bytes = m->type == ZN_RAFT_MSG_INSTALL_SNAPSHOT ? m->bytes : 0,
+    uint64_t bytes = m->type == ZN_RAFT_MSG_INSTALL_SNAPSHOT ? m->install_snapshot.chunk_bytes : 0,
              *link_us = &s->link_us[from][to];
-    for (uint32_t i = 0; i < m->entries_n; i++)
-        bytes += 8 + (m->entries[i].command ? m->entries[i].command->bytes : 0);
+    const struct zn_raft_entry *entries;
+    uint32_t entries_n = zn_raft_message_entries(m, &entries);
+    for (uint32_t i = 0; i < entries_n; i++)
+        bytes += 8 + zn_raft_entry_bytes(&entries[i]);
     if (bytes == 0 || s->link_bytes == 0)
         return 0;
     *link_us = (*link_us > s->now_us ? *link_us : s->now_us) + bytes * ZN_SECOND / s->link_bytes;
@@ -136,7 +159,7 @@ static uint64_t occupy_link(struct sim *s, int from, int to, const struct zn_raf
     return *link_us - s->now_us;
 }
 
-void log_send(struct sim *s, int from, int to, const struct zn_raft_frame *m,
+void log_send(struct sim *s, int from, int to, const struct zn_raft_message *m,
               struct sim_bytes *chunk)
 {
     if (to < 0)
@@ -151,16 +174,8 @@ void log_send(struct sim *s, int from, int to, const struct zn_raft_frame *m,
         struct sim_event e = {.what = SIM_MESSAGE,
                               .node = to,
                               .from = from,
-                              .from_incarnation = s->nodes[from].incarnation,
-                              .message = *m};
-        if (m->entries_n) {
-            e.entries = calloc(m->entries_n, sizeof *e.entries);
-            assert(e.entries);
-        }
-        for (uint32_t i = 0; i < m->entries_n; i++) {
-            e.entries[i] = m->entries[i];
-            zn_raft_command_ref(e.entries[i].command);
-        }
+                              .from_incarnation = s->nodes[from].incarnation};
+        copy_message(&e, m);
         if (chunk) {
             chunk->refs++;
             e.bytes = chunk;

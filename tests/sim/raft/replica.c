@@ -264,27 +264,28 @@ static bool is_readable(struct sim_bytes *saved)
     return readable;
 }
 
-void sim_receive(struct sim *s, int node, uint64_t now_us, const struct zn_raft_frame *m,
+void sim_receive(struct sim *s, int node, uint64_t now_us, const struct zn_raft_message *m,
                  const struct sim_bytes *chunk)
 {
-    const struct zn_raft_message message = zn_raft_frame_unpack(m);
     struct sim_node *n = &s->nodes[node];
     struct sim_raft_replica *watched = sim_watched(s, node);
     if (watched)
-        sim_raft_check_arrival(watched, &message);
-    bool must_store_chunk = zn_raft_receive(n->raft, now_us, &message);
+        sim_raft_check_arrival(watched, m);
+    bool must_store_chunk = zn_raft_receive(n->raft, now_us, m);
     if (watched)
-        sim_raft_check_received(watched, &message, s->now_us);
+        sim_raft_check_received(watched, m, s->now_us);
     if (!must_store_chunk)
         return;
-    if (m->offset == 0) {
+    const struct zn_raft_install_snapshot *install = &m->install_snapshot;
+    if (install->offset == 0) {
         sim_bytes_drop(&n->incoming);
-        n->incoming = sim_bytes_new(NULL, (uint32_t)m->total);
+        n->incoming = sim_bytes_new(NULL, (uint32_t)install->total_bytes);
     }
-    n->partial =
-        (struct zn_raft_partial_snapshot){{m->index, m->log_term, m->total}, m->offset + chunk->n};
-    assert(m->offset + chunk->n <= n->incoming->n);
-    memcpy(n->incoming->data + m->offset, chunk->data, chunk->n);
+    n->partial = (struct zn_raft_partial_snapshot){
+        {install->last_index, install->last_term, install->total_bytes},
+        install->offset + chunk->n};
+    assert(install->offset + chunk->n <= n->incoming->n);
+    memcpy(n->incoming->data + install->offset, chunk->data, chunk->n);
 }
 
 static void read_begin(struct sim_node *n, uint64_t now_us, uint64_t floor)
@@ -301,10 +302,10 @@ static void read_begin(struct sim_node *n, uint64_t now_us, uint64_t floor)
 /* Without the state, a snapshot is short. */
 static void snapshot_taken(struct sim *s, struct sim_node *n, const struct sim_event *e)
 {
-    bool whole = e->message.total != 0;
     struct zn_raft_snapshot *newest = &n->snapshots[0].at;
-    struct zn_raft_snapshot at = {e->number, e->message.log_term, whole ? e->bytes->n : 1};
-    if (at.index > newest->index || (s->on_disk && whole && at.index == newest->index)) {
+    struct zn_raft_snapshot at = {e->snapshot.index, e->snapshot.term,
+                                  e->has_state ? e->bytes->n : 1};
+    if (at.index > newest->index || (s->on_disk && e->has_state && at.index == newest->index)) {
         e->bytes->refs++;
         disk_add_snapshot(s, n, (struct sim_stored){at, e->bytes});
     }
@@ -315,13 +316,11 @@ static void snapshot_taken(struct sim *s, struct sim_node *n, const struct sim_e
 void sim_happen(struct sim *s, const struct sim_event *e)
 {
     struct sim_node *n = &s->nodes[e->node];
-    struct zn_raft_frame m = e->message;
     uint64_t now_us = sim_turn_us(s, e->node);
     switch (e->what) {
     case SIM_MESSAGE:
-        m.entries = e->entries;
-        zn_raft_set_rtt(n->raft, m.from, s->far_us * n->speed); /* by its own clock */
-        sim_receive(s, e->node, now_us, &m, e->bytes);
+        zn_raft_set_rtt(n->raft, e->message.from, s->far_us * n->speed); /* by its own clock */
+        sim_receive(s, e->node, now_us, &e->message, e->bytes);
         break;
     case SIM_SYNC:
         n->syncing = false;
@@ -342,7 +341,7 @@ void sim_happen(struct sim *s, const struct sim_event *e)
             zn_raft_snapshot_installed(n->raft, now_us, NULL);
             break;
         }
-        disk_add_snapshot(s, n, (struct sim_stored){{m.index, m.log_term, m.total}, n->incoming});
+        disk_add_snapshot(s, n, (struct sim_stored){e->snapshot, n->incoming});
         n->incoming = NULL;
         n->partial = (struct zn_raft_partial_snapshot){0};
         sim_load(s, e->node, &n->snapshots[0]);
@@ -391,9 +390,9 @@ static void take_snapshot(struct sim *s, int node, bool whole)
 {
     struct sim_node *n = &s->nodes[node];
     struct sim_event later = {.node = node, .incarnation = n->incarnation, .what = SIM_SNAPSHOT};
-    later.number = n->state.applied;
-    later.message.log_term = zn_raft_log_term(&n->raft->log, later.number);
-    later.message.total = whole;
+    later.snapshot.index = n->state.applied;
+    later.snapshot.term = zn_raft_log_term(&n->raft->log, n->state.applied);
+    later.has_state = whole;
     later.bytes = sim_save(s, node);
     sim_later(s, s->save_hangs ? UINT64_MAX / 4 : sim_jitter(s, 20 * ZN_MS), later);
 }
@@ -421,23 +420,29 @@ static void take_snapshot_if_due(struct sim *s, int node)
 }
 
 /* The first chunk of a snapshot without the state. */
-static bool needs_state(const struct sim_node *n, const struct zn_raft_frame *m)
+static bool needs_state(const struct sim_node *n, const struct zn_raft_message *m)
 {
     const struct sim_stored *newest = &n->snapshots[0];
-    return m->type == ZN_RAFT_MSG_INSTALL_SNAPSHOT && m->bytes > 0 && m->offset == 0 &&
-           (m->index != newest->at.index || newest->at.bytes != newest->bytes->n);
+    const struct zn_raft_install_snapshot *install = &m->install_snapshot;
+    return m->type == ZN_RAFT_MSG_INSTALL_SNAPSHOT && install->chunk_bytes > 0 &&
+           install->offset == 0 &&
+           (install->last_index != newest->at.index || newest->at.bytes != newest->bytes->n);
 }
 
-static struct sim_bytes *chunk_of(struct sim *s, int node, const struct zn_raft_frame *m)
+static struct sim_bytes *chunk_of(struct sim *s, int node, const struct zn_raft_message *m)
 {
-    if (m->type != ZN_RAFT_MSG_INSTALL_SNAPSHOT || m->bytes == 0)
+    const struct zn_raft_install_snapshot *install = &m->install_snapshot;
+    if (m->type != ZN_RAFT_MSG_INSTALL_SNAPSHOT || install->chunk_bytes == 0)
         return NULL;
     const struct sim_stored *stored = s->nodes[node].snapshots;
-    assert(m->offset <= m->total && m->bytes <= m->total - m->offset);
+    assert(install->offset <= install->total_bytes &&
+           install->chunk_bytes <= install->total_bytes - install->offset);
     for (int i = 0; i < SIM_SNAPSHOTS_MAX; i++)
-        if (stored[i].bytes && stored[i].at.index == m->index)
-            return sim_bytes_new(stored[i].bytes->data + m->offset, (uint32_t)m->bytes);
-    log_fail(s, "%s has no snapshot %lu to send", sim_names[node], (unsigned long)m->index);
+        if (stored[i].bytes && stored[i].at.index == install->last_index)
+            return sim_bytes_new(stored[i].bytes->data + install->offset,
+                                 (uint32_t)install->chunk_bytes);
+    log_fail(s, "%s has no snapshot %lu to send", sim_names[node],
+             (unsigned long)install->last_index);
     return NULL;
 }
 
@@ -453,21 +458,23 @@ static const struct sim_record *record_with(const struct sim_node *n, uint64_t i
 }
 
 /* The entries of a single record, or none. */
-static void send_from_wal(struct sim *s, int node, struct zn_raft_frame *m)
+static void send_from_wal(struct sim *s, int node, struct zn_raft_message *m)
 {
+    struct zn_raft_append_entries *append = &m->append_entries;
     struct sim_node *n = &s->nodes[node];
-    const struct sim_record *r = record_with(n, m->index + 1);
-    while (r && record_with(n, m->index + m->entries_n + 1) == r)
-        m->entries_n++;
-    if (m->index < n->snapshots[0].at.index && zn_rand_below(&s->rand, 4) == 0)
-        m->entries_n = 0; /* as if the snapshot were shorter */
-    if (m->entries_n > 0) {
-        uint64_t skipped = m->index + 1 - r->record.first_index;
-        m->entries = r->entries + skipped;
-        m->log_term = skipped ? r->entries[skipped - 1].term : r->record.prev_term;
+    const struct sim_record *r = record_with(n, append->prev_log_index + 1);
+    while (r && record_with(n, append->prev_log_index + append->entries_n + 1) == r)
+        append->entries_n++;
+    if (append->prev_log_index < n->snapshots[0].at.index && zn_rand_below(&s->rand, 4) == 0)
+        append->entries_n = 0; /* as if the snapshot were shorter */
+    if (append->entries_n > 0) {
+        uint64_t skipped = append->prev_log_index + 1 - r->record.first_index;
+        append->entries = r->entries + skipped;
+        append->prev_log_term = skipped ? r->entries[skipped - 1].term : r->record.prev_term;
         log_send(s, node, log_find(s, m->to), m, NULL);
     }
-    zn_raft_sent_from_wal(n->raft, log_clock(s, node), m->to, m->index, m->entries_n);
+    zn_raft_sent_from_wal(n->raft, log_clock(s, node), m->to, append->prev_log_index,
+                          append->entries_n);
 }
 
 /* As if the disk took a moment: messages may come between a start and these entries. */
@@ -494,7 +501,6 @@ void sim_act(struct sim *s, int node)
     take_snapshot_if_due(s, node);
     while (!s->failed &&
            (next_from_wal(s, n, &a) || zn_raft_next(n->raft, log_clock(s, node), &a))) {
-        struct zn_raft_frame frame = zn_raft_frame_pack(&a.message);
         struct sim_bytes *chunk;
         sim_note_member_id(s, node, n->raft->state.member_id);
         sim_check(s, node);
@@ -502,15 +508,15 @@ void sim_act(struct sim *s, int node)
             sim_raft_check_action(&n->watched, &a);
         switch (a.type) {
         case ZN_RAFT_ACT_SEND:
-            if (s->on_disk && needs_state(n, &frame)) {
+            if (s->on_disk && needs_state(n, &a.message)) {
                 take_snapshot(s, node, true);
                 break;
             }
-            chunk = chunk_of(s, node, &frame);
-            log_send(s, node, log_find(s, frame.to), &frame, chunk);
+            chunk = chunk_of(s, node, &a.message);
+            log_send(s, node, log_find(s, a.message.to), &a.message, chunk);
             sim_bytes_drop(&chunk);
             break;
-        case ZN_RAFT_ACT_SEND_FROM_WAL: send_from_wal(s, node, &frame); break;
+        case ZN_RAFT_ACT_SEND_FROM_WAL: send_from_wal(s, node, &a.message); break;
         case ZN_RAFT_ACT_APPLY:
             for (uint32_t i = 0; i < a.entries_n && !s->failed; i++)
                 sim_apply(s, node, a.index + i, a.entries[i].command);
@@ -520,9 +526,7 @@ void sim_act(struct sim *s, int node)
         case ZN_RAFT_ACT_READ: read_ready(s, node, a.read_id, a.index); break;
         case ZN_RAFT_ACT_INSTALL_SNAPSHOT:
             later.what = SIM_INSTALL;
-            later.message.index = a.snapshot.index;
-            later.message.log_term = a.snapshot.term;
-            later.message.total = a.snapshot.bytes;
+            later.snapshot = a.snapshot;
             sim_later(s, sim_jitter(s, 100 * ZN_MS), later);
             break;
         }

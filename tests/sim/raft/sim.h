@@ -24,7 +24,7 @@
 #include <stdio.h>
 
 #include "base/rand.h"
-#include "raft/frame.h"
+#include "raft/fields.h"
 #include "raft/raft.h"
 #include "raft/sessions.h"
 #include "sim/harness/play.h"
@@ -41,8 +41,8 @@
 enum sim_what {
     SIM_MESSAGE = 1,  /* from, message, entries, bytes */
     SIM_SYNC,         /* the last WAL record is on disk */
-    SIM_SNAPSHOT,     /* bytes: the snapshot is on disk */
-    SIM_INSTALL,      /* the incoming snapshot is on disk */
+    SIM_SNAPSHOT,     /* snapshot, has_state, bytes: it is on disk */
+    SIM_INSTALL,      /* snapshot: the incoming one is on disk */
     SIM_TURN,         /* carries out the actions of several events */
     SIM_CONNECTED,    /* from */
     SIM_DISCONNECTED, /* from */
@@ -62,8 +62,11 @@ struct sim_event {
     uint32_t incarnation; /* of the node; 0: any */
     uint32_t from_incarnation;
     uint64_t number;
-    struct zn_raft_frame message;
+    struct zn_raft_message message;
     struct zn_raft_entry *entries; /* of the message, with references */
+    uint32_t entries_n;
+    struct zn_raft_snapshot snapshot;
+    bool has_state; /* the snapshot is a whole one */
     struct sim_bytes *bytes;
 };
 
@@ -219,7 +222,7 @@ void sim_step(struct sim *s, uint64_t until_us);
 /* Until this time, or until something failed. */
 void log_run(struct sim *s, uint64_t until_us);
 void sim_later(struct sim *s, uint64_t delay_us, struct sim_event event);
-void log_send(struct sim *s, int from, int to, const struct zn_raft_frame *m,
+void log_send(struct sim *s, int from, int to, const struct zn_raft_message *m,
               struct sim_bytes *chunk);
 /* at -1: the client asks any replica, again and again, until an answer comes, or only that replica,
  * once. */
@@ -259,7 +262,7 @@ uint64_t sim_when(const struct sim *s, int node, uint64_t clock_us);
 /* Carries out all actions. */
 void sim_act(struct sim *s, int node);
 void sim_happen(struct sim *s, const struct sim_event *e);
-void sim_receive(struct sim *s, int node, uint64_t now_us, const struct zn_raft_frame *m,
+void sim_receive(struct sim *s, int node, uint64_t now_us, const struct zn_raft_message *m,
                  const struct sim_bytes *chunk);
 
 /* ---- state.c ---- */

@@ -9,26 +9,26 @@
 #include "raft/codec.h"
 
 #define N 100
-#define FRAME_BYTES 128
+#define FIXED_BYTES 96 /* of AppendEntries, up to and including the number of entries */
 
-static uint8_t message[FRAME_BYTES + 128 * N];
+static uint8_t message[FIXED_BYTES + 128 * N];
 
 static int decode(size_t bytes, struct zn_entries *entries)
 {
     struct zn_reader in = {message, message + bytes};
     const void *chunk;
     zn_entries_free(entries);
-    return zn_raft_frame_decode(&in, &(struct zn_raft_frame){0}, entries, &chunk);
+    return zn_raft_message_decode(&in, &(struct zn_raft_message){0}, entries, &chunk);
 }
 
 /* Drops the commands, and returns the length of the entries. */
 static size_t round_trip(struct zn_raft_entry entries[N])
 {
-    const struct zn_raft_frame frame = {
-        .type = ZN_RAFT_MSG_APPEND_ENTRIES, .entries = entries, .entries_n = N};
+    const struct zn_raft_message append = {.type = ZN_RAFT_MSG_APPEND_ENTRIES,
+                                           .append_entries = {.entries = entries, .entries_n = N}};
     struct zn_entries decoded = {0};
-    size_t bytes = zn_raft_frame_bytes(&frame);
-    zn_raft_frame_encode(message, &frame, NULL);
+    size_t bytes = zn_raft_message_bytes(&append);
+    zn_raft_message_encode(message, &append, NULL);
     for (size_t part = 0; part < bytes; part++)
         assert_int_equal(decode(part, &decoded), ZMQNET_EPROTO);
     assert_int_equal(decode(bytes, &decoded), 0);
@@ -47,7 +47,7 @@ static size_t round_trip(struct zn_raft_entry entries[N])
         zn_raft_command_drop(&entries[i].command);
     }
     zn_entries_free(&decoded);
-    return bytes - FRAME_BYTES;
+    return bytes - FIXED_BYTES;
 }
 
 TEST(a_run_of_one_caller_has_short_headers)
@@ -85,11 +85,12 @@ TEST(any_numbers_come_back)
 static int decode_entries(uint64_t n, const void *data, size_t bytes)
 {
     struct zn_entries decoded = {0};
-    zn_raft_frame_encode(message, &(struct zn_raft_frame){.type = ZN_RAFT_MSG_APPEND_ENTRIES},
-                         NULL);
-    zn_le64_put(message + 24, n);
-    memcpy(message + FRAME_BYTES, data, bytes);
-    int rc = decode(FRAME_BYTES + bytes, &decoded);
+    zn_raft_message_encode(
+        message,
+        &(struct zn_raft_message){.type = ZN_RAFT_MSG_APPEND_ENTRIES, .append_entries = {0}}, NULL);
+    zn_le64_put(message + FIXED_BYTES - 8, n);
+    memcpy(message + FIXED_BYTES, data, bytes);
+    int rc = decode(FIXED_BYTES + bytes, &decoded);
     zn_entries_free(&decoded);
     return rc;
 }

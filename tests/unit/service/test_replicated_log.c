@@ -1452,13 +1452,13 @@ static struct zn_metadata metadata_of(int i)
 
 static void post_vote(struct zn_task *task)
 {
-    uint8_t vote[17 + 16 * 8] = {[8] = 32, [17] = 2, [17 + 4 * 8] = 1}; /* as in raft/codec.c */
+    uint8_t vote[17 + 7 * 8] = {[8] = 32, [17] = 2, [17 + 8] = 1}; /* as in raft/codec.c */
     uint64_t number = metadata_of(ALPHA).storage_id;
     zmqnet_node *node = seats[CHARLIE].node;
     uint8_t *to = zn_node_post(node, zn_node_find(node, names[ALPHA]), sizeof vote);
     (void)task;
-    memcpy(vote + 17 + 5 * 8, &number, sizeof number);
-    memset(vote + 17 + 6 * 8, 0xff, 8);
+    memcpy(vote + 17 + 2 * 8, &number, sizeof number);
+    memset(vote + 17 + 3 * 8, 0xff, 8);
     if (to) {
         memcpy(to, vote, sizeof vote);
         zn_node_post_end(node);

@@ -1595,23 +1595,15 @@ CASE(bytes_are_those_recorded)
                                         12,
                                         {10, 12, 3, 1, (const uint8_t *)"checksum"}};
     const struct zn_log_origin origin = {LOG_ID, 22, 23, members};
-    const struct zn_raft_frame m = {ZN_RAFT_MSG_APPEND_ENTRIES,
-                                    false,
-                                    true,
-                                    2,
-                                    26,
-                                    27,
-                                    28,
-                                    29,
-                                    30,
-                                    31,
-                                    32,
-                                    33,
-                                    34,
-                                    35,
-                                    0,
-                                    36,
-                                    entries};
+    const struct zn_raft_message m = {
+        .type = ZN_RAFT_MSG_APPEND_ENTRIES,
+        .from = 26,
+        .to = 27,
+        .term = 28,
+        .leases = true,
+        .unix_us = 34,
+        .append_entries = {29, 30, entries, 2, 31, 32, 33},
+    };
     uint8_t message[512];
     struct zn_batch batch = {0};
     store_open(&s);
@@ -1626,7 +1618,7 @@ CASE(bytes_are_those_recorded)
     OK(store_move(&s, &s.log));
     s.wal.current.segment.number--;
     OK(store_snapshot(&s, &(struct zn_raft_snapshot){.index = 24, .term = 25}));
-    zn_raft_frame_encode(message, &m, NULL);
+    zn_raft_message_encode(message, &m, NULL);
     store_close(&s);
 
     char *made, recorded[8192] = "";
@@ -1637,7 +1629,7 @@ CASE(bytes_are_those_recorded)
     print_file(file, "METADATA");
     print_file(file, "moved-1");
     print_file(file, "snapshot-24");
-    print_bytes(file, "message", message, zn_raft_frame_bytes(&m));
+    print_bytes(file, "message", message, zn_raft_message_bytes(&m));
     fclose(file);
     bool records = getenv("ZMQNET_RECORD") != NULL;
     file = fopen("tests/recorded/log.txt", records ? "w" : "r");
