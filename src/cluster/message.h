@@ -4,8 +4,8 @@
  *
  *     | hash of the log's name | type (1 byte) | the sender's log id | body |
  *
- * Every other number is a little-endian 64-bit word, in the order of the struct's fields. A set of
- * shards is 16 words, with shard 0 in the lowest bit of the first.
+ * Every other number is a little-endian 64-bit word. docs/reference/wire.md, section 13, has the
+ * fields of each type in their order.
  */
 #ifndef ZN_CLUSTER_MESSAGE_H
 #define ZN_CLUSTER_MESSAGE_H
