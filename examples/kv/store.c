@@ -196,8 +196,8 @@ static int load(FILE *from, const struct zmqnet_snapshot *snapshot, void *store)
     if (fread(s->rows, sizeof *s->rows, (size_t)s->rows_n, from) != (size_t)s->rows_n)
         return -1;
     if (fread(&s->revision, sizeof s->revision, 1, from) != 1)
-        s->revision = 0; /* the snapshots of 0.1.0 end here */
-    else if (fread(s->history, sizeof *s->history, s->history_max, from) != s->history_max)
+        return -1;
+    if (fread(s->history, sizeof *s->history, s->history_max, from) != s->history_max)
         return -1;
 
     s->log_id = snapshot->log_id;

@@ -13,13 +13,6 @@ static bool run(sqlite3 *db, const char *sql)
     return sqlite3_exec(db, sql, NULL, NULL, NULL) == SQLITE_OK;
 }
 
-/* The table of 0.1.0 lacks the column. */
-static bool add_log_id_column(sqlite3 *db)
-{
-    return run(db, "SELECT log_id FROM log") ||
-           run(db, "ALTER TABLE log ADD COLUMN log_id INTEGER DEFAULT 0");
-}
-
 struct database *database_open(const char *data_dir)
 {
     struct database *d = calloc(1, sizeof *d);
@@ -35,7 +28,7 @@ struct database *database_open(const char *data_dir)
             "PRAGMA journal_mode = WAL; PRAGMA synchronous = NORMAL;" /* see sync_state() */
             "CREATE TABLE IF NOT EXISTS log (last INTEGER, syncs INTEGER, log_id INTEGER);"
             "INSERT INTO log (last, syncs) SELECT 0, 0 WHERE NOT EXISTS (SELECT * FROM log)") &&
-        add_log_id_column(d->db) && sandbox_prepare(d->db) == SQLITE_OK)
+        sandbox_prepare(d->db) == SQLITE_OK)
         return d;
     fprintf(stderr, "%s: %s\n", d->path, sqlite3_errmsg(d->db));
     database_close(d);
@@ -187,8 +180,8 @@ static int load(FILE *from, const struct zmqnet_snapshot *snapshot, void *databa
     bool ok = file && copy_file(file, from);
     if (file && fclose(file) != 0)
         ok = false;
-    ok = ok && sqlite3_open(d->copy_path, &copy) == SQLITE_OK && add_log_id_column(copy) &&
-         run(copy, set_log_id) && copy_database(d->db, copy);
+    ok = ok && sqlite3_open(d->copy_path, &copy) == SQLITE_OK && run(copy, set_log_id) &&
+         copy_database(d->db, copy);
     sqlite3_close(copy);
     remove_copy(d);
     return ok ? 0 : -1;

@@ -80,7 +80,7 @@ struct zn_bootstrap_identity {
     uint64_t backup_index;            /* the last entry of that backup */
     bool knows_of_log;                /* rule 5; the driver makes it durable */
     struct zn_pledge pledge;          /* rule 8; the driver makes it durable */
-    struct zn_program backup_program; /* not known for a backup of zmqnet 0.1.0 */
+    struct zn_program backup_program; /* of that backup; version 0: there is none */
 };
 
 /* What the operator has asked for at this start. */

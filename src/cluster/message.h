@@ -23,9 +23,7 @@
 
 #define ZN_CLUSTER_HEADER_BYTES (8 + 1 + 8)
 
-/* The types of zmqnet 0.2.0 begin here, behind those of 0.1.0. Both are refused. */
-#define ZN_CLUSTER_MSG_FIRST_OF_0_2 16
-
+/* Lower types are those of zmqnet 0.2.0 and earlier, which are refused by name. */
 enum zn_cluster_message_type {
     ZN_CLUSTER_MSG_RAFT = 32, /* the body is one of raft/codec.h */
     ZN_CLUSTER_MSG_DISCOVER,

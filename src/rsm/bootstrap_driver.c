@@ -394,11 +394,11 @@ static bool is_from_old_version(struct zmqnet_raft *group, int from,
 {
     bool is_old = type < ZN_CLUSTER_MSG_RAFT;
     if (is_old && !group->bootstrap_driver.runs_old_version[from])
-        zn_events_report(group, ZN_CONTINUE, ZMQNET_RAFT_EVENT_MISMATCH,
-                         "%s runs the log of zmqnet %s, and is ignored: take a backup with that "
-                         "version, and restore it with this one at all replicas",
-                         group->roster.replicas[from].name,
-                         type < ZN_CLUSTER_MSG_FIRST_OF_0_2 ? "0.1.0" : "0.2.0");
+        zn_events_report(
+            group, ZN_CONTINUE, ZMQNET_RAFT_EVENT_MISMATCH,
+            "%s runs the log of zmqnet 0.2.0 or earlier, and is ignored: take a backup "
+            "with 0.2.0, and restore it with this version at all replicas",
+            group->roster.replicas[from].name);
     group->bootstrap_driver.runs_old_version[from] = is_old;
     return is_old;
 }

@@ -301,7 +301,6 @@ static int restore(struct zmqnet_raft *group, struct zmqnet_diag *diag)
         path = in_directory;
     }
     struct zn_fault fault;
-    bool is_format_1;
     const struct zn_metadata *metadata = zn_store_metadata(group->store);
     bool has_log = metadata->origin.log_id != 0;
     struct zn_program own = zn_roster_self(&group->roster)->announced;
@@ -311,7 +310,7 @@ static int restore(struct zmqnet_raft *group, struct zmqnet_diag *diag)
         .takes_other_log = group->options.restore_other_log,
         .program = zn_group_keeps_state(group) ? &own : NULL,
     };
-    if (zn_store_restore(group->store, path, &restorer, &is_format_1, &fault) != 0) {
+    if (zn_store_restore(group->store, path, &restorer, &fault) != 0) {
         bool is_of_backup = strncmp(fault.file, path, sizeof fault.file - 1) == 0;
         if (is_of_backup && has_log)
             return zn_store_explain(group->store, &fault,
@@ -328,11 +327,6 @@ static int restore(struct zmqnet_raft *group, struct zmqnet_diag *diag)
     }
     if (has_log)
         zn_startup_report_leftover_restore(group);
-    if (is_format_1)
-        zn_events_report(group, ZN_CONTINUE, ZMQNET_RAFT_EVENT_MISMATCH,
-                         "%.200s is a backup of zmqnet 0.1.0: its state is verified, but its "
-                         "header is unchecked, which says that it ends with entry %" PRIu64,
-                         path, metadata->snapshot_index);
     return 0;
 }
 

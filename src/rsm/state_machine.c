@@ -225,7 +225,6 @@ static int check_program(struct zn_state_machine *machine, const struct zn_progr
     return ZMQNET_EAPPLY;
 }
 
-/* A backup of zmqnet 0.1.0 has no version. */
 static void raise_version(struct zn_state_machine *machine, uint32_t version)
 {
     if (version > machine->version)

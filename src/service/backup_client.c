@@ -390,8 +390,7 @@ static int transfer(struct zn_backup *b, struct zn_destination *to)
             return rc;
         if (zn_snapshot_check_chunk(&check, response->reply, response->reply_bytes, "", &fault) !=
             0)
-            return fail(b, offset == 0 ? ZN_BACKUP_BAD_HEADER : ZN_BACKUP_BAD_CHUNK, ZMQNET_EPROTO,
-                        fault.what);
+            return fail(b, ZN_BACKUP_BAD_CHUNK, ZMQNET_EPROTO, fault.what);
         if (offset < b->check.offset) {
             if (is_same_file(&check.header, &b->check.header)) {
                 check = b->check;

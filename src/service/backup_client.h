@@ -46,7 +46,6 @@ enum zn_backup_failure {
     ZN_BACKUP_NO_SURVIVOR,
     ZN_BACKUP_SURVIVORS_TIE,
     ZN_BACKUP_BAD_SNAPSHOT, /* the replica has lost it, or cannot read it */
-    ZN_BACKUP_BAD_HEADER,
     ZN_BACKUP_BAD_CHUNK,
     ZN_BACKUP_WRITE,       /* see `error` */
     ZN_BACKUP_OTHER_BYTES, /* a stream has led to a file that was not empty */

@@ -15,10 +15,8 @@
 #include "storage/fault.h"
 
 #define ZN_FORMAT_VERSION 7
-/* Of earlier formats only the snapshots are read. Format 1, of 0.1.0, had no stamps. */
+/* Only its snapshots are read, so that a backup can be restored. No release has 3 to 6. */
 #define ZN_FORMAT_OF_0_2 2
-#define ZN_FORMAT_DELTA_ENCODED 4 /* the first with the present headers of entries */
-#define ZN_FORMAT_TIMED 5         /* the first with times, in entries and in the label */
 
 #define ZN_MAGIC_BYTES 8u
 #define ZN_CHECKSUM_BYTES 8u

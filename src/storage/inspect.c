@@ -300,9 +300,7 @@ static void judge_snapshot(struct zn_inspection *x, struct zn_inspected_log *log
     log->snapshot = reader->header.of;
     log->term = log->snapshot.term;
     set_configuration(log, reader->members);
-    judge(x, log, reader->input.name, ZN_INTEGRITY_SOUND, "%" PRIu64 " bytes%s",
-          log->snapshot.bytes,
-          reader->is_format_1 ? "; of zmqnet 0.1.0, so its index and term are unchecked" : "");
+    judge(x, log, reader->input.name, ZN_INTEGRITY_SOUND, "%" PRIu64 " bytes", log->snapshot.bytes);
 }
 
 static int add_unapplied(struct zn_inspection *x, const struct zn_snapshot_reader *reader,
@@ -337,7 +335,7 @@ static void inspect_backup(struct zn_inspection *x, const char *path)
     if (zn_snapshot_open_backup(&reader, path, &fault) == 0 &&
         zn_snapshot_verify(&reader, &fault) == 0 && zn_snapshot_validate(&reader, &fault) == 0 &&
         add_unapplied(x, &reader, &fault) == 0) {
-        log->names_log = reader.names_log;
+        log->names_log = !reader.is_of_0_2;
         memcpy(log->name, reader.label.log, sizeof log->name);
         judge_snapshot(x, log, &reader);
     } else {

@@ -201,9 +201,10 @@ int zn_former_manifest_check(int dir, struct zn_fault *fault)
     if (rc != 0)
         rc = found.error != 0 ? rc : 0;
     else if (memcmp(stamp, format_1, ZN_STAMP_BYTES) == 0)
-        rc = zn_fault_refused(&found, ZN_FORMER_MANIFEST_NAME,
-                              "it has storage format 1, of zmqnet 0.1.0: run that version, take "
-                              "a backup with it, and restore the backup into a new directory");
+        rc = zn_fault_refused(
+            &found, ZN_FORMER_MANIFEST_NAME,
+            "it has storage format 1, of zmqnet 0.1.0, which is not supported: "
+            "move the log to 0.2.0 first, and then to this version, each time by a backup");
     else if (zn_stamp_check(stamp, ZN_MAGIC_MANIFEST, input.name, &found) == ZMQNET_ECONFIG)
         rc = ZMQNET_ECONFIG;
     zn_input_close(&input);

@@ -6,9 +6,6 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-#define XXH_INLINE_ALL
-#include <xxhash.h>
-
 #include "base/names.h"
 #include "os/clock.h"
 #include "os/entropy.h"
@@ -27,12 +24,7 @@
 #define LABEL_MARK (UINT64_C(1) << 62)
 #define UNAPPLIED_MARK (UINT64_C(1) << 63)
 #define LABEL_NUMBERS_BYTES 24u /* before the name */
-#define UNTIMED_LABEL_NUMBERS_BYTES 16u
 #define RESULTS_HEADER_BYTES (16 + ZN_CHECKSUM_LIST_HEADER_BYTES)
-
-/* Index, term, the length of the file, and a checksum of the payload, which follows as it is. */
-#define FORMAT_1_HEADER_BYTES 32u
-#define FORMAT_1_NUMBER_MAX (UINT64_C(1) << 40) /* no log got that far, in index or term */
 
 static size_t at_most(uint64_t n, size_t max) { return n < max ? (size_t)n : max; }
 
@@ -240,23 +232,17 @@ void zn_snapshot_writer_close(struct zn_snapshot_writer *w)
 
 /* ---- reading the file ---- */
 
-/* Format 1 has no magic, but has its own length where a stamp has a checksum. */
-static bool decode_format_1(struct zn_snapshot_reader *r, const uint8_t *data)
+/* A backup of 0.1.0 must not be called corrupt. It has no stamp; its third word is its length. */
+static int refuse_unstamped(const struct zn_input *input, const uint8_t *data,
+                            struct zn_fault *fault)
 {
-    if (r->input.bytes <= FORMAT_1_HEADER_BYTES)
-        return false;
-    struct zn_snapshot_header header = {0};
-    const uint8_t *at = data;
-    header.of.index = zn_field_get(&at);
-    header.of.term = zn_field_get(&at);
-    header.of.bytes = zn_field_get(&at);
-    header.last_checksum = zn_field_get(&at);
-    if (header.of.bytes != r->input.bytes || header.of.index == 0 ||
-        header.of.index > FORMAT_1_NUMBER_MAX || header.of.term > FORMAT_1_NUMBER_MAX)
-        return false;
-    r->header = header;
-    r->is_format_1 = true;
-    return true;
+    if (input->bytes >= 3 * 8 && zn_le64_get(data + 2 * 8) == input->bytes)
+        return zn_fault_refused(fault, input->name,
+                                "it is a backup of zmqnet 0.1.0, which is not supported: restore "
+                                "it with 0.2.0, and take a new backup");
+    return zn_fault_corrupt(fault, input->name,
+                            "it does not begin as a backup does (if it is compressed or "
+                            "encrypted, unpack it first)");
 }
 
 static int read_header(struct zn_snapshot_reader *r, bool is_backup, struct zn_fault *fault)
@@ -270,17 +256,11 @@ static int read_header(struct zn_snapshot_reader *r, bool is_backup, struct zn_f
     if (rc != 0)
         return rc;
     r->id = zn_checksum(data, bytes, 0) | 1;
-    if (is_backup && decode_format_1(r, data))
-        return 0;
     if (is_backup && bytes >= ZN_MAGIC_BYTES &&
         memcmp(data, ZN_MAGIC_SNAPSHOT, ZN_MAGIC_BYTES) != 0)
-        return zn_fault_corrupt(fault, name,
-                                "it does not begin as a backup does (if it is compressed or "
-                                "encrypted, unpack it first)");
+        return refuse_unstamped(&r->input, data, fault);
     rc = zn_snapshot_header_decode(data, bytes, &r->header, name, fault);
-    r->names_log = rc == 0 && zn_stamp_format(data) != ZN_FORMAT_OF_0_2;
-    r->is_delta_encoded = rc == 0 && zn_stamp_format(data) >= ZN_FORMAT_DELTA_ENCODED;
-    r->is_timed = rc == 0 && zn_stamp_format(data) >= ZN_FORMAT_TIMED;
+    r->is_of_0_2 = rc == 0 && zn_stamp_format(data) == ZN_FORMAT_OF_0_2;
     if (rc == 0 && r->header.of.bytes != r->input.bytes)
         return zn_fault_corrupt(fault, name, "it has %" PRIu64 " bytes instead of %" PRIu64,
                                 r->input.bytes, r->header.of.bytes);
@@ -349,7 +329,7 @@ bool zn_snapshot_is_ours(int dir, const struct zn_datafile *file)
 int zn_snapshot_read_chunk(struct zn_snapshot_reader *r, uint64_t offset, size_t *bytes,
                            const uint8_t **data, struct zn_fault *fault)
 {
-    assert(!r->is_format_1 && *bytes > 0);
+    assert(*bytes > 0);
     uint64_t total = r->header.of.bytes;
     r->block = NULL;
     if (offset >= total) {
@@ -375,28 +355,8 @@ int zn_snapshot_read_chunk(struct zn_snapshot_reader *r, uint64_t offset, size_t
     return zn_snapshot_check_chunk(&check, at, blocks_bytes, r->input.name, fault);
 }
 
-static int verify_format_1(struct zn_snapshot_reader *r, struct zn_fault *fault)
-{
-    XXH3_state_t state;
-    XXH3_INITSTATE(&state);
-    XXH3_64bits_reset(&state);
-    for (uint64_t at = FORMAT_1_HEADER_BYTES; at < r->input.bytes; at += BLOCK_BYTES) {
-        size_t bytes = at_most(r->input.bytes - at, BLOCK_BYTES);
-        const uint8_t *data;
-        int rc = zn_input_read(&r->input, at, bytes, &data, fault);
-        if (rc != 0)
-            return rc;
-        XXH3_64bits_update(&state, data, bytes);
-    }
-    if (XXH3_64bits_digest(&state) != r->header.last_checksum)
-        return zn_fault_corrupt(fault, r->input.name, "checksum mismatch");
-    return 0;
-}
-
 int zn_snapshot_verify(struct zn_snapshot_reader *r, struct zn_fault *fault)
 {
-    if (r->is_format_1)
-        return verify_format_1(r, fault);
     int rc = 0;
     for (uint64_t at = 0; rc == 0 && at < r->header.of.bytes; at += BLOCK_BYTES) {
         size_t bytes = BLOCK_BYTES;
@@ -411,8 +371,6 @@ int zn_snapshot_verify(struct zn_snapshot_reader *r, struct zn_fault *fault)
 static uint64_t payload_bytes(const struct zn_snapshot_reader *r)
 {
     uint64_t total = r->header.of.bytes;
-    if (r->is_format_1)
-        return total - FORMAT_1_HEADER_BYTES;
     uint64_t blocks_n = (total + BLOCK_BYTES - 1) / BLOCK_BYTES;
     return total - HEADER_BYTES - blocks_n * ZN_CHECKSUM_BYTES;
 }
@@ -420,11 +378,6 @@ static uint64_t payload_bytes(const struct zn_snapshot_reader *r)
 /* Sets *data to the payload at the position of the stream, and clamps *bytes to what is at hand. */
 static int find_payload(struct zn_snapshot_reader *r, const uint8_t **data, size_t *bytes)
 {
-    if (r->is_format_1) {
-        *bytes = at_most(*bytes, BLOCK_BYTES);
-        return zn_input_read(&r->input, FORMAT_1_HEADER_BYTES + r->position, *bytes, data,
-                             &r->failed);
-    }
     uint64_t offset = (HEADER_BYTES + r->position) / BLOCK_DATA_BYTES * BLOCK_BYTES;
     size_t skipped = (size_t)((HEADER_BYTES + r->position) % BLOCK_DATA_BYTES);
     if (!r->block || r->block_offset != offset) {
@@ -520,16 +473,13 @@ static int read_label(struct zn_snapshot_reader *r)
     if (!begin_section(r, LABEL_MARK, &bytes))
         return 0;
     uint8_t data[LABEL_NUMBERS_BYTES + ZN_NAME_MAX];
-    size_t numbers_bytes = r->is_timed ? LABEL_NUMBERS_BYTES : UNTIMED_LABEL_NUMBERS_BYTES;
-    if (bytes < numbers_bytes || bytes > numbers_bytes + ZN_NAME_MAX ||
-        !read_exactly(r, data, (size_t)bytes))
+    if (bytes < LABEL_NUMBERS_BYTES || bytes > sizeof data || !read_exactly(r, data, (size_t)bytes))
         return ZMQNET_EPROTO;
     const uint8_t *at = data;
     struct zn_snapshot_label label = {.state.index = zn_field_get(&at)};
     uint64_t version = zn_field_get(&at);
-    if (r->is_timed)
-        label.time_us = zn_field_get(&at);
-    size_t name_bytes = (size_t)bytes - numbers_bytes;
+    label.time_us = zn_field_get(&at);
+    size_t name_bytes = (size_t)bytes - LABEL_NUMBERS_BYTES;
     memcpy(label.log, at, name_bytes);
     if (version > UINT32_MAX || strlen(label.log) != name_bytes || !zn_name_is_valid(label.log))
         return ZMQNET_EPROTO;
@@ -630,7 +580,7 @@ static int read_unapplied(struct zn_snapshot_reader *r)
         return ZMQNET_ENOMEM;
     if (!read_exactly(r, r->unapplied.data, r->unapplied.n))
         return ZMQNET_EPROTO;
-    int rc = r->is_delta_encoded ? 0 : upgrade_unapplied(r);
+    int rc = r->is_of_0_2 ? upgrade_unapplied(r) : 0;
     return rc == 0 ? validate_unapplied(r) : rc;
 }
 
@@ -663,7 +613,7 @@ int zn_snapshot_begin_payload(struct zn_snapshot_reader *r, struct zn_fault *fau
 {
     assert(!r->stream && r->position == 0);
     int rc = explain(r, read_configuration(r), "configuration", fault);
-    if (rc == 0 && r->names_log)
+    if (rc == 0 && !r->is_of_0_2)
         rc = explain(r, read_label(r), "label", fault);
     if (rc == 0)
         rc = explain(r, read_results(r), "results", fault);

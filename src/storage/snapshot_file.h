@@ -51,7 +51,7 @@ struct zn_snapshot_label {
     /* Of the program's state, if that is above version 1. A state on disk may be ahead of the
      * snapshot, and so of its configuration. */
     struct zn_version_at state;
-    uint64_t time_us; /* of the log, before any unapplied entries; 0 before format 5 */
+    uint64_t time_us; /* of the log, before any unapplied entries; 0 in a backup of 0.2.0 */
 };
 
 /* How the replica that took a snapshot has applied its last entries (cluster/chain.h). */
@@ -117,10 +117,7 @@ struct zn_snapshot_reader {
     struct zn_input input;
     struct zn_snapshot_header header;
     uint64_t id;            /* a hash of the header, which tells backups apart */
-    bool is_format_1;       /* a backup of zmqnet 0.1.0: index and term have no checksum */
-    bool names_log;         /* not before format 3 */
-    bool is_delta_encoded;  /* its unapplied entries */
-    bool is_timed;          /* its label */
+    bool is_of_0_2;         /* no label, and its unapplied entries are not delta-encoded */
     bool has_program_state; /* after zn_snapshot_validate() */
 
     /* After zn_snapshot_begin_payload(). */
@@ -138,8 +135,8 @@ struct zn_snapshot_reader {
     uint64_t block_offset;
 };
 
-/* Both check the header and the length. The second one takes format 1, too, and keeps `path`. The
- * reader must not move. zn_snapshot_close() in any case. */
+/* Both check the header and the length. The second one keeps `path`. The reader must not move.
+ * zn_snapshot_close() in any case. */
 int zn_snapshot_open(struct zn_snapshot_reader *reader, int dir, struct zn_datafile file,
                      enum zn_io_mode mode, struct zn_fault *fault);
 int zn_snapshot_open_backup(struct zn_snapshot_reader *reader, const char *path,
@@ -152,7 +149,7 @@ bool zn_snapshot_is_ours(int dir, const struct zn_datafile *file);
  * end. */
 int zn_snapshot_read_chunk(struct zn_snapshot_reader *reader, uint64_t offset, size_t *bytes,
                            const uint8_t **data, struct zn_fault *fault);
-/* Verifies the whole file. For format 1 this is the only check. */
+/* Verifies the whole file. */
 int zn_snapshot_verify(struct zn_snapshot_reader *reader, struct zn_fault *fault);
 /* Reads and validates what comes before the client sessions. */
 int zn_snapshot_begin_payload(struct zn_snapshot_reader *reader, struct zn_fault *fault);

@@ -271,7 +271,7 @@ static int check_backup(struct zn_snapshot_reader *backup, const char *path,
         rc = zn_snapshot_validate(backup, fault);
     if (rc != 0)
         return rc;
-    bool is_other_log = backup->names_log && strcmp(backup->label.log, restorer->log) != 0;
+    bool is_other_log = !backup->is_of_0_2 && strcmp(backup->label.log, restorer->log) != 0;
     if (is_other_log && !restorer->takes_other_log)
         return zn_fault_refused(fault, path,
                                 "it is a backup of %s, and this is %s: restore the right file; or, "
@@ -343,18 +343,16 @@ static int restore(struct zn_logdir *log, struct zn_snapshot_reader *backup, con
 }
 
 int zn_snapshot_restore(struct zn_logdir *log, const char *path, const struct zn_restorer *restorer,
-                        bool *is_format_1, struct zn_fault *fault)
+                        struct zn_fault *fault)
 {
     const struct zn_metadata *metadata = &log->metadata;
     struct zn_snapshot_reader backup;
     char distrust[ZN_FILE_FAULT_MAX];
-    *is_format_1 = false;
     int rc = zn_snapshot_open_backup(&backup, path, fault);
     if (rc == 0 && zn_file_fault(&backup.input.attributes, path, ZN_FILE_SETTINGS, distrust) &&
         !zn_volume_has_path(path, backup.input.fd))
         rc = zn_fault_refused(fault, path, "%s", distrust);
     if (rc == 0 && metadata->origin.log_id == 0) {
-        *is_format_1 = backup.is_format_1;
         rc = restore(log, &backup, path, restorer, fault);
     } else if (rc == 0 && metadata->origin.backup_id != backup.id) {
         rc = zn_fault_refused(

@@ -53,9 +53,9 @@ struct zn_restorer {
 };
 
 /* Makes the backup the snapshot of a subdirectory that belongs to no log yet. Does nothing if the
- * log has begun with this backup. Sets *is_format_1 if it has restored one of zmqnet 0.1.0. */
+ * log has begun with this backup. */
 int zn_snapshot_restore(struct zn_logdir *log, const char *path, const struct zn_restorer *restorer,
-                        bool *is_format_1, struct zn_fault *fault);
+                        struct zn_fault *fault);
 /* Takes the backup, if any, out of a subdirectory that belongs to no log yet. */
 int zn_snapshot_undo_restore(struct zn_logdir *log, struct zn_fault *fault);
 

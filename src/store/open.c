@@ -109,10 +109,10 @@ int zn_store_rename(struct zn_store *store, const char *replica, struct zn_fault
 }
 
 int zn_store_restore(struct zn_store *store, const char *path, const struct zn_restorer *restorer,
-                     bool *is_format_1, struct zn_fault *fault)
+                     struct zn_fault *fault)
 {
     assert(!store->stores);
-    return zn_snapshot_restore(&store->files, path, restorer, is_format_1, fault);
+    return zn_snapshot_restore(&store->files, path, restorer, fault);
 }
 
 int zn_store_drop_bad_backup(struct zn_store *store, struct zn_fault *fault)

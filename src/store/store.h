@@ -220,7 +220,7 @@ int zn_store_rename(struct zn_store *store, const char *replica, struct zn_fault
 
 /* As zn_snapshot_restore(). */
 int zn_store_restore(struct zn_store *store, const char *path, const struct zn_restorer *restorer,
-                     bool *is_format_1, struct zn_fault *fault);
+                     struct zn_fault *fault);
 /* Undoes a restore whose copy is bad. On success, `fault` says what was bad, or has code 0. */
 int zn_store_drop_bad_backup(struct zn_store *store, struct zn_fault *fault);
 

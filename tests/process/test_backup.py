@@ -5,6 +5,7 @@ import itertools
 import os
 import shutil
 import signal
+import struct
 import subprocess
 import zlib
 
@@ -14,7 +15,7 @@ from support import build, env, kv, wire
 from support.disks import flip
 from support.fake import FakeReplica
 from support.mesh import Mesh
-from support.log import Log
+from support.log import Log, Tally
 from support.wait import wait_until
 
 
@@ -209,26 +210,26 @@ def test_backup_of_0_2_0(name):
             mesh.kill("alpha")
 
 
-@pytest.mark.parametrize("name", ["with_leader", "without_leader"])
-@pytest.mark.slow
-def test_backup_of_0_1_0(name):
-    with Mesh(1, run=0) as mesh, kv.Client(mesh) as client:
-        copy = mesh.dir / "copy"
+def test_backup_of_0_1_0_is_refused_untouched():
+    old = struct.pack("<4Q", 3, 1, 100, 0).ljust(100, b"x")  # index, term, length, checksum
+    with Tally(1) as log:
+        copy = log.dir / "copy"
         copy.touch(0o600)
-        copy.write_bytes(recorded_backup("0.1.0", name))
-        done = mesh.zmqnet("inspect", copy)
-        assert done.code == 0 and "of zmqnet 0.1.0" in done.out, done
-        kv.start(mesh, "alpha", restore=[copy])
-        wait_until(lambda: client.ask("get colour") == name, 20, "the new log has the old state")
-        wait_until(lambda: mesh.procs["alpha"].err.matching("its header is unchecked"), 20, "the warning")
-        mesh.kill("alpha")
-        kv.start(mesh, "alpha", restore=[copy])
-        wait_until(lambda: client.ask("get colour") == name, 20, "the same command line works again")
-        assert "program" not in mesh.zmqnet("inspect", "--json", copy).json["logs"][0]
-        assert mesh.zmqnet("backup", "new").code == 0
-        assert mesh.zmqnet("inspect", "--json", "new").json["logs"][0]["program"] == "kv"  # which has restored it
-        flip(copy, copy.stat().st_size - 1)
-        assert not is_sound(mesh, copy)
+        copy.write_bytes(old)
+        assert "zmqnet 0.1.0, which is not supported" in log.refusal("alpha", restore=copy)
+        assert not is_sound(log, copy) and copy.read_bytes() == old
+
+
+def test_backup_of_0_3_0():
+    with Tally(1) as log:
+        copy = log.dir / "copy"
+        copy.touch(0o600)
+        copy.write_bytes(zlib.decompress(recorded_backup("0.3.0", "without_leader")))
+        assert log.zmqnet("inspect", "--json", copy).json["logs"][0]["name"] == "orders"
+        log.run("alpha", restore=copy, log="orders", version=2, times=1)
+        log.prints("alpha", "^apply 4 version=2 ")
+        assert log.prints("alpha", "^(load|time) ") == [
+            "load 2 version=2", "time 5 1798720764404484", "time 6 1798720764407845"]
 
 
 @pytest.mark.limit(60)

@@ -2,11 +2,10 @@
 """The time of entries, at replicas whose wall clocks are wrong, and are set while they run."""
 
 import time
-import zlib
 
 import pytest
 
-from support import env, machine
+from support import machine
 from support.log import Tally
 from support.wait import wait_until
 
@@ -129,14 +128,3 @@ def test_the_tail_of_a_backup_keeps_its_times():
         log.run(*log.names, restore=log.dir / "copy")
         assert year_of(log.stamp()) == RIGHT
         assert [log.time_at(name, index) for name in log.names] == [future_us, future_us]
-
-
-def test_a_backup_of_format_4_has_no_times():
-    recorded = (env.ROOT / "tests/recorded/backups-format-4.txt").read_text().split()[-1]
-    with Tally(1) as log:
-        copy = log.dir / "copy"
-        copy.touch(0o600)
-        copy.write_bytes(zlib.decompress(bytes.fromhex(recorded)))
-        log.run("alpha", restore=copy, version=2, times=1)
-        log.prints("alpha", "^apply 2 version=2 ")
-        assert [line.split()[2] for line in log.procs["alpha"].out.matching("^time ")] == ["0", "0"]

@@ -108,9 +108,6 @@ static int report_failure(const struct backup *b)
     case ZN_BACKUP_BAD_SNAPSHOT:
         hint = "run the command again, or ask another replica with -n";
         break;
-    case ZN_BACKUP_BAD_HEADER:
-        hint = "if the replica runs zmqnet 0.1.0, use the command of that version";
-        break;
     case ZN_BACKUP_STALLED:
     case ZN_BACKUP_BAD_CHUNK: break;
     }

@@ -50,7 +50,7 @@ static void put_members(const struct zn_raft_command *configuration, bool json, 
     for (int i = 0; i < members.n; i++) {
         const char *role = zmqnet_role_name(members.members[i].role);
         const struct zn_contact contact = zn_contact_of_member(&members.members[i]);
-        const char *name = contact.name[0] != '\0' ? contact.name : "?"; /* as in 0.1.0 */
+        const char *name = contact.name[0] != '\0' ? contact.name : "?"; /* a malformed one */
         if (json) {
             zn_json_add(out, "{'name':%s,'role':%s}", name, role);
             continue;

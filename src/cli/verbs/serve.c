@@ -176,8 +176,7 @@ static int save_nothing(FILE *to, void *arg)
     return 0;
 }
 
-/* A backup of zmqnet 0.1.0 does not name its program, and that one's state would be lost with the
- * next snapshot. */
+/* Refuses any state, which the next snapshot would lose. */
 static int load_nothing(FILE *from, const struct zmqnet_snapshot *snapshot, void *arg)
 {
     (void)snapshot;

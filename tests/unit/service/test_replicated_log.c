@@ -2139,7 +2139,7 @@ static void assert_refused_by_name(uint8_t discover_type, const char *text)
 
 LOG(a_log_of_0_1_0_is_refused_by_name)
 {
-    assert_refused_by_name(2, "charlie runs the log of zmqnet 0.1.0");
+    assert_refused_by_name(2, "charlie runs the log of zmqnet 0.2.0 or earlier");
 }
 
 LOG(a_log_of_0_2_0_is_refused_by_name)

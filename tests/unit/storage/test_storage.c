@@ -334,9 +334,9 @@ CASE(other_formats_are_refused_by_name)
         struct zn_bytes sound = get_file(names[i]);
         put_stamp(names[i], (const char *)sound.data, 8);
         assert_open_fails("alpha", ZMQNET_ECONFIG, "storage format 8");
+        put_stamp(names[i], (const char *)sound.data, 5);
+        assert_open_fails("alpha", ZMQNET_ECONFIG, "storage format 5");
         if (strcmp(names[i], "snapshot-1") != 0) {
-            put_stamp(names[i], (const char *)sound.data, 5);
-            assert_open_fails("alpha", ZMQNET_ECONFIG, "storage format 5");
             put_stamp(names[i], (const char *)sound.data, 2);
             assert_open_fails("alpha", ZMQNET_ECONFIG, "of zmqnet 0.2.0: run that version");
         }

@@ -103,12 +103,10 @@ static bool inspects_as_sound(const char *path)
 
 static int restore(void)
 {
-    bool is_format_1;
     forge("backup");
     return zn_snapshot_restore(
         &s.log.files, path_of("raft/backup"),
-        &(struct zn_restorer){.log = "", .program = &(struct zn_program){"kv", 2}}, &is_format_1,
-        &s.fault);
+        &(struct zn_restorer){.log = "", .program = &(struct zn_program){"kv", 2}}, &s.fault);
 }
 
 static int install(void)

@@ -115,11 +115,10 @@ static void check_contents(uint64_t snapshot, uint64_t last)
 
 static int restore(void)
 {
-    bool is_format_1;
     int rc = store_try_open(&s, "alpha");
     if (rc == 0)
         rc = zn_snapshot_restore(&s.log.files, path_of("backup"), &(struct zn_restorer){.log = ""},
-                                 &is_format_1, &s.fault);
+                                 &s.fault);
     return rc;
 }
 
