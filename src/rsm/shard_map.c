@@ -295,7 +295,7 @@ void zn_shard_map_list(struct zmqnet_raft *parent, struct zmqnet_raft_status *st
         status->last_index += shard->shared.status.last_index;
         status->commit_index += shard->shared.status.commit_index;
         status->applied_index += zn_group_applied_index(shard);
-        status->held_queries += shard->shared.status.held_queries;
+        status->held_queries += atomic_load(&shard->shared.held_queries_n);
     }
     status->leaderless = list(map->lists[0], &leaderless);
     status->degraded = list(map->lists[1], &map->all.of[ZN_SHARDS_DEGRADED]);

@@ -87,6 +87,14 @@ def test_a_replica_forwards_calls_for_shards_that_it_lacks():
 
 
 @pytest.mark.slow
+def test_the_status_counts_the_queries_that_shards_hold():
+    with ShardedMesh() as mesh:
+        begin(mesh)
+        mesh.spawn_zmqnet("query", "-n", "alpha", "--watch", "--shard-key", "key0", "get key0")
+        wait_until(lambda: '"held_queries":1' in mesh.zmqnet("status", "-n", "alpha", "--json").out, 20,
+                   "alpha shows the query")
+
+
 def test_a_watch_follows_its_shard():
     with ShardedMesh(6) as mesh:
         begin(mesh)
