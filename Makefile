@@ -35,28 +35,28 @@ demo:  ## start three replicas, send, kill one, send again, show the receipts
 	@scripts/bootstrap build
 	@$(MAKE) --no-print-directory SETUP=-Dtests=false $(BUILD)/build.ninja
 	@$(call build_in,$(BUILD),zmqnet)
-	@scripts/demo $(BUILD)
+	@scripts/demo/mesh $(BUILD)
 
 demo-kv: bootstrap  ## kill the leader of a replicated key-value store while clients write: nothing is lost
 	@$(MAKE) --no-print-directory built
-	@scripts/demo-kv --build $(BUILD)
+	@scripts/demo/kv --build $(BUILD)
 
 demo-shards: bootstrap  ## the same store with 64 shards: it grows from three machines to six, and loses one
 	@$(MAKE) --no-print-directory built
-	@scripts/demo-kv --build $(BUILD) --shards 64
+	@scripts/demo/kv --build $(BUILD) --shards 64
 
 test: bootstrap  ## the quick tests; the last line says how many passed and failed
 	@$(MAKE) --no-print-directory with-tests
-	@scripts/test --build $(BUILD)
+	@scripts/check/test --build $(BUILD)
 
 check: bootstrap  ## all tests with -Werror + tidy, model and mutants in small + the tests again under the sanitizers
 	@scripts/bootstrap tidy deploy
 	@$(MAKE) --no-print-directory with-tests
 	@$(MESON) configure $(BUILD) -Dwerror=true
-	@scripts/test --build $(BUILD) --check
+	@scripts/check/test --build $(BUILD) --check
 
 platforms:  ## other compilers, musl, Arm and Debian 13; ONLY="musl armhf" chooses: docs/reference/platforms.md
-	@scripts/platforms $(ONLY)
+	@scripts/check/platforms $(ONLY)
 
 bench:  ## zmqnet beside plain libzmq, and its log beside dragonboat, etcd and others: docs/benchmarks.md; ONLY=log chooses, QUICK=1 shortens
 	@scripts/bootstrap test bench
@@ -78,14 +78,14 @@ sim-cores: all  ## SEEDS=n schedules through the simulators of the mesh and of R
 	@$(BUILD)/tests/zmqnet-raft-sim random --seeds $(SEEDS)0 --jobs $(JOBS) --out $(BUILD)
 
 sim-mutants: all  ## mutants of the mesh, Raft, its driver and storage: a simulator has to catch each
-	@scripts/sim-mutants --build $(BUILD)
+	@scripts/check/sim-mutants --build $(BUILD)
 
 faults: bootstrap all  ## TIMES=n times the faults of real processes and links, in their long form
-	@scripts/faults --build $(BUILD) --times $(TIMES)
+	@scripts/check/faults --build $(BUILD) --times $(TIMES)
 
 fuzz:  ## T=n seconds of libFuzzer for each target of tests/fuzz/; finds are kept and fail
 	@scripts/bootstrap test fuzz
-	@scripts/fuzz --time $(T)
+	@scripts/check/fuzz --time $(T)
 
 model:  ## every state of the protocol (retry, dedup, incarnation, low watermark, quorum); wrong variants fail
 	@scripts/bootstrap
@@ -93,19 +93,19 @@ model:  ## every state of the protocol (retry, dedup, incarnation, low watermark
 
 analyse: all  ## gcc -fanalyzer, clang-tidy, cppcheck; no byte on the wire that nobody wrote (valgrind)
 	@scripts/bootstrap test analyse
-	@scripts/analyse --build $(BUILD)
+	@scripts/check/analyse --build $(BUILD)
 
 cov:  ## lines that the simulator alone runs (ONLY=sim: no more), then all tests; src/mesh needs 95 %
 	@scripts/bootstrap test tidy cov
-	@scripts/cov $(ONLY)
+	@scripts/check/cov $(ONLY)
 
 tidy: $(BUILD)/build.ninja  ## layers, circles, banned calls, plain code, formatting; lists size outliers
 	@scripts/bootstrap tidy
-	@scripts/tidy --build $(BUILD)
+	@scripts/check/tidy --build $(BUILD)
 
 format:  ## format all C, the web page, and the Python and JavaScript of clients/ and examples/
 	@scripts/bootstrap tidy
-	@scripts/tidy --format
+	@scripts/check/tidy --format
 
 wheel: release  ## the package for Python on this machine, in build/; a portable one: make platforms ONLY=python
 	@mkdir -p $(BUILD)
@@ -115,26 +115,26 @@ npm: $(RELEASE)/build.ninja  ## the package for Node.js on this machine, in buil
 	@$(MESON) configure $(RELEASE) -Dnode=true
 	@$(call build_in,$(RELEASE),clients/node/zmqnet.node)
 	@mkdir -p $(BUILD)
-	@scripts/npm-package $(RELEASE) $(BUILD)
+	@scripts/package/npm-package $(RELEASE) $(BUILD)
 
 docs:  ## the documentation and the API references as a searchable site, in build/site; fails on a broken link
 	@scripts/bootstrap docs
 	@$(MAKE) --no-print-directory SETUP=-Dtests=false $(BUILD)/build.ninja
 	@$(call build_in,$(BUILD))
-	@scripts/docs $(BUILD)
+	@scripts/generate/docs $(BUILD)
 
 dist:  ## a tarball in build/, which passes `make test` without git and, once bootstrapped, without a network
 	@scripts/bootstrap
 	@mkdir -p $(BUILD)
-	@scripts/dist --test $(BUILD)
+	@scripts/package/dist --test $(BUILD)
 
 deb:  ## Debian packages in build/deb, tried in a fresh Debian
 	@scripts/bootstrap deb
 	@mkdir -p $(BUILD)
-	@scripts/deb $(BUILD)
+	@scripts/package/deb $(BUILD)
 
 image: deb  ## a container image of the Debian package, in build/
-	@scripts/image $(BUILD)
+	@scripts/package/image $(BUILD)
 
 record: bootstrap built  ## wire, files and API as they are now become what a release promises: CONTRIBUTING.md
 	@ZMQNET_RECORD=1 $(BUILD)/tests/test_storage 'bytes_are*' > /dev/null
@@ -147,7 +147,7 @@ install: $(RELEASE)/build.ninja  ## prefix (default /usr/local) and DESTDIR are 
 	@$(call build_in,$(RELEASE))
 	@DESTDIR="$(call absolute,$(DESTDIR))" $(MESON) install -C $(RELEASE) --no-rebuild --quiet
 	@[ -n "$(DESTDIR)" ] || ldconfig 2> /dev/null || true  # only root can, and only for usual prefixes
-	@[ -n "$(DESTDIR)" ] || scripts/install-hint "$(call absolute,$(prefix))"
+	@[ -n "$(DESTDIR)" ] || scripts/package/install-hint "$(call absolute,$(prefix))"
 
 clean:  ## remove everything that was built
 	@rm -rf $(BUILD) $(RELEASE) build-asan build-tsan build-cov build-fuzz build-platforms

@@ -7,7 +7,7 @@ if not meson.is_cross_build()
   custom_target('zmqnet.1',
     input: 'zmqnet.1.in',
     output: 'zmqnet.1',
-    command: [find_program('../scripts/manual'), zmqnet_exe, '@INPUT@'],
+    command: [find_program('../scripts/generate/manual'), zmqnet_exe, '@INPUT@'],
     capture: true,
     install: true,
     install_dir: get_option('mandir') / 'man1')
@@ -39,7 +39,7 @@ endforeach
 custom_target('manual-api',
   input: public_headers,
   output: pages,
-  command: [find_program('../scripts/manual-api'), meson.project_version(), '@OUTDIR@', '@INPUT@'],
+  command: [find_program('../scripts/generate/manual-api'), meson.project_version(), '@OUTDIR@', '@INPUT@'],
   install: true,
   install_dir: get_option('mandir') / 'man3')
 

@@ -322,7 +322,7 @@ format_lib = static_library('format',
 page = custom_target('page.c',
   input: 'http/page.html',
   output: 'page.c',
-  command: [find_program('../scripts/embed'), 'zn_http_page', '@INPUT@', '@OUTPUT@'])
+  command: [find_program('../scripts/generate/embed'), 'zn_http_page', '@INPUT@', '@OUTPUT@'])
 
 # A library of its own, so that only programs that want HTTP need libmicrohttpd. Whatever it has of `base` and `format`
 # stays inside.

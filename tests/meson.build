@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-# scripts/test runs what is declared here, and pytest; see there. A unit test links only with the
+# scripts/check/test runs what is declared here, and pytest; see there. A unit test links only with the
 # layer of its module and with what that layer may use.
 
 cmocka_dep = dependency('cmocka')

@@ -25,7 +25,14 @@ import zipfile
 HERE = pathlib.Path(__file__).resolve().parent
 SOURCES = HERE / "native" if (HERE / "native").is_dir() else HERE.parents[1]
 # What Meson reads of a subproject.
-SOURCE_PATHS = ("LICENSE", "meson.build", "meson_options.txt", "include", "src", "scripts/embed")
+SOURCE_PATHS = (
+    "LICENSE",
+    "meson.build",
+    "meson_options.txt",
+    "include",
+    "src",
+    "scripts/generate/embed",
+)
 LIBRARIES = ("zmqnet", "zmqnet-http", "zmqnet-test")
 MODULES = ("zmqnet", "_zmqnet_command.py")
 COMMAND = "zmqnet/bin/zmqnet"  # in the wheel

@@ -20,7 +20,7 @@ from support.wait import wait_until
 
 DEPLOY = env.ROOT / "deploy"
 CONTAIN = env.ROOT / "tests/deploy/contain"
-IMAGE_USER = int(re.search(r"^user=(\d+)", (env.ROOT / "scripts/image").read_text(), re.M)[1])
+IMAGE_USER = int(re.search(r"^user=(\d+)", (env.ROOT / "scripts/package/image").read_text(), re.M)[1])
 OPERATOR = 1000  # owns the files on the host: zmqnet would trust those of root
 
 

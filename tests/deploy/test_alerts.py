@@ -46,7 +46,7 @@ CASES = {
 
 
 def promtool(*args, **kwargs):
-    done = proc.run(env.ROOT / "scripts/promtool", *args, extra_env={"ZMQNET_BUILD": str(env.BUILD)}, seconds=60, **kwargs)
+    done = proc.run(env.ROOT / "scripts/check/promtool", *args, extra_env={"ZMQNET_BUILD": str(env.BUILD)}, seconds=60, **kwargs)
     assert done.code == 0, done
 
 

@@ -4,7 +4,7 @@
  * the place of libFuzzer in builds that have none, so that no compiler but the usual one is needed.
  *
  * A line is one input: printable ASCII as it is, but \\ \n \t \xNN for every other byte. Empty lines
- * and lines that begin with '#' are none. scripts/fuzz reads and writes the same form.
+ * and lines that begin with '#' are none. scripts/check/fuzz reads and writes the same form.
  * Each line's number is printed before it runs: after a crash the last one is that of the culprit.
  */
 #include "fuzz.h"

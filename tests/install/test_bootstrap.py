@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""scripts/bootstrap on a system without apt, and its virtual environment. scripts/platforms tries it on fresh Debians."""
+"""scripts/bootstrap on a system without apt, and its virtual environment. scripts/check/platforms tries it on fresh Debians."""
 
 import shutil
 

@@ -265,7 +265,7 @@ def test_program_of_the_docs_under_a_prefix_of_its_own(tmp_path):
     installed = Installed(tmp_path / "root")
     text = installed.pc.read_text()
     installed.pc.write_text(re.sub("^prefix=.*", f"prefix={installed.prefix}", text, flags=re.M))
-    hint = [env.ROOT / "scripts" / "install-hint", installed.prefix]
+    hint = [env.ROOT / "scripts/package/install-hint", installed.prefix]
     lines = run(*hint)
     assert [line.split()[0] for line in lines.splitlines()] == ["#", "export", "export"], lines
     run("sh", "-ec", f"{lines}\n{compile_line}", cwd=tmp_path)

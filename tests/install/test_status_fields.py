@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: MIT
 """The declarations of a log's status that are written by hand agree with src/base/status_fields.h.
 
-scripts/tidy compares docs/reference/metrics.md with it, and test_python_parity.py the ctypes structures with the header."""
+scripts/check/tidy compares docs/reference/metrics.md with it, and test_python_parity.py the ctypes structures with the header."""
 
 import re
 

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""The checks of scripts/tidy refuse what they should, and nothing that only looks like it.
+"""The checks of scripts/check/tidy refuse what they should, and nothing that only looks like it.
 
 Each runs on a small tree of its own. No formatter is needed.
 """
@@ -14,10 +14,10 @@ from support import env
 @pytest.fixture
 def tidy(tmp_path, monkeypatch):
     """Returns a function that writes files, runs one check, and returns its breaches."""
-    monkeypatch.syspath_prepend(env.ROOT / "scripts")
+    monkeypatch.syspath_prepend(env.ROOT / "scripts/check")
     script = types.ModuleType("tidy")
-    script.__file__ = str(tmp_path / "scripts/tidy")
-    exec((env.ROOT / "scripts/tidy").read_text(), vars(script))
+    script.__file__ = str(tmp_path / "scripts/check/tidy")
+    exec((env.ROOT / "scripts/check/tidy").read_text(), vars(script))
 
     def run(check, files, *arguments):
         for name, text in files.items():

@@ -67,7 +67,7 @@ def test_programs_pass_mypy(tmp_path):
     for stub in tmp_path.glob("*.pyi"):
         stub.write_text("# mypy: ignore-errors\n" + stub.read_text())  # protoc's own are not strict
 
-    # scripts/tidy checks the package itself. `scripts/bootstrap tidy` installs mypy.
+    # scripts/check/tidy checks the package itself. `scripts/bootstrap tidy` installs mypy.
     done = subprocess.run([sys.executable, "-m", "mypy", "--strict", "--pretty", "--follow-imports=silent",
                            *(f"{module}.py" for module in programs)],
                           cwd=tmp_path, env=env.clean({"MYPYPATH": str(env.ROOT / "clients/python")}),

@@ -75,7 +75,7 @@ def check_portable(package, loaded):
 @pytest.mark.slow
 def test_package():
     with Mesh(2, run=0) as mesh:
-        file = PORTABLE or succeed(env.ROOT / "scripts/npm-package", env.BUILD, mesh.dir).strip()
+        file = PORTABLE or succeed(env.ROOT / "scripts/package/npm-package", env.BUILD, mesh.dir).strip()
         (mesh.dir / "package.json").write_text('{"type": "module"}')
         succeed("npm", "install", "--offline", "--no-audit", "--no-fund", file, cwd=mesh.dir)
         package = mesh.dir.resolve() / "node_modules/zmqnet"

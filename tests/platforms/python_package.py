@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""The installed package for Python, as its user has it. `scripts/platforms python` copies this file
+"""The installed package for Python, as its user has it. `scripts/check/platforms python` copies this file
 into an empty project, so it has nothing of tests/support."""
 
 import dataclasses

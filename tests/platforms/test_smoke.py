@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""What scripts/platforms asks of each build."""
+"""What scripts/check/platforms asks of each build."""
 
 import contextlib
 import os

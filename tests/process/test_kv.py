@@ -163,7 +163,7 @@ def test_serve_refuses_the_state_of_another_program():
 
 
 def demo(build):
-    return proc.run(env.ROOT / "scripts" / "demo-kv", "--build", build, "--kills", "2", seconds=30)
+    return proc.run(env.ROOT / "scripts/demo/kv", "--build", build, "--kills", "2", seconds=30)
 
 
 @pytest.mark.slow

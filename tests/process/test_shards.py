@@ -432,5 +432,5 @@ def test_shards_hold_no_descriptors_and_few_threads():
 
 @pytest.mark.slow
 def test_demo():
-    done = proc.run(env.ROOT / "scripts" / "demo-kv", "--build", env.BUILD, "--shards", "32", seconds=240)
+    done = proc.run(env.ROOT / "scripts/demo/kv", "--build", env.BUILD, "--shards", "32", seconds=240)
     assert done.code == 0 and "none lost" in done.out and "foxtrot" in done.out, done

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""The command line of the whole-system simulator. scripts/test runs its seeds and plans."""
+"""The command line of the whole-system simulator. scripts/check/test runs its seeds and plans."""
 
 import pathlib
 import re

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""The promised speeds: `scripts/faults --strict` runs these tests, `make test` does not.
+"""The promised speeds: `scripts/check/faults --strict` runs these tests, `make test` does not.
 
 The tests compare medians of the same run, and have a second try, because a machine may be busy for
 a moment.

@@ -14,7 +14,7 @@ ZMQNET = ROOT / os.environ.get("ZMQNET_COMMAND", BUILD / "zmqnet")
 # Multiplies every time limit; sanitizer builds and slow machines set a value above 1.
 SCALE = float(os.environ.get("ZMQNET_TEST_SCALE", "1"))
 
-# `scripts/faults --strict`: nothing else runs on this machine, so times can be compared.
+# `scripts/check/faults --strict`: nothing else runs on this machine, so times can be compared.
 STRICT = "ZMQNET_FAULTS_STRICT" in os.environ
 
 # Deadlines only catch hangs, so they are several times as long if other programs may use the

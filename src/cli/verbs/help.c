@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /*
  * `zmqnet help`: the summary, which fits a screen, and the page of a verb. All text comes from the
- * tables of options.h. scripts/manual makes the manual page of it.
+ * tables of options.h. scripts/generate/manual makes the manual page of it.
  */
 #include <stdio.h>
 #include <string.h>

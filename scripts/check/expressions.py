@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""Finds the expressions that scripts/tidy refuses. Each function yields (line, complaint).
+"""Finds the expressions that scripts/check/tidy refuses. Each function yields (line, complaint).
 
 C and JavaScript are scanned as tokens, before preprocessing. That needs no build, and covers the
 bodies of macros and both branches of an #if.
