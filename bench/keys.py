@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: MIT
-"""The cost of keys: a mesh with keys beside one without, in turns; the cost of strangers at its port, and of a client that
+"""The cost of keys: a mesh with keys beside one without, in turns; the cost of outsiders at its port, and of a client that
 asks without a pause; and the cost of Python.
 
-These take time on this machine. So they are always there, and only every second time at a replica of the mesh: strangers
+These take time on this machine. So they are always there, and only every second time at a replica of the mesh: outsiders
 else go to a port that nobody serves, and the client goes to another mesh."""
 import collections
 import contextlib
@@ -20,8 +20,8 @@ HANDSHAKES_PER_SECOND = 500
 Comparison = collections.namedtuple("Comparison", "title load figure change beside bound goal")
 COMPARISONS = [Comparison(f"with encryption: {load}", load, "throughput (msg/sec)", "keys", "the rate without encryption", "at least", goal)
                for load, goal in (("27 clients at one replica", 0.8), ("27 clients at one replica, messages of 64 KiB", 0.35))]
-COMPARISONS.append(Comparison(f"99th percentile of a broadcast's time, while strangers begin {HANDSHAKES_PER_SECOND} encrypted handshakes a second",
-                              "1 client", "p99_us", "strangers", "the time in a control run (strangers at an unused port)", "under", 1.2))
+COMPARISONS.append(Comparison(f"99th percentile of a broadcast's time, while outsiders begin {HANDSHAKES_PER_SECOND} encrypted handshakes a second",
+                              "1 client", "p99_us", "outsiders", "the time in a control run (outsiders at an unused port)", "under", 1.2))
 FLOOD_NAMES = {"statuses": "status requests", "callers": "messages under ever new client ids", "bodies": "messages of 16 MiB"}
 COMPARISONS += [Comparison(f"median time of a broadcast, while others flood the replica with {FLOOD_NAMES[flood]}", "1 client", "p50_us", flood,
                            "the time in a control run (flood at another mesh)", "under", 2) for flood in attackers.FLOODS]
@@ -31,7 +31,7 @@ COMPARISONS.append(Comparison("one Python client (asyncio) with 27 broadcasts in
 
 @contextlib.contextmanager
 def handshakes(port):
-    """Strangers begin the handshake with a key of their own, at a fixed rate."""
+    """Outsiders begin the handshake with a key of their own, at a fixed rate."""
     over = threading.Event()
     greeting = attackers.GREETING.replace(b"NULL\0", b"CURVE")
 
