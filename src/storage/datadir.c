@@ -73,15 +73,23 @@ uint64_t zn_directory_measure(int fd, enum zn_location location)
 
 /* ---- open and close ---- */
 
-/* Earlier versions had other names, so their directory would look like a new one. */
-static int refuse_former(int fd, const struct zn_listing *listing, struct zn_fault *fault)
+int zn_datadir_refuse_former(int fd, const struct zn_listing *listing, struct zn_fault *fault)
 {
     const struct zn_datafile *former = zn_listing_find(listing, ZN_DATAFILE_FORMER);
     if (!former)
         return 0;
-    if (zn_former_manifest_check(fd, fault) != 0)
-        return fault->code;
-    if (zn_listing_find(listing, ZN_DATAFILE_MANIFEST))
+    bool has_manifest = zn_listing_find(listing, ZN_DATAFILE_MANIFEST) != NULL;
+    int rc = zn_former_manifest_check(fd, fault);
+    /* After a rollback. A backup by the earlier version would lack all of our log. */
+    if (rc == ZMQNET_ECONFIG && has_manifest)
+        return zn_fault_refused(fault, ZN_FORMER_MANIFEST_NAME,
+                                "an earlier zmqnet took this directory for an empty one, and has "
+                                "begun a second log beside that of this version: move its files "
+                                "owner, log-* and snapshot-* to another directory, and start "
+                                "again. What clients appended to the second log is only in them");
+    if (rc != 0)
+        return rc;
+    if (has_manifest)
         return 0; /* then these files are the user's */
     return zn_fault_refused(fault, former->name,
                             "a directory with this file may be of zmqnet 0.2.0 or earlier: run "
@@ -98,7 +106,7 @@ static int identify(struct zn_datadir *dir, struct zn_fault *fault)
     *fault = (struct zn_fault){0};
     int rc = zn_listing_read(&listing, dir->fd, ZN_IN_DATADIR, fault);
     if (rc == 0)
-        rc = refuse_former(dir->fd, &listing, fault);
+        rc = zn_datadir_refuse_former(dir->fd, &listing, fault);
     const struct zn_datafile *of_wal = zn_listing_find(&listing, ZN_DATAFILE_SEGMENT);
     if (!of_wal)
         of_wal = zn_listing_find(&listing, ZN_DATAFILE_QUARANTINED);

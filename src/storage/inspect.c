@@ -654,7 +654,7 @@ static int inspect_datadir(struct zn_inspection *x, struct directory *dir, const
     if (has_only_backups(&dir->listing) && !only)
         return zn_fault_refused(fault, "", "it is a directory of backups: inspect each, such as %s",
                                 dir->listing.files[0].name);
-    if (zn_former_manifest_check(dir->fd, &found) != 0) {
+    if (zn_datadir_refuse_former(dir->fd, &dir->listing, &found) != 0) {
         judge_fault(x, NULL, &found);
         return 0;
     }

@@ -314,13 +314,18 @@ CASE(a_directory_of_an_earlier_version_is_refused_untouched)
     for (size_t i = 0; i < sizeof remains / sizeof *remains; i++) {
         put_file(remains[i], "corrupt", 7);
         assert_open_fails("alpha", ZMQNET_ECONFIG, "may be of zmqnet 0.2.0 or earlier");
+        assert_inspect_refuses();
         OK(unlink(path_of(remains[i])));
     }
 
     /* 0.2.0 has been here since, and has taken it for an empty one. */
     write_and_close(1, 2);
     put_stamp("owner", ZN_MAGIC_MANIFEST, 2);
-    assert_open_fails("alpha", ZMQNET_ECONFIG, "of zmqnet 0.2.0: run that version");
+    assert_open_fails("alpha", ZMQNET_ECONFIG, "has begun a second log");
+    assert_inspect_refuses();
+    OK(unlink(path_of("owner")));
+    store_open(&s);
+    store_close(&s);
 }
 
 CASE(other_formats_are_refused_by_name)
