@@ -89,3 +89,19 @@ def test_a_dead_replica_does_not_follow():
                          return byId("problem").textContent"""
             assert page.run(failing).startswith("users: disk error: No space left on device"), "of any log, and first"
             assert page.complaints() == []
+
+
+@pytest.mark.slow
+def test_a_witness_misses_no_leader():
+    """It never knows one, since the members call on it only when one of them is missing."""
+    with Log() as log:
+        web = Web(log)
+        log.edit_peers(lambda file: file["replicas"][2].update(log="witness"))
+        for name in log.names:
+            log.begin(name, args=("--http", f"localhost:{web.port[name]}"))
+        log.wait_complete()
+        assert "no leader in term" not in log.zmqnet("status", "-n", "charlie").out
+        with Browser(f"http://localhost:{web.port['charlie']}/") as page:
+            wait_until(lambda: page.run("return byId('problem').textContent").startswith("No problem"), 20, "all is well")
+            assert "no leader" not in page.run("return document.querySelector('header').innerText")
+            assert page.complaints() == []

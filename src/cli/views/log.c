@@ -96,8 +96,11 @@ static void put_row(const struct zn_survey_log *r, struct zmqnet_raft_member mem
     zn_text_add(out, "\n");
 }
 
-static void put_leader(const struct zmqnet_raft_status *log, struct zn_text *out)
+static void put_leader(const struct zn_survey_log *r, struct zn_text *out)
 {
+    const struct zmqnet_raft_status *log = r->log;
+    bool is_only_witness_asked =
+        r->survey->n == 1 && zn_status_member(log, r->status->name).role == ZMQNET_ROLE_WITNESS;
     zn_text_printf(out, "replicated log%s%s: ", log->name[0] ? " " : "", log->name);
     if (log->term == 0 && log->ready)
         zn_text_add(out, "kept by other replicas\n");
@@ -106,6 +109,8 @@ static void put_leader(const struct zmqnet_raft_status *log, struct zn_text *out
             out,
             "not bootstrapped yet: all members have to start with --data, the same peers file, and "
             "the same --restore if any has one; their log messages name who has not\n");
+    else if (is_only_witness_asked)
+        zn_text_add(out, "a witness does not know who leads: ask a member\n");
     else if (log->leader[0] == '\0')
         zn_text_printf(out, "no leader in term %" PRIu64 "\n", log->term);
     else
@@ -252,7 +257,7 @@ static void put_differences(const struct zn_survey_log *r, struct zn_text *out)
 static void put_log(const struct zn_survey_log *r, struct zn_text *out)
 {
     const struct zmqnet_raft_status *log = r->log;
-    put_leader(log, out);
+    put_leader(r, out);
     put_reasons(r, out);
     put_absent(log, out);
     put_redundancy(log, out);
