@@ -396,7 +396,7 @@ def test_an_outage_does_not_take_a_timeout_for_each_window():
     """The first window times out, and the second stays in flight. The package's clock is the test's."""
     run_alone("""
 let now = 0;
-performance.now = () => now;
+Object.defineProperty(performance, "now", { value: () => now });
 const replica = alpha({ timeout: undefined });  // it never answers
 const send = (length, timeout) => Promise.allSettled(Array.from({ length }, () => replica.send("x", { timeout })));
 const failures = async (calls) => [...new Set((await calls).map(({ reason }) => reason?.name))];
@@ -411,7 +411,7 @@ await second;""")
 def test_a_timeout_includes_the_wait_for_its_turn():
     run_alone("""
 let now = 0;
-performance.now = () => now;
+Object.defineProperty(performance, "now", { value: () => now });
 const replica = alpha({ timeout: undefined });
 const first = Array.from({ length: 1024 }, () => replica.send("x", { timeout: 300000 }));
 const others = [replica.send("x", { timeout: 100000 }), replica.send("", { timeout: 150200 }), replica.send("x")];

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""What an operator finds in the morning: the records and the histograms of a replicated log."""
+"""What an operator finds in the morning: the log lines and the histograms of a replicated log."""
 
 import re
 
