@@ -30,7 +30,8 @@ static void ignore_result(const zmqnet_result *result, void *arg)
     (void)arg;
 }
 
-/* What a follower would send to its leader. */
+/* What a follower would send to its leader. It names a client as the caller, so that only the
+ * sender is left to refuse, and not the revoked key. */
 struct proposal {
     struct zn_task task; /* first */
     struct zn_latch done;
@@ -64,6 +65,7 @@ static void propose(zmqnet_node *node, const struct sim_body *body, const void *
         .message.propose.id = {.origin = body->id + 1, .seq = 1},
         .message.propose.since = 1,
         .message.propose.budget_us = ZN_SECOND,
+        .message.propose.caller = {.owner = 1},
         .message.propose.body = data,
         .message.propose.body_bytes = (uint32_t)body->bytes,
     };
