@@ -6,6 +6,7 @@
  */
 #include "sim.h"
 
+#include <assert.h>
 #include <stdlib.h>
 
 #include "base/limits.h"
@@ -13,6 +14,8 @@
 
 #define ENTRIES 4
 #define CHUNK_BYTES 32
+/* Even a message that is believed must leave the log its indexes. */
+#define INDEXES_PER_LIE_MAX (ZN_RAFT_INDEX_MAX / 1024)
 
 /* Mostly the number itself or a neighbour, sometimes any number. */
 static uint64_t near(struct sim *s, uint64_t number)
@@ -244,6 +247,7 @@ static void lie(struct sim *s, int from, enum zn_raft_message_type kind, bool be
         s->checker.has_forgeries = true;
         s->betrayed = s->betrayed || believed;
         sim_receive(s, to, log_clock(s, to), &m, chunk);
+        assert(node->raft->incoming.snapshot.index <= node->raft->log.last + INDEXES_PER_LIE_MAX);
         if (zn_rand_below(&s->rand, 4)) /* else with the next event */
             sim_act(s, to);
     }
