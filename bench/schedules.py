@@ -18,7 +18,7 @@ def measure():
     """The time of a fault includes that of compiling it."""
     return {"passes_s": seconds(env.BUILD / "kv-test", "random", "--seeds", "30"),
             "faults_s": [seconds("scripts/check/sim-mutants", "--build", env.BUILD, fault.stem)
-                         for program in ("kv", "tally") for fault in (env.ROOT / "tests" / program / "mutants").iterdir()]}
+                         for program in ("kv", "tally") for fault in (env.ROOT / "tests/programs" / program / "mutants").iterdir()]}
 
 
 def goals(results):
