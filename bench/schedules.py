@@ -14,11 +14,14 @@ def seconds(*command):
     return sum(end[2:4]) - sum(begin[2:4])
 
 
+def mutants():
+    return [path.stem for program in ("kv", "tally") for path in (env.ROOT / "tests/programs" / program / "mutants").iterdir()]
+
+
 def measure():
     """The time of a fault includes that of compiling it."""
     return {"passes_s": seconds(env.BUILD / "kv-test", "random", "--seeds", "30"),
-            "faults_s": [seconds("scripts/check/sim-mutants", "--build", env.BUILD, fault.stem)
-                         for program in ("kv", "tally") for fault in (env.ROOT / "tests/programs" / program / "mutants").iterdir()]}
+            "faults_s": [seconds("scripts/check/sim-mutants", "--build", env.BUILD, name) for name in mutants()]}
 
 
 def goals(results):

@@ -14,6 +14,7 @@ import logs
 import report
 import report_logs
 import report_mesh
+import schedules
 
 
 @pytest.fixture(name="write")
@@ -78,3 +79,7 @@ def test_one_part_removes_the_figures_of_earlier_versions_only(write, tmp_path):
     page = write(report_logs.embedded, [], "90.2.0")
     assert page.count("<sub>") == report.GOALS_PAGE.read_text(encoding="utf-8").count("<sub>") == 1
     assert ".svg" not in page and not (tmp_path / "bench-latency.svg").exists()
+
+
+def test_schedules_finds_its_mutants():
+    assert {name.split("_")[0] for name in schedules.mutants()} == {"kv", "tally"}
