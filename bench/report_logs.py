@@ -9,7 +9,7 @@ from report import MIB, Report, ahead, lead, median, number, ratios, spread, tab
 EMBEDDED_GOALS = {IN_LOOP: {1: 0.95, 64: 3.5, 4000: 15}, IN_THREAD: {1: 0.85, 64: 2.5}}
 BESIDE_GOALS = {"loop": 2.2, "thread": 2.5}
 MEDIAN_GOALS_MS = {"kill -9": 150, "SIGTERM": 50}
-LONGEST_GOALS_MS = {"kill -9": 500}
+LONGEST_GOALS_MS = {"kill -9": 500, "SIGTERM": 500}
 
 
 def _rounds(results, section, key, **having):
