@@ -451,6 +451,8 @@ void *sim_service_manager_main(void *unused)
     return unused;
 }
 
+void sim_service_start(struct sim_host *host) { host->enabled = true; }
+
 void sim_service_terminate(struct sim_host *host)
 {
     host->now.terminate = true;

@@ -9,6 +9,8 @@
 /* A thread at the console: starts each enabled host that can run and does not. Never returns. */
 void *sim_service_manager_main(void *unused);
 
+/* Enables the service. The service manager starts the process soon afterwards. */
+void sim_service_start(struct sim_host *host);
 /* SIGTERM: the process closes in order. SIGHUP: it reads its peers file and its key again. */
 void sim_service_terminate(struct sim_host *host);
 void sim_service_hang_up(struct sim_host *host);

@@ -10,9 +10,7 @@
  *   shrink.c      a smaller plan that fails in the same way
  *   runner.c      runs plans, each in a real process of its own
  *   run.c         one run: set-up, faults, then the check of liveness
- *   operator.c    the recipes of the docs
- *   redeploy.c    those of them in which the program changes
- *   sharding.c    those that only a sharded log has
+ *   operator.c    follows one recipe of recipes/ at a time
  *   neighbours.c  clients that compete with the others
  *   thief.c       uses keys that were revoked
  *   commands.c    what `zmqnet reload`, `wait` and `backup` do

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "sim/sharding.h"
+#include "sim/recipes/idle_shards.h"
 
 #include <string.h>
 

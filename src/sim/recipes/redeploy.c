@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "sim/redeploy.h"
+#include "sim/recipes/redeploy.h"
 
 #include "sim/commands.h"
 #include "sim/nemesis.h"
@@ -14,8 +14,6 @@
         for (bool once = sim_host_has_state(host); once; once = false)
 
 /* ---- parts ---- */
-
-static void start(struct sim_host *host) { host->enabled = true; }
 
 static void stop_or_kill(struct sim_host *host)
 {
@@ -50,7 +48,7 @@ static void install(struct sim_host *host, struct sim_change change, uint32_t ve
     host->logs[0].change = change;
     host->version = version;
     host->announced_version = version;
-    start(host);
+    sim_service_start(host);
 }
 
 static void install_everywhere(struct sim_change change, uint32_t version)
@@ -172,7 +170,7 @@ static void redeploy_after_crash(struct sim_host *at, struct sim_host *absent)
                 SIM_FAIL(DIVERGENCE, host, "has the wrong verdict on its replay");
         }
         stop_or_kill(at);
-        start(at);
+        sim_service_start(at);
     }
     if (is_accepted) {
         sim_command_accept();
@@ -292,7 +290,7 @@ void sim_redeploy(struct sim_host *host, enum sim_redeploy how)
         sim_command_wait();
         if (each->now.stop_snapshot_ms != ZMQNET_STOP_SNAPSHOT_MS)
             sim_service_stop(each);
-        start(each);
+        sim_service_start(each);
     }
     sim_sleep(MISTAKE_US); /* until open appends have ended */
     sim_command_wait();
@@ -313,7 +311,7 @@ void sim_redeploy(struct sim_host *host, enum sim_redeploy how)
     sim_world.may_differ = false;
     sim_world.needs_stop_snapshots = false;
     stop_or_kill(host);
-    start(host);
+    sim_service_start(host);
     sim_command_wait();
     EACH_WITH_STATE (each)
         each->logs[0].change = (struct sim_change){0};

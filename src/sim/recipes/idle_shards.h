@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /* What a sharded log promises beyond other logs (docs/guides/sharding.md). At the console. */
-#ifndef ZN_SIM_SHARDING_H
-#define ZN_SIM_SHARDING_H
+#ifndef ZN_SIM_RECIPES_IDLE_SHARDS_H
+#define ZN_SIM_RECIPES_IDLE_SHARDS_H
 
 #include "sim/world.h"
 

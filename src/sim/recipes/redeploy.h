@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /* The operator deploys a program that gives one entry of log 0 another result. */
-#ifndef ZN_SIM_REDEPLOY_H
-#define ZN_SIM_REDEPLOY_H
+#ifndef ZN_SIM_RECIPES_REDEPLOY_H
+#define ZN_SIM_RECIPES_REDEPLOY_H
 
 #include "sim/world.h"
 

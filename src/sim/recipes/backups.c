@@ -1,0 +1,145 @@
+/* SPDX-License-Identifier: MIT */
+/* The recipes of docs/guides/backup.md. */
+#include <string.h>
+
+#include "sim/commands.h"
+#include "sim/deployment.h"
+#include "sim/history.h"
+#include "sim/kernel/disk.h"
+#include "sim/leadership.h"
+#include "sim/recipes/common.h"
+#include "sim/recipes/recipes.h"
+#include "sim/service.h"
+
+void sim_recipe_back_up(const struct sim_host *host)
+{
+    for (unsigned log = 0; log < sim_world.plan->logs; log++) {
+        sim_command_diff(sim_keeper_of(log, host), log);
+        sim_command_backup(sim_keeper_of(log, host), log, true);
+    }
+}
+
+static void start_from_backup(struct sim_host *host)
+{
+    sim_deploy_empty_disk(host);
+    for (unsigned log = 0; log < sim_world.plan->logs; log++) {
+        const struct sim_path path = sim_path_of_backup(log);
+        sim_deploy_copy(path.text, host->machine, path.text);
+    }
+    host->replace = false;
+    host->restore = true;
+    sim_service_start(host);
+}
+
+static bool has_begun_to_copy_backups(const struct sim_host *host)
+{
+    const struct sim_path path = sim_path_of_subdirectory(sim_world.plan->logs - 1);
+    const struct sim_inode *directory = sim_disk_find(host->machine->disk, path.text);
+    for (size_t i = 0; directory && i < directory->links.n; i++)
+        if (strstr(directory->links.at[i].name, "snapshot"))
+            return true;
+    return false;
+}
+
+/* The restore is interrupted, and the next start lacks the option. */
+static void start_from_backup_mistyped(struct sim_host *host)
+{
+    start_from_backup(host);
+    uint64_t until_us = sim_now_us() + 100 * ZN_MS;
+    while (sim_now_us() < until_us && !has_begun_to_copy_backups(host))
+        sim_sleep(100);
+    if (!has_begun_to_copy_backups(host))
+        return;
+    sim_service_kill(host);
+    host->restore = false;
+    sim_service_start(host);
+    sim_sleep(sim_random_below(SIM_MISTAKE_US));
+    sim_service_kill(host);
+    host->restore = true;
+    sim_service_start(host);
+}
+
+/* floors: how many appends the backup of each log must have. */
+static void restore_backups(unsigned first_log, const uint64_t floors[SIM_LOGS_MAX],
+                            void (*begin)(struct sim_host *host))
+{
+    sim_take_break();
+    SIM_EACH_HOST (host)
+        sim_service_kill(host);
+    for (unsigned log = first_log; log < sim_world.plan->logs; log++) {
+        sim_history_rewind(log, floors[log]);
+        sim_leadership_restored(log);
+        sim_world.log_ids[log] = 0;
+        sim_world.voters[log] = (struct sim_voters){0};
+    }
+    SIM_EACH_HOST (host)
+        if (!host->is_replica && host->listing.listed)
+            sim_service_start(host);
+    sim_for_each_replica(begin);
+}
+
+void sim_recipe_restore(const struct sim_host *source, enum sim_action how)
+{
+    bool is_sole_survivor = how == SIM_DO_RESTORE_SURVIVOR;
+    uint64_t floors[SIM_LOGS_MAX] = {0};
+    SIM_EACH_REPLICA (host)
+        if (is_sole_survivor && host != source)
+            sim_service_kill(host);
+    for (unsigned log = 0; log < sim_world.plan->logs; log++)
+        floors[log] = sim_command_backup(sim_keeper_of(log, source), log, !is_sole_survivor);
+    restore_backups(
+        0, floors, how == SIM_DO_RESTORE_MISTYPED ? start_from_backup_mistyped : start_from_backup);
+}
+
+static void start_last_log_from_backup(struct sim_host *host)
+{
+    unsigned log = sim_world.plan->logs - 1;
+    const struct sim_path path = sim_path_of_backup(log);
+    sim_deploy_remove_log(host, log, true);
+    sim_deploy_copy(path.text, host->machine, path.text);
+    host->logs[log].restores = true;
+    sim_service_start(host);
+}
+
+/* The others keep their records, which lie between those of the former log. */
+void sim_recipe_restore_last_log(const struct sim_host *source)
+{
+    unsigned log = sim_world.plan->logs - 1;
+    uint64_t floors[SIM_LOGS_MAX] = {0};
+    floors[log] = sim_command_backup(sim_keeper_of(log, source), log, true);
+    restore_backups(log, floors, start_last_log_from_backup);
+}
+
+/* The replica with the longest log survives, too: it may be a deposed leader. The backup must have
+ * all that either one has applied. */
+void sim_recipe_restore_survivors(struct sim_host *first)
+{
+    struct sim_host *survivors[2] = {first, first};
+    SIM_EACH_REPLICA (host) {
+        bool is_longer =
+            survivors[1] == first || host->logs[0].last_index > survivors[1]->logs[0].last_index;
+        if (host != first && sim_host_has_state(host) && is_longer)
+            survivors[1] = host;
+    }
+    SIM_EACH_REPLICA (host)
+        if (host != survivors[0] && host != survivors[1])
+            sim_service_kill(host);
+
+    uint64_t floors[SIM_LOGS_MAX] = {0};
+    for (unsigned log = 0; log < sim_world.plan->logs; log++) {
+        const struct sim_process *before[2] = {survivors[0]->now.process,
+                                               survivors[1]->now.process};
+        uint64_t applied =
+            sim_max(survivors[0]->logs[log].state.length, survivors[1]->logs[log].state.length);
+        bool were_running = sim_process_runs(before[0]) && sim_process_runs(before[1]);
+        const struct sim_host *source = sim_command_choose_survivor(survivors, 2, log);
+        floors[log] = sim_command_backup(source, log, false);
+        /* After a crash, a state may be ahead of its WAL. */
+        bool is_certain = were_running && !sim_world.plan->state_on_disk &&
+                          survivors[0]->now.process == before[0] &&
+                          survivors[1]->now.process == before[1];
+        if (is_certain)
+            floors[log] = sim_max(floors[log], applied);
+    }
+    restore_backups(0, floors, start_from_backup);
+}

@@ -1,0 +1,230 @@
+/* SPDX-License-Identifier: MIT */
+/* The recipes of docs/guides/replace.md and corruption.md: files are lost, corrupt or stale. */
+#include <inttypes.h>
+#include <string.h>
+
+#include "sim/commands.h"
+#include "sim/deployment.h"
+#include "sim/kernel/disk.h"
+#include "sim/nemesis.h"
+#include "sim/recipes/common.h"
+#include "sim/recipes/recipes.h"
+#include "sim/service.h"
+#include "sim/verdict.h"
+
+#define ROT_MS 20000 /* at most, between a corruption and the next start */
+
+/* Under two names, one member would have two votes. */
+void sim_recipe_try_data_of_other_member(struct sim_host *host)
+{
+    sim_copy_data(sim_other_member(host), host);
+    host->may_give_up = true;
+    sim_service_start(host);
+    sim_sleep(SIM_MISTAKE_US);
+    if (host->gave_up == 0 && host->logs[0].raft)
+        SIM_FAIL(INTEGRITY, host, "runs with the data directory of another member");
+    sim_service_kill(host);
+    sim_deploy_empty_disk(host);
+    host->may_give_up = false;
+}
+
+/* NULL: there is none. */
+static const struct sim_link *find_newest(const struct sim_links *files)
+{
+    const struct sim_link *newest = NULL;
+    for (size_t i = 0; i < files->n; i++)
+        if (!newest || files->at[i].inode->appended_us > newest->inode->appended_us)
+            newest = &files->at[i];
+    return newest;
+}
+
+/* NULL: there is none. Snapshots and the end of the WAL get more than their share. */
+static const struct sim_link *choose_file(const struct sim_links *files)
+{
+    if (sim_one_in(3))
+        return find_newest(files);
+    for (size_t i = 0; i < files->n; i++)
+        if (strstr(files->at[i].name, "snapshot") == files->at[i].name && sim_one_in(2))
+            return &files->at[i];
+    return files->n > 0 ? &files->at[sim_random_below(files->n)] : NULL;
+}
+
+static void corrupt_any_file(struct sim_host *host, bool is_one_bit)
+{
+    unsigned log = sim_random_below(sim_world.plan->logs);
+    const struct sim_path path =
+        sim_one_in(2) ? sim_path_of_data(log) : sim_path_of_subdirectory(log);
+    struct sim_inode *directory = sim_disk_find(host->machine->disk, path.text);
+    const struct sim_link *file = directory ? choose_file(&directory->links) : NULL;
+    if (file && file->inode->is_directory && sim_is_sharded() &&
+        !strstr(file->name, sim_log_name(log)))
+        return;
+    if (file && file->inode->is_directory && !is_one_bit && !sim_process_runs(host->now.process)) {
+        sim_deploy_remove_log(host, log, false);
+        return;
+    }
+    /* The replica's descriptor still leads there. If it stops before the repair, a state on disk
+     * would have to be moved aside, too. */
+    if (file && file->inode->is_directory && !is_one_bit && !host->omits_log &&
+        !sim_world.plan->state_on_disk) {
+        sim_note(SIM_STORY, host->name, "%s/%s is moved away", path.text, file->name);
+        sim_directory_rename(directory, file->name, "");
+        sim_directory_sync(directory);
+        return;
+    }
+    if (!file || file->inode->is_directory || file->inode->bytes == 0)
+        return;
+    /* Nobody can send these. Each has two copies, of which a bit spoils one. */
+    if (!is_one_bit && (strcmp(file->name, "MANIFEST") == 0 || strcmp(file->name, "METADATA") == 0))
+        return;
+    if (is_one_bit) {
+        uint64_t offset = sim_file_flip_bit(file->inode);
+        sim_note(SIM_STORY, host->name, "%s/%s has a flipped bit at byte %" PRIu64, path.text,
+                 file->name, offset);
+    } else if (sim_one_in(2)) {
+        sim_note(SIM_STORY, host->name, "%s/%s is unreadable", path.text, file->name);
+        file->inode->is_unreadable = true;
+    } else if (sim_one_in(2)) {
+        sim_note(SIM_STORY, host->name, "%s/%s is truncated", path.text, file->name);
+        sim_file_truncate(file->inode, sim_random_below((size_t)file->inode->bytes));
+        sim_file_sync(file->inode, 0, UINT64_MAX);
+    } else {
+        sim_note(SIM_STORY, host->name, "%s/%s is gone", path.text, file->name);
+        sim_directory_rename(directory, file->name, "");
+        sim_directory_sync(directory);
+    }
+}
+
+/* docs/guides/corruption.md: no run lasts until the next day's pass. */
+static void request_scrub(struct sim_host *host)
+{
+    for (unsigned log = 0; log < sim_world.plan->logs; log++) {
+        struct sim_inode *directory =
+            sim_disk_find(host->machine->disk, sim_path_of_data(log).text);
+        struct sim_inode *lock = directory ? sim_directory_find(directory, "lock") : NULL;
+        if (lock)
+            lock->touches_n++;
+    }
+}
+
+/* The replica has to repair itself, also if it crashes while it does. But corruption at the end of
+ * the WAL looks like a torn write, which the others notice for certain "only if they are all
+ * running": so they have no faults meanwhile. */
+void sim_recipe_corrupt(struct sim_host *host, bool is_one_bit)
+{
+    sim_wait_for_calm();
+    host->has_lost_files = true;
+    bool while_it_runs = sim_one_in(3);
+    if (while_it_runs) {
+        host->may_give_up = true; /* if it was about to load that snapshot */
+        corrupt_any_file(host, is_one_bit);
+        request_scrub(host);
+        sim_sleep(sim_random_below(ROT_MS) * ZN_MS);
+    }
+    if (sim_one_in(2))
+        sim_service_kill(host);
+    else
+        sim_service_stop(host);
+    host->may_give_up = false;
+    if (!while_it_runs)
+        corrupt_any_file(host, is_one_bit);
+    if (sim_one_in(2))
+        sim_nemesis_ambush(host, 1 + sim_random_below(8));
+    sim_service_start(host);
+    sim_command_wait();
+    host->has_lost_files = false;
+}
+
+static void lose_newest_segment(struct sim_host *host)
+{
+    const struct sim_path path = sim_path_of_data(sim_world.plan->logs - 1);
+    struct sim_inode *directory = sim_disk_find(host->machine->disk, path.text);
+    const struct sim_link *newest = find_newest(&directory->links);
+    if (newest->inode->appended_us == 0)
+        return;
+    sim_note(SIM_STORY, host->name, "%s/%s is gone", path.text, newest->name);
+    sim_directory_rename(directory, newest->name, "");
+    sim_directory_sync(directory);
+}
+
+/* For a while, a program that does not open the last log. The others go on with the WAL, and may
+ * recover from a loss that this one has not seen. */
+void sim_recipe_omit_log(struct sim_host *host, uint32_t damage)
+{
+    bool is_damaged = damage >= 2;
+    if (is_damaged)
+        sim_wait_for_calm();
+    host->has_lost_files = is_damaged;
+    if (sim_one_in(2))
+        sim_service_kill(host);
+    else
+        sim_service_stop(host);
+    bool while_it_runs = damage == 2 && sim_one_in(2);
+    if (damage == 4)
+        sim_deploy_remove_log(host, sim_world.plan->logs - 1, false);
+    else if (damage == 3)
+        lose_newest_segment(host);
+    else if (is_damaged && !while_it_runs)
+        corrupt_any_file(host, sim_one_in(2));
+
+    sim_note(SIM_STORY, host->name, "will not open log %u", sim_world.plan->logs - 1);
+    host->omits_log = true;
+    host->may_give_up = while_it_runs;
+    sim_service_start(host);
+    if (while_it_runs) {
+        sim_sleep(SIM_SETTLE_US);
+        corrupt_any_file(host, sim_one_in(2));
+        request_scrub(host);
+    }
+    const enum sim_action moves[] = {SIM_DO_BUGGIFY_KIND(SHORT_SEGMENT),
+                                     SIM_DO_BUGGIFY_KIND(NEEDLESS_MOVE)};
+    uint32_t give_up_ms = damage == 4 ? ZN_ABANDON_TRIES * ZN_RAFT_RETRY_US / ZN_MS : 0;
+    for (size_t i = 0; i < SIM_COUNT(moves); i++)
+        sim_nemesis_strike_now(&(struct sim_step){.action = moves[i],
+                                                  .target = host->number,
+                                                  .for_ms = give_up_ms + ROT_MS / 2,
+                                                  .amount = 1});
+    sim_sleep((give_up_ms + sim_random_below(ROT_MS)) * ZN_MS);
+
+    if (sim_one_in(2))
+        sim_service_kill(host);
+    else
+        sim_service_stop(host);
+    host->omits_log = false;
+    host->may_give_up = false;
+    sim_service_start(host);
+    sim_command_wait();
+    host->has_lost_files = false;
+    sim_nemesis_resume();
+}
+
+/* The guide forbids it. But the others "notice that for certain if all of them run and are
+ * connected, and the members have not changed since". Faults go on while the image gets old. */
+void sim_recipe_put_back_image(struct sim_host *host)
+{
+    struct sim_disk *disk = host->machine->disk;
+    struct sim_disk *image = sim_disk_new();
+    struct sim_inode *copy = sim_disk_find(image, "/data");
+    struct sim_state states[SIM_LOGS_MAX];
+    if (sim_one_in(2))
+        sim_service_stop(host);
+    sim_note(SIM_STORY, host->name, "has an image taken of its disk");
+    sim_directory_copy(image, sim_disk_find(disk, "/data"), copy);
+    for (unsigned log = 0; log < SIM_LOGS_MAX; log++)
+        states[log] = host->logs[log].durable;
+    sim_service_start(host);
+    sim_sleep(sim_world.recipe.for_ms * ZN_MS);
+
+    sim_wait_for_calm();
+    sim_service_kill(host);
+    sim_deploy_empty_disk(host);
+    sim_note(SIM_STORY, host->name, "gets the image back");
+    sim_directory_copy(disk, copy, sim_disk_find(disk, "/data"));
+    for (unsigned log = 0; log < SIM_LOGS_MAX; log++) {
+        host->logs[log].durable = states[log];
+        host->logs[log].state = states[log];
+    }
+    sim_service_start(host);
+    sim_command_wait();
+    sim_nemesis_resume();
+}

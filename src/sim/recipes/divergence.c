@@ -1,0 +1,205 @@
+/* SPDX-License-Identifier: MIT */
+/* The recipes of docs/guides/divergence.md: one replica applies an entry wrongly. */
+#include "sim/commands.h"
+#include "sim/deployment.h"
+#include "sim/nemesis.h"
+#include "sim/recipes/common.h"
+#include "sim/recipes/recipes.h"
+#include "sim/service.h"
+#include "sim/verdict.h"
+
+/* Whether the replica is marked as diverged, once it has an alarm. */
+static bool wait_for_alarm(const struct sim_host *host, bool must_be_marked)
+{
+    struct sim_wait wait = sim_wait_for(host);
+    for (;;) {
+        bool leads;
+        const struct zmqnet_raft_status status = sim_command_status(host, &leads);
+        if (status.diverged_index != 0 && (status.diverged || !must_be_marked) &&
+            !(status.diverged && leads))
+            return status.diverged;
+        sim_keep_waiting(&wait, "has another state, and %s",
+                         status.diverged ? "leads" : "no verdict");
+    }
+}
+
+/* An alarm may end only with the state of another replica. */
+static void check_that_alarm_lasts(struct sim_host *host)
+{
+    bool leads;
+    sim_service_kill(host);
+    sim_service_start(host);
+    if (sim_command_status(host, &leads).diverged_index == 0 && host->now.loaded_us == 0)
+        SIM_FAIL(DIVERGENCE, host, "has no alarm after a restart");
+}
+
+/* The diverged replica is the only one that can lead, and a member needs its snapshot. */
+static void tempt_to_spread(struct sim_host *host)
+{
+    struct sim_host *lagging = sim_other_member(host);
+    sim_service_stop(lagging);
+    sim_sleep(SIM_SETTLE_US);
+    sim_restart(host); /* which compacts its WAL */
+    SIM_EACH_REPLICA (other)
+        if (other != host && other->listing.role == ZMQNET_ROLE_MEMBER)
+            sim_service_stop(other);
+    sim_service_start(lagging);
+    sim_sleep(2 * SIM_SETTLE_US);
+    SIM_EACH_REPLICA (other)
+        if (other->listing.listed)
+            sim_service_start(other);
+}
+
+/* A new observer needs a snapshot during a dispute, and must get neither side's. */
+static void tempt_to_outvote(struct sim_host *host, uint64_t spoiled_index)
+{
+    SIM_EACH_REPLICA (observer) {
+        if (!observer->listing.listed || observer->listing.role != ZMQNET_ROLE_OBSERVER)
+            continue;
+        sim_service_kill(observer);
+        sim_sleep(2 * SIM_SETTLE_US);
+        sim_world.banned_index = spoiled_index;
+        SIM_EACH_REPLICA (other)
+            if (other != host && other->listing.role == ZMQNET_ROLE_MEMBER)
+                sim_service_kill(other); /* so that the spoiled one leads next */
+        sim_restart(host);
+        SIM_EACH_REPLICA (other)
+            if (other->listing.listed)
+                sim_service_start(other);
+        sim_sleep(2 * SIM_SETTLE_US);
+        sim_world.banned_index = 0;
+    }
+}
+
+/* If the others compact meanwhile, the leader's snapshot cures it before the operator does. */
+static void let_fall_behind(struct sim_host *host)
+{
+    sim_service_stop(host);
+    sim_sleep(3 * SIM_SETTLE_US);
+    sim_service_start(host);
+    sim_sleep(SIM_SETTLE_US);
+}
+
+void sim_recipe_diverge(struct sim_host *host)
+{
+    bool has_majority = sim_can_be_outvoted(host);
+    struct sim_host_log *log = &host->logs[0];
+    sim_wait_for_calm();
+    sim_world.may_differ = true;
+    sim_world.is_idle = false;
+    log->spoils_next = true;
+    bool is_marked = wait_for_alarm(host, has_majority);
+    uint64_t spoiled_index = log->state.spoiled_index;
+    if (is_marked && !has_majority)
+        SIM_FAIL(DIVERGENCE, host, "is marked as diverged without a majority");
+    sim_sleep(SIM_SETTLE_US); /* until all know, and its open queries have ended */
+    if (is_marked) {
+        log->is_diverged = true;
+        sim_world.banned_index = spoiled_index;
+    }
+    if (!is_marked && sim_command_is_complete())
+        SIM_FAIL(DIVERGENCE, host, "is disputed, and `wait --log` returns");
+    check_that_alarm_lasts(host);
+    if (is_marked)
+        tempt_to_spread(host);
+    else if (host->listing.role == ZMQNET_ROLE_MEMBER)
+        tempt_to_outvote(host, spoiled_index);
+
+    if (spoiled_index % 2 == 0 && sim_one_in(2)) {
+        log->is_diverged = false;
+        sim_world.banned_index = 0;
+        sim_command_accept();
+    } else if (is_marked) {
+        if (sim_one_in(2))
+            let_fall_behind(host);
+        sim_service_kill(host);
+        sim_deploy_empty_disk(host);
+        sim_service_start(host);
+    } else {
+        sim_recipe_restore(sim_other_member(host), SIM_DO_RESTORE);
+    }
+    sim_command_wait();
+    sim_world.may_differ = false;
+    sim_world.banned_index = 0;
+    sim_nemesis_resume();
+}
+
+static void cure_when_outvoted(struct sim_host *host)
+{
+    wait_for_alarm(host, true);
+    sim_service_kill(host);
+    sim_deploy_empty_disk(host);
+    sim_service_start(host);
+    sim_command_wait();
+    sim_world.may_differ = false;
+    sim_nemesis_resume();
+}
+
+/* A state on disk that has an entry without a record loses all earlier checksums. */
+static void crash_before_record(struct sim_host *host)
+{
+    struct sim_host_log *log = &host->logs[0];
+    uint64_t index = log->state.index;
+    host->now.burst = 1;
+    for (uint64_t us = 0; us < SIM_SETTLE_US && log->state.index == index; us += ZN_MS)
+        sim_sleep(ZN_MS);
+    sim_service_kill(host);
+    if (sim_world.plan->state_on_disk)
+        log->durable = log->state;
+    sim_service_start(host);
+}
+
+/* One entry of an idle log is applied wrongly. At most one other member applies it then; the
+ * rest store it, and apply it right after a restart. */
+void sim_recipe_outvote(struct sim_host *host)
+{
+    struct sim_host *opponent = sim_one_in(2) ? sim_other_member(host) : NULL;
+    sim_world.is_idle = true;
+    sim_wait_for_calm();
+    SIM_EACH_REPLICA (other)
+        if (other != host && other != opponent && other->listing.role == ZMQNET_ROLE_MEMBER)
+            other->refuses_until_us = SIM_NEVER;
+    sim_world.may_differ = true;
+    host->logs[0].spoils_next = true;
+    struct sim_wait wait = sim_wait_for(host);
+    while (host->logs[0].spoils_next) {
+        host->now.burst = 1;
+        sim_sleep(SIM_SETTLE_US);
+        sim_keep_waiting(&wait, "applies no entry");
+    }
+    if (opponent) {
+        wait_for_alarm(host, false);
+        if (sim_one_in(2))
+            sim_restart(host);
+        else
+            crash_before_record(host);
+        if (sim_one_in(2))
+            sim_restart(opponent);
+    }
+    SIM_EACH_REPLICA (other)
+        other->refuses_until_us = 0;
+    cure_when_outvoted(host);
+}
+
+/* The third member returns to a dispute, whose entries only the leader's opponent still has. */
+void sim_recipe_outvote_compacted_leader(struct sim_host *host)
+{
+    struct sim_host *absent = sim_other_member(host);
+    sim_wait_for_calm();
+    sim_service_kill(absent);
+    sim_sleep(SIM_SETTLE_US);
+    sim_world.may_differ = true;
+    sim_world.is_idle = false;
+    host->logs[0].spoils_next = true;
+    wait_for_alarm(host, false);
+    sim_command_backup(host, 0, true); /* for a snapshot, with which its next start begins */
+    for (bool leads = false; !leads; sim_command_status(host, &leads)) {
+        sim_for_each_replica(sim_service_kill);
+        SIM_EACH_REPLICA (other)
+            if (other != absent && other->listing.listed)
+                sim_service_start(other);
+        sim_sleep(SIM_SETTLE_US);
+    }
+    sim_service_start(absent);
+    cure_when_outvoted(host);
+}

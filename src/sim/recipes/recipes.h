@@ -1,0 +1,85 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * A recipe is a procedure from docs/guides/, or a mistake that operators make while they follow it.
+ * operator.c chooses the recipe for a step of the plan, and runs it in a thread at the console.
+ * Each recipe is described where it is defined.
+ *
+ *   first_start.c  a cluster starts while two different peers files are in use
+ *   disks.c        files are lost, corrupt or stale
+ *   divergence.c   one replica applies an entry wrongly
+ *   backups.c      backups and restores
+ *   keys.c         keys are rotated and revoked
+ *   redeploy.c     a changed program gives an entry another result
+ *   upgrades.c     versions, rollbacks, and programs that do not fit the log
+ *   idle_shards.c  shards fail over while they are idle, or hang
+ *   shards.c       machines of a sharded log come and go
+ *   members.c      the members of a log change
+ *   common.c       the parts that several recipes share
+ */
+#ifndef ZN_SIM_RECIPES_RECIPES_H
+#define ZN_SIM_RECIPES_RECIPES_H
+
+#include "sim/world.h"
+
+/* ---- members.c ---- */
+
+bool sim_can_be_renamed(const struct sim_host *host);
+void sim_recipe_add(enum zmqnet_role role);
+void sim_wait_for_move(uint64_t edited_us);
+void sim_recipe_remove_replica(struct sim_host *host, bool with_successor);
+void sim_recipe_replace_stolen(struct sim_host *host);
+void sim_recipe_set_role(struct sim_host *host, enum zmqnet_role role);
+void sim_recipe_retire(struct sim_host *host);
+void sim_recipe_take_back(struct sim_host *host, enum zmqnet_role role);
+void sim_recipe_move(struct sim_host *host);
+void sim_recipe_rename_sole_member(struct sim_host *host, bool starts_alone);
+void sim_recipe_make_sole_member(struct sim_host *host);
+void sim_recipe_outlast_dns_outage(void);
+
+/* ---- shards.c ---- */
+
+void sim_recipe_reshuffle(const struct sim_host *stays);
+void sim_recipe_drop_all_but_partitioned(struct sim_host *stays);
+void sim_recipe_take_back_behind_leader(struct sim_host *host);
+void sim_recipe_start_newcomers_alone(const struct sim_host *stays);
+
+/* ---- upgrades.c ---- */
+
+void sim_recipe_upgrade(void);
+void sim_recipe_roll_back(struct sim_host *host);
+void sim_recipe_roll_back_and_lead(struct sim_host *host);
+void sim_recipe_start_other_program(struct sim_host *host);
+void sim_recipe_start_with_foreign_state(struct sim_host *host);
+
+/* ---- keys.c ---- */
+
+void sim_recipe_rotate_key(struct sim_host *host);
+void sim_recipe_revoke_key(struct sim_host *host);
+void sim_recipe_revoke_while_down(struct sim_host *host);
+void sim_recipe_flood(const struct sim_host *via, bool has_queries);
+
+/* ---- backups.c ---- */
+
+void sim_recipe_back_up(const struct sim_host *host);
+void sim_recipe_restore(const struct sim_host *source, enum sim_action how);
+void sim_recipe_restore_last_log(const struct sim_host *source);
+void sim_recipe_restore_survivors(struct sim_host *first);
+
+/* ---- divergence.c ---- */
+
+void sim_recipe_diverge(struct sim_host *host);
+void sim_recipe_outvote(struct sim_host *host);
+void sim_recipe_outvote_compacted_leader(struct sim_host *host);
+
+/* ---- disks.c ---- */
+
+void sim_recipe_try_data_of_other_member(struct sim_host *host);
+void sim_recipe_corrupt(struct sim_host *host, bool is_one_bit);
+void sim_recipe_omit_log(struct sim_host *host, uint32_t damage);
+void sim_recipe_put_back_image(struct sim_host *host);
+
+/* ---- first_start.c ---- */
+
+void *sim_recipe_start_with_rival_file(void *unused);
+
+#endif
