@@ -37,6 +37,9 @@ struct play_simulator {
     const char *(*obey)(struct sim *s, const char *line);
     /* The rule that was broken, or NULL. */
     const char *(*failure)(const struct sim *s);
+    /* After a whole random schedule: NULL, or why the run has tested too little. The rules say only
+     * what must not happen, so a run in which nothing happens would break none of them. */
+    const char *(*lack_of_progress)(const struct sim *s);
     struct schedule (*schedule)(uint64_t seed, bool hour);
     bool has_hours; /* schedules of an hour of virtual time, beside those of some seconds */
 };

@@ -23,6 +23,7 @@ struct worker { /* in memory that all processes share */
     pid_t pid;
     uint64_t seed, passed;
     char failure[256];
+    bool lacks_progress; /* then there is nothing to shrink: any shorter schedule lacks it, too */
 };
 
 void schedule_add(struct schedule *l, const char *format, ...)
@@ -60,7 +61,10 @@ int play_seed(uint64_t seed, bool hour)
 {
     struct schedule l = play_with->schedule(seed, hour);
     struct sim *s = play_schedule(&l, stdout);
-    bool failed = play_with->failure(s) != NULL;
+    const char *lack = play_with->failure(s) ? NULL : play_with->lack_of_progress(s);
+    if (lack)
+        printf("FAILED: %s\n", lack);
+    bool failed = play_with->failure(s) || lack;
     printf("%d passed, %d failed\n", !failed, failed);
     play_with->close(s);
     schedule_free(&l);
@@ -74,8 +78,13 @@ static _Noreturn void work(const struct random_options *o, struct worker *w)
         alarm(HANG_S);
         struct schedule l = play_with->schedule(w->seed, o->hour);
         struct sim *s = play_schedule(&l, NULL);
-        if (play_with->failure(s)) {
-            snprintf(w->failure, sizeof w->failure, "%s", play_with->failure(s));
+        const char *failure = play_with->failure(s);
+        if (!failure) {
+            failure = play_with->lack_of_progress(s);
+            w->lacks_progress = failure != NULL;
+        }
+        if (failure) {
+            snprintf(w->failure, sizeof w->failure, "%s", failure);
             play_with->close(s);
             _exit(1);
         }
@@ -90,6 +99,7 @@ static void begin(const struct random_options *o, struct worker *w)
 {
     fflush(NULL);
     w->failure[0] = '\0';
+    w->lacks_progress = false;
     pid_t pid = fork();
     assert(pid >= 0);
     if (pid == 0)
@@ -136,7 +146,7 @@ int play_random(const struct random_options *o)
         if (status == 0)
             continue;
         say_failure(o, w, status);
-        if (++failed <= o->shrunk_max)
+        if (++failed <= o->shrunk_max && !w->lacks_progress)
             shrink(o, w->seed);
         w->seed += o->jobs;
         begin(o, w);

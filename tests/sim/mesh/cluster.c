@@ -10,6 +10,10 @@
 #include <stdlib.h>
 #include <string.h>
 
+/* In every random schedule. */
+#define ENDED_CALLS_MIN 20
+#define SUCCEEDED_CALLS_MIN 5
+
 #define MESSAGE_MAX (1u << 20)
 #define SETTLE_US (10 * ZN_SECOND)
 
@@ -415,11 +419,26 @@ void sim_close(struct sim *s)
     zn_peers_drop(&s->peers_other);
 }
 
+static const char *lack_of_progress(const struct sim *s)
+{
+    uint64_t ended_n = 0, succeeded_n = 0;
+    for (uint64_t tag = 1; tag <= s->calls_n; tag++) {
+        ended_n += s->calls[tag].done_n > 0;
+        succeeded_n += s->calls[tag].done_n > 0 && s->calls[tag].status == 0;
+    }
+    if (ended_n < ENDED_CALLS_MIN)
+        return "too little progress: hardly any calls have ended";
+    if (succeeded_n < SUCCEEDED_CALLS_MIN)
+        return "too little progress: hardly any calls have succeeded";
+    return NULL;
+}
+
 const struct play_simulator sim_simulator = {
     .open = new_sim,
     .close = free_sim,
     .obey = sim_obey,
     .failure = failure,
+    .lack_of_progress = lack_of_progress,
     .schedule = sim_schedule,
     .has_hours = true,
 };

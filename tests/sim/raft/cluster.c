@@ -400,11 +400,20 @@ static void free_sim(struct sim *s)
     free(s);
 }
 
+/* After a betrayal the rules are off, so only the writes before it count. */
+static const char *lack_of_progress(const struct sim *s)
+{
+    if (s->checked_acks_n < SIM_ACKS_MIN)
+        return "too little progress: hardly any writes were acknowledged and checked";
+    return NULL;
+}
+
 const struct play_simulator log_simulator = {
     .open = new_sim,
     .close = free_sim,
     .obey = log_obey,
     .failure = failure,
+    .lack_of_progress = lack_of_progress,
     .schedule = log_schedule,
     .has_hours = false,
 };

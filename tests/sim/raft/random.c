@@ -288,6 +288,7 @@ static void add_backlog(struct schedule *l, struct zn_rand *r, int n, const char
 }
 
 #define FAULTS 50
+#define BETRAYAL 29 /* this fault and the next one */
 
 static void add_fault(struct schedule *l, struct zn_rand *r, int n, uint64_t which)
 {
@@ -326,8 +327,8 @@ static void add_fault(struct schedule *l, struct zn_rand *r, int n, uint64_t whi
     case 28: add_deposed_read(l, r, n, b); break;
     case 33:
     case 34: add_copy(l, r, n, b); break;
-    case 29:
-    case 30: add(l, "betray %s %d", b, 1 + (int)zn_rand_below(r, 100)); break;
+    case BETRAYAL:
+    case BETRAYAL + 1: add(l, "betray %s %d", b, 1 + (int)zn_rand_below(r, 100)); break;
     case 32:
     case 35: add_failing_disks(l, r, n); break;
     case 36:
@@ -347,6 +348,13 @@ static void add_fault(struct schedule *l, struct zn_rand *r, int n, uint64_t whi
     }
 }
 
+/* Writes without faults, so that every schedule reaches SIM_ACKS_MIN. */
+static void add_progress(struct schedule *l)
+{
+    add(l, "write %d", 2 * SIM_ACKS_MIN);
+    add(l, "end");
+}
+
 /* Each seed has some kinds of faults and not the others, so that each meets each alone. */
 struct schedule log_schedule(uint64_t seed, bool hour)
 {
@@ -357,8 +365,11 @@ struct schedule log_schedule(uint64_t seed, bool hour)
     zn_rand_seed(&r, seed);
     int n = sizes[zn_rand_below(&r, 10)], log = 64 << zn_rand_below(&r, 2);
     uint64_t faults[FAULTS], faults_n = 1 + zn_rand_below(&r, 6);
-    for (uint64_t i = 0; i < faults_n; i++)
+    bool may_betray = false; /* then the rules are off, so progress must come first */
+    for (uint64_t i = 0; i < faults_n; i++) {
         faults[i] = zn_rand_below(&r, FAULTS);
+        may_betray |= faults[i] == BETRAYAL || faults[i] == BETRAYAL + 1;
+    }
     int members = zn_rand_below(&r, 4) ? n : 1 + (int)zn_rand_below(&r, (uint64_t)n);
     add(l,
         "cluster %d seed=%" PRIu64 " log=%d message=%d bytes=%d answers=%d on_disk=%d old=%d "
@@ -367,6 +378,8 @@ struct schedule log_schedule(uint64_t seed, bool hour)
         4 << zn_rand_below(&r, 5), zn_rand_below(&r, 4) == 0, (int)zn_rand_below(&r, 200),
         (int)(seed % 2), members, members > 1 && seed % 8 < 2, seed % 5 == 0, seed % 3 ? 0 : 32 * n,
         seed % 7 == 0, seed % 11 < 4);
+    if (may_betray)
+        add_progress(l);
     for (int steps = 5 + (int)zn_rand_below(&r, 25); steps > 0; steps--) {
         const char *name = any(&r, n);
         switch (zn_rand_below(&r, 8)) {
@@ -380,5 +393,6 @@ struct schedule log_schedule(uint64_t seed, bool hour)
             add(l, "run %" PRIu64 "us", 1 + zn_rand_below(&r, 1u << (4 + zn_rand_below(&r, 18))));
     }
     add(l, "end");
+    add_progress(l);
     return lines;
 }

@@ -34,6 +34,7 @@
 #define SIM_REPLICAS_MAX 7
 #define SIM_SNAPSHOTS_MAX 8
 #define SIM_READS_MAX 16
+#define SIM_ACKS_MIN 2 /* acknowledged writes that every random schedule must reach */
 #define SIM_ORIGINS 12 /* of the clients */
 
 /* ---- events ---- */
@@ -192,7 +193,8 @@ struct sim {
 
     struct sim_write *writes; /* from 1 */
     uint64_t writes_n;
-    uint64_t acked; /* the highest index of an acknowledged write */
+    uint64_t checked_acks_n; /* acknowledged writes, before any betrayal */
+    uint64_t acked;          /* the highest index of an acknowledged write */
     struct sim_raft_checker checker;
     struct sim_truth *truth; /* by index */
     uint64_t truth_n, truth_max;

@@ -87,6 +87,7 @@ static void answer(struct sim *s, int node, struct sim_write *w, const struct zn
     if (w->at != node || w->done)
         return;
     w->done = true;
+    s->checked_acks_n += !s->betrayed;
     s->acked = w->index > s->acked ? w->index : s->acked;
     sim_acknowledge(s, node, w->index);
 }
