@@ -19,7 +19,7 @@ build_in = $(NINJA) -C $(1) -n $(2) | grep -q 'no work to do' || $(NINJA) -C $(1
 # As abspath, for a path that may have spaces.
 absolute = $(if $(filter-out /%,$(firstword $(1))),$(CURDIR)/)$(1)
 
-.PHONY: all built with-tests release demo demo-kv demo-shards test check bench far sim sim-cores sim-mutants faults fuzz model analyse cov \
+.PHONY: all built with-tests release demo demo-kv demo-shards test check bench far sim soak sim-cores sim-mutants faults fuzz model analyse cov \
         platforms tidy format docs wheel npm dist deb image record install clean help bootstrap
 
 all: with-tests  ## build the command (build/zmqnet), the library and the tests
@@ -71,6 +71,10 @@ far: bootstrap  ## replicas far from each other, on emulated links: how near the
 sim: with-tests  ## SEEDS=n runs of the whole system under faults, from SEED=n on: docs/internals/simulator.md
 	@$(call build_in,$(BUILD),tests/zmqnet-system-sim)
 	@$(BUILD)/tests/zmqnet-system-sim random --seed $(SEED) --seeds $(SEEDS) --jobs $(JOBS) --out $(BUILD)
+
+soak: with-tests  ## half an hour of new seeds of the whole system, which must reach the recorded rare states
+	@$(call build_in,$(BUILD),tests/zmqnet-system-sim)
+	@scripts/check/soak --build $(BUILD)
 
 sim-cores: all  ## SEEDS=n schedules through the simulators of the mesh and of Raft alone, or HOURS=n of virtual time
 	@$(BUILD)/tests/zmqnet-sim random $(if $(HOURS),--hour --seeds $(HOURS),--seeds $(SEEDS)) \

@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/resource.h>
+#include <time.h>
 
 #include "base/parse.h"
 #include "sim/runner.h"
@@ -14,11 +15,17 @@
 
 #define JOBS_MAX 256
 #define GOAL_SEEDS_MAX 100
+#define MINUTES_MAX 100000
+/* fit.c cannot predict every recipe, so a few steps are still skipped. A campaign that has drawn
+ * enough recipes for their share to be meaningful fails if that share is too large. */
+#define SKIPPED_PERCENT_MAX 5
+#define JUDGED_RECIPES_MIN 100
 
 struct campaign {
     const char *program, *file, *out;
     struct sim_plan script; /* of `file` */
     uint32_t seed, seeds, jobs;
+    time_t until; /* with --minutes: no seed starts after this time; else 0 */
     bool has_seed, first, twice, verbose;
     struct sim_run_options run;
 };
@@ -26,6 +33,7 @@ struct campaign {
 struct tally {
     uint32_t passed, failed;
     uint64_t virtual_us;
+    uint64_t recipes_n, skipped_recipes_n;
     uint32_t failed_seed; /* the lowest one */
     struct sim_outcome failure;
     struct sim_sometimes sometimes;
@@ -50,11 +58,17 @@ static uint32_t number(const char *text, uint32_t least, uint32_t most)
 static void read_options(struct campaign *c, int argc, char **argv)
 {
     static const struct option options[] = {
-        {"seed", required_argument, NULL, 's'}, {"seeds", required_argument, NULL, 'n'},
-        {"jobs", required_argument, NULL, 'j'}, {"out", required_argument, NULL, 'o'},
-        {"first", no_argument, NULL, 'f'},      {"twice", no_argument, NULL, 't'},
-        {"verbose", no_argument, NULL, 'v'},    {"strict", no_argument, NULL, 'x'},
-        {"help", no_argument, NULL, 'h'},       {0},
+        {"seed", required_argument, NULL, 's'},
+        {"seeds", required_argument, NULL, 'n'},
+        {"jobs", required_argument, NULL, 'j'},
+        {"out", required_argument, NULL, 'o'},
+        {"first", no_argument, NULL, 'f'},
+        {"twice", no_argument, NULL, 't'},
+        {"verbose", no_argument, NULL, 'v'},
+        {"strict", no_argument, NULL, 'x'},
+        {"minutes", required_argument, NULL, 'm'},
+        {"help", no_argument, NULL, 'h'},
+        {0},
     };
     for (int option; (option = getopt_long(argc, argv, ":", options, NULL)) != -1;) {
         switch (option) {
@@ -63,6 +77,10 @@ static void read_options(struct campaign *c, int argc, char **argv)
             c->has_seed = true;
             break;
         case 'n': c->seeds = number(optarg, 1, UINT32_MAX); break;
+        case 'm':
+            c->until = time(NULL) + 60 * (time_t)number(optarg, 1, MINUTES_MAX);
+            c->seeds = UINT32_MAX;
+            break;
         case 'j': c->jobs = number(optarg, 1, JOBS_MAX); break;
         case 'o': c->out = optarg; break;
         case 'x': c->run.is_strict = true; break;
@@ -146,6 +164,7 @@ static void count(const struct campaign *c, struct tally *t, uint32_t seed,
     if (c->verbose || c->seeds == 0)
         printf("seed %u: trace %016" PRIx64 "\n", seed, outcome.hash);
     t->virtual_us += outcome.virtual_us;
+    t->skipped_recipes_n += outcome.skipped_recipes_n;
     sim_sometimes_add(&t->sometimes, &outcome.sometimes);
     if (outcome.failed == SIM_CHECK_NONE) {
         t->passed++;
@@ -169,6 +188,8 @@ static uint32_t count_missed_goals(const struct sim_plan *plan, const struct tal
 /* Any change of the library shifts which seeds reach a goal, so a strict campaign tries more. */
 static bool needs_seed(const struct campaign *c, const struct tally *t, uint32_t started)
 {
+    if (c->until != 0 && time(NULL) >= c->until)
+        return false;
     if (started < c->seeds)
         return !(c->first && t->failed > 0);
     return c->run.is_strict && t->failed == 0 && started < GOAL_SEEDS_MAX &&
@@ -185,6 +206,8 @@ static void run_many(const struct campaign *c, struct tally *t)
     for (;;) {
         while (running < c->jobs && needs_seed(c, t, started)) {
             const struct sim_plan plan = plan_of(c, c->seed + started++);
+            for (size_t i = 0; i < plan.steps_n; i++)
+                t->recipes_n += sim_actions[plan.steps[i].action].actor == SIM_OPERATOR;
             jobs[running++] = (struct job){sim_runner_start(&plan, &c->run), plan.seed};
         }
         if (running == 0)
@@ -227,6 +250,19 @@ static void print_goals(const struct campaign *c, const struct tally *t)
         printf("%s%u of %u seeds reach: %s\n", runs == 0 && c->run.is_strict ? "FAILED: " : "",
                runs, t->passed + t->failed, sim_sometimes_text(c->script.goals[i]));
     }
+}
+
+/* Returns false if the seeds have drawn too many recipes that could not run. */
+static bool judge_skipped_recipes(const struct tally *t)
+{
+    bool is_too_many = t->recipes_n >= JUDGED_RECIPES_MIN &&
+                       100 * t->skipped_recipes_n > SKIPPED_PERCENT_MAX * t->recipes_n;
+    printf("%s%" PRIu64 " of %" PRIu64 " recipes were skipped\n", is_too_many ? "FAILED: " : "",
+           t->skipped_recipes_n, t->recipes_n);
+    if (is_too_many)
+        printf("At most %d %% may be skipped. Teach src/sim/fit.c to predict them.\n",
+               SKIPPED_PERCENT_MAX);
+    return !is_too_many;
 }
 
 static void shrink_and_save(const struct campaign *c, const struct tally *t)
@@ -289,6 +325,8 @@ int sim_campaign_main(int argc, char **argv, const struct sim_subject *subject)
         shrink_and_save(&c, &tally);
     if (c.run.is_strict && tally.failed == 0)
         tally.failed += count_missed_goals(&c.script, &tally);
+    if (subject->is_built_in && c.seeds > 1 && !c.file && !is_cut_short)
+        tally.failed += !judge_skipped_recipes(&tally);
     printf("%u passed, %u failed\n", tally.passed, tally.failed);
     return tally.failed > 0;
 }

@@ -1,9 +1,13 @@
 /* SPDX-License-Identifier: MIT */
 /* zmqnet-system-sim: the simulator with its built-in subject, which tests zmqnet itself. */
+#include <assert.h>
 #include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
 
 #include "sim/campaign.h"
 #include "sim/commands.h"
+#include "sim/hand_written.h"
 #include "sim/history.h"
 #include "sim/leadership.h"
 #include "sim/program.h"
@@ -16,7 +20,7 @@
 #define HOLD_US (4 * ZN_SECOND)
 
 static const char usage[] =
-    "usage: zmqnet-system-sim random [OPTION...]     each seed draws its own plan\n"
+    "usage: zmqnet-system-sim random [OPTION...]     each seed draws or varies a plan\n"
     "       zmqnet-system-sim run FILE [OPTION...]   the plan of a file\n"
     "\n"
     "Without --seeds there is one run, which prints its plan and its timeline.\n"
@@ -24,6 +28,7 @@ static const char usage[] =
     "  --seed N      the (first) seed\n"
     "  --seeds N     so many seeds; prints those that fail, and the rare states reached\n"
     "                (for `run` only with --verbose)\n"
+    "  --minutes N   start further seeds for so many minutes, instead of --seeds\n"
     "  --jobs N      runs at a time\n"
     "  --first       stop at the first failure\n"
     "  --out DIR     shrink the first failure, print its timeline, and write its plan there\n"
@@ -33,11 +38,43 @@ static const char usage[] =
     "\n"
     "Exit code 0: nothing has failed; 1: something has; 2: bad usage.\n";
 
+/* Multiples of the golden ratio spread evenly over the plans. So a few consecutive seeds visit
+ * plans on all topics, and a few hundred seeds visit every plan. */
+static void read_hand_written(struct sim_plan *plan, uint32_t turn)
+{
+    uint32_t fraction = turn * UINT32_C(0x9e3779b9);
+    const struct sim_hand_written *chosen =
+        &sim_hand_written[(uint64_t)fraction * sim_hand_written_n >> 32];
+    FILE *from = fmemopen((void *)chosen->text, strlen(chosen->text), "r");
+    assert(from);
+    if (!sim_plan_parse(plan, from, chosen->name))
+        exit(2);
+    fclose(from);
+    plan->origin = chosen->name;
+}
+
+/* The three kinds of seeds in swarm.h take turns. A seed that draws everything costs about as much
+ * CPU time as three of the others, so it has only one turn in five. */
+static void draw(struct sim_plan *plan, uint32_t seed)
+{
+    uint32_t slot = seed % 5;
+    uint32_t turn = seed / 5 * 2 + slot % 2;
+    if (slot == 4 || seed >= SIM_SHARDED_SEEDS) {
+        sim_swarm_draw(plan, seed);
+    } else if (slot >= 2) {
+        sim_swarm_draw_scenario(plan, seed, turn);
+    } else {
+        read_hand_written(plan, turn);
+        sim_swarm_vary(plan, seed);
+    }
+}
+
 static void check_that_calls_succeed(void)
 {
     sim_workload_probe();
     sim_sleep(HOLD_US);
     sim_workload_await_probes();
+    sim_workload_burst_when_calm();
 }
 
 static void check_that_states_converge(unsigned log)
@@ -79,7 +116,7 @@ int main(int argc, char **argv)
         .name = "zmqnet-system-sim",
         .usage = usage,
         .is_built_in = true,
-        .draw = sim_swarm_draw,
+        .draw = draw,
         .releases = UINT32_MAX,
         .version_of = version_of,
         .open_log = sim_program_open,

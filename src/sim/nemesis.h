@@ -2,7 +2,7 @@
 /*
  * The faults of a plan. None of them destroys what was synced, and each ends by itself, so the docs
  * promise to survive any number at once. Lost and corrupt disks are survived only one at a time:
- * those are in operator.c, which knows when the last one has been repaired.
+ * those are in recipes/, since the operator knows when the last one has been repaired.
  */
 #ifndef ZN_SIM_NEMESIS_H
 #define ZN_SIM_NEMESIS_H

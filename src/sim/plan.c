@@ -84,6 +84,8 @@ const char *sim_step_text(const struct sim_step *step, char text[SIM_STEP_TEXT_M
 void sim_plan_write(const struct sim_plan *plan, FILE *to)
 {
     char text[SIM_STEP_TEXT_MAX];
+    if (plan->origin)
+        fprintf(to, "# A variation of the plan %s.\n", plan->origin);
     int column = fprintf(to, "seed=%u", plan->seed);
     for (size_t i = 1; i < sim_settings_n; i++) {
         uint32_t value = sim_plan_get(plan, &sim_settings[i]);
@@ -213,29 +215,37 @@ static const char *contradiction(const struct sim_plan *plan)
         return "a shard has only full members";
     if (entries != 0 && (entries < 16 || (entries & (entries - 1)) != 0))
         return "log_entries is a power of two, from 16 on";
+    if (plan->session_reply_bytes != 0 && plan->session_reply_bytes < 64)
+        return "session_reply_bytes must be 0, or at least 64 so that a reply fits";
     return NULL;
+}
+
+bool sim_plan_parse(struct sim_plan *plan, FILE *from, const char *path)
+{
+    char line[1024];
+    sim_plan_init(plan);
+    for (int number = 1; fgets(line, sizeof line, from); number++) {
+        const char *word;
+        const char *problem = read_line(plan, line, &word);
+        if (problem) {
+            fprintf(stderr, "%s:%d: %s: %s; see src/sim/plan.h\n", path, number, word, problem);
+            return false;
+        }
+    }
+    const char *problem = ferror(from) ? strerror(errno) : contradiction(plan);
+    if (problem)
+        fprintf(stderr, "%s: %s\n", path, problem);
+    return !problem;
 }
 
 bool sim_plan_read(struct sim_plan *plan, const char *path)
 {
     FILE *from = fopen(path, "re");
-    char line[1024];
-    const char *problem = NULL, *word;
-    sim_plan_init(plan);
-    for (int number = 1; from && !problem && fgets(line, sizeof line, from); number++) {
-        problem = read_line(plan, line, &word);
-        if (problem)
-            fprintf(stderr, "%s:%d: %s: %s; see src/sim/plan.h\n", path, number, word, problem);
-    }
-    bool readable = from && !ferror(from);
-    if (!readable)
-        fprintf(stderr, "%s: %s\n", path, strerror(errno));
-    if (from)
-        fclose(from);
-    if (!readable || problem)
+    if (!from) {
+        perror(path);
         return false;
-    problem = contradiction(plan);
-    if (problem)
-        fprintf(stderr, "%s: %s\n", path, problem);
-    return !problem;
+    }
+    bool is_valid = sim_plan_parse(plan, from, path);
+    fclose(from);
+    return is_valid;
 }

@@ -39,7 +39,9 @@
     X(observers, 0, 0, 1)                                                                          \
     X(relays, 0, 0, 1) /* "log": "none" */                                                         \
     X(preferred_leader, 0, 0, 1)                                                                   \
-    X(rival_file, 0, 0, 2) /* comes and goes while they start; 2: at first only bravo has it */    \
+    /* Another peers file at startup. 1: it comes and goes. 2: at first only bravo has it. */      \
+    /* 3, with shards: it lacks a member that has already prepared the bootstrap. */               \
+    X(rival_file, 0, 0, 3)                                                                         \
     X(keys, 0, 0, 1)                                                                               \
     X(dns, 0, 0, 1)                                                                                \
     /* The program. */                                                                             \
@@ -57,12 +59,13 @@
     X(message_entries, 0, 0, 1024)                                                                 \
     X(message_bytes, 0, 0, 256 << 10)                                                              \
     X(sessions, 0, 0, 1 << 16) /* client sessions that the log remembers; 0: as in production */   \
+    X(session_reply_bytes, 0, 0, 1 << 20) /* that all sessions store; 0: as in production */       \
     /* The load. */                                                                                \
     X(clients, 1, 0, SIM_CLIENTS_MAX)                                                              \
     X(watchers, 0, 0, SIM_WATCHERS_MAX) /* of each log at each host */                             \
     X(rerun_ms, 0, 0, 100) /* clients also hold queries that take so long, and never change */     \
     X(calls_per_s, 20, 1, 100000)                                                                  \
-    X(idle_recipes, 0, 0, 1)      /* nobody appends while the operator is at work */               \
+    X(idle_recipes, 0, 0, 2)      /* the enum sim_load while the operator is at work */            \
     X(body_bytes, 64, 8, 1 << 20) /* at most */                                                    \
     /* The machines: struct sim_hardware. */                                                       \
     X(drift_percent, 0, 0, 50)                                                                     \
@@ -80,7 +83,7 @@
 enum sim_actor { SIM_NEMESIS, SIM_OPERATOR, SIM_BUGGIFY };
 
 /* Name, text, who does it, the largest `amount` that a seed draws. The comments say what the
- * amount is; nemesis.c and operator.c what each action does. */
+ * amount is; nemesis.c and recipes/ what each action does. */
 #define SIM_ACTIONS(X)                                                                             \
     X(KILL, "kill", NEMESIS, 0)                                                                    \
     X(TERMINATE, "terminate", NEMESIS, 0)                                                          \
@@ -99,6 +102,7 @@ enum sim_actor { SIM_NEMESIS, SIM_OPERATOR, SIM_BUGGIFY };
     X(NO_DESCRIPTORS, "no-descriptors", NEMESIS, 8)   /* one in so many calls fails */             \
     X(SLOW_CALLBACKS, "slow-callbacks", NEMESIS, 400) /* ms */                                     \
     X(HUNG_CALLBACKS, "hung-callbacks", NEMESIS, 0)                                                \
+    X(HUNG_SAVES, "hung-saves", NEMESIS, 0)                                                        \
     X(CANNOT_APPLY, "cannot-apply", NEMESIS, 0)                                                    \
     X(PARTITION, "partition", NEMESIS, 0)                                                          \
     X(SPLIT, "split", NEMESIS, 0)                                                                  \
@@ -171,6 +175,26 @@ enum sim_action {
 
 #define SIM_DO_BUGGIFY_KIND(kind) ((enum sim_action)(SIM_DO_BUGGIFY + (int)ZN_BUGGIFY_##kind))
 
+/* The `amount` of a redeploy. */
+enum sim_redeploy {
+    SIM_REDEPLOY_ANY,
+    SIM_REDEPLOY_CLEANLY,
+    SIM_REDEPLOY_AFTER_CRASH,
+    SIM_REDEPLOY_AFTER_ABSENCE, /* the same, and the host was down, so it has no record */
+    SIM_REDEPLOY_FIX,           /* of a bug at the host, which stops before anybody notices */
+    SIM_REDEPLOY_UNCOMPARED,    /* the same, but it stops alone, and takes a snapshot */
+    SIM_REDEPLOY_VERSION,       /* a rolling upgrade in which the codes differ */
+    SIM_REDEPLOYS,
+};
+
+static inline bool sim_action_has_role(enum sim_action action)
+{
+    return action == SIM_DO_ADD || action == SIM_DO_SET_ROLE || action == SIM_DO_TAKE_BACK;
+}
+
+/* The calls that programs make by themselves. Bursts and probes are made under any load. */
+enum sim_load { SIM_LOAD_FULL, SIM_LOAD_NO_APPENDS, SIM_LOAD_NO_CALLS };
+
 struct sim_action_info {
     const char *text;
     enum sim_actor actor;
@@ -198,6 +222,7 @@ struct sim_plan {
     size_t steps_n;
     int goals[SIM_GOALS_MAX]; /* as of sim_sometimes_find() */
     size_t goals_n;
+    const char *origin; /* the name of the hand-written plan that this one varies, or NULL */
 };
 
 struct sim_setting {
@@ -224,5 +249,7 @@ const char *sim_step_text(const struct sim_step *step, char text[SIM_STEP_TEXT_M
 void sim_plan_write(const struct sim_plan *plan, FILE *to);
 /* Returns false, and says why on stderr, if the file is no plan. */
 bool sim_plan_read(struct sim_plan *plan, const char *path);
+/* The same for an open stream. `path` is only for the messages. */
+bool sim_plan_parse(struct sim_plan *plan, FILE *from, const char *path);
 
 #endif

@@ -315,6 +315,7 @@ static int save(FILE *to, void *arg)
     struct sim_host_log *log = arg;
     uint8_t chunk[CHUNK_BYTES];
     take_time(log);
+    sim_hang(SIM_FAULT_HUNG_SAVES);
     if (zmqnet_raft_save_version() != log->held.version)
         SIM_FAIL(INTEGRITY, log->host, "`save` is told another version than `save_begin`");
     bool written = fwrite(&log->held, sizeof log->held, 1, to) == 1;

@@ -39,6 +39,8 @@ static void *console_main(void *unused)
         sim_service_stop(host);
     if (sim_world.subject->clean_up)
         sim_world.subject->clean_up();
+    if (sim_world.subject->is_built_in)
+        sim_verdict_check_progress();
     sim_verdict_pass();
 }
 
@@ -48,8 +50,10 @@ void sim_run(const struct sim_plan *plan, const struct sim_run_options *options,
     struct sim_plan fitted = *plan;
     if (!sim_world.subject->open_log)
         fitted.logs = 0;
-    if (!sim_world.subject->is_built_in)
+    if (!sim_world.subject->is_built_in) {
         fitted.shard_replicas = 0;
+        fitted.session_reply_bytes = 0;
+    }
     if (fitted.shard_replicas > 0)
         fitted.sharing = SIM_LOGS_MAX;
     sim_memory_open();

@@ -76,8 +76,12 @@ int __wrap_zn_sessions_open(struct zn_sessions **sessions, uint32_t results_max,
 int __wrap_zn_sessions_open(struct zn_sessions **sessions, uint32_t results_max,
                             uint64_t reply_bytes_max, uint64_t seed)
 {
-    uint32_t wanted = sim_world.plan->sessions;
-    return __real_zn_sessions_open(sessions, wanted ? wanted : results_max, reply_bytes_max, seed);
+    const struct sim_plan *plan = sim_world.plan;
+    if (plan->sessions > 0)
+        results_max = plan->sessions;
+    if (plan->session_reply_bytes > 0)
+        reply_bytes_max = plan->session_reply_bytes;
+    return __real_zn_sessions_open(sessions, results_max, reply_bytes_max, seed);
 }
 
 /* ---- what the library reports ---- */
@@ -173,10 +177,19 @@ static void poll_status(struct sim_host_log *log)
                  log->number, status.term, status.last_index);
     log->leads_term = leads ? status.term : 0;
     sim_log_let_go(log);
+    log->now.is_ready = status.ready;
     log->last_index = status.last_index;
     log->version = status.version;
     if (leads && sim_world.subject->is_built_in)
         sim_workload_check_amplification(log, &status);
+}
+
+/* A sharded log is ready or not as a whole. */
+static void poll_sharded_status(struct sim_host_log *sharded)
+{
+    struct zmqnet_raft_status status;
+    zmqnet_raft_status_get(sharded->raft, &status, sizeof status);
+    sharded->now.is_ready = status.ready;
 }
 
 /* ---- main() ---- */
@@ -343,6 +356,8 @@ static void serve(struct sim_host *host)
         }
         for (unsigned log = 0; host->is_replica && log < host->now.logs_n; log++)
             poll_status(&host->logs[log]);
+        if (host->is_replica && sim_is_sharded())
+            poll_sharded_status(&host->logs[sim_world.plan->logs]);
         if (has_refused(host) && sim_now_us() > host->refuses_until_us)
             sim_service_terminate(host); /* "remove the cause, and start it again" */
         if (sim_world.subject->is_built_in) {
@@ -431,6 +446,7 @@ static void start(struct sim_host *host)
         host->logs[log].leads_term = 0;
         host->logs[log].configuration.index = 0;
     }
+    sim_world.disturbed_us = sim_now_us();
     host->now = (struct sim_incarnation){
         .process = sim_process_start(host->machine, service_main, host),
         .started_us = sim_now_us(),
@@ -456,6 +472,7 @@ void sim_service_start(struct sim_host *host) { host->enabled = true; }
 void sim_service_terminate(struct sim_host *host)
 {
     host->now.terminate = true;
+    sim_world.disturbed_us = sim_now_us();
     if (sim_process_runs(host->now.process))
         sim_wake(host->now.process, host);
 }

@@ -15,6 +15,8 @@ extern const struct zn_sometimes __start_zn_sometimes[], __stop_zn_sometimes[];
 
 static const struct zn_sometimes *const states = __start_zn_sometimes;
 static struct sim_sometimes *this_run;
+static const struct zn_sometimes *awaited; /* NULL: nobody waits */
+static struct sim_process *awaited_by;
 
 static size_t states_n(void) { return (size_t)(__stop_zn_sometimes - states); }
 
@@ -29,6 +31,18 @@ void sim_sometimes_reached(const struct zn_sometimes *state)
     const char *who = sim_this_process() ? sim_this_machine()->name : "NEMESIS";
     sim_note(SIM_DETAIL, who, "sometimes: %s", state->text);
     this_run->runs[state - states] = 1;
+    if (state == awaited)
+        sim_wake(awaited_by, state);
+}
+
+void sim_sometimes_await(const char *text, uint64_t until_us)
+{
+    int position = sim_sometimes_find(text);
+    assert(position >= 0 && !awaited);
+    awaited = &states[position];
+    awaited_by = sim_this_process();
+    sim_wait(awaited, until_us);
+    awaited = NULL;
 }
 
 void sim_sometimes_add(struct sim_sometimes *sum, const struct sim_sometimes *of_run)

@@ -15,6 +15,8 @@ struct sim_sometimes {
 
 /* This run counts here. */
 void sim_sometimes_open(struct sim_sometimes *of_run);
+/* At the console: waits until any process reaches the state with this text, or until that time. */
+void sim_sometimes_await(const char *text, uint64_t until_us);
 void sim_sometimes_add(struct sim_sometimes *sum, const struct sim_sometimes *of_run);
 /* The position of the state with this text; -1: there is none. */
 int sim_sometimes_find(const char *text);

@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: MIT */
 #include "sim/swarm.h"
 
-#include "base/rand.h"
+#include <stddef.h>
 
-#define FAULTS_MS 30000           /* steps begin within this time */
-#define SHARDED_SEEDS 4000000000u /* from here on, each has a sharded log */
+#include "base/rand.h"
+#include "sim/fit.h"
+
+#define FAULTS_MS 30000 /* steps begin within this time */
 #define USER_FAULTS_MS 5000
 #define RESTART_MS 1500 /* about what one replica takes in a rolling restart */
 
@@ -49,6 +51,11 @@ static void draw_program(struct sim_plan *plan, struct zn_rand *r)
     }
     plan->message_entries = PICK(r, 0, 0, 2, 16);
     plan->sessions = PICK(r, 0, 0, 0, 0, 0, 4, 64);
+    plan->session_reply_bytes = PICK(r, 0, 0, 0, 0, 0, 0, 100, 1000);
+    plan->replay_entries = PICK(r, 0, 0, 1, 4); /* so that any WAL is a long one */
+    plan->watchers = PICK(r, 0, 0, 0, 1, 2, SIM_WATCHERS_MAX);
+    plan->idle_recipes = PICK(r, SIM_LOAD_FULL, SIM_LOAD_FULL, SIM_LOAD_FULL, SIM_LOAD_FULL,
+                              SIM_LOAD_NO_APPENDS, SIM_LOAD_NO_CALLS);
     plan->clients = PICK(r, 0, 1, 1, 2);
     plan->calls_per_s = PICK(r, 2, 10, 20, 20, 50);
     plan->body_bytes = PICK(r, 64, 64, 64, 2000, 2000, 60000);
@@ -112,10 +119,17 @@ static struct sim_step draw_step(const struct sim_plan *plan, struct zn_rand *r,
     step.for_ms = any_magnitude(r, info->actor == SIM_NEMESIS ? 12000 : 5000);
     if (info->amount_max > 0)
         step.amount = any_magnitude(r, info->amount_max);
-    if (action == SIM_DO_ADD || action == SIM_DO_SET_ROLE || action == SIM_DO_TAKE_BACK)
+    if (sim_action_has_role(action))
         step.role = PICK(r, ZMQNET_ROLE_MEMBER, ZMQNET_ROLE_MEMBER, ZMQNET_ROLE_OBSERVER,
                          ZMQNET_ROLE_WITNESS, ZMQNET_ROLE_NONE, ZMQNET_ROLE_NONE);
     return step;
+}
+
+static void add_exact(struct sim_plan *plan, enum sim_action action, unsigned target,
+                      uint32_t at_ms, uint32_t for_ms, uint32_t amount)
+{
+    sim_plan_add(plan,
+                 &(struct sim_step){at_ms, action, target, for_ms, amount, ZMQNET_ROLE_MEMBER});
 }
 
 /* Draws only the amount. */
@@ -129,9 +143,28 @@ static void add_step(struct sim_plan *plan, struct zn_rand *r, enum sim_action a
     sim_plan_add(plan, &step);
 }
 
+static bool destroys_data(enum sim_action action)
+{
+    switch (action) {
+    case SIM_DO_REPLACE_DEAD:
+    case SIM_DO_OTHER_PROGRAM:
+    case SIM_DO_FOREIGN_STATE:
+    case SIM_DO_LOSE_DISK:
+    case SIM_DO_OMIT_LOG:
+    case SIM_DO_STALE_DISK:
+    case SIM_DO_LOSE_FILE:
+    case SIM_DO_FLIP_BIT: return true;
+    default: return false;
+    }
+}
+
 /* The operator would skip most of these recipes in a cluster that was not drawn for them. */
 static void make_possible(struct sim_plan *plan, struct sim_step *step)
 {
+    if (destroys_data(step->action) && plan->members + plan->witnesses < 3)
+        plan->members = 3;
+    if (destroys_data(step->action) && plan->shard_replicas > 0 && plan->shard_replicas < 3)
+        plan->shard_replicas = 3;
     switch (step->action) {
     case SIM_DO_ROTATE_KEY:
     case SIM_DO_REVOKE_KEY:
@@ -146,6 +179,11 @@ static void make_possible(struct sim_plan *plan, struct sim_step *step)
     case SIM_DO_FLOOD:
     case SIM_DO_FLOOD_QUERIES:
     case SIM_DO_OVERLOAD: plan->apply_in_loop = 0; break;
+    case SIM_DO_HUNG_SHARDS:
+        plan->apply_in_loop = 0;
+        plan->calls_per_s = plan->calls_per_s < 5 ? 5 : plan->calls_per_s;
+        break;
+    case SIM_DO_IDLE_FAILOVER: plan->watchers = 0; break;
     case SIM_DO_OMIT_LOG:
     case SIM_DO_RESTORE_ONE_LOG:
         plan->logs = plan->logs < 2 ? 2 : plan->logs;
@@ -267,6 +305,23 @@ static void draw_interrupted_transfer(struct sim_plan *plan, struct zn_rand *r)
     add_step(plan, r, crash, host, back_ms + any_magnitude(r, 1000), 0);
 }
 
+/* A replica falls behind the WAL of the others while its own snapshot is still being saved. */
+static void draw_overtaken_snapshot(struct sim_plan *plan, struct zn_rand *r)
+{
+    plan->log_entries = 32;
+    plan->state_bytes %= 100000;
+    unsigned host = below(r, plan->members);
+    uint32_t at_ms = 3000 + below(r, FAULTS_MS / 4);
+    uint32_t away_ms = 3000 + below(r, 3000);
+    add_exact(plan, SIM_DO_BUGGIFY_KIND(SHORT_SEGMENT), SIM_TARGET_ALL, 0, at_ms + away_ms, 1);
+    add_exact(plan, SIM_DO_BUGGIFY_KIND(EARLY_EVICTION), SIM_TARGET_ALL, at_ms, away_ms, 1);
+    add_exact(plan, SIM_DO_HUNG_SAVES, host, at_ms - 1000, away_ms + 4000 + below(r, 3000), 0);
+    add_exact(plan, SIM_DO_BUGGIFY_KIND(NEEDLESS_SNAPSHOT), host, at_ms - 1000, 1000, 1);
+    add_exact(plan, SIM_DO_PAUSE, host, at_ms, away_ms, 0);
+    for (uint32_t ms = 1500; ms < away_ms; ms += 1000)
+        add_exact(plan, SIM_DO_BURST, (host + 1) % plan->members, at_ms + ms, 0, 20);
+}
+
 /* A member still replays its WAL when the leader goes. */
 static void draw_slow_replay(struct sim_plan *plan, struct zn_rand *r)
 {
@@ -286,6 +341,8 @@ static void draw_moves(struct sim_plan *plan, struct zn_rand *r)
     struct sim_step step = draw_step(plan, r,
                                      PICK(r, SIM_DO_OMIT_LOG, SIM_DO_OMIT_LOG, SIM_DO_FLIP_BIT,
                                           SIM_DO_LOSE_FILE, SIM_DO_RESTORE_ONE_LOG));
+    if (step.action == SIM_DO_OMIT_LOG && plan->shard_replicas > 0)
+        step.action = SIM_DO_LOSE_FILE; /* a program cannot leave out one shard */
     make_possible(plan, &step);
     sim_plan_add(plan, &step);
 }
@@ -311,6 +368,14 @@ static void draw_rival_founders(struct sim_plan *plan, struct zn_rand *r)
              any_magnitude(r, 4000), 6000);
 }
 
+/* Keeps each entry of a recipe uncommitted for long enough that other messages arrive meanwhile. */
+static void draw_slow_commits(struct sim_plan *plan, struct zn_rand *r, uint32_t at_ms)
+{
+    enum sim_action action = PICK(r, SIM_DO_SLOW_DISK, SIM_DO_DELAY);
+    uint32_t for_ms = 10000 + below(r, 10000);
+    add_exact(plan, action, SIM_TARGET_ALL, at_ms, for_ms, 100 + below(r, 300));
+}
+
 /* A membership change is over in a moment, and an upgrade outlasts most plans. Steps at random
  * times would miss the one, and the end of the other. */
 static void draw_faults_in_recipe(struct sim_plan *plan, struct zn_rand *r, struct sim_step recipe)
@@ -327,6 +392,8 @@ static void draw_faults_in_recipe(struct sim_plan *plan, struct zn_rand *r, stru
     }
     add_step(plan, r, SIM_DO_BUGGIFY_KIND(STEP_DOWN_AFTER_CHANGE), SIM_TARGET_ALL, recipe.at_ms,
              span_ms);
+    if (one_in(r, 2))
+        draw_slow_commits(plan, r, recipe.at_ms);
     /* Until its replay, the survivor's state is a version ahead. */
     if (is_upgrade && plan->state_on_disk && one_in(r, 2)) {
         uint32_t end_ms = recipe.at_ms + span_ms;
@@ -335,8 +402,8 @@ static void draw_faults_in_recipe(struct sim_plan *plan, struct zn_rand *r, stru
     }
 }
 
-/* Few calls for each shard, so that shards quiesce; and machines that come and go. */
-static void draw_shards(struct sim_plan *plan, struct zn_rand *r)
+/* Few calls for each shard, so that shards quiesce. */
+static void draw_sharded_cluster(struct sim_plan *plan, struct zn_rand *r)
 {
     plan->shard_replicas = PICK(r, 1, 2, 3, 3, 3, 3, 3, 5);
     plan->logs = PICK(r, 1, 2, 4, 4, SIM_LOGS_MAX - 1);
@@ -347,19 +414,51 @@ static void draw_shards(struct sim_plan *plan, struct zn_rand *r)
     plan->calls_per_s = PICK(r, 1, 2, 5, 10, 20);
     plan->disk_mib = 64;
     plan->state_bytes %= 100000;
-    for (uint32_t n = PICK(r, 1, 2, 3, 5); n > 0; n--) {
-        enum sim_action action =
-            PICK(r, SIM_DO_RESHUFFLE, SIM_DO_RESHUFFLE, SIM_DO_RESHUFFLE, SIM_DO_RESHUFFLE,
-                 SIM_DO_NEWCOMERS, SIM_DO_ADD, SIM_DO_REMOVE, SIM_DO_REPLACE, SIM_DO_REPLACE_DEAD,
-                 SIM_DO_SET_ROLE, SIM_DO_TAKE_BACK, SIM_DO_MOVE, SIM_DO_IDLE_FAILOVER,
-                 SIM_DO_HUNG_SHARDS, SIM_DO_ROTATE_KEY, SIM_DO_ROLLING_RESTART, SIM_DO_RESTORE,
-                 SIM_DO_RESTORE_ONE_LOG, SIM_DO_LOSE_DISK, SIM_DO_LOSE_FILE);
+    if (one_in(r, 3))
+        plan->idle_recipes = SIM_LOAD_NO_CALLS;
+    if (!one_in(r, 4)) /* so that messages cross each other */
+        add_exact(plan, SIM_DO_DELAY, SIM_TARGET_ALL, 2000, 20000, 20 + below(r, 100));
+}
+
+static void draw_sharded_recipes(struct sim_plan *plan, struct zn_rand *r, uint32_t recipes_n)
+{
+    for (uint32_t n = recipes_n; n > 0; n--) {
+        enum sim_action action = PICK(
+            r, SIM_DO_RESHUFFLE, SIM_DO_RESHUFFLE, SIM_DO_RESHUFFLE, SIM_DO_RESHUFFLE,
+            SIM_DO_NEWCOMERS, SIM_DO_ADD, SIM_DO_REMOVE, SIM_DO_REPLACE, SIM_DO_REPLACE_DEAD,
+            SIM_DO_SET_ROLE, SIM_DO_TAKE_BACK, SIM_DO_MOVE, SIM_DO_IDLE_FAILOVER,
+            SIM_DO_IDLE_FAILOVER, SIM_DO_HUNG_SHARDS, SIM_DO_ROTATE_KEY, SIM_DO_ROLLING_RESTART,
+            SIM_DO_RESTORE, SIM_DO_RESTORE_ONE_LOG, SIM_DO_LOSE_DISK, SIM_DO_LOSE_FILE);
         struct sim_step step = draw_step(plan, r, action);
         if (step.role != ZMQNET_ROLE_NONE)
             step.role = ZMQNET_ROLE_MEMBER;
         make_possible(plan, &step);
         sim_plan_add(plan, &step);
     }
+}
+
+/* Avoids settings that cost much CPU time together, and find no more than a cheaper seed. */
+static void limit_cost(struct sim_plan *plan)
+{
+    /* Every entry wakes each watcher of its log at each host. */
+    if (plan->watchers * plan->logs > SIM_WATCHERS_MAX)
+        plan->watchers = 1;
+    /* Each snapshot has all results so far: thousands of both would take minutes. */
+    if (plan->calls_per_s >= 200 && plan->log_entries != 0 && plan->sessions == 0)
+        plan->sessions = 512;
+}
+
+/* Sets what depends on all other settings, and fits the steps to the final cluster. */
+static void finish_plan(struct sim_plan *plan, struct zn_rand *r)
+{
+    limit_cost(plan);
+    /* As in production, the WAL then has many more entries than the memory. */
+    if (one_in(r, 4) && plan->log_entries <= 64)
+        plan->snapshot_entries = 3 * plan->log_entries;
+    /* With a large log in memory, a run would end before its first snapshot. */
+    if (plan->log_entries == 0 || plan->log_entries > 256)
+        plan->snapshot_entries = 16 + 3 * plan->calls_per_s;
+    sim_fit_steps(plan, r);
 }
 
 void sim_swarm_draw(struct sim_plan *plan, uint32_t seed)
@@ -371,10 +470,12 @@ void sim_swarm_draw(struct sim_plan *plan, uint32_t seed)
     draw_cluster(plan, &r);
     draw_program(plan, &r);
     draw_hardware(plan, &r);
-    if (one_in(&r, 5) || seed >= SHARDED_SEEDS)
-        draw_shards(plan, &r);
-    else
+    if (one_in(&r, 5) || seed >= SIM_SHARDED_SEEDS) {
+        draw_sharded_cluster(plan, &r);
+        draw_sharded_recipes(plan, &r, PICK(&r, 1, 2, 3, 5));
+    } else {
         draw_steps(plan, &r, SIM_OPERATOR, PICK(&r, 0, 0, 1, 2, 4, 6));
+    }
     if (one_in(&r, 6)) { /* the recipe that is followed daily, and the one with the most cases */
         const struct sim_step step =
             draw_step(plan, &r, PICK(&r, SIM_DO_UPGRADE, SIM_DO_UPGRADE, SIM_DO_FLIP_BIT));
@@ -389,7 +490,7 @@ void sim_swarm_draw(struct sim_plan *plan, uint32_t seed)
         if (one_in(&r, 2))
             draw_faults_in_recipe(plan, &r, recipes.steps[i]);
     draw_steps(plan, &r, SIM_NEMESIS, PICK(&r, 2, 6, 12, 12, 24, 40));
-    if (one_in(&r, 16))
+    if (recipes.steps_n <= 1 && one_in(&r, 8)) /* more recipes would take minutes of CPU time */
         draw_overload(plan, &r);
     if (one_in(&r, 4))
         draw_crashes_in_writes(plan, &r);
@@ -397,6 +498,8 @@ void sim_swarm_draw(struct sim_plan *plan, uint32_t seed)
         draw_churn(plan, &r);
     else if (one_in(&r, 6))
         draw_interrupted_transfer(plan, &r);
+    else if (one_in(&r, 8))
+        draw_overtaken_snapshot(plan, &r);
     if (one_in(&r, 2))
         draw_buggify(plan, &r);
     if (one_in(&r, 8))
@@ -409,19 +512,217 @@ void sim_swarm_draw(struct sim_plan *plan, uint32_t seed)
         draw_wrong_clock(plan, &r);
     if (one_in(&r, plan->logs > 1 ? 3 : 16))
         draw_moves(plan, &r);
-    plan->idle_recipes = one_in(&r, 5);
-    plan->replay_entries = PICK(&r, 0, 0, 1, 4); /* so that any WAL is a long one */
-    /* Each snapshot has all results so far: thousands of both would take minutes of CPU. */
-    if (plan->calls_per_s >= 200 && plan->log_entries != 0 && plan->sessions == 0)
-        plan->sessions = 512;
-    /* As in production, the WAL then has many more entries than the memory. */
-    if (one_in(&r, 4) && plan->log_entries <= 64)
-        plan->snapshot_entries = 3 * plan->log_entries;
-    /* With a large log in memory, a run would end before its first snapshot. */
-    if (plan->log_entries == 0 || plan->log_entries > 256)
-        plan->snapshot_entries = 16 + 3 * plan->calls_per_s;
-    plan->watchers = PICK(&r, 0, 0, 0, 1, 2, SIM_WATCHERS_MAX);
+    finish_plan(plan, &r);
 }
+
+/* ---- one scenario in a small cluster ---- */
+
+/* Many faults would prevent the state that a plan is aimed at, so this adds only a few. Each fault
+ * comes shortly before or after one of the plan's own steps. */
+static void draw_few_faults(struct sim_plan *plan, struct zn_rand *r, uint32_t faults_n)
+{
+    const struct sim_plan before = *plan;
+    for (uint32_t n = faults_n; n > 0; n--) {
+        enum sim_actor actor = one_in(r, 3) ? SIM_BUGGIFY : SIM_NEMESIS;
+        enum sim_action action = draw_action(r, actor);
+        if (one_in(r, 4))
+            action = PICK(r, SIM_DO_KILL, SIM_DO_POWER_LOSS);
+        struct sim_step fault = draw_step(plan, r, action);
+        struct sim_step near = {0};
+        if (before.steps_n > 0)
+            near = before.steps[below(r, before.steps_n)];
+        fault.at_ms = (near.at_ms < 1000 ? 0 : near.at_ms - 1000) + below(r, near.for_ms + 4000);
+        fault.for_ms = any_magnitude(r, 5000);
+        if (action >= SIM_DO_BUGGIFY)
+            fault.target = SIM_TARGET_ALL;
+        sim_plan_add(plan, &fault);
+    }
+}
+
+/* Shards leave one machine, or come to a new one. */
+static void draw_shard_move(struct sim_plan *plan, struct zn_rand *r)
+{
+    draw_sharded_cluster(plan, r);
+    plan->members = PICK(r, 2, 2, 3, 3, 4);
+    plan->shard_replicas = 3;
+    plan->logs = PICK(r, 4, SIM_LOGS_MAX - 1);
+    plan->calls_per_s = PICK(r, 1, 2, 5);
+    plan->watchers = 0;
+    enum sim_action action = PICK(r, SIM_DO_SET_ROLE, SIM_DO_SET_ROLE, SIM_DO_SET_ROLE, SIM_DO_MOVE,
+                                  SIM_DO_ADD, SIM_DO_REMOVE, SIM_DO_REPLACE);
+    struct sim_step step = draw_step(plan, r, action);
+    step.at_ms = 2000;
+    step.role = action == SIM_DO_SET_ROLE ? ZMQNET_ROLE_NONE : ZMQNET_ROLE_MEMBER;
+    sim_plan_add(plan, &step);
+}
+
+/* Only the library itself can wake a shard. */
+static void draw_idle_shard_move(struct sim_plan *plan, struct zn_rand *r)
+{
+    draw_shard_move(plan, r);
+    plan->idle_recipes = SIM_LOAD_NO_CALLS;
+    if (!one_in(r, 4)) /* so that messages cross each other */
+        add_exact(plan, SIM_DO_DELAY, SIM_TARGET_ALL, 2000, 20000, 20 + below(r, 100));
+}
+
+static void draw_slow_shard_move(struct sim_plan *plan, struct zn_rand *r)
+{
+    draw_shard_move(plan, r);
+    plan->idle_recipes = SIM_LOAD_FULL;
+    draw_slow_commits(plan, r, 2000);
+}
+
+static void draw_sharded_recipe(struct sim_plan *plan, struct zn_rand *r)
+{
+    draw_sharded_cluster(plan, r);
+    plan->members = PICK(r, 3, 3, 4);
+    if (one_in(r, 3)) {
+        plan->shard_replicas = 3;
+        plan->watchers = 0;
+        add_exact(plan, SIM_DO_IDLE_FAILOVER, SIM_TARGET_LEADER, 2000, 0, 0);
+    } else {
+        draw_sharded_recipes(plan, r, 1);
+        plan->steps[0].at_ms = 2000;
+    }
+}
+
+/* Several logs share a WAL, and one of its files is damaged. */
+static void draw_damaged_shared_wal(struct sim_plan *plan, struct zn_rand *r)
+{
+    plan->logs = PICK(r, 2, 2, 3);
+    plan->sharing = plan->logs;
+    enum sim_action action = one_in(r, 4) ? SIM_DO_LOSE_FILE : SIM_DO_OMIT_LOG;
+    unsigned host = below(r, plan->members);
+    add_exact(plan, action, host, 3000, 0, PICK(r, 2, 3, 3, 3, 3, 4));
+}
+
+/* Retries and batches meet a small table of client sessions, which snapshots carry along. */
+static void draw_retries(struct sim_plan *plan, struct zn_rand *r)
+{
+    plan->clients = SIM_CLIENTS_MAX;
+    plan->calls_per_s = 50;
+    plan->sessions = PICK(r, 2, 4, 8, 64);
+    plan->log_entries = PICK(r, 32, 64);
+    add_step(plan, r, SIM_DO_BUGGIFY_KIND(NEEDLESS_RETRY), SIM_TARGET_ALL, 1000, 8000);
+    for (uint32_t n = PICK(r, 2, 4); n > 0; n--) {
+        struct sim_step fault = draw_step(
+            plan, r, PICK(r, SIM_DO_DELAY, SIM_DO_DEAF, SIM_DO_MUTE, SIM_DO_RESET, SIM_DO_KILL));
+        fault.at_ms = 2000 + below(r, 5000);
+        fault.for_ms = any_magnitude(r, 3000);
+        sim_plan_add(plan, &fault);
+        unsigned caller = PICK(r, 0, 1, SIM_REPLICAS_MAX, SIM_REPLICAS_MAX + 1);
+        add_exact(plan, SIM_DO_BURST, caller, fault.at_ms, 0, 10 + below(r, 50));
+    }
+}
+
+void sim_swarm_draw_scenario(struct sim_plan *plan, uint32_t seed, uint32_t turn)
+{
+    static void (*const scenarios[])(struct sim_plan *, struct zn_rand *) = {
+        draw_idle_shard_move,
+        draw_overtaken_snapshot,
+        draw_churn,
+        draw_slow_shard_move,
+        draw_damaged_shared_wal,
+        draw_crashes_in_writes,
+        draw_sharded_recipe,
+        draw_retries,
+        draw_interrupted_transfer,
+    };
+    struct zn_rand r;
+    zn_rand_seed(&r, ~(uint64_t)seed);
+    sim_plan_init(plan);
+    plan->seed = seed;
+    draw_program(plan, &r);
+    draw_hardware(plan, &r);
+    plan->logs = PICK(&r, 1, 1, 1, 2);
+    plan->calls_per_s = PICK(&r, 10, 20);
+    plan->state_bytes %= 100000;
+    plan->body_bytes = PICK(&r, 64, 2000);
+    plan->watchers = PICK(&r, 0, 0, 0, 1);
+    plan->keys = one_in(&r, 8);
+    scenarios[turn % (sizeof scenarios / sizeof *scenarios)](plan, &r);
+    draw_few_faults(plan, &r, PICK(&r, 0, 1, 2));
+    finish_plan(plan, &r);
+}
+
+/* ---- variations of hand-written plans ---- */
+
+/* These settings do not change the shape of the cluster or the size of the load. */
+static bool may_vary(const struct sim_setting *setting)
+{
+#define IS(name) (setting->offset == offsetof(struct sim_plan, name))
+    return IS(preferred_leader) || IS(keys) || IS(dns) || IS(leases) || IS(apply_in_loop) ||
+           IS(state_on_disk) || IS(log_entries) || IS(replay_entries) || IS(message_entries) ||
+           IS(sessions) || IS(session_reply_bytes) || IS(watchers) || IS(idle_recipes) ||
+           IS(drift_percent) || IS(preempt_one_in) || IS(short_io) || IS(sync_us) ||
+           IS(direct_io) || IS(uring);
+#undef IS
+}
+
+/* Takes the candidate unless it would make the operator skip a step. */
+static void take_if_steps_fit(struct sim_plan *plan, const struct sim_plan *candidate)
+{
+    if (sim_fit_count_skipped(candidate) <= sim_fit_count_skipped(plan))
+        *plan = *candidate;
+}
+
+/* A plan that was written for one log also runs with shards, and with logs that share a WAL. */
+static void vary_logs(struct sim_plan *plan, struct zn_rand *r)
+{
+    struct sim_plan candidate = *plan;
+    if (plan->logs > 1 || plan->shard_replicas > 0 || one_in(r, 2))
+        return;
+    if (plan->witnesses + plan->observers == 0 && !one_in(r, 3)) {
+        candidate.shard_replicas = 3;
+        candidate.logs = PICK(r, 2, 4);
+        candidate.disk_mib = 64;
+        take_if_steps_fit(plan, &candidate);
+    }
+    if (plan->shard_replicas == 0) {
+        plan->logs = 2;
+        plan->sharing = 2;
+    }
+}
+
+/* Changes only settings that the plan has left at their defaults. */
+static void vary_settings(struct sim_plan *plan, struct zn_rand *r)
+{
+    struct sim_plan drawn;
+    sim_plan_init(&drawn);
+    draw_cluster(&drawn, r);
+    draw_program(&drawn, r);
+    draw_hardware(&drawn, r);
+    if (plan->shard_replicas > 0 && one_in(r, 2))
+        drawn.idle_recipes = SIM_LOAD_NO_CALLS;
+    for (const struct sim_setting *s = sim_settings; s < sim_settings + sim_settings_n; s++) {
+        if (!may_vary(s) || sim_plan_get(plan, s) != s->standard || one_in(r, 3))
+            continue;
+        struct sim_plan candidate = *plan;
+        sim_plan_set(&candidate, s, sim_plan_get(&drawn, s));
+        take_if_steps_fit(plan, &candidate);
+    }
+}
+
+void sim_swarm_vary(struct sim_plan *plan, uint32_t seed)
+{
+    struct zn_rand r;
+    zn_rand_seed(&r, ~(uint64_t)seed);
+    plan->seed = seed;
+    plan->rerun_ms = 0; /* the check of reruns holds only without faults */
+    const struct sim_plan written = *plan;
+    vary_logs(plan, &r);
+    vary_settings(plan, &r);
+    limit_cost(plan);
+
+    draw_few_faults(plan, &r, PICK(&r, 1, 1, 2, 4));
+    for (const struct sim_step *step = written.steps; step < written.steps + written.steps_n;
+         step++)
+        if (sim_actions[step->action].actor == SIM_OPERATOR && one_in(&r, 4))
+            draw_slow_commits(plan, &r, step->at_ms);
+    sim_fit_steps(plan, &r);
+}
+
+/* ---- for the programs of users ---- */
 
 void sim_swarm_draw_for_user(struct sim_plan *plan, uint32_t seed, struct sim_traits traits)
 {

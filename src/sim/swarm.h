@@ -8,7 +8,15 @@
 
 #include "sim/plan.h"
 
+#define SIM_SHARDED_SEEDS 4000000000u /* from here on, each seed draws a sharded log */
+
+/* Draws everything: the cluster, several recipes and scenarios, and many faults. */
 void sim_swarm_draw(struct sim_plan *plan, uint32_t seed);
+/* Draws one scenario in a small cluster, with a few faults. The scenarios take turns. */
+void sim_swarm_draw_scenario(struct sim_plan *plan, uint32_t seed, uint32_t turn);
+/* Adds random settings and a few faults to a hand-written plan. Such a plan leads straight to a
+ * rare state, and the additions explore the neighbourhood of that state. */
+void sim_swarm_vary(struct sim_plan *plan, uint32_t seed);
 /* For the program of a user: short, and only with faults that a program can notice. */
 struct sim_traits {
     bool has_log, has_upgrade;

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 #include "sim/verdict.h"
 
+#include <inttypes.h>
 #include <stdarg.h>
 #include <unistd.h>
 
@@ -11,6 +12,7 @@ void __gcov_dump(void);
 
 static struct sim_outcome *outcome;
 static bool fails_skipped_steps;
+static uint64_t progress[SIM_PROGRESS_KINDS];
 
 const char *sim_check_name(enum sim_check check)
 {
@@ -69,10 +71,29 @@ void sim_fail(enum sim_check check, const struct sim_host *host, const char *for
     end_run();
 }
 
+void sim_verdict_count(enum sim_progress kind) { progress[kind]++; }
+
+void sim_verdict_check_progress(void)
+{
+    static const struct {
+        unsigned minimum;
+        const char *text;
+    } kinds[] = {
+#define X(name, minimum, text) {minimum, text},
+        SIM_PROGRESS(X)
+#undef X
+    };
+    for (size_t i = 0; i < SIM_PROGRESS_KINDS; i++)
+        if (progress[i] < kinds[i].minimum)
+            SIM_FAIL(PROGRESS, NULL, "the checks have seen %" PRIu64 " %s, but every run needs %u",
+                     progress[i], kinds[i].text, kinds[i].minimum);
+}
+
 void sim_verdict_skip(const struct sim_step *step)
 {
     char text[SIM_STEP_TEXT_MAX];
     sim_note(SIM_STORY, "plan", "skips %s", sim_step_text(step, text));
+    outcome->skipped_recipes_n += sim_actions[step->action].actor == SIM_OPERATOR;
     if (fails_skipped_steps)
         SIM_FAIL(PLAN, NULL,
                  "the step \"%s\" does not apply: its host is not in the cluster, or the docs "

@@ -28,6 +28,7 @@
     X(GIVES_UP, "gives-up") /* a replica does not start, or stops, without a cause */              \
     X(WATCH, "watch")                                                                              \
     X(OVERLOAD, "overload") /* a flood keeps nobody out, and what is shed ends as "full" */        \
+    X(AVAILABILITY, "availability") /* availability.h */                                           \
     X(DEADLINE, "deadline")                                                                        \
     X(RESOURCES, "resources")         /* bounds of memory; leaks */                                \
     X(AMPLIFICATION, "amplification") /* an append is about one entry */                           \
@@ -35,6 +36,7 @@
     X(REPLICAS_DIFFER, "replicas-differ") /* this and the next one: of a user's program */         \
     X(INVARIANT, "invariant")                                                                      \
     X(CALLBACK, "callback") /* one fails, or breaks its contract */                                \
+    X(PROGRESS, "progress") /* the run has tested too little */                                    \
     X(DETERMINISM, "determinism")                                                                  \
     X(PLAN, "plan") /* in a strict run: a step was skipped */
 
@@ -42,6 +44,31 @@ enum sim_check {
 #define X(name, text) SIM_CHECK_##name,
     SIM_CHECKS(X)
 #undef X
+};
+
+/*
+ * What every run of the built-in subject must do: name, minimum, text. A check that sees nothing
+ * cannot fail, and nobody would notice that. For example, the linker silently stops redirecting a
+ * call to whitebox/ when the caller and the function end up in the same file.
+ */
+#define SIM_PROGRESS(X)                                                                            \
+    X(APPENDS, 16, "acknowledged appends")                                                         \
+    X(READS, 2, "answered reads and queries")                                                      \
+    X(RECEIPTS, 2, "receipts of the mesh")                                                         \
+    X(AVAILABLE_CALLS, 16, "calls that had to succeed")                                            \
+    X(RAFT_ACTIONS, 2, "actions of Raft")                                                          \
+    X(RAFT_PROPOSALS, 16, "proposals to Raft")                                                     \
+    X(RAFT_RECORDS, 2, "records of Raft")                                                          \
+    X(WAL_BATCHES, 2, "writes to a WAL")                                                           \
+    X(MANIFESTS, 1, "updates of a manifest")                                                       \
+    X(METADATA, 1, "updates of a log's metadata")                                                  \
+    X(SESSION_RESULTS, 16, "results in client sessions")
+
+enum sim_progress {
+#define X(name, minimum, text) SIM_PROGRESS_##name,
+    SIM_PROGRESS(X)
+#undef X
+        SIM_PROGRESS_KINDS
 };
 
 #define SIM_TEXT_MAX 768
@@ -62,6 +89,7 @@ struct sim_outcome {
     bool is_endless;  /* it has used up its CPU time, as each try to shrink it would */
     char activity[SIM_TEXT_MAX / 2]; /* what a crash at this moment is blamed on; or "" */
     uint64_t hash, virtual_us;
+    uint32_t skipped_recipes_n;
     struct sim_replica_report replicas[SIM_LOGS_MAX][SIM_REPLICAS_MAX];
     struct sim_sometimes sometimes;
 };
@@ -71,6 +99,10 @@ const char *sim_check_name(enum sim_check check);
 /* `is_strict`, for regression plans: no step may be skipped. */
 void sim_verdict_open(struct sim_outcome *outcome, bool is_strict);
 _Noreturn void sim_verdict_pass(void);
+/* Counts one event that a check has seen. */
+void sim_verdict_count(enum sim_progress kind);
+/* At the end of a run: fails unless every count has reached its minimum. */
+void sim_verdict_check_progress(void);
 /* Until the next call, a crash or an exit happens "while ...". */
 void sim_verdict_blame(const char *activity);
 /* What a failure will say of this replica. */

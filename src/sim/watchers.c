@@ -100,7 +100,7 @@ static void ask(struct watcher *watcher)
 {
     static const uint32_t timeouts_ms[] = {30, 500, 3000, 15000, ZMQNET_TIMEOUT_MAX_MS};
     const struct sim_host_log *at = watcher->at;
-    if (at->host->now.terminate)
+    if (at->host->now.terminate || sim_world.load == SIM_LOAD_NO_CALLS)
         return;
     watcher->is_open = true;
     watcher->floor = sim_history_floor(at->number);
@@ -191,7 +191,7 @@ void sim_watchers_await_last_value(void)
 {
     if (watchers_n() == 0)
         return;
-    sim_world.is_idle = true;
+    sim_world.load = SIM_LOAD_NO_APPENDS;
     sim_sleep(ZN_SECOND);
     SIM_EACH_HOST (host) {
         struct sim_wait wait = sim_wait_for(host);

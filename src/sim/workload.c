@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "sim/availability.h"
 #include "sim/kernel/memory.h"
 #include "sim/program.h"
 #include "sim/verdict.h"
@@ -15,6 +16,7 @@
 #define RETRIES_MAX 2
 #define BATCH_CALLS 5
 #define BURST_TIMEOUT_MS 15000
+#define CALM_BURST_CALLS 24        /* enough for the applier to run a batch */
 #define RECENT_US (30 * ZN_SECOND) /* longer than a timeout, or than TCP holds a message up */
 #define WINDOW_US (10 * ZN_SECOND)
 #define OWN_ENTRIES_MAX 16 /* in a window: the first one of a term, and configurations */
@@ -38,6 +40,7 @@ struct call {
     unsigned retries;
     bool is_blocking; /* in its first try */
     bool open, acked;
+    bool was_ready; /* sim_availability_is_ready(), when the last try began */
     uint64_t made_us;
     uint64_t begun_us, ended_us; /* of the last try */
 };
@@ -61,6 +64,7 @@ static void call_begin(struct call *call)
 {
     call->open = true;
     call->begun_us = sim_now_us();
+    call->was_ready = sim_availability_is_ready(call->at);
     sim_note(SIM_DETAIL, call->at->host->name, "call %" PRIu64 ": %s, log %u, %zu bytes, %u ms",
              call->body->id, kind_names[call->kind], call->at->number, call->body->bytes,
              call->timeout_ms);
@@ -94,7 +98,29 @@ static void check_deadline(const struct call *call)
                  (sim_now_us() - call->begun_us) / ZN_MS);
 }
 
-static void call_end(struct call *call, int status)
+static void check_availability(const struct call *call, int status, enum zmqnet_cause cause)
+{
+    if (!call->was_ready || !sim_availability_is_due(call->begun_us, call->timeout_ms))
+        return;
+    if (call->kind == READ && !sim_log_is_kept(call->at))
+        return; /* a replica without a state has nothing to read */
+    /* A retry may come after its result is gone. A table of sessions that was shrunk on purpose may
+     * even forget a session while the first try is in flight. */
+    bool is_table_small = sim_world.plan->sessions != 0 || sim_world.plan->session_reply_bytes != 0;
+    if (cause == ZMQNET_CAUSE_TOO_OLD && (call->retries > 0 || is_table_small))
+        return;
+    if (call->retries > 0 && is_table_small)
+        return; /* it may use up its time in the search for a replica that still has the result */
+    if (status != 0)
+        SIM_FAIL(
+            AVAILABILITY, call->at->host,
+            "log %u: call %" PRIu64 " (%s) ends as %s after %llu of its %u ms, without a fault",
+            call->at->number, call->body->id, kind_names[call->kind], zmqnet_error_name(status),
+            (sim_now_us() - call->begun_us) / ZN_MS, call->timeout_ms);
+    sim_verdict_count(SIM_PROGRESS_AVAILABLE_CALLS);
+}
+
+static void call_end(struct call *call, int status, enum zmqnet_cause cause)
 {
     const struct sim_host *host = call->at->host;
     uint64_t id = call->body->id;
@@ -104,6 +130,7 @@ static void call_end(struct call *call, int status)
     call->open = false;
     call->ended_us = sim_now_us();
     check_deadline(call);
+    check_availability(call, status, cause);
     if (status == 0 && call->begun_us >= probe_since_us)
         proved[host->number][call->at->number][call->kind] = true;
 }
@@ -204,7 +231,7 @@ static void retry(struct call *call, const zmqnet_result *unknown)
     call_begin(call);
     int rc = append_async(call, unknown, data);
     if (rc != 0)
-        call_end(call, rc);
+        call_end(call, rc, ZMQNET_CAUSE_NONE);
     sim_free(data);
 }
 
@@ -214,7 +241,8 @@ static void make_call(struct sim_host_log *at, enum kind kind, uint32_t timeout_
 static void append_from_done(const struct call *call)
 {
     bool is_of_burst = call->kind == APPEND && call->timeout_ms == BURST_TIMEOUT_MS;
-    if (is_of_burst && !sim_world.is_idle && !call->at->host->now.terminate && sim_one_in(8))
+    if (is_of_burst && sim_world.load == SIM_LOAD_FULL && !call->at->host->now.terminate &&
+        sim_one_in(8))
         make_call(call->at, APPEND, BURST_TIMEOUT_MS, false);
 }
 
@@ -224,13 +252,14 @@ static void appended(const zmqnet_result *result, void *arg)
     int status = result->status;
     if (call->kind == APPEND && !call->is_blocking)
         sim_program_enter(call->at, "done");
-    call_end(call, status);
+    call_end(call, status, result->cause);
     if (status == 0) {
         const struct sim_state state = state_in(call, result);
         if (result->index != state.index)
             SIM_FAIL(INTEGRITY, call->at->host, "entry %" PRIu64 " is acknowledged as %" PRIu64,
                      state.index, result->index);
         sim_history_acked(call->at, &call->body->append, &state);
+        sim_verdict_count(SIM_PROGRESS_APPENDS);
         call->acked = true;
         append_from_done(call);
     } else if (status != ZMQNET_EUNKNOWN && status != ZMQNET_EREPLY) {
@@ -248,10 +277,11 @@ static void appended(const zmqnet_result *result, void *arg)
 static void queried(const zmqnet_result *result, void *arg)
 {
     struct call *call = arg;
-    call_end(call, result->status);
+    call_end(call, result->status, result->cause);
     if (result->status == 0) {
         const struct sim_state state = state_in(call, result);
         sim_history_read(call->at, call->floor, &state);
+        sim_verdict_count(SIM_PROGRESS_READS);
     }
 }
 
@@ -260,21 +290,23 @@ static void on_read(int status, void *arg)
     struct call *call = arg;
     if (!call->is_blocking)
         sim_program_enter(call->at, "reader");
-    call_end(call, status);
+    call_end(call, status, ZMQNET_CAUSE_NONE);
     if (status != 0)
         return;
     if (call->at->is_diverged)
         SIM_FAIL(DIVERGENCE, call->at->host, "reads from a state that has diverged");
     sim_program_check_state(call->at, "reads");
     sim_history_read(call->at, call->floor, &call->at->state);
+    sim_verdict_count(SIM_PROGRESS_READS);
 }
 
 static void delivered(zmqnet_node *node, const zmqnet_receipt *receipt, void *arg)
 {
     struct call *call = arg;
     (void)node;
-    call_end(call, receipt->status);
+    call_end(call, receipt->status, ZMQNET_CAUSE_NONE);
     sim_receipts_check(call->at->host, &call->body->message, receipt);
+    sim_verdict_count(SIM_PROGRESS_RECEIPTS);
 }
 
 /* ---- calls: each of these returns 0 if the call has had its completion, or will ---- */
@@ -409,7 +441,7 @@ static void make_call(struct sim_host_log *at, enum kind kind, uint32_t timeout_
     else
         rc = call_log_async(call, data);
     if (rc != 0)
-        call_end(call, rc);
+        call_end(call, rc, ZMQNET_CAUSE_NONE);
     sim_free(data);
     if (raft)
         sim_log_let_go(at);
@@ -425,7 +457,8 @@ static void make_random_call(struct sim_host *host)
     static const uint32_t timeouts_ms[] = {20, 300, 1500, 1500, 5000};
     enum kind kind = host->is_replica ? of_replica[sim_random_below(SIM_COUNT(of_replica))]
                                       : of_client[sim_random_below(SIM_COUNT(of_client))];
-    if (sim_world.is_silent || (sim_world.is_idle && (kind == APPEND || kind == SUBMIT)))
+    bool is_append = kind == APPEND || kind == SUBMIT;
+    if (sim_world.load == SIM_LOAD_NO_CALLS || (sim_world.load == SIM_LOAD_NO_APPENDS && is_append))
         return;
     uint32_t timeout_ms = timeouts_ms[sim_random_below(SIM_COUNT(timeouts_ms))];
     bool blocking = timeout_ms <= 300 && sim_one_in(4);
@@ -466,6 +499,30 @@ void sim_workload_await_probes(void)
         for (unsigned log = 0; host->listing.listed && log < sim_world.plan->logs; log++)
             for (const char *kind; (kind = sim_workload_unproved(&host->logs[log])) != NULL;)
                 sim_keep_waiting(&wait, "log %u: no %s succeeds here", log, kind);
+    }
+}
+
+static bool has_open_burst(const struct sim_host *host)
+{
+    for (const struct call *call = calls_of_host[host->number];
+         call && call->made_us + RECENT_US > sim_now_us(); call = call->next_of_host)
+        if (call->open && call->process == host->now.process &&
+            call->timeout_ms == BURST_TIMEOUT_MS)
+            return true;
+    return host->now.burst > 0;
+}
+
+void sim_workload_burst_when_calm(void)
+{
+    sim_availability_await_calm();
+    SIM_EACH_HOST (host) {
+        if (!host->listing.listed)
+            continue;
+        struct sim_wait wait = sim_wait_for(host);
+        host->now.burst += CALM_BURST_CALLS;
+        sim_wake(host->now.process, host);
+        while (has_open_burst(host))
+            sim_keep_waiting(&wait, "a burst of appends does not end");
     }
 }
 

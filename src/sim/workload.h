@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: MIT */
-/* The calls that replicas and clients make, blocking or not. Each has to end once, and in time. */
+/* The calls that replicas and clients make, blocking or not. Each call must end once and in time.
+ * Without faults, it must also succeed. */
 #ifndef ZN_SIM_WORKLOAD_H
 #define ZN_SIM_WORKLOAD_H
 
@@ -16,6 +17,9 @@ void sim_workload_end_probes(void);
 const char *sim_workload_unproved(const struct sim_host_log *at);
 /* Returns when every kind has, at every host. */
 void sim_workload_await_probes(void);
+/* After the last fault: waits until calls must succeed (availability.h), and then has each host in
+ * turn make a small burst of appends. So every run checks the availability of batches, too. */
+void sim_workload_burst_when_calm(void);
 
 /* No open call of the process is overdue. It may be killed before the call ends. */
 void sim_workload_check_open(const struct sim_host *host);

@@ -87,12 +87,24 @@ struct sim_host *sim_host_of_target(unsigned target)
     return found;
 }
 
+struct sim_cluster sim_world_cluster(void)
+{
+    struct sim_cluster cluster = {
+        .plan = sim_world.plan,
+        .is_built_in = sim_world.subject->is_built_in,
+        .releases = sim_world.subject->releases,
+        .release = sim_world.version_max,
+    };
+    SIM_EACH_HOST (host)
+        cluster.hosts[host->number] = (struct sim_cluster_host){
+            host->listing.listed, sim_host_was_listed(host), host->listing.role};
+    return cluster;
+}
+
 unsigned sim_count_role(enum zmqnet_role role)
 {
-    unsigned n = 0;
-    SIM_EACH_REPLICA (host)
-        n += host->listing.listed && host->listing.role == role;
-    return n;
+    const struct sim_cluster cluster = sim_world_cluster();
+    return sim_rules_count(&cluster, role);
 }
 
 const char *sim_log_name(unsigned log) { return log_names[log]; }

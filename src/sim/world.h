@@ -18,6 +18,7 @@
  *   service.c     main() of replicas and clients, and the service manager that restarts them
  *   deployment.c  the peers file and the keys, at the operator and on each machine
  *   workload.c    the calls of programs, and their deadlines
+ *   availability.c says which calls must succeed
  *   watchers.c    their blocking queries
  *   program.c     the replicated state machine, and the handler of messages
  *   leadership.c  checks on_leadership
@@ -26,6 +27,8 @@
  *   verdict.c     how a run ends
  *   world.c       the hosts
  *   swarm.c       the plan of a seed
+ *   fit.c         aims the steps of a seed at hosts where they can run
+ *   rules.c       which recipes the guides allow in which cluster
  *   plan.c        settings and steps, and their text
  *   sometimes.c   counts the rare states that runs reach
  *
@@ -37,6 +40,7 @@
 #include "sim/kernel/process.h"
 #include "sim/kernel/trace.h"
 #include "sim/plan.h"
+#include "sim/rules.h"
 #include "sim/subject.h"
 
 /* A host's line in the operator's peers file. */
@@ -103,6 +107,7 @@ struct sim_host_log {
         uint64_t reruns_us;                  /* spent on constant queries that had run before */
         unsigned users_n;                    /* of `raft`, outside of its callbacks */
         bool is_held;                        /* `save` has yet to follow `save_begin` */
+        bool is_ready;                       /* as of the last poll of its status */
         bool has_stopped; /* the library has reported that, or a version that is too high */
     } now;                /* of the running process */
 };
@@ -158,6 +163,7 @@ struct sim_world {
     struct sim_host hosts[SIM_HOSTS_MAX];
     struct sim_machine *console; /* of the operator; it has no faults of its own */
     uint64_t faults_until_us;    /* when the last fault so far ends */
+    uint64_t disturbed_us;       /* when a process last started or stopped, or a recipe ended */
     bool may_differ;             /* a state was spoiled, and is not cured yet */
     uint64_t banned_index;       /* no replica may get a state that was spoiled there; or 0 */
     uint32_t version_max;        /* the highest that all full members have been set to announce */
@@ -172,10 +178,9 @@ struct sim_world {
         uint64_t index, ids[SIM_REPLICAS_MAX];
     } voters[SIM_LOGS_MAX];
     bool spares_last_log; /* callbacks that hang are those of the others */
-    bool is_silent;       /* programs make no calls at all */
+    enum sim_load load;
     bool in_recipe;
     bool needs_stop_snapshots; /* processes that start have the default limit for them */
-    bool is_idle;              /* programs append only in bursts */
     struct sim_step recipe;    /* that the operator follows, with a host as its target */
 };
 
@@ -193,6 +198,8 @@ struct sim_host *sim_host_named(const char *name);
 struct sim_host *sim_host_of_target(unsigned target);
 /* Of the replicas in the operator's peers file. */
 unsigned sim_count_role(enum zmqnet_role role);
+/* The cluster as the operator's peers file describes it now. */
+struct sim_cluster sim_world_cluster(void);
 
 /* Of the running thread; NULL: it is the operator's. */
 static inline struct sim_host *sim_this_host(void)

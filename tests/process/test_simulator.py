@@ -1,13 +1,16 @@
 # SPDX-License-Identifier: MIT
 """The command line of the whole-system simulator. scripts/check/test runs its seeds and plans."""
 
+import importlib.machinery
 import pathlib
 import re
 import subprocess
+import sys
+import types
 
 import pytest
 
-from support.env import ZMQNET
+from support.env import ROOT, ZMQNET
 
 SIMULATOR = pathlib.Path(ZMQNET).parent / "tests" / "zmqnet-system-sim"
 
@@ -22,11 +25,13 @@ def trace(done):
 
 @pytest.mark.limit(120)
 @pytest.mark.slow
-def test_a_printed_plan_is_the_same_run(tmp_path):
-    first = simulate("random", "--seed", "3")
+@pytest.mark.parametrize("seed", [1, 3, 4], ids=["variation", "scenario", "drawn"])
+def test_a_printed_plan_is_the_same_run(tmp_path, seed):
+    first = simulate("random", "--seed", str(seed))
+    assert first.stdout.startswith("# A variation of the plan ") == (seed == 1)
     (tmp_path / "plan").write_text(first.stdout.partition("\n\n")[0])
     assert trace(simulate("run", tmp_path / "plan", "--verbose")) == trace(first)
-    assert trace(simulate("run", tmp_path / "plan", "--seed", "4")) != trace(first)
+    assert trace(simulate("run", tmp_path / "plan", "--seed", "5")) != trace(first)
 
 
 @pytest.mark.limit(120)
@@ -75,3 +80,54 @@ def test_a_plan_that_misses_its_goal_fails(tmp_path):
     (tmp_path / "plan").write_text("members=1 clients=0 calls_per_s=1\nreach a segment is quarantined\n")
     done = simulate("run", tmp_path / "plan", "--strict", "--seeds", "1")
     assert done.returncode == 1 and "FAILED: 0 of 100 seeds reach: a segment is quarantined" in done.stdout
+
+
+@pytest.mark.limit(120)
+@pytest.mark.slow
+@pytest.mark.xfail(strict=True, raises=AssertionError,
+                   reason="known defect: logs that share a WAL fill a small disk, and never recover")
+def test_logs_that_share_a_wal_recover_from_a_full_disk():
+    """When this passes, move the plan up into tests/sim/system and delete this test."""
+    done = simulate("run", ROOT / "tests/sim/system/known_defects/shared_wal_fills_disk.txt", "--seeds", "6", "--first")
+    if done.returncode != 0 and not re.search("FAILED: liveness: .*No space left", done.stdout):
+        pytest.fail(f"the plan fails in another way:\n{done.stdout}{done.stderr}")
+    assert done.returncode == 0
+
+
+# ---- soaks ----
+
+@pytest.fixture(name="soak")
+def load_soak():
+    module = types.ModuleType("soak")
+    module.__file__ = str(ROOT / "scripts/check/soak")
+    importlib.machinery.SourceFileLoader("soak", module.__file__).exec_module(module)
+    return module
+
+
+@pytest.mark.limit(120)
+def test_each_rare_state_is_reached_by_every_soak_or_by_a_plan(tmp_path, soak):
+    (tmp_path / "plan").write_text("members=1 clients=0\n")
+    marked = set(soak.count_states(simulate("run", tmp_path / "plan", "--seeds", "2", "--verbose").stdout))
+    planned = {state.strip() for plan in (ROOT / "tests/sim/system").glob("*.txt")
+               for state in re.findall(r"(?m)^reach ([^#\n]+)", plan.read_text())}
+    recorded = soak.read_states()
+    assert recorded - marked == set(), "tests/sim/soak_states.txt names states that the code does not have"
+    assert marked - recorded - planned == set(), "see the section A soak in docs/internals/simulator.md"
+
+
+@pytest.mark.parametrize("seeds, code, verdict", [("25", 0, 0), ("1", 0, 0), ("NONE", 0, 1), ("25", 1, 1)])
+def test_a_soak_fails_for_a_missed_state_or_a_failed_seed(tmp_path, monkeypatch, capsys, soak, seeds, code, verdict):
+    soak.STATES = tmp_path / "states"
+    soak.STATES.write_text("# a comment\na record is torn\n")
+    table = f"{seeds:>7}  storage/wal.c            a record is torn\n   NONE  raft/raft.c              something else\n"
+    soak.simulate = lambda _options: (code, table)
+    monkeypatch.setattr(sys, "argv", ["soak"])
+    assert soak.main() == verdict
+    assert ("no seed reached this state: a record is torn" in capsys.readouterr().out) == (seeds == "NONE")
+
+
+def test_a_soak_records_only_reliable_states(tmp_path, monkeypatch, soak):
+    soak.STATES = tmp_path / "states"
+    soak.simulate = lambda _options: (0, "     20  raft/raft.c   common\n     19  raft/raft.c   rare\n")
+    monkeypatch.setattr(sys, "argv", ["soak", "--record"])
+    assert soak.main() == 0 and soak.read_states() == {"common"}

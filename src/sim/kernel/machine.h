@@ -18,8 +18,9 @@ enum sim_fault {
     SIM_FAULT_NO_DESCRIPTORS, /* one in so many fail with EMFILE */
     SIM_FAULT_SLOW_CALLBACKS, /* milliseconds for each */
     SIM_FAULT_HUNG_CALLBACKS,
-    SIM_FAULT_SLOW_LINK, /* KiB a second */
-    SIM_FAULT_DELAY,     /* milliseconds for each packet */
+    SIM_FAULT_HUNG_SAVES, /* only `save` hangs */
+    SIM_FAULT_SLOW_LINK,  /* KiB a second */
+    SIM_FAULT_DELAY,      /* milliseconds for each packet */
     SIM_FAULT_NO_DNS,
     SIM_FAULT_SLOW_DISK, /* milliseconds for each sync */
     SIM_FAULT_HUNG_DISK,

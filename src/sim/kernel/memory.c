@@ -33,6 +33,7 @@ struct block {
 };
 
 static struct block *buckets[1 << BUCKET_BITS];
+static bool is_own;
 
 /* Each node has many MiB of tables that it hardly touches. Once glibc has seen one freed, it would
  * take them from its heap, and have to clear them. */
@@ -43,6 +44,10 @@ void sim_memory_open(void)
     mallopt(M_TRIM_THRESHOLD, 64 << 20);
 #endif
 }
+
+void sim_memory_begin_own(void) { is_own = true; }
+
+void sim_memory_end_own(void) { is_own = false; }
 
 /* A simulated process is not charged for free pages. */
 void zn_memory_trim(void) {}
@@ -55,7 +60,7 @@ static struct block **bucket_of(uintptr_t address)
 static void *charge(void *address, size_t bytes)
 {
     struct sim_process *owner = sim_this_process();
-    if (!owner || !address)
+    if (!owner || !address || is_own)
         return address;
     struct block **bucket = bucket_of((uintptr_t)address);
     struct block *block = sim_alloc(sizeof *block);
@@ -85,7 +90,7 @@ static void discharge(const void *address)
 
 static bool is_refused(void)
 {
-    return sim_this_process() && sim_inject(SIM_FAULT_NO_MEMORY, ENOMEM);
+    return sim_this_process() && !is_own && sim_inject(SIM_FAULT_NO_MEMORY, ENOMEM);
 }
 
 /* Whoever reads a field that nobody wrote gets the same nonsense in every run. */

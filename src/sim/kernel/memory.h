@@ -17,6 +17,11 @@ void sim_free(void *block);
 /* Returns the array with at least `n` elements, of which the new ones are zero. */
 void *sim_grow(void *array, size_t *capacity, size_t n, size_t element_bytes);
 
+/* Between these two calls, malloc() also returns the simulator's own memory. This lets a check use
+ * a data structure of the library without changing the run. The thread must not wait meanwhile. */
+void sim_memory_begin_own(void);
+void sim_memory_end_own(void);
+
 void sim_memory_open(void);
 void sim_memory_release(struct sim_process *process);
 

@@ -6,22 +6,8 @@
 #include "sim/kernel/disk.h"
 #include "sim/nemesis.h"
 #include "sim/service.h"
+#include "sim/verdict.h"
 
-static bool votes(const struct sim_host *host)
-{
-    return host->listing.role == ZMQNET_ROLE_MEMBER || host->listing.role == ZMQNET_ROLE_WITNESS;
-}
-
-/* A log of three voters survives one lost data directory at a time, and a log of two none. */
-bool sim_can_be_lost(const struct sim_host *host)
-{
-    if (sim_is_sharded() && sim_world.plan->shard_replicas < 3)
-        return !votes(host);
-    return !votes(host) ||
-           sim_count_role(ZMQNET_ROLE_MEMBER) + sim_count_role(ZMQNET_ROLE_WITNESS) >= 3;
-}
-
-/* NULL: all machines have been used. */
 struct sim_host *sim_spare_machine(void)
 {
     SIM_EACH_REPLICA (host)
@@ -30,19 +16,12 @@ struct sim_host *sim_spare_machine(void)
     return NULL;
 }
 
-/* NULL: there is none. */
 struct sim_host *sim_other_member(const struct sim_host *than)
 {
     SIM_EACH_REPLICA (host)
         if (host != than && host->listing.listed && host->listing.role == ZMQNET_ROLE_MEMBER)
             return host;
     return NULL;
-}
-
-bool sim_can_be_outvoted(const struct sim_host *host)
-{
-    unsigned members = sim_count_role(ZMQNET_ROLE_MEMBER);
-    return members - (host->listing.role == ZMQNET_ROLE_MEMBER) > members / 2;
 }
 
 bool sim_is_one_of_three_members(const struct sim_host *host)
@@ -57,7 +36,6 @@ void sim_take_break(void)
         sim_sleep(sim_random_below(sim_world.recipe.for_ms + 1) * ZN_MS);
 }
 
-/* In any order, with breaks. */
 void sim_for_each_replica(void (*act)(struct sim_host *host))
 {
     struct sim_host *order[SIM_REPLICAS_MAX] = {0};
@@ -83,10 +61,31 @@ void sim_copy_file(struct sim_host *host)
     sim_deploy_peers(host->machine);
 }
 
+/* The reload crosses the message with which a leader quiesces its shard. It is made with SIGHUP,
+ * because the command would first need several round trips. */
+static void reload_as_shards_quiesce(struct sim_host *host)
+{
+    sim_sometimes_await("a shard quiesces", sim_now_us() + SIM_QUIESCED_US);
+    sim_service_hang_up(host);
+    struct sim_wait wait = sim_wait_for(host);
+    while (host->now.hang_up)
+        sim_keep_waiting(&wait, "does not reload after SIGHUP");
+}
+
 void sim_reload(struct sim_host *host)
 {
-    if (host->listing.listed && !host->may_give_up)
-        sim_command_reload(host);
+    if (!host->listing.listed || host->may_give_up)
+        return;
+    /* Without calls, nothing wakes a shard by accident, so the moment of the reload matters. */
+    bool are_shards_idle = sim_is_sharded() && sim_world.load == SIM_LOAD_NO_CALLS;
+    bool needs_force = sim_world.recipe.action == SIM_DO_RESHUFFLE;
+    if (are_shards_idle && !needs_force && !sim_one_in(4)) {
+        reload_as_shards_quiesce(host);
+        return;
+    }
+    if (are_shards_idle)
+        sim_sleep(SIM_QUIESCED_US);
+    sim_command_reload(host);
 }
 
 /* "Give the new file to clients last." */
@@ -162,6 +161,7 @@ void *sim_finish_recipe(void *unused)
             host->logs[log].restores = false;
     }
     sim_world.in_recipe = false;
-    sim_world.is_idle = false;
+    sim_world.disturbed_us = sim_now_us();
+    sim_world.load = SIM_LOAD_FULL;
     return unused;
 }

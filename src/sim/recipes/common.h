@@ -7,23 +7,36 @@
 
 #define SIM_SETTLE_US (3 * ZN_SECOND)  /* replicas record each other's progress within a second */
 #define SIM_MISTAKE_US (4 * ZN_SECOND) /* until the operator notices a mistake */
+#define SIM_QUIESCED_US (3 * ZN_QUIESCE_US / 2) /* an idle shard has quiesced, on any clock */
 
-bool sim_can_be_lost(const struct sim_host *host);
+/* Returns a machine that was never listed, or NULL. */
 struct sim_host *sim_spare_machine(void);
+/* Returns a listed member other than this host, or NULL. */
 struct sim_host *sim_other_member(const struct sim_host *than);
-bool sim_can_be_outvoted(const struct sim_host *host);
 bool sim_is_one_of_three_members(const struct sim_host *host);
+
+/* The operator may be called away here, while the faults continue. */
 void sim_take_break(void);
+/* Visits the replicas that are listed or enabled, in a random order and with breaks. */
 void sim_for_each_replica(void (*act)(struct sim_host *host));
+
+/* Gives the operator's peers file to the host, which does not reload it yet. */
 void sim_copy_file(struct sim_host *host);
 void sim_reload(struct sim_host *host);
+/* Reloads all replicas. Then gives the file to the clients, and reloads the clients. */
 void sim_reload_all(void);
+/* Copies the file to all replicas, and then calls sim_reload_all(). */
 void sim_publish_edit(void);
+
 void sim_restart(struct sim_host *host);
 void sim_restart_and_wait(struct sim_host *host);
+/* Suspends the nemesis, and waits until the cluster is healthy. The caller resumes the nemesis. */
 void sim_wait_for_calm(void);
+/* Kills the replica and empties its disk, at a moment when the log can survive that. */
 void sim_lose_machine(struct sim_host *host);
 void sim_copy_data(const struct sim_host *from, struct sim_host *to);
+
+/* The end of every recipe: waits until the cluster is healthy. Returns its argument. */
 void *sim_finish_recipe(void *unused);
 
 #endif

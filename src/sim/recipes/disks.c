@@ -38,14 +38,16 @@ static const struct sim_link *find_newest(const struct sim_links *files)
     return newest;
 }
 
-/* NULL: there is none. Snapshots and the end of the WAL get more than their share. */
+/* Returns NULL if there is no file. Prefers snapshots, moved records and the end of the WAL. */
 static const struct sim_link *choose_file(const struct sim_links *files)
 {
     if (sim_one_in(3))
         return find_newest(files);
-    for (size_t i = 0; i < files->n; i++)
-        if (strstr(files->at[i].name, "snapshot") == files->at[i].name && sim_one_in(2))
+    for (size_t i = 0; i < files->n; i++) {
+        const char *name = files->at[i].name;
+        if ((strstr(name, "snapshot") == name || strstr(name, "moved") == name) && sim_one_in(2))
             return &files->at[i];
+    }
     return files->n > 0 ? &files->at[sim_random_below(files->n)] : NULL;
 }
 

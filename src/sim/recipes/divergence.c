@@ -82,11 +82,12 @@ static void let_fall_behind(struct sim_host *host)
 
 void sim_recipe_diverge(struct sim_host *host)
 {
-    bool has_majority = sim_can_be_outvoted(host);
+    const struct sim_cluster cluster = sim_world_cluster();
+    bool has_majority = sim_rules_can_be_outvoted(&cluster, host->number);
     struct sim_host_log *log = &host->logs[0];
     sim_wait_for_calm();
     sim_world.may_differ = true;
-    sim_world.is_idle = false;
+    sim_world.load = SIM_LOAD_FULL;
     log->spoils_next = true;
     bool is_marked = wait_for_alarm(host, has_majority);
     uint64_t spoiled_index = log->state.spoiled_index;
@@ -154,7 +155,7 @@ static void crash_before_record(struct sim_host *host)
 void sim_recipe_outvote(struct sim_host *host)
 {
     struct sim_host *opponent = sim_one_in(2) ? sim_other_member(host) : NULL;
-    sim_world.is_idle = true;
+    sim_world.load = SIM_LOAD_NO_APPENDS;
     sim_wait_for_calm();
     SIM_EACH_REPLICA (other)
         if (other != host && other != opponent && other->listing.role == ZMQNET_ROLE_MEMBER)
@@ -189,7 +190,7 @@ void sim_recipe_outvote_compacted_leader(struct sim_host *host)
     sim_service_kill(absent);
     sim_sleep(SIM_SETTLE_US);
     sim_world.may_differ = true;
-    sim_world.is_idle = false;
+    sim_world.load = SIM_LOAD_FULL;
     host->logs[0].spoils_next = true;
     wait_for_alarm(host, false);
     sim_command_backup(host, 0, true); /* for a snapshot, with which its next start begins */

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /* The first startup of a cluster, while two different peers files are in use. */
 #include "sim/deployment.h"
+#include "sim/kernel/disk.h"
 #include "sim/nemesis.h"
 #include "sim/recipes/common.h"
 #include "sim/recipes/recipes.h"
@@ -50,5 +51,28 @@ void *sim_recipe_start_with_rival_file(void *unused)
             copy_either_file(host, true);
     sim_sleep(SIM_MISTAKE_US);
     sim_publish_edit();
+    return sim_finish_recipe(unused);
+}
+
+/* The last member of a sharded log prepares its shards, and dies before the bootstrap commits. The
+ * others bootstrap without it. When it returns, it must delete the shards that it had prepared. */
+void *sim_recipe_start_without_prepared_member(void *unused)
+{
+    struct sim_host *last = &sim_world.hosts[sim_world.plan->members - 1];
+    const struct sim_path shard = sim_path_of_subdirectory(0);
+    while (sim_now_us() < SIM_MISTAKE_US && !sim_disk_find(last->machine->disk, shard.text))
+        sim_sleep(100);
+    sim_nemesis_strike(&(struct sim_step){
+        .action = SIM_DO_HUNG_DISK, .target = 1, .for_ms = 2000, .role = ZMQNET_ROLE_MEMBER});
+    sim_sleep(ZN_SECOND);
+    sim_service_kill(last);
+
+    last->listing.listed = false;
+    sim_publish_edit();
+    sim_sleep(SIM_MISTAKE_US);
+    last->listing.listed = true;
+    sim_for_each_replica(sim_copy_file);
+    sim_service_start(last);
+    sim_reload_all();
     return sim_finish_recipe(unused);
 }

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: MIT */
-#include "sim/recipes/idle_shards.h"
-
+/* What docs/guides/sharding.md promises about idle shards, and about shards that hang. */
 #include <string.h>
 
 #include "raft/raft.h"
 #include "sim/nemesis.h"
+#include "sim/recipes/recipes.h"
 #include "sim/verdict.h"
 #include "sim/workload.h"
 
@@ -14,42 +14,6 @@
 #define FAILOVER_US (10 * ZN_RAFT_ELECTION_US)
 #define TRANSFER_US ZN_RAFT_ELECTION_US
 #define POLL_US (10 * ZN_MS)
-#define HUNG_MS 20000
-
-/* While the shards hang. A host pauses for up to twice the mean time between its calls. */
-static bool do_all_hosts_call(void)
-{
-    const struct sim_plan *plan = sim_world.plan;
-    return 2000 * (plan->members + plan->clients) / plan->calls_per_s <= HUNG_MS / 4;
-}
-
-bool sim_sharding_allows(const struct sim_step *step)
-{
-    bool is_member_or_none = step->role == ZMQNET_ROLE_MEMBER || step->role == ZMQNET_ROLE_NONE;
-    switch (step->action) {
-    case SIM_DO_ADD:
-    case SIM_DO_SET_ROLE:
-    case SIM_DO_TAKE_BACK: return is_member_or_none;
-    case SIM_DO_IDLE_FAILOVER: return sim_world.plan->watchers == 0;
-    case SIM_DO_HUNG_SHARDS: return !sim_world.plan->apply_in_loop && do_all_hosts_call();
-    case SIM_DO_REMOVE:
-    case SIM_DO_REPLACE:
-    case SIM_DO_REPLACE_DEAD:
-    case SIM_DO_MOVE:
-    case SIM_DO_RESHUFFLE:
-    case SIM_DO_NEWCOMERS:
-    case SIM_DO_ROTATE_KEY:
-    case SIM_DO_ROLLING_RESTART:
-    case SIM_DO_BACKUP:
-    case SIM_DO_RESTORE:
-    case SIM_DO_RESTORE_ONE_LOG:
-    case SIM_DO_UPGRADE:
-    case SIM_DO_LOSE_FILE:
-    case SIM_DO_FLIP_BIT: return true;
-    case SIM_DO_LOSE_DISK: return step->amount == 0;
-    default: return false;
-    }
-}
 
 /* ---- idle shards ---- */
 
@@ -111,11 +75,13 @@ static void check_leaders_at(uint64_t deadline_us)
     }
 }
 
-void sim_sharding_idle_failover(const struct sim_host *host)
+/* Shards without calls take no steps, and they fail over in time when this replica is cut off.
+ * The nemesis must be suspended. */
+void sim_recipe_idle_failover(const struct sim_host *host)
 {
     struct sim_wait wait = sim_wait_for(NULL);
     sim_workload_end_probes();
-    sim_world.is_silent = true;
+    sim_world.load = SIM_LOAD_NO_CALLS;
     for (const struct sim_host_log *at; (at = find_busy()) != NULL;) {
         wait.host = at->host;
         sim_keep_waiting(&wait, "log %u: is idle, and does not quiesce", at->number);
@@ -131,30 +97,31 @@ void sim_sharding_idle_failover(const struct sim_host *host)
         if (leads(&host->logs[log]) && count_members(log) > 1)
             SIM_FAIL(LEADERSHIP, host, "log %u: is cut off while idle, and goes on leading", log);
     check_leaders_at(sim_now_us() + failover_us);
-    sim_world.is_silent = false;
+    sim_world.load = SIM_LOAD_FULL;
     sim_nemesis_suspend(); /* ends the partition */
 }
 
 /* ---- shards that hang ---- */
 
-void sim_sharding_hang_others(void)
+/* One shard serves while the callbacks of all other shards hang. The nemesis must be suspended. */
+void sim_recipe_hang_other_shards(void)
 {
     unsigned last = sim_world.plan->logs - 1;
     sim_world.spares_last_log = true;
     sim_nemesis_strike_now(&(struct sim_step){.action = SIM_DO_HUNG_CALLBACKS,
                                               .target = SIM_TARGET_ALL,
-                                              .for_ms = HUNG_MS,
+                                              .for_ms = SIM_HUNG_SHARDS_MS,
                                               .role = ZMQNET_ROLE_MEMBER});
     sim_workload_probe(); /* which gives each shard a callback to hang in */
-    sim_sleep(HUNG_MS / 4 * ZN_MS);
+    sim_sleep(SIM_HUNG_SHARDS_MS / 4 * ZN_MS);
     sim_workload_probe();
-    sim_sleep(HUNG_MS / 2 * ZN_MS);
+    sim_sleep(SIM_HUNG_SHARDS_MS / 2 * ZN_MS);
     SIM_EACH_HOST (host) {
         const char *kind = host->listing.listed ? sim_workload_unproved(&host->logs[last]) : NULL;
         if (kind)
             SIM_FAIL(LIVENESS, host, "log %u: no %s succeeds while other shards hang", last, kind);
     }
     sim_workload_end_probes();
-    sim_sleep(HUNG_MS / 4 * ZN_MS);
+    sim_sleep(SIM_HUNG_SHARDS_MS / 4 * ZN_MS);
     sim_world.spares_last_log = false;
 }

@@ -131,7 +131,7 @@ void sim_recipe_set_role(struct sim_host *host, enum zmqnet_role role)
 /* The replica restarts while its removal is on the way to slow disks, and no entry follows. */
 void sim_recipe_retire(struct sim_host *host)
 {
-    sim_world.is_idle = true;
+    sim_world.load = SIM_LOAD_NO_APPENDS;
     sim_wait_for_calm();
     host->listing.role = ZMQNET_ROLE_NONE;
     sim_for_each_replica(sim_copy_file);

@@ -81,5 +81,15 @@ void sim_recipe_put_back_image(struct sim_host *host);
 /* ---- first_start.c ---- */
 
 void *sim_recipe_start_with_rival_file(void *unused);
+void *sim_recipe_start_without_prepared_member(void *unused);
+
+/* ---- redeploy.c ---- */
+
+void sim_recipe_redeploy(struct sim_host *host, enum sim_redeploy how);
+
+/* ---- idle_shards.c ---- */
+
+void sim_recipe_idle_failover(const struct sim_host *host);
+void sim_recipe_hang_other_shards(void);
 
 #endif

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: MIT */
-#include "sim/recipes/redeploy.h"
-
+/* The operator deploys a program that gives one entry of log 0 another result. */
 #include "sim/commands.h"
 #include "sim/nemesis.h"
+#include "sim/recipes/recipes.h"
 #include "sim/service.h"
 #include "sim/verdict.h"
 
@@ -158,7 +158,7 @@ static void redeploy_after_crash(struct sim_host *at, struct sim_host *absent)
     bool is_upgrade = change.is_of_code && !is_accepted && may_raise_version() && sim_one_in(2);
     kill_all();
     sim_world.may_differ = true;
-    sim_world.is_idle = !change.is_forbidden;
+    sim_world.load = change.is_forbidden ? SIM_LOAD_FULL : SIM_LOAD_NO_APPENDS;
     install_everywhere(change, sim_world.version_max + is_upgrade);
 
     for (unsigned starts_n = 0; starts_n < 2; starts_n++) {
@@ -253,21 +253,11 @@ static void redeploy_version(struct sim_host *host)
 
 /* ---- the recipe ---- */
 
-bool sim_redeploy_is_possible(const struct sim_host *host, enum sim_redeploy how)
+static bool is_possible(const struct sim_host *host, enum sim_redeploy how)
 {
-    unsigned members_n = sim_count_role(ZMQNET_ROLE_MEMBER);
-    bool is_member = host->listing.role == ZMQNET_ROLE_MEMBER;
-    if (!sim_world.subject->is_built_in || sim_world.plan->state_on_disk ||
-        !sim_host_has_state(host))
-        return false;
-    switch (how) {
-    case SIM_REDEPLOY_AFTER_ABSENCE:
-        return members_n + sim_count_role(ZMQNET_ROLE_WITNESS) >= 3 || !is_member;
-    case SIM_REDEPLOY_FIX:
-    case SIM_REDEPLOY_UNCOMPARED: return members_n >= 2 || !is_member;
-    case SIM_REDEPLOY_VERSION: return members_n >= 2 && is_member && may_raise_version();
-    default: return how < SIM_REDEPLOYS;
-    }
+    const struct sim_cluster cluster = sim_world_cluster();
+    const struct sim_step step = {.action = SIM_DO_REDEPLOY, .amount = how};
+    return sim_rules_allow(&cluster, &step, host->number);
 }
 
 static struct sim_host *other_with_state(const struct sim_host *than)
@@ -278,13 +268,13 @@ static struct sim_host *other_with_state(const struct sim_host *than)
     return host;
 }
 
-void sim_redeploy(struct sim_host *host, enum sim_redeploy how)
+void sim_recipe_redeploy(struct sim_host *host, enum sim_redeploy how)
 {
-    while (how == SIM_REDEPLOY_ANY || !sim_redeploy_is_possible(host, how))
+    while (how == SIM_REDEPLOY_ANY || !is_possible(host, how))
         how = sim_random_below(SIM_REDEPLOYS);
     sim_note(SIM_STORY, "OPERATOR", "redeploys as with amount=%d", (int)how);
     sim_nemesis_suspend();
-    sim_world.is_idle = true;
+    sim_world.load = SIM_LOAD_NO_APPENDS;
     sim_world.needs_stop_snapshots = true;
     EACH_WITH_STATE (each) {
         sim_command_wait();

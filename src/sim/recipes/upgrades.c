@@ -77,7 +77,7 @@ void sim_recipe_roll_back_and_lead(struct sim_host *host)
     struct sim_host *lagging = sim_other_member(host);
     sim_wait_for_calm();
     sim_service_kill(lagging);
-    sim_world.is_idle = false;
+    sim_world.load = SIM_LOAD_FULL;
     sim_sleep(SIM_SETTLE_US);
     sim_command_backup(host, 0, true); /* for a full snapshot */
     sim_for_each_replica(sim_service_kill);

@@ -321,8 +321,10 @@ bool __wrap_zn_raft_next(struct zn_raft *r, uint64_t now_us, struct zn_raft_acti
     struct watched *watched = watch(r);
     bool has_action = __real_zn_raft_next(r, now_us, action);
     sim_raft_check(&watched->replica, sim_now_us());
-    if (has_action)
+    if (has_action) {
         sim_raft_check_action(&watched->replica, action);
+        sim_verdict_count(SIM_PROGRESS_RAFT_ACTIONS);
+    }
     conclude(watched);
     if (!has_action) {
         check_storing(watched);
@@ -364,6 +366,7 @@ bool __wrap_zn_raft_next_record(struct zn_raft *r, struct zn_raft_record *record
         return false;
     sim_raft_check(&watched->replica, sim_now_us());
     sim_raft_check_record(&watched->replica, record);
+    sim_verdict_count(SIM_PROGRESS_RAFT_RECORDS);
     conclude(watched);
     return true;
 }
@@ -395,6 +398,7 @@ int __wrap_zn_raft_propose(struct zn_raft *r, struct zn_raft_command *command)
 {
     const struct watched *watched = watch(r);
     int rc = __real_zn_raft_propose(r, command);
+    sim_verdict_count(SIM_PROGRESS_RAFT_PROPOSALS);
     if (rc == 0)
         check_time(watched, zn_raft_log_entry(&r->log, r->log.last).time_us);
     return rc;

@@ -6,6 +6,7 @@
  * loss. And the cost of scrubbing.
  */
 #include <assert.h>
+#include <inttypes.h>
 #include <string.h>
 
 #include "sim/deployment.h"
@@ -161,6 +162,7 @@ int __wrap_zn_manifest_write(int dir, struct zn_mirror *mirror, const struct zn_
         check_file(place, ZN_MANIFEST_NAME, 0, WHOLE);
         wal->process = sim_this_process();
         wal->manifest = *manifest;
+        sim_verdict_count(SIM_PROGRESS_MANIFESTS);
     }
     return rc;
 }
@@ -171,6 +173,17 @@ static void check_files_of_log(struct place place, const struct zn_metadata *met
         check_file(place, zn_datafile_snapshot(metadata->snapshot_index).name, 0, WHOLE);
     for (uint64_t number = metadata->moved_first; number < metadata->moved_end; number++)
         check_file(place, zn_datafile_moved(number).name, 0, WHOLE);
+}
+
+/* Raft may have dropped all entries that a snapshot covers, so an older snapshot must not replace
+ * it. Index 0 means that a corrupt snapshot was quarantined, or that a restore was undone. */
+static void check_snapshot_advances(const struct zn_metadata *before,
+                                    const struct zn_metadata *after)
+{
+    if (after->snapshot_index != 0 && after->snapshot_index < before->snapshot_index)
+        SIM_FAIL(DURABILITY, sim_this_host(),
+                 "log %u: replaces its snapshot of entry %" PRIu64 " with one of entry %" PRIu64,
+                 sim_log_named(after->log), before->snapshot_index, after->snapshot_index);
 }
 
 SIM_WRAP(zn_metadata_write);
@@ -185,8 +198,10 @@ int __wrap_zn_metadata_write(int dir, struct zn_mirror *mirror, const struct zn_
     if (mirror->sequence == 0)
         *log = (struct written_log){.directory = place.directory};
     place.when = "the metadata still names it";
-    if (log->process == sim_this_process())
+    if (log->process == sim_this_process()) {
         check_files_of_log(place, &log->metadata);
+        check_snapshot_advances(&log->metadata, metadata);
+    }
     int rc = __real_zn_metadata_write(dir, mirror, metadata, fault);
     if (rc != 0)
         return rc;
@@ -194,6 +209,7 @@ int __wrap_zn_metadata_write(int dir, struct zn_mirror *mirror, const struct zn_
     check_file(place, ZN_METADATA_NAME, 0, WHOLE);
     log->process = sim_this_process();
     log->metadata = *metadata;
+    sim_verdict_count(SIM_PROGRESS_METADATA);
     return 0;
 }
 
@@ -293,6 +309,7 @@ void __wrap_zn_wal_written(struct zn_wal *wal, struct zn_batch *batch,
         SIM_FAIL(DURABILITY, host, "%s takes a batch before the manifest names it", file.name);
     written->batch =
         (struct written_batch){directory, written->manifest.loss, segment->number, segment->bytes};
+    sim_verdict_count(SIM_PROGRESS_WAL_BATCHES);
     __real_zn_wal_written(wal, batch, &(struct zn_record_visitor){note_durable, (void *)visitor});
 }
 

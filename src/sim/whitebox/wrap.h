@@ -3,7 +3,7 @@
  * whitebox/ has the parts of zmqnet-system-sim that look inside the library:
  *
  *   old_messages.c   repeats messages that have arrived before
- *   session_hooks.c  client sessions survive a snapshot, and hear only true confirmations
+ *   session_hooks.c  checks the client sessions against a model
  *   storage_hooks.c  what storage takes for durable is on the device
  *   raft_hooks.c     shows the checker each step of each Raft instance
  *   raft_checker.c   the invariants of Raft

@@ -1,0 +1,62 @@
+/* SPDX-License-Identifier: MIT */
+#include "sim/availability.h"
+
+#include "sim/verdict.h"
+
+#define CALM_US (5 * ZN_SECOND)
+#define ELECTION_MS 1000 /* a planned leadership transfer may take this long */
+#define RETRANSMIT_MS 2000
+#define TINY_LOG_ENTRIES 64
+#define DELAYS_MAX 30 /* syncs and packets for one call; one in their tail counts tenfold */
+
+static bool reports_ready(const struct sim_host *replica, unsigned log)
+{
+    return replica->logs[sim_is_sharded() ? sim_world.plan->logs : log].now.is_ready;
+}
+
+bool sim_availability_is_ready(const struct sim_host_log *at)
+{
+    if (at->host->is_replica)
+        return reports_ready(at->host, at->number);
+    SIM_EACH_REPLICA (replica)
+        if (replica->listing.listed && !reports_ready(replica, at->number))
+            return false;
+    return true;
+}
+
+static bool was_calm_before(uint64_t time_us)
+{
+    return !sim_world.in_recipe &&
+           sim_max(sim_world.faults_until_us, sim_world.disturbed_us) + CALM_US <= time_us;
+}
+
+/* The load is moderate if it fills at most half of the leader's link. One call in eight has a body
+ * of half the maximum on average, and the other calls are small. */
+static bool is_load_moderate(void)
+{
+    const struct sim_plan *plan = sim_world.plan;
+    uint64_t bytes_s = (uint64_t)plan->calls_per_s * plan->body_bytes / 14 * plan->members;
+    return sim_world.load == SIM_LOAD_NO_CALLS || bytes_s <= (uint64_t)plan->link_kib_s * 1024 / 2;
+}
+
+bool sim_availability_is_due(uint64_t begun_us, uint32_t timeout_ms)
+{
+    const struct sim_plan *plan = sim_world.plan;
+    uint64_t needed_ms = ELECTION_MS + DELAYS_MAX * (plan->sync_us + plan->latency_us) / ZN_MS;
+    /* A small burst fills a log that was shrunk to a few entries. A follower then drops entries,
+     * and gets them again only when the leader's timer for retransmission expires. */
+    if (plan->log_entries != 0 && plan->log_entries <= TINY_LOG_ENTRIES)
+        needed_ms += RETRANSMIT_MS;
+    return was_calm_before(begun_us) && is_load_moderate() && timeout_ms >= needed_ms;
+}
+
+void sim_availability_await_calm(void)
+{
+    if (!is_load_moderate()) {
+        sim_world.load = SIM_LOAD_NO_CALLS;
+        sim_world.disturbed_us = sim_now_us();
+    }
+    struct sim_wait wait = sim_wait_for(NULL);
+    while (!was_calm_before(sim_now_us()))
+        sim_keep_waiting(&wait, "processes keep restarting without a fault");
+}

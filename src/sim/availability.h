@@ -1,0 +1,24 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * Which calls must succeed. The other checks accept any honest outcome, so a library that answered
+ * every call with "unknown" would pass them. A call must succeed if all of this is true:
+ *
+ *   - The cluster was calm for some seconds before the call began, and stayed calm until the call
+ *     ended. Calm means that no fault is active, no recipe runs, and no process starts or stops.
+ *   - The caller's replica reported ready when the call began. For a client, all replicas did.
+ *   - The load is moderate, and the timeout is long enough for the hardware of the plan.
+ */
+#ifndef ZN_SIM_AVAILABILITY_H
+#define ZN_SIM_AVAILABILITY_H
+
+#include "sim/world.h"
+
+/* When a call begins: returns whether the second condition is true. */
+bool sim_availability_is_ready(const struct sim_host_log *at);
+/* When the call ends: returns whether the first and the third condition are true. */
+bool sim_availability_is_due(uint64_t begun_us, uint32_t timeout_ms);
+/* At the console, after the last fault: returns when the cluster has been calm for long enough.
+ * A load that is not moderate is stopped first. */
+void sim_availability_await_calm(void);
+
+#endif

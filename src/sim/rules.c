@@ -1,0 +1,167 @@
+/* SPDX-License-Identifier: MIT */
+#include "sim/rules.h"
+
+unsigned sim_rules_count(const struct sim_cluster *cluster, enum zmqnet_role role)
+{
+    unsigned n = 0;
+    for (unsigned host = 0; host < SIM_REPLICAS_MAX; host++)
+        n += cluster->hosts[host].is_listed && cluster->hosts[host].role == role;
+    return n;
+}
+
+static unsigned count_members(const struct sim_cluster *cluster)
+{
+    return sim_rules_count(cluster, ZMQNET_ROLE_MEMBER);
+}
+
+static unsigned count_voters(const struct sim_cluster *cluster)
+{
+    return count_members(cluster) + sim_rules_count(cluster, ZMQNET_ROLE_WITNESS);
+}
+
+static bool has_spare_machine(const struct sim_cluster *cluster)
+{
+    return !cluster->hosts[SIM_REPLICAS_MAX - 1].was_listed; /* machines are used in order */
+}
+
+/* A log with three voters survives the loss of one data directory. A log with two does not. */
+static bool can_be_lost(const struct sim_cluster *cluster, enum zmqnet_role role)
+{
+    if (role != ZMQNET_ROLE_MEMBER && role != ZMQNET_ROLE_WITNESS)
+        return true;
+    uint32_t shard_replicas = cluster->plan->shard_replicas;
+    return count_voters(cluster) >= 3 && (shard_replicas == 0 || shard_replicas >= 3);
+}
+
+/* At least one member must stay. There may be one witness, and only beside two members or more. */
+static bool may_exchange(const struct sim_cluster *cluster, enum zmqnet_role removed,
+                         enum zmqnet_role added)
+{
+    unsigned staying = count_members(cluster) - (removed == ZMQNET_ROLE_MEMBER);
+    unsigned members = staying + (added == ZMQNET_ROLE_MEMBER);
+    unsigned witnesses = sim_rules_count(cluster, ZMQNET_ROLE_WITNESS) -
+                         (removed == ZMQNET_ROLE_WITNESS) + (added == ZMQNET_ROLE_WITNESS);
+    return staying >= 1 && (witnesses == 0 || (witnesses == 1 && members >= 2));
+}
+
+bool sim_rules_can_be_outvoted(const struct sim_cluster *cluster, unsigned host)
+{
+    unsigned members = count_members(cluster);
+    return members - (cluster->hosts[host].role == ZMQNET_ROLE_MEMBER) > members / 2;
+}
+
+/* A host pauses for up to twice the mean time between its calls. */
+static bool do_all_hosts_call_while_shards_hang(const struct sim_plan *plan)
+{
+    return 2000 * (plan->members + plan->clients) / plan->calls_per_s <= SIM_HUNG_SHARDS_MS / 4;
+}
+
+static bool fits_sharded_log(const struct sim_plan *plan, const struct sim_step *step)
+{
+    switch (step->action) {
+    case SIM_DO_ADD:
+    case SIM_DO_SET_ROLE:
+    case SIM_DO_TAKE_BACK:
+        return step->role == ZMQNET_ROLE_MEMBER || step->role == ZMQNET_ROLE_NONE;
+    case SIM_DO_IDLE_FAILOVER: return plan->watchers == 0;
+    case SIM_DO_HUNG_SHARDS:
+        return !plan->apply_in_loop && do_all_hosts_call_while_shards_hang(plan);
+    case SIM_DO_REMOVE:
+    case SIM_DO_REPLACE:
+    case SIM_DO_REPLACE_DEAD:
+    case SIM_DO_MOVE:
+    case SIM_DO_RESHUFFLE:
+    case SIM_DO_NEWCOMERS:
+    case SIM_DO_ROTATE_KEY:
+    case SIM_DO_ROLLING_RESTART:
+    case SIM_DO_BACKUP:
+    case SIM_DO_RESTORE:
+    case SIM_DO_RESTORE_ONE_LOG:
+    case SIM_DO_UPGRADE:
+    case SIM_DO_LOSE_FILE:
+    case SIM_DO_FLIP_BIT: return true;
+    case SIM_DO_LOSE_DISK: return step->amount == 0;
+    default: return false;
+    }
+}
+
+/* The host has a state. */
+static bool may_redeploy(const struct sim_cluster *cluster, uint32_t how, bool is_member)
+{
+    if (!cluster->is_built_in || cluster->plan->state_on_disk)
+        return false;
+    bool has_two_members = count_members(cluster) >= 2;
+    switch (how) {
+    case SIM_REDEPLOY_AFTER_ABSENCE: return count_voters(cluster) >= 3 || !is_member;
+    case SIM_REDEPLOY_FIX:
+    case SIM_REDEPLOY_UNCOMPARED: return has_two_members || !is_member;
+    /* Other logs would put the next version in effect, and that would prevent the rollback. */
+    case SIM_REDEPLOY_VERSION: return has_two_members && is_member && cluster->plan->logs == 1;
+    default: return how < SIM_REDEPLOYS;
+    }
+}
+
+bool sim_rules_allow(const struct sim_cluster *cluster, const struct sim_step *step, unsigned host)
+{
+    const struct sim_plan *plan = cluster->plan;
+    enum zmqnet_role role = cluster->hosts[host].role;
+    bool is_listed = cluster->hosts[host].is_listed;
+    bool is_replica = is_listed && host < SIM_REPLICAS_MAX;
+    bool is_member = is_replica && role == ZMQNET_ROLE_MEMBER;
+    bool has_state = is_member || (is_replica && role == ZMQNET_ROLE_OBSERVER);
+    bool is_expendable = is_replica && can_be_lost(cluster, role);
+    bool is_removable = is_replica && may_exchange(cluster, role, ZMQNET_ROLE_NONE);
+    bool is_replaceable =
+        is_replica && has_spare_machine(cluster) && may_exchange(cluster, role, role);
+    if (plan->shard_replicas > 0 && !fits_sharded_log(plan, step))
+        return false;
+
+    switch (step->action) {
+    case SIM_DO_RESHUFFLE:
+    case SIM_DO_NEWCOMERS:
+    case SIM_DO_IDLE_FAILOVER:
+    case SIM_DO_HUNG_SHARDS: return plan->shard_replicas > 0 && is_replica;
+    case SIM_DO_ADD:
+        return has_spare_machine(cluster) && may_exchange(cluster, ZMQNET_ROLE_NONE, step->role);
+    case SIM_DO_REMOVE: return is_removable;
+    case SIM_DO_REPLACE: return is_replaceable;
+    case SIM_DO_REPLACE_STOLEN: return is_replaceable && plan->keys;
+    case SIM_DO_REPLACE_DEAD: return is_replaceable && is_expendable;
+    case SIM_DO_SET_ROLE:
+    case SIM_DO_TAKE_BACK:
+        return is_replica && role != step->role && may_exchange(cluster, role, step->role);
+    case SIM_DO_MOVE: return is_replica;
+    case SIM_DO_DNS_OUTAGE: return plan->dns && cluster->is_built_in;
+    case SIM_DO_FLOOD:
+    case SIM_DO_FLOOD_QUERIES:
+    case SIM_DO_OVERLOAD: return is_replica && cluster->is_built_in && !plan->apply_in_loop;
+    case SIM_DO_LONG_POLLS:
+    case SIM_DO_CLAIM_ID: return is_replica && cluster->is_built_in;
+    case SIM_DO_ROTATE_KEY:
+    case SIM_DO_REVOKE_KEY: return is_listed && plan->keys;
+    case SIM_DO_BACKUP_FAILOVER: return count_members(cluster) >= 3;
+    case SIM_DO_BACKUP:
+    case SIM_DO_OVERLAPPING_BACKUPS:
+    case SIM_DO_RESTORE:
+    case SIM_DO_RESTORE_MISTYPED:
+    case SIM_DO_RESTORE_SURVIVOR:
+    case SIM_DO_RESTORE_SURVIVORS: return has_state;
+    case SIM_DO_DIVERGE: return has_state && count_members(cluster) > (is_member ? 1 : 0);
+    case SIM_DO_OUTVOTE: return has_state && sim_rules_can_be_outvoted(cluster, host);
+    case SIM_DO_RETIRE: return is_removable && role != ZMQNET_ROLE_NONE;
+    case SIM_DO_SOLE_MEMBER: return is_replica && role == ZMQNET_ROLE_NONE;
+    case SIM_DO_UPGRADE: return cluster->release < cluster->releases;
+    case SIM_DO_ROLL_BACK: return has_state && cluster->release > 1;
+    case SIM_DO_REDEPLOY: return has_state && may_redeploy(cluster, step->amount, is_member);
+    case SIM_DO_OTHER_PROGRAM: return has_state && is_expendable;
+    case SIM_DO_FOREIGN_STATE: return has_state && is_expendable && plan->state_on_disk;
+    case SIM_DO_RESTORE_ONE_LOG: return has_state && plan->logs > 1;
+    case SIM_DO_OMIT_LOG:
+        return is_replica && plan->logs > 1 && (step->amount < 2 || is_expendable);
+    case SIM_DO_LOSE_DISK:
+    case SIM_DO_STALE_DISK:
+    case SIM_DO_FLIP_BIT:
+    case SIM_DO_LOSE_FILE: return is_expendable;
+    default: return true;
+    }
+}
