@@ -305,6 +305,9 @@ uint64_t zn_mesh_peer_incarnation(const struct zn_mesh *m, int peer);
 zn_connection zn_mesh_peer_connection(const struct zn_mesh *m, int peer);
 /* Is the peer connected, and has it the same peers file? */
 bool zn_mesh_agrees(const struct zn_mesh *m, int peer);
+/* Returns true if the peer is connected, but has not named its peers file since our last reload.
+ * Until it does, which takes a round trip, zn_mesh_agrees() returns false. */
+bool zn_mesh_awaits_config(const struct zn_mesh *m, int peer);
 /* Returns the connection for a one-way message (a REQUEST without a seq), which the driver sends
  * itself, and counts the message. Returns 0 if there is no connection: the message is lost. */
 zn_connection zn_mesh_post_to(struct zn_mesh *m, int peer);

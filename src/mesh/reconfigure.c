@@ -54,6 +54,11 @@ bool zn_mesh_agrees(const struct zn_mesh *m, int peer)
     return zn_peer_is_up(&m->peers[peer]) && m->peers[peer].peers_hash == m->peer_file->hash;
 }
 
+bool zn_mesh_awaits_config(const struct zn_mesh *m, int peer)
+{
+    return zn_peer_is_up(&m->peers[peer]) && m->peers[peer].peers_hash == 0;
+}
+
 /* ---- validation ---- */
 
 static enum zn_update_fault refuse(struct zn_update *u, enum zn_update_fault fault,

@@ -97,6 +97,8 @@ int zn_node_find(const zmqnet_node *node, const char *name);
 /* Whether the peer, which may be -1, is connected; and whether its peers file equals ours. */
 bool zn_node_is_up(const zmqnet_node *node, int peer);
 bool zn_node_config_matches(const zmqnet_node *node, int peer);
+/* Whether the peer is connected, but its peers file is not known yet because we have reloaded. */
+bool zn_node_awaits_config(const zmqnet_node *node, int peer);
 /* From the end of this turn on, keeps the node connected to these replicas. Those that its own file
  * does not list get the limited rights of unlisted members (mesh/reconfigure.c). A node that is
  * pinned itself accepts a file without its name. Returns 0 or ZMQNET_ENOMEM. */

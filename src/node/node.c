@@ -337,6 +337,11 @@ bool zn_node_config_matches(const zmqnet_node *node, int peer)
     return peer >= 0 && zn_mesh_agrees(node->mesh, peer);
 }
 
+bool zn_node_awaits_config(const zmqnet_node *node, int peer)
+{
+    return peer >= 0 && zn_mesh_awaits_config(node->mesh, peer);
+}
+
 uint32_t zn_node_quota_bucket(zmqnet_node *node, uint64_t token)
 {
     return zn_mesh_share(node->mesh, token);

@@ -359,6 +359,18 @@ void zn_membership_driver_reconcile(struct zmqnet_raft *group)
 
 bool zn_membership_driver_is_at_rest(const struct zmqnet_raft *group)
 {
+    /* After our own reload, every member seems to have another peers file until it has answered.
+     * That answer resumes no shard, because the member's file has not changed. */
+    for (int slot = 0; slot < group->roster.n; slot++) {
+        const struct zn_replica *replica = &group->roster.replicas[slot];
+        if (slot == group->roster.self || replica->member.id == 0)
+            continue;
+        bool is_file_unknown = zn_node_awaits_config(group->node, replica->node_index);
+        ZN_SOMETIMES(is_file_unknown,
+                     "a leader does not quiesce before it knows its members' files");
+        if (is_file_unknown)
+            return false;
+    }
     struct zn_membership_facts facts;
     gather_facts(group, &facts);
     return zn_membership_is_at_rest(&facts);
