@@ -6,7 +6,15 @@
  *   - The cluster was calm for some seconds before the call began, and stayed calm until the call
  *     ended. Calm means that no fault is active, no recipe runs, and no process starts or stops.
  *   - The caller's replica reported ready when the call began. For a client, all replicas did.
- *   - The load is moderate, and the timeout is long enough for the hardware of the plan.
+ *   - The load is moderate, and the timeout is long enough for the hardware of the plan. That is
+ *     at least one second, or three seconds if the plan shrinks the log to 64 entries or fewer.
+ *
+ * workload.c exempts three kinds of calls:
+ *
+ *   - A read at a replica without a state fails, because there is nothing to read.
+ *   - A first try may end as "too old" if the plan has shrunk the table of client sessions.
+ *   - A retry may stay unknown if the plan has shrunk that table, or keeps the state on disk,
+ *     because the result of the first try may then be gone.
  */
 #ifndef ZN_SIM_AVAILABILITY_H
 #define ZN_SIM_AVAILABILITY_H

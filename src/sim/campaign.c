@@ -19,7 +19,7 @@
 /* fit.c cannot predict every recipe, so a few steps are still skipped. A campaign that has drawn
  * enough recipes for their share to be meaningful fails if that share is too large. */
 #define SKIPPED_PERCENT_MAX 5
-#define JUDGED_RECIPES_MIN 100
+#define JUDGED_RECIPES_MIN 60
 
 struct campaign {
     const char *program, *file, *out;
@@ -77,10 +77,7 @@ static void read_options(struct campaign *c, int argc, char **argv)
             c->has_seed = true;
             break;
         case 'n': c->seeds = number(optarg, 1, UINT32_MAX); break;
-        case 'm':
-            c->until = time(NULL) + 60 * (time_t)number(optarg, 1, MINUTES_MAX);
-            c->seeds = UINT32_MAX;
-            break;
+        case 'm': c->until = time(NULL) + 60 * (time_t)number(optarg, 1, MINUTES_MAX); break;
         case 'j': c->jobs = number(optarg, 1, JOBS_MAX); break;
         case 'o': c->out = optarg; break;
         case 'x': c->run.is_strict = true; break;
@@ -91,6 +88,10 @@ static void read_options(struct campaign *c, int argc, char **argv)
         default: refuse(argv[optind - 1], "no option, or its value is missing");
         }
     }
+    if (c->until != 0 && c->seeds != 0)
+        refuse("--minutes", "cannot be combined with --seeds");
+    if (c->until != 0)
+        c->seeds = UINT32_MAX;
 }
 
 /* ---- runs ---- */

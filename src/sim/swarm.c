@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 #include "sim/swarm.h"
 
+#include <assert.h>
 #include <stddef.h>
 
 #include "base/rand.h"
@@ -416,8 +417,6 @@ static void draw_sharded_cluster(struct sim_plan *plan, struct zn_rand *r)
     plan->state_bytes %= 100000;
     if (one_in(r, 3))
         plan->idle_recipes = SIM_LOAD_NO_CALLS;
-    if (!one_in(r, 4)) /* so that messages cross each other */
-        add_exact(plan, SIM_DO_DELAY, SIM_TARGET_ALL, 2000, 20000, 20 + below(r, 100));
 }
 
 static void draw_sharded_recipes(struct sim_plan *plan, struct zn_rand *r, uint32_t recipes_n)
@@ -582,6 +581,7 @@ static void draw_sharded_recipe(struct sim_plan *plan, struct zn_rand *r)
         add_exact(plan, SIM_DO_IDLE_FAILOVER, SIM_TARGET_LEADER, 2000, 0, 0);
     } else {
         draw_sharded_recipes(plan, r, 1);
+        assert(plan->steps_n == 1);
         plan->steps[0].at_ms = 2000;
     }
 }

@@ -193,6 +193,11 @@ void sim_watchers_await_last_value(void)
         return;
     sim_world.load = SIM_LOAD_NO_APPENDS;
     sim_sleep(ZN_SECOND);
+    /* The last change is a single entry, because a held query can miss that most easily. */
+    struct sim_host *writer = sim_host_of_target(SIM_TARGET_ALL);
+    writer->now.burst = 1;
+    sim_wake(writer->now.process, writer);
+    sim_sleep(ZN_SECOND);
     SIM_EACH_HOST (host) {
         struct sim_wait wait = sim_wait_for(host);
         for (unsigned i = 0; host->listing.listed && i < watchers_n(); i++)

@@ -98,19 +98,23 @@ static void check_deadline(const struct call *call)
                  (sim_now_us() - call->begun_us) / ZN_MS);
 }
 
+/* The exemptions that availability.h lists. */
+static bool may_fail(const struct call *call, int status, enum zmqnet_cause cause)
+{
+    const struct sim_plan *plan = sim_world.plan;
+    bool is_table_small = plan->sessions != 0 || plan->session_reply_bytes != 0;
+    if (call->kind == READ)
+        return !sim_log_is_kept(call->at);
+    if (call->retries > 0)
+        return status == ZMQNET_EUNKNOWN && (is_table_small || plan->state_on_disk);
+    return cause == ZMQNET_CAUSE_TOO_OLD && is_table_small;
+}
+
 static void check_availability(const struct call *call, int status, enum zmqnet_cause cause)
 {
-    if (!call->was_ready || !sim_availability_is_due(call->begun_us, call->timeout_ms))
+    if (!call->was_ready || !sim_availability_is_due(call->begun_us, call->timeout_ms) ||
+        may_fail(call, status, cause))
         return;
-    if (call->kind == READ && !sim_log_is_kept(call->at))
-        return; /* a replica without a state has nothing to read */
-    /* A retry may come after its result is gone. A table of sessions that was shrunk on purpose may
-     * even forget a session while the first try is in flight. */
-    bool is_table_small = sim_world.plan->sessions != 0 || sim_world.plan->session_reply_bytes != 0;
-    if (cause == ZMQNET_CAUSE_TOO_OLD && (call->retries > 0 || is_table_small))
-        return;
-    if (call->retries > 0 && is_table_small)
-        return; /* it may use up its time in the search for a replica that still has the result */
     if (status != 0)
         SIM_FAIL(
             AVAILABILITY, call->at->host,
@@ -519,6 +523,7 @@ void sim_workload_burst_when_calm(void)
         if (!host->listing.listed)
             continue;
         struct sim_wait wait = sim_wait_for(host);
+        host->now.burst_log = sim_random_below(sim_world.plan->logs);
         host->now.burst += CALM_BURST_CALLS;
         sim_wake(host->now.process, host);
         while (has_open_burst(host))
@@ -535,7 +540,7 @@ void *sim_workload_main(void *arg)
     while (!host->now.terminate) {
         make_random_call(host);
         for (; host->now.burst > 0; host->now.burst--)
-            make_call(&host->logs[0], append, BURST_TIMEOUT_MS, false);
+            make_call(&host->logs[host->now.burst_log], append, BURST_TIMEOUT_MS, false);
         uint64_t pause_us = 1 + sim_random_below(2 * mean_us);
         for (unsigned log = 0; log < host->now.logs_n; log++) {
             for (enum kind kind = 0; kind < KINDS; kind++) {

@@ -18,7 +18,7 @@ const char *sim_workload_unproved(const struct sim_host_log *at);
 /* Returns when every kind has, at every host. */
 void sim_workload_await_probes(void);
 /* After the last fault: waits until calls must succeed (availability.h), and then has each host in
- * turn make a small burst of appends. So every run checks the availability of batches, too. */
+ * turn append a small burst to any log. So every run checks the availability of batches, too. */
 void sim_workload_burst_when_calm(void);
 
 /* No open call of the process is overdue. It may be killed before the call ends. */

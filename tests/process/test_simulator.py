@@ -10,7 +10,7 @@ import types
 
 import pytest
 
-from support.env import ROOT, ZMQNET
+from support.env import BUILD, ROOT, ZMQNET
 
 SIMULATOR = pathlib.Path(ZMQNET).parent / "tests" / "zmqnet-system-sim"
 
@@ -121,13 +121,17 @@ def test_a_soak_fails_for_a_missed_state_or_a_failed_seed(tmp_path, monkeypatch,
     soak.STATES.write_text("# a comment\na record is torn\n")
     table = f"{seeds:>7}  storage/wal.c            a record is torn\n   NONE  raft/raft.c              something else\n"
     soak.simulate = lambda _options: (code, table)
-    monkeypatch.setattr(sys, "argv", ["soak"])
+    monkeypatch.setattr(sys, "argv", ["soak", "--build", str(BUILD)])
     assert soak.main() == verdict
     assert ("no seed reached this state: a record is torn" in capsys.readouterr().out) == (seeds == "NONE")
 
 
-def test_a_soak_records_only_reliable_states(tmp_path, monkeypatch, soak):
+def test_a_soak_that_passes_records_its_reliable_states(tmp_path, monkeypatch, soak):
     soak.STATES = tmp_path / "states"
-    soak.simulate = lambda _options: (0, "     20  raft/raft.c   common\n     19  raft/raft.c   rare\n")
-    monkeypatch.setattr(sys, "argv", ["soak", "--record"])
+    soak.STATES.write_text("rare\n")
+    table = "     20  raft/raft.c   common\n     19  raft/raft.c   rare\n"
+    monkeypatch.setattr(sys, "argv", ["soak", "--build", str(BUILD), "--record"])
+    soak.simulate = lambda _options: (1, table)
+    assert soak.main() == 1 and soak.read_states() == {"rare"}
+    soak.simulate = lambda _options: (0, table)
     assert soak.main() == 0 and soak.read_states() == {"common"}

@@ -5,6 +5,7 @@
  *
  * 1. The model is the list of all ids that were ever added. None of them may count as new again,
  *    whatever the table has evicted since. A loaded table inherits the list of its snapshot.
+ *    Until the table has been full, it must also still have the result of each id.
  * 2. A table that is saved and loaded must equal the live table. The loaded copy must answer like
  *    the live table at once. It then receives the same commands, and must still answer alike, and
  *    save the same bytes, until the next copy replaces it. This covers fields that no lookup shows,
@@ -148,10 +149,17 @@ static enum zn_session_verdict find(const struct model *model, struct zmqnet_id 
     return verdict;
 }
 
+static uint32_t results_max(void)
+{
+    if (sim_world.plan->sessions != 0)
+        return sim_world.plan->sessions;
+    return sim_is_sharded() ? ZN_SHARD_ANSWERS_MAX : ZN_RAFT_ANSWERS_MAX;
+}
+
 static void check_applied(const struct model *model, const struct applied *applied)
 {
     /* The call began before its entry was appended, and the latest such time is the hardest. */
-    struct zn_session_result result;
+    struct zn_session_result result = {0};
     enum zn_session_verdict verdict = find(model, applied->id, applied->index - 1, &result);
     if (verdict == ZN_SESSION_NEW)
         SIM_FAIL(SESSION, sim_this_host(), "would apply a retry of entry %" PRIu64 " again",
@@ -160,6 +168,11 @@ static void check_applied(const struct model *model, const struct applied *appli
         SIM_FAIL(SESSION, sim_this_host(),
                  "would give a retry of entry %" PRIu64 " the result of entry %" PRIu64,
                  applied->index, result.index);
+    bool must_be_known = applied == model->newest || model->newest->number <= results_max();
+    if (must_be_known && verdict != ZN_SESSION_APPLIED && !result.is_lost)
+        SIM_FAIL(SESSION, sim_this_host(),
+                 "has forgotten the result of entry %" PRIu64 ", although it had room for it",
+                 applied->index);
     /* A late first try of the next id shows whether the copy has expired more than the table. */
     const struct zmqnet_id next = {applied->id.origin, applied->id.seq + 1};
     (void)find(model, next, applied->index, &result);
@@ -182,11 +195,8 @@ static void renew_copy(struct model *model)
         SIM_FAIL(SESSION, sim_this_host(),
                  "its client sessions develop differently after they were saved and loaded");
     sim_memory_begin_own();
-    int rc = 0;
-    if (!model->copy && sim_is_sharded())
-        rc = zn_sessions_open(&model->copy, ZN_SHARD_ANSWERS_MAX, ZN_SHARD_ANSWER_BYTES_MAX, 0);
-    else if (!model->copy)
-        rc = zn_sessions_open(&model->copy, ZN_RAFT_ANSWERS_MAX, ZN_RAFT_ANSWER_BYTES_MAX, 0);
+    uint64_t bytes_max = sim_is_sharded() ? ZN_SHARD_ANSWER_BYTES_MAX : ZN_RAFT_ANSWER_BYTES_MAX;
+    int rc = model->copy ? 0 : zn_sessions_open(&model->copy, results_max(), bytes_max, 0);
     assert(rc == 0);
     rc = __real_zn_sessions_load(model->copy, read_image, &image);
     sim_memory_end_own();
@@ -227,6 +237,11 @@ int __wrap_zn_sessions_add(struct zn_sessions *table, struct zmqnet_id id,
     model->newest = applied;
     all_applied = applied;
     sim_verdict_count(SIM_PROGRESS_SESSION_RESULTS);
+    struct zn_session_result stored = {0};
+    if (number % CHECK_EVERY == 1 && find(model, id, 0, &stored) != ZN_SESSION_NEW &&
+        !are_equal(&stored, result))
+        SIM_FAIL(SESSION, sim_this_host(), "has stored another result than entry %" PRIu64 " had",
+                 result->index);
     if (number % CHECK_EVERY == 0)
         check_ids(model);
     return 0;
