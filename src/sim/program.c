@@ -11,6 +11,7 @@
 
 #define CHUNK_BYTES 4096
 #define CALL_BYTES 256
+#define SYNC_US_MAX 10000 /* typical; the deadlines in workload.c leave room for one `sync` */
 #define ODD UINT64_C(0x9e3779b97f4a7c15)
 
 static struct sim_body **bodies; /* by id */
@@ -372,7 +373,7 @@ static int load(FILE *from, const struct zmqnet_snapshot *snapshot, void *arg)
 static int sync_state(struct zmqnet_position *position, void *arg)
 {
     struct sim_host_log *log = arg;
-    sim_sleep(sim_latency_us(sim_world.plan->sync_us));
+    sim_sleep(sim_latency_us(sim_min(sim_world.plan->sync_us, SYNC_US_MAX)));
     log->durable = log->state;
     *position = (struct zmqnet_position){log->state.log_id, log->state.index};
     return 0;

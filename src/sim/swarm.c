@@ -712,6 +712,12 @@ void sim_swarm_vary(struct sim_plan *plan, uint32_t seed)
     const struct sim_plan written = *plan;
     vary_logs(plan, &r);
     vary_settings(plan, &r);
+    /* A burst that is larger than any drawn one keeps a shrunk log full for seconds. Its callers
+     * then rightly repeat it, which would fail the check of amplification. */
+    for (size_t i = 0; i < plan->steps_n; i++)
+        if (plan->steps[i].action == SIM_DO_BURST &&
+            plan->steps[i].amount > sim_actions[SIM_DO_BURST].amount_max)
+            plan->log_entries = written.log_entries;
     limit_cost(plan);
 
     draw_few_faults(plan, &r, PICK(&r, 1, 1, 2, 4));

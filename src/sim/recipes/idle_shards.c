@@ -2,6 +2,7 @@
 /* What docs/guides/sharding.md promises about idle shards, and about shards that hang. */
 #include <string.h>
 
+#include "node/module.h"
 #include "raft/raft.h"
 #include "sim/nemesis.h"
 #include "sim/recipes/recipes.h"
@@ -9,9 +10,8 @@
 #include "sim/workload.h"
 
 #define QUIET_US ZN_SECOND
-/* On the slowest clock: CheckQuorum and a heartbeat; and an election after several split votes. */
-#define STEP_DOWN_US (ZN_RAFT_ELECTION_US + 4 * ZN_RAFT_HEARTBEAT_US)
-#define FAILOVER_US (10 * ZN_RAFT_ELECTION_US)
+#define STEP_DOWN_SLACK_US (4 * ZN_RAFT_HEARTBEAT_US) /* beyond the timeout of CheckQuorum */
+#define FAILOVER_TIMEOUTS 10                          /* enough for several split votes */
 #define TRANSFER_US ZN_RAFT_ELECTION_US
 #define POLL_US (10 * ZN_MS)
 
@@ -54,6 +54,20 @@ static uint64_t on_slowest_clock(uint64_t duration_us)
            4 * sim_world.plan->latency_us;
 }
 
+/* Raft adds four round trips to its timeout. The estimate of a round trip stays high for a while
+ * after a fault has delayed the network. */
+static uint64_t longest_election_timeout_us(void)
+{
+    uint64_t rtt_us = 0;
+    SIM_EACH_REPLICA (host) {
+        const zmqnet_node *node = sim_process_runs(host->now.process) ? host->now.node : NULL;
+        SIM_EACH_REPLICA (peer)
+            if (node && host->listing.listed && peer->listing.listed && peer != host)
+                rtt_us = sim_max(rtt_us, zn_node_rtt_us(node, zn_node_find(node, peer->name)));
+    }
+    return ZN_RAFT_ELECTION_US + 4 * rtt_us;
+}
+
 /* A new leader may be transferring leadership to the preferred member just then. So a shard may
  * lack a leader at the deadline if it has one both before and after, at most TRANSFER_US apart. */
 static void check_leaders_at(uint64_t deadline_us)
@@ -87,12 +101,13 @@ void sim_recipe_idle_failover(const struct sim_host *host)
         sim_keep_waiting(&wait, "log %u: is idle, and does not quiesce", at->number);
     }
 
-    uint64_t failover_us = on_slowest_clock(FAILOVER_US);
+    uint64_t timeout_us = longest_election_timeout_us();
+    uint64_t failover_us = on_slowest_clock(FAILOVER_TIMEOUTS * timeout_us);
     sim_nemesis_strike_now(&(struct sim_step){.action = SIM_DO_PARTITION,
                                               .target = host->number,
                                               .for_ms = (uint32_t)(2 * failover_us / ZN_MS),
                                               .role = ZMQNET_ROLE_MEMBER});
-    sim_sleep(on_slowest_clock(STEP_DOWN_US));
+    sim_sleep(on_slowest_clock(timeout_us + STEP_DOWN_SLACK_US));
     for (unsigned log = 0; log < sim_world.plan->logs; log++)
         if (leads(&host->logs[log]) && count_members(log) > 1)
             SIM_FAIL(LEADERSHIP, host, "log %u: is cut off while idle, and goes on leading", log);

@@ -393,6 +393,22 @@ bool __wrap_zn_raft_receive(struct zn_raft *r, uint64_t now_us, const struct zn_
     return must_store_chunk;
 }
 
+/* A follower that has the last entry of a snapshot keeps the entries after it, because it may have
+ * acknowledged them (Raft dissertation, figure 5.3). */
+SIM_WRAP(zn_raft_snapshot_installed);
+void __wrap_zn_raft_snapshot_installed(struct zn_raft *r, uint64_t now_us,
+                                       struct zn_raft_command *configuration)
+{
+    const struct zn_raft_snapshot snapshot = r->incoming.snapshot;
+    uint64_t last = r->log.last;
+    bool must_keep =
+        last > snapshot.index && zn_raft_log_has(&r->log, snapshot.index, snapshot.term);
+    __real_zn_raft_snapshot_installed(r, now_us, configuration);
+    if (must_keep && r->log.last != last)
+        SIM_FAIL(RAFT, sim_this_host(),
+                 "drops the entries after its new snapshot of entry %" PRIu64, snapshot.index);
+}
+
 SIM_WRAP(zn_raft_propose);
 int __wrap_zn_raft_propose(struct zn_raft *r, struct zn_raft_command *command)
 {
