@@ -30,13 +30,9 @@ static bool was_calm_before(uint64_t time_us)
            sim_max(sim_world.faults_until_us, sim_world.disturbed_us) + CALM_US <= time_us;
 }
 
-/* The load is moderate if it fills at most half of the leader's link. One call in eight has a body
- * of half the maximum on average, and the other calls are small. */
 static bool is_load_moderate(void)
 {
-    const struct sim_plan *plan = sim_world.plan;
-    uint64_t bytes_s = (uint64_t)plan->calls_per_s * plan->body_bytes / 14 * plan->members;
-    return sim_world.load == SIM_LOAD_NO_CALLS || bytes_s <= (uint64_t)plan->link_kib_s * 1024 / 2;
+    return sim_world.load == SIM_LOAD_NO_CALLS || !sim_plan_strains_link(sim_world.plan);
 }
 
 bool sim_availability_is_due(uint64_t begun_us, uint32_t timeout_ms)

@@ -65,6 +65,13 @@ bool sim_plan_add(struct sim_plan *plan, const struct sim_step *step)
     return true;
 }
 
+/* One call in eight has a body of half the maximum on average, and the other calls are small. */
+bool sim_plan_strains_link(const struct sim_plan *plan)
+{
+    uint64_t bytes_s = (uint64_t)plan->calls_per_s * plan->body_bytes / 14 * plan->members;
+    return bytes_s > (uint64_t)plan->link_kib_s * 1024 / 2;
+}
+
 /* ---- writing ---- */
 
 const char *sim_step_text(const struct sim_step *step, char text[SIM_STEP_TEXT_MAX])

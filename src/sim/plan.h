@@ -243,6 +243,9 @@ void sim_plan_set(struct sim_plan *plan, const struct sim_setting *setting, uint
 /* After all steps that are not later. Returns false if the plan is full. */
 bool sim_plan_add(struct sim_plan *plan, const struct sim_step *step);
 
+/* Returns whether the load of the plan needs more than half of the leader's link. */
+bool sim_plan_strains_link(const struct sim_plan *plan);
+
 #define SIM_STEP_TEXT_MAX 96
 /* Without its time. Returns `text`. */
 const char *sim_step_text(const struct sim_step *step, char text[SIM_STEP_TEXT_MAX]);

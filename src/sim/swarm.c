@@ -672,6 +672,8 @@ static void vary_logs(struct sim_plan *plan, struct zn_rand *r)
     struct sim_plan candidate = *plan;
     if (plan->logs > 1 || plan->shard_replicas > 0 || one_in(r, 2))
         return;
+    if (sim_plan_strains_link(plan))
+        return; /* several leaders would overload each other's links for good */
     if (plan->witnesses + plan->observers == 0 && !one_in(r, 3)) {
         candidate.shard_replicas = 3;
         candidate.logs = PICK(r, 2, 4);
