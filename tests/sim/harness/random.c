@@ -14,10 +14,13 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
+#include <sys/time.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
-#define HANG_S 60 /* a schedule takes milliseconds, an hour some seconds */
+/* A schedule takes milliseconds, and an hour of virtual time takes some seconds. The limit is in
+ * CPU time, so a busy machine fails nothing. */
+#define HANG_CPU_S 60
 
 struct worker { /* in memory that all processes share */
     pid_t pid;
@@ -75,7 +78,7 @@ int play_seed(uint64_t seed, bool hour)
 static _Noreturn void work(const struct random_options *o, struct worker *w)
 {
     for (; w->seed < o->start + o->seeds; w->seed += o->jobs) {
-        alarm(HANG_S);
+        setitimer(ITIMER_PROF, &(struct itimerval){.it_value.tv_sec = HANG_CPU_S}, NULL);
         struct schedule l = play_with->schedule(w->seed, o->hour);
         struct sim *s = play_schedule(&l, NULL);
         const char *failure = play_with->failure(s);
@@ -111,7 +114,7 @@ static void say_failure(const struct random_options *o, const struct worker *w, 
 {
     const char *why = w->failure[0] ? w->failure : "the process has ended";
     if (WIFSIGNALED(status))
-        why = WTERMSIG(status) == SIGALRM ? "it never ends" : strsignal(WTERMSIG(status));
+        why = WTERMSIG(status) == SIGPROF ? "it never ends" : strsignal(WTERMSIG(status));
     printf("seed %" PRIu64 " FAILED: %s\n", w->seed, why);
     printf("replay: %s random --seed %" PRIu64 "%s\n", program_invocation_name, w->seed,
            o->hour ? " --hour" : "");
