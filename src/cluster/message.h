@@ -168,7 +168,7 @@ struct zn_quorum_response {
     bool has_copies;   /* such a majority, all full members, has every committed entry */
 };
 
-/* Quiesce (rsm/quiescence.h): the leader sends no more heartbeats for this shard alone. */
+/* Quiesce (group/quiescence.h): the leader sends no more heartbeats for this shard alone. */
 struct zn_quiesce {
     uint64_t term, last_index;
 };
@@ -211,7 +211,7 @@ enum zn_shard_set {
     ZN_SHARD_SETS,
 };
 
-/* ShardReport (rsm/shard_map.h): the whole state of the sender. */
+/* ShardReport (log/shard_map.h): the whole state of the sender. */
 struct zn_shard_report {
     uint64_t shards_n;
     struct zn_founding_report founding;

@@ -15,7 +15,7 @@
  *   5. A failed snapshot is retried, after ZN_SNAPSHOT_PAUSE_FACTOR times as long as the try took.
  *      Whoever needs one (the program, a follower, a backup, a repair) waits only as long as the
  *      try took.
- *   6. But a copy for somebody else (a full snapshot, rsm/snapshots.h) is retried only on demand.
+ *   6. But a copy for somebody else (a full snapshot, group/snapshots.h) is retried only on demand.
  *      It may fail where the ordinary ones would not, so ordinary snapshots continue.
  */
 #ifndef ZN_CLUSTER_SNAPSHOT_POLICY_H

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * The caller's side of blocking queries; rsm/watches.h is the other one.
+ * The caller's side of blocking queries; calls/watches.h is the other one.
  *
  * They are many, last for minutes, and may run any number of times. As calls of the mesh they would
  * fill its tables and hold back its low watermarks, for a deduplication that they do not need. So

@@ -22,7 +22,7 @@
 #include "config/placement.h"
 #include "node/module.h"
 #include "os/clock.h"
-#include "rsm/requests.h"
+#include "calls/requests.h"
 #include "service/result.h"
 
 #define ATTEMPT_MS 1000  /* then a silent replica is left for another */

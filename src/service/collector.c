@@ -6,8 +6,8 @@
 #include <string.h>
 
 #include "base/buffer.h"
-#include "rsm/group.h"
-#include "rsm/respond.h"
+#include "group/internal.h"
+#include "calls/respond.h"
 
 struct zn_collector {
     struct zn_task task; /* first; runs flush() */

@@ -2,7 +2,7 @@
 /* Appends and reads of a replica's own program. */
 #include <stdlib.h>
 
-#include "rsm/group.h"
+#include "group/internal.h"
 #include "service/result.h"
 
 /* ---- appends ---- */

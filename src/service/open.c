@@ -7,9 +7,9 @@
 #include "base/errors.h"
 #include "base/names.h"
 #include "config/placement.h"
-#include "rsm/group.h"
-#include "rsm/groups.h"
-#include "rsm/shards.h"
+#include "group/internal.h"
+#include "log/logs.h"
+#include "log/shards.h"
 #include "service/server.h"
 
 #define MESSAGE_BYTES_MIN (4u << 20) /* with less, a leader's longest messages would be dropped */

@@ -5,7 +5,7 @@
 
 #include "base/abi.h"
 #include "node/module.h"
-#include "rsm/requests.h"
+#include "calls/requests.h"
 
 int zn_call_check(const void *body, size_t body_bytes, const struct zmqnet_raft_call *call,
                   struct zmqnet_raft_call *own)

@@ -7,12 +7,12 @@
 #include "base/id.h"
 #include "base/names.h"
 #include "config/placement.h"
-#include "rsm/forward.h"
-#include "rsm/group.h"
-#include "rsm/groups.h"
-#include "rsm/respond.h"
-#include "rsm/shards.h"
-#include "service/backup.h"
+#include "calls/forward.h"
+#include "group/internal.h"
+#include "log/logs.h"
+#include "calls/respond.h"
+#include "log/shards.h"
+#include "group/backup.h"
 #include "service/collector.h"
 
 /* A request that is being handled. Its `id` is whole, and it has its `caller`. */

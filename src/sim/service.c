@@ -113,7 +113,7 @@ static const struct sim_inode *find_files(const struct sim_host_log *log)
     return sim_disk_find(log->host->machine->disk, sim_path_of_subdirectory(log->number).text);
 }
 
-/* A shard that leaves deletes its state on disk before its files (rsm/shard.h). After a crash in
+/* A shard that leaves deletes its state on disk before its files (log/shard.h). After a crash in
  * between, the shard stops because its state is missing. It must then leave without any help. */
 static bool is_half_deleted(const struct sim_host *host, const struct zmqnet_raft_event *event)
 {

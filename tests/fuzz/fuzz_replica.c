@@ -13,7 +13,7 @@
 #include <unistd.h>
 
 #include "os/clock.h"
-#include "rsm/group.h"
+#include "group/internal.h"
 #include "storage/header.h"
 #include "storage/inspect.h"
 #include "storage/snapshots.h"

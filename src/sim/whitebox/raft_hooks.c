@@ -9,8 +9,8 @@
 
 #include "cluster/contact.h"
 #include "raft/internal.h"
-#include "rsm/group.h"
-#include "rsm/shards.h"
+#include "group/internal.h"
+#include "log/shards.h"
 #include "sim/kernel/memory.h"
 #include "sim/verdict.h"
 #include "sim/whitebox/raft_checker.h"

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 #include "unit.h"
 
-#include "rsm/pins.h"
+#include "group/pins.h"
 
 /* As many as the owner gets. */
 static uint64_t fill(struct zn_pins *pins, uint32_t bucket, uint64_t now_us)

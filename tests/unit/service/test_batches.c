@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * Batched runs of the applier (rsm/applier.h), in a log of one member whose `done` appends again.
+ * Batched runs of the applier (apply/applier.h), in a log of one member whose `done` appends again.
  * The library's clock stands still, so entries count as quick on any machine.
  */
 #include <poll.h>
@@ -15,7 +15,7 @@
 #include "files.h"
 #include "os/clock.h"
 #include "ports.h"
-#include "rsm/group.h"
+#include "group/internal.h"
 #include "unit.h"
 
 #define OK(call) assert_int_equal(call, 0)

@@ -22,7 +22,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "rsm/group.h" /* before the globals of the driver, which it would shadow */
+#include "group/internal.h" /* before the globals of the driver, which it would shadow */
 
 #include "api/api_driver.h"
 #include "base/limits.h"

@@ -6,7 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "rsm/group.h" /* before the globals of the driver, which it would shadow */
+#include "group/internal.h" /* before the globals of the driver, which it would shadow */
 
 #include "api/api_driver.h"
 #include "base/limits.h"

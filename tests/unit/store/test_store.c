@@ -390,7 +390,7 @@ static void snapshot_and_compact(void)
     settle();
 }
 
-/* At alpha, as src/rsm/repair.c does. */
+/* At alpha, as src/group/repair.c does. */
 static void repair_all(void)
 {
     for (int i = 0; zn_bad_files_any(bad_files()); i++) {

@@ -1,0 +1,108 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * The replicated state: the program's, behind `apply` and `load`, and the library's own part of it.
+ * Only a run of the applier may use it; or, while no run does, the store while it opens a
+ * snapshot.
+ */
+#ifndef ZN_APPLY_STATE_MACHINE_H
+#define ZN_APPLY_STATE_MACHINE_H
+
+#include <stdatomic.h>
+
+#include "base/buffer.h"
+#include "raft/raft.h"
+#include "raft/sessions.h"
+#include "storage/fault.h"
+#include "storage/snapshot_file.h"
+#include "store/store.h"
+#include "zmqnet_raft.h"
+
+/* A leaderless backup ends with the entries that were not applied yet. Its state is whole only once
+ * they are. All zero: no such snapshot is being loaded. */
+struct zn_log_tail {
+    struct zn_bytes records;               /* a WAL record for each entry */
+    size_t applied_bytes;                  /* how much of `records` is applied */
+    struct zn_raft_snapshot snapshot;      /* the backup that has the records */
+    struct zn_raft_command *configuration; /* of that backup */
+};
+
+struct zn_state_machine {
+    const struct zmqnet_raft_options *options;
+    uint64_t storage_id;
+    struct zn_sessions *sessions;
+    struct zn_raft_command *configuration; /* as of the last applied entry, for snapshots */
+    uint64_t applied_term;                 /* zn_shared has the index */
+    /* The time of the log: the highest of its applied entries. The loop may read it, too. */
+    atomic_ullong time_us;
+    uint64_t checksum; /* of the last entry (base/checksums.h); 0: the program was not given it */
+    /* A state on disk had the entries up to here when it was opened or loaded. */
+    uint64_t on_disk_index;
+    struct zn_version_at saved; /* from the label of the last snapshot that was opened */
+    bool is_foreign;  /* a state on disk that belongs to another log, until it is replaced */
+    uint32_t version; /* of the program, in effect as of the last applied entry */
+    atomic_uint published_version; /* the same, for any thread */
+    char refusal[256];             /* why the last result was ZMQNET_EAPPLY */
+    bool was_replaced; /* the last snapshot went to `load`; an up-to-date state on disk skips it */
+    struct zn_program other_program; /* the log's program, if it is not ours; else all zero */
+    bool has_open_snapshot;
+    struct zn_snapshot_reader reader; /* the open snapshot, positioned at the program's state */
+    /* The results stored in the last snapshot, without checksums unless this replica took it. They
+     * point into `results_section`. */
+    struct zn_snapshot_results results;
+    struct zn_bytes results_section;
+    struct zn_log_tail tail;
+};
+
+/* Keeps `options`. Returns 0 or ZMQNET_ENOMEM. */
+int zn_state_machine_open(struct zn_state_machine *machine,
+                          const struct zmqnet_raft_options *options, bool is_of_shard);
+void zn_state_machine_close(struct zn_state_machine *machine);
+
+/* Applies the next entry, unless it is a retry (Raft dissertation, 6.3). For a client's command,
+ * sets the result, whose reply is valid until the next call. Returns 0, or:
+ *   ZMQNET_EAPPLY   the program cannot apply it, and all is as before
+ *   ZMQNET_ECONFIG  the state is foreign
+ *   ZMQNET_ENOMEM   the replica has to stop */
+int zn_state_machine_apply(struct zmqnet_raft *group, uint64_t index,
+                           const struct zn_raft_entry *entry, zmqnet_result *result);
+
+/* The result of a command that the state has already, or whose session has expired. Returns false
+ * if the command is new. */
+bool zn_state_machine_find_result(const struct zmqnet_raft *group,
+                                  const struct zn_raft_command *command, zmqnet_result *result);
+
+/* Has the store open a snapshot, and load the library's part, which runs no callback. The result of
+ * ZN_STORE_SNAPSHOT_OPENED is 0, ZMQNET_EAPPLY (the snapshot is of a later version or another
+ * program, and all is as before), or the code of its fault: then the state is undefined. */
+void zn_state_machine_open_snapshot(struct zn_state_machine *machine, struct zn_store *store,
+                                    uint64_t index);
+
+/* Replaces the program's state with that of the opened snapshot. A state on disk that already has
+ * all of the snapshot is replaced only if `must_replace`. Blocks. Returns 0, or the code of
+ * `fault`: then the state is undefined. */
+int zn_state_machine_load(struct zmqnet_raft *group, const struct zn_raft_snapshot *snapshot,
+                          bool must_replace, struct zn_fault *fault);
+
+/* Whether the load has yet to be completed, by zn_state_machine_apply_tail(). */
+static inline bool zn_state_machine_has_tail(const struct zn_state_machine *machine)
+{
+    return machine->tail.applied_bytes < machine->tail.records.n;
+}
+
+/* Applies one entry of the tail. Returns 0, or the code of `fault`: then the state is undefined. */
+int zn_state_machine_apply_tail(struct zmqnet_raft *group, struct zn_fault *fault);
+
+#define ZN_OTHER_PROGRAM_TEXT                                                                      \
+    "the log is that of the program %s, and %s cannot hold its state: start that program here"
+
+#define ZN_FOREIGN_STATE_TEXT                                                                      \
+    "the program's state on disk belongs to another log: bring back the right one; or, if other "  \
+    "members have it, move both aside and start again"
+
+/* Maps the return value of `apply` or `query` to the caller's code: 1 if it is out of range. */
+static inline int zn_application_code(int code)
+{
+    return code >= 0 && code <= ZMQNET_CODE_MAX ? code : 1;
+}
+
+#endif

@@ -1,0 +1,373 @@
+/* SPDX-License-Identifier: MIT */
+#include "calls/forward.h"
+
+#include <assert.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "group/internal.h"
+#include "log/logs.h"
+#include "log/shard_map.h"
+
+/* A forwarded call. It is freed when it has ended, and all its tries have their receipts. */
+struct forward {
+    struct zn_fair_item in_queue; /* first */
+    enum { WAITING, UNDER_WAY, ENDED } state;
+    struct zmqnet_raft *group;
+    struct zn_log_request request;
+    uint64_t name_hash; /* of the log, or of the shard */
+    uint32_t bucket;
+    uint64_t token;
+    zn_forwarded_fn *done;
+
+    uint64_t start_us;
+    uint64_t next_us;    /* when to consider another try */
+    struct zn_set open;  /* the members that have a try */
+    struct zn_set asked; /* those that have had one in this round */
+    bool may_be_applied; /* a member has had it, and could not say what became of it */
+    bool was_too_many;   /* a member has had no room */
+    bool is_shed;        /* shed as overload: no other member would take it */
+    uint8_t body[];
+};
+
+struct attempt {
+    struct forward *forward;
+    int slot;
+};
+
+static struct zn_forwarder *forwarder_of(const struct zmqnet_raft *group)
+{
+    return &group->groups->forwarder;
+}
+
+static void schedule(struct zn_forwarder *forwarder, uint64_t at_us, uint64_t now_us)
+{
+    uint64_t soonest_us = now_us + ZN_CALLS_SCAN_US;
+    forwarder->next_us = zn_earlier(forwarder->next_us, at_us > soonest_us ? at_us : soonest_us);
+}
+
+/* ---- quotas and times ---- */
+
+/* The calls of our own program are limited where they begin. */
+static uint64_t held_bytes(const struct zn_log_request *request)
+{
+    return request->caller.owner == 0 ? 0 : ZN_RAFT_CLIENT_APPEND_BYTES + request->body_bytes;
+}
+
+static bool is_query(const struct forward *forward)
+{
+    return forward->request.operation == ZN_LOG_QUERY;
+}
+
+static struct zn_quotas *under_way_quotas(const struct forward *forward)
+{
+    struct zn_forwarder *forwarder = forwarder_of(forward->group);
+    return is_query(forward) ? &forwarder->queries_under_way : &forwarder->under_way;
+}
+
+/* An owner has a separate quota for each log, so that a slow log holds up no other. */
+static uint32_t under_way_bucket(const struct forward *forward)
+{
+    const struct zmqnet_raft *group = forward->group;
+    return zn_node_owner_bucket(group->node, forward->request.caller.owner ^ forward->name_hash);
+}
+
+static uint64_t under_way_bytes(const struct forward *forward)
+{
+    return ZN_FORWARDED_BYTES_MAX / ZN_FORWARDED_MAX + forward->request.body_bytes;
+}
+
+static uint64_t timeout_us(const struct forward *forward)
+{
+    return forward->request.timeout_ms * ZN_MS;
+}
+
+/* A later try would hardly be answered in time, and so make the outcome unknown. */
+static uint64_t last_try_us(const struct forward *forward)
+{
+    return forward->start_us + timeout_us(forward) - timeout_us(forward) / 8;
+}
+
+/* How long a member may serve nothing before the next one is asked, too. At most
+ * ZN_CALLBACK_STUCK_US, after which a member counts as impaired. */
+static uint64_t hedge_us(const struct forward *forward)
+{
+    uint64_t part_us = timeout_us(forward) / ZMQNET_ATTEMPTS;
+    return part_us < ZN_SECOND ? ZN_SECOND : zn_earlier(part_us, ZN_CALLBACK_STUCK_US);
+}
+
+/* ---- the end ---- */
+
+static void free_if_unused(struct forward *forward)
+{
+    if (forward->state == ENDED && zn_set_is_empty(&forward->open))
+        free(forward);
+}
+
+static void end(struct forward *forward, struct zn_log_response response)
+{
+    struct zn_forwarder *forwarder = forwarder_of(forward->group);
+    assert(forward->state != ENDED);
+    zn_fair_queue_remove(&forwarder->calls, &forward->in_queue);
+    zn_quota_release(&forwarder->held, forward->bucket, held_bytes(&forward->request));
+    if (forward->state == UNDER_WAY)
+        zn_quota_release(under_way_quotas(forward), under_way_bucket(forward),
+                         under_way_bytes(forward));
+    else
+        forwarder->waiting_n--;
+    forward->state = ENDED;
+    if (forwarder->waiting_n > 0)
+        schedule(forwarder, 0, zn_node_now_us(forward->group->node));
+
+    response.operation = forward->request.operation;
+    bool is_in_doubt = forward->may_be_applied || !zn_set_is_empty(&forward->open);
+    if (response.operation == ZN_LOG_APPEND && is_in_doubt && !zn_log_is_done(response.status))
+        response.status = ZMQNET_EUNKNOWN;
+    forward->done(forward->group, forward->request.id, forward->token, &response);
+    free_if_unused(forward);
+}
+
+static void give_up(struct forward *forward)
+{
+    bool is_late = zn_node_now_us(forward->group->node) >= last_try_us(forward);
+    bool is_shed = forward->is_shed || (forward->state == WAITING && is_late);
+    int status = is_shed || forward->was_too_many ? ZMQNET_EFULL : ZMQNET_ENOLEADER;
+    end(forward, (struct zn_log_response){.status = status, .is_shed = is_shed});
+}
+
+/* ---- tries ---- */
+
+static void on_receipt(zmqnet_node *node, const zmqnet_receipt *receipt, void *arg);
+
+static bool ask(struct forward *forward, int slot, uint64_t now_us)
+{
+    const struct zmqnet_raft *group = forward->group;
+    struct zn_log_request request = forward->request;
+    request.timeout_ms -= (uint32_t)((now_us - forward->start_us) / ZN_MS);
+    request.leader_wait_ms = 0;
+    /* Not marked idempotent, so that the mesh ends the call if the member's process exits. */
+    const struct zmqnet_call call = {
+        .channel = ZMQNET_CHANNEL_LOG,
+        .timeout_ms = request.timeout_ms,
+    };
+    struct attempt *attempt = malloc(sizeof *attempt);
+    uint8_t *message = malloc(zn_log_request_bytes_max(&request));
+    int rc = ZMQNET_ENOMEM;
+    if (attempt && message) {
+        *attempt = (struct attempt){forward, slot};
+        size_t bytes = zn_log_request_encode(&request, message);
+        rc = zmqnet_request_async(group->node, group->roster.replicas[slot].name, message, bytes,
+                                  &call, on_receipt, attempt);
+    }
+    free(message);
+    if (rc != 0) {
+        forward->was_too_many |= rc == ZMQNET_EFULL;
+        free(attempt);
+        return false;
+    }
+    ZN_SOMETIMES(!zn_set_is_empty(&forward->open), "a forwarded call is at two members");
+    forwarder_of(group)->query_tries_n += is_query(forward);
+    zn_set_add(&forward->open, slot);
+    zn_set_add(&forward->asked, slot);
+    return true;
+}
+
+static bool ask_next_member(struct forward *forward, uint64_t now_us)
+{
+    const struct zmqnet_raft *group = forward->group;
+    if (group->shards) {
+        int slot = zn_shard_map_next_replica(group, forward->request.name, &forward->asked);
+        return slot != ZN_NO_SLOT && ask(forward, slot, now_us);
+    }
+    for (int i = 0; i < group->roster.n; i++) {
+        int slot = (group->routes.first + i) % group->roster.n;
+        const struct zn_replica *replica = &group->roster.replicas[slot];
+        if (replica->wanted == ZMQNET_ROLE_MEMBER && replica->is_up &&
+            !zn_set_has(&forward->asked, slot))
+            return ask(forward, slot, now_us);
+    }
+    return false;
+}
+
+/* Whether a member that is up has a try, and has served some call since `since_us`. */
+static bool is_at_member(const struct forward *forward, uint64_t since_us)
+{
+    const struct zmqnet_raft *group = forward->group;
+    ZN_SET_EACH (slot, &forward->open)
+        if (group->roster.replicas[slot].is_up && group->routes.served_us[slot] >= since_us)
+            return true;
+    return false;
+}
+
+/* Asks another member if rule 2 says so. Returns when to check again; 0: the call has failed. */
+static uint64_t try_further(struct forward *forward, uint64_t now_us)
+{
+    bool is_held = is_at_member(forward, 0);
+    if (forward->is_shed || now_us >= last_try_us(forward))
+        return is_held ? UINT64_MAX : 0;
+    /* A long body may need all the time there is. */
+    if (is_held && forward->request.body_bytes > ZN_LONG_BYTES)
+        return UINT64_MAX;
+    bool is_crowded = forwarder_of(forward->group)->query_tries_n >= ZN_FORWARDED_MAX;
+    if (is_held && is_query(forward) && is_crowded) /* rule 4 */
+        return now_us + hedge_us(forward);
+    uint64_t lately_us = now_us - zn_earlier(hedge_us(forward), now_us);
+    if (is_at_member(forward, lately_us) || ask_next_member(forward, now_us))
+        return now_us + hedge_us(forward);
+
+    /* All have been asked. A caller that can turn to another replica does so now. */
+    if (!is_held && now_us >= forward->start_us + forward->request.leader_wait_ms * ZN_MS)
+        return 0;
+    forward->asked = forward->open;
+    return zn_earlier(now_us + ZN_RAFT_HEARTBEAT_US, last_try_us(forward));
+}
+
+/* Starts a waiting call if its owner's quota allows (rule 3). */
+static void start_if_allowed(struct forward *forward, uint64_t now_us)
+{
+    struct zn_forwarder *forwarder = forwarder_of(forward->group);
+    if (!zn_quota_allows(under_way_quotas(forward), under_way_bucket(forward),
+                         ZN_FORWARDED_BYTES_MAX))
+        return;
+    zn_quota_charge(under_way_quotas(forward), under_way_bucket(forward), under_way_bytes(forward));
+    forwarder->waiting_n--;
+    forward->state = UNDER_WAY;
+    forward->next_us = try_further(forward, now_us);
+}
+
+static void advance(struct forward *forward, uint64_t now_us)
+{
+    bool has_lost_members = !zn_set_is_empty(&forward->open) && !is_at_member(forward, 0);
+    if (zn_group_is_stopped(forward->group))
+        forward->next_us = 0;
+    else if (now_us >= forward->next_us || has_lost_members)
+        forward->next_us = try_further(forward, now_us);
+    else if (forward->state == WAITING)
+        start_if_allowed(forward, now_us);
+    if (forward->next_us == 0)
+        give_up(forward);
+    else
+        schedule(forwarder_of(forward->group), forward->next_us, now_us);
+}
+
+static bool is_final(const struct zn_log_response *response)
+{
+    int status = response->status;
+    return zn_log_is_done(status) || response->is_expired || status == ZMQNET_ENOLOG ||
+           status == ZMQNET_EPROTO || status == ZMQNET_ETOOBIG || status == ZMQNET_ESECURITY;
+}
+
+static void note_route(struct zmqnet_raft *group, int slot, const struct zn_log_response *response)
+{
+    struct zn_forward_routes *routes = &group->routes;
+    if (zn_log_is_done(response->status)) {
+        int leader =
+            *response->leader ? zn_roster_find_name(&group->roster, response->leader) : slot;
+        routes->first = leader == ZN_NO_SLOT ? slot : leader;
+        routes->served_us[slot] = zn_node_now_us(group->node);
+    } else if (!response->is_shed) {
+        routes->first = slot + 1;
+    }
+}
+
+static void on_receipt(zmqnet_node *node, const zmqnet_receipt *receipt, void *arg)
+{
+    const struct attempt attempt = *(struct attempt *)arg;
+    struct forward *forward = attempt.forward;
+    free(arg);
+    forwarder_of(forward->group)->query_tries_n -= is_query(forward);
+    zn_set_remove(&forward->open, attempt.slot);
+    if (forward->state == ENDED) {
+        free_if_unused(forward);
+        return;
+    }
+    struct zn_log_response response = zn_log_response_of(receipt, forward->request.operation);
+    note_route(forward->group, attempt.slot, &response);
+    if (forward->group->shards && !*response.leader) /* so the next query goes there at once */
+        stpcpy(response.leader, forward->group->roster.replicas[attempt.slot].name);
+    if (is_final(&response)) {
+        end(forward, response);
+        return;
+    }
+    forward->may_be_applied |= response.status == ZMQNET_EUNKNOWN;
+    forward->was_too_many |= response.status == ZMQNET_EFULL;
+    forward->is_shed |= response.is_shed;
+    forward->next_us = 0;
+    advance(forward, zn_node_now_us(node));
+}
+
+bool zn_forward_has_room(const struct zmqnet_raft *group, const struct zn_log_request *request)
+{
+    uint32_t bucket = zn_node_owner_bucket(group->node, request->caller.owner);
+    return held_bytes(request) == 0 ||
+           zn_quota_allows(&forwarder_of(group)->held, bucket, ZN_RAFT_CLIENT_BYTES_MAX);
+}
+
+int zn_forward(struct zmqnet_raft *group, const struct zn_log_request *request, uint64_t token,
+               zn_forwarded_fn *done)
+{
+    assert(request->id.origin != 0);
+    struct zn_forwarder *forwarder = forwarder_of(group);
+    /* The members would refuse a replica that the peers file does not list. */
+    if (zn_group_is_stopped(group) || !zn_roster_self(&group->roster)->is_listed)
+        return ZMQNET_ENOLEADER;
+    uint32_t bucket = zn_node_owner_bucket(group->node, request->caller.owner);
+    struct forward *forward = malloc(sizeof *forward + request->body_bytes);
+    if (!forward)
+        return ZMQNET_ENOMEM;
+    uint64_t now_us = zn_node_now_us(group->node);
+    *forward = (struct forward){
+        .state = WAITING,
+        .group = group,
+        .request = *request,
+        .bucket = bucket,
+        .token = token,
+        .done = done,
+        .start_us = now_us,
+    };
+    forward->next_us = last_try_us(forward);
+    if (request->body_bytes > 0)
+        memcpy(forward->body, request->body, request->body_bytes);
+    forward->request.body = forward->body;
+    if (!group->shards)
+        zn_log_request_set_name(&forward->request, group->options.name);
+    forward->name_hash = zn_group_name_hash(forward->request.name);
+    zn_fair_queue_push(&forwarder->calls, &forward->in_queue, request->caller.owner, 0);
+    zn_quota_charge(&forwarder->held, bucket, held_bytes(request));
+
+    forwarder->waiting_n++;
+    if (forwarder->waiting_n == 1) /* no earlier call is waiting */
+        start_if_allowed(forward, now_us);
+    ZN_SOMETIMES(forward->state == WAITING, "a call waits to be forwarded");
+    schedule(forwarder, forward->state == WAITING ? 0 : forward->next_us, now_us);
+    return 0;
+}
+
+/* ---- all calls ---- */
+
+void zn_forwarder_turn(struct zn_forwarder *forwarder, uint64_t now_us)
+{
+    if (now_us < forwarder->next_us)
+        return;
+    forwarder->next_us = UINT64_MAX;
+    for (struct zn_fair_item *item = forwarder->calls.head, *next; item; item = next) {
+        next = item->next;
+        advance((struct forward *)item, now_us);
+    }
+}
+
+void zn_forwarder_drop_revoked(struct zn_forwarder *forwarder)
+{
+    for (struct zn_fair_item *item = forwarder->calls.head, *next; item; item = next) {
+        struct forward *forward = (struct forward *)item;
+        next = item->next;
+        if (zn_node_is_revoked(forward->group->node, forward->request.caller))
+            end(forward, (struct zn_log_response){.status = ZMQNET_ESECURITY});
+    }
+}
+
+void zn_forwarder_end(struct zn_forwarder *forwarder)
+{
+    while (forwarder->calls.head)
+        give_up((struct forward *)forwarder->calls.head);
+}

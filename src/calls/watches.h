@@ -1,0 +1,69 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * Blocking queries, at the replica that holds them; node/long_polls.h is the caller's side.
+ *
+ * A *watcher* is one such query. Those with equal bodies share a *watch*, which is what runs.
+ *
+ *   1. Each watcher has a ReadIndex of its own, and no run on an earlier state counts for it. So
+ *      its answer is linearizable, and so is "unchanged", which takes one such run.
+ *   2. A watch runs when a watcher has passed its ReadIndex, as an ordinary query would. It runs
+ *      again when the state has moved on. It has one run at a time, also with ZMQNET_LATER.
+ *   3. Reruns get 1/ZN_RERUN_SHARE of the applier's time (a token bucket). Owners take turns.
+ *   4. A replica that may be missing changes refuses its watchers, also those that it holds.
+ *   5. No answer is stored. If a caller is too slow to take a long one, the watch runs again.
+ *   6. A replica without a state has no watches. It makes a long poll for each watcher.
+ *
+ * All belongs to the loop. A run of the applier reads the bodies of its watches, and writes their
+ * results.
+ */
+#ifndef ZN_CALLS_WATCHES_H
+#define ZN_CALLS_WATCHES_H
+
+#include "base/index.h"
+#include "node/module.h"
+#include "zmqnet_raft.h"
+
+struct zn_watch;
+
+/* Marks the token of a watch's run. The mesh's tokens never have this bit: their low half is a slot
+ * number, which is smaller. */
+#define ZN_WATCH_TOKEN (UINT64_C(1) << 31)
+
+/* The watchers of all groups of a node: a cancellation names no log. All zero is empty. */
+struct zn_pollers {
+    struct zn_index index;
+    struct watcher **at; /* without gaps */
+    uint32_t n;
+};
+
+void zn_pollers_close(struct zn_pollers *pollers);
+
+/* Adds a watcher. The request must be authorized, and have its `caller` and `response_max`. Returns
+ * 0, or the status with which to refuse it. */
+int zn_watches_add(struct zmqnet_raft *group, struct zn_poller from,
+                   const struct zn_log_request *request);
+/* Drops this watcher without an answer, if there is one. */
+void zn_watches_cancel(const struct zn_pollers *pollers, struct zn_poller from);
+/* For ZN_RAFT_ACT_READ. */
+void zn_watches_confirm(struct zmqnet_raft *group, uint64_t read_id, uint64_t read_index);
+/* As zmqnet_raft_answer(). Any thread. */
+void zn_watches_answer(struct zmqnet_raft *group, uint64_t token, int code, const void *reply,
+                       size_t reply_bytes);
+
+/* In each turn, and when the group has stopped: ends the overdue watchers, and applies rule 4. */
+void zn_watches_turn(struct zmqnet_raft *group);
+uint64_t zn_watches_next_us(const struct zmqnet_raft *group);
+/* Drops the watchers whose caller has gone, or has lost its key. Turns do so now and then. */
+void zn_watches_prune(struct zmqnet_raft *group);
+
+/* For the applier, between runs, with a whole state: chains up watches that are due; or NULL. */
+struct zn_watch *zn_watches_gather(struct zmqnet_raft *group);
+/* In the applier's run: calls `query` for the first watch of the chain, and returns the next one;
+ * NULL if there is none, or time is up. */
+struct zn_watch *zn_watches_run(struct zmqnet_raft *group, struct zn_watch *first);
+/* After the run, with the whole chain: answers the watchers. */
+void zn_watches_end_run(struct zmqnet_raft *group, struct zn_watch *chain);
+
+void zn_watches_close(struct zmqnet_raft *group);
+
+#endif

@@ -1,0 +1,30 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * Catch-up: AppendEntries for a lagging follower, with entries that Raft no longer has in memory.
+ *
+ * The store reads many at a time. They stay in memory until the follower has been sent them
+ * all, or until the next snapshot. Only committed entries are read, since the cache outlives
+ * terms, and a later leader may overwrite the others.
+ */
+#ifndef ZN_GROUP_CATCHUP_H
+#define ZN_GROUP_CATCHUP_H
+
+#include "raft/raft.h"
+#include "store/store.h"
+
+struct zmqnet_raft;
+
+struct zn_catchup {
+    struct zn_catchup_read *reads[ZN_REPLICAS_MAX]; /* by slot; NULL: none */
+};
+
+/* For ZN_RAFT_ACT_SEND_FROM_WAL. */
+void zn_catchup_send(struct zmqnet_raft *group, const struct zn_raft_message *m);
+/* Sends the entries that zn_catchup_send() has asked the store for (ZN_STORE_ENTRIES_READ). */
+void zn_catchup_entries_read(struct zmqnet_raft *group, struct zn_entries_read *entries);
+/* Frees the entries that were read. */
+void zn_catchup_release(struct zmqnet_raft *group);
+/* Frees the entries of followers that have been sent none for ZN_IDLE_PERIOD_US. */
+void zn_catchup_shrink(struct zmqnet_raft *group);
+
+#endif

@@ -1,0 +1,29 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * Repairs the files that the store has found bad while the replica runs.
+ *
+ * Its memory still has all that the files should have. So it needs no other replica and keeps its
+ * member id: it writes the contents anew, and the bad file stays until they are durable.
+ *
+ *   manifest   the store writes it again by itself.
+ *   snapshot   is replaced by another one of the state.
+ *   segment    takes no more records. A record in a later one has term and vote, and a snapshot
+ *              has the entries before that record, once they are committed. A replica that has
+ *              left the log hears of no further commit, and writes those entries again instead.
+ */
+#ifndef ZN_GROUP_REPAIR_H
+#define ZN_GROUP_REPAIR_H
+
+#include "store/store.h"
+
+struct zmqnet_raft;
+
+/* For ZN_STORE_BAD_FILE and ZN_STORE_REPAIRED. */
+void zn_repair_begin(struct zmqnet_raft *group, const struct zn_datafile *file,
+                     const struct zn_fault *fault);
+void zn_repair_end(struct zmqnet_raft *group, const struct zn_datafile *file);
+
+/* After zn_store_tick(): takes the next step of each repair. */
+void zn_repair_tick(struct zmqnet_raft *group);
+
+#endif

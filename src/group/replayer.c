@@ -1,0 +1,73 @@
+/* SPDX-License-Identifier: MIT */
+#include "group/replayer.h"
+
+#include <assert.h>
+
+#include "group/internal.h"
+
+void zn_replayer_release(struct zn_replayer *replayer)
+{
+    if (!replayer->is_reading && replayer->read.wal.entries.at)
+        zn_entries_free(&replayer->read.wal.entries);
+}
+
+void zn_replayer_entries_read(struct zmqnet_raft *group, const struct zn_store_completion *read)
+{
+    const struct zn_fault *fault = &read->fault;
+    group->replayer.is_reading = false;
+    if (read->rc == 0 || zn_group_is_stopped(group) || zn_raft_replay_index(group->raft) == 0)
+        return;
+    bool is_given_up = read->entries->is_given_up;
+    ZN_SOMETIMES(!is_given_up, "a replay reads a segment again");
+    if (is_given_up && (fault->error == 0 || fault->is_unreadable))
+        zn_events_report_fault(group, ZN_STOP, fault,
+                               "its entries are not applied yet: check the disk, and start the "
+                               "replica again");
+}
+
+uint32_t zn_replayer_read(struct zmqnet_raft *group, uint64_t index,
+                          const struct zn_raft_entry **entries)
+{
+    struct zn_replayer *replayer = &group->replayer;
+    struct zn_wal_entries *wal = &replayer->read.wal;
+    if (replayer->is_reading || zn_store_backs_off(group->store, ZN_WORK_REPLAY, group->now_us))
+        return 0;
+    if (wal->first <= index && index < wal->first + wal->entries.n) {
+        *entries = wal->entries.at + (index - wal->first);
+        return (uint32_t)(wal->first + wal->entries.n - index);
+    }
+
+    zn_replayer_release(replayer);
+    uint64_t last_index = zn_raft_replay_index(group->raft);
+    /* The WAL must have the entry: recovery has seen it, and no snapshot covers it. */
+    assert(zn_store_has_entry(group->store, index, last_index));
+    wal->first = index;
+    replayer->read.is_replay = true;
+    replayer->is_reading = zn_store_read_entries(group->store, &replayer->read, last_index);
+    return 0;
+}
+
+/* A role without a state may run another program. It applies the entries of an earlier role only
+ * if it has to: it is still a member, or a repair needs a snapshot. */
+static bool needs_entries(const struct zmqnet_raft *group)
+{
+    return zn_group_keeps_state(group) || !zn_raft_is_at_snapshot(group->raft) ||
+           zn_store_bad_files(group->store).records;
+}
+
+bool zn_replayer_next(struct zmqnet_raft *group, struct zn_raft_action *action)
+{
+    if (zn_raft_replay_index(group->raft) == 0) {
+        zn_replayer_release(&group->replayer);
+        return false;
+    }
+    uint64_t index = zn_raft_next_to_apply(group->raft);
+    if (index == 0 || !needs_entries(group))
+        return false;
+    const struct zn_raft_entry *entries;
+    uint32_t entries_n = zn_replayer_read(group, index, &entries);
+    if (entries_n == 0)
+        return false;
+    zn_raft_apply_from_wal(group->raft, entries, entries_n, action);
+    return true;
+}

@@ -1,0 +1,303 @@
+/* SPDX-License-Identifier: MIT */
+#include "log/shard_map.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "config/placement.h"
+#include "group/internal.h"
+#include "log/shards.h"
+
+/* Limits the periodic reports that a replica receives, whatever the size of the mesh. */
+#define REPORTS_PER_SECOND 50
+#define MISSED_REPORTS_MAX 4
+/* How long a starting replica waits for all shards to elect a leader. */
+#define GRACE_US (5 * ZN_RAFT_ELECTION_US)
+
+/* ---- this replica ---- */
+
+static void put(const struct zmqnet_raft *shard, enum zn_shard_set set, bool is_member)
+{
+    struct zn_shard_map *map = &shard->shard.parent->shards->map;
+    int number = (int)shard->shard.shown.number;
+    map->has_changed |= zn_bitmap_has(&map->own.of[set], number) != is_member;
+    zn_bitmap_put(&map->own.of[set], number, is_member);
+}
+
+static bool is_moving(const struct zn_roster *roster, const struct zn_raft_status *raft)
+{
+    for (int slot = 0; slot < roster->n; slot++) {
+        const struct zn_replica *replica = &roster->replicas[slot];
+        if (replica->member.role != replica->wanted ||
+            (replica->member.id != 0 && replica->member.id != replica->member_id))
+            return true;
+    }
+    return raft->configuration_index > raft->commit_index;
+}
+
+static bool is_degraded(const struct zn_roster *roster)
+{
+    int missing_n = 0;
+    for (int slot = 0; slot < roster->n; slot++) {
+        const struct zn_replica *replica = &roster->replicas[slot];
+        bool counts = replica->member.role == ZMQNET_ROLE_MEMBER && replica->is_listed &&
+                      replica->member.id == replica->member_id &&
+                      (replica->is_up || slot == roster->self);
+        missing_n += (replica->wanted == ZMQNET_ROLE_MEMBER) - counts;
+    }
+    return missing_n > 0;
+}
+
+static bool is_impaired(const struct zmqnet_raft *shard)
+{
+    const struct zmqnet_raft_status *status = &shard->shared.status;
+    if (zn_group_is_stopped(shard))
+        return shard->shard.phase <= ZN_SHARD_RUNNING && !shard->shutdown.is_closing;
+    return status->diverged_index != 0 || status->stopped_index != 0 || status->stuck[0] != '\0' ||
+           status->snapshot_failures > 0 || zn_store_awaits_file(shard->store);
+}
+
+void zn_shard_map_update(const struct zmqnet_raft *shard)
+{
+    const struct zn_raft_status raft = zn_group_raft_status(shard);
+    bool runs = shard->shard.phase == ZN_SHARD_RUNNING;
+    bool is_held = runs && raft.role == ZMQNET_ROLE_MEMBER;
+    bool leads = runs && raft.leader_id != 0 && raft.leader_id == raft.member_id;
+    put(shard, ZN_SHARDS_STORED, shard->bootstrap.own.log_id != 0);
+    put(shard, ZN_SHARDS_HELD, is_held);
+    put(shard, ZN_SHARDS_UNCONFIRMED,
+        is_held && raft.leader_id == 0 && raft.configuration_index > raft.commit_index);
+    put(shard, ZN_SHARDS_IMPAIRED, is_impaired(shard));
+    put(shard, ZN_SHARDS_LED, leads);
+    put(shard, ZN_SHARDS_MOVING, leads && is_moving(&shard->roster, &raft));
+    put(shard, ZN_SHARDS_DEGRADED, leads && is_degraded(&shard->roster));
+    bool is_wanted = zn_roster_self(&shard->roster)->wanted != ZMQNET_ROLE_NONE;
+    zn_bitmap_put(&shard->shard.parent->shards->map.behind, (int)shard->shard.shown.number,
+                  is_held && is_wanted && !shard->shared.status.ready && !is_impaired(shard));
+}
+
+void zn_shard_map_forget(const struct zmqnet_raft *shard)
+{
+    for (int set = 0; set < ZN_SHARD_SETS; set++)
+        put(shard, (enum zn_shard_set)set, false);
+    zn_bitmap_put(&shard->shard.parent->shards->map.behind, (int)shard->shard.shown.number, false);
+}
+
+/* ---- all replicas ---- */
+
+uint64_t zn_shard_map_period_us(const struct zmqnet_raft *parent)
+{
+    uint64_t n = zmqnet_peers_count(parent->roster.file);
+    return n <= REPORTS_PER_SECOND ? ZN_SECOND : n * ZN_SECOND / REPORTS_PER_SECOND;
+}
+
+static struct zn_bitmap find_leaderless(const struct zn_shards *shards)
+{
+    return zn_bitmap_minus(&shards->numbers, &shards->map.all.of[ZN_SHARDS_LED]);
+}
+
+/* A replica forwards the calls that it cannot serve. So one shard that is down must not take all
+ * replicas out of service, and a shard that is moving here counts only during the start. */
+static enum zn_unready judge_readiness(const struct zmqnet_raft *parent)
+{
+    const struct zn_shards *shards = parent->shards;
+    const struct zn_shard_map *map = &shards->map;
+    const struct zn_bitmap leaderless = find_leaderless(shards);
+    const struct zn_bitmap behind = zn_bitmap_minus(&map->behind, &leaderless);
+    struct zn_bitmap awaited = zn_bitmap_minus(&shards->placed, &map->own.of[ZN_SHARDS_HELD]);
+    awaited = zn_bitmap_minus(&awaited, &leaderless);
+    awaited = zn_bitmap_minus(&awaited, &map->own.of[ZN_SHARDS_IMPAIRED]);
+    bool is_starting = !parent->logging.was_ever_ready;
+    uint32_t leaderless_max = is_starting && parent->now_us < map->grace_end_us ? 0 : shards->n / 2;
+
+    if (!shards->founding.durable.has_heard)
+        return ZN_UNREADY_NO_ROLE;
+    if (zn_bitmap_count(&leaderless) > leaderless_max)
+        return ZN_UNREADY_NO_LEADER;
+    if (is_starting && !zn_bitmap_is_empty(&awaited))
+        return ZN_UNREADY_NO_ROLE;
+    return zn_bitmap_is_empty(&behind) ? ZN_READY : ZN_UNREADY_BEHIND;
+}
+
+void zn_shard_map_sum_up(struct zmqnet_raft *parent)
+{
+    const struct zn_roster *roster = &parent->roster;
+    struct zn_shard_map *map = &parent->shards->map;
+    uint64_t lasts_us = MISSED_REPORTS_MAX * zn_shard_map_period_us(parent);
+    map->all = map->own;
+    map->without_listed_voter = parent->shards->numbers;
+    map->knows_all_holders = true;
+    for (int slot = 0; slot < roster->n; slot++) {
+        const struct zn_replica *replica = &roster->replicas[slot];
+        struct zn_shard_view *view = &map->peers[slot];
+        bool is_self = slot == roster->self;
+        view->is_current = replica->is_up && view->reported_us != 0 &&
+                           parent->now_us < view->reported_us + lasts_us;
+        for (int set = 0; set < ZN_SHARD_SETS && view->is_current; set++)
+            zn_bitmap_add_all(&map->all.of[set], &view->sets.of[set]);
+        /* A dropped leader may lack the new file, and think that its shard is in place. */
+        if (!replica->is_listed && view->is_current)
+            zn_bitmap_add_all(&map->all.of[ZN_SHARDS_MOVING], &view->sets.of[ZN_SHARDS_LED]);
+        if (!replica->is_listed)
+            continue;
+        const struct zn_shard_sets *sets = is_self ? &map->own : &view->sets;
+        const struct zn_bitmap confirmed =
+            zn_bitmap_minus(&sets->of[ZN_SHARDS_HELD], &sets->of[ZN_SHARDS_UNCONFIRMED]);
+        map->without_listed_voter = zn_bitmap_minus(&map->without_listed_voter, &confirmed);
+        map->knows_all_holders = map->knows_all_holders && (is_self || view->reported_us != 0);
+    }
+    if (zn_bitmap_is_empty(&map->all.of[ZN_SHARDS_LED]))
+        map->grace_end_us = parent->now_us + GRACE_US;
+    map->readiness = judge_readiness(parent);
+}
+
+static bool has(const struct zmqnet_raft *parent, int slot, enum zn_shard_set set, uint32_t number)
+{
+    const struct zn_shard_map *map = &parent->shards->map;
+    if (slot == parent->roster.self)
+        return zn_bitmap_has(&map->own.of[set], (int)number);
+    const struct zn_shard_view *view = &map->peers[slot];
+    return view->is_current && parent->roster.replicas[slot].is_up &&
+           zn_bitmap_has(&view->sets.of[set], (int)number);
+}
+
+/* A replica that the peers file has dropped is believed only where there is nobody else. */
+static int find(const struct zmqnet_raft *parent, enum zn_shard_set set, uint32_t number,
+                const struct zn_set *asked)
+{
+    const struct zn_shard_map *map = &parent->shards->map;
+    bool lacks_listed_voter =
+        map->knows_all_holders && zn_bitmap_has(&map->without_listed_voter, (int)number);
+    for (int slot = 0; slot < parent->roster.n; slot++)
+        if (!zn_set_has(asked, slot) && has(parent, slot, set, number) &&
+            (parent->roster.replicas[slot].is_listed || lacks_listed_voter))
+            return slot;
+    return ZN_NO_SLOT;
+}
+
+int zn_shard_map_leader(const struct zmqnet_raft *parent, uint32_t number)
+{
+    return find(parent, ZN_SHARDS_LED, number, &(struct zn_set){0});
+}
+
+int zn_shard_map_next_replica(const struct zmqnet_raft *parent, const char *shard,
+                              const struct zn_set *asked)
+{
+    struct zn_shard_name name;
+    bool is_shard = zn_shard_name_parse(shard, &name);
+    assert(is_shard && name.count == parent->shards->n);
+    int slot = find(parent, ZN_SHARDS_LED, name.number, asked);
+    if (slot == ZN_NO_SLOT)
+        slot = find(parent, ZN_SHARDS_HELD, name.number, asked);
+    if (slot != ZN_NO_SLOT)
+        return slot;
+    const struct zn_roster *roster = &parent->roster;
+    const struct zn_placement placement = zn_placement_of(roster->file, shard);
+    for (int i = 0; i < placement.n; i++) {
+        size_t index = (size_t)placement.replicas[i];
+        slot = zn_roster_find_name(roster, zmqnet_peers_get(roster->file, index)->name);
+        if (slot != ZN_NO_SLOT && roster->replicas[slot].is_up && !zn_set_has(asked, slot))
+            return slot;
+    }
+    return ZN_NO_SLOT;
+}
+
+bool zn_shard_map_concerns(const struct zmqnet_raft *shard, int slot)
+{
+    const struct zn_replica *replica = &shard->roster.replicas[slot];
+    if (replica->wanted != ZMQNET_ROLE_NONE || replica->member.id != 0)
+        return true;
+    const struct zmqnet_raft *parent = shard->shard.parent;
+    int in_parent = zn_roster_find_name(&parent->roster, replica->name);
+    return in_parent != ZN_NO_SLOT &&
+           has(parent, in_parent, ZN_SHARDS_HELD, shard->shard.shown.number);
+}
+
+/* Dropped replicas count, too: the members that the file wants may all be new, with the option
+ * `restore` left over from long ago. The exception is the restore of a single shard: an operator
+ * who names its backup knows that the silent dropped machines are lost. */
+bool zn_shard_map_allows_restore(const struct zmqnet_raft *shard, const char **peer)
+{
+    const struct zmqnet_raft *parent = shard->shard.parent;
+    const struct zn_shards *shards = parent->shards;
+    for (int i = 0; shards->restores_all && i < shards->unlisted_n; i++) {
+        *peer = shards->unlisted[i].contact.name;
+        int slot = zn_roster_find_name(&parent->roster, *peer);
+        if (slot == ZN_NO_SLOT || shards->map.peers[slot].reported_us == 0)
+            return false;
+    }
+    for (int slot = 0; slot < parent->roster.n; slot++) {
+        const struct zn_shard_view *view = &shards->map.peers[slot];
+        bool agrees = view->is_current &&
+                      shards->founding.peers[slot].report.file_hash == shards->placed_hash;
+        *peer = parent->roster.replicas[slot].name;
+        bool has_run = slot == parent->roster.self ? shards->founding.goal.has_run
+                                                   : shards->founding.peers[slot].report.has_run;
+        if (shards->restores_all && has_run && parent->roster.replicas[slot].is_listed)
+            return false;
+        if (slot == parent->roster.self)
+            continue;
+        if (parent->roster.replicas[slot].is_listed && !agrees)
+            return false;
+        if (!view->is_current && !shards->restores_all)
+            continue;
+        if (zn_bitmap_has(&view->sets.of[ZN_SHARDS_STORED], (int)shard->shard.shown.number))
+            return false;
+    }
+    return true;
+}
+
+/* ---- the status ---- */
+
+void zn_shard_map_count(const struct zmqnet_raft *parent, struct zmqnet_raft_status *status)
+{
+    const struct zn_shard_map *map = &parent->shards->map;
+    const struct zn_bitmap leaderless = find_leaderless(parent->shards);
+    status->shards = parent->shards->n;
+    status->shards_held = zn_bitmap_count(&map->own.of[ZN_SHARDS_HELD]);
+    status->shards_led = zn_bitmap_count(&map->own.of[ZN_SHARDS_LED]);
+    status->shards_moving = zn_bitmap_count(&map->all.of[ZN_SHARDS_MOVING]);
+    status->shards_leaderless = zn_bitmap_count(&leaderless);
+    status->shards_degraded = zn_bitmap_count(&map->all.of[ZN_SHARDS_DEGRADED]);
+    status->shards_impaired = zn_bitmap_count(&map->all.of[ZN_SHARDS_IMPAIRED]);
+}
+
+static const char *list(char text[ZN_NAME_LIST_MAX + 1], const struct zn_bitmap *set)
+{
+    size_t n = 0;
+    text[0] = '\0';
+    for (int first = zn_bitmap_next(set, 0), last; first >= 0;
+         first = zn_bitmap_next(set, last + 1)) {
+        char range[16];
+        for (last = first; zn_bitmap_has(set, last + 1);)
+            last++;
+        int bytes = first == last ? snprintf(range, sizeof range, ",%d", first)
+                                  : snprintf(range, sizeof range, ",%d-%d", first, last);
+        if (n + (size_t)bytes > ZN_NAME_LIST_MAX)
+            break;
+        n = (size_t)(stpcpy(text + n, n == 0 ? range + 1 : range) - text);
+    }
+    return text;
+}
+
+void zn_shard_map_list(struct zmqnet_raft *parent, struct zmqnet_raft_status *status)
+{
+    struct zn_shard_map *map = &parent->shards->map;
+    /* The last turns may be from before a new peers file, and `zmqnet wait` would return early. */
+    ZN_BITMAP_EACH (number, &parent->shards->hosted)
+        zn_shard_map_update(parent->shards->at[number]);
+    zn_shard_map_sum_up(parent);
+    zn_shard_map_count(parent, status);
+
+    const struct zn_bitmap leaderless = find_leaderless(parent->shards);
+    ZN_BITMAP_EACH (number, &map->own.of[ZN_SHARDS_HELD]) {
+        const struct zmqnet_raft *shard = parent->shards->at[number];
+        status->last_index += shard->shared.status.last_index;
+        status->commit_index += shard->shared.status.commit_index;
+        status->applied_index += zn_group_applied_index(shard);
+        status->held_queries += atomic_load(&shard->shared.held_queries_n);
+    }
+    status->leaderless = list(map->lists[0], &leaderless);
+    status->degraded = list(map->lists[1], &map->all.of[ZN_SHARDS_DEGRADED]);
+    status->impaired = list(map->lists[2], &map->all.of[ZN_SHARDS_IMPAIRED]);
+}

@@ -1,0 +1,163 @@
+/* SPDX-License-Identifier: MIT */
+#include "runtime/schedule.h"
+
+#include <assert.h>
+
+#include "os/entropy.h"
+#include "group/internal.h"
+#include "log/logs.h"
+
+int zn_schedule_open(struct zn_schedule *schedule)
+{
+    int rc = zn_heap_init(&schedule->timers, ZN_GROUPS_MAX);
+    return rc != 0 ? rc : zn_index_init(&schedule->by_name, ZN_GROUPS_MAX, zn_rand_incarnation());
+}
+
+void zn_schedule_close(struct zn_schedule *schedule)
+{
+    zn_index_free(&schedule->by_name);
+    zn_heap_free(&schedule->timers);
+}
+
+/* ---- slots ---- */
+
+static int slot_of(const struct zmqnet_raft *group) { return (int)group->timer.tag; }
+
+void zn_schedule_add(struct zmqnet_raft *group)
+{
+    struct zn_schedule *schedule = &group->groups->schedule;
+    int slot = 0;
+    while (slot < ZN_GROUPS_MAX && schedule->at[slot])
+        slot++;
+    assert(slot < ZN_GROUPS_MAX);
+    schedule->at[slot] = group;
+    zn_timer_init(&group->timer, (uint32_t)slot);
+    zn_index_put(&schedule->by_name, (uint32_t)slot, group->name_hash, 0);
+    zn_bitmap_put(&schedule->all, slot, true);
+    zn_bitmap_put(&schedule->due, slot, true);
+}
+
+void zn_schedule_remove(struct zmqnet_raft *group)
+{
+    struct zn_schedule *schedule = &group->groups->schedule;
+    int slot = slot_of(group);
+    assert(schedule->at[slot] == group);
+    zn_schedule_end_turn(group, UINT64_MAX, false);
+    for (int gate = 0; gate < ZN_GATES; gate++) {
+        zn_bitmap_put(&schedule->gates[gate].inside, slot, false);
+        zn_bitmap_put(&schedule->gates[gate].waiting, slot, false);
+    }
+    zn_index_del(&schedule->by_name, (uint32_t)slot);
+    zn_bitmap_put(&schedule->all, slot, false);
+    zn_bitmap_put(&schedule->backlogged, slot, false);
+    schedule->at[slot] = NULL;
+}
+
+/* Of several groups with one name, only the one that was added last can be open. */
+struct zmqnet_raft *zn_schedule_find(const struct zn_schedule *schedule, uint64_t name_hash)
+{
+    uint32_t slot = zn_index_find(&schedule->by_name, name_hash, 0);
+    return slot == ZN_INDEX_NONE || schedule->at[slot]->is_detached ? NULL : schedule->at[slot];
+}
+
+struct zmqnet_raft *zn_schedule_next(const struct zn_schedule *schedule, int first_slot)
+{
+    int slot = zn_bitmap_next(&schedule->all, first_slot);
+    while (slot >= 0 && schedule->at[slot]->is_detached)
+        slot = zn_bitmap_next(&schedule->all, slot + 1);
+    return slot < 0 ? NULL : schedule->at[slot];
+}
+
+/* ---- turns ---- */
+
+void zn_schedule_turn(struct zmqnet_raft *group)
+{
+    if (!group->groups || zn_group_is_draining(group))
+        return; /* the group is being opened, or gets no more turns */
+    group->now_us = zn_node_now_us(group->node);
+    zn_bitmap_put(&group->groups->schedule.due, slot_of(group), true);
+}
+
+void zn_schedule_signal(struct zmqnet_raft *group)
+{
+    struct zn_schedule *schedule = &group->groups->schedule;
+    int slot = slot_of(group);
+    atomic_fetch_or(&schedule->signalled[slot / 64], UINT64_C(1) << slot % 64);
+    if (!atomic_exchange(&schedule->has_signals, true))
+        zn_node_wake(group->node);
+}
+
+static bool is_full(const struct zn_schedule *schedule, enum zn_gate gate)
+{
+    static const uint32_t inside_max[ZN_GATES] = {ZN_SHARD_SNAPSHOTS_MAX, ZN_SHARD_LOADS_MAX};
+    return zn_bitmap_count(&schedule->gates[gate].inside) >= inside_max[gate];
+}
+
+bool zn_schedule_is_waiting(const struct zmqnet_raft *group, enum zn_gate gate)
+{
+    const struct zn_schedule *schedule = &group->groups->schedule;
+    return zn_bitmap_has(&schedule->gates[gate].waiting, slot_of(group)) && is_full(schedule, gate);
+}
+
+bool zn_schedule_enter(struct zmqnet_raft *group, enum zn_gate gate)
+{
+    struct zn_bitmap *inside = &group->groups->schedule.gates[gate].inside;
+    if (!group->shard.parent || zn_bitmap_has(inside, slot_of(group)))
+        return true;
+    bool has_room = !is_full(&group->groups->schedule, gate);
+    ZN_SOMETIMES(!has_room, "a shard waits for the snapshots of others");
+    zn_bitmap_put(inside, slot_of(group), has_room);
+    zn_bitmap_put(&group->groups->schedule.gates[gate].waiting, slot_of(group), !has_room);
+    return has_room;
+}
+
+/* Wakes the next waiting group, round-robin so that none starves. If that group no longer needs the
+ * gate, the others try again at their next heartbeat. */
+void zn_schedule_leave(struct zmqnet_raft *group, enum zn_gate gate)
+{
+    struct zn_schedule *schedule = &group->groups->schedule;
+    struct zn_bitmap *waiting = &schedule->gates[gate].waiting;
+    if (!zn_bitmap_has(&schedule->gates[gate].inside, slot_of(group)))
+        return;
+    zn_bitmap_put(&schedule->gates[gate].inside, slot_of(group), false);
+    int next = zn_bitmap_next(waiting, slot_of(group));
+    if (next < 0)
+        next = zn_bitmap_next(waiting, 0);
+    if (next < 0)
+        return;
+    zn_bitmap_put(waiting, next, false);
+    zn_bitmap_put(&schedule->due, next, true);
+}
+
+struct zn_bitmap zn_schedule_take_due(struct zn_schedule *schedule, uint64_t now_us)
+{
+    struct zn_bitmap due = schedule->due;
+    schedule->due = (struct zn_bitmap){0};
+    zn_bitmap_add_all(&due, &schedule->polled);
+    for (const struct zn_timer *timer; (timer = zn_heap_pop_due(&schedule->timers, now_us));)
+        zn_bitmap_put(&due, (int)timer->tag, true);
+    if (!atomic_load(&schedule->has_signals))
+        return due;
+    atomic_store(&schedule->has_signals, false);
+    for (int w = 0; w < ZN_BITMAP_WORDS; w++)
+        if (atomic_load(&schedule->signalled[w]) != 0)
+            due.words[w] |= atomic_exchange(&schedule->signalled[w], 0);
+    return due;
+}
+
+void zn_schedule_end_turn(struct zmqnet_raft *group, uint64_t next_us, bool is_polled)
+{
+    struct zn_schedule *schedule = &group->groups->schedule;
+    /* The turn has already handled whatever it scheduled for its own group. */
+    zn_bitmap_put(&schedule->due, slot_of(group), false);
+    zn_bitmap_put(&schedule->polled, slot_of(group), is_polled);
+    if (next_us != UINT64_MAX)
+        zn_timer_set(&schedule->timers, &group->timer, next_us);
+    else if (zn_timer_is_set(&group->timer))
+        zn_timer_clear(&schedule->timers, &group->timer);
+}
+
+uint64_t zn_schedule_next_us(const struct zn_schedule *schedule)
+{
+    return zn_bitmap_is_empty(&schedule->due) ? zn_heap_next_us(&schedule->timers) : 0;
+}
