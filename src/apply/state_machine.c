@@ -9,22 +9,20 @@
 #define XXH_INLINE_ALL
 #include <xxhash.h>
 
+#include "base/simulation.h"
+#include "calls/result.h"
 #include "os/entropy.h"
 #include "raft/codec.h"
-#include "group/internal.h"
-#include "storage/snapshot_file.h"
 
 /* Hashing more of a long entry would cost a percent of an append. */
 #define HASHED_BYTES_MAX (16u << 10)
 
-int zn_state_machine_open(struct zn_state_machine *machine,
-                          const struct zmqnet_raft_options *options, bool is_of_shard)
+int zn_state_machine_open(struct zn_state_machine *machine, const struct zn_actor *actor,
+                          uint32_t answers_max, uint64_t answer_bytes_max)
 {
-    machine->options = options;
-    if (is_of_shard)
-        return zn_sessions_open(&machine->sessions, ZN_SHARD_ANSWERS_MAX, ZN_SHARD_ANSWER_BYTES_MAX,
-                                zn_rand_incarnation());
-    return zn_sessions_open(&machine->sessions, ZN_RAFT_ANSWERS_MAX, ZN_RAFT_ANSWER_BYTES_MAX,
+    machine->actor = actor;
+    machine->options = actor->options;
+    return zn_sessions_open(&machine->sessions, answers_max, answer_bytes_max,
                             zn_rand_incarnation());
 }
 
@@ -104,19 +102,18 @@ static void set_time(struct zn_state_machine *machine, uint64_t time_us)
 }
 
 /* Returns 0 or ZMQNET_EAPPLY. */
-static int call_apply(struct zmqnet_raft *group, uint64_t index,
+static int call_apply(struct zn_state_machine *machine, uint64_t index,
                       const struct zn_raft_entry *committed, struct zn_session_result *result)
 {
-    const struct zmqnet_raft_options *options = &group->options;
+    const struct zmqnet_raft_options *options = machine->options;
     const struct zn_raft_command *command = committed->command;
-    struct zn_state_machine *machine = &group->state_machine;
     const struct zmqnet_entry entry = {
         .index = index,
         .id = command->id,
         .body = command->bytes > 0 ? command->body : NULL,
         .body_bytes = command->bytes,
         .term = committed->term,
-        .log_id = group->bootstrap.own.log_id,
+        .log_id = machine->log_id,
         .version = machine->version,
         .time_us = time_at(machine, committed),
     };
@@ -156,12 +153,12 @@ static zmqnet_result expired(const struct zn_raft_command *command)
     return result;
 }
 
-bool zn_state_machine_find_result(const struct zmqnet_raft *group,
+bool zn_state_machine_find_result(const struct zn_state_machine *machine,
                                   const struct zn_raft_command *command, zmqnet_result *result)
 {
     struct zn_session_result cached;
     enum zn_session_verdict verdict =
-        zn_sessions_find(group->state_machine.sessions, command->id, command->since, &cached);
+        zn_sessions_find(machine->sessions, command->id, command->since, &cached);
     if (verdict == ZN_SESSION_NEW)
         return false;
     ZN_SOMETIMES(verdict == ZN_SESSION_APPLIED, "a retry gets its result from the session");
@@ -173,12 +170,11 @@ bool zn_state_machine_find_result(const struct zmqnet_raft *group,
     return true;
 }
 
-static int apply_command(struct zmqnet_raft *group, uint64_t index,
+static int apply_command(struct zn_state_machine *machine, uint64_t index,
                          const struct zn_raft_entry *entry, zmqnet_result *result)
 {
-    struct zn_state_machine *machine = &group->state_machine;
     const struct zn_raft_command *command = entry->command;
-    if (zn_state_machine_find_result(group, command, result))
+    if (zn_state_machine_find_result(machine, command, result))
         return 0;
     /* The call began in the log from whose backup this one was restored, so its `since` proves
      * nothing here. */
@@ -188,7 +184,7 @@ static int apply_command(struct zmqnet_raft *group, uint64_t index,
     }
     ZN_SOMETIMES(index <= machine->on_disk_index, "a state on disk has an entry already");
     struct zn_session_result cached = {.index = index, .is_lost = true};
-    int rc = index > machine->on_disk_index ? call_apply(group, index, entry, &cached) : 0;
+    int rc = index > machine->on_disk_index ? call_apply(machine, index, entry, &cached) : 0;
     if (rc == 0)
         rc = zn_sessions_add(machine->sessions, command->id, &cached);
     if (rc == 0)
@@ -202,7 +198,8 @@ static int apply_command(struct zmqnet_raft *group, uint64_t index,
     /* Use the session's copy: the program's reply is valid only until its next callback, be that
      * `digest` or `done`. */
     cached.reply = zn_sessions_last_reply(machine->sessions);
-    uint64_t digest = group->options.digest ? group->options.digest(group->options.arg) : 0;
+    uint64_t digest =
+        machine->options->digest ? machine->options->digest(machine->options->arg) : 0;
     machine->checksum = hash_entry(command, &cached, digest);
     set_result(result, command->id, &cached);
     return 0;
@@ -244,59 +241,57 @@ static int apply_configuration(struct zn_state_machine *machine,
     return 0;
 }
 
-static int apply_entry(struct zmqnet_raft *group, uint64_t index, const struct zn_raft_entry *entry,
-                       zmqnet_result *result)
+static int apply_entry(struct zn_state_machine *machine, uint64_t index,
+                       const struct zn_raft_entry *entry, zmqnet_result *result)
 {
-    assert(zn_group_is_in_applier(group));
+    assert(zn_actor_is_in_callback(machine->actor));
     if (zn_raft_is_configuration(entry->command))
-        return apply_configuration(&group->state_machine, entry->command);
-    int rc = entry->command ? apply_command(group, index, entry, result) : 0;
+        return apply_configuration(machine, entry->command);
+    int rc = entry->command ? apply_command(machine, index, entry, result) : 0;
     if (rc == 0)
-        set_time(&group->state_machine, time_at(&group->state_machine, entry));
+        set_time(machine, time_at(machine, entry));
     return rc;
 }
 
-int zn_state_machine_apply(struct zmqnet_raft *group, uint64_t index,
+int zn_state_machine_apply(struct zn_state_machine *machine, uint64_t index,
                            const struct zn_raft_entry *entry, zmqnet_result *result)
 {
-    struct zn_state_machine *machine = &group->state_machine;
-    assert(index == zn_group_applied_index(group) + 1);
+    assert(index == zn_state_machine_applied_index(machine) + 1);
     assert(!zn_state_machine_has_tail(machine));
     if (machine->is_foreign)
         return ZMQNET_ECONFIG;
     machine->checksum = 0;
-    int rc = apply_entry(group, index, entry, result);
+    int rc = apply_entry(machine, index, entry, result);
     if (rc != 0)
         return rc;
     machine->applied_term = entry->term;
-    atomic_store_explicit(&group->shared.applied_index, index, memory_order_release);
+    atomic_store_explicit(&machine->applied_index, index, memory_order_release);
     return 0;
 }
 
 /* ---- snapshots ---- */
 
-static int call_load(struct zmqnet_raft *group, struct zn_snapshot_reader *reader)
+static int call_load(struct zn_state_machine *machine, struct zn_snapshot_reader *reader)
 {
     struct zmqnet_snapshot snapshot = {
         .index = reader->header.of.index,
-        .log_id = group->bootstrap.own.log_id,
-        .version = group->state_machine.version,
+        .log_id = machine->log_id,
+        .version = machine->version,
     };
     if (snapshot.version < reader->label.state.version)
         snapshot.version = reader->label.state.version;
-    group->state_machine.was_replaced = true;
-    int rc = group->options.load(reader->stream, &snapshot, group->options.arg);
+    machine->was_replaced = true;
+    int rc = machine->options->load(reader->stream, &snapshot, machine->options->arg);
     return rc == 0 && !ferror(reader->stream) ? 0 : ZMQNET_EINVAL;
 }
 
 /* A state on disk may have everything already. Of a snapshot that has only the sessions, returns
  * ZMQNET_ESTATE if the state is older, and ZMQNET_ECONFIG if it is foreign. ZMQNET_EINVAL: the
  * program has failed. */
-static int load_state_on_disk(struct zmqnet_raft *group, struct zn_snapshot_reader *reader,
+static int load_state_on_disk(struct zn_state_machine *machine, struct zn_snapshot_reader *reader,
                               bool must_replace)
 {
-    const struct zmqnet_raft_options *options = &group->options;
-    struct zn_state_machine *machine = &group->state_machine;
+    const struct zmqnet_raft_options *options = machine->options;
     uint64_t needed_index = zn_sessions_last_index(machine->sessions);
     /* Never skip the load for an empty state: a backup's state may be ahead of its sessions. */
     if (!must_replace && machine->on_disk_index > 0 && machine->on_disk_index >= needed_index)
@@ -308,9 +303,9 @@ static int load_state_on_disk(struct zmqnet_raft *group, struct zn_snapshot_read
         return needed_index <= machine->on_disk_index ? 0 : ZMQNET_ESTATE;
 
     struct zmqnet_position position = {0};
-    if (call_load(group, reader) != 0 || options->sync(&position, options->arg) != 0)
+    if (call_load(machine, reader) != 0 || options->sync(&position, options->arg) != 0)
         return ZMQNET_EINVAL;
-    if (position.index > 0 && position.log_id != group->bootstrap.own.log_id)
+    if (position.index > 0 && position.log_id != machine->log_id)
         return ZMQNET_ECONFIG; /* `load` has not recorded the id */
     machine->is_foreign = false;
     machine->on_disk_index = position.index;
@@ -380,11 +375,12 @@ static void take_own_results(struct zn_state_machine *machine)
     reader->results_section = (struct zn_bytes){0};
 }
 
-/* In the store's thread. */
-static int load_own_part(void *arg, struct zn_fault *fault)
+int zn_state_machine_read_snapshot(void *arg, struct zn_fault *fault)
 {
     struct zn_state_machine *machine = arg;
     struct zn_snapshot_reader *reader = &machine->reader;
+    assert(!machine->has_open_snapshot);
+    assert(!zn_state_machine_has_tail(machine));
     const struct zn_program program = zn_raft_configuration_program(reader->members);
     int rc = check_program(machine, &reader->needed);
     if (rc != 0)
@@ -405,43 +401,34 @@ static int load_own_part(void *arg, struct zn_fault *fault)
     return rc;
 }
 
-void zn_state_machine_open_snapshot(struct zn_state_machine *machine, struct zn_store *store,
-                                    uint64_t index)
-{
-    assert(!machine->has_open_snapshot);
-    assert(!zn_state_machine_has_tail(machine));
-    zn_store_open_snapshot(store, index, &machine->reader, load_own_part, machine);
-}
-
-static void finish_load(struct zmqnet_raft *group, const struct zn_raft_snapshot *snapshot,
+static void finish_load(struct zn_state_machine *machine, const struct zn_raft_snapshot *snapshot,
                         struct zn_raft_command *configuration)
 {
-    raise_version(&group->state_machine, zn_raft_configuration_program(configuration).version);
-    set_configuration(&group->state_machine, configuration);
-    group->state_machine.applied_term = snapshot->term;
+    raise_version(machine, zn_raft_configuration_program(configuration).version);
+    set_configuration(machine, configuration);
+    machine->applied_term = snapshot->term;
     /* A restore resets the time of the log: that is how to recover from a time in the future. */
-    if (snapshot->index == group->startup.origin.backup_index)
-        set_time(&group->state_machine, 0);
-    atomic_store(&group->shared.applied_index, snapshot->index);
+    if (snapshot->index == machine->backup_index)
+        set_time(machine, 0);
+    atomic_store(&machine->applied_index, snapshot->index);
 }
 
-int zn_state_machine_load(struct zmqnet_raft *group, const struct zn_raft_snapshot *snapshot,
+int zn_state_machine_load(struct zn_state_machine *machine, const struct zn_raft_snapshot *snapshot,
                           bool must_replace, struct zn_fault *fault)
 {
-    assert(zn_worker_is_this_thread(&group->applier.worker));
-    struct zn_state_machine *machine = &group->state_machine;
+    assert(zn_actor_is_in_worker(machine->actor));
     struct zn_snapshot_reader *reader = &machine->reader;
     assert(machine->has_open_snapshot);
     assert(reader->header.of.index == snapshot->index);
     machine->was_replaced = false;
     int rc;
-    if (group->options.sync)
-        rc = load_state_on_disk(group, reader, must_replace);
+    if (machine->options->sync)
+        rc = load_state_on_disk(machine, reader, must_replace);
     else
-        rc = call_load(group, reader);
+        rc = call_load(machine, reader);
     rc = explain_read(machine, rc, fault);
     if (rc == 0 && reader->unapplied.n == 0) {
-        finish_load(group, snapshot, reader->members);
+        finish_load(machine, snapshot, reader->members);
     } else if (rc == 0) {
         machine->tail = (struct zn_log_tail){
             .records = reader->unapplied,
@@ -454,10 +441,10 @@ int zn_state_machine_load(struct zmqnet_raft *group, const struct zn_raft_snapsh
     return rc;
 }
 
-int zn_state_machine_apply_tail(struct zmqnet_raft *group, struct zn_fault *fault)
+int zn_state_machine_apply_tail(struct zn_state_machine *machine, struct zn_fault *fault)
 {
-    assert(zn_state_machine_has_tail(&group->state_machine));
-    struct zn_log_tail *tail = &group->state_machine.tail;
+    assert(zn_state_machine_has_tail(machine));
+    struct zn_log_tail *tail = &machine->tail;
     const uint8_t *records = tail->records.data;
     struct zn_reader in = {records + tail->applied_bytes, records + tail->records.n};
     struct zn_entries entries = {0};
@@ -465,16 +452,16 @@ int zn_state_machine_apply_tail(struct zmqnet_raft *group, struct zn_fault *faul
     zmqnet_result result;
     int rc = zn_snapshot_take_unapplied(&in, &index, &entries);
     if (rc == 0)
-        rc = apply_entry(group, index, &entries.at[0], &result);
+        rc = apply_entry(machine, index, &entries.at[0], &result);
     zn_entries_free(&entries);
     if (rc != 0) {
         const struct zn_datafile file = zn_datafile_snapshot(tail->snapshot.index);
-        return explain(&group->state_machine, rc, file.name, fault);
+        return explain(machine, rc, file.name, fault);
     }
     tail->applied_bytes = (size_t)(in.at - records);
     if (zn_reader_left(&in) == 0) {
         ZN_SOMETIMES(true, "the tail of a backup is applied");
-        finish_load(group, &tail->snapshot, tail->configuration);
+        finish_load(machine, &tail->snapshot, tail->configuration);
         free_tail(tail);
     }
     return 0;

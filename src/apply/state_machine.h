@@ -12,10 +12,9 @@
 #include "base/buffer.h"
 #include "raft/raft.h"
 #include "raft/sessions.h"
+#include "runtime/actor.h"
 #include "storage/fault.h"
 #include "storage/snapshot_file.h"
-#include "store/store.h"
-#include "zmqnet_raft.h"
 
 /* A leaderless backup ends with the entries that were not applied yet. Its state is whole only once
  * they are. All zero: no such snapshot is being loaded. */
@@ -27,11 +26,17 @@ struct zn_log_tail {
 };
 
 struct zn_state_machine {
-    const struct zmqnet_raft_options *options;
+    const struct zn_actor *actor;
+    const struct zmqnet_raft_options *options; /* the actor's */
+    /* The owner sets these before anything is applied or loaded. */
     uint64_t storage_id;
+    uint64_t log_id;
+    uint64_t backup_index; /* the last entry of the backup with which the log began; or 0 */
+
     struct zn_sessions *sessions;
     struct zn_raft_command *configuration; /* as of the last applied entry, for snapshots */
-    uint64_t applied_term;                 /* zn_shared has the index */
+    atomic_ullong applied_index;           /* any thread may read it */
+    uint64_t applied_term;
     /* The time of the log: the highest of its applied entries. The loop may read it, too. */
     atomic_ullong time_us;
     uint64_t checksum; /* of the last entry (base/checksums.h); 0: the program was not given it */
@@ -53,34 +58,42 @@ struct zn_state_machine {
     struct zn_log_tail tail;
 };
 
-/* Keeps `options`. Returns 0 or ZMQNET_ENOMEM. */
-int zn_state_machine_open(struct zn_state_machine *machine,
-                          const struct zmqnet_raft_options *options, bool is_of_shard);
+/* `machine` must be zeroed. The client sessions keep at most `answers_max` results, whose replies
+ * have at most `answer_bytes_max` in all. Returns 0 or ZMQNET_ENOMEM; it may be closed in either
+ * case. */
+int zn_state_machine_open(struct zn_state_machine *machine, const struct zn_actor *actor,
+                          uint32_t answers_max, uint64_t answer_bytes_max);
 void zn_state_machine_close(struct zn_state_machine *machine);
+
+/* Any thread. */
+static inline uint64_t zn_state_machine_applied_index(const struct zn_state_machine *machine)
+{
+    return atomic_load(&machine->applied_index);
+}
 
 /* Applies the next entry, unless it is a retry (Raft dissertation, 6.3). For a client's command,
  * sets the result, whose reply is valid until the next call. Returns 0, or:
  *   ZMQNET_EAPPLY   the program cannot apply it, and all is as before
  *   ZMQNET_ECONFIG  the state is foreign
  *   ZMQNET_ENOMEM   the replica has to stop */
-int zn_state_machine_apply(struct zmqnet_raft *group, uint64_t index,
+int zn_state_machine_apply(struct zn_state_machine *machine, uint64_t index,
                            const struct zn_raft_entry *entry, zmqnet_result *result);
 
 /* The result of a command that the state has already, or whose session has expired. Returns false
  * if the command is new. */
-bool zn_state_machine_find_result(const struct zmqnet_raft *group,
+bool zn_state_machine_find_result(const struct zn_state_machine *machine,
                                   const struct zn_raft_command *command, zmqnet_result *result);
 
-/* Has the store open a snapshot, and load the library's part, which runs no callback. The result of
- * ZN_STORE_SNAPSHOT_OPENED is 0, ZMQNET_EAPPLY (the snapshot is of a later version or another
- * program, and all is as before), or the code of its fault: then the state is undefined. */
-void zn_state_machine_open_snapshot(struct zn_state_machine *machine, struct zn_store *store,
-                                    uint64_t index);
+/* Reads the library's part of the snapshot that the store has opened as machine->reader. This is
+ * the `read` of zn_store_open_snapshot(), and runs no callback. Returns 0, ZMQNET_EAPPLY (the
+ * snapshot is of a later version or another program, and all is as before), or the code of `fault`:
+ * then the state is undefined. */
+int zn_state_machine_read_snapshot(void *machine, struct zn_fault *fault);
 
 /* Replaces the program's state with that of the opened snapshot. A state on disk that already has
  * all of the snapshot is replaced only if `must_replace`. Blocks. Returns 0, or the code of
  * `fault`: then the state is undefined. */
-int zn_state_machine_load(struct zmqnet_raft *group, const struct zn_raft_snapshot *snapshot,
+int zn_state_machine_load(struct zn_state_machine *machine, const struct zn_raft_snapshot *snapshot,
                           bool must_replace, struct zn_fault *fault);
 
 /* Whether the load has yet to be completed, by zn_state_machine_apply_tail(). */
@@ -90,7 +103,7 @@ static inline bool zn_state_machine_has_tail(const struct zn_state_machine *mach
 }
 
 /* Applies one entry of the tail. Returns 0, or the code of `fault`: then the state is undefined. */
-int zn_state_machine_apply_tail(struct zmqnet_raft *group, struct zn_fault *fault);
+int zn_state_machine_apply_tail(struct zn_state_machine *machine, struct zn_fault *fault);
 
 #define ZN_OTHER_PROGRAM_TEXT                                                                      \
     "the log is that of the program %s, and %s cannot hold its state: start that program here"
@@ -98,11 +111,5 @@ int zn_state_machine_apply_tail(struct zmqnet_raft *group, struct zn_fault *faul
 #define ZN_FOREIGN_STATE_TEXT                                                                      \
     "the program's state on disk belongs to another log: bring back the right one; or, if other "  \
     "members have it, move both aside and start again"
-
-/* Maps the return value of `apply` or `query` to the caller's code: 1 if it is out of range. */
-static inline int zn_application_code(int code)
-{
-    return code >= 0 && code <= ZMQNET_CODE_MAX ? code : 1;
-}
 
 #endif

@@ -5,15 +5,13 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "group/internal.h"
-#include "log/logs.h"
-#include "log/shard_map.h"
+#include "base/simulation.h"
 
 /* A forwarded call. It is freed when it has ended, and all its tries have their receipts. */
 struct forward {
     struct zn_fair_item in_queue; /* first */
     enum { WAITING, UNDER_WAY, ENDED } state;
-    struct zmqnet_raft *group;
+    struct zn_calls *calls;
     struct zn_log_request request;
     uint64_t name_hash; /* of the log, or of the shard */
     uint32_t bucket;
@@ -35,9 +33,9 @@ struct attempt {
     int slot;
 };
 
-static struct zn_forwarder *forwarder_of(const struct zmqnet_raft *group)
+static struct zn_forwarder *forwarder_of(const struct zn_calls *calls)
 {
-    return &group->groups->forwarder;
+    return &calls->shared->forwarder;
 }
 
 static void schedule(struct zn_forwarder *forwarder, uint64_t at_us, uint64_t now_us)
@@ -61,15 +59,16 @@ static bool is_query(const struct forward *forward)
 
 static struct zn_quotas *under_way_quotas(const struct forward *forward)
 {
-    struct zn_forwarder *forwarder = forwarder_of(forward->group);
+    struct zn_forwarder *forwarder = forwarder_of(forward->calls);
     return is_query(forward) ? &forwarder->queries_under_way : &forwarder->under_way;
 }
 
 /* An owner has a separate quota for each log, so that a slow log holds up no other. */
 static uint32_t under_way_bucket(const struct forward *forward)
 {
-    const struct zmqnet_raft *group = forward->group;
-    return zn_node_owner_bucket(group->node, forward->request.caller.owner ^ forward->name_hash);
+    const struct zn_calls *calls = forward->calls;
+    return zn_node_owner_bucket(calls->actor->node,
+                                forward->request.caller.owner ^ forward->name_hash);
 }
 
 static uint64_t under_way_bytes(const struct forward *forward)
@@ -106,7 +105,7 @@ static void free_if_unused(struct forward *forward)
 
 static void end(struct forward *forward, struct zn_log_response response)
 {
-    struct zn_forwarder *forwarder = forwarder_of(forward->group);
+    struct zn_forwarder *forwarder = forwarder_of(forward->calls);
     assert(forward->state != ENDED);
     zn_fair_queue_remove(&forwarder->calls, &forward->in_queue);
     zn_quota_release(&forwarder->held, forward->bucket, held_bytes(&forward->request));
@@ -117,19 +116,19 @@ static void end(struct forward *forward, struct zn_log_response response)
         forwarder->waiting_n--;
     forward->state = ENDED;
     if (forwarder->waiting_n > 0)
-        schedule(forwarder, 0, zn_node_now_us(forward->group->node));
+        schedule(forwarder, 0, zn_node_now_us(forward->calls->actor->node));
 
     response.operation = forward->request.operation;
     bool is_in_doubt = forward->may_be_applied || !zn_set_is_empty(&forward->open);
     if (response.operation == ZN_LOG_APPEND && is_in_doubt && !zn_log_is_done(response.status))
         response.status = ZMQNET_EUNKNOWN;
-    forward->done(forward->group, forward->request.id, forward->token, &response);
+    forward->done(forward->calls, forward->request.id, forward->token, &response);
     free_if_unused(forward);
 }
 
 static void give_up(struct forward *forward)
 {
-    bool is_late = zn_node_now_us(forward->group->node) >= last_try_us(forward);
+    bool is_late = zn_node_now_us(forward->calls->actor->node) >= last_try_us(forward);
     bool is_shed = forward->is_shed || (forward->state == WAITING && is_late);
     int status = is_shed || forward->was_too_many ? ZMQNET_EFULL : ZMQNET_ENOLEADER;
     end(forward, (struct zn_log_response){.status = status, .is_shed = is_shed});
@@ -141,7 +140,7 @@ static void on_receipt(zmqnet_node *node, const zmqnet_receipt *receipt, void *a
 
 static bool ask(struct forward *forward, int slot, uint64_t now_us)
 {
-    const struct zmqnet_raft *group = forward->group;
+    const struct zn_calls *calls = forward->calls;
     struct zn_log_request request = forward->request;
     request.timeout_ms -= (uint32_t)((now_us - forward->start_us) / ZN_MS);
     request.leader_wait_ms = 0;
@@ -156,8 +155,8 @@ static bool ask(struct forward *forward, int slot, uint64_t now_us)
     if (attempt && message) {
         *attempt = (struct attempt){forward, slot};
         size_t bytes = zn_log_request_encode(&request, message);
-        rc = zmqnet_request_async(group->node, group->roster.replicas[slot].name, message, bytes,
-                                  &call, on_receipt, attempt);
+        rc = zmqnet_request_async(calls->actor->node, calls->actor->roster->replicas[slot].name,
+                                  message, bytes, &call, on_receipt, attempt);
     }
     free(message);
     if (rc != 0) {
@@ -166,7 +165,7 @@ static bool ask(struct forward *forward, int slot, uint64_t now_us)
         return false;
     }
     ZN_SOMETIMES(!zn_set_is_empty(&forward->open), "a forwarded call is at two members");
-    forwarder_of(group)->query_tries_n += is_query(forward);
+    forwarder_of(calls)->query_tries_n += is_query(forward);
     zn_set_add(&forward->open, slot);
     zn_set_add(&forward->asked, slot);
     return true;
@@ -174,14 +173,15 @@ static bool ask(struct forward *forward, int slot, uint64_t now_us)
 
 static bool ask_next_member(struct forward *forward, uint64_t now_us)
 {
-    const struct zmqnet_raft *group = forward->group;
-    if (group->shards) {
-        int slot = zn_shard_map_next_replica(group, forward->request.name, &forward->asked);
+    const struct zn_calls *calls = forward->calls;
+    if (calls->options.next_replica) {
+        int slot =
+            calls->options.next_replica(calls->options.arg, forward->request.name, &forward->asked);
         return slot != ZN_NO_SLOT && ask(forward, slot, now_us);
     }
-    for (int i = 0; i < group->roster.n; i++) {
-        int slot = (group->routes.first + i) % group->roster.n;
-        const struct zn_replica *replica = &group->roster.replicas[slot];
+    for (int i = 0; i < calls->actor->roster->n; i++) {
+        int slot = (calls->routes.first + i) % calls->actor->roster->n;
+        const struct zn_replica *replica = &calls->actor->roster->replicas[slot];
         if (replica->wanted == ZMQNET_ROLE_MEMBER && replica->is_up &&
             !zn_set_has(&forward->asked, slot))
             return ask(forward, slot, now_us);
@@ -192,9 +192,9 @@ static bool ask_next_member(struct forward *forward, uint64_t now_us)
 /* Whether a member that is up has a try, and has served some call since `since_us`. */
 static bool is_at_member(const struct forward *forward, uint64_t since_us)
 {
-    const struct zmqnet_raft *group = forward->group;
+    const struct zn_calls *calls = forward->calls;
     ZN_SET_EACH (slot, &forward->open)
-        if (group->roster.replicas[slot].is_up && group->routes.served_us[slot] >= since_us)
+        if (calls->actor->roster->replicas[slot].is_up && calls->routes.served_us[slot] >= since_us)
             return true;
     return false;
 }
@@ -208,7 +208,7 @@ static uint64_t try_further(struct forward *forward, uint64_t now_us)
     /* A long body may need all the time there is. */
     if (is_held && forward->request.body_bytes > ZN_LONG_BYTES)
         return UINT64_MAX;
-    bool is_crowded = forwarder_of(forward->group)->query_tries_n >= ZN_FORWARDED_MAX;
+    bool is_crowded = forwarder_of(forward->calls)->query_tries_n >= ZN_FORWARDED_MAX;
     if (is_held && is_query(forward) && is_crowded) /* rule 4 */
         return now_us + hedge_us(forward);
     uint64_t lately_us = now_us - zn_earlier(hedge_us(forward), now_us);
@@ -225,7 +225,7 @@ static uint64_t try_further(struct forward *forward, uint64_t now_us)
 /* Starts a waiting call if its owner's quota allows (rule 3). */
 static void start_if_allowed(struct forward *forward, uint64_t now_us)
 {
-    struct zn_forwarder *forwarder = forwarder_of(forward->group);
+    struct zn_forwarder *forwarder = forwarder_of(forward->calls);
     if (!zn_quota_allows(under_way_quotas(forward), under_way_bucket(forward),
                          ZN_FORWARDED_BYTES_MAX))
         return;
@@ -238,7 +238,7 @@ static void start_if_allowed(struct forward *forward, uint64_t now_us)
 static void advance(struct forward *forward, uint64_t now_us)
 {
     bool has_lost_members = !zn_set_is_empty(&forward->open) && !is_at_member(forward, 0);
-    if (zn_group_is_stopped(forward->group))
+    if (forward->calls->view.is_stopped)
         forward->next_us = 0;
     else if (now_us >= forward->next_us || has_lost_members)
         forward->next_us = try_further(forward, now_us);
@@ -247,7 +247,7 @@ static void advance(struct forward *forward, uint64_t now_us)
     if (forward->next_us == 0)
         give_up(forward);
     else
-        schedule(forwarder_of(forward->group), forward->next_us, now_us);
+        schedule(forwarder_of(forward->calls), forward->next_us, now_us);
 }
 
 static bool is_final(const struct zn_log_response *response)
@@ -257,14 +257,14 @@ static bool is_final(const struct zn_log_response *response)
            status == ZMQNET_EPROTO || status == ZMQNET_ETOOBIG || status == ZMQNET_ESECURITY;
 }
 
-static void note_route(struct zmqnet_raft *group, int slot, const struct zn_log_response *response)
+static void note_route(struct zn_calls *calls, int slot, const struct zn_log_response *response)
 {
-    struct zn_forward_routes *routes = &group->routes;
+    struct zn_forward_routes *routes = &calls->routes;
     if (zn_log_is_done(response->status)) {
         int leader =
-            *response->leader ? zn_roster_find_name(&group->roster, response->leader) : slot;
+            *response->leader ? zn_roster_find_name(calls->actor->roster, response->leader) : slot;
         routes->first = leader == ZN_NO_SLOT ? slot : leader;
-        routes->served_us[slot] = zn_node_now_us(group->node);
+        routes->served_us[slot] = zn_node_now_us(calls->actor->node);
     } else if (!response->is_shed) {
         routes->first = slot + 1;
     }
@@ -275,16 +275,17 @@ static void on_receipt(zmqnet_node *node, const zmqnet_receipt *receipt, void *a
     const struct attempt attempt = *(struct attempt *)arg;
     struct forward *forward = attempt.forward;
     free(arg);
-    forwarder_of(forward->group)->query_tries_n -= is_query(forward);
+    forwarder_of(forward->calls)->query_tries_n -= is_query(forward);
     zn_set_remove(&forward->open, attempt.slot);
     if (forward->state == ENDED) {
         free_if_unused(forward);
         return;
     }
     struct zn_log_response response = zn_log_response_of(receipt, forward->request.operation);
-    note_route(forward->group, attempt.slot, &response);
-    if (forward->group->shards && !*response.leader) /* so the next query goes there at once */
-        stpcpy(response.leader, forward->group->roster.replicas[attempt.slot].name);
+    note_route(forward->calls, attempt.slot, &response);
+    /* The caller cannot know who has the group. This lets its next query go there at once. */
+    if (forward->calls->options.next_replica && !*response.leader)
+        stpcpy(response.leader, forward->calls->actor->roster->replicas[attempt.slot].name);
     if (is_final(&response)) {
         end(forward, response);
         return;
@@ -296,29 +297,29 @@ static void on_receipt(zmqnet_node *node, const zmqnet_receipt *receipt, void *a
     advance(forward, zn_node_now_us(node));
 }
 
-bool zn_forward_has_room(const struct zmqnet_raft *group, const struct zn_log_request *request)
+bool zn_forward_has_room(const struct zn_calls *calls, const struct zn_log_request *request)
 {
-    uint32_t bucket = zn_node_owner_bucket(group->node, request->caller.owner);
+    uint32_t bucket = zn_node_owner_bucket(calls->actor->node, request->caller.owner);
     return held_bytes(request) == 0 ||
-           zn_quota_allows(&forwarder_of(group)->held, bucket, ZN_RAFT_CLIENT_BYTES_MAX);
+           zn_quota_allows(&forwarder_of(calls)->held, bucket, ZN_RAFT_CLIENT_BYTES_MAX);
 }
 
-int zn_forward(struct zmqnet_raft *group, const struct zn_log_request *request, uint64_t token,
+int zn_forward(struct zn_calls *calls, const struct zn_log_request *request, uint64_t token,
                zn_forwarded_fn *done)
 {
     assert(request->id.origin != 0);
-    struct zn_forwarder *forwarder = forwarder_of(group);
+    struct zn_forwarder *forwarder = forwarder_of(calls);
     /* The members would refuse a replica that the peers file does not list. */
-    if (zn_group_is_stopped(group) || !zn_roster_self(&group->roster)->is_listed)
+    if (calls->view.is_stopped || !zn_roster_self(calls->actor->roster)->is_listed)
         return ZMQNET_ENOLEADER;
-    uint32_t bucket = zn_node_owner_bucket(group->node, request->caller.owner);
+    uint32_t bucket = zn_node_owner_bucket(calls->actor->node, request->caller.owner);
     struct forward *forward = malloc(sizeof *forward + request->body_bytes);
     if (!forward)
         return ZMQNET_ENOMEM;
-    uint64_t now_us = zn_node_now_us(group->node);
+    uint64_t now_us = zn_node_now_us(calls->actor->node);
     *forward = (struct forward){
         .state = WAITING,
-        .group = group,
+        .calls = calls,
         .request = *request,
         .bucket = bucket,
         .token = token,
@@ -329,9 +330,9 @@ int zn_forward(struct zmqnet_raft *group, const struct zn_log_request *request, 
     if (request->body_bytes > 0)
         memcpy(forward->body, request->body, request->body_bytes);
     forward->request.body = forward->body;
-    if (!group->shards)
-        zn_log_request_set_name(&forward->request, group->options.name);
-    forward->name_hash = zn_group_name_hash(forward->request.name);
+    if (!request->has_name)
+        zn_log_request_set_name(&forward->request, calls->actor->options->name);
+    forward->name_hash = zn_actor_name_hash(forward->request.name);
     zn_fair_queue_push(&forwarder->calls, &forward->in_queue, request->caller.owner, 0);
     zn_quota_charge(&forwarder->held, bucket, held_bytes(request));
 
@@ -341,6 +342,25 @@ int zn_forward(struct zmqnet_raft *group, const struct zn_log_request *request, 
     ZN_SOMETIMES(forward->state == WAITING, "a call waits to be forwarded");
     schedule(forwarder, forward->state == WAITING ? 0 : forward->next_us, now_us);
     return 0;
+}
+
+struct zn_set zn_forward_candidates(const struct zn_calls *calls, const char *name)
+{
+    const struct zn_calls_options *options = &calls->options;
+    const struct zn_roster *roster = calls->actor->roster;
+    struct zn_set holders = {0};
+    for (int slot; options->next_replica &&
+                   (slot = options->next_replica(options->arg, name, &holders)) != ZN_NO_SLOT;)
+        zn_set_add(&holders, slot);
+
+    struct zn_set candidates = {0};
+    for (int slot = 0; slot < roster->n; slot++) {
+        const struct zn_replica *replica = &roster->replicas[slot];
+        bool is_holder = zn_set_has(&holders, slot) && slot != roster->self;
+        if ((is_holder || replica->wanted == ZMQNET_ROLE_MEMBER) && replica->node_index >= 0)
+            zn_set_add(&candidates, replica->node_index);
+    }
+    return candidates;
 }
 
 /* ---- all calls ---- */
@@ -361,7 +381,7 @@ void zn_forwarder_drop_revoked(struct zn_forwarder *forwarder)
     for (struct zn_fair_item *item = forwarder->calls.head, *next; item; item = next) {
         struct forward *forward = (struct forward *)item;
         next = item->next;
-        if (zn_node_is_revoked(forward->group->node, forward->request.caller))
+        if (zn_node_is_revoked(forward->calls->actor->node, forward->request.caller))
             end(forward, (struct zn_log_response){.status = ZMQNET_ESECURITY});
     }
 }

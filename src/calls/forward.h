@@ -15,41 +15,26 @@
 #ifndef ZN_CALLS_FORWARD_H
 #define ZN_CALLS_FORWARD_H
 
-#include "base/fair_queue.h"
-#include "base/quota.h"
-#include "wire/log_protocol.h"
-#include "zmqnet_raft.h"
-
-/* One for each node, since its logs share the connections. */
-struct zn_forwarder {
-    struct zn_fair_queue calls; /* all that have not ended */
-    uint32_t waiting_n;         /* calls that rule 3 holds back */
-    struct zn_quotas held;      /* bytes of clients' calls, limited as at a member */
-    struct zn_quotas under_way, queries_under_way;
-    uint32_t query_tries_n; /* tries of queries that await their receipt */
-    uint64_t next_us;       /* when the calls have to be looked at again */
-};
-
-/* One for each log: which member to ask next (rule 2). Members are named by their slots. */
-struct zn_forward_routes {
-    int first;
-    uint64_t served_us[ZN_REPLICAS_MAX];
-};
+#include "calls/calls.h"
 
 /* Receives a member's response, or a failure that says whether any member may have acted. After a
  * failure, the callback must not call zn_forward(). */
-typedef void zn_forwarded_fn(struct zmqnet_raft *group, struct zmqnet_id id, uint64_t token,
+typedef void zn_forwarded_fn(struct zn_calls *calls, struct zmqnet_id id, uint64_t token,
                              const struct zn_log_response *response);
 
 /* Whether the caller's quota admits a request. */
-bool zn_forward_has_room(const struct zmqnet_raft *group, const struct zn_log_request *request);
+bool zn_forward_has_room(const struct zn_calls *calls, const struct zn_log_request *request);
 
 /* Forwards a request that has the caller's whole id, until its timeout. `token` is for `done`,
  * which runs later. Returns 0; or ZMQNET_ENOLEADER, ZMQNET_ENOMEM: then it never does. */
-int zn_forward(struct zmqnet_raft *group, const struct zn_log_request *request, uint64_t token,
+int zn_forward(struct zn_calls *calls, const struct zn_log_request *request, uint64_t token,
                zn_forwarded_fn *done);
 
-/* Starts, retries or fails the calls that are due. Runs before the turns of the groups. */
+/* The replicas that may serve a blocking query for the group of this name, by their indexes in
+ * the node. */
+struct zn_set zn_forward_candidates(const struct zn_calls *calls, const char *name);
+
+/* Starts, retries or fails the calls that are due. Runs before the turns of the actors. */
 void zn_forwarder_turn(struct zn_forwarder *forwarder, uint64_t now_us);
 /* After a reload of the peers file: fails the calls whose key is revoked. */
 void zn_forwarder_drop_revoked(struct zn_forwarder *forwarder);

@@ -5,10 +5,13 @@
 #include <stdlib.h>
 
 #include "base/array.h"
+#include "base/simulation.h"
+#include "calls/forward.h"
+#include "calls/quotas.h"
+#include "calls/result.h"
 #include "os/clock.h"
 #include "os/entropy.h"
-#include "calls/forward.h"
-#include "group/internal.h"
+#include "runtime/schedule.h"
 
 /* The time that a busy leader needs to refuse a proposal, excluding round trips. */
 #define REFUSAL_US (50 * ZN_MS)
@@ -18,6 +21,7 @@
 int zn_proposals_open(struct zn_proposals *proposals)
 {
     proposals->origin = zn_rand_incarnation();
+    proposals->leader = ZN_NO_SLOT;
     proposals->next_us = UINT64_MAX;
     proposals->silence.limit_us = ZN_PROPOSE_SILENCE_US;
     proposals->open = calloc(ZN_ARRAY_FIRST_N, sizeof *proposals->open);
@@ -69,12 +73,12 @@ static void put(struct zn_proposals *proposals, uint32_t slot, struct zn_proposa
 }
 
 /* Removes a proposal from the table. The last one moves into its slot. */
-static struct zn_proposal *take(struct zmqnet_raft *group, uint32_t slot)
+static struct zn_proposal *take(struct zn_calls *calls, uint32_t slot)
 {
-    struct zn_proposals *proposals = &group->proposals;
+    struct zn_proposals *proposals = &calls->proposals;
     assert(slot < proposals->open_n);
     struct zn_proposal *proposal = proposals->open[slot];
-    zn_requests_discharge(group, proposal->charge);
+    zn_calls_discharge(calls, proposal->charge);
     zn_index_del(&proposals->by_id, slot);
     proposals->open_n--;
     if (slot != proposals->open_n) {
@@ -93,7 +97,7 @@ static uint64_t timeout_us(const struct zn_proposal *proposal)
 
 static uint64_t time_left_us(const struct zn_proposal *proposal)
 {
-    uint64_t now_us = zn_node_now_us(proposal->group->node);
+    uint64_t now_us = zn_node_now_us(proposal->calls->actor->node);
     return proposal->deadline_us - zn_earlier(now_us, proposal->deadline_us);
 }
 
@@ -111,16 +115,17 @@ void zn_proposals_confirm(struct zn_proposals *proposals, struct zmqnet_id id)
 /* ---- memory ---- */
 
 /* Whether the caller is a callback whose appends are gathered. */
-static bool is_in_batch(const struct zmqnet_raft *group)
+static bool is_in_batch(const struct zn_calls *calls)
 {
-    return zn_group_is_in_applier(group) && atomic_load(&group->proposals.batch.top) != NULL;
+    return zn_actor_is_in_callback(calls->actor) &&
+           atomic_load(&calls->proposals.batch.top) != NULL;
 }
 
 /* NULL: out of memory. */
-static struct zn_proposal *new_own(struct zmqnet_raft *group, const struct zn_own_append *append,
+static struct zn_proposal *new_own(struct zn_calls *calls, const struct zn_own_append *append,
                                    bool is_batched)
 {
-    struct zn_proposal_batch *batch = &group->proposals.batch;
+    struct zn_proposal_batch *batch = &calls->proposals.batch;
     const struct zmqnet_retry_token *retry = &append->retry;
     struct zn_proposal *proposal = NULL;
     struct zn_raft_command *command;
@@ -140,7 +145,7 @@ static struct zn_proposal *new_own(struct zmqnet_raft *group, const struct zn_ow
         return NULL;
     }
     *proposal = (struct zn_proposal){
-        .group = group,
+        .calls = calls,
         .command = command,
         .deadline_us = append->timeout_us,
         .leader_deadline_us = UINT64_MAX,
@@ -153,10 +158,10 @@ static struct zn_proposal *new_own(struct zmqnet_raft *group, const struct zn_ow
 
 static void free_proposal(struct zn_proposal *proposal)
 {
-    struct zn_proposal_batch *batch = &proposal->group->proposals.batch;
+    struct zn_proposal_batch *batch = &proposal->calls->proposals.batch;
     zn_raft_command_drop(&proposal->command);
     zmqnet_result_free(&proposal->forwarded_result);
-    if (is_in_batch(proposal->group) && !batch->spare)
+    if (is_in_batch(proposal->calls) && !batch->spare)
         batch->spare = proposal;
     else
         free(proposal);
@@ -167,7 +172,7 @@ static void free_proposal(struct zn_proposal *proposal)
 void zn_proposal_complete(struct zn_proposal *proposal, const zmqnet_result *result)
 {
     /* First: `done` may append again. */
-    zn_requests_release(proposal->group, proposal->command->bytes);
+    zn_calls_release(proposal->calls, proposal->command->bytes);
     if (!proposal->is_borrowed) {
         proposal->done(result, proposal->arg);
         free_proposal(proposal);
@@ -192,21 +197,21 @@ void zn_proposals_complete_first(struct zn_proposal **ended)
 /* Ends a proposal without an applied entry. It must not be in the table of open ones. */
 static void end_early(struct zn_proposal *proposal, int status)
 {
-    struct zmqnet_raft *group = proposal->group;
+    struct zn_calls *calls = proposal->calls;
     int outcome = proposal->forwarded_result ? proposal->forwarded_result->status : status;
     if (outcome != ZMQNET_EUNKNOWN)
-        zn_proposals_confirm(&group->proposals, proposal->command->id);
+        zn_proposals_confirm(&calls->proposals, proposal->command->id);
     proposal->status = status;
-    proposal->next = group->proposals.ended;
-    group->proposals.ended = proposal;
-    zn_schedule_turn(group);
+    proposal->next = calls->proposals.ended;
+    calls->proposals.ended = proposal;
+    zn_schedule_turn(calls->actor);
     if (proposal->kind == ZN_COMPLETION_DIRECT)
-        zn_proposals_complete_first(&group->proposals.ended);
+        zn_proposals_complete_first(&calls->proposals.ended);
 }
 
 static void end_with_result(struct zn_proposal *proposal, const zmqnet_result *result)
 {
-    ZN_SOMETIMES(zn_group_keeps_state(proposal->group),
+    ZN_SOMETIMES(proposal->calls->view.keeps_state,
                  "an append finds its result in a leader's snapshot");
     proposal->forwarded_result = zmqnet_result_copy(result);
     end_early(proposal, ZMQNET_EUNKNOWN); /* the status counts only if the copy has failed */
@@ -214,24 +219,24 @@ static void end_with_result(struct zn_proposal *proposal, const zmqnet_result *r
 
 /* ---- at a replica that keeps no log ---- */
 
-static void send_to_member(struct zmqnet_raft *group, struct zn_proposal *proposal);
+static void send_to_member(struct zn_calls *calls, struct zn_proposal *proposal);
 
-static void on_forwarded(struct zmqnet_raft *group, struct zmqnet_id id, uint64_t token,
+static void on_forwarded(struct zn_calls *calls, struct zmqnet_id id, uint64_t token,
                          const struct zn_log_response *response)
 {
     (void)token;
-    struct zn_proposals *proposals = &group->proposals;
-    if (zn_group_is_stopped(group))
+    struct zn_proposals *proposals = &calls->proposals;
+    if (calls->view.is_stopped)
         return; /* the applier ends all proposals, perhaps in its thread */
     uint32_t slot = find(proposals, id);
     if (slot == ZN_INDEX_NONE)
         return;
     struct zn_proposal *proposal = proposals->open[slot];
     int status = response->status;
-    zn_schedule_turn(group);
+    zn_schedule_turn(calls->actor);
     bool is_answered = zn_log_is_done(status) || response->is_expired;
     if (is_answered) /* an index of 0 means that our `since` was too old */
-        zn_node_set_log_hint(group->node, group->name_hash, response->index, "");
+        zn_node_set_log_hint(calls->actor->node, calls->actor->name_hash, response->index, "");
 
     bool is_refused = !is_answered && status != ZMQNET_EUNKNOWN;
     if (is_refused && response->operation == ZN_LOG_APPEND && proposal->tries_n > 0)
@@ -242,35 +247,35 @@ static void on_forwarded(struct zmqnet_raft *group, struct zmqnet_id id, uint64_
     if (!is_answered && is_transient && !response->is_shed) {
         /* Try all members again after a pause. */
         proposal->was_too_many = status == ZMQNET_EFULL;
-        proposal->resend_us = group->now_us + ZN_RAFT_HEARTBEAT_US;
+        proposal->resend_us = calls->actor->now_us + ZN_RAFT_HEARTBEAT_US;
         schedule(proposals, proposal->resend_us);
     } else if (!is_answered) {
-        end_early(take(group, slot), proposal->tries_n > 0 ? ZMQNET_EUNKNOWN : status);
+        end_early(take(calls, slot), proposal->tries_n > 0 ? ZMQNET_EUNKNOWN : status);
     } else if (response->operation == ZN_LOG_COMMIT_INDEX) {
         if (proposal->command->since == 0)
             proposal->command->since = response->index;
-        send_to_member(group, proposal);
+        send_to_member(calls, proposal);
         schedule(proposals, proposal->resend_us);
     } else {
         const zmqnet_result result =
             zn_result_of_response(zn_retry_token_of(proposal->command), response);
-        end_with_result(take(group, slot), &result);
+        end_with_result(take(calls, slot), &result);
     }
 }
 
 /* Only our own proposals are forwarded: one that another replica has forwarded to us could go round
  * in circles. */
-static bool goes_to_member(const struct zmqnet_raft *group, const struct zn_proposal *proposal)
+static bool goes_to_member(const struct zn_calls *calls, const struct zn_proposal *proposal)
 {
-    return !zn_group_keeps_state(group) && proposal->command->id.origin == group->proposals.origin;
+    return !calls->view.keeps_state && proposal->command->id.origin == calls->proposals.origin;
 }
 
 /* Forwards the proposal. If no `since` is known for it, first asks for the commit index. */
-static void send_to_member(struct zmqnet_raft *group, struct zn_proposal *proposal)
+static void send_to_member(struct zn_calls *calls, struct zn_proposal *proposal)
 {
     struct zn_raft_command *command = proposal->command;
     if (command->since == 0)
-        command->since = zn_node_log_hint(group->node, group->name_hash).index;
+        command->since = zn_node_log_hint(calls->actor->node, calls->actor->name_hash).index;
     uint64_t left_us = time_left_us(proposal);
     if (proposal->was_too_many && left_us < 2 * REFUSAL_US)
         return; /* as in send_proposal() */
@@ -286,11 +291,11 @@ static void send_to_member(struct zmqnet_raft *group, struct zn_proposal *propos
         request.body = command->body;
         request.body_bytes = command->bytes;
     }
-    if (zn_forward(group, &request, 0, on_forwarded) == 0) {
+    if (zn_forward(calls, &request, 0, on_forwarded) == 0) {
         proposal->tries_n += request.operation == ZN_LOG_APPEND;
         proposal->resend_us = UINT64_MAX;
     } else {
-        proposal->resend_us = group->now_us + ZN_RAFT_HEARTBEAT_US;
+        proposal->resend_us = calls->actor->now_us + ZN_RAFT_HEARTBEAT_US;
     }
 }
 
@@ -300,21 +305,21 @@ static void send_to_member(struct zmqnet_raft *group, struct zn_proposal *propos
  * just been deposed, or has yet to notice its election. One that is full needs longer. */
 static void pause_after_refusal(struct zn_proposal *proposal)
 {
-    struct zmqnet_raft *group = proposal->group;
+    struct zn_calls *calls = proposal->calls;
     uint64_t pause_us = proposal->pause_us == 0 ? 10 * ZN_MS : 2 * (uint64_t)proposal->pause_us;
     if (proposal->was_too_many && pause_us < ZN_ADMISSION_BACKLOG_US)
         pause_us = ZN_ADMISSION_BACKLOG_US;
     proposal->pause_us = (uint32_t)zn_earlier(pause_us, ZN_SECOND);
-    proposal->resend_us = group->now_us + proposal->pause_us;
-    schedule(&group->proposals, zn_earlier(proposal->resend_us, timeout_us(proposal)));
+    proposal->resend_us = calls->actor->now_us + proposal->pause_us;
+    schedule(&calls->proposals, zn_earlier(proposal->resend_us, timeout_us(proposal)));
 }
 
-void zn_proposals_refused(struct zmqnet_raft *group, const struct zn_propose_refused *refusal)
+void zn_proposals_refused(struct zn_calls *calls, const struct zn_propose_refused *refusal)
 {
-    uint32_t slot = find(&group->proposals, refusal->id);
+    uint32_t slot = find(&calls->proposals, refusal->id);
     if (slot == ZN_INDEX_NONE)
         return;
-    struct zn_proposal *proposal = group->proposals.open[slot];
+    struct zn_proposal *proposal = calls->proposals.open[slot];
     if (refusal->tries_n < proposal->tries_n)
         proposal->tries_n -= (uint32_t)refusal->tries_n;
     else
@@ -324,134 +329,119 @@ void zn_proposals_refused(struct zmqnet_raft *group, const struct zn_propose_ref
 }
 
 /* How long it may take until the leader's refusal is here. */
-static uint64_t refusal_us(const struct zmqnet_raft *group)
+static uint64_t refusal_us(const struct zn_calls *calls)
 {
-    int peer = group->roster.replicas[group->leader].node_index;
-    return REFUSAL_US + 2 * (uint64_t)zn_node_rtt_us(group->node, peer);
+    int peer = calls->actor->roster->replicas[calls->proposals.leader].node_index;
+    return REFUSAL_US + 2 * (uint64_t)zn_node_rtt_us(calls->actor->node, peer);
 }
 
-static bool send_to_leader(struct zmqnet_raft *group, const struct zn_proposal *proposal)
+/* How long a leader on another replica may take, so that its refusal is here in time. */
+static uint64_t budget_us(const struct zn_calls *calls, const struct zn_proposal *proposal)
 {
-    const struct zn_raft_command *command = proposal->command;
     uint64_t left_us = time_left_us(proposal);
-    left_us -= zn_earlier(refusal_us(group), left_us / 2);
-    const struct zn_cluster_message m = {
-        .type = ZN_CLUSTER_MSG_PROPOSE,
-        .propose.term = group->proposals.term,
-        .propose.id = command->id,
-        .propose.since = command->since,
-        .propose.confirmed = command->confirmed,
-        .propose.budget_us = zn_earlier(left_us, ZMQNET_TIMEOUT_MAX_MS * ZN_MS),
-        .propose.caller = proposal->charge.caller,
-        .propose.body = command->body,
-        .propose.body_bytes = command->bytes,
-    };
-    return zn_outbox_send(group, group->leader, &m);
+    left_us -= zn_earlier(refusal_us(calls), left_us / 2);
+    return zn_earlier(left_us, ZMQNET_TIMEOUT_MAX_MS * ZN_MS);
 }
 
 /* The error with which proposals fail if their result would come from a wrong state, or never. */
-static int state_error(const struct zmqnet_raft *group)
+static int state_error(const struct zn_calls *calls)
 {
-    return zn_group_keeps_state(group) ? zn_group_state_error(group) : 0;
+    return calls->view.keeps_state ? calls->view.state_error : 0;
 }
 
-static void send_proposal(struct zmqnet_raft *group, struct zn_proposal *proposal)
+static void send_proposal(struct zn_calls *calls, struct zn_proposal *proposal)
 {
     proposal->resend_us = UINT64_MAX;
-    if (zn_group_is_stopped(group) || state_error(group) != 0)
+    if (calls->view.is_stopped || state_error(calls) != 0)
         return;
-    if (goes_to_member(group, proposal)) {
-        send_to_member(group, proposal);
+    if (goes_to_member(calls, proposal)) {
+        send_to_member(calls, proposal);
         return;
     }
-    if (group->leader == ZN_NO_SLOT || zn_divergence_is_replaying(&group->divergence))
+    if (calls->proposals.leader == ZN_NO_SLOT || calls->view.is_replaying)
         return;
     /* Set as late as possible, while the command is still unshared. */
     if (proposal->command->since == 0)
-        proposal->command->since = zn_group_committed_index(group);
-    bool is_here = group->leader == group->roster.self;
+        proposal->command->since = calls->view.committed_index;
+    bool is_here = calls->proposals.leader == calls->actor->roster->self;
     /* A last try, whose refusal comes too late, would only turn "full" into "unknown". */
-    if (!is_here && proposal->was_too_many && time_left_us(proposal) < 2 * refusal_us(group))
+    if (!is_here && proposal->was_too_many && time_left_us(proposal) < 2 * refusal_us(calls))
         return;
-    if (is_here ? zn_admission_driver_offer(group, proposal->command, proposal->charge.caller,
-                                            proposal->deadline_us)
-                : send_to_leader(group, proposal)) {
+    enum zn_propose_outcome outcome = calls->options.propose(
+        calls->options.arg, proposal, is_here ? 0 : budget_us(calls, proposal));
+    if (outcome == ZN_PROPOSE_SENT) {
         proposal->tries_n++;
         return;
     }
-    /* The admission queue or the link has not taken it. */
-    proposal->was_too_many = is_here ? group->admission_driver.queue.term != 0
-                                     : group->roster.replicas[group->leader].is_up;
+    proposal->was_too_many = outcome == ZN_PROPOSE_FULL;
     pause_after_refusal(proposal);
 }
 
 /* A fallback timeout, with exponential back-off, for proposals that were lost without a cause that
  * this replica can see, such as a new term or connection. */
-static bool is_silence_too_long(struct zmqnet_raft *group, const struct zn_raft_status *raft)
+static bool is_silence_too_long(struct zn_calls *calls, const struct zn_leader_facts *facts)
 {
-    struct zn_silence *silence = &group->proposals.silence;
-    if (group->now_us < silence->looked_us + silence->limit_us)
+    struct zn_silence *silence = &calls->proposals.silence;
+    if (calls->actor->now_us < silence->looked_us + silence->limit_us)
         return false;
-    uint64_t applied_index = zn_group_applied_index(group);
+    uint64_t applied_index = facts->applied_index;
     bool has_moved =
-        raft->last_index != silence->last_index || applied_index != silence->applied_index;
-    bool makes_progress = has_moved && applied_index < raft->last_index;
-    silence->last_index = raft->last_index;
+        facts->last_index != silence->last_index || applied_index != silence->applied_index;
+    bool makes_progress = has_moved && applied_index < facts->last_index;
+    silence->last_index = facts->last_index;
     silence->applied_index = applied_index;
-    silence->looked_us = group->now_us;
-    if (makes_progress && group->now_us < silence->since_us + ZN_PROPOSE_SILENCE_MAX_US)
+    silence->looked_us = calls->actor->now_us;
+    if (makes_progress && calls->actor->now_us < silence->since_us + ZN_PROPOSE_SILENCE_MAX_US)
         return false;
-    silence->since_us = group->now_us;
+    silence->since_us = calls->actor->now_us;
     silence->limit_us = zn_earlier(2 * silence->limit_us, ZN_PROPOSE_SILENCE_MAX_US);
     /* A replica that is behind would only have its commands appended once more. */
-    return applied_index >= raft->commit_index && raft->last_index >= raft->catch_up_index;
+    return applied_index >= facts->commit_index && facts->last_index >= facts->catch_up_index;
 }
 
-static void end_silence(struct zmqnet_raft *group)
+static void end_silence(struct zn_calls *calls)
 {
-    struct zn_silence *silence = &group->proposals.silence;
-    silence->since_us = group->now_us;
-    silence->looked_us = group->now_us;
+    struct zn_silence *silence = &calls->proposals.silence;
+    silence->since_us = calls->actor->now_us;
+    silence->looked_us = calls->actor->now_us;
     silence->limit_us = ZN_PROPOSE_SILENCE_US;
 }
 
-static bool has_reason_to_resend_all(struct zmqnet_raft *group)
+static bool has_reason_to_resend_all(struct zn_calls *calls, const struct zn_leader_facts *facts)
 {
-    struct zn_proposals *proposals = &group->proposals;
-    const struct zn_raft_status raft = zn_group_raft_status(group);
-    int leader = zn_roster_find_id(&group->roster, raft.leader_id);
+    struct zn_proposals *proposals = &calls->proposals;
+    int leader = facts->leader;
     /* A replica that is stuck or left behind cannot tell which of its commands the log has
      * already. */
-    bool has_reconnected = proposals->has_reconnected && zn_status_is_serving(group);
-    bool is_replaying = zn_divergence_is_replaying(&group->divergence);
-    bool has_reason = leader != group->leader || raft.term != proposals->term || has_reconnected ||
-                      (proposals->was_replaying && !is_replaying);
+    bool has_reconnected = proposals->has_reconnected && facts->is_serving;
+    bool is_replaying = calls->view.is_replaying;
+    bool has_reason = leader != proposals->leader || facts->term != proposals->term ||
+                      has_reconnected || (proposals->was_replaying && !is_replaying);
     proposals->was_replaying = is_replaying;
-    group->leader = leader;
-    proposals->term = raft.term;
+    proposals->leader = leader;
+    proposals->term = facts->term;
     if (has_reason)
         proposals->has_reconnected = false;
     if (has_reason || proposals->open_n == 0) {
-        end_silence(group);
+        end_silence(calls);
         return has_reason;
     }
-    return leader != ZN_NO_SLOT && is_silence_too_long(group, &raft);
+    return leader != ZN_NO_SLOT && is_silence_too_long(calls, facts);
 }
 
 /* Reasons to resend may come faster than a slow link carries the tries, which would pile up in its
  * queue. */
-static bool is_time_to_resend_all(struct zmqnet_raft *group)
+static bool is_time_to_resend_all(struct zn_calls *calls, const struct zn_leader_facts *facts)
 {
-    struct zn_proposals *proposals = &group->proposals;
-    proposals->is_resend_due |= has_reason_to_resend_all(group);
+    struct zn_proposals *proposals = &calls->proposals;
+    proposals->is_resend_due |= has_reason_to_resend_all(calls, facts);
     if (!proposals->is_resend_due)
         return false;
-    if (group->leader != ZN_NO_SLOT && zn_outbox_has_backlog(&group->outbox, group->leader) &&
-        group->now_us < proposals->resent_us + ZN_PROPOSE_SILENCE_US)
+    if (facts->has_backlog && calls->actor->now_us < proposals->resent_us + ZN_PROPOSE_SILENCE_US)
         return false;
     proposals->is_resend_due = false;
-    if (group->leader != ZN_NO_SLOT)
-        proposals->resent_us = group->now_us;
+    if (proposals->leader != ZN_NO_SLOT)
+        proposals->resent_us = calls->actor->now_us;
     return true;
 }
 
@@ -460,9 +450,9 @@ static bool is_time_to_resend_all(struct zmqnet_raft *group)
 /* After reserve_slot(). */
 static void insert(struct zn_proposal *proposal)
 {
-    struct zmqnet_raft *group = proposal->group;
-    struct zn_proposals *proposals = &group->proposals;
-    zn_requests_charge(group, proposal->charge);
+    struct zn_calls *calls = proposal->calls;
+    struct zn_proposals *proposals = &calls->proposals;
+    zn_calls_charge(calls, proposal->charge);
     put(proposals, proposals->open_n, proposal);
     proposals->open_n++;
     schedule(proposals, timeout_us(proposal));
@@ -470,20 +460,20 @@ static void insert(struct zn_proposal *proposal)
 
 static void open_proposal(struct zn_proposal *proposal)
 {
-    struct zmqnet_raft *group = proposal->group;
-    assert(zn_group_is_in_loop(group));
-    if (group->proposals.open_n == 0)
-        end_silence(group);
+    struct zn_calls *calls = proposal->calls;
+    assert(zn_actor_is_in_loop(calls->actor));
+    if (calls->proposals.open_n == 0)
+        end_silence(calls);
     insert(proposal);
-    zn_schedule_turn(group);
-    send_proposal(group, proposal); /* to a former leader, perhaps, which refuses it */
-    schedule(&group->proposals, proposal->resend_us);
+    zn_schedule_turn(calls->actor);
+    send_proposal(calls, proposal); /* to a former leader, perhaps, which refuses it */
+    schedule(&calls->proposals, proposal->resend_us);
 }
 
 static void open_own(struct zn_task *task)
 {
     struct zn_proposal *proposal = (struct zn_proposal *)task;
-    struct zn_proposals *proposals = &proposal->group->proposals;
+    struct zn_proposals *proposals = &proposal->calls->proposals;
     struct zn_raft_command *command = proposal->command;
     if (command->id.origin == 0) {
         proposals->last_seq++;
@@ -510,9 +500,9 @@ static void open_own(struct zn_task *task)
 /* The bottom of every batch's stack. Only its address is used. */
 static struct zn_proposal bottom;
 
-void zn_proposals_begin_batch(struct zmqnet_raft *group)
+void zn_proposals_begin_batch(struct zn_calls *calls)
 {
-    const struct zn_proposal *top = atomic_exchange(&group->proposals.batch.top, &bottom);
+    const struct zn_proposal *top = atomic_exchange(&calls->proposals.batch.top, &bottom);
     assert(!top);
 }
 
@@ -524,9 +514,9 @@ static bool gather(struct zn_proposal_batch *batch, struct zn_proposal *proposal
     return top && atomic_compare_exchange_strong(&batch->top, &top, proposal);
 }
 
-void zn_proposals_end_batch(struct zmqnet_raft *group)
+void zn_proposals_end_batch(struct zn_calls *calls)
 {
-    struct zn_proposal *top = atomic_exchange(&group->proposals.batch.top, NULL);
+    struct zn_proposal *top = atomic_exchange(&calls->proposals.batch.top, NULL);
     assert(top);
     ZN_SOMETIMES(top != &bottom, "a batch has gathered appends");
     struct zn_proposal *oldest = NULL;
@@ -546,54 +536,55 @@ void zn_proposals_end_batch(struct zmqnet_raft *group)
 }
 
 /* Makes the proposal of an admitted call, and hands it to the batch or to the loop. */
-static int pass_to_loop(struct zmqnet_raft *group, const struct zn_own_append *append)
+static int pass_to_loop(struct zn_calls *calls, const struct zn_own_append *append)
 {
     /* If the node takes no calls, zn_node_run() below returns the error. */
-    bool takes_calls = !zn_node_is_stopping(group->node) && !zn_node_is_inherited(group->node);
-    bool is_batched = takes_calls && is_in_batch(group);
-    struct zn_proposal *proposal = new_own(group, append, is_batched);
+    bool takes_calls =
+        !zn_node_is_stopping(calls->actor->node) && !zn_node_is_inherited(calls->actor->node);
+    bool is_batched = takes_calls && is_in_batch(calls);
+    struct zn_proposal *proposal = new_own(calls, append, is_batched);
     if (!proposal)
         return ZMQNET_ENOMEM;
-    if (is_batched && gather(&group->proposals.batch, proposal))
+    if (is_batched && gather(&calls->proposals.batch, proposal))
         return 0;
 
     proposal->deadline_us += zn_clock_us();
     proposal->task.run = open_own;
     int rc = 0;
-    if (takes_calls && zn_requests_is_in_loop(group))
+    if (takes_calls && zn_actor_is_in_callback(calls->actor) && zn_actor_is_in_loop(calls->actor))
         open_own(&proposal->task);
     else
-        rc = zn_node_run(group->node, &proposal->task);
+        rc = zn_node_run(calls->actor->node, &proposal->task);
     if (rc != 0)
         free_proposal(proposal);
     return rc;
 }
 
-int zn_proposal_start_own(struct zmqnet_raft *group, const struct zn_own_append *append)
+int zn_proposal_start_own(struct zn_calls *calls, const struct zn_own_append *append)
 {
-    int rc = zn_requests_admit(group, append->body_bytes, ZN_NO_CHARGE);
+    int rc = zn_calls_admit(calls, append->body_bytes, ZN_NO_CHARGE);
     if (rc != 0)
         return rc;
-    rc = pass_to_loop(group, append);
+    rc = pass_to_loop(calls, append);
     if (rc != 0)
-        zn_requests_release(group, append->body_bytes);
+        zn_calls_release(calls, append->body_bytes);
     return rc;
 }
 
 int zn_proposal_start_client(struct zn_proposal *proposal)
 {
-    struct zmqnet_raft *group = proposal->group;
+    struct zn_calls *calls = proposal->calls;
     const struct zmqnet_id id = proposal->command->id;
     /* Origin 0 would make the command a configuration. Our own origin can only come from a faulty
      * replica that has read it in the log. */
-    if (id.origin == 0 || id.origin == group->proposals.origin ||
-        find(&group->proposals, id) != ZN_INDEX_NONE)
+    if (id.origin == 0 || id.origin == calls->proposals.origin ||
+        find(&calls->proposals, id) != ZN_INDEX_NONE)
         return ZMQNET_ESTATE;
-    int rc = zn_requests_admit(group, proposal->command->bytes, proposal->charge);
+    int rc = zn_calls_admit(calls, proposal->command->bytes, proposal->charge);
     if (rc != 0)
         return rc;
-    if (!reserve_slot(&group->proposals)) {
-        zn_requests_release(group, proposal->command->bytes);
+    if (!reserve_slot(&calls->proposals)) {
+        zn_calls_release(calls, proposal->command->bytes);
         return ZMQNET_ENOMEM;
     }
     open_proposal(proposal);
@@ -602,127 +593,125 @@ int zn_proposal_start_client(struct zn_proposal *proposal)
 
 /* ---- entries ---- */
 
-struct zn_proposal *zn_proposals_take(struct zmqnet_raft *group, struct zmqnet_id id)
+struct zn_proposal *zn_proposals_take(struct zn_calls *calls, struct zmqnet_id id)
 {
-    uint32_t slot = find(&group->proposals, id);
+    uint32_t slot = find(&calls->proposals, id);
     if (slot == ZN_INDEX_NONE)
         return NULL;
-    end_silence(group);
-    return take(group, slot);
+    end_silence(calls);
+    return take(calls, slot);
 }
 
 void zn_proposals_put_back(struct zn_proposal *proposal)
 {
     proposal->tries_n = UINT32_MAX / 2; /* its entry is committed */
     proposal->resend_us = UINT64_MAX;
-    struct zn_proposals *proposals = &proposal->group->proposals;
+    struct zn_proposals *proposals = &proposal->calls->proposals;
     if (find(proposals, proposal->command->id) == ZN_INDEX_NONE && reserve_slot(proposals))
         insert(proposal);
     else /* a retry has come meanwhile, and gets the result */
         end_early(proposal, ZMQNET_EUNKNOWN);
 }
 
-void zn_proposals_find_results(struct zmqnet_raft *group)
+void zn_proposals_find_results(struct zn_calls *calls, zn_find_result_fn *find_result,
+                               const void *arg)
 {
-    struct zn_proposals *proposals = &group->proposals;
+    struct zn_proposals *proposals = &calls->proposals;
     for (uint32_t slot = proposals->open_n; slot-- > 0;) {
         zmqnet_result result;
         const struct zn_proposal *proposal = proposals->open[slot];
-        if (proposal->tries_n > 0 &&
-            zn_state_machine_find_result(group, proposal->command, &result))
-            end_with_result(take(group, slot), &result);
+        if (proposal->tries_n > 0 && find_result(arg, proposal->command, &result))
+            end_with_result(take(calls, slot), &result);
     }
 }
 
 /* ---- the turn ---- */
 
-static int failure_status(const struct zmqnet_raft *group, const struct zn_proposal *proposal)
+static int failure_status(const struct zn_calls *calls, const struct zn_proposal *proposal)
 {
     if (proposal->tries_n > 0)
         return ZMQNET_EUNKNOWN;
-    if (zn_group_is_stopped(group))
+    if (calls->view.is_stopped)
         return ZMQNET_ECLOSED;
-    if (state_error(group) != 0)
-        return state_error(group);
+    if (state_error(calls) != 0)
+        return state_error(calls);
     return proposal->was_too_many ? ZMQNET_EFULL : ZMQNET_ENOLEADER;
 }
 
 /* From the last slot down, since a slot that is emptied gets the last proposal. */
-static void end_overdue(struct zmqnet_raft *group, bool ends_all, bool turns_clients_away)
+static void end_overdue(struct zn_calls *calls, bool ends_all, bool turns_clients_away)
 {
-    struct zn_proposals *proposals = &group->proposals;
+    struct zn_proposals *proposals = &calls->proposals;
     for (uint32_t slot = proposals->open_n; slot-- > 0;) {
         const struct zn_proposal *proposal = proposals->open[slot];
         bool is_turned_away = turns_clients_away && proposal->needs_serving;
-        if (ends_all || is_turned_away || timeout_us(proposal) <= group->now_us) {
-            int status = failure_status(group, proposal);
-            end_early(take(group, slot), status);
+        if (ends_all || is_turned_away || timeout_us(proposal) <= calls->actor->now_us) {
+            int status = failure_status(calls, proposal);
+            end_early(take(calls, slot), status);
         }
     }
 }
 
-static void send_due(struct zmqnet_raft *group, bool sends_all)
+static void send_due(struct zn_calls *calls, bool sends_all)
 {
-    struct zn_proposals *proposals = &group->proposals;
+    struct zn_proposals *proposals = &calls->proposals;
     proposals->next_us = UINT64_MAX;
     for (uint32_t i = 0; i < proposals->open_n; i++) {
         struct zn_proposal *proposal = proposals->open[i];
         /* A forwarded proposal does not depend on the leader that this replica knows. */
-        bool is_affected = sends_all && !goes_to_member(group, proposal);
-        if (is_affected || proposal->resend_us <= group->now_us)
-            send_proposal(group, proposal);
+        bool is_affected = sends_all && !goes_to_member(calls, proposal);
+        if (is_affected || proposal->resend_us <= calls->actor->now_us)
+            send_proposal(calls, proposal);
         schedule(proposals, zn_earlier(proposal->resend_us, timeout_us(proposal)));
     }
-    if (proposals->next_us < group->now_us + ZN_CALLS_SCAN_US)
-        proposals->next_us = group->now_us + ZN_CALLS_SCAN_US;
+    if (proposals->next_us < calls->actor->now_us + ZN_CALLS_SCAN_US)
+        proposals->next_us = calls->actor->now_us + ZN_CALLS_SCAN_US;
 }
 
-void zn_proposals_drop_revoked(struct zmqnet_raft *group)
+void zn_proposals_drop_revoked(struct zn_calls *calls)
 {
-    struct zn_proposals *proposals = &group->proposals;
-    zn_admission_driver_drop_revoked(group, zn_proposals_refused);
+    struct zn_proposals *proposals = &calls->proposals;
     for (uint32_t slot = proposals->open_n; slot-- > 0;) {
         const struct zn_proposal *proposal = proposals->open[slot];
         int status = proposal->tries_n > 0 ? ZMQNET_EUNKNOWN : ZMQNET_ESECURITY;
-        if (zn_node_is_revoked(group->node, proposal->charge.caller))
-            end_early(take(group, slot), status);
+        if (zn_node_is_revoked(calls->actor->node, proposal->charge.caller))
+            end_early(take(calls, slot), status);
     }
 }
 
-void zn_proposals_turn(struct zmqnet_raft *group)
+bool zn_proposals_follow_leader(struct zn_calls *calls, const struct zn_leader_facts *facts)
 {
-    struct zn_proposals *proposals = &group->proposals;
-    bool sends_all = is_time_to_resend_all(group);
-    if (proposals->open_n > 0 && zn_group_keeps_state(group) && ZN_BUGGIFY(NEEDLESS_RETRY))
-        send_proposal(group, proposals->open[0]);
-    zn_admission_driver_run(group, zn_proposals_refused);
-    bool ends_all = zn_group_is_stopped(group) || state_error(group) != 0;
-    bool is_serving = zn_status_is_serving(group);
+    struct zn_proposals *proposals = &calls->proposals;
+    bool sends_all = is_time_to_resend_all(calls, facts);
+    if (proposals->open_n > 0 && calls->view.keeps_state && ZN_BUGGIFY(NEEDLESS_RETRY))
+        send_proposal(calls, proposals->open[0]);
+    return sends_all;
+}
+
+bool zn_proposals_turn(struct zn_calls *calls, bool sends_all, bool is_serving)
+{
+    struct zn_proposals *proposals = &calls->proposals;
+    bool ends_all = calls->view.is_stopped || state_error(calls) != 0;
     bool has_ceased_serving = proposals->was_serving && !is_serving;
     proposals->was_serving = is_serving;
-    if (!sends_all && !ends_all && !has_ceased_serving && group->now_us < proposals->next_us)
-        return;
-    end_overdue(group, ends_all, has_ceased_serving);
-    send_due(group, sends_all);
-    zn_admission_driver_run(group, zn_proposals_refused);
+    if (!sends_all && !ends_all && !has_ceased_serving && calls->actor->now_us < proposals->next_us)
+        return false;
+    end_overdue(calls, ends_all, has_ceased_serving);
+    send_due(calls, sends_all);
+    return true;
 }
 
-uint64_t zn_proposals_next_us(const struct zmqnet_raft *group)
+void zn_proposals_end_all(struct zn_calls *calls)
 {
-    return zn_earlier(group->proposals.next_us, zn_admission_driver_next_us(group));
+    assert(calls->view.is_stopped);
+    end_overdue(calls, true, false);
 }
 
-void zn_proposals_end_all(struct zmqnet_raft *group)
+struct zn_proposal *zn_proposals_take_ended(struct zn_calls *calls)
 {
-    assert(zn_group_is_stopped(group));
-    end_overdue(group, true, false);
-}
-
-struct zn_proposal *zn_proposals_take_ended(struct zmqnet_raft *group)
-{
-    if (zn_group_is_stopped(group)) /* there may be no further turn */
-        zn_proposals_end_all(group);
-    struct zn_proposal *ended = group->proposals.ended;
-    group->proposals.ended = NULL;
+    if (calls->view.is_stopped) /* there may be no further turn */
+        zn_proposals_end_all(calls);
+    struct zn_proposal *ended = calls->proposals.ended;
+    calls->proposals.ended = NULL;
     return ended;
 }

@@ -7,24 +7,20 @@
  * nothing makes progress. The log may still have it several times; the client sessions make sure
  * that only the first entry counts.
  *
- * What the callbacks of a batched run (applier.h) append is gathered, and opened together: with
- * one reading of the clock, no wake-up of its own, and in one AppendEntries.
+ * What the callbacks of a batched run (apply/applier.h) append is gathered, and opened together:
+ * with one reading of the clock, no wake-up of its own, and in one AppendEntries.
  */
 #ifndef ZN_CALLS_PROPOSALS_H
 #define ZN_CALLS_PROPOSALS_H
 
-#include <stdatomic.h>
-
-#include "base/index.h"
+#include "calls/calls.h"
 #include "cluster/message.h"
-#include "node/module.h"
-#include "calls/requests.h"
 
 struct zn_proposal {
     struct zn_task task; /* first */
 
     /* From the caller. */
-    struct zmqnet_raft *group;
+    struct zn_calls *calls;
     struct zn_raft_command *command; /* an own append gets its id and `since` later if they are 0 */
     uint64_t deadline_us;            /* while it is gathered: its timeout */
     uint64_t leader_deadline_us;     /* it fails unless it was sent by then; UINT64_MAX: no limit */
@@ -47,37 +43,6 @@ struct zn_proposal {
     zmqnet_result *forwarded_result; /* overrides `status`; or NULL */
 };
 
-struct zn_proposal_batch {
-    /* A stack, which callbacks push onto and the loop takes whole. NULL: there is no batch. */
-    _Atomic(struct zn_proposal *) top;
-    /* These belong to the runs of the applier. */
-    struct zn_raft_arena arena;
-    struct zn_proposal *spare; /* the memory of the last one that was completed; or NULL */
-};
-
-struct zn_proposals {
-    struct zn_proposal_batch batch;
-    struct zn_proposal **open; /* ZN_RAFT_CALLS_MAX, in no order */
-    uint32_t open_n;
-    struct zn_index by_id;
-    struct zn_proposal *ended;             /* a list: no longer open, and waiting for the applier */
-    uint64_t origin, last_seq;             /* of this replica's ids; `origin` is constant */
-    uint64_t next_us;                      /* when one has to be resent, or times out */
-    struct zn_confirmations confirmations; /* of this replica's ids */
-    bool was_serving;
-    bool was_replaying;   /* no proposal is sent during a replay */
-    uint64_t term;        /* of group->leader */
-    bool has_reconnected; /* to the leader, since all proposals were last sent */
-    bool is_resend_due;   /* all are to be resent, once the link's backlog has drained */
-    uint64_t resent_us;   /* when all were last sent */
-    struct zn_silence {
-        uint64_t since_us; /* when one was last applied, or all were sent */
-        uint64_t limit_us;
-        uint64_t last_index, applied_index; /* as of `looked_us` */
-        uint64_t looked_us;
-    } silence;
-};
-
 /* Returns 0 or ZMQNET_ENOMEM. */
 int zn_proposals_open(struct zn_proposals *proposals);
 void zn_proposals_close(struct zn_proposals *proposals);
@@ -96,42 +61,65 @@ struct zn_own_append {
 };
 
 /* Any thread. Returns 0 (`done` will run), ZMQNET_ECLOSED, ZMQNET_EFULL, ZMQNET_ENOMEM. */
-int zn_proposal_start_own(struct zmqnet_raft *group, const struct zn_own_append *append);
+int zn_proposal_start_own(struct zn_calls *calls, const struct zn_own_append *append);
 /* Opens a client's append. If this returns 0, `done` will run, and then the command is freed, as is
  * the proposal unless it is borrowed. Otherwise: ZMQNET_ECLOSED, ZMQNET_EFULL, ZMQNET_ENOMEM, or
  * ZMQNET_ESTATE (an earlier try is open, or no client may use the id). */
 int zn_proposal_start_client(struct zn_proposal *proposal); /* in the loop */
 
-/* In each turn: sends the proposals that are due, runs the leader's admission control, and ends the
- * overdue proposals. */
-void zn_proposals_turn(struct zmqnet_raft *group);
-/* When zn_proposals_turn() next has work to do. */
-uint64_t zn_proposals_next_us(const struct zmqnet_raft *group);
+/* What the owner knows of the leader and of the log. */
+struct zn_leader_facts {
+    int leader; /* its slot; or ZN_NO_SLOT */
+    uint64_t term;
+    uint64_t last_index, commit_index, catch_up_index; /* as in struct zn_raft_status */
+    uint64_t applied_index;
+    bool is_serving;  /* clients should use this replica */
+    bool has_backlog; /* messages are queued on the link to the leader */
+};
+
+/* A turn has these two steps. The first one notes the leader, and returns whether all proposals
+ * must be sent again. The second one ends the overdue proposals and sends those that are due. It
+ * returns false if it had nothing to look at. In between, a leader can append the commands that it
+ * has queued, which makes room for more. */
+bool zn_proposals_follow_leader(struct zn_calls *calls, const struct zn_leader_facts *facts);
+bool zn_proposals_turn(struct zn_calls *calls, bool sends_all, bool is_serving);
+
+/* A new connection to this replica is up, so the tries on the former one may be lost. */
+static inline void zn_proposals_connected(struct zn_proposals *proposals, int slot)
+{
+    proposals->has_reconnected |= slot == proposals->leader;
+}
+
 /* Handles the leader's refusal: the proposal is sent again after a back-off. */
-void zn_proposals_refused(struct zmqnet_raft *group, const struct zn_propose_refused *refusal);
-/* After a reload of the peers file: ends the proposals whose key is revoked, including those in the
- * leader's admission queue. */
-void zn_proposals_drop_revoked(struct zmqnet_raft *group);
-/* Ends the open proposals whose results are in the client sessions. Called between runs of the
- * applier, after a snapshot from the leader was loaded. */
-void zn_proposals_find_results(struct zmqnet_raft *group);
+void zn_proposals_refused(struct zn_calls *calls, const struct zn_propose_refused *refusal);
+/* After a reload of the peers file: ends the proposals whose key is revoked. */
+void zn_proposals_drop_revoked(struct zn_calls *calls);
+
+/* Sets the result of a command that the state has applied already. Returns false if there is
+ * none. */
+typedef bool zn_find_result_fn(const void *arg, const struct zn_raft_command *command,
+                               zmqnet_result *result);
+/* Ends the open proposals that have such a result. Called between runs of the applier, after a
+ * snapshot from the leader was loaded. */
+void zn_proposals_find_results(struct zn_calls *calls, zn_find_result_fn *find_result,
+                               const void *arg);
 
 /* In the loop. What callbacks append during a batch is gathered, and opened when the batch ends. */
-void zn_proposals_begin_batch(struct zmqnet_raft *group);
-void zn_proposals_end_batch(struct zmqnet_raft *group);
+void zn_proposals_begin_batch(struct zn_calls *calls);
+void zn_proposals_end_batch(struct zn_calls *calls);
 
 /* For the applier. Takes the open proposal with this id; NULL: there is none. */
-struct zn_proposal *zn_proposals_take(struct zmqnet_raft *group, struct zmqnet_id id);
+struct zn_proposal *zn_proposals_take(struct zn_calls *calls, struct zmqnet_id id);
 /* Notes that an own append will never be retried, since its caller has an outcome other than
  * ZMQNET_EUNKNOWN. Ignores the ids of clients, which confirm for themselves. */
 void zn_proposals_confirm(struct zn_proposals *proposals, struct zmqnet_id id);
 /* Undoes zn_proposals_take(), for a proposal whose entry the run has not applied. */
 void zn_proposals_put_back(struct zn_proposal *proposal);
-/* Ends all open proposals of a stopped group. */
-void zn_proposals_end_all(struct zmqnet_raft *group);
-/* Takes the list of proposals that have ended without an entry. In a stopped group, it first ends
- * all open ones. */
-struct zn_proposal *zn_proposals_take_ended(struct zmqnet_raft *group);
+/* Ends all open proposals after zn_calls_stop(). */
+void zn_proposals_end_all(struct zn_calls *calls);
+/* Takes the list of proposals that have ended without an entry. After zn_calls_stop(), it first
+ * ends all open ones. */
+struct zn_proposal *zn_proposals_take_ended(struct zn_calls *calls);
 
 /* Calls `done` and frees the proposal. Only in a run of the applier, unless it is direct. */
 void zn_proposal_complete(struct zn_proposal *proposal, const zmqnet_result *result);

@@ -11,12 +11,13 @@
 #include "base/array.h"
 #include "base/heap.h"
 #include "base/list.h"
+#include "base/simulation.h"
+#include "calls/forward.h"
+#include "calls/respond.h"
+#include "calls/result.h"
 #include "os/clock.h"
 #include "os/entropy.h"
-#include "group/internal.h"
-#include "log/logs.h"
-#include "calls/respond.h"
-#include "log/shard_map.h"
+#include "runtime/schedule.h"
 
 #define NONE ZN_LIST_NONE
 #define UNCONFIRMED UINT64_MAX
@@ -34,7 +35,7 @@ struct watcher {
     } state;
     bool wants_interim;
     uint32_t among_pollers;
-    struct zmqnet_raft *group;
+    struct zn_calls *calls;
     struct zn_poller from;
     struct zn_charge charge;
     uint32_t response_max;
@@ -110,9 +111,9 @@ struct zn_watches {
         uint64_t run_start_us, run_end_us; /* the run's; 0: it has not begun */
     } pace;
 
-    /* Answers after ZMQNET_LATER, under the lock of zn_shared. `is_any` is read without the
-     * lock. */
+    /* Answers after ZMQNET_LATER, which any thread may add. `is_any` is read without the lock. */
     struct {
+        pthread_mutex_t lock;
         atomic_bool is_any;
         bool is_any_lost;
         struct late_answer *first;
@@ -260,10 +261,10 @@ static bool free_if_unused(struct zn_watches *all, struct zn_watch *watch)
 
 static void drop(struct watcher *watcher)
 {
-    struct zmqnet_raft *group = watcher->group;
-    struct zn_watches *all = group->watches;
+    struct zn_calls *calls = watcher->calls;
+    struct zn_watches *all = calls->watches;
     uint32_t slot = watcher->deadline.tag;
-    assert(zn_group_is_in_loop(group));
+    assert(zn_actor_is_in_loop(calls->actor));
     if (watcher->state == WATCHER_READING)
         zn_list_remove(&all->reading, ZN_CHAIN(all->watchers, in_reading), slot);
     if (watcher->watch) {
@@ -273,17 +274,17 @@ static void drop(struct watcher *watcher)
     if (watcher->forwarded)
         zn_node_cancel_long_poll(watcher->forwarded);
     zn_timer_clear(&all->deadlines, &watcher->deadline);
-    remove_poller(&group->groups->pollers, watcher->among_pollers);
-    zn_quota_release(&watcher->group->groups->held_quotas, watcher->charge.bucket,
+    remove_poller(&calls->shared->pollers, watcher->among_pollers);
+    zn_quota_release(&watcher->calls->shared->held_quotas, watcher->charge.bucket,
                      watcher->charge.bytes);
     watcher->state = WATCHER_FREE;
     zn_list_append(&all->free_watchers, ZN_CHAIN(all->watchers, in_watch), slot);
-    atomic_store_explicit(&group->shared.held_queries_n, all->deadlines.n, memory_order_relaxed);
+    atomic_store_explicit(&calls->held_queries_n, all->deadlines.n, memory_order_relaxed);
 }
 
 static void end_with(struct watcher *watcher, int status)
 {
-    zn_respond_to_poller(watcher->group->node, watcher->from, status, NULL);
+    zn_respond_to_poller(watcher->calls->actor->node, watcher->from, status, NULL);
     drop(watcher);
 }
 
@@ -297,7 +298,7 @@ static void end_all(struct zn_watches *all, int status)
  * long answer (rule 5). */
 static bool answer(struct watcher *watcher, const struct result *result)
 {
-    zmqnet_node *node = watcher->group->node;
+    zmqnet_node *node = watcher->calls->actor->node;
     if (result->status != 0) {
         end_with(watcher, result->status);
     } else if (result->response->bytes > watcher->response_max) {
@@ -316,63 +317,62 @@ static void hold(void *arg)
 {
     struct watcher *watcher = arg;
     if (watcher->wants_interim)
-        zn_node_answer_poller(watcher->group->node, watcher->from, ZMQNET_LATER, NULL);
+        zn_node_answer_poller(watcher->calls->actor->node, watcher->from, ZMQNET_LATER, NULL);
     watcher->wants_interim = false;
     watcher->state = WATCHER_HELD;
 }
 
 /* Rule 4: the status with which to refuse, or 0. */
-static int refusal(const struct zmqnet_raft *group)
+static int refusal(const struct zn_calls *calls)
 {
-    if (atomic_load(&group->shared.is_closed) || zn_node_is_stopping(group->node))
+    if (atomic_load(&calls->is_closed) || zn_node_is_stopping(calls->actor->node))
         return ZMQNET_ENOLEADER;
-    if (!zn_group_keeps_state(group)) /* the members would refuse an unlisted replica */
-        return zn_roster_self(&group->roster)->is_listed ? 0 : ZMQNET_ENOLEADER;
-    if (zn_group_state_error(group) != 0)
-        return zn_group_state_error(group);
-    bool is_current = zn_status_is_serving(group) && group->health.state == ZN_HEALTH_CAUGHT_UP;
-    return is_current ? 0 : ZMQNET_ENOLEADER;
+    if (!calls->view.keeps_state) /* the members would refuse an unlisted replica */
+        return zn_roster_self(calls->actor->roster)->is_listed ? 0 : ZMQNET_ENOLEADER;
+    if (calls->view.state_error != 0)
+        return calls->view.state_error;
+    return calls->options.is_current(calls->options.arg) ? 0 : ZMQNET_ENOLEADER;
 }
 
 /* Ends all watchers if rule 4 applies. Returns whether it does. */
-static bool refuse_all_if_unfit(struct zmqnet_raft *group)
+static bool refuse_all_if_unfit(struct zn_calls *calls)
 {
-    int status = refusal(group);
-    ZN_SOMETIMES(status != 0 && group->watches->deadlines.n > 0 && zn_group_is_running(group),
+    int status = refusal(calls);
+    ZN_SOMETIMES(status != 0 && calls->watches->deadlines.n > 0 && !calls->view.is_stopped,
                  "a replica sends its watchers elsewhere");
     if (status != 0)
-        end_all(group->watches, status);
+        end_all(calls->watches, status);
     return status != 0;
 }
 
-void zn_watches_prune(struct zmqnet_raft *group)
+void zn_watches_prune(struct zn_calls *calls)
 {
-    struct zn_watches *all = group->watches;
+    struct zn_watches *all = calls->watches;
     if (!all)
         return;
-    all->next_prune_us = group->now_us + PRUNE_US;
-    bool keeps_state = zn_group_keeps_state(group);
+    all->next_prune_us = calls->actor->now_us + PRUNE_US;
+    bool keeps_state = calls->view.keeps_state;
     for (uint32_t slot = 0; slot < all->fresh_watcher; slot++) {
         struct watcher *watcher = &all->watchers[slot];
         if (watcher->state == WATCHER_FREE)
             continue;
-        if (zn_node_is_poller_gone(group->node, watcher->from))
+        if (zn_node_is_poller_gone(calls->actor->node, watcher->from))
             drop(watcher);
-        else if (zn_node_is_revoked(group->node, watcher->charge.caller))
+        else if (zn_node_is_revoked(calls->actor->node, watcher->charge.caller))
             end_with(watcher, ZMQNET_ESECURITY);
         else if (watcher->watch && !keeps_state)
             end_with(watcher, ZMQNET_ENOLEADER);
     }
 }
 
-void zn_watches_turn(struct zmqnet_raft *group)
+void zn_watches_turn(struct zn_calls *calls)
 {
-    struct zn_watches *all = group->watches;
-    if (!all || all->deadlines.n == 0 || refuse_all_if_unfit(group))
+    struct zn_watches *all = calls->watches;
+    if (!all || all->deadlines.n == 0 || refuse_all_if_unfit(calls))
         return;
-    if (group->now_us >= all->next_prune_us)
-        zn_watches_prune(group);
-    while (zn_heap_next_us(&all->deadlines) <= group->now_us) {
+    if (calls->actor->now_us >= all->next_prune_us)
+        zn_watches_prune(calls);
+    while (zn_heap_next_us(&all->deadlines) <= calls->actor->now_us) {
         struct watcher *watcher = (struct watcher *)all->deadlines.slots[0];
         if (watcher->state == WATCHER_HELD)
             end_with(watcher, ZMQNET_EUNCHANGED);
@@ -389,9 +389,9 @@ void zn_watches_cancel(const struct zn_pollers *pollers, struct zn_poller from)
         drop(pollers->at[slot]);
 }
 
-void zn_watches_confirm(struct zmqnet_raft *group, uint64_t read_id, uint64_t read_index)
+void zn_watches_confirm(struct zn_calls *calls, uint64_t read_id, uint64_t read_index)
 {
-    struct zn_watches *all = group->watches;
+    struct zn_watches *all = calls->watches;
     uint32_t slot = all ? all->reading.tail : NONE;
     while (slot != NONE && all->watchers[slot].read_index == UNCONFIRMED) {
         if (all->watchers[slot].read_id <= read_id)
@@ -403,14 +403,14 @@ void zn_watches_confirm(struct zmqnet_raft *group, uint64_t read_id, uint64_t re
 /* ---- results ---- */
 
 /* Any thread. An answer with `unwanted_hash` is not copied: the usual case of a rerun. */
-static struct result result_of(const struct zmqnet_raft *group, int code, const void *reply,
+static struct result result_of(const struct zn_calls *calls, int code, const void *reply,
                                size_t reply_bytes, uint64_t unwanted_hash)
 {
     if (code == ZMQNET_LATER)
         return (struct result){.status = ZMQNET_LATER};
     if (code == ZMQNET_CANNOT_APPLY)
         return (struct result){.status = ZMQNET_EAPPLY};
-    if (code == ZMQNET_EREPLY || reply_bytes > zn_node_message_max(group->node))
+    if (code == ZMQNET_EREPLY || reply_bytes > zn_node_message_max(calls->actor->node))
         return (struct result){.status = ZMQNET_EREPLY};
     code = zn_application_code(code);
     struct result result = {.hash = zn_respond_hash(code, reply, reply_bytes)};
@@ -468,41 +468,41 @@ static void publish(struct zn_watches *all, struct zn_watch *watch)
         set_state(all, watch, watch->has_joiners ? WATCH_JOINED : WATCH_IDLE);
 }
 
-void zn_watches_answer(struct zmqnet_raft *group, uint64_t token, int code, const void *reply,
+void zn_watches_answer(struct zn_calls *calls, uint64_t token, int code, const void *reply,
                        size_t reply_bytes)
 {
-    struct zn_watches *all = group->watches;
-    if (!all || atomic_load(&group->shared.is_closed) || zn_node_is_inherited(group->node))
+    struct zn_watches *all = calls->watches;
+    if (!all || atomic_load(&calls->is_closed) || zn_node_is_inherited(calls->actor->node))
         return;
     struct late_answer *late = malloc(sizeof *late);
     if (late) {
         late->token = token;
-        late->result = result_of(group, code, reply, reply_bytes, 0);
+        late->result = result_of(calls, code, reply, reply_bytes, 0);
     }
-    zn_mutex_lock(&group->shared.lock);
+    zn_mutex_lock(&all->late.lock);
     if (late) {
         late->next = all->late.first;
         all->late.first = late;
     }
     all->late.is_any_lost |= !late;
     atomic_store(&all->late.is_any, true);
-    zn_mutex_unlock(&group->shared.lock);
-    zn_schedule_signal(group);
+    zn_mutex_unlock(&all->late.lock);
+    zn_schedule_signal(calls->actor);
 }
 
 /* Only between runs, since an answer may come before its `query` has returned. */
-static void publish_late_answers(struct zmqnet_raft *group)
+static void publish_late_answers(struct zn_calls *calls)
 {
-    struct zn_watches *all = group->watches;
+    struct zn_watches *all = calls->watches;
     if (!atomic_load(&all->late.is_any))
         return;
-    zn_mutex_lock(&group->shared.lock);
+    zn_mutex_lock(&all->late.lock);
     struct late_answer *next = all->late.first;
     bool is_any_lost = all->late.is_any_lost;
     all->late.first = NULL;
     all->late.is_any_lost = false;
     atomic_store(&all->late.is_any, false);
-    zn_mutex_unlock(&group->shared.lock);
+    zn_mutex_unlock(&all->late.lock);
 
     while (next) {
         struct late_answer *late = next;
@@ -556,18 +556,17 @@ static void queue_stale(struct zn_watches *all, uint64_t applied_index, uint64_t
     }
 }
 
-struct zn_watch *zn_watches_gather(struct zmqnet_raft *group)
+struct zn_watch *zn_watches_gather(struct zn_calls *calls, uint64_t applied_index)
 {
-    struct zn_watches *all = group->watches;
+    struct zn_watches *all = calls->watches;
     if (!all || (all->deadlines.n == 0 && !atomic_load(&all->late.is_any)))
         return NULL;
-    (void)refuse_all_if_unfit(group);
-    publish_late_answers(group);
-    uint64_t applied_index = zn_group_applied_index(group);
+    (void)refuse_all_if_unfit(calls);
+    publish_late_answers(calls);
     queue_joined(all, applied_index);
-    queue_stale(all, applied_index, group->now_us);
+    queue_stale(all, applied_index, calls->actor->now_us);
 
-    bool is_rerun = all->stale.head && group->now_us >= all->pace.paid_us;
+    bool is_rerun = all->stale.head && calls->actor->now_us >= all->pace.paid_us;
     struct zn_fair_item *item = is_rerun ? all->stale.head : all->joined.head;
     struct zn_watch *first = NULL;
     struct zn_watch **end = &first;
@@ -583,10 +582,11 @@ struct zn_watch *zn_watches_gather(struct zmqnet_raft *group)
     return first;
 }
 
-struct zn_watch *zn_watches_run(struct zmqnet_raft *group, struct zn_watch *watch)
+struct zn_watch *zn_watches_run(struct zn_calls *calls, struct zn_watch *watch,
+                                uint64_t applied_index, uint32_t version)
 {
-    struct zn_watches *all = group->watches;
-    assert(zn_group_is_in_applier(group));
+    struct zn_watches *all = calls->watches;
+    assert(zn_actor_is_in_callback(calls->actor));
     if (all->pace.run_start_us == 0)
         all->pace.run_start_us = zn_clock_us();
     watch->runs_n++;
@@ -594,15 +594,16 @@ struct zn_watch *zn_watches_run(struct zmqnet_raft *group, struct zn_watch *watc
         .body = zn_blob_data(watch->body),
         .body_bytes = zn_blob_bytes(watch->body),
         .token = token_of(all, watch),
-        .version = group->state_machine.version,
+        .version = version,
     };
     const void *reply = NULL;
     size_t reply_bytes = 0;
-    int code = group->options.query(&query, &reply, &reply_bytes, group->options.arg);
+    int code =
+        calls->actor->options->query(&query, &reply, &reply_bytes, calls->actor->options->arg);
     uint64_t unwanted_hash = watch->state == WATCH_STALE ? watch->hash : 0;
-    watch->result = result_of(group, code, reply, reply ? reply_bytes : 0, unwanted_hash);
+    watch->result = result_of(calls, code, reply, reply ? reply_bytes : 0, unwanted_hash);
     watch->has_run = true;
-    watch->run_index = zn_group_applied_index(group);
+    watch->run_index = applied_index;
     watch->run_us = zn_clock_us();
     all->pace.run_end_us = watch->run_us;
     bool has_time = watch->run_us < all->pace.run_start_us + ZN_WATCH_SLICE_US;
@@ -622,12 +623,12 @@ static void pay_for_rerun(struct zn_watches *all)
 }
 
 /* After the end of the loop this is the applier's thread, and there are no watchers. */
-void zn_watches_end_run(struct zmqnet_raft *group, struct zn_watch *chain)
+void zn_watches_end_run(struct zn_calls *calls, struct zn_watch *chain)
 {
-    struct zn_watches *all = group->watches;
+    struct zn_watches *all = calls->watches;
     if (chain->state == WATCH_STALE && chain->has_run)
         pay_for_rerun(all);
-    (void)refuse_all_if_unfit(group);
+    (void)refuse_all_if_unfit(calls);
     for (struct zn_watch *watch = chain; watch; watch = watch->next_in_run) {
         if (watch->has_run && watch->result.status != ZMQNET_LATER) {
             publish(all, watch);
@@ -640,16 +641,15 @@ void zn_watches_end_run(struct zmqnet_raft *group, struct zn_watch *chain)
 }
 
 /* What is due already waits for the end of a run, which brings a turn. */
-uint64_t zn_watches_next_us(const struct zmqnet_raft *group)
+uint64_t zn_watches_next_us(const struct zn_calls *calls, uint64_t applied_index)
 {
-    const struct zn_watches *all = group->watches;
+    const struct zn_watches *all = calls->watches;
     if (!all || all->deadlines.n == 0)
         return UINT64_MAX;
     uint64_t next_us = zn_heap_next_us(&all->deadlines);
-    if (all->stale.head && all->pace.paid_us > group->now_us)
+    if (all->stale.head && all->pace.paid_us > calls->actor->now_us)
         next_us = zn_earlier(next_us, all->pace.paid_us);
-    if (all->pace.idle_index < zn_group_applied_index(group) &&
-        all->pace.next_sweep_us > group->now_us)
+    if (all->pace.idle_index < applied_index && all->pace.next_sweep_us > calls->actor->now_us)
         next_us = zn_earlier(next_us, all->pace.next_sweep_us);
     return next_us;
 }
@@ -666,7 +666,7 @@ static void on_forwarded(const struct zn_log_response *response, enum zmqnet_cau
         result.status = ZMQNET_ENOLEADER;
     if (result.status == 0)
         result =
-            result_of(watcher->group, response->code, response->reply, response->reply_bytes, 0);
+            result_of(watcher->calls, response->code, response->reply, response->reply_bytes, 0);
     if (!answer(watcher, &result))
         end_with(watcher, ZMQNET_EFULL);
     zn_blob_drop(&result.response);
@@ -674,62 +674,53 @@ static void on_forwarded(const struct zn_log_response *response, enum zmqnet_cau
 
 static int forward(struct watcher *watcher, const struct zn_log_request *request)
 {
-    const struct zmqnet_raft *group = watcher->group;
+    const struct zn_calls *calls = watcher->calls;
     struct zn_long_poll_spec spec = {
         .request = *request, .held = hold, .done = on_forwarded, .arg = watcher};
     spec.request.leader_wait_ms = 0; /* the caller asks again */
-    struct zn_set holders = {0};
-    for (int slot; group->shards && (slot = zn_shard_map_next_replica(group, request->name,
-                                                                      &holders)) != ZN_NO_SLOT;) {
-        zn_set_add(&holders, slot);
-        if (slot != group->roster.self && group->roster.replicas[slot].node_index >= 0)
-            zn_set_add(&spec.replicas, group->roster.replicas[slot].node_index);
-    }
-    if (!group->shards)
-        zn_log_request_set_name(&spec.request, group->options.name);
-    for (int slot = 0; slot < group->roster.n; slot++) {
-        const struct zn_replica *replica = &group->roster.replicas[slot];
-        if (replica->wanted == ZMQNET_ROLE_MEMBER && replica->node_index >= 0)
-            zn_set_add(&spec.replicas, replica->node_index);
-    }
+    if (!request->has_name)
+        zn_log_request_set_name(&spec.request, calls->actor->options->name);
+    spec.replicas = zn_forward_candidates(calls, spec.request.name);
     if (zn_set_is_empty(&spec.replicas))
         return ZMQNET_ENOLEADER;
     ZN_SOMETIMES(true, "a blocking query is forwarded");
-    watcher->forwarded = zn_node_begin_long_poll(group->node, &spec);
+    watcher->forwarded = zn_node_begin_long_poll(calls->actor->node, &spec);
     return watcher->forwarded ? 0 : ZMQNET_EFULL;
 }
 
 /* ---- a new watcher ---- */
 
-void zn_watches_close(struct zmqnet_raft *group)
+void zn_watches_close(struct zn_calls *calls)
 {
-    struct zn_watches *all = group->watches;
+    struct zn_watches *all = calls->watches;
     if (!all)
         return;
     assert(all->deadlines.n == 0);
-    publish_late_answers(group); /* only frees them: no watcher is left */
+    publish_late_answers(calls); /* only frees them: no watcher is left */
     zn_fair_queue_close(&all->stale);
     zn_fair_queue_close(&all->joined);
     zn_index_free(&all->by_body);
     zn_heap_free(&all->deadlines);
+    pthread_mutex_destroy(&all->late.lock);
     free(all->watches);
     free(all->watchers);
     free(all);
-    group->watches = NULL;
+    calls->watches = NULL;
 }
 
-static bool open_tables(struct zmqnet_raft *group)
+static bool open_tables(struct zn_calls *calls)
 {
     struct zn_watches *all = calloc(1, sizeof *all);
     if (!all)
         return false;
-    group->watches = all;
+    calls->watches = all;
+    pthread_mutex_init(&all->late.lock, NULL);
     all->seed = zn_rand_incarnation();
     zn_list_init(&all->free_watchers);
     zn_list_init(&all->reading);
     zn_list_init(&all->free_watches);
     zn_list_init(&all->idle);
-    all->watchers_max = group->shard.parent ? ZN_SHARD_HELD_QUERIES_MAX : ZN_HELD_QUERIES_MAX;
+    all->watchers_max = calls->options.held_queries_max;
     all->watchers = malloc(all->watchers_max * sizeof *all->watchers);
     all->watches = malloc((all->watchers_max + RUN_WATCHES_MAX) * sizeof *all->watches);
     if (all->watchers && all->watches && zn_heap_init(&all->deadlines, all->watchers_max) == 0 &&
@@ -737,42 +728,42 @@ static bool open_tables(struct zmqnet_raft *group)
         zn_fair_queue_open(&all->joined, all->seed) == 0 &&
         zn_fair_queue_open(&all->stale, all->seed) == 0)
         return true;
-    zn_watches_close(group);
+    zn_watches_close(calls);
     return false;
 }
 
 static int start_read(struct watcher *watcher, const struct zn_log_request *request)
 {
-    struct zmqnet_raft *group = watcher->group;
-    struct zn_watches *all = group->watches;
+    struct zn_calls *calls = watcher->calls;
+    struct zn_watches *all = calls->watches;
     uint32_t slot = watcher->deadline.tag;
-    watcher->watch = find_or_add_watch(all, request, group->now_us);
+    watcher->watch = find_or_add_watch(all, request, calls->actor->now_us);
     if (!watcher->watch)
         return ZMQNET_EFULL;
     zn_list_append(&watcher->watch->watchers, ZN_CHAIN(all->watchers, in_watch), slot);
     zn_list_append(&all->reading, ZN_CHAIN(all->watchers, in_reading), slot);
     watcher->state = WATCHER_READING;
-    watcher->read_id = zn_raft_read_index(group->raft, group->now_us);
+    watcher->read_id = calls->options.read_index(calls->options.arg);
     return 0;
 }
 
-int zn_watches_add(struct zmqnet_raft *group, struct zn_poller from,
+int zn_watches_add(struct zn_calls *calls, struct zn_poller from,
                    const struct zn_log_request *request)
 {
-    assert(zn_group_is_in_loop(group));
-    int rc = refusal(group);
+    assert(zn_actor_is_in_loop(calls->actor));
+    int rc = refusal(calls);
     if (rc != 0)
         return rc;
-    if (!group->watches && !open_tables(group))
+    if (!calls->watches && !open_tables(calls))
         return ZMQNET_EFULL;
-    struct zn_watches *all = group->watches;
-    uint32_t bucket = zn_node_owner_bucket(group->node, request->caller.owner);
-    if (!zn_quota_allows(&group->groups->held_quotas, bucket, ZN_HELD_BYTES_MAX) ||
+    struct zn_watches *all = calls->watches;
+    uint32_t bucket = zn_node_owner_bucket(calls->actor->node, request->caller.owner);
+    if (!zn_quota_allows(&calls->shared->held_quotas, bucket, ZN_HELD_BYTES_MAX) ||
         all->deadlines.n == all->watchers_max)
         return ZMQNET_EFULL;
 
     uint32_t slot = all->free_watchers.tail;
-    struct zn_pollers *pollers = &group->groups->pollers;
+    struct zn_pollers *pollers = &calls->shared->pollers;
     if (!reserve_poller(pollers, all->seed))
         return ZMQNET_EFULL;
     if (slot == NONE)
@@ -785,7 +776,7 @@ int zn_watches_add(struct zmqnet_raft *group, struct zn_poller from,
         .state = WATCHER_WAITING,
         .wants_interim = request->wants_interim,
         .among_pollers = pollers->n++,
-        .group = group,
+        .calls = calls,
         .from = from,
         .charge = {bucket, zn_log_held_bytes(request), request->caller},
         .response_max = request->response_max,
@@ -794,14 +785,14 @@ int zn_watches_add(struct zmqnet_raft *group, struct zn_poller from,
     };
     zn_timer_init(&watcher->deadline, slot);
     zn_timer_set(&all->deadlines, &watcher->deadline,
-                 zn_node_now_us(group->node) + request->timeout_ms * ZN_MS);
+                 zn_node_now_us(calls->actor->node) + request->timeout_ms * ZN_MS);
     pollers->at[watcher->among_pollers] = watcher;
     zn_index_put(&pollers->index, watcher->among_pollers, from.address, from.seq);
-    zn_quota_charge(&group->groups->held_quotas, bucket, watcher->charge.bytes);
-    atomic_store_explicit(&group->shared.held_queries_n, all->deadlines.n, memory_order_relaxed);
-    zn_schedule_turn(group);
+    zn_quota_charge(&calls->shared->held_quotas, bucket, watcher->charge.bytes);
+    atomic_store_explicit(&calls->held_queries_n, all->deadlines.n, memory_order_relaxed);
+    zn_schedule_turn(calls->actor);
 
-    rc = zn_group_keeps_state(group) ? start_read(watcher, request) : forward(watcher, request);
+    rc = calls->view.keeps_state ? start_read(watcher, request) : forward(watcher, request);
     if (rc != 0)
         drop(watcher);
     return rc;

@@ -19,9 +19,7 @@
 #ifndef ZN_CALLS_WATCHES_H
 #define ZN_CALLS_WATCHES_H
 
-#include "base/index.h"
-#include "node/module.h"
-#include "zmqnet_raft.h"
+#include "calls/calls.h"
 
 struct zn_watch;
 
@@ -29,41 +27,36 @@ struct zn_watch;
  * number, which is smaller. */
 #define ZN_WATCH_TOKEN (UINT64_C(1) << 31)
 
-/* The watchers of all groups of a node: a cancellation names no log. All zero is empty. */
-struct zn_pollers {
-    struct zn_index index;
-    struct watcher **at; /* without gaps */
-    uint32_t n;
-};
-
 void zn_pollers_close(struct zn_pollers *pollers);
 
 /* Adds a watcher. The request must be authorized, and have its `caller` and `response_max`. Returns
  * 0, or the status with which to refuse it. */
-int zn_watches_add(struct zmqnet_raft *group, struct zn_poller from,
+int zn_watches_add(struct zn_calls *calls, struct zn_poller from,
                    const struct zn_log_request *request);
 /* Drops this watcher without an answer, if there is one. */
 void zn_watches_cancel(const struct zn_pollers *pollers, struct zn_poller from);
-/* For ZN_RAFT_ACT_READ. */
-void zn_watches_confirm(struct zmqnet_raft *group, uint64_t read_id, uint64_t read_index);
+/* As zn_calls_confirm_reads(). */
+void zn_watches_confirm(struct zn_calls *calls, uint64_t read_id, uint64_t read_index);
 /* As zmqnet_raft_answer(). Any thread. */
-void zn_watches_answer(struct zmqnet_raft *group, uint64_t token, int code, const void *reply,
+void zn_watches_answer(struct zn_calls *calls, uint64_t token, int code, const void *reply,
                        size_t reply_bytes);
 
-/* In each turn, and when the group has stopped: ends the overdue watchers, and applies rule 4. */
-void zn_watches_turn(struct zmqnet_raft *group);
-uint64_t zn_watches_next_us(const struct zmqnet_raft *group);
+/* In each turn, and after zn_calls_stop(): ends the overdue watchers, and applies rule 4. */
+void zn_watches_turn(struct zn_calls *calls);
+uint64_t zn_watches_next_us(const struct zn_calls *calls, uint64_t applied_index);
 /* Drops the watchers whose caller has gone, or has lost its key. Turns do so now and then. */
-void zn_watches_prune(struct zmqnet_raft *group);
+void zn_watches_prune(struct zn_calls *calls);
 
 /* For the applier, between runs, with a whole state: chains up watches that are due; or NULL. */
-struct zn_watch *zn_watches_gather(struct zmqnet_raft *group);
+struct zn_watch *zn_watches_gather(struct zn_calls *calls, uint64_t applied_index);
 /* In the applier's run: calls `query` for the first watch of the chain, and returns the next one;
- * NULL if there is none, or time is up. */
-struct zn_watch *zn_watches_run(struct zmqnet_raft *group, struct zn_watch *first);
+ * NULL if there is none, or time is up. The state has the entries up to `applied_index`, and this
+ * `version` of the program is in effect. */
+struct zn_watch *zn_watches_run(struct zn_calls *calls, struct zn_watch *first,
+                                uint64_t applied_index, uint32_t version);
 /* After the run, with the whole chain: answers the watchers. */
-void zn_watches_end_run(struct zmqnet_raft *group, struct zn_watch *chain);
+void zn_watches_end_run(struct zn_calls *calls, struct zn_watch *chain);
 
-void zn_watches_close(struct zmqnet_raft *group);
+void zn_watches_close(struct zn_calls *calls);
 
 #endif

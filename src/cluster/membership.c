@@ -93,7 +93,8 @@ static struct zn_plan_step plan(const struct zn_membership_facts *facts, bool fo
     struct zn_plan_replica replicas[ZN_REPLICAS_MAX];
     for (int slot = 0; slot < roster->n; slot++)
         replicas[slot] = describe(facts, slot, follows_file);
-    struct zn_plan_step step = zn_plan_next(replicas, roster->n, roster->self, roster->is_of_shard);
+    struct zn_plan_step step =
+        zn_plan_next(replicas, roster->n, roster->self, roster->may_replace_all_members);
     if (step.what == ZMQNET_CHANGE_BEGUN && is_last_healthy_member(facts, replicas, step.slot))
         step.what = ZMQNET_CHANGE_LAST_HEALTHY;
     ZN_SOMETIMES(step.what == ZMQNET_CHANGE_LAST_HEALTHY,
@@ -152,7 +153,7 @@ static uint64_t leader_priority(const struct zn_membership_facts *facts, int slo
     if (index >= 0)
         wish = (uint64_t)(2 + zmqnet_peers_get(roster->file, (size_t)index)->lead);
     uint64_t tie_break = 0;
-    if (roster->is_of_shard) /* clients can compute this score, and so find the leader */
+    if (roster->leads_by_placement) /* clients can compute this score, and so find the leader */
         tie_break = zn_placement_score(roster->log_name, roster->replicas[slot].name);
     else if (facts->name_hash != 0)
         tie_break = zn_name_hash(roster->replicas[slot].name, facts->name_hash);

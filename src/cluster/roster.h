@@ -12,8 +12,9 @@
  *   slot       its index in the roster, and in the arrays of all other modules. A slot is reused
  *              only when neither the file nor the configuration has its name.
  *
- * This layer decides, and does nothing: facts and the time go in, decisions come out, and src/rsm
- * carries them out. Each file calls only files further down; `make tidy` checks the order.
+ * This layer decides, and does nothing: facts and the time go in, decisions come out, and src/group
+ * and src/log carry them out. Each file calls only files further down; `make tidy` checks the
+ * order.
  *
  *   bootstrap.c        founds a log or joins one; tells different logs apart
  *   founding.c         founds all shards of a log at once
@@ -71,7 +72,9 @@ struct zn_roster {
     /* This sole member was renamed, and the configuration still has its old name. */
     bool has_former_name;
     const char *log_name; /* "": the log has no name */
-    bool is_of_shard;     /* constant */
+    /* These are constant. */
+    bool may_replace_all_members; /* as in zn_plan_next() */
+    bool leads_by_placement;      /* the preferred leader has the highest zn_placement_score() */
 };
 
 void zn_roster_close(struct zn_roster *roster);

@@ -1,14 +1,16 @@
 /* SPDX-License-Identifier: MIT */
 #include "group/admission_driver.h"
 
+#include "calls/proposals.h"
 #include "group/internal.h"
+#include "group/outbox.h"
 
 static uint64_t leading_term(const struct zn_raft_status *raft)
 {
     return raft->leader_id != 0 && raft->leader_id == raft->member_id ? raft->term : 0;
 }
 
-static uint64_t applied_index(const struct zmqnet_raft *group, const struct zn_raft_status *raft)
+static uint64_t applied_index(const struct zn_group *group, const struct zn_raft_status *raft)
 {
     uint64_t index = zn_group_applied_index(group);
     /* The snapshot is ahead while it is being loaded. */
@@ -17,7 +19,7 @@ static uint64_t applied_index(const struct zmqnet_raft *group, const struct zn_r
 
 /* Resets the queue when leadership changes. It opens for a new term only after the waiting commands
  * of the earlier one have been refused. */
-static void follow_term(struct zmqnet_raft *group, const struct zn_raft_status *raft)
+static void follow_term(struct zn_group *group, const struct zn_raft_status *raft)
 {
     struct zn_admission_queue *queue = &group->admission_driver.queue;
     if (queue->term == leading_term(raft))
@@ -38,23 +40,23 @@ static void follow_term(struct zmqnet_raft *group, const struct zn_raft_status *
 
 /* ---- commands ---- */
 
-static bool take_offer(struct zmqnet_raft *group, const struct zn_admission_offer *offer)
+static bool take_offer(struct zn_group *group, const struct zn_admission_offer *offer)
 {
     struct zn_admission_driver *driver = &group->admission_driver;
-    if (!zn_admission_offer(&driver->queue, offer, zn_node_now_us(group->node)))
+    if (!zn_admission_offer(&driver->queue, offer, zn_node_now_us(group->actor.node)))
         return false;
     driver->scan_us = zn_earlier(driver->scan_us, offer->deadline_us);
     return true;
 }
 
-bool zn_admission_driver_offer(struct zmqnet_raft *group, struct zn_raft_command *command,
+bool zn_admission_driver_offer(struct zn_group *group, struct zn_raft_command *command,
                                struct zn_caller caller, uint64_t deadline_us)
 {
     const struct zn_admission_offer offer = {command, caller, group->roster.self, deadline_us};
     return take_offer(group, &offer);
 }
 
-static void send_refusal(struct zmqnet_raft *group, int to, struct zn_propose_refused refusal)
+static void send_refusal(struct zn_group *group, int to, struct zn_propose_refused refusal)
 {
     const struct zn_cluster_message m = {
         .type = ZN_CLUSTER_MSG_PROPOSE_REFUSED,
@@ -63,8 +65,7 @@ static void send_refusal(struct zmqnet_raft *group, int to, struct zn_propose_re
     zn_outbox_send(group, to, &m);
 }
 
-void zn_admission_driver_receive(struct zmqnet_raft *group, int from,
-                                 const struct zn_propose *propose)
+void zn_admission_driver_receive(struct zn_group *group, int from, const struct zn_propose *propose)
 {
     /* Its sender proposes the command again in each term. On a slow link those tries pile up, and
      * each that arrives after the command was applied would cost an entry. */
@@ -78,13 +79,14 @@ void zn_admission_driver_receive(struct zmqnet_raft *group, int from,
             zn_raft_command_new(propose->id, propose->since, propose->body, propose->body_bytes),
         .caller = propose->caller,
         .from = from,
-        .deadline_us = zn_node_now_us(group->node) + propose->budget_us,
+        .deadline_us = zn_node_now_us(group->actor.node) + propose->budget_us,
     };
     if (offer.command)
         offer.command->confirmed = propose->confirmed;
     if (offer.caller.owner == 0)
-        offer.caller = zn_node_peer_caller(group->node, group->roster.replicas[from].node_index);
-    bool is_revoked = zn_node_is_revoked(group->node, offer.caller);
+        offer.caller =
+            zn_node_peer_caller(group->actor.node, group->roster.replicas[from].node_index);
+    bool is_revoked = zn_node_is_revoked(group->actor.node, offer.caller);
     ZN_SOMETIMES(is_revoked, "a follower proposes for a key that the leader has revoked");
     if (!offer.command || is_revoked || !take_offer(group, &offer)) {
         bool is_full = group->admission_driver.queue.term != 0 && !is_revoked;
@@ -93,51 +95,50 @@ void zn_admission_driver_receive(struct zmqnet_raft *group, int from,
     zn_raft_command_drop(&offer.command);
 }
 
-static void refuse(struct zmqnet_raft *group, struct zn_admission_item *item, bool is_full,
-                   zn_refused_fn *refused)
+static void refuse(struct zn_group *group, struct zn_admission_item *item, bool is_full)
 {
     for (int i = 0; i < ZN_ADMISSION_PROPOSERS_MAX && item->proposers[i].tries_n > 0; i++) {
         const struct zn_admission_proposer *proposer = &item->proposers[i];
         const struct zn_propose_refused refusal = {item->command->id, is_full, proposer->tries_n};
         if (proposer->slot == group->roster.self)
-            refused(group, &refusal);
+            zn_proposals_refused(&group->calls, &refusal);
         else
             send_refusal(group, proposer->slot, refusal);
     }
     zn_admission_remove(&group->admission_driver.queue, item);
 }
 
-void zn_admission_driver_drop_revoked(struct zmqnet_raft *group, zn_refused_fn *refused)
+void zn_admission_driver_drop_revoked(struct zn_group *group)
 {
     struct zn_admission_item *next = zn_admission_head(&group->admission_driver.queue);
     while (next) {
         struct zn_admission_item *item = next;
         next = zn_admission_next(item);
-        if (zn_node_is_revoked(group->node, item->caller))
-            refuse(group, item, false, refused);
+        if (zn_node_is_revoked(group->actor.node, item->caller))
+            refuse(group, item, false);
     }
 }
 
 /* Refuses overdue commands anywhere in the queue: without a refusal, the caller could not know that
  * its command is not in the log. */
-static void refuse_overdue(struct zmqnet_raft *group, zn_refused_fn *refused)
+static void refuse_overdue(struct zn_group *group)
 {
     struct zn_admission_driver *driver = &group->admission_driver;
-    if (group->now_us < driver->scan_us)
+    if (group->actor.now_us < driver->scan_us)
         return;
     driver->scan_us = UINT64_MAX;
     struct zn_admission_item *next = zn_admission_head(&driver->queue);
     while (next) {
         struct zn_admission_item *item = next;
         next = zn_admission_next(item);
-        if (item->deadline_us < group->now_us + ZN_CALLS_SCAN_US)
-            refuse(group, item, true, refused);
+        if (item->deadline_us < group->actor.now_us + ZN_CALLS_SCAN_US)
+            refuse(group, item, true);
         else
             driver->scan_us = zn_earlier(driver->scan_us, item->deadline_us);
     }
 }
 
-void zn_admission_driver_run(struct zmqnet_raft *group, zn_refused_fn *refused)
+void zn_admission_driver_run(struct zn_group *group)
 {
     struct zn_admission_driver *driver = &group->admission_driver;
     struct zn_admission_queue *queue = &driver->queue;
@@ -148,37 +149,39 @@ void zn_admission_driver_run(struct zmqnet_raft *group, zn_refused_fn *refused)
     zn_admission_applied(queue, applied);
     for (;;) {
         uint64_t unapplied_n = last_index > applied ? last_index - applied : 0;
-        enum zn_admission_verdict verdict = zn_admission_judge(queue, unapplied_n, group->now_us);
+        enum zn_admission_verdict verdict =
+            zn_admission_judge(queue, unapplied_n, group->actor.now_us);
         if (verdict == ZN_ADMISSION_WAIT)
             break;
         struct zn_admission_item *head = zn_admission_head(queue);
         if (verdict == ZN_ADMISSION_APPEND) {
             /* Raft has no room until more is committed, or is transferring leadership. */
-            if (group->now_us < zn_throttle_next_us(&driver->throttle) ||
+            if (group->actor.now_us < zn_throttle_next_us(&driver->throttle) ||
                 zn_raft_propose(group->raft, head->command) != 0)
                 break;
-            zn_throttle_appended(&driver->throttle, group->now_us);
+            zn_throttle_appended(&driver->throttle, group->actor.now_us);
             zn_admission_pop(queue, ++last_index);
         } else {
-            refuse(group, head, queue->term != 0, refused);
+            refuse(group, head, queue->term != 0);
         }
     }
-    refuse_overdue(group, refused);
+    refuse_overdue(group);
     follow_term(group, &raft);
 }
 
-uint64_t zn_admission_driver_next_us(const struct zmqnet_raft *group)
+uint64_t zn_admission_driver_next_us(const struct zn_group *group)
 {
     const struct zn_admission_driver *driver = &group->admission_driver;
     if (!zn_admission_has_waiting(&driver->queue))
         return UINT64_MAX;
     uint64_t throttle_us = zn_throttle_next_us(&driver->throttle);
-    return zn_earlier(driver->scan_us, throttle_us > group->now_us ? throttle_us : UINT64_MAX);
+    return zn_earlier(driver->scan_us,
+                      throttle_us > group->actor.now_us ? throttle_us : UINT64_MAX);
 }
 
 /* ---- lagging followers ---- */
 
-static bool is_only_copy(const struct zmqnet_raft *group, const struct zn_throttle_facts *facts)
+static bool is_only_copy(const struct zn_group *group, const struct zn_throttle_facts *facts)
 {
     for (int slot = 0; slot < group->roster.n; slot++)
         if (slot != group->roster.self &&
@@ -188,27 +191,28 @@ static bool is_only_copy(const struct zmqnet_raft *group, const struct zn_thrott
     return facts->needs_witness;
 }
 
-void zn_admission_driver_tick(struct zmqnet_raft *group)
+void zn_admission_driver_tick(struct zn_group *group)
 {
     struct zn_admission_driver *driver = &group->admission_driver;
     if (driver->queue.term == 0)
         driver->one_disk_since_us = 0;
-    if (driver->queue.term == 0 || !zn_throttle_is_sample_due(&driver->throttle, group->now_us))
+    if (driver->queue.term == 0 ||
+        !zn_throttle_is_sample_due(&driver->throttle, group->actor.now_us))
         return;
     const struct zn_raft_status raft = zn_group_raft_status(group);
     struct zn_throttle_facts facts = {
         .roster = &group->roster,
-        .now_us = group->now_us,
+        .now_us = group->actor.now_us,
         .commit_index = raft.commit_index,
         .needs_witness = raft.needs_witness,
     };
     for (int slot = 0; slot < group->roster.n; slot++)
-        facts.has_backlog[slot] = zn_outbox_take_had_backlog(&group->outbox, slot);
+        facts.has_backlog[slot] = zn_outbox_take_had_backlog(group, slot);
     zn_group_progress(group, facts.progress);
     zn_throttle_sample(&driver->throttle, &facts);
 
     if (!is_only_copy(group, &facts))
         driver->one_disk_since_us = 0;
     else if (driver->one_disk_since_us == 0)
-        driver->one_disk_since_us = group->now_us;
+        driver->one_disk_since_us = group->actor.now_us;
 }

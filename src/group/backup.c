@@ -5,9 +5,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "group/internal.h"
-#include "log/logs.h"
 #include "calls/respond.h"
+#include "group/internal.h"
+#include "group/snapshot_take.h"
+#include "group/snapshots.h"
 
 struct backup_chunk {
     struct zn_snapshot_chunk chunk; /* first */
@@ -17,14 +18,14 @@ struct backup_chunk {
 };
 
 /* A client may ask for any file, also for one that compaction has rightly deleted. */
-static bool has_to_exist(const struct zmqnet_raft *group, uint64_t index)
+static bool has_to_exist(const struct zn_group *group, uint64_t index)
 {
     if (index == ZN_LEADERLESS_BACKUP_INDEX)
         return group->snapshots.leaderless_backup.index != 0;
     return index == zn_store_snapshot_index(group->store);
 }
 
-static void on_chunk_read(struct zmqnet_raft *group, struct zn_snapshot_chunk *done,
+static void on_chunk_read(struct zn_group *group, struct zn_snapshot_chunk *done,
                           const struct zn_fault *fault)
 {
     struct backup_chunk *chunk = (struct backup_chunk *)done;
@@ -45,34 +46,34 @@ static void on_chunk_read(struct zmqnet_raft *group, struct zn_snapshot_chunk *d
         response.text = diag.text;
         response.text_bytes = strlen(diag.text);
     }
-    if (zn_node_is_revoked(group->node, chunk->holder.caller))
+    if (zn_node_is_revoked(group->actor.node, chunk->holder.caller))
         response =
             (struct zn_log_response){.operation = ZN_LOG_BACKUP_CHUNK, .status = ZMQNET_ESECURITY};
-    zn_respond(group->node, chunk->token, &response);
+    zn_respond(group->actor.node, chunk->token, &response);
     if (!read->has_more)
         zn_pins_release(&group->snapshots.pins, chunk->holder);
-    zn_quota_release(&group->groups->backup_quotas, chunk->holder.bucket, 1);
+    zn_quota_release(&group->calls.shared->backup_quotas, chunk->holder.bucket, 1);
     free(chunk);
 }
 
-static int not_yet(struct zmqnet_raft *group, uint64_t token)
+static int not_yet(struct zn_group *group, uint64_t token)
 {
     const struct zn_log_response empty = {.operation = ZN_LOG_BACKUP_CHUNK};
-    return zn_respond(group->node, token, &empty);
+    return zn_respond(group->actor.node, token, &empty);
 }
 
-static int send_chunk(struct zmqnet_raft *group, uint64_t token, struct zn_pin_holder holder,
+static int send_chunk(struct zn_group *group, uint64_t token, struct zn_pin_holder holder,
                       uint64_t index, uint64_t offset)
 {
-    zn_snapshots_hold_for_backup(&group->snapshots, holder, index, group->now_us);
+    zn_snapshots_hold_for_backup(&group->snapshots, holder, index, group->actor.now_us);
     /* Few at a time: the preallocation of the WAL waits behind them in the store. */
     uint32_t bucket = holder.bucket;
-    if (!zn_quota_allows(&group->groups->backup_quotas, bucket, ZN_RAFT_BACKUP_CHUNKS_MAX))
+    if (!zn_quota_allows(&group->calls.shared->backup_quotas, bucket, ZN_RAFT_BACKUP_CHUNKS_MAX))
         return not_yet(group, token);
     struct backup_chunk *chunk = malloc(sizeof *chunk);
     if (!chunk)
         return not_yet(group, token);
-    zn_quota_charge(&group->groups->backup_quotas, bucket, 1);
+    zn_quota_charge(&group->calls.shared->backup_quotas, bucket, 1);
     chunk->holder = holder;
     chunk->token = token;
     chunk->chunk.done = on_chunk_read;
@@ -86,29 +87,30 @@ static int send_chunk(struct zmqnet_raft *group, uint64_t token, struct zn_pin_h
     return ZMQNET_LATER;
 }
 
-static int refuse(struct zmqnet_raft *group, uint64_t token, const char *why)
+static int refuse(struct zn_group *group, uint64_t token, const char *why)
 {
-    return zn_respond_failure(group->node, token, ZN_LOG_BACKUP_CHUNK, ZMQNET_ESTATE, why);
+    return zn_respond_failure(group->actor.node, token, ZN_LOG_BACKUP_CHUNK, ZMQNET_ESTATE, why);
 }
 
-static const char *why_unsaved(const struct zmqnet_raft *group)
+static const char *why_unsaved(const struct zn_group *group)
 {
     if (group->snapshot_take.failure.error == ENOENT)
         return "its data directory was removed: keep the replica running, make the directory "
                "again, and try again in a few seconds";
-    if (group->applier.stopped_index != 0 && !zn_bad_files_any(zn_store_bad_files(group->store)))
+    if (group->apply_driver.stopped_index != 0 &&
+        !zn_bad_files_any(zn_store_bad_files(group->store)))
         return "the state cannot be saved, since `apply` has stopped: remove the cause and restart "
                "this replica if `zmqnet inspect` finds its files sound, or ask another one";
     return "the state cannot be saved: see the replica's log";
 }
 
-static int send_first_chunk(struct zmqnet_raft *group, uint64_t token, struct zn_pin_holder holder,
+static int send_first_chunk(struct zn_group *group, uint64_t token, struct zn_pin_holder holder,
                             uint64_t least_index)
 {
     zn_pins_release(&group->snapshots.pins, holder); /* it may be starting over */
     uint64_t index = zn_store_snapshot_index(group->store);
     /* Under load, an ordinary snapshot of a state on disk follows the full one at once. */
-    uint64_t full_index = zn_snapshots_recent_full(&group->snapshots, group->now_us);
+    uint64_t full_index = zn_snapshots_recent_full(&group->snapshots, group->actor.now_us);
     if (full_index >= least_index &&
         full_index > zn_store_bad_files(group->store).last_snapshot_index)
         index = full_index;
@@ -117,7 +119,7 @@ static int send_first_chunk(struct zmqnet_raft *group, uint64_t token, struct zn
     bool is_too_old = index < least_index;
     if (!is_too_old && zn_snapshot_take_ensure_full(group, index))
         return send_chunk(group, token, holder, index, 0);
-    uint64_t stopped_index = group->applier.stopped_index;
+    uint64_t stopped_index = group->apply_driver.stopped_index;
     bool is_out_of_reach = stopped_index != 0 && least_index >= stopped_index;
     if (is_out_of_reach || zn_snapshot_take_is_paused(group))
         return refuse(group, token, why_unsaved(group));
@@ -128,12 +130,12 @@ static int send_first_chunk(struct zmqnet_raft *group, uint64_t token, struct zn
 }
 
 /* Then its state is not that of its log. */
-static bool cannot_load(const struct zmqnet_raft *group)
+static bool cannot_load(const struct zn_group *group)
 {
-    return group->applier.stopped_index != 0 && group->snapshots.is_load_due;
+    return group->apply_driver.stopped_index != 0 && group->snapshots.is_load_due;
 }
 
-int zn_backup_serve_chunk(struct zmqnet_raft *group, uint64_t token,
+int zn_backup_serve_chunk(struct zn_group *group, uint64_t token,
                           const struct zn_log_request *request)
 {
     uint64_t index = request->index;
@@ -150,19 +152,18 @@ int zn_backup_serve_chunk(struct zmqnet_raft *group, uint64_t token,
     if (cannot_load(group))
         return refuse(group, token, "this replica cannot load its snapshot: see its messages");
     const struct zn_pin_holder holder = {
-        .bucket = zn_node_owner_bucket(group->node, request->caller.owner),
+        .bucket = zn_node_owner_bucket(group->actor.node, request->caller.owner),
         .caller = request->caller,
         .backup_id = request->backup_id != 0 ? request->backup_id : request->id.origin,
     };
-    if (!zn_pins_admit(&group->snapshots.pins, holder, group->now_us))
+    if (!zn_pins_admit(&group->snapshots.pins, holder, group->actor.now_us))
         return not_yet(group, token);
     if (request->offset == 0)
         return send_first_chunk(group, token, holder, index);
     return send_chunk(group, token, holder, index, request->offset);
 }
 
-static enum zn_log_holding holding(const struct zmqnet_raft *group,
-                                   const struct zn_raft_status *raft)
+static enum zn_log_holding holding(const struct zn_group *group, const struct zn_raft_status *raft)
 {
     if (zn_roster_self(&group->roster)->wanted == ZMQNET_ROLE_WITNESS && group->raft)
         return ZN_LOG_HOLDS_POSITION;
@@ -174,10 +175,10 @@ static enum zn_log_holding holding(const struct zmqnet_raft *group,
         return ZN_LOG_HOLDS_DIVERGED_STATE;
     if (group->divergence.saved.index != 0)
         return ZN_LOG_HOLDS_DISPUTED_STATE;
-    return group->applier.stopped_index != 0 ? ZN_LOG_HOLDS_STOPPED_STATE : ZN_LOG_HOLDS_STATE;
+    return group->apply_driver.stopped_index != 0 ? ZN_LOG_HOLDS_STOPPED_STATE : ZN_LOG_HOLDS_STATE;
 }
 
-int zn_backup_serve_position(struct zmqnet_raft *group, uint64_t token)
+int zn_backup_serve_position(struct zn_group *group, uint64_t token)
 {
     const struct zn_raft_status raft = zn_group_raft_status(group);
     struct zn_log_response position = {
@@ -191,5 +192,5 @@ int zn_backup_serve_position(struct zmqnet_raft *group, uint64_t token)
         position.term = raft.witnessed_term;
         position.index = raft.witnessed_index;
     }
-    return zn_respond(group->node, token, &position);
+    return zn_respond(group->actor.node, token, &position);
 }

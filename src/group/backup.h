@@ -7,14 +7,15 @@
 #define ZN_GROUP_BACKUP_H
 
 #include "wire/log_protocol.h"
-#include "zmqnet_raft.h"
+
+struct zn_group;
 
 /* Returns what a handler does. At offset 0, `index` is the least that the snapshot must cover, or
  * ZN_LEADERLESS_BACKUP_INDEX; until there is one, the answer is empty and the client asks again. At
  * later offsets, `index` is that of the snapshot. */
-int zn_backup_serve_chunk(struct zmqnet_raft *group, uint64_t token,
+int zn_backup_serve_chunk(struct zn_group *group, uint64_t token,
                           const struct zn_log_request *request);
 /* Answers with a struct zn_log_position. Returns as a handler. */
-int zn_backup_serve_position(struct zmqnet_raft *group, uint64_t token);
+int zn_backup_serve_position(struct zn_group *group, uint64_t token);
 
 #endif

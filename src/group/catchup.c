@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "group/internal.h"
+#include "group/outbox.h"
 
 struct zn_catchup_read {
     struct zn_entries_read entries; /* first */
@@ -14,7 +15,7 @@ struct zn_catchup_read {
     struct zn_raft_message message; /* that waits for the entries */
 };
 
-static void set_read(struct zmqnet_raft *group, int to, struct zn_catchup_read *read)
+static void set_read(struct zn_group *group, int to, struct zn_catchup_read *read)
 {
     struct zn_catchup_read *former = group->catchup.reads[to];
     if (former) {
@@ -26,26 +27,25 @@ static void set_read(struct zmqnet_raft *group, int to, struct zn_catchup_read *
     group->roster.replicas[to].is_pinned = read != NULL;
 }
 
-void zn_catchup_release(struct zmqnet_raft *group)
+void zn_catchup_release(struct zn_group *group)
 {
     for (int slot = 0; slot < group->roster.n; slot++)
         if (group->catchup.reads[slot] && group->catchup.reads[slot]->is_done)
             set_read(group, slot, NULL);
 }
 
-void zn_catchup_shrink(struct zmqnet_raft *group)
+void zn_catchup_shrink(struct zn_group *group)
 {
     for (int slot = 0; slot < group->roster.n; slot++) {
         const struct zn_catchup_read *read = group->catchup.reads[slot];
-        if (read && read->is_done && group->now_us >= read->sent_us + ZN_IDLE_PERIOD_US)
+        if (read && read->is_done && group->actor.now_us >= read->sent_us + ZN_IDLE_PERIOD_US)
             set_read(group, slot, NULL);
     }
 }
 
-static void report_sent(struct zmqnet_raft *group, const struct zn_raft_message *m,
-                        uint32_t entries_n)
+static void report_sent(struct zn_group *group, const struct zn_raft_message *m, uint32_t entries_n)
 {
-    zn_raft_sent_from_wal(group->raft, group->now_us, m->to, m->append_entries.prev_log_index,
+    zn_raft_sent_from_wal(group->raft, group->actor.now_us, m->to, m->append_entries.prev_log_index,
                           entries_n);
 }
 
@@ -55,7 +55,7 @@ static bool has_entry(const struct zn_wal_entries *wal, uint64_t index)
 }
 
 /* Fills in as many entries as a message may have. */
-static void send_entries(struct zmqnet_raft *group, int to, struct zn_raft_message m)
+static void send_entries(struct zn_group *group, int to, struct zn_raft_message m)
 {
     const struct zn_wal_entries *wal = &group->catchup.reads[to]->entries.wal;
     struct zn_raft_append_entries *append = &m.append_entries;
@@ -75,14 +75,14 @@ static void send_entries(struct zmqnet_raft *group, int to, struct zn_raft_messa
     ZN_SOMETIMES(true, "a follower is served from the WAL");
     ZN_SOMETIMES(m.term != zn_group_raft_status(group).term,
                  "the term changes while the WAL is read");
-    group->catchup.reads[to]->sent_us = group->now_us;
+    group->catchup.reads[to]->sent_us = group->actor.now_us;
     zn_outbox_send_raft(group, &m, NULL);
     report_sent(group, &m, append->entries_n);
     if (append->entries_n == left_n && wal->cursor.number == 0)
         set_read(group, to, NULL);
 }
 
-void zn_catchup_entries_read(struct zmqnet_raft *group, struct zn_entries_read *entries)
+void zn_catchup_entries_read(struct zn_group *group, struct zn_entries_read *entries)
 {
     struct zn_catchup_read *read = (struct zn_catchup_read *)entries;
     read->is_done = true;
@@ -97,7 +97,7 @@ void zn_catchup_entries_read(struct zmqnet_raft *group, struct zn_entries_read *
     }
 }
 
-void zn_catchup_send(struct zmqnet_raft *group, const struct zn_raft_message *m)
+void zn_catchup_send(struct zn_group *group, const struct zn_raft_message *m)
 {
     assert(m->type == ZN_RAFT_MSG_APPEND_ENTRIES);
     int to = zn_roster_find_id(&group->roster, m->to);

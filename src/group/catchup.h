@@ -12,19 +12,15 @@
 #include "raft/raft.h"
 #include "store/store.h"
 
-struct zmqnet_raft;
-
-struct zn_catchup {
-    struct zn_catchup_read *reads[ZN_REPLICAS_MAX]; /* by slot; NULL: none */
-};
+struct zn_group;
 
 /* For ZN_RAFT_ACT_SEND_FROM_WAL. */
-void zn_catchup_send(struct zmqnet_raft *group, const struct zn_raft_message *m);
+void zn_catchup_send(struct zn_group *group, const struct zn_raft_message *m);
 /* Sends the entries that zn_catchup_send() has asked the store for (ZN_STORE_ENTRIES_READ). */
-void zn_catchup_entries_read(struct zmqnet_raft *group, struct zn_entries_read *entries);
+void zn_catchup_entries_read(struct zn_group *group, struct zn_entries_read *entries);
 /* Frees the entries that were read. */
-void zn_catchup_release(struct zmqnet_raft *group);
+void zn_catchup_release(struct zn_group *group);
 /* Frees the entries of followers that have been sent none for ZN_IDLE_PERIOD_US. */
-void zn_catchup_shrink(struct zmqnet_raft *group);
+void zn_catchup_shrink(struct zn_group *group);
 
 #endif

@@ -7,13 +7,15 @@
 #define XXH_INLINE_ALL
 #include <xxhash.h>
 
-#include "group/internal.h"
+#include "calls/quotas.h"
+#include "calls/reads.h"
 #include "calls/respond.h"
+#include "group/internal.h"
 
 #define LEADER_WAIT_MS 500 /* without a leader, answer after this time */
 
 struct lookup {
-    struct zmqnet_raft *group;
+    struct zn_group *group;
     uint64_t token; /* of the client's message; 0: for zn_diff_keep() */
     uint64_t wanted_index;
     uint64_t index;
@@ -27,9 +29,9 @@ static void describe(const struct lookup *lookup, struct zn_log_response *respon
 {
     const struct zn_raft_command *command = lookup->command;
     struct zn_session_result result = {0};
-    const struct zmqnet_raft *group = lookup->group;
-    bool has_result = group->applier.run.is_state_whole &&
-                      zn_sessions_find(group->state_machine.sessions, command->id, command->since,
+    const struct zn_group *group = lookup->group;
+    bool has_result = group->applier.run.plan.is_state_whole &&
+                      zn_sessions_find(group->applier.machine.sessions, command->id, command->since,
                                        &result) == ZN_SESSION_APPLIED;
     response->index = lookup->index;
     response->code = result.code == ZN_SESSION_REPLY_TOO_LONG ? 0 : result.code;
@@ -67,20 +69,19 @@ static void on_read(int status, void *arg)
     if (lookup->token == 0) {
         keep(diff, &response);
     } else if (status == ZMQNET_ESECURITY) { /* its key was revoked meanwhile */
-        zn_respond_failure(lookup->group->node, lookup->token, ZN_LOG_ENTRY, status, NULL);
+        zn_respond_failure(lookup->group->actor.node, lookup->token, ZN_LOG_ENTRY, status, NULL);
     } else {
         bool is_kept_first = diff->kept_index != 0 && diff->kept_index >= lookup->wanted_index &&
                              (!lookup->command || diff->kept_index < lookup->index);
         if (is_kept_first)
             (void)zn_log_response_decode(diff->kept.data, diff->kept.n, &response);
-        zn_respond(lookup->group->node, lookup->token, &response);
+        zn_respond(lookup->group->actor.node, lookup->token, &response);
     }
     zn_raft_command_drop(&lookup->command);
     free(lookup);
 }
 
-static bool look_up(struct zmqnet_raft *group, uint64_t token, uint64_t index,
-                    struct zn_charge charge)
+static bool look_up(struct zn_group *group, uint64_t token, uint64_t index, struct zn_charge charge)
 {
     struct lookup *lookup = malloc(sizeof *lookup);
     if (!lookup)
@@ -93,25 +94,23 @@ static bool look_up(struct zmqnet_raft *group, uint64_t token, uint64_t index,
         zn_raft_command_drop(&lookup->command);
     if (token != 0 && lookup->command)
         charge.bytes += lookup->command->bytes; /* which compaction cannot free meanwhile */
-    if (zn_reads_start(group, LEADER_WAIT_MS, on_read, lookup, ZN_COMPLETION_CALLBACK, charge) == 0)
+    if (zn_reads_start(&group->calls, LEADER_WAIT_MS, on_read, lookup, ZN_COMPLETION_CALLBACK,
+                       charge) == 0)
         return true;
     zn_raft_command_drop(&lookup->command);
     free(lookup);
     return false;
 }
 
-void zn_diff_keep(struct zmqnet_raft *group, uint64_t index)
+void zn_diff_keep(struct zn_group *group, uint64_t index)
 {
     (void)look_up(group, 0, index, ZN_NO_CHARGE);
 }
 
-bool zn_diff_answer(struct zmqnet_raft *group, uint64_t token, uint64_t index,
-                    struct zn_charge charge)
+bool zn_diff_answer(struct zn_group *group, uint64_t token, uint64_t index, struct zn_charge charge)
 {
     assert(token != 0);
-    if (!zn_requests_has_quota(group, charge.bucket))
+    if (!zn_calls_has_quota(&group->calls, charge.bucket))
         return false;
     return look_up(group, token, index, charge);
 }
-
-void zn_diff_close(struct zn_diff *diff) { zn_bytes_free(&diff->kept); }

@@ -6,18 +6,23 @@
 #include <string.h>
 
 #include "base/names.h"
-#include "os/entropy.h"
-#include "group/internal.h"
 #include "calls/respond.h"
+#include "group/calls_driver.h"
+#include "group/diff.h"
+#include "group/internal.h"
+#include "group/logging.h"
+#include "group/outbox.h"
+#include "group/wal_writer.h"
+#include "os/entropy.h"
 
 #define TRANSFER_INTERVAL_US (10 * ZN_SECOND)
 /* How long a majority has to confirm a fix before the alarm is reported, which may stop the log. */
 #define CONFIRMATION_US (3 * ZN_SECOND)
 
-void zn_divergence_driver_init(struct zmqnet_raft *group)
+void zn_divergence_driver_init(struct zn_group *group)
 {
     const struct zn_metadata *metadata = zn_store_metadata(group->store);
-    uint64_t on_disk_index = group->state_machine.on_disk_index;
+    uint64_t on_disk_index = group->applier.machine.on_disk_index;
     uint64_t state_index =
         on_disk_index > metadata->snapshot_index ? on_disk_index : metadata->snapshot_index;
     if (zn_divergence_init(&group->divergence, group->options.version, &metadata->alarm,
@@ -29,7 +34,7 @@ void zn_divergence_driver_init(struct zmqnet_raft *group)
 
 /* ---- the operator ---- */
 
-static void report_dispute(struct zmqnet_raft *group, const struct zn_alarm *alarm)
+static void report_dispute(struct zn_group *group, const struct zn_alarm *alarm)
 {
     char names[ZN_NAME_LIST_MAX + 1] = "";
     for (uint32_t i = 0; i < alarm->opponents_n; i++)
@@ -38,26 +43,26 @@ static void report_dispute(struct zmqnet_raft *group, const struct zn_alarm *ala
                 zn_names_add(names, group->roster.replicas[slot].name);
     if (alarm->opponents[0].codes_only) {
         zn_events_report_entry(
-            group, ZN_CONTINUE, ZMQNET_RAFT_EVENT_DIVERGED, alarm->index,
+            &group->actor, ZN_CONTINUE, ZMQNET_RAFT_EVENT_DIVERGED, alarm->index,
             "entry %" PRIu64 " has got another code than at %.100s, from another version of the "
             "program: roll back the new one. zmqnet diff %" PRIu64 "..%" PRIu64 " shows the entry",
             alarm->index, *names ? names : "other members", alarm->index, alarm->index);
         return;
     }
     zn_events_report_entry(
-        group, ZN_CONTINUE, ZMQNET_RAFT_EVENT_DIVERGED, alarm->index,
+        &group->actor, ZN_CONTINUE, ZMQNET_RAFT_EVENT_DIVERGED, alarm->index,
         "since entry %" PRIu64 " the state is not that of %.100s, and no majority says "
         "who is right: zmqnet diff %" PRIu64 "..%" PRIu64 " shows the entry",
         alarm->index, *names ? names : "other members", alarm->index, alarm->index);
 }
 
-static void report_replay(struct zmqnet_raft *group, const struct zn_contradiction *replay)
+static void report_replay(struct zn_group *group, const struct zn_contradiction *replay)
 {
     /* A state on disk has kept the new results, and so has a snapshot for a repair. */
     bool can_replay =
         !group->options.sync && zn_store_snapshot_index(group->store) < replay->first_index;
     zn_events_report_entry(
-        group, ZN_CONTINUE, ZMQNET_RAFT_EVENT_DIVERGED, replay->first_index,
+        &group->actor, ZN_CONTINUE, ZMQNET_RAFT_EVENT_DIVERGED, replay->first_index,
         "the replay of the entries %" PRIu64 "..%" PRIu64 " gives other results than callers were "
         "told, so this replica serves nobody: start the earlier program%s; or, if all replicas "
         "have the new results, keep them with zmqnet diff --accept %" PRIu64 "..%" PRIu64,
@@ -66,20 +71,20 @@ static void report_replay(struct zmqnet_raft *group, const struct zn_contradicti
         replay->last_index);
 }
 
-static bool awaits_confirmation(struct zmqnet_raft *group)
+static bool awaits_confirmation(struct zn_group *group)
 {
     struct zn_divergence_driver *driver = &group->divergence_driver;
     if (!zn_divergence_may_be_corrected(&group->divergence))
         return false;
     if (driver->report_us == 0 || zn_divergence_is_replaying(&group->divergence))
-        driver->report_us = group->now_us + CONFIRMATION_US;
-    if (group->now_us >= driver->report_us)
+        driver->report_us = group->actor.now_us + CONFIRMATION_US;
+    if (group->actor.now_us >= driver->report_us)
         return false;
     zn_divergence_hurry(&group->divergence);
     return true;
 }
 
-static void report(struct zmqnet_raft *group)
+static void report(struct zn_group *group)
 {
     struct zn_divergence_driver *driver = &group->divergence_driver;
     const struct zn_alarm *alarm = &group->divergence.saved;
@@ -98,29 +103,29 @@ static void report(struct zmqnet_raft *group)
     case ZN_DIVERGENCE_CONTRADICTED: report_replay(group, &alarm->replay); break;
     case ZN_DIVERGENCE_DISPUTED: report_dispute(group, alarm); break;
     case ZN_DIVERGENCE_DIVERGED:
-        zn_events_report_entry(group, group->options.stop_on_divergence ? ZN_STOP : ZN_CONTINUE,
-                               ZMQNET_RAFT_EVENT_DIVERGED, alarm->index,
-                               "since entry %" PRIu64
-                               " the state is not that of most members: zmqnet "
-                               "diff %" PRIu64 "..%" PRIu64 " shows the entry",
-                               alarm->index, alarm->index, alarm->index);
+        zn_events_report_entry(
+            &group->actor, group->options.stop_on_divergence ? ZN_STOP : ZN_CONTINUE,
+            ZMQNET_RAFT_EVENT_DIVERGED, alarm->index,
+            "since entry %" PRIu64 " the state is not that of most members: zmqnet "
+            "diff %" PRIu64 "..%" PRIu64 " shows the entry",
+            alarm->index, alarm->index, alarm->index);
         break;
     }
     driver->reported = state;
 }
 
 /* Answers the client of `zmqnet diff --accept`, if one waits. A NULL `why` means success. */
-static void answer_accept(struct zmqnet_raft *group, const char *why)
+static void answer_accept(struct zn_group *group, const char *why)
 {
     uint64_t token = group->divergence_driver.accept_token;
     group->divergence_driver.accept_token = 0;
     if (token != 0 && why)
-        zn_respond_failure(group->node, token, ZN_LOG_ACCEPT, ZMQNET_ESTATE, why);
+        zn_respond_failure(group->actor.node, token, ZN_LOG_ACCEPT, ZMQNET_ESTATE, why);
     else if (token != 0)
-        zn_respond(group->node, token, &(struct zn_log_response){.operation = ZN_LOG_ACCEPT});
+        zn_respond(group->actor.node, token, &(struct zn_log_response){.operation = ZN_LOG_ACCEPT});
 }
 
-int zn_divergence_driver_accept(struct zmqnet_raft *group, uint64_t token, uint64_t first,
+int zn_divergence_driver_accept(struct zn_group *group, uint64_t token, uint64_t first,
                                 uint64_t last)
 {
     const struct zn_alarm *alarm = &group->divergence.alarm;
@@ -142,9 +147,10 @@ int zn_divergence_driver_accept(struct zmqnet_raft *group, uint64_t token, uint6
         return ZMQNET_LATER;
     }
     zn_divergence_clear(&group->divergence, zn_rand_incarnation(), ZN_ALARM_END_ACCEPTED);
+    zn_calls_driver_tell(group);
     /* No recorded checksums guard a replay of these entries any more. */
-    atomic_store(&group->shared.wants_snapshot, true);
-    zn_schedule_turn(group);
+    atomic_store(&group->wants_snapshot, true);
+    zn_schedule_turn(&group->actor);
     return ZMQNET_LATER;
 }
 
@@ -152,7 +158,7 @@ int zn_divergence_driver_accept(struct zmqnet_raft *group, uint64_t token, uint6
 
 /* A failing disk must not suppress an alarm. So even after a failed write the alarm counts as
  * saved, and the write is retried. */
-void zn_divergence_driver_saved(struct zmqnet_raft *group, const struct zn_store_completion *saved)
+void zn_divergence_driver_saved(struct zn_group *group, const struct zn_store_completion *saved)
 {
     struct zn_divergence_driver *driver = &group->divergence_driver;
     driver->is_saving = false;
@@ -162,7 +168,7 @@ void zn_divergence_driver_saved(struct zmqnet_raft *group, const struct zn_store
         answer_accept(group, "it cannot write to its disk: see its log");
 }
 
-static void save_if_due(struct zmqnet_raft *group)
+static void save_if_due(struct zn_group *group)
 {
     struct zn_divergence_driver *driver = &group->divergence_driver;
     if (driver->is_saving)
@@ -170,7 +176,7 @@ static void save_if_due(struct zmqnet_raft *group)
     if (!driver->is_unsaved && !zn_divergence_must_save(&group->divergence)) {
         answer_accept(group, NULL);
     } else if (!driver->is_unsaved ||
-               !zn_store_backs_off(group->store, ZN_WORK_METADATA, group->now_us)) {
+               !zn_store_backs_off(group->store, ZN_WORK_METADATA, group->actor.now_us)) {
         driver->is_saving = true;
         driver->to_save = group->divergence.alarm;
         /* If a correction has superseded the recorded checksums, write the new ones now: the old
@@ -184,19 +190,19 @@ static void save_if_due(struct zmqnet_raft *group)
 /* ---- the turn ---- */
 
 /* A member could decide the dispute by applying the entries, which another leader may have. */
-void zn_divergence_driver_withheld(struct zmqnet_raft *group, uint64_t member_id)
+void zn_divergence_driver_withheld(struct zn_group *group, uint64_t member_id)
 {
     int slot = zn_roster_find_id(&group->roster, member_id);
     if (slot == ZN_NO_SLOT || group->roster.replicas[slot].wanted != ZMQNET_ROLE_MEMBER)
         return;
     if (zn_alarm_state(&group->divergence.saved) != ZN_DIVERGENCE_DISPUTED ||
-        group->now_us < group->divergence_driver.next_transfer_us)
+        group->actor.now_us < group->divergence_driver.next_transfer_us)
         return;
-    group->divergence_driver.next_transfer_us = group->now_us + TRANSFER_INTERVAL_US;
-    (void)!zn_raft_transfer_leadership(group->raft, group->now_us, 0);
+    group->divergence_driver.next_transfer_us = group->actor.now_us + TRANSFER_INTERVAL_US;
+    (void)!zn_raft_transfer_leadership(group->raft, group->actor.now_us, 0);
 }
 
-void zn_divergence_driver_tick(struct zmqnet_raft *group)
+void zn_divergence_driver_tick(struct zn_group *group)
 {
     struct zn_divergence *divergence = &group->divergence;
     if (divergence->unproven.last == UINT64_MAX) {
@@ -204,7 +210,7 @@ void zn_divergence_driver_tick(struct zmqnet_raft *group)
         if (raft.leader_id != 0 && raft.commit_index >= raft.catch_up_index)
             divergence->unproven.last = raft.commit_index;
     }
-    zn_divergence_tick(divergence, &group->roster, group->now_us);
+    zn_divergence_tick(divergence, &group->roster, group->actor.now_us);
     struct zn_cluster_message m;
     for (int slot = 0; slot < group->roster.n; slot++)
         while (zn_divergence_next_message(divergence, &group->roster, slot, &m))

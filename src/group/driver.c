@@ -4,12 +4,31 @@
 #include <assert.h>
 #include <inttypes.h>
 
+#include "calls/proposals.h"
+#include "group/admission_driver.h"
+#include "group/apply_driver.h"
+#include "group/bootstrap_driver.h"
+#include "group/calls_driver.h"
+#include "group/catchup.h"
+#include "group/divergence_driver.h"
+#include "group/internal.h"
+#include "group/invariants.h"
+#include "group/membership_driver.h"
+#include "group/outbox.h"
+#include "group/quiescence.h"
+#include "group/repair.h"
+#include "group/replayer.h"
+#include "group/shutdown.h"
+#include "group/snapshot_take.h"
+#include "group/snapshot_transfer.h"
+#include "group/snapshots.h"
+#include "group/startup.h"
+#include "group/status.h"
+#include "group/wal_writer.h"
 #include "os/clock.h"
 #include "raft/codec.h"
-#include "group/internal.h"
-#include "log/logs.h"
-#include "group/invariants.h"
-#include "log/shards.h"
+#include "runtime/replicas.h"
+#include "runtime/runtime.h"
 
 /* How long callbacks may run in the loop in one turn; the rest waits for the next turn. */
 #define CALLBACKS_BUDGET_US (5 * ZN_MS)
@@ -18,7 +37,7 @@
 
 /* ---- messages ---- */
 
-static void report_refused(struct zmqnet_raft *group)
+static void report_refused(struct zn_group *group)
 {
     static const char *const reasons[] = {
 #define REASON(name, text) [ZN_RAFT_REFUSED_##name] = text,
@@ -30,44 +49,29 @@ static void report_refused(struct zmqnet_raft *group)
         return;
     int from = zn_roster_find_id(&group->roster, refused.from);
     const char *name = from == ZN_NO_SLOT ? "?" : group->roster.replicas[from].name;
-    zn_events_report(group, ZN_CONTINUE, ZMQNET_RAFT_EVENT_BAD_MESSAGE,
+    zn_events_report(&group->actor, ZN_CONTINUE, ZMQNET_RAFT_EVENT_BAD_MESSAGE,
                      "refused %" PRIu64 " messages that no correct replica sends, the last one "
                      "from %s: %s. If %s runs the right program, somebody else has its key: give "
                      "it a new one",
                      refused.count, name, reasons[refused.why], name);
 }
 
-/* A type that this version does not know is no fault: a later one may have it. */
-void zn_driver_report_malformed(struct zmqnet_raft *group, int from,
-                                enum zn_cluster_message_type type)
-{
-    if (type > ZN_CLUSTER_MSG_LAST || group->now_us < group->next_malformed_us)
-        return;
-    group->next_malformed_us = group->now_us + ZN_SECOND;
-    const char *name = group->roster.replicas[from].name;
-    zn_events_report(
-        group, ZN_CONTINUE, ZMQNET_RAFT_EVENT_BAD_MESSAGE,
-        "refused a malformed message of type %d from %s. If %s runs the right program, "
-        "somebody else has its key: give it a new one",
-        (int)type, name, name);
-}
-
-static void receive_raft(struct zmqnet_raft *group, int from, struct zn_reader body)
+static void receive_raft(struct zn_group *group, int from, struct zn_reader body)
 {
     if (!zn_group_is_running(group) ||
-        zn_membership_ignores(&group->membership, from, group->now_us))
+        zn_membership_ignores(&group->membership, from, group->actor.now_us))
         return;
     struct zn_raft_message m;
     struct zn_entries entries = {0};
     const void *chunk;
     int rc = zn_raft_message_decode(&body, &m, &entries, &chunk);
     if (rc == ZMQNET_EPROTO)
-        zn_driver_report_malformed(group, from, ZN_CLUSTER_MSG_RAFT);
+        zn_replicas_report_malformed(&group->actor, from, ZN_CLUSTER_MSG_RAFT);
     if (rc == 0 && !zn_quiescence_is_echo(group, &m))
-        zn_quiescence_resume(group);
+        zn_group_resume(group);
     if (rc == 0 && !group->quiescence.is_quiesced &&
-        zn_roster_announce(&group->roster, from, m.from, group->now_us)) {
-        bool must_store_chunk = zn_raft_receive(group->raft, group->now_us, &m);
+        zn_roster_announce(&group->roster, from, m.from, group->actor.now_us)) {
+        bool must_store_chunk = zn_raft_receive(group->raft, group->actor.now_us, &m);
         if (must_store_chunk)
             zn_snapshot_transfer_store_chunk(group, &m.install_snapshot, chunk);
     }
@@ -75,11 +79,60 @@ static void receive_raft(struct zmqnet_raft *group, int from, struct zn_reader b
     report_refused(group);
 }
 
-void zn_driver_receive(struct zmqnet_raft *group, int peer, uint64_t incarnation,
+static void receive_other(struct zn_group *group, int from, const struct zn_cluster_header *header,
+                          struct zn_reader body)
+{
+    zn_group_resume(group);
+    struct zn_cluster_message m;
+    struct zn_match matches[ZN_RAFT_MEMBERS_MAX];
+    if (!zn_cluster_message_decode(body, header->type, &m, matches)) {
+        zn_replicas_report_malformed(&group->actor, from, header->type);
+        return;
+    }
+    switch (m.type) {
+    case ZN_CLUSTER_MSG_PROPOSE: zn_admission_driver_receive(group, from, &m.propose); break;
+    case ZN_CLUSTER_MSG_PROPOSE_REFUSED:
+        zn_proposals_refused(&group->calls, &m.propose_refused);
+        break;
+    case ZN_CLUSTER_MSG_DISCOVER: zn_bootstrap_driver_receive(group, from, &m.discover); break;
+    case ZN_CLUSTER_MSG_DISCOVER_RESPONSE:
+        zn_bootstrap_driver_receive_response(group, from, header->log_id, &m.discover_response);
+        break;
+    case ZN_CLUSTER_MSG_PROGRESS: zn_status_receive_progress(group, from, &m.progress); break;
+    case ZN_CLUSTER_MSG_FITNESS:
+        zn_health_receive(&group->health, from, m.fitness, group->actor.now_us);
+        break;
+    case ZN_CLUSTER_MSG_CHECKSUM:
+        zn_divergence_receive_request(&group->divergence, &group->roster, from, &m.checksum,
+                                      group->actor.now_us);
+        break;
+    case ZN_CLUSTER_MSG_CHECKSUM_RESPONSE:
+        zn_divergence_receive_response(&group->divergence, &group->roster, from,
+                                       &m.checksum_response, group->actor.now_us);
+        break;
+    case ZN_CLUSTER_MSG_QUORUM: zn_startup_receive(group, from, &m.quorum); break;
+    case ZN_CLUSTER_MSG_QUORUM_RESPONSE:
+        zn_startup_receive_response(group, &m.quorum_response);
+        break;
+    case ZN_CLUSTER_MSG_SNAPSHOTTING: group->snapshot_policy.peer_us = group->actor.now_us; break;
+    case ZN_CLUSTER_MSG_REMOVED: zn_node_request_reload(group->actor.node); break;
+    case ZN_CLUSTER_MSG_QUIESCE: zn_quiescence_receive(group, from, &m.quiesce); break;
+    /* The sender has this log sharded, and reports the mismatch. */
+    case ZN_CLUSTER_MSG_SHARD_REPORT:
+    case ZN_CLUSTER_MSG_HEARTBEAT:
+    case ZN_CLUSTER_MSG_HEARTBEAT_RESPONSE:
+    case ZN_CLUSTER_MSG_REMOVAL:
+    case ZN_CLUSTER_MSG_REMOVAL_RESPONSE:
+    case ZN_CLUSTER_MSG_WRONG_LOG: /* handled by the check of the log id */
+    case ZN_CLUSTER_MSG_RAFT: break;
+    }
+}
+
+void zn_driver_receive(struct zn_group *group, int peer, uint64_t incarnation,
                        const struct zn_cluster_header *header, struct zn_reader body)
 {
-    assert(zn_group_is_in_loop(group));
-    zn_schedule_turn(group);
+    assert(zn_actor_is_in_loop(&group->actor));
+    zn_schedule_turn(&group->actor);
     int from = zn_roster_find_node_index(&group->roster, peer);
     if (from == ZN_NO_SLOT || from == group->roster.self || zn_group_is_stopped(group))
         return;
@@ -89,82 +142,40 @@ void zn_driver_receive(struct zmqnet_raft *group, int peer, uint64_t incarnation
         return;
     if (!zn_bootstrap_driver_is_same_log(group, from, header))
         return;
-    if (header->type == ZN_CLUSTER_MSG_RAFT) {
+    if (header->type == ZN_CLUSTER_MSG_RAFT)
         receive_raft(group, from, body);
-        return;
-    }
-
-    zn_quiescence_resume(group);
-    struct zn_cluster_message m;
-    struct zn_match matches[ZN_RAFT_MEMBERS_MAX];
-    if (!zn_cluster_message_decode(body, header->type, &m, matches)) {
-        zn_driver_report_malformed(group, from, header->type);
-        return;
-    }
-    switch (m.type) {
-    case ZN_CLUSTER_MSG_PROPOSE: zn_admission_driver_receive(group, from, &m.propose); break;
-    case ZN_CLUSTER_MSG_PROPOSE_REFUSED: zn_proposals_refused(group, &m.propose_refused); break;
-    case ZN_CLUSTER_MSG_DISCOVER: zn_bootstrap_driver_receive(group, from, &m.discover); break;
-    case ZN_CLUSTER_MSG_DISCOVER_RESPONSE:
-        zn_bootstrap_driver_receive_response(group, from, header->log_id, &m.discover_response);
-        break;
-    case ZN_CLUSTER_MSG_PROGRESS: zn_status_receive_progress(group, from, &m.progress); break;
-    case ZN_CLUSTER_MSG_FITNESS:
-        zn_health_receive(&group->health, from, m.fitness, group->now_us);
-        break;
-    case ZN_CLUSTER_MSG_CHECKSUM:
-        zn_divergence_receive_request(&group->divergence, &group->roster, from, &m.checksum,
-                                      group->now_us);
-        break;
-    case ZN_CLUSTER_MSG_CHECKSUM_RESPONSE:
-        zn_divergence_receive_response(&group->divergence, &group->roster, from,
-                                       &m.checksum_response, group->now_us);
-        break;
-    case ZN_CLUSTER_MSG_QUORUM: zn_startup_receive(group, from, &m.quorum); break;
-    case ZN_CLUSTER_MSG_QUORUM_RESPONSE:
-        zn_startup_receive_response(group, &m.quorum_response);
-        break;
-    case ZN_CLUSTER_MSG_SNAPSHOTTING: group->snapshot_policy.peer_us = group->now_us; break;
-    case ZN_CLUSTER_MSG_REMOVED: zn_node_request_reload(group->node); break;
-    case ZN_CLUSTER_MSG_QUIESCE: zn_quiescence_receive(group, from, &m.quiesce); break;
-    /* The sender has this log sharded, and reports the mismatch. */
-    case ZN_CLUSTER_MSG_SHARD_REPORT:
-    case ZN_CLUSTER_MSG_HEARTBEAT:
-    case ZN_CLUSTER_MSG_HEARTBEAT_RESPONSE:
-    case ZN_CLUSTER_MSG_REMOVAL:
-    case ZN_CLUSTER_MSG_REMOVAL_RESPONSE:
-    case ZN_CLUSTER_MSG_WRONG_LOG: /* handled by the check of the log id above */
-    case ZN_CLUSTER_MSG_RAFT: break;
-    }
+    else
+        receive_other(group, from, header, body);
+    zn_calls_driver_tell(group);
 }
 
 /* ---- connections ---- */
 
-void zn_driver_peer_changed(struct zmqnet_raft *group, const struct zmqnet_event *event)
+void zn_group_peer_changed(struct zn_group *group, const struct zmqnet_event *event)
 {
-    assert(zn_group_is_in_loop(group));
-    zn_schedule_turn(group);
+    assert(zn_actor_is_in_loop(&group->actor));
+    zn_schedule_turn(&group->actor);
     int slot = zn_roster_find_name(&group->roster, event->peer);
     if (slot == ZN_NO_SLOT || slot == group->roster.self || zn_group_is_stopped(group))
         return;
     const struct zn_replica *replica = &group->roster.replicas[slot];
     if (replica->member.id != 0 || replica->wanted != ZMQNET_ROLE_NONE)
-        zn_quiescence_resume(group);
-    zn_membership_driver_peer_changed(group, slot, event->state);
+        zn_group_resume(group);
+    zn_replicas_peer_changed(&group->actor, slot, event->state);
     if (!zn_group_is_running(group) || group->quiescence.is_quiesced)
         return;
-    if (slot == group->leader && event->state == ZMQNET_STATE_UP)
-        group->proposals.has_reconnected = true;
+    if (event->state == ZMQNET_STATE_UP)
+        zn_proposals_connected(&group->calls.proposals, slot);
     uint64_t member_id = group->roster.replicas[slot].member_id;
     if (event->state == ZMQNET_STATE_UP)
-        zn_raft_connected(group->raft, group->now_us, member_id);
+        zn_raft_connected(group->raft, group->actor.now_us, member_id);
     else if (event->state == ZMQNET_STATE_CONNECTING || event->cause == ZMQNET_CAUSE_LEFT)
-        zn_raft_disconnected(group->raft, group->now_us, member_id);
+        zn_raft_disconnected(group->raft, group->actor.now_us, member_id);
 }
 
 /* ---- Raft's actions ---- */
 
-static void send_raft(struct zmqnet_raft *group, const struct zn_raft_message *m)
+static void send_raft(struct zn_group *group, const struct zn_raft_message *m)
 {
     const struct zn_raft_install_snapshot *install = &m->install_snapshot;
     if (m->type != ZN_RAFT_MSG_INSTALL_SNAPSHOT || install->chunk_bytes == 0)
@@ -177,18 +188,17 @@ static void send_raft(struct zmqnet_raft *group, const struct zn_raft_message *m
         zn_raft_first_chunk_dropped(group->raft, m->to);
 }
 
-static void execute(struct zmqnet_raft *group, const struct zn_raft_action *action)
+static void execute(struct zn_group *group, const struct zn_raft_action *action)
 {
     switch (action->type) {
     case ZN_RAFT_ACT_SEND: send_raft(group, &action->message); break;
     case ZN_RAFT_ACT_SEND_FROM_WAL: zn_catchup_send(group, &action->message); break;
     case ZN_RAFT_ACT_APPLY:
         if (!zn_applier_enqueue(&group->applier, action->index, action->entries, action->entries_n))
-            zn_events_out_of_memory(group);
+            zn_events_out_of_memory(&group->actor);
         break;
     case ZN_RAFT_ACT_READ:
-        zn_reads_confirm(&group->reads, action->read_id, action->index);
-        zn_watches_confirm(group, action->read_id, action->index);
+        zn_calls_confirm_reads(&group->calls, action->read_id, action->index);
         break;
     case ZN_RAFT_ACT_INSTALL_SNAPSHOT:
         zn_snapshot_transfer_install(group, &action->snapshot);
@@ -196,7 +206,7 @@ static void execute(struct zmqnet_raft *group, const struct zn_raft_action *acti
     }
 }
 
-static void execute_all(struct zmqnet_raft *group)
+static void execute_all(struct zn_group *group)
 {
     if (!zn_group_is_running(group))
         return;
@@ -211,27 +221,27 @@ static void execute_all(struct zmqnet_raft *group)
 
 /* ---- the store's completions ---- */
 
-static void complete(struct zmqnet_raft *group, const struct zn_store_completion *c)
+static void complete(struct zn_group *group, const struct zn_store_completion *c)
 {
-    if (c->is_shared && group->shard.parent) { /* the parent tells the operator, once */
+    if (c->is_shared && group->policy.ignores_shared_notices) {
         if (c->type == ZN_STORE_FAILING)
-            zn_events_note_fault(group, &c->fault);
+            zn_events_note_fault(&group->actor, &c->fault);
         return;
     }
     switch (c->type) {
     case ZN_STORE_CREATED:
     case ZN_STORE_DELETED:
-        if (c->rc != 0 && c->rc != group->shard.rc)
-            zn_events_report_fault(group, ZN_CONTINUE, &c->fault, NULL);
-        group->shard.rc = c->rc;
-        group->shard.is_busy = false;
+        if (c->rc != 0 && c->rc != group->lifecycle.rc)
+            zn_events_report_fault(&group->actor, ZN_CONTINUE, &c->fault, NULL);
+        group->lifecycle.rc = c->rc;
+        group->lifecycle.is_busy = false;
         break;
     case ZN_STORE_APPENDED: zn_wal_writer_appended(group, &c->appended); break;
     case ZN_STORE_BOOTSTRAP_SAVED: zn_bootstrap_driver_recorded(group, c); break;
     case ZN_STORE_ALARM_SAVED: zn_divergence_driver_saved(group, c); break;
     case ZN_STORE_LOG_BEGUN:
-        if (group->shard.phase == ZN_SHARD_BEGINNING)
-            group->shard.is_busy = false;
+        if (group->lifecycle.phase == ZN_GROUP_BEGINNING)
+            group->lifecycle.is_busy = false;
         zn_bootstrap_driver_persisted(group, c);
         break;
     case ZN_STORE_RECOVERED: zn_startup_resume(group, c); break;
@@ -243,51 +253,34 @@ static void complete(struct zmqnet_raft *group, const struct zn_store_completion
         break;
     case ZN_STORE_SNAPSHOT_CREATED: zn_snapshot_take_created(group, c); break;
     case ZN_STORE_SNAPSHOT_PUBLISHED: zn_snapshot_take_published(group, c); break;
-    case ZN_STORE_SNAPSHOT_OPENED: zn_applier_snapshot_opened(group, c); break;
+    case ZN_STORE_SNAPSHOT_OPENED: zn_apply_driver_snapshot_opened(group, c); break;
     case ZN_STORE_CHUNK_READ: zn_snapshots_chunk_read(group, c); break;
     case ZN_STORE_CHUNK_WRITTEN: zn_snapshot_transfer_chunk_written(group, c->chunk_bytes); break;
     case ZN_STORE_SNAPSHOT_INSTALLED: zn_snapshot_transfer_installed(group, c); break;
 
-    case ZN_STORE_FAILING: zn_events_report_failing(group, c->work, &c->fault); break;
-    case ZN_STORE_WORKING: zn_events_report_working(group, c->work); break;
-    case ZN_STORE_SLOW:
-        zn_events_report(group, ZN_CONTINUE, ZMQNET_RAFT_EVENT_DISK_ERROR,
-                         "a write takes longer than 5 s: check the disk");
-        break;
-    case ZN_STORE_READ_FAILING: zn_events_report_fault(group, ZN_CONTINUE, &c->fault, NULL); break;
-    case ZN_STORE_BAD_FILE: zn_repair_begin(group, &c->file, &c->fault); break;
-    case ZN_STORE_REPAIRED: zn_repair_end(group, &c->file); break;
-    case ZN_STORE_SCRUBBED:
-        zn_logging_scrubbed(group, c->scrubbed.took_us, c->scrubbed.is_first);
-        break;
+    case ZN_STORE_BAD_FILE: zn_repair_begin(group, c); break;
     case ZN_STORE_UNREADABLE: zn_startup_ask_for_quorum(group); break;
-    case ZN_STORE_BAD_BACKUP:
-    case ZN_STORE_BAD_COPY:
-    case ZN_STORE_TORN:
-    case ZN_STORE_LOSS:
-    case ZN_STORE_REMOVED:
-    case ZN_STORE_UNOPENED:
-    case ZN_STORE_UNOPENED_IS_BAD:
-    case ZN_STORE_ABANDONED:
-    case ZN_STORE_QUARANTINED:
-    case ZN_STORE_RELEASED: zn_startup_report(group, c); break;
+    default: zn_events_report_notice(&group->actor, c);
     }
 }
 
-bool zn_driver_complete(struct zmqnet_raft *group)
+bool zn_driver_complete(struct zn_group *group)
 {
     bool has_any = false;
-    for (const struct zn_store_completion *c; (c = zn_store_next(group->store, group->now_us));) {
+    for (const struct zn_store_completion *c;
+         (c = zn_store_next(group->store, group->actor.now_us));) {
         complete(group, c);
         has_any = true;
     }
+    if (has_any)
+        zn_calls_driver_tell(group);
     return has_any;
 }
 
 /* ---- timers ---- */
 
 /* Each record of a witness replaces all before it, so it needs no snapshot. */
-static void compact_at_witness(struct zmqnet_raft *group)
+static void compact_at_witness(struct zn_group *group)
 {
     const struct zn_raft_status status = zn_group_raft_status(group);
     if (status.role != ZMQNET_ROLE_WITNESS || status.last_index != status.snapshot_index)
@@ -298,12 +291,12 @@ static void compact_at_witness(struct zmqnet_raft *group)
         zn_snapshots_compact(group);
 }
 
-static void tick_running(struct zmqnet_raft *group)
+static void tick_running(struct zn_group *group)
 {
     assert(group->raft);
     for (int slot = 0; slot < group->roster.n; slot++) {
         const struct zn_replica *replica = &group->roster.replicas[slot];
-        uint32_t rtt_us = zn_node_rtt_us(group->node, replica->node_index);
+        uint32_t rtt_us = zn_node_rtt_us(group->actor.node, replica->node_index);
         zn_raft_set_rtt(group->raft, replica->member_id, rtt_us);
     }
     zn_status_share_fitness(group);
@@ -311,143 +304,143 @@ static void tick_running(struct zmqnet_raft *group)
     zn_snapshots_tick(group);
     zn_snapshot_transfer_tick(group);
     compact_at_witness(group);
-    if (zn_raft_next_us(group->raft) <= group->now_us)
-        zn_raft_tick(group->raft, group->now_us);
+    if (zn_raft_next_us(group->raft) <= group->actor.now_us)
+        zn_raft_tick(group->raft, group->actor.now_us);
     if (ZN_BUGGIFY(NEEDLESS_TRANSFER))
-        (void)!zn_raft_transfer_leadership(group->raft, group->now_us, 0);
+        (void)!zn_raft_transfer_leadership(group->raft, group->actor.now_us, 0);
     zn_membership_driver_follow_role(group);
     zn_membership_driver_reconcile(group);
     zn_admission_driver_tick(group);
     zn_status_send_progress(group);
-    zn_store_tick(group->store, group->now_us);
+    zn_store_tick(group->store, group->actor.now_us);
     zn_repair_tick(group);
     zn_divergence_driver_tick(group);
 }
 
-static void tick(struct zmqnet_raft *group)
+static void tick(struct zn_group *group)
 {
     zn_startup_tick(group);
     if (!zn_store_awaits_file(group->store)) {
         for (int slot = 0; slot < group->roster.n; slot++) {
             /* Discover on each new connection exposes a wrong data directory at once. */
-            if (zn_membership_driver_has_new_connection(&group->membership_driver, slot) &&
-                !group->shards)
+            if (group->actor.peers[slot].has_new_connection)
                 zn_bootstrap_driver_send(group, slot);
             zn_membership_driver_tick(group, slot);
         }
-        if (!group->shards)
-            zn_bootstrap_driver_tick(group);
+        zn_bootstrap_driver_tick(group);
     }
     if (group->raft)
         tick_running(group);
     else
-        zn_store_tick(group->store, group->now_us);
+        zn_store_tick(group->store, group->actor.now_us);
 }
 
 /* Retries need no timers of their own: a turn comes at least once per heartbeat interval. */
-static uint64_t next_turn_us(const struct zmqnet_raft *group)
+static uint64_t next_turn_us(const struct zn_group *group)
 {
-    uint64_t next_us = zn_reads_next_us(&group->reads, group->now_us);
-    next_us = zn_earlier(next_us, zn_applier_next_us(&group->applier));
-    if (zn_group_is_stopped(group) && !group->shutdown.waiters)
+    uint64_t next_us = zn_applier_next_us(&group->applier);
+    if (zn_group_is_stopped(group) && !zn_group_is_ending(group))
         return next_us;
     if (zn_group_is_stopped(group))
-        return zn_earlier(next_us, group->now_us + ZN_RAFT_HEARTBEAT_US);
-    next_us = zn_earlier(next_us, zn_proposals_next_us(group));
-    next_us = zn_earlier(next_us, zn_watches_next_us(group));
-    next_us = zn_earlier(next_us, zn_shutdown_next_us(&group->shutdown));
-    if (group->shards)
-        next_us = zn_earlier(next_us, group->shards->next_tick_us);
+        return zn_earlier(next_us, group->actor.now_us + ZN_RAFT_HEARTBEAT_US);
+    next_us = zn_earlier(next_us, zn_calls_driver_next_us(group));
+    next_us = zn_earlier(next_us, zn_shutdown_next_us(group));
     if (group->raft)
         next_us = zn_earlier(next_us, zn_raft_next_us(group->raft));
-    return zn_earlier(next_us, group->now_us + ZN_RAFT_HEARTBEAT_US);
+    return zn_earlier(next_us, group->actor.now_us + ZN_RAFT_HEARTBEAT_US);
 }
 
 /* ---- the turn ---- */
 
-/* Whether the group needs a turn whenever the loop has one, since it waits for something that does
- * not schedule it: another thread giving up a call, or the exit of the snapshot's child. */
-static bool is_polled(const struct zmqnet_raft *group)
-{
-    return group->shutdown.waiters || group->snapshot_take.state == ZN_TAKE_WRITING;
-}
-
 /* Whether to end the turn after a run of callbacks in the loop. Messages and the WAL record leave
  * only after the turn. So a full run ends it, and the peers and the disk work during the next
  * run. */
-static bool has_run_enough(const struct zmqnet_raft *group)
+static bool has_run_enough(const struct zn_group *group)
 {
     return group->applier.run.applied_n == ZN_RAFT_MESSAGE_ENTRIES_MAX ||
-           zn_clock_us() >= group->now_us + CALLBACKS_BUDGET_US;
+           zn_clock_us() >= group->actor.now_us + CALLBACKS_BUDGET_US;
 }
 
-uint64_t zn_driver_shrink(struct zmqnet_raft *group, uint64_t kept_bytes)
+uint64_t zn_driver_shrink(struct zn_group *group, uint64_t kept_bytes)
 {
     zn_catchup_shrink(group);
-    zn_proposals_shrink(&group->proposals);
+    zn_proposals_shrink(&group->calls.proposals);
     zn_admission_shrink(&group->admission_driver.queue);
     zn_applier_shrink(&group->applier);
     return zn_raft_shrink(group->raft, kept_bytes);
 }
 
 /* The store's own work is no reason to resume. */
-static bool stays_quiesced(struct zmqnet_raft *group, bool has_completions)
+static bool stays_quiesced(struct zn_group *group, bool has_completions)
 {
     if (!has_completions)
-        zn_store_tick(group->store, group->now_us);
+        zn_store_tick(group->store, group->actor.now_us);
     if (has_completions || !zn_quiescence_is_idle(group)) {
-        zn_quiescence_resume(group);
+        zn_group_resume(group);
         return false;
     }
-    zn_schedule_end_turn(group, zn_store_rests_until_us(group->store), false);
+    zn_schedule_end_turn(&group->actor, zn_store_rests_until_us(group->store), false);
     return true;
 }
 
 /* Divides the node's memory for entries among its groups. Each keeps its share of applied entries.
  * Those that wait for `apply` may take more while the node has room. */
-static void share_memory(struct zmqnet_raft *group)
+static void share_memory(struct zn_group *group)
 {
-    struct zn_groups *groups = group->groups;
-    uint64_t share_bytes = ZN_RAFT_LOG_BYTES_MAX / groups->sharers_n;
-    groups->entry_bytes -= group->entry_bytes;
+    struct zn_runtime *runtime = group->actor.runtime;
+    uint64_t share_bytes = ZN_RAFT_LOG_BYTES_MAX / runtime->groups_max;
+    runtime->entry_bytes -= group->entry_bytes;
     group->entry_bytes = 0;
-    if (groups->sharers_n == 1 || !zn_group_is_running(group))
+    if (runtime->groups_max == 1 || !zn_group_is_running(group))
         return;
     (void)zn_raft_shrink(group->raft, share_bytes);
     group->entry_bytes = zn_raft_memory_bytes(group->raft);
-    groups->entry_bytes += group->entry_bytes;
-    bool is_full = groups->entry_bytes >= 2 * (uint64_t)ZN_RAFT_LOG_BYTES_MAX;
+    runtime->entry_bytes += group->entry_bytes;
+    bool is_full = runtime->entry_bytes >= 2 * (uint64_t)ZN_RAFT_LOG_BYTES_MAX;
     zn_raft_limit_backlog(group->raft, is_full ? share_bytes : 0);
 }
 
-static void end_turn(struct zmqnet_raft *group, bool has_more)
+static void end_turn(struct zn_group *group, bool has_more)
 {
     const struct zn_snapshot_take *take = &group->snapshot_take;
     if (take->state == ZN_TAKE_IDLE || zn_group_is_stopped(group) ||
-        group->now_us >= take->started_us + ZN_SNAPSHOT_SLOW_US)
-        zn_schedule_leave(group, ZN_GATE_SNAPSHOT);
+        group->actor.now_us >= take->started_us + ZN_SNAPSHOT_SLOW_US)
+        zn_schedule_leave(&group->actor, ZN_GATE_SNAPSHOT);
     if (group->snapshots.loading_index == 0 || zn_group_is_stopped(group) ||
-        zn_group_stuck_us(group) != 0)
-        zn_schedule_leave(group, ZN_GATE_LOAD);
+        zn_applier_stuck_us(&group->applier) != 0)
+        zn_schedule_leave(&group->actor, ZN_GATE_LOAD);
     share_memory(group);
     if (!has_more && zn_quiescence_try(group)) {
         (void)zn_driver_shrink(group, 0);
         share_memory(group);
-        zn_schedule_end_turn(group, zn_store_rests_until_us(group->store), false);
+        zn_schedule_end_turn(&group->actor, zn_store_rests_until_us(group->store), false);
         return;
     }
     zn_store_ask_to_append(group->store);
-    zn_schedule_end_turn(group, has_more ? group->now_us : next_turn_us(group), is_polled(group));
+    /* The exit of a snapshot's child wakes the loop, but does not schedule the group. */
+    bool is_polled = take->state == ZN_TAKE_WRITING;
+    zn_schedule_end_turn(&group->actor, has_more ? group->actor.now_us : next_turn_us(group),
+                         is_polled);
 }
 
-void zn_driver_turn(struct zmqnet_raft *group)
+void zn_group_stop(struct zn_group *group)
+{
+    zn_calls_stop(&group->calls);
+    zn_store_stop(group->store);
+    atomic_store(&group->applier.capture.is_cancelled, true);
+    atomic_store(&group->applier.leader_term, 0);
+}
+
+void zn_driver_turn(struct zn_group *group)
 {
     bool has_completions = zn_driver_complete(group);
     if (group->quiescence.is_quiesced && stays_quiesced(group, has_completions))
         return;
-    zn_applier_poll(group);
+    zn_applier_poll(&group->applier);
     zn_snapshot_take_poll(group);
     zn_shutdown_advance(group);
+    if (group->lifecycle.is_closing && group->shutdown.phase == ZN_SHUTDOWN_DONE)
+        zn_group_stop(group);
     if (!zn_group_is_stopped(group))
         tick(group);
 
@@ -455,24 +448,17 @@ void zn_driver_turn(struct zmqnet_raft *group)
     do {
         if (group->raft) /* one reading for all the entries and messages of this pass */
             zn_raft_set_clock(group->raft, zn_clock_us(), zn_clock_read_us(CLOCK_REALTIME));
-        zn_proposals_turn(group); /* first, so that they leave with a new leader's first entry */
+        zn_calls_driver_turn(group); /* first, so that they leave with a new leader's first entry */
         execute_all(group);
+        zn_calls_driver_tell(group);
         zn_bootstrap_driver_check_member_id(group);
         zn_status_publish(group);
-        zn_leadership_publish(group);
+        zn_apply_driver_publish_leadership(group);
         if (has_called_back && has_run_enough(group))
             break;
-        has_called_back = zn_applier_turn(group);
+        has_called_back = zn_applier_turn(&group->applier);
     } while (has_called_back);
 
     end_turn(group, has_called_back);
     zn_invariants_assert(group);
-    zn_shutdown_turn(group); /* last: another thread may go on to close the group */
-}
-
-void zn_driver_end(struct zmqnet_raft *group)
-{
-    zn_group_stop(group);
-    zn_applier_end(group);
-    zn_shutdown_release_all(&group->shutdown);
 }

@@ -1,279 +1,392 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * The replicated state machine: one replica of one log (a Raft group), run in the node's loop.
- * src/raft and src/cluster decide, and src/store has the disk. This layer connects them with each
- * other and with the network, and calls the program.
+ * The data of a group. Each part has one module as its owner, whose header has the rules. Only the
+ * files of this directory include this header. It does not include their headers in turn, so a
+ * change to one of those recompiles only the files that use it.
  *
  * Each file calls only files further down; `make tidy` checks the order.
  *
- *   group.c              opens and closes a group
- *   groups.c             the groups of a node, as a module of its loop
- *   shards.c             a sharded log: runs cluster/founding.h; which shards come and go
- *   shard.c              one shard, from its creation to its deletion
- *   lifecycle.c          makes and frees a group
+ *   group.c              the rest of group.h: what the log asks of a group
+ *   lifecycle.c          the phases of a group, from its allocation to its end
  *   driver.c             a turn: messages, time and the store's completions in, Raft's actions out
  *   invariants.c         what holds after each turn
- *   shutdown.c           a clean stop, with its snapshot; the threads that wait for it
- *   quiescence.c         idle shards, and the heartbeats that cover them
+ *   shutdown.c           a clean stop, with its snapshot
+ *   quiescence.c         an idle group that gets no turns
+ *   backup.c             serves `zmqnet backup`
  *   bootstrap_driver.c   runs cluster/bootstrap.h
  *   membership_driver.c  runs cluster/roster.h and cluster/membership.h
  *   divergence_driver.c  runs cluster/divergence.h
  *   diff.c               entries and their replies, for `zmqnet diff`
  *   startup.c            from the store to a Raft instance; when a quarantine may begin and end
  *   repair.c             replaces bad files from memory
- *   applier.c            schedules the program's callbacks
- *   leadership.c         tells the program when this replica leads
- *   proposals.c          appends, from the call until their entry is applied
+ *   apply_driver.c       runs apply/applier.h: what the next run may do, and what follows a run
+ *   calls_driver.c       runs calls/calls.h: what the calls are told, and where their commands go
  *   admission_driver.c   runs cluster/admission.h and cluster/throttle.h
- *   forward.c            forwards calls to a member, at a replica without a state
- *   watches.c            blocking queries
- *   reads.c              linearizable reads (ReadIndex)
- *   snapshot_take.c      runs cluster/snapshot_policy.h; takes a snapshot beside `apply`
+ *   snapshot_take.c      runs cluster/snapshot_policy.h and apply/capture.h
  *   snapshot_transfer.c  InstallSnapshot: chunks from and to the disk
  *   snapshots.c          who needs which snapshot; when to compact
  *   pins.c               the snapshots that backups are reading
  *   catchup.c            entries from the WAL, for lagging followers
  *   replayer.c           entries from the WAL, for the state machine after a start
  *   wal_writer.c         gives Raft's records to the store
- *   state_machine.c      applies an entry once; loads a snapshot
- *   requests.c           what appends and reads have in common
- *   respond.c            answers a request of a client
  *   status.c             runs cluster/health.h, and publishes the status
- *   shard_map.c          which replicas hold and lead which shards
  *   logging.c            what has happened, as log lines
- *   events.c             events for the operator
  *   outbox.c             messages to other replicas; backpressure
- *   schedule.c           which groups get a turn
  *
- * Threads. Everything belongs to the loop and needs no lock, with three exceptions: struct
- * zn_shared is for any thread; the threads that run the program's callbacks own what applier.h and
- * snapshot_take.h say; and any thread may read what no longer changes, such as the options and the
- * log id. No thread of the store gets a group.
+ * Threads. Everything belongs to the loop and needs no lock, with three exceptions. Any thread may
+ * use the board and the atomic fields. The threads that run the program's callbacks own what
+ * apply/applier.h and apply/capture.h say. Any thread may read what no longer changes, such as the
+ * options and the log id. No thread of the store gets a group.
  */
 #ifndef ZN_GROUP_INTERNAL_H
 #define ZN_GROUP_INTERNAL_H
 
-#include <pthread.h>
-#include <stdatomic.h>
-
-#include "base/quota.h"
+#include "apply/applier.h"
 #include "base/simulation.h"
+#include "cluster/admission.h"
 #include "cluster/bootstrap.h"
 #include "cluster/divergence.h"
 #include "cluster/health.h"
 #include "cluster/membership.h"
-#include "cluster/roster.h"
-#include "node/module.h"
-#include "os/thread.h"
-#include "group/admission_driver.h"
-#include "apply/applier.h"
-#include "group/bootstrap_driver.h"
-#include "group/catchup.h"
-#include "group/diff.h"
-#include "group/divergence_driver.h"
-#include "runtime/events.h"
-#include "calls/forward.h"
-#include "group/leadership.h"
-#include "group/logging.h"
-#include "group/membership_driver.h"
-#include "group/outbox.h"
-#include "calls/proposals.h"
-#include "group/quiescence.h"
-#include "calls/reads.h"
-#include "group/repair.h"
-#include "group/replayer.h"
+#include "cluster/replay_check.h"
+#include "cluster/snapshot_policy.h"
+#include "cluster/throttle.h"
+#include "group/group.h"
+#include "group/pins.h"
 #include "runtime/schedule.h"
-#include "log/shard.h"
-#include "group/shutdown.h"
-#include "group/snapshot_take.h"
-#include "group/snapshot_transfer.h"
-#include "group/snapshots.h"
-#include "group/startup.h"
-#include "apply/state_machine.h"
-#include "group/status.h"
-#include "group/wal_writer.h"
-#include "calls/watches.h"
 #include "store/store.h"
-#include "zmqnet_raft.h"
 
-/* A group only moves down this list. */
-enum zn_group_state {
-    /* No Raft instance yet: bootstrap is not done, or a file cannot be read (startup.h). */
-    ZN_GROUP_STARTING,
-    ZN_GROUP_RUNNING,
-    /* Closed, or failed. Raft is no longer driven, and the open calls end. */
-    ZN_GROUP_STOPPED,
+/* ---- from the beginning to the end ---- */
+
+struct zn_lifecycle {
+    enum zn_group_phase phase;
+    bool is_busy;      /* the job of the current phase is running */
+    int rc;            /* the result of the last job */
+    uint64_t retry_us; /* when a failed job is retried; 0: none has started in this phase */
+
+    /* What the owner has asked for. */
+    const struct zn_store *neighbour;
+    struct zn_group_origin origin;
+    bool may_run;
+    bool is_closing, is_deleting; /* the group ends before its node */
+
+    bool are_calls_ended;
+    bool has_deleted_files;
+    bool is_released;
+
+    /* While is_busy, these belong to the applier's thread. */
+    struct zn_job job;
+    bool has_state; /* from owner.make_state */
+    void *state;
 };
 
-/* The part of a group that other threads may access while the loop runs. */
-struct zn_shared {
-    atomic_bool is_closed;    /* takes no more calls */
-    atomic_uint calls_n;      /* open appends and reads */
-    atomic_ullong call_bytes; /* of their bodies */
-    atomic_ullong applied_index;
+/* Builds a Raft instance from what the store recovers. The store owns it during a recovery. */
+struct zn_raft_loader {
+    bool leases;
+    uint32_t replay_entries;                /* as in struct zn_raft_limits */
+    uint64_t snapshot_index, cleared_index; /* checksums up to either index are ignored */
+    struct zn_raft *raft;                   /* until zn_startup_start_raft() */
+    struct zn_recorded recorded;            /* the WAL's checksums; handed over with `raft` */
+};
+
+struct zn_startup {
+    struct zn_raft_loader loader;
+    struct zn_log_origin origin; /* as in the metadata, or about to be */
+    struct zn_recovered found;   /* by the last recovery */
+    uint64_t next_quarantine_us; /* when to check whether quarantined files can be deleted */
+};
+
+/* The steps of a clean stop, in their order. Raft runs throughout. */
+enum zn_shutdown_phase {
+    ZN_SHUTDOWN_NONE,
+    ZN_SHUTDOWN_COMMITTING,
+    ZN_SHUTDOWN_CATCHING_UP, /* applies committed entries, so that a new program need not */
+    ZN_SHUTDOWN_FREEZING,    /* the applier ends its run */
+    ZN_SHUTDOWN_COMPARING,
+    ZN_SHUTDOWN_RECORDING, /* the last checksums, and any alarm */
+    ZN_SHUTDOWN_SAVING,
+    ZN_SHUTDOWN_DONE,
+};
+
+struct zn_shutdown {
+    enum zn_shutdown_phase phase;
+    uint64_t phase_end_us; /* the phase times out then */
+    uint64_t limit_us;     /* when the time for a snapshot is up */
+    uint64_t catch_up_index;
+    bool wants_snapshot;
+    bool has_requested; /* the snapshot, or the last `sync` */
+};
+
+struct zn_quiescence {
+    bool is_quiesced;
+    bool is_offered; /* the leader has sent Quiesce since the last turn */
+    uint64_t term, last_index;
+    uint64_t next_try_us; /* when a leader next tries to quiesce */
+};
+
+/* ---- the other replicas ---- */
+
+struct zn_bootstrap_driver {
+    bool knows_of_log; /* of bootstrap.own, as last given to the store */
+    struct zn_pledge pledge;
+    enum { ZN_RECORD_DURABLE, ZN_RECORD_SAVING, ZN_RECORD_FAILED } record; /* of those two fields */
+    uint64_t ask_programs_us;               /* when a leader next asks for announcements */
+    bool has_failed;                        /* a write has failed, which was reported */
+    uint64_t member_id;                     /* of this replica in the last turn; 0: it had none */
+    bool runs_old_version[ZN_REPLICAS_MAX]; /* and the operator has been told */
+};
+
+struct zn_membership_driver {
+    char absent[ZN_NAME_LIST_MAX + 1]; /* the last status points into these three */
+    char outdated[ZN_NAME_LIST_MAX + 1];
+    struct zmqnet_raft_member members[ZN_RAFT_MEMBERS_MAX];
+};
+
+struct zn_divergence_driver {
+    bool is_saving; /* the store is writing `to_save` */
+    struct zn_alarm to_save;
+    bool is_unsaved;                   /* `divergence.saved` has yet to reach the disk */
+    uint64_t alarm_index;              /* as of the last turn */
+    enum zn_divergence_state reported; /* to the operator */
+    uint64_t report_us;                /* delays the report while a majority may end the alarm */
+    uint64_t accept_token;             /* of a client that waits for the disk; 0: none does */
+    uint64_t next_transfer_us;         /* see zn_divergence_driver_withheld() */
+};
+
+struct zn_admission_driver {
+    struct zn_admission_queue queue;
+    struct zn_throttle throttle;
+    uint64_t scan_us;           /* no command that waits has an earlier deadline */
+    uint64_t one_disk_since_us; /* acknowledged entries are on this disk alone; 0: they are not */
+};
+
+/* Only the leader knows how far each member is. It tells the others, so that one whose disk fails
+ * can see that it is left behind. */
+struct zn_progress_reports {
+    uint64_t next_us; /* at the leader */
+    int reporter;     /* the slot of the last report's sender; or ZN_NO_SLOT */
+    uint64_t match_index[ZN_REPLICAS_MAX];
+};
+
+struct zn_outbox {
+    struct zn_outbox_link {
+        enum zn_outbox_link_state {
+            ZN_OUTBOX_IDLE,
+            ZN_OUTBOX_BACKLOG, /* messages are queued on `connection` */
+            ZN_OUTBOX_READING, /* the store reads what comes next */
+        } state;
+        uint64_t connection;
+    } links[ZN_REPLICAS_MAX];
+    bool had_backlog[ZN_REPLICAS_MAX];
+};
+
+/* ---- the disk ---- */
+
+struct zn_wal_writer {
+    bool has_checksums;        /* a record with checksums is not durable yet */
+    uint64_t checksums_due_us; /* when waiting checksums get a record of their own; 0: none wait */
+};
+
+struct zn_catchup {
+    struct zn_catchup_read *reads[ZN_REPLICAS_MAX]; /* by slot; NULL: none */
+};
+
+struct zn_replayer {
+    bool is_reading; /* the store owns `read` meanwhile */
+    struct zn_entries_read read;
+};
+
+struct zn_snapshots {
+    struct zn_raft_snapshot full; /* the latest full snapshot */
+    uint64_t full_us;             /* when it was made; it is kept for a while for its requester */
+    /* The last index of the log, and the current term, when it was taken; index 0: none. */
+    struct zn_raft_snapshot leaderless_backup;
+    /* Until then the leaderless backup counts as current, even if the log has grown, so that the
+     * client that has asked for it can begin to read it. */
+    uint64_t leaderless_awaited_us;
+    struct zn_pins pins;
+    size_t old_pins_n;   /* pins of older snapshots than the latest, at the last compaction */
+    uint64_t kept_bytes; /* how much of the WAL that compaction was to keep */
+    bool is_load_due;
+    struct zn_raft_snapshot to_load;
+    uint64_t loading_index; /* of the file that is being loaded; or 0 */
+};
+
+/* The states follow each other in this order, then IDLE again. Each says who is at work. */
+enum zn_snapshot_take_state {
+    ZN_TAKE_IDLE,
+    ZN_TAKE_CREATING,   /* the store creates the file */
+    ZN_TAKE_COPYING,    /* of a leaderless backup: the loop copies the unapplied entries */
+    ZN_TAKE_DUE,        /* the applier captures the state, once it has applied `index` */
+    ZN_TAKE_WRITING,    /* the child or the thread of apply/capture.h */
+    ZN_TAKE_PUBLISHING, /* the store gives the file its final name */
+};
+
+struct zn_snapshot_take {
+    enum zn_snapshot_take_state state;
+    uint64_t index;      /* the snapshot must cover this entry */
+    uint64_t started_us; /* when it was requested; then when the state was captured */
+    uint64_t next_check_us, next_announcement_us;
+    enum zn_snapshot_cause cause; /* NONE: not requested by the policy */
+    uint64_t copied_index;        /* the last entry copied to the backup's tail, while COPYING */
+    bool was_too_slow;            /* a slow `save` has been reported */
+
+    /* Of the last try that has ended; all zero if it has succeeded. */
+    struct zn_snapshot_failure {
+        bool is_reported;
+        int error, signal;
+    } failure;
+};
+
+/* How long the snapshot that is being written has taken, if that is too long; else 0. */
+static inline uint64_t zn_snapshot_take_slow_us(const struct zn_snapshot_take *take,
+                                                uint64_t now_us)
+{
+    bool is_slow =
+        take->state == ZN_TAKE_WRITING && now_us >= take->started_us + ZN_SNAPSHOT_SLOW_US;
+    return is_slow ? now_us - take->started_us : 0;
+}
+
+static inline bool zn_snapshot_take_has_captured(const struct zn_snapshot_take *take)
+{
+    return take->state == ZN_TAKE_WRITING || take->state == ZN_TAKE_PUBLISHING;
+}
+
+/* At the follower. */
+struct zn_snapshot_transfer {
+    struct zn_raft_snapshot snapshot; /* that is being installed */
+    bool has_failed;                  /* to install it; Raft is told after the store's back-off */
+    uint64_t unwritten_bytes;         /* of chunks that wait for the disk */
+    uint32_t unwritten_n;             /* the number of those chunks */
+};
+
+/* ---- the program and the operator ---- */
+
+struct zn_apply_driver {
+    /* The entry, or the last one of the snapshot, that the program cannot apply; 0: there is none.
+     * Nothing is applied or loaded any more. */
+    uint64_t stopped_index;
+    enum zn_load_state {
+        ZN_LOAD_IDLE,
+        ZN_LOAD_OPENING, /* the store opens `snapshot`, and owns the state machine meanwhile */
+        ZN_LOAD_OPENED,  /* successfully or not; ZN_RUN_LOAD_SNAPSHOT is due */
+    } load_state;
+    struct zn_raft_snapshot snapshot; /* that is being loaded, or was loaded last */
+    int open_rc;                      /* OPENED: the result */
+    struct zn_fault open_fault;
+    /* The final `sync` of a state on disk, at a clean stop. A failure resets it to NONE. */
+    enum { ZN_LAST_SYNC_NONE, ZN_LAST_SYNC_DUE, ZN_LAST_SYNC_DONE } last_sync;
+};
+
+/* A copy of the first divergent entry, which a busy log would evict within seconds. Like the client
+ * sessions, it belongs to the applier's run. */
+struct zn_diff {
+    uint64_t kept_index;  /* 0: there is none */
+    struct zn_bytes kept; /* an encoded response */
+};
+
+/* The leader times one entry at a time, which costs no reading of the clock. */
+struct zn_commit_probe {
+    uint64_t term, index; /* index 0: there is none */
+    uint64_t start_us;
+};
+
+/* What was last logged, for comparison with the current turn. */
+struct zn_logging {
+    uint64_t leader_term; /* 0: there was no leader yet */
+    char leader[ZN_NAME_MAX + 1];
+    uint64_t member_id; /* 0: there was no Raft instance yet */
+    enum zmqnet_role role;
+    struct zn_raft_command *configuration; /* a reference */
+};
+
+/* ---- the group ---- */
+
+struct zn_group {
+    struct zn_actor actor;      /* first */
+    struct zn_raft *raft;       /* NULL until bootstrap is done, and while a file cannot be read */
+    int leader;                 /* its slot, as of zn_calls_driver_turn(); or ZN_NO_SLOT */
+    uint64_t entry_bytes;       /* this group's part of runtime->entry_bytes */
     atomic_bool wants_snapshot; /* the program has asked for one */
-    atomic_bool cancels_save;   /* the writes of a snapshot in a thread are to fail */
-    atomic_uint held_queries_n;
-    atomic_ullong leader_term; /* leadership.h; 0: this replica does not lead, or should not */
-    /* The name and start time of the callback that runs in the applier's thread. That thread writes
-     * them; in a batched run (applier.h) the loop does, too. */
-    _Atomic(const char *) callback;
-    atomic_ullong callback_us; /* 0: no callback is running */
-    struct zn_timing timings[ZN_TIMINGS];
 
-    pthread_mutex_t lock; /* guards the fields below, which only the loop writes */
-    struct zmqnet_raft_status status;
-    struct zn_interned_name *names;       /* the status points into these; they never change */
-    uint32_t sync_us[ZN_RAFT_SYNCS_KEPT]; /* a ring: how long the last WAL writes took */
-    uint64_t syncs_n;
-};
-
-/* Each part has one module as its owner, whose header says what its fields mean. */
-struct zmqnet_raft {
-    enum zn_group_state state;
-    uint64_t now_us;            /* of this turn */
-    struct zn_timer timer;      /* for the next turn; its tag is the slot (schedule.h) */
-    struct zn_raft *raft;       /* NULL until RUNNING */
-    int leader;                 /* its slot, as of zn_proposals_turn(); or ZN_NO_SLOT */
-    uint64_t next_malformed_us; /* when another malformed message may be reported */
-    struct zn_shared shared;
-
-    /* Closing (group.c). */
-    bool is_detached;             /* the loop no longer uses the group */
-    bool has_no_threads;          /* they are joined, and the data directory is released */
-    atomic_int owners_n;          /* of its memory: the program's handle, and the node */
-    pthread_mutex_t release_lock; /* either owner may join the threads */
-
-    /* Constant after zn_group_open(). */
+    /* Constant, except that options.arg is set when the state is made. */
     struct zmqnet_raft_options options;
-    char *option_strings;
-    uint64_t name_hash; /* 0: the log has no name */
-    zmqnet_node *node;
-    struct zn_groups *groups;
+    struct zn_group_owner owner;
+    struct zn_group_limits limits;
+    struct zn_group_policy policy;
+    struct zn_board *timings;
+    struct zn_heartbeats *heartbeats;
+    uint32_t number;
 
-    /* A group is an ordinary log, the parent of a sharded one, or a shard (shards.h). */
-    struct zn_shards *shards; /* constant; NULL: it is no parent */
-    struct zn_shard shard;
-    struct zn_quiescence quiescence;
+    /* The layers below. */
+    struct zn_store *store;
+    struct zn_applier applier;
+    struct zn_calls calls;
+    struct zn_board board;
 
-    /* The other replicas. */
+    /* The state machines of src/cluster. */
     struct zn_roster roster;
     struct zn_bootstrap bootstrap;
     struct zn_membership membership;
     struct zn_divergence divergence;
     struct zn_health health;
+    struct zn_snapshot_policy snapshot_policy;
+
+    /* The modules of this layer. */
+    struct zn_lifecycle lifecycle;
+    struct zn_startup startup;
+    struct zn_shutdown shutdown;
+    struct zn_quiescence quiescence;
     struct zn_bootstrap_driver bootstrap_driver;
     struct zn_membership_driver membership_driver;
     struct zn_divergence_driver divergence_driver;
+    struct zn_admission_driver admission_driver;
     struct zn_progress_reports reports;
-    struct zn_commit_probe commit_probe;
     struct zn_outbox outbox;
-
-    /* The disk. */
-    struct zn_store *store;
     struct zn_wal_writer wal_writer;
     struct zn_catchup catchup;
     struct zn_replayer replayer;
     struct zn_snapshots snapshots;
-    struct zn_snapshot_policy snapshot_policy;
     struct zn_snapshot_take snapshot_take;
     struct zn_snapshot_transfer snapshot_transfer;
-    struct zn_startup startup;
-
-    /* The program and its clients. */
-    struct zn_state_machine state_machine;
-    struct zn_applier applier;
-    struct zn_leadership leadership;
-    struct zn_proposals proposals;
-    struct zn_admission_driver admission_driver;
-    struct zn_reads reads;
-    struct zn_watches *watches; /* NULL until the first blocking query */
-    struct zn_forward_routes routes;
-    uint64_t client_bytes; /* its part of groups->client_quotas */
-    uint64_t entry_bytes;  /* its part of groups->entry_bytes */
+    struct zn_apply_driver apply_driver;
     struct zn_diff diff;
-    struct zn_events events;
+    struct zn_commit_probe commit_probe;
     struct zn_logging logging;
-    struct zn_shutdown shutdown;
 };
 
-/* Opens the data directory. The options are valid, and are copied. Blocks. Returns 0, or the code
- * of `diag`. The loop knows nothing of the group until zn_groups_add(). */
-int zn_group_open(struct zmqnet_raft **group, zmqnet_node *node,
-                  const struct zmqnet_raft_options *options, struct zmqnet_diag *diag);
-/* Frees a group that was never added. */
-void zn_group_discard(struct zmqnet_raft *group);
-/* As zmqnet_raft_close(). */
-void zn_group_close(struct zmqnet_raft *group);
-
-static inline uint64_t zn_earlier(uint64_t a_us, uint64_t b_us)
+/* Whether the group gets messages and calls. */
+static inline bool zn_group_is_driven(const struct zn_group *group)
 {
-    return a_us < b_us ? a_us : b_us;
+    return group->lifecycle.phase == ZN_GROUP_OPEN || group->lifecycle.phase == ZN_GROUP_STOPPING;
 }
 
-/* The hash that names a log in message headers; 0 for the log without a name. */
-static inline uint64_t zn_group_name_hash(const char *name)
+static inline bool zn_group_is_ending(const struct zn_group *group)
 {
-    return *name ? zn_name_hash(name, 0) : 0;
+    return group->lifecycle.is_closing || group->lifecycle.is_deleting;
 }
 
-/* Whether the group gets messages and calls: a shard does not before it runs, nor once it has
- * stopped. */
-static inline bool zn_group_is_driven(const struct zmqnet_raft *group)
+/* The group is closed, or has failed. Raft is no longer driven, and the calls end. */
+static inline bool zn_group_is_stopped(const struct zn_group *group)
 {
-    enum zn_shard_phase phase = group->shard.phase;
-    return !group->shard.parent || phase == ZN_SHARD_RUNNING || phase == ZN_SHARD_STOPPING;
+    return group->calls.view.is_stopped;
 }
 
-static inline bool zn_group_is_in_loop(const struct zmqnet_raft *group)
+/* Whether the group has a Raft instance that it drives. */
+static inline bool zn_group_is_running(const struct zn_group *group)
 {
-    return zn_this_thread.node == group->node;
-}
-
-/* Whether the loop has ended, and the applier's thread runs the loop's code to finish the group.
- * The threads of other groups do so concurrently, so state that groups share must not be
- * touched. */
-static inline bool zn_group_is_draining(const struct zmqnet_raft *group)
-{
-    return zn_worker_is_this_thread(&group->applier.worker);
-}
-
-/* Whether the caller is in a run of the applier, be that in the loop or in the applier's thread. */
-static inline bool zn_group_is_in_applier(const struct zmqnet_raft *group)
-{
-    const struct zn_callback_frame *frame = zn_this_thread.log;
-    return frame && frame->group == group && zn_this_thread.worker != &group->snapshot_take.worker;
-}
-
-static inline bool zn_group_is_running(const struct zmqnet_raft *group)
-{
-    return group->state == ZN_GROUP_RUNNING;
-}
-
-static inline bool zn_group_is_stopped(const struct zmqnet_raft *group)
-{
-    return group->state == ZN_GROUP_STOPPED;
-}
-
-/* The open calls end with the applier's next run. */
-static inline void zn_group_stop(struct zmqnet_raft *group)
-{
-    group->state = ZN_GROUP_STOPPED;
-    zn_store_stop(group->store);
-    atomic_store(&group->shared.is_closed, true);
-    atomic_store(&group->shared.cancels_save, true);
-    atomic_store(&group->shared.leader_term, 0);
+    return group->raft && !zn_group_is_stopped(group);
 }
 
 /* Any thread. */
-static inline uint64_t zn_group_applied_index(const struct zmqnet_raft *group)
+static inline uint64_t zn_group_applied_index(const struct zn_group *group)
 {
-    return atomic_load(&group->shared.applied_index);
+    return zn_state_machine_applied_index(&group->applier.machine);
 }
 
 /* All zero without a Raft instance. A stopped group has no leader; nor has a witness, which neither
  * appends nor reads. */
-static inline struct zn_raft_status zn_group_raft_status(const struct zmqnet_raft *group)
+static inline struct zn_raft_status zn_group_raft_status(const struct zn_group *group)
 {
     struct zn_raft_status status = {0};
     if (group->raft)
@@ -284,18 +397,18 @@ static inline struct zn_raft_status zn_group_raft_status(const struct zmqnet_raf
 }
 
 /* The slot of the leader, as Raft knows it now; or ZN_NO_SLOT. */
-static inline int zn_group_find_leader(const struct zmqnet_raft *group)
+static inline int zn_group_find_leader(const struct zn_group *group)
 {
     return zn_roster_find_id(&group->roster, zn_group_raft_status(group).leader_id);
 }
 
-static inline bool zn_group_is_leader(const struct zmqnet_raft *group)
+static inline bool zn_group_is_leader(const struct zn_group *group)
 {
     return zn_group_find_leader(group) == group->roster.self;
 }
 
 /* What Raft knows of each slot; all zero for a replica outside the configuration. */
-static inline void zn_group_progress(const struct zmqnet_raft *group,
+static inline void zn_group_progress(const struct zn_group *group,
                                      struct zn_raft_member_status progress[ZN_REPLICAS_MAX])
 {
     for (int slot = 0; slot < group->roster.n; slot++) {
@@ -307,17 +420,17 @@ static inline void zn_group_progress(const struct zmqnet_raft *group,
 }
 
 /* Whether the peers file gives this replica a role with a state. If not, it forwards calls,
- * whatever is left in its data directory. A shard keeps its state until it is deleted, since the
- * file may have dropped all its members. */
-static inline bool zn_group_keeps_state(const struct zmqnet_raft *group)
+ * whatever is left in its data directory. */
+static inline bool zn_group_keeps_state(const struct zn_group *group)
 {
     enum zmqnet_role role = zn_roster_self(&group->roster)->wanted;
-    return group->shard.parent || (role != ZMQNET_ROLE_NONE && role != ZMQNET_ROLE_WITNESS);
+    return group->policy.keeps_state_until_deleted ||
+           (role != ZMQNET_ROLE_NONE && role != ZMQNET_ROLE_WITNESS);
 }
 
 /* Whether this replica is out of the log, both by the peers file and by its role in Raft. What it
  * knows of the log dates from its removal. */
-static inline bool zn_group_has_left(const struct zmqnet_raft *group)
+static inline bool zn_group_has_left(const struct zn_group *group)
 {
     return zn_roster_self(&group->roster)->wanted == ZMQNET_ROLE_NONE &&
            zn_group_raft_status(group).role == ZMQNET_ROLE_NONE;
@@ -325,7 +438,7 @@ static inline bool zn_group_has_left(const struct zmqnet_raft *group)
 
 /* A diverged replica sends its state to no peer, and gives no result to any caller. That holds from
  * before the alarm is durable until the end of the alarm is durable. */
-static inline bool zn_group_is_diverged(const struct zmqnet_raft *group)
+static inline bool zn_group_is_diverged(const struct zn_group *group)
 {
     const struct zn_alarm *alarm = &group->divergence.alarm;
     const struct zn_alarm *saved = &group->divergence.saved;
@@ -335,42 +448,33 @@ static inline bool zn_group_is_diverged(const struct zmqnet_raft *group)
 
 /* Whether the replay is unchecked, or has contradicted the recorded results. A rollback to the
  * earlier program would need the WAL, so the snapshot policy is suspended. */
-static inline bool zn_group_has_unproven_replay(const struct zmqnet_raft *group)
+static inline bool zn_group_has_unproven_replay(const struct zn_group *group)
 {
     return zn_divergence_is_replaying(&group->divergence) ||
            group->divergence.alarm.replay.member_id != 0;
 }
 
 /* Whether a clean stop has reached the point from which no further entry is applied. */
-static inline bool zn_group_is_frozen(const struct zmqnet_raft *group)
+static inline bool zn_group_is_frozen(const struct zn_group *group)
 {
     return group->shutdown.phase > ZN_SHUTDOWN_CATCHING_UP;
 }
 
 /* Why the state serves no caller: ZMQNET_EDIVERGED, ZMQNET_EAPPLY or ZMQNET_ECLOSED; or 0. */
-static inline int zn_group_state_error(const struct zmqnet_raft *group)
+static inline int zn_group_state_error(const struct zn_group *group)
 {
     if (zn_group_is_diverged(group))
         return ZMQNET_EDIVERGED;
-    if (group->applier.stopped_index != 0)
+    if (group->apply_driver.stopped_index != 0)
         return ZMQNET_EAPPLY;
     return zn_group_is_frozen(group) ? ZMQNET_ECLOSED : 0;
 }
 
-/* How long the running callback has taken, if that is too long; else 0. */
-static inline uint64_t zn_group_stuck_us(const struct zmqnet_raft *group)
+/* Whether the group may take or load a snapshot now. If not, it gets a turn when it may try
+ * again. */
+static inline bool zn_group_enter_gate(struct zn_group *group, enum zn_gate gate)
 {
-    uint64_t since_us = atomic_load(&group->shared.callback_us);
-    bool is_stuck = since_us != 0 && group->now_us >= since_us + ZN_CALLBACK_STUCK_US;
-    return is_stuck ? group->now_us - since_us : 0;
-}
-
-/* A committed index, for the `since` of a command. Never 0, which means "not set". 1 is safe even
- * before any commit: the first entry is a configuration, so every command comes after it. */
-static inline uint64_t zn_group_committed_index(const struct zmqnet_raft *group)
-{
-    uint64_t index = group->raft ? zn_raft_commit_index(group->raft) : 0;
-    return index > 0 ? index : 1;
+    return !group->limits.is_gated || zn_schedule_enter(&group->actor, gate);
 }
 
 #endif

@@ -3,10 +3,10 @@
 #ifndef ZN_GROUP_INVARIANTS_H
 #define ZN_GROUP_INVARIANTS_H
 
-struct zmqnet_raft;
+struct zn_group;
 
 /* Asserts the invariants at the end of each turn, in all builds. It takes constant time, and reads
  * nothing that a job may own. */
-void zn_invariants_assert(const struct zmqnet_raft *group);
+void zn_invariants_assert(const struct zn_group *group);
 
 #endif

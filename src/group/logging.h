@@ -10,38 +10,22 @@
 #include "cluster/health.h"
 #include "raft/raft.h"
 
-struct zmqnet_raft;
-
-/* What was last logged, for comparison with the current turn. */
-struct zn_logging {
-    uint64_t leader_term; /* 0: there was no leader yet */
-    char leader[ZN_NAME_MAX + 1];
-    uint64_t member_id; /* 0: there was no Raft instance yet */
-    enum zmqnet_role role;
-    struct zn_raft_command *configuration; /* a reference */
-    bool was_ever_ready;
-    enum zn_unready readiness;
-    uint64_t unready_since_us; /* 0: it is ready */
-};
+struct zn_group;
 
 /* In each turn: logs any change of the configuration, the role, the leader or the readiness. */
-void zn_logging_update(struct zmqnet_raft *group, const struct zn_raft_status *raft,
+void zn_logging_update(struct zn_group *group, const struct zn_raft_status *raft,
                        enum zn_unready readiness);
-/* When the status changes: logs a stuck callback, throttling, and entries on one disk only. */
-void zn_logging_overload(struct zmqnet_raft *group, const struct zmqnet_raft_status *before,
+/* Before a new status is published: logs a stuck callback, throttling, and entries that are on one
+ * disk only. */
+void zn_logging_overload(struct zn_group *group, const struct zmqnet_raft_status *before,
                          const struct zmqnet_raft_status *now);
-void zn_logging_close(struct zn_logging *logging);
 
-void zn_logging_snapshot(struct zmqnet_raft *group, const struct zn_raft_snapshot *taken,
+void zn_logging_snapshot(struct zn_group *group, const struct zn_raft_snapshot *taken,
                          uint64_t took_us, const char *cause);
 /* A clean stop leaves the entries from this index on to the next program. */
-void zn_logging_no_snapshot(struct zmqnet_raft *group, uint64_t index, const char *cause);
-void zn_logging_installed(struct zmqnet_raft *group, const struct zn_raft_snapshot *installed);
-/* A shard that has left this replica is deleted. */
-void zn_logging_shard_left(struct zmqnet_raft *group);
-/* A pass of the scrubber has ended. */
-void zn_logging_scrubbed(struct zmqnet_raft *group, uint64_t took_us, bool is_first);
+void zn_logging_no_snapshot(struct zn_group *group, uint64_t index, const char *cause);
+void zn_logging_installed(struct zn_group *group, const struct zn_raft_snapshot *installed);
 /* The alarm about this entry has ended. */
-void zn_logging_converged(struct zmqnet_raft *group, uint64_t index, enum zn_alarm_end end);
+void zn_logging_converged(struct zn_group *group, uint64_t index, enum zn_alarm_end end);
 
 #endif

@@ -2,63 +2,20 @@
 #include "group/membership_driver.h"
 
 #include <assert.h>
-#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/array.h"
 #include "base/errors.h"
 #include "cluster/upgrade.h"
 #include "group/internal.h"
-#include "log/logs.h"
-#include "log/shards.h"
-
-#define REMIND_US (10 * ZN_SECOND)
-
-/* ---- connections to the members ---- */
-
-/* Any replica may be the last to hold a shard when the next file drops it. */
-static void add_holders(struct zn_contacts *all, const struct zmqnet_raft *parent)
-{
-    const struct zn_shards *shards = parent->shards;
-    for (size_t i = 0; i < zmqnet_peers_count(parent->roster.file); i++) {
-        const struct zn_contact contact = zn_contact_from_peers(parent->roster.file, (int)i);
-        zn_contact_add(all, &contact);
-    }
-    for (int i = 0; i < shards->unlisted_n; i++)
-        zn_contact_add(all, &shards->unlisted[i].contact);
-}
-
-void zn_membership_driver_pin(struct zn_groups *groups)
-{
-    zmqnet_node *node = groups->logs[0]->node;
-    struct zn_contacts *all = malloc(sizeof *all);
-    if (!all)
-        return;
-    bool is_needed = false;
-    all->at[0] = zn_node_contact(node, zn_node_find(node, zmqnet_node_name(node)));
-    all->n = 1;
-    ZN_GROUPS_EACH (group, &groups->schedule) {
-        is_needed = is_needed || group->shards || group->roster.configuration;
-        if (group->shards)
-            add_holders(all, group);
-        else if (zn_roster_needs_unlisted(&group->roster))
-            zn_contact_merge(all, group->roster.configuration);
-    }
-    zn_contact_sort(all); /* so that it changes only when a replica comes or goes */
-    groups->must_pin = is_needed && zn_node_pin_peers(node, all->at, all->n) != 0;
-    free(all);
-}
-
-static void pin_later(struct zmqnet_raft *group)
-{
-    if (group->groups)
-        group->groups->must_pin = true;
-}
+#include "group/snapshot_take.h"
+#include "group/status.h"
+#include "runtime/replicas.h"
 
 /* ---- the roster ---- */
 
 /* Grows the large per-slot tables, which have only as many slots as the roster needs. */
-static bool reserve_slots(struct zmqnet_raft *group, int needed)
+static bool reserve_slots(struct zn_group *group, int needed)
 {
     struct zn_roster *roster = &group->roster;
     if (needed <= roster->slots_max)
@@ -67,7 +24,7 @@ static bool reserve_slots(struct zmqnet_raft *group, int needed)
     if (!ZN_ARRAY_RESIZE(roster->replicas, n, (size_t)needed) ||
         !ZN_ARRAY_RESIZE(group->bootstrap.replicas, n, (size_t)needed) ||
         !ZN_ARRAY_RESIZE(group->divergence.peers, n, (size_t)needed)) {
-        zn_events_out_of_memory(group);
+        zn_events_out_of_memory(&group->actor);
         return false;
     }
     roster->slots_max = needed;
@@ -75,7 +32,7 @@ static bool reserve_slots(struct zmqnet_raft *group, int needed)
     return true;
 }
 
-void zn_membership_driver_close(struct zmqnet_raft *group)
+void zn_membership_driver_close(struct zn_group *group)
 {
     zn_roster_close(&group->roster);
     free(group->roster.replicas);
@@ -84,48 +41,24 @@ void zn_membership_driver_close(struct zmqnet_raft *group)
 }
 
 /* The slot now belongs to another replica, so every module forgets the former one. */
-static void reset_slot(struct zmqnet_raft *group, int slot)
+static void reset_slot(struct zn_group *group, int slot)
 {
-    struct zn_replica *replica = &group->roster.replicas[slot];
     assert(!group->catchup.reads[slot]);
-    /* Another group may have connected it already, and then no event will say so. */
-    replica->is_up = zn_node_is_up(group->node, replica->node_index);
-    group->membership_driver.peers[slot] =
-        (struct zn_membership_peer){.has_new_connection = replica->is_up};
     zn_bootstrap_forget(&group->bootstrap, slot);
     zn_membership_forget(&group->membership, slot);
     zn_divergence_forget(&group->divergence, slot);
     zn_health_forget(&group->health, slot);
-    zn_bootstrap_driver_forget(&group->bootstrap_driver, slot);
-    zn_status_forget(&group->reports, slot);
-    zn_outbox_forget(&group->outbox, slot);
-    if (group->shards) {
-        group->shards->founding.peers[slot] = (struct zn_founding_peer){0};
-        group->shards->map.peers[slot] = (struct zn_shard_view){0};
-    }
+    group->bootstrap_driver.runs_old_version[slot] = false;
+    group->reports.match_index[slot] = 0;
+    group->outbox.links[slot] = (struct zn_outbox_link){0};
 }
 
-static void roster_changed(struct zmqnet_raft *group, const bool is_new[ZN_REPLICAS_MAX])
+static void roster_changed(struct zn_group *group, const bool is_new[ZN_REPLICAS_MAX])
 {
-    for (int slot = 0; slot < group->roster.n; slot++) {
-        struct zn_replica *replica = &group->roster.replicas[slot];
-        replica->node_index = zn_node_find(group->node, replica->name);
+    zn_replicas_roster_changed(&group->actor, is_new);
+    for (int slot = 0; slot < group->roster.n; slot++)
         if (is_new[slot])
             reset_slot(group, slot);
-        if (group->shards) /* keep its shard reports, even if the peers file drops it */
-            replica->is_pinned = replica->node_index >= 0;
-    }
-    pin_later(group);
-}
-
-int zn_membership_driver_add_unlisted(struct zmqnet_raft *group, const char *name)
-{
-    bool is_new[ZN_REPLICAS_MAX] = {false};
-    if (!reserve_slots(group, zn_roster_slots_needed(&group->roster, NULL, NULL)))
-        return ZN_NO_SLOT;
-    int slot = zn_roster_add_unlisted(&group->roster, name, is_new);
-    roster_changed(group, is_new);
-    return slot;
 }
 
 static void forget_accepted_leader(struct zn_roster *roster)
@@ -134,45 +67,39 @@ static void forget_accepted_leader(struct zn_roster *roster)
         roster->replicas[slot].is_accepted_leader = false;
 }
 
-void zn_membership_driver_accept_leader(struct zmqnet_raft *group, const char *name)
+void zn_group_accept_leader(struct zn_group *group, const char *name)
 {
     int slot = zn_roster_find_name(&group->roster, name);
     if (slot != ZN_NO_SLOT && group->roster.replicas[slot].is_accepted_leader)
         return;
     forget_accepted_leader(&group->roster);
-    slot = zn_membership_driver_add_unlisted(group, name);
+    if (!reserve_slots(group, zn_roster_slots_needed(&group->roster, NULL, NULL)))
+        return;
+    bool is_new[ZN_REPLICAS_MAX] = {false};
+    slot = zn_roster_add_unlisted(&group->roster, name, is_new);
+    roster_changed(group, is_new);
     if (slot != ZN_NO_SLOT)
         group->roster.replicas[slot].is_accepted_leader = true;
 }
 
-/* Asks a replica that the new peers file removes to reload that file, since `zmqnet reload` does
- * not contact it. The reload may fail, so the request is repeated for as long as it is a member. */
-static void remind_if_removed(struct zmqnet_raft *group, int slot)
+/* A removed replica is reminded for as long as it is a member. */
+static void remind_if_removed(struct zn_group *group, int slot)
 {
-    const struct zn_replica *replica = &group->roster.replicas[slot];
-    group->membership_driver.peers[slot].remind_us = 0;
-    bool is_needed = group->shards ? replica->node_index >= 0 : replica->member.id != 0;
-    /* A shard leaves this to its parent. */
-    if (slot == group->roster.self || !is_needed || group->shard.parent)
-        return;
-    if (replica->is_listed)
-        return;
-    if (zn_node_config_matches(group->node, replica->node_index))
-        return;
-    zn_outbox_send(group, slot, &(struct zn_cluster_message){.type = ZN_CLUSTER_MSG_REMOVED});
-    group->membership_driver.peers[slot].remind_us = group->now_us + REMIND_US;
+    if (!group->policy.ignores_removed_replicas)
+        zn_replicas_remind_if_removed(&group->actor, slot, group->bootstrap.own.log_id,
+                                      group->roster.replicas[slot].member.id != 0);
 }
 
-static void compare_files(const struct zmqnet_raft *group, bool has_same_file[ZN_REPLICAS_MAX])
+static void compare_files(const struct zn_group *group, bool has_same_file[ZN_REPLICAS_MAX])
 {
     for (int slot = 0; slot < group->roster.n; slot++) {
         const struct zn_replica *replica = &group->roster.replicas[slot];
-        has_same_file[slot] = zn_node_config_matches(group->node, replica->node_index);
+        has_same_file[slot] = zn_node_config_matches(group->actor.node, replica->node_index);
     }
 }
 
-int zn_membership_driver_check_file(const struct zmqnet_raft *group, const zmqnet_peers *file,
-                                    struct zmqnet_diag *diag)
+int zn_group_check_file(const struct zn_group *group, const zmqnet_peers *file,
+                        struct zmqnet_diag *diag)
 {
     bool has_same_file[ZN_REPLICAS_MAX];
     compare_files(group, has_same_file);
@@ -188,40 +115,34 @@ int zn_membership_driver_check_file(const struct zmqnet_raft *group, const zmqne
                         *name ? " " : "", name, group->roster.replicas[member].name);
 }
 
-void zn_membership_driver_file_changed(struct zmqnet_raft *group)
+void zn_membership_driver_file_changed(struct zn_group *group)
 {
-    zn_schedule_turn(group);
-    zmqnet_peers *file = zmqnet_node_peers(group->node);
+    zn_schedule_turn(&group->actor);
+    zmqnet_peers *file = zmqnet_node_peers(group->actor.node);
     if (!reserve_slots(group, zn_roster_slots_needed(&group->roster, file, NULL))) {
         zmqnet_peers_free(&file);
         return;
     }
-    bool is_reload = group->roster.file && group->roster.file != file;
     bool is_new[ZN_REPLICAS_MAX];
-    zn_roster_set_file(&group->roster, file, is_new);
-    zn_roster_set_self(&group->roster, zmqnet_node_name(group->node), is_new);
-    struct zn_program *announced = &group->roster.replicas[group->roster.self].announced;
-    snprintf(announced->name, sizeof announced->name, "%s", group->options.program);
-    announced->version = group->options.announced_version;
+    bool is_reload = zn_replicas_set_file(&group->actor, file, is_new);
     roster_changed(group, is_new);
     if (!is_reload)
         return;
     for (int slot = 0; slot < group->roster.n; slot++)
         remind_if_removed(group, slot);
-    zn_bootstrap_follow_file(&group->bootstrap, &group->roster, group->now_us);
+    zn_bootstrap_follow_file(&group->bootstrap, &group->roster, group->actor.now_us);
     zn_membership_file_changed(&group->membership);
 }
 
-void zn_membership_driver_follow_raft(struct zmqnet_raft *group)
+void zn_membership_driver_follow_raft(struct zn_group *group)
 {
     struct zn_roster *roster = &group->roster;
     const struct zn_raft_status status = zn_group_raft_status(group);
     if (status.member_id != zn_roster_self(roster)->member_id) {
         zn_roster_set_own_id(roster, status.member_id);
-        pin_later(group);
+        zn_replicas_pin_later(&group->actor);
     }
-    if (roster->is_of_shard && status.role == ZMQNET_ROLE_MEMBER &&
-        status.configuration_index <= status.commit_index)
+    if (status.role == ZMQNET_ROLE_MEMBER && status.configuration_index <= status.commit_index)
         forget_accepted_leader(roster);
     if (status.configuration == roster->configuration)
         return;
@@ -234,36 +155,11 @@ void zn_membership_driver_follow_raft(struct zmqnet_raft *group)
     roster_changed(group, is_new);
 }
 
-void zn_membership_driver_peer_changed(struct zmqnet_raft *group, int slot, enum zmqnet_state state)
+void zn_membership_driver_tick(struct zn_group *group, int slot)
 {
-    group->roster.replicas[slot].is_up = state == ZMQNET_STATE_UP || state == ZMQNET_STATE_SUSPECT;
-    group->roster.replicas[slot].is_closing = state == ZMQNET_STATE_CLOSING;
-    if (state != ZMQNET_STATE_SUSPECT)
-        group->roster.replicas[slot].announced = (struct zn_program){0};
-    /* Nothing is sent before the tick: the mesh's handshake has to leave first. */
-    if (state == ZMQNET_STATE_UP)
-        group->membership_driver.peers[slot].has_new_connection = true;
-}
-
-/* Warns of a dropped replica that still leads shards, although it was asked to reload. */
-static void report_old_file(struct zmqnet_raft *parent, int slot)
-{
-    const struct zn_shard_view *view = &parent->shards->map.peers[slot];
-    if (view->is_current && !zn_bitmap_is_empty(&view->sets.of[ZN_SHARDS_LED]))
-        zn_events_report(parent, ZN_CONTINUE, ZMQNET_RAFT_EVENT_WAITING,
-                         "%s still leads shards, and lacks the peers file that drops it: copy that "
-                         "to its machine",
-                         parent->roster.replicas[slot].name);
-}
-
-void zn_membership_driver_tick(struct zmqnet_raft *group, int slot)
-{
-    struct zn_membership_peer *peer = &group->membership_driver.peers[slot];
-    bool is_reminder_due = peer->remind_us != 0 && group->now_us >= peer->remind_us;
-    if (peer->has_new_connection || is_reminder_due)
+    struct zn_actor_peer *peer = &group->actor.peers[slot];
+    if (peer->has_new_connection || zn_replicas_is_reminder_due(&group->actor, slot))
         remind_if_removed(group, slot);
-    if (is_reminder_due && peer->remind_us != 0 && group->shards)
-        report_old_file(group, slot);
     if (peer->has_new_connection)
         zn_health_report_again(&group->health);
     peer->has_new_connection = false;
@@ -271,29 +167,30 @@ void zn_membership_driver_tick(struct zmqnet_raft *group, int slot)
 
 /* Raft restarts from the latest snapshot, but the program cannot undo what it has applied since. So
  * the restart waits for a snapshot that covers all applied entries. */
-void zn_membership_driver_follow_role(struct zmqnet_raft *group)
+void zn_membership_driver_follow_role(struct zn_group *group)
 {
     const struct zn_raft_status status = zn_group_raft_status(group);
     bool is_unwanted = zn_roster_self(&group->roster)->wanted == ZMQNET_ROLE_NONE;
     if (is_unwanted && status.role == ZMQNET_ROLE_WITNESS)
         zn_raft_expect_removal(group->raft);
-    if (group->shard.parent || !zn_membership_is_restart_due(&group->roster, &status))
+    if (group->policy.keeps_state_until_deleted ||
+        !zn_membership_is_restart_due(&group->roster, &status))
         return;
     if (zn_raft_is_at_snapshot(group->raft))
         /* Retried in a later turn if it fails. */
-        (void)!zn_raft_restart(group->raft, group->now_us);
+        (void)!zn_raft_restart(group->raft, group->actor.now_us);
     else if (!zn_snapshot_take_is_paused(group))
         zn_snapshot_take_request(group, status.commit_index);
 }
 
 /* ---- another program ---- */
 
-static bool is_other_program(const struct zmqnet_raft *group, const struct zn_program *program)
+static bool is_other_program(const struct zn_group *group, const struct zn_program *program)
 {
     return zn_group_keeps_state(group) && zn_program_is_other(program, group->options.program);
 }
 
-int zn_membership_driver_check_program(const struct zmqnet_raft *group, struct zmqnet_diag *diag)
+int zn_membership_driver_check_program(const struct zn_group *group, struct zmqnet_diag *diag)
 {
     const struct zn_program program =
         zn_raft_configuration_program(zn_group_raft_status(group).configuration);
@@ -304,22 +201,22 @@ int zn_membership_driver_check_program(const struct zmqnet_raft *group, struct z
                         zn_program_text(group->options.program));
 }
 
-void zn_membership_driver_stop_other_program(struct zmqnet_raft *group)
+void zn_membership_driver_stop_other_program(struct zn_group *group)
 {
     const struct zn_program *program = &group->roster.program;
     if (is_other_program(group, program))
-        zn_events_report(group, ZN_STOP, ZMQNET_RAFT_EVENT_MISMATCH, ZN_OTHER_PROGRAM_TEXT,
+        zn_events_report(&group->actor, ZN_STOP, ZMQNET_RAFT_EVENT_MISMATCH, ZN_OTHER_PROGRAM_TEXT,
                          zn_program_text(program->name), zn_program_text(group->options.program));
 }
 
 /* ---- at the leader ---- */
 
-static void gather_facts(const struct zmqnet_raft *group, struct zn_membership_facts *facts)
+static void gather_facts(const struct zn_group *group, struct zn_membership_facts *facts)
 {
     assert(group->raft);
     facts->roster = &group->roster;
-    facts->now_us = group->now_us;
-    facts->name_hash = group->name_hash;
+    facts->now_us = group->actor.now_us;
+    facts->name_hash = group->actor.name_hash;
     const struct zn_raft_status status = zn_group_raft_status(group);
     facts->last_index = status.last_index;
     /* Until a leader has committed an entry, the configuration of an earlier one may come back. */
@@ -333,7 +230,7 @@ static void gather_facts(const struct zmqnet_raft *group, struct zn_membership_f
     zn_group_progress(group, facts->progress);
 }
 
-void zn_membership_driver_reconcile(struct zmqnet_raft *group)
+void zn_membership_driver_reconcile(struct zn_group *group)
 {
     struct zn_membership_facts facts;
     int leader = zn_group_find_leader(group);
@@ -342,7 +239,8 @@ void zn_membership_driver_reconcile(struct zmqnet_raft *group)
         gather_facts(group, &facts);
         zn_membership_watch_leader(&group->membership, &facts, leader);
     }
-    if (!zn_membership_is_due(&group->membership, leader == group->roster.self, group->now_us))
+    if (!zn_membership_is_due(&group->membership, leader == group->roster.self,
+                              group->actor.now_us))
         return;
     gather_facts(group, &facts);
     if (zn_upgrade_next_version(&group->roster) != 0)
@@ -350,22 +248,23 @@ void zn_membership_driver_reconcile(struct zmqnet_raft *group)
     struct zn_membership_actions actions = zn_membership_step(&group->membership, &facts);
     if (actions.transfer_to != ZN_NO_SLOT) {
         uint64_t member_id = group->roster.replicas[actions.transfer_to].member_id;
-        (void)!zn_raft_transfer_leadership(group->raft, group->now_us, member_id);
+        (void)!zn_raft_transfer_leadership(group->raft, group->actor.now_us, member_id);
     }
     if (actions.configuration)
-        (void)!zn_raft_propose_configuration(group->raft, group->now_us, actions.configuration);
+        (void)!zn_raft_propose_configuration(group->raft, group->actor.now_us,
+                                             actions.configuration);
     zn_raft_command_drop(&actions.configuration);
 }
 
-bool zn_membership_driver_is_at_rest(const struct zmqnet_raft *group)
+bool zn_membership_driver_is_at_rest(const struct zn_group *group)
 {
     /* After our own reload, every member seems to have another peers file until it has answered.
-     * That answer resumes no shard, because the member's file has not changed. */
+     * That answer resumes no group, because the member's file has not changed. */
     for (int slot = 0; slot < group->roster.n; slot++) {
         const struct zn_replica *replica = &group->roster.replicas[slot];
         if (slot == group->roster.self || replica->member.id == 0)
             continue;
-        bool is_file_unknown = zn_node_awaits_config(group->node, replica->node_index);
+        bool is_file_unknown = zn_node_awaits_config(group->actor.node, replica->node_index);
         ZN_SOMETIMES(is_file_unknown,
                      "a leader does not quiesce before it knows its members' files");
         if (is_file_unknown)
@@ -376,8 +275,8 @@ bool zn_membership_driver_is_at_rest(const struct zmqnet_raft *group)
     return zn_membership_is_at_rest(&facts);
 }
 
-void zn_membership_driver_status(struct zmqnet_raft *group, struct zmqnet_raft_status *log,
-                                 const struct zmqnet_peer_status *peers, size_t peers_n)
+void zn_group_describe_members(struct zn_group *group, struct zmqnet_raft_status *log,
+                               const struct zmqnet_peer_status *peers, size_t peers_n)
 {
     const struct zn_roster *roster = &group->roster;
     struct zn_membership_facts facts;

@@ -16,14 +16,12 @@
 
 #include "store/store.h"
 
-struct zmqnet_raft;
+struct zn_group;
 
-/* For ZN_STORE_BAD_FILE and ZN_STORE_REPAIRED. */
-void zn_repair_begin(struct zmqnet_raft *group, const struct zn_datafile *file,
-                     const struct zn_fault *fault);
-void zn_repair_end(struct zmqnet_raft *group, const struct zn_datafile *file);
+/* For ZN_STORE_BAD_FILE. */
+void zn_repair_begin(struct zn_group *group, const struct zn_store_completion *notice);
 
 /* After zn_store_tick(): takes the next step of each repair. */
-void zn_repair_tick(struct zmqnet_raft *group);
+void zn_repair_tick(struct zn_group *group);
 
 #endif

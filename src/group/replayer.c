@@ -11,7 +11,7 @@ void zn_replayer_release(struct zn_replayer *replayer)
         zn_entries_free(&replayer->read.wal.entries);
 }
 
-void zn_replayer_entries_read(struct zmqnet_raft *group, const struct zn_store_completion *read)
+void zn_replayer_entries_read(struct zn_group *group, const struct zn_store_completion *read)
 {
     const struct zn_fault *fault = &read->fault;
     group->replayer.is_reading = false;
@@ -20,17 +20,18 @@ void zn_replayer_entries_read(struct zmqnet_raft *group, const struct zn_store_c
     bool is_given_up = read->entries->is_given_up;
     ZN_SOMETIMES(!is_given_up, "a replay reads a segment again");
     if (is_given_up && (fault->error == 0 || fault->is_unreadable))
-        zn_events_report_fault(group, ZN_STOP, fault,
+        zn_events_report_fault(&group->actor, ZN_STOP, fault,
                                "its entries are not applied yet: check the disk, and start the "
                                "replica again");
 }
 
-uint32_t zn_replayer_read(struct zmqnet_raft *group, uint64_t index,
+uint32_t zn_replayer_read(struct zn_group *group, uint64_t index,
                           const struct zn_raft_entry **entries)
 {
     struct zn_replayer *replayer = &group->replayer;
     struct zn_wal_entries *wal = &replayer->read.wal;
-    if (replayer->is_reading || zn_store_backs_off(group->store, ZN_WORK_REPLAY, group->now_us))
+    if (replayer->is_reading ||
+        zn_store_backs_off(group->store, ZN_WORK_REPLAY, group->actor.now_us))
         return 0;
     if (wal->first <= index && index < wal->first + wal->entries.n) {
         *entries = wal->entries.at + (index - wal->first);
@@ -49,13 +50,13 @@ uint32_t zn_replayer_read(struct zmqnet_raft *group, uint64_t index,
 
 /* A role without a state may run another program. It applies the entries of an earlier role only
  * if it has to: it is still a member, or a repair needs a snapshot. */
-static bool needs_entries(const struct zmqnet_raft *group)
+static bool needs_entries(const struct zn_group *group)
 {
     return zn_group_keeps_state(group) || !zn_raft_is_at_snapshot(group->raft) ||
            zn_store_bad_files(group->store).records;
 }
 
-bool zn_replayer_next(struct zmqnet_raft *group, struct zn_raft_action *action)
+bool zn_replayer_next(struct zn_group *group, struct zn_raft_action *action)
 {
     if (zn_raft_replay_index(group->raft) == 0) {
         zn_replayer_release(&group->replayer);

@@ -15,21 +15,17 @@
 #include "raft/raft.h"
 #include "store/store.h"
 
-struct zmqnet_raft;
-
-struct zn_replayer {
-    bool is_reading; /* the store owns `read` meanwhile */
-    struct zn_entries_read read;
-};
+struct zn_group;
+struct zn_replayer;
 
 /* As zn_raft_next(), for the APPLY of entries that are only in the WAL. */
-bool zn_replayer_next(struct zmqnet_raft *group, struct zn_raft_action *action);
+bool zn_replayer_next(struct zn_group *group, struct zn_raft_action *action);
 /* Gets entries of the WAL from `index` on, valid until the next call. Returns their number; 0: they
  * have to be read, so ask again in the next turn. */
-uint32_t zn_replayer_read(struct zmqnet_raft *group, uint64_t index,
+uint32_t zn_replayer_read(struct zn_group *group, uint64_t index,
                           const struct zn_raft_entry **entries);
 /* For the ZN_STORE_ENTRIES_READ of a replay. */
-void zn_replayer_entries_read(struct zmqnet_raft *group, const struct zn_store_completion *read);
+void zn_replayer_entries_read(struct zn_group *group, const struct zn_store_completion *read);
 /* Frees the entries that were read. */
 void zn_replayer_release(struct zn_replayer *replayer);
 

@@ -5,6 +5,8 @@
 #include <stdlib.h>
 
 #include "group/internal.h"
+#include "group/outbox.h"
+#include "group/snapshots.h"
 
 /* ---- the leader ---- */
 
@@ -15,7 +17,7 @@ struct outgoing_chunk {
     uint8_t data[];
 };
 
-static void on_chunk_read(struct zmqnet_raft *group, struct zn_snapshot_chunk *chunk,
+static void on_chunk_read(struct zn_group *group, struct zn_snapshot_chunk *chunk,
                           const struct zn_fault *fault)
 {
     struct outgoing_chunk *outgoing = (struct outgoing_chunk *)chunk;
@@ -30,7 +32,7 @@ static void on_chunk_read(struct zmqnet_raft *group, struct zn_snapshot_chunk *c
 }
 
 /* An early return is safe: Raft retries, as after a lost message. */
-void zn_snapshot_transfer_send_chunk(struct zmqnet_raft *group, const struct zn_raft_message *m)
+void zn_snapshot_transfer_send_chunk(struct zn_group *group, const struct zn_raft_message *m)
 {
     assert(m->type == ZN_RAFT_MSG_INSTALL_SNAPSHOT);
     const struct zn_raft_install_snapshot *install = &m->install_snapshot;
@@ -54,7 +56,7 @@ void zn_snapshot_transfer_send_chunk(struct zmqnet_raft *group, const struct zn_
 
 /* ---- the follower ---- */
 
-void zn_snapshot_transfer_store_chunk(struct zmqnet_raft *group,
+void zn_snapshot_transfer_store_chunk(struct zn_group *group,
                                       const struct zn_raft_install_snapshot *m, const void *data)
 {
     struct zn_snapshot_transfer *transfer = &group->snapshot_transfer;
@@ -66,7 +68,7 @@ void zn_snapshot_transfer_store_chunk(struct zmqnet_raft *group,
     zn_raft_set_unwritten_chunks(group->raft, transfer->unwritten_n, transfer->unwritten_bytes);
 }
 
-void zn_snapshot_transfer_chunk_written(struct zmqnet_raft *group, size_t bytes)
+void zn_snapshot_transfer_chunk_written(struct zn_group *group, size_t bytes)
 {
     struct zn_snapshot_transfer *transfer = &group->snapshot_transfer;
     transfer->unwritten_n--;
@@ -74,8 +76,7 @@ void zn_snapshot_transfer_chunk_written(struct zmqnet_raft *group, size_t bytes)
     zn_raft_set_unwritten_chunks(group->raft, transfer->unwritten_n, transfer->unwritten_bytes);
 }
 
-void zn_snapshot_transfer_install(struct zmqnet_raft *group,
-                                  const struct zn_raft_snapshot *snapshot)
+void zn_snapshot_transfer_install(struct zn_group *group, const struct zn_raft_snapshot *snapshot)
 {
     struct zn_snapshot_transfer *transfer = &group->snapshot_transfer;
     assert(!transfer->has_failed);
@@ -84,10 +85,10 @@ void zn_snapshot_transfer_install(struct zmqnet_raft *group,
 }
 
 /* From here on the replica stores entries again, even if its program never loads the snapshot. */
-static void adopt(struct zmqnet_raft *group, struct zn_raft_command *configuration)
+static void adopt(struct zn_group *group, struct zn_raft_command *configuration)
 {
     const struct zn_raft_snapshot *snapshot = &group->snapshot_transfer.snapshot;
-    zn_raft_snapshot_installed(group->raft, group->now_us, configuration);
+    zn_raft_snapshot_installed(group->raft, group->actor.now_us, configuration);
     zn_snapshots_request_load(&group->snapshots, snapshot);
     /* If it becomes the leader, it has to pass this snapshot on: it can take no full snapshot of
      * its own before it has loaded this one. */
@@ -97,7 +98,7 @@ static void adopt(struct zmqnet_raft *group, struct zn_raft_command *configurati
     zn_snapshots_add(group, snapshot);
 }
 
-void zn_snapshot_transfer_installed(struct zmqnet_raft *group,
+void zn_snapshot_transfer_installed(struct zn_group *group,
                                     const struct zn_store_completion *installed)
 {
     struct zn_raft_command *configuration = installed->configuration;
@@ -109,23 +110,23 @@ void zn_snapshot_transfer_installed(struct zmqnet_raft *group,
     if (installed->rc == 0)
         return;
     if (fault->is_invalid)
-        zn_events_report(group, ZN_CONTINUE, ZMQNET_RAFT_EVENT_BAD_MESSAGE,
+        zn_events_report(&group->actor, ZN_CONTINUE, ZMQNET_RAFT_EVENT_BAD_MESSAGE,
                          "refused a snapshot that no correct leader sends: %s. Run `zmqnet "
                          "inspect` on the leader's data directory; if that is sound, somebody else "
                          "has its key: give it a new one",
                          fault->what);
     else if (installed->rc == ZMQNET_EPROTO)
-        zn_events_report(group, ZN_CONTINUE, ZMQNET_RAFT_EVENT_DISK_ERROR,
+        zn_events_report(&group->actor, ZN_CONTINUE, ZMQNET_RAFT_EVENT_DISK_ERROR,
                          "the snapshot from the leader did not arrive whole (%s), and comes again",
                          fault->what);
     group->snapshot_transfer.has_failed = true;
 }
 
-void zn_snapshot_transfer_tick(struct zmqnet_raft *group)
+void zn_snapshot_transfer_tick(struct zn_group *group)
 {
     if (!group->snapshot_transfer.has_failed ||
-        zn_store_backs_off(group->store, ZN_WORK_INSTALL, group->now_us))
+        zn_store_backs_off(group->store, ZN_WORK_INSTALL, group->actor.now_us))
         return;
     group->snapshot_transfer.has_failed = false;
-    zn_raft_snapshot_installed(group->raft, group->now_us, NULL);
+    zn_raft_snapshot_installed(group->raft, group->actor.now_us, NULL);
 }

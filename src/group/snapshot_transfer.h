@@ -6,28 +6,19 @@
 #include "raft/raft.h"
 #include "store/store.h"
 
-struct zmqnet_raft;
-
-/* At the follower. */
-struct zn_snapshot_transfer {
-    struct zn_raft_snapshot snapshot; /* that is being installed */
-    bool has_failed;                  /* to install it; Raft is told after the store's back-off */
-    uint64_t unwritten_bytes;         /* of chunks that wait for the disk */
-    uint32_t unwritten_n;             /* the number of those chunks */
-};
+struct zn_group;
 
 /* At the leader: reads the chunk that the message names, then sends both. */
-void zn_snapshot_transfer_send_chunk(struct zmqnet_raft *group, const struct zn_raft_message *m);
+void zn_snapshot_transfer_send_chunk(struct zn_group *group, const struct zn_raft_message *m);
 
 /* At the follower. A chunk that cannot be stored shows when the snapshot is installed. */
-void zn_snapshot_transfer_store_chunk(struct zmqnet_raft *group,
+void zn_snapshot_transfer_store_chunk(struct zn_group *group,
                                       const struct zn_raft_install_snapshot *m, const void *chunk);
-void zn_snapshot_transfer_chunk_written(struct zmqnet_raft *group, size_t bytes);
+void zn_snapshot_transfer_chunk_written(struct zn_group *group, size_t bytes);
 /* For ZN_RAFT_ACT_INSTALL_SNAPSHOT. It waits for the disk only: the applier loads when it can. */
-void zn_snapshot_transfer_install(struct zmqnet_raft *group,
-                                  const struct zn_raft_snapshot *snapshot);
-void zn_snapshot_transfer_installed(struct zmqnet_raft *group,
+void zn_snapshot_transfer_install(struct zn_group *group, const struct zn_raft_snapshot *snapshot);
+void zn_snapshot_transfer_installed(struct zn_group *group,
                                     const struct zn_store_completion *installed);
-void zn_snapshot_transfer_tick(struct zmqnet_raft *group);
+void zn_snapshot_transfer_tick(struct zn_group *group);
 
 #endif

@@ -5,6 +5,8 @@
 
 #include "group/internal.h"
 
+#define LEADERLESS_AWAITED_US (2 * ZN_SECOND)
+
 /* ---- loading ---- */
 
 void zn_snapshots_request_load(struct zn_snapshots *snapshots, const struct zn_raft_snapshot *which)
@@ -22,7 +24,7 @@ struct zn_raft_snapshot zn_snapshots_take_due_load(struct zn_snapshots *snapshot
     return snapshots->to_load;
 }
 
-void zn_snapshots_end_load(struct zmqnet_raft *group)
+void zn_snapshots_end_load(struct zn_group *group)
 {
     struct zn_snapshots *snapshots = &group->snapshots;
     bool is_overtaken = snapshots->loading_index < zn_store_snapshot_index(group->store);
@@ -34,17 +36,17 @@ void zn_snapshots_end_load(struct zmqnet_raft *group)
 
 /* ---- compaction ---- */
 
-static size_t count_old_pins(const struct zmqnet_raft *group)
+static size_t count_old_pins(const struct zn_group *group)
 {
     uint64_t latest_index = zn_store_snapshot_index(group->store);
     uint64_t indexes[ZN_RAFT_BACKUPS_MAX];
     size_t old_n = 0;
-    for (size_t i = zn_pins_list(&group->snapshots.pins, group->now_us, indexes); i-- > 0;)
+    for (size_t i = zn_pins_list(&group->snapshots.pins, group->actor.now_us, indexes); i-- > 0;)
         old_n += indexes[i] != ZN_LEADERLESS_BACKUP_INDEX && indexes[i] < latest_index;
     return old_n;
 }
 
-static void compact(struct zmqnet_raft *group, uint64_t latest_bytes)
+static void compact(struct zn_group *group, uint64_t latest_bytes)
 {
     struct zn_snapshots *snapshots = &group->snapshots;
     /* Keep as many bytes of the WAL as the state has. A follower that receives the state then finds
@@ -57,8 +59,8 @@ static void compact(struct zmqnet_raft *group, uint64_t latest_bytes)
     size_t n = ZN_RAFT_PEERS_MAX;
     if (snapshots->loading_index != 0)
         in_use[n++] = snapshots->loading_index;
-    n += zn_pins_list(&snapshots->pins, group->now_us, in_use + n);
-    in_use[n++] = zn_snapshots_recent_full(snapshots, group->now_us);
+    n += zn_pins_list(&snapshots->pins, group->actor.now_us, in_use + n);
+    in_use[n++] = zn_snapshots_recent_full(snapshots, group->actor.now_us);
     if (!zn_store_compact(group->store, kept_bytes, in_use, n))
         return;                                       /* the next compaction deletes more */
     zn_snapshots_forget_leaderless_backup(snapshots); /* no further client begins with it */
@@ -66,9 +68,9 @@ static void compact(struct zmqnet_raft *group, uint64_t latest_bytes)
     snapshots->kept_bytes = kept_bytes;
 }
 
-void zn_snapshots_compact(struct zmqnet_raft *group) { compact(group, 0); }
+void zn_snapshots_compact(struct zn_group *group) { compact(group, 0); }
 
-void zn_snapshots_tick(struct zmqnet_raft *group)
+void zn_snapshots_tick(struct zn_group *group)
 {
     const struct zn_snapshots *snapshots = &group->snapshots;
     if (zn_store_status(group->store).is_compacting)
@@ -78,7 +80,7 @@ void zn_snapshots_tick(struct zmqnet_raft *group)
         compact(group, snapshots->kept_bytes);
 }
 
-void zn_snapshots_add(struct zmqnet_raft *group, const struct zn_raft_snapshot *latest)
+void zn_snapshots_add(struct zn_group *group, const struct zn_raft_snapshot *latest)
 {
     if (latest->index >= zn_store_snapshot_index(group->store)) {
         uint64_t bad_index = zn_store_bad_files(group->store).snapshot_index;
@@ -91,7 +93,25 @@ void zn_snapshots_add(struct zmqnet_raft *group, const struct zn_raft_snapshot *
 
 /* ---- reading ---- */
 
-void zn_snapshots_set_full(struct zmqnet_raft *group, const struct zn_raft_snapshot *taken,
+uint64_t zn_snapshots_recent_full(const struct zn_snapshots *snapshots, uint64_t now_us)
+{
+    return now_us < snapshots->full_us + ZN_RAFT_BACKUP_IDLE_US ? snapshots->full.index : 0;
+}
+
+void zn_snapshots_set_leaderless_backup(struct zn_snapshots *snapshots,
+                                        const struct zn_raft_snapshot *taken, uint64_t now_us)
+{
+    snapshots->leaderless_awaited_us = now_us + LEADERLESS_AWAITED_US;
+    snapshots->leaderless_backup = *taken;
+}
+
+void zn_snapshots_forget_leaderless_backup(struct zn_snapshots *snapshots)
+{
+    snapshots->leaderless_backup.index = 0;
+    snapshots->leaderless_awaited_us = 0;
+}
+
+void zn_snapshots_set_full(struct zn_group *group, const struct zn_raft_snapshot *taken,
                            bool is_full)
 {
     struct zn_snapshots *snapshots = &group->snapshots;
@@ -99,7 +119,7 @@ void zn_snapshots_set_full(struct zmqnet_raft *group, const struct zn_raft_snaps
         return; /* overtaken by one from the leader */
     if (is_full) {
         snapshots->full = *taken;
-        snapshots->full_us = group->now_us;
+        snapshots->full_us = group->actor.now_us;
     } else if (snapshots->full.index == taken->index) {
         snapshots->full.index = 0; /* a repair has replaced that file */
     }
@@ -113,15 +133,15 @@ void zn_snapshots_hold_for_backup(struct zn_snapshots *snapshots, struct zn_pin_
         snapshots->leaderless_awaited_us = 0;
 }
 
-void zn_snapshots_drop_revoked(struct zmqnet_raft *group)
+void zn_snapshots_drop_revoked(struct zn_group *group)
 {
     struct zn_pins *pins = &group->snapshots.pins;
     for (size_t i = 0; i < ZN_RAFT_BACKUPS_MAX; i++)
-        if (zn_node_is_revoked(group->node, pins->at[i].holder.caller))
+        if (zn_node_is_revoked(group->actor.node, pins->at[i].holder.caller))
             zn_pins_release(pins, pins->at[i].holder);
 }
 
-void zn_snapshots_chunk_read(struct zmqnet_raft *group, const struct zn_store_completion *read)
+void zn_snapshots_chunk_read(struct zn_group *group, const struct zn_store_completion *read)
 {
     struct zn_snapshot_chunk *chunk = (struct zn_snapshot_chunk *)read->chunk;
     chunk->done(group, chunk, read->rc == 0 ? NULL : &read->fault);

@@ -9,83 +9,54 @@
 #ifndef ZN_GROUP_SNAPSHOTS_H
 #define ZN_GROUP_SNAPSHOTS_H
 
-#include "raft/raft.h"
 #include "group/pins.h"
+#include "raft/raft.h"
 #include "store/store.h"
 
-struct zmqnet_raft;
+struct zn_group;
+struct zn_snapshots;
 
 /* Stands for the leaderless backup wherever an index names a snapshot's file. */
 #define ZN_LEADERLESS_BACKUP_INDEX 0
-#define ZN_LEADERLESS_AWAITED_US (2 * ZN_SECOND)
-
-struct zn_snapshots {
-    struct zn_raft_snapshot full; /* the latest full snapshot */
-    uint64_t full_us;             /* when it was made; it is kept for a while for its requester */
-    /* The last index of the log, and the current term, when it was taken; index 0: none. */
-    struct zn_raft_snapshot leaderless_backup;
-    /* Until then the leaderless backup counts as current, even if the log has grown, so that the
-     * client that has asked for it can begin to read it. */
-    uint64_t leaderless_awaited_us;
-    struct zn_pins pins;
-    size_t old_pins_n;   /* pins of older snapshots than the latest, at the last compaction */
-    uint64_t kept_bytes; /* how much of the WAL that compaction was to keep */
-    bool is_load_due;
-    struct zn_raft_snapshot to_load;
-    uint64_t loading_index; /* of the file that is being loaded; or 0 */
-};
 
 void zn_snapshots_request_load(struct zn_snapshots *snapshots,
                                const struct zn_raft_snapshot *which);
 struct zn_raft_snapshot zn_snapshots_take_due_load(struct zn_snapshots *snapshots);
 /* The file of the snapshot that was being loaded is closed, so compaction may delete it. */
-void zn_snapshots_end_load(struct zmqnet_raft *group);
+void zn_snapshots_end_load(struct zn_group *group);
 
 /* A new snapshot is durable, and Raft knows it, or a later one from the leader. Compacts. */
-void zn_snapshots_add(struct zmqnet_raft *group, const struct zn_raft_snapshot *latest);
+void zn_snapshots_add(struct zn_group *group, const struct zn_raft_snapshot *latest);
 /* Deletes the WAL segments and the snapshots that nobody needs any more. */
-void zn_snapshots_compact(struct zmqnet_raft *group);
+void zn_snapshots_compact(struct zn_group *group);
 /* Compacts once a backup has let go of an old snapshot: the next one may need the space. */
-void zn_snapshots_tick(struct zmqnet_raft *group);
+void zn_snapshots_tick(struct zn_group *group);
 
 /* Notes whether a snapshot that was just taken or received has the program's state. */
-void zn_snapshots_set_full(struct zmqnet_raft *group, const struct zn_raft_snapshot *taken,
+void zn_snapshots_set_full(struct zn_group *group, const struct zn_raft_snapshot *taken,
                            bool is_full);
 /* The index of the latest full snapshot, while its file is certain to be there; else 0. */
-static inline uint64_t zn_snapshots_recent_full(const struct zn_snapshots *snapshots,
-                                                uint64_t now_us)
-{
-    return now_us < snapshots->full_us + ZN_RAFT_BACKUP_IDLE_US ? snapshots->full.index : 0;
-}
+uint64_t zn_snapshots_recent_full(const struct zn_snapshots *snapshots, uint64_t now_us);
 /* A client reads this snapshot as a backup, so compaction leaves it alone for a while. */
 void zn_snapshots_hold_for_backup(struct zn_snapshots *snapshots, struct zn_pin_holder holder,
                                   uint64_t index, uint64_t now_us);
 /* After a reload of the peers file: releases the pins whose holder's key is revoked. */
-void zn_snapshots_drop_revoked(struct zmqnet_raft *group);
+void zn_snapshots_drop_revoked(struct zn_group *group);
 
-static inline void zn_snapshots_set_leaderless_backup(struct zn_snapshots *snapshots,
-                                                      const struct zn_raft_snapshot *taken,
-                                                      uint64_t now_us)
-{
-    snapshots->leaderless_awaited_us = now_us + ZN_LEADERLESS_AWAITED_US;
-    snapshots->leaderless_backup = *taken;
-}
+void zn_snapshots_set_leaderless_backup(struct zn_snapshots *snapshots,
+                                        const struct zn_raft_snapshot *taken, uint64_t now_us);
 
-static inline void zn_snapshots_forget_leaderless_backup(struct zn_snapshots *snapshots)
-{
-    snapshots->leaderless_backup.index = 0;
-    snapshots->leaderless_awaited_us = 0;
-}
+void zn_snapshots_forget_leaderless_backup(struct zn_snapshots *snapshots);
 
 /* A chunk that is read for a follower, or for a backup. */
 struct zn_snapshot_chunk {
     struct zn_chunk_read read; /* first: for zn_store_read_chunk() */
     /* fault NULL: the read has succeeded. */
-    void (*done)(struct zmqnet_raft *group, struct zn_snapshot_chunk *chunk,
+    void (*done)(struct zn_group *group, struct zn_snapshot_chunk *chunk,
                  const struct zn_fault *fault);
 };
 
 /* For ZN_STORE_CHUNK_READ. */
-void zn_snapshots_chunk_read(struct zmqnet_raft *group, const struct zn_store_completion *read);
+void zn_snapshots_chunk_read(struct zn_group *group, const struct zn_store_completion *read);
 
 #endif

@@ -3,32 +3,20 @@
 
 #include <assert.h>
 #include <errno.h>
-#include <stdlib.h>
-#include <string.h>
 
 #include "base/status_fields.h"
-#include "os/thread.h"
 #include "group/internal.h"
-#include "log/shards.h"
-
-void zn_status_init(struct zmqnet_raft *group)
-{
-    zn_health_init(&group->health);
-    group->reports.reporter = ZN_NO_SLOT;
-    group->shared.status.name = group->options.name;
-    group->shared.status.program = group->options.program;
-    group->shared.status.announced_version = group->options.announced_version;
-    zn_status_default_strings(&group->shared.status);
-}
+#include "group/logging.h"
+#include "group/outbox.h"
 
 /* ---- how far each replica is ---- */
 
-void zn_status_send_progress(struct zmqnet_raft *group)
+void zn_status_send_progress(struct zn_group *group)
 {
     const struct zn_roster *roster = &group->roster;
-    if (group->leader != roster->self || group->now_us < group->reports.next_us)
+    if (group->leader != roster->self || group->actor.now_us < group->reports.next_us)
         return;
-    group->reports.next_us = group->now_us + ZN_RAFT_REPORT_US;
+    group->reports.next_us = group->actor.now_us + ZN_RAFT_REPORT_US;
 
     struct zn_match matches[ZN_RAFT_MEMBERS_MAX];
     struct zn_cluster_message m = {.type = ZN_CLUSTER_MSG_PROGRESS, .progress.matches = matches};
@@ -44,11 +32,12 @@ void zn_status_send_progress(struct zmqnet_raft *group)
     }
     for (int slot = 0; slot < roster->n; slot++)
         if (slot != roster->self && roster->replicas[slot].wanted != ZMQNET_ROLE_WITNESS &&
-            (!roster->is_of_shard || roster->replicas[slot].member.id != 0))
+            (!group->policy.sends_progress_to_members_only ||
+             roster->replicas[slot].member.id != 0))
             zn_outbox_send(group, slot, &m);
 }
 
-void zn_status_receive_progress(struct zmqnet_raft *group, int from,
+void zn_status_receive_progress(struct zn_group *group, int from,
                                 const struct zn_progress *progress)
 {
     group->reports.reporter = from;
@@ -59,7 +48,7 @@ void zn_status_receive_progress(struct zmqnet_raft *group, int from,
     }
 }
 
-uint64_t zn_status_match_index(const struct zmqnet_raft *group, int slot)
+uint64_t zn_status_match_index(const struct zn_group *group, int slot)
 {
     const struct zn_roster *roster = &group->roster;
     if (!group->raft)
@@ -72,7 +61,7 @@ uint64_t zn_status_match_index(const struct zmqnet_raft *group, int slot)
 
 /* ---- health ---- */
 
-static bool is_another_disk_ahead(const struct zmqnet_raft *group)
+static bool is_another_disk_ahead(const struct zn_group *group)
 {
     uint64_t applied_index = zn_group_applied_index(group);
     for (int slot = 0; slot < group->roster.n; slot++)
@@ -81,19 +70,19 @@ static bool is_another_disk_ahead(const struct zmqnet_raft *group)
     return false;
 }
 
-static struct zn_health_facts health_facts(const struct zmqnet_raft *group, enum zmqnet_role role)
+static struct zn_health_facts health_facts(const struct zn_group *group, enum zmqnet_role role)
 {
     /* A replica whose disk is full, fails or hangs neither votes nor counts. */
-    int error = zn_store_error(group->store, group->now_us);
+    int error = zn_store_error(group->store, group->actor.now_us);
     bool is_disk_failing = error != 0;
     return (struct zn_health_facts){
-        .now_us = group->now_us,
+        .now_us = group->actor.now_us,
         .role = role,
         .is_stopped = zn_group_is_stopped(group) || zn_group_is_frozen(group),
         .is_replaying = zn_divergence_is_replaying(&group->divergence),
         .is_diverged = zn_group_is_diverged(group),
-        .cannot_apply = group->applier.stopped_index != 0,
-        .is_stuck = zn_group_stuck_us(group) != 0,
+        .cannot_apply = group->apply_driver.stopped_index != 0,
+        .is_stuck = zn_applier_stuck_us(&group->applier) != 0,
         .is_disk_failing = is_disk_failing,
         .is_disk_slow = error == ETIMEDOUT,
         .is_left_behind =
@@ -101,13 +90,13 @@ static struct zn_health_facts health_facts(const struct zmqnet_raft *group, enum
     };
 }
 
-bool zn_status_is_serving(const struct zmqnet_raft *group)
+bool zn_group_is_serving(const struct zn_group *group)
 {
     const struct zn_health_facts facts = health_facts(group, zn_group_raft_status(group).role);
     return zn_health_is_serving(&group->health, &facts);
 }
 
-static void report_fitness(struct zmqnet_raft *group, struct zn_fitness own)
+static void report_fitness(struct zn_group *group, struct zn_fitness own)
 {
     const struct zn_cluster_message m = {.type = ZN_CLUSTER_MSG_FITNESS, .fitness = own};
     for (int slot = 0; slot < group->roster.n; slot++) {
@@ -117,7 +106,7 @@ static void report_fitness(struct zmqnet_raft *group, struct zn_fitness own)
     }
 }
 
-void zn_status_share_fitness(struct zmqnet_raft *group)
+void zn_status_share_fitness(struct zn_group *group)
 {
     const struct zn_roster *roster = &group->roster;
     const struct zn_raft_member *self = &zn_roster_self(roster)->member;
@@ -128,16 +117,16 @@ void zn_status_share_fitness(struct zmqnet_raft *group)
         if (slot != roster->self)
             zn_raft_set_fitness(
                 group->raft, roster->replicas[slot].member.id,
-                zn_health_peer_fitness(&group->health, roster, slot, group->now_us));
+                zn_health_peer_fitness(&group->health, roster, slot, group->actor.now_us));
     bool may_lead = self->role == ZMQNET_ROLE_MEMBER || self->role == ZMQNET_ROLE_LEARNER;
     if (may_lead && !zn_group_has_left(group) &&
-        zn_health_is_report_due(&group->health, own, group->now_us))
+        zn_health_is_report_due(&group->health, own, group->actor.now_us))
         report_fitness(group, own);
 }
 
 /* The replica should keep the log, but nobody relies on it yet: its data directory is new, or has
  * lost something. */
-static bool is_rejoining(const struct zmqnet_raft *group, enum zmqnet_role role)
+static bool is_rejoining(const struct zn_group *group, enum zmqnet_role role)
 {
     if (zn_roster_self(&group->roster)->wanted == ZMQNET_ROLE_NONE)
         return false;
@@ -157,144 +146,76 @@ static uint32_t notable_s(uint64_t difference_us)
     return seconds < UINT32_MAX ? (uint32_t)seconds : UINT32_MAX;
 }
 
-uint32_t zn_status_clock_skew_s(const struct zmqnet_raft *group, int slot)
+uint32_t zn_status_clock_skew_s(const struct zn_group *group, int slot)
 {
     if (!zn_group_is_running(group))
         return 0;
     return notable_s(zn_raft_skew_us(group->raft, group->roster.replicas[slot].member.id));
 }
 
-static uint32_t time_ahead_s(const struct zmqnet_raft *group)
+static uint32_t time_ahead_s(const struct zn_group *group)
 {
     uint64_t clock_us = zn_group_is_running(group) ? zn_raft_time_us(group->raft) : 0;
-    uint64_t log_us = atomic_load_explicit(&group->state_machine.time_us, memory_order_relaxed);
+    uint64_t log_us = atomic_load_explicit(&group->applier.machine.time_us, memory_order_relaxed);
     return clock_us != 0 && log_us > clock_us ? notable_s(log_us - clock_us) : 0;
 }
 
 /* ---- timings ---- */
 
-/* There is one writer, so this needs no locked instruction. */
-static void add(atomic_ullong *counter, uint64_t n)
-{
-    uint64_t sum = atomic_load_explicit(counter, memory_order_relaxed) + n;
-    atomic_store_explicit(counter, sum, memory_order_relaxed);
-}
-
-void zn_status_record_time(struct zmqnet_raft *group, enum zn_timing_kind kind,
-                           uint64_t duration_us)
-{
-    if (group->shard.parent)
-        zn_status_record_time(group->shard.parent, kind, duration_us);
-    struct zn_timing *timing = &group->shared.timings[kind];
-    unsigned bucket = 0;
-    while (bucket < ZMQNET_TIMING_BUCKETS - 1 && duration_us > ZMQNET_TIMING_BOUND_US(bucket))
-        bucket++;
-    add(&timing->counts[bucket], 1);
-    add(&timing->sum_us, duration_us);
-}
-
-static void time_commit(struct zmqnet_raft *group, const struct zn_raft_status *raft)
+static void time_commit(struct zn_group *group, const struct zn_raft_status *raft)
 {
     struct zn_commit_probe *probe = &group->commit_probe;
     if (probe->index != 0 && probe->term == raft->term) {
         if (raft->commit_index < probe->index)
             return;
-        zn_status_record_time(group, ZN_TIMING_COMMIT, group->now_us - probe->start_us);
+        zn_board_record_time(group->timings, ZN_TIMING_COMMIT,
+                             group->actor.now_us - probe->start_us);
     }
     probe->index = 0;
     if (raft->leader_id == raft->member_id && raft->last_index > raft->commit_index)
-        *probe = (struct zn_commit_probe){raft->term, raft->last_index, group->now_us};
-}
-
-static struct zmqnet_timing read_timing(const struct zn_timing *timing)
-{
-    struct zmqnet_timing copy = {.sum_us = atomic_load(&timing->sum_us)};
-    for (unsigned i = 0; i < ZMQNET_TIMING_BUCKETS; i++)
-        copy.counts[i] = atomic_load(&timing->counts[i]);
-    return copy;
-}
-
-void zn_status_get_timings(const struct zmqnet_raft *group, struct zmqnet_raft_timings *timings)
-{
-    const struct zn_timing *all = group->shared.timings;
-    timings->commit = read_timing(&all[ZN_TIMING_COMMIT]);
-    timings->fsync = read_timing(&all[ZN_TIMING_FSYNC]);
-    timings->apply = read_timing(&all[ZN_TIMING_APPLY]);
-    timings->snapshot = read_timing(&all[ZN_TIMING_SNAPSHOT]);
+        *probe = (struct zn_commit_probe){raft->term, raft->last_index, group->actor.now_us};
 }
 
 /* ---- for other threads ---- */
 
-/* Returns "" for ZN_NO_SLOT, and without memory: the next turn then tries again. */
-static const char *intern_name(struct zmqnet_raft *group, int slot)
+static const char *intern_name(struct zn_group *group, int slot)
 {
-    if (slot == ZN_NO_SLOT)
-        return "";
-    const char *text = group->roster.replicas[slot].name;
-    for (const struct zn_interned_name *name = group->shared.names; name; name = name->next)
-        if (strcmp(name->text, text) == 0)
-            return name->text;
-
-    struct zn_interned_name *name = malloc(sizeof *name);
-    if (!name)
-        return "";
-    memcpy(name->text, text, sizeof name->text);
-    name->next = group->shared.names;
-    group->shared.names = name;
-    return name->text;
+    return slot == ZN_NO_SLOT ? ""
+                              : zn_board_intern(&group->board, group->roster.replicas[slot].name);
 }
 
-void zn_status_close(struct zmqnet_raft *group)
+/* Whether acknowledged entries have been on this disk alone for a second or longer. */
+static bool is_on_one_disk(const struct zn_admission_driver *driver)
 {
-    while (group->shared.names) {
-        struct zn_interned_name *name = group->shared.names;
-        group->shared.names = name->next;
-        free(name);
-    }
+    uint64_t since_us = driver->one_disk_since_us;
+    return since_us != 0 && driver->throttle.sampled_us > since_us;
 }
 
-static void describe_overload(struct zmqnet_raft *group, struct zmqnet_raft_status *status)
+static void describe_overload(struct zn_group *group, struct zmqnet_raft_status *status)
 {
     const struct zn_throttle *throttle = &group->admission_driver.throttle;
-    uint64_t stuck_us = zn_group_stuck_us(group);
-    status->stuck = stuck_us == 0 ? "" : atomic_load(&group->shared.callback);
+    uint64_t stuck_us = zn_applier_stuck_us(&group->applier);
+    status->stuck = stuck_us == 0 ? "" : atomic_load(&group->applier.callback);
     if (stuck_us == 0) {
-        stuck_us = zn_snapshot_take_slow_us(&group->snapshot_take, group->now_us);
+        stuck_us = zn_snapshot_take_slow_us(&group->snapshot_take, group->actor.now_us);
         status->stuck = stuck_us == 0 ? "" : "save";
     }
     status->stuck_s = (uint32_t)(stuck_us / ZN_SECOND);
     bool lags = throttle->state != ZN_THROTTLE_IDLE;
     status->lagging = intern_name(group, lags ? throttle->slot : ZN_NO_SLOT);
     status->throttled = throttle->state == ZN_THROTTLE_SLOWING;
-    status->one_disk = zn_admission_driver_is_on_one_disk(&group->admission_driver);
+    status->one_disk = is_on_one_disk(&group->admission_driver);
 }
 
-/* A parent asks one of its shards: its own store has no log, and never notices that the WAL
- * fails. */
-static int disk_error(const struct zmqnet_raft *group)
+void zn_status_publish(struct zn_group *group)
 {
-    int number = group->shards ? zn_bitmap_next(&group->shards->map.own.of[ZN_SHARDS_HELD], 0) : -1;
-    return zn_store_error(number < 0 ? group->store : group->shards->at[number]->store,
-                          group->now_us);
-}
-
-static enum zn_unready host_readiness(const struct zmqnet_raft *parent)
-{
-    return disk_error(parent) != 0 ? ZN_UNREADY_DISK : parent->shards->map.readiness;
-}
-
-void zn_status_publish(struct zmqnet_raft *group)
-{
-    struct zn_shared *shared = &group->shared;
     const struct zn_raft_status raft = zn_group_raft_status(group);
     zn_health_update(&group->health, &group->roster, &raft, zn_group_applied_index(group),
-                     group->now_us);
+                     group->actor.now_us);
 
     const struct zn_health_facts facts = health_facts(group, raft.role);
     int leader = zn_roster_find_id(&group->roster, raft.leader_id);
     enum zn_unready readiness = zn_health_readiness(&group->health, &group->roster, &facts);
-    if (group->shards && !facts.is_stopped)
-        readiness = host_readiness(group);
     zn_logging_update(group, &raft, readiness);
     time_commit(group, &raft);
 
@@ -311,11 +232,11 @@ void zn_status_publish(struct zmqnet_raft *group)
         .recovering = is_rejoining(group, raft.role),
         .program = group->options.program,
         .announced_version = group->options.announced_version,
-        .stopped_index = has_state ? group->applier.stopped_index : 0,
+        .stopped_index = has_state ? group->apply_driver.stopped_index : 0,
         .diverged_index = has_state ? alarm->index : 0,
         .diverged = has_state && alarm->is_diverged,
         .witness_index = raft.missing_index,
-        .disk_error = (uint32_t)disk_error(group),
+        .disk_error = (uint32_t)zn_store_error(group->store, group->actor.now_us),
         .snapshot_index = raft.snapshot_index,
         .time_ahead_s = time_ahead_s(group),
     };
@@ -326,8 +247,6 @@ void zn_status_publish(struct zmqnet_raft *group)
         status.diverged = true;
     }
     describe_overload(group, &status);
-    if (group->shards)
-        zn_shard_map_count(group, &status);
     if (has_state && group->snapshot_policy.failures_n > 0) {
         status.snapshot_failures = group->snapshot_policy.failures_n;
         status.snapshot_error = (uint32_t)group->snapshot_take.failure.error;
@@ -337,55 +256,6 @@ void zn_status_publish(struct zmqnet_raft *group)
         status.leader = "";
         status.term = 0;
     }
-    /* Only the loop writes, so it may read without the lock. */
-    if (memcmp(&status, &shared->status, sizeof status) == 0)
-        return;
-    zn_logging_overload(group, &shared->status, &status);
-    zn_mutex_lock(&shared->lock);
-    shared->status = status;
-    zn_mutex_unlock(&shared->lock);
-}
-
-void zn_status_record_sync(struct zmqnet_raft *group, uint64_t duration_us)
-{
-    struct zn_shared *shared = group->shard.parent ? &group->shard.parent->shared : &group->shared;
-    zn_status_record_time(group, ZN_TIMING_FSYNC, duration_us);
-    uint32_t clamped_us = duration_us < UINT32_MAX ? (uint32_t)duration_us : UINT32_MAX;
-    zn_mutex_lock(&shared->lock);
-    shared->sync_us[shared->syncs_n % ZN_RAFT_SYNCS_KEPT] = clamped_us;
-    shared->syncs_n++;
-    zn_mutex_unlock(&shared->lock);
-}
-
-const char *zn_status_leader_name(struct zmqnet_raft *group)
-{
-    zn_mutex_lock(&group->shared.lock);
-    const char *name = group->shared.status.leader;
-    zn_mutex_unlock(&group->shared.lock);
-    return name;
-}
-
-static int compare_u32(const void *a, const void *b)
-{
-    uint32_t x = *(const uint32_t *)a;
-    uint32_t y = *(const uint32_t *)b;
-    return (x > y) - (x < y);
-}
-
-void zn_status_get(struct zmqnet_raft *group, struct zmqnet_raft_status *status)
-{
-    struct zn_shared *shared = &group->shared;
-    uint32_t sync_us[ZN_RAFT_SYNCS_KEPT];
-    zn_mutex_lock(&shared->lock);
-    *status = shared->status;
-    size_t n = shared->syncs_n < ZN_RAFT_SYNCS_KEPT ? (size_t)shared->syncs_n : ZN_RAFT_SYNCS_KEPT;
-    memcpy(sync_us, shared->sync_us, n * sizeof *sync_us);
-    zn_mutex_unlock(&shared->lock);
-
-    status->applied_index = zn_group_applied_index(group);
-    status->version = atomic_load(&group->state_machine.published_version);
-    status->held_queries = atomic_load(&shared->held_queries_n);
-    qsort(sync_us, n, sizeof *sync_us, compare_u32);
-    size_t rank = (n * 99 + 99) / 100; /* nearest rank, from 1 */
-    status->sync_p99_us = n == 0 ? 0 : sync_us[rank - 1];
+    zn_logging_overload(group, &group->board.status, &status);
+    zn_board_publish(&group->board, &status);
 }

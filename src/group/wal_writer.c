@@ -9,14 +9,14 @@
  * heartbeat interval and the write, the total stays below a second. */
 #define CHECKSUMS_WAIT_US (700 * ZN_MS)
 
-bool zn_wal_writer_has_unrecorded(const struct zmqnet_raft *group)
+bool zn_wal_writer_has_unrecorded(const struct zn_group *group)
 {
     const struct zn_divergence *divergence = &group->divergence;
     return zn_replay_check_has_unrecorded(&divergence->replay, &divergence->chain) &&
            !zn_group_has_unproven_replay(group);
 }
 
-static void append(struct zmqnet_raft *group, struct zn_raft_record *record)
+static void append(struct zn_group *group, struct zn_raft_record *record)
 {
     struct zn_divergence *divergence = &group->divergence;
     uint8_t words[8 * ZN_RECORD_CHECKSUMS_MAX];
@@ -25,38 +25,38 @@ static void append(struct zmqnet_raft *group, struct zn_raft_record *record)
     group->wal_writer.has_checksums = record->checksums.n > 0;
     group->wal_writer.checksums_due_us = 0;
     if (zn_store_append(group->store, record) != 0)
-        zn_events_out_of_memory(group);
+        zn_events_out_of_memory(&group->actor);
 }
 
-static void record_checksums_if_idle(struct zmqnet_raft *group)
+static void record_checksums_if_idle(struct zn_group *group)
 {
     struct zn_wal_writer *writer = &group->wal_writer;
     if (!zn_group_is_running(group) || !zn_wal_writer_has_unrecorded(group))
         return;
     if (writer->checksums_due_us == 0)
-        writer->checksums_due_us = group->now_us + CHECKSUMS_WAIT_US;
-    if (group->now_us >= writer->checksums_due_us)
+        writer->checksums_due_us = group->actor.now_us + CHECKSUMS_WAIT_US;
+    if (group->actor.now_us >= writer->checksums_due_us)
         zn_raft_force_record(group->raft);
 }
 
-void zn_wal_writer_gather(struct zmqnet_raft *group)
+void zn_group_gather_record(struct zn_group *group)
 {
-    assert(zn_group_is_in_loop(group));
+    assert(zn_actor_is_in_loop(&group->actor));
     struct zn_raft_record record;
     record_checksums_if_idle(group);
     if (zn_group_is_running(group) && zn_raft_next_record(group->raft, &record))
         append(group, &record);
 }
 
-void zn_wal_writer_appended(struct zmqnet_raft *group, const struct zn_appended *appended)
+void zn_wal_writer_appended(struct zn_group *group, const struct zn_appended *appended)
 {
     group->wal_writer.has_checksums = false;
-    zn_status_record_sync(group, appended->took_us);
+    zn_board_record_sync(group->timings, appended->took_us);
     zn_admission_time_write(&group->admission_driver.queue, appended->batch_bytes,
                             appended->took_us);
     /* A single block is mostly padding. */
     if (appended->batch_bytes > ZN_BLOCK_BYTES)
-        zn_node_add_load(group->node, appended->bytes);
+        zn_node_add_load(group->actor.node, appended->bytes);
     if (!zn_group_is_stopped(group))
-        zn_raft_persisted(group->raft, group->now_us);
+        zn_raft_persisted(group->raft, group->actor.now_us);
 }

@@ -6,18 +6,11 @@
 
 #include "store/store.h"
 
-struct zmqnet_raft;
+struct zn_group;
 
-struct zn_wal_writer {
-    bool has_checksums;        /* a record with checksums is not durable yet */
-    uint64_t checksums_due_us; /* when waiting checksums get a record of their own; 0: none wait */
-};
-
-/* For zn_stores_write(): adds Raft's next record, if any, to the batch. */
-void zn_wal_writer_gather(struct zmqnet_raft *group);
 /* Tells Raft that the record is durable. */
-void zn_wal_writer_appended(struct zmqnet_raft *group, const struct zn_appended *appended);
+void zn_wal_writer_appended(struct zn_group *group, const struct zn_appended *appended);
 /* Whether checksums wait for the next record. */
-bool zn_wal_writer_has_unrecorded(const struct zmqnet_raft *group);
+bool zn_wal_writer_has_unrecorded(const struct zn_group *group);
 
 #endif

@@ -5,281 +5,368 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "os/entropy.h"
-#include "os/thread.h"
-#include "group/driver.h"
-#include "group/internal.h"
-#include "group/lifecycle.h"
+#include "base/simulation.h"
+#include "calls/forward.h"
+#include "log/groups.h"
+#include "log/internal.h"
+#include "log/moves.h"
+#include "log/shard.h"
+#include "log/shard_map.h"
 #include "log/shards.h"
+#include "log/startup.h"
+#include "log/waiters.h"
+
+/* An actor is that of a group, or that of a sharded log. */
+static struct zn_group *group_of(const struct zn_actor *actor) { return actor->handle->group; }
+
+static struct zn_shards *shards_of(const struct zn_actor *actor)
+{
+    return actor->handle->log->shards;
+}
+
+static zmqnet_node *node_of(const struct zn_logs *logs) { return logs->at[0]->handle.actor->node; }
+
+/* ---- messages and connections ---- */
 
 static void on_message(void *arg, int peer, uint64_t incarnation, const uint8_t *body, size_t bytes)
 {
-    const struct zn_groups *groups = arg;
+    const struct zn_logs *logs = arg;
     struct zn_reader in = {body, body + bytes};
     struct zn_cluster_header header;
     if (!zn_cluster_header_decode(&in, &header))
         return;
-    struct zmqnet_raft *group = zn_schedule_find(&groups->schedule, header.name_hash);
-    if (group && group->shards)
-        zn_shards_receive(group, peer, incarnation, &header, in);
-    else if (group && zn_group_is_driven(group))
-        zn_driver_receive(group, peer, incarnation, &header, in);
+    const struct zn_actor *actor = zn_schedule_find(&logs->runtime.schedule, header.name_hash);
+    if (actor && group_of(actor))
+        zn_group_receive(group_of(actor), peer, incarnation, &header, in);
+    else if (actor)
+        zn_shards_receive(shards_of(actor), peer, incarnation, &header, in);
 }
 
 static void on_event(void *arg, const struct zmqnet_event *event)
 {
-    struct zn_groups *groups = arg;
-    groups->forwarder.next_us = 0;
-    ZN_GROUPS_EACH (group, &groups->schedule)
-        zn_driver_peer_changed(group, event);
+    struct zn_logs *logs = arg;
+    logs->calls.forwarder.next_us = 0;
+    ZN_ACTORS_EACH(actor, &logs->runtime.schedule)
+    {
+        if (group_of(actor))
+            zn_group_peer_changed(group_of(actor), event);
+        else
+            zn_shards_peer_changed(shards_of(actor), event);
+    }
+}
+
+/* Any replica may be the last to hold a shard when the next file drops it. */
+static void add_holders(struct zn_contacts *all, const struct zn_shards *shards)
+{
+    for (size_t i = 0; i < zmqnet_peers_count(shards->roster.file); i++) {
+        const struct zn_contact contact = zn_contact_from_peers(shards->roster.file, (int)i);
+        zn_contact_add(all, &contact);
+    }
+    for (int i = 0; i < shards->moves.unlisted_n; i++)
+        zn_contact_add(all, &shards->moves.unlisted[i].contact);
+}
+
+/* Tells the node which peers the logs need connections to, besides those of its peers file. */
+static void pin_peers(struct zn_logs *logs)
+{
+    zmqnet_node *node = node_of(logs);
+    struct zn_contacts *all = malloc(sizeof *all);
+    if (!all)
+        return;
+    bool is_needed = false;
+    all->at[0] = zn_node_contact(node, zn_node_find(node, zmqnet_node_name(node)));
+    all->n = 1;
+    ZN_ACTORS_EACH(actor, &logs->runtime.schedule)
+    {
+        is_needed = is_needed || !group_of(actor) || actor->roster->configuration;
+        if (!group_of(actor))
+            add_holders(all, shards_of(actor));
+        else if (zn_roster_needs_unlisted(actor->roster))
+            zn_contact_merge(all, actor->roster->configuration);
+    }
+    zn_contact_sort(all); /* so that it changes only when a replica comes or goes */
+    logs->runtime.must_pin = is_needed && zn_node_pin_peers(node, all->at, all->n) != 0;
+    free(all);
+}
+
+/* ---- the peers file ---- */
+
+static int check_file(const struct zn_log *log, const zmqnet_peers *file, bool is_forced,
+                      struct zmqnet_diag *diag)
+{
+    int rc = zn_shards_check_count(log, file, diag);
+    if (rc != 0 || is_forced)
+        return rc;
+    return log->shards ? zn_moves_check_file(log->shards, file, diag)
+                       : zn_group_check_file(log->handle.group, file, diag);
 }
 
 static int on_check_file(void *arg, const zmqnet_peers *file, bool is_forced,
                          struct zmqnet_diag *diag)
 {
-    const struct zn_groups *groups = arg;
+    const struct zn_logs *logs = arg;
     int rc = 0;
-    for (int i = 0; i < groups->n && rc == 0; i++) {
-        const struct zmqnet_raft *group = groups->logs[i];
-        if (!group->is_detached)
-            rc = zn_shards_check_file(group, file, is_forced, diag);
-        if (rc == 0 && !group->is_detached && !is_forced && !group->shards)
-            rc = zn_membership_driver_check_file(group, file, diag);
-    }
+    for (int i = 0; i < logs->n && rc == 0; i++)
+        if (!logs->at[i]->handle.actor->is_detached)
+            rc = check_file(logs->at[i], file, is_forced, diag);
     return rc;
 }
 
 /* A log in the peers file that is not open is probably a typo. It is only a warning, since the next
  * version of the program may open it. */
-static void warn_of_unknown_logs(const struct zn_groups *groups)
+static void warn_of_unknown_logs(const struct zn_logs *logs)
 {
-    zmqnet_node *node = groups->logs[0]->node;
+    zmqnet_node *node = node_of(logs);
     zmqnet_peers *file = zmqnet_node_peers(node);
     for (size_t i = 0; i < file->logs_n; i++)
-        if (!zn_groups_find(groups, file->logs[i].name))
+        if (!zn_logs_find(logs, file->logs[i].name))
             zn_logger_write(zn_node_logger(node), ZMQNET_LEVEL_WARN, "peers.unknown_log", "name=%s",
                             file->logs[i].name);
     zmqnet_peers_free(&file);
 }
 
-static void drop_revoked(struct zn_groups *groups)
+static void drop_revoked(struct zn_logs *logs)
 {
-    zn_forwarder_drop_revoked(&groups->forwarder);
-    ZN_GROUPS_EACH (group, &groups->schedule) {
-        if (zn_group_is_stopped(group))
+    zn_forwarder_drop_revoked(&logs->calls.forwarder);
+    ZN_ACTORS_EACH(actor, &logs->runtime.schedule)
+    {
+        if (zn_handle_is_stopped(actor->handle))
             continue;
-        zn_proposals_drop_revoked(group);
-        zn_reads_drop_revoked(group);
-        zn_watches_prune(group);
-        zn_snapshots_drop_revoked(group);
+        if (group_of(actor))
+            zn_group_drop_revoked(group_of(actor));
+        else
+            zn_calls_drop_revoked(actor->handle->calls);
     }
 }
 
 static void on_file(void *arg)
 {
-    struct zn_groups *groups = arg;
-    if (groups->n > 0)
-        warn_of_unknown_logs(groups);
-    zmqnet_peers *file = groups->n > 0 ? zmqnet_node_peers(groups->logs[0]->node) : NULL;
-    ZN_GROUPS_EACH (group, &groups->schedule) {
-        if (group->roster.file != file)
-            zn_quiescence_resume(group);
-        zn_membership_driver_file_changed(group);
+    struct zn_logs *logs = arg;
+    if (logs->n == 0)
+        return;
+    warn_of_unknown_logs(logs);
+    zmqnet_peers *file = zmqnet_node_peers(node_of(logs));
+    ZN_ACTORS_EACH(actor, &logs->runtime.schedule)
+    {
+        if (group_of(actor))
+            zn_group_file_changed(group_of(actor), actor->roster->file != file);
+        else
+            zn_shards_file_changed(shards_of(actor));
     }
     zmqnet_peers_free(&file);
-    drop_revoked(groups);
+    drop_revoked(logs);
+}
+
+/* ---- turns ---- */
+
+static void take_turn(zmqnet_raft *handle)
+{
+    struct zn_shard *shard = zn_shard_of(handle);
+    if (handle->group)
+        zn_group_turn(handle->group);
+    else
+        zn_shards_turn(handle->log->shards);
+    zn_waiters_turn(handle); /* from here on, another thread may close a log */
+    if (shard)
+        zn_shard_follow_group(shard);
 }
 
 static uint64_t on_turn(void *arg, uint64_t now_us)
 {
-    struct zn_groups *groups = arg;
-    uint64_t next_us = zn_stores_turn(&groups->stores, now_us);
-    for (struct zmqnet_raft *group; (group = zn_stores_take_due(&groups->stores));)
-        zn_schedule_turn(group);
-    zn_forwarder_turn(&groups->forwarder, now_us);
-    const struct zn_bitmap due = zn_schedule_take_due(&groups->schedule, now_us);
+    struct zn_logs *logs = arg;
+    struct zn_runtime *runtime = &logs->runtime;
+    uint64_t next_us = zn_stores_turn(&runtime->stores, now_us);
+    for (struct zn_actor *actor; (actor = zn_stores_take_due(&runtime->stores));)
+        zn_schedule_turn(actor);
+    zn_forwarder_turn(&logs->calls.forwarder, now_us);
+    const struct zn_bitmap due = zn_schedule_take_due(&runtime->schedule, now_us);
     ZN_BITMAP_EACH (slot, &due) {
-        struct zmqnet_raft *group = groups->schedule.at[slot];
-        if (!group || group->is_detached)
+        struct zn_actor *actor = runtime->schedule.at[slot];
+        if (!actor || actor->is_detached)
             continue;
-        group->now_us = now_us;
-        if (group->shards)
-            zn_shards_turn(group);
-        else if (group->shard.parent)
-            zn_shard_turn(group);
-        else
-            zn_driver_turn(group);
+        actor->now_us = now_us;
+        take_turn(actor->handle);
     }
-    if (groups->must_pin)
-        zn_membership_driver_pin(groups);
-    next_us = zn_earlier(next_us, zn_pool_turn(&groups->callback_pool, now_us));
-    next_us = zn_earlier(next_us, zn_pool_turn(&groups->file_pool, now_us));
-    next_us = zn_earlier(next_us, zn_schedule_next_us(&groups->schedule));
-    return zn_earlier(next_us, groups->forwarder.next_us);
+    if (runtime->must_pin)
+        pin_peers(logs);
+    next_us = zn_earlier(next_us, zn_pool_turn(&runtime->callback_pool, now_us));
+    next_us = zn_earlier(next_us, zn_pool_turn(&runtime->file_pool, now_us));
+    next_us = zn_earlier(next_us, zn_schedule_next_us(&runtime->schedule));
+    return zn_earlier(next_us, logs->calls.forwarder.next_us);
 }
 
-static void gather(void *group) { zn_wal_writer_gather(group); }
+/* Only groups append, and only groups have backlogs. */
+static void gather(void *actor) { zn_group_gather_record(group_of(actor)); }
 
 /* The leader's entries have left, so its followers write while it does (Raft dissertation,
  * 10.2.1). */
 static void on_flushed(void *arg)
 {
-    struct zn_groups *groups = arg;
-    zn_stores_write(&groups->stores, gather);
-    struct zn_schedule *schedule = &groups->schedule;
+    struct zn_logs *logs = arg;
+    zn_stores_write(&logs->runtime.stores, gather);
+    struct zn_schedule *schedule = &logs->runtime.schedule;
     ZN_BITMAP_EACH (slot, &schedule->backlogged) {
-        struct zmqnet_raft *group = schedule->at[slot];
+        const struct zn_actor *actor = schedule->at[slot];
         zn_bitmap_put(&schedule->backlogged, slot,
-                      !group->is_detached && zn_outbox_poll_backlogs(group));
+                      !actor->is_detached && zn_group_poll_backlogs(group_of(actor)));
     }
 }
 
 static uint64_t on_shrink(void *arg)
 {
-    struct zn_groups *groups = arg;
+    struct zn_runtime *runtime = &((struct zn_logs *)arg)->runtime;
     bool keeps_nothing = ZN_BUGGIFY(EARLY_EVICTION);
     uint64_t freed_bytes =
-        zn_stores_shrink(&groups->stores, keeps_nothing ? 0 : ZN_IDLE_WAL_BUFFER_BYTES);
-    ZN_GROUPS_EACH (group, &groups->schedule) {
-        if (!zn_group_is_running(group) || group->quiescence.is_quiesced)
-            continue;
-        size_t log_bytes = keeps_nothing ? 0 : ZN_IDLE_LOG_BYTES / groups->sharers_n;
-        freed_bytes += zn_driver_shrink(group, log_bytes);
+        zn_stores_shrink(&runtime->stores, keeps_nothing ? 0 : ZN_IDLE_WAL_BUFFER_BYTES);
+    ZN_ACTORS_EACH(actor, &runtime->schedule)
+    {
+        size_t log_bytes = keeps_nothing ? 0 : ZN_IDLE_LOG_BYTES / runtime->groups_max;
+        if (group_of(actor))
+            freed_bytes += zn_group_shrink(group_of(actor), log_bytes);
     }
     return freed_bytes;
 }
 
-static size_t on_status(void *arg, struct zmqnet_raft_status *logs,
+static size_t on_status(void *arg, struct zmqnet_raft_status *statuses,
                         const struct zmqnet_peer_status *peers, size_t peers_n)
 {
-    const struct zn_groups *groups = arg;
-    size_t logs_n = 0;
-    for (int i = 0; i < groups->n; i++) {
-        if (groups->logs[i]->is_detached)
+    const struct zn_logs *logs = arg;
+    size_t n = 0;
+    for (int i = 0; i < logs->n; i++) {
+        struct zn_log *log = logs->at[i];
+        if (log->handle.actor->is_detached)
             continue;
-        struct zmqnet_raft_status *log = &logs[logs_n++];
-        zn_status_get(groups->logs[i], log);
-        zn_membership_driver_status(groups->logs[i], log, peers, peers_n);
-        if (groups->logs[i]->shards)
-            zn_shard_map_list(groups->logs[i], log);
+        struct zmqnet_raft_status *status = &statuses[n++];
+        zn_log_status_get(&log->handle, status);
+        if (log->shards)
+            zn_shard_map_list(log->shards, status);
+        else
+            zn_group_describe_members(log->handle.group, status, peers, peers_n);
     }
-    return logs_n;
-}
-
-static bool on_stop(void *arg)
-{
-    struct zn_groups *groups = arg;
-    bool is_done = true;
-    ZN_GROUPS_EACH (group, &groups->schedule)
-        if (!zn_shutdown_begin(group))
-            is_done = false;
-    return is_done;
-}
-
-static void on_end(void *arg)
-{
-    struct zn_groups *groups = arg;
-    zn_forwarder_end(&groups->forwarder);
-    ZN_GROUPS_EACH (group, &groups->schedule)
-        zn_driver_end(group);
+    return n;
 }
 
 /* ---- the end ---- */
 
-static void on_drain(void *arg)
+static bool on_stop(void *arg)
 {
-    struct zn_groups *groups = arg;
-    ZN_GROUPS_EACH (group, &groups->schedule)
-        zn_applier_drain(group);
-    zn_stores_drain(&groups->stores);
+    struct zn_logs *logs = arg;
+    bool is_done = true;
+    ZN_ACTORS_EACH(actor, &logs->runtime.schedule)
+    {
+        if (!group_of(actor))
+            shards_of(actor)->is_stopping = true;
+        else if (!zn_group_stop_cleanly(group_of(actor)))
+            is_done = false;
+    }
+    return is_done;
 }
 
-void zn_groups_release(struct zmqnet_raft *group)
+void zn_logs_end_actor(zmqnet_raft *handle)
 {
-    zn_mutex_lock(&group->release_lock);
-    if (group->shards && !group->has_no_threads)
-        zn_shards_release(group);
-    zn_group_release(group);
-    zn_mutex_unlock(&group->release_lock);
+    if (handle->group) {
+        zn_group_end(handle->group);
+    } else {
+        zn_shards_stop(handle->log->shards);
+        zn_applier_end(&handle->log->shards->applier);
+    }
+    zn_waiters_release_all(handle);
+}
+
+static void on_end(void *arg)
+{
+    struct zn_logs *logs = arg;
+    zn_forwarder_end(&logs->calls.forwarder);
+    ZN_ACTORS_EACH(actor, &logs->runtime.schedule)
+    zn_logs_end_actor(actor->handle);
+}
+
+/* The applier of a sharded log has nothing to drain, because it takes no snapshots. */
+static void on_drain(void *arg)
+{
+    struct zn_logs *logs = arg;
+    ZN_ACTORS_EACH(actor, &logs->runtime.schedule)
+    if (group_of(actor))
+        zn_group_drain(group_of(actor));
+    zn_stores_drain(&logs->runtime.stores);
 }
 
 static void on_close(void *arg)
 {
-    struct zn_groups *groups = arg;
-    for (int i = 0; i < groups->n; i++)
-        zn_groups_release(groups->logs[i]);
+    struct zn_logs *logs = arg;
+    for (int i = 0; i < logs->n; i++)
+        zn_groups_release(logs->at[i]);
 }
 
-static void free_module(struct zn_groups *groups)
+static void free_module(struct zn_logs *logs)
 {
-    zn_pool_close(&groups->callback_pool);
-    zn_pool_close(&groups->file_pool);
-    zn_schedule_close(&groups->schedule);
-    zn_pollers_close(&groups->pollers);
-    zn_fair_queue_close(&groups->forwarder.calls);
-    free(groups);
+    zn_pool_close(&logs->runtime.callback_pool);
+    zn_pool_close(&logs->runtime.file_pool);
+    zn_schedule_close(&logs->runtime.schedule);
+    zn_shared_calls_close(&logs->calls);
+    free(logs);
 }
 
 static void on_free(void *arg)
 {
-    struct zn_groups *groups = arg;
-    for (int i = 0; i < groups->n; i++)
-        if (atomic_fetch_sub(&groups->logs[i]->owners_n, 1) == 1)
-            zn_group_free(groups->logs[i]);
-    free_module(groups);
+    struct zn_logs *logs = arg;
+    for (int i = 0; i < logs->n; i++)
+        if (atomic_fetch_sub(&logs->at[i]->owners_n, 1) == 1)
+            zn_groups_free(logs->at[i]);
+    free_module(logs);
 }
 
 /* ---- the beginning ---- */
 
 static void on_close_on_fork(void *arg)
 {
-    const struct zn_groups *groups = arg;
-    for (int i = 0; i < groups->n; i++)
-        zn_store_set_clofork(groups->logs[i]->store, true);
+    const struct zn_logs *logs = arg;
+    for (int i = 0; i < logs->n; i++)
+        zn_store_set_clofork(logs->at[i]->handle.actor->store, true);
 }
 
-struct zn_groups *zn_groups_of(zmqnet_node *node)
+struct zn_logs *zn_logs_of(zmqnet_node *node)
 {
     const struct zn_module *module = *zn_node_module(node);
     return module ? module->arg : NULL;
 }
 
-struct zmqnet_raft *zn_groups_find(const struct zn_groups *groups, const char *name)
+zmqnet_raft *zn_logs_find(const struct zn_logs *logs, const char *name)
 {
-    struct zmqnet_raft *group = zn_schedule_find(&groups->schedule, zn_group_name_hash(name));
-    return group && strcmp(group->options.name, name) == 0 ? group : NULL;
+    const struct zn_actor *actor =
+        zn_schedule_find(&logs->runtime.schedule, zn_actor_name_hash(name));
+    return actor && strcmp(actor->options->name, name) == 0 ? actor->handle : NULL;
 }
 
 static bool node_has_thread(void *node) { return zn_node_has_thread(node); }
 static int watch_in_node(void *node, int fd) { return zn_node_watch(node, fd); }
 static void wake_node(void *node) { zn_node_wake(node); }
 
-static int open_module(zmqnet_node *node, zmqnet_handler on_request,
-                       zn_long_poll_handler *on_long_poll)
+static int open_module(zmqnet_node *node, struct zn_log_server server)
 {
-    struct zn_groups *groups = calloc(1, sizeof *groups);
-    if (!groups)
+    struct zn_logs *logs = calloc(1, sizeof *logs);
+    if (!logs)
         return ZMQNET_ENOMEM;
-    zn_pool_open(&groups->callback_pool, zn_node_signal_mask(node), 2 * ZN_SHARDS_MAX);
-    zn_pool_open(&groups->file_pool, NULL, ZN_FILE_THREADS_MAX);
-    const struct zmqnet_service service = {.handler = on_request, .arg = groups};
-    int rc = zn_fair_queue_open(&groups->forwarder.calls, zn_rand_incarnation());
+    zn_pool_open(&logs->runtime.callback_pool, zn_node_signal_mask(node), 2 * ZN_SHARDS_MAX);
+    zn_pool_open(&logs->runtime.file_pool, NULL, ZN_FILE_THREADS_MAX);
+    const struct zmqnet_service service = {.handler = server.on_request, .arg = logs};
+    int rc = zn_shared_calls_open(&logs->calls);
     if (rc == 0)
-        rc = zn_schedule_open(&groups->schedule);
+        rc = zn_schedule_open(&logs->runtime.schedule);
     if (rc == 0)
         rc = zmqnet_open_channel(node, ZMQNET_CHANNEL_LOG, &service);
     if (rc != 0) {
-        free_module(groups);
+        free_module(logs);
         return rc;
     }
-    zn_stores_init(&groups->stores,
+    zn_stores_init(&logs->runtime.stores,
                    (struct zn_ring_loop){node_has_thread, watch_in_node, wake_node, node});
-    groups->stop_left_us = zn_node_stop_snapshot_us(node);
-    groups->module = (struct zn_module){
-        .arg = groups,
+    logs->runtime.stop_left_us = zn_node_stop_snapshot_us(node);
+    logs->module = (struct zn_module){
+        .arg = logs,
         .message = on_message,
         .event = on_event,
-        .long_poll = on_long_poll,
+        .long_poll = server.on_long_poll,
         .check_file = on_check_file,
         .file = on_file,
         .turn = on_turn,
@@ -293,30 +380,36 @@ static int open_module(zmqnet_node *node, zmqnet_handler on_request,
         .free = on_free,
         .close_on_fork = on_close_on_fork,
     };
-    *zn_node_module(node) = &groups->module;
+    *zn_node_module(node) = &logs->module;
     return 0;
 }
 
-int zn_groups_add(struct zmqnet_raft *group, zmqnet_handler on_request,
-                  zn_long_poll_handler *on_long_poll)
+int zn_logs_add(struct zn_log *log, struct zn_log_server server)
 {
-    assert(!group->groups);
-    if (zn_node_runs(group->node))
+    assert(!log->logs);
+    zmqnet_node *node = log->handle.actor->node;
+    if (zn_node_runs(node))
         return ZMQNET_ESTATE;
-    int rc = zn_groups_of(group->node) ? 0 : open_module(group->node, on_request, on_long_poll);
+    int rc = zn_logs_of(node) ? 0 : open_module(node, server);
     if (rc != 0)
         return rc;
-    struct zn_groups *groups = zn_groups_of(group->node);
-    if (zn_groups_find(groups, group->options.name))
+    struct zn_logs *logs = zn_logs_of(node);
+    if (zn_logs_find(logs, log->options.name))
         return ZMQNET_ESTATE;
-    if (groups->n == ZN_RAFT_LOGS_MAX)
+    if (logs->n == ZN_RAFT_LOGS_MAX)
         return ZMQNET_EFULL;
-    group->groups = groups;
-    groups->logs[groups->n++] = group;
-    groups->sharers_n += group->shards ? group->shards->n : 1;
-    groups->must_pin = true;
-    zn_schedule_add(group);
-    zn_store_attach(group->store, &groups->stores);
-    zn_store_set_clofork(group->store, false); /* the program may yet become a daemon */
+    log->logs = logs;
+    logs->at[logs->n++] = log;
+    logs->runtime.groups_max += log->groups_n;
+    logs->runtime.must_pin = true;
+    if (log->shards) {
+        log->shards->calls.shared = &logs->calls;
+        zn_schedule_add(&log->shards->actor, &logs->runtime);
+        zn_store_attach(log->shards->store, &logs->runtime.stores);
+    } else {
+        zn_group_attach(log->handle.group, &logs->runtime, &logs->calls);
+        zn_group_let_run(log->handle.group);
+    }
+    zn_store_set_clofork(log->handle.actor->store, false); /* the program may yet become a daemon */
     return 0;
 }

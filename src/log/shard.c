@@ -2,358 +2,253 @@
 #include "log/shard.h"
 
 #include <assert.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
 
 #include "base/errors.h"
 #include "config/placement.h"
-#include "group/driver.h"
-#include "group/internal.h"
-#include "log/logs.h"
-#include "group/lifecycle.h"
-#include "log/shards.h"
+#include "log/internal.h"
+#include "log/shard_map.h"
 
-/* ---- the program's state: in the applier's thread, or where the log is opened or closed ---- */
+/* ---- what the group asks of the log ---- */
 
-static void make_state(struct zmqnet_raft *group)
+/* The events of all shards wait in the queue of their log, for which none of them is fatal. */
+static void report(zmqnet_raft *handle, const struct zn_raft_event *event)
 {
-    struct zn_shard *shard = &group->shard;
-    const struct zmqnet_raft_options *options = &shard->parent->options;
-    struct zn_callback_frame frame;
-    zn_requests_enter_callback(&frame, group);
-    shard->has_state = options->create_shard(&shard->shown, &shard->state, options->arg) == 0;
-    zn_requests_leave_callback(&frame);
-}
-
-/* Makes the state of a new shard, which has to be empty. A state on disk that is left from when the
- * shard was last here would be taken for the beginning of the new one. */
-static void make_empty_state(void *arg)
-{
-    struct zmqnet_raft *group = arg;
-    struct zn_shard *shard = &group->shard;
-    struct zmqnet_position position = {0};
-    make_state(group);
-    shard->rc = shard->has_state ? 0 : ZMQNET_ESYSTEM;
-    if (shard->has_state && group->options.sync &&
-        (group->options.sync(&position, shard->state) != 0 || position.index != 0))
-        shard->rc = ZMQNET_ECONFIG;
-}
-
-static void drop_state(void *arg)
-{
-    struct zmqnet_raft *group = arg;
-    struct zn_shard *shard = &group->shard;
-    const struct zmqnet_raft_options *options = &shard->parent->options;
-    zn_process_close(&group->snapshot_take.child); /* which may take long to die */
-    if (!shard->has_state)
+    struct zn_shards *shards = handle->log->shards;
+    /* The log reports these once, for all its shards. */
+    if (event->kind == ZMQNET_RAFT_EVENT_BOOTSTRAPPED || event->kind == ZMQNET_RAFT_EVENT_JOINING)
         return;
-    struct zn_callback_frame frame;
-    zn_requests_enter_callback(&frame, group);
-    options->drop_shard(&shard->shown, shard->state, options->arg);
-    zn_requests_leave_callback(&frame);
-    shard->has_state = false;
+    if (event->is_once_per_log && shards->has_reported_once)
+        return;
+    shards->has_reported_once |= event->is_once_per_log;
+
+    struct zn_raft_event of_log = *event;
+    size_t n = strlen(of_log.text);
+    if (event->is_fatal)
+        snprintf(of_log.text + n, sizeof of_log.text - n, " (this shard has stopped here)");
+    of_log.is_fatal = false;
+    shards->actor.report(&shards->actor, &of_log);
+    zn_schedule_turn(&shards->actor);
+}
+
+/* A shard begins by itself only from a backup. */
+static bool may_begin_log(zmqnet_raft *handle)
+{
+    const char *peer;
+    return zn_shard_map_allows_restore(zn_shard_of(handle), &peer);
+}
+
+static bool is_holder(zmqnet_raft *handle, const char *replica)
+{
+    return zn_shard_map_is_holder(zn_shard_of(handle), replica);
+}
+
+static bool make_state(zmqnet_raft *handle, void **state)
+{
+    const struct zmqnet_raft_options *options = &handle->log->options;
+    return options->create_shard(&zn_shard_of(handle)->shown, state, options->arg) == 0;
+}
+
+static void drop_state(zmqnet_raft *handle, void *state)
+{
+    const struct zmqnet_raft_options *options = &handle->log->options;
+    options->drop_shard(&zn_shard_of(handle)->shown, state, options->arg);
 }
 
 /* ---- adding a shard ---- */
 
-static int make_group(struct zmqnet_raft **group, struct zmqnet_raft *parent, uint32_t number,
-                      const char *backup, struct zmqnet_diag *diag)
+static struct zn_group *new_group(struct zn_shards *shards, struct zn_shard *shard,
+                                  const char *backup)
 {
-    char name[ZN_NAME_MAX + 1];
-    zn_shard_name_write(name, parent->options.name, number, parent->shards->n);
-    struct zmqnet_raft_options options = parent->options;
-    options.name = name;
-    options.restore = backup;
-    options.replace = parent->options.replace || !backup; /* cluster/founding.h, rule 5 */
-    options.on_event = NULL;
-    options.create_shard = NULL;
-    options.drop_shard = NULL;
-    options.arg = NULL;
-    int rc = zn_group_new(group, parent->node, &options, parent, diag);
-    if (rc != 0)
-        return rc;
-    (*group)->shard.shown =
-        (struct zmqnet_shard){number, parent->shards->n, (*group)->options.name, *group, false};
-    return 0;
+    struct zn_runtime *runtime = shards->actor.runtime;
+    struct zmqnet_raft_options program = shards->log->options;
+    program.name = shard->name;
+    program.restore = backup;
+    program.replace = program.replace || !backup; /* cluster/founding.h, rule 5 */
+    program.arg = NULL;
+    const struct zn_group_options options = {
+        .handle = &shard->handle,
+        .owner = {report, may_begin_log, is_holder, make_state, drop_state},
+        .limits.answers_max = ZN_SHARD_ANSWERS_MAX,
+        .limits.answer_bytes_max = ZN_SHARD_ANSWER_BYTES_MAX,
+        .limits.held_queries_max = ZN_SHARD_HELD_QUERIES_MAX,
+        .limits.checksums_kept = ZN_SHARD_CHECKSUMS_KEPT,
+        .limits.replay_entries = ZN_SHARD_REPLAY_ENTRIES,
+        .limits.shared_wal_bytes = ZN_SHARDS_WAL_BYTES,
+        .limits.wal_share_bytes_min = ZN_SHARD_WAL_BYTES_MIN,
+        .limits.is_gated = true,
+
+        /* The members of a shard are a few of many replicas, and change with the placement. */
+        .policy.keeps_state_until_deleted = true,
+        .policy.may_replace_all_members = true,
+        .policy.leads_by_placement = true,
+        .policy.sends_progress_to_members_only = true,
+
+        /* The log does these things once, and its status lists the shards without a leader. */
+        .policy.ignores_shared_notices = true,
+        .policy.ignores_removed_replicas = true,
+        .policy.ignores_obstacles = !backup,
+        .policy.logs_quietly = true,
+
+        /* To restore a single shard, the replicas remove it one after another, so that the other
+         * shards stay available. The log reports for which replica the restore waits. */
+        .policy.restore_awaits_removal = !shards->founding_driver.restores_all,
+
+        .callback_pool = &runtime->callback_pool,
+        .file_pool = &runtime->file_pool,
+        .timings = &shards->board,
+        .heartbeats = &shards->heartbeats,
+        .number = shard->shown.number,
+    };
+    return zn_group_new(shards->actor.node, &program, &options);
 }
 
-static void add(struct zmqnet_raft *group, enum zn_shard_phase phase)
+/* NULL: out of memory. */
+static struct zn_shard *new_shard(struct zn_shards *shards, uint32_t number, const char *backup)
 {
-    struct zmqnet_raft *parent = group->shard.parent;
-    uint32_t number = group->shard.shown.number;
-    assert(!parent->shards->at[number]);
-    parent->shards->at[number] = group;
-    zn_bitmap_put(&parent->shards->hosted, (int)number, true);
-    group->shard.phase = phase;
-    group->groups = parent->groups;
-    zn_schedule_add(group);
+    struct zn_log *log = shards->log;
+    struct zn_shard *shard = calloc(1, sizeof *shard);
+    if (!shard)
+        return NULL;
+    zn_shard_name_write(shard->name, log->options.name, number, log->groups_n);
+    shard->handle.log = log;
+    shard->shown = (struct zmqnet_shard){number, log->groups_n, shard->name, &shard->handle, false};
+    shard->restores = backup != NULL;
+    struct zn_group *group = new_group(shards, shard, backup);
+    if (!group) {
+        free(shard);
+        return NULL;
+    }
+    zn_handle_set_group(&shard->handle, group);
+    return shard;
 }
 
-static int open_state(struct zmqnet_raft *group, struct zmqnet_diag *diag)
+/* Frees a shard that was never added. */
+static void discard(struct zn_shard *shard)
 {
-    make_state(group);
-    group->options.arg = group->shard.state;
-    if (!group->shard.has_state)
-        return zn_error_set(diag, ZMQNET_ESYSTEM, "%.200s: `create_shard` has failed for %s",
-                            group->options.data_dir, group->options.name);
-    return zn_group_open_state(group, diag);
+    zn_group_release(shard->handle.group);
+    zn_group_free(shard->handle.group);
+    free(shard);
 }
 
-int zn_shard_open(struct zmqnet_raft *parent, uint32_t number, const char *backup,
+static void add(struct zn_shard *shard)
+{
+    struct zn_log *log = shard->handle.log;
+    uint32_t number = shard->shown.number;
+    assert(!log->groups[number]);
+    log->groups[number] = &shard->handle;
+    zn_bitmap_put(&log->hosted, (int)number, true);
+    zn_group_attach(shard->handle.group, &log->logs->runtime, &log->logs->calls);
+    if (log->shards->founding_driver.founding.durable.has_heard)
+        zn_group_let_run(shard->handle.group);
+}
+
+static int open_state(struct zn_shard *shard, struct zmqnet_diag *diag)
+{
+    const char *path = shard->handle.log->options.data_dir;
+    if (!zn_group_make_state(shard->handle.group))
+        return zn_error_set(diag, ZMQNET_ESYSTEM, "%.200s: `create_shard` has failed for %s", path,
+                            shard->name);
+    const char *problem = zn_group_check_state(shard->handle.group);
+    return problem
+               ? zn_error_set(diag, ZMQNET_ECONFIG, "%.200s: %s: %s", path, shard->name, problem)
+               : 0;
+}
+
+int zn_shard_open(struct zn_shards *shards, uint32_t number, const char *backup,
                   struct zmqnet_diag *diag)
 {
-    struct zmqnet_raft *group;
-    int rc = make_group(&group, parent, number, backup, diag);
-    if (rc != 0)
-        return rc;
-    rc = zn_group_open_files(group, diag);
-    group->shard.had_data = rc == 0 && zn_store_has_data(group->store);
-    if (group->shard.had_data)
-        rc = open_state(group, diag);
+    struct zn_shard *shard = new_shard(shards, number, backup);
+    if (!shard)
+        return zn_error_set(diag, ZMQNET_ENOMEM, "out of memory");
+    struct zn_group *group = shard->handle.group;
+    int rc = zn_group_open_files(group, &shards->actor.runtime->stores, diag);
+    shard->had_data = rc == 0 && zn_store_has_data(shard->handle.actor->store);
+    if (shard->had_data)
+        rc = open_state(shard, diag);
+    if (rc == 0)
+        rc = zn_group_finish_opening(group, diag);
     if (rc != 0) {
-        drop_state(group);
-        zn_group_release(group);
-        zn_group_free(group);
+        discard(shard);
         return rc;
     }
-    zn_group_init_from_files(group);
-    add(group, ZN_SHARD_HELD);
-    zn_shard_map_update(group); /* the first report has to name it */
-    zn_store_attach(group->store, &parent->groups->stores);
+    add(shard);
+    zn_shard_map_update(shard); /* the first report must name it */
     return 0;
 }
 
-void zn_shard_join(struct zmqnet_raft *parent, uint32_t number)
+void zn_shard_join(struct zn_shards *shards, uint32_t number)
 {
-    struct zmqnet_raft *group;
-    struct zmqnet_diag diag;
-    if (make_group(&group, parent, number, NULL, &diag) == 0)
-        add(group, ZN_SHARD_CREATING);
+    struct zn_shard *shard = new_shard(shards, number, NULL);
+    if (!shard)
+        return;
+    zn_group_create(shard->handle.group, shards->store, (struct zn_group_origin){0});
+    add(shard);
 }
 
-void zn_shard_prepare(struct zmqnet_raft *parent, uint32_t number)
+void zn_shard_prepare(struct zn_shards *shards, uint32_t number)
 {
-    const struct zn_founding *founding = &parent->shards->founding;
+    const struct zn_founding *founding = &shards->founding_driver.founding;
     uint64_t attempt = founding->goal.pledge.attempt;
-    struct zmqnet_raft *group;
-    struct zmqnet_diag diag;
-    if (make_group(&group, parent, number, NULL, &diag) != 0)
+    struct zn_shard *shard = new_shard(shards, number, NULL);
+    if (!shard)
         return;
-    struct zn_shard *shard = &group->shard;
-    const char *name = group->options.name;
-    shard->log_id = zn_founding_log_id(attempt, name);
-    shard->member_id = zn_founding_member_id(attempt, name, zn_roster_self(&parent->roster)->name);
-    shard->first_configuration = zn_founding_configuration(founding, parent->roster.file, name);
-    if (shard->first_configuration) {
-        add(group, ZN_SHARD_CREATING);
+    const struct zn_group_origin origin = {
+        .log_id = zn_founding_log_id(attempt, shard->name),
+        .member_id =
+            zn_founding_member_id(attempt, shard->name, zn_roster_self(&shards->roster)->name),
+        .first_configuration =
+            zn_founding_configuration(founding, shards->roster.file, shard->name),
+    };
+    if (!origin.first_configuration) {
+        discard(shard);
         return;
     }
-    zn_group_release(group);
-    zn_group_free(group);
+    zn_group_create(shard->handle.group, shards->store, origin);
+    add(shard);
 }
 
 /* ---- removing a shard ---- */
 
-static void free_shard(struct zmqnet_raft *group)
+void zn_shard_delete(struct zn_shard *shard)
 {
-    struct zn_shards *shards = group->shard.parent->shards;
-    uint32_t number = group->shard.shown.number;
-    zn_shard_map_forget(group);
-    shards->at[number] = NULL;
-    zn_bitmap_put(&shards->hosted, (int)number, false);
-    zn_raft_command_drop(&group->shard.first_configuration);
+    if (zn_group_summarize(shard->handle.group).is_ending)
+        return;
+    shard->shown.has_left = true;
+    zn_group_delete(shard->handle.group);
+}
+
+void zn_shard_release(struct zn_shard *shard)
+{
+    struct zn_log *log = shard->handle.log;
+    struct zn_runtime *runtime = &log->logs->runtime;
+    zn_group_end_in_this_thread(shard->handle.group);
+    zn_group_release(shard->handle.group);
+    zn_shard_map_forget(shard);
+    log->groups[shard->shown.number] = NULL;
+    zn_bitmap_put(&log->hosted, (int)shard->shown.number, false);
     /* If no loop has ever run, any thread may close a log. */
-    zn_mutex_lock(&group->groups->stores.leave_lock);
-    zn_schedule_remove(group);
-    group->groups->must_pin = true;
-    zn_mutex_unlock(&group->groups->stores.leave_lock);
-    zn_group_free(group);
+    zn_mutex_lock(&runtime->stores.leave_lock);
+    zn_schedule_remove(shard->handle.actor);
+    runtime->must_pin = true;
+    zn_mutex_unlock(&runtime->stores.leave_lock);
+    zn_group_free(shard->handle.group);
+    free(shard);
 }
 
-void zn_shard_close(struct zmqnet_raft *group)
+void zn_shard_follow_group(struct zn_shard *shard)
 {
-    if (group->shard.is_ending)
-        return;
-    group->shard.is_ending = true;
-    group->shutdown.is_closing = true;
-    atomic_store(&group->shared.is_closed, true);
-    (void)zn_shutdown_begin(group);
-    zn_schedule_turn(group);
-}
-
-void zn_shard_delete(struct zmqnet_raft *group)
-{
-    if (group->shard.is_ending)
-        return;
-    group->shard.is_ending = true;
-    group->shard.shown.has_left = true;
-    zn_quiescence_resume(group);
-    zn_group_stop(group);
-    zn_schedule_turn(group);
-}
-
-void zn_shard_release(struct zmqnet_raft *group)
-{
-    if (!group->shutdown.is_over) {
-        /* No loop has run. So no thread may start: the program may yet become a daemon. */
-        zn_worker_join(&group->applier.worker);
-        zn_driver_end(group);
-    }
-    zn_group_release(group);
-    drop_state(group);
-    free_shard(group);
-}
-
-/* ---- the phases ---- */
-
-static void enter(struct zmqnet_raft *group, enum zn_shard_phase phase)
-{
-    assert(phase > group->shard.phase && !group->shard.is_busy);
-    group->shard.phase = phase;
-    group->shard.retry_us = 0;
-    group->shard.rc = 0;
-}
-
-static bool has_succeeded(const struct zn_shard *shard)
-{
-    return !shard->is_busy && shard->retry_us != 0 && shard->rc == 0;
-}
-
-/* Whether to start the job of this phase now, for the first time or again. */
-static bool start_job(struct zmqnet_raft *group)
-{
-    struct zn_shard *shard = &group->shard;
-    if (shard->is_busy || group->now_us < shard->retry_us)
-        return false;
-    shard->is_busy = true;
-    shard->retry_us = group->now_us + ZN_RAFT_RETRY_US;
-    return true;
-}
-
-static void create(struct zmqnet_raft *group)
-{
-    struct zn_shard *shard = &group->shard;
-    if (has_succeeded(shard)) {
-        zn_group_init_from_files(group);
-        enter(group, shard->first_configuration ? ZN_SHARD_BEGINNING : ZN_SHARD_HELD);
-    } else if (start_job(group)) {
-        zn_startup_create(group, shard->parent->store, shard->member_id);
-    }
-}
-
-static void begin(struct zmqnet_raft *group)
-{
-    struct zn_shard *shard = &group->shard;
-    if (group->bootstrap.state == ZN_BOOTSTRAP_DONE)
-        enter(group, ZN_SHARD_HELD);
-    else if (start_job(group))
-        zn_bootstrap_driver_begin_with(group, shard->log_id, shard->first_configuration);
-}
-
-static void make(struct zmqnet_raft *group)
-{
-    struct zn_shard *shard = &group->shard;
-    if (shard->is_busy)
-        return;
-    if (shard->retry_us == 0 && !shard->has_state && start_job(group)) {
-        zn_worker_submit(&group->applier.worker, &shard->job, make_empty_state, group);
+    struct zn_shards *shards = shard->handle.log->shards;
+    if (zn_group_phase_of(shard->handle.group) != ZN_GROUP_ENDED) {
+        zn_shard_map_update(shard);
         return;
     }
-    group->options.arg = shard->state;
-    if (shard->rc != 0)
-        zn_events_report(group, ZN_STOP, ZMQNET_RAFT_EVENT_MISMATCH, "%s",
-                         shard->has_state
-                             ? "the shard is new here, but the program's state on disk is not, or "
-                               "cannot be used: move that aside, and start the replica again"
-                             : "`create_shard` has failed: remove the cause, and start the replica "
-                               "again");
-    atomic_store(&group->shared.is_closed, zn_group_is_stopped(group));
-    enter(group, ZN_SHARD_RUNNING);
-}
-
-static void stop(struct zmqnet_raft *group)
-{
-    bool must_wait = group->shard.shown.has_left && zn_store_status(group->store).is_appending &&
-                     !group->shard.parent->shutdown.is_closing;
-    if (!zn_group_is_stopped(group) || !zn_shutdown_is_idle(group) || must_wait)
-        return;
-    zn_shutdown_release_all(&group->shutdown);
-    enter(group, ZN_SHARD_DROPPING);
-    (void)start_job(group);
-    zn_worker_submit(&group->applier.worker, &group->shard.job, drop_state, group);
-}
-
-/* Returns whether the shard can be freed. A close does not wait for a disk that fails. */
-static bool delete_files(struct zmqnet_raft *group)
-{
-    const struct zn_shard *shard = &group->shard;
-    if (shard->is_busy || !zn_store_is_idle(group->store))
-        return false;
-    if (!shard->shown.has_left || has_succeeded(shard))
-        return true;
-    if (shard->parent->shutdown.is_closing)
-        return true;
-    if (start_job(group))
-        zn_store_delete(group->store);
-    return false;
-}
-
-/* Takes the next step of the current phase. Returns whether the shard can be freed. */
-static bool advance(struct zmqnet_raft *group)
-{
-    struct zn_shard *shard = &group->shard;
-    const struct zn_founding *founding = &shard->parent->shards->founding;
-    if (shard->is_ending && shard->phase < ZN_SHARD_STOPPING && !shard->is_busy) {
-        if (shard->phase != ZN_SHARD_RUNNING)
-            zn_group_stop(group);
-        enter(group, ZN_SHARD_STOPPING);
-    }
-    switch (shard->phase) {
-    case ZN_SHARD_CREATING: create(group); break;
-    case ZN_SHARD_BEGINNING: begin(group); break;
-    case ZN_SHARD_HELD:
-        if (founding->durable.has_heard)
-            enter(group, ZN_SHARD_MAKING);
-        break;
-    case ZN_SHARD_MAKING: make(group); break;
-    case ZN_SHARD_RUNNING: break;
-    case ZN_SHARD_STOPPING: stop(group); break;
-    case ZN_SHARD_DROPPING:
-        if (!shard->is_busy)
-            enter(group, ZN_SHARD_DELETING);
-        break;
-    case ZN_SHARD_DELETING: return delete_files(group);
-    }
-    return false;
-}
-
-static bool is_with_raft(enum zn_shard_phase phase)
-{
-    return phase == ZN_SHARD_RUNNING || phase == ZN_SHARD_STOPPING;
-}
-
-void zn_shard_turn(struct zmqnet_raft *group)
-{
-    struct zn_shard *shard = &group->shard;
-    enum zn_shard_phase before = shard->phase;
-    if (is_with_raft(before)) {
-        zn_driver_turn(group);
-    } else {
-        (void)zn_driver_complete(group);
-        if (zn_worker_take(&group->applier.worker))
-            shard->is_busy = false;
-    }
-    if (advance(group)) {
-        if (shard->shown.has_left && has_succeeded(shard) && group->raft)
-            zn_logging_shard_left(group);
-        zn_schedule_turn(shard->parent);
-        zn_group_release(group);
-        free_shard(group);
-        return;
-    }
-    zn_shard_map_update(group);
-    if (shard->phase != before)
-        zn_schedule_end_turn(group, group->now_us, false);
-    else if (shard->phase == ZN_SHARD_HELD)
-        zn_schedule_end_turn(group, UINT64_MAX, false);
-    else if (!is_with_raft(before) || (before == ZN_SHARD_STOPPING && zn_group_is_stopped(group)))
-        zn_schedule_end_turn(group, group->now_us + ZN_RAFT_HEARTBEAT_US, false);
+    assert(!shard->handle.waiters);
+    if (zn_group_has_deleted_log(shard->handle.group))
+        zn_actor_log(&shards->actor, ZMQNET_LEVEL_INFO, "log.shard_left", "shard=%u",
+                     shard->shown.number);
+    zn_schedule_turn(&shards->actor);
+    zn_shard_release(shard);
 }

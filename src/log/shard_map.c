@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: MIT */
 #include "log/shard_map.h"
 
+#include <assert.h>
 #include <stdio.h>
 #include <string.h>
 
 #include "config/placement.h"
-#include "group/internal.h"
-#include "log/shards.h"
+#include "log/internal.h"
 
 /* Limits the periodic reports that a replica receives, whatever the size of the mesh. */
 #define REPORTS_PER_SECOND 50
@@ -16,10 +16,10 @@
 
 /* ---- this replica ---- */
 
-static void put(const struct zmqnet_raft *shard, enum zn_shard_set set, bool is_member)
+static void put(const struct zn_shard *shard, enum zn_shard_set set, bool is_member)
 {
-    struct zn_shard_map *map = &shard->shard.parent->shards->map;
-    int number = (int)shard->shard.shown.number;
+    struct zn_shard_map *map = &shard->handle.log->shards->map;
+    int number = (int)shard->shown.number;
     map->has_changed |= zn_bitmap_has(&map->own.of[set], number) != is_member;
     zn_bitmap_put(&map->own.of[set], number, is_member);
 }
@@ -48,46 +48,62 @@ static bool is_degraded(const struct zn_roster *roster)
     return missing_n > 0;
 }
 
-static bool is_impaired(const struct zmqnet_raft *shard)
+static bool is_impaired(const struct zn_shard *shard, const struct zn_group_summary *summary)
 {
-    const struct zmqnet_raft_status *status = &shard->shared.status;
-    if (zn_group_is_stopped(shard))
-        return shard->shard.phase <= ZN_SHARD_RUNNING && !shard->shutdown.is_closing;
+    const zmqnet_raft *handle = &shard->handle;
+    const struct zmqnet_raft_status *status = &handle->board->status;
+    if (zn_handle_is_stopped(handle))
+        return zn_group_phase_of(handle->group) <= ZN_GROUP_OPEN && !summary->is_closing;
     return status->diverged_index != 0 || status->stopped_index != 0 || status->stuck[0] != '\0' ||
-           status->snapshot_failures > 0 || zn_store_awaits_file(shard->store);
+           status->snapshot_failures > 0 || zn_store_awaits_file(handle->actor->store);
 }
 
-void zn_shard_map_update(const struct zmqnet_raft *shard)
+static void follow_role(struct zn_shard *shard, const struct zn_raft_status *raft)
 {
-    const struct zn_raft_status raft = zn_group_raft_status(shard);
-    bool runs = shard->shard.phase == ZN_SHARD_RUNNING;
-    bool is_held = runs && raft.role == ZMQNET_ROLE_MEMBER;
-    bool leads = runs && raft.leader_id != 0 && raft.leader_id == raft.member_id;
-    put(shard, ZN_SHARDS_STORED, shard->bootstrap.own.log_id != 0);
+    if (raft->is_recovering || zn_handle_is_stopped(&shard->handle))
+        return;
+    if (shard->role == ZMQNET_ROLE_LEARNER && raft->role == ZMQNET_ROLE_MEMBER)
+        zn_actor_log(shard->handle.log->handle.actor, ZMQNET_LEVEL_INFO, "log.shard_joined",
+                     "shard=%u", shard->shown.number);
+    shard->role = raft->role;
+}
+
+void zn_shard_map_update(struct zn_shard *shard)
+{
+    const zmqnet_raft *handle = &shard->handle;
+    const struct zn_roster *roster = handle->actor->roster;
+    const struct zn_group_summary summary = zn_group_summarize(handle->group);
+    const struct zn_raft_status *raft = &summary.raft;
+    bool runs = zn_group_phase_of(handle->group) == ZN_GROUP_OPEN;
+    bool is_held = runs && raft->role == ZMQNET_ROLE_MEMBER;
+    bool leads = runs && raft->leader_id != 0 && raft->leader_id == raft->member_id;
+    put(shard, ZN_SHARDS_STORED, summary.log_id != 0);
     put(shard, ZN_SHARDS_HELD, is_held);
     put(shard, ZN_SHARDS_UNCONFIRMED,
-        is_held && raft.leader_id == 0 && raft.configuration_index > raft.commit_index);
-    put(shard, ZN_SHARDS_IMPAIRED, is_impaired(shard));
+        is_held && raft->leader_id == 0 && raft->configuration_index > raft->commit_index);
+    put(shard, ZN_SHARDS_IMPAIRED, is_impaired(shard, &summary));
     put(shard, ZN_SHARDS_LED, leads);
-    put(shard, ZN_SHARDS_MOVING, leads && is_moving(&shard->roster, &raft));
-    put(shard, ZN_SHARDS_DEGRADED, leads && is_degraded(&shard->roster));
-    bool is_wanted = zn_roster_self(&shard->roster)->wanted != ZMQNET_ROLE_NONE;
-    zn_bitmap_put(&shard->shard.parent->shards->map.behind, (int)shard->shard.shown.number,
-                  is_held && is_wanted && !shard->shared.status.ready && !is_impaired(shard));
+    put(shard, ZN_SHARDS_MOVING, leads && is_moving(roster, raft));
+    put(shard, ZN_SHARDS_DEGRADED, leads && is_degraded(roster));
+    bool is_wanted = zn_roster_self(roster)->wanted != ZMQNET_ROLE_NONE;
+    zn_bitmap_put(&handle->log->shards->map.behind, (int)shard->shown.number,
+                  is_held && is_wanted && !handle->board->status.ready &&
+                      !is_impaired(shard, &summary));
+    follow_role(shard, raft);
 }
 
-void zn_shard_map_forget(const struct zmqnet_raft *shard)
+void zn_shard_map_forget(const struct zn_shard *shard)
 {
     for (int set = 0; set < ZN_SHARD_SETS; set++)
         put(shard, (enum zn_shard_set)set, false);
-    zn_bitmap_put(&shard->shard.parent->shards->map.behind, (int)shard->shard.shown.number, false);
+    zn_bitmap_put(&shard->handle.log->shards->map.behind, (int)shard->shown.number, false);
 }
 
 /* ---- all replicas ---- */
 
-uint64_t zn_shard_map_period_us(const struct zmqnet_raft *parent)
+uint64_t zn_shard_map_period_us(const struct zn_shards *shards)
 {
-    uint64_t n = zmqnet_peers_count(parent->roster.file);
+    uint64_t n = zmqnet_peers_count(shards->roster.file);
     return n <= REPORTS_PER_SECOND ? ZN_SECOND : n * ZN_SECOND / REPORTS_PER_SECOND;
 }
 
@@ -98,19 +114,19 @@ static struct zn_bitmap find_leaderless(const struct zn_shards *shards)
 
 /* A replica forwards the calls that it cannot serve. So one shard that is down must not take all
  * replicas out of service, and a shard that is moving here counts only during the start. */
-static enum zn_unready judge_readiness(const struct zmqnet_raft *parent)
+static enum zn_unready judge_readiness(const struct zn_shards *shards)
 {
-    const struct zn_shards *shards = parent->shards;
     const struct zn_shard_map *map = &shards->map;
     const struct zn_bitmap leaderless = find_leaderless(shards);
     const struct zn_bitmap behind = zn_bitmap_minus(&map->behind, &leaderless);
-    struct zn_bitmap awaited = zn_bitmap_minus(&shards->placed, &map->own.of[ZN_SHARDS_HELD]);
+    struct zn_bitmap awaited = zn_bitmap_minus(&shards->moves.placed, &map->own.of[ZN_SHARDS_HELD]);
     awaited = zn_bitmap_minus(&awaited, &leaderless);
     awaited = zn_bitmap_minus(&awaited, &map->own.of[ZN_SHARDS_IMPAIRED]);
-    bool is_starting = !parent->logging.was_ever_ready;
-    uint32_t leaderless_max = is_starting && parent->now_us < map->grace_end_us ? 0 : shards->n / 2;
+    bool is_starting = !shards->board.was_ever_ready;
+    uint32_t leaderless_max =
+        is_starting && shards->actor.now_us < map->grace_end_us ? 0 : shards->log->groups_n / 2;
 
-    if (!shards->founding.durable.has_heard)
+    if (!shards->founding_driver.founding.durable.has_heard)
         return ZN_UNREADY_NO_ROLE;
     if (zn_bitmap_count(&leaderless) > leaderless_max)
         return ZN_UNREADY_NO_LEADER;
@@ -119,20 +135,20 @@ static enum zn_unready judge_readiness(const struct zmqnet_raft *parent)
     return zn_bitmap_is_empty(&behind) ? ZN_READY : ZN_UNREADY_BEHIND;
 }
 
-void zn_shard_map_sum_up(struct zmqnet_raft *parent)
+void zn_shard_map_sum_up(struct zn_shards *shards)
 {
-    const struct zn_roster *roster = &parent->roster;
-    struct zn_shard_map *map = &parent->shards->map;
-    uint64_t lasts_us = MISSED_REPORTS_MAX * zn_shard_map_period_us(parent);
+    const struct zn_roster *roster = &shards->roster;
+    struct zn_shard_map *map = &shards->map;
+    uint64_t lasts_us = MISSED_REPORTS_MAX * zn_shard_map_period_us(shards);
     map->all = map->own;
-    map->without_listed_voter = parent->shards->numbers;
+    map->without_listed_voter = shards->numbers;
     map->knows_all_holders = true;
     for (int slot = 0; slot < roster->n; slot++) {
         const struct zn_replica *replica = &roster->replicas[slot];
         struct zn_shard_view *view = &map->peers[slot];
         bool is_self = slot == roster->self;
         view->is_current = replica->is_up && view->reported_us != 0 &&
-                           parent->now_us < view->reported_us + lasts_us;
+                           shards->actor.now_us < view->reported_us + lasts_us;
         for (int set = 0; set < ZN_SHARD_SETS && view->is_current; set++)
             zn_bitmap_add_all(&map->all.of[set], &view->sets.of[set]);
         /* A dropped leader may lack the new file, and think that its shard is in place. */
@@ -147,51 +163,51 @@ void zn_shard_map_sum_up(struct zmqnet_raft *parent)
         map->knows_all_holders = map->knows_all_holders && (is_self || view->reported_us != 0);
     }
     if (zn_bitmap_is_empty(&map->all.of[ZN_SHARDS_LED]))
-        map->grace_end_us = parent->now_us + GRACE_US;
-    map->readiness = judge_readiness(parent);
+        map->grace_end_us = shards->actor.now_us + GRACE_US;
+    map->readiness = judge_readiness(shards);
 }
 
-static bool has(const struct zmqnet_raft *parent, int slot, enum zn_shard_set set, uint32_t number)
+static bool has(const struct zn_shards *shards, int slot, enum zn_shard_set set, uint32_t number)
 {
-    const struct zn_shard_map *map = &parent->shards->map;
-    if (slot == parent->roster.self)
+    const struct zn_shard_map *map = &shards->map;
+    if (slot == shards->roster.self)
         return zn_bitmap_has(&map->own.of[set], (int)number);
     const struct zn_shard_view *view = &map->peers[slot];
-    return view->is_current && parent->roster.replicas[slot].is_up &&
+    return view->is_current && shards->roster.replicas[slot].is_up &&
            zn_bitmap_has(&view->sets.of[set], (int)number);
 }
 
 /* A replica that the peers file has dropped is believed only where there is nobody else. */
-static int find(const struct zmqnet_raft *parent, enum zn_shard_set set, uint32_t number,
+static int find(const struct zn_shards *shards, enum zn_shard_set set, uint32_t number,
                 const struct zn_set *asked)
 {
-    const struct zn_shard_map *map = &parent->shards->map;
+    const struct zn_shard_map *map = &shards->map;
     bool lacks_listed_voter =
         map->knows_all_holders && zn_bitmap_has(&map->without_listed_voter, (int)number);
-    for (int slot = 0; slot < parent->roster.n; slot++)
-        if (!zn_set_has(asked, slot) && has(parent, slot, set, number) &&
-            (parent->roster.replicas[slot].is_listed || lacks_listed_voter))
+    for (int slot = 0; slot < shards->roster.n; slot++)
+        if (!zn_set_has(asked, slot) && has(shards, slot, set, number) &&
+            (shards->roster.replicas[slot].is_listed || lacks_listed_voter))
             return slot;
     return ZN_NO_SLOT;
 }
 
-int zn_shard_map_leader(const struct zmqnet_raft *parent, uint32_t number)
+int zn_shard_map_leader(const struct zn_shards *shards, uint32_t number)
 {
-    return find(parent, ZN_SHARDS_LED, number, &(struct zn_set){0});
+    return find(shards, ZN_SHARDS_LED, number, &(struct zn_set){0});
 }
 
-int zn_shard_map_next_replica(const struct zmqnet_raft *parent, const char *shard,
+int zn_shard_map_next_replica(const struct zn_shards *shards, const char *shard,
                               const struct zn_set *asked)
 {
     struct zn_shard_name name;
     bool is_shard = zn_shard_name_parse(shard, &name);
-    assert(is_shard && name.count == parent->shards->n);
-    int slot = find(parent, ZN_SHARDS_LED, name.number, asked);
+    assert(is_shard && name.count == shards->log->groups_n);
+    int slot = find(shards, ZN_SHARDS_LED, name.number, asked);
     if (slot == ZN_NO_SLOT)
-        slot = find(parent, ZN_SHARDS_HELD, name.number, asked);
+        slot = find(shards, ZN_SHARDS_HELD, name.number, asked);
     if (slot != ZN_NO_SLOT)
         return slot;
-    const struct zn_roster *roster = &parent->roster;
+    const struct zn_roster *roster = &shards->roster;
     const struct zn_placement placement = zn_placement_of(roster->file, shard);
     for (int i = 0; i < placement.n; i++) {
         size_t index = (size_t)placement.replicas[i];
@@ -202,46 +218,44 @@ int zn_shard_map_next_replica(const struct zmqnet_raft *parent, const char *shar
     return ZN_NO_SLOT;
 }
 
-bool zn_shard_map_concerns(const struct zmqnet_raft *shard, int slot)
+bool zn_shard_map_is_holder(const struct zn_shard *shard, const char *replica)
 {
-    const struct zn_replica *replica = &shard->roster.replicas[slot];
-    if (replica->wanted != ZMQNET_ROLE_NONE || replica->member.id != 0)
-        return true;
-    const struct zmqnet_raft *parent = shard->shard.parent;
-    int in_parent = zn_roster_find_name(&parent->roster, replica->name);
-    return in_parent != ZN_NO_SLOT &&
-           has(parent, in_parent, ZN_SHARDS_HELD, shard->shard.shown.number);
+    const struct zn_shards *shards = shard->handle.log->shards;
+    int slot = zn_roster_find_name(&shards->roster, replica);
+    return slot != ZN_NO_SLOT && has(shards, slot, ZN_SHARDS_HELD, shard->shown.number);
 }
 
 /* Dropped replicas count, too: the members that the file wants may all be new, with the option
  * `restore` left over from long ago. The exception is the restore of a single shard: an operator
  * who names its backup knows that the silent dropped machines are lost. */
-bool zn_shard_map_allows_restore(const struct zmqnet_raft *shard, const char **peer)
+bool zn_shard_map_allows_restore(const struct zn_shard *shard, const char **peer)
 {
-    const struct zmqnet_raft *parent = shard->shard.parent;
-    const struct zn_shards *shards = parent->shards;
-    for (int i = 0; shards->restores_all && i < shards->unlisted_n; i++) {
-        *peer = shards->unlisted[i].contact.name;
-        int slot = zn_roster_find_name(&parent->roster, *peer);
+    const struct zn_shards *shards = shard->handle.log->shards;
+    for (int i = 0; shards->founding_driver.restores_all && i < shards->moves.unlisted_n; i++) {
+        *peer = shards->moves.unlisted[i].contact.name;
+        int slot = zn_roster_find_name(&shards->roster, *peer);
         if (slot == ZN_NO_SLOT || shards->map.peers[slot].reported_us == 0)
             return false;
     }
-    for (int slot = 0; slot < parent->roster.n; slot++) {
+    for (int slot = 0; slot < shards->roster.n; slot++) {
         const struct zn_shard_view *view = &shards->map.peers[slot];
-        bool agrees = view->is_current &&
-                      shards->founding.peers[slot].report.file_hash == shards->placed_hash;
-        *peer = parent->roster.replicas[slot].name;
-        bool has_run = slot == parent->roster.self ? shards->founding.goal.has_run
-                                                   : shards->founding.peers[slot].report.has_run;
-        if (shards->restores_all && has_run && parent->roster.replicas[slot].is_listed)
+        bool agrees =
+            view->is_current && shards->founding_driver.founding.peers[slot].report.file_hash ==
+                                    shards->moves.placed_hash;
+        *peer = shards->roster.replicas[slot].name;
+        bool has_run = slot == shards->roster.self
+                           ? shards->founding_driver.founding.goal.has_run
+                           : shards->founding_driver.founding.peers[slot].report.has_run;
+        if (shards->founding_driver.restores_all && has_run &&
+            shards->roster.replicas[slot].is_listed)
             return false;
-        if (slot == parent->roster.self)
+        if (slot == shards->roster.self)
             continue;
-        if (parent->roster.replicas[slot].is_listed && !agrees)
+        if (shards->roster.replicas[slot].is_listed && !agrees)
             return false;
-        if (!view->is_current && !shards->restores_all)
+        if (!view->is_current && !shards->founding_driver.restores_all)
             continue;
-        if (zn_bitmap_has(&view->sets.of[ZN_SHARDS_STORED], (int)shard->shard.shown.number))
+        if (zn_bitmap_has(&view->sets.of[ZN_SHARDS_STORED], (int)shard->shown.number))
             return false;
     }
     return true;
@@ -249,11 +263,11 @@ bool zn_shard_map_allows_restore(const struct zmqnet_raft *shard, const char **p
 
 /* ---- the status ---- */
 
-void zn_shard_map_count(const struct zmqnet_raft *parent, struct zmqnet_raft_status *status)
+void zn_shard_map_count(const struct zn_shards *shards, struct zmqnet_raft_status *status)
 {
-    const struct zn_shard_map *map = &parent->shards->map;
-    const struct zn_bitmap leaderless = find_leaderless(parent->shards);
-    status->shards = parent->shards->n;
+    const struct zn_shard_map *map = &shards->map;
+    const struct zn_bitmap leaderless = find_leaderless(shards);
+    status->shards = shards->log->groups_n;
     status->shards_held = zn_bitmap_count(&map->own.of[ZN_SHARDS_HELD]);
     status->shards_led = zn_bitmap_count(&map->own.of[ZN_SHARDS_LED]);
     status->shards_moving = zn_bitmap_count(&map->all.of[ZN_SHARDS_MOVING]);
@@ -280,22 +294,22 @@ static const char *list(char text[ZN_NAME_LIST_MAX + 1], const struct zn_bitmap 
     return text;
 }
 
-void zn_shard_map_list(struct zmqnet_raft *parent, struct zmqnet_raft_status *status)
+void zn_shard_map_list(struct zn_shards *shards, struct zmqnet_raft_status *status)
 {
-    struct zn_shard_map *map = &parent->shards->map;
+    struct zn_shard_map *map = &shards->map;
     /* The last turns may be from before a new peers file, and `zmqnet wait` would return early. */
-    ZN_BITMAP_EACH (number, &parent->shards->hosted)
-        zn_shard_map_update(parent->shards->at[number]);
-    zn_shard_map_sum_up(parent);
-    zn_shard_map_count(parent, status);
+    ZN_BITMAP_EACH (number, &shards->log->hosted)
+        zn_shard_map_update(zn_shards_at(shards, number));
+    zn_shard_map_sum_up(shards);
+    zn_shard_map_count(shards, status);
 
-    const struct zn_bitmap leaderless = find_leaderless(parent->shards);
+    const struct zn_bitmap leaderless = find_leaderless(shards);
     ZN_BITMAP_EACH (number, &map->own.of[ZN_SHARDS_HELD]) {
-        const struct zmqnet_raft *shard = parent->shards->at[number];
-        status->last_index += shard->shared.status.last_index;
-        status->commit_index += shard->shared.status.commit_index;
-        status->applied_index += zn_group_applied_index(shard);
-        status->held_queries += atomic_load(&shard->shared.held_queries_n);
+        const zmqnet_raft *shard = shards->log->groups[number];
+        status->last_index += shard->board->status.last_index;
+        status->commit_index += shard->board->status.commit_index;
+        status->applied_index += zn_group_applied(shard->group).index;
+        status->held_queries += atomic_load(&shard->calls->held_queries_n);
     }
     status->leaderless = list(map->lists[0], &leaderless);
     status->degraded = list(map->lists[1], &map->all.of[ZN_SHARDS_DEGRADED]);

@@ -3,126 +3,18 @@
 
 #include <assert.h>
 #include <errno.h>
+#include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 
-#include "group/internal.h"
+/* ---- the queue ---- */
 
-static void enqueue(struct zmqnet_raft *group, enum zn_consequence consequence,
-                    const struct zn_raft_event *event)
+void zn_events_push(struct zn_events *events, const struct zn_raft_event *event)
 {
-    struct zmqnet_raft *teller = group->shard.parent ? group->shard.parent : group;
-    struct zn_events *events = &teller->events;
-    bool is_routine = teller != group && (event->kind == ZMQNET_RAFT_EVENT_BOOTSTRAPPED ||
-                                          event->kind == ZMQNET_RAFT_EVENT_JOINING);
-    bool is_deleting = teller != group && group->shard.phase == ZN_SHARD_DELETING;
-    if ((zn_group_is_stopped(group) && !is_deleting) || is_routine)
-        return;
-    if (!zn_group_is_stopped(teller)) {
-        if (events->n < ZN_EVENTS_MAX)
-            events->n++;
-        struct zn_raft_event *queued = &events->queue[events->n - 1];
-        *queued = *event;
-        queued->is_fatal = consequence == ZN_STOP && teller == group;
-        snprintf(queued->log, sizeof queued->log, "%s", group->options.name);
-        size_t n = strlen(queued->text);
-        if (consequence == ZN_STOP && teller != group)
-            snprintf(queued->text + n, sizeof queued->text - n, " (this shard has stopped here)");
-    }
-    if (teller != group)
-        zn_schedule_turn(teller);
-    if (consequence == ZN_STOP)
-        zn_group_stop(group);
-}
-
-__attribute__((format(printf, 4, 0))) static void report(struct zmqnet_raft *group,
-                                                         enum zn_consequence consequence,
-                                                         struct zn_raft_event *event,
-                                                         const char *format, va_list args)
-{
-    const struct zn_datafile place = zn_store_place(group->store);
-    int n = snprintf(event->text, sizeof event->text, "%.200s%s%s: ", group->options.data_dir,
-                     place.name[0] ? "/" : "", place.name);
-    vsnprintf(event->text + n, sizeof event->text - (size_t)n, format, args);
-    enqueue(group, consequence, event);
-}
-
-void zn_events_report(struct zmqnet_raft *group, enum zn_consequence consequence,
-                      enum zmqnet_raft_event_kind kind, const char *format, ...)
-{
-    va_list args;
-    va_start(args, format);
-    report(group, consequence, &(struct zn_raft_event){.kind = kind}, format, args);
-    va_end(args);
-}
-
-void zn_events_report_entry(struct zmqnet_raft *group, enum zn_consequence consequence,
-                            enum zmqnet_raft_event_kind kind, uint64_t index, const char *format,
-                            ...)
-{
-    va_list args;
-    va_start(args, format);
-    report(group, consequence, &(struct zn_raft_event){.kind = kind, .index = index}, format, args);
-    va_end(args);
-}
-
-static enum zmqnet_raft_event_kind kind_of(const struct zn_fault *fault)
-{
-    switch (fault->code) {
-    case ZMQNET_EPROTO: return ZMQNET_RAFT_EVENT_CORRUPTION;
-    case ZMQNET_ECONFIG: return ZMQNET_RAFT_EVENT_MISMATCH;
-    default: return ZMQNET_RAFT_EVENT_DISK_ERROR;
-    }
-}
-
-void zn_events_note_fault(struct zmqnet_raft *group, const struct zn_fault *fault)
-{
-    if (fault->error == ENOSPC || fault->error == EDQUOT)
-        group->events.was_disk_full = true;
-}
-
-void zn_events_report_fault(struct zmqnet_raft *group, enum zn_consequence consequence,
-                            const struct zn_fault *fault, const char *remedy)
-{
-    zn_events_note_fault(group, fault);
-    struct zmqnet_diag diag;
-    struct zn_raft_event event = {.kind = kind_of(fault)};
-    zn_store_explain(group->store, fault, remedy, &diag);
-    snprintf(event.text, sizeof event.text, "%s", diag.text);
-    enqueue(group, consequence, &event);
-}
-
-void zn_events_report_failing(struct zmqnet_raft *group, enum zn_store_work work,
-                              const struct zn_fault *fault)
-{
-    const char *remedy = NULL;
-    if (work == ZN_WORK_RECOVERY && fault->is_unreadable)
-        remedy = "check the disk; the replica tries again";
-    if (work == ZN_WORK_MOVE && fault->error != ENOSPC && fault->error != EDQUOT)
-        remedy = "fix that, or remove that log: until then the WAL grows";
-    zn_events_report_fault(group, ZN_CONTINUE, fault, remedy);
-}
-
-void zn_events_report_working(struct zmqnet_raft *group, enum zn_store_work work)
-{
-    static const char *const texts[ZN_WORKS_N] = {
-        [ZN_WORK_APPEND] = "the disk works again",
-        [ZN_WORK_MANIFEST] = "the manifest can be written again",
-        [ZN_WORK_METADATA] = "the log's metadata can be written again",
-        [ZN_WORK_MOVE] = "records can be moved out of old segments again",
-        [ZN_WORK_INSTALL] = "the snapshot from the leader is stored",
-        [ZN_WORK_COMPACTION] = "old files can be deleted again",
-        [ZN_WORK_RECOVERY] = "the disk works again",
-    };
-    assert(texts[work]);
-    zn_events_report(group, ZN_CONTINUE, ZMQNET_RAFT_EVENT_RECOVERED, "%s", texts[work]);
-}
-
-void zn_events_out_of_memory(struct zmqnet_raft *group)
-{
-    zn_events_report(group, ZN_STOP, ZMQNET_RAFT_EVENT_NO_MEMORY,
-                     "out of memory: start the replica again");
+    if (events->n < ZN_EVENTS_MAX)
+        events->n++;
+    events->queue[events->n - 1] = *event;
 }
 
 bool zn_events_take(struct zn_events *events, struct zn_raft_event *event)
@@ -135,4 +27,204 @@ bool zn_events_take(struct zn_events *events, struct zn_raft_event *event)
     events->n--;
     memmove(events->queue, events->queue + 1, events->n * sizeof *events->queue);
     return true;
+}
+
+/* ---- reporting ---- */
+
+static void pass_to_owner(struct zn_actor *actor, enum zn_consequence consequence,
+                          struct zn_raft_event *event)
+{
+    event->is_fatal = consequence == ZN_STOP;
+    snprintf(event->log, sizeof event->log, "%s", actor->options->name);
+    actor->report(actor, event);
+}
+
+__attribute__((format(printf, 4, 0))) static void report(struct zn_actor *actor,
+                                                         enum zn_consequence consequence,
+                                                         struct zn_raft_event *event,
+                                                         const char *format, va_list args)
+{
+    const struct zn_datafile place = zn_store_place(actor->store);
+    int n = snprintf(event->text, sizeof event->text, "%.200s%s%s: ", actor->options->data_dir,
+                     place.name[0] ? "/" : "", place.name);
+    vsnprintf(event->text + n, sizeof event->text - (size_t)n, format, args);
+    pass_to_owner(actor, consequence, event);
+}
+
+void zn_events_report(struct zn_actor *actor, enum zn_consequence consequence,
+                      enum zmqnet_raft_event_kind kind, const char *format, ...)
+{
+    va_list args;
+    va_start(args, format);
+    report(actor, consequence, &(struct zn_raft_event){.kind = kind}, format, args);
+    va_end(args);
+}
+
+void zn_events_report_entry(struct zn_actor *actor, enum zn_consequence consequence,
+                            enum zmqnet_raft_event_kind kind, uint64_t index, const char *format,
+                            ...)
+{
+    va_list args;
+    va_start(args, format);
+    report(actor, consequence, &(struct zn_raft_event){.kind = kind, .index = index}, format, args);
+    va_end(args);
+}
+
+void zn_events_report_once(struct zn_actor *actor, enum zmqnet_raft_event_kind kind,
+                           const char *format, ...)
+{
+    struct zn_raft_event event = {.kind = kind, .is_once_per_log = true};
+    va_list args;
+    va_start(args, format);
+    report(actor, ZN_CONTINUE, &event, format, args);
+    va_end(args);
+}
+
+void zn_events_out_of_memory(struct zn_actor *actor)
+{
+    zn_events_report(actor, ZN_STOP, ZMQNET_RAFT_EVENT_NO_MEMORY,
+                     "out of memory: start the replica again");
+}
+
+/* ---- what the store has found ---- */
+
+static enum zmqnet_raft_event_kind kind_of(const struct zn_fault *fault)
+{
+    switch (fault->code) {
+    case ZMQNET_EPROTO: return ZMQNET_RAFT_EVENT_CORRUPTION;
+    case ZMQNET_ECONFIG: return ZMQNET_RAFT_EVENT_MISMATCH;
+    default: return ZMQNET_RAFT_EVENT_DISK_ERROR;
+    }
+}
+
+void zn_events_note_fault(struct zn_actor *actor, const struct zn_fault *fault)
+{
+    if (fault->error == ENOSPC || fault->error == EDQUOT)
+        actor->was_disk_full = true;
+}
+
+void zn_events_report_fault(struct zn_actor *actor, enum zn_consequence consequence,
+                            const struct zn_fault *fault, const char *remedy)
+{
+    zn_events_note_fault(actor, fault);
+    struct zmqnet_diag diag;
+    struct zn_raft_event event = {.kind = kind_of(fault)};
+    zn_store_explain(actor->store, fault, remedy, &diag);
+    snprintf(event.text, sizeof event.text, "%s", diag.text);
+    pass_to_owner(actor, consequence, &event);
+}
+
+static void report_failing(struct zn_actor *actor, enum zn_store_work work,
+                           const struct zn_fault *fault)
+{
+    const char *remedy = NULL;
+    if (work == ZN_WORK_RECOVERY && fault->is_unreadable)
+        remedy = "check the disk; the replica tries again";
+    if (work == ZN_WORK_MOVE && fault->error != ENOSPC && fault->error != EDQUOT)
+        remedy = "fix that, or remove that log: until then the WAL grows";
+    zn_events_report_fault(actor, ZN_CONTINUE, fault, remedy);
+}
+
+static void report_working(struct zn_actor *actor, enum zn_store_work work)
+{
+    static const char *const texts[ZN_WORKS_N] = {
+        [ZN_WORK_APPEND] = "the disk works again",
+        [ZN_WORK_MANIFEST] = "the manifest can be written again",
+        [ZN_WORK_METADATA] = "the log's metadata can be written again",
+        [ZN_WORK_MOVE] = "records can be moved out of old segments again",
+        [ZN_WORK_INSTALL] = "the snapshot from the leader is stored",
+        [ZN_WORK_COMPACTION] = "old files can be deleted again",
+        [ZN_WORK_RECOVERY] = "the disk works again",
+    };
+    assert(texts[work]);
+    zn_events_report(actor, ZN_CONTINUE, ZMQNET_RAFT_EVENT_RECOVERED, "%s", texts[work]);
+}
+
+static void report_repaired(struct zn_actor *actor, const struct zn_datafile *file)
+{
+    bool is_shared = file->kind == ZN_DATAFILE_MANIFEST || file->kind == ZN_DATAFILE_SEGMENT;
+    const char *how = "";
+    if (file->kind == ZN_DATAFILE_SNAPSHOT)
+        how = ": a new snapshot has replaced it";
+    else if (file->kind == ZN_DATAFILE_SEGMENT || file->kind == ZN_DATAFILE_MOVED)
+        how = ": other files have all that it had";
+    zn_events_report(actor, ZN_CONTINUE, ZMQNET_RAFT_EVENT_RECOVERED, "%s%s%s is repaired%s",
+                     is_shared ? "" : zn_datafile_subdirectory(actor->options->name).name,
+                     is_shared ? "" : "/", file->name, how);
+}
+
+static void report_unopened(struct zn_actor *actor, const struct zn_fault *fault)
+{
+    char remedy[256 + sizeof fault->file];
+    snprintf(remedy, sizeof remedy,
+             "its files are kept; look for a mistyped name or a failed open in the program, or to "
+             "remove the log make the file remove-%s, and start the replica again",
+             fault->file);
+    zn_events_report_fault(actor, ZN_CONTINUE, fault, remedy);
+}
+
+void zn_events_report_notice(struct zn_actor *actor, const struct zn_store_completion *notice)
+{
+    switch (notice->type) {
+    case ZN_STORE_FAILING: report_failing(actor, notice->work, &notice->fault); break;
+    case ZN_STORE_WORKING: report_working(actor, notice->work); break;
+    case ZN_STORE_SLOW:
+        zn_events_report(actor, ZN_CONTINUE, ZMQNET_RAFT_EVENT_DISK_ERROR,
+                         "a write takes longer than 5 s: check the disk");
+        break;
+    case ZN_STORE_READ_FAILING:
+        zn_events_report_fault(actor, ZN_CONTINUE, &notice->fault, NULL);
+        break;
+    case ZN_STORE_BAD_FILE:
+        zn_events_report_fault(actor, ZN_CONTINUE, &notice->fault,
+                               "the replica repairs it from memory: keep it running until `zmqnet "
+                               "inspect` finds every file sound, and check the disk");
+        break;
+    case ZN_STORE_REPAIRED: report_repaired(actor, &notice->file); break;
+    case ZN_STORE_SCRUBBED:
+        zn_actor_log(actor, notice->scrubbed.is_first ? ZMQNET_LEVEL_DEBUG : ZMQNET_LEVEL_INFO,
+                     "log.scrubbed", "took_ms=%" PRIu64,
+                     (uint64_t)(notice->scrubbed.took_us / ZN_MS));
+        break;
+    case ZN_STORE_BAD_BACKUP:
+        zn_events_report_fault(actor, ZN_CONTINUE, &notice->fault,
+                               "this copy of the backup is not in use: check the disk, and start "
+                               "the replica again, with the option `restore` if it keeps the log");
+        break;
+    case ZN_STORE_BAD_COPY:
+        zn_events_report_fault(actor, ZN_CONTINUE, &notice->fault,
+                               "its other copy is sound, and replaces this one");
+        break;
+    case ZN_STORE_LOSS:
+        zn_events_report_fault(actor, ZN_CONTINUE, &notice->fault,
+                               "this replica may have lost entries and votes of the log, and takes "
+                               "a new member id; the others send what is missing if a majority is "
+                               "intact");
+        break;
+    case ZN_STORE_REMOVED: zn_events_report_fault(actor, ZN_CONTINUE, &notice->fault, NULL); break;
+    case ZN_STORE_UNOPENED: report_unopened(actor, &notice->fault); break;
+    case ZN_STORE_UNOPENED_IS_BAD:
+        zn_events_report_fault(actor, ZN_CONTINUE, &notice->fault,
+                               "its log is not open, so nothing repairs it: check the disk");
+        break;
+    case ZN_STORE_ABANDONED:
+        zn_events_report_fault(actor, ZN_CONTINUE, &notice->fault,
+                               "so it loses its records in the WAL; what is left of them is "
+                               "quarantined until it has caught up, or is removed");
+        break;
+    case ZN_STORE_TORN:
+        zn_events_report(actor, ZN_CONTINUE, ZMQNET_RAFT_EVENT_CORRUPTION,
+                         "%s: the last record is torn, as after a power loss, and is left out",
+                         notice->file.name);
+        break;
+    case ZN_STORE_QUARANTINED:
+        zn_events_report_fault(actor, ZN_CONTINUE, &notice->fault,
+                               "what is left of it and of the WAL behind it is quarantined, and "
+                               "the other replicas send what is missing if a majority is intact");
+        break;
+    default:
+        assert(notice->type == ZN_STORE_RELEASED);
+        zn_events_report(actor, ZN_CONTINUE, ZMQNET_RAFT_EVENT_RECOVERED,
+                         "the quarantined files are no longer needed, and deleted");
+    }
 }

@@ -3,9 +3,9 @@
 
 #include <assert.h>
 
+#include "base/simulation.h"
 #include "os/entropy.h"
-#include "group/internal.h"
-#include "log/logs.h"
+#include "runtime/runtime.h"
 
 int zn_schedule_open(struct zn_schedule *schedule)
 {
@@ -21,28 +21,29 @@ void zn_schedule_close(struct zn_schedule *schedule)
 
 /* ---- slots ---- */
 
-static int slot_of(const struct zmqnet_raft *group) { return (int)group->timer.tag; }
+static int slot_of(const struct zn_actor *actor) { return (int)actor->timer.tag; }
 
-void zn_schedule_add(struct zmqnet_raft *group)
+void zn_schedule_add(struct zn_actor *actor, struct zn_runtime *runtime)
 {
-    struct zn_schedule *schedule = &group->groups->schedule;
+    struct zn_schedule *schedule = &runtime->schedule;
+    actor->runtime = runtime;
     int slot = 0;
     while (slot < ZN_GROUPS_MAX && schedule->at[slot])
         slot++;
     assert(slot < ZN_GROUPS_MAX);
-    schedule->at[slot] = group;
-    zn_timer_init(&group->timer, (uint32_t)slot);
-    zn_index_put(&schedule->by_name, (uint32_t)slot, group->name_hash, 0);
+    schedule->at[slot] = actor;
+    zn_timer_init(&actor->timer, (uint32_t)slot);
+    zn_index_put(&schedule->by_name, (uint32_t)slot, actor->name_hash, 0);
     zn_bitmap_put(&schedule->all, slot, true);
     zn_bitmap_put(&schedule->due, slot, true);
 }
 
-void zn_schedule_remove(struct zmqnet_raft *group)
+void zn_schedule_remove(struct zn_actor *actor)
 {
-    struct zn_schedule *schedule = &group->groups->schedule;
-    int slot = slot_of(group);
-    assert(schedule->at[slot] == group);
-    zn_schedule_end_turn(group, UINT64_MAX, false);
+    struct zn_schedule *schedule = &actor->runtime->schedule;
+    int slot = slot_of(actor);
+    assert(schedule->at[slot] == actor);
+    zn_schedule_end_turn(actor, UINT64_MAX, false);
     for (int gate = 0; gate < ZN_GATES; gate++) {
         zn_bitmap_put(&schedule->gates[gate].inside, slot, false);
         zn_bitmap_put(&schedule->gates[gate].waiting, slot, false);
@@ -53,14 +54,14 @@ void zn_schedule_remove(struct zmqnet_raft *group)
     schedule->at[slot] = NULL;
 }
 
-/* Of several groups with one name, only the one that was added last can be open. */
-struct zmqnet_raft *zn_schedule_find(const struct zn_schedule *schedule, uint64_t name_hash)
+/* Of several actors with one name, only the one that was added last can be open. */
+struct zn_actor *zn_schedule_find(const struct zn_schedule *schedule, uint64_t name_hash)
 {
     uint32_t slot = zn_index_find(&schedule->by_name, name_hash, 0);
     return slot == ZN_INDEX_NONE || schedule->at[slot]->is_detached ? NULL : schedule->at[slot];
 }
 
-struct zmqnet_raft *zn_schedule_next(const struct zn_schedule *schedule, int first_slot)
+struct zn_actor *zn_schedule_next(const struct zn_schedule *schedule, int first_slot)
 {
     int slot = zn_bitmap_next(&schedule->all, first_slot);
     while (slot >= 0 && schedule->at[slot]->is_detached)
@@ -70,21 +71,21 @@ struct zmqnet_raft *zn_schedule_next(const struct zn_schedule *schedule, int fir
 
 /* ---- turns ---- */
 
-void zn_schedule_turn(struct zmqnet_raft *group)
+void zn_schedule_turn(struct zn_actor *actor)
 {
-    if (!group->groups || zn_group_is_draining(group))
-        return; /* the group is being opened, or gets no more turns */
-    group->now_us = zn_node_now_us(group->node);
-    zn_bitmap_put(&group->groups->schedule.due, slot_of(group), true);
+    if (!actor->runtime || zn_actor_is_in_worker(actor))
+        return; /* the actor is being opened, or gets no more turns */
+    actor->now_us = zn_node_now_us(actor->node);
+    zn_bitmap_put(&actor->runtime->schedule.due, slot_of(actor), true);
 }
 
-void zn_schedule_signal(struct zmqnet_raft *group)
+void zn_schedule_signal(struct zn_actor *actor)
 {
-    struct zn_schedule *schedule = &group->groups->schedule;
-    int slot = slot_of(group);
+    struct zn_schedule *schedule = &actor->runtime->schedule;
+    int slot = slot_of(actor);
     atomic_fetch_or(&schedule->signalled[slot / 64], UINT64_C(1) << slot % 64);
     if (!atomic_exchange(&schedule->has_signals, true))
-        zn_node_wake(group->node);
+        zn_node_wake(actor->node);
 }
 
 static bool is_full(const struct zn_schedule *schedule, enum zn_gate gate)
@@ -93,34 +94,34 @@ static bool is_full(const struct zn_schedule *schedule, enum zn_gate gate)
     return zn_bitmap_count(&schedule->gates[gate].inside) >= inside_max[gate];
 }
 
-bool zn_schedule_is_waiting(const struct zmqnet_raft *group, enum zn_gate gate)
+bool zn_schedule_is_waiting(const struct zn_actor *actor, enum zn_gate gate)
 {
-    const struct zn_schedule *schedule = &group->groups->schedule;
-    return zn_bitmap_has(&schedule->gates[gate].waiting, slot_of(group)) && is_full(schedule, gate);
+    const struct zn_schedule *schedule = &actor->runtime->schedule;
+    return zn_bitmap_has(&schedule->gates[gate].waiting, slot_of(actor)) && is_full(schedule, gate);
 }
 
-bool zn_schedule_enter(struct zmqnet_raft *group, enum zn_gate gate)
+bool zn_schedule_enter(struct zn_actor *actor, enum zn_gate gate)
 {
-    struct zn_bitmap *inside = &group->groups->schedule.gates[gate].inside;
-    if (!group->shard.parent || zn_bitmap_has(inside, slot_of(group)))
+    struct zn_bitmap *inside = &actor->runtime->schedule.gates[gate].inside;
+    if (zn_bitmap_has(inside, slot_of(actor)))
         return true;
-    bool has_room = !is_full(&group->groups->schedule, gate);
+    bool has_room = !is_full(&actor->runtime->schedule, gate);
     ZN_SOMETIMES(!has_room, "a shard waits for the snapshots of others");
-    zn_bitmap_put(inside, slot_of(group), has_room);
-    zn_bitmap_put(&group->groups->schedule.gates[gate].waiting, slot_of(group), !has_room);
+    zn_bitmap_put(inside, slot_of(actor), has_room);
+    zn_bitmap_put(&actor->runtime->schedule.gates[gate].waiting, slot_of(actor), !has_room);
     return has_room;
 }
 
-/* Wakes the next waiting group, round-robin so that none starves. If that group no longer needs the
+/* Wakes the next waiting actor, round-robin so that none starves. If that actor no longer needs the
  * gate, the others try again at their next heartbeat. */
-void zn_schedule_leave(struct zmqnet_raft *group, enum zn_gate gate)
+void zn_schedule_leave(struct zn_actor *actor, enum zn_gate gate)
 {
-    struct zn_schedule *schedule = &group->groups->schedule;
+    struct zn_schedule *schedule = &actor->runtime->schedule;
     struct zn_bitmap *waiting = &schedule->gates[gate].waiting;
-    if (!zn_bitmap_has(&schedule->gates[gate].inside, slot_of(group)))
+    if (!zn_bitmap_has(&schedule->gates[gate].inside, slot_of(actor)))
         return;
-    zn_bitmap_put(&schedule->gates[gate].inside, slot_of(group), false);
-    int next = zn_bitmap_next(waiting, slot_of(group));
+    zn_bitmap_put(&schedule->gates[gate].inside, slot_of(actor), false);
+    int next = zn_bitmap_next(waiting, slot_of(actor));
     if (next < 0)
         next = zn_bitmap_next(waiting, 0);
     if (next < 0)
@@ -145,16 +146,24 @@ struct zn_bitmap zn_schedule_take_due(struct zn_schedule *schedule, uint64_t now
     return due;
 }
 
-void zn_schedule_end_turn(struct zmqnet_raft *group, uint64_t next_us, bool is_polled)
+void zn_schedule_end_turn(struct zn_actor *actor, uint64_t next_us, bool is_polled)
 {
-    struct zn_schedule *schedule = &group->groups->schedule;
-    /* The turn has already handled whatever it scheduled for its own group. */
-    zn_bitmap_put(&schedule->due, slot_of(group), false);
-    zn_bitmap_put(&schedule->polled, slot_of(group), is_polled);
+    struct zn_schedule *schedule = &actor->runtime->schedule;
+    /* The turn has already handled whatever it scheduled for its own actor. */
+    zn_bitmap_put(&schedule->due, slot_of(actor), false);
+    zn_bitmap_put(&schedule->polled, slot_of(actor), is_polled);
     if (next_us != UINT64_MAX)
-        zn_timer_set(&schedule->timers, &group->timer, next_us);
-    else if (zn_timer_is_set(&group->timer))
-        zn_timer_clear(&schedule->timers, &group->timer);
+        zn_timer_set(&schedule->timers, &actor->timer, next_us);
+    else if (zn_timer_is_set(&actor->timer))
+        zn_timer_clear(&schedule->timers, &actor->timer);
+}
+
+void zn_schedule_poll(struct zn_actor *actor, uint64_t latest_us)
+{
+    struct zn_schedule *schedule = &actor->runtime->schedule;
+    zn_bitmap_put(&schedule->polled, slot_of(actor), true);
+    if (!zn_timer_is_set(&actor->timer) || latest_us < actor->timer.at_us)
+        zn_timer_set(&schedule->timers, &actor->timer, latest_us);
 }
 
 uint64_t zn_schedule_next_us(const struct zn_schedule *schedule)

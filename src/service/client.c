@@ -18,11 +18,12 @@
 #include "api/call.h"
 #include "base/names.h"
 #include "base/simulation.h"
+#include "calls/result.h"
 #include "cluster/roster.h"
 #include "config/placement.h"
 #include "node/module.h"
 #include "os/clock.h"
-#include "calls/requests.h"
+#include "runtime/actor.h"
 #include "service/result.h"
 
 #define ATTEMPT_MS 1000  /* then a silent replica is left for another */
@@ -569,7 +570,7 @@ static int start_and_wait(enum zn_log_operation operation, zmqnet_node *client, 
     if (rc == 0 && zn_this_thread.log)
         rc = choose_shard(client, &waited_for, &own, shard);
     if (rc == 0)
-        rc = zn_requests_may_block(client, waited_for);
+        rc = zn_actor_may_block(client, waited_for);
     if (rc == 0)
         rc = zn_result_prepare(&waiter);
     if (rc == 0)

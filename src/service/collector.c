@@ -6,13 +6,14 @@
 #include <string.h>
 
 #include "base/buffer.h"
-#include "group/internal.h"
+#include "calls/proposals.h"
 #include "calls/respond.h"
+#include "log/log.h"
 
 struct zn_collector {
     struct zn_task task; /* first; runs flush() */
     zmqnet_node *node;
-    struct zmqnet_raft *group; /* only while an append is open: a shard may be freed */
+    struct zn_board *board; /* only while an append is open: a shard may be freed */
     uint64_t token;
     uint64_t first_seq;
 
@@ -63,7 +64,7 @@ static void flush(struct zn_task *task)
     }
 }
 
-struct zn_collector *zn_collector_new(struct zmqnet_raft *group, uint64_t token,
+struct zn_collector *zn_collector_new(zmqnet_raft *raft, uint64_t token,
                                       const struct zn_log_request *request)
 {
     struct zn_collector *collector =
@@ -72,8 +73,8 @@ struct zn_collector *zn_collector_new(struct zmqnet_raft *group, uint64_t token,
         return NULL;
     *collector = (struct zn_collector){
         .task.run = flush,
-        .node = group->node,
-        .group = group,
+        .node = raft->actor->node,
+        .board = raft->board,
         .token = token,
         .first_seq = request->id.seq,
         .open_n = request->batch_n,
@@ -120,7 +121,7 @@ void zn_collector_add(struct zn_collector *collector, uint64_t seq,
 
     zn_mutex_lock(&collector->lock);
     if (!*collector->leader)
-        stpcpy(collector->leader, zn_status_leader_name(collector->group));
+        stpcpy(collector->leader, zn_board_leader_name(collector->board));
     if (has_result || response->status == ZMQNET_EUNKNOWN)
         collector->maybe_applied |= UINT64_C(1) << position;
     if (has_result)

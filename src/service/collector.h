@@ -14,7 +14,7 @@
 struct zn_collector;
 
 /* For the request with this token, which has its whole id. NULL: out of memory. */
-struct zn_collector *zn_collector_new(struct zmqnet_raft *group, uint64_t token,
+struct zn_collector *zn_collector_new(zmqnet_raft *raft, uint64_t token,
                                       const struct zn_log_request *request);
 
 /* Memory for the proposal of an append, until that has been added. */

@@ -2,7 +2,9 @@
 /* Appends and reads of a replica's own program. */
 #include <stdlib.h>
 
-#include "group/internal.h"
+#include "calls/proposals.h"
+#include "calls/reads.h"
+#include "log/log.h"
 #include "service/result.h"
 
 /* ---- appends ---- */
@@ -10,11 +12,11 @@
 int zmqnet_raft_append_async(zmqnet_raft *raft, const void *body, size_t body_bytes,
                              const struct zmqnet_raft_call *call, zmqnet_raft_done *done, void *arg)
 {
-    if (raft->shards)
-        return atomic_load(&raft->shared.is_closed)
+    if (!raft->group)
+        return atomic_load(&raft->calls->is_closed)
                    ? ZMQNET_ECLOSED
-                   : zmqnet_raft_submit_async(raft->node, raft->options.name, body, body_bytes,
-                                              call, done, arg);
+                   : zmqnet_raft_submit_async(raft->actor->node, raft->actor->options->name, body,
+                                              body_bytes, call, done, arg);
     bool is_direct = !done || done == zn_result_wake;
     struct zmqnet_raft_call own;
     int rc = zn_call_check(body, body_bytes, call, &own);
@@ -22,12 +24,12 @@ int zmqnet_raft_append_async(zmqnet_raft *raft, const void *body, size_t body_by
         return rc;
     if (own.known_hash != 0 || own.key)
         return ZMQNET_EINVAL;
-    if (own.retry.id.origin != 0 && own.retry.id.origin != raft->proposals.origin)
+    if (own.retry.id.origin != 0 && own.retry.id.origin != raft->calls->proposals.origin)
         return ZMQNET_EINVAL;
 
     struct zn_completion *completion = NULL;
     if (!done)
-        rc = zn_node_reserve_completion(raft->node, arg, &completion);
+        rc = zn_node_reserve_completion(raft->actor->node, arg, &completion);
     if (rc != 0)
         return rc;
     const struct zn_own_append append = {
@@ -39,7 +41,7 @@ int zmqnet_raft_append_async(zmqnet_raft *raft, const void *body, size_t body_by
         .kind = is_direct ? ZN_COMPLETION_DIRECT : ZN_COMPLETION_CALLBACK,
         .arg = done ? arg : completion,
     };
-    rc = zn_proposal_start_own(raft, &append);
+    rc = zn_proposal_start_own(raft->calls, &append);
     if (rc != 0)
         free(completion);
     return rc;
@@ -48,10 +50,11 @@ int zmqnet_raft_append_async(zmqnet_raft *raft, const void *body, size_t body_by
 int zmqnet_raft_append(zmqnet_raft *raft, const void *body, size_t body_bytes,
                        const struct zmqnet_raft_call *call, zmqnet_result **result)
 {
-    if (raft->shards && !atomic_load(&raft->shared.is_closed))
-        return zmqnet_raft_submit(raft->node, raft->options.name, body, body_bytes, call, result);
+    if (!raft->group && !atomic_load(&raft->calls->is_closed))
+        return zmqnet_raft_submit(raft->actor->node, raft->actor->options->name, body, body_bytes,
+                                  call, result);
     struct zn_waiter waiter = ZN_WAITER_INITIALIZER;
-    int rc = zn_requests_may_block(raft->node, raft->options.name);
+    int rc = zn_actor_may_block(raft->actor->node, raft->actor->options->name);
     if (rc == 0)
         rc = zn_result_prepare(&waiter);
     if (rc == 0)
@@ -68,9 +71,9 @@ static int start_read(zmqnet_raft *raft, const struct zmqnet_raft_call *call,
     int rc = reader ? zn_call_check(NULL, 0, call, &own) : ZMQNET_EINVAL;
     if (rc != 0)
         return rc;
-    if (own.known_hash != 0 || own.key || raft->shards)
+    if (own.known_hash != 0 || own.key || !raft->group)
         return ZMQNET_EINVAL;
-    return zn_reads_start(raft, own.timeout_ms, reader, arg, kind, ZN_NO_CHARGE);
+    return zn_reads_start(raft->calls, own.timeout_ms, reader, arg, kind, ZN_NO_CHARGE);
 }
 
 int zmqnet_raft_read_async(zmqnet_raft *raft, const struct zmqnet_raft_call *call,
@@ -97,7 +100,7 @@ int zmqnet_raft_read(zmqnet_raft *raft, const struct zmqnet_raft_call *call,
                      zmqnet_raft_reader *reader, void *arg)
 {
     struct blocking_read read = {.waiter = ZN_WAITER_INITIALIZER, .reader = reader, .arg = arg};
-    int rc = zn_requests_may_block(raft->node, raft->options.name);
+    int rc = zn_actor_may_block(raft->actor->node, raft->actor->options->name);
     if (rc == 0)
         rc = start_read(raft, call, read_and_wake, &read, ZN_COMPLETION_DIRECT);
     if (rc != 0)

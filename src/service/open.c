@@ -7,9 +7,7 @@
 #include "base/errors.h"
 #include "base/names.h"
 #include "config/placement.h"
-#include "group/internal.h"
-#include "log/logs.h"
-#include "log/shards.h"
+#include "log/log.h"
 #include "service/server.h"
 
 #define MESSAGE_BYTES_MIN (4u << 20) /* with less, a leader's longest messages would be dropped */
@@ -39,12 +37,9 @@ static const char *check_options(const zmqnet_node *node, const struct zmqnet_ra
     return NULL;
 }
 
-static int check_shards(zmqnet_node *node, const struct zmqnet_raft_options *options,
+static int check_shards(const struct zmqnet_raft_options *options, uint32_t shards_n,
                         struct zmqnet_diag *diag)
 {
-    zmqnet_peers *file = zmqnet_node_peers(node);
-    uint32_t shards_n = zmqnet_peers_shards(file, options->name);
-    zmqnet_peers_free(&file);
     if (shards_n > 0 && !options->create_shard)
         return zn_error_set(
             diag, ZMQNET_ECONFIG,
@@ -61,19 +56,6 @@ static int check_shards(zmqnet_node *node, const struct zmqnet_raft_options *opt
     return 0;
 }
 
-/* After an error, the node is as before. */
-static int attach_to_node(struct zmqnet_raft *group, struct zmqnet_diag *diag)
-{
-    int rc = zn_groups_add(group, zn_server_handle, zn_server_handle_long_poll);
-    if (rc == 0)
-        return 0;
-    const char *why = zmqnet_error_text(rc);
-    if (rc == ZMQNET_ESTATE)
-        why = "open each log before zmqnet_start(), with a name of its own, and leave the channel "
-              "ZMQNET_CHANNEL_LOG to the logs";
-    return zn_error_set(diag, rc, "%.200s: %s", group->options.data_dir, why);
-}
-
 int zmqnet_raft_open_node(zmqnet_node **node, const zmqnet_peers *peers,
                           const struct zmqnet_options *options, const char *data_dir,
                           struct zmqnet_diag *diag)
@@ -84,7 +66,7 @@ int zmqnet_raft_open_node(zmqnet_node **node, const zmqnet_peers *peers,
     if (rc != ZMQNET_ENOPEER || !options->name || !data_dir)
         return rc;
     if (zmqnet_peers_find(peers, options->name) >= 0 ||
-        !zn_startup_find_contact(data_dir, options->name, &contact))
+        !zn_log_find_contact(data_dir, options->name, &contact))
         return rc;
     if (!diag)
         diag = &unread;
@@ -114,62 +96,34 @@ int zmqnet_raft_open(zmqnet_raft **raft, zmqnet_node *node,
         return zn_error_set(diag, ZMQNET_ESTATE, "%.200s: open each log before zmqnet_start()",
                             own.data_dir);
 
-    struct zmqnet_raft *group;
-    int rc = check_shards(node, &own, diag);
-    if (rc == 0)
-        rc = zn_group_open(&group, node, &own, diag);
-    if (rc != 0)
-        return rc;
-    rc = attach_to_node(group, diag);
-    if (rc != 0) {
-        zn_group_discard(group);
-        return rc;
-    }
-    rc = group->shards ? zn_shards_open(group, own.restore, diag) : 0;
-    if (rc != 0) {
-        group->options.on_event = NULL;
-        zn_group_close(group);
-        return rc;
-    }
-    *raft = group;
-    return 0;
+    zmqnet_peers *file = zmqnet_node_peers(node);
+    uint32_t shards_n = zmqnet_peers_shards(file, own.name);
+    zmqnet_peers_free(&file);
+    int rc = check_shards(&own, shards_n, diag);
+    const struct zn_log_server server = {zn_server_handle, zn_server_handle_long_poll};
+    return rc != 0 ? rc : zn_log_open(raft, node, &own, shards_n, server, diag);
 }
 
 void zmqnet_raft_status_get(zmqnet_raft *raft, struct zmqnet_raft_status *status, size_t size)
 {
     struct zmqnet_raft_status own;
-    zn_status_get(raft, &own);
+    zn_log_status_get(raft, &own);
     zn_abi_copy_out(status, size, &own, sizeof own);
 }
 
 int zmqnet_raft_timings_get(zmqnet_node *node, const char *log, struct zmqnet_raft_timings *timings,
                             size_t size)
 {
-    const struct zn_groups *groups = zn_groups_of(node);
-    /* Not zn_groups_find(), which belongs to the loop. The last of a name is the open one. */
-    for (int i = groups ? groups->n - 1 : -1; i >= 0; i--) {
-        if (strcmp(groups->logs[i]->options.name, log) == 0) {
-            struct zmqnet_raft_timings own = {0};
-            zn_status_get_timings(groups->logs[i], &own);
-            zn_abi_copy_out(timings, size, &own, sizeof own);
-            return 0;
-        }
-    }
-    return ZMQNET_EINVAL;
+    struct zmqnet_raft_timings own = {0};
+    int rc = zn_log_timings_get(node, log, &own);
+    if (rc == 0)
+        zn_abi_copy_out(timings, size, &own, sizeof own);
+    return rc;
 }
-
-void zmqnet_raft_snapshot(zmqnet_raft *raft)
-{
-    atomic_store(&raft->shared.wants_snapshot, true);
-    if (raft->shard.parent && !atomic_load(&raft->shared.is_closed)) /* it may be quiesced */
-        zn_schedule_signal(raft);
-}
-
-void zmqnet_raft_transfer_leadership(zmqnet_raft *raft) { zn_shutdown_transfer_leadership(raft); }
 
 void zmqnet_raft_close(zmqnet_raft **raft)
 {
-    if (*raft && !(*raft)->shard.parent)
-        zn_group_close(*raft);
+    if (*raft)
+        zn_log_close(*raft);
     *raft = NULL; /* only now: the last callbacks may have used the variable */
 }

@@ -4,8 +4,8 @@
 #include <stdlib.h>
 
 #include "base/abi.h"
+#include "calls/result.h"
 #include "node/module.h"
-#include "calls/requests.h"
 
 int zn_call_check(const void *body, size_t body_bytes, const struct zmqnet_raft_call *call,
                   struct zmqnet_raft_call *own)

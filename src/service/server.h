@@ -10,7 +10,6 @@
  *   client.c     appends and queries from a client of the mesh
  *   server.c     a replica's handler for those (wire/log_protocol.h)
  *   collector.c  the results of a batch of appends, on their way to its client
- *   backup.c     a replica's handler for `zmqnet backup`
  *   result.c     a call's arguments; how its result reaches a waiting thread, or zmqnet_take()
  *
  * The operator's protocols, which the command and the simulator share:
@@ -26,8 +25,8 @@
 #include "node/module.h"
 #include "zmqnet_raft.h"
 
-/* The handler of ZMQNET_CHANNEL_LOG; `groups` is the node's struct zn_groups. */
-int zn_server_handle(zmqnet_node *node, const struct zmqnet_message *m, void *groups);
+/* The handler of ZMQNET_CHANNEL_LOG; `logs` is the node's struct zn_logs. */
+int zn_server_handle(zmqnet_node *node, const struct zmqnet_message *m, void *logs);
 /* The same for blocking queries. */
 zn_long_poll_handler zn_server_handle_long_poll;
 

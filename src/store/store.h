@@ -6,7 +6,7 @@
  *
  *                  requests, zn_store_tick()              jobs
  *     the driver  -------------------------->  store  <---------->  its worker --> subdirectory
- *     (src/rsm)   <--------------------------    |
+ *     (src/group) <--------------------------    |
  *                completions: zn_store_next()    | records; notices
  *                                                |
  *                 zn_stores_turn()           directory  <------->  its worker --> the other files

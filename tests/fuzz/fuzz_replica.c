@@ -12,8 +12,10 @@
 #include <poll.h>
 #include <unistd.h>
 
-#include "os/clock.h"
 #include "group/internal.h"
+#include "group/snapshot_take.h"
+#include "log/log.h"
+#include "os/clock.h"
 #include "storage/header.h"
 #include "storage/inspect.h"
 #include "storage/snapshots.h"
@@ -305,26 +307,26 @@ uint64_t __wrap_zn_clock_us(void) { return now_us; }
 
 static bool is_idle(const zmqnet_raft *raft)
 {
-    return zn_store_is_idle(raft->store) && !zn_store_is_due(raft->store) &&
-           zn_worker_is_idle(&raft->applier.worker) &&
-           zn_worker_is_idle(&raft->snapshot_take.worker);
+    return zn_store_is_idle(raft->group->store) && !zn_store_is_due(raft->group->store) &&
+           zn_worker_is_idle(&raft->group->applier.worker) &&
+           zn_worker_is_idle(&raft->group->applier.capture.worker);
 }
 
 static void run_for(zmqnet_raft *raft, uint64_t duration_us)
 {
     for (uint64_t end_us = now_us + duration_us; now_us < end_us; now_us += 250 * ZN_MS)
-        while (zmqnet_process(raft->node) == 0 && !is_idle(raft))
-            poll(&(struct pollfd){.fd = zmqnet_fd(raft->node), .events = POLLIN}, 1, 1);
+        while (zmqnet_process(raft->actor->node) == 0 && !is_idle(raft))
+            poll(&(struct pollfd){.fd = zmqnet_fd(raft->actor->node), .events = POLLIN}, 1, 1);
 }
 
 static void use(zmqnet_raft *raft)
 {
     const struct zmqnet_raft_call retry = {.retry = {{ORIGIN, 1}, 1}};
-    raft->proposals.origin = ORIGIN;
+    raft->calls->proposals.origin = ORIGIN;
     run_for(raft, 4 * ZN_SECOND);
     (void)!zmqnet_raft_append_async(raft, "again", 5, &retry, on_result, NULL);
-    if (zn_group_is_running(raft))
-        zn_snapshot_take_request(raft, 1);
+    if (zn_group_is_running(raft->group))
+        zn_snapshot_take_request(raft->group, 1);
     run_for(raft, ZN_SECOND);
 }
 

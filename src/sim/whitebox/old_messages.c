@@ -22,7 +22,7 @@ static struct old_message {
 } kept[SIM_REPLICAS_MAX][KEPT_MAX];
 
 SIM_WRAP(zn_driver_receive);
-void __wrap_zn_driver_receive(struct zmqnet_raft *group, int peer, uint64_t incarnation,
+void __wrap_zn_driver_receive(struct zn_group *group, int peer, uint64_t incarnation,
                               const struct zn_cluster_header *header, struct zn_reader body)
 {
     __real_zn_driver_receive(group, peer, incarnation, header, body);

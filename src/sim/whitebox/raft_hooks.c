@@ -8,9 +8,10 @@
 #include <inttypes.h>
 
 #include "cluster/contact.h"
-#include "raft/internal.h"
 #include "group/internal.h"
-#include "log/shards.h"
+#include "log/internal.h"
+#include "log/shard.h"
+#include "raft/internal.h"
 #include "sim/kernel/memory.h"
 #include "sim/verdict.h"
 #include "sim/whitebox/raft_checker.h"
@@ -56,12 +57,14 @@ static struct sim_raft_checker *checker_of(uint64_t log_id)
 }
 
 /* NULL: there is none. The program has a shard only for a part of its time here. */
-static const struct zmqnet_raft *group_of(const struct sim_host_log *at)
+static const struct zn_group *group_of(const struct sim_host_log *at)
 {
-    if (!sim_is_sharded())
-        return at->raft;
-    const struct zmqnet_raft *sharded = at->host->logs[sim_world.plan->logs].raft;
-    return sharded ? sharded->shards->at[at->number] : NULL;
+    const zmqnet_raft *handle = at->raft;
+    if (sim_is_sharded()) {
+        const zmqnet_raft *sharded = at->host->logs[sim_world.plan->logs].raft;
+        handle = sharded ? sharded->log->groups[at->number] : NULL;
+    }
+    return handle ? handle->group : NULL;
 }
 
 /* ---- shards that leave ---- */
@@ -84,12 +87,12 @@ static void note_voters(const struct watched *watched)
 }
 
 SIM_WRAP(zn_shard_delete);
-void __wrap_zn_shard_delete(struct zmqnet_raft *shard)
+void __wrap_zn_shard_delete(struct zn_shard *shard)
 {
     const struct sim_host *host = sim_this_host();
-    unsigned log = shard->shard.shown.number;
+    unsigned log = shard->shown.number;
     uint64_t id = sim_world.voters[log].ids[host->number];
-    if (id != 0 && id == zn_group_raft_status(shard).member_id)
+    if (id != 0 && id == zn_group_raft_status(shard->handle.group).member_id)
         SIM_FAIL(DURABILITY, host, "log %u: is deleted before its removal is committed", log);
     __real_zn_shard_delete(shard);
 }
@@ -164,7 +167,7 @@ static void conclude(struct watched *watched)
 /* While it installs a snapshot, Raft ignores entries. Only the disk may make it wait. */
 static void check_storing(const struct watched *watched)
 {
-    const struct zmqnet_raft *group = group_of(watched->at);
+    const struct zn_group *group = group_of(watched->at);
     if (!group || group->raft->incoming.phase != ZN_RAFT_INCOMING_INSTALLING)
         return;
     if (zn_worker_is_idle(&group->store->worker) && !group->snapshot_transfer.has_failed)
@@ -180,8 +183,8 @@ static bool could_take_over(const struct watched *leader, const struct sim_host 
     if (other == leader || !sim_process_runs(host->now.process) || host->now.terminate ||
         other->process != host->now.process || sim_now_us() > other->checked_us + RECENT_US)
         return false;
-    const struct zmqnet_raft *group = group_of(&host->logs[leader->at->number]);
-    if (!group || !group->shared.status.ready || zn_group_applied_index(group) < r->commit_index)
+    const struct zn_group *group = group_of(&host->logs[leader->at->number]);
+    if (!group || !group->board.status.ready || zn_group_applied_index(group) < r->commit_index)
         return false;
     int slot = zn_raft_find(r, group->raft->state.member_id);
     return slot != ZN_RAFT_NO_SLOT && zn_raft_may_succeed(r, slot) && zn_raft_in_contact(r, slot) &&

@@ -13,9 +13,10 @@
 
 #include "allocs.h"
 #include "files.h"
+#include "group/internal.h"
+#include "log/log.h"
 #include "os/clock.h"
 #include "ports.h"
-#include "group/internal.h"
 #include "unit.h"
 
 #define OK(call) assert_int_equal(call, 0)
@@ -78,7 +79,7 @@ static void append_again(const zmqnet_result *result, void *arg)
     (void)result;
     program.ended_n++;
     append(log, append_again);
-    if (!program.must_hang || log->applier.batch_end_us == 0)
+    if (!program.must_hang || log->group->applier.batch_end_us == 0)
         return;
     append(log, NULL); /* for zmqnet_take() */
     program.hangs = true;
@@ -144,7 +145,7 @@ static void start(bool apply_in_loop)
         append(raft, append_again);
     do {
         commit(4 * OPEN_N); /* past the slow start, and the pace of the first entries */
-    } while (raft->admission_driver.queue.apply_ns > ZN_APPLIER_BATCH_ENTRY_NS_MAX);
+    } while (raft->group->admission_driver.queue.apply_ns > ZN_APPLIER_BATCH_ENTRY_NS_MAX);
 }
 
 static void stop(void)

@@ -23,6 +23,7 @@
 #include <unistd.h>
 
 #include "group/internal.h" /* before the globals of the driver, which it would shadow */
+#include "log/log.h"
 
 #include "api/api_driver.h"
 #include "base/limits.h"
@@ -2054,7 +2055,7 @@ LOG(closing_a_node_waits_for_the_write_in_its_ring)
 static void add_impossible_result(const zmqnet_result *result, void *raft)
 {
     const struct zn_session_result impossible = {.index = 1, .code = -2};
-    struct zn_sessions *sessions = ((zmqnet_raft *)raft)->state_machine.sessions;
+    struct zn_sessions *sessions = ((zmqnet_raft *)raft)->group->applier.machine.sessions;
     (void)result;
     (void)zn_sessions_add(sessions, (struct zmqnet_id){77, 1}, &impossible);
 }

@@ -6,7 +6,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "group/internal.h" /* before the globals of the driver, which it would shadow */
+#include "group/internal.h"
+#include "log/log.h" /* before the globals of the driver, which it would shadow */
 
 #include "api/api_driver.h"
 #include "base/limits.h"
@@ -164,7 +165,8 @@ static void retry_after_flood(struct caller caller)
 
 static zmqnet_raft *member(bool leads)
 {
-    return rafts[(atomic_load(&rafts[ALPHA]->shared.leader_term) != 0) == leads ? ALPHA : BRAVO];
+    return rafts[(atomic_load(&rafts[ALPHA]->group->applier.leader_term) != 0) == leads ? ALPHA
+                                                                                        : BRAVO];
 }
 
 CASE(the_leader) { retry_after_flood((struct caller){.raft = member(true)}); }

@@ -1,0 +1,30 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * Runs the applier of a group (apply/applier.h): says what its next run may do, and passes what a
+ * run has done to Raft and to the divergence check.
+ *
+ * Storing never waits for the applier. A leader's snapshot counts once it is durable, and is loaded
+ * before the next entry. A later snapshot takes its place if it comes first.
+ *
+ * The store opens a snapshot before it is loaded, so that only `load` itself can hold the applier's
+ * thread at a slow disk. Meanwhile runs complete the calls that fail, and leave the state alone.
+ */
+#ifndef ZN_GROUP_APPLY_DRIVER_H
+#define ZN_GROUP_APPLY_DRIVER_H
+
+#include "os/worker.h"
+#include "runtime/events.h"
+#include "store/store.h"
+
+struct zn_group;
+
+/* `events` and `pool` are as in struct zn_applier_options. Cannot fail. */
+void zn_apply_driver_open(struct zn_group *group, struct zn_events *events, struct zn_pool *pool);
+/* For ZN_STORE_SNAPSHOT_OPENED. */
+void zn_apply_driver_snapshot_opened(struct zn_group *group,
+                                     const struct zn_store_completion *opened);
+/* In each turn, before zn_applier_turn(): tells the applier the term in which this replica
+ * leads. */
+void zn_apply_driver_publish_leadership(struct zn_group *group);
+
+#endif

@@ -1,0 +1,178 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * The data of the logs of a node. Only the files of this directory include this header.
+ *
+ * Each file calls only files further down; `make tidy` checks the order.
+ *
+ *   log.c              opens and closes a log; the rest of log.h
+ *   route.c            which handle serves a request
+ *   logs.c             the logs of a node, as a module of its loop
+ *   waiters.c          the threads that wait for a leadership transfer, or for a close
+ *   groups.c           what is done to all groups of a log
+ *   shards.c           the actor of a sharded log: its roster, its messages, its turn, its status
+ *   startup.c          the start of a sharded log; its number of shards
+ *   founding_driver.c  runs cluster/founding.h; reports what a restore waits for
+ *   moves.c            which shards come to this replica, and which leave it
+ *   heartbeats.c       one heartbeat for all quiesced shards
+ *   shard.c            one shard: the options of its group, and what that group asks of the log
+ *   shard_map.c        which replicas hold and lead which shards
+ *
+ * A plain log needs only the first five.
+ */
+#ifndef ZN_LOG_INTERNAL_H
+#define ZN_LOG_INTERNAL_H
+
+#include "apply/applier.h"
+#include "base/bitmap.h"
+#include "cluster/founding.h"
+#include "cluster/health.h"
+#include "group/group.h"
+#include "log/log.h"
+#include "runtime/runtime.h"
+
+/* The logs of one node. They share its connections, its disks and its limits. */
+struct zn_logs {
+    struct zn_module module;
+    struct zn_runtime runtime;
+    struct zn_shared_calls calls;
+    /* All that the program has opened. A closed log is detached: it gets no more turns, and has no
+     * threads or files. Its memory stays until the node is closed, because answers to its forwarded
+     * requests may still come. */
+    struct zn_log *at[ZN_RAFT_LOGS_MAX];
+    int n;
+};
+
+struct zn_log {
+    struct zmqnet_raft handle;
+    struct zn_logs *logs; /* NULL until the log is added to its node */
+    struct zmqnet_raft_options options;
+    char *option_strings;
+    struct zn_events events;
+    struct zn_shards *shards; /* NULL for a plain log */
+
+    bool is_closing;              /* the program has closed the log while the loop runs */
+    bool is_released;             /* its threads are joined, and its files are closed */
+    atomic_int owners_n;          /* of its memory: the program's handle, and the node */
+    pthread_mutex_t release_lock; /* either owner may release the log */
+
+    uint32_t groups_n;       /* constant: 1, or the number of shards */
+    struct zn_bitmap hosted; /* the groups that this replica has */
+    zmqnet_raft *groups[];   /* by number; that of a plain log is `handle` */
+};
+
+/* ---- shards ---- */
+
+struct zn_shard {
+    struct zmqnet_raft handle; /* first */
+    struct zmqnet_shard shown;
+    char name[ZN_NAME_MAX + 1];
+    bool had_data;         /* at startup, as of zn_store_has_data() */
+    bool restores;         /* it was opened with a backup */
+    enum zmqnet_role role; /* of this replica, as of the last turn */
+};
+
+struct zn_shard_sets {
+    struct zn_bitmap of[ZN_SHARD_SETS];
+};
+
+struct zn_shard_map {
+    struct zn_shard_sets own;
+    struct zn_bitmap behind; /* held here, and not ready */
+    bool has_changed;        /* `own`, since the last report */
+
+    /* By the slots of the log's roster. */
+    struct zn_shard_view {
+        struct zn_shard_sets sets;
+        /* The shards that any peers file has placed at the peer since this replica has started.
+         * Until the peer reports, it may have any of them. */
+        struct zn_bitmap ever_placed;
+        uint64_t reported_us; /* when its last report came; 0: never */
+        bool is_current;      /* the peer is up, and its last report is recent */
+    } peers[ZN_REPLICAS_MAX];
+
+    /* As of zn_shard_map_sum_up(). */
+    struct zn_shard_sets all;              /* of this replica, and of the peers that are current */
+    struct zn_bitmap without_listed_voter; /* no replica of the peers file is a confirmed voter */
+    bool knows_all_holders;                /* every replica of the peers file has reported */
+    enum zn_unready readiness;
+    /* Until then, a starting replica is unready if any shard has no leader. */
+    uint64_t grace_end_us;
+
+    char lists[3][ZN_NAME_LIST_MAX + 1]; /* the last status points into these */
+};
+
+struct zn_founding_driver {
+    struct zn_founding founding;
+    uint64_t prepared_attempt; /* for which all shards without data were made; 0: for none */
+    enum { ZN_FOUNDING_DURABLE, ZN_FOUNDING_SAVING, ZN_FOUNDING_FAILED } record;
+    bool is_saving; /* `saving` has been given to the store, and its end has not been handled */
+    struct zn_founding_record saving;
+    struct zn_obstacle obstacle;
+    uint64_t obstacle_us; /* when to report the obstacle; UINT64_MAX: already reported */
+    bool restores_all;    /* the option `restore` is a directory */
+    uint64_t next_restore_check_us;
+};
+
+struct zn_moves {
+    struct zn_bitmap placed; /* the shards that the peers file places here */
+    uint64_t placed_hash;    /* the hash of that file */
+    uint64_t next_removal_us;
+    /* Replicas that the file has dropped, and that may still hold shards. */
+    struct zn_unlisted_holder {
+        struct zn_contact contact;
+        uint64_t advertised_until_us; /* until then this replica advertises it */
+        uint64_t until_us;            /* until then it is kept, whoever has advertised it */
+    } unlisted[ZN_SHARD_UNLISTED_MAX];
+    int unlisted_n;
+};
+
+/* What a sharded log has in addition to its groups (shards.h). */
+struct zn_shards {
+    struct zn_actor actor; /* first */
+    struct zn_log *log;
+    struct zn_bitmap numbers;  /* 0..log->groups_n-1 */
+    struct zn_roster roster;   /* all replicas, without roles */
+    struct zn_store *store;    /* locks the data directory, and has the record of the founding */
+    struct zn_calls calls;     /* for shards that this replica cannot serve */
+    struct zn_applier applier; /* only passes on the log's events */
+    struct zn_board board;
+
+    struct zn_founding_driver founding_driver;
+    struct zn_moves moves;
+    struct zn_shard_map map;
+    struct zn_heartbeats heartbeats;
+
+    atomic_bool wants_snapshot; /* the program has asked for one of each shard */
+    bool is_stopping;           /* the log is being closed, or its node is being stopped */
+    bool has_reported_mismatch;
+    bool has_reported_once; /* an event with `is_once_per_log` */
+    uint64_t next_tick_us, next_report_us;
+};
+
+/* NULL: this replica does not have the shard. */
+static inline struct zn_shard *zn_shards_at(const struct zn_shards *shards, int number)
+{
+    return (struct zn_shard *)shards->log->groups[number];
+}
+
+/* NULL: the handle is that of a log. */
+static inline struct zn_shard *zn_shard_of(zmqnet_raft *handle)
+{
+    return handle == &handle->log->handle ? NULL : (struct zn_shard *)handle;
+}
+
+static inline bool zn_handle_is_stopped(const zmqnet_raft *handle)
+{
+    return handle->calls->view.is_stopped;
+}
+
+/* Makes the handle stand for this group. */
+static inline void zn_handle_set_group(zmqnet_raft *handle, struct zn_group *group)
+{
+    handle->group = group;
+    handle->actor = zn_group_actor(group);
+    handle->calls = zn_group_calls(group);
+    handle->board = zn_group_board(group);
+}
+
+#endif

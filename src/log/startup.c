@@ -1,0 +1,184 @@
+/* SPDX-License-Identifier: MIT */
+#include "log/startup.h"
+
+#include <inttypes.h>
+#include <string.h>
+
+#include "base/errors.h"
+#include "config/placement.h"
+#include "log/internal.h"
+#include "log/shard.h"
+#include "os/entropy.h"
+#include "runtime/datadir.h"
+#include "storage/inspect.h"
+
+/* ---- the number of shards ---- */
+
+static uint32_t count_shards(const struct zn_log *log) { return log->shards ? log->groups_n : 0; }
+
+int zn_shards_check_metadata(const struct zn_log *log, const struct zn_store *store,
+                             struct zmqnet_diag *diag)
+{
+    const struct zn_metadata *metadata = zn_store_metadata(store);
+    const char *path = log->options.data_dir;
+    const char *name = log->options.name;
+    uint32_t n = count_shards(log);
+    if (metadata->shards_n != 0 && metadata->shards_n != n)
+        return zn_error_set(diag, ZMQNET_ECONFIG,
+                            "%.200s: the log %s has %" PRIu64
+                            " shards, and the peers file gives it "
+                            "%u: " ZN_SHARDS_FIXED_TEXT ", so write \"shards\": %" PRIu64,
+                            path, name, metadata->shards_n, n, metadata->shards_n);
+    if (n != 0 && (metadata->origin.log_id != 0 || metadata->snapshot_index != 0))
+        return zn_error_set(diag, ZMQNET_ECONFIG,
+                            "%.200s: the log %s has begun without shards, and " ZN_SHARDS_FIXED_TEXT
+                            ": remove \"shards\" from the peers file, or name another log",
+                            path, name);
+    return 0;
+}
+
+int zn_shards_check_count(const struct zn_log *log, const zmqnet_peers *file,
+                          struct zmqnet_diag *diag)
+{
+    const char *name = log->options.name;
+    uint32_t n = count_shards(log);
+    if (zmqnet_peers_shards(file, name) != n)
+        return zn_error_set(
+            diag, ZMQNET_ECONFIG,
+            "the new peers file gives the log %s %u shards, and it has %u: " ZN_SHARDS_FIXED_TEXT
+            "; for another number, make a log of another name",
+            name, zmqnet_peers_shards(file, name), n);
+    return 0;
+}
+
+/* ---- the data directory ---- */
+
+static int ignore_snapshot(const struct zn_metadata *metadata,
+                           const struct zn_snapshot_reader *snapshot,
+                           const struct zn_raft_partial_snapshot *incoming, void *arg)
+{
+    (void)metadata;
+    (void)snapshot;
+    (void)incoming;
+    (void)arg;
+    return 0;
+}
+
+static int ignore_record(const struct zn_raft_record *record, void *arg)
+{
+    (void)record;
+    (void)arg;
+    return 0;
+}
+
+/* This store is the first to open the WAL of all shards. So it decides for them whether a corrupt
+ * segment may be quarantined. */
+int zn_shards_open_files(struct zn_shards *shards, const struct zn_stores *others,
+                         struct zmqnet_diag *diag)
+{
+    char first[ZN_NAME_MAX + 1];
+    zn_shard_name_write(first, shards->log->options.name, 0, shards->log->groups_n);
+    bool has_other_members = zn_placement_of(shards->roster.file, first).n > 1;
+    const struct zn_claim claim = zn_actor_claim(&shards->actor, has_other_members);
+    struct zn_fault fault;
+    if (zn_store_lock(shards->store, others, &claim, &fault) != 0)
+        return zn_actor_refuse_corrupt(&shards->actor, &fault, has_other_members, diag);
+    int rc = zn_shards_check_metadata(shards->log, shards->store, diag);
+    if (rc != 0)
+        return rc;
+    const struct zn_recovery_reader reader = {ignore_snapshot, {ignore_record, NULL}};
+    struct zn_recovered recovered;
+    if (zn_store_recover(shards->store, &reader, has_other_members, &recovered, &fault) != 0)
+        return zn_actor_refuse_corrupt(&shards->actor, &fault, has_other_members, diag);
+    return 0;
+}
+
+/* ---- the shards ---- */
+
+struct found_shards {
+    struct zn_shards *shards;
+    struct zn_bitmap numbers;
+    uint32_t other_count; /* a shard count in a name that differs from ours; or 0 */
+};
+
+static void note_log(const char *name, void *arg)
+{
+    struct found_shards *found = arg;
+    struct zn_shard_name shard;
+    if (!zn_shard_name_parse(name, &shard) ||
+        strcmp(shard.log, found->shards->log->options.name) != 0)
+        return;
+    if (shard.count == found->shards->log->groups_n)
+        zn_bitmap_put(&found->numbers, (int)shard.number, true);
+    else
+        found->other_count = shard.count;
+}
+
+/* Reads the log's name from the backup file `restore`. Returns 0, or the code of `diag`. */
+static int name_backup(const char *restore, char log[ZN_NAME_MAX + 1], struct zmqnet_diag *diag)
+{
+    struct zn_inspection found = {0};
+    struct zn_fault fault;
+    bool is_backup = zn_inspect(&found, restore, &fault) == 0 &&
+                     found.kind == ZN_INSPECTED_BACKUP && found.logs_n == 1 && found.is_sound;
+    if (is_backup)
+        memcpy(log, found.logs[0].name, ZN_NAME_MAX + 1);
+    zn_inspection_free(&found);
+    if (is_backup)
+        return 0;
+    return zn_error_set(diag, ZMQNET_ECONFIG,
+                        "%.200s is no backup that this user can read: restore a file that `zmqnet "
+                        "inspect` finds sound, or a directory from `zmqnet backup --all`",
+                        restore);
+}
+
+/* The shards that `restore` has a backup for. */
+static int find_backups(struct found_shards *found, const char *restore, struct zmqnet_diag *diag)
+{
+    struct zn_shards *shards = found->shards;
+    char log[ZN_NAME_MAX + 1];
+    if (zn_restore_is_directory(restore)) {
+        found->numbers = shards->numbers;
+        shards->founding_driver.restores_all = true;
+        return 0;
+    }
+    int rc = name_backup(restore, log, diag);
+    if (rc == 0)
+        note_log(log, found);
+    if (rc == 0 && zn_bitmap_is_empty(&found->numbers))
+        rc = zn_error_set(diag, ZMQNET_ECONFIG,
+                          "%.200s is a backup of the log %s, which is none of the %u shards of %s: "
+                          "name one of those, or a directory from `zmqnet backup --all`",
+                          restore, *log ? log : "without a name", shards->log->groups_n,
+                          shards->log->options.name);
+    return rc;
+}
+
+int zn_shards_open_groups(struct zn_shards *shards, const char *restore, struct zmqnet_diag *diag)
+{
+    struct found_shards stored = {.shards = shards};
+    struct found_shards backups = {.shards = shards};
+    struct zn_fault fault;
+    if (zn_store_list_logs(shards->store, note_log, &stored, &fault) != 0)
+        return zn_store_explain(shards->store, &fault, NULL, diag);
+    if (stored.other_count != 0)
+        return zn_error_set(diag, ZMQNET_ECONFIG,
+                            "%.200s: it has shards of a log %s with %u, and the peers file gives "
+                            "that %u: " ZN_SHARDS_FIXED_TEXT ", so write \"shards\": %u",
+                            shards->log->options.data_dir, shards->log->options.name,
+                            stored.other_count, shards->log->groups_n, stored.other_count);
+    int rc = restore ? find_backups(&backups, restore, diag) : 0;
+    bool has_heard = restore || shards->founding_driver.founding.goal.has_heard;
+    for (int number = 0; rc == 0 && number < (int)shards->log->groups_n; number++) {
+        bool restores =
+            zn_bitmap_has(&backups.numbers, number) && zn_bitmap_has(&shards->moves.placed, number);
+        if (!restores && !zn_bitmap_has(&stored.numbers, number))
+            continue;
+        rc = zn_shard_open(shards, (uint32_t)number, restores ? restore : NULL, diag);
+        has_heard = has_heard || (rc == 0 && zn_shards_at(shards, number)->had_data);
+    }
+    zn_founding_start(&shards->founding_driver.founding, &shards->roster, has_heard,
+                      zn_rand_incarnation());
+    shards->founding_driver.founding.has_shards = !zn_bitmap_is_empty(&shards->log->hosted);
+    return rc;
+}

@@ -1,0 +1,84 @@
+/* SPDX-License-Identifier: MIT */
+#include "runtime/datadir.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "os/fs.h"
+#include "runtime/schedule.h"
+
+/* In the store's thread. */
+static void on_job_ended(void *actor) { zn_schedule_signal(actor); }
+
+struct zn_store *zn_actor_open_store(struct zn_actor *actor, struct zn_pool *pool)
+{
+    const struct zn_store_options options = {
+        .path = actor->options->data_dir,
+        .log = actor->options->name,
+        .wake = on_job_ended,
+        .arg = actor,
+        .pool = pool,
+    };
+    struct zn_store *store = zn_store_open(&options);
+    actor->store = store;
+    return store;
+}
+
+struct zn_claim zn_actor_claim(const struct zn_actor *actor, bool has_other_members)
+{
+    const struct zn_replica *self = zn_roster_self(actor->roster);
+    return (struct zn_claim){
+        .replica = self->name,
+        .has_other_members = has_other_members,
+        .restores = actor->options->restore != NULL,
+        .keeps_log = self->wanted != ZMQNET_ROLE_NONE,
+    };
+}
+
+bool zn_actor_has_other_name(const struct zn_actor *actor)
+{
+    const char *owner = zn_store_metadata(actor->store)->replica;
+    return *owner && strcmp(owner, zn_roster_self(actor->roster)->name) != 0;
+}
+
+int zn_actor_refuse_start(const struct zn_actor *actor, const struct zn_fault *fault,
+                          const char *remedy_if_corrupt, struct zmqnet_diag *diag)
+{
+    const char *remedy = fault->code == ZMQNET_EPROTO ? remedy_if_corrupt : NULL;
+    return zn_store_explain(actor->store, fault, remedy, diag);
+}
+
+/* Whether the fault is in this log's own files, rather than in the shared WAL. */
+static bool is_of_log(const struct zn_fault *fault)
+{
+    struct zn_datafile file;
+    return zn_datafile_parse(fault->file, ZN_IN_SUBDIRECTORY, &file) ||
+           !zn_datafile_parse(fault->file, ZN_IN_DATADIR, &file) ||
+           file.kind == ZN_DATAFILE_SUBDIRECTORY;
+}
+
+int zn_actor_refuse_corrupt(const struct zn_actor *actor, const struct zn_fault *fault,
+                            bool has_other_members, struct zmqnet_diag *diag)
+{
+    char anew[170] = "keep this directory, and start with a new one";
+    char remedy[300];
+    if (is_of_log(fault))
+        snprintf(anew, sizeof anew,
+                 "keep a copy of this directory, and start with the file %s in it",
+                 zn_datafile_removal(actor->options->name).name);
+    if (has_other_members && !zn_actor_has_other_name(actor))
+        snprintf(remedy, sizeof remedy,
+                 "%s, and with the option `replace`: the other replicas send the log", anew);
+    else
+        snprintf(remedy, sizeof remedy, "no other member has the log: %s, and restore a backup",
+                 anew);
+    return zn_actor_refuse_start(actor, fault, remedy, diag);
+}
+
+bool zn_restore_is_directory(const char *restore)
+{
+    int fd = zn_fs_open(AT_FDCWD, restore, O_RDONLY | O_DIRECTORY);
+    bool is_directory = fd >= 0;
+    zn_fs_close(&fd);
+    return is_directory;
+}

@@ -1,0 +1,22 @@
+/* SPDX-License-Identifier: MIT */
+/* What all actors of one node share. */
+#ifndef ZN_RUNTIME_RUNTIME_H
+#define ZN_RUNTIME_RUNTIME_H
+
+#include "runtime/schedule.h"
+#include "store/store.h"
+
+struct zn_runtime {
+    struct zn_schedule schedule;
+    struct zn_stores stores;
+    /* The threads of groups that are too many to have threads of their own. */
+    struct zn_pool callback_pool, file_pool;
+    /* How many groups the node may have. They divide its limits among themselves. Constant while
+     * the node runs. */
+    unsigned groups_max;
+    uint64_t entry_bytes;  /* of entries in memory, as of each group's last turn */
+    uint64_t stop_left_us; /* of the time for snapshots at a clean stop, for all groups together */
+    bool must_pin;         /* the set of replicas that the actors need connections to has changed */
+};
+
+#endif
