@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * The applier runs the program's callbacks. They never overlap, and have the state to themselves.
- * Committed entries go in, and their checksums come out. The applier does not know its owner, which
- * only says what the next run may do, and hears what the run has done (struct zn_applier_options).
+ * The applier runs the program's callbacks. Except for `save` (capture.h), they never overlap, and
+ * have the state to themselves. Committed entries go in. For each entry, a checksum of its result
+ * comes out, with which replicas detect divergence. The applier does not know its owner, which only
+ * says what the next run may do, and hears what the run has done (struct zn_applier_options).
  *
  * The loop gathers all that is due into one run. It does the run itself (apply_in_loop), or gives
  * it to the applier's thread. Taking and loading a snapshot may always block, and so always go to

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * The calls in flight at one actor: appends, reads and blocking queries, from this replica's
- * program and from its clients. This layer keeps their deadlines, quotas and retries.
+ * The calls in flight at one actor (runtime/actor.h): appends, reads and blocking queries, from
+ * this replica's program and from its clients. This layer keeps their deadlines, quotas and
+ * retries.
  *
  * It does not know its owner. The owner tells it how the replica stands (struct zn_calls_view) and
  * who leads (proposals.h). The few things that it asks of the owner, such as to propose a

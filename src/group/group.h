@@ -4,8 +4,8 @@
  * and its calls. src/raft and src/cluster decide, and src/store has the disk. A group connects them
  * with each other and with the network.
  *
- * A group does not know the log that owns it, or how many other groups that log has. Whatever
- * differs between logs arrives in struct zn_group_options.
+ * A group does not know the log that owns it, or how many other groups that log has. Whatever it
+ * must do differently for some logs arrives in its options.
  *
  * This header is all that the layers above may see. group/internal.h lists the files of this layer.
  * Unless their comment says otherwise, functions belong to the loop and never block.
@@ -22,15 +22,15 @@
 struct zn_group;
 
 /*
- * A group only moves down this list, and skips the phases in which it has nothing to do. Any phase
- * before STOPPING may go on to STOPPING once its job has ended.
+ * A group only moves down this list, and may skip phases. Any phase before STOPPING may go on to
+ * STOPPING once its job has ended.
  *
  *     CREATING -> BEGINNING -> HELD -> MAKING -> OPEN -> STOPPING -> DROPPING -> DELETING -> ENDED
  *                               ^
  *                               '-- a group that is opened from the disk begins here
  *
- * The group gets messages and calls only in OPEN and STOPPING. The program drops the state before
- * the files are deleted, so that a crash leaves no state without its files.
+ * The group gets messages only in OPEN and STOPPING, and admits new calls only in OPEN. The program
+ * drops the state before the files are deleted, so that a crash leaves no state without its files.
  */
 enum zn_group_phase {
     ZN_GROUP_CREATING,  /* its subdirectory */
@@ -40,7 +40,7 @@ enum zn_group_phase {
     ZN_GROUP_OPEN,      /* also while it has no Raft instance yet, and after it has failed */
     ZN_GROUP_STOPPING,  /* until the clean stop, all calls and all jobs have ended */
     ZN_GROUP_DROPPING,  /* the program's state */
-    ZN_GROUP_DELETING,  /* its files */
+    ZN_GROUP_DELETING,  /* its files, after zn_group_delete() */
     ZN_GROUP_ENDED,
 };
 
@@ -146,9 +146,12 @@ int zn_group_open_files(struct zn_group *group, const struct zn_stores *others,
 bool zn_group_make_state(struct zn_group *group);
 /* Returns why the program's state on disk does not belong to these files; or NULL. */
 const char *zn_group_check_state(struct zn_group *group);
-/* Enters HELD. It must come after all that may refuse the start, because it may give the directory
- * a new name. Returns 0, or the code of `diag`. */
-int zn_group_finish_opening(struct zn_group *group, struct zmqnet_diag *diag);
+/* Optional: gives the directory of a sole member this replica's name, if it has another. The leader
+ * then changes the configuration. This step must come after all that may refuse the start. Returns
+ * 0, or the code of `diag`. */
+int zn_group_rename(struct zn_group *group, struct zmqnet_diag *diag);
+/* Enters HELD. */
+void zn_group_finish_opening(struct zn_group *group);
 
 /* What the replicas have agreed on for a new group. */
 struct zn_group_origin {
@@ -263,8 +266,8 @@ void zn_group_stop(struct zn_group *group);
 void zn_group_close_files(struct zn_group *group);
 /* Stops the group and ends its calls, because no turn follows. */
 void zn_group_end(struct zn_group *group);
-/* The same for a group whose calls have not been ended, without starting a thread. The loop has
- * never run, so the program may yet become a daemon. Blocks. */
+/* The same without starting a thread, for a node that has never run, because its program may yet
+ * become a daemon. Blocks. Does nothing if the calls have been ended already. */
 void zn_group_end_in_this_thread(struct zn_group *group);
 /* After the loop has ended, as zn_applier_drain(). Blocks. */
 void zn_group_drain(struct zn_group *group);

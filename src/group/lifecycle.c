@@ -193,14 +193,10 @@ const char *zn_group_check_state(struct zn_group *group)
     return NULL;
 }
 
-int zn_group_finish_opening(struct zn_group *group, struct zmqnet_diag *diag)
+void zn_group_finish_opening(struct zn_group *group)
 {
-    int rc = zn_startup_rename(group, diag);
-    if (rc != 0)
-        return rc;
     init_from_files(group);
     group->lifecycle.phase = ZN_GROUP_HELD;
-    return 0;
 }
 
 void zn_group_create(struct zn_group *group, const struct zn_store *neighbour,

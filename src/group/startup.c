@@ -199,7 +199,7 @@ static bool may_rename(const struct zn_group *group, const struct zn_raft_comman
            zn_roster_self(&group->roster)->wanted == ZMQNET_ROLE_MEMBER;
 }
 
-/* A sole member's directory is opened under its former name, until zn_startup_rename(). Recovery
+/* A sole member's directory is opened under its former name, until zn_group_rename(). Recovery
  * writes, so an inspection decides that: any other directory stays untouched. */
 static int open_directory(struct zn_group *group, const struct zn_stores *others,
                           struct zn_fault *fault)
@@ -224,7 +224,7 @@ static int open_directory(struct zn_group *group, const struct zn_stores *others
     return rc;
 }
 
-int zn_startup_rename(struct zn_group *group, struct zmqnet_diag *diag)
+int zn_group_rename(struct zn_group *group, struct zmqnet_diag *diag)
 {
     if (!zn_actor_has_other_name(&group->actor))
         return 0;

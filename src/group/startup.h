@@ -28,9 +28,6 @@ int zn_startup_open(struct zn_group *group, const struct zn_stores *others,
  * those of zn_store_create(). */
 void zn_startup_create(struct zn_group *group, const struct zn_store *neighbour,
                        uint64_t storage_id);
-/* Gives the directory of a sole member this replica's name, if it has another. Comes after all that
- * may refuse the start, and blocks. The leader then changes the configuration. */
-int zn_startup_rename(struct zn_group *group, struct zmqnet_diag *diag);
 /* Warns that options.restore has no effect. */
 void zn_startup_report_leftover_restore(struct zn_group *group);
 /* After zn_store_drain(). */

@@ -17,7 +17,8 @@
  *   shard.c            one shard: the options of its group, and what that group asks of the log
  *   shard_map.c        which replicas hold and lead which shards
  *
- * A plain log needs only the first five.
+ * The files from shards.c on are for sharded logs. A plain log only has startup.c check that its
+ * directory and its peers file have no shards.
  */
 #ifndef ZN_LOG_INTERNAL_H
 #define ZN_LOG_INTERNAL_H

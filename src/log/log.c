@@ -89,7 +89,10 @@ static int open_only_group(struct zn_log *log, zmqnet_node *node, const char *re
     const char *problem = zn_group_check_state(group);
     if (problem)
         return zn_error_set(diag, ZMQNET_ECONFIG, "%.200s: %s", program.data_dir, problem);
-    return zn_group_finish_opening(group, diag);
+    rc = zn_group_rename(group, diag);
+    if (rc == 0)
+        zn_group_finish_opening(group);
+    return rc;
 }
 
 /* After an error, the node is as before. */

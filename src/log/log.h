@@ -7,8 +7,8 @@
  * The log owns the options and the queue of events, decides which group serves a request (route.h),
  * and closes its groups. It sees a group only through group/group.h.
  *
- * This header and route.h are all that src/service may see. log/internal.h lists the files of this
- * layer.
+ * Of this layer, src/service may see only this header and route.h. log/internal.h lists the files
+ * of this layer.
  */
 #ifndef ZN_LOG_LOG_H
 #define ZN_LOG_LOG_H

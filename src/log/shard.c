@@ -168,12 +168,11 @@ int zn_shard_open(struct zn_shards *shards, uint32_t number, const char *backup,
     shard->had_data = rc == 0 && zn_store_has_data(shard->handle.actor->store);
     if (shard->had_data)
         rc = open_state(shard, diag);
-    if (rc == 0)
-        rc = zn_group_finish_opening(group, diag);
     if (rc != 0) {
         discard(shard);
         return rc;
     }
+    zn_group_finish_opening(group);
     add(shard);
     zn_shard_map_update(shard); /* the first report must name it */
     return 0;

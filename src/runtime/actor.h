@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * An actor is anything that takes turns in the node's loop under the name of a log: a Raft group
- * (src/group), or the part of a sharded log that manages its shards (log/shards.h). This layer has
- * what both kinds need. It knows nothing of Raft instances, calls or the program's state.
+ * An actor has a name, gets the messages for that name, and takes turns in the node's loop. There
+ * are two kinds: a Raft group (src/group), and the part of a sharded log that manages its shards
+ * (log/shards.h). This layer has what both kinds need. It knows nothing of Raft instances, calls or
+ * the program's state.
  *
  * Each file calls only files further down; `make tidy` checks the order.
  *
