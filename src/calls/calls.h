@@ -37,7 +37,7 @@ struct zn_proposal;
 
 /* ---- one call ---- */
 
-/* The owner of a call in flight, and how much of the owner's quota it holds (base/quota.h). */
+/* Who has made a call, and how much of that caller's quota the call holds (base/quota.h). */
 struct zn_charge {
     uint32_t bucket;
     uint32_t bytes;

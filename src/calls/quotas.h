@@ -8,9 +8,9 @@
 
 #include "calls/calls.h"
 
-/* In the loop: whether the quota of this owner admits another call. */
+/* In the loop: whether the quota of this bucket admits another call. */
 bool zn_calls_has_quota(const struct zn_calls *calls, uint32_t bucket);
-/* In the loop: add a call's bytes to its owner's quota, and take them off again. */
+/* In the loop: add a call's bytes to its caller's quota, and take them off again. */
 void zn_calls_charge(struct zn_calls *calls, struct zn_charge charge);
 void zn_calls_discharge(struct zn_calls *calls, struct zn_charge charge);
 

@@ -150,9 +150,12 @@ struct zn_shards {
     uint64_t next_tick_us, next_report_us;
 };
 
-/* NULL: this replica does not have the shard. */
+/* NULL: this replica does not have the shard, or the log has none of this number, as in the message
+ * of a faulty peer. */
 static inline struct zn_shard *zn_shards_at(const struct zn_shards *shards, int number)
 {
+    if ((uint32_t)number >= shards->log->groups_n)
+        return NULL;
     return (struct zn_shard *)shards->log->groups[number];
 }
 
