@@ -84,7 +84,7 @@ struct zn_leader_facts {
 bool zn_proposals_follow_leader(struct zn_calls *calls, const struct zn_leader_facts *facts);
 bool zn_proposals_turn(struct zn_calls *calls, bool sends_all, bool is_serving);
 
-/* A new connection to this replica is up, so the tries on the former one may be lost. */
+/* The replica in `slot` has a new connection, so tries on its former connection may be lost. */
 static inline void zn_proposals_connected(struct zn_proposals *proposals, int slot)
 {
     proposals->has_reconnected |= slot == proposals->leader;

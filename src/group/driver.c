@@ -260,7 +260,22 @@ static void complete(struct zn_group *group, const struct zn_store_completion *c
 
     case ZN_STORE_BAD_FILE: zn_repair_begin(group, c); break;
     case ZN_STORE_UNREADABLE: zn_startup_ask_for_quorum(group); break;
-    default: zn_events_report_notice(&group->actor, c);
+    case ZN_STORE_FAILING:
+    case ZN_STORE_WORKING:
+    case ZN_STORE_SLOW:
+    case ZN_STORE_READ_FAILING:
+    case ZN_STORE_BAD_BACKUP:
+    case ZN_STORE_REPAIRED:
+    case ZN_STORE_SCRUBBED:
+    case ZN_STORE_BAD_COPY:
+    case ZN_STORE_TORN:
+    case ZN_STORE_QUARANTINED:
+    case ZN_STORE_LOSS:
+    case ZN_STORE_RELEASED:
+    case ZN_STORE_REMOVED:
+    case ZN_STORE_UNOPENED:
+    case ZN_STORE_UNOPENED_IS_BAD:
+    case ZN_STORE_ABANDONED: zn_events_report_notice(&group->actor, c); break;
     }
 }
 
@@ -448,7 +463,8 @@ void zn_driver_turn(struct zn_group *group)
     do {
         if (group->raft) /* one reading for all the entries and messages of this pass */
             zn_raft_set_clock(group->raft, zn_clock_us(), zn_clock_read_us(CLOCK_REALTIME));
-        zn_calls_driver_turn(group); /* first, so that they leave with a new leader's first entry */
+        /* Proposals come first, so that they leave together with a new leader's first entry. */
+        zn_calls_driver_turn(group);
         execute_all(group);
         zn_calls_driver_tell(group);
         zn_bootstrap_driver_check_member_id(group);

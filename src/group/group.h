@@ -52,8 +52,8 @@ struct zn_group_owner {
     void (*report)(zmqnet_raft *handle, const struct zn_raft_event *event);
     /* Whether the group may begin a new log now. Without this function, it always may. */
     bool (*may_begin_log)(zmqnet_raft *handle);
-    /* Whether this replica is known to hold the group. If the function is set, Discover goes only
-     * to such replicas and to those that the group's roster gives a role. */
+    /* Whether the named replica is known to hold the group. If the function is set, Discover goes
+     * only to such replicas and to those that the group's roster gives a role. */
     bool (*is_holder)(zmqnet_raft *handle, const char *replica);
     /* Make and free the `arg` of the program's callbacks. They run like those callbacks, or where
      * the group is opened or released. `make_state` returns whether it has succeeded. Without these

@@ -30,7 +30,7 @@ int zn_shard_map_leader(const struct zn_shards *shards, uint32_t number);
  * in `asked`; or ZN_NO_SLOT. */
 int zn_shard_map_next_replica(const struct zn_shards *shards, const char *shard,
                               const struct zn_set *asked);
-/* Whether this replica has reported that it holds the shard. */
+/* Whether the named replica has reported that it holds the shard. */
 bool zn_shard_map_is_holder(const struct zn_shard *shard, const char *replica);
 
 /* Whether the shard may begin anew from a backup: all replicas run with this peers file, and

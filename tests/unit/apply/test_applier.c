@@ -169,7 +169,7 @@ static void finish_run(void)
 static void start_hanging_run(void)
 {
     assert_false(zn_applier_turn(&applier));
-    sem_wait(&is_hanging);
+    await_post(&is_hanging);
 }
 
 static uint64_t applied_index(void) { return zn_state_machine_applied_index(&applier.machine); }

@@ -1,14 +1,17 @@
 /* SPDX-License-Identifier: MIT */
 #include "calls/calls_driver.h"
 
-#include <semaphore.h>
+#include <errno.h>
 #include <string.h>
+#include <time.h>
 
 #include "unit.h"
 
 #include "calls/reads.h"
 #include "calls/watches.h"
 #include "os/clock.h"
+
+#define DEADLINE_S 60 /* of real time, so that a broken test ends */
 
 struct owner owner;
 static atomic_ullong now_us;
@@ -62,10 +65,18 @@ void pass_time(uint64_t duration_us)
     owner.actor.now_us = now_us;
 }
 
+void await_post(sem_t *semaphore)
+{
+    struct timespec deadline;
+    clock_gettime(CLOCK_REALTIME, &deadline);
+    deadline.tv_sec += DEADLINE_S;
+    while (sem_timedwait(semaphore, &deadline) != 0)
+        assert_int_equal(errno, EINTR);
+}
+
 void await_wake(void)
 {
-    while (sem_wait(&wakes) != 0)
-        continue;
+    await_post(&wakes);
     (void)zn_schedule_take_due(&owner.runtime.schedule, now_us);
 }
 

@@ -7,6 +7,8 @@
 #ifndef ZN_TESTS_CALLS_DRIVER_H
 #define ZN_TESTS_CALLS_DRIVER_H
 
+#include <semaphore.h>
+
 #include "calls/calls.h"
 #include "calls/proposals.h"
 #include "runtime/runtime.h"
@@ -56,7 +58,9 @@ int close_owner(void **state);
 void pass_time(uint64_t duration_us);
 /* The proposals' part of a turn. */
 void take_turn(void);
-/* Blocks until another thread has asked for a turn. */
+/* Both block, and fail the test if nothing happens. The second one waits until another thread has
+ * asked for a turn. */
+void await_post(sem_t *semaphore);
 void await_wake(void);
 
 /* Both begin a call of the replica's own program, which ends in `outcome`. */

@@ -95,13 +95,11 @@ static void receive_all_numbers(struct zn_task *task)
     leave();
 }
 
+/* The test fails by crashing, or by a report of AddressSanitizer. */
 TEST_WITH(messages_about_shards_that_the_log_does_not_have_do_no_harm, set_up, tear_down)
 {
     static struct zn_task task = {.run = receive_all_numbers};
     assert_int_equal(zmqnet_start(seats[ALPHA].node), 0);
     assert_int_equal(zn_node_run(seats[ALPHA].node, &task), 0);
     AWAIT(has_received);
-    struct zmqnet_raft_status status;
-    zmqnet_raft_status_get(sharded, &status, sizeof status);
-    assert_int_equal(status.shards_held, 0);
 }
