@@ -67,7 +67,7 @@ struct zmqnet_entry {
     /* When the leader appended it, in microseconds since 1970 (UTC): the highest time that the
      * clocks of a majority of the voters had reached. It never decreases within a log, but entries
      * may share it, and it stands still while those clocks are behind it. A restored log begins its
-     * time anew. Entries in a backup keep theirs, or have 0 if that is from before 0.3.0. */
+     * time anew. Entries in a backup keep their times. */
     uint64_t time_us;
 };
 
@@ -288,7 +288,7 @@ struct zmqnet_raft_options {
      * each start, too, unless its replay agrees with a majority. */
     bool stop_on_divergence;
     /* `restore` may be the backup of a log with another name. Otherwise that is refused, as a
-     * mix-up of files. Backups from before zmqnet 0.3.0 name no log, and fit any. */
+     * mix-up of files. */
     bool restore_other_log;
 
     /* Required for a sharded log, and not allowed otherwise. A shard was found in the data

@@ -222,7 +222,6 @@ int zn_raft_record_encode(struct zn_bytes *b, const struct zn_raft_record *recor
     put_word(&at, record->state.term);
     put_word(&at, record->state.voted_for);
     put_word(&at, record->state.member_id);
-    /* One word, so that the records in backups of 0.2.0 have the same header. */
     put_word(&at, record->commit_index << 1 | record->state.leases);
     put_word(&at, record->state.loss);
     put_word(&at, record->state.witnessed_index);
@@ -337,35 +336,6 @@ bool zn_raft_record_peek(struct zn_reader r, uint64_t *first, uint64_t *end)
     r.at += WORD_BYTES;
     *end = *first + (uint32_t)get_word(&r);
     return *first <= ZN_RAFT_INDEX_MAX;
-}
-
-int zn_raft_record_upgrade(struct zn_reader *r, struct zn_bytes *b)
-{
-    if (zn_reader_left(r) < RECORD_HEADER_BYTES + 5 * WORD_BYTES)
-        return ZMQNET_EPROTO;
-    const uint8_t *record_header = r->at;
-    r->at += RECORD_HEADER_BYTES - WORD_BYTES;
-    uint64_t counts = get_word(r);
-    struct zn_raft_entry entry = {.term = get_word(r)};
-    uint64_t bytes = get_word(r);
-    struct zmqnet_id id;
-    id.origin = get_word(r);
-    id.seq = get_word(r);
-    uint64_t since = get_word(r);
-    if (counts != 1 || bytes > zn_reader_left(r) || bytes > ZMQNET_ENTRY_MAX)
-        return ZMQNET_EPROTO;
-    entry.command = zn_raft_command_new(id, since, r->at, (uint32_t)bytes);
-    if (!entry.command)
-        return ZMQNET_ENOMEM;
-    r->at += bytes;
-    uint8_t *at = zn_bytes_add(b, RECORD_HEADER_BYTES + entries_bytes(&entry, 1));
-    if (at) {
-        memcpy(at, record_header, RECORD_HEADER_BYTES);
-        at += RECORD_HEADER_BYTES;
-        put_entries(&at, &entry, 1);
-    }
-    zn_raft_command_drop(&entry.command);
-    return at ? 0 : ZMQNET_ENOMEM;
 }
 
 /* ---- messages: a header, the fields of the type, and then entries or a snapshot chunk ---- */

@@ -27,9 +27,6 @@ int zn_raft_record_decode(struct zn_reader *r, struct zn_raft_record *record,
 /* The indexes that a record replaces the log with, [first, end), without a look at the rest. False:
  * they cannot be those of a record. */
 bool zn_raft_record_peek(struct zn_reader r, uint64_t *first, uint64_t *end);
-/* Reads a record with one command, as in a backup of 0.2.0, where an entry's header has five words.
- * Appends it to the buffer in the present format, and does not validate it. */
-int zn_raft_record_upgrade(struct zn_reader *r, struct zn_bytes *b);
 
 /* `chunk` is the data of an InstallSnapshot. A message takes up all of the reader. */
 size_t zn_raft_message_bytes(const struct zn_raft_message *m);

@@ -495,7 +495,7 @@ enum { SESSION_ORIGIN, SESSION_EVICTED_SEQ, SESSION_HORIZON, SESSION_LAST_INDEX,
 enum { RESULT_ORIGIN, RESULT_SEQ, RESULT_INDEX, RESULT_CODE, RESULT_BYTES, RESULT_WORDS };
 enum { RANGE_ORIGIN, RANGE_FIRST, RANGE_LAST, RANGE_DROPPED_SEQ, RANGE_WORDS };
 #define LOST_SHIFT 32   /* is_lost, in the word of the code */
-#define RANGES_SHIFT 32 /* their number, in that of the sessions: a backup of 0.2.0 has none */
+#define RANGES_SHIFT 32 /* the number of ranges, in the word with the number of sessions */
 
 static int write_words(zn_sessions_write_fn *write, void *arg, const uint64_t *words, size_t n)
 {

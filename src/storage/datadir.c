@@ -73,28 +73,14 @@ uint64_t zn_directory_measure(int fd, enum zn_location location)
 
 /* ---- open and close ---- */
 
-int zn_datadir_refuse_former(int fd, const struct zn_listing *listing, struct zn_fault *fault)
+int zn_datadir_refuse_former(const struct zn_listing *listing, struct zn_fault *fault)
 {
     const struct zn_datafile *former = zn_listing_find(listing, ZN_DATAFILE_FORMER);
-    if (!former)
-        return 0;
-    bool has_manifest = zn_listing_find(listing, ZN_DATAFILE_MANIFEST) != NULL;
-    int rc = zn_former_manifest_check(fd, fault);
-    /* After a rollback. A backup by the earlier version would lack all of our log. */
-    if (rc == ZMQNET_ECONFIG && has_manifest)
-        return zn_fault_refused(fault, ZN_FORMER_MANIFEST_NAME,
-                                "an earlier zmqnet took this directory for an empty one, and has "
-                                "begun a second log beside that of this version: move its files "
-                                "owner, log-* and snapshot-* to another directory, and start "
-                                "again. What clients appended to the second log is only in them");
-    if (rc != 0)
-        return rc;
-    if (has_manifest)
-        return 0; /* then these files are the user's */
+    if (!former || zn_listing_find(listing, ZN_DATAFILE_MANIFEST))
+        return 0; /* beside a manifest, such a file is the user's */
     return zn_fault_refused(fault, former->name,
-                            "a directory with this file may be of zmqnet 0.2.0 or earlier: run "
-                            "that version, take a backup with it, and restore the backup into a "
-                            "new directory");
+                            "this file suggests a data directory of zmqnet 0.2.0 or earlier, which "
+                            "is not supported. The directory is unchanged. Use another directory");
 }
 
 /* Reads the manifest, which stays all zero if there is no WAL yet. */
@@ -106,7 +92,7 @@ static int identify(struct zn_datadir *dir, struct zn_fault *fault)
     *fault = (struct zn_fault){0};
     int rc = zn_listing_read(&listing, dir->fd, ZN_IN_DATADIR, fault);
     if (rc == 0)
-        rc = zn_datadir_refuse_former(dir->fd, &listing, fault);
+        rc = zn_datadir_refuse_former(&listing, fault);
     const struct zn_datafile *of_wal = zn_listing_find(&listing, ZN_DATAFILE_SEGMENT);
     if (!of_wal)
         of_wal = zn_listing_find(&listing, ZN_DATAFILE_QUARANTINED);

@@ -93,8 +93,9 @@ int zn_datadir_checkpoint(struct zn_datadir *dir, const struct zn_checkpoint *ch
 int zn_datadir_note_loss(struct zn_datadir *dir, struct zn_tenant *tenant, uint64_t held_segment,
                          struct zn_fault *fault);
 
-/* Earlier versions had other file names, so their directory would pass for a new one. */
-int zn_datadir_refuse_former(int fd, const struct zn_listing *listing, struct zn_fault *fault);
+/* Refuses a directory of zmqnet 0.2.0 or earlier. Those versions used other file names, so their
+ * directory would otherwise look empty. */
+int zn_datadir_refuse_former(const struct zn_listing *listing, struct zn_fault *fault);
 
 /* A random id above this one. Later ones are higher, unless the clock was set back. */
 uint64_t zn_datadir_new_id(uint64_t above);

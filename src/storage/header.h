@@ -15,8 +15,6 @@
 #include "storage/fault.h"
 
 #define ZN_FORMAT_VERSION 7
-/* Only its snapshots are read, so that a backup can be restored. No release has 3 to 6. */
-#define ZN_FORMAT_OF_0_2 2
 
 #define ZN_MAGIC_BYTES 8u
 #define ZN_CHECKSUM_BYTES 8u

@@ -335,7 +335,7 @@ static void inspect_backup(struct zn_inspection *x, const char *path)
     if (zn_snapshot_open_backup(&reader, path, &fault) == 0 &&
         zn_snapshot_verify(&reader, &fault) == 0 && zn_snapshot_validate(&reader, &fault) == 0 &&
         add_unapplied(x, &reader, &fault) == 0) {
-        log->names_log = !reader.is_of_0_2;
+        log->names_log = true;
         memcpy(log->name, reader.label.log, sizeof log->name);
         judge_snapshot(x, log, &reader);
     } else {
@@ -654,7 +654,7 @@ static int inspect_datadir(struct zn_inspection *x, struct directory *dir, const
     if (has_only_backups(&dir->listing) && !only)
         return zn_fault_refused(fault, "", "it is a directory of backups: inspect each, such as %s",
                                 dir->listing.files[0].name);
-    if (zn_datadir_refuse_former(dir->fd, &dir->listing, &found) != 0) {
+    if (zn_datadir_refuse_former(&dir->listing, &found) != 0) {
         judge_fault(x, NULL, &found);
         return 0;
     }

@@ -39,7 +39,7 @@ struct zn_inspected_entry {
 };
 
 struct zn_inspected_log {
-    bool names_log; /* no segment does, and no backup of 0.2.0 */
+    bool names_log; /* false for a lone segment, which stores no names */
     char name[ZN_NAME_MAX + 1];
     struct zn_metadata metadata; /* all zero: there is none */
     uint64_t storage_id;         /* of its records; 0: not known */

@@ -188,27 +188,3 @@ int zn_manifest_verify(int dir, struct zn_mirror *mirror, const struct zn_manife
     zn_bytes_free(&fields);
     return rc;
 }
-
-int zn_former_manifest_check(int dir, struct zn_fault *fault)
-{
-    static const char format_1[] = "zmqnet ordered log, version 1";
-    struct zn_input input;
-    struct zn_fault found;
-    const uint8_t *stamp;
-    int rc = zn_input_open(&input, dir, ZN_FORMER_MANIFEST_NAME, ZN_IO_CACHED, &found);
-    if (rc == 0)
-        rc = zn_input_read(&input, 0, ZN_STAMP_BYTES, &stamp, &found);
-    if (rc != 0)
-        rc = found.error != 0 ? rc : 0;
-    else if (memcmp(stamp, format_1, ZN_STAMP_BYTES) == 0)
-        rc = zn_fault_refused(
-            &found, ZN_FORMER_MANIFEST_NAME,
-            "it has storage format 1, of zmqnet 0.1.0, which is not supported: "
-            "move the log to 0.2.0 first, and then to this version, each time by a backup");
-    else if (zn_stamp_check(stamp, ZN_MAGIC_MANIFEST, input.name, &found) == ZMQNET_ECONFIG)
-        rc = ZMQNET_ECONFIG;
-    zn_input_close(&input);
-    if (rc != 0)
-        *fault = found;
-    return rc;
-}

@@ -61,7 +61,4 @@ int zn_manifest_write(int dir, struct zn_mirror *mirror, const struct zn_manifes
 int zn_manifest_verify(int dir, struct zn_mirror *mirror, const struct zn_manifest *manifest,
                        const struct zn_tenants *tenants, struct zn_fault *fault);
 
-/* Refuses the manifest of an earlier version, under its former name. Any other file passes. */
-int zn_former_manifest_check(int dir, struct zn_fault *fault);
-
 #endif

@@ -14,7 +14,6 @@
 #define ZN_LOCK_NAME "lock"
 #define ZN_NEW_MANIFEST_NAME "MANIFEST.zmqnet-new"
 #define ZN_NEW_SEGMENT_NAME "wal.new"
-#define ZN_FORMER_MANIFEST_NAME "owner" /* of zmqnet 0.1.0 and 0.2.0 */
 
 /* In a subdirectory. */
 #define ZN_METADATA_NAME "METADATA"

@@ -232,19 +232,6 @@ void zn_snapshot_writer_close(struct zn_snapshot_writer *w)
 
 /* ---- reading the file ---- */
 
-/* A backup of 0.1.0 must not be called corrupt. It has no stamp; its third word is its length. */
-static int refuse_unstamped(const struct zn_input *input, const uint8_t *data,
-                            struct zn_fault *fault)
-{
-    if (input->bytes >= 3 * 8 && zn_le64_get(data + 2 * 8) == input->bytes)
-        return zn_fault_refused(fault, input->name,
-                                "it is a backup of zmqnet 0.1.0, which is not supported: restore "
-                                "it with 0.2.0, and take a new backup");
-    return zn_fault_corrupt(fault, input->name,
-                            "it does not begin as a backup does (if it is compressed or "
-                            "encrypted, unpack it first)");
-}
-
 static int read_header(struct zn_snapshot_reader *r, bool is_backup, struct zn_fault *fault)
 {
     const char *name = r->input.name;
@@ -258,9 +245,10 @@ static int read_header(struct zn_snapshot_reader *r, bool is_backup, struct zn_f
     r->id = zn_checksum(data, bytes, 0) | 1;
     if (is_backup && bytes >= ZN_MAGIC_BYTES &&
         memcmp(data, ZN_MAGIC_SNAPSHOT, ZN_MAGIC_BYTES) != 0)
-        return refuse_unstamped(&r->input, data, fault);
+        return zn_fault_corrupt(fault, name,
+                                "it does not begin as a backup does (if it is compressed or "
+                                "encrypted, unpack it first)");
     rc = zn_snapshot_header_decode(data, bytes, &r->header, name, fault);
-    r->is_of_0_2 = rc == 0 && zn_stamp_format(data) == ZN_FORMAT_OF_0_2;
     if (rc == 0 && r->header.of.bytes != r->input.bytes)
         return zn_fault_corrupt(fault, name, "it has %" PRIu64 " bytes instead of %" PRIu64,
                                 r->input.bytes, r->header.of.bytes);
@@ -557,18 +545,6 @@ static int validate_unapplied(struct zn_snapshot_reader *r)
     return rc;
 }
 
-static int upgrade_unapplied(struct zn_snapshot_reader *r)
-{
-    struct zn_bytes old = r->unapplied;
-    struct zn_reader in = {old.data, old.data + old.n};
-    int rc = 0;
-    r->unapplied = (struct zn_bytes){0};
-    while (rc == 0 && zn_reader_left(&in) > 0)
-        rc = zn_raft_record_upgrade(&in, &r->unapplied);
-    zn_bytes_free(&old);
-    return rc;
-}
-
 static int read_unapplied(struct zn_snapshot_reader *r)
 {
     uint64_t bytes;
@@ -580,8 +556,7 @@ static int read_unapplied(struct zn_snapshot_reader *r)
         return ZMQNET_ENOMEM;
     if (!read_exactly(r, r->unapplied.data, r->unapplied.n))
         return ZMQNET_EPROTO;
-    int rc = r->is_of_0_2 ? upgrade_unapplied(r) : 0;
-    return rc == 0 ? validate_unapplied(r) : rc;
+    return validate_unapplied(r);
 }
 
 static int read_for_sessions(void *data, size_t bytes, void *reader)
@@ -613,7 +588,7 @@ int zn_snapshot_begin_payload(struct zn_snapshot_reader *r, struct zn_fault *fau
 {
     assert(!r->stream && r->position == 0);
     int rc = explain(r, read_configuration(r), "configuration", fault);
-    if (rc == 0 && !r->is_of_0_2)
+    if (rc == 0)
         rc = explain(r, read_label(r), "label", fault);
     if (rc == 0)
         rc = explain(r, read_results(r), "results", fault);

@@ -51,7 +51,7 @@ struct zn_snapshot_label {
     /* Of the program's state, if that is above version 1. A state on disk may be ahead of the
      * snapshot, and so of its configuration. */
     struct zn_version_at state;
-    uint64_t time_us; /* of the log, before any unapplied entries; 0 in a backup of 0.2.0 */
+    uint64_t time_us; /* of the log, before any unapplied entries */
 };
 
 /* How the replica that took a snapshot has applied its last entries (cluster/chain.h). */
@@ -117,7 +117,6 @@ struct zn_snapshot_reader {
     struct zn_input input;
     struct zn_snapshot_header header;
     uint64_t id;            /* a hash of the header, which tells backups apart */
-    bool is_of_0_2;         /* no label, and its unapplied entries are not delta-encoded */
     bool has_program_state; /* after zn_snapshot_validate() */
 
     /* After zn_snapshot_begin_payload(). */

@@ -271,7 +271,7 @@ static int check_backup(struct zn_snapshot_reader *backup, const char *path,
         rc = zn_snapshot_validate(backup, fault);
     if (rc != 0)
         return rc;
-    bool is_other_log = !backup->is_of_0_2 && strcmp(backup->label.log, restorer->log) != 0;
+    bool is_other_log = strcmp(backup->label.log, restorer->log) != 0;
     if (is_other_log && !restorer->takes_other_log)
         return zn_fault_refused(fault, path,
                                 "it is a backup of %s, and this is %s: restore the right file; or, "

@@ -5,14 +5,12 @@ import itertools
 import os
 import shutil
 import signal
-import struct
 import subprocess
-import zlib
 
 import pytest
 
 from support import build, env, kv, wire
-from support.disks import flip
+from support.disks import flip, write_recorded_backup
 from support.fake import FakeReplica
 from support.mesh import Mesh
 from support.log import Log, Tally
@@ -191,40 +189,26 @@ def test_a_file_to_restore_is_checked(log):
     assert "copy is corrupt" in refusal("copy")
 
 
-def recorded_backup(version, name):
-    lines = (env.ROOT / f"tests/recorded/backups-{version}.txt").read_text().splitlines()[1:]
-    return bytes.fromhex(dict(line.split() for line in lines)[name])
-
-
-@pytest.mark.parametrize("name", ["with_leader", "without_leader"])
-def test_backup_of_0_2_0(name):
-    with Mesh(1, run=0) as mesh, kv.Client(mesh) as client:
-        copy = mesh.dir / "copy"
-        copy.touch(0o600)
-        copy.write_bytes(zlib.decompress(recorded_backup("0.2.0", name)))
-        shown = mesh.zmqnet("inspect", "--json", copy).json
-        assert shown["ok"] and "name" not in shown["logs"][0]
-        for _ in range(2):
-            kv.start(mesh, "alpha", restore=[copy])
-            wait_until(lambda: client.ask("get colour") == name, 20, "the new log has the old state")
-            mesh.kill("alpha")
-
-
-def test_backup_of_0_1_0_is_refused_untouched():
-    old = struct.pack("<4Q", 3, 1, 100, 0).ljust(100, b"x")  # index, term, length, checksum
+def test_backup_of_0_2_0_is_refused_untouched():
     with Tally(1) as log:
-        copy = log.dir / "copy"
-        copy.touch(0o600)
-        copy.write_bytes(old)
-        assert "zmqnet 0.1.0, which is not supported" in log.refusal("alpha", restore=copy)
+        copy = write_recorded_backup("0.2.0", "with_leader", log.dir / "copy")
+        old = copy.read_bytes()
+        assert "it has storage format 2" in log.refusal("alpha", restore=copy)
         assert not is_sound(log, copy) and copy.read_bytes() == old
 
 
-def test_backup_of_0_3_0():
+def test_backup_of_0_3_0_with_a_leader():
+    with Mesh(1, run=0) as mesh, kv.Client(mesh) as client:
+        copy = write_recorded_backup("0.3.0", "kv", mesh.dir / "copy")
+        for _ in range(2):
+            kv.start(mesh, "alpha", restore=[copy])
+            wait_until(lambda: client.ask("get colour") == "green", 20, "the new log has the old state")
+            mesh.kill("alpha")
+
+
+def test_backup_of_0_3_0_without_a_leader():
     with Tally(1) as log:
-        copy = log.dir / "copy"
-        copy.touch(0o600)
-        copy.write_bytes(zlib.decompress(recorded_backup("0.3.0", "without_leader")))
+        copy = write_recorded_backup("0.3.0", "without_leader", log.dir / "copy")
         assert log.zmqnet("inspect", "--json", copy).json["logs"][0]["name"] == "orders"
         log.run("alpha", restore=copy, log="orders", version=2, times=1)
         log.prints("alpha", "^apply 4 version=2 ")

@@ -302,28 +302,15 @@ static void assert_inspect_refuses(void)
 /* Its files have other names, so it must not pass for an empty one. */
 CASE(a_directory_of_an_earlier_version_is_refused_untouched)
 {
-    static const char old[] = "zmqnet ordered log, version 1\nreplica alpha\ndirectory 77\n";
-    put_file("owner", old, strlen(old));
-    assert_open_fails("alpha", ZMQNET_ECONFIG, "storage format 1, of zmqnet 0.1.0");
-    assert_inspect_refuses();
-    put_stamp("owner", ZN_MAGIC_MANIFEST, 2);
-    assert_open_fails("alpha", ZMQNET_ECONFIG, "of zmqnet 0.2.0: run that version");
-    assert_inspect_refuses();
-
     static const char *const remains[] = {"owner", "log-7", "./snapshot-3"};
     for (size_t i = 0; i < sizeof remains / sizeof *remains; i++) {
         put_file(remains[i], "corrupt", 7);
-        assert_open_fails("alpha", ZMQNET_ECONFIG, "may be of zmqnet 0.2.0 or earlier");
+        assert_open_fails("alpha", ZMQNET_ECONFIG, "of zmqnet 0.2.0 or earlier");
         assert_inspect_refuses();
+        assert_true(size_of(remains[i]) == 7 && size_of("MANIFEST") == -1);
         OK(unlink(path_of(remains[i])));
     }
 
-    /* 0.2.0 has been here since, and has taken it for an empty one. */
-    write_and_close(1, 2);
-    put_stamp("owner", ZN_MAGIC_MANIFEST, 2);
-    assert_open_fails("alpha", ZMQNET_ECONFIG, "has begun a second log");
-    assert_inspect_refuses();
-    OK(unlink(path_of("owner")));
     store_open(&s);
     store_close(&s);
 }
@@ -341,10 +328,8 @@ CASE(other_formats_are_refused_by_name)
         assert_open_fails("alpha", ZMQNET_ECONFIG, "storage format 8");
         put_stamp(names[i], (const char *)sound.data, 5);
         assert_open_fails("alpha", ZMQNET_ECONFIG, "storage format 5");
-        if (strcmp(names[i], "snapshot-1") != 0) {
-            put_stamp(names[i], (const char *)sound.data, 2);
-            assert_open_fails("alpha", ZMQNET_ECONFIG, "of zmqnet 0.2.0: run that version");
-        }
+        put_stamp(names[i], (const char *)sound.data, 2);
+        assert_open_fails("alpha", ZMQNET_ECONFIG, "storage format 2");
         put_file(names[i], sound.data, sound.n);
         zn_bytes_free(&sound);
     }
