@@ -65,7 +65,7 @@ extern "C" {
 #define ZMQNET_PRIVATE(member) private_##member
 #endif
 
-#define ZMQNET_VERSION "0.3.0"
+#define ZMQNET_VERSION "0.4.0-dev"
 
 /* ---- errors ------------------------------------------------------------------------------- */
 
