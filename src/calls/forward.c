@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "base/simulation.h"
+#include "base/tries.h"
 
 /* A forwarded call. It is freed when it has ended, and all its tries have their receipts. */
 struct forward {
@@ -19,12 +20,11 @@ struct forward {
     zn_forwarded_fn *done;
 
     uint64_t start_us;
-    uint64_t next_us;    /* when to consider another try */
-    struct zn_set open;  /* the members that have a try */
-    struct zn_set asked; /* those that have had one in this round */
-    bool may_be_applied; /* a member has had it, and could not say what became of it */
-    bool was_too_many;   /* a member has had no room */
-    bool is_shed;        /* shed as overload: no other member would take it */
+    uint64_t next_us;      /* when to consider another try */
+    struct zn_set open;    /* the members that have a try */
+    struct zn_set asked;   /* those that have had one in this round */
+    struct zn_tries tries; /* `was_full` is about any refusal */
+    bool is_shed;          /* shed as overload: no other member would take it */
     uint8_t body[];
 };
 
@@ -119,9 +119,8 @@ static void end(struct forward *forward, struct zn_log_response response)
         schedule(forwarder, 0, zn_node_now_us(forward->calls->actor->node));
 
     response.operation = forward->request.operation;
-    bool is_in_doubt = forward->may_be_applied || !zn_set_is_empty(&forward->open);
-    if (response.operation == ZN_LOG_APPEND && is_in_doubt && !zn_log_is_done(response.status))
-        response.status = ZMQNET_EUNKNOWN;
+    if (response.operation == ZN_LOG_APPEND && !zn_log_is_done(response.status))
+        response.status = zn_tries_failure(&forward->tries, response.status);
     forward->done(forward->calls, forward->request.id, forward->token, &response);
     free_if_unused(forward);
 }
@@ -130,7 +129,7 @@ static void give_up(struct forward *forward)
 {
     bool is_late = zn_node_now_us(forward->calls->actor->node) >= last_try_us(forward);
     bool is_shed = forward->is_shed || (forward->state == WAITING && is_late);
-    int status = is_shed || forward->was_too_many ? ZMQNET_EFULL : ZMQNET_ENOLEADER;
+    int status = is_shed ? ZMQNET_EFULL : zn_tries_timeout_cause(&forward->tries);
     end(forward, (struct zn_log_response){.status = status, .is_shed = is_shed});
 }
 
@@ -160,33 +159,37 @@ static bool ask(struct forward *forward, int slot, uint64_t now_us)
     }
     free(message);
     if (rc != 0) {
-        forward->was_too_many |= rc == ZMQNET_EFULL;
+        forward->tries.was_full |= rc == ZMQNET_EFULL;
         free(attempt);
         return false;
     }
     ZN_SOMETIMES(!zn_set_is_empty(&forward->open), "a forwarded call is at two members");
     forwarder_of(calls)->query_tries_n += is_query(forward);
+    zn_tries_sent(&forward->tries);
     zn_set_add(&forward->open, slot);
     zn_set_add(&forward->asked, slot);
     return true;
 }
 
-static bool ask_next_member(struct forward *forward, uint64_t now_us)
+/* Returns a slot, or ZN_NO_SLOT if all members have been asked. */
+static int choose_member(const struct forward *forward)
 {
     const struct zn_calls *calls = forward->calls;
-    if (calls->options.next_replica) {
-        int slot =
-            calls->options.next_replica(calls->options.arg, forward->request.name, &forward->asked);
-        return slot != ZN_NO_SLOT && ask(forward, slot, now_us);
-    }
-    for (int i = 0; i < calls->actor->roster->n; i++) {
-        int slot = (calls->routes.first + i) % calls->actor->roster->n;
-        const struct zn_replica *replica = &calls->actor->roster->replicas[slot];
-        if (replica->wanted == ZMQNET_ROLE_MEMBER && replica->is_up &&
-            !zn_set_has(&forward->asked, slot))
-            return ask(forward, slot, now_us);
-    }
-    return false;
+    const struct zn_roster *roster = calls->actor->roster;
+    if (calls->options.next_replica)
+        return calls->options.next_replica(calls->options.arg, forward->request.name,
+                                           &forward->asked);
+    struct zn_set members = {0};
+    for (int slot = 0; slot < roster->n; slot++)
+        if (roster->replicas[slot].wanted == ZMQNET_ROLE_MEMBER && roster->replicas[slot].is_up)
+            zn_set_add(&members, slot);
+    return zn_tries_next_replica(members, forward->asked, calls->routes.first);
+}
+
+static bool ask_next_member(struct forward *forward, uint64_t now_us)
+{
+    int slot = choose_member(forward);
+    return slot != ZN_NO_SLOT && ask(forward, slot, now_us);
 }
 
 /* Whether a member that is up has a try, and has served some call since `since_us`. */
@@ -286,12 +289,13 @@ static void on_receipt(zmqnet_node *node, const zmqnet_receipt *receipt, void *a
     /* The caller cannot know who has the group. This lets its next query go there at once. */
     if (forward->calls->options.next_replica && !*response.leader)
         stpcpy(response.leader, forward->calls->actor->roster->replicas[attempt.slot].name);
+    if (!zn_log_is_done(response.status))
+        zn_tries_failed(&forward->tries, response.status);
     if (is_final(&response)) {
         end(forward, response);
         return;
     }
-    forward->may_be_applied |= response.status == ZMQNET_EUNKNOWN;
-    forward->was_too_many |= response.status == ZMQNET_EFULL;
+    forward->tries.was_full |= response.status == ZMQNET_EFULL;
     forward->is_shed |= response.is_shed;
     forward->next_us = 0;
     advance(forward, zn_node_now_us(node));

@@ -90,7 +90,7 @@ static struct zn_proposal *take(struct zn_calls *calls, uint32_t slot)
 
 static uint64_t timeout_us(const struct zn_proposal *proposal)
 {
-    if (proposal->tries_n > 0 || proposal->was_too_many)
+    if (zn_tries_may_be_applied(&proposal->tries) || proposal->tries.was_full)
         return proposal->deadline_us;
     return zn_earlier(proposal->leader_deadline_us, proposal->deadline_us);
 }
@@ -238,19 +238,18 @@ static void on_forwarded(struct zn_calls *calls, struct zmqnet_id id, uint64_t t
     if (is_answered) /* an index of 0 means that our `since` was too old */
         zn_node_set_log_hint(calls->actor->node, calls->actor->name_hash, response->index, "");
 
-    bool is_refused = !is_answered && status != ZMQNET_EUNKNOWN;
-    if (is_refused && response->operation == ZN_LOG_APPEND && proposal->tries_n > 0)
-        proposal->tries_n--;
+    if (!is_answered && response->operation == ZN_LOG_APPEND)
+        zn_tries_failed(&proposal->tries, status);
 
     bool is_transient =
         status == ZMQNET_ENOLEADER || status == ZMQNET_EUNKNOWN || status == ZMQNET_EFULL;
     if (!is_answered && is_transient && !response->is_shed) {
         /* Try all members again after a pause. */
-        proposal->was_too_many = status == ZMQNET_EFULL;
+        proposal->tries.was_full = status == ZMQNET_EFULL;
         proposal->resend_us = calls->actor->now_us + ZN_RAFT_HEARTBEAT_US;
         schedule(proposals, proposal->resend_us);
     } else if (!is_answered) {
-        end_early(take(calls, slot), proposal->tries_n > 0 ? ZMQNET_EUNKNOWN : status);
+        end_early(take(calls, slot), zn_tries_failure(&proposal->tries, status));
     } else if (response->operation == ZN_LOG_COMMIT_INDEX) {
         if (proposal->command->since == 0)
             proposal->command->since = response->index;
@@ -277,7 +276,7 @@ static void send_to_member(struct zn_calls *calls, struct zn_proposal *proposal)
     if (command->since == 0)
         command->since = zn_node_log_hint(calls->actor->node, calls->actor->name_hash).index;
     uint64_t left_us = time_left_us(proposal);
-    if (proposal->was_too_many && left_us < 2 * REFUSAL_US)
+    if (proposal->tries.was_full && left_us < 2 * REFUSAL_US)
         return; /* as in send_proposal() */
     struct zn_log_request request = {
         .operation = ZN_LOG_COMMIT_INDEX,
@@ -292,7 +291,8 @@ static void send_to_member(struct zn_calls *calls, struct zn_proposal *proposal)
         request.body_bytes = command->bytes;
     }
     if (zn_forward(calls, &request, 0, on_forwarded) == 0) {
-        proposal->tries_n += request.operation == ZN_LOG_APPEND;
+        if (request.operation == ZN_LOG_APPEND)
+            zn_tries_sent(&proposal->tries);
         proposal->resend_us = UINT64_MAX;
     } else {
         proposal->resend_us = calls->actor->now_us + ZN_RAFT_HEARTBEAT_US;
@@ -307,7 +307,7 @@ static void pause_after_refusal(struct zn_proposal *proposal)
 {
     struct zn_calls *calls = proposal->calls;
     uint64_t pause_us = proposal->pause_us == 0 ? 10 * ZN_MS : 2 * (uint64_t)proposal->pause_us;
-    if (proposal->was_too_many && pause_us < ZN_ADMISSION_BACKLOG_US)
+    if (proposal->tries.was_full && pause_us < ZN_ADMISSION_BACKLOG_US)
         pause_us = ZN_ADMISSION_BACKLOG_US;
     proposal->pause_us = (uint32_t)zn_earlier(pause_us, ZN_SECOND);
     proposal->resend_us = calls->actor->now_us + proposal->pause_us;
@@ -320,11 +320,8 @@ void zn_proposals_refused(struct zn_calls *calls, const struct zn_propose_refuse
     if (slot == ZN_INDEX_NONE)
         return;
     struct zn_proposal *proposal = calls->proposals.open[slot];
-    if (refusal->tries_n < proposal->tries_n)
-        proposal->tries_n -= (uint32_t)refusal->tries_n;
-    else
-        proposal->tries_n = 0;
-    proposal->was_too_many = refusal->is_full;
+    zn_tries_refused(&proposal->tries, refusal->tries_n);
+    proposal->tries.was_full = refusal->is_full;
     pause_after_refusal(proposal);
 }
 
@@ -365,15 +362,15 @@ static void send_proposal(struct zn_calls *calls, struct zn_proposal *proposal)
         proposal->command->since = calls->view.committed_index;
     bool is_here = calls->proposals.leader == calls->actor->roster->self;
     /* A last try, whose refusal comes too late, would only turn "full" into "unknown". */
-    if (!is_here && proposal->was_too_many && time_left_us(proposal) < 2 * refusal_us(calls))
+    if (!is_here && proposal->tries.was_full && time_left_us(proposal) < 2 * refusal_us(calls))
         return;
     enum zn_propose_outcome outcome = calls->options.propose(
         calls->options.arg, proposal, is_here ? 0 : budget_us(calls, proposal));
     if (outcome == ZN_PROPOSE_SENT) {
-        proposal->tries_n++;
+        zn_tries_sent(&proposal->tries);
         return;
     }
-    proposal->was_too_many = outcome == ZN_PROPOSE_FULL;
+    proposal->tries.was_full = outcome == ZN_PROPOSE_FULL;
     pause_after_refusal(proposal);
 }
 
@@ -490,7 +487,7 @@ static void open_own(struct zn_task *task)
         return;
     }
     /* A retry: a leader may have earlier tries, whose refusals may still be on their way. */
-    proposal->tries_n = UINT32_MAX / 2;
+    proposal->tries.is_in_doubt = true;
     if (find(proposals, command->id) == ZN_INDEX_NONE)
         open_proposal(proposal);
     else /* the caller retries twice at once */
@@ -604,7 +601,7 @@ struct zn_proposal *zn_proposals_take(struct zn_calls *calls, struct zmqnet_id i
 
 void zn_proposals_put_back(struct zn_proposal *proposal)
 {
-    proposal->tries_n = UINT32_MAX / 2; /* its entry is committed */
+    proposal->tries.is_in_doubt = true; /* its entry is committed */
     proposal->resend_us = UINT64_MAX;
     struct zn_proposals *proposals = &proposal->calls->proposals;
     if (find(proposals, proposal->command->id) == ZN_INDEX_NONE && reserve_slot(proposals))
@@ -620,22 +617,21 @@ void zn_proposals_find_results(struct zn_calls *calls, zn_find_result_fn *find_r
     for (uint32_t slot = proposals->open_n; slot-- > 0;) {
         zmqnet_result result;
         const struct zn_proposal *proposal = proposals->open[slot];
-        if (proposal->tries_n > 0 && find_result(arg, proposal->command, &result))
+        if (zn_tries_may_be_applied(&proposal->tries) &&
+            find_result(arg, proposal->command, &result))
             end_with_result(take(calls, slot), &result);
     }
 }
 
 /* ---- the turn ---- */
 
-static int failure_status(const struct zn_calls *calls, const struct zn_proposal *proposal)
+static int failure_cause(const struct zn_calls *calls, const struct zn_proposal *proposal)
 {
-    if (proposal->tries_n > 0)
-        return ZMQNET_EUNKNOWN;
     if (calls->view.is_stopped)
         return ZMQNET_ECLOSED;
     if (state_error(calls) != 0)
         return state_error(calls);
-    return proposal->was_too_many ? ZMQNET_EFULL : ZMQNET_ENOLEADER;
+    return zn_tries_timeout_cause(&proposal->tries);
 }
 
 /* From the last slot down, since a slot that is emptied gets the last proposal. */
@@ -646,7 +642,7 @@ static void end_overdue(struct zn_calls *calls, bool ends_all, bool turns_client
         const struct zn_proposal *proposal = proposals->open[slot];
         bool is_turned_away = turns_clients_away && proposal->needs_serving;
         if (ends_all || is_turned_away || timeout_us(proposal) <= calls->actor->now_us) {
-            int status = failure_status(calls, proposal);
+            int status = zn_tries_failure(&proposal->tries, failure_cause(calls, proposal));
             end_early(take(calls, slot), status);
         }
     }
@@ -673,7 +669,7 @@ void zn_proposals_drop_revoked(struct zn_calls *calls)
     struct zn_proposals *proposals = &calls->proposals;
     for (uint32_t slot = proposals->open_n; slot-- > 0;) {
         const struct zn_proposal *proposal = proposals->open[slot];
-        int status = proposal->tries_n > 0 ? ZMQNET_EUNKNOWN : ZMQNET_ESECURITY;
+        int status = zn_tries_failure(&proposal->tries, ZMQNET_ESECURITY);
         if (zn_node_is_revoked(calls->actor->node, proposal->charge.caller))
             end_early(take(calls, slot), status);
     }

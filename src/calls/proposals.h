@@ -13,6 +13,7 @@
 #ifndef ZN_CALLS_PROPOSALS_H
 #define ZN_CALLS_PROPOSALS_H
 
+#include "base/tries.h"
 #include "calls/calls.h"
 #include "cluster/message.h"
 
@@ -32,10 +33,9 @@ struct zn_proposal {
     bool is_borrowed; /* the caller keeps its memory, and may free that in `done` */
     void *arg;
 
-    uint32_t tries_n;   /* tries that a leader may have; if any, a failure is ZMQNET_EUNKNOWN */
-    bool was_too_many;  /* a leader has refused it for lack of room */
-    uint32_t pause_us;  /* after the last refusal */
-    uint64_t resend_us; /* UINT64_MAX: not without a new reason */
+    struct zn_tries tries; /* `was_full` is about the latest refusal */
+    uint32_t pause_us;     /* after the last refusal */
+    uint64_t resend_us;    /* UINT64_MAX: not without a new reason */
 
     /* For a proposal that has ended without an entry that is applied here. */
     struct zn_proposal *next; /* also while it is gathered */

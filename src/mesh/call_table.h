@@ -6,6 +6,7 @@
 #include "base/heap.h"
 #include "base/list.h"
 #include "base/quota.h"
+#include "base/tries.h"
 #include "mesh/mesh.h"
 
 /* In this order. A call may be freed in each state. */
@@ -41,13 +42,15 @@ struct zn_call {
     uint32_t of, need, have, pending; /* deliveries: all, the quorum, acked, not settled */
     uint64_t peers_hash;              /* of the peers file with these replicas */
     bool refused_by_self;
-    bool ran;         /* client only: a handler has refused the message temporarily */
-    bool is_in_doubt; /* client only: a handler may have acted, whatever its replica says later */
-    bool follows;     /* the user gets another receipt when all deliveries are settled */
+    bool ran;     /* client only: a handler has refused the message temporarily */
+    bool follows; /* the user gets another receipt when all deliveries are settled */
     /* Whether steps are recorded. Not on clients, and not for replica-only channels such as Raft's,
      * which would flood the trace ring. */
     bool traced;
-    bool changed;           /* in zn_call_table.changed */
+    bool changed; /* in zn_call_table.changed */
+    /* Client only. The unrefused tries are counted in each struct zn_sending instead, because a
+     * declined call must know at which replica to wait. */
+    struct zn_tries tries;
     uint32_t query_bytes;   /* charged to zn_call_table.queries */
     size_t reply_bytes;     /* of all deliveries */
     uint64_t low_watermark; /* of a client's id: the client has finished these */

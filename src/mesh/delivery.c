@@ -308,7 +308,7 @@ static void delivery_finds_peer_up(struct zn_mesh *m, struct zn_call *c, int pee
         return;
     }
     if (crosses) {
-        c->is_in_doubt = true;
+        c->tries.is_in_doubt = true;
         t->incarnation = p->incarnation;
         t->maybe_ran = true;
     }
@@ -365,7 +365,7 @@ void zn_delivery_fail_over(struct zn_mesh *m, struct zn_call *c, int next,
     if (to->sends > 0) { /* failing back to an earlier coordinator */
         ZN_SOMETIMES(true, "a client goes back to an earlier coordinator");
         m->peers[next].counts.outcomes[to->left]--;
-        c->is_in_doubt |= to->incarnation != m->peers[next].incarnation;
+        c->tries.is_in_doubt |= to->incarnation != m->peers[next].incarnation;
         to->incarnation = m->peers[next].incarnation;
     }
     to->maybe_ran = from->maybe_ran || outcome == ZMQNET_OUTCOME_UNKNOWN;

@@ -199,7 +199,8 @@ int zn_quorum_find_holder(struct zn_mesh *m, const struct zn_call *c)
 
 bool zn_quorum_is_declined(struct zn_mesh *m, const struct zn_call *c)
 {
-    return c->spec.is_declined && !c->is_in_doubt && zn_quorum_find_holder(m, c) < 0;
+    return c->spec.is_declined && !zn_tries_may_be_applied(&c->tries) &&
+           zn_quorum_find_holder(m, c) < 0;
 }
 
 bool zn_quorum_redirect(struct zn_mesh *m, struct zn_call *c)

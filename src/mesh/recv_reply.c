@@ -214,7 +214,7 @@ static bool retries_refusal(struct zn_mesh *m, struct zn_call *c, int peer,
  * done" from "unknown". Returns whether the call waits for that one. */
 static bool awaits_holder(struct zn_mesh *m, struct zn_call *c, int peer)
 {
-    if (!c->spec.is_declined || c->is_in_doubt)
+    if (!c->spec.is_declined || c->tries.is_in_doubt)
         return false;
     int holder = zn_quorum_find_holder(m, c);
     if (holder < 0 || m->peers[holder].state != ZMQNET_STATE_UP)
@@ -259,7 +259,7 @@ static void receive_receipt(struct zn_mesh *m, struct zn_call *c, int peer, stru
         const struct zmqnet_delivery *answer = msg->deliveries;
         bool is_declined = answer->code == ZMQNET_CODE_TRY_ANOTHER || c->spec.is_declined(answer);
         zn_call_sending(m, c, peer)->is_declined = is_declined;
-        c->is_in_doubt |= !is_declined;
+        c->tries.is_in_doubt |= !is_declined;
     }
     if (!retries_refusal(m, c, peer, msg) && !awaits_holder(m, c, peer))
         client_answered(m, c, peer, msg);

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/tries.h"
 #include "node/node.h"
 #include "os/clock.h"
 #include "os/thread.h"
@@ -243,8 +244,6 @@ static bool may_ask(const struct zn_long_poll *poll, int replica)
 {
     const zmqnet_node *node = poll->node;
     bool is_up = node->long_polls.connections[replica] != 0;
-    if (zn_set_has(&poll->asked, replica))
-        return false;
     if (!zn_set_is_empty(&poll->spec.replicas))
         return is_up && zn_set_has(&poll->spec.replicas, replica);
     if (node->self >= 0)
@@ -258,12 +257,14 @@ static void try_next(struct zn_long_poll *poll)
     /* Callers spread over the replicas, and each stays at one, where its equal queries meet. */
     uint32_t preferred = node->long_polls.preferred;
     uint64_t first = preferred != 0 ? preferred - 1 : node->incarnation >> 16;
-    for (size_t i = 0; i < node->peers->n; i++) {
-        int replica = (int)((first + i) % node->peers->n);
-        if (may_ask(poll, replica)) {
-            ask(poll, replica);
-            return;
-        }
+    struct zn_set candidates = {0};
+    for (int replica = 0; replica < (int)node->peers->n; replica++)
+        if (may_ask(poll, replica))
+            zn_set_add(&candidates, replica);
+    int replica = zn_tries_next_replica(candidates, poll->asked, (int)(first % node->peers->n));
+    if (replica >= 0) {
+        ask(poll, replica);
+        return;
     }
 
     /* Rule 2. */

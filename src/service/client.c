@@ -18,6 +18,7 @@
 #include "api/call.h"
 #include "base/names.h"
 #include "base/simulation.h"
+#include "base/tries.h"
 #include "calls/result.h"
 #include "cluster/roster.h"
 #include "config/placement.h"
@@ -199,11 +200,11 @@ static void end_batch(const struct call *call, const zmqnet_result *whole)
         if (!batch->callers[i].done ||
             (is_done && retry_alone(call, batch->callers[i], retry_token, body, body_bytes)))
             continue;
-        bool is_in_doubt = is_done || (batch->maybe_applied >> i & 1);
-        ZN_SOMETIMES(is_in_doubt && whole->status == ZMQNET_EFULL,
+        const struct zn_tries tries = {.is_in_doubt = is_done || (batch->maybe_applied >> i & 1)};
+        ZN_SOMETIMES(tries.is_in_doubt && whole->status == ZMQNET_EFULL,
                      "a batch is shed, but for an append in the log");
         zmqnet_result result =
-            zn_result_failure(retry_token, is_in_doubt ? ZMQNET_EUNKNOWN : whole->status);
+            zn_result_failure(retry_token, zn_tries_failure(&tries, whole->status));
         result.cause = whole->cause;
         end_append(batch, i, &result);
     }
@@ -256,8 +257,10 @@ static void on_response(zmqnet_node *client, const zmqnet_receipt *receipt, void
         bool is_answered = zn_log_is_done(response.status) || response.is_expired;
         if (is_answered && !call->batch) /* an expired one has the index 0 */
             zn_node_set_log_hint(client, call->log_key, response.index, response.leader);
-        if (!is_answered && is_retry)
-            response.status = ZMQNET_EUNKNOWN; /* the first try may still be applied */
+        /* The mesh has judged its own tries, but the first try of a retry may still be applied. */
+        const struct zn_tries earlier = {.is_in_doubt = is_retry};
+        if (!is_answered)
+            response.status = zn_tries_failure(&earlier, response.status);
     }
     if (request->operation == ZN_LOG_QUERY && *response.leader) /* of a shard that has moved */
         zn_node_set_log_hint(client, call->log_key, 0, response.leader);
