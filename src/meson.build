@@ -120,7 +120,9 @@ foreach layer : [
     'cluster/comparison.c',
     'cluster/contact.c',
     'cluster/divergence.c',
-    'cluster/founding.c', 'cluster/health.c',
+    'cluster/health.c',
+    'cluster/identity.c',
+    'cluster/join.c',
     'cluster/message.c',
     'cluster/plan.c',
     'cluster/membership.c',
@@ -218,6 +220,7 @@ foreach layer : [
   ['runtime', ['cluster', 'store', 'api'], [threads_dep], files(
     'runtime/actor.c',
     'runtime/board.c',
+    'runtime/bootstrap_events.c',
     'runtime/datadir.c',
     'runtime/events.c',
     'runtime/replicas.c',
@@ -267,7 +270,8 @@ foreach layer : [
     'group/wal_writer.c',
   )],
   ['log', ['group'], [threads_dep], files(
-    'log/founding_driver.c',
+    'log/bootstrap_driver.c',
+    'log/generations.c',
     'log/groups.c',
     'log/heartbeats.c',
     'log/log.c',

@@ -58,9 +58,11 @@ static int write_file(void *arg)
     struct zn_snapshot_contents contents = {
         .index = capture->snapshot.index,
         .term = capture->snapshot.term,
-        .log_id = capture->machine->log_id,
+        .group_id = capture->machine->group_id,
         .members = capture->configuration,
         .label.time_us = capture->time_us,
+        .label.log_id = capture->machine->identity.log_id,
+        .label.generation = capture->machine->identity.generation,
         .unapplied = &capture->log_tail,
         .results = capture->results,
         .is_cancelled = &capture->is_cancelled,

@@ -113,7 +113,7 @@ static int call_apply(struct zn_state_machine *machine, uint64_t index,
         .body = command->bytes > 0 ? command->body : NULL,
         .body_bytes = command->bytes,
         .term = committed->term,
-        .log_id = machine->log_id,
+        .log_id = machine->group_id,
         .version = machine->version,
         .time_us = time_at(machine, committed),
     };
@@ -275,7 +275,7 @@ static int call_load(struct zn_state_machine *machine, struct zn_snapshot_reader
 {
     struct zmqnet_snapshot snapshot = {
         .index = reader->header.of.index,
-        .log_id = machine->log_id,
+        .log_id = machine->group_id,
         .version = machine->version,
     };
     if (snapshot.version < reader->label.state.version)
@@ -305,7 +305,7 @@ static int load_state_on_disk(struct zn_state_machine *machine, struct zn_snapsh
     struct zmqnet_position position = {0};
     if (call_load(machine, reader) != 0 || options->sync(&position, options->arg) != 0)
         return ZMQNET_EINVAL;
-    if (position.index > 0 && position.log_id != machine->log_id)
+    if (position.index > 0 && position.log_id != machine->group_id)
         return ZMQNET_ECONFIG; /* `load` has not recorded the id */
     machine->is_foreign = false;
     machine->on_disk_index = position.index;

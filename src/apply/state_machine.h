@@ -9,6 +9,7 @@
 
 #include <stdatomic.h>
 
+#include "base/bootstrap_record.h"
 #include "base/buffer.h"
 #include "raft/raft.h"
 #include "raft/sessions.h"
@@ -30,7 +31,8 @@ struct zn_state_machine {
     const struct zmqnet_raft_options *options; /* the actor's */
     /* The owner sets these before anything is applied or loaded. */
     uint64_t storage_id;
-    uint64_t log_id;
+    uint64_t group_id; /* the program sees it as `log_id` */
+    struct zn_identity identity;
     uint64_t backup_index; /* the last entry of the backup with which the log began; or 0 */
 
     struct zn_sessions *sessions;

@@ -2,615 +2,536 @@
 #include "cluster/bootstrap.h"
 
 #include <assert.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "base/simulation.h"
-#include "cluster/contact.h"
 
-#define DISCOVER_INTERVAL_US (100 * ZN_MS)
-#define CHECK_QUORUM_WAIT_US (2 * ZN_RAFT_ELECTION_US)
+#define SETTLE_US (2 * ZN_RAFT_ELECTION_US)
 
-void zn_bootstrap_init(struct zn_bootstrap *bootstrap, const struct zn_bootstrap_identity *own,
-                       struct zn_bootstrap_options options)
+static const struct zn_blocked not_blocked = {ZN_BLOCKED_NONE, ZN_NO_SLOT};
+
+/* ---- the participants ---- */
+
+static enum zmqnet_role role_of(const struct zn_bootstrap *bootstrap,
+                                const struct zn_roster *roster, int slot)
 {
-    assert(own->storage_id != 0);
-    assert(own->backup_id != 0 || !options.restores);
-    bootstrap->own = *own;
-    bootstrap->options = options;
-    bootstrap->durable_pledge = own->pledge;
-    zn_rand_seed(&bootstrap->rand, options.seed);
-    bootstrap->state = own->log_id != 0 ? ZN_BOOTSTRAP_DONE : ZN_BOOTSTRAP_DISCOVERING;
+    const struct zn_replica *replica = &roster->replicas[slot];
+    if (bootstrap->options.participants == ZN_PARTICIPANTS_ALL)
+        return replica->is_listed ? ZMQNET_ROLE_MEMBER : ZMQNET_ROLE_NONE;
+    return replica->wanted;
 }
 
-static bool is_to_keep_log(const struct zn_roster *roster, int slot)
+bool zn_bootstrap_is_participant(const struct zn_bootstrap *bootstrap,
+                                 const struct zn_roster *roster, int slot)
 {
-    return roster->replicas[slot].wanted != ZMQNET_ROLE_NONE;
+    return role_of(bootstrap, roster, slot) != ZMQNET_ROLE_NONE;
 }
 
-static bool is_to_keep_state(const struct zn_roster *roster, int slot)
+static bool is_other_participant(const struct zn_bootstrap *bootstrap,
+                                 const struct zn_roster *roster, int slot)
 {
-    return is_to_keep_log(roster, slot) && roster->replicas[slot].wanted != ZMQNET_ROLE_WITNESS;
+    return slot != roster->self && zn_bootstrap_is_participant(bootstrap, roster, slot);
 }
 
-/* Whether a log may be founded with this replica: rule 5. */
-static bool consents(const struct zn_bootstrap *bootstrap)
+static bool keeps_state(const struct zn_bootstrap *bootstrap, const struct zn_roster *roster,
+                        int slot)
 {
-    if (bootstrap->options.only_joins)
-        return false;
-    return bootstrap->options.restores || !bootstrap->own.knows_of_log;
+    enum zmqnet_role role = role_of(bootstrap, roster, slot);
+    return role != ZMQNET_ROLE_NONE && role != ZMQNET_ROLE_WITNESS;
 }
 
-/* ---- agreement and pledges: rules 7 and 8 ---- */
-
-void zn_bootstrap_follow_file(struct zn_bootstrap *bootstrap, const struct zn_roster *roster,
-                              uint64_t now_us)
+static bool is_coordinator(const struct zn_bootstrap *bootstrap, const struct zn_roster *roster)
 {
-    uint64_t hash = 0; /* a sum, since the order of a file means nothing */
     for (int slot = 0; slot < roster->n; slot++)
-        if (is_to_keep_log(roster, slot))
-            hash += zn_name_hash(roster->replicas[slot].name, roster->replicas[slot].wanted);
-    if (hash == bootstrap->members_hash)
-        return;
-    bootstrap->members_hash = hash;
-    bootstrap->attempt = 0;
-    for (int slot = 0; slot < roster->n; slot++)
-        bootstrap->replicas[slot].has_responded = false;
-    if (bootstrap->first_discover_us != 0)
-        bootstrap->first_discover_us = now_us;
-    bootstrap->news_us = now_us;
+        if (role_of(bootstrap, roster, slot) == ZMQNET_ROLE_MEMBER &&
+            strcmp(roster->replicas[slot].name, zn_roster_self(roster)->name) < 0)
+            return false;
+    return role_of(bootstrap, roster, roster->self) == ZMQNET_ROLE_MEMBER;
 }
 
-static uint64_t founder_id(const struct zn_roster *roster, int slot)
+static uint64_t name_hash_of(const struct zn_roster *roster, int slot)
 {
     return zn_name_hash(roster->replicas[slot].name, 0);
 }
 
-/* Also true while a pledge, or its release, is not durable yet. */
-static bool is_pledged(const struct zn_bootstrap *bootstrap)
+static bool is_coordinated_by(struct zn_prepare_vote vote, const struct zn_roster *roster, int slot)
 {
-    return bootstrap->state != ZN_BOOTSTRAP_DONE &&
-           (bootstrap->own.pledge.attempt != 0 || bootstrap->durable_pledge.attempt != 0);
+    return vote.attempt != 0 && vote.coordinator == name_hash_of(roster, slot);
 }
 
-void zn_bootstrap_recorded(struct zn_bootstrap *bootstrap, struct zn_pledge pledge)
+/* The placement of shards depends on the whole file. A plain log needs only names and roles, whose
+ * hashes are summed because their order in the file has no meaning. */
+static uint64_t hash_peers(const struct zn_bootstrap *bootstrap, const struct zn_roster *roster)
 {
-    bootstrap->durable_pledge = pledge;
-    bootstrap->next_discover_us = 0;
+    if (bootstrap->options.participants == ZN_PARTICIPANTS_ALL)
+        return zmqnet_peers_hash(roster->file);
+    uint64_t hash = 0;
+    for (int slot = 0; slot < roster->n; slot++)
+        if (zn_bootstrap_is_participant(bootstrap, roster, slot))
+            hash += zn_name_hash(roster->replicas[slot].name, roster->replicas[slot].wanted);
+    return hash;
 }
 
-static enum zn_agreement agreement_with(const struct zn_bootstrap *bootstrap,
-                                        const struct zn_roster *roster, int asker,
-                                        uint64_t members_hash)
+/* ---- startup, and a new peers file ---- */
+
+void zn_bootstrap_init(struct zn_bootstrap *bootstrap, const struct zn_roster *roster,
+                       const struct zn_bootstrap_options *options,
+                       const struct zn_bootstrap_record *durable)
 {
-    /* Our peers file dropped us from the log after we pledged, but that attempt may still
-     * succeed. */
-    if (is_pledged(bootstrap) && !is_to_keep_log(roster, roster->self))
-        return ZN_AGREEMENT_RIVAL;
-    if (members_hash == bootstrap->members_hash)
-        return ZN_AGREEMENT_SAME;
-    bool is_rival = is_to_keep_log(roster, roster->self) && !is_to_keep_log(roster, asker);
-    return is_rival ? ZN_AGREEMENT_RIVAL : ZN_AGREEMENT_OTHER;
-}
-
-/* Checks the durable pledge, not the one in memory: a failed write of the log id may still have
- * reached the disk, and only the next write of the manifest undoes it. */
-static bool has_aborted(const struct zn_bootstrap *bootstrap, const struct zn_roster *roster,
-                        struct zn_pledge pledge)
-{
-    return pledge.founder == founder_id(roster, roster->self) &&
-           pledge.attempt != bootstrap->durable_pledge.attempt;
-}
-
-static void receive_pledge(struct zn_bootstrap *bootstrap, const struct zn_roster *roster, int from,
-                           const struct zn_discover *request)
-{
-    struct zn_discovered *sender = &bootstrap->replicas[from];
-    if (request->member_id == sender->storage_id)
-        sender->attempt = request->pledge.attempt;
-    bool is_asked = request->pledge.attempt != 0 &&
-                    request->pledge.founder == founder_id(roster, from) &&
-                    request->members_hash == bootstrap->members_hash;
-    if (!is_asked || !consents(bootstrap) || !is_to_keep_log(roster, roster->self))
-        return;
-    ZN_SOMETIMES(bootstrap->own.pledge.attempt != 0 &&
-                     bootstrap->own.pledge.founder != request->pledge.founder,
-                 "two founders ask for one pledge");
-    if (bootstrap->own.pledge.attempt == 0)
-        bootstrap->own.pledge = request->pledge;
-}
-
-/* ---- a renamed sole member: rule 9 ---- */
-
-static struct zn_obstacle find_rename_obstacle(const struct zn_bootstrap *bootstrap,
-                                               const struct zn_roster *roster)
-{
-    struct zn_obstacle found = {ZN_OBSTACLE_NONE, ZN_NO_SLOT};
-    for (int slot = 0; roster->has_former_name && slot < roster->n; slot++) {
-        if (slot == roster->self || !is_to_keep_log(roster, slot))
-            continue;
-        if (bootstrap->replicas[slot].has_wrong_log)
-            return (struct zn_obstacle){ZN_OBSTACLE_RENAME_OTHER_LOG, slot};
-        if (!bootstrap->replicas[slot].has_responded && found.kind == ZN_OBSTACLE_NONE)
-            found = (struct zn_obstacle){ZN_OBSTACLE_RENAME_SILENT, slot};
-    }
-    return found;
-}
-
-bool zn_bootstrap_is_held(const struct zn_bootstrap *bootstrap, const struct zn_roster *roster)
-{
-    return find_rename_obstacle(bootstrap, roster).kind != ZN_OBSTACLE_NONE;
-}
-
-/* ---- Discover ---- */
-
-bool zn_bootstrap_is_discover_due(struct zn_bootstrap *bootstrap, const struct zn_roster *roster,
-                                  bool is_unlisted, uint64_t now_us)
-{
-    if (now_us < bootstrap->next_discover_us)
-        return false;
-    if (!is_to_keep_log(roster, roster->self) && !is_pledged(bootstrap))
-        return false;
-    if (bootstrap->first_discover_us == 0) {
-        bootstrap->first_discover_us = now_us;
-        bootstrap->news_us = now_us;
-    }
-    if (bootstrap->state == ZN_BOOTSTRAP_DONE) {
-        bootstrap->next_discover_us = now_us + ZN_RAFT_ELECTION_US;
-        return is_unlisted || zn_bootstrap_is_held(bootstrap, roster);
-    }
-    bootstrap->next_discover_us = now_us + DISCOVER_INTERVAL_US;
-    return true;
-}
-
-struct zn_discover_response zn_bootstrap_respond(struct zn_bootstrap *bootstrap,
-                                                 const struct zn_roster *roster, int from,
-                                                 const struct zn_raft_status *raft, bool is_removed,
-                                                 const struct zn_discover *request)
-{
-    struct zn_discover_response response = {
-        .asker_id = request->member_id,
-        .storage_id = consents(bootstrap) ? bootstrap->own.storage_id : 0,
-        .backup_id = bootstrap->own.backup_id,
-        .backup_index = bootstrap->own.backup_index,
-        .join = ZN_JOIN_NONE,
-        .is_removed = is_removed,
-        .members_hash = request->members_hash,
-        .agreement = agreement_with(bootstrap, roster, from, request->members_hash),
-        .program = bootstrap->options.program,
+    assert(options->storage_id != 0);
+    assert(options->backup_id != 0 || !options->restores);
+    *bootstrap = (struct zn_bootstrap){
+        .options = *options,
+        .peers = bootstrap->peers,
+        .wanted = *durable,
+        .durable = *durable,
+        .told = not_blocked,
     };
-    if (bootstrap->state == ZN_BOOTSTRAP_DISCOVERING)
-        receive_pledge(bootstrap, roster, from, request);
-    if (has_aborted(bootstrap, roster, request->pledge))
-        response.aborted_attempt = request->pledge.attempt;
-    bool is_first_configuration = raft->configuration_index == bootstrap->own.backup_index + 1;
-    if (is_first_configuration &&
-        zn_raft_configuration_has(raft->configuration, request->member_id))
-        response.join = ZN_JOIN_AS_FOUNDER;
-    else if (raft->leader_id != 0)
-        response.join = ZN_JOIN_BY_LEADER;
-    return response;
+    bootstrap->peers_hash = hash_peers(bootstrap, roster);
+    zn_rand_seed(&bootstrap->rand, options->seed);
+    if (is_coordinated_by(durable->vote, roster, roster->self))
+        bootstrap->wanted.vote = (struct zn_prepare_vote){0}; /* rule 5 */
+    if (options->restores)
+        zn_bootstrap_note_log(bootstrap);
 }
 
-/* ---- founding: rule 1 ---- */
-
-static uint64_t storage_id_of(const struct zn_bootstrap *bootstrap, const struct zn_roster *roster,
-                              int slot)
+static void abort_attempt(struct zn_bootstrap *bootstrap)
 {
-    return slot == roster->self ? bootstrap->own.storage_id : bootstrap->replicas[slot].storage_id;
+    ZN_SOMETIMES(bootstrap->options.participants == ZN_PARTICIPANTS_ALL,
+                 "the bootstrap of a sharded log is aborted");
+    bootstrap->is_coordinating = false;
+    bootstrap->wanted.vote = (struct zn_prepare_vote){0};
 }
 
-/* The storage ids become member ids, and a faulty replica may have sent another one's. */
+void zn_bootstrap_follow_file(struct zn_bootstrap *bootstrap, const struct zn_roster *roster)
+{
+    uint64_t hash = hash_peers(bootstrap, roster);
+    if (hash == bootstrap->peers_hash)
+        return;
+    bootstrap->peers_hash = hash;
+    if (zn_bootstrap_is_decided(bootstrap))
+        return;
+    if (bootstrap->is_coordinating)
+        abort_attempt(bootstrap);
+    for (int slot = 0; slot < roster->n; slot++)
+        bootstrap->peers[slot].has_reported = false;
+    bootstrap->asking_since_us = 0;
+}
+
+/* ---- existing logs: rules 7 to 9 ---- */
+
+void zn_bootstrap_note_log(struct zn_bootstrap *bootstrap)
+{
+    if (!zn_bootstrap_is_decided(bootstrap))
+        bootstrap->wanted.log_exists = true;
+}
+
+static bool consents(const struct zn_bootstrap *bootstrap)
+{
+    if (bootstrap->options.only_joins)
+        return false;
+    return bootstrap->options.restores || !bootstrap->wanted.log_exists;
+}
+
+uint64_t zn_bootstrap_log_of(const struct zn_bootstrap *bootstrap, const struct zn_roster *roster,
+                             int slot)
+{
+    const struct zn_bootstrap_report *report = &bootstrap->peers[slot].report;
+    bool is_former_member =
+        report->standing.is_removed && !zn_bootstrap_is_participant(bootstrap, roster, slot);
+    return bootstrap->options.restores && is_former_member ? 0 : report->identity.log_id;
+}
+
+bool zn_bootstrap_stops_restore(const struct zn_bootstrap *bootstrap,
+                                const struct zn_roster *roster, int slot)
+{
+    return bootstrap->options.restores && !zn_bootstrap_is_decided(bootstrap) &&
+           zn_bootstrap_log_of(bootstrap, roster, slot) != 0 &&
+           bootstrap->peers[slot].report.backup_id != bootstrap->options.backup_id;
+}
+
+void zn_bootstrap_adopt(struct zn_bootstrap *bootstrap, struct zn_identity identity,
+                        uint64_t backup_id)
+{
+    assert(identity.log_id != 0 && !zn_bootstrap_is_decided(bootstrap));
+    bootstrap->is_coordinating = false;
+    bootstrap->wanted.identity = identity;
+    bootstrap->wanted.backup_id = backup_id;
+    bootstrap->wanted.vote = (struct zn_prepare_vote){0};
+}
+
+/* ---- the coordinator: rules 1, 2, 4 and 5 ---- */
+
+/* Why no log may be started with this peer, or beside it. */
+static enum zn_blocked_reason blocked_by(const struct zn_bootstrap *bootstrap,
+                                         const struct zn_roster *roster, int slot)
+{
+    const struct zn_bootstrap_peer *peer = &bootstrap->peers[slot];
+    const struct zn_bootstrap_report *report = &peer->report;
+    bool has_log = zn_bootstrap_log_of(bootstrap, roster, slot) != 0;
+    assert(slot != roster->self);
+    if (!zn_bootstrap_is_participant(bootstrap, roster, slot)) {
+        if (!roster->replicas[slot].is_up)
+            return ZN_BLOCKED_NONE;
+        if (has_log)
+            return ZN_BLOCKED_PEER_HAS_LOG;
+        return peer->has_reported && report->is_rival ? ZN_BLOCKED_PEER_OTHER_FILE
+                                                      : ZN_BLOCKED_NONE;
+    }
+    if (!peer->has_reported)
+        return ZN_BLOCKED_PEER_SILENT;
+    if (has_log)
+        return ZN_BLOCKED_PEER_HAS_LOG;
+    if (report->peers_hash != bootstrap->peers_hash)
+        return ZN_BLOCKED_PEER_OTHER_FILE;
+    if (report->backup_id != bootstrap->options.backup_id)
+        return ZN_BLOCKED_PEER_OTHER_BACKUP;
+    if (keeps_state(bootstrap, roster, slot) && keeps_state(bootstrap, roster, roster->self) &&
+        !zn_program_has_name(&report->program, bootstrap->options.program.name))
+        return ZN_BLOCKED_PEER_OTHER_PROGRAM;
+    return report->consents ? ZN_BLOCKED_NONE : ZN_BLOCKED_PEER_REFUSES;
+}
+
+/* The storage ids become member ids, and a faulty replica may have sent the id of another one. */
 static bool is_storage_id_unique(const struct zn_bootstrap *bootstrap,
                                  const struct zn_roster *roster, int slot)
 {
-    for (int other = 0; other < roster->n; other++) {
-        if (other == slot || !is_to_keep_log(roster, other))
-            continue;
-        if (storage_id_of(bootstrap, roster, other) == storage_id_of(bootstrap, roster, slot))
+    uint64_t storage_id = bootstrap->peers[slot].report.storage_id;
+    for (int other = 0; other < slot; other++)
+        if (is_other_participant(bootstrap, roster, other) &&
+            bootstrap->peers[other].report.storage_id == storage_id)
             return false;
-    }
-    return true;
+    return storage_id != 0 && storage_id != bootstrap->options.storage_id;
 }
 
-static bool is_first_member(const struct zn_roster *roster)
+static bool may_coordinate(const struct zn_bootstrap *bootstrap, const struct zn_roster *roster,
+                           uint64_t now_us)
 {
-    const struct zn_replica *self = zn_roster_self(roster);
-    for (int slot = 0; slot < roster->n; slot++) {
-        const struct zn_replica *replica = &roster->replicas[slot];
-        if (replica->wanted == ZMQNET_ROLE_MEMBER && strcmp(replica->name, self->name) < 0)
-            return false;
-    }
-    return self->wanted == ZMQNET_ROLE_MEMBER;
-}
-
-/* What keeps a log from being founded with this peer, or beside it. */
-static enum zn_obstacle_kind peer_obstacle(const struct zn_bootstrap *bootstrap,
-                                           const struct zn_roster *roster, int slot)
-{
-    const struct zn_discovered *peer = &bootstrap->replicas[slot];
-    assert(slot != roster->self);
-    if (!is_to_keep_log(roster, slot)) {
-        if (!roster->replicas[slot].is_up)
-            return ZN_OBSTACLE_NONE;
-        if (peer->log_id != 0)
-            return ZN_OBSTACLE_PEER_HAS_LOG;
-        bool is_rival = peer->has_responded && peer->agreement == ZN_AGREEMENT_RIVAL;
-        return is_rival ? ZN_OBSTACLE_PEER_OTHER_MEMBERS : ZN_OBSTACLE_NONE;
-    }
-    if (!peer->has_responded)
-        return ZN_OBSTACLE_PEER_SILENT;
-    if (peer->log_id != 0)
-        return ZN_OBSTACLE_PEER_HAS_LOG;
-    if (peer->agreement != ZN_AGREEMENT_SAME)
-        return ZN_OBSTACLE_PEER_OTHER_MEMBERS;
-    if (peer->backup_id != bootstrap->own.backup_id)
-        return ZN_OBSTACLE_PEER_OTHER_BACKUP;
-    bool both_keep_state = is_to_keep_state(roster, slot) && is_to_keep_state(roster, roster->self);
-    if (both_keep_state && !zn_program_has_name(&peer->program, bootstrap->options.program.name))
-        return ZN_OBSTACLE_PEER_OTHER_PROGRAM;
-    return peer->storage_id == 0 ? ZN_OBSTACLE_PEER_REFUSES : ZN_OBSTACLE_NONE;
-}
-
-static bool may_found(const struct zn_bootstrap *bootstrap, const struct zn_roster *roster,
-                      uint64_t now_us)
-{
-    if (!consents(bootstrap) || bootstrap->is_vetoed || !is_first_member(roster))
+    if (!consents(bootstrap) || bootstrap->is_vetoed || !is_coordinator(bootstrap, roster))
         return false;
-    bool has_waited = bootstrap->first_discover_us != 0 &&
-                      now_us >= bootstrap->first_discover_us + ZN_RAFT_ELECTION_US;
+    bool has_waited = now_us >= bootstrap->asking_since_us + ZN_RAFT_ELECTION_US;
     for (int slot = 0; slot < roster->n; slot++) {
         if (slot == roster->self)
             continue;
-        if (peer_obstacle(bootstrap, roster, slot) != ZN_OBSTACLE_NONE)
+        if (blocked_by(bootstrap, roster, slot) != ZN_BLOCKED_NONE)
             return false;
-        if (!bootstrap->replicas[slot].has_responded && !has_waited)
+        if (roster->replicas[slot].is_listed && !bootstrap->peers[slot].has_reported && !has_waited)
             return false;
-        if (!is_to_keep_log(roster, slot))
-            continue;
-        /* Abort if a participant is down, so that the others do not stay pledged during its
-         * outage. */
-        if (!roster->replicas[slot].is_up || !is_storage_id_unique(bootstrap, roster, slot))
+        if (is_other_participant(bootstrap, roster, slot) &&
+            !is_storage_id_unique(bootstrap, roster, slot))
             return false;
     }
     return true;
 }
 
-/* Begins or aborts our own attempt, unless we are pledged to another founder. */
-static void update_attempt(struct zn_bootstrap *bootstrap, const struct zn_roster *roster,
-                           uint64_t now_us)
+/* Rule 2 of upgrade.h: a new log starts at the lowest version that its members announce. */
+static uint32_t lowest_version(const struct zn_bootstrap *bootstrap, const struct zn_roster *roster)
 {
-    struct zn_pledge *pledge = &bootstrap->own.pledge;
-    uint64_t self = founder_id(roster, roster->self);
-    if (pledge->attempt != 0 && pledge->founder != self)
-        return;
-    if (!may_found(bootstrap, roster, now_us)) {
-        bootstrap->attempt = 0;
-        *pledge = (struct zn_pledge){0};
-    } else if (bootstrap->attempt == 0) {
-        bootstrap->attempt = zn_rand_u64(&bootstrap->rand) | 1;
-        *pledge = (struct zn_pledge){.founder = self, .attempt = bootstrap->attempt};
-    }
-}
-
-static bool have_all_pledged(const struct zn_bootstrap *bootstrap, const struct zn_roster *roster)
-{
-    for (int slot = 0; slot < roster->n; slot++)
-        if (slot != roster->self && is_to_keep_log(roster, slot) &&
-            bootstrap->replicas[slot].attempt != bootstrap->attempt)
-            return false;
-    return bootstrap->durable_pledge.attempt == bootstrap->attempt;
-}
-
-void zn_bootstrap_found(struct zn_bootstrap *bootstrap)
-{
-    assert(bootstrap->state == ZN_BOOTSTRAP_DISCOVERING);
-    bootstrap->state = ZN_BOOTSTRAP_PERSISTING;
-    bootstrap->is_founder = true;
-}
-
-enum zn_bootstrap_action zn_bootstrap_try_found(struct zn_bootstrap *bootstrap,
-                                                const struct zn_roster *roster, uint64_t now_us)
-{
-    if (bootstrap->state != ZN_BOOTSTRAP_DISCOVERING)
-        return ZN_BOOTSTRAP_WAIT;
-    update_attempt(bootstrap, roster, now_us);
-    if (bootstrap->attempt == 0 || !have_all_pledged(bootstrap, roster))
-        return ZN_BOOTSTRAP_WAIT;
-    zn_bootstrap_found(bootstrap);
-    return ZN_BOOTSTRAP_FOUND;
-}
-
-/* Rule 2 of upgrade.h. */
-static struct zn_program first_program(const struct zn_bootstrap *bootstrap,
-                                       const struct zn_roster *roster)
-{
-    if (bootstrap->own.backup_program.version != 0)
-        return bootstrap->own.backup_program;
-    struct zn_program program = bootstrap->options.program;
+    uint32_t lowest = bootstrap->options.program.version;
     for (int slot = 0; slot < roster->n; slot++) {
-        uint32_t version = bootstrap->replicas[slot].program.version;
-        bool is_other_member =
-            slot != roster->self && roster->replicas[slot].wanted == ZMQNET_ROLE_MEMBER;
-        if (is_other_member && version != 0 && version < program.version)
-            program.version = version;
+        uint32_t version = bootstrap->peers[slot].report.program.version;
+        if (slot != roster->self && role_of(bootstrap, roster, slot) == ZMQNET_ROLE_MEMBER &&
+            version != 0 && version < lowest)
+            lowest = version;
     }
-    return program;
+    return lowest;
 }
 
-struct zn_raft_command *zn_bootstrap_first_configuration(const struct zn_bootstrap *bootstrap,
-                                                         const struct zn_roster *roster)
+/* Whether nothing is left of an earlier attempt, in memory or on disk. */
+static bool may_vote(const struct zn_bootstrap *bootstrap)
 {
-    assert(bootstrap->state == ZN_BOOTSTRAP_PERSISTING);
-    uint8_t(*contacts)[ZN_CONTACT_BYTES_MAX] = calloc(ZN_RAFT_MEMBERS_MAX, sizeof *contacts);
-    if (!contacts)
-        return NULL;
-    struct zn_raft_configuration conf = {.program = first_program(bootstrap, roster)};
-    for (int slot = 0; slot < roster->n && conf.n < ZN_RAFT_MEMBERS_MAX; slot++) {
-        if (roster->replicas[slot].wanted == ZMQNET_ROLE_NONE)
-            continue;
-        uint8_t *contact = contacts[conf.n];
-        int index = zn_roster_file_index(roster, slot);
-        uint64_t storage_id = storage_id_of(bootstrap, roster, slot);
-        assert(storage_id != 0);
-        conf.members[conf.n++] = (struct zn_raft_member){
-            .id = storage_id,
-            .role = roster->replicas[slot].wanted,
-            .context_bytes = zn_contact_encode(roster->file, index, contact),
-            .context = contact,
-        };
-    }
-    struct zn_raft_command *encoded = zn_raft_configuration_encode(&conf);
-    free(contacts);
-    return encoded;
+    return !zn_bootstrap_has_voted(bootstrap) && bootstrap->write == ZN_RECORD_IDLE &&
+           !bootstrap->has_leftovers;
 }
 
-/* ---- joining: rules 2 and 3 ---- */
-
-static bool majority_has_log(const struct zn_bootstrap *bootstrap, const struct zn_roster *roster,
-                             uint64_t log_id)
+static void start_attempt(struct zn_bootstrap *bootstrap, const struct zn_roster *roster)
 {
-    struct zn_set having = {0};
+    bootstrap->is_coordinating = true;
+    bootstrap->version = lowest_version(bootstrap, roster);
+    bootstrap->wanted.vote = (struct zn_prepare_vote){
+        .coordinator = name_hash_of(roster, roster->self),
+        .attempt = zn_rand_u64(&bootstrap->rand) | 1,
+    };
     for (int slot = 0; slot < roster->n; slot++)
-        if (bootstrap->replicas[slot].log_id == log_id)
-            zn_set_add(&having, slot);
-    return zn_roster_is_wanted_majority(roster, &having);
+        bootstrap->peers[slot].asked_storage_id = bootstrap->peers[slot].report.storage_id;
 }
 
-static bool may_join(const struct zn_bootstrap *bootstrap, const struct zn_roster *roster,
-                     const struct zn_discovered *responder, uint64_t now_us)
+/* If a participant had voted with two data directories, both would hold the same member ids. */
+static bool has_participant_changed(const struct zn_bootstrap *bootstrap,
+                                    const struct zn_roster *roster)
 {
-    if (responder->log_id == 0)
-        return false;
-    if (responder->join == ZN_JOIN_AS_FOUNDER)
-        return true;
-    if (majority_has_log(bootstrap, roster, responder->log_id))
-        return true;
-    return responder->join == ZN_JOIN_BY_LEADER &&
-           now_us >= bootstrap->first_discover_us + CHECK_QUORUM_WAIT_US;
-}
-
-bool zn_bootstrap_any_has_log(const struct zn_bootstrap *bootstrap, const struct zn_roster *roster)
-{
-    for (int slot = 0; slot < roster->n; slot++)
-        if (bootstrap->replicas[slot].log_id != 0)
+    for (int slot = 0; slot < roster->n; slot++) {
+        const struct zn_bootstrap_peer *peer = &bootstrap->peers[slot];
+        if (is_other_participant(bootstrap, roster, slot) &&
+            peer->report.storage_id != peer->asked_storage_id)
             return true;
-    return false;
+    }
+    return lowest_version(bootstrap, roster) < bootstrap->version;
 }
 
-/* Returns whether the response says anything new. */
-static bool record(struct zn_discovered *discovered, uint64_t log_id,
-                   const struct zn_discover_response *response)
+static bool have_all_voted(const struct zn_bootstrap *bootstrap, const struct zn_roster *roster)
 {
-    bool is_news = !discovered->has_responded || discovered->log_id != log_id ||
-                   discovered->storage_id != response->storage_id ||
-                   discovered->backup_id != response->backup_id ||
-                   discovered->join != response->join ||
-                   discovered->agreement != response->agreement;
-    if (discovered->storage_id != response->storage_id)
-        discovered->attempt = 0;
-    discovered->has_responded = true;
-    discovered->storage_id = response->storage_id;
-    discovered->log_id = log_id;
-    discovered->backup_id = response->backup_id;
-    discovered->join = response->join;
-    discovered->agreement = response->agreement;
-    discovered->program = response->program;
-    return is_news;
+    uint64_t attempt = bootstrap->wanted.vote.attempt;
+    for (int slot = 0; slot < roster->n; slot++)
+        if (is_other_participant(bootstrap, roster, slot) &&
+            bootstrap->peers[slot].report.vote.attempt != attempt)
+            return false;
+    return bootstrap->durable.vote.attempt == attempt;
 }
 
-enum zn_bootstrap_action
-zn_bootstrap_receive(struct zn_bootstrap *bootstrap, const struct zn_roster *roster, int from,
-                     uint64_t log_id, const struct zn_discover_response *response, uint64_t now_us)
+bool zn_bootstrap_step(struct zn_bootstrap *bootstrap, const struct zn_roster *roster,
+                       uint64_t now_us)
+{
+    /* This also aborts the attempt, so that no vote stays binding during a peer's outage. */
+    for (int slot = 0; slot < roster->n; slot++)
+        if (!roster->replicas[slot].is_up)
+            bootstrap->peers[slot].has_reported = false;
+    if (bootstrap->asking_since_us == 0)
+        bootstrap->asking_since_us = bootstrap->news_us = now_us;
+    if (zn_bootstrap_is_decided(bootstrap))
+        return false;
+
+    bool may_proceed = may_coordinate(bootstrap, roster, now_us);
+    if (may_proceed && may_vote(bootstrap))
+        start_attempt(bootstrap, roster);
+    if (bootstrap->is_coordinating && (!may_proceed || has_participant_changed(bootstrap, roster)))
+        abort_attempt(bootstrap);
+    if (!bootstrap->is_coordinating || !have_all_voted(bootstrap, roster))
+        return false;
+    const struct zn_identity identity = {
+        .log_id = bootstrap->wanted.vote.attempt,
+        .source_id = bootstrap->options.source_id,
+    };
+    zn_bootstrap_adopt(bootstrap, identity, bootstrap->options.backup_id);
+    return true;
+}
+
+/* ---- reports ---- */
+
+static bool is_about(const struct zn_bootstrap_record *record, uint64_t attempt)
+{
+    return record->vote.attempt == attempt || record->identity.log_id == attempt;
+}
+
+/* Whether this replica has coordinated the attempt, and knows that it will never commit. */
+static bool has_aborted(const struct zn_bootstrap *bootstrap, const struct zn_roster *roster,
+                        struct zn_prepare_vote vote)
+{
+    /* A coordinator that knows of a log, but not its id, may have lost the record of a commit. */
+    bool may_have_forgotten = bootstrap->wanted.log_exists && !bootstrap->options.restores &&
+                              !zn_bootstrap_is_decided(bootstrap);
+    return is_coordinated_by(vote, roster, roster->self) && !may_have_forgotten &&
+           !is_about(&bootstrap->wanted, vote.attempt) &&
+           !is_about(&bootstrap->durable, vote.attempt);
+}
+
+/* Rule 2. A replica that has voted remains a rival after its peers file has dropped it from the
+ * log, because that attempt may still commit. */
+static bool is_rival_of(const struct zn_bootstrap *bootstrap, const struct zn_roster *roster,
+                        int slot)
+{
+    if (!zn_bootstrap_is_participant(bootstrap, roster, roster->self))
+        return zn_bootstrap_has_voted(bootstrap);
+    return !zn_bootstrap_is_participant(bootstrap, roster, slot);
+}
+
+struct zn_bootstrap_report zn_bootstrap_report_for(const struct zn_bootstrap *bootstrap,
+                                                   const struct zn_roster *roster, int to)
+{
+    const struct zn_bootstrap_record *durable = &bootstrap->durable;
+    const struct zn_bootstrap_peer *peer = &bootstrap->peers[to];
+    bool has_log = durable->identity.log_id != 0;
+    struct zn_bootstrap_report report = {
+        .identity = durable->identity,
+        .backup_id = has_log ? durable->backup_id : bootstrap->options.backup_id,
+        .vote = durable->vote,
+        .log_exists = zn_bootstrap_log_exists(bootstrap),
+        .has_run = bootstrap->wanted.has_run,
+        .standing = bootstrap->standing,
+        .storage_id = bootstrap->options.storage_id,
+        .peers_hash = bootstrap->peers_hash,
+        .consents = consents(bootstrap) && !has_log,
+        .is_rival = is_rival_of(bootstrap, roster, to),
+        .program = bootstrap->options.program,
+    };
+    if (bootstrap->is_coordinating && is_other_participant(bootstrap, roster, to)) {
+        report.asked_attempt = bootstrap->wanted.vote.attempt;
+        report.asked_storage_id = peer->asked_storage_id;
+        report.asked_version = bootstrap->version;
+    }
+    if (has_aborted(bootstrap, roster, peer->report.vote))
+        report.aborted_attempt = peer->report.vote.attempt;
+    return report;
+}
+
+static bool is_news(const struct zn_bootstrap_peer *peer, const struct zn_bootstrap_report *report)
+{
+    const struct zn_bootstrap_report *last = &peer->report;
+    return !peer->has_reported || last->identity.log_id != report->identity.log_id ||
+           last->storage_id != report->storage_id || last->backup_id != report->backup_id ||
+           last->peers_hash != report->peers_hash || last->consents != report->consents ||
+           last->is_rival != report->is_rival;
+}
+
+/* Rule 3. The participant checks rule 1 again, because it may have changed since its report. */
+static void vote_if_asked(struct zn_bootstrap *bootstrap, const struct zn_roster *roster, int from)
+{
+    const struct zn_bootstrap_report *report = &bootstrap->peers[from].report;
+    bool is_asked = report->asked_attempt != 0 && report->asked_version != 0 &&
+                    report->asked_storage_id == bootstrap->options.storage_id;
+    if (!is_asked || !consents(bootstrap) ||
+        !zn_bootstrap_is_participant(bootstrap, roster, roster->self) ||
+        !zn_bootstrap_is_participant(bootstrap, roster, from) ||
+        blocked_by(bootstrap, roster, from) != ZN_BLOCKED_NONE)
+        return;
+    ZN_SOMETIMES(bootstrap->wanted.vote.attempt != 0 &&
+                     !is_coordinated_by(bootstrap->wanted.vote, roster, from),
+                 "two coordinators ask for one vote");
+    if (!may_vote(bootstrap))
+        return;
+    bootstrap->wanted.vote =
+        (struct zn_prepare_vote){name_hash_of(roster, from), report->asked_attempt};
+    bootstrap->version = report->asked_version;
+}
+
+void zn_bootstrap_receive(struct zn_bootstrap *bootstrap, const struct zn_roster *roster, int from,
+                          const struct zn_bootstrap_report *report, uint64_t now_us)
 {
     assert(0 <= from && from < roster->n && from != roster->self);
-    struct zn_bootstrap_identity *own = &bootstrap->own;
-    if (roster->has_former_name && response->asker_id == zn_roster_self(roster)->member_id)
-        bootstrap->replicas[from].has_responded = true; /* a wrong log id never gets here */
-    if (bootstrap->state != ZN_BOOTSTRAP_DISCOVERING)
-        return ZN_BOOTSTRAP_WAIT;
-    if (response->asker_id != own->storage_id || response->members_hash != bootstrap->members_hash)
-        return ZN_BOOTSTRAP_WAIT; /* stale: meant for an earlier data directory or peers file */
-    if (own->pledge.founder == founder_id(roster, from) &&
-        own->pledge.attempt == response->aborted_attempt) {
-        ZN_SOMETIMES(true, "a founder releases a replica from its pledge");
-        own->pledge = (struct zn_pledge){0};
-    }
-    /* Our file gives us no role. Join only if the first configuration has us, since the log may
-     * then need our vote. */
-    if (!is_to_keep_log(roster, roster->self) && response->join != ZN_JOIN_AS_FOUNDER) {
-        if (response->join == ZN_JOIN_BY_LEADER)
-            own->pledge = (struct zn_pledge){0}; /* from now on, rule 5 prevents founding */
-        return ZN_BOOTSTRAP_WAIT;
-    }
-
-    bool restores = bootstrap->options.restores;
-    if (restores && response->is_removed && !is_to_keep_log(roster, from))
-        log_id = 0; /* rule 6 */
-    struct zn_discovered *responder = &bootstrap->replicas[from];
-    if (record(responder, log_id, response))
+    struct zn_bootstrap_peer *peer = &bootstrap->peers[from];
+    struct zn_prepare_vote *vote = &bootstrap->wanted.vote;
+    if (is_news(peer, report))
         bootstrap->news_us = now_us;
-
-    if (log_id == 0)
-        return zn_bootstrap_try_found(bootstrap, roster, now_us);
-    if (restores && response->backup_id != own->backup_id)
-        return ZN_BOOTSTRAP_STOP_LOG_EXISTS;
-    if (!may_join(bootstrap, roster, responder, now_us))
-        return ZN_BOOTSTRAP_WAIT;
-    bootstrap->state = ZN_BOOTSTRAP_PERSISTING;
-    bootstrap->is_founder = responder->join == ZN_JOIN_AS_FOUNDER;
-    ZN_SOMETIMES(own->backup_id != response->backup_id,
-                 "a replica joins a restored log without the backup");
-    own->backup_id = response->backup_id;
-    own->backup_index = response->backup_index;
-    return ZN_BOOTSTRAP_JOIN;
+    peer->has_reported = true;
+    peer->report = *report;
+    if (zn_bootstrap_is_decided(bootstrap))
+        return;
+    if (report->identity.log_id != 0)
+        zn_bootstrap_note_log(bootstrap);
+    if (is_coordinated_by(*vote, roster, from) && vote->attempt == report->aborted_attempt) {
+        ZN_SOMETIMES(true, "a coordinator releases a replica from its vote");
+        *vote = (struct zn_prepare_vote){0};
+    }
+    vote_if_asked(bootstrap, roster, from);
 }
 
-void zn_bootstrap_persisted(struct zn_bootstrap *bootstrap, uint64_t log_id)
+/* ---- the record on disk ---- */
+
+bool zn_bootstrap_must_write(const struct zn_bootstrap *bootstrap)
 {
-    assert(bootstrap->state == ZN_BOOTSTRAP_PERSISTING);
-    assert(bootstrap->own.log_id == 0);
-    ZN_SOMETIMES(log_id == 0, "founding or joining fails at the disk");
-    bootstrap->own.log_id = log_id;
-    bootstrap->state = log_id != 0 ? ZN_BOOTSTRAP_DONE : ZN_BOOTSTRAP_DISCOVERING;
+    const struct zn_bootstrap_record *a = &bootstrap->wanted;
+    const struct zn_bootstrap_record *b = &bootstrap->durable;
+    if (bootstrap->write != ZN_RECORD_IDLE)
+        return bootstrap->write == ZN_RECORD_FAILED;
+    return a->identity.log_id != b->identity.log_id || a->backup_id != b->backup_id ||
+           a->vote.attempt != b->vote.attempt || a->log_exists != b->log_exists ||
+           a->has_run != b->has_run || a->has_yielded != b->has_yielded;
+}
+
+const struct zn_bootstrap_record *zn_bootstrap_start_write(struct zn_bootstrap *bootstrap)
+{
+    assert(bootstrap->write != ZN_RECORD_WRITING);
+    bootstrap->write = ZN_RECORD_WRITING;
+    bootstrap->writing = bootstrap->wanted;
+    return &bootstrap->writing;
+}
+
+void zn_bootstrap_written(struct zn_bootstrap *bootstrap, bool has_succeeded)
+{
+    assert(bootstrap->write == ZN_RECORD_WRITING);
+    bootstrap->write = has_succeeded ? ZN_RECORD_IDLE : ZN_RECORD_FAILED;
+    if (has_succeeded)
+        bootstrap->durable = bootstrap->writing;
 }
 
 /* ---- for the operator ---- */
 
-static struct zn_obstacle find_peer_with(const struct zn_bootstrap *bootstrap,
-                                         const struct zn_roster *roster, enum zn_obstacle_kind kind)
+static struct zn_blocked find_peer(const struct zn_bootstrap *bootstrap,
+                                   const struct zn_roster *roster, enum zn_blocked_reason reason)
 {
     for (int slot = 0; slot < roster->n; slot++)
-        if (slot != roster->self && peer_obstacle(bootstrap, roster, slot) == kind)
-            return (struct zn_obstacle){kind, slot};
-    return (struct zn_obstacle){ZN_OBSTACLE_NONE, ZN_NO_SLOT};
+        if (slot != roster->self && blocked_by(bootstrap, roster, slot) == reason)
+            return (struct zn_blocked){reason, slot};
+    return not_blocked;
 }
 
-static bool is_admitted(const struct zn_bootstrap *bootstrap, const struct zn_roster *roster)
+static struct zn_blocked find_absent_coordinator(const struct zn_bootstrap *bootstrap,
+                                                 const struct zn_roster *roster)
 {
-    for (int slot = 0; slot < roster->n; slot++)
-        if (roster->replicas[slot].is_up && bootstrap->replicas[slot].join != ZN_JOIN_NONE)
-            return true;
-    return false;
-}
-
-static struct zn_obstacle find_absent_founder(const struct zn_bootstrap *bootstrap,
-                                              const struct zn_roster *roster)
-{
-    struct zn_obstacle found = {ZN_OBSTACLE_PLEDGED, ZN_NO_SLOT};
-    for (int slot = 0; slot < roster->n; slot++)
-        if (founder_id(roster, slot) == bootstrap->own.pledge.founder &&
-            roster->replicas[slot].is_listed)
-            found.slot = slot;
-    bool is_there = found.slot == roster->self ||
-                    (found.slot != ZN_NO_SLOT && roster->replicas[found.slot].is_up);
-    if (bootstrap->own.pledge.attempt == 0 || is_there)
-        return (struct zn_obstacle){ZN_OBSTACLE_NONE, ZN_NO_SLOT};
-    return found;
-}
-
-static bool has_other_log_than(const struct zn_bootstrap *bootstrap, const struct zn_roster *roster,
-                               int than)
-{
+    if (bootstrap->wanted.vote.attempt == 0)
+        return not_blocked;
     for (int slot = 0; slot < roster->n; slot++) {
-        uint64_t log_id = bootstrap->replicas[slot].log_id;
-        if (is_to_keep_log(roster, slot) && log_id != 0 &&
-            log_id != bootstrap->replicas[than].log_id)
-            return true;
-    }
-    return false;
-}
-
-/* A silent peer may have the log. Until it has responded, nothing is said that would make the
- * operator give that log up. */
-static struct zn_obstacle find_obstacle(const struct zn_bootstrap *bootstrap,
-                                        const struct zn_roster *roster)
-{
-    const struct zn_obstacle none = {ZN_OBSTACLE_NONE, ZN_NO_SLOT};
-    bool restores = bootstrap->options.restores;
-    if (is_admitted(bootstrap, roster))
-        return none;
-    struct zn_obstacle found = find_absent_founder(bootstrap, roster);
-    if (found.kind != ZN_OBSTACLE_NONE)
-        return found;
-    found = find_peer_with(bootstrap, roster, ZN_OBSTACLE_PEER_OTHER_MEMBERS);
-    if (found.kind != ZN_OBSTACLE_NONE && consents(bootstrap))
-        return found;
-    found = find_peer_with(bootstrap, roster, ZN_OBSTACLE_PEER_SILENT);
-    if (found.kind != ZN_OBSTACLE_NONE)
-        return restores ? found : none;
-
-    found = find_peer_with(bootstrap, roster, ZN_OBSTACLE_PEER_HAS_LOG);
-    if (found.kind != ZN_OBSTACLE_NONE && !restores &&
-        has_other_log_than(bootstrap, roster, found.slot))
-        return (struct zn_obstacle){ZN_OBSTACLE_SEVERAL_LOGS, ZN_NO_SLOT};
-    if (found.kind != ZN_OBSTACLE_NONE)
-        return restores ? found : (struct zn_obstacle){ZN_OBSTACLE_LOST_MAJORITY, ZN_NO_SLOT};
-    if (bootstrap->options.only_joins)
-        return (struct zn_obstacle){ZN_OBSTACLE_ONLY_JOINS, ZN_NO_SLOT};
-    if (!consents(bootstrap))
-        return (struct zn_obstacle){ZN_OBSTACLE_KNOWS_OF_LOG, ZN_NO_SLOT};
-
-    found = find_peer_with(bootstrap, roster, ZN_OBSTACLE_PEER_OTHER_BACKUP);
-    if (found.kind != ZN_OBSTACLE_NONE)
-        return found;
-    found = find_peer_with(bootstrap, roster, ZN_OBSTACLE_PEER_OTHER_PROGRAM);
-    if (found.kind != ZN_OBSTACLE_NONE)
-        return found;
-    return find_peer_with(bootstrap, roster, ZN_OBSTACLE_PEER_REFUSES);
-}
-
-struct zn_obstacle zn_bootstrap_take_obstacle(struct zn_bootstrap *bootstrap,
-                                              const struct zn_roster *roster, uint64_t now_us)
-{
-    const struct zn_obstacle none = {ZN_OBSTACLE_NONE, ZN_NO_SLOT};
-    const struct zn_obstacle found = bootstrap->state == ZN_BOOTSTRAP_DISCOVERING
-                                         ? find_obstacle(bootstrap, roster)
-                                         : find_rename_obstacle(bootstrap, roster);
-    /* A normal bootstrap briefly looks like an obstacle, so wait until the responses settle. */
-    if (bootstrap->state == ZN_BOOTSTRAP_PERSISTING ||
-        now_us < bootstrap->news_us + CHECK_QUORUM_WAIT_US)
-        return none;
-    if (found.kind == bootstrap->reported.kind && found.slot == bootstrap->reported.slot)
-        return none;
-    ZN_SOMETIMES(found.kind == ZN_OBSTACLE_KNOWS_OF_LOG, "a replica refuses to found a second log");
-    bootstrap->reported = found;
-    return found;
-}
-
-/* ---- another log ---- */
-
-static bool is_outvoted(const struct zn_bootstrap *bootstrap, const struct zn_roster *roster)
-{
-    int keeping_n = 0;
-    int wrong_n = 0;
-    for (int slot = 0; slot < roster->n; slot++) {
-        if (!is_to_keep_log(roster, slot))
+        const struct zn_replica *replica = &roster->replicas[slot];
+        if (!replica->is_listed || !is_coordinated_by(bootstrap->wanted.vote, roster, slot))
             continue;
-        keeping_n++;
-        wrong_n += bootstrap->replicas[slot].has_wrong_log;
+        bool is_present = slot == roster->self || replica->is_up;
+        return is_present ? not_blocked : (struct zn_blocked){ZN_BLOCKED_IN_DOUBT, slot};
     }
-    return wrong_n > keeping_n / 2;
+    return (struct zn_blocked){ZN_BLOCKED_IN_DOUBT, ZN_NO_SLOT};
 }
 
-enum zn_log_id_verdict zn_bootstrap_check_log_id(struct zn_bootstrap *bootstrap,
-                                                 const struct zn_roster *roster, int from,
-                                                 uint64_t log_id, bool is_removed)
+static bool is_any_log_other_than(const struct zn_bootstrap *bootstrap,
+                                  const struct zn_roster *roster, uint64_t log_id)
 {
-    assert(0 <= from && from < roster->n && from != roster->self);
-    if (log_id != 0)
-        bootstrap->own.knows_of_log = true;
-    struct zn_discovered *sender = &bootstrap->replicas[from];
-    uint64_t own_id = bootstrap->own.log_id;
-    bool was_wrong = sender->has_wrong_log;
-    sender->has_wrong_log = log_id != 0 && own_id != 0 && log_id != own_id;
-    if (!sender->has_wrong_log)
-        return ZN_LOG_ID_OURS;
-    if (roster->has_former_name && is_to_keep_log(roster, from))
-        return ZN_LOG_ID_WRONG; /* reported as an obstacle instead (rule 9) */
+    for (int slot = 0; slot < roster->n; slot++) {
+        uint64_t other_id = zn_bootstrap_log_of(bootstrap, roster, slot);
+        if (is_other_participant(bootstrap, roster, slot) && other_id != 0 && other_id != log_id)
+            return true;
+    }
+    return false;
+}
 
-    bool is_former_member = is_removed && !is_to_keep_log(roster, roster->self);
-    if (!is_former_member && is_outvoted(bootstrap, roster))
-        return ZN_LOG_ID_OUTVOTED;
-    return was_wrong ? ZN_LOG_ID_WRONG : ZN_LOG_ID_NEWLY_WRONG;
+struct zn_blocked zn_bootstrap_find_blocked(const struct zn_bootstrap *bootstrap,
+                                            const struct zn_roster *roster)
+{
+    bool restores = bootstrap->options.restores;
+    if (zn_bootstrap_is_decided(bootstrap))
+        return not_blocked;
+    struct zn_blocked found = find_absent_coordinator(bootstrap, roster);
+    if (found.reason != ZN_BLOCKED_NONE)
+        return found;
+    found = find_peer(bootstrap, roster, ZN_BLOCKED_PEER_OTHER_FILE);
+    if (found.reason != ZN_BLOCKED_NONE && consents(bootstrap))
+        return found;
+    /* A silent peer may have the log. So until it has reported, the operator gets no advice that
+     * would abandon that log. The members of a plain log routinely start one after another, and
+     * the status shows which of them are missing. */
+    found = find_peer(bootstrap, roster, ZN_BLOCKED_PEER_SILENT);
+    if (found.reason != ZN_BLOCKED_NONE)
+        return restores || bootstrap->options.participants == ZN_PARTICIPANTS_ALL ? found
+                                                                                  : not_blocked;
+
+    found = find_peer(bootstrap, roster, ZN_BLOCKED_PEER_HAS_LOG);
+    if (found.reason != ZN_BLOCKED_NONE && restores)
+        return found;
+    if (found.reason != ZN_BLOCKED_NONE) {
+        uint64_t log_id = zn_bootstrap_log_of(bootstrap, roster, found.slot);
+        bool are_several = is_any_log_other_than(bootstrap, roster, log_id);
+        return (struct zn_blocked){are_several ? ZN_BLOCKED_SEVERAL_LOGS : ZN_BLOCKED_LOST_MAJORITY,
+                                   ZN_NO_SLOT};
+    }
+    if (bootstrap->options.only_joins)
+        return (struct zn_blocked){ZN_BLOCKED_ONLY_JOINS, ZN_NO_SLOT};
+    if (!consents(bootstrap))
+        return (struct zn_blocked){ZN_BLOCKED_LOG_EXISTS, ZN_NO_SLOT};
+
+    found = find_peer(bootstrap, roster, ZN_BLOCKED_PEER_OTHER_BACKUP);
+    if (found.reason == ZN_BLOCKED_NONE)
+        found = find_peer(bootstrap, roster, ZN_BLOCKED_PEER_OTHER_PROGRAM);
+    if (found.reason == ZN_BLOCKED_NONE)
+        found = find_peer(bootstrap, roster, ZN_BLOCKED_PEER_REFUSES);
+    return found;
+}
+
+bool zn_bootstrap_should_tell(struct zn_bootstrap *bootstrap, struct zn_blocked blocked,
+                              uint64_t now_us)
+{
+    if (bootstrap->asking_since_us == 0 || now_us < bootstrap->news_us + SETTLE_US)
+        return false;
+    if (blocked.reason == bootstrap->told.reason && blocked.slot == bootstrap->told.slot)
+        return false;
+    ZN_SOMETIMES(blocked.reason == ZN_BLOCKED_LOG_EXISTS,
+                 "a replica refuses to bootstrap a second log");
+    bootstrap->told = blocked;
+    return blocked.reason != ZN_BLOCKED_NONE;
 }

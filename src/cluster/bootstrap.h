@@ -1,49 +1,35 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * Bootstrap: how a replica with a new data directory founds a log, or joins one. Raft leaves this
- * open (dissertation, 4.4); the rules are ours.
+ * Bootstrap: how replicas with new data directories agree to start a log. Raft leaves this open
+ * (dissertation, section 4.4), so the rules are ours. Plain and sharded logs use the same protocol,
+ * and differ only in their participants. join.h covers a replica that finds an existing log.
  *
- *                   found or join             the log id is durable
- *     DISCOVERING ----------------> PERSISTING ----------------------> DONE
- *          ^                            |
- *          +------ the disk fails ------+
+ * The protocol is a two-phase commit, because a peers file can change right after its replica has
+ * agreed. Each message contains the sender's whole state, so messages may be lost or repeated.
  *
- * A log is known by a random log id. While DISCOVERING, a replica keeps sending Discover to all.
+ *     coordinator    starts an attempt --------> (rule 3) ...  all have voted: commits (rule 4)
+ *     participants                     prepare, then vote -----^
  *
- *   1. The first member by name founds a log, when every replica that is to keep it has reported a
- *      new data directory with the same backup, or all with none. The first configuration has
- *      their storage ids, which must differ. A majority would not do: the others might have a log.
- *      Replicas with the role "none" might have one too; they need not run, but get an election
- *      timeout to report it. Those that are to keep a state must run the same program.
- *   2. A replica joins at once if the first configuration has its storage id. That id outlasts
- *      restarts, so a bootstrap can be interrupted anywhere.
- *   3. Otherwise it joins when a majority of the voters has the same log, or when a replica still
- *      reports a leader after two election timeouts. By then CheckQuorum has deposed a leader
- *      whose followers have lost their disks.
- *   4. A replica that restores a backup stops if a peer has a log that began otherwise: one of the
- *      two is a mistake, and only the operator knows which. Every replica that joins a log learns
- *      how it began.
- *   5. A replica that has heard of a log, or has begun to restore a backup of one, records that.
- *      From then on no log is founded with it, except by a restore.
- *   6. A former member, which knows that its removal is committed and is to keep no log, does not
- *      block a restore. It also keeps running when the others have another log.
- *   7. The peers files of all that are to keep the log must give it the same names and roles. No
- *      other replica that runs may have a file by which it would keep a log without the founder.
- *   8. A replica takes part in one founding at a time, since its file may change right after its
- *      response. So founding is a two-phase commit. While rules 1 and 7 hold, the founder pledges
- *      itself to an attempt, the others pledge themselves to the same attempt, and then it founds
- *      the log. A pledge counts once it is durable. It binds until the founder says that it has
- *      aborted the attempt, which it does when a rule ceases to hold, or after a restart.
- *
- * When DONE, messages of another log are ignored, and a replica stops if most of those that are to
- * keep the log have another one.
- *
- *   9. A renamed sole member brings a log to replicas that have never agreed to it, as a founder
- *      does. So while the configuration has its former name, it campaigns only when all others that
- *      are to keep the log have responded that they have no log, or this one. Two such members
- *      cannot both pass, because each has its log before it asks. While it waits, a different log
- *      at its peers does not stop it, and rule 3 lets nobody join it, unless it is to be the only
- *      voter.
+ *   1. The coordinator is the first member by name. It starts an attempt only if all participants
+ *      are connected, consent, and have no log. A majority is not enough, because the others might
+ *      have a log. All participants must have the same members in their peers files, the same
+ *      backup or none, and different storage ids. Those that keep a state must run the same program.
+ *   2. A replica that is not a participant might also have a log, or a peers file by which it would
+ *      start a log without the coordinator. Either blocks the bootstrap. Such a replica need not
+ *      run, but it gets one election timeout to report.
+ *   3. A participant votes for one attempt at a time. Its vote counts once it is durable. The driver
+ *      of a sharded log first stores the initial configuration of each shard.
+ *   4. The coordinator commits when all participants have voted. The attempt becomes the log id.
+ *   5. The coordinator aborts the attempt if rule 1 or 2 stops holding, if a participant comes back
+ *      with another data directory or an older program, and when the coordinator restarts.
+ *   6. A vote binds the participant, even across restarts, until it learns the id of a log or the
+ *      coordinator reports that the attempt was aborted.
+ *   7. A replica that has heard of a log, or has started to restore a backup, records that a log
+ *      exists. From then on it consents only to a restore. With the option `replace`, it never
+ *      consents.
+ *   8. A replica that restores a backup stops if a peer has a log that did not start from this
+ *      backup. One of the two is a mistake, and only the operator knows which.
+ *   9. A former member does not block a restore, if it knows that its removal is committed.
  */
 #ifndef ZN_CLUSTER_BOOTSTRAP_H
 #define ZN_CLUSTER_BOOTSTRAP_H
@@ -51,166 +37,171 @@
 #include "base/rand.h"
 #include "cluster/message.h"
 #include "cluster/roster.h"
-#include "raft/raft.h"
 
-enum zn_bootstrap_state {
-    ZN_BOOTSTRAP_DISCOVERING,
-    ZN_BOOTSTRAP_PERSISTING,
-    ZN_BOOTSTRAP_DONE,
+enum zn_participants {
+    /* For a plain log: the replicas to which the peers file gives a role in the log. */
+    ZN_PARTICIPANTS_WITH_ROLE,
+    /* For a sharded log: all replicas of the peers file, and each counts as a member. The members of
+     * one shard cannot decide alone, because after an edit all of them may be new machines. */
+    ZN_PARTICIPANTS_ALL,
 };
 
-/* What a replica has said of its data directory. */
-struct zn_discovered {
-    bool has_responded;
-    uint64_t storage_id; /* 0: unknown, or no log may be founded with it */
-    uint64_t log_id;     /* 0: it belongs to no log */
-    uint64_t backup_id;
-    enum zn_join join;
-    enum zn_agreement agreement;
-    uint64_t attempt; /* the attempt to which that data directory is pledged */
-    struct zn_program program;
-    bool has_wrong_log; /* its last message, of any type, had another log id */
-};
-
-/* What this replica's data directory says. */
-struct zn_bootstrap_identity {
-    uint64_t storage_id;
-    uint64_t log_id;                  /* not 0 if and only if DONE */
-    uint64_t backup_id;               /* of the backup with which the log begins; 0: with none */
-    uint64_t backup_index;            /* the last entry of that backup */
-    bool knows_of_log;                /* rule 5; the driver makes it durable */
-    struct zn_pledge pledge;          /* rule 8; the driver makes it durable */
-    struct zn_program backup_program; /* of that backup; version 0: there is none */
-};
-
-/* What the operator has asked for at this start. */
 struct zn_bootstrap_options {
-    bool restores;             /* the data directory has the backup */
-    bool only_joins;           /* no log is founded with this replica, not even by a restore */
+    enum zn_participants participants;
+    uint64_t storage_id;
     struct zn_program program; /* as announced */
-    uint64_t seed;             /* for attempts; must differ between starts */
+    bool only_joins;           /* the option `replace` */
+    bool restores;             /* the option `restore` */
+    uint64_t backup_id;        /* of the backup that this replica has; 0: it has none */
+    uint64_t source_id;        /* of the log from which that backup was taken */
+    uint64_t seed;             /* for attempts; must differ between restarts */
 };
 
-/* Why a replica neither founds a log nor joins one, or is held by rule 9. */
-enum zn_obstacle_kind {
-    ZN_OBSTACLE_NONE,          /* or only a transient one */
-    ZN_OBSTACLE_LOST_MAJORITY, /* some replicas have a log, but too few to go on with it */
-    ZN_OBSTACLE_SEVERAL_LOGS,  /* the others have different ones, and none has a leader */
-    ZN_OBSTACLE_ONLY_JOINS,    /* nobody has a log, and the options forbid one */
-    ZN_OBSTACLE_KNOWS_OF_LOG,  /* nobody has a log, and rule 5 forbids one */
-    ZN_OBSTACLE_PLEDGED,       /* to a founder that is down (`slot`), or not in the file */
-    /* The rest is about the peer in `slot`. */
-    ZN_OBSTACLE_PEER_HAS_LOG,       /* without a leader, from an earlier restore of this backup */
-    ZN_OBSTACLE_PEER_OTHER_BACKUP,  /* also if only one side has a backup */
-    ZN_OBSTACLE_PEER_OTHER_MEMBERS, /* rule 7 */
-    ZN_OBSTACLE_PEER_OTHER_PROGRAM,
-    ZN_OBSTACLE_PEER_REFUSES, /* no log may be founded with it */
-    ZN_OBSTACLE_PEER_SILENT,  /* a restore waits for it */
-    ZN_OBSTACLE_RENAME_OTHER_LOG,
-    ZN_OBSTACLE_RENAME_SILENT,
+/* Why a replica can neither start a log nor join one, or why identity.h holds its copy back. */
+enum zn_blocked_reason {
+    ZN_BLOCKED_NONE,          /* or only for a moment */
+    ZN_BLOCKED_LOST_MAJORITY, /* some replicas have a log, but too few to continue it */
+    ZN_BLOCKED_SEVERAL_LOGS,  /* the peers have different logs */
+    ZN_BLOCKED_ONLY_JOINS,    /* nobody has a log, and the options forbid starting one */
+    ZN_BLOCKED_LOG_EXISTS,    /* nobody has a log, and rule 7 forbids starting one */
+    ZN_BLOCKED_IN_DOUBT,      /* it has voted, and the coordinator is down (`slot`) or unlisted */
+    /* The other reasons are about the peer in `slot`. */
+    ZN_BLOCKED_PEER_SILENT,
+    ZN_BLOCKED_PEER_HAS_LOG,
+    ZN_BLOCKED_PEER_OTHER_FILE,
+    ZN_BLOCKED_PEER_OTHER_BACKUP, /* also if only one side has a backup */
+    ZN_BLOCKED_PEER_OTHER_PROGRAM,
+    ZN_BLOCKED_PEER_REFUSES,
 };
 
-struct zn_obstacle {
-    enum zn_obstacle_kind kind;
+struct zn_blocked {
+    enum zn_blocked_reason reason;
     int slot;
 };
 
+/* Why a copy yields. The rules are those of identity.h. */
+struct zn_yield {
+    enum zn_yield_reason {
+        ZN_YIELD_NONE,
+        ZN_YIELD_SUPERSEDED,   /* rule 1 */
+        ZN_YIELD_OTHER_SERVES, /* rule 2 */
+        ZN_YIELD_OUTVOTED,     /* rule 3 */
+        ZN_YIELD_GENERATION,   /* of a shard; the other fields are unused */
+    } reason;
+    int slot;        /* of a peer that has the other log */
+    uint64_t log_id; /* of that log */
+};
+
+struct zn_bootstrap_peer {
+    bool has_reported; /* on its present connection */
+    struct zn_bootstrap_report report;
+    uint64_t asked_storage_id; /* at the coordinator: the peer's, when the attempt started */
+    bool was_named_as_foreign; /* identity.h: the operator was told that it has another log */
+};
+
 struct zn_bootstrap {
-    enum zn_bootstrap_state state;
-    struct zn_bootstrap_identity own;
     struct zn_bootstrap_options options;
-    bool is_founder;                 /* in the first configuration; valid from PERSISTING on */
-    uint64_t members_hash;           /* of the names and roles in the peers file (rule 7) */
-    struct zn_pledge durable_pledge; /* own.pledge, once the driver has recorded that */
-    uint64_t attempt;                /* of this replica as the founder; 0: none is under way */
-    bool is_vetoed;                  /* set by the driver to postpone founding */
+    struct zn_bootstrap_peer *peers; /* by slot; the driver owns the memory */
+    uint64_t peers_hash;             /* of what the participants' files must agree on */
     struct zn_rand rand;
-    uint64_t next_discover_us;
-    uint64_t first_discover_us; /* 0: none was sent */
-    uint64_t news_us;           /* when a response last said anything new */
-    struct zn_obstacle reported;
-    struct zn_discovered *replicas; /* by slot; the driver's memory */
+
+    /* The rules change `wanted`, and the driver writes it to the disk. */
+    struct zn_bootstrap_record wanted, writing, durable;
+    enum { ZN_RECORD_IDLE, ZN_RECORD_WRITING, ZN_RECORD_FAILED } write;
+
+    bool is_coordinating; /* the attempt in wanted.vote is this replica's, and is undecided */
+    uint32_t version;     /* of the program, for the initial configuration of that attempt */
+
+    /* The driver sets these before it calls zn_bootstrap_step() or zn_bootstrap_receive(). */
+    bool is_vetoed;     /* do not coordinate an attempt now */
+    bool has_leftovers; /* what was prepared for an earlier attempt is not deleted yet */
+
+    /* identity.h maintains these. */
+    struct zn_standing standing;
+    struct zn_yield yield;
+    uint64_t served_at_us;    /* when the log was last seen serving */
+    uint64_t losing_since_us; /* since when another log has looked stronger; or 0 */
+
+    uint64_t asking_since_us; /* for the present peers file; 0: there was no step yet */
+    uint64_t news_us;         /* when a report last contained anything new */
+    struct zn_blocked told;   /* the last reason that the operator was given */
 };
 
-enum zn_bootstrap_action {
-    ZN_BOOTSTRAP_WAIT,
-    /* Both enter PERSISTING. The driver persists a new log id (FOUND), or the responder's
-     * (JOIN). */
-    ZN_BOOTSTRAP_FOUND,
-    ZN_BOOTSTRAP_JOIN,
-    /* Rule 4: the responder has a log that did not begin with our backup. */
-    ZN_BOOTSTRAP_STOP_LOG_EXISTS,
-};
-
-void zn_bootstrap_init(struct zn_bootstrap *bootstrap, const struct zn_bootstrap_identity *own,
-                       struct zn_bootstrap_options options);
-
-/* After each change of the peers file, and once after zn_bootstrap_init(). */
-void zn_bootstrap_follow_file(struct zn_bootstrap *bootstrap, const struct zn_roster *roster,
-                              uint64_t now_us);
-
-/* This value of own.pledge is durable. */
-void zn_bootstrap_recorded(struct zn_bootstrap *bootstrap, struct zn_pledge pledge);
-
-/* Whether rule 9 keeps this replica from campaigning. */
-bool zn_bootstrap_is_held(const struct zn_bootstrap *bootstrap, const struct zn_roster *roster);
-
-/* Whether to send Discover to all peers now. Discover continues in DONE while rule 9 holds this
- * replica back, and while the configuration lacks it (`is_unlisted`): the leader needs the member
- * id that Discover announces. */
-bool zn_bootstrap_is_discover_due(struct zn_bootstrap *bootstrap, const struct zn_roster *roster,
-                                  bool is_unlisted, uint64_t now_us);
-
-/* Rules 1, 7 and 8 at the founder. It may change own.pledge. Returns FOUND or WAIT. */
-enum zn_bootstrap_action zn_bootstrap_try_found(struct zn_bootstrap *bootstrap,
-                                                const struct zn_roster *roster, uint64_t now_us);
-
-/* Enters PERSISTING as a founder without checking the rules, for a shard whose founding was decided
- * by founding.h. */
-void zn_bootstrap_found(struct zn_bootstrap *bootstrap);
-
-/* Returns each obstacle once, when it has lasted for a while; else NONE. */
-struct zn_obstacle zn_bootstrap_take_obstacle(struct zn_bootstrap *bootstrap,
-                                              const struct zn_roster *roster, uint64_t now_us);
-
-/* Answers a Discover, and may change own.pledge. is_removed: this replica knows that its removal is
- * committed. */
-struct zn_discover_response zn_bootstrap_respond(struct zn_bootstrap *bootstrap,
-                                                 const struct zn_roster *roster, int from,
-                                                 const struct zn_raft_status *raft, bool is_removed,
-                                                 const struct zn_discover *request);
-
-/* log_id: from the header of the response. After JOIN, `own` has the backup of that log. */
-enum zn_bootstrap_action
-zn_bootstrap_receive(struct zn_bootstrap *bootstrap, const struct zn_roster *roster, int from,
-                     uint64_t log_id, const struct zn_discover_response *response, uint64_t now_us);
-
-/* After FOUND. NULL: out of memory. */
-struct zn_raft_command *zn_bootstrap_first_configuration(const struct zn_bootstrap *bootstrap,
-                                                         const struct zn_roster *roster);
-
-/* Ends PERSISTING. log_id 0: the disk has failed. */
-void zn_bootstrap_persisted(struct zn_bootstrap *bootstrap, uint64_t log_id);
-
-/* Whether any replica has responded that it belongs to a log. */
-bool zn_bootstrap_any_has_log(const struct zn_bootstrap *bootstrap, const struct zn_roster *roster);
-
-enum zn_log_id_verdict {
-    ZN_LOG_ID_OURS,        /* also if either side has no log yet */
-    ZN_LOG_ID_WRONG,       /* drop the message */
-    ZN_LOG_ID_NEWLY_WRONG, /* drop the message, and report the sender */
-    ZN_LOG_ID_OUTVOTED,    /* stop: most replicas have another log, so ours is the wrong one */
-};
-
-/* For each message that arrives. It may set own.knows_of_log. */
-enum zn_log_id_verdict zn_bootstrap_check_log_id(struct zn_bootstrap *bootstrap,
-                                                 const struct zn_roster *roster, int from,
-                                                 uint64_t log_id, bool is_removed);
+/* `bootstrap->peers` must be set. */
+void zn_bootstrap_init(struct zn_bootstrap *bootstrap, const struct zn_roster *roster,
+                       const struct zn_bootstrap_options *options,
+                       const struct zn_bootstrap_record *durable);
+/* Call after each change of the peers file. */
+void zn_bootstrap_follow_file(struct zn_bootstrap *bootstrap, const struct zn_roster *roster);
 
 /* Clears a slot that the roster has given to another replica. */
 static inline void zn_bootstrap_forget(struct zn_bootstrap *bootstrap, int slot)
 {
-    bootstrap->replicas[slot] = (struct zn_discovered){0};
+    bootstrap->peers[slot] = (struct zn_bootstrap_peer){0};
 }
+
+bool zn_bootstrap_is_participant(const struct zn_bootstrap *bootstrap,
+                                 const struct zn_roster *roster, int slot);
+
+/* Whether this replica knows the id of its log. The id may not be durable yet. */
+static inline bool zn_bootstrap_is_decided(const struct zn_bootstrap *bootstrap)
+{
+    return bootstrap->wanted.identity.log_id != 0;
+}
+
+static inline bool zn_bootstrap_log_exists(const struct zn_bootstrap *bootstrap)
+{
+    return bootstrap->wanted.log_exists || bootstrap->durable.identity.log_id != 0;
+}
+
+/* Whether a vote binds this replica. A vote binds until its release is durable. */
+static inline bool zn_bootstrap_has_voted(const struct zn_bootstrap *bootstrap)
+{
+    return bootstrap->wanted.vote.attempt != 0 || bootstrap->durable.vote.attempt != 0;
+}
+
+/* ---- the protocol ---- */
+
+/* Starts, aborts or commits this replica's attempt. Call it regularly, and after each report.
+ * Returns true if it has committed: `wanted` then has the identity of the new log. */
+bool zn_bootstrap_step(struct zn_bootstrap *bootstrap, const struct zn_roster *roster,
+                       uint64_t now_us);
+
+struct zn_bootstrap_report zn_bootstrap_report_for(const struct zn_bootstrap *bootstrap,
+                                                   const struct zn_roster *roster, int to);
+/* Stores the report, and applies rules 3, 6 and 7. */
+void zn_bootstrap_receive(struct zn_bootstrap *bootstrap, const struct zn_roster *roster, int from,
+                          const struct zn_bootstrap_report *report, uint64_t now_us);
+/* Applies rule 7 to evidence of a log that does not come from a report. */
+void zn_bootstrap_note_log(struct zn_bootstrap *bootstrap);
+
+/* The id of the log that the peer has last reported; 0: none, or rule 9 applies. */
+uint64_t zn_bootstrap_log_of(const struct zn_bootstrap *bootstrap, const struct zn_roster *roster,
+                             int slot);
+/* Whether the log of this peer must stop the restore (rule 8). */
+bool zn_bootstrap_stops_restore(const struct zn_bootstrap *bootstrap,
+                                const struct zn_roster *roster, int slot);
+/* Makes this replica part of a log that has already been committed. */
+void zn_bootstrap_adopt(struct zn_bootstrap *bootstrap, struct zn_identity identity,
+                        uint64_t backup_id);
+
+/* ---- the record on disk ---- */
+
+/* Whether the driver must write `wanted`. A failed write may have changed the disk, so it is always
+ * repeated. */
+bool zn_bootstrap_must_write(const struct zn_bootstrap *bootstrap);
+/* The driver writes the result, and then calls zn_bootstrap_written(). */
+const struct zn_bootstrap_record *zn_bootstrap_start_write(struct zn_bootstrap *bootstrap);
+void zn_bootstrap_written(struct zn_bootstrap *bootstrap, bool has_succeeded);
+
+/* ---- for the operator ---- */
+
+/* Why this replica has no log yet. */
+struct zn_blocked zn_bootstrap_find_blocked(const struct zn_bootstrap *bootstrap,
+                                            const struct zn_roster *roster);
+/* Whether to tell the operator this reason now. Each reason is told once, and only when the reports
+ * have settled, because a normal bootstrap looks blocked for a moment. */
+bool zn_bootstrap_should_tell(struct zn_bootstrap *bootstrap, struct zn_blocked blocked,
+                              uint64_t now_us);
 
 #endif

@@ -303,7 +303,7 @@ static int check_against_file(const struct zn_roster *roster, const zmqnet_peers
 }
 
 int zn_membership_check_file(const struct zn_roster *roster, const zmqnet_peers *file,
-                             const bool has_same_file[ZN_REPLICAS_MAX], bool knows_of_log)
+                             const bool has_same_file[ZN_REPLICAS_MAX], bool log_exists)
 {
     /* A replica outside the log hears of no change, so its configuration proves nothing. One that
      * is to stay outside need not even hear of the bootstrap. */
@@ -311,7 +311,7 @@ int zn_membership_check_file(const struct zn_roster *roster, const zmqnet_peers 
     if (self->wanted == ZMQNET_ROLE_NONE)
         return check_against_file(roster, file, has_same_file);
     if (self->member.id == 0 || self->member.id != self->member_id)
-        return knows_of_log ? check_against_file(roster, file, has_same_file) : ZN_NO_SLOT;
+        return log_exists ? check_against_file(roster, file, has_same_file) : ZN_NO_SLOT;
     int dropped = ZN_NO_SLOT;
     for (int slot = roster->n - 1; slot >= 0; slot--) {
         const struct zn_replica *replica = &roster->replicas[slot];

@@ -89,7 +89,7 @@ static inline bool zn_membership_ignores(const struct zn_membership *membership,
 }
 /* Rule 6. Returns ZN_NO_SLOT if the file may be used, and otherwise a member that it could keep. */
 int zn_membership_check_file(const struct zn_roster *roster, const zmqnet_peers *file,
-                             const bool has_same_file[ZN_REPLICAS_MAX], bool knows_of_log);
+                             const bool has_same_file[ZN_REPLICAS_MAX], bool log_exists);
 
 /* For the status: the state, and the replica that it is about. */
 struct zn_plan_step zn_membership_state(const struct zn_membership_facts *facts);

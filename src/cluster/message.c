@@ -10,6 +10,7 @@
 
 #define WORD_BYTES 8u
 #define SET_WORDS (ZN_SHARDS_MAX / 64)
+#define REPORT_BYTES (20 * WORD_BYTES + ZN_NAME_MAX)
 
 static void put(uint8_t **at, uint64_t word)
 {
@@ -32,7 +33,7 @@ uint8_t *zn_cluster_header_encode(uint8_t *at, const struct zn_cluster_header *h
 {
     put(&at, header->name_hash);
     *at++ = (uint8_t)header->type;
-    put(&at, header->log_id);
+    put(&at, header->group_id);
     return at;
 }
 
@@ -42,7 +43,7 @@ bool zn_cluster_header_decode(struct zn_reader *in, struct zn_cluster_header *he
         return false;
     header->name_hash = get(in);
     header->type = *in->at++;
-    header->log_id = get(in);
+    header->group_id = get(in);
     return true;
 }
 
@@ -52,8 +53,8 @@ bool zn_cluster_header_decode(struct zn_reader *in, struct zn_cluster_header *he
 static size_t fixed_bytes(enum zn_cluster_message_type type)
 {
     switch (type) {
-    case ZN_CLUSTER_MSG_DISCOVER: return 4 * WORD_BYTES;
-    case ZN_CLUSTER_MSG_DISCOVER_RESPONSE: return 10 * WORD_BYTES + ZN_NAME_MAX;
+    case ZN_CLUSTER_MSG_DISCOVER: return WORD_BYTES + REPORT_BYTES;
+    case ZN_CLUSTER_MSG_DISCOVER_RESPONSE: return 3 * WORD_BYTES + REPORT_BYTES;
     case ZN_CLUSTER_MSG_PROPOSE: return 9 * WORD_BYTES;
     case ZN_CLUSTER_MSG_PROPOSE_REFUSED: return 4 * WORD_BYTES;
     case ZN_CLUSTER_MSG_CHECKSUM: return 14 * WORD_BYTES;
@@ -63,7 +64,7 @@ static size_t fixed_bytes(enum zn_cluster_message_type type)
     case ZN_CLUSTER_MSG_FITNESS: return 2 * WORD_BYTES;
     case ZN_CLUSTER_MSG_QUIESCE: return 2 * WORD_BYTES;
     case ZN_CLUSTER_MSG_SHARD_REPORT:
-        return (13 + ZN_SHARD_SETS * SET_WORDS) * WORD_BYTES + ZN_NAME_MAX;
+        return (3 + ZN_SHARD_SETS * SET_WORDS) * WORD_BYTES + REPORT_BYTES;
     case ZN_CLUSTER_MSG_HEARTBEAT:
     case ZN_CLUSTER_MSG_HEARTBEAT_RESPONSE: return (1 + SET_WORDS) * WORD_BYTES;
     case ZN_CLUSTER_MSG_REMOVAL:
@@ -80,7 +81,8 @@ size_t zn_cluster_message_bytes(const struct zn_cluster_message *m)
     if (m->type == ZN_CLUSTER_MSG_PROGRESS)
         bytes += m->progress.matches_n * 2 * WORD_BYTES;
     if (m->type == ZN_CLUSTER_MSG_SHARD_REPORT)
-        bytes += zn_reader_left(&m->shard_report.unlisted);
+        bytes += zn_reader_left(&m->shard_report.generations) +
+                 zn_reader_left(&m->shard_report.unlisted);
     return bytes;
 }
 
@@ -139,46 +141,80 @@ static struct zn_bitmap get_set(struct zn_reader *in)
     return set;
 }
 
+static void put_report(uint8_t **at, const struct zn_bootstrap_report *report)
+{
+    put(at, report->identity.log_id);
+    put(at, report->identity.source_id);
+    put(at, report->identity.generation);
+    put(at, report->backup_id);
+    put(at, report->vote.coordinator);
+    put(at, report->vote.attempt);
+    put(at, report->log_exists);
+    put(at, report->has_run);
+    put(at, report->standing.serving_us);
+    put(at, report->standing.is_held);
+    put(at, report->standing.is_removed);
+    put(at, report->storage_id);
+    put(at, report->peers_hash);
+    put(at, report->consents);
+    put(at, report->is_rival);
+    put(at, report->asked_attempt);
+    put(at, report->asked_storage_id);
+    put(at, report->asked_version);
+    put(at, report->aborted_attempt);
+    put_program(at, &report->program);
+}
+
+static bool get_report(struct zn_reader *in, struct zn_bootstrap_report *report)
+{
+    report->identity.log_id = get(in);
+    report->identity.source_id = get(in);
+    report->identity.generation = get(in);
+    report->backup_id = get(in);
+    report->vote.coordinator = get(in);
+    report->vote.attempt = get(in);
+    report->log_exists = get(in) != 0;
+    report->has_run = get(in) != 0;
+    report->standing.serving_us = get(in);
+    report->standing.is_held = get(in) != 0;
+    report->standing.is_removed = get(in) != 0;
+    report->storage_id = get(in);
+    report->peers_hash = get(in);
+    report->consents = get(in) != 0;
+    report->is_rival = get(in) != 0;
+    report->asked_attempt = get(in);
+    report->asked_storage_id = get(in);
+    report->asked_version = (uint32_t)get(in);
+    report->aborted_attempt = get(in);
+    /* The numbers that grow must have room to grow. */
+    return get_program(in, &report->program) && report->identity.generation <= ZN_GENERATION_MAX &&
+           report->standing.serving_us <= UINT64_MAX / 2;
+}
+
+static void put_bytes(uint8_t **at, const struct zn_reader *bytes)
+{
+    size_t n = zn_reader_left(bytes);
+    if (n > 0)
+        memcpy(*at, bytes->at, n);
+    *at += n;
+}
+
 static void put_shard_report(uint8_t **at, const struct zn_shard_report *report)
 {
-    const struct zn_founding_report *founding = &report->founding;
     put(at, report->shards_n);
-    put(at, founding->file_hash);
-    put(at, founding->storage_id);
-    put(at, founding->consents);
-    put(at, founding->has_run);
-    put(at, founding->has_heard);
-    put(at, founding->pledge.founder);
-    put(at, founding->pledge.attempt);
-    put(at, founding->asked_attempt);
-    put(at, founding->asked_storage_id);
-    put(at, founding->asked_version);
-    put(at, founding->aborted_attempt);
-    put_program(at, &founding->program);
+    put_report(at, &report->bootstrap);
     for (int i = 0; i < ZN_SHARD_SETS; i++)
         put_set(at, &report->sets[i]);
-    size_t unlisted_bytes = zn_reader_left(&report->unlisted);
-    if (unlisted_bytes > 0)
-        memcpy(*at, report->unlisted.at, unlisted_bytes);
-    *at += unlisted_bytes;
+    put(at, report->generations_hash);
+    put(at, zn_reader_left(&report->generations) / WORD_BYTES);
+    put_bytes(at, &report->generations);
+    put_bytes(at, &report->unlisted);
 }
 
 static bool get_shard_report(struct zn_reader *in, struct zn_shard_report *report)
 {
-    struct zn_founding_report *founding = &report->founding;
     report->shards_n = get(in);
-    founding->file_hash = get(in);
-    founding->storage_id = get(in);
-    founding->consents = get(in) != 0;
-    founding->has_run = get(in) != 0;
-    founding->has_heard = get(in) != 0;
-    founding->pledge.founder = get(in);
-    founding->pledge.attempt = get(in);
-    founding->asked_attempt = get(in);
-    founding->asked_storage_id = get(in);
-    founding->asked_version = (uint32_t)get(in);
-    founding->aborted_attempt = get(in);
-    if (!get_program(in, &founding->program) || founding->program.version == 0)
+    if (!get_report(in, &report->bootstrap) || report->bootstrap.program.version == 0)
         return false;
     if (report->shards_n == 0 || report->shards_n > ZN_SHARDS_MAX)
         return false;
@@ -187,6 +223,16 @@ static bool get_shard_report(struct zn_reader *in, struct zn_shard_report *repor
         if (zn_bitmap_next(&report->sets[i], (int)report->shards_n) >= 0)
             return false;
     }
+    report->generations_hash = get(in);
+    uint64_t generations_n = get(in);
+    if ((generations_n != 0 && generations_n != report->shards_n) ||
+        zn_reader_left(in) < generations_n * WORD_BYTES)
+        return false;
+    report->generations.at = in->at;
+    for (uint64_t i = 0; i < generations_n; i++)
+        if (get(in) > ZN_GENERATION_MAX)
+            return false;
+    report->generations.end = in->at;
     report->unlisted = *in;
     return true;
 }
@@ -198,21 +244,13 @@ void zn_cluster_message_encode(uint8_t *at, const struct zn_cluster_message *m)
     switch (m->type) {
     case ZN_CLUSTER_MSG_DISCOVER:
         put(&at, m->discover.member_id);
-        put(&at, m->discover.members_hash);
-        put(&at, m->discover.pledge.founder);
-        put(&at, m->discover.pledge.attempt);
+        put_report(&at, &m->discover.report);
         break;
     case ZN_CLUSTER_MSG_DISCOVER_RESPONSE:
         put(&at, m->discover_response.asker_id);
-        put(&at, m->discover_response.storage_id);
-        put(&at, m->discover_response.backup_id);
         put(&at, m->discover_response.backup_index);
         put(&at, m->discover_response.join);
-        put(&at, m->discover_response.is_removed);
-        put(&at, m->discover_response.members_hash);
-        put(&at, m->discover_response.agreement);
-        put(&at, m->discover_response.aborted_attempt);
-        put_program(&at, &m->discover_response.program);
+        put_report(&at, &m->discover_response.report);
         break;
     case ZN_CLUSTER_MSG_PROPOSE:
         put(&at, m->propose.term);
@@ -284,12 +322,11 @@ void zn_cluster_message_encode(uint8_t *at, const struct zn_cluster_message *m)
     case ZN_CLUSTER_MSG_REMOVAL:
     case ZN_CLUSTER_MSG_REMOVAL_RESPONSE:
         put(&at, m->removal.shard);
-        put(&at, m->removal.log_id);
+        put(&at, m->removal.group_id);
         put(&at, m->removal.term);
         put(&at, m->removal.last_index);
         break;
     case ZN_CLUSTER_MSG_RAFT:
-    case ZN_CLUSTER_MSG_WRONG_LOG:
     case ZN_CLUSTER_MSG_SNAPSHOTTING:
     case ZN_CLUSTER_MSG_REMOVED: break;
     }
@@ -299,19 +336,11 @@ void zn_cluster_message_encode(uint8_t *at, const struct zn_cluster_message *m)
 static bool decode_discover_response(struct zn_reader *in, struct zn_discover_response *response)
 {
     response->asker_id = get(in);
-    response->storage_id = get(in);
-    response->backup_id = get(in);
     response->backup_index = get(in);
     uint64_t join = get(in);
-    response->is_removed = get(in) != 0;
-    response->members_hash = get(in);
-    uint64_t agreement = get(in);
-    response->aborted_attempt = get(in);
-    if (!get_program(in, &response->program) || join > ZN_JOIN_AS_FOUNDER ||
-        agreement > ZN_AGREEMENT_RIVAL)
+    if (!get_report(in, &response->report) || join > ZN_JOIN_AS_INITIAL_MEMBER)
         return false;
     response->join = (enum zn_join)join;
-    response->agreement = (enum zn_agreement)agreement;
     return true;
 }
 
@@ -371,10 +400,7 @@ bool zn_cluster_message_decode(struct zn_reader in, enum zn_cluster_message_type
     switch (type) {
     case ZN_CLUSTER_MSG_DISCOVER:
         m->discover.member_id = get(&in);
-        m->discover.members_hash = get(&in);
-        m->discover.pledge.founder = get(&in);
-        m->discover.pledge.attempt = get(&in);
-        return true;
+        return get_report(&in, &m->discover.report);
     case ZN_CLUSTER_MSG_DISCOVER_RESPONSE:
         return decode_discover_response(&in, &m->discover_response);
     case ZN_CLUSTER_MSG_PROPOSE: return decode_propose(&in, &m->propose);
@@ -422,11 +448,10 @@ bool zn_cluster_message_decode(struct zn_reader in, enum zn_cluster_message_type
     case ZN_CLUSTER_MSG_REMOVAL:
     case ZN_CLUSTER_MSG_REMOVAL_RESPONSE:
         m->removal.shard = get(&in);
-        m->removal.log_id = get(&in);
+        m->removal.group_id = get(&in);
         m->removal.term = get(&in);
         m->removal.last_index = get(&in);
         return m->removal.shard < ZN_SHARDS_MAX;
-    case ZN_CLUSTER_MSG_WRONG_LOG:
     case ZN_CLUSTER_MSG_SNAPSHOTTING:
     case ZN_CLUSTER_MSG_REMOVED: return true;
     case ZN_CLUSTER_MSG_RAFT: return false;

@@ -2,7 +2,7 @@
 /*
  * The messages between the drivers of two replicas. Any of them may be lost.
  *
- *     | hash of the log's name | type (1 byte) | the sender's log id | body |
+ *     | hash of the log's name | type (1 byte) | the sender's group id | body |
  *
  * Every other number is a little-endian 64-bit word. docs/reference/wire.md, section 13, has the
  * fields of each type in their order.
@@ -12,25 +12,24 @@
 
 #include "base/alarm.h"
 #include "base/bitmap.h"
+#include "base/bootstrap_record.h"
 #include "base/buffer.h"
 #include "base/caller.h"
 #include "base/fitness.h"
 #include "base/limits.h"
-#include "base/pledge.h"
 #include "base/program.h"
 #include "base/ranges.h"
 #include "zmqnet.h"
 
 #define ZN_CLUSTER_HEADER_BYTES (8 + 1 + 8)
 
-/* Lower types are those of zmqnet 0.2.0 and earlier, which are refused by name. */
+/* Lower types are those of zmqnet 0.3.0 and earlier. Such messages are reported and ignored. */
 enum zn_cluster_message_type {
-    ZN_CLUSTER_MSG_RAFT = 32, /* the body is one of raft/codec.h */
+    ZN_CLUSTER_MSG_RAFT = 64, /* the body is one of raft/codec.h */
     ZN_CLUSTER_MSG_DISCOVER,
     ZN_CLUSTER_MSG_DISCOVER_RESPONSE,
     ZN_CLUSTER_MSG_PROPOSE,
-    ZN_CLUSTER_MSG_WRONG_LOG, /* no body: the receiver has a different log than the sender */
-    ZN_CLUSTER_MSG_REMOVED,   /* no body: the receiver is not in the sender's peers file */
+    ZN_CLUSTER_MSG_REMOVED, /* no body: the receiver is not in the sender's peers file */
     ZN_CLUSTER_MSG_PROGRESS,
     ZN_CLUSTER_MSG_CHECKSUM,
     ZN_CLUSTER_MSG_CHECKSUM_RESPONSE,
@@ -40,7 +39,7 @@ enum zn_cluster_message_type {
     ZN_CLUSTER_MSG_PROPOSE_REFUSED,
     ZN_CLUSTER_MSG_SNAPSHOTTING, /* no body: the sender is taking a snapshot (snapshot_policy.h) */
     ZN_CLUSTER_MSG_QUIESCE,
-    /* These have the name of a sharded log, and no log id. */
+    /* These have the name of a sharded log, and no group id. */
     ZN_CLUSTER_MSG_SHARD_REPORT,
     ZN_CLUSTER_MSG_HEARTBEAT,
     ZN_CLUSTER_MSG_HEARTBEAT_RESPONSE,
@@ -52,41 +51,55 @@ enum zn_cluster_message_type {
 struct zn_cluster_header {
     uint64_t name_hash; /* 0: the log has no name */
     enum zn_cluster_message_type type;
-    uint64_t log_id; /* 0: the sender belongs to no log yet */
+    uint64_t group_id; /* as in struct zn_log_origin; 0: the sender belongs to no log yet */
 };
 
-/* Discover (bootstrap.h): is there a log? It also announces the sender's id to the leader. */
+/* What identity.h needs to know about a copy of a log. */
+struct zn_standing {
+    uint64_t serving_us; /* for how long the log has been serving; 0: it is not serving */
+    bool is_held;        /* the copy is held back */
+    bool is_removed;     /* the replica has no role, and knows that its removal is committed */
+};
+
+/* The sender's whole state in the protocol of bootstrap.h. */
+struct zn_bootstrap_report {
+    struct zn_identity identity; /* durable */
+    uint64_t backup_id;          /* from which its log started, or which it wants to restore */
+    struct zn_prepare_vote vote; /* durable */
+    bool log_exists, has_run;    /* as in struct zn_bootstrap_record */
+    struct zn_standing standing;
+
+    uint64_t storage_id;
+    uint64_t peers_hash;
+    bool consents; /* a log may be bootstrapped with the sender */
+    bool is_rival; /* the sender might bootstrap a log without the receiver */
+
+    /* The coordinator asks this data directory of the receiver to vote. Otherwise all are 0. */
+    uint64_t asked_attempt, asked_storage_id;
+    uint32_t asked_version;   /* of the program, for the initial configuration */
+    uint64_t aborted_attempt; /* for which the receiver has voted, if the sender has aborted it */
+
+    struct zn_program program;
+};
+
+/* Discover asks whether there is a log. It also announces the sender's member id to the leader. */
 struct zn_discover {
-    uint64_t member_id;      /* of a new data directory: its storage id */
-    uint64_t members_hash;   /* of the names and roles that its peers file gives the log */
-    struct zn_pledge pledge; /* durable; a founder's own asks the receiver for the same */
+    uint64_t member_id; /* of a new data directory: its storage id */
+    struct zn_bootstrap_report report;
 };
 
-/* How the sender of a Discover could join the responder's log. */
+/* How the sender of a Discover could join the responder's group (join.h). */
 enum zn_join {
-    ZN_JOIN_NONE,       /* there is no log, or it has no leader */
-    ZN_JOIN_BY_LEADER,  /* a leader can add it */
-    ZN_JOIN_AS_FOUNDER, /* the first configuration has its id */
-};
-
-/* What the responder's peers file makes of the asker's members. */
-enum zn_agreement {
-    ZN_AGREEMENT_SAME,
-    ZN_AGREEMENT_OTHER,
-    ZN_AGREEMENT_RIVAL, /* other, and the responder might found a log without the asker */
+    ZN_JOIN_NONE,              /* there is no log, or it has no leader */
+    ZN_JOIN_BY_LEADER,         /* a leader can add it */
+    ZN_JOIN_AS_INITIAL_MEMBER, /* the initial configuration contains its id */
 };
 
 struct zn_discover_response {
-    uint64_t asker_id;     /* echoed */
-    uint64_t storage_id;   /* of the responder; 0: no log may be founded with it */
-    uint64_t backup_id;    /* of the backup with which its log begins; 0: with none */
-    uint64_t backup_index; /* the last entry of that backup */
+    uint64_t asker_id;     /* the echoed member id */
+    uint64_t backup_index; /* the last entry of the backup from which the group started; or 0 */
     enum zn_join join;
-    bool is_removed;       /* it knows that its removal from its log is committed */
-    uint64_t members_hash; /* echoed */
-    enum zn_agreement agreement;
-    uint64_t aborted_attempt;  /* the asker's, if the responder began it and gave it up; or 0 */
-    struct zn_program program; /* its version, then its name in ZN_NAME_MAX bytes, padded with 0 */
+    struct zn_bootstrap_report report;
 };
 
 /* Propose: a follower forwards a command to the leader. The follower sees the entry when it is
@@ -184,19 +197,6 @@ struct zn_heartbeat_response {
     struct zn_bitmap refused; /* those of them that the follower does not have quiesced under it */
 };
 
-/* As in founding.h. */
-struct zn_founding_report {
-    uint64_t file_hash, storage_id;
-    bool consents, has_run, has_heard;
-    struct zn_pledge pledge; /* this and has_heard as on its disk */
-    /* From a founder: asks this data directory of the receiver for a pledge; attempt 0: does
-     * not. */
-    uint64_t asked_attempt, asked_storage_id;
-    uint32_t asked_version;
-    uint64_t aborted_attempt; /* the receiver's; or 0 */
-    struct zn_program program;
-};
-
 /* What a replica is to each shard. The last two only of those that it leads. */
 enum zn_shard_set {
     ZN_SHARDS_STORED, /* it has the files of a log that has begun, in any role or state */
@@ -214,8 +214,11 @@ enum zn_shard_set {
 /* ShardReport (log/shard_map.h): the whole state of the sender. */
 struct zn_shard_report {
     uint64_t shards_n;
-    struct zn_founding_report founding;
+    struct zn_bootstrap_report bootstrap;
     struct zn_bitmap sets[ZN_SHARD_SETS];
+    uint64_t generations_hash; /* log/generations.h */
+    /* One word for each shard. It is empty if the receiver has reported the same hash. */
+    struct zn_reader generations;
     /* The rest of the message: contacts (contact.h), each behind a word with its length. */
     struct zn_reader unlisted;
 };
@@ -224,7 +227,7 @@ struct zn_shard_report {
  * message as the response. All but the first are 0 while the sender has no log. */
 struct zn_removal {
     uint64_t shard;
-    uint64_t log_id, term, last_index;
+    uint64_t group_id, term, last_index;
 };
 
 /* Any message but those of Raft. */

@@ -41,13 +41,13 @@ bool zn_redundancy_is_fresh(const struct zn_quorum_response *response, uint64_t 
     return now_us - response->sent_us <= ZN_RAFT_ELECTION_US;
 }
 
-bool zn_redundancy_is_removed(const struct zn_raft_status *raft, uint64_t log_id,
+bool zn_redundancy_is_removed(const struct zn_raft_status *raft, uint64_t group_id,
                               const char *replica, const struct zn_removal *theirs)
 {
     struct zn_raft_configuration conf;
     if (raft->leader_id == 0 || raft->leader_id != raft->member_id)
         return false;
-    if (theirs->log_id != 0 && theirs->log_id != log_id)
+    if (theirs->group_id != 0 && theirs->group_id != group_id)
         return false;
     bool is_deposed = raft->term < theirs->term && raft->commit_index < theirs->last_index;
     ZN_SOMETIMES(is_deposed, "a deposed leader is asked to confirm a removal");

@@ -25,7 +25,7 @@ bool zn_redundancy_is_fresh(const struct zn_quorum_response *response, uint64_t 
 /* Whether `replica`, whose copy of a shard `theirs` describes, may delete that copy: we lead, its
  * removal is committed, and we are not behind it. The last condition guards against a deposed
  * leader, which might not know that the replica was added again. */
-bool zn_redundancy_is_removed(const struct zn_raft_status *raft, uint64_t log_id,
+bool zn_redundancy_is_removed(const struct zn_raft_status *raft, uint64_t group_id,
                               const char *replica, const struct zn_removal *theirs);
 
 #endif

@@ -16,8 +16,9 @@
  * and src/log carry them out. Each file calls only files further down; `make tidy` checks the
  * order.
  *
- *   bootstrap.c        founds a log or joins one; tells different logs apart
- *   founding.c         founds all shards of a log at once
+ *   identity.c         which of two logs of the same name continues
+ *   join.c             the initial configurations, and how a replica joins a log
+ *   bootstrap.c        the two-phase commit that starts a log
  *   membership.c       makes the configuration follow the peers file
  *   upgrade.c          which version of the program is in effect
  *   plan.c             the next single-server change towards the peers file

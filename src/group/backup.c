@@ -184,7 +184,7 @@ int zn_backup_serve_position(struct zn_group *group, uint64_t token)
     struct zn_log_response position = {
         .operation = ZN_LOG_POSITION,
         .holds = holding(group, &raft),
-        .log_id = group->bootstrap.own.log_id,
+        .log_id = zn_group_id(group),
         .term = raft.last_term,
         .index = raft.last_index,
     };

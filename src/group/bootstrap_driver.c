@@ -4,36 +4,35 @@
 #include <assert.h>
 #include <inttypes.h>
 
+#include "cluster/join.h"
 #include "cluster/upgrade.h"
 #include "group/calls_driver.h"
 #include "group/internal.h"
 #include "group/outbox.h"
 #include "group/startup.h"
+#include "os/clock.h"
 #include "os/entropy.h"
+#include "runtime/bootstrap_events.h"
+#include "runtime/replicas.h"
+
+#define DISCOVER_INTERVAL_US (100 * ZN_MS)
 
 void zn_bootstrap_driver_init(struct zn_group *group)
 {
-    const struct zn_log_origin *origin = &group->startup.origin;
     const struct zn_metadata *metadata = zn_store_metadata(group->store);
-    const struct zn_bootstrap_identity own = {
-        .storage_id = metadata->storage_id,
-        .log_id = origin->log_id,
-        .backup_id = origin->backup_id,
-        .backup_index = origin->backup_index,
-        .knows_of_log = metadata->knows_of_log,
-        .pledge = metadata->pledge,
-        .backup_program = group->startup.found.snapshot_program,
-    };
+    const struct zn_recovered *found = &group->startup.found;
     const struct zn_bootstrap_options options = {
-        .restores = group->options.restore != NULL,
-        .only_joins = group->options.replace,
+        .participants = ZN_PARTICIPANTS_WITH_ROLE,
+        .storage_id = metadata->storage_id,
         .program = zn_roster_self(&group->roster)->announced,
+        .only_joins = group->options.replace,
+        .restores = group->options.restore != NULL,
+        .backup_id = group->startup.origin.backup_id,
+        .source_id = found->snapshot_identity.log_id,
         .seed = zn_rand_incarnation(),
     };
-    zn_bootstrap_init(&group->bootstrap, &own, options);
-    zn_bootstrap_follow_file(&group->bootstrap, &group->roster, group->actor.now_us);
-    group->bootstrap_driver.knows_of_log = own.knows_of_log;
-    group->bootstrap_driver.pledge = own.pledge;
+    zn_bootstrap_init(&group->bootstrap, &group->roster, &options, &metadata->bootstrap);
+    group->applier.machine.identity = metadata->bootstrap.identity;
 }
 
 /* A replica that hears of its committed removal takes a new member id (raft/recovery.c), and keeps
@@ -47,68 +46,57 @@ static bool is_removed(const struct zn_group *group)
     return self->member.id != 0 || status.configuration_index <= status.commit_index;
 }
 
-/* ---- recording that there is a log, or a pledge ---- */
+/* ---- the record, and the origin of the group ---- */
 
+/* The log id reaches the disk together with the origin, in one write. */
+static void start_write(struct zn_group *group)
+{
+    bool starts_group = zn_bootstrap_is_decided(&group->bootstrap) && zn_group_id(group) == 0;
+    const struct zn_bootstrap_record *record = zn_bootstrap_start_write(&group->bootstrap);
+    if (starts_group)
+        zn_store_begin_log(group->store, &group->startup.origin, record);
+    else
+        zn_store_save_bootstrap(group->store, record, 0);
+}
+
+static void write_if_due(struct zn_group *group)
+{
+    if (zn_bootstrap_must_write(&group->bootstrap) && !zn_group_is_stopped(group) &&
+        group->actor.now_us >= group->bootstrap_driver.next_write_us)
+        start_write(group);
+}
+
+static void end_write(struct zn_group *group, int rc)
+{
+    struct zn_bootstrap_driver *driver = &group->bootstrap_driver;
+    zn_bootstrap_written(&group->bootstrap, rc == 0);
+    driver->next_check_us = 0;
+    if (rc == 0) {
+        driver->next_discover_us = 0;
+    } else {
+        driver->has_failed = true;
+        driver->next_write_us = group->actor.now_us + ZN_RAFT_RETRY_US;
+    }
+}
+
+/* The store reports a failure of this write itself. */
 void zn_bootstrap_driver_recorded(struct zn_group *group, const struct zn_store_completion *saved)
 {
-    group->bootstrap_driver.record = saved->rc == 0 ? ZN_RECORD_DURABLE : ZN_RECORD_FAILED;
-    if (saved->rc == 0)
-        zn_bootstrap_recorded(&group->bootstrap, group->bootstrap_driver.pledge);
-    else
-        group->bootstrap_driver.has_failed = true; /* the store has reported the fault */
+    end_write(group, saved->rc);
 }
 
-static void record_if_due(struct zn_group *group)
+static void report_start(struct zn_group *group)
 {
-    const struct zn_bootstrap_identity *own = &group->bootstrap.own;
-    struct zn_bootstrap_driver *driver = &group->bootstrap_driver;
-    if (group->bootstrap.state != ZN_BOOTSTRAP_DISCOVERING || driver->record == ZN_RECORD_SAVING)
-        return;
-    bool is_due =
-        driver->knows_of_log != own->knows_of_log || driver->pledge.attempt != own->pledge.attempt;
-    if (driver->record == ZN_RECORD_FAILED)
-        is_due = !zn_store_backs_off(group->store, ZN_WORK_METADATA, group->actor.now_us);
-    if (!is_due)
-        return;
-    driver->knows_of_log = own->knows_of_log;
-    driver->pledge = own->pledge;
-    driver->record = ZN_RECORD_SAVING;
-    const struct zn_bootstrap_record record = {.knows_of_log = own->knows_of_log,
-                                               .pledge = own->pledge};
-    zn_store_save_bootstrap(group->store, record);
-}
-
-/* ---- making the log id durable ---- */
-
-/* After a full or failing disk, the next response tries again. */
-static void persist_failed(struct zn_group *group, const struct zn_fault *fault, int rc)
-{
-    if (rc != ZMQNET_ESYSTEM)
-        zn_events_report_fault(&group->actor, ZN_STOP, fault, NULL);
-    else if (!group->bootstrap_driver.has_failed)
-        zn_events_report_fault(&group->actor, ZN_CONTINUE, fault, NULL);
-    group->bootstrap_driver.has_failed = true;
-    zn_bootstrap_persisted(&group->bootstrap, 0);
-}
-
-void zn_bootstrap_driver_persisted(struct zn_group *group, const struct zn_store_completion *begun)
-{
-    if (begun->rc != 0) {
-        persist_failed(group, &begun->fault, begun->rc);
-        return;
-    }
-    zn_bootstrap_persisted(&group->bootstrap, group->startup.origin.log_id);
-    zn_startup_start_raft(group, &begun->recovered);
-    zn_calls_driver_restart_reads(group);
-    if (!group->bootstrap.is_founder && group->bootstrap.options.restores)
-        zn_startup_report_leftover_restore(group);
+    bool is_initial_member = group->bootstrap_driver.is_initial_member;
     bool is_shared = zn_store_place(group->store).name[0] != '\0';
-    if (!group->bootstrap.is_founder)
+    if (!is_initial_member && group->bootstrap.options.restores)
+        zn_startup_report_leftover_restore(group);
+    if (!is_initial_member)
         zn_events_report(&group->actor, ZN_CONTINUE, ZMQNET_RAFT_EVENT_JOINING,
                          "the %s is new, and the others have a log: they send it, and until then "
                          "this replica neither votes nor counts",
                          is_shared ? "subdirectory" : "data directory");
-    else if (group->bootstrap.own.backup_id != 0)
+    else if (group->startup.origin.backup_id != 0)
         zn_events_report(&group->actor, ZN_CONTINUE, ZMQNET_RAFT_EVENT_BOOTSTRAPPED,
                          "a new log begins with the state of the backup");
     else
@@ -117,159 +105,54 @@ void zn_bootstrap_driver_persisted(struct zn_group *group, const struct zn_store
                          is_shared ? "subdirectories" : "data directories");
 }
 
-/* Takes over the reference to the first configuration, which only the founder has. */
-static void start_persisting(struct zn_group *group, uint64_t log_id,
-                             struct zn_raft_command *first_configuration)
+void zn_bootstrap_driver_persisted(struct zn_group *group, const struct zn_store_completion *begun)
 {
-    struct zn_log_origin *origin = &group->startup.origin;
-    assert(group->bootstrap.state == ZN_BOOTSTRAP_PERSISTING);
-    assert(!group->raft);
-    origin->log_id = log_id;
-    origin->backup_id = group->bootstrap.own.backup_id;
-    origin->backup_index = group->bootstrap.own.backup_index;
-    zn_raft_command_drop(&origin->members);
-    origin->members = first_configuration;
-    zn_store_begin_log(group->store, origin);
+    ZN_SOMETIMES(begun->rc != 0, "bootstrapping or joining fails at the disk");
+    if (begun->rc != 0 && begun->rc != ZMQNET_ESYSTEM)
+        zn_events_report_fault(&group->actor, ZN_STOP, &begun->fault, NULL);
+    else if (begun->rc != 0 && !group->bootstrap_driver.has_failed)
+        zn_events_report_fault(&group->actor, ZN_CONTINUE, &begun->fault, NULL);
+    end_write(group, begun->rc);
+    if (begun->rc != 0)
+        return;
+    group->applier.machine.identity = group->bootstrap.durable.identity;
+    zn_startup_start_raft(group, &begun->recovered);
+    zn_calls_driver_restart_reads(group);
+    report_start(group);
 }
 
-void zn_bootstrap_driver_begin_with(struct zn_group *group, uint64_t log_id,
-                                    struct zn_raft_command *first_configuration)
+void zn_bootstrap_driver_begin_with(struct zn_group *group, const struct zn_group_origin *agreed)
 {
-    zn_bootstrap_found(&group->bootstrap);
-    start_persisting(group, log_id, zn_raft_command_ref(first_configuration));
+    if (!zn_bootstrap_is_decided(&group->bootstrap)) {
+        zn_bootstrap_adopt(&group->bootstrap, agreed->identity, 0);
+        group->bootstrap_driver.is_initial_member = true;
+        group->startup.origin.group_id = agreed->group_id;
+        group->startup.origin.members = zn_raft_command_ref(agreed->first_configuration);
+    }
+    start_write(group);
 }
 
-static void found(struct zn_group *group)
+/* The attempt becomes the group id. It is also the log id, unless the owner has one already. */
+static void commit(struct zn_group *group)
 {
-    uint64_t log_id = zn_rand_incarnation();
-    struct zn_raft_command *first =
-        zn_bootstrap_first_configuration(&group->bootstrap, &group->roster);
-    if (first)
-        start_persisting(group, log_id, first);
-    else
+    struct zn_startup *startup = &group->startup;
+    struct zn_identity *identity = &group->bootstrap.wanted.identity;
+    group->bootstrap_driver.is_initial_member = true;
+    startup->origin.group_id = identity->log_id;
+    if (group->owner.identity) {
+        *identity = group->owner.identity(group->actor.handle);
+        identity->generation = zn_identity_next_generation(
+            identity->generation, startup->found.snapshot_identity.generation,
+            zn_clock_read_us(CLOCK_REALTIME));
+    }
+    assert(identity->log_id != 0 && !startup->origin.members);
+    startup->origin.members = zn_join_initial_configuration(&group->bootstrap, &group->roster,
+                                                            &startup->found.snapshot_program);
+    if (!startup->origin.members)
         zn_events_out_of_memory(&group->actor);
 }
 
-/* Before each call that may found the log. */
-static void update_veto(struct zn_group *group)
-{
-    const struct zn_group_owner *owner = &group->owner;
-    group->bootstrap.is_vetoed = owner->may_begin_log && !owner->may_begin_log(group->actor.handle);
-}
-
-static void try_found(struct zn_group *group)
-{
-    update_veto(group);
-    if (zn_bootstrap_try_found(&group->bootstrap, &group->roster, group->actor.now_us) ==
-        ZN_BOOTSTRAP_FOUND)
-        found(group);
-}
-
-/* ---- what the replica waits for ---- */
-
-static const char *backup_mismatch(const struct zn_bootstrap *bootstrap, int slot)
-{
-    if (bootstrap->own.backup_id == 0)
-        return "begins with a backup, and this replica with none";
-    if (bootstrap->replicas[slot].backup_id == 0)
-        return "begins with no backup";
-    return "begins with a different backup";
-}
-
-static void report_obstacle(struct zn_group *group, struct zn_obstacle obstacle)
-{
-    const char *peer = "";
-    if (obstacle.slot != ZN_NO_SLOT)
-        peer = group->roster.replicas[obstacle.slot].name;
-    switch (obstacle.kind) {
-    case ZN_OBSTACLE_NONE: break;
-    case ZN_OBSTACLE_LOST_MAJORITY:
-        zn_events_report(&group->actor, ZN_CONTINUE, ZMQNET_RAFT_EVENT_WAITING,
-                         "the data directory is new, and most other replicas have lost theirs, "
-                         "too: start them with the directories that they had, or restore a backup");
-        break;
-    case ZN_OBSTACLE_SEVERAL_LOGS:
-        zn_events_report(&group->actor, ZN_CONTINUE, ZMQNET_RAFT_EVENT_WAITING,
-                         "the data directory is new, and the others have different logs: choose "
-                         "one log, and start the replicas of any other with empty directories");
-        break;
-    case ZN_OBSTACLE_ONLY_JOINS:
-        zn_events_report(
-            &group->actor, ZN_CONTINUE, ZMQNET_RAFT_EVENT_WAITING,
-            "no replica has a log, and this one may only join one: start them with "
-            "the directories that they had, or restore a backup without the option `replace`");
-        break;
-    case ZN_OBSTACLE_KNOWS_OF_LOG:
-        zn_events_report(
-            &group->actor, ZN_CONTINUE, ZMQNET_RAFT_EVENT_WAITING,
-            "this replica has heard of a log, or has begun to restore one, and begins "
-            "no empty one: start the members of that log, or start with the option `restore`; "
-            "for an empty log, name a new directory");
-        break;
-    case ZN_OBSTACLE_PLEDGED:
-        zn_events_report(&group->actor, ZN_CONTINUE, ZMQNET_RAFT_EVENT_WAITING,
-                         "%s has begun to found the log with this replica, and only it knows "
-                         "whether it has: list it in the peers file, and start it; if it is lost, "
-                         "start this replica with a new data directory",
-                         *peer ? peer : "a replica of an earlier peers file");
-        break;
-    case ZN_OBSTACLE_PEER_OTHER_MEMBERS:
-        zn_events_report(&group->actor, ZN_CONTINUE, ZMQNET_RAFT_EVENT_WAITING,
-                         "%s would found the log with other members or roles: give all replicas "
-                         "the same peers file, and run `zmqnet reload`",
-                         peer);
-        break;
-    case ZN_OBSTACLE_PEER_HAS_LOG:
-        zn_events_report(&group->actor, ZN_CONTINUE, ZMQNET_RAFT_EVENT_WAITING,
-                         "%s has a log that began with this backup, and may have gone on: start "
-                         "its members with the directories that they had, or restore what "
-                         "`zmqnet backup -n` gives",
-                         peer);
-        break;
-    case ZN_OBSTACLE_PEER_OTHER_BACKUP:
-        zn_events_report(&group->actor, ZN_CONTINUE, ZMQNET_RAFT_EVENT_WAITING,
-                         "%s %s: start all replicas with the option `restore` and the same backup",
-                         peer, backup_mismatch(&group->bootstrap, obstacle.slot));
-        break;
-    case ZN_OBSTACLE_PEER_OTHER_PROGRAM:
-        zn_events_report(&group->actor, ZN_CONTINUE, ZMQNET_RAFT_EVENT_WAITING,
-                         "%s runs the program %s, and this replica %s: start the same one at all "
-                         "members and observers",
-                         peer,
-                         zn_program_text(group->bootstrap.replicas[obstacle.slot].program.name),
-                         zn_program_text(group->options.program));
-        break;
-    case ZN_OBSTACLE_PEER_REFUSES:
-        zn_events_report(&group->actor, ZN_CONTINUE, ZMQNET_RAFT_EVENT_WAITING,
-                         "%s may only join a log, and no replica has one: its messages say why",
-                         peer);
-        break;
-    case ZN_OBSTACLE_PEER_SILENT:
-        /* An owner that can veto a restore allows it only while all replicas run. */
-        zn_events_report(&group->actor, ZN_CONTINUE, ZMQNET_RAFT_EVENT_WAITING,
-                         "the restore waits for %s, which %s", peer,
-                         group->owner.may_begin_log
-                             ? "runs without this backup: start it with the option `restore`"
-                             : "does not respond: start it, or remove it from all peers files");
-        break;
-    case ZN_OBSTACLE_RENAME_OTHER_LOG:
-        zn_events_report(&group->actor, ZN_CONTINUE, ZMQNET_RAFT_EVENT_WAITING,
-                         "this replica brings the log of a sole member, and %s has a different "
-                         "log: only one replica may bring a data directory, so choose one, and "
-                         "start the others with empty ones",
-                         peer);
-        break;
-    case ZN_OBSTACLE_RENAME_SILENT:
-        zn_events_report(&group->actor, ZN_CONTINUE, ZMQNET_RAFT_EVENT_WAITING,
-                         "this replica brings the log of a sole member, and waits for %s to say "
-                         "that it has no other: start all other replicas of the peers file, with "
-                         "empty data directories",
-                         peer);
-        break;
-    }
-}
-
-/* ---- Discover ---- */
+/* ---- sending Discover ---- */
 
 /* Whether the replica may have this group, or is to have it. A restore asks all replicas. */
 static bool is_concerned(const struct zn_group *group, int slot)
@@ -281,17 +164,21 @@ static bool is_concerned(const struct zn_group *group, int slot)
            group->owner.is_holder(group->actor.handle, replica->name);
 }
 
+static struct zn_bootstrap_report report_for(struct zn_group *group, int to)
+{
+    group->bootstrap.standing.is_removed = is_removed(group);
+    return zn_bootstrap_report_for(&group->bootstrap, &group->roster, to);
+}
+
 void zn_bootstrap_driver_send(struct zn_group *group, int to)
 {
+    if (to == group->roster.self || !is_concerned(group, to))
+        return;
     struct zn_cluster_message m = {.type = ZN_CLUSTER_MSG_DISCOVER};
-    m.discover.member_id = group->bootstrap.own.storage_id;
-    m.discover.members_hash = group->bootstrap.members_hash;
-    if (group->raft)
-        m.discover.member_id = zn_group_raft_status(group).member_id;
-    else
-        m.discover.pledge = group->bootstrap.durable_pledge;
-    if (to != group->roster.self && is_concerned(group, to))
-        zn_outbox_send(group, to, &m);
+    m.discover.member_id =
+        group->raft ? zn_group_raft_status(group).member_id : group->bootstrap.options.storage_id;
+    m.discover.report = report_for(group, to);
+    zn_outbox_send(group, to, &m);
 }
 
 static void send_to_all(struct zn_group *group)
@@ -311,26 +198,26 @@ static void ask_for_programs(struct zn_group *group)
             zn_bootstrap_driver_send(group, slot);
 }
 
-void zn_bootstrap_driver_tick(struct zn_group *group)
+/* Discover continues after the bootstrap while other logs are around, and while the configuration
+ * lacks this replica, because the leader needs the member id that Discover announces. */
+static void discover_if_due(struct zn_group *group)
 {
-    record_if_due(group);
-    ask_for_programs(group);
-    /* Raft's first tick only recovers, and before its second the roster has its configuration. */
-    if (group->raft)
-        zn_raft_hold_campaign(group->raft, group->actor.now_us,
-                              zn_bootstrap_is_held(&group->bootstrap, &group->roster));
-    bool is_unlisted = group->raft && zn_group_raft_status(group).role == ZMQNET_ROLE_NONE;
-    if (!zn_bootstrap_is_discover_due(&group->bootstrap, &group->roster, is_unlisted,
-                                      group->actor.now_us))
+    struct zn_bootstrap_driver *driver = &group->bootstrap_driver;
+    const struct zn_bootstrap *bootstrap = &group->bootstrap;
+    bool has_log = zn_group_id(group) != 0;
+    bool takes_part = zn_bootstrap_is_participant(bootstrap, &group->roster, group->roster.self) ||
+                      zn_bootstrap_has_voted(bootstrap);
+    if (group->actor.now_us < driver->next_discover_us || !takes_part)
         return;
-    send_to_all(group);
-    struct zn_bootstrap *bootstrap = &group->bootstrap;
-    try_found(group);
-    record_if_due(group);
+    driver->next_discover_us =
+        group->actor.now_us + (has_log ? ZN_RAFT_ELECTION_US : DISCOVER_INTERVAL_US);
+    bool is_unlisted = group->raft && zn_group_raft_status(group).role == ZMQNET_ROLE_NONE;
+    if (!has_log || is_unlisted || bootstrap->standing.is_held || driver->has_heard_foreign)
+        send_to_all(group);
+    driver->has_heard_foreign = false;
     /* The owner reports the reason for its veto. */
-    if (!group->policy.ignores_obstacles && !bootstrap->is_vetoed)
-        report_obstacle(group,
-                        zn_bootstrap_take_obstacle(bootstrap, &group->roster, group->actor.now_us));
+    if (!has_log && !group->policy.waits_silently && !bootstrap->is_vetoed)
+        zn_bootstrap_report_blocked(&group->actor, &group->bootstrap);
 }
 
 void zn_bootstrap_driver_check_member_id(struct zn_group *group)
@@ -347,16 +234,138 @@ void zn_bootstrap_driver_check_member_id(struct zn_group *group)
                      "until then this replica neither votes nor counts");
 }
 
-void zn_bootstrap_driver_receive(struct zn_group *group, int from,
+/* ---- the tick ---- */
+
+static void step(struct zn_group *group)
+{
+    struct zn_bootstrap *bootstrap = &group->bootstrap;
+    const struct zn_group_owner *owner = &group->owner;
+    if (owner->may_bootstrap && bootstrap->options.restores && !zn_bootstrap_is_decided(bootstrap))
+        bootstrap->is_vetoed = !owner->may_bootstrap(group->actor.handle);
+    if (zn_bootstrap_step(bootstrap, &group->roster, group->actor.now_us))
+        commit(group);
+}
+
+/* The owner has compared whole logs. What is left to check is that this copy belongs to its log,
+ * and is of the latest generation. */
+static void check_against_owner(struct zn_group *group)
+{
+    struct zn_bootstrap *bootstrap = &group->bootstrap;
+    const struct zn_identity *own = &bootstrap->durable.identity;
+    const struct zn_identity required = group->owner.identity(group->actor.handle);
+    if (own->log_id != required.log_id)
+        zn_events_report(
+            &group->actor, ZN_STOP, ZMQNET_RAFT_EVENT_MISMATCH,
+            "these files belong to a different log (%016" PRIx64 ") than the data "
+            "directory (%016" PRIx64 "). To move them aside, create the file %s in the "
+            "data directory and restart the replica",
+            own->log_id, required.log_id, zn_datafile_removal(group->options.name).name);
+    else if (own->generation < required.generation || bootstrap->durable.has_yielded)
+        zn_identity_yield(bootstrap, (struct zn_yield){.reason = ZN_YIELD_GENERATION});
+}
+
+static void check_against_peers(struct zn_group *group)
+{
+    struct zn_bootstrap *bootstrap = &group->bootstrap;
+    const struct zn_blocked hold = zn_identity_update_hold(bootstrap, &group->roster);
+    if (group->actor.now_us < group->bootstrap_driver.next_check_us)
+        return;
+    group->bootstrap_driver.next_check_us = group->actor.now_us + ZN_RAFT_HEARTBEAT_US;
+    step(group); /* forgets the reports of peers that are down */
+    bootstrap->standing.is_removed = is_removed(group);
+    zn_identity_track_serving(bootstrap, &group->roster, zn_group_raft_status(group).leader_id != 0,
+                              group->actor.now_us);
+    zn_identity_judge(bootstrap, &group->roster, group->actor.now_us);
+    if (!zn_identity_is_yielding(bootstrap))
+        zn_bootstrap_report_hold(&group->actor, bootstrap, hold);
+    zn_bootstrap_report_foreign(&group->actor, bootstrap);
+}
+
+static void check_identity(struct zn_group *group)
+{
+    const struct zn_bootstrap *bootstrap = &group->bootstrap;
+    if (!zn_identity_is_yielding(bootstrap))
+        (group->owner.identity ? check_against_owner : check_against_peers)(group);
+    if (!zn_identity_is_yielding(bootstrap))
+        return;
+    atomic_store(&group->calls.is_closed, true);
+    if (zn_identity_may_stop(bootstrap))
+        zn_bootstrap_report_yield(&group->actor, bootstrap);
+}
+
+void zn_bootstrap_driver_tick(struct zn_group *group)
+{
+    struct zn_bootstrap *bootstrap = &group->bootstrap;
+    if (zn_group_id(group) == 0)
+        step(group);
+    else
+        check_identity(group);
+    write_if_due(group);
+    /* Raft's first tick only recovers, and before its second the roster has its configuration. */
+    if (group->raft)
+        zn_raft_hold_campaign(group->raft, group->actor.now_us, bootstrap->standing.is_held);
+    ask_for_programs(group);
+    discover_if_due(group);
+}
+
+/* ---- receiving ---- */
+
+static bool is_other_group(const struct zn_group *group, uint64_t group_id)
+{
+    return group_id != 0 && zn_group_id(group) != 0 && group_id != zn_group_id(group);
+}
+
+bool zn_bootstrap_driver_admits(struct zn_group *group, int from,
+                                const struct zn_cluster_header *header)
+{
+    if (zn_replicas_is_from_old_version(&group->actor, from, header->type))
+        return false;
+    if (header->group_id != 0)
+        zn_bootstrap_note_log(&group->bootstrap);
+    bool is_foreign = is_other_group(group, header->group_id);
+    if (is_foreign && group->owner.identity)
+        return false; /* the owner compares the logs */
+    group->bootstrap_driver.has_heard_foreign |= is_foreign;
+    if (!is_foreign && !zn_identity_is_suspended(&group->bootstrap))
+        return true;
+    return header->type == ZN_CLUSTER_MSG_DISCOVER ||
+           header->type == ZN_CLUSTER_MSG_DISCOVER_RESPONSE;
+}
+
+/* Returns false if the report is about a copy that this group must never join. */
+static bool receive_report(struct zn_group *group, int from, uint64_t group_id,
+                           const struct zn_bootstrap_report *report)
+{
+    const struct zn_identity *theirs = &report->identity;
+    if ((group_id == 0) != (theirs->log_id == 0))
+        return false; /* no correct replica sends this */
+    if (group->owner.identity && theirs->log_id != 0) {
+        const struct zn_identity required = group->owner.identity(group->actor.handle);
+        if (theirs->log_id != required.log_id || theirs->generation < required.generation)
+            return false;
+    }
+    zn_bootstrap_receive(&group->bootstrap, &group->roster, from, report, group->actor.now_us);
+    group->bootstrap_driver.next_check_us = 0;
+    return true;
+}
+
+void zn_bootstrap_driver_receive(struct zn_group *group, int from, uint64_t group_id,
                                  const struct zn_discover *request)
 {
+    if (!receive_report(group, from, group_id, &request->report))
+        return;
     const struct zn_raft_status status = zn_group_raft_status(group);
-    const struct zn_cluster_message response = {
-        .type = ZN_CLUSTER_MSG_DISCOVER_RESPONSE,
-        .discover_response = zn_bootstrap_respond(&group->bootstrap, &group->roster, from, &status,
-                                                  is_removed(group), request),
+    uint64_t backup_index = group->startup.origin.backup_index;
+    struct zn_cluster_message m = {.type = ZN_CLUSTER_MSG_DISCOVER_RESPONSE};
+    m.discover_response = (struct zn_discover_response){
+        .asker_id = request->member_id,
+        .backup_index = backup_index,
+        .join = zn_join_offer(&status, backup_index, request->member_id),
+        .report = report_for(group, from),
     };
-    zn_outbox_send(group, from, &response);
+    zn_outbox_send(group, from, &m);
+    if (is_other_group(group, group_id))
+        return;
     if (zn_roster_is_copied(&group->roster, request->member_id)) {
         zn_events_report(&group->actor, ZN_STOP, ZMQNET_RAFT_EVENT_MISMATCH,
                          "%s runs on a copy of this data directory, and each may have entries that "
@@ -366,70 +375,29 @@ void zn_bootstrap_driver_receive(struct zn_group *group, int from,
         return;
     }
     (void)zn_roster_announce(&group->roster, from, request->member_id, group->actor.now_us);
-    try_found(group); /* the request may have brought the last pledge */
 }
 
-void zn_bootstrap_driver_receive_response(struct zn_group *group, int from, uint64_t log_id,
+void zn_bootstrap_driver_receive_response(struct zn_group *group, int from, uint64_t group_id,
                                           const struct zn_discover_response *response)
 {
+    struct zn_bootstrap *bootstrap = &group->bootstrap;
+    if (!receive_report(group, from, group_id, &response->report) ||
+        is_other_group(group, group_id))
+        return;
     if (group->roster.replicas[from].is_up)
-        group->roster.replicas[from].announced = response->program;
-    update_veto(group);
-    switch (zn_bootstrap_receive(&group->bootstrap, &group->roster, from, log_id, response,
-                                 group->actor.now_us)) {
-    case ZN_BOOTSTRAP_WAIT: break;
-    case ZN_BOOTSTRAP_FOUND: found(group); break;
-    case ZN_BOOTSTRAP_JOIN: start_persisting(group, log_id, NULL); break;
-    case ZN_BOOTSTRAP_STOP_LOG_EXISTS:
-        if (group->policy.restore_awaits_removal)
-            break;
-        zn_events_report(
-            &group->actor, ZN_STOP, ZMQNET_RAFT_EVENT_MISMATCH,
-            "%s still has a log, which did not begin with this backup, so nothing is "
-            "restored: to join that log, start without the option `restore`; to give it up, stop "
-            "that replica first, and keep its directory",
-            group->roster.replicas[from].name);
-        break;
-    }
-}
-
-/* ---- another log ---- */
-
-static bool is_from_old_version(struct zn_group *group, int from, enum zn_cluster_message_type type)
-{
-    bool is_old = type < ZN_CLUSTER_MSG_RAFT;
-    if (is_old && !group->bootstrap_driver.runs_old_version[from])
-        zn_events_report(
-            &group->actor, ZN_CONTINUE, ZMQNET_RAFT_EVENT_MISMATCH,
-            "%s runs the log of zmqnet 0.2.0 or earlier, and is ignored: take a backup "
-            "with 0.2.0, and restore it with this version at all replicas",
-            group->roster.replicas[from].name);
-    group->bootstrap_driver.runs_old_version[from] = is_old;
-    return is_old;
-}
-
-bool zn_bootstrap_driver_is_same_log(struct zn_group *group, int from,
-                                     const struct zn_cluster_header *header)
-{
-    if (is_from_old_version(group, from, header->type))
-        return false;
-    enum zn_log_id_verdict verdict = zn_bootstrap_check_log_id(
-        &group->bootstrap, &group->roster, from, header->log_id, is_removed(group));
-    if (verdict == ZN_LOG_ID_OURS)
-        return true;
-
-    if (header->type != ZN_CLUSTER_MSG_WRONG_LOG)
-        zn_outbox_send(group, from, &(struct zn_cluster_message){.type = ZN_CLUSTER_MSG_WRONG_LOG});
-    if (verdict == ZN_LOG_ID_OUTVOTED)
-        zn_events_report(&group->actor, ZN_STOP, ZMQNET_RAFT_EVENT_MISMATCH,
-                         "the data directory belongs to a different log (%016" PRIx64 ") than "
-                         "those of the others (%016" PRIx64 "), and is left alone: keep it until "
-                         "you know which log you need",
-                         group->bootstrap.own.log_id, header->log_id);
-    else if (verdict == ZN_LOG_ID_NEWLY_WRONG)
-        zn_events_report(&group->actor, ZN_CONTINUE, ZMQNET_RAFT_EVENT_MISMATCH,
-                         "%s has the data directory of a different log (%016" PRIx64 "), and is "
-                         "ignored",
-                         group->roster.replicas[from].name, header->log_id);
-    return false;
+        group->roster.replicas[from].announced = response->report.program;
+    /* The offer may have been meant for an earlier data directory. */
+    if (response->asker_id != bootstrap->options.storage_id)
+        return;
+    bool is_participant =
+        zn_bootstrap_is_participant(bootstrap, &group->roster, group->roster.self);
+    if (zn_bootstrap_stops_restore(bootstrap, &group->roster, from) && is_participant &&
+        !group->policy.restore_awaits_removal)
+        zn_bootstrap_report_conflict(&group->actor, from);
+    if (!zn_join_group(bootstrap, &group->roster, from, response->join, group->actor.now_us))
+        return;
+    group->bootstrap_driver.is_initial_member = response->join == ZN_JOIN_AS_INITIAL_MEMBER;
+    group->startup.origin.group_id = group_id;
+    group->startup.origin.backup_id = response->report.backup_id;
+    group->startup.origin.backup_index = response->backup_index;
 }

@@ -94,9 +94,11 @@ static void receive_other(struct zn_group *group, int from, const struct zn_clus
     case ZN_CLUSTER_MSG_PROPOSE_REFUSED:
         zn_proposals_refused(&group->calls, &m.propose_refused);
         break;
-    case ZN_CLUSTER_MSG_DISCOVER: zn_bootstrap_driver_receive(group, from, &m.discover); break;
+    case ZN_CLUSTER_MSG_DISCOVER:
+        zn_bootstrap_driver_receive(group, from, header->group_id, &m.discover);
+        break;
     case ZN_CLUSTER_MSG_DISCOVER_RESPONSE:
-        zn_bootstrap_driver_receive_response(group, from, header->log_id, &m.discover_response);
+        zn_bootstrap_driver_receive_response(group, from, header->group_id, &m.discover_response);
         break;
     case ZN_CLUSTER_MSG_PROGRESS: zn_status_receive_progress(group, from, &m.progress); break;
     case ZN_CLUSTER_MSG_FITNESS:
@@ -123,7 +125,6 @@ static void receive_other(struct zn_group *group, int from, const struct zn_clus
     case ZN_CLUSTER_MSG_HEARTBEAT_RESPONSE:
     case ZN_CLUSTER_MSG_REMOVAL:
     case ZN_CLUSTER_MSG_REMOVAL_RESPONSE:
-    case ZN_CLUSTER_MSG_WRONG_LOG: /* handled by the check of the log id */
     case ZN_CLUSTER_MSG_RAFT: break;
     }
 }
@@ -140,7 +141,7 @@ void zn_driver_receive(struct zn_group *group, int peer, uint64_t incarnation,
         return;
     if (!zn_roster_accept_incarnation(&group->roster, from, incarnation))
         return;
-    if (!zn_bootstrap_driver_is_same_log(group, from, header))
+    if (!zn_bootstrap_driver_admits(group, from, header))
         return;
     if (header->type == ZN_CLUSTER_MSG_RAFT)
         receive_raft(group, from, body);
@@ -344,6 +345,8 @@ static void tick(struct zn_group *group)
         }
         zn_bootstrap_driver_tick(group);
     }
+    if (zn_group_is_stopped(group))
+        return;
     if (group->raft)
         tick_running(group);
     else

@@ -71,12 +71,18 @@ enum zn_group_phase zn_group_phase_of(const struct zn_group *group)
     return group->lifecycle.phase;
 }
 
+struct zn_identity zn_group_identity(const struct zn_group *group)
+{
+    return group->bootstrap.durable.identity;
+}
+
 struct zn_group_summary zn_group_summarize(const struct zn_group *group)
 {
     struct zn_group_summary summary = {
         .raft = zn_group_raft_status(group),
-        .log_id = group->bootstrap.own.log_id,
-        .is_beginning_log = group->bootstrap.state == ZN_BOOTSTRAP_PERSISTING,
+        .group_id = zn_group_id(group),
+        .is_joining_log = zn_bootstrap_is_decided(&group->bootstrap) && zn_group_id(group) == 0,
+        .has_yielded = zn_identity_has_yielded(&group->bootstrap),
         .is_closing = group->lifecycle.is_closing,
         .is_ending = zn_group_is_ending(group),
     };

@@ -50,8 +50,11 @@ enum zn_group_phase {
 struct zn_group_owner {
     /* Receives the group's events. A fatal one stops the group afterwards. */
     void (*report)(zmqnet_raft *handle, const struct zn_raft_event *event);
-    /* Whether the group may begin a new log now. Without this function, it always may. */
-    bool (*may_begin_log)(zmqnet_raft *handle);
+    /* Whether the group may bootstrap now. Without this function, it always may. */
+    bool (*may_bootstrap)(zmqnet_raft *handle);
+    /* The identity that the group must carry, with the highest generation that is known. Without
+     * this function, the group is the whole log, and applies cluster/identity.h by itself. */
+    struct zn_identity (*identity)(zmqnet_raft *handle);
     /* Whether the named replica is known to hold the group. If the function is set, Discover goes
      * only to such replicas and to those that the group's roster gives a role. */
     bool (*is_holder)(zmqnet_raft *handle, const char *replica);
@@ -87,7 +90,7 @@ struct zn_group_policy {
     /* The owner has taken over these duties. */
     bool ignores_shared_notices;   /* of the data directory, which each of its stores gets */
     bool ignores_removed_replicas; /* it does not ask them to reload the peers file */
-    bool ignores_obstacles;        /* it does not report what its bootstrap waits for */
+    bool waits_silently;           /* it does not report what its bootstrap waits for */
     bool logs_quietly;             /* as in struct zn_actor */
 
     /* A restore waits while a peer still has another log, instead of stopping the group. */
@@ -155,7 +158,8 @@ void zn_group_finish_opening(struct zn_group *group);
 
 /* What the replicas have agreed on for a new group. */
 struct zn_group_origin {
-    uint64_t log_id, member_id;
+    struct zn_identity identity;
+    uint64_t group_id, member_id;
     struct zn_raft_command *first_configuration; /* a reference; NULL: the group joins the others */
 };
 
@@ -215,13 +219,16 @@ enum zn_group_phase zn_group_phase_of(const struct zn_group *group);
 struct zn_group_summary {
     struct zn_raft_status raft; /* all zero without a Raft instance */
     int leader;                 /* its slot in the group's roster; or ZN_NO_SLOT */
-    uint64_t log_id;            /* 0: it belongs to no log yet */
-    bool is_beginning_log;      /* a log id is on its way to the disk */
+    uint64_t group_id;          /* 0: it belongs to no log yet */
+    bool is_joining_log;        /* the ids are on their way to the disk */
+    bool has_yielded;           /* it neither serves nor votes (cluster/identity.h) */
     bool is_closing;            /* since zn_group_close() */
     bool is_ending;             /* since zn_group_close() or zn_group_delete() */
 };
 
 struct zn_group_summary zn_group_summarize(const struct zn_group *group);
+/* All zero until the group belongs to a log. */
+struct zn_identity zn_group_identity(const struct zn_group *group);
 /* Whether clients should use this replica. */
 bool zn_group_is_serving(const struct zn_group *group);
 /* Adds the members' roles and progress, and a pending change, to the status. */

@@ -13,7 +13,7 @@
  *   shutdown.c           a clean stop, with its snapshot
  *   quiescence.c         an idle group that gets no turns
  *   backup.c             serves `zmqnet backup`
- *   bootstrap_driver.c   runs cluster/bootstrap.h
+ *   bootstrap_driver.c   runs cluster/bootstrap.h, cluster/join.h and cluster/identity.h
  *   membership_driver.c  runs cluster/roster.h and cluster/membership.h
  *   divergence_driver.c  runs cluster/divergence.h
  *   diff.c               entries and their replies, for `zmqnet diff`
@@ -44,9 +44,9 @@
 #include "apply/applier.h"
 #include "base/simulation.h"
 #include "cluster/admission.h"
-#include "cluster/bootstrap.h"
 #include "cluster/divergence.h"
 #include "cluster/health.h"
+#include "cluster/identity.h"
 #include "cluster/membership.h"
 #include "cluster/replay_check.h"
 #include "cluster/snapshot_policy.h"
@@ -127,13 +127,14 @@ struct zn_quiescence {
 /* ---- the other replicas ---- */
 
 struct zn_bootstrap_driver {
-    bool knows_of_log; /* of bootstrap.own, as last given to the store */
-    struct zn_pledge pledge;
-    enum { ZN_RECORD_DURABLE, ZN_RECORD_SAVING, ZN_RECORD_FAILED } record; /* of those two fields */
-    uint64_t ask_programs_us;               /* when a leader next asks for announcements */
-    bool has_failed;                        /* a write has failed, which was reported */
-    uint64_t member_id;                     /* of this replica in the last turn; 0: it had none */
-    bool runs_old_version[ZN_REPLICAS_MAX]; /* and the operator has been told */
+    uint64_t next_discover_us;
+    uint64_t next_check_us;   /* of the rules in cluster/identity.h */
+    uint64_t next_write_us;   /* after a failed write of the record */
+    uint64_t ask_programs_us; /* when a leader next asks for announcements */
+    bool has_failed;          /* a write has failed, which was reported */
+    bool has_heard_foreign;   /* a message of another log has come since the last Discover */
+    bool is_initial_member;   /* by the initial configuration; valid once the log is decided */
+    uint64_t member_id;       /* of this replica in the last turn; 0: it had none */
 };
 
 struct zn_membership_driver {
@@ -370,6 +371,12 @@ static inline bool zn_group_is_ending(const struct zn_group *group)
 static inline bool zn_group_is_stopped(const struct zn_group *group)
 {
     return group->calls.view.is_stopped;
+}
+
+/* The id for the header of the group's messages; 0 until that id is durable. */
+static inline uint64_t zn_group_id(const struct zn_group *group)
+{
+    return group->bootstrap.durable.identity.log_id != 0 ? group->startup.origin.group_id : 0;
 }
 
 /* Whether the group has a Raft instance that it drives. */

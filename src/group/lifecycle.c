@@ -146,7 +146,7 @@ static void init_from_files(struct zn_group *group)
 {
     zn_bootstrap_driver_init(group);
     zn_divergence_driver_init(group);
-    group->applier.machine.storage_id = group->bootstrap.own.storage_id;
+    group->applier.machine.storage_id = group->bootstrap.options.storage_id;
     group->options.restore = NULL; /* the string is valid only while the log is being opened */
     zn_calls_driver_tell(group);
 }
@@ -179,14 +179,14 @@ const char *zn_group_check_state(struct zn_group *group)
         return "the program cannot use its state";
     if (position.index == 0)
         return NULL;
-    if (origin->log_id == 0 && origin->backup_id != 0)
+    if (origin->group_id == 0 && origin->backup_id != 0)
         return "the program has a state already: move it aside, so that the backup can take "
                "its place";
-    if (origin->log_id == 0)
+    if (origin->group_id == 0)
         return "the data directory is new, but the program's state on disk is not: start "
                "with the directory that belongs to it; or move the state aside, and the "
                "other members send theirs";
-    machine->is_foreign = position.log_id != origin->log_id;
+    machine->is_foreign = position.log_id != origin->group_id;
     machine->on_disk_index = machine->is_foreign ? 0 : position.index;
     if (machine->is_foreign && zn_store_metadata(group->store)->snapshot_index == 0)
         return ZN_FOREIGN_STATE_TEXT;
@@ -256,11 +256,10 @@ static void create(struct zn_group *group)
 
 static void begin(struct zn_group *group)
 {
-    const struct zn_group_origin *origin = &group->lifecycle.origin;
-    if (group->bootstrap.state == ZN_BOOTSTRAP_DONE)
+    if (zn_group_id(group) != 0)
         enter(group, ZN_GROUP_HELD);
     else if (start_job(group))
-        zn_bootstrap_driver_begin_with(group, origin->log_id, origin->first_configuration);
+        zn_bootstrap_driver_begin_with(group, &group->lifecycle.origin);
 }
 
 static void enter_open(struct zn_group *group)

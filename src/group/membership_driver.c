@@ -22,7 +22,7 @@ static bool reserve_slots(struct zn_group *group, int needed)
         return true;
     size_t n = (size_t)roster->slots_max;
     if (!ZN_ARRAY_RESIZE(roster->replicas, n, (size_t)needed) ||
-        !ZN_ARRAY_RESIZE(group->bootstrap.replicas, n, (size_t)needed) ||
+        !ZN_ARRAY_RESIZE(group->bootstrap.peers, n, (size_t)needed) ||
         !ZN_ARRAY_RESIZE(group->divergence.peers, n, (size_t)needed)) {
         zn_events_out_of_memory(&group->actor);
         return false;
@@ -36,7 +36,7 @@ void zn_membership_driver_close(struct zn_group *group)
 {
     zn_roster_close(&group->roster);
     free(group->roster.replicas);
-    free(group->bootstrap.replicas);
+    free(group->bootstrap.peers);
     free(group->divergence.peers);
 }
 
@@ -48,7 +48,6 @@ static void reset_slot(struct zn_group *group, int slot)
     zn_membership_forget(&group->membership, slot);
     zn_divergence_forget(&group->divergence, slot);
     zn_health_forget(&group->health, slot);
-    group->bootstrap_driver.runs_old_version[slot] = false;
     group->reports.match_index[slot] = 0;
     group->outbox.links[slot] = (struct zn_outbox_link){0};
 }
@@ -86,7 +85,7 @@ void zn_group_accept_leader(struct zn_group *group, const char *name)
 static void remind_if_removed(struct zn_group *group, int slot)
 {
     if (!group->policy.ignores_removed_replicas)
-        zn_replicas_remind_if_removed(&group->actor, slot, group->bootstrap.own.log_id,
+        zn_replicas_remind_if_removed(&group->actor, slot, zn_group_id(group),
                                       group->roster.replicas[slot].member.id != 0);
 }
 
@@ -104,7 +103,7 @@ int zn_group_check_file(const struct zn_group *group, const zmqnet_peers *file,
     bool has_same_file[ZN_REPLICAS_MAX];
     compare_files(group, has_same_file);
     int member = zn_membership_check_file(&group->roster, file, has_same_file,
-                                          group->bootstrap.own.knows_of_log);
+                                          zn_bootstrap_log_exists(&group->bootstrap));
     if (member == ZN_NO_SLOT)
         return 0;
     const char *name = group->options.name;
@@ -130,7 +129,7 @@ void zn_membership_driver_file_changed(struct zn_group *group)
         return;
     for (int slot = 0; slot < group->roster.n; slot++)
         remind_if_removed(group, slot);
-    zn_bootstrap_follow_file(&group->bootstrap, &group->roster, group->actor.now_us);
+    zn_bootstrap_follow_file(&group->bootstrap, &group->roster);
     zn_membership_file_changed(&group->membership);
 }
 

@@ -62,7 +62,7 @@ bool zn_outbox_take_had_backlog(struct zn_group *group, int slot)
 
 bool zn_outbox_send(struct zn_group *group, int to, const struct zn_cluster_message *m)
 {
-    return zn_replicas_send(&group->actor, to, group->bootstrap.own.log_id, m);
+    return zn_replicas_send(&group->actor, to, zn_group_id(group), m);
 }
 
 void zn_outbox_send_raft(struct zn_group *group, const struct zn_raft_message *m, const void *chunk)
@@ -70,7 +70,7 @@ void zn_outbox_send_raft(struct zn_group *group, const struct zn_raft_message *m
     int to = zn_roster_find_id(&group->roster, m->to);
     if (to == ZN_NO_SLOT || ZN_BUGGIFY(LOST_MESSAGE))
         return;
-    uint8_t *body = zn_replicas_begin_message(&group->actor, to, group->bootstrap.own.log_id,
+    uint8_t *body = zn_replicas_begin_message(&group->actor, to, zn_group_id(group),
                                               ZN_CLUSTER_MSG_RAFT, zn_raft_message_bytes(m));
     if (!body)
         return;

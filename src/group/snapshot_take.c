@@ -428,7 +428,7 @@ static void copy_results(struct zn_group *group)
     capture->checksum_words = n > 0 ? malloc(8 * (size_t)n) : NULL;
     if (capture->checksum_words)
         capture->results = (struct zn_snapshot_results){
-            .storage_id = group->bootstrap.own.storage_id,
+            .storage_id = group->bootstrap.options.storage_id,
             .version_index = chain->version_index,
             .checksums = zn_chain_list(chain, n, capture->checksum_words),
         };

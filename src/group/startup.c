@@ -90,7 +90,7 @@ void zn_startup_start_raft(struct zn_group *group, const struct zn_recovered *fo
     loader->raft = NULL;
     group->divergence.replay.recorded = loader->recorded;
     loader->recorded = (struct zn_recorded){0};
-    group->applier.machine.log_id = startup->origin.log_id;
+    group->applier.machine.group_id = startup->origin.group_id;
     group->applier.machine.backup_index = startup->origin.backup_index;
     if (found->snapshot.index > 0)
         zn_snapshots_request_load(&group->snapshots, &found->snapshot);
@@ -134,16 +134,11 @@ void zn_startup_report_leftover_restore(struct zn_group *group)
 
 static int restore(struct zn_group *group, struct zmqnet_diag *diag)
 {
-    char in_directory[PATH_MAX];
-    const char *path = group->options.restore;
-    if (zn_restore_is_directory(path)) {
-        snprintf(in_directory, sizeof in_directory, "%s/%s" ZN_BACKUP_SUFFIX, path,
-                 zn_datafile_subdirectory(group->options.name).name);
-        path = in_directory;
-    }
+    char path[PATH_MAX];
+    zn_restore_path(group->options.restore, group->options.name, path);
     struct zn_fault fault;
     const struct zn_metadata *metadata = zn_store_metadata(group->store);
-    bool has_log = metadata->origin.log_id != 0;
+    bool has_log = metadata->origin.group_id != 0;
     struct zn_program own = zn_roster_self(&group->roster)->announced;
     own.version = group->options.version;
     const struct zn_restorer restorer = {
@@ -162,7 +157,7 @@ static int restore(struct zn_group *group, struct zmqnet_diag *diag)
                                          "restore a file that `zmqnet inspect` finds sound", diag);
         fault.code = ZMQNET_ECONFIG;
         const char *remedy = "name a file of `zmqnet backup` that this user can read";
-        if (path == in_directory)
+        if (zn_restore_is_directory(group->options.restore))
             remedy = "name a directory of `zmqnet backup --all` that this user can read, and give "
                      "the log the name and the number of shards that its files have";
         return zn_store_explain(group->store, &fault, remedy, diag);
@@ -186,7 +181,7 @@ static int drop_bad_backup(struct zn_group *group, struct zn_fault *fault)
 static bool has_unused_backup(const struct zn_group *group)
 {
     const struct zn_metadata *metadata = zn_store_metadata(group->store);
-    return metadata->origin.log_id == 0 && metadata->snapshot_index > 0 &&
+    return metadata->origin.group_id == 0 && metadata->snapshot_index > 0 &&
            !group->options.restore && zn_roster_self(&group->roster)->wanted == ZMQNET_ROLE_NONE;
 }
 
@@ -276,7 +271,7 @@ int zn_startup_open(struct zn_group *group, const struct zn_stores *others,
     startup->origin = zn_store_metadata(group->store)->origin;
     zn_raft_command_ref(startup->origin.members);
 
-    bool has_log = startup->origin.log_id != 0;
+    bool has_log = startup->origin.group_id != 0;
     bool has_other_members =
         wants_other_member(&group->roster) && !zn_actor_has_other_name(&group->actor);
     const struct zn_recovery_reader reader = reader_for(group);

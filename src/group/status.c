@@ -124,6 +124,14 @@ void zn_status_share_fitness(struct zn_group *group)
         report_fitness(group, own);
 }
 
+static bool has_any_peer_log(const struct zn_group *group)
+{
+    for (int slot = 0; slot < group->roster.n; slot++)
+        if (zn_bootstrap_log_of(&group->bootstrap, &group->roster, slot) != 0)
+            return true;
+    return false;
+}
+
 /* The replica should keep the log, but nobody relies on it yet: its data directory is new, or has
  * lost something. */
 static bool is_rejoining(const struct zn_group *group, enum zmqnet_role role)
@@ -131,7 +139,7 @@ static bool is_rejoining(const struct zn_group *group, enum zmqnet_role role)
     if (zn_roster_self(&group->roster)->wanted == ZMQNET_ROLE_NONE)
         return false;
     if (!group->raft)
-        return zn_bootstrap_any_has_log(&group->bootstrap, &group->roster);
+        return has_any_peer_log(group);
     return role == ZMQNET_ROLE_NONE || role == ZMQNET_ROLE_LEARNER;
 }
 

@@ -4,18 +4,19 @@
  *
  * Each file calls only files further down; `make tidy` checks the order.
  *
- *   log.c              opens and closes a log; the rest of log.h
- *   route.c            which handle serves a request
- *   logs.c             the logs of a node, as a module of its loop
- *   waiters.c          the threads that wait for a leadership transfer, or for a close
- *   groups.c           what is done to all groups of a log
- *   shards.c           the actor of a sharded log: its roster, its messages, its turn, its status
- *   startup.c          the start of a sharded log; its number of shards
- *   founding_driver.c  runs cluster/founding.h; reports what a restore waits for
- *   moves.c            which shards come to this replica, and which leave it
- *   heartbeats.c       one heartbeat for all quiesced shards
- *   shard.c            one shard: the options of its group, and what that group asks of the log
- *   shard_map.c        which replicas hold and lead which shards
+ *   log.c               opens and closes a log; the rest of log.h
+ *   route.c             which handle serves a request
+ *   logs.c              the logs of a node, as a module of its loop
+ *   waiters.c           the threads that wait for a leadership transfer, or for a close
+ *   groups.c            what is done to all groups of a log
+ *   shards.c            the actor of a sharded log: its roster, its messages, its turn, its status
+ *   startup.c           the start of a sharded log; its number of shards
+ *   bootstrap_driver.c  runs the bootstrap and identity rules of src/cluster for the whole log
+ *   moves.c             which shards come to this replica, and which leave it
+ *   heartbeats.c        one heartbeat for all quiesced shards
+ *   shard.c             one shard: the options of its group, and what that group asks of the log
+ *   generations.c       the latest generation of each shard
+ *   shard_map.c         which replicas hold and lead which shards
  *
  * The files from shards.c on are for sharded logs. A plain log only has startup.c check that its
  * directory and its peers file have no shards.
@@ -25,8 +26,8 @@
 
 #include "apply/applier.h"
 #include "base/bitmap.h"
-#include "cluster/founding.h"
 #include "cluster/health.h"
+#include "cluster/identity.h"
 #include "group/group.h"
 #include "log/log.h"
 #include "runtime/runtime.h"
@@ -87,6 +88,8 @@ struct zn_shard_map {
         /* The shards that any peers file has placed at the peer since this replica has started.
          * Until the peer reports, it may have any of them. */
         struct zn_bitmap ever_placed;
+        uint64_t peers_hash, generations_hash; /* in its last report */
+        bool has_reported_on_connection;
         uint64_t reported_us; /* when its last report came; 0: never */
         bool is_current;      /* the peer is up, and its last report is recent */
     } peers[ZN_REPLICAS_MAX];
@@ -102,16 +105,18 @@ struct zn_shard_map {
     char lists[3][ZN_NAME_LIST_MAX + 1]; /* the last status points into these */
 };
 
-struct zn_founding_driver {
-    struct zn_founding founding;
+struct zn_log_bootstrap {
+    struct zn_bootstrap rules;
+    struct zn_bootstrap_peer peers[ZN_REPLICAS_MAX];
     uint64_t prepared_attempt; /* for which all shards without data were made; 0: for none */
-    enum { ZN_FOUNDING_DURABLE, ZN_FOUNDING_SAVING, ZN_FOUNDING_FAILED } record;
-    bool is_saving; /* `saving` has been given to the store, and its end has not been handled */
-    struct zn_founding_record saving;
-    struct zn_obstacle obstacle;
-    uint64_t obstacle_us; /* when to report the obstacle; UINT64_MAX: already reported */
-    bool restores_all;    /* the option `restore` is a directory */
+    bool may_run;              /* the log id is durable, and this copy is not held back */
+    bool restores_all;         /* the option `restore` is a directory */
     uint64_t next_restore_check_us;
+};
+
+struct zn_generations {
+    uint64_t highest[ZN_SHARDS_MAX]; /* that this replica knows of, for each shard */
+    uint64_t hash;                   /* of `highest` */
 };
 
 struct zn_moves {
@@ -133,12 +138,13 @@ struct zn_shards {
     struct zn_log *log;
     struct zn_bitmap numbers;  /* 0..log->groups_n-1 */
     struct zn_roster roster;   /* all replicas, without roles */
-    struct zn_store *store;    /* locks the data directory, and has the record of the founding */
+    struct zn_store *store;    /* locks the data directory, and has the bootstrap record */
     struct zn_calls calls;     /* for shards that this replica cannot serve */
     struct zn_applier applier; /* only passes on the log's events */
     struct zn_board board;
 
-    struct zn_founding_driver founding_driver;
+    struct zn_log_bootstrap bootstrap;
+    struct zn_generations generations;
     struct zn_moves moves;
     struct zn_shard_map map;
     struct zn_heartbeats heartbeats;

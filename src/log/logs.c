@@ -36,10 +36,13 @@ static void on_message(void *arg, int peer, uint64_t incarnation, const uint8_t 
     if (!zn_cluster_header_decode(&in, &header))
         return;
     const struct zn_actor *actor = zn_schedule_find(&logs->runtime.schedule, header.name_hash);
-    if (actor && group_of(actor))
+    if (!actor)
+        return;
+    struct zn_shards *shards = shards_of(actor);
+    if (!group_of(actor))
+        zn_shards_receive(shards, peer, incarnation, &header, in);
+    else if (!shards || !zn_identity_is_suspended(&shards->bootstrap.rules))
         zn_group_receive(group_of(actor), peer, incarnation, &header, in);
-    else if (actor)
-        zn_shards_receive(shards_of(actor), peer, incarnation, &header, in);
 }
 
 static void on_event(void *arg, const struct zmqnet_event *event)

@@ -43,16 +43,24 @@ void zn_moves_follow_file(struct zn_shards *shards)
     }
 }
 
+static bool knows_of_this_log(const struct zn_shards *shards, int slot)
+{
+    const struct zn_bootstrap_report *report = &shards->bootstrap.peers[slot].report;
+    uint64_t log_id = report->identity.log_id;
+    return log_id == 0 ? report->log_exists
+                       : log_id == shards->bootstrap.rules.wanted.identity.log_id;
+}
+
 int zn_moves_check_file(const struct zn_shards *shards, const zmqnet_peers *file,
                         struct zmqnet_diag *diag)
 {
-    if (!shards->founding_driver.founding.goal.has_heard)
+    if (!zn_bootstrap_log_exists(&shards->bootstrap.rules))
         return 0;
     const struct zn_roster *roster = &shards->roster;
     const char *example = NULL;
     for (int slot = roster->n - 1; slot >= 0; slot--) {
         const struct zn_replica *replica = &roster->replicas[slot];
-        if (slot != roster->self && !shards->founding_driver.founding.peers[slot].report.has_heard)
+        if (slot != roster->self && !knows_of_this_log(shards, slot))
             continue;
         if (zmqnet_peers_find(file, replica->name) >= 0)
             return 0;
@@ -111,7 +119,7 @@ static void join_shards(struct zn_shards *shards)
 static struct zn_removal removal_of(const struct zn_shard *shard)
 {
     const struct zn_group_summary summary = zn_group_summarize(shard->handle.group);
-    return (struct zn_removal){shard->shown.number, summary.log_id, summary.raft.term,
+    return (struct zn_removal){shard->shown.number, summary.group_id, summary.raft.term,
                                summary.raft.last_index};
 }
 
@@ -122,7 +130,7 @@ static bool may_leave(const struct zn_shard *shard)
     return zn_group_phase_of(handle->group) == ZN_GROUP_OPEN &&
            !zn_bitmap_has(&handle->log->shards->moves.placed, (int)shard->shown.number) &&
            !zn_store_awaits_file(handle->actor->store) &&
-           !zn_group_summarize(handle->group).is_beginning_log;
+           !zn_group_summarize(handle->group).is_joining_log;
 }
 
 static void ask_for_removals(struct zn_shards *shards)
@@ -149,8 +157,8 @@ void zn_moves_receive_removal(struct zn_shards *shards, int from, const struct z
     if (!shard)
         return;
     const struct zn_group_summary summary = zn_group_summarize(shard->handle.group);
-    if (zn_redundancy_is_removed(&summary.raft, summary.log_id, shards->roster.replicas[from].name,
-                                 removal))
+    if (zn_redundancy_is_removed(&summary.raft, summary.group_id,
+                                 shards->roster.replicas[from].name, removal))
         zn_replicas_send(&shards->actor, from, 0, &m);
 }
 
@@ -201,7 +209,7 @@ static bool is_needed(const struct zn_shards *shards, int slot, const struct zn_
     const struct zn_shard_view *view = &shards->map.peers[slot];
     if (view->reported_us != 0)
         return overlap(&view->sets.of[ZN_SHARDS_HELD], unsettled);
-    return shards->founding_driver.founding.durable.has_heard &&
+    return shards->bootstrap.may_run &&
            overlap(&view->ever_placed, &shards->map.without_listed_voter);
 }
 

@@ -25,7 +25,7 @@ void zn_moves_follow_file(struct zn_shards *shards);
 int zn_moves_check_file(const struct zn_shards *shards, const zmqnet_peers *file,
                         struct zmqnet_diag *diag);
 
-/* Every ZN_RAFT_HEARTBEAT_US, once the log is founded: starts joins, and asks for removals. */
+/* Every ZN_RAFT_HEARTBEAT_US, once the shards may run: starts joins, and asks for removals. */
 void zn_moves_tick(struct zn_shards *shards);
 void zn_moves_receive_removal(struct zn_shards *shards, int from, const struct zn_removal *removal);
 void zn_moves_receive_removal_response(struct zn_shards *shards, int from,

@@ -7,7 +7,9 @@
 #include <string.h>
 
 #include "base/errors.h"
+#include "cluster/join.h"
 #include "config/placement.h"
+#include "log/generations.h"
 #include "log/internal.h"
 #include "log/shard_map.h"
 
@@ -33,11 +35,19 @@ static void report(zmqnet_raft *handle, const struct zn_raft_event *event)
     zn_schedule_turn(&shards->actor);
 }
 
-/* A shard begins by itself only from a backup. */
-static bool may_begin_log(zmqnet_raft *handle)
+/* A shard bootstraps by itself only from a backup. */
+static bool may_bootstrap(zmqnet_raft *handle)
 {
     const char *peer;
     return zn_shard_map_allows_restore(zn_shard_of(handle), &peer);
+}
+
+static struct zn_identity identity(zmqnet_raft *handle)
+{
+    const struct zn_shards *shards = handle->log->shards;
+    struct zn_identity required = shards->bootstrap.rules.durable.identity;
+    required.generation = shards->generations.highest[zn_shard_of(handle)->shown.number];
+    return required;
 }
 
 static bool is_holder(zmqnet_raft *handle, const char *replica)
@@ -66,11 +76,11 @@ static struct zn_group *new_group(struct zn_shards *shards, struct zn_shard *sha
     struct zmqnet_raft_options program = shards->log->options;
     program.name = shard->name;
     program.restore = backup;
-    program.replace = program.replace || !backup; /* cluster/founding.h, rule 5 */
+    program.replace = program.replace || !backup; /* it only ever joins its group */
     program.arg = NULL;
     const struct zn_group_options options = {
         .handle = &shard->handle,
-        .owner = {report, may_begin_log, is_holder, make_state, drop_state},
+        .owner = {report, may_bootstrap, identity, is_holder, make_state, drop_state},
         .limits.answers_max = ZN_SHARD_ANSWERS_MAX,
         .limits.answer_bytes_max = ZN_SHARD_ANSWER_BYTES_MAX,
         .limits.held_queries_max = ZN_SHARD_HELD_QUERIES_MAX,
@@ -89,12 +99,12 @@ static struct zn_group *new_group(struct zn_shards *shards, struct zn_shard *sha
         /* The log does these things once, and its status lists the shards without a leader. */
         .policy.ignores_shared_notices = true,
         .policy.ignores_removed_replicas = true,
-        .policy.ignores_obstacles = !backup,
+        .policy.waits_silently = !backup,
         .policy.logs_quietly = true,
 
         /* To restore a single shard, the replicas remove it one after another, so that the other
          * shards stay available. The log reports for which replica the restore waits. */
-        .policy.restore_awaits_removal = !shards->founding_driver.restores_all,
+        .policy.restore_awaits_removal = !shards->bootstrap.restores_all,
 
         .callback_pool = &runtime->callback_pool,
         .file_pool = &runtime->file_pool,
@@ -141,7 +151,7 @@ static void add(struct zn_shard *shard)
     log->groups[number] = &shard->handle;
     zn_bitmap_put(&log->hosted, (int)number, true);
     zn_group_attach(shard->handle.group, &log->logs->runtime, &log->logs->calls);
-    if (log->shards->founding_driver.founding.durable.has_heard)
+    if (log->shards->bootstrap.may_run)
         zn_group_let_run(shard->handle.group);
 }
 
@@ -189,17 +199,17 @@ void zn_shard_join(struct zn_shards *shards, uint32_t number)
 
 void zn_shard_prepare(struct zn_shards *shards, uint32_t number)
 {
-    const struct zn_founding *founding = &shards->founding_driver.founding;
-    uint64_t attempt = founding->goal.pledge.attempt;
+    const struct zn_bootstrap *rules = &shards->bootstrap.rules;
+    uint64_t attempt = rules->wanted.vote.attempt;
     struct zn_shard *shard = new_shard(shards, number, NULL);
     if (!shard)
         return;
     const struct zn_group_origin origin = {
-        .log_id = zn_founding_log_id(attempt, shard->name),
+        .identity.log_id = attempt,
+        .group_id = zn_join_shard_group_id(attempt, shard->name),
         .member_id =
-            zn_founding_member_id(attempt, shard->name, zn_roster_self(&shards->roster)->name),
-        .first_configuration =
-            zn_founding_configuration(founding, shards->roster.file, shard->name),
+            zn_join_shard_member_id(attempt, shard->name, zn_roster_self(&shards->roster)->name),
+        .first_configuration = zn_join_shard_configuration(rules, shards->roster.file, shard->name),
     };
     if (!origin.first_configuration) {
         discard(shard);
@@ -237,10 +247,19 @@ void zn_shard_release(struct zn_shard *shard)
     free(shard);
 }
 
+void zn_shard_share_generation(const struct zn_shard *shard)
+{
+    struct zn_shards *shards = shard->handle.log->shards;
+    const struct zn_identity own = zn_group_identity(shard->handle.group);
+    if (own.log_id == shards->bootstrap.rules.durable.identity.log_id)
+        zn_generations_raise(shards, (int)shard->shown.number, own.generation);
+}
+
 void zn_shard_follow_group(struct zn_shard *shard)
 {
     struct zn_shards *shards = shard->handle.log->shards;
     if (zn_group_phase_of(shard->handle.group) != ZN_GROUP_ENDED) {
+        zn_shard_share_generation(shard);
         zn_shard_map_update(shard);
         return;
     }

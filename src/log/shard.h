@@ -17,12 +17,14 @@ int zn_shard_open(struct zn_shards *shards, uint32_t number, const char *backup,
                   struct zmqnet_diag *diag);
 /* In the loop: creates a shard that is to join an existing log. Does nothing if memory is short. */
 void zn_shard_join(struct zn_shards *shards, uint32_t number);
-/* Like zn_shard_join(), but prepares the shard for the founding that the log is pledged to. */
+/* Like zn_shard_join(), but prepares the shard for the attempt that the replica wants to vote for. */
 void zn_shard_prepare(struct zn_shards *shards, uint32_t number);
 
 /* Stops the shard at once, unless it is ending already. Later turns delete its files. */
 void zn_shard_delete(struct zn_shard *shard);
 
+/* Tells log/generations.h the generation of this copy. */
+void zn_shard_share_generation(const struct zn_shard *shard);
 /* After each turn of the shard's group. Frees the shard if the group has ended. */
 void zn_shard_follow_group(struct zn_shard *shard);
 /* Closes and frees the shard when the loop has ended, or has never run. Blocks. */

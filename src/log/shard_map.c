@@ -74,10 +74,10 @@ void zn_shard_map_update(struct zn_shard *shard)
     const struct zn_roster *roster = handle->actor->roster;
     const struct zn_group_summary summary = zn_group_summarize(handle->group);
     const struct zn_raft_status *raft = &summary.raft;
-    bool runs = zn_group_phase_of(handle->group) == ZN_GROUP_OPEN;
+    bool runs = zn_group_phase_of(handle->group) == ZN_GROUP_OPEN && !summary.has_yielded;
     bool is_held = runs && raft->role == ZMQNET_ROLE_MEMBER;
     bool leads = runs && raft->leader_id != 0 && raft->leader_id == raft->member_id;
-    put(shard, ZN_SHARDS_STORED, summary.log_id != 0);
+    put(shard, ZN_SHARDS_STORED, summary.group_id != 0);
     put(shard, ZN_SHARDS_HELD, is_held);
     put(shard, ZN_SHARDS_UNCONFIRMED,
         is_held && raft->leader_id == 0 && raft->configuration_index > raft->commit_index);
@@ -126,7 +126,7 @@ static enum zn_unready judge_readiness(const struct zn_shards *shards)
     uint32_t leaderless_max =
         is_starting && shards->actor.now_us < map->grace_end_us ? 0 : shards->log->groups_n / 2;
 
-    if (!shards->founding_driver.founding.durable.has_heard)
+    if (!shards->bootstrap.may_run)
         return ZN_UNREADY_NO_ROLE;
     if (zn_bitmap_count(&leaderless) > leaderless_max)
         return ZN_UNREADY_NO_LEADER;
@@ -231,7 +231,8 @@ bool zn_shard_map_is_holder(const struct zn_shard *shard, const char *replica)
 bool zn_shard_map_allows_restore(const struct zn_shard *shard, const char **peer)
 {
     const struct zn_shards *shards = shard->handle.log->shards;
-    for (int i = 0; shards->founding_driver.restores_all && i < shards->moves.unlisted_n; i++) {
+    bool restores_all = shards->bootstrap.restores_all;
+    for (int i = 0; restores_all && i < shards->moves.unlisted_n; i++) {
         *peer = shards->moves.unlisted[i].contact.name;
         int slot = zn_roster_find_name(&shards->roster, *peer);
         if (slot == ZN_NO_SLOT || shards->map.peers[slot].reported_us == 0)
@@ -239,26 +240,20 @@ bool zn_shard_map_allows_restore(const struct zn_shard *shard, const char **peer
     }
     for (int slot = 0; slot < shards->roster.n; slot++) {
         const struct zn_shard_view *view = &shards->map.peers[slot];
-        bool agrees =
-            view->is_current && shards->founding_driver.founding.peers[slot].report.file_hash ==
-                                    shards->moves.placed_hash;
+        bool is_listed = shards->roster.replicas[slot].is_listed;
         *peer = shards->roster.replicas[slot].name;
-        bool has_run = slot == shards->roster.self
-                           ? shards->founding_driver.founding.goal.has_run
-                           : shards->founding_driver.founding.peers[slot].report.has_run;
-        if (shards->founding_driver.restores_all && has_run &&
-            shards->roster.replicas[slot].is_listed)
-            return false;
         if (slot == shards->roster.self)
             continue;
-        if (shards->roster.replicas[slot].is_listed && !agrees)
+        if (is_listed && (!view->is_current || view->peers_hash != shards->moves.placed_hash))
             return false;
-        if (!view->is_current && !shards->founding_driver.restores_all)
-            continue;
-        if (zn_bitmap_has(&view->sets.of[ZN_SHARDS_STORED], (int)shard->shown.number))
+        if (is_listed && restores_all && shards->bootstrap.peers[slot].report.has_run)
+            return false;
+        if ((view->is_current || restores_all) &&
+            zn_bitmap_has(&view->sets.of[ZN_SHARDS_STORED], (int)shard->shown.number))
             return false;
     }
-    return true;
+    *peer = zn_roster_self(&shards->roster)->name;
+    return !restores_all || !shards->bootstrap.rules.wanted.has_run;
 }
 
 /* ---- the status ---- */

@@ -33,9 +33,10 @@ int zn_shard_map_next_replica(const struct zn_shards *shards, const char *shard,
 /* Whether the named replica has reported that it holds the shard. */
 bool zn_shard_map_is_holder(const struct zn_shard *shard, const char *replica);
 
-/* Whether the shard may begin anew from a backup: all replicas run with this peers file, and
- * neither they nor those that it has dropped have the shard. If not, sets *peer to a name that is
- * in the way. */
+/* Whether the shard may be restored from a backup. All replicas must run with this peers file, and
+ * no listed or dropped replica may have the shard. A directory of backups restores nothing once
+ * every shard has had a leader, because the option can then only be left over. If the result is
+ * false, *peer is the name of a replica that prevents the restore. */
 bool zn_shard_map_allows_restore(const struct zn_shard *shard, const char **peer);
 
 /* Adds the counts of shards to the log's status. Cheap enough for each turn. */

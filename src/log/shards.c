@@ -10,7 +10,8 @@
 #include "base/le64.h"
 #include "base/status_fields.h"
 #include "calls/watches.h"
-#include "log/founding_driver.h"
+#include "log/bootstrap_driver.h"
+#include "log/generations.h"
 #include "log/heartbeats.h"
 #include "log/internal.h"
 #include "log/moves.h"
@@ -45,7 +46,7 @@ static void roster_changed(struct zn_shards *shards, const bool is_new[ZN_REPLIC
         replica->is_pinned = replica->node_index >= 0;
         if (!is_new[slot])
             continue;
-        shards->founding_driver.founding.peers[slot] = (struct zn_founding_peer){0};
+        shards->bootstrap.peers[slot] = (struct zn_bootstrap_peer){0};
         shards->map.peers[slot] = (struct zn_shard_view){0};
     }
 }
@@ -124,7 +125,7 @@ static void complete(struct zn_shards *shards)
     for (const struct zn_store_completion *c;
          (c = zn_store_next(shards->store, shards->actor.now_us));) {
         if (c->type == ZN_STORE_BOOTSTRAP_SAVED)
-            zn_founding_driver_saved(shards, c);
+            zn_log_bootstrap_saved(shards, c);
         else
             zn_events_report_notice(&shards->actor, c);
     }
@@ -209,15 +210,15 @@ int zn_shards_open(struct zn_log *log, zmqnet_node *node, const struct zn_stores
     if (rc != 0)
         return rc;
     zn_moves_follow_file(shards);
-    zn_founding_driver_init(shards);
     return 0;
 }
 
 /* ---- messages ---- */
 
-static void send_reports(struct zn_shards *shards)
+static void send_reports(struct zn_shards *shards, const struct zn_set *to)
 {
     uint8_t unlisted[ZN_SHARD_UNLISTED_MAX * (8 + ZN_CONTACT_BYTES_MAX)];
+    uint8_t generations[ZN_SHARDS_MAX * 8];
     uint8_t *end = unlisted;
     for (int i = 0; i < shards->moves.unlisted_n; i++) {
         if (shards->actor.now_us >= shards->moves.unlisted[i].advertised_until_us)
@@ -228,15 +229,29 @@ static void send_reports(struct zn_shards *shards)
     }
     struct zn_cluster_message m = {.type = ZN_CLUSTER_MSG_SHARD_REPORT};
     m.shard_report.shards_n = shards->log->groups_n;
+    m.shard_report.generations_hash = shards->generations.hash;
     m.shard_report.unlisted = (struct zn_reader){unlisted, end};
     memcpy(m.shard_report.sets, shards->map.own.of, sizeof m.shard_report.sets);
-    for (int slot = 0; slot < shards->roster.n; slot++) {
-        if (slot == shards->roster.self || !shards->roster.replicas[slot].is_up)
-            continue;
-        m.shard_report.founding =
-            zn_founding_report_for(&shards->founding_driver.founding, &shards->roster, slot);
+    ZN_SET_EACH (slot, to) {
+        const struct zn_shard_view *view = &shards->map.peers[slot];
+        bool has_table =
+            view->has_reported_on_connection && view->generations_hash == shards->generations.hash;
+        m.shard_report.generations = (struct zn_reader){generations, generations};
+        if (!has_table)
+            m.shard_report.generations = zn_generations_encode(shards, generations);
+        m.shard_report.bootstrap =
+            zn_bootstrap_report_for(&shards->bootstrap.rules, &shards->roster, slot);
         zn_replicas_send(&shards->actor, slot, 0, &m);
     }
+}
+
+static void report_to_all(struct zn_shards *shards)
+{
+    struct zn_set connected = {0};
+    for (int slot = 0; slot < shards->roster.n; slot++)
+        if (slot != shards->roster.self && shards->roster.replicas[slot].is_up)
+            zn_set_add(&connected, slot);
+    send_reports(shards, &connected);
     shards->map.has_changed = false;
     shards->next_report_us = shards->actor.now_us + zn_shard_map_period_us(shards);
 }
@@ -249,9 +264,19 @@ static void report_mismatch(struct zn_shards *shards, int from, const char *what
     shards->has_reported_mismatch = true;
 }
 
+/* Copies that have been superseded must get no calls, even before their replica knows it. */
+static void store_sets(struct zn_shards *shards, int from, const struct zn_shard_report *report)
+{
+    struct zn_shard_view *view = &shards->map.peers[from];
+    const struct zn_bitmap outdated = zn_generations_find_outdated(shards, report->generations);
+    for (int set = 0; set < ZN_SHARD_SETS; set++)
+        view->sets.of[set] = zn_bitmap_minus(&report->sets[set], &outdated);
+    view->sets.of[ZN_SHARDS_STORED] = report->sets[ZN_SHARDS_STORED];
+    shards->map.has_changed |= !zn_bitmap_is_empty(&outdated);
+}
+
 static void receive_report(struct zn_shards *shards, int from, const struct zn_shard_report *report)
 {
-    struct zn_founding *founding = &shards->founding_driver.founding;
     struct zn_shard_view *view = &shards->map.peers[from];
     if (report->shards_n != shards->log->groups_n) {
         report_mismatch(
@@ -260,26 +285,29 @@ static void receive_report(struct zn_shards *shards, int from, const struct zn_s
             ", so give all replicas the peers file with which it began");
         return;
     }
-    uint64_t own_id = founding->durable.has_heard ? founding->durable.pledge.attempt : 0;
-    uint64_t their_id = report->founding.has_heard ? report->founding.pledge.attempt : 0;
-    if (own_id != 0 && their_id != 0 && own_id != their_id) {
-        report_mismatch(shards, from,
-                        "has the data directory of a different sharded log, and is ignored: choose "
-                        "one, and start the replicas of the other with empty directories");
-        return;
-    }
     /* A membership change may have waited for this peer to get the new peers file. */
-    if (report->founding.file_hash != founding->peers[from].report.file_hash)
+    if (report->bootstrap.peers_hash != view->peers_hash)
         ZN_BITMAP_EACH (number, &shards->map.own.of[ZN_SHARDS_LED])
             zn_group_resume(shards->log->groups[number]->group);
-    memcpy(view->sets.of, report->sets, sizeof view->sets.of);
+    view->peers_hash = report->bootstrap.peers_hash;
+    view->generations_hash = report->generations_hash;
+    view->has_reported_on_connection = true;
     view->reported_us = shards->actor.now_us;
-    if (!shards->roster.replicas[from].is_listed) {
-        founding->peers[from].report.file_hash = report->founding.file_hash;
+
+    bool is_listed = shards->roster.replicas[from].is_listed;
+    if (is_listed)
+        zn_log_bootstrap_receive(shards, from, &report->bootstrap);
+    uint64_t own_id = shards->bootstrap.rules.wanted.identity.log_id;
+    uint64_t their_id = report->bootstrap.identity.log_id;
+    if (own_id != 0 && their_id != 0 && own_id != their_id) {
+        view->sets = (struct zn_shard_sets){0}; /* it has no shard of this log */
         return;
     }
-    zn_moves_hear_of_unlisted(shards, report->unlisted);
-    zn_founding_driver_receive(shards, from, &report->founding);
+    if (is_listed && own_id != 0 && own_id == their_id)
+        zn_generations_merge(shards, report->generations);
+    store_sets(shards, from, report);
+    if (is_listed)
+        zn_moves_hear_of_unlisted(shards, report->unlisted);
 }
 
 void zn_shards_receive(struct zn_shards *shards, int peer, uint64_t incarnation,
@@ -296,7 +324,8 @@ void zn_shards_receive(struct zn_shards *shards, int peer, uint64_t incarnation,
     if (from == ZN_NO_SLOT || from == shards->roster.self ||
         !zn_roster_accept_incarnation(&shards->roster, from, incarnation))
         return;
-    if (header->type > ZN_CLUSTER_MSG_LAST)
+    if (zn_replicas_is_from_old_version(&shards->actor, from, header->type) ||
+        header->type > ZN_CLUSTER_MSG_LAST)
         return;
     if (header->type < ZN_CLUSTER_MSG_SHARD_REPORT && header->type != ZN_CLUSTER_MSG_REMOVED) {
         report_mismatch(shards, from,
@@ -369,37 +398,43 @@ static void publish_status(struct zn_shards *shards)
 
 /* ---- the turn ---- */
 
+/* A new connection gets a report at once, so that a machine with an old log hears of the present
+ * one before its shards can elect leaders. */
 static void follow_connections(struct zn_shards *shards)
 {
+    struct zn_set newly_connected = {0};
     shards->roster.replicas[shards->roster.self].is_up = true; /* it forwards to itself, too */
     for (int slot = 0; slot < shards->roster.n; slot++) {
         if (!shards->roster.replicas[slot].is_up)
-            shards->founding_driver.founding.peers[slot].has_reported = false;
-        shards->map.has_changed |= shards->actor.peers[slot].has_new_connection;
+            shards->map.peers[slot].has_reported_on_connection = false;
+        else if (slot != shards->roster.self && shards->actor.peers[slot].has_new_connection)
+            zn_set_add(&newly_connected, slot);
     }
+    if (!zn_set_is_empty(&newly_connected))
+        send_reports(shards, &newly_connected);
 }
 
 static void tick(struct zn_shards *shards)
 {
-    bool is_founded = shards->founding_driver.founding.durable.has_heard;
+    bool may_run = shards->bootstrap.may_run;
     shards->next_tick_us = shards->actor.now_us + ZN_RAFT_HEARTBEAT_US;
     zn_heartbeats_tick(shards);
     if (atomic_exchange(&shards->wants_snapshot, false))
         ZN_BITMAP_EACH (number, &shards->log->hosted)
             zn_group_request_snapshot(shards->log->groups[number]->group);
-    if (is_founded && !shards->is_stopping) {
-        zn_founding_driver_report_restore(shards);
+    zn_log_bootstrap_tick(shards);
+    if (may_run && !shards->is_stopping)
         zn_moves_tick(shards);
-    }
-    if (shards->map.has_changed || shards->actor.now_us >= shards->next_report_us || !is_founded)
-        send_reports(shards);
+    if (shards->map.has_changed || shards->actor.now_us >= shards->next_report_us || !may_run)
+        report_to_all(shards);
 }
 
 static void manage_shards(struct zn_shards *shards)
 {
-    zn_moves_follow_file(shards);
     follow_connections(shards);
-    zn_founding_driver_turn(shards);
+    zn_log_bootstrap_turn(shards);
+    if (shards->calls.view.is_stopped)
+        return;
     zn_shard_map_sum_up(shards);
     zn_moves_advertise_unlisted(shards);
     if (shards->actor.now_us >= shards->next_tick_us)
@@ -430,10 +465,10 @@ void zn_shards_turn(struct zn_shards *shards)
     complete(shards);
     if (shards->log->is_closing)
         zn_shards_stop(shards);
+    if (!shards->calls.view.is_stopped)
+        manage_shards(shards);
     if (shards->calls.view.is_stopped)
         close_remaining_shards(shards);
-    else
-        manage_shards(shards);
 
     zn_applier_poll(&shards->applier);
     if (!shards->calls.view.is_stopped) {

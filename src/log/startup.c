@@ -2,13 +2,14 @@
 #include "log/startup.h"
 
 #include <inttypes.h>
+#include <limits.h>
 #include <string.h>
 
 #include "base/errors.h"
 #include "config/placement.h"
+#include "log/bootstrap_driver.h"
 #include "log/internal.h"
 #include "log/shard.h"
-#include "os/entropy.h"
 #include "runtime/datadir.h"
 #include "storage/inspect.h"
 
@@ -29,7 +30,7 @@ int zn_shards_check_metadata(const struct zn_log *log, const struct zn_store *st
                             " shards, and the peers file gives it "
                             "%u: " ZN_SHARDS_FIXED_TEXT ", so write \"shards\": %" PRIu64,
                             path, name, metadata->shards_n, n, metadata->shards_n);
-    if (n != 0 && (metadata->origin.log_id != 0 || metadata->snapshot_index != 0))
+    if (n != 0 && (metadata->origin.group_id != 0 || metadata->snapshot_index != 0))
         return zn_error_set(diag, ZMQNET_ECONFIG,
                             "%.200s: the log %s has begun without shards, and " ZN_SHARDS_FIXED_TEXT
                             ": remove \"shards\" from the peers file, or name another log",
@@ -139,7 +140,7 @@ static int find_backups(struct found_shards *found, const char *restore, struct 
     char log[ZN_NAME_MAX + 1];
     if (zn_restore_is_directory(restore)) {
         found->numbers = shards->numbers;
-        shards->founding_driver.restores_all = true;
+        shards->bootstrap.restores_all = true;
         return 0;
     }
     int rc = name_backup(restore, log, diag);
@@ -152,6 +153,41 @@ static int find_backups(struct found_shards *found, const char *restore, struct 
                           restore, *log ? log : "without a name", shards->log->groups_n,
                           shards->log->options.name);
     return rc;
+}
+
+/* What the replicas of a restore must agree on. */
+struct backup_summary {
+    uint64_t backup_id; /* a hash of the ids of all files */
+    uint64_t source_id;
+};
+
+/* A directory may contain backups of several logs, because a shard that could not be backed up
+ * keeps its previous file. The source is then the log of the file with the latest entry. */
+static int summarize_backups(const struct found_shards *backups, const char *restore,
+                             struct backup_summary *summary, struct zmqnet_diag *diag)
+{
+    const struct zn_log *log = backups->shards->log;
+    uint64_t latest_us = 0;
+    ZN_BITMAP_EACH (number, &backups->numbers) {
+        char name[ZN_NAME_MAX + 1];
+        char path[PATH_MAX];
+        uint64_t backup_id;
+        struct zn_snapshot_label label;
+        struct zn_fault fault;
+        zn_shard_name_write(name, log->options.name, (uint32_t)number, log->groups_n);
+        zn_restore_path(restore, name, path);
+        if (zn_inspect_label(path, &backup_id, &label, &fault) != 0)
+            return zn_error_set(diag, ZMQNET_ECONFIG,
+                                "%.200s cannot be restored: %s. Every replica needs a complete "
+                                "copy of the directory from `zmqnet backup --all`",
+                                path, fault.what);
+        summary->backup_id = zn_name_hash(name, summary->backup_id ^ backup_id) | 1;
+        if (label.time_us >= latest_us) {
+            latest_us = label.time_us;
+            summary->source_id = label.log_id;
+        }
+    }
+    return 0;
 }
 
 int zn_shards_open_groups(struct zn_shards *shards, const char *restore, struct zmqnet_diag *diag)
@@ -168,17 +204,17 @@ int zn_shards_open_groups(struct zn_shards *shards, const char *restore, struct 
                             shards->log->options.data_dir, shards->log->options.name,
                             stored.other_count, shards->log->groups_n, stored.other_count);
     int rc = restore ? find_backups(&backups, restore, diag) : 0;
-    bool has_heard = restore || shards->founding_driver.founding.goal.has_heard;
     for (int number = 0; rc == 0 && number < (int)shards->log->groups_n; number++) {
         bool restores =
             zn_bitmap_has(&backups.numbers, number) && zn_bitmap_has(&shards->moves.placed, number);
         if (!restores && !zn_bitmap_has(&stored.numbers, number))
             continue;
         rc = zn_shard_open(shards, (uint32_t)number, restores ? restore : NULL, diag);
-        has_heard = has_heard || (rc == 0 && zn_shards_at(shards, number)->had_data);
     }
-    zn_founding_start(&shards->founding_driver.founding, &shards->roster, has_heard,
-                      zn_rand_incarnation());
-    shards->founding_driver.founding.has_shards = !zn_bitmap_is_empty(&shards->log->hosted);
+    struct backup_summary summary = {0};
+    if (rc == 0 && restore)
+        rc = summarize_backups(&backups, restore, &summary, diag);
+    if (rc == 0)
+        zn_log_bootstrap_init(shards, summary.backup_id, summary.source_id);
     return rc;
 }

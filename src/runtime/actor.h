@@ -7,12 +7,13 @@
  *
  * Each file calls only files further down; `make tidy` checks the order.
  *
- *   datadir.c   locks the data directory, and explains why a start is refused
- *   replicas.c  keeps the roster in step with the node; sends messages to other replicas
- *   events.c    events for the operator
- *   board.c     the status and the timings that other threads may read
- *   schedule.c  which actors get a turn
- *   actor.c     log lines; which thread is running whose callbacks
+ *   bootstrap_events.c  what the operator is told about the bootstrap and about other logs
+ *   datadir.c           locks the data directory, and explains why a start is refused
+ *   replicas.c          keeps the roster in step with the node; sends messages to other replicas
+ *   events.c            events for the operator
+ *   board.c             the status and the timings that other threads may read
+ *   schedule.c          which actors get a turn
+ *   actor.c             log lines; which thread is running whose callbacks
  *
  * Everything belongs to the loop, unless its comment says otherwise.
  */
@@ -53,6 +54,7 @@ struct zn_actor {
     /* replicas.h */
     struct zn_actor_peer {
         bool has_new_connection; /* since the last tick */
+        bool runs_old_version;   /* and the operator has been told */
         uint64_t remind_us;      /* when it is told again that it is removed; 0: never */
     } peers[ZN_REPLICAS_MAX];    /* by slot */
     uint64_t next_malformed_us;  /* when another malformed message may be reported */

@@ -82,3 +82,12 @@ bool zn_restore_is_directory(const char *restore)
     zn_fs_close(&fd);
     return is_directory;
 }
+
+void zn_restore_path(const char *restore, const char *log, char path[PATH_MAX])
+{
+    if (zn_restore_is_directory(restore))
+        snprintf(path, PATH_MAX, "%s/%s" ZN_BACKUP_SUFFIX, restore,
+                 zn_datafile_subdirectory(log).name);
+    else
+        snprintf(path, PATH_MAX, "%s", restore);
+}

@@ -6,6 +6,8 @@
 #ifndef ZN_RUNTIME_DATADIR_H
 #define ZN_RUNTIME_DATADIR_H
 
+#include <limits.h>
+
 #include "cluster/contact.h"
 #include "runtime/actor.h"
 #include "store/store.h"
@@ -29,5 +31,7 @@ int zn_actor_refuse_corrupt(const struct zn_actor *actor, const struct zn_fault 
 
 /* Whether options.restore names a directory of backups, rather than one backup. */
 bool zn_restore_is_directory(const char *restore);
+/* Writes the path of the backup file that options.restore means for this log or shard. */
+void zn_restore_path(const char *restore, const char *log, char path[PATH_MAX]);
 
 #endif

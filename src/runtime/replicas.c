@@ -57,7 +57,7 @@ void zn_replicas_peer_changed(struct zn_actor *actor, int slot, enum zmqnet_stat
 
 /* ---- messages ---- */
 
-uint8_t *zn_replicas_begin_message(struct zn_actor *actor, int to, uint64_t log_id,
+uint8_t *zn_replicas_begin_message(struct zn_actor *actor, int to, uint64_t group_id,
                                    enum zn_cluster_message_type type, size_t body_bytes)
 {
     assert(zn_actor_is_in_loop(actor));
@@ -69,21 +69,35 @@ uint8_t *zn_replicas_begin_message(struct zn_actor *actor, int to, uint64_t log_
     const struct zn_cluster_header header = {
         .name_hash = actor->name_hash,
         .type = type,
-        .log_id = log_id,
+        .group_id = group_id,
     };
     return zn_cluster_header_encode(at, &header);
 }
 
-bool zn_replicas_send(struct zn_actor *actor, int to, uint64_t log_id,
+bool zn_replicas_send(struct zn_actor *actor, int to, uint64_t group_id,
                       const struct zn_cluster_message *m)
 {
     uint8_t *body =
-        zn_replicas_begin_message(actor, to, log_id, m->type, zn_cluster_message_bytes(m));
+        zn_replicas_begin_message(actor, to, group_id, m->type, zn_cluster_message_bytes(m));
     if (!body)
         return false;
     zn_cluster_message_encode(body, m);
     zn_node_post_end(actor->node);
     return true;
+}
+
+bool zn_replicas_is_from_old_version(struct zn_actor *actor, int from,
+                                     enum zn_cluster_message_type type)
+{
+    bool is_old = type < ZN_CLUSTER_MSG_RAFT;
+    if (is_old && !actor->peers[from].runs_old_version)
+        zn_events_report(actor, ZN_CONTINUE, ZMQNET_RAFT_EVENT_MISMATCH,
+                         "%s runs the log with zmqnet 0.3.0 or earlier, and is ignored. Take a "
+                         "backup with that version, and restore it with this version at all "
+                         "replicas",
+                         actor->roster->replicas[from].name);
+    actor->peers[from].runs_old_version = is_old;
+    return is_old;
 }
 
 /* A type that this version does not know is no fault: a later one may have it. */
@@ -101,7 +115,7 @@ void zn_replicas_report_malformed(struct zn_actor *actor, int from,
         (int)type, name, name);
 }
 
-void zn_replicas_remind_if_removed(struct zn_actor *actor, int slot, uint64_t log_id,
+void zn_replicas_remind_if_removed(struct zn_actor *actor, int slot, uint64_t group_id,
                                    bool is_needed)
 {
     const struct zn_replica *replica = &actor->roster->replicas[slot];
@@ -111,6 +125,6 @@ void zn_replicas_remind_if_removed(struct zn_actor *actor, int slot, uint64_t lo
     if (zn_node_config_matches(actor->node, replica->node_index))
         return;
     const struct zn_cluster_message m = {.type = ZN_CLUSTER_MSG_REMOVED};
-    zn_replicas_send(actor, slot, log_id, &m);
+    zn_replicas_send(actor, slot, group_id, &m);
     actor->peers[slot].remind_us = actor->now_us + REMIND_US;
 }

@@ -29,11 +29,15 @@ void zn_replicas_peer_changed(struct zn_actor *actor, int slot, enum zmqnet_stat
 
 /* Writes the header into the connection's buffer, and returns where the body goes.
  * zn_node_post_end() must follow. Returns NULL if the message cannot be sent. */
-uint8_t *zn_replicas_begin_message(struct zn_actor *actor, int to, uint64_t log_id,
+uint8_t *zn_replicas_begin_message(struct zn_actor *actor, int to, uint64_t group_id,
                                    enum zn_cluster_message_type type, size_t body_bytes);
 /* Returns false if the message has certainly not left. */
-bool zn_replicas_send(struct zn_actor *actor, int to, uint64_t log_id,
+bool zn_replicas_send(struct zn_actor *actor, int to, uint64_t group_id,
                       const struct zn_cluster_message *m);
+/* Whether a message of this type comes from an older zmqnet, and must be dropped. Tells the
+ * operator once. */
+bool zn_replicas_is_from_old_version(struct zn_actor *actor, int from,
+                                     enum zn_cluster_message_type type);
 /* Tells the operator of a message that could not be decoded, at most once a second. */
 void zn_replicas_report_malformed(struct zn_actor *actor, int from,
                                   enum zn_cluster_message_type type);
@@ -41,7 +45,7 @@ void zn_replicas_report_malformed(struct zn_actor *actor, int from,
 /* If the peers file has removed this replica, asks it to reload that file, because `zmqnet reload`
  * does not contact it. The reload may fail, so call this function again when
  * zn_replicas_is_reminder_due(). A replica that no longer `is_needed` gets no more reminders. */
-void zn_replicas_remind_if_removed(struct zn_actor *actor, int slot, uint64_t log_id,
+void zn_replicas_remind_if_removed(struct zn_actor *actor, int slot, uint64_t group_id,
                                    bool is_needed);
 
 static inline bool zn_replicas_is_reminder_due(const struct zn_actor *actor, int slot)

@@ -195,7 +195,7 @@ static int apply(const struct zmqnet_entry *entry, const void **reply, size_t *r
         log->state.changed_index = entry->index;
     body->entry_id = entry->id;
     sim_history_applied(log, &body->append);
-    if (!is_of_backup)
+    if (!is_of_backup && !log->host->has_old_log)
         sim_history_time(log, entry);
     log->reply = reply_of(log);
     *reply = &log->reply;

@@ -77,6 +77,7 @@ static bool fits_sharded_log(const struct sim_plan *plan, const struct sim_step 
     case SIM_DO_BACKUP:
     case SIM_DO_RESTORE:
     case SIM_DO_RESTORE_ONE_LOG:
+    case SIM_DO_OLD_MACHINES:
     case SIM_DO_UPGRADE:
     case SIM_DO_LOSE_FILE:
     case SIM_DO_FLIP_BIT: return true;
@@ -146,6 +147,10 @@ bool sim_rules_allow(const struct sim_cluster *cluster, const struct sim_step *s
     case SIM_DO_RESTORE_MISTYPED:
     case SIM_DO_RESTORE_SURVIVOR:
     case SIM_DO_RESTORE_SURVIVORS: return has_state;
+    case SIM_DO_OLD_MACHINES:
+        /* An old sole voter of a shard would lead before it could hear from anybody. */
+        return is_member && cluster->is_built_in && count_members(cluster) >= 3 &&
+               (plan->shard_replicas == 0 || plan->shard_replicas >= 3);
     case SIM_DO_DIVERGE: return has_state && count_members(cluster) > (is_member ? 1 : 0);
     case SIM_DO_OUTVOTE: return has_state && sim_rules_can_be_outvoted(cluster, host);
     case SIM_DO_RETIRE: return is_removable && role != ZMQNET_ROLE_NONE;

@@ -150,6 +150,7 @@ static bool destroys_data(enum sim_action action)
     case SIM_DO_REPLACE_DEAD:
     case SIM_DO_OTHER_PROGRAM:
     case SIM_DO_FOREIGN_STATE:
+    case SIM_DO_OLD_MACHINES:
     case SIM_DO_LOSE_DISK:
     case SIM_DO_OMIT_LOG:
     case SIM_DO_STALE_DISK:
@@ -361,7 +362,7 @@ static void draw_wrong_clock(struct sim_plan *plan, struct zn_rand *r)
 }
 
 /* Each of two founders may have asked the others before they hear of its log. */
-static void draw_rival_founders(struct sim_plan *plan, struct zn_rand *r)
+static void draw_rival_coordinators(struct sim_plan *plan, struct zn_rand *r)
 {
     plan->rival_file = 1;
     add_step(plan, r, PICK(r, SIM_DO_SLOW_DISK, SIM_DO_DELAY, SIM_DO_WRITE_ERRORS), 0, 0, 5000);
@@ -422,12 +423,13 @@ static void draw_sharded_cluster(struct sim_plan *plan, struct zn_rand *r)
 static void draw_sharded_recipes(struct sim_plan *plan, struct zn_rand *r, uint32_t recipes_n)
 {
     for (uint32_t n = recipes_n; n > 0; n--) {
-        enum sim_action action = PICK(
-            r, SIM_DO_RESHUFFLE, SIM_DO_RESHUFFLE, SIM_DO_RESHUFFLE, SIM_DO_RESHUFFLE,
-            SIM_DO_NEWCOMERS, SIM_DO_ADD, SIM_DO_REMOVE, SIM_DO_REPLACE, SIM_DO_REPLACE_DEAD,
-            SIM_DO_SET_ROLE, SIM_DO_TAKE_BACK, SIM_DO_MOVE, SIM_DO_IDLE_FAILOVER,
-            SIM_DO_IDLE_FAILOVER, SIM_DO_HUNG_SHARDS, SIM_DO_ROTATE_KEY, SIM_DO_ROLLING_RESTART,
-            SIM_DO_RESTORE, SIM_DO_RESTORE_ONE_LOG, SIM_DO_LOSE_DISK, SIM_DO_LOSE_FILE);
+        enum sim_action action =
+            PICK(r, SIM_DO_RESHUFFLE, SIM_DO_RESHUFFLE, SIM_DO_RESHUFFLE, SIM_DO_RESHUFFLE,
+                 SIM_DO_NEWCOMERS, SIM_DO_ADD, SIM_DO_REMOVE, SIM_DO_REPLACE, SIM_DO_REPLACE_DEAD,
+                 SIM_DO_SET_ROLE, SIM_DO_TAKE_BACK, SIM_DO_MOVE, SIM_DO_IDLE_FAILOVER,
+                 SIM_DO_IDLE_FAILOVER, SIM_DO_HUNG_SHARDS, SIM_DO_ROTATE_KEY,
+                 SIM_DO_ROLLING_RESTART, SIM_DO_RESTORE, SIM_DO_RESTORE_ONE_LOG,
+                 SIM_DO_OLD_MACHINES, SIM_DO_LOSE_DISK, SIM_DO_LOSE_FILE);
         struct sim_step step = draw_step(plan, r, action);
         if (step.role != ZMQNET_ROLE_NONE)
             step.role = ZMQNET_ROLE_MEMBER;
@@ -502,7 +504,7 @@ void sim_swarm_draw(struct sim_plan *plan, uint32_t seed)
     if (one_in(&r, 2))
         draw_buggify(plan, &r);
     if (one_in(&r, 8))
-        draw_rival_founders(plan, &r);
+        draw_rival_coordinators(plan, &r);
     if (one_in(&r, 10))
         draw_slow_replay(plan, &r);
     if (plan->leases && one_in(&r, 4)) /* for long enough that a successor commits */

@@ -150,6 +150,7 @@ struct sim_host {
     bool misses_files;         /* the operator forgets to copy the peers file there */
     uint64_t refuses_until_us; /* its `apply` cannot apply entries */
     bool may_give_up;          /* the operator knows that its key or its data is bad */
+    bool has_old_log;          /* its data directory is from before a restore */
     bool has_lost_files;       /* to corruption that it has yet to repair */
     struct {
         uint64_t until_us;
@@ -174,7 +175,7 @@ struct sim_world {
     bool has_costs;                           /* of struct sim_body */
     uint64_t flood_appends_n, flood_until_us; /* of all floods; and when the last one ends */
     bool was_restored[SIM_LOGS_MAX];
-    uint64_t log_ids[SIM_LOGS_MAX];          /* 0: none was founded since the last restore */
+    uint64_t log_ids[SIM_LOGS_MAX];          /* 0: none was bootstrapped since the last restore */
     uint64_t highest_times_us[SIM_LOGS_MAX]; /* that its leaders have given to an entry */
     /* Of each log's latest committed configuration: the member ids by host, 0 for no voter. */
     struct sim_voters {

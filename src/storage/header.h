@@ -14,7 +14,9 @@
 #include "base/limits.h"
 #include "storage/fault.h"
 
-#define ZN_FORMAT_VERSION 7
+#define ZN_FORMAT_VERSION 8
+/* The format of zmqnet 0.3.0. Only its snapshots are read, so that its backups can be restored. */
+#define ZN_FORMAT_OF_0_3 7
 
 #define ZN_MAGIC_BYTES 8u
 #define ZN_CHECKSUM_BYTES 8u

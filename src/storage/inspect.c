@@ -341,8 +341,22 @@ static void inspect_backup(struct zn_inspection *x, const char *path)
     } else {
         judge_fault(x, log, &fault);
     }
-    log->log_id = reader.header.log_id;
+    log->log_id = reader.label.log_id != 0 ? reader.label.log_id : reader.header.group_id;
+    log->generation = reader.label.generation;
     zn_snapshot_close(&reader);
+}
+
+int zn_inspect_label(const char *path, uint64_t *backup_id, struct zn_snapshot_label *label,
+                     struct zn_fault *fault)
+{
+    struct zn_snapshot_reader reader;
+    int rc = zn_snapshot_open_backup(&reader, path, fault);
+    if (rc == 0)
+        rc = zn_snapshot_begin_payload(&reader, fault);
+    *backup_id = reader.id;
+    *label = reader.label;
+    zn_snapshot_close(&reader);
+    return rc;
 }
 
 /* For one in quarantine, say. */
@@ -469,7 +483,8 @@ static void inspect_subdirectory(struct zn_inspection *x, struct zn_inspected_lo
         if (strcmp(metadata->log, log->name) != 0)
             judge(x, log, zn_datafile_subdirectory(log->name).name, ZN_INTEGRITY_REFUSED,
                   "it belongs to %s", zn_name_phrase("log", metadata->log).text);
-        log->log_id = metadata->origin.log_id;
+        log->log_id = metadata->bootstrap.identity.log_id;
+        log->generation = metadata->bootstrap.identity.generation;
         log->member_id = log->storage_id = metadata->storage_id;
         log->wal_first = metadata->wal_first;
         set_configuration(log, metadata->origin.members);
@@ -624,7 +639,7 @@ static void judge_fit(struct zn_inspection *x, struct zn_inspected_log *log,
     const char *why = zn_metadata_find_loss(metadata, zn_tenants_find(&dir->tenants, log->name),
                                             dir->next_segment);
     zn_history_compact(&log->history, metadata->snapshot_index, 0, 0);
-    if (why && metadata->origin.log_id != 0)
+    if (why && metadata->origin.group_id != 0)
         judge(x, log, zn_datafile_subdirectory(log->name).name, ZN_INTEGRITY_CORRUPT, "%s", why);
     else if (zn_history_check(&log->history, metadata->snapshot_index, &fault) != 0)
         overrule(x, log, fault.file, fault.what);

@@ -8,6 +8,7 @@
 
 #include "raft/raft.h"
 #include "storage/history.h"
+#include "storage/snapshot_file.h"
 
 /* Name, word, and whether such a file is healthy. */
 #define ZN_INTEGRITIES(X)                                                                          \
@@ -43,7 +44,8 @@ struct zn_inspected_log {
     char name[ZN_NAME_MAX + 1];
     struct zn_metadata metadata; /* all zero: there is none */
     uint64_t storage_id;         /* of its records; 0: not known */
-    uint64_t log_id, term;       /* 0: not known */
+    uint64_t log_id, generation; /* as in struct zn_identity */
+    uint64_t term;               /* 0: not known */
     uint64_t member_id;          /* of the replica, by its last record; 0: not known */
     struct zn_raft_snapshot snapshot;
     struct zn_raft_command *members;    /* the last configuration; NULL: not known */
@@ -73,5 +75,9 @@ struct zn_inspection {
 /* Fails only if there is nothing to give a verdict on. zn_inspection_free() in any case. */
 int zn_inspect(struct zn_inspection *inspection, const char *path, struct zn_fault *fault);
 void zn_inspection_free(struct zn_inspection *inspection);
+
+/* Reads the id and the label of a backup, without verifying the rest of the file. */
+int zn_inspect_label(const char *path, uint64_t *backup_id, struct zn_snapshot_label *label,
+                     struct zn_fault *fault);
 
 #endif

@@ -299,8 +299,10 @@ static int begin(struct zn_logdir *log, const struct zn_claim *claim, struct zn_
 
     struct zn_metadata *metadata = &log->metadata;
     uint64_t storage_id = claim->storage_id != 0 ? claim->storage_id : new_storage_id(dir);
-    *metadata = (struct zn_metadata){
-        .storage_id = storage_id, .knows_of_log = is_lost, .moved_first = 1, .moved_end = 1};
+    *metadata = (struct zn_metadata){.storage_id = storage_id,
+                                     .bootstrap.log_exists = is_lost,
+                                     .moved_first = 1,
+                                     .moved_end = 1};
     snprintf(metadata->replica, sizeof metadata->replica, "%s", claim->replica);
     snprintf(metadata->log, sizeof metadata->log, "%s", name);
     /* In such an order that after a crash a lost one is still lost, and a new one still new. */
@@ -424,7 +426,7 @@ static int take_in(struct zn_logdir *log, uint64_t first_new, struct zn_tenant *
     if (put_tenant(log, tenant, fault) != 0)
         return fault->code;
     /* It had no record yet: a start was interrupted. */
-    if (log->metadata.origin.log_id == 0)
+    if (log->metadata.origin.group_id == 0)
         return zn_datadir_update(log->parent, log->parent->manifest, fault);
     return abandon(log->parent, *tenant, first_new, fault);
 }
@@ -465,7 +467,7 @@ int zn_logdir_admit(struct zn_logdir *log, uint64_t first_new, bool may_lose,
     const char *why =
         zn_metadata_find_loss(&next, tenant, wal_end > first_new ? wal_end : first_new);
     /* Or the metadata is from before its log began. */
-    bool has_log = next.origin.log_id != 0 ||
+    bool has_log = next.origin.group_id != 0 ||
                    (tenant && tenant->storage_id == next.storage_id && tenant->wal_first > 0);
     if (why && has_log && !may_lose)
         rc = zn_fault_corrupt(fault, log->file.name, "%s", why);

@@ -10,7 +10,7 @@
 #include "storage/names.h"
 
 #define ALARM_BYTES ((3 + 6 * (ZN_RAFT_MEMBERS_MAX + 1)) * 8)
-#define FIELDS_BYTES (17 * 8 + 2 * ZN_NAME_MAX + ALARM_BYTES) /* the configuration follows */
+#define FIELDS_BYTES (22 * 8 + 2 * ZN_NAME_MAX + ALARM_BYTES) /* the configuration follows */
 
 static const struct zn_mirror_format format = {ZN_METADATA_NAME, ZN_NEW_METADATA_NAME,
                                                ZN_MAGIC_METADATA, ZN_METADATA_SLOT_BYTES};
@@ -37,6 +37,32 @@ static struct zn_contradiction get_contradiction(const uint8_t **at)
     c.their_sum = zn_field_get(at);
     c.codes_only = zn_field_get(at);
     return c.member_id != 0 ? c : (struct zn_contradiction){0};
+}
+
+static void put_bootstrap(uint8_t **at, const struct zn_bootstrap_record *record)
+{
+    zn_field_put(at, record->identity.log_id);
+    zn_field_put(at, record->identity.source_id);
+    zn_field_put(at, record->identity.generation);
+    zn_field_put(at, record->backup_id);
+    zn_field_put(at, record->vote.coordinator);
+    zn_field_put(at, record->vote.attempt);
+    zn_field_put(at, record->log_exists);
+    zn_field_put(at, record->has_run);
+    zn_field_put(at, record->has_yielded);
+}
+
+static void get_bootstrap(const uint8_t **at, struct zn_bootstrap_record *record)
+{
+    record->identity.log_id = zn_field_get(at);
+    record->identity.source_id = zn_field_get(at);
+    record->identity.generation = zn_field_get(at);
+    record->backup_id = zn_field_get(at);
+    record->vote.coordinator = zn_field_get(at);
+    record->vote.attempt = zn_field_get(at);
+    record->log_exists = zn_field_get(at) != 0;
+    record->has_run = zn_field_get(at) != 0;
+    record->has_yielded = zn_field_get(at) != 0;
 }
 
 /* No member id is 0, so that fills the list of opponents. */
@@ -87,16 +113,13 @@ static bool encode(const struct zn_metadata *m, struct zn_bytes *fields)
     zn_field_put(&at, m->storage_id);
     zn_field_put(&at, m->loss);
     zn_field_put(&at, m->wal_loss);
-    zn_field_put(&at, m->knows_of_log);
-    zn_field_put(&at, m->pledge.founder);
-    zn_field_put(&at, m->pledge.attempt);
+    put_bootstrap(&at, &m->bootstrap);
     zn_field_put(&at, m->shards_n);
-    zn_field_put(&at, m->shards_have_run);
-    zn_field_put(&at, m->origin.log_id);
+    zn_field_put(&at, m->origin.group_id);
     zn_field_put(&at, m->origin.backup_id);
     zn_field_put(&at, m->origin.backup_index);
     zn_field_put(&at, m->snapshot_index);
-    zn_field_put(&at, m->snapshot_log_id);
+    zn_field_put(&at, m->snapshot_group_id);
     zn_field_put(&at, m->moved_first);
     zn_field_put(&at, m->moved_end);
     zn_field_put(&at, m->wal_first);
@@ -116,7 +139,7 @@ static bool is_in_range(const struct zn_metadata *m)
     const struct zn_alarm *alarm = &m->alarm;
     if (m->storage_id > ZN_RAFT_MEMBER_ID_MAX || m->loss > ZN_RAFT_MEMBER_ID_MAX)
         return false;
-    if (m->shards_n > ZN_SHARDS_MAX)
+    if (m->shards_n > ZN_SHARDS_MAX || m->bootstrap.identity.generation > ZN_GENERATION_MAX)
         return false;
     if (m->snapshot_index > ZN_RAFT_INDEX_MAX || alarm->index > ZN_RAFT_INDEX_MAX ||
         alarm->cleared_index > ZN_RAFT_INDEX_MAX)
@@ -134,16 +157,13 @@ static int decode(const struct zn_bytes *fields, struct zn_metadata *m, struct z
     m->storage_id = zn_field_get(&at);
     m->loss = zn_field_get(&at);
     m->wal_loss = zn_field_get(&at);
-    m->knows_of_log = zn_field_get(&at) != 0;
-    m->pledge.founder = zn_field_get(&at);
-    m->pledge.attempt = zn_field_get(&at);
+    get_bootstrap(&at, &m->bootstrap);
     m->shards_n = zn_field_get(&at);
-    m->shards_have_run = zn_field_get(&at) != 0;
-    m->origin.log_id = zn_field_get(&at);
+    m->origin.group_id = zn_field_get(&at);
     m->origin.backup_id = zn_field_get(&at);
     m->origin.backup_index = zn_field_get(&at);
     m->snapshot_index = zn_field_get(&at);
-    m->snapshot_log_id = zn_field_get(&at);
+    m->snapshot_group_id = zn_field_get(&at);
     m->moved_first = zn_field_get(&at);
     m->moved_end = zn_field_get(&at);
     m->wal_first = zn_field_get(&at);

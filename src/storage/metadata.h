@@ -7,19 +7,22 @@
 #define ZN_STORAGE_METADATA_H
 
 #include "base/alarm.h"
+#include "base/bootstrap_record.h"
 #include "base/limits.h"
-#include "base/pledge.h"
 #include "raft/entry.h"
 #include "storage/manifest.h"
 
 #define ZN_METADATA_SLOT_BYTES (32u << 10) /* holds the longest configuration */
 
-/* Which log a subdirectory belongs to, and how that log began. */
+/* Which Raft group a subdirectory belongs to, and how that group started. */
 struct zn_log_origin {
-    uint64_t log_id;                 /* random; 0: of no log yet */
-    uint64_t backup_id;              /* of the backup with which the log begins; 0: with none */
+    /* Messages and snapshots carry this id, so that the entries of two groups never mix. For a
+     * plain log it equals the log id. Each shard has its own, and gets a new one with each restore.
+     * 0: the subdirectory belongs to no group yet. */
+    uint64_t group_id;
+    uint64_t backup_id;              /* of the backup from which the group starts; 0: none */
     uint64_t backup_index;           /* the last entry of that backup */
-    struct zn_raft_command *members; /* the first configuration, at the founder; else NULL */
+    struct zn_raft_command *members; /* the initial configuration, if this replica made it */
 };
 
 struct zn_metadata {
@@ -28,14 +31,11 @@ struct zn_metadata {
     uint64_t storage_id;       /* in each of its records; also the replica's first member id */
     uint64_t loss;             /* names the last one, for zn_raft_data_lost(); 0: there was none */
     uint64_t wal_loss;         /* the last one in the manifest that `loss` accounts for */
-    bool knows_of_log;         /* from a peer, or by a backup: cluster/bootstrap.h, rule 5 */
-    struct zn_pledge pledge;   /* rule 8 there */
-    /* Not 0: these two are the founding of a log with so many shards (cluster/founding.h). */
-    uint64_t shards_n;
-    bool shards_have_run; /* rule 6 there */
+    struct zn_bootstrap_record bootstrap;
+    uint64_t shards_n; /* not 0: `bootstrap` is about a sharded log with this many shards */
     struct zn_log_origin origin;
-    uint64_t snapshot_index;  /* 0: there is no snapshot */
-    uint64_t snapshot_log_id; /* in its header: after a restore, that of the former log */
+    uint64_t snapshot_index;    /* 0: there is no snapshot */
+    uint64_t snapshot_group_id; /* in its header: after a restore, that of the former log */
     /* Its records are those of the files moved-N in this range, and then those of the WAL from the
      * segment `wal_first` on. */
     uint64_t moved_first, moved_end;

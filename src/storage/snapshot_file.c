@@ -6,6 +6,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
+#include "base/bootstrap_record.h"
 #include "base/names.h"
 #include "os/clock.h"
 #include "os/entropy.h"
@@ -20,6 +21,7 @@
 
 /* The sections after the configuration begin with their mark plus their length. One that is empty,
  * or all zero, is left out. */
+#define IDENTITY_MARK (UINT64_C(1) << 60)
 #define RESULTS_MARK (UINT64_C(1) << 61)
 #define LABEL_MARK (UINT64_C(1) << 62)
 #define UNAPPLIED_MARK (UINT64_C(1) << 63)
@@ -39,7 +41,7 @@ void zn_snapshot_header_encode(const struct zn_snapshot_header *header, uint8_t 
     zn_field_put(&at, header->of.index);
     zn_field_put(&at, header->of.term);
     zn_field_put(&at, header->of.bytes);
-    zn_field_put(&at, header->log_id);
+    zn_field_put(&at, header->group_id);
     zn_field_put(&at, header->last_checksum);
     assert(at + ZN_CHECKSUM_BYTES == data + HEADER_BYTES);
     zn_header_seal(data, HEADER_BYTES, ZN_MAGIC_SNAPSHOT);
@@ -59,7 +61,7 @@ int zn_snapshot_header_decode(const uint8_t *data, size_t bytes, struct zn_snaps
     header->of.index = zn_field_get(&at);
     header->of.term = zn_field_get(&at);
     header->of.bytes = zn_field_get(&at);
-    header->log_id = zn_field_get(&at);
+    header->group_id = zn_field_get(&at);
     header->last_checksum = zn_field_get(&at);
     uint64_t last_block_bytes = (header->of.bytes - 1) % BLOCK_BYTES + 1;
     if (header->of.index == 0 || header->of.bytes <= HEADER_BYTES + ZN_CHECKSUM_BYTES ||
@@ -179,6 +181,16 @@ static void write_label(struct zn_snapshot_writer *w, const struct zn_snapshot_l
     write_section(w, LABEL_MARK, data, LABEL_NUMBERS_BYTES + name_bytes);
 }
 
+static void write_identity(struct zn_snapshot_writer *w, const struct zn_snapshot_label *label)
+{
+    uint8_t data[2 * 8];
+    uint8_t *at = data;
+    zn_field_put(&at, label->log_id);
+    zn_field_put(&at, label->generation);
+    if (label->log_id != 0)
+        write_section(w, IDENTITY_MARK, data, sizeof data);
+}
+
 static void write_results(struct zn_snapshot_writer *w, const struct zn_snapshot_results *results)
 {
     size_t words_bytes = 8 * (size_t)results->checksums.n;
@@ -199,6 +211,7 @@ int zn_snapshot_write(struct zn_snapshot_writer *w, const struct zn_snapshot_con
     w->is_cancelled = contents->is_cancelled;
     write_section(w, 0, contents->members->body, contents->members->bytes);
     write_label(w, &contents->label);
+    write_identity(w, &contents->label);
     write_results(w, &contents->results);
     if (contents->unapplied && contents->unapplied->n > 0)
         write_section(w, UNAPPLIED_MARK, contents->unapplied->data, contents->unapplied->n);
@@ -210,7 +223,7 @@ int zn_snapshot_write(struct zn_snapshot_writer *w, const struct zn_snapshot_con
         return w->error;
 
     const struct zn_snapshot_header header = {.of = {contents->index, contents->term, w->offset},
-                                              .log_id = contents->log_id,
+                                              .group_id = contents->group_id,
                                               .last_checksum = w->checksum};
     uint8_t data[HEADER_BYTES];
     zn_snapshot_header_encode(&header, data);
@@ -478,6 +491,20 @@ static int read_label(struct zn_snapshot_reader *r)
     return 0;
 }
 
+static int read_identity(struct zn_snapshot_reader *r)
+{
+    uint64_t bytes;
+    uint8_t data[2 * 8];
+    if (!begin_section(r, IDENTITY_MARK, &bytes))
+        return 0;
+    if (bytes != sizeof data || !read_exactly(r, data, sizeof data))
+        return ZMQNET_EPROTO;
+    const uint8_t *at = data;
+    r->label.log_id = zn_field_get(&at);
+    r->label.generation = zn_field_get(&at);
+    return r->label.generation <= ZN_GENERATION_MAX ? 0 : ZMQNET_EPROTO;
+}
+
 static int read_results(struct zn_snapshot_reader *r)
 {
     uint64_t bytes;
@@ -590,6 +617,8 @@ int zn_snapshot_begin_payload(struct zn_snapshot_reader *r, struct zn_fault *fau
     int rc = explain(r, read_configuration(r), "configuration", fault);
     if (rc == 0)
         rc = explain(r, read_label(r), "label", fault);
+    if (rc == 0)
+        rc = explain(r, read_identity(r), "identity", fault);
     if (rc == 0)
         rc = explain(r, read_results(r), "results", fault);
     if (rc == 0)

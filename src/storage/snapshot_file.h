@@ -29,7 +29,7 @@
 
 struct zn_snapshot_header {
     struct zn_raft_snapshot of; /* `bytes` are those of the whole file */
-    uint64_t log_id;
+    uint64_t group_id;
     uint64_t last_checksum;
 };
 
@@ -52,6 +52,8 @@ struct zn_snapshot_label {
      * snapshot, and so of its configuration. */
     struct zn_version_at state;
     uint64_t time_us; /* of the log, before any unapplied entries */
+    /* As in struct zn_identity. Both are 0 in a backup of 0.3.0. */
+    uint64_t log_id, generation;
 };
 
 /* How the replica that took a snapshot has applied its last entries (cluster/chain.h). */
@@ -92,7 +94,7 @@ struct zn_snapshot_writer {
 int zn_snapshot_writer_open(struct zn_snapshot_writer *writer, int dir, struct zn_fault *fault);
 
 struct zn_snapshot_contents {
-    uint64_t index, term, log_id;
+    uint64_t index, term, group_id;
     const struct zn_raft_command *members;
     struct zn_snapshot_label label;
     struct zn_snapshot_results results;

@@ -17,10 +17,11 @@ static const struct zn_datafile incoming = {ZN_DATAFILE_UNFINISHED, 0, ZN_INCOMI
 int zn_snapshot_check_log(const struct zn_snapshot_reader *reader,
                           const struct zn_metadata *metadata, struct zn_fault *fault)
 {
-    uint64_t log_id = reader->header.log_id;
-    if (log_id == metadata->origin.log_id || log_id == metadata->snapshot_log_id)
+    uint64_t group_id = reader->header.group_id;
+    if (group_id == metadata->origin.group_id || group_id == metadata->snapshot_group_id)
         return 0;
-    return zn_fault_corrupt(fault, reader->file.name, "it belongs to the log %016" PRIx64, log_id);
+    return zn_fault_corrupt(fault, reader->file.name, "it belongs to the log %016" PRIx64,
+                            group_id);
 }
 
 int zn_snapshot_recover(struct zn_snapshot_reader *reader, int dir,
@@ -70,7 +71,7 @@ static bool is_of_this_log(const struct zn_logdir *log, const struct zn_snapshot
 {
     struct zn_raft_configuration conf;
     zn_raft_configuration_decode(reader->members, &conf);
-    return reader->header.log_id == log->metadata.origin.log_id || conf.n == 0;
+    return reader->header.group_id == log->metadata.origin.group_id || conf.n == 0;
 }
 
 /* Verifies what the disk has of a file that is synced, and not what the page cache has. Sets
@@ -115,7 +116,7 @@ static int commit(struct zn_logdir *log, const struct zn_datafile *file,
         return rc;
     log->trusted_snapshot = header->last_checksum;
     next.snapshot_index = header->of.index;
-    next.snapshot_log_id = header->log_id;
+    next.snapshot_group_id = header->group_id;
     return zn_logdir_update(log, next, fault);
 }
 
@@ -234,7 +235,7 @@ static int write_copy(const struct zn_logdir *log, struct zn_snapshot_reader *ba
         return rc;
     const struct zn_snapshot_contents contents = {.index = backup->header.of.index,
                                                   .term = backup->header.of.term,
-                                                  .log_id = backup->header.log_id,
+                                                  .group_id = backup->header.group_id,
                                                   .members = no_members,
                                                   .label = backup->label,
                                                   .unapplied = &backup->unapplied,
@@ -299,13 +300,13 @@ static int check_backup(struct zn_snapshot_reader *backup, const char *path,
 int zn_snapshot_undo_restore(struct zn_logdir *log, struct zn_fault *fault)
 {
     struct zn_metadata next = log->metadata;
-    assert(next.origin.log_id == 0);
+    assert(next.origin.group_id == 0);
     if (next.snapshot_index == 0)
         return 0;
     const struct zn_datafile file = zn_datafile_snapshot(next.snapshot_index);
     next.origin = (struct zn_log_origin){0};
     next.snapshot_index = 0;
-    next.snapshot_log_id = 0;
+    next.snapshot_group_id = 0;
     int rc = zn_logdir_update(log, next, fault);
     if (rc == 0)
         zn_fs_unlink(log->fd, file.name);
@@ -319,7 +320,7 @@ static int restore(struct zn_logdir *log, struct zn_snapshot_reader *backup, con
     struct zn_snapshot_header header;
     /* First, so that what an interruption leaves does not pass for a new directory. */
     struct zn_metadata next = log->metadata;
-    next.knows_of_log = true;
+    next.bootstrap.log_exists = true;
     int rc = zn_logdir_update(log, next, fault);
     if (rc == 0)
         rc = check_backup(backup, path, restorer, fault);
@@ -352,7 +353,7 @@ int zn_snapshot_restore(struct zn_logdir *log, const char *path, const struct zn
     if (rc == 0 && zn_file_fault(&backup.input.attributes, path, ZN_FILE_SETTINGS, distrust) &&
         !zn_volume_has_path(path, backup.input.fd))
         rc = zn_fault_refused(fault, path, "%s", distrust);
-    if (rc == 0 && metadata->origin.log_id == 0) {
+    if (rc == 0 && metadata->origin.group_id == 0) {
         rc = restore(log, &backup, path, restorer, fault);
     } else if (rc == 0 && metadata->origin.backup_id != backup.id) {
         rc = zn_fault_refused(

@@ -158,6 +158,7 @@ enum zn_metadata_part {
 struct zn_metadata_change {
     unsigned parts; /* only their fields count */
     struct zn_bootstrap_record bootstrap;
+    uint32_t shards_n;
     struct zn_alarm alarm;
 };
 
@@ -434,8 +435,9 @@ struct zn_recovery_job {
     uint64_t first_new;          /* the first segment that can get new records; 0: no WAL yet */
     struct zn_history in_wal;    /* a copy of its runs there */
     struct zn_log_origin origin; /* of a log that begins */
-    struct zn_claim claim;       /* of a subdirectory that is created */
-    const char *log;             /* likewise */
+    struct zn_bootstrap_record bootstrap;
+    struct zn_claim claim; /* of a subdirectory that is created */
+    const char *log;       /* likewise */
 
     /* The results. */
     struct zn_history history;

@@ -13,10 +13,8 @@ static int write_metadata(struct zn_logdir *files, struct zn_file_job *job)
     const struct zn_metadata_change *change = &((struct zn_metadata_job *)job)->change;
     struct zn_metadata next = files->metadata;
     if (change->parts & ZN_METADATA_BOOTSTRAP) {
-        next.knows_of_log = change->bootstrap.knows_of_log;
-        next.pledge = change->bootstrap.pledge;
-        next.shards_n = change->bootstrap.shards_n;
-        next.shards_have_run = change->bootstrap.shards_have_run;
+        next.bootstrap = change->bootstrap;
+        next.shards_n = change->shards_n;
     }
     if (change->parts & ZN_METADATA_ALARM)
         next.alarm = change->alarm;
@@ -63,9 +61,11 @@ static void want(struct zn_store *store, enum zn_metadata_part part)
     start_if_wanted(store);
 }
 
-void zn_store_save_bootstrap(struct zn_store *store, struct zn_bootstrap_record record)
+void zn_store_save_bootstrap(struct zn_store *store, const struct zn_bootstrap_record *record,
+                             uint32_t shards_n)
 {
-    store->metadata.wanted.bootstrap = record;
+    store->metadata.wanted.bootstrap = *record;
+    store->metadata.wanted.shards_n = shards_n;
     want(store, ZN_METADATA_BOOTSTRAP);
 }
 

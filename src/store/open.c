@@ -97,7 +97,7 @@ bool zn_store_has_data(const struct zn_store *store)
 {
     const struct zn_metadata *metadata = zn_store_metadata(store);
     return store->resident->history.n > 0 || metadata->snapshot_index > 0 || metadata->loss != 0 ||
-           metadata->knows_of_log || zn_store_is_waiting(store);
+           metadata->bootstrap.log_exists || zn_store_is_waiting(store);
 }
 
 int zn_store_rename(struct zn_store *store, const char *replica, struct zn_fault *fault)
@@ -166,6 +166,7 @@ static int load(struct zn_logdir *files, struct zn_recovery_job *job)
         job->recovered = (struct zn_recovered){
             .snapshot = snapshot.header.of,
             .snapshot_program = zn_raft_configuration_program(snapshot.members),
+            .snapshot_identity = {snapshot.label.log_id, 0, snapshot.label.generation},
             .is_snapshot_full = snapshot.has_program_state,
             .loss = metadata->loss,
         };
@@ -176,7 +177,7 @@ static int load(struct zn_logdir *files, struct zn_recovery_job *job)
     zn_snapshot_close(&snapshot);
     if (rc == 0)
         rc = replay(files, job);
-    if (rc == 0 && metadata->origin.log_id == 0 && job->history.n > 0)
+    if (rc == 0 && metadata->origin.group_id == 0 && job->history.n > 0)
         rc = zn_fault_corrupt(fault, files->file.name, "it is older than the WAL");
     /* The compaction of the WAL is going to rely on it. */
     if (rc == 0)
@@ -320,7 +321,7 @@ int zn_store_recover(struct zn_store *store, const struct zn_recovery_reader *re
     assert(!store->stores);
     struct zn_directory *dir = store->dir;
     struct zn_recovery_job *job = &store->opener.job;
-    bool has_log = store->files.metadata.origin.log_id != 0;
+    bool has_log = store->files.metadata.origin.group_id != 0;
     job->reader = *reader;
     job->may_lose = has_other_members && has_log;
     job->storage_id = store->files.metadata.storage_id;
@@ -426,7 +427,7 @@ static int create(struct zn_logdir *files, struct zn_file_job *file_job)
     if (zn_logdir_read(files, parent, job->log, fault) != 0 ||
         zn_logdir_check_replica(files, job->claim.replica, fault) != 0)
         return fault->code;
-    if (files->metadata.origin.log_id != 0 || files->metadata.snapshot_index != 0)
+    if (files->metadata.origin.group_id != 0 || files->metadata.snapshot_index != 0)
         return zn_fault_refused(fault, files->file.name,
                                 "it has appeared while the replica ran: start the replica again");
     if (zn_logdir_claim(files, &job->claim, fault) != 0)
@@ -505,7 +506,7 @@ void zn_store_delete(struct zn_store *store)
 static int begin_log(struct zn_logdir *files, struct zn_file_job *file_job)
 {
     struct zn_recovery_job *job = (struct zn_recovery_job *)file_job;
-    assert(files->metadata.origin.log_id == 0 && job->origin.log_id != 0);
+    assert(files->metadata.origin.group_id == 0 && job->origin.group_id != 0);
     atomic_store(&files->was_removed, false); /* what that has cost, this recovery finds */
     if (files->metadata.origin.backup_id != job->origin.backup_id &&
         zn_snapshot_undo_restore(files, &file_job->fault) != 0)
@@ -514,6 +515,7 @@ static int begin_log(struct zn_logdir *files, struct zn_file_job *file_job)
         return file_job->fault.code;
     struct zn_metadata next = files->metadata;
     next.origin = job->origin;
+    next.bootstrap = job->bootstrap;
     return zn_logdir_update(files, next, &file_job->fault);
 }
 
@@ -527,7 +529,8 @@ static void log_begun(struct zn_store *store, struct zn_file_job *job)
     zn_jobs_complete(store, ZN_STORE_LOG_BEGUN, job)->recovered = opener->job.recovered;
 }
 
-void zn_store_begin_log(struct zn_store *store, const struct zn_log_origin *origin)
+void zn_store_begin_log(struct zn_store *store, const struct zn_log_origin *origin,
+                        const struct zn_bootstrap_record *record)
 {
     const struct zn_directory *dir = store->dir;
     assert(!store->has_log && !zn_store_is_waiting(store));
@@ -537,6 +540,7 @@ void zn_store_begin_log(struct zn_store *store, const struct zn_log_origin *orig
         return;
     }
     store->opener.job.origin = *origin;
+    store->opener.job.bootstrap = *record;
     zn_raft_command_ref(origin->members);
     start(store, begin_log, log_begun);
 }

@@ -118,8 +118,9 @@ enum zn_store_completion_type {
 struct zn_recovered {
     struct zn_raft_snapshot snapshot; /* index 0: none */
     struct zn_program snapshot_program;
-    bool is_snapshot_full; /* it has the program's state */
-    uint64_t loss;         /* as in the metadata */
+    struct zn_identity snapshot_identity; /* without its source_id */
+    bool is_snapshot_full;                /* it has the program's state */
+    uint64_t loss;                        /* as in the metadata */
 };
 
 struct zn_store_completion {
@@ -268,7 +269,8 @@ void zn_store_delete(struct zn_store *store);
 
 /* Enters the log into a subdirectory that has none, and recovers with the reader of
  * zn_store_recover(). Undoes a restore unless the log begins with that backup. */
-void zn_store_begin_log(struct zn_store *store, const struct zn_log_origin *origin);
+void zn_store_begin_log(struct zn_store *store, const struct zn_log_origin *origin,
+                        const struct zn_bootstrap_record *record);
 /* For an unreadable file. */
 bool zn_store_awaits_file(const struct zn_store *store);
 /* The log can do without this replica's files. After ZN_UNREADABLE_TRIES, the store then tries once
@@ -313,15 +315,8 @@ bool zn_store_read_entries(struct zn_store *store, struct zn_entries_read *read,
 
 /* ---- the metadata: one request of each kind at a time; both back off as ZN_WORK_METADATA ---- */
 
-/* As their namesakes in struct zn_metadata. */
-struct zn_bootstrap_record {
-    bool knows_of_log;
-    struct zn_pledge pledge;
-    uint32_t shards_n;
-    bool shards_have_run;
-};
-
-void zn_store_save_bootstrap(struct zn_store *store, struct zn_bootstrap_record record);
+void zn_store_save_bootstrap(struct zn_store *store, const struct zn_bootstrap_record *record,
+                             uint32_t shards_n);
 void zn_store_save_alarm(struct zn_store *store, const struct zn_alarm *alarm);
 
 /* ---- snapshots: one at a time is taken, one installed, and one opened ---- */

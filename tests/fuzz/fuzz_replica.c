@@ -136,7 +136,7 @@ static int save_sessions(FILE *to, void *arg)
 static struct zn_raft_snapshot forge_snapshot(int dir)
 {
     struct {
-        uint64_t index, term, log_id;
+        uint64_t index, term, group_id;
     } header = {SNAPSHOT_INDEX, TERM, LOG_ID};
     edit_in_place(HEADER, &header, sizeof header);
 
@@ -152,7 +152,7 @@ static struct zn_raft_snapshot forge_snapshot(int dir)
     const struct zn_snapshot_contents contents = {
         .index = header.index,
         .term = header.term,
-        .log_id = header.log_id,
+        .group_id = header.group_id,
         .members = members,
         .unapplied = &tail,
         .save = save_sessions,
@@ -229,7 +229,7 @@ static void forge_directory(enum way way)
     dir.manifest.wal_id = dir.tenants.at[0].storage_id = log.metadata.storage_id = MEMBER_ID;
     dir.manifest.last_segment = way == FROM_LEADER ? 0 : 2;
     assert(zn_datadir_update(&dir, dir.manifest, &fault) == 0);
-    log.metadata.origin = (struct zn_log_origin){.log_id = LOG_ID, .members = configuration()};
+    log.metadata.origin = (struct zn_log_origin){.group_id = LOG_ID, .members = configuration()};
     const struct zn_raft_snapshot snapshot = forge_snapshot(log.fd);
     if (way == FROM_LEADER) {
         assert(zn_logdir_update(&log, log.metadata, &fault) == 0);
@@ -238,7 +238,7 @@ static void forge_directory(enum way way)
             assert(fault.is_invalid && log.metadata.snapshot_index == 0);
     } else {
         log.metadata.snapshot_index = snapshot.index;
-        log.metadata.snapshot_log_id = LOG_ID;
+        log.metadata.snapshot_group_id = LOG_ID;
         assert(zn_logdir_update(&log, log.metadata, &fault) == 0);
         assert(zn_fs_rename(log.fd, ZN_NEW_SNAPSHOT_NAME,
                             zn_datafile_snapshot(snapshot.index).name) == 0);

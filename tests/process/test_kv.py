@@ -103,7 +103,7 @@ def test_backup():
         shutil.rmtree(mesh.dir / "charlie")
         kv.start(mesh, "alpha", "bravo", restore=[copy])
         kv.start(mesh, "charlie")
-        wait_until(lambda: mesh.procs["alpha"].err.matching("charlie begins with no backup"), 10, "no backup")
+        wait_until(lambda: mesh.procs["alpha"].err.matching("charlie has no backup to restore"), 10, "no backup")
         mesh.kill("charlie")
         kv.start(mesh, "charlie", restore=[copy])
         wait_until(lambda: client.ask("get colour") == "green", 20, "the new log has the old state")

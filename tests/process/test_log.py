@@ -271,7 +271,7 @@ def test_all_volumes_are_missing():
         (log.dir / "alpha.volume").rename(log.dir / "alpha")
         log.adopt("alpha", log.spawn_zmqnet("serve", "-n", "alpha", "--data", log.dir / "alpha"))
         assert log.procs["alpha"].wait() == 2
-        assert log.procs["alpha"].err.matching(r"a different log \([0-9a-f]{16}\) than those of the others \([0-9a-f]{16}\)")
+        assert log.procs["alpha"].err.matching(r"a different log \([0-9a-f]{16}\) than that of \w+ \([0-9a-f]{16}\)")
 
 
 @pytest.mark.slow

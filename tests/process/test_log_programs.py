@@ -156,12 +156,12 @@ def test_a_witness_that_runs_serve_takes_part_in_a_restore():
 
 
 @pytest.mark.slow
-def test_no_log_is_founded_while_peers_files_differ():
+def test_no_log_is_bootstrapped_while_peers_files_differ():
     with Log() as log:
         log.begin("alpha")
         log.edit_peers(lambda file: file["replicas"][0].update(log="none"))
         log.begin("bravo")
-        wait_until(lambda: "bravo would found the log with other members" in log.procs["alpha"].err.text(), 20,
+        wait_until(lambda: "bravo has a different peers file" in log.procs["alpha"].err.text(), 20,
                    "alpha says what it waits for")
         log.begin("charlie")
         log.reload()

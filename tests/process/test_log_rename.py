@@ -100,12 +100,12 @@ def test_only_one_replica_may_bring_a_directory(strays):
         wait_says(log, "bravo", "charlie has a different log" if "charlie" in strays else "waits for alpha")
         assert_nobody_has_led(log)
         log.begin("alpha")
-        wait_says(log, "bravo", "alpha has a different log: only one replica may bring")
+        wait_says(log, "bravo", "alpha has a different log. Only one replica may bring")
         if "charlie" not in strays:
-            wait_says(log, "charlie", "the others have different logs")
+            wait_says(log, "charlie", "the other replicas have different logs")
 
         for name in strays:
-            wait_says(log, "alpha", f"{name} has a different log: only one replica may bring")
+            wait_says(log, "alpha", f"{name} has a different log. Only one replica may bring")
             assert_nobody_has_led(log)
             log.kill(name)
             (log.dir / name).rename(log.dir / f"{name}.stray")

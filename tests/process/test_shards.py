@@ -126,13 +126,13 @@ def test_the_number_of_shards_never_changes():
         assert read(mesh, "alpha") == {"a"}
 
 
-# ---- founding ----
+# ---- bootstrap ----
 
 @pytest.mark.slow
-def test_a_majority_does_not_found_the_shards():
+def test_a_majority_does_not_bootstrap_the_shards():
     with ShardedMesh() as mesh:
         mesh.run("alpha", "bravo")
-        wait_until(lambda: mesh.procs["alpha"].err.matching("charlie has not opened it"), 20, "the reason")
+        wait_until(lambda: mesh.procs["alpha"].err.matching("charlie has not opened the log"), 20, "the reason")
         assert mesh.on_disk("alpha") == set()
         wait_until(lambda: ", 0 with a leader" in mesh.zmqnet("status").out, 20, "the status says so")
         mesh.run("charlie")
@@ -140,14 +140,14 @@ def test_a_majority_does_not_found_the_shards():
 
 
 @pytest.mark.slow
-def test_new_machines_never_found_what_silent_ones_hold():
+def test_new_machines_never_bootstrap_what_silent_ones_hold():
     with ShardedMesh(6) as mesh:
         begin(mesh)
         for name in mesh.names[:3]:
             mesh.kill(name)
         mesh.list(*mesh.names)
         mesh.run(*mesh.names[3:])
-        wait_until(lambda: mesh.procs["delta"].err.matching("is not known to be founded"), 20, "the reason")
+        wait_until(lambda: mesh.procs["delta"].err.matching("has no log yet"), 20, "the reason")
         assert not any(mesh.on_disk(name) for name in mesh.names[3:])
         mesh.run(*mesh.names[:3])
         wait_in_place(mesh)

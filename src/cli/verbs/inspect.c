@@ -78,10 +78,14 @@ static void put_log(const struct zn_inspection *x, const struct zn_inspected_log
         zn_text_printf(out, "storage id\t%016" PRIx64 "\n", log->storage_id);
     if (log->log_id != 0)
         zn_text_printf(out, "log id\t%016" PRIx64 "\n", log->log_id);
-    else if (log->metadata.shards_n != 0)
-        zn_text_printf(out, "shards\t%ju\n", log->metadata.shards_n);
     else if (log->metadata.storage_id != 0)
         zn_text_add(out, "log id\tnone yet\n");
+    if (log->metadata.shards_n != 0)
+        zn_text_printf(out, "shards\t%ju\n", log->metadata.shards_n);
+    if (log->generation != 0)
+        zn_text_printf(out, "generation\t%ju\n", log->generation);
+    if (log->metadata.bootstrap.has_yielded)
+        zn_text_add(out, "yielded\tyes: another copy has replaced this one\n");
     const struct zn_program program = zn_raft_configuration_program(log->members);
     if (program.version != 0)
         zn_text_printf(out, "program\t%s, version %u\n", zn_program_text(program.name),
@@ -140,6 +144,10 @@ static void put_log_json(const struct zn_inspected_log *log, struct zn_text *out
     zn_json_add(out, "'replica':%s,'log_id':%s", log->metadata.replica, id_text(log->log_id).text);
     if (log->names_log)
         zn_json_add(out, "'name':%s", log->name);
+    if (log->generation != 0)
+        zn_json_add(out, "'generation':%ju", log->generation);
+    if (log->metadata.bootstrap.has_yielded)
+        zn_json_add(out, "'yielded':%hhd", true);
     put_members(log->members, true, out);
     const struct zn_program program = zn_raft_configuration_program(log->members);
     if (program.version != 0)

@@ -7,9 +7,11 @@
 #include "sim/history.h"
 #include "sim/kernel/disk.h"
 #include "sim/leadership.h"
+#include "sim/nemesis.h"
 #include "sim/recipes/common.h"
 #include "sim/recipes/recipes.h"
 #include "sim/service.h"
+#include "sim/verdict.h"
 
 void sim_recipe_back_up(const struct sim_host *host)
 {
@@ -142,4 +144,104 @@ void sim_recipe_restore_survivors(struct sim_host *first)
             floors[log] = sim_max(floors[log], applied);
     }
     restore_backups(0, floors, start_from_backup);
+}
+
+/* ---- machines that return after a restore ---- */
+
+enum { AFTER_ONE_RESTORE, AFTER_TWO_RESTORES, AFTER_RESTORE_OF_SHARD };
+
+/* The backup is taken while nobody appends. So all that the old machines replay at startup is also
+ * in the history of the restored log, and only what they do afterwards can be wrong. */
+static void restore_without_old_machines(const struct sim_host *stays, bool is_of_shard)
+{
+    uint64_t floors[SIM_LOGS_MAX] = {0};
+    sim_world.load = SIM_LOAD_NO_CALLS;
+    sim_wait_for_calm();
+    for (unsigned log = 0; log < sim_world.plan->logs; log++)
+        floors[log] = sim_command_backup(sim_keeper_of(log, stays), log, true);
+    const struct sim_host *surely_old = sim_other_member(stays);
+    SIM_EACH_REPLICA (host) {
+        sim_service_kill(host);
+        host->has_old_log = host->listing.listed && host->listing.role == ZMQNET_ROLE_MEMBER &&
+                            host != stays && (host == surely_old || !sim_one_in(4));
+    }
+    /* The remaining members may be too few for a witness. */
+    SIM_EACH_REPLICA (host) {
+        host->has_old_log |= host->listing.listed && host->listing.role == ZMQNET_ROLE_WITNESS;
+        host->listing.listed &= !host->has_old_log;
+    }
+    sim_for_each_replica(sim_copy_file);
+    sim_nemesis_resume();
+    sim_world.load = SIM_LOAD_FULL;
+    restore_backups(0, floors, is_of_shard ? start_last_log_from_backup : start_from_backup);
+    sim_command_wait();
+}
+
+static void start_old_machines(void)
+{
+    SIM_EACH_REPLICA (host) {
+        host->listing.listed |= host->has_old_log;
+        host->may_give_up |= host->has_old_log;
+    }
+    sim_publish_edit();
+    SIM_EACH_REPLICA (host) {
+        if (!host->has_old_log)
+            continue;
+        host->restore = false;
+        host->gave_up = 0;
+        sim_service_start(host);
+    }
+}
+
+static void check_old_machines(void)
+{
+    SIM_EACH_REPLICA (host) {
+        for (unsigned log = 0; host->has_old_log && log < sim_world.plan->logs; log++) {
+            const struct sim_host_log *at = &host->logs[log];
+            bool has_files = sim_disk_find(host->machine->disk, sim_path_of_subdirectory(log).text);
+            if (at->leads_term != 0 && sim_process_runs(host->now.process))
+                SIM_FAIL(ONE_LOG, host, "log %u: leads a copy from before the restore", log);
+            if (sim_log_is_kept(at) && !has_files)
+                SIM_FAIL(ONE_LOG, host, "log %u: has deleted its copy from before the restore",
+                         log);
+        }
+    }
+}
+
+/* Some members are down for long, so the operator restores the log without them. Later they are
+ * repaired and listed again, with the data directories that they had. They may be the majority.
+ * After two restores, their log is unrelated to the one that is serving. */
+void sim_recipe_bring_back_old_machines(const struct sim_host *stays, uint32_t variant)
+{
+    /* Any other shard would lose its majority with the old machines. */
+    bool is_of_shard =
+        variant == AFTER_RESTORE_OF_SHARD && sim_is_sharded() && sim_world.plan->logs == 1;
+    restore_without_old_machines(stays, is_of_shard);
+    if (variant == AFTER_TWO_RESTORES)
+        sim_recipe_restore(stays, SIM_DO_RESTORE);
+
+    /* Machines that are cut off may serve the old log, so the faults must pause. */
+    sim_wait_for_calm();
+    start_old_machines();
+    sim_sleep(SIM_MISTAKE_US);
+    check_old_machines();
+
+    sim_note(SIM_STORY, "OPERATOR", "leaves the old machines alone with the clients");
+    SIM_EACH_REPLICA (host)
+        if (!host->has_old_log)
+            sim_service_kill(host);
+    sim_sleep(2 * SIM_MISTAKE_US);
+    check_old_machines();
+
+    SIM_EACH_REPLICA (host) {
+        if (!host->has_old_log)
+            continue;
+        sim_service_kill(host);
+        sim_deploy_empty_disk(host);
+        host->has_old_log = false;
+        host->may_give_up = false;
+        host->replace = true;
+    }
+    sim_nemesis_resume();
+    sim_for_each_replica(sim_service_start);
 }

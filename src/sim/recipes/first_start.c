@@ -9,13 +9,13 @@
 
 #define RIVAL_ROUNDS 8
 
-/* In the rival file the first member keeps no log, so the second one is the founder. */
+/* In the rival file the first member keeps no log, so the second one is the coordinator. */
 static void copy_either_file(struct sim_host *host, bool is_rival)
 {
     struct sim_listing *first = &sim_world.hosts[0].listing;
     sim_note(SIM_STORY, host->name, "gets the %s peers file", is_rival ? "rival" : "first");
     first->role = is_rival ? ZMQNET_ROLE_NONE : ZMQNET_ROLE_MEMBER;
-    first->listed = !is_rival || !sim_is_sharded(); /* or it would found the shards all the same */
+    first->listed = !is_rival || !sim_is_sharded(); /* or it would coordinate all the same */
     sim_deploy_peers(host->machine);
     first->listed = true;
     first->role = ZMQNET_ROLE_MEMBER;
@@ -43,7 +43,7 @@ void *sim_recipe_start_with_rival_file(void *unused)
             sim_sleep(ZN_MS);
         is_rival = !is_rival;
     }
-    /* At the worst moment: there is a log, and only its founder knows. */
+    /* At the worst moment: there is a log, and only its coordinator knows. */
     sim_nemesis_strike(&(struct sim_step){
         .action = SIM_DO_PARTITION, .for_ms = SIM_MISTAKE_US / ZN_MS, .role = ZMQNET_ROLE_MEMBER});
     SIM_EACH_REPLICA (host)

@@ -207,7 +207,7 @@ void sim_recipe_rename_sole_member(struct sim_host *host, bool starts_alone)
     SIM_EACH_HOST (each) {
         if (!each->listing.listed)
             continue;
-        each->replace = false; /* all the same, they must not found another log */
+        each->replace = false; /* all the same, they must not bootstrap another log */
         sim_deploy_peers(each->machine);
         if (!each->is_replica)
             sim_service_terminate(each);

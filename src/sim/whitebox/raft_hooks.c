@@ -285,11 +285,11 @@ static void check(struct watched *watched)
 static void check_one_log(const struct sim_host_log *at)
 {
     uint64_t *log_id = &sim_world.log_ids[at->number];
-    if (*log_id != 0 && *log_id != group_of(at)->startup.origin.log_id)
+    if (*log_id != 0 && *log_id != group_of(at)->startup.origin.group_id)
         SIM_FAIL(ONE_LOG, at->host, "log %u: has another one of this name", at->number);
     if (*log_id == 0)
         sim_world.highest_times_us[at->number] = 0;
-    *log_id = group_of(at)->startup.origin.log_id;
+    *log_id = group_of(at)->startup.origin.group_id;
 }
 
 static struct watched *watch(const struct zn_raft *r)
@@ -305,11 +305,12 @@ static struct watched *watch(const struct zn_raft *r)
         at++;
         assert(at < host->logs + SIM_LOGS_MAX);
     }
-    check_one_log(at);
+    if (!host->has_old_log)
+        check_one_log(at);
     of_host[at->number] = (struct watched){
         .at = at,
         .process = host->now.process,
-        .replica.checker = checker_of(group_of(at)->startup.origin.log_id),
+        .replica.checker = checker_of(group_of(at)->startup.origin.group_id),
         .replica.raft = r,
         .replica.clock_offset_us = host->machine->monotonic_offset_us,
         .replica.clock_permille = host->machine->hardware.clock_permille,

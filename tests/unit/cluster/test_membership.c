@@ -157,13 +157,13 @@ TEST(a_demoted_replica_restarts_only_if_its_file_agrees)
     zn_roster_close(&roster);
 }
 
-static bool has_same_file[ZN_REPLICAS_MAX], knows_of_log;
+static bool has_same_file[ZN_REPLICAS_MAX], log_exists;
 
 static bool accepts(const char *roles)
 {
     zmqnet_peers *file = file_of(roles);
     bool is_accepted =
-        zn_membership_check_file(&roster, file, has_same_file, knows_of_log) == ZN_NO_SLOT;
+        zn_membership_check_file(&roster, file, has_same_file, log_exists) == ZN_NO_SLOT;
     zmqnet_peers_free(&file);
     return is_accepted;
 }
@@ -198,7 +198,7 @@ TEST(a_replica_outside_the_log_refuses_what_members_refuse)
     /* a is to join. Before the bootstrap, any file will do. */
     edit("MMM.");
     assert_true(accepts("M..."));
-    knows_of_log = true;
+    log_exists = true;
     assert_false(accepts("M..."));
 
     /* a has missed an edit, or the members are gone. */

@@ -33,7 +33,7 @@ static int lead_alone(void **state)
         .configuration = configuration,
         .configuration_index = 30,
     };
-    theirs = (struct zn_removal){.log_id = LOG, .term = 4, .last_index = 29};
+    theirs = (struct zn_removal){.group_id = LOG, .term = 4, .last_index = 29};
     return 0;
 }
 
@@ -67,7 +67,7 @@ CASE(only_a_leader_that_has_committed_an_entry_knows)
 
 CASE(a_deposed_leader_does_not_know_that_it_has_come_back)
 {
-    theirs = (struct zn_removal){.log_id = LOG, .term = 6, .last_index = 41};
+    theirs = (struct zn_removal){.group_id = LOG, .term = 6, .last_index = 41};
     assert_false(may_delete());
     theirs.last_index = 29; /* it has only campaigned */
     assert_true(may_delete());
@@ -75,7 +75,7 @@ CASE(a_deposed_leader_does_not_know_that_it_has_come_back)
 
 CASE(the_shard_of_another_log_stays)
 {
-    theirs.log_id = LOG + 1;
+    theirs.group_id = LOG + 1;
     assert_false(may_delete());
     theirs = (struct zn_removal){0}; /* it has never joined */
     assert_true(may_delete());

@@ -1453,7 +1453,7 @@ static struct zn_metadata metadata_of(int i)
 
 static void post_vote(struct zn_task *task)
 {
-    uint8_t vote[17 + 7 * 8] = {[8] = 32, [17] = 2, [17 + 8] = 1}; /* as in raft/codec.c */
+    uint8_t vote[17 + 7 * 8] = {[8] = 64, [17] = 2, [17 + 8] = 1}; /* as in raft/codec.c */
     uint64_t number = metadata_of(ALPHA).storage_id;
     zmqnet_node *node = seats[CHARLIE].node;
     uint8_t *to = zn_node_post(node, zn_node_find(node, names[ALPHA]), sizeof vote);
@@ -2113,11 +2113,9 @@ LOG(a_follower_refuses_the_snapshot_of_a_faulty_leader)
     assert_true(members[CHARLIE].fatal == 0 && members[CHARLIE].loads == 0);
 }
 
-static uint8_t old_discover_type;
-
 static void post_old_discover(struct zn_task *task)
 {
-    const uint8_t ask[17 + 8] = {[8] = old_discover_type, [17] = 1};
+    const uint8_t ask[17 + 8] = {[8] = 33, [17] = 1};
     zmqnet_node *node = seats[CHARLIE].node;
     uint8_t *to = zn_node_post(node, zn_node_find(node, names[ALPHA]), sizeof ask);
     (void)task;
@@ -2127,23 +2125,12 @@ static void post_old_discover(struct zn_task *task)
     }
 }
 
-static void assert_refused_by_name(uint8_t discover_type, const char *text)
+LOG(a_replica_of_0_3_0_is_named_and_ignored)
 {
-    old_discover_type = discover_type;
     struct zn_task task = {.run = post_old_discover};
     start(ALPHA);
     seat_start(CHARLIE);
     AWAIT(sees(&seats[CHARLIE], ALPHA, ZMQNET_STATE_UP));
     assert_int_equal(zn_node_run(seats[CHARLIE].node, &task), 0);
-    AWAIT(strstr(members[ALPHA].why, text));
-}
-
-LOG(a_log_of_0_1_0_is_refused_by_name)
-{
-    assert_refused_by_name(2, "charlie runs the log of zmqnet 0.2.0 or earlier");
-}
-
-LOG(a_log_of_0_2_0_is_refused_by_name)
-{
-    assert_refused_by_name(17, "charlie runs the log of zmqnet 0.2.0");
+    AWAIT(strstr(members[ALPHA].why, "charlie runs the log with zmqnet 0.3.0 or earlier"));
 }

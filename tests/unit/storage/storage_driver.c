@@ -316,7 +316,7 @@ int store_snapshot(struct store *store, struct zn_raft_snapshot *snapshot)
     struct zn_raft_command *members = one_member();
     const struct zn_snapshot_contents contents = {.index = snapshot->index,
                                                   .term = snapshot->term,
-                                                  .log_id = LOG_ID,
+                                                  .group_id = LOG_ID,
                                                   .members = members,
                                                   .save = save_state,
                                                   .arg = &snapshot->index};

@@ -174,7 +174,7 @@ CASE(a_clean_stop_leaves_no_unfinished_segment)
 CASE(records_come_back)
 {
     store_open(&s);
-    assert_int_equal(s.log.files.metadata.origin.log_id, 0);
+    assert_int_equal(s.log.files.metadata.origin.group_id, 0);
     uint64_t storage_id = s.log.files.metadata.storage_id;
     store_close(&s);
     write_and_close(1, 5);
@@ -324,8 +324,12 @@ CASE(other_formats_are_refused_by_name)
     store_close(&s);
     for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
         struct zn_bytes sound = get_file(names[i]);
-        put_stamp(names[i], (const char *)sound.data, 8);
-        assert_open_fails("alpha", ZMQNET_ECONFIG, "storage format 8");
+        put_stamp(names[i], (const char *)sound.data, 9);
+        assert_open_fails("alpha", ZMQNET_ECONFIG, "storage format 9");
+        if (strcmp(names[i], "snapshot-1") != 0) {
+            put_stamp(names[i], (const char *)sound.data, 7);
+            assert_open_fails("alpha", ZMQNET_ECONFIG, "of zmqnet 0.3.0. Take a backup");
+        }
         put_stamp(names[i], (const char *)sound.data, 5);
         assert_open_fails("alpha", ZMQNET_ECONFIG, "storage format 5");
         put_stamp(names[i], (const char *)sound.data, 2);
@@ -809,7 +813,7 @@ CASE(a_snapshot_travels_in_chunks)
     struct zn_snapshot_reader reader;
     state_bytes = 200000;
     store_open(&s);
-    OK(store_set_origin(&s, &s.log, &(struct zn_log_origin){.log_id = LOG_ID}));
+    OK(store_set_origin(&s, &s.log, &(struct zn_log_origin){.group_id = LOG_ID}));
     OK(store_snapshot(&s, &snapshot));
     OK(zn_snapshot_open(&reader, s.log.files.fd, zn_datafile_snapshot(9), ZN_IO_CACHED, &s.fault));
     for (int is_corrupt = 1; is_corrupt >= 0; is_corrupt--) {
@@ -1158,7 +1162,7 @@ CASE(the_scrubber_notices_the_snapshot_of_another_log)
     store_open(&s);
     take_snapshot(1);
     struct zn_metadata next = s.log.files.metadata;
-    next.snapshot_log_id++;
+    next.snapshot_group_id++;
     OK(zn_logdir_update(&s.log.files, next, &s.fault));
     assert_false(inspects_as_sound());
     assert_int_equal(scrub_pass(), ZMQNET_EPROTO);
@@ -1216,8 +1220,8 @@ static void write_two_logs(void)
 {
     has_other_log = true;
     store_open(&s);
-    OK(store_set_origin(&s, &s.log, &(struct zn_log_origin){.log_id = LOG_ID}));
-    OK(store_set_origin(&s, &s.other, &(struct zn_log_origin){.log_id = LOG_ID + 1}));
+    OK(store_set_origin(&s, &s.log, &(struct zn_log_origin){.group_id = LOG_ID}));
+    OK(store_set_origin(&s, &s.other, &(struct zn_log_origin){.group_id = LOG_ID + 1}));
     store_close(&s);
     for (uint64_t i = 1; i <= 5; i += 2)
         write_and_close(i, i + 1);
@@ -1429,7 +1433,7 @@ CASE(the_records_of_a_removed_log_never_come_back)
     store_open(&s);
     assert_int_equal(size_of("remove-raft"), -1);
     assert_has(&s.log, 0, 0, false);
-    assert_false(s.log.files.metadata.knows_of_log);
+    assert_false(s.log.files.metadata.bootstrap.log_exists);
     assert_has(&s.other, 1, 6, false);
     store_close(&s);
 

@@ -15,7 +15,7 @@
 static struct store s;
 
 static struct forgery {
-    uint64_t term, log_id;
+    uint64_t term, group_id;
     struct zn_program tail_program;
     uint64_t tail_indexes[3]; /* a configuration, and two commands */
     struct zn_snapshot_results results;
@@ -34,7 +34,7 @@ static const uint8_t checksums[8 * INDEX];
 
 static const struct forgery sound = {
     .term = 4,
-    .log_id = LOG_ID,
+    .group_id = LOG_ID,
     .tail_program = {"kv", 1},
     .tail_indexes = {7, 6, INDEX},
     .results = {.storage_id = 1,
@@ -78,7 +78,7 @@ static void forge(const char *name)
     struct zn_raft_command *members = one_member();
     const struct zn_snapshot_contents contents = {.index = INDEX,
                                                   .term = f.term,
-                                                  .log_id = f.log_id,
+                                                  .group_id = f.group_id,
                                                   .members = members,
                                                   .results = f.results,
                                                   .unapplied = &tail,
@@ -111,7 +111,7 @@ static int restore(void)
 
 static int install(void)
 {
-    OK(store_set_origin(&s, &s.log, &(struct zn_log_origin){.log_id = LOG_ID}));
+    OK(store_set_origin(&s, &s.log, &(struct zn_log_origin){.group_id = LOG_ID}));
     forge(ZN_INCOMING_NAME);
     return zn_snapshot_install(&s.log.files, &(struct zn_raft_snapshot){INDEX, f.term, 0}, NULL,
                                &s.fault);
@@ -196,7 +196,7 @@ CASE(a_leader_cannot_send_the_snapshot_of_another_log)
 {
     store_open(&s);
     f = sound;
-    f.log_id++;
+    f.group_id++;
     assert_int_equal(install(), ZMQNET_EPROTO);
     store_close(&s);
 }

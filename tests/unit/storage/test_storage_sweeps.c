@@ -75,7 +75,7 @@ static int make_samples(void **state)
     write_and_close(1, 2);
     write_and_close(3, 4);
     store_open(&s);
-    struct zn_log_origin origin = {.log_id = LOG_ID, .members = one_member()};
+    struct zn_log_origin origin = {.group_id = LOG_ID, .members = one_member()};
     OK(store_set_origin(&s, &s.log, &origin));
     OK(store_set_origin(&s, &s.other, &origin));
     zn_raft_command_drop(&origin.members);
@@ -108,7 +108,7 @@ static void check_contents(uint64_t snapshot, uint64_t last)
     CHECK(s.log.snapshot.index >= snapshot && s.log.snapshot.term == s.log.snapshot.index);
     CHECK(s.log.first <= s.log.snapshot.index + 1 && s.log.last >= last);
     CHECK(s.other.first == 1 && s.other.last >= last);
-    CHECK(s.log.files.metadata.origin.log_id == LOG_ID && s.dir.manifest.loss == 0);
+    CHECK(s.log.files.metadata.origin.group_id == LOG_ID && s.dir.manifest.loss == 0);
     CHECK(s.log.files.metadata.loss == 0 && s.other.files.metadata.loss == 0);
     CHECK(zn_raft_configuration_has(s.log.files.metadata.origin.members, 7));
 }
@@ -378,7 +378,8 @@ static void try_removal(void)
     end_failing(store_try_open(&s, "alpha"));
     for (int i = 0; i < 2; i++) {
         CHECK(store_try_open(&s, "alpha") == 0 && size_of("remove-raft-" OTHER) == -1);
-        CHECK(s.log.last == LAST && s.other.last == 0 && !s.other.files.metadata.knows_of_log);
+        CHECK(s.log.last == LAST && s.other.last == 0 &&
+              !s.other.files.metadata.bootstrap.log_exists);
         store_close(&s);
     }
 }

@@ -244,7 +244,8 @@ static void restart(void)
 static void start_log(struct replica *replica)
 {
     assert_int_equal(start(replica, true), 0);
-    zn_store_begin_log(replica->store, &(struct zn_log_origin){.log_id = LOG_ID});
+    zn_store_begin_log(replica->store, &(struct zn_log_origin){.group_id = LOG_ID},
+                       &(struct zn_bootstrap_record){.identity.log_id = LOG_ID});
     EXPECT_AT(replica, ZN_STORE_LOG_BEGUN);
     assert_int_equal(last.rc, 0);
     EXPECT_AT(replica, NONE); /* so that the WAL's first job does not meet the test's fault */
@@ -321,7 +322,7 @@ static void write_snapshot(bool is_backup)
     struct zn_raft_command *members = one_member();
     const struct zn_raft_snapshot snapshot = {.index = alpha.last_index, .term = 1};
     const struct zn_snapshot_contents contents = {
-        .index = snapshot.index, .term = 1, .log_id = LOG_ID, .members = members, .save = save};
+        .index = snapshot.index, .term = 1, .group_id = LOG_ID, .members = members, .save = save};
     int error = zn_snapshot_write(&writer, &contents);
     zn_snapshot_writer_close(&writer);
     zn_raft_command_drop(&members);
@@ -424,7 +425,7 @@ STORE(records_outlast_a_restart)
     assert_true(zn_store_status(alpha.store).used_bytes > 200 * RECORD);
     restart();
     assert_int_equal(alpha.replayed_n, 201);
-    assert_int_equal(zn_store_metadata(alpha.store)->origin.log_id, LOG_ID);
+    assert_int_equal(zn_store_metadata(alpha.store)->origin.group_id, LOG_ID);
     EXPECT(NONE);
 }
 
@@ -432,15 +433,17 @@ STORE(a_log_that_has_failed_to_begin_can_begin_again)
 {
     assert_int_equal(start(&alpha, true), 0);
     EXPECT(NONE);
-    struct zn_log_origin origin = {.log_id = LOG_ID, .members = one_member()};
+    struct zn_log_origin origin = {.group_id = LOG_ID, .members = one_member()};
     files_fail(0, FOREVER, ENOSPC);
-    zn_store_begin_log(alpha.store, &origin);
+    zn_store_begin_log(alpha.store, &origin,
+                       &(struct zn_bootstrap_record){.identity.log_id = LOG_ID});
     EXPECT(ZN_STORE_LOG_BEGUN);
     assert_int_equal(last.fault.error, ENOSPC);
     files_end();
-    assert_int_equal(zn_store_metadata(alpha.store)->origin.log_id, 0);
+    assert_int_equal(zn_store_metadata(alpha.store)->origin.group_id, 0);
 
-    zn_store_begin_log(alpha.store, &origin);
+    zn_store_begin_log(alpha.store, &origin,
+                       &(struct zn_bootstrap_record){.identity.log_id = LOG_ID});
     zn_raft_command_drop(&origin.members); /* the job has a reference of its own */
     EXPECT_OK(ZN_STORE_LOG_BEGUN);
     append(1);
@@ -537,14 +540,14 @@ STORE(only_an_empty_buffer_shrinks)
 
 /* ---- the metadata, and checkpoints ---- */
 
-static const struct zn_pledge pledge = {11, 12};
+static const struct zn_bootstrap_record voted = {.log_exists = true, .vote = {11, 12}};
 static const struct zn_alarm alarm_at_5 = {.index = 5, .is_diverged = true};
 
 static void assert_both_saved(void)
 {
     const struct zn_metadata *metadata = zn_store_metadata(alpha.store);
-    assert_true(metadata->knows_of_log);
-    assert_int_equal(metadata->pledge.attempt, pledge.attempt);
+    assert_true(metadata->bootstrap.log_exists);
+    assert_int_equal(metadata->bootstrap.vote.attempt, voted.vote.attempt);
     assert_int_equal(metadata->alarm.index, 5);
 }
 
@@ -553,7 +556,7 @@ STORE(what_is_wanted_behind_a_job_shares_the_next_update)
     start_log(&alpha);
     uint64_t sequence = alpha.store->files.mirror.sequence;
     zn_metadata_writer_rewrite(alpha.store);
-    zn_store_save_bootstrap(alpha.store, (struct zn_bootstrap_record){true, pledge, 0, false});
+    zn_store_save_bootstrap(alpha.store, &voted, 0);
     zn_store_save_alarm(alpha.store, &alarm_at_5);
     EXPECT_OK(ZN_STORE_BOOTSTRAP_SAVED);
     EXPECT_OK(ZN_STORE_ALARM_SAVED);
@@ -577,7 +580,7 @@ STORE(a_failed_checkpoint_fails_no_alarm)
 STORE(what_is_wanted_at_a_stop_is_still_written)
 {
     start_log(&alpha);
-    zn_store_save_bootstrap(alpha.store, (struct zn_bootstrap_record){true, pledge, 0, false});
+    zn_store_save_bootstrap(alpha.store, &voted, 0);
     zn_store_save_alarm(alpha.store, &alarm_at_5);
     restart();
     assert_both_saved();
@@ -596,7 +599,7 @@ STORE(a_failed_update_is_the_callers_to_repeat)
     assert_false(zn_store_backs_off(alpha.store, ZN_WORK_APPEND, now_us));
 
     files_end();
-    zn_store_save_bootstrap(alpha.store, (struct zn_bootstrap_record){true, pledge, 0, false});
+    zn_store_save_bootstrap(alpha.store, &voted, 0);
     EXPECT_WORKING(ZN_WORK_METADATA);
     EXPECT_OK(ZN_STORE_BOOTSTRAP_SAVED);
     assert_int_equal(zn_store_metadata(alpha.store)->alarm.index, 0);
@@ -932,7 +935,8 @@ STORE(a_log_that_begins_in_a_replaced_directory_needs_no_repair)
     assert_int_equal(files_remove_directory(directory), 0);
     assert_int_equal(mkdir(directory, 0700), 0);
     run_for(PASS_US);
-    zn_store_begin_log(alpha.store, &(struct zn_log_origin){.log_id = LOG_ID});
+    zn_store_begin_log(alpha.store, &(struct zn_log_origin){.group_id = LOG_ID},
+                       &(struct zn_bootstrap_record){.identity.log_id = LOG_ID});
     EXPECT_OK(ZN_STORE_LOG_BEGUN);
     tick_after(0);
     assert_false(zn_bad_files_any(bad_files()));
@@ -1435,13 +1439,14 @@ STORE(a_log_without_its_subdirectory_only_joins)
         assert_true(rc != 0 || zn_store_next(beside.store, now_us)->type == ZN_STORE_LOSS);
         stop(&beside);
         assert_int_equal(start(&beside, true), 0);
-        assert_true(zn_store_metadata(beside.store)->knows_of_log);
+        assert_true(zn_store_metadata(beside.store)->bootstrap.log_exists);
         assert_true(beside.store->opener.job.has_quarantine); /* of its former records */
         stop(&beside);
     }
     assert_int_equal(start(&beside, true), 0);
     const struct zn_metadata *metadata = zn_store_metadata(beside.store);
-    assert_true(metadata->knows_of_log && metadata->origin.log_id == 0 && beside.replayed_n == 0);
+    assert_true(metadata->bootstrap.log_exists && metadata->origin.group_id == 0 &&
+                beside.replayed_n == 0);
     assert_int_equal(start(&alpha, false), 0);
     assert_int_equal(alpha.replayed_n, 3);
 }

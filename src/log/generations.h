@@ -1,0 +1,31 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * The latest generation of each shard (cluster/identity.h).
+ *
+ * An old copy of a restored shard may never talk to a new copy, because the peers file may place the
+ * shard on old machines only. So every replica remembers the highest generation that it has heard of,
+ * and passes it on in its ShardReport. A report contains the whole table only if the receiver has
+ * reported a different hash of the table. The table is not stored: the copies store their own
+ * generations, and a copy that has yielded stores that fact.
+ */
+#ifndef ZN_LOG_GENERATIONS_H
+#define ZN_LOG_GENERATIONS_H
+
+#include "base/bitmap.h"
+#include "base/buffer.h"
+
+struct zn_shards;
+
+/* Notes that a copy of this generation exists. An older copy at this replica then yields. */
+void zn_generations_raise(struct zn_shards *shards, int number, uint64_t generation);
+
+/* Writes the table as in struct zn_shard_report. */
+struct zn_reader zn_generations_encode(const struct zn_shards *shards,
+                                       uint8_t data[ZN_SHARDS_MAX * 8]);
+/* Takes over the higher generations from a peer's table, which may be empty. */
+void zn_generations_merge(struct zn_shards *shards, struct zn_reader table);
+/* The shards for which the peer's table is out of date. */
+struct zn_bitmap zn_generations_find_outdated(const struct zn_shards *shards,
+                                              struct zn_reader table);
+
+#endif

@@ -1,0 +1,199 @@
+/* SPDX-License-Identifier: MIT */
+#include "runtime/bootstrap_events.h"
+
+#include <assert.h>
+#include <inttypes.h>
+
+#include "runtime/events.h"
+
+#define REPORT_WAITING(actor, ...)                                                                 \
+    zn_events_report(actor, ZN_CONTINUE, ZMQNET_RAFT_EVENT_WAITING, __VA_ARGS__)
+
+/* ---- a replica without a log ---- */
+
+static const char *backup_mismatch(const struct zn_bootstrap *bootstrap, int slot)
+{
+    if (bootstrap->options.backup_id == 0)
+        return "has a backup to restore, but this replica has none";
+    if (bootstrap->peers[slot].report.backup_id == 0)
+        return "has no backup to restore";
+    return "has a different backup to restore";
+}
+
+static void report_peer(struct zn_actor *actor, const struct zn_bootstrap *bootstrap,
+                        struct zn_blocked blocked)
+{
+    const char *peer = actor->roster->replicas[blocked.slot].name;
+    const struct zn_program *program = &bootstrap->peers[blocked.slot].report.program;
+    switch (blocked.reason) {
+    case ZN_BLOCKED_PEER_SILENT:
+        if (bootstrap->options.restores)
+            REPORT_WAITING(actor,
+                           "the restore waits for %s. Start it with the option `restore`, "
+                           "or remove it from all peers files",
+                           peer);
+        else
+            REPORT_WAITING(actor,
+                           "this replica has no log yet, and %s has not opened the log. "
+                           "Start every replica of the peers file with this log",
+                           peer);
+        break;
+    case ZN_BLOCKED_PEER_HAS_LOG:
+        REPORT_WAITING(actor,
+                       "%s has a log that was already restored from this backup, and may "
+                       "have newer entries. Start the members of that log with their data "
+                       "directories, or restore the result of `zmqnet backup -n %s`",
+                       peer, peer);
+        break;
+    case ZN_BLOCKED_PEER_OTHER_FILE:
+        REPORT_WAITING(actor,
+                       "the log cannot be bootstrapped, because %s has a different peers "
+                       "file. Give all replicas the same file, and run `zmqnet reload`",
+                       peer);
+        break;
+    case ZN_BLOCKED_PEER_OTHER_BACKUP:
+        REPORT_WAITING(actor,
+                       "%s %s. Start all replicas with the option `restore` and the same "
+                       "backup",
+                       peer, backup_mismatch(bootstrap, blocked.slot));
+        break;
+    case ZN_BLOCKED_PEER_OTHER_PROGRAM:
+        REPORT_WAITING(actor,
+                       "%s runs the program %s, but this replica runs %s. Start the same "
+                       "program at all members and observers",
+                       peer, zn_program_text(program->name),
+                       zn_program_text(actor->options->program));
+        break;
+    default:
+        assert(blocked.reason == ZN_BLOCKED_PEER_REFUSES);
+        REPORT_WAITING(actor,
+                       "%s may only join a log, but no replica has one. The messages of %s "
+                       "explain why",
+                       peer, peer);
+    }
+}
+
+void zn_bootstrap_report_blocked(struct zn_actor *actor, struct zn_bootstrap *bootstrap)
+{
+    const struct zn_blocked blocked = zn_bootstrap_find_blocked(bootstrap, actor->roster);
+    if (!zn_bootstrap_should_tell(bootstrap, blocked, actor->now_us))
+        return;
+    switch (blocked.reason) {
+    case ZN_BLOCKED_LOST_MAJORITY:
+        REPORT_WAITING(actor,
+                       "the data directory is new, and too few other replicas have the log "
+                       "to continue it. Start the replicas with their previous data directories, "
+                       "or restore a backup");
+        break;
+    case ZN_BLOCKED_SEVERAL_LOGS:
+        REPORT_WAITING(actor,
+                       "the data directory is new, and the other replicas have different "
+                       "logs. Choose one log, and start the replicas of the other logs with empty "
+                       "data directories");
+        break;
+    case ZN_BLOCKED_ONLY_JOINS:
+        REPORT_WAITING(actor,
+                       "no replica has a log, and this replica may only join one, because "
+                       "of the option `replace`. Start the replicas with their previous data "
+                       "directories. To bootstrap or restore a log, remove that option");
+        break;
+    case ZN_BLOCKED_LOG_EXISTS:
+        REPORT_WAITING(actor,
+                       "this replica has heard of a log, or has started to restore one, so "
+                       "it will not bootstrap an empty log. Start the members of that log, or use "
+                       "the option `restore`. For an empty log, use a new data directory");
+        break;
+    case ZN_BLOCKED_IN_DOUBT:
+        REPORT_WAITING(actor,
+                       "%s started bootstrapping this log, and the outcome is unknown. List "
+                       "it in the peers file and start it. If it is lost, start this replica with "
+                       "a new data directory",
+                       blocked.slot == ZN_NO_SLOT ? "a replica of an earlier peers file"
+                                                  : actor->roster->replicas[blocked.slot].name);
+        break;
+    default: report_peer(actor, bootstrap, blocked);
+    }
+}
+
+void zn_bootstrap_report_conflict(struct zn_actor *actor, int slot)
+{
+    const char *peer = actor->roster->replicas[slot].name;
+    zn_events_report(actor, ZN_STOP, ZMQNET_RAFT_EVENT_MISMATCH,
+                     "nothing is restored, because %s still has a log that did not start from this "
+                     "backup. To join that log, start without the option `restore`. To replace "
+                     "that log, stop %s first, and keep its data directory",
+                     peer, peer);
+}
+
+/* ---- a replica that meets another log ---- */
+
+void zn_bootstrap_report_hold(struct zn_actor *actor, struct zn_bootstrap *bootstrap,
+                              struct zn_blocked hold)
+{
+    if (!zn_bootstrap_should_tell(bootstrap, hold, actor->now_us))
+        return;
+    const char *peer = actor->roster->replicas[hold.slot].name;
+    bool is_silent = hold.reason == ZN_BLOCKED_PEER_SILENT;
+    if (bootstrap->wanted.has_yielded)
+        REPORT_WAITING(actor,
+                       "this copy of the log has yielded to another log, so it neither "
+                       "serves nor votes. To join the other log, move the data directory aside. To "
+                       "return to this log, start all replicas with this log or with empty data "
+                       "directories. At present, %s %s",
+                       peer, is_silent ? "does not respond" : "has a different log");
+    else if (is_silent)
+        REPORT_WAITING(actor,
+                       "this replica brings the log of a sole member, and waits for %s to "
+                       "confirm that it has no other log. Start all other replicas of the peers "
+                       "file with empty data directories",
+                       peer);
+    else
+        REPORT_WAITING(actor,
+                       "this replica brings the log of a sole member, but %s has a "
+                       "different log. Only one replica may bring a data directory. Choose one, "
+                       "and start the others with empty data directories",
+                       peer);
+}
+
+void zn_bootstrap_report_foreign(struct zn_actor *actor, struct zn_bootstrap *bootstrap)
+{
+    for (int slot = 0; slot < actor->roster->n; slot++) {
+        struct zn_bootstrap_peer *peer = &bootstrap->peers[slot];
+        /* A copy that is held back has its own message. A peer that keeps restarting with the same
+         * data directory is named only once. */
+        if (!peer->has_reported || bootstrap->standing.is_held)
+            continue;
+        bool is_foreign = zn_identity_is_foreign(bootstrap, slot);
+        if (is_foreign && !peer->was_named_as_foreign)
+            zn_events_report(actor, ZN_CONTINUE, ZMQNET_RAFT_EVENT_MISMATCH,
+                             "%s has the data directory of a different log (%016" PRIx64 "), and "
+                             "is ignored",
+                             actor->roster->replicas[slot].name, peer->report.identity.log_id);
+        peer->was_named_as_foreign = is_foreign;
+    }
+}
+
+void zn_bootstrap_report_yield(struct zn_actor *actor, const struct zn_bootstrap *bootstrap)
+{
+    static const char *const reasons[] = {
+        [ZN_YIELD_SUPERSEDED] = "was restored from a backup of this log",
+        [ZN_YIELD_OTHER_SERVES] = "was already serving",
+        [ZN_YIELD_OUTVOTED] = "has the majority of the replicas",
+    };
+    const struct zn_yield *yield = &bootstrap->yield;
+    if (yield->reason == ZN_YIELD_GENERATION) {
+        zn_events_report(actor, ZN_STOP, ZMQNET_RAFT_EVENT_MISMATCH,
+                         "this copy is from before the shard was restored, so it neither serves "
+                         "nor votes. Its files are kept. To move them aside, create the file %s in "
+                         "the data directory and restart the replica",
+                         zn_datafile_removal(actor->options->name).name);
+        return;
+    }
+    zn_events_report(actor, ZN_STOP, ZMQNET_RAFT_EVENT_MISMATCH,
+                     "the data directory belongs to a different log (%016" PRIx64 ") than that of "
+                     "%s (%016" PRIx64 "). This replica stops, because the other log %s. Nothing "
+                     "is deleted. To join the other log, move the data directory aside and start "
+                     "the replica with the option `replace`",
+                     bootstrap->durable.identity.log_id, actor->roster->replicas[yield->slot].name,
+                     yield->log_id, reasons[yield->reason]);
+}
