@@ -62,7 +62,7 @@ struct zmqnet_entry {
     /* The term of the leader that appended the entry. (term, index) grows from entry to entry, and
      * is a fencing token. The index alone is not: it goes back when a backup is restored. */
     uint64_t term;
-    uint64_t log_id;  /* random and not 0; new for each log, also for a restored one */
+    uint64_t log_id;  /* random and not 0; differs for each log and shard, and after a restore */
     uint32_t version; /* the program version in effect at this entry */
     /* When the leader appended it, in microseconds since 1970 (UTC): the highest time that the
      * clocks of a majority of the voters had reached. It never decreases within a log, but entries
@@ -96,7 +96,7 @@ struct zmqnet_position {
 /* The events that an operator needs to know about: name, value, text.
  * BOOTSTRAPPED   a new log begins, empty or with a backup
  * JOINING        the data directory is new or stale, and the others send the log
- * WAITING        the replica can neither found a log nor join one, or as a renamed sole member
+ * WAITING        the replica can neither bootstrap a log nor join one, or as a renamed sole member
  *                cannot lead, until the operator acts
  * MISMATCH       a data directory, a backup, a state or a peer belongs to another log or program
  * CORRUPTION     a file is corrupt or torn
@@ -264,7 +264,7 @@ struct zmqnet_raft_options {
      * This is not mutual exclusion: a replica that is paused or partitioned hears late that another
      * one leads. The term is a fencing token; any system that the leader writes to should refuse
      * lower terms. The term grows across a restore only by the clock: a restored log begins above
-     * the backup's term, and above the Unix time of its founder, in seconds. May be NULL. */
+     * the backup's term, and above the Unix time of its first member, in seconds. May be NULL. */
     void (*on_leadership)(uint64_t term, void *arg);
     /* May be NULL. */
     void (*on_event)(const struct zmqnet_raft_event *event, void *arg);

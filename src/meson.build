@@ -157,7 +157,7 @@ foreach layer : [
   )],
   ['store', ['storage'], [threads_dep], files(
     'store/append.c',
-    'store/bad_files.c',
+    'store/damaged_files.c',
     'store/compaction.c',
     'store/directory.c',
     'store/jobs.c',

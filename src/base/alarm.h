@@ -10,8 +10,8 @@
 #include "base/limits.h"
 
 /* A member has applied the entries first_index..last_index with another checksum than this replica.
- * Bisection narrows that down to one entry. All zero: there is no contradiction. */
-struct zn_contradiction {
+ * Bisection narrows that down to one entry. All zero: there is no mismatch. */
+struct zn_mismatch {
     uint64_t member_id;
     uint64_t first_index, last_index;
     uint64_t own_sum, their_sum; /* of these entries alone */
@@ -21,7 +21,7 @@ struct zn_contradiction {
 /* As member_id: the other side is what this replica has recorded itself, before its restart. */
 #define ZN_OWN_RECORD UINT64_MAX
 
-static inline bool zn_contradiction_is_valid(const struct zn_contradiction *c)
+static inline bool zn_mismatch_is_valid(const struct zn_mismatch *c)
 {
     return c->member_id != 0 && 0 < c->first_index && c->first_index <= c->last_index &&
            c->codes_only <= 1 &&
@@ -31,11 +31,11 @@ static inline bool zn_contradiction_is_valid(const struct zn_contradiction *c)
 struct zn_alarm {
     /* The first entry that is known to differ from that of another replica; 0: none. */
     uint64_t index;
-    bool is_diverged; /* a majority contradicts this replica, for which one opponent stands */
+    bool is_diverged; /* a majority contradicts this replica; one mismatch represents it */
     /* Otherwise all these members do, and nobody knows who is right. */
-    uint32_t opponents_n;
-    struct zn_contradiction opponents[ZN_RAFT_MEMBERS_MAX];
-    struct zn_contradiction replay; /* with ZN_OWN_RECORD; or all zero */
+    uint32_t mismatches_n;
+    struct zn_mismatch mismatches[ZN_RAFT_MEMBERS_MAX];
+    struct zn_mismatch replay; /* with ZN_OWN_RECORD; or all zero */
     /* How the entries up to here were applied is void: it was accepted, or the state replaced. */
     uint64_t cleared_index;
 };

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * What a replica stores about the bootstrap of a log. cluster/bootstrap.h and cluster/identity.h have
- * the rules, and storage/metadata.h stores the record.
+ * What a replica stores about the bootstrap of a log. cluster/bootstrap.h and cluster/identity.h
+ * have the rules, and storage/metadata.h stores the record.
  */
 #ifndef ZN_BASE_BOOTSTRAP_RECORD_H
 #define ZN_BASE_BOOTSTRAP_RECORD_H

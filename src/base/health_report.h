@@ -1,22 +1,24 @@
 /* SPDX-License-Identifier: MIT */
-/* How well a member could lead: cluster/health.h measures it, and Raft prefers the fitter one. */
-#ifndef ZN_BASE_FITNESS_H
-#define ZN_BASE_FITNESS_H
+/* How well a member could lead: cluster/health.h measures it, and Raft prefers the healthier
+ * one. */
+#ifndef ZN_BASE_HEALTH_REPORT_H
+#define ZN_BASE_HEALTH_REPORT_H
 
 #include <stdbool.h>
 #include <stdint.h>
 
 #include "base/limits.h"
 
-/* All zero: as fit as can be. */
-struct zn_fitness {
+/* All zero: perfectly healthy. */
+struct zn_health_report {
     bool is_impaired;    /* no leadership is transferred to it */
     uint64_t backlog_us; /* how long it needs to apply what is committed; an estimate */
 };
 
 /* A backlog counts only against a far shorter one. All may be slow, and then leadership must not go
  * round in circles. */
-static inline bool zn_fitness_is_less(struct zn_fitness a, struct zn_fitness than)
+static inline bool zn_health_report_is_worse(struct zn_health_report a,
+                                             struct zn_health_report than)
 {
     if (a.is_impaired || than.is_impaired)
         return !than.is_impaired;

@@ -317,7 +317,7 @@
 /* Checksums of recent entries, for finding a divergence. */
 #define ZN_RAFT_CHECKSUMS_KEPT 65536
 /* Checksums in a WAL record, and in memory for the check of a replay. Beyond these, entries share
- * one, and a contradiction names them together. */
+ * one, and a mismatch names them together. */
 #define ZN_RECORD_CHECKSUMS_MAX 256
 #define ZN_REPLAY_CHECKSUMS_MAX (1u << 17)
 /* What `zmqnet diff` shows of an entry, and of its reply. */
@@ -431,7 +431,7 @@
 #define ZN_SCRUB_STEP_US (200 * ZN_MS)
 /* Between the beginnings of two passes over a data directory, unless there is cause for one. */
 #define ZN_SCRUB_PERIOD_US (24 * 3600 * ZN_SECOND)
-/* Before the first pass, and at least between two; also between two light scrubs. */
+/* Before the first pass, and at least between two; also between two quick checks. */
 #define ZN_SCRUB_PAUSE_US (10 * ZN_SECOND)
 /* Failed reads, a second apart, after which a file counts as permanently unreadable. */
 #define ZN_UNREADABLE_TRIES 5

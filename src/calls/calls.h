@@ -4,10 +4,10 @@
  * this replica's program and from its clients. This layer keeps their deadlines, quotas and
  * retries.
  *
- * It does not know its owner. The owner tells it how the replica stands (struct zn_calls_view) and
- * who leads (proposals.h). The few things that it asks of the owner, such as to propose a
- * command, are in struct zn_calls_options. An applier (src/apply) takes the calls that are ready,
- * and runs their callbacks.
+ * It does not know its parent, which is a group or a sharded log. The parent tells it how the
+ * replica stands (struct zn_calls_view) and who leads (proposals.h). The few things that it asks of
+ * the parent, such as to propose a command, are in struct zn_calls_options. An applier (src/apply)
+ * takes the calls that are ready, and runs their callbacks.
  *
  * Each file calls only files further down; `make tidy` checks the order.
  *
@@ -88,9 +88,9 @@ struct zn_shared_calls {
 int zn_shared_calls_open(struct zn_shared_calls *shared);
 void zn_shared_calls_close(struct zn_shared_calls *shared);
 
-/* ---- what the owner provides ---- */
+/* ---- what the parent provides ---- */
 
-/* How the replica stands. The owner updates these fields whenever they may have changed. */
+/* How the replica stands. The parent updates these fields whenever they may have changed. */
 struct zn_calls_view {
     bool is_stopped;   /* set by zn_calls_stop() */
     bool keeps_state;  /* if not, calls are forwarded to a member */
@@ -108,8 +108,8 @@ enum zn_propose_outcome {
 
 struct zn_calls_options {
     uint32_t held_queries_max;
-    /* Offers the command to the leader that the owner has named last. A leader on another replica
-     * has `budget_us` to append or refuse it. Only an owner that keeps a state needs these three
+    /* Offers the command to the leader that the parent has named last. A leader on another replica
+     * has `budget_us` to append or refuse it. Only a parent that keeps a state needs these three
      * functions. */
     enum zn_propose_outcome (*propose)(void *arg, const struct zn_proposal *proposal,
                                        uint64_t budget_us);
@@ -118,7 +118,7 @@ struct zn_calls_options {
     /* Whether the replica is serving and has caught up, as blocking queries need. This is not in
      * the view, because it changes with the mere passing of time. */
     bool (*is_current)(void *arg);
-    /* For an owner that forwards the calls of other groups than its own: the slot of the replica
+    /* For a parent that forwards the calls of other groups than its own: the slot of the replica
      * to ask next for the group of this name, among those not in `asked`; or ZN_NO_SLOT. If it is
      * NULL, calls go to the members in the actor's roster. */
     int (*next_replica)(void *arg, const char *name, const struct zn_set *asked);
@@ -138,12 +138,12 @@ struct zn_proposal_batch {
 /* proposals.h */
 struct zn_proposals {
     struct zn_proposal_batch batch;
-    struct zn_proposal **open; /* ZN_RAFT_CALLS_MAX, in no order */
-    uint32_t open_n;
+    struct zn_proposal **pending; /* ZN_RAFT_CALLS_MAX, in no order */
+    uint32_t pending_n;
     struct zn_index by_id;
-    struct zn_proposal *ended;             /* a list: no longer open, and waiting for the applier */
-    uint64_t origin, last_seq;             /* of this replica's ids; `origin` is constant */
-    uint64_t next_us;                      /* when one has to be resent, or times out */
+    struct zn_proposal *ended; /* a list: no longer pending, and waiting for the applier */
+    uint64_t origin, last_seq; /* of this replica's ids; `origin` is constant */
+    uint64_t next_us;          /* when one has to be resent, or times out */
     struct zn_confirmations confirmations; /* of this replica's ids */
     bool was_serving;
     bool was_replaying;   /* no proposal is sent during a replay */
@@ -164,7 +164,7 @@ struct zn_calls {
     /* Constant. */
     struct zn_actor *actor;
     struct zn_calls_options options;
-    struct zn_shared_calls *shared; /* the owner sets it when the actor is added to the node */
+    struct zn_shared_calls *shared; /* the parent sets it when the actor is added to the node */
 
     struct zn_calls_view view;
 

@@ -24,8 +24,8 @@ int zn_proposals_open(struct zn_proposals *proposals)
     proposals->leader = ZN_NO_SLOT;
     proposals->next_us = UINT64_MAX;
     proposals->silence.limit_us = ZN_PROPOSE_SILENCE_US;
-    proposals->open = calloc(ZN_ARRAY_FIRST_N, sizeof *proposals->open);
-    if (!proposals->open)
+    proposals->pending = calloc(ZN_ARRAY_FIRST_N, sizeof *proposals->pending);
+    if (!proposals->pending)
         return ZMQNET_ENOMEM;
     return zn_index_init(&proposals->by_id, ZN_ARRAY_FIRST_N, zn_rand_incarnation());
 }
@@ -35,31 +35,33 @@ void zn_proposals_close(struct zn_proposals *proposals)
     zn_raft_arena_close(&proposals->batch.arena);
     free(proposals->batch.spare);
     zn_index_free(&proposals->by_id);
-    free(proposals->open);
+    free(proposals->pending);
 }
 
 void zn_proposals_shrink(struct zn_proposals *proposals)
 {
     uint32_t n = proposals->by_id.slots_max;
-    if (proposals->open_n == 0 && n > ZN_ARRAY_FIRST_N &&
+    if (proposals->pending_n == 0 && n > ZN_ARRAY_FIRST_N &&
         zn_index_resize(&proposals->by_id, ZN_ARRAY_FIRST_N))
-        (void)ZN_ARRAY_RESIZE(proposals->open, n, ZN_ARRAY_FIRST_N);
+        (void)ZN_ARRAY_RESIZE(proposals->pending, n, ZN_ARRAY_FIRST_N);
 }
 
 /* Makes room for one more proposal. The call was admitted, so only allocation can fail. */
 static bool reserve_slot(struct zn_proposals *proposals)
 {
-    uint32_t n = proposals->open_n;
+    uint32_t n = proposals->pending_n;
     if (n < proposals->by_id.slots_max)
         return true;
     assert(n < ZN_RAFT_CALLS_MAX);
     uint32_t new_n = zn_array_capacity(n, n + 1, ZN_RAFT_CALLS_MAX);
-    return ZN_ARRAY_RESIZE(proposals->open, n, new_n) && zn_index_resize(&proposals->by_id, new_n);
+    return ZN_ARRAY_RESIZE(proposals->pending, n, new_n) &&
+           zn_index_resize(&proposals->by_id, new_n);
 }
 
 static uint32_t find(const struct zn_proposals *proposals, struct zmqnet_id id)
 {
-    if (proposals->open_n == 0) /* fast path: followers look up every entry, and mostly have none */
+    if (proposals->pending_n ==
+        0) /* fast path: followers look up every entry, and mostly have none */
         return ZN_INDEX_NONE;
     return zn_index_find(&proposals->by_id, id.origin, id.seq);
 }
@@ -68,7 +70,7 @@ static void put(struct zn_proposals *proposals, uint32_t slot, struct zn_proposa
 {
     assert(slot < proposals->by_id.slots_max);
     const struct zmqnet_id id = proposal->command->id;
-    proposals->open[slot] = proposal;
+    proposals->pending[slot] = proposal;
     zn_index_put(&proposals->by_id, slot, id.origin, id.seq);
 }
 
@@ -76,14 +78,14 @@ static void put(struct zn_proposals *proposals, uint32_t slot, struct zn_proposa
 static struct zn_proposal *take(struct zn_calls *calls, uint32_t slot)
 {
     struct zn_proposals *proposals = &calls->proposals;
-    assert(slot < proposals->open_n);
-    struct zn_proposal *proposal = proposals->open[slot];
+    assert(slot < proposals->pending_n);
+    struct zn_proposal *proposal = proposals->pending[slot];
     zn_calls_discharge(calls, proposal->charge);
     zn_index_del(&proposals->by_id, slot);
-    proposals->open_n--;
-    if (slot != proposals->open_n) {
-        zn_index_move(&proposals->by_id, proposals->open_n, slot);
-        proposals->open[slot] = proposals->open[proposals->open_n];
+    proposals->pending_n--;
+    if (slot != proposals->pending_n) {
+        zn_index_move(&proposals->by_id, proposals->pending_n, slot);
+        proposals->pending[slot] = proposals->pending[proposals->pending_n];
     }
     return proposal;
 }
@@ -194,7 +196,7 @@ void zn_proposals_complete_first(struct zn_proposal **ended)
                          proposal->forwarded_result ? proposal->forwarded_result : &failure);
 }
 
-/* Ends a proposal without an applied entry. It must not be in the table of open ones. */
+/* Ends a proposal without an applied entry. It must not be in the table of pending proposals. */
 static void end_early(struct zn_proposal *proposal, int status)
 {
     struct zn_calls *calls = proposal->calls;
@@ -231,7 +233,7 @@ static void on_forwarded(struct zn_calls *calls, struct zmqnet_id id, uint64_t t
     uint32_t slot = find(proposals, id);
     if (slot == ZN_INDEX_NONE)
         return;
-    struct zn_proposal *proposal = proposals->open[slot];
+    struct zn_proposal *proposal = proposals->pending[slot];
     int status = response->status;
     zn_schedule_turn(calls->actor);
     bool is_answered = zn_log_is_done(status) || response->is_expired;
@@ -319,7 +321,7 @@ void zn_proposals_refused(struct zn_calls *calls, const struct zn_propose_refuse
     uint32_t slot = find(&calls->proposals, refusal->id);
     if (slot == ZN_INDEX_NONE)
         return;
-    struct zn_proposal *proposal = calls->proposals.open[slot];
+    struct zn_proposal *proposal = calls->proposals.pending[slot];
     zn_tries_refused(&proposal->tries, refusal->tries_n);
     proposal->tries.was_full = refusal->is_full;
     pause_after_refusal(proposal);
@@ -419,7 +421,7 @@ static bool has_reason_to_resend_all(struct zn_calls *calls, const struct zn_lea
     proposals->term = facts->term;
     if (has_reason)
         proposals->has_reconnected = false;
-    if (has_reason || proposals->open_n == 0) {
+    if (has_reason || proposals->pending_n == 0) {
         end_silence(calls);
         return has_reason;
     }
@@ -450,8 +452,8 @@ static void insert(struct zn_proposal *proposal)
     struct zn_calls *calls = proposal->calls;
     struct zn_proposals *proposals = &calls->proposals;
     zn_calls_charge(calls, proposal->charge);
-    put(proposals, proposals->open_n, proposal);
-    proposals->open_n++;
+    put(proposals, proposals->pending_n, proposal);
+    proposals->pending_n++;
     schedule(proposals, timeout_us(proposal));
 }
 
@@ -459,7 +461,7 @@ static void open_proposal(struct zn_proposal *proposal)
 {
     struct zn_calls *calls = proposal->calls;
     assert(zn_actor_is_in_loop(calls->actor));
-    if (calls->proposals.open_n == 0)
+    if (calls->proposals.pending_n == 0)
         end_silence(calls);
     insert(proposal);
     zn_schedule_turn(calls->actor);
@@ -614,9 +616,9 @@ void zn_proposals_find_results(struct zn_calls *calls, zn_find_result_fn *find_r
                                const void *arg)
 {
     struct zn_proposals *proposals = &calls->proposals;
-    for (uint32_t slot = proposals->open_n; slot-- > 0;) {
+    for (uint32_t slot = proposals->pending_n; slot-- > 0;) {
         zmqnet_result result;
-        const struct zn_proposal *proposal = proposals->open[slot];
+        const struct zn_proposal *proposal = proposals->pending[slot];
         if (zn_tries_may_be_applied(&proposal->tries) &&
             find_result(arg, proposal->command, &result))
             end_with_result(take(calls, slot), &result);
@@ -638,8 +640,8 @@ static int failure_cause(const struct zn_calls *calls, const struct zn_proposal 
 static void end_overdue(struct zn_calls *calls, bool ends_all, bool turns_clients_away)
 {
     struct zn_proposals *proposals = &calls->proposals;
-    for (uint32_t slot = proposals->open_n; slot-- > 0;) {
-        const struct zn_proposal *proposal = proposals->open[slot];
+    for (uint32_t slot = proposals->pending_n; slot-- > 0;) {
+        const struct zn_proposal *proposal = proposals->pending[slot];
         bool is_turned_away = turns_clients_away && proposal->needs_serving;
         if (ends_all || is_turned_away || timeout_us(proposal) <= calls->actor->now_us) {
             int status = zn_tries_failure(&proposal->tries, failure_cause(calls, proposal));
@@ -652,8 +654,8 @@ static void send_due(struct zn_calls *calls, bool sends_all)
 {
     struct zn_proposals *proposals = &calls->proposals;
     proposals->next_us = UINT64_MAX;
-    for (uint32_t i = 0; i < proposals->open_n; i++) {
-        struct zn_proposal *proposal = proposals->open[i];
+    for (uint32_t i = 0; i < proposals->pending_n; i++) {
+        struct zn_proposal *proposal = proposals->pending[i];
         /* A forwarded proposal does not depend on the leader that this replica knows. */
         bool is_affected = sends_all && !goes_to_member(calls, proposal);
         if (is_affected || proposal->resend_us <= calls->actor->now_us)
@@ -667,8 +669,8 @@ static void send_due(struct zn_calls *calls, bool sends_all)
 void zn_proposals_drop_revoked(struct zn_calls *calls)
 {
     struct zn_proposals *proposals = &calls->proposals;
-    for (uint32_t slot = proposals->open_n; slot-- > 0;) {
-        const struct zn_proposal *proposal = proposals->open[slot];
+    for (uint32_t slot = proposals->pending_n; slot-- > 0;) {
+        const struct zn_proposal *proposal = proposals->pending[slot];
         int status = zn_tries_failure(&proposal->tries, ZMQNET_ESECURITY);
         if (zn_node_is_revoked(calls->actor->node, proposal->charge.caller))
             end_early(take(calls, slot), status);
@@ -679,8 +681,8 @@ bool zn_proposals_follow_leader(struct zn_calls *calls, const struct zn_leader_f
 {
     struct zn_proposals *proposals = &calls->proposals;
     bool sends_all = is_time_to_resend_all(calls, facts);
-    if (proposals->open_n > 0 && calls->view.keeps_state && ZN_BUGGIFY(NEEDLESS_RETRY))
-        send_proposal(calls, proposals->open[0]);
+    if (proposals->pending_n > 0 && calls->view.keeps_state && ZN_BUGGIFY(NEEDLESS_RETRY))
+        send_proposal(calls, proposals->pending[0]);
     return sends_all;
 }
 

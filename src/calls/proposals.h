@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * Proposals: the open appends of this replica's program and of its clients.
+ * Proposals: the pending appends of this replica's program and of its clients.
  *
  * A command is sent to the leader, and is open until this replica applies an entry with its id. It
  * is sent again only for a reason: a new term, a new connection, a refusal, or a silence in which
@@ -67,7 +67,7 @@ int zn_proposal_start_own(struct zn_calls *calls, const struct zn_own_append *ap
  * ZMQNET_ESTATE (an earlier try is open, or no client may use the id). */
 int zn_proposal_start_client(struct zn_proposal *proposal); /* in the loop */
 
-/* What the owner knows of the leader and of the log. */
+/* What the parent knows of the leader and of the log. */
 struct zn_leader_facts {
     int leader; /* its slot; or ZN_NO_SLOT */
     uint64_t term;
@@ -99,7 +99,7 @@ void zn_proposals_drop_revoked(struct zn_calls *calls);
  * none. */
 typedef bool zn_find_result_fn(const void *arg, const struct zn_raft_command *command,
                                zmqnet_result *result);
-/* Ends the open proposals that have such a result. Called between runs of the applier, after a
+/* Ends the pending proposals that have such a result. Called between runs of the applier, after a
  * snapshot from the leader was loaded. */
 void zn_proposals_find_results(struct zn_calls *calls, zn_find_result_fn *find_result,
                                const void *arg);
@@ -108,17 +108,17 @@ void zn_proposals_find_results(struct zn_calls *calls, zn_find_result_fn *find_r
 void zn_proposals_begin_batch(struct zn_calls *calls);
 void zn_proposals_end_batch(struct zn_calls *calls);
 
-/* For the applier. Takes the open proposal with this id; NULL: there is none. */
+/* For the applier. Takes the pending proposal with this id; NULL: there is none. */
 struct zn_proposal *zn_proposals_take(struct zn_calls *calls, struct zmqnet_id id);
 /* Notes that an own append will never be retried, since its caller has an outcome other than
  * ZMQNET_EUNKNOWN. Ignores the ids of clients, which confirm for themselves. */
 void zn_proposals_confirm(struct zn_proposals *proposals, struct zmqnet_id id);
 /* Undoes zn_proposals_take(), for a proposal whose entry the run has not applied. */
 void zn_proposals_put_back(struct zn_proposal *proposal);
-/* Ends all open proposals after zn_calls_stop(). */
+/* Ends all pending proposals after zn_calls_stop(). */
 void zn_proposals_end_all(struct zn_calls *calls);
 /* Takes the list of proposals that have ended without an entry. After zn_calls_stop(), it first
- * ends all open ones. */
+ * ends all pending proposals. */
 struct zn_proposal *zn_proposals_take_ended(struct zn_calls *calls);
 
 /* Calls `done` and frees the proposal. Only in a run of the applier, unless it is direct. */

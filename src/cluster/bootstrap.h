@@ -13,12 +13,13 @@
  *   1. The coordinator is the first member by name. It starts an attempt only if all participants
  *      are connected, consent, and have no log. A majority is not enough, because the others might
  *      have a log. All participants must have the same members in their peers files, the same
- *      backup or none, and different storage ids. Those that keep a state must run the same program.
+ *      backup or none, and different storage ids. Those that keep a state must run the same
+ *      program.
  *   2. A replica that is not a participant might also have a log, or a peers file by which it would
  *      start a log without the coordinator. Either blocks the bootstrap. Such a replica need not
  *      run, but it gets one election timeout to report.
- *   3. A participant votes for one attempt at a time. Its vote counts once it is durable. The driver
- *      of a sharded log first stores the initial configuration of each shard.
+ *   3. A participant votes for one attempt at a time. Its vote counts once it is durable. The
+ *      driver of a sharded log first stores the initial configuration of each shard.
  *   4. The coordinator commits when all participants have voted. The attempt becomes the log id.
  *   5. The coordinator aborts the attempt if rule 1 or 2 stops holding, if a participant comes back
  *      with another data directory or an older program, and when the coordinator restarts.
@@ -41,8 +42,8 @@
 enum zn_participants {
     /* For a plain log: the replicas to which the peers file gives a role in the log. */
     ZN_PARTICIPANTS_WITH_ROLE,
-    /* For a sharded log: all replicas of the peers file, and each counts as a member. The members of
-     * one shard cannot decide alone, because after an edit all of them may be new machines. */
+    /* For a sharded log: all replicas of the peers file, and each counts as a member. The members
+     * of one shard cannot decide alone, because after an edit all of them may be new machines. */
     ZN_PARTICIPANTS_ALL,
 };
 

@@ -77,11 +77,11 @@ uint64_t zn_comparison_next_probe(const struct zn_checksum_chain *chain,
     return index < comparison->first_divergent ? index : 0;
 }
 
-struct zn_contradiction zn_comparison_contradiction(const struct zn_chain_comparison *comparison,
-                                                    uint64_t member_id)
+struct zn_mismatch zn_comparison_mismatch(const struct zn_chain_comparison *comparison,
+                                          uint64_t member_id)
 {
     uint64_t own_sum = comparison->first_divergent_sum - comparison->last_equal_sum;
-    return (struct zn_contradiction){
+    return (struct zn_mismatch){
         .member_id = member_id,
         .first_index = comparison->last_equal + 1,
         .last_index = comparison->first_divergent,

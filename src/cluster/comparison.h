@@ -43,8 +43,8 @@ void zn_comparison_continue(struct zn_chain_comparison *comparison,
 uint64_t zn_comparison_next_probe(const struct zn_checksum_chain *chain,
                                   const struct zn_chain_comparison *comparison);
 /* The divergent range, as far as bisection has narrowed it. first_divergent must not be 0. */
-struct zn_contradiction zn_comparison_contradiction(const struct zn_chain_comparison *comparison,
-                                                    uint64_t member_id);
+struct zn_mismatch zn_comparison_mismatch(const struct zn_chain_comparison *comparison,
+                                          uint64_t member_id);
 /* Whether the comparison has reached goal_index without finding a divergent entry. */
 bool zn_comparison_agrees(const struct zn_chain_comparison *comparison);
 

@@ -8,7 +8,7 @@
 
 #define ROUND_US ZN_SECOND
 #define HURRIED_ROUND_US (20 * ZN_MS)
-/* Rule 4: time for the opponent to have a round of its own, and to tell us the result. */
+/* Rule 4: time for the disagreeing peer to have a round of its own, and to tell us the result. */
 #define DISPUTE_AFTER_US (3 * ROUND_US)
 
 static uint64_t max(uint64_t a, uint64_t b) { return a > b ? a : b; }
@@ -24,17 +24,17 @@ enum zn_divergence_state zn_alarm_state(const struct zn_alarm *alarm)
     return alarm->index != 0 ? ZN_DIVERGENCE_DISPUTED : ZN_DIVERGENCE_CONSISTENT;
 }
 
-static void open_retrial(struct zn_retrial *retrial, const struct zn_alarm *alarm,
-                         uint64_t state_index)
+static void start_recheck(struct zn_recheck *recheck, const struct zn_alarm *alarm,
+                          uint64_t state_index)
 {
-    *retrial = (struct zn_retrial){.n = alarm->opponents_n, .first_index = alarm->index};
-    for (uint32_t i = 0; i < retrial->n; i++) {
-        retrial->before[i] = alarm->opponents[i];
-        retrial->first_index = min(retrial->first_index, alarm->opponents[i].first_index);
-        retrial->last_index = max(retrial->last_index, alarm->opponents[i].last_index);
+    *recheck = (struct zn_recheck){.n = alarm->mismatches_n, .first_index = alarm->index};
+    for (uint32_t i = 0; i < recheck->n; i++) {
+        recheck->before[i] = alarm->mismatches[i];
+        recheck->first_index = min(recheck->first_index, alarm->mismatches[i].first_index);
+        recheck->last_index = max(recheck->last_index, alarm->mismatches[i].last_index);
     }
-    if (retrial->first_index <= state_index)
-        *retrial = (struct zn_retrial){0};
+    if (recheck->first_index <= state_index)
+        *recheck = (struct zn_recheck){0};
 }
 
 bool zn_divergence_init(struct zn_divergence *divergence, uint32_t version,
@@ -44,9 +44,9 @@ bool zn_divergence_init(struct zn_divergence *divergence, uint32_t version,
     divergence->chain.version = version;
     divergence->alarm = *saved;
     if (is_checked_again)
-        divergence->alarm.replay = (struct zn_contradiction){0};
+        divergence->alarm.replay = (struct zn_mismatch){0};
     divergence->saved = divergence->alarm;
-    open_retrial(&divergence->retrial, saved, state_index);
+    start_recheck(&divergence->recheck, saved, state_index);
     return is_checked_again;
 }
 
@@ -84,11 +84,11 @@ static bool is_contradicted(const struct zn_divergence *divergence)
 
 static enum zn_replay_verdict replay_verdict(const struct zn_divergence *divergence)
 {
-    const struct zn_retrial *retrial = &divergence->retrial;
+    const struct zn_recheck *recheck = &divergence->recheck;
     if (!is_contradicted(divergence))
-        return ZN_REPLAY_SOUND;
+        return ZN_REPLAY_AGREES;
     bool was_in_doubt =
-        retrial->n > 0 && retrial->first_index <= divergence->alarm.replay.last_index;
+        recheck->n > 0 && recheck->first_index <= divergence->alarm.replay.last_index;
     return was_in_doubt ? ZN_REPLAY_CORRECTING : ZN_REPLAY_CONTRADICTED;
 }
 
@@ -97,17 +97,17 @@ static enum zn_replay_verdict replay_verdict(const struct zn_divergence *diverge
 void zn_divergence_applied(struct zn_divergence *divergence, uint64_t checksum)
 {
     struct zn_checksum_chain *chain = &divergence->chain;
-    struct zn_retrial *retrial = &divergence->retrial;
+    struct zn_recheck *recheck = &divergence->recheck;
     uint64_t index = chain->last_index + 1;
-    for (uint32_t i = 0; index <= retrial->last_index && i < retrial->n; i++)
-        if (retrial->before[i].first_index <= index && index <= retrial->before[i].last_index)
-            retrial->sums[i] += checksum;
+    for (uint32_t i = 0; index <= recheck->last_index && i < recheck->n; i++)
+        if (recheck->before[i].first_index <= index && index <= recheck->before[i].last_index)
+            recheck->sums[i] += checksum;
     if (index > divergence->replay.end.index) {
         zn_chain_add(chain, checksum);
         return;
     }
-    struct zn_contradiction found = zn_replay_check_step(&divergence->replay, chain, checksum);
-    retrial->has_changed_code |= zn_checksum_difference(found.own_sum, found.their_sum, true) != 0;
+    struct zn_mismatch found = zn_replay_check_step(&divergence->replay, chain, checksum);
+    recheck->has_changed_code |= zn_checksum_difference(found.own_sum, found.their_sum, true) != 0;
     if (found.member_id == 0 || is_contradicted(divergence))
         return;
     ZN_SOMETIMES(true, "a replay contradicts its record");
@@ -132,8 +132,8 @@ void zn_divergence_begin(struct zn_divergence *divergence, uint64_t chain_id,
     zn_chain_forget(chain, cleared_index);
     zn_replay_check_begin(&divergence->replay, chain, start_index);
     divergence->unproven.first = divergence->replay.end.index + 1;
-    if (divergence->retrial.first_index <= start_index)
-        divergence->retrial = (struct zn_retrial){0};
+    if (divergence->recheck.first_index <= start_index)
+        divergence->recheck = (struct zn_recheck){0};
 }
 
 /* ---- comparing two chains: rule 2 ---- */
@@ -185,17 +185,17 @@ static void begin_comparison(struct zn_divergence *divergence, struct zn_diverge
         request_next(divergence, peer);
 }
 
-/* Keeps the earlier of the known and the new contradiction; if they end together, the narrower. */
-static void note_contradiction(struct zn_divergence_peer *peer, struct zn_contradiction found,
-                               uint64_t dispute_us)
+/* Keeps the earlier of the known and the new mismatch; if they end together, the narrower. */
+static void note_mismatch(struct zn_divergence_peer *peer, struct zn_mismatch found,
+                          uint64_t dispute_us)
 {
-    assert(zn_contradiction_is_valid(&found));
-    const struct zn_contradiction *known = &peer->contradiction;
+    assert(zn_mismatch_is_valid(&found));
+    const struct zn_mismatch *known = &peer->mismatch;
     bool is_new = known->member_id != found.member_id;
     peer->dispute_us = is_new ? dispute_us : min(peer->dispute_us, dispute_us);
     if (is_new || found.last_index < known->last_index ||
         (found.last_index == known->last_index && found.first_index > known->first_index))
-        peer->contradiction = found;
+        peer->mismatch = found;
 }
 
 /* Questions and verdicts wait for the bisection to end, so that they name a single entry. */
@@ -206,25 +206,25 @@ static bool is_bisecting(const struct zn_divergence *divergence, const struct zn
            zn_comparison_next_probe(&divergence->chain, &divergence->peers[slot].comparison) != 0;
 }
 
-/* The contradiction that this round asks about: that of our replay, or else the peers' in turn. */
-static struct zn_contradiction next_question(struct zn_divergence *divergence,
-                                             const struct zn_roster *roster)
+/* The mismatch that this round asks about: that of our replay, or else the peers' in turn. */
+static struct zn_mismatch next_question(struct zn_divergence *divergence,
+                                        const struct zn_roster *roster)
 {
     if (replay_verdict(divergence) == ZN_REPLAY_CONTRADICTED)
         return divergence->alarm.replay;
     if (replay_verdict(divergence) == ZN_REPLAY_CORRECTING) {
-        struct zn_contradiction question = divergence->retrial.before[0];
+        struct zn_mismatch question = divergence->recheck.before[0];
         question.member_id = ZN_OWN_RECORD;
         return question;
     }
     for (int i = 0; i < roster->n; i++) {
         int slot = (divergence->question_slot + 1) % roster->n;
         divergence->question_slot = slot;
-        if (divergence->peers[slot].contradiction.member_id != 0 &&
+        if (divergence->peers[slot].mismatch.member_id != 0 &&
             !is_bisecting(divergence, roster, slot))
-            return divergence->peers[slot].contradiction;
+            return divergence->peers[slot].mismatch;
     }
-    return (struct zn_contradiction){0};
+    return (struct zn_mismatch){0};
 }
 
 static void start_round(struct zn_divergence *divergence, const struct zn_roster *roster)
@@ -266,7 +266,7 @@ static bool may_testify(const struct zn_divergence *divergence, const struct zn_
 {
     const struct zn_checksum_sender *sender = &divergence->peers[slot].sender;
     return slot != roster->self && is_full_member(roster, slot) && !sender->is_diverged &&
-           sender->replay == ZN_REPLAY_SOUND;
+           sender->replay == ZN_REPLAY_AGREES;
 }
 
 static bool is_majority(const struct zn_roster *roster, int n)
@@ -277,66 +277,69 @@ static bool is_majority(const struct zn_roster *roster, int n)
     return n > members_n / 2;
 }
 
-static struct zn_testimony own_side(const struct zn_contradiction *c)
+static struct zn_checksum_report own_side(const struct zn_mismatch *c)
 {
-    return (struct zn_testimony){c->first_index, c->last_index, c->own_sum};
+    return (struct zn_checksum_report){c->first_index, c->last_index, c->own_sum};
 }
 
-static struct zn_testimony their_side(const struct zn_contradiction *c)
+static struct zn_checksum_report their_side(const struct zn_mismatch *c)
 {
-    return (struct zn_testimony){c->first_index, c->last_index, c->their_sum};
+    return (struct zn_checksum_report){c->first_index, c->last_index, c->their_sum};
 }
 
-static bool is_alike(struct zn_testimony a, struct zn_testimony b, bool codes_only)
+static bool is_alike(struct zn_checksum_report a, struct zn_checksum_report b, bool codes_only)
 {
     return a.first_index == b.first_index && a.last_index == b.last_index &&
            zn_checksum_difference(a.sum, b.sum, codes_only) == 0;
 }
 
-static bool is_same(struct zn_testimony a, struct zn_testimony b) { return is_alike(a, b, false); }
+static bool is_same(struct zn_checksum_report a, struct zn_checksum_report b)
+{
+    return is_alike(a, b, false);
+}
 
 /* Our checksum of the entries in question; all zero if unknown. The one saved in the alarm takes
  * precedence, since a restart may have lost the entries or replayed them differently. A question
  * about a replay, however, gets the current result. */
-static struct zn_testimony testify(const struct zn_divergence *divergence,
-                                   const struct zn_contradiction *question)
+static struct zn_checksum_report testify(const struct zn_divergence *divergence,
+                                         const struct zn_mismatch *question)
 {
     const struct zn_checksum_chain *chain = &divergence->chain;
     uint64_t first = question->first_index;
     uint64_t last = question->last_index;
     bool is_of_replay = question->member_id == ZN_OWN_RECORD;
-    for (uint32_t i = 0; i < divergence->alarm.opponents_n && !is_of_replay; i++) {
-        const struct zn_contradiction *recorded = &divergence->alarm.opponents[i];
+    for (uint32_t i = 0; i < divergence->alarm.mismatches_n && !is_of_replay; i++) {
+        const struct zn_mismatch *recorded = &divergence->alarm.mismatches[i];
         if (recorded->first_index == first && recorded->last_index == last)
             return own_side(recorded);
     }
-    const struct zn_retrial *retrial = &divergence->retrial;
-    for (uint32_t i = 0; i < retrial->n; i++)
-        if (retrial->before[i].first_index == first && retrial->before[i].last_index == last)
-            return (struct zn_testimony){first, last, retrial->sums[i]};
+    const struct zn_recheck *recheck = &divergence->recheck;
+    for (uint32_t i = 0; i < recheck->n; i++)
+        if (recheck->before[i].first_index == first && recheck->before[i].last_index == last)
+            return (struct zn_checksum_report){first, last, recheck->sums[i]};
     if (question->member_id == 0 || !zn_chain_covers(chain, first - 1) ||
         !zn_chain_covers(chain, last))
-        return (struct zn_testimony){0};
-    return (struct zn_testimony){first, last,
-                                 zn_chain_sum_at(chain, last) - zn_chain_sum_at(chain, first - 1)};
+        return (struct zn_checksum_report){0};
+    return (struct zn_checksum_report){
+        first, last, zn_chain_sum_at(chain, last) - zn_chain_sum_at(chain, first - 1)};
 }
 
-/* Whether the peer contradicts us in the same way as the opponent. */
+/* Whether the peer contradicts us in the same way as the disagreeing peer. */
 static bool sides_with(const struct zn_divergence_peer *peer,
-                       const struct zn_divergence_peer *opponent)
+                       const struct zn_divergence_peer *disagreeing)
 {
-    if (zn_comparison_drifts_alike(&peer->comparison, &opponent->comparison))
+    if (zn_comparison_drifts_alike(&peer->comparison, &disagreeing->comparison))
         return true;
-    const struct zn_testimony claim = their_side(&opponent->contradiction);
-    if (is_same(their_side(&peer->contradiction), claim))
+    const struct zn_checksum_report claim = their_side(&disagreeing->mismatch);
+    if (is_same(their_side(&peer->mismatch), claim))
         return true;
-    /* If it contradicts us where the opponent does not, the two have different states. */
-    bool has_third_state = peer->contradiction.first_index > opponent->comparison.base_index &&
-                           peer->contradiction.last_index <= opponent->comparison.last_equal;
-    return is_same(peer->testimony, claim) && !has_third_state;
+    /* If it contradicts us where the disagreeing peer does not, the two have different states. */
+    bool has_third_state = peer->mismatch.first_index > disagreeing->comparison.base_index &&
+                           peer->mismatch.last_index <= disagreeing->comparison.last_equal;
+    return is_same(peer->checksum_report, claim) && !has_third_state;
 }
 
-static void mark(struct zn_divergence *divergence, uint64_t index, struct zn_contradiction proof)
+static void mark(struct zn_divergence *divergence, uint64_t index, struct zn_mismatch proof)
 {
     if (divergence->alarm.index != 0)
         index = min(index, divergence->alarm.index);
@@ -345,31 +348,31 @@ static void mark(struct zn_divergence *divergence, uint64_t index, struct zn_con
     divergence->alarm = (struct zn_alarm){
         .index = index,
         .is_diverged = true,
-        .opponents_n = 1,
-        .opponents = {proof},
+        .mismatches_n = 1,
+        .mismatches = {proof},
         .cleared_index = divergence->alarm.cleared_index,
     };
 }
 
 static void judge(struct zn_divergence *divergence, const struct zn_roster *roster,
-                  const struct zn_divergence_peer *opponent)
+                  const struct zn_divergence_peer *disagreeing)
 {
-    if (opponent->contradiction.codes_only)
+    if (disagreeing->mismatch.codes_only)
         return;
-    uint64_t index = opponent->contradiction.last_index;
+    uint64_t index = disagreeing->mismatch.last_index;
     int agreeing_n = 0;
     for (int slot = 0; slot < roster->n; slot++) {
         const struct zn_divergence_peer *peer = &divergence->peers[slot];
-        if (!may_testify(divergence, roster, slot) || !sides_with(peer, opponent))
+        if (!may_testify(divergence, roster, slot) || !sides_with(peer, disagreeing))
             continue;
         if (is_bisecting(divergence, roster, slot))
             continue;
         agreeing_n++;
-        if (peer->contradiction.member_id != 0)
-            index = min(index, peer->contradiction.last_index);
+        if (peer->mismatch.member_id != 0)
+            index = min(index, peer->mismatch.last_index);
     }
     if (is_majority(roster, agreeing_n))
-        mark(divergence, index, opponent->contradiction);
+        mark(divergence, index, disagreeing->mismatch);
 }
 
 /* Rule 7: whether we have the results that this member's record contradicts. */
@@ -377,7 +380,7 @@ static bool shares_false_replay(const struct zn_divergence *divergence,
                                 const struct zn_roster *roster, int slot)
 {
     const struct zn_divergence_peer *peer = &divergence->peers[slot];
-    const struct zn_contradiction *replay = &peer->question;
+    const struct zn_mismatch *replay = &peer->question;
     return is_full_member(roster, slot) && peer->sender.replay == ZN_REPLAY_CONTRADICTED &&
            replay->member_id == ZN_OWN_RECORD &&
            is_alike(testify(divergence, replay), own_side(replay), replay->codes_only);
@@ -385,7 +388,7 @@ static bool shares_false_replay(const struct zn_divergence *divergence,
 
 static void judge_by_records(struct zn_divergence *divergence, const struct zn_roster *roster)
 {
-    struct zn_contradiction proof = {0};
+    struct zn_mismatch proof = {0};
     int records_n = 0;
     for (int slot = 0; slot < roster->n; slot++) {
         if (!shares_false_replay(divergence, roster, slot))
@@ -403,24 +406,25 @@ static void judge_by_records(struct zn_divergence *divergence, const struct zn_r
 
 /* ---- DISPUTED: rule 4 ---- */
 
-/* Whether the opponent's contradiction no longer stands. Either it has replayed the entries with
+/* Whether the disagreeing peer's mismatch no longer stands. Either it has replayed the entries with
  * our result, or it has cleared its alarm by rule 5 and a majority confirms our result. */
 static bool is_withdrawn(const struct zn_divergence *divergence, const struct zn_roster *roster,
-                         const struct zn_divergence_peer *opponent)
+                         const struct zn_divergence_peer *disagreeing)
 {
-    const struct zn_testimony own = own_side(&opponent->contradiction);
-    if (opponent->comparison.first_divergent != 0)
+    const struct zn_checksum_report own = own_side(&disagreeing->mismatch);
+    if (disagreeing->comparison.first_divergent != 0)
         return false;
-    bool codes_only = opponent->contradiction.codes_only;
-    bool has_changed = !is_same(opponent->testimony, their_side(&opponent->contradiction));
-    bool is_other_version = opponent->sender.version != divergence->chain.version;
-    if (is_alike(opponent->testimony, own, codes_only || (has_changed && is_other_version)))
+    bool codes_only = disagreeing->mismatch.codes_only;
+    bool has_changed = !is_same(disagreeing->checksum_report, their_side(&disagreeing->mismatch));
+    bool is_other_version = disagreeing->sender.version != divergence->chain.version;
+    if (is_alike(disagreeing->checksum_report, own,
+                 codes_only || (has_changed && is_other_version)))
         return true;
     int agreeing_n = is_full_member(roster, roster->self);
     for (int slot = 0; slot < roster->n; slot++)
         agreeing_n += may_testify(divergence, roster, slot) &&
-                      is_alike(divergence->peers[slot].testimony, own, codes_only);
-    return opponent->sender.cleared_index >= own.first_index && is_majority(roster, agreeing_n);
+                      is_alike(divergence->peers[slot].checksum_report, own, codes_only);
+    return disagreeing->sender.cleared_index >= own.first_index && is_majority(roster, agreeing_n);
 }
 
 static bool still_opposes(const struct zn_divergence *divergence, const struct zn_roster *roster,
@@ -428,18 +432,19 @@ static bool still_opposes(const struct zn_divergence *divergence, const struct z
 {
     const struct zn_replica *replica = &roster->replicas[slot];
     const struct zn_divergence_peer *peer = &divergence->peers[slot];
-    return has_state(replica) && replica->member.id == peer->contradiction.member_id &&
+    return has_state(replica) && replica->member.id == peer->mismatch.member_id &&
            !peer->sender.is_diverged && !is_withdrawn(divergence, roster, peer);
 }
 
-static void add_opponent(struct zn_alarm *alarm, const struct zn_contradiction *contradiction)
+static void add_disagreeing_peer(struct zn_alarm *alarm, const struct zn_mismatch *mismatch)
 {
-    if (alarm->index == 0 || contradiction->last_index < alarm->index)
-        alarm->index = contradiction->last_index;
-    assert(alarm->opponents_n < ZN_RAFT_MEMBERS_MAX); /* opponents are in the configuration */
+    if (alarm->index == 0 || mismatch->last_index < alarm->index)
+        alarm->index = mismatch->last_index;
+    assert(alarm->mismatches_n <
+           ZN_RAFT_MEMBERS_MAX); /* disagreeing peers are in the configuration */
     ZN_SOMETIMES(true, "a divergence is disputed");
-    ZN_SOMETIMES(contradiction->codes_only, "two versions dispute a code");
-    alarm->opponents[alarm->opponents_n++] = *contradiction;
+    ZN_SOMETIMES(mismatch->codes_only, "two versions dispute a code");
+    alarm->mismatches[alarm->mismatches_n++] = *mismatch;
 }
 
 static void update_dispute(struct zn_divergence *divergence, const struct zn_roster *roster,
@@ -447,7 +452,7 @@ static void update_dispute(struct zn_divergence *divergence, const struct zn_ros
 {
     const struct zn_alarm *before = &divergence->alarm;
     /* Until the replay reaches the disputed entry, the configuration may be older than the dispute,
-     * and lack the opponents. */
+     * and lack the disagreeing peers. */
     if (before->is_diverged || divergence->chain.last_index < before->index)
         return;
     if (is_contradicted(divergence))
@@ -455,16 +460,16 @@ static void update_dispute(struct zn_divergence *divergence, const struct zn_ros
     struct zn_alarm alarm = {.cleared_index = before->cleared_index};
     for (int slot = 0; slot < roster->n; slot++) {
         struct zn_divergence_peer *peer = &divergence->peers[slot];
-        for (uint32_t i = 0; i < before->opponents_n; i++) /* restore them after a restart */
-            if (before->opponents[i].member_id == roster->replicas[slot].member.id)
-                note_contradiction(peer, before->opponents[i], now_us);
+        for (uint32_t i = 0; i < before->mismatches_n; i++) /* restore them after a restart */
+            if (before->mismatches[i].member_id == roster->replicas[slot].member.id)
+                note_mismatch(peer, before->mismatches[i], now_us);
         if (!still_opposes(divergence, roster, slot))
-            peer->contradiction = (struct zn_contradiction){0};
+            peer->mismatch = (struct zn_mismatch){0};
         else if (now_us >= peer->dispute_us)
-            add_opponent(&alarm, &peer->contradiction);
+            add_disagreeing_peer(&alarm, &peer->mismatch);
     }
     if (before->index != 0 && alarm.index == 0)
-        divergence->end = ZN_ALARM_END_OPPONENTS_GONE;
+        divergence->end = ZN_ALARM_END_PEERS_GONE;
     divergence->alarm = alarm;
 }
 
@@ -478,9 +483,9 @@ void zn_divergence_conclude(struct zn_divergence *divergence, const struct zn_ro
 
 static void end_alarm(struct zn_divergence *divergence, enum zn_alarm_end end)
 {
-    divergence->question = (struct zn_contradiction){0};
+    divergence->question = (struct zn_mismatch){0};
     for (int slot = 0; slot < divergence->peers_n; slot++)
-        divergence->peers[slot].contradiction = (struct zn_contradiction){0};
+        divergence->peers[slot].mismatch = (struct zn_mismatch){0};
     divergence->alarm = (struct zn_alarm){.cleared_index = divergence->alarm.cleared_index};
     divergence->end = end;
 }
@@ -492,18 +497,18 @@ void zn_divergence_clear(struct zn_divergence *divergence, uint64_t chain_id, en
     end_alarm(divergence, end);
     divergence->alarm.cleared_index =
         max(divergence->replay.start.index, divergence->chain.last_index);
-    divergence->retrial = (struct zn_retrial){0};
+    divergence->recheck = (struct zn_recheck){0};
     zn_recorded_free(&divergence->replay.recorded);
     zn_divergence_begin(divergence, chain_id, 0);
 }
 
 bool zn_divergence_may_be_corrected(const struct zn_divergence *divergence)
 {
-    const struct zn_retrial *retrial = &divergence->retrial;
-    if (divergence->alarm.index == 0 || retrial->is_over)
+    const struct zn_recheck *recheck = &divergence->recheck;
+    if (divergence->alarm.index == 0 || recheck->is_over)
         return false;
-    for (uint32_t i = 0; i < retrial->n; i++)
-        if (retrial->sums[i] != retrial->before[i].own_sum)
+    for (uint32_t i = 0; i < recheck->n; i++)
+        if (recheck->sums[i] != recheck->before[i].own_sum)
             return true;
     return replay_verdict(divergence) == ZN_REPLAY_CORRECTING;
 }
@@ -515,8 +520,8 @@ static uint64_t index_to_confirm(const struct zn_divergence *divergence)
     uint64_t index = alarm->replay.first_index;
     if (alarm->index != 0 && !zn_divergence_may_be_corrected(divergence))
         return 0;
-    if (alarm->index != 0 && (index == 0 || divergence->retrial.first_index < index))
-        index = divergence->retrial.first_index;
+    if (alarm->index != 0 && (index == 0 || divergence->recheck.first_index < index))
+        index = divergence->recheck.first_index;
     return index > divergence->replay.start.index ? index : 0;
 }
 
@@ -534,18 +539,18 @@ static bool confirms(const struct zn_divergence *divergence, const struct zn_div
     if (has_entry)
         return true;
 
-    /* The comparison began after the entry. Accept the peer's testimony if it matches our replay:
-     * the peer may have replayed the entry under an alarm, too. Otherwise our replay must match the
-     * opponents' checksums, which our alarm has kept. */
-    const struct zn_retrial *retrial = &divergence->retrial;
+    /* The comparison began after the entry. Accept the peer's checksum report if it matches our
+     * replay: the peer may have replayed the entry under an alarm, too. Otherwise our replay must
+     * match the disagreeing peers' checksums, which our alarm has kept. */
+    const struct zn_recheck *recheck = &divergence->recheck;
     bool is_other_version = peer->sender.version != divergence->chain.version;
-    struct zn_testimony replayed = own_side(&retrial->before[0]);
-    replayed.sum = retrial->sums[0];
-    if (is_alike(peer->testimony, replayed, is_other_version))
+    struct zn_checksum_report replayed = own_side(&recheck->before[0]);
+    replayed.sum = recheck->sums[0];
+    if (is_alike(peer->checksum_report, replayed, is_other_version))
         return true;
-    for (uint32_t i = 0; i < retrial->n; i++) {
-        const struct zn_contradiction *c = &retrial->before[i];
-        if (zn_checksum_difference(retrial->sums[i], c->their_sum,
+    for (uint32_t i = 0; i < recheck->n; i++) {
+        const struct zn_mismatch *c = &recheck->before[i];
+        if (zn_checksum_difference(recheck->sums[i], c->their_sum,
                                    c->codes_only || is_other_version) != 0)
             return false;
     }
@@ -559,21 +564,21 @@ static void end_alarm_if_corrected(struct zn_divergence *divergence, const struc
         return;
     int agreeing_n = is_full_member(roster, roster->self) &&
                      replay_verdict(divergence) != ZN_REPLAY_CONTRADICTED;
-    bool has_sound_codes = !divergence->retrial.has_changed_code;
+    bool has_valid_codes = !divergence->recheck.has_changed_code;
     for (int slot = 0; slot < roster->n; slot++) {
         const struct zn_divergence_peer *peer = &divergence->peers[slot];
         if (slot == roster->self || !is_full_member(roster, slot) ||
             !confirms(divergence, peer, index))
             continue;
         agreeing_n++;
-        has_sound_codes |= peer->sender.replay == ZN_REPLAY_SOUND;
+        has_valid_codes |= peer->sender.replay == ZN_REPLAY_AGREES;
     }
-    if (!is_majority(roster, agreeing_n) || !has_sound_codes)
+    if (!is_majority(roster, agreeing_n) || !has_valid_codes)
         return;
     ZN_SOMETIMES(true, "a replay that a majority confirms ends an alarm");
     if (is_contradicted(divergence))
         zn_replay_check_give_way(&divergence->replay);
-    divergence->retrial.is_over = true;
+    divergence->recheck.is_over = true;
     end_alarm(divergence, ZN_ALARM_END_CORRECTED);
 }
 
@@ -584,10 +589,10 @@ bool zn_divergence_must_save(const struct zn_divergence *divergence)
     const struct zn_alarm *a = &divergence->alarm;
     const struct zn_alarm *b = &divergence->saved;
     if (a->index != b->index || a->is_diverged != b->is_diverged ||
-        a->opponents_n != b->opponents_n || a->cleared_index != b->cleared_index)
+        a->mismatches_n != b->mismatches_n || a->cleared_index != b->cleared_index)
         return true;
     return memcmp(&a->replay, &b->replay, sizeof a->replay) != 0 ||
-           memcmp(a->opponents, b->opponents, a->opponents_n * sizeof *a->opponents) != 0;
+           memcmp(a->mismatches, b->mismatches, a->mismatches_n * sizeof *a->mismatches) != 0;
 }
 
 void zn_divergence_saved(struct zn_divergence *divergence, const struct zn_alarm *alarm)
@@ -622,22 +627,22 @@ static void hear(struct zn_divergence_peer *peer, const struct zn_checksum_sende
     if (sender->chain_id != peer->sender.chain_id)
         peer->comparison = (struct zn_chain_comparison){0};
     if (sender->is_diverged)
-        peer->contradiction = (struct zn_contradiction){0};
+        peer->mismatch = (struct zn_mismatch){0};
     peer->sender = *sender;
 }
 
 /* A member says that we have contradicted it. Ignore the claim if our own checksum refutes it:
  * otherwise one faulty member could have all others marked DIVERGED. */
 static void hear_accusation(struct zn_divergence *divergence, const struct zn_roster *roster,
-                            int from, const struct zn_contradiction *theirs, uint64_t now_us)
+                            int from, const struct zn_mismatch *theirs, uint64_t now_us)
 {
     if (theirs->first_index <= divergence->alarm.cleared_index ||
         theirs->last_index > divergence->chain.last_index)
         return;
-    const struct zn_testimony known = testify(divergence, theirs);
+    const struct zn_checksum_report known = testify(divergence, theirs);
     if (known.last_index != 0 && !is_alike(known, their_side(theirs), theirs->codes_only))
         return;
-    const struct zn_contradiction ours = {
+    const struct zn_mismatch ours = {
         .member_id = roster->replicas[from].member.id,
         .first_index = theirs->first_index,
         .last_index = theirs->last_index,
@@ -645,7 +650,7 @@ static void hear_accusation(struct zn_divergence *divergence, const struct zn_ro
         .their_sum = theirs->own_sum,
         .codes_only = theirs->codes_only,
     };
-    note_contradiction(&divergence->peers[from], ours, now_us + DISPUTE_AFTER_US);
+    note_mismatch(&divergence->peers[from], ours, now_us + DISPUTE_AFTER_US);
 }
 
 void zn_divergence_receive_request(struct zn_divergence *divergence, const struct zn_roster *roster,
@@ -688,11 +693,10 @@ static void continue_comparison(struct zn_divergence *divergence, const struct z
         return;
 
     if (may_testify(divergence, roster, from) && !is_contradicted(divergence))
-        note_contradiction(
-            peer, zn_comparison_contradiction(comparison, roster->replicas[from].member.id),
-            now_us + DISPUTE_AFTER_US);
+        note_mismatch(peer, zn_comparison_mismatch(comparison, roster->replicas[from].member.id),
+                      now_us + DISPUTE_AFTER_US);
     uint64_t probe = zn_comparison_next_probe(chain, comparison);
-    /* A contradiction between versions marks nobody (rule 3), so dispute it at once. */
+    /* A mismatch between versions marks nobody (rule 3), so dispute it at once. */
     if (comparison->codes_only && probe == 0 && !was_found) {
         peer->dispute_us = now_us;
         zn_divergence_hurry(divergence);
@@ -713,8 +717,9 @@ void zn_divergence_receive_response(struct zn_divergence *divergence,
     if (!is_full_member(roster, from) || zn_divergence_is_replaying(divergence))
         return;
     peer->incarnation = roster->replicas[from].incarnation;
-    /* The peer's version does not matter: testimony counts only if it equals one side's sum. */
-    peer->testimony = response->testimony;
+    /* The peer's version does not matter: checksum report counts only if it equals one side's
+     * sum. */
+    peer->checksum_report = response->checksum_report;
     if (peer->comparison.has_offset)
         continue_comparison(divergence, roster, from, response, now_us);
     else
@@ -723,7 +728,7 @@ void zn_divergence_receive_response(struct zn_divergence *divergence,
     if (is_contradicted(divergence))
         return;
     for (int slot = 0; slot < roster->n && !divergence->alarm.is_diverged; slot++)
-        if (divergence->peers[slot].contradiction.member_id != 0)
+        if (divergence->peers[slot].mismatch.member_id != 0)
             judge(divergence, roster, &divergence->peers[slot]);
 }
 
@@ -732,7 +737,7 @@ void zn_divergence_receive_response(struct zn_divergence *divergence,
 static bool has_difference(const struct zn_divergence *divergence, const struct zn_roster *roster)
 {
     for (int slot = 0; slot < roster->n; slot++) {
-        uint64_t member_id = divergence->peers[slot].contradiction.member_id;
+        uint64_t member_id = divergence->peers[slot].mismatch.member_id;
         if (member_id != 0 && member_id == roster->replicas[slot].member.id)
             return true;
     }
@@ -859,7 +864,7 @@ bool zn_divergence_next_message(struct zn_divergence *divergence, const struct z
         .first_index = chain->first_index,
         .index = index,
         .sum = zn_chain_sum_at(chain, index),
-        .testimony = testify(divergence, &peer->question),
+        .checksum_report = testify(divergence, &peer->question),
     };
     return true;
 }

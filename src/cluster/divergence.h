@@ -5,7 +5,7 @@
  *
  *                    a member contradicts it
  *     CONSISTENT <---------------------------> DISPUTED
- *        |   ^       all opponents are gone       |
+ *        |   ^    all disagreeing peers are gone    |
  *        |   +-------------- DIVERGED <-----------+
  *        +----------------------^  a majority contradicts it
  *
@@ -13,17 +13,18 @@
  *      digest (chain.h).
  *   2. Each second it asks every full member for its sum at one index. The oldest index that both
  *      have gives the offset between the two chains. If the offset ever changes, the two have
- *      applied some entry differently, and bisection finds it: a contradiction. So only entries
+ *      applied some entry differently, and bisection finds it: a mismatch. So only entries
  *      that both have applied themselves are compared, and a deterministic program raises no alarm.
  *      Of entries that two versions of the program have applied, only the codes are compared.
  *   3. It is DIVERGED if a majority of all full members, none of them DIVERGED, agree with each
  *      other and not with it. Chains begin and end at any time, so it asks all members for their
- *      checksum of the contradicted entry (their testimony). That also informs the member that
- *      contradicts it (the opponent), which may have restarted too soon to notice. A contradiction
- *      between versions marks nobody: the majority only shows how far the upgrade is.
- *   4. Otherwise a replica is DISPUTED when it has an opponent that is still not DIVERGED after a
- *      while. That ends when each such opponent is DIVERGED; or has left the configuration, as it
- *      does when it gets a new data directory; or has been corrected, see is_withdrawn().
+ *      checksum of the contradicted entry (their checksum report). That also informs the member
+ *      that contradicts it (the disagreeing peer), which may have restarted too soon to notice. A
+ *      mismatch between versions marks nobody: the majority only shows how far the upgrade is.
+ *   4. Otherwise a replica is DISPUTED when it has a disagreeing peer that is still not DIVERGED
+ *      after a while. That ends when each such disagreeing peer is DIVERGED; or has left the
+ *      configuration, as it does when it gets a new data directory; or has been corrected, see
+ *      is_withdrawn().
  *   5. DIVERGED and DISPUTED (the alarm) are durable before they are reported. Both end when the
  *      replica gets the state of another one, or when the operator accepts the difference.
  *   6. A state that is DIVERGED, or that a member contradicts, goes to no other replica. The copy
@@ -57,7 +58,7 @@ enum zn_divergence_state {
 };
 
 enum zn_alarm_end {
-    ZN_ALARM_END_OPPONENTS_GONE,
+    ZN_ALARM_END_PEERS_GONE,
     ZN_ALARM_END_STATE_REPLACED,
     ZN_ALARM_END_ACCEPTED,
     ZN_ALARM_END_CORRECTED,
@@ -67,25 +68,25 @@ struct zn_divergence_peer {
     struct zn_checksum_sender sender; /* as of its last message */
     uint64_t incarnation;             /* as of its last response */
     struct zn_chain_comparison comparison;
-    /* The earliest contradiction with this peer. It outlives the comparison, which a restart of
+    /* The earliest mismatch with this peer. It outlives the comparison, which a restart of
      * either side ends. */
-    struct zn_contradiction contradiction;
-    uint64_t dispute_us;           /* when the contradiction becomes a dispute */
-    struct zn_testimony testimony; /* of its last response */
+    struct zn_mismatch mismatch;
+    uint64_t dispute_us;                       /* when the mismatch becomes a dispute */
+    struct zn_checksum_report checksum_report; /* of its last response */
 
     bool is_request_due;
     bool has_retried; /* the request for the offset was already repeated in this round */
     uint64_t request_index;
     bool is_response_due; /* as soon as this replica has applied response_index */
     uint64_t response_index;
-    struct zn_contradiction question; /* of its last request */
+    struct zn_mismatch question; /* of its last request */
 };
 
-/* Rule 8: the contradictions in the alarm at startup (`before`), and the checksums that this
+/* Rule 8: the mismatches in the alarm at startup (`before`), and the checksums that this
  * process gets when it replays their entries (`sums`). */
-struct zn_retrial {
+struct zn_recheck {
     uint32_t n;
-    struct zn_contradiction before[ZN_RAFT_MEMBERS_MAX];
+    struct zn_mismatch before[ZN_RAFT_MEMBERS_MAX];
     uint64_t sums[ZN_RAFT_MEMBERS_MAX];
     uint64_t first_index, last_index; /* the range that spans all of `before` */
     bool has_changed_code;            /* the replay changed a recorded code */
@@ -99,13 +100,13 @@ struct zn_divergence {
     uint64_t chain_id;     /* a new id makes peers restart their comparisons with us */
     struct zn_checksum_chain chain;
     struct zn_replay_check replay;
-    struct zn_retrial retrial;
+    struct zn_recheck recheck;
     /* Rule 7: entries that were committed before this process began, and of which it has no record.
      * The driver sets unproven.last. */
     struct zn_range unproven;
     uint64_t round_index;
-    struct zn_contradiction question; /* that this round asks about; or all zero */
-    int question_slot;                /* the peer whose contradiction is asked about */
+    struct zn_mismatch question; /* that this round asks about; or all zero */
+    int question_slot;           /* the peer whose mismatch is asked about */
     uint64_t round_us, next_round_us;
     uint64_t keep_index;              /* see zn_divergence_take_keep_index() */
     struct zn_divergence_peer *peers; /* by slot; the driver's memory */
@@ -134,7 +135,7 @@ void zn_divergence_applied(struct zn_divergence *divergence, uint64_t checksum);
 static inline bool zn_divergence_is_replaying(const struct zn_divergence *divergence)
 {
     return divergence->replay.recorded.n > 0 ||
-           divergence->chain.last_index < divergence->retrial.last_index;
+           divergence->chain.last_index < divergence->recheck.last_index;
 }
 
 /* Rule 8: whether the alarm may be about to end. */
@@ -156,7 +157,7 @@ bool zn_divergence_is_at_rest(const struct zn_divergence *divergence,
                               const struct zn_roster *roster);
 /* Starts the next round sooner, for a caller that waits for the comparisons to finish. */
 void zn_divergence_hurry(struct zn_divergence *divergence);
-/* Before a stop: each contradiction becomes a dispute at once, and so durable. */
+/* Before a stop: each mismatch becomes a dispute at once, and so durable. */
 void zn_divergence_conclude(struct zn_divergence *divergence, const struct zn_roster *roster);
 
 /* Ends the alarm by rule 5. The entries applied so far are never compared again. */

@@ -44,10 +44,10 @@ static void measure_backlog(struct zn_backlog *backlog, const struct zn_raft_sta
 static bool is_any_member_fitter(const struct zn_health *health, const struct zn_roster *roster,
                                  uint64_t now_us)
 {
-    const struct zn_fitness own = {.backlog_us = health->backlog.estimate_us};
+    const struct zn_health_report own = {.backlog_us = health->backlog.estimate_us};
     for (int slot = 0; slot < roster->n; slot++)
         if (slot != roster->self && roster->replicas[slot].member.role == ZMQNET_ROLE_MEMBER &&
-            zn_fitness_is_less(own, zn_health_peer_fitness(health, roster, slot, now_us)))
+            zn_health_report_is_worse(own, zn_health_peer_report(health, roster, slot, now_us)))
             return true;
     return false;
 }
@@ -139,20 +139,20 @@ bool zn_health_is_serving(const struct zn_health *health, const struct zn_health
            !facts->is_replaying;
 }
 
-/* ---- fitness ---- */
+/* ---- health reports ---- */
 
-struct zn_fitness zn_health_fitness(const struct zn_health *health,
-                                    const struct zn_health_facts *facts)
+struct zn_health_report zn_health_own_report(const struct zn_health *health,
+                                             const struct zn_health_facts *facts)
 {
-    struct zn_fitness fitness = {.backlog_us = health->backlog.estimate_us};
-    fitness.is_impaired = facts->is_stopped || facts->is_diverged || facts->cannot_apply ||
-                          facts->is_stuck || (facts->is_disk_failing && !facts->is_disk_slow);
-    if (health->state == ZN_HEALTH_STARTING && fitness.backlog_us < STARTING_BACKLOG_US)
-        fitness.backlog_us = STARTING_BACKLOG_US;
-    return fitness;
+    struct zn_health_report health_report = {.backlog_us = health->backlog.estimate_us};
+    health_report.is_impaired = facts->is_stopped || facts->is_diverged || facts->cannot_apply ||
+                                facts->is_stuck || (facts->is_disk_failing && !facts->is_disk_slow);
+    if (health->state == ZN_HEALTH_STARTING && health_report.backlog_us < STARTING_BACKLOG_US)
+        health_report.backlog_us = STARTING_BACKLOG_US;
+    return health_report;
 }
 
-bool zn_health_is_report_due(struct zn_health *health, struct zn_fitness own, uint64_t now_us)
+bool zn_health_is_report_due(struct zn_health *health, struct zn_health_report own, uint64_t now_us)
 {
     bool is_unfit = own.is_impaired || own.backlog_us > ZN_BACKLOG_NOISE_US;
     /* Report a recovery at once: the leader may be the next to restart, and needs a successor. */
@@ -164,22 +164,23 @@ bool zn_health_is_report_due(struct zn_health *health, struct zn_fitness own, ui
     return true;
 }
 
-void zn_health_receive(struct zn_health *health, int from, struct zn_fitness fitness,
+void zn_health_receive(struct zn_health *health, int from, struct zn_health_report health_report,
                        uint64_t now_us)
 {
-    health->reports[from].fitness = fitness;
+    health->reports[from].health_report = health_report;
     health->reports[from].until_us = now_us + REPORT_LASTS_US;
 }
 
-struct zn_fitness zn_health_peer_fitness(const struct zn_health *health,
-                                         const struct zn_roster *roster, int slot, uint64_t now_us)
+struct zn_health_report zn_health_peer_report(const struct zn_health *health,
+                                              const struct zn_roster *roster, int slot,
+                                              uint64_t now_us)
 {
-    struct zn_fitness fitness = {0};
+    struct zn_health_report health_report = {0};
     if (now_us < health->reports[slot].until_us)
-        fitness = health->reports[slot].fitness;
+        health_report = health->reports[slot].health_report;
     if (!roster->replicas[slot].is_up)
-        fitness.backlog_us = UINT64_MAX;
-    return fitness;
+        health_report.backlog_us = UINT64_MAX;
+    return health_report;
 }
 
 void zn_health_forget(struct zn_health *health, int slot) { health->reports[slot].until_us = 0; }

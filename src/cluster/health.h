@@ -17,9 +17,9 @@
  *
  * An election alone changes none of these: a leader counts as known for two election timeouts.
  *
- * A member that is impaired or has an apply backlog keeps reporting its fitness (base/fitness.h),
- * so that any leader or candidate knows; silence means that all is well. A round that is missed
- * only because `apply` is slow counts only if some member is fitter.
+ * A member that is impaired or has an apply backlog keeps reporting its health
+ * (base/health_report.h), so that any leader or candidate knows; silence means that all is well. A
+ * round that is missed only because `apply` is slow counts only if some member is fitter.
  */
 #ifndef ZN_CLUSTER_HEALTH_H
 #define ZN_CLUSTER_HEALTH_H
@@ -50,7 +50,7 @@ struct zn_health {
     uint64_t next_report_us;
     bool was_unfit; /* by its last report */
     struct {
-        struct zn_fitness fitness;
+        struct zn_health_report health_report;
         uint64_t until_us;
     } reports[ZN_REPLICAS_MAX]; /* of the others */
 };
@@ -101,18 +101,20 @@ enum zn_unready zn_health_readiness(const struct zn_health *health, const struct
                                     const struct zn_health_facts *facts);
 bool zn_health_is_serving(const struct zn_health *health, const struct zn_health_facts *facts);
 
-struct zn_fitness zn_health_fitness(const struct zn_health *health,
-                                    const struct zn_health_facts *facts);
-/* Whether to send this replica's fitness to the others now. */
-bool zn_health_is_report_due(struct zn_health *health, struct zn_fitness own, uint64_t now_us);
+struct zn_health_report zn_health_own_report(const struct zn_health *health,
+                                             const struct zn_health_facts *facts);
+/* Whether to send this replica's health to the others now. */
+bool zn_health_is_report_due(struct zn_health *health, struct zn_health_report own,
+                             uint64_t now_us);
 /* Call on a new connection. An unfit replica then reports at once, since the peer would take
  * silence for good health. */
 static inline void zn_health_report_again(struct zn_health *health) { health->next_report_us = 0; }
-void zn_health_receive(struct zn_health *health, int from, struct zn_fitness fitness,
+void zn_health_receive(struct zn_health *health, int from, struct zn_health_report health_report,
                        uint64_t now_us);
-/* The fitness that a peer has recently reported. A peer that is down has an infinite backlog. */
-struct zn_fitness zn_health_peer_fitness(const struct zn_health *health,
-                                         const struct zn_roster *roster, int slot, uint64_t now_us);
+/* The health that a peer has recently reported. A peer that is down has an infinite backlog. */
+struct zn_health_report zn_health_peer_report(const struct zn_health *health,
+                                              const struct zn_roster *roster, int slot,
+                                              uint64_t now_us);
 /* Clears a slot that the roster has given to another replica. */
 void zn_health_forget(struct zn_health *health, int slot);
 

@@ -2,8 +2,8 @@
 /*
  * What happens when replicas with different logs of the same name meet, as when repaired machines
  * return after a restore. Their entries never mix, because each Raft group ignores the messages of
- * any other group. These rules decide which log continues. They compare whole logs, so all shards of
- * a log get the same verdict. Only the reports of participants (bootstrap.h) count.
+ * any other group. These rules decide which log continues. They compare whole logs, so all shards
+ * of a log get the same verdict. Only the reports of participants (bootstrap.h) count.
  *
  *   1. A restored log supersedes the log from which its backup was taken.
  *   2. Between unrelated logs, the log that has been serving for longer wins. So machines that
@@ -19,11 +19,12 @@
  * them. A copy is released when all participants have reported that they have its log, or no log.
  *
  *   7. A copy that has yielded is held back after a restart, and also neither serves nor votes. Its
- *      release lets an operator return to the old log, by starting all replicas without the new one.
+ *      release lets an operator return to the old log, by starting all replicas without the new
+ *      one.
  *   8. A renamed sole member is held back while its configuration has its former name, because it
- *      brings a log to which the others have never agreed. Two such members cannot both be released,
- *      because each has its log before it asks. It does not yield while it is held back, because any
- *      of the logs may be the stray one.
+ *      brings a log to which the others have never agreed. Two such members cannot both be
+ *      released, because each has its log before it asks. It does not yield while it is held back,
+ *      because any of the logs may be the stray one.
  *
  * Within one log, each restore of a shard raises that shard's generation. log/generations.h spreads
  * the generations, and a copy with a lower generation yields for good.

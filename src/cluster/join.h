@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * What follows the decision of bootstrap.h: the initial configuration of each Raft group, and how the
- * other replicas join the log.
+ * What follows the decision of bootstrap.h: the initial configuration of each Raft group, and how
+ * the other replicas join the log.
  *
  * A replica joins a Raft group, whether it is that of a plain log or of a shard, by these rules:
  *

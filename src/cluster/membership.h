@@ -22,7 +22,7 @@
  * And at every replica:
  *
  *   5. A replica that stops keeping the log gets no entry that says so. When a peer tells it, and
- *      its own file agrees, it restarts Raft, and so takes its role as it would at a start. The
+ *      its own file agrees, it restarts Raft, and so takes its role as it would at startup. The
  *      peer's word is not enough: a faulty peer could make all others discard their logs.
  *   6. A new file has to keep a member. Otherwise its replicas could not tell it from the file of a
  *      new log. A replica outside the log goes by the members of its present file.

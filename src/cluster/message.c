@@ -61,7 +61,7 @@ static size_t fixed_bytes(enum zn_cluster_message_type type)
     case ZN_CLUSTER_MSG_CHECKSUM_RESPONSE: return 13 * WORD_BYTES;
     case ZN_CLUSTER_MSG_QUORUM: return 1 * WORD_BYTES;
     case ZN_CLUSTER_MSG_QUORUM_RESPONSE: return 3 * WORD_BYTES;
-    case ZN_CLUSTER_MSG_FITNESS: return 2 * WORD_BYTES;
+    case ZN_CLUSTER_MSG_HEALTH_REPORT: return 2 * WORD_BYTES;
     case ZN_CLUSTER_MSG_QUIESCE: return 2 * WORD_BYTES;
     case ZN_CLUSTER_MSG_SHARD_REPORT:
         return (3 + ZN_SHARD_SETS * SET_WORDS) * WORD_BYTES + REPORT_BYTES;
@@ -292,9 +292,9 @@ void zn_cluster_message_encode(uint8_t *at, const struct zn_cluster_message *m)
         put(&at, m->checksum_response.first_index);
         put(&at, m->checksum_response.index);
         put(&at, m->checksum_response.sum);
-        put(&at, m->checksum_response.testimony.first_index);
-        put(&at, m->checksum_response.testimony.last_index);
-        put(&at, m->checksum_response.testimony.sum);
+        put(&at, m->checksum_response.checksum_report.first_index);
+        put(&at, m->checksum_response.checksum_report.last_index);
+        put(&at, m->checksum_response.checksum_report.sum);
         break;
     case ZN_CLUSTER_MSG_QUORUM: put(&at, m->quorum.sent_us); break;
     case ZN_CLUSTER_MSG_QUORUM_RESPONSE:
@@ -302,9 +302,9 @@ void zn_cluster_message_encode(uint8_t *at, const struct zn_cluster_message *m)
         put(&at, m->quorum_response.has_majority);
         put(&at, m->quorum_response.has_copies);
         break;
-    case ZN_CLUSTER_MSG_FITNESS:
-        put(&at, m->fitness.is_impaired);
-        put(&at, m->fitness.backlog_us);
+    case ZN_CLUSTER_MSG_HEALTH_REPORT:
+        put(&at, m->health_report.is_impaired);
+        put(&at, m->health_report.backlog_us);
         break;
     case ZN_CLUSTER_MSG_QUIESCE:
         put(&at, m->quiesce.term);
@@ -376,7 +376,7 @@ static bool decode_checksum(struct zn_reader *in, struct zn_checksum_request *re
     request->question.own_sum = get(in);
     request->question.their_sum = get(in);
     request->question.codes_only = get(in);
-    return request->question.member_id == 0 || zn_contradiction_is_valid(&request->question);
+    return request->question.member_id == 0 || zn_mismatch_is_valid(&request->question);
 }
 
 static void decode_progress(struct zn_reader *in, struct zn_progress *progress,
@@ -418,9 +418,9 @@ bool zn_cluster_message_decode(struct zn_reader in, enum zn_cluster_message_type
         m->checksum_response.first_index = get(&in);
         m->checksum_response.index = get(&in);
         m->checksum_response.sum = get(&in);
-        m->checksum_response.testimony.first_index = get(&in);
-        m->checksum_response.testimony.last_index = get(&in);
-        m->checksum_response.testimony.sum = get(&in);
+        m->checksum_response.checksum_report.first_index = get(&in);
+        m->checksum_response.checksum_report.last_index = get(&in);
+        m->checksum_response.checksum_report.sum = get(&in);
         return true;
     case ZN_CLUSTER_MSG_QUORUM: m->quorum.sent_us = get(&in); return true;
     case ZN_CLUSTER_MSG_QUORUM_RESPONSE:
@@ -428,9 +428,9 @@ bool zn_cluster_message_decode(struct zn_reader in, enum zn_cluster_message_type
         m->quorum_response.has_majority = get(&in) != 0;
         m->quorum_response.has_copies = get(&in) != 0;
         return true;
-    case ZN_CLUSTER_MSG_FITNESS:
-        m->fitness.is_impaired = get(&in) != 0;
-        m->fitness.backlog_us = get(&in);
+    case ZN_CLUSTER_MSG_HEALTH_REPORT:
+        m->health_report.is_impaired = get(&in) != 0;
+        m->health_report.backlog_us = get(&in);
         return true;
     case ZN_CLUSTER_MSG_QUIESCE:
         m->quiesce.term = get(&in);

@@ -15,7 +15,7 @@
 #include "base/bootstrap_record.h"
 #include "base/buffer.h"
 #include "base/caller.h"
-#include "base/fitness.h"
+#include "base/health_report.h"
 #include "base/limits.h"
 #include "base/program.h"
 #include "base/ranges.h"
@@ -35,7 +35,7 @@ enum zn_cluster_message_type {
     ZN_CLUSTER_MSG_CHECKSUM_RESPONSE,
     ZN_CLUSTER_MSG_QUORUM,
     ZN_CLUSTER_MSG_QUORUM_RESPONSE,
-    ZN_CLUSTER_MSG_FITNESS, /* of the sender (health.h) */
+    ZN_CLUSTER_MSG_HEALTH_REPORT, /* of the sender (health.h) */
     ZN_CLUSTER_MSG_PROPOSE_REFUSED,
     ZN_CLUSTER_MSG_SNAPSHOTTING, /* no body: the sender is taking a snapshot (snapshot_policy.h) */
     ZN_CLUSTER_MSG_QUIESCE,
@@ -134,7 +134,7 @@ struct zn_progress {
 
 /* What a replica's own record says of its replay. */
 enum zn_replay_verdict {
-    ZN_REPLAY_SOUND,
+    ZN_REPLAY_AGREES,
     ZN_REPLAY_CONTRADICTED,
     ZN_REPLAY_CORRECTING, /* contradicted, too, but where the record itself was under an alarm */
 };
@@ -153,11 +153,11 @@ struct zn_checksum_sender {
 struct zn_checksum_request {
     struct zn_checksum_sender sender;
     uint64_t index;
-    struct zn_contradiction question; /* one of the sender's, for a testimony; or all zero */
+    struct zn_mismatch question; /* one of the sender's, for a checksum report; or all zero */
 };
 
 /* The checksum with which a member has applied these entries. All zero: it does not know. */
-struct zn_testimony {
+struct zn_checksum_report {
     uint64_t first_index, last_index;
     uint64_t sum;
 };
@@ -167,7 +167,7 @@ struct zn_checksum_response {
     uint64_t first_index; /* the oldest sum that it has */
     uint64_t index;       /* that of the request, or the nearest that it has */
     uint64_t sum;
-    struct zn_testimony testimony;
+    struct zn_checksum_report checksum_report;
 };
 
 /* Quorum (redundancy.h): can the log do without the sender's files? Only a leader responds. */
@@ -239,7 +239,7 @@ struct zn_cluster_message {
         struct zn_propose propose;
         struct zn_propose_refused propose_refused;
         struct zn_progress progress;
-        struct zn_fitness fitness;
+        struct zn_health_report health_report;
         struct zn_checksum_request checksum;
         struct zn_checksum_response checksum_response;
         struct zn_quorum_request quorum;

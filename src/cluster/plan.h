@@ -38,7 +38,7 @@ struct zn_plan_step {
 
 /* The leader is removed last, so that leadership changes only once. `may_replace_all`: no present
  * member has to stay. This is safe for a shard, whose new members cannot mistake it for a new log
- * (founding.h). */
+ * (bootstrap.h). */
 struct zn_plan_step zn_plan_next(const struct zn_plan_replica *replicas, int n, int leader,
                                  bool may_replace_all);
 

@@ -136,8 +136,8 @@ static void add_skipped(struct zn_checksum_chain *chain, const struct zn_recorde
         chain->version_index = chain->last_index;
 }
 
-struct zn_contradiction zn_replay_check_step(struct zn_replay_check *check,
-                                             struct zn_checksum_chain *chain, uint64_t checksum)
+struct zn_mismatch zn_replay_check_step(struct zn_replay_check *check,
+                                        struct zn_checksum_chain *chain, uint64_t checksum)
 {
     assert(chain->last_index < check->end.index);
     const struct zn_recorded_range *range = enter_range(check, chain);
@@ -149,9 +149,9 @@ struct zn_contradiction zn_replay_check_step(struct zn_replay_check *check,
     }
     check->end.sum = chain->sum;
 
-    struct zn_contradiction found = {0};
+    struct zn_mismatch found = {0};
     if (range && range->last_index == chain->last_index && check->has_sum_before)
-        found = (struct zn_contradiction){
+        found = (struct zn_mismatch){
             .member_id = ZN_OWN_RECORD,
             .first_index = range->first_index,
             .last_index = range->last_index,
@@ -169,7 +169,7 @@ struct zn_contradiction zn_replay_check_step(struct zn_replay_check *check,
     }
     if (chain->last_index == check->end.index)
         zn_recorded_free(&check->recorded);
-    return zn_contradiction_is_valid(&found) ? found : (struct zn_contradiction){0};
+    return zn_mismatch_is_valid(&found) ? found : (struct zn_mismatch){0};
 }
 
 /* ---- writing the WAL ---- */

@@ -8,7 +8,7 @@
  *      only the codes if another version of the program has recorded them.
  *   3. A state on disk is not given the entries that it has. Their checksums come from the record.
  *
- * divergence.h says what follows from a contradiction.
+ * divergence.h says what follows from a mismatch.
  */
 #ifndef ZN_CLUSTER_REPLAY_CHECK_H
 #define ZN_CLUSTER_REPLAY_CHECK_H
@@ -60,8 +60,8 @@ void zn_replay_check_begin(struct zn_replay_check *check, struct zn_checksum_cha
                            uint64_t start_index);
 /* Adds the next entry, up to end.index, to the chain. Returns how that contradicts the record; or
  * all zero. */
-struct zn_contradiction zn_replay_check_step(struct zn_replay_check *check,
-                                             struct zn_checksum_chain *chain, uint64_t checksum);
+struct zn_mismatch zn_replay_check_step(struct zn_replay_check *check,
+                                        struct zn_checksum_chain *chain, uint64_t checksum);
 
 /* Whether the record lacks any result. Entries that the program is not given have none. */
 static inline bool zn_replay_check_has_unrecorded(const struct zn_replay_check *check,

@@ -6,8 +6,8 @@
 #include "base/limits.h"
 #include "base/simulation.h"
 
-/* This many segments count as the minimum size of rule 1, however few entries they hold. Each start
- * begins a new segment, so restarts would otherwise pile them up. */
+/* This many segments count as the minimum size of rule 1, however few entries they hold. Each
+ * startup begins a new segment, so restarts would otherwise pile them up. */
 #define SEGMENTS_MAX 32
 /* Without an announcement for so many heartbeat intervals, a peer's snapshot has ended. */
 #define SILENT_HEARTBEATS 3

@@ -37,10 +37,10 @@ static void stop_before(struct zn_group *group, uint64_t index, const char *what
                          zn_program_text(other->name), zn_program_text(group->options.program));
         return;
     }
-    /* The scrubber may not have found a bad file yet. */
+    /* The scrubber may not have found a damaged file yet. */
     const char *remedy =
         "remove the cause, and if `zmqnet inspect` finds its files sound, start it again";
-    if (zn_bad_files_any(zn_store_bad_files(group->store)))
+    if (zn_damaged_files_any(zn_store_damaged_files(group->store)))
         remedy = "its files are damaged, too, so keep it running until you have a backup";
     zn_events_report_entry(&group->actor, ZN_CONTINUE, ZMQNET_RAFT_EVENT_CANNOT_APPLY, index,
                            "%s %" PRIu64 " cannot be applied: %s. The replica still votes, but "

@@ -98,7 +98,7 @@ static const char *why_unsaved(const struct zn_group *group)
         return "its data directory was removed: keep the replica running, make the directory "
                "again, and try again in a few seconds";
     if (group->apply_driver.stopped_index != 0 &&
-        !zn_bad_files_any(zn_store_bad_files(group->store)))
+        !zn_damaged_files_any(zn_store_damaged_files(group->store)))
         return "the state cannot be saved, since `apply` has stopped: remove the cause and restart "
                "this replica if `zmqnet inspect` finds its files sound, or ask another one";
     return "the state cannot be saved: see the replica's log";
@@ -112,7 +112,7 @@ static int send_first_chunk(struct zn_group *group, uint64_t token, struct zn_pi
     /* Under load, an ordinary snapshot of a state on disk follows the full one at once. */
     uint64_t full_index = zn_snapshots_recent_full(&group->snapshots, group->actor.now_us);
     if (full_index >= least_index &&
-        full_index > zn_store_bad_files(group->store).last_snapshot_index)
+        full_index > zn_store_damaged_files(group->store).last_snapshot_index)
         index = full_index;
     if (least_index == ZN_LEADERLESS_BACKUP_INDEX)
         index = ZN_LEADERLESS_BACKUP_INDEX;

@@ -11,7 +11,7 @@ struct zn_group;
 void zn_diff_keep(struct zn_group *group, uint64_t index);
 
 /* Answers the client's message, later, with the first applied entry from `index` on. Returns false
- * if it cannot, for example because the owner's quota of open calls is used up. */
+ * if it cannot, for example because the owner's quota of pending calls is used up. */
 bool zn_diff_answer(struct zn_group *group, uint64_t token, uint64_t index,
                     struct zn_charge charge);
 

@@ -37,11 +37,11 @@ void zn_divergence_driver_init(struct zn_group *group)
 static void report_dispute(struct zn_group *group, const struct zn_alarm *alarm)
 {
     char names[ZN_NAME_LIST_MAX + 1] = "";
-    for (uint32_t i = 0; i < alarm->opponents_n; i++)
+    for (uint32_t i = 0; i < alarm->mismatches_n; i++)
         for (int slot = 0; slot < group->roster.n; slot++)
-            if (group->roster.replicas[slot].member.id == alarm->opponents[i].member_id)
+            if (group->roster.replicas[slot].member.id == alarm->mismatches[i].member_id)
                 zn_names_add(names, group->roster.replicas[slot].name);
-    if (alarm->opponents[0].codes_only) {
+    if (alarm->mismatches[0].codes_only) {
         zn_events_report_entry(
             &group->actor, ZN_CONTINUE, ZMQNET_RAFT_EVENT_DIVERGED, alarm->index,
             "entry %" PRIu64 " has got another code than at %.100s, from another version of the "
@@ -56,7 +56,7 @@ static void report_dispute(struct zn_group *group, const struct zn_alarm *alarm)
         alarm->index, *names ? names : "other members", alarm->index, alarm->index);
 }
 
-static void report_replay(struct zn_group *group, const struct zn_contradiction *replay)
+static void report_replay(struct zn_group *group, const struct zn_mismatch *replay)
 {
     /* A state on disk has kept the new results, and so has a snapshot for a repair. */
     bool can_replay =

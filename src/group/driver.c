@@ -101,8 +101,8 @@ static void receive_other(struct zn_group *group, int from, const struct zn_clus
         zn_bootstrap_driver_receive_response(group, from, header->group_id, &m.discover_response);
         break;
     case ZN_CLUSTER_MSG_PROGRESS: zn_status_receive_progress(group, from, &m.progress); break;
-    case ZN_CLUSTER_MSG_FITNESS:
-        zn_health_receive(&group->health, from, m.fitness, group->actor.now_us);
+    case ZN_CLUSTER_MSG_HEALTH_REPORT:
+        zn_health_receive(&group->health, from, m.health_report, group->actor.now_us);
         break;
     case ZN_CLUSTER_MSG_CHECKSUM:
         zn_divergence_receive_request(&group->divergence, &group->roster, from, &m.checksum,
@@ -259,23 +259,23 @@ static void complete(struct zn_group *group, const struct zn_store_completion *c
     case ZN_STORE_CHUNK_WRITTEN: zn_snapshot_transfer_chunk_written(group, c->chunk_bytes); break;
     case ZN_STORE_SNAPSHOT_INSTALLED: zn_snapshot_transfer_installed(group, c); break;
 
-    case ZN_STORE_BAD_FILE: zn_repair_begin(group, c); break;
+    case ZN_STORE_DAMAGED_FILE: zn_repair_begin(group, c); break;
     case ZN_STORE_UNREADABLE: zn_startup_ask_for_quorum(group); break;
     case ZN_STORE_FAILING:
     case ZN_STORE_WORKING:
     case ZN_STORE_SLOW:
     case ZN_STORE_READ_FAILING:
-    case ZN_STORE_BAD_BACKUP:
+    case ZN_STORE_DAMAGED_BACKUP:
     case ZN_STORE_REPAIRED:
     case ZN_STORE_SCRUBBED:
-    case ZN_STORE_BAD_COPY:
+    case ZN_STORE_DAMAGED_COPY:
     case ZN_STORE_TORN:
     case ZN_STORE_QUARANTINED:
     case ZN_STORE_LOSS:
     case ZN_STORE_RELEASED:
     case ZN_STORE_REMOVED:
     case ZN_STORE_UNOPENED:
-    case ZN_STORE_UNOPENED_IS_BAD:
+    case ZN_STORE_UNOPENED_IS_DAMAGED:
     case ZN_STORE_ABANDONED: zn_events_report_notice(&group->actor, c); break;
     }
 }
@@ -315,7 +315,7 @@ static void tick_running(struct zn_group *group)
         uint32_t rtt_us = zn_node_rtt_us(group->actor.node, replica->node_index);
         zn_raft_set_rtt(group->raft, replica->member_id, rtt_us);
     }
-    zn_status_share_fitness(group);
+    zn_status_share_health(group);
     zn_snapshot_take_tick(group);
     zn_snapshots_tick(group);
     zn_snapshot_transfer_tick(group);

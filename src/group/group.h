@@ -150,8 +150,8 @@ bool zn_group_make_state(struct zn_group *group);
 /* Returns why the program's state on disk does not belong to these files; or NULL. */
 const char *zn_group_check_state(struct zn_group *group);
 /* Optional: gives the directory of a sole member this replica's name, if it has another. The leader
- * then changes the configuration. This step must come after all that may refuse the start. Returns
- * 0, or the code of `diag`. */
+ * then changes the configuration. This step must come after all that may refuse the startup.
+ * Returns 0, or the code of `diag`. */
 int zn_group_rename(struct zn_group *group, struct zmqnet_diag *diag);
 /* Enters HELD. */
 void zn_group_finish_opening(struct zn_group *group);

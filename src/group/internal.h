@@ -18,7 +18,7 @@
  *   divergence_driver.c  runs cluster/divergence.h
  *   diff.c               entries and their replies, for `zmqnet diff`
  *   startup.c            from the store to a Raft instance; when a quarantine may begin and end
- *   repair.c             replaces bad files from memory
+ *   repair.c             replaces damaged files from memory
  *   apply_driver.c       runs apply/applier.h: what the next run may do, and what follows a run
  *   calls_driver.c       runs calls/calls.h: what the calls are told, and where their commands go
  *   admission_driver.c   runs cluster/admission.h and cluster/throttle.h
@@ -27,7 +27,7 @@
  *   snapshots.c          who needs which snapshot; when to compact
  *   pins.c               the snapshots that backups are reading
  *   catchup.c            entries from the WAL, for lagging followers
- *   replayer.c           entries from the WAL, for the state machine after a start
+ *   replayer.c           entries from the WAL, for the state machine after startup
  *   wal_writer.c         gives Raft's records to the store
  *   status.c             runs cluster/health.h, and publishes the status
  *   logging.c            what has happened, as log lines

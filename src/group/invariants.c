@@ -10,7 +10,7 @@ void zn_invariants_assert(const struct zn_group *group)
     assert(zn_actor_is_in_loop(&group->actor));
 
     /* Calls: each one is counted, and a stopped group takes no more. */
-    assert(group->calls.proposals.open_n <= atomic_load(&group->calls.calls_n));
+    assert(group->calls.proposals.pending_n <= atomic_load(&group->calls.calls_n));
     assert(!zn_group_is_stopped(group) || atomic_load(&group->calls.is_closed));
     assert(zn_group_is_driven(group));
     if (!zn_group_is_running(group))

@@ -218,7 +218,7 @@ void zn_logging_installed(struct zn_group *group, const struct zn_raft_snapshot 
 void zn_logging_converged(struct zn_group *group, uint64_t index, enum zn_alarm_end end)
 {
     static const char *const causes[] = {
-        [ZN_ALARM_END_OPPONENTS_GONE] = "those that contradicted it have diverged, left, or agree",
+        [ZN_ALARM_END_PEERS_GONE] = "those that contradicted it have diverged, left, or agree",
         [ZN_ALARM_END_STATE_REPLACED] = "it has got the state of the leader",
         [ZN_ALARM_END_ACCEPTED] = "the operator has accepted the difference",
         [ZN_ALARM_END_CORRECTED] =

@@ -22,7 +22,7 @@ void zn_membership_driver_follow_raft(struct zn_group *group);
 /* In each turn, for each replica: handles a new connection, and reminds a removed replica to reload
  * its peers file. */
 void zn_membership_driver_tick(struct zn_group *group, int slot);
-/* A replica that is to keep the state has to run the log's program. Checks that at the start, and
+/* A replica that is to keep the state has to run the log's program. Checks that at startup, and
  * returns 0 or ZMQNET_ECONFIG. */
 int zn_membership_driver_check_program(const struct zn_group *group, struct zmqnet_diag *diag);
 /* Repeats the check before entries are applied, and stops the group if it fails. */

@@ -48,10 +48,10 @@ static void repair_wal(struct zn_group *group, uint64_t index)
 
 void zn_repair_tick(struct zn_group *group)
 {
-    uint64_t bad_index = zn_store_bad_files(group->store).snapshot_index;
+    uint64_t damaged_index = zn_store_damaged_files(group->store).snapshot_index;
     uint64_t index;
-    if (bad_index != 0)
-        zn_snapshot_take_for_repair(group, bad_index);
+    if (damaged_index != 0)
+        zn_snapshot_take_for_repair(group, damaged_index);
     if (zn_store_take_wal_repair(group->store, &index))
         repair_wal(group, index);
 }

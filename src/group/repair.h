@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * Repairs the files that the store has found bad while the replica runs.
+ * Repairs the files that the store has found damaged while the replica runs.
  *
  * Its memory still has all that the files should have. So it needs no other replica and keeps its
- * member id: it writes the contents anew, and the bad file stays until they are durable.
+ * member id: it writes the contents anew, and the damaged file stays until they are durable.
  *
  *   manifest   the store writes it again by itself.
  *   snapshot   is replaced by another one of the state.
@@ -18,7 +18,7 @@
 
 struct zn_group;
 
-/* For ZN_STORE_BAD_FILE. */
+/* For ZN_STORE_DAMAGED_FILE. */
 void zn_repair_begin(struct zn_group *group, const struct zn_store_completion *notice);
 
 /* After zn_store_tick(): takes the next step of each repair. */

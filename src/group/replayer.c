@@ -53,7 +53,7 @@ uint32_t zn_replayer_read(struct zn_group *group, uint64_t index,
 static bool needs_entries(const struct zn_group *group)
 {
     return zn_group_keeps_state(group) || !zn_raft_is_at_snapshot(group->raft) ||
-           zn_store_bad_files(group->store).records;
+           zn_store_damaged_files(group->store).records;
 }
 
 bool zn_replayer_next(struct zn_group *group, struct zn_raft_action *action)

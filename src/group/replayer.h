@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * Streams a long WAL to the state machine, after a start.
+ * Streams a long WAL to the state machine, after startup.
  *
  * Recovery reads all of the WAL, but Raft keeps only its tail (zn_raft_replay()). The entries
  * between the snapshot and that tail are committed, so they need no leader. The store reads
  * them once more, in parts, while the replica already votes and stores new ones.
  *
- * A failed read is retried. A bad segment stops the log, since memory cannot repair it; the next
- * start quarantines it.
+ * A failed read is retried. A damaged segment stops the log, since memory cannot repair it; the
+ * next startup quarantines it.
  */
 #ifndef ZN_GROUP_REPLAYER_H
 #define ZN_GROUP_REPLAYER_H

@@ -4,7 +4,7 @@
  *
  * It ends with a snapshot, so that the next program starts from the state, and not from its
  * history. But a snapshot also makes a divergence final, so checksums are compared first. Nothing
- * else depends on it: after a kill, or at the time limit, the next start checks its replay.
+ * else depends on it: after a kill, or at the time limit, the next startup checks its replay.
  */
 #ifndef ZN_GROUP_SHUTDOWN_H
 #define ZN_GROUP_SHUTDOWN_H

@@ -188,7 +188,7 @@ bool zn_snapshot_take_ensure_full(struct zn_group *group, uint64_t index)
 {
     struct zn_capture *capture = &group->applier.capture;
     if (index != ZN_LEADERLESS_BACKUP_INDEX &&
-        index == zn_store_bad_files(group->store).snapshot_index)
+        index == zn_store_damaged_files(group->store).snapshot_index)
         return false; /* repair.c replaces it */
     if (is_sendable(group, index))
         return true;
@@ -409,10 +409,10 @@ bool zn_snapshot_take_is_due(const struct zn_group *group)
         return false;
     if (capture->is_full)
         return true;
-    /* A second snapshot of the same state is useful only if the first one's file is bad. */
+    /* A second snapshot of the same state is useful only if the first one's file is damaged. */
     uint64_t applied_index = zn_group_applied_index(group);
     bool is_of_use = applied_index > zn_store_snapshot_index(group->store) ||
-                     zn_store_bad_files(group->store).snapshot_index != 0;
+                     zn_store_damaged_files(group->store).snapshot_index != 0;
     /* If no further entry will be applied, do not wait for the requested index. */
     bool is_last = group->apply_driver.stopped_index != 0 || zn_group_is_frozen(group);
     return is_of_use && (applied_index >= take->index || is_last);
@@ -442,7 +442,7 @@ void zn_snapshot_take_prepare(struct zn_group *group)
     const struct zn_state_machine *machine = &group->applier.machine;
     const struct zn_raft_status status = zn_group_raft_status(group);
     uint64_t applied_index = zn_group_applied_index(group);
-    /* An empty state has the version of the first entry, with which the log was founded. */
+    /* An empty state has the version of the first entry, with which the log was bootstrapped. */
     uint64_t state_index = larger(larger(applied_index, machine->on_disk_index), 1);
     uint64_t version = larger(machine->version, 1);
     if (machine->saved.index <= state_index)

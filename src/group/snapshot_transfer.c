@@ -37,7 +37,8 @@ void zn_snapshot_transfer_send_chunk(struct zn_group *group, const struct zn_raf
     assert(m->type == ZN_RAFT_MSG_INSTALL_SNAPSHOT);
     const struct zn_raft_install_snapshot *install = &m->install_snapshot;
     int to = zn_roster_find_id(&group->roster, m->to);
-    if (to == ZN_NO_SLOT || install->last_index == zn_store_bad_files(group->store).snapshot_index)
+    if (to == ZN_NO_SLOT ||
+        install->last_index == zn_store_damaged_files(group->store).snapshot_index)
         return;
     size_t bytes = (size_t)install->chunk_bytes;
     struct outgoing_chunk *outgoing = malloc(sizeof *outgoing + bytes);

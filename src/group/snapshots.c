@@ -83,9 +83,9 @@ void zn_snapshots_tick(struct zn_group *group)
 void zn_snapshots_add(struct zn_group *group, const struct zn_raft_snapshot *latest)
 {
     if (latest->index >= zn_store_snapshot_index(group->store)) {
-        uint64_t bad_index = zn_store_bad_files(group->store).snapshot_index;
-        if (bad_index != 0)
-            zn_raft_snapshot_replaced(group->raft, bad_index);
+        uint64_t damaged_index = zn_store_damaged_files(group->store).snapshot_index;
+        if (damaged_index != 0)
+            zn_raft_snapshot_replaced(group->raft, damaged_index);
         zn_store_adopt_snapshot(group->store, latest);
     }
     compact(group, latest->bytes);

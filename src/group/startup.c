@@ -64,13 +64,13 @@ static int replay_record(const struct zn_raft_record *record, void *arg)
 
 /* ---- the result ---- */
 
-/* The founder's first entry may never have reached the WAL. In a later term, a founder without
- * entries has become the witness. */
+/* The coordinator's first entry may never have reached the WAL. In a later term, a coordinator
+ * without entries has become the witness. */
 static bool lacks_first_entry(const struct zn_startup *startup, const struct zn_raft *raft)
 {
     struct zn_raft_status status;
     zn_raft_status(raft, &status);
-    return startup->origin.members && startup->found.loss == 0 &&
+    return startup->origin.members && startup->found.loss_epoch == 0 &&
            status.last_index == startup->origin.backup_index &&
            status.last_index == status.snapshot_index &&
            status.term == startup->found.snapshot.term;
@@ -85,7 +85,7 @@ void zn_startup_start_raft(struct zn_group *group, const struct zn_recovered *fo
     startup->found = *found;
     if (lacks_first_entry(startup, loader->raft))
         zn_raft_bootstrap(loader->raft, startup->origin.members);
-    zn_raft_data_lost(loader->raft, found->loss);
+    zn_raft_data_lost(loader->raft, found->loss_epoch);
     group->raft = loader->raft;
     loader->raft = NULL;
     group->divergence.replay.recorded = loader->recorded;
@@ -169,9 +169,9 @@ static int restore(struct zn_group *group, struct zmqnet_diag *diag)
 
 /* A replica that keeps no log was started with --restore like the others, but never loads its copy
  * of the backup. If it gets another role, it can join without. */
-static int drop_bad_backup(struct zn_group *group, struct zn_fault *fault)
+static int drop_damaged_backup(struct zn_group *group, struct zn_fault *fault)
 {
-    int rc = zn_store_drop_bad_backup(group->store, fault);
+    int rc = zn_store_drop_damaged_backup(group->store, fault);
     if (rc == 0 && fault->code != 0)
         zn_events_report_fault(&group->actor, ZN_CONTINUE, fault,
                                "this replica keeps no log, and goes on without it; check the disk");
@@ -266,7 +266,7 @@ int zn_startup_open(struct zn_group *group, const struct zn_stores *others,
                                        diag);
     if (group->options.restore && restore(group, diag) != 0)
         return diag->code;
-    if (has_unused_backup(group) && drop_bad_backup(group, &fault) != 0)
+    if (has_unused_backup(group) && drop_damaged_backup(group, &fault) != 0)
         return zn_actor_refuse_start(&group->actor, &fault, NULL, diag);
     startup->origin = zn_store_metadata(group->store)->origin;
     zn_raft_command_ref(startup->origin.members);

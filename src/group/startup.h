@@ -5,7 +5,7 @@
  *
  *   corrupt      It is quarantined at once, and the replica takes a new member id. Without another
  *                member to send the rest, the log does not open and nothing changes.
- *   unreadable   It may be sound. The group has no Raft instance, and tries again each second. It
+ *   unreadable   It may be valid. The group has no Raft instance, and tries again each second. It
  *                quarantines the file only if a leader has a majority without this replica.
  *   quarantined  It is deleted when the replica is a caught-up member again. If the disk is full,
  *                or the replica is to keep no log, also when a leader says that a majority of full

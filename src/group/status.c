@@ -96,9 +96,10 @@ bool zn_group_is_serving(const struct zn_group *group)
     return zn_health_is_serving(&group->health, &facts);
 }
 
-static void report_fitness(struct zn_group *group, struct zn_fitness own)
+static void report_health(struct zn_group *group, struct zn_health_report own)
 {
-    const struct zn_cluster_message m = {.type = ZN_CLUSTER_MSG_FITNESS, .fitness = own};
+    const struct zn_cluster_message m = {.type = ZN_CLUSTER_MSG_HEALTH_REPORT,
+                                         .health_report = own};
     for (int slot = 0; slot < group->roster.n; slot++) {
         enum zmqnet_role role = group->roster.replicas[slot].member.role;
         if (slot != group->roster.self && role != ZMQNET_ROLE_NONE && role != ZMQNET_ROLE_WITNESS)
@@ -106,22 +107,22 @@ static void report_fitness(struct zn_group *group, struct zn_fitness own)
     }
 }
 
-void zn_status_share_fitness(struct zn_group *group)
+void zn_status_share_health(struct zn_group *group)
 {
     const struct zn_roster *roster = &group->roster;
     const struct zn_raft_member *self = &zn_roster_self(roster)->member;
     const struct zn_health_facts facts = health_facts(group, self->role);
-    const struct zn_fitness own = zn_health_fitness(&group->health, &facts);
-    zn_raft_set_fitness(group->raft, self->id, own);
+    const struct zn_health_report own = zn_health_own_report(&group->health, &facts);
+    zn_raft_set_health(group->raft, self->id, own);
     for (int slot = 0; slot < roster->n; slot++)
         if (slot != roster->self)
-            zn_raft_set_fitness(
+            zn_raft_set_health(
                 group->raft, roster->replicas[slot].member.id,
-                zn_health_peer_fitness(&group->health, roster, slot, group->actor.now_us));
+                zn_health_peer_report(&group->health, roster, slot, group->actor.now_us));
     bool may_lead = self->role == ZMQNET_ROLE_MEMBER || self->role == ZMQNET_ROLE_LEARNER;
     if (may_lead && !zn_group_has_left(group) &&
         zn_health_is_report_due(&group->health, own, group->actor.now_us))
-        report_fitness(group, own);
+        report_health(group, own);
 }
 
 static bool has_any_peer_log(const struct zn_group *group)

@@ -16,7 +16,7 @@ uint64_t zn_status_match_index(const struct zn_group *group, int slot);
 uint32_t zn_status_clock_skew_s(const struct zn_group *group, int slot);
 
 /* In each turn: tells the others if this member is unfit to lead, and Raft which members are. */
-void zn_status_share_fitness(struct zn_group *group);
+void zn_status_share_health(struct zn_group *group);
 
 /* In each turn: makes the status visible to other threads. */
 void zn_status_publish(struct zn_group *group);

@@ -127,7 +127,8 @@ static bool make_shards_fit(struct zn_shards *shards)
     const struct zn_bootstrap *rules = &shards->bootstrap.rules;
     if (rules->durable.identity.log_id != 0)
         return true;
-    /* If the log was committed without this replica's vote, its prepared shards are not part of it. */
+    /* If the log was committed without this replica's vote, its prepared shards are not part of
+     * it. */
     if (zn_bootstrap_is_decided(rules))
         return rules->wanted.identity.log_id == rules->durable.vote.attempt ||
                delete_prepared(shards);

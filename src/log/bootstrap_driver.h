@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * Runs cluster/bootstrap.h, cluster/join.h and cluster/identity.h for a sharded log as a whole. Their
- * reports travel in the ShardReport. No shard runs until the log id is durable here.
+ * Runs cluster/bootstrap.h, cluster/join.h and cluster/identity.h for a sharded log as a whole.
+ * Their reports travel in the ShardReport. No shard runs until the log id is durable here.
  *
  * For an empty log, a replica prepares its shards before it votes: it stores their initial
  * configurations. So the shards start with the members on which all replicas have agreed, whatever
  * happens to the peers file afterwards. If the attempt is aborted, the prepared shards are deleted.
  *
- * For a restore, the replicas agree only on the log id. Each shard then bootstraps its own group from
- * its backup, when shard_map.h allows that.
+ * For a restore, the replicas agree only on the log id. Each shard then bootstraps its own group
+ * from its backup, when shard_map.h allows that.
  */
 #ifndef ZN_LOG_BOOTSTRAP_DRIVER_H
 #define ZN_LOG_BOOTSTRAP_DRIVER_H

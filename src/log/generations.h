@@ -2,11 +2,11 @@
 /*
  * The latest generation of each shard (cluster/identity.h).
  *
- * An old copy of a restored shard may never talk to a new copy, because the peers file may place the
- * shard on old machines only. So every replica remembers the highest generation that it has heard of,
- * and passes it on in its ShardReport. A report contains the whole table only if the receiver has
- * reported a different hash of the table. The table is not stored: the copies store their own
- * generations, and a copy that has yielded stores that fact.
+ * An old copy of a restored shard may never talk to a new copy, because the peers file may place
+ * the shard on old machines only. So every replica remembers the highest generation that it has
+ * heard of, and passes it on in its ShardReport. A report contains the whole table only if the
+ * receiver has reported a different hash of the table. The table is not stored: the copies store
+ * their own generations, and a copy that has yielded stores that fact.
  */
 #ifndef ZN_LOG_GENERATIONS_H
 #define ZN_LOG_GENERATIONS_H

@@ -10,7 +10,7 @@
  *   waiters.c           the threads that wait for a leadership transfer, or for a close
  *   groups.c            what is done to all groups of a log
  *   shards.c            the actor of a sharded log: its roster, its messages, its turn, its status
- *   startup.c           the start of a sharded log; its number of shards
+ *   startup.c           the startup of a sharded log; its number of shards
  *   bootstrap_driver.c  runs the bootstrap and identity rules of src/cluster for the whole log
  *   moves.c             which shards come to this replica, and which leave it
  *   heartbeats.c        one heartbeat for all quiesced shards

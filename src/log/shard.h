@@ -17,7 +17,8 @@ int zn_shard_open(struct zn_shards *shards, uint32_t number, const char *backup,
                   struct zmqnet_diag *diag);
 /* In the loop: creates a shard that is to join an existing log. Does nothing if memory is short. */
 void zn_shard_join(struct zn_shards *shards, uint32_t number);
-/* Like zn_shard_join(), but prepares the shard for the attempt that the replica wants to vote for. */
+/* Like zn_shard_join(), but prepares the shard for the attempt that the replica wants to vote
+ * for. */
 void zn_shard_prepare(struct zn_shards *shards, uint32_t number);
 
 /* Stops the shard at once, unless it is ending already. Later turns delete its files. */

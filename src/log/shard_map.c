@@ -113,7 +113,7 @@ static struct zn_bitmap find_leaderless(const struct zn_shards *shards)
 }
 
 /* A replica forwards the calls that it cannot serve. So one shard that is down must not take all
- * replicas out of service, and a shard that is moving here counts only during the start. */
+ * replicas out of service, and a shard that is moving here counts only during the startup. */
 static enum zn_unready judge_readiness(const struct zn_shards *shards)
 {
     const struct zn_shard_map *map = &shards->map;

@@ -121,7 +121,7 @@ static int name_backup(const char *restore, char log[ZN_NAME_MAX + 1], struct zm
     struct zn_inspection found = {0};
     struct zn_fault fault;
     bool is_backup = zn_inspect(&found, restore, &fault) == 0 &&
-                     found.kind == ZN_INSPECTED_BACKUP && found.logs_n == 1 && found.is_sound;
+                     found.kind == ZN_INSPECTED_BACKUP && found.logs_n == 1 && found.is_valid;
     if (is_backup)
         memcpy(log, found.logs[0].name, ZN_NAME_MAX + 1);
     zn_inspection_free(&found);

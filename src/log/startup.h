@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-/* The start of a sharded log: what its data directory must have, and which shards are opened. */
+/* The startup of a sharded log: what its data directory must have, and which shards are opened. */
 #ifndef ZN_LOG_STARTUP_H
 #define ZN_LOG_STARTUP_H
 

@@ -132,7 +132,7 @@ struct zn_raft_member_status zn_raft_member_status(const struct zn_raft *r, uint
         status.match_index = r->log.persisted;
         status.is_active = true;
         status.caught_up = true;
-        status.is_impaired = r->tracker.peers[slot].fitness.is_impaired;
+        status.is_impaired = r->tracker.peers[slot].health_report.is_impaired;
         return status;
     }
     if (r->role != ZN_RAFT_ROLE_LEADER || slot == ZN_RAFT_NO_SLOT ||
@@ -141,7 +141,7 @@ struct zn_raft_member_status zn_raft_member_status(const struct zn_raft *r, uint
     const struct zn_raft_progress *p = &r->tracker.peers[slot].progress;
     status.match_index = p->match_index;
     status.is_active = is_active(r, slot);
-    status.is_impaired = r->tracker.peers[slot].fitness.is_impaired;
+    status.is_impaired = r->tracker.peers[slot].health_report.is_impaired;
     status.is_less_fit = zn_raft_is_less_fit(r, slot, ZN_RAFT_SELF);
     status.caught_up = zn_raft_has_caught_up(r, slot);
     if (p->state == ZN_RAFT_PROGRESS_SNAPSHOT) {

@@ -75,7 +75,7 @@ struct zn_raft_peer {
 
     bool disconnected;
     bool backpressure;
-    struct zn_fitness fitness;
+    struct zn_health_report health_report;
     uint64_t rtt_us;     /* 0: unknown */
     uint64_t contact_us; /* its last message as our leader or follower */
 
@@ -285,7 +285,8 @@ static inline uint64_t zn_raft_member_id(const struct zn_raft *r, int slot)
 
 static inline bool zn_raft_is_less_fit(const struct zn_raft *r, int slot, int than)
 {
-    return zn_fitness_is_less(r->tracker.peers[slot].fitness, r->tracker.peers[than].fitness);
+    return zn_health_report_is_worse(r->tracker.peers[slot].health_report,
+                                     r->tracker.peers[than].health_report);
 }
 
 /* Whether another replica may campaign if the present leader fails. */

@@ -27,7 +27,7 @@
 #include <stdbool.h>
 
 #include "base/checksums.h"
-#include "base/fitness.h"
+#include "base/health_report.h"
 #include "raft/configuration.h"
 #include "raft/message.h"
 
@@ -119,8 +119,8 @@ int zn_raft_open(struct zn_raft **r, const struct zn_raft_options *options);
  * ZMQNET_ENOMEM, or ZMQNET_EPROTO: no correct replica has so many uncommitted entries. */
 int zn_raft_replay(struct zn_raft *r, const struct zn_raft_record *record);
 
-/* After replay: makes this configuration the first entry of an empty log (4.4). All founders must
- * pass the same one. A replica that joins later starts empty and gets it from the leader.
+/* After replay: makes this configuration the first entry of an empty log (4.4). All initial members
+ * must pass the same one. A replica that joins later starts empty and gets it from the leader.
  * Behind a snapshot, which is then a backup, the term becomes at least the Unix time in seconds
  * (ours): terms are fencing tokens, and the log of the backup may have gone on to later ones. */
 void zn_raft_bootstrap(struct zn_raft *r, struct zn_raft_command *configuration);
@@ -219,7 +219,8 @@ void zn_raft_resume(struct zn_raft *r, uint64_t now_us, uint64_t member_id, uint
 void zn_raft_hold_campaign(struct zn_raft *r, uint64_t now_us, bool on);
 
 /* How well a member, which may be this replica, could lead. It votes as before. */
-void zn_raft_set_fitness(struct zn_raft *r, uint64_t member_id, struct zn_fitness fitness);
+void zn_raft_set_health(struct zn_raft *r, uint64_t member_id,
+                        struct zn_health_report health_report);
 
 /* ---- events: storage and state machine ---- */
 

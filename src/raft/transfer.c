@@ -19,7 +19,7 @@ static bool is_eligible(const struct zn_raft *r, int slot)
 {
     if (zn_raft_has(r->tracker.witnesses, slot) || zn_raft_persisted_index(r, slot) == 0)
         return false;
-    if (r->tracker.peers[slot].fitness.is_impaired)
+    if (r->tracker.peers[slot].health_report.is_impaired)
         return false;
     /* Repeated transfers to an unreachable voter would block proposals for good. */
     return !r->tracker.peers[slot].disconnected && zn_raft_in_contact(r, slot);
@@ -73,11 +73,12 @@ void zn_raft_resign(struct zn_raft *r, enum zn_raft_leader_change cause)
         r->leader.transfer_cause = cause;
 }
 
-void zn_raft_set_fitness(struct zn_raft *r, uint64_t member_id, struct zn_fitness fitness)
+void zn_raft_set_health(struct zn_raft *r, uint64_t member_id,
+                        struct zn_health_report health_report)
 {
     int slot = zn_raft_find(r, member_id);
     if (slot != ZN_RAFT_NO_SLOT)
-        r->tracker.peers[slot].fitness = fitness;
+        r->tracker.peers[slot].health_report = health_report;
 }
 
 /* Until that is worked off, no append completes. A later backlog is bounded by the leader's own
@@ -93,7 +94,7 @@ static bool has_inherited_backlog(const struct zn_raft *r)
 void zn_raft_resign_if_unfit(struct zn_raft *r)
 {
     assert(r->role == ZN_RAFT_ROLE_LEADER);
-    bool is_impaired = r->tracker.peers[ZN_RAFT_SELF].fitness.is_impaired;
+    bool is_impaired = r->tracker.peers[ZN_RAFT_SELF].health_report.is_impaired;
     if (!is_impaired && !has_inherited_backlog(r))
         return;
     if (r->now_us < r->leader.resign_after_us || !has_fitter(r, ZN_RAFT_SELF))

@@ -8,7 +8,7 @@
  * Each file calls only files further down; `make tidy` checks the order.
  *
  *   bootstrap_events.c  what the operator is told about the bootstrap and about other logs
- *   datadir.c           locks the data directory, and explains why a start is refused
+ *   datadir.c           locks the data directory, and explains why a startup is refused
  *   replicas.c          keeps the roster in step with the node; sends messages to other replicas
  *   events.c            events for the operator
  *   board.c             the status and the timings that other threads may read

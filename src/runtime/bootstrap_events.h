@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * Turns the findings of cluster/bootstrap.h and cluster/identity.h into events for the operator. Plain
- * and sharded logs report the same events.
+ * Turns the findings of cluster/bootstrap.h and cluster/identity.h into events for the operator.
+ * Plain and sharded logs report the same events.
  */
 #ifndef ZN_RUNTIME_BOOTSTRAP_EVENTS_H
 #define ZN_RUNTIME_BOOTSTRAP_EVENTS_H

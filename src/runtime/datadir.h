@@ -22,7 +22,7 @@ struct zn_claim zn_actor_claim(const struct zn_actor *actor, bool has_other_memb
 /* Whether the directory belongs to a replica of another name. */
 bool zn_actor_has_other_name(const struct zn_actor *actor);
 
-/* Both explain why the start is refused, and return the code of `diag`. The second one is for
+/* Both explain why the startup is refused, and return the code of `diag`. The second one is for
  * corruption that a quarantine could not handle, and chooses the remedy itself. */
 int zn_actor_refuse_start(const struct zn_actor *actor, const struct zn_fault *fault,
                           const char *remedy_if_corrupt, struct zmqnet_diag *diag);

@@ -175,7 +175,7 @@ void zn_events_report_notice(struct zn_actor *actor, const struct zn_store_compl
     case ZN_STORE_READ_FAILING:
         zn_events_report_fault(actor, ZN_CONTINUE, &notice->fault, NULL);
         break;
-    case ZN_STORE_BAD_FILE:
+    case ZN_STORE_DAMAGED_FILE:
         zn_events_report_fault(actor, ZN_CONTINUE, &notice->fault,
                                "the replica repairs it from memory: keep it running until `zmqnet "
                                "inspect` finds every file sound, and check the disk");
@@ -186,12 +186,12 @@ void zn_events_report_notice(struct zn_actor *actor, const struct zn_store_compl
                      "log.scrubbed", "took_ms=%" PRIu64,
                      (uint64_t)(notice->scrubbed.took_us / ZN_MS));
         break;
-    case ZN_STORE_BAD_BACKUP:
+    case ZN_STORE_DAMAGED_BACKUP:
         zn_events_report_fault(actor, ZN_CONTINUE, &notice->fault,
                                "this copy of the backup is not in use: check the disk, and start "
                                "the replica again, with the option `restore` if it keeps the log");
         break;
-    case ZN_STORE_BAD_COPY:
+    case ZN_STORE_DAMAGED_COPY:
         zn_events_report_fault(actor, ZN_CONTINUE, &notice->fault,
                                "its other copy is sound, and replaces this one");
         break;
@@ -203,7 +203,7 @@ void zn_events_report_notice(struct zn_actor *actor, const struct zn_store_compl
         break;
     case ZN_STORE_REMOVED: zn_events_report_fault(actor, ZN_CONTINUE, &notice->fault, NULL); break;
     case ZN_STORE_UNOPENED: report_unopened(actor, &notice->fault); break;
-    case ZN_STORE_UNOPENED_IS_BAD:
+    case ZN_STORE_UNOPENED_IS_DAMAGED:
         zn_events_report_fault(actor, ZN_CONTINUE, &notice->fault,
                                "its log is not open, so nothing repairs it: check the disk");
         break;

@@ -20,7 +20,7 @@ static struct told {
 } * told;
 static size_t told_n, told_capacity;
 
-/* Terms grow across a restore only by the founder's clock: a known limit. */
+/* Terms grow across a restore only by the coordinator's clock: a known limit. */
 static bool was_any_clock_in_1970(void)
 {
     SIM_EACH_REPLICA (host)

@@ -361,7 +361,7 @@ static void draw_wrong_clock(struct sim_plan *plan, struct zn_rand *r)
     }
 }
 
-/* Each of two founders may have asked the others before they hear of its log. */
+/* Each of two coordinators may have asked the others before they hear of its log. */
 static void draw_rival_coordinators(struct sim_plan *plan, struct zn_rand *r)
 {
     plan->rival_file = 1;

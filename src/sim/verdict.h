@@ -10,7 +10,7 @@
     X(NONE, "none")                                                                                \
     X(CRASH, "crash")               /* an assertion, a signal, a sanitizer, an endless loop */     \
     X(RAFT, "raft")                 /* whitebox/raft_checker.h */                                  \
-    X(ONE_LOG, "one-log")           /* only a restore founds a second log of a name */             \
+    X(ONE_LOG, "one-log")           /* only a restore starts a second log of a name */             \
     X(DURABILITY, "durability")     /* whitebox/storage_hooks.c */                                 \
     X(LINEARIZABLE, "linearizable") /* which includes that nothing acknowledged is lost */         \
     X(AT_MOST_ONCE, "at-most-once") /* entries, handlers and completions */                        \

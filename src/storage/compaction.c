@@ -20,7 +20,7 @@ static int remove_segment(const struct zn_datadir *dir, const struct zn_datafile
     ZN_SOMETIMES(file->number <= manifest->held_segment, "compaction quarantines a segment");
     if (file->number <= manifest->held_segment)
         return zn_fs_rename(dir->fd, file->name,
-                            zn_datafile_quarantined(file, manifest->loss).name);
+                            zn_datafile_quarantined(file, manifest->loss_epoch).name);
     return zn_fs_unlink(dir->fd, file->name);
 }
 
@@ -56,7 +56,7 @@ static bool is_obsolete(const struct zn_logdir *log, const struct zn_compaction 
     for (size_t i = 0; i < compaction->in_use_n; i++)
         if (file->number == compaction->in_use[i])
             return false;
-    return file->number == compaction->bad_snapshot || zn_snapshot_is_ours(log->fd, file);
+    return file->number == compaction->damaged_snapshot || zn_snapshot_is_ours(log->fd, file);
 }
 
 /* Truncates a large file, unless somebody has made a link to it. Returns whether it has. */

@@ -23,8 +23,8 @@ struct zn_compaction {
     uint64_t snapshot_index; /* older ones go, except: */
     uint64_t in_use[ZN_SNAPSHOTS_IN_USE_MAX];
     size_t in_use_n;
-    uint64_t bad_snapshot; /* is ours, whatever its header says by now; 0: none */
-    bool has_more;         /* the result: a large file goes in steps, and the next one is due */
+    uint64_t damaged_snapshot; /* is ours, whatever its header says by now; 0: none */
+    bool has_more;             /* the result: a large file goes in steps, and the next one is due */
 };
 
 int zn_compact(struct zn_logdir *log, struct zn_compaction *compaction, struct zn_fault *fault);

@@ -87,7 +87,7 @@ int zn_datadir_refuse_former(const struct zn_listing *listing, struct zn_fault *
 static int identify(struct zn_datadir *dir, struct zn_fault *fault)
 {
     struct zn_listing listing;
-    zn_tenants_free(&dir->tenants);
+    zn_manifest_entries_free(&dir->entries);
     dir->manifest = (struct zn_manifest){0};
     *fault = (struct zn_fault){0};
     int rc = zn_listing_read(&listing, dir->fd, ZN_IN_DATADIR, fault);
@@ -97,7 +97,7 @@ static int identify(struct zn_datadir *dir, struct zn_fault *fault)
     if (!of_wal)
         of_wal = zn_listing_find(&listing, ZN_DATAFILE_QUARANTINED);
     if (rc == 0 && zn_listing_find(&listing, ZN_DATAFILE_MANIFEST))
-        rc = zn_manifest_read(dir->fd, &dir->mirror, &dir->manifest, &dir->tenants, fault);
+        rc = zn_manifest_read(dir->fd, &dir->mirror, &dir->manifest, &dir->entries, fault);
     else if (rc == 0 && of_wal)
         rc = zn_fault_corrupt(fault, ZN_MANIFEST_NAME, "the file is missing, though %s is there",
                               of_wal->name);
@@ -186,7 +186,7 @@ static int create_manifest(struct zn_datadir *dir, struct zn_fault *fault)
         return zn_fault_io(fault, "..", errno);
     dir->manifest.wal_id = zn_datadir_new_id(0);
     dir->manifest.checkpoint.first = 1;
-    return zn_manifest_write(dir->fd, &dir->mirror, &dir->manifest, &dir->tenants, fault);
+    return zn_manifest_write(dir->fd, &dir->mirror, &dir->manifest, &dir->entries, fault);
 }
 
 int zn_datadir_open(struct zn_datadir *dir, const char *path, struct zn_fault *fault)
@@ -235,7 +235,7 @@ void zn_datadir_close(struct zn_datadir *dir)
 {
     zn_fs_close(&dir->lock_fd);
     zn_fs_close(&dir->fd);
-    zn_tenants_free(&dir->tenants);
+    zn_manifest_entries_free(&dir->entries);
 }
 
 /* ---- the manifest ---- */
@@ -271,12 +271,12 @@ static int adopt_new_directory(struct zn_datadir *dir, struct zn_fault *fault)
 
 int zn_datadir_update(struct zn_datadir *dir, struct zn_manifest next, struct zn_fault *fault)
 {
-    int rc = zn_manifest_write(dir->fd, &dir->mirror, &next, &dir->tenants, fault);
+    int rc = zn_manifest_write(dir->fd, &dir->mirror, &next, &dir->entries, fault);
     if (rc != 0 && fault->error == ENOENT) {
         atomic_store(&dir->was_removed, true);
         rc = adopt_new_directory(dir, fault);
         if (rc == 0)
-            rc = zn_manifest_write(dir->fd, &dir->mirror, &next, &dir->tenants, fault);
+            rc = zn_manifest_write(dir->fd, &dir->mirror, &next, &dir->entries, fault);
     }
     dir->mirror.is_unsure = rc != 0;
     if (rc == 0)
@@ -295,17 +295,17 @@ int zn_datadir_checkpoint(struct zn_datadir *dir, const struct zn_checkpoint *ch
 }
 
 /* In memory even if the update fails: a loss that is noted in vain costs only a member id. */
-int zn_datadir_note_loss(struct zn_datadir *dir, struct zn_tenant *tenant, uint64_t held_segment,
-                         struct zn_fault *fault)
+int zn_datadir_note_loss(struct zn_datadir *dir, struct zn_manifest_entry *entry,
+                         uint64_t held_segment, struct zn_fault *fault)
 {
     struct zn_manifest *manifest = &dir->manifest;
-    manifest->loss = zn_datadir_new_id(manifest->loss);
+    manifest->loss_epoch = zn_datadir_new_id(manifest->loss_epoch);
     dir->may_have_quarantine = true;
     if (manifest->held_segment < held_segment)
         manifest->held_segment = held_segment;
-    for (size_t i = 0; i < dir->tenants.n; i++)
-        if (!tenant || tenant == &dir->tenants.at[i])
-            dir->tenants.at[i].loss = manifest->loss;
+    for (size_t i = 0; i < dir->entries.n; i++)
+        if (!entry || entry == &dir->entries.at[i])
+            dir->entries.at[i].loss_epoch = manifest->loss_epoch;
     return zn_datadir_update(dir, *manifest, fault);
 }
 

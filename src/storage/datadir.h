@@ -63,8 +63,8 @@ struct zn_datadir {
     int lock_fd;
     struct zn_mirror mirror;     /* while that is unsure, a checkpoint is written, changed or not */
     struct zn_manifest manifest; /* as of the last update that succeeded */
-    struct zn_tenants tenants;   /* may be ahead of that; then `mirror` is unsure */
-    bool may_have_quarantine;    /* if not, a thousand logs need not each list the directory */
+    struct zn_manifest_entries entries; /* may be ahead of that; then `mirror` is unsure */
+    bool may_have_quarantine; /* if not, a thousand logs need not each list the directory */
 };
 
 #define ZN_DATADIR_CLOSED                                                                          \
@@ -81,17 +81,17 @@ void zn_datadir_close(struct zn_datadir *dir);
 /* Whether a child of fork() closes the descriptors, as by default. One of them holds the lock. */
 void zn_datadir_set_clofork(const struct zn_datadir *dir, bool clofork);
 
-/* Makes a changed copy of dir->manifest durable, with dir->tenants. After an error, dir->manifest
+/* Makes a changed copy of dir->manifest durable, with dir->entries. After an error, dir->manifest
  * is as before. If the directory was removed, and an empty one has taken its place, `fd` becomes
  * that one. */
 int zn_datadir_update(struct zn_datadir *dir, struct zn_manifest next, struct zn_fault *fault);
 /* An unchanged checkpoint writes nothing. */
 int zn_datadir_checkpoint(struct zn_datadir *dir, const struct zn_checkpoint *checkpoint,
                           struct zn_fault *fault);
-/* Notes a loss for this one of dir->tenants, or for all if that is NULL. The segments up to
+/* Starts a data-loss epoch for this entry, or for all logs if `entry` is NULL. The segments up to
  * `held_segment` will be quarantined rather than deleted. */
-int zn_datadir_note_loss(struct zn_datadir *dir, struct zn_tenant *tenant, uint64_t held_segment,
-                         struct zn_fault *fault);
+int zn_datadir_note_loss(struct zn_datadir *dir, struct zn_manifest_entry *entry,
+                         uint64_t held_segment, struct zn_fault *fault);
 
 /* Refuses a directory of zmqnet 0.2.0 or earlier. Those versions used other file names, so their
  * directory would otherwise look empty. */

@@ -6,7 +6,7 @@
  *   ZMQNET_ESYSTEM  a call has failed. That says nothing about the file: try again later
  *   ZMQNET_ENOMEM   the same, for lack of memory
  *   ZMQNET_EPROTO   corruption: every call has worked, and the bytes are not those written
- *   ZMQNET_ECONFIG  refused: the file may be sound, but is not for this version or replica
+ *   ZMQNET_ECONFIG  refused: the file may be valid, but is not for this version or replica
  *
  * Every function of this layer that takes a struct zn_fault returns 0, or fills it in and returns
  * its code.

@@ -160,10 +160,10 @@ int zn_history_check(const struct zn_history *history, uint64_t snapshot_index,
 }
 
 void zn_history_compact(struct zn_history *history, uint64_t snapshot_index, uint64_t kept_bytes,
-                        size_t bad_n)
+                        size_t damaged_n)
 {
     size_t n = history->covered_n = zn_history_count_covered(history, snapshot_index);
-    for (uint64_t bytes = 0; n > bad_n; n--) {
+    for (uint64_t bytes = 0; n > damaged_n; n--) {
         bytes += history->runs[n - 1].bytes;
         if (bytes > kept_bytes)
             break;

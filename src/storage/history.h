@@ -64,7 +64,7 @@ int zn_history_check(const struct zn_history *history, uint64_t snapshot_index,
 /* The snapshot with this index is durable. Of the runs that it covers, up to kept_bytes stay; but
  * none of the first `bad_n`. */
 void zn_history_compact(struct zn_history *history, uint64_t snapshot_index, uint64_t kept_bytes,
-                        size_t bad_n);
+                        size_t damaged_n);
 /* The records before this segment have left the WAL. `moved` has those that were live, in one run
  * that it gives up, or has none. */
 void zn_history_moved(struct zn_history *history, uint64_t wal_first, struct zn_history *moved,

@@ -49,7 +49,7 @@ __attribute__((format(printf, 5, 6))) static void judge(struct zn_inspection *x,
         ZN_INTEGRITIES(IS_HEALTHY)
 #undef IS_HEALTHY
     };
-    x->is_sound &= is_healthy[verdict];
+    x->is_valid &= is_healthy[verdict];
     for (size_t i = 0; i < x->logs_n; i++)
         if (!is_healthy[verdict] && verdict != ZN_INTEGRITY_QUARANTINED &&
             (!log || log == &x->logs[i]))
@@ -86,12 +86,12 @@ static void judge_fault(struct zn_inspection *x, struct zn_inspected_log *log,
     judge(x, log, fault->file, verdict_of(fault), "%s", fault->what);
 }
 
-/* Files that are sound one by one also have to fit together. */
+/* Files that are valid one by one also have to fit together. */
 static void overrule(struct zn_inspection *x, struct zn_inspected_log *log, const char *name,
                      const char *why)
 {
     struct zn_inspected_file *file = find_file(x, log, name);
-    x->is_sound = false;
+    x->is_valid = false;
     if (!file)
         return;
     file->verdict = ZN_INTEGRITY_CORRUPT;
@@ -108,7 +108,7 @@ static void judge_mirror(struct zn_inspection *x, struct zn_inspected_log *log, 
         judge(x, log, name, verdict_of(fault),
               "one of its two copies, which the replica repairs: %s", fault->what);
     else
-        judge(x, log, name, ZN_INTEGRITY_SOUND, log ? "the log's metadata" : "the manifest");
+        judge(x, log, name, ZN_INTEGRITY_VALID, log ? "the log's metadata" : "the manifest");
 }
 
 /* NULL: out of memory. Moves the others. */
@@ -285,11 +285,11 @@ static void judge_records(const struct reading *reading, const struct zn_segment
     const char *name = reader->input.name;
     const char *torn = reader->is_torn ? "; its last record is torn, as after a power loss" : "";
     if (reading->logs_n > 1)
-        judge(x, NULL, name, ZN_INTEGRITY_SOUND, "records of %zu logs%s", reading->logs_n, torn);
+        judge(x, NULL, name, ZN_INTEGRITY_VALID, "records of %zu logs%s", reading->logs_n, torn);
     else if (reading->first >= reading->end || reading->log->entries_n == 0)
-        judge(x, reading->log, name, ZN_INTEGRITY_SOUND, "no entries%s", torn);
+        judge(x, reading->log, name, ZN_INTEGRITY_VALID, "no entries%s", torn);
     else
-        judge(x, reading->log, name, ZN_INTEGRITY_SOUND, "entries %" PRIu64 "..%" PRIu64 "%s%s%s",
+        judge(x, reading->log, name, ZN_INTEGRITY_VALID, "entries %" PRIu64 "..%" PRIu64 "%s%s%s",
               reading->first, reading->end - 1, x->logs_n > 1 && *reading->log->name ? " of " : "",
               x->logs_n > 1 ? reading->log->name : "", torn);
 }
@@ -300,7 +300,7 @@ static void judge_snapshot(struct zn_inspection *x, struct zn_inspected_log *log
     log->snapshot = reader->header.of;
     log->term = log->snapshot.term;
     set_configuration(log, reader->members);
-    judge(x, log, reader->input.name, ZN_INTEGRITY_SOUND, "%" PRIu64 " bytes", log->snapshot.bytes);
+    judge(x, log, reader->input.name, ZN_INTEGRITY_VALID, "%" PRIu64 " bytes", log->snapshot.bytes);
 }
 
 static int add_unapplied(struct zn_inspection *x, const struct zn_snapshot_reader *reader,
@@ -406,7 +406,7 @@ static void judge_removal(struct zn_inspection *x, const struct zn_listing *list
     bool is_there = false;
     for (size_t i = 0; i < listing->n; i++)
         is_there |= strcmp(listing->files[i].name, subdirectory.name) == 0;
-    judge(x, NULL, request->name, ZN_INTEGRITY_SOUND, "the next start removes %s, which %s",
+    judge(x, NULL, request->name, ZN_INTEGRITY_VALID, "the next start removes %s, which %s",
           subdirectory.name, is_there ? "you can still inspect by itself" : "is not here");
 }
 
@@ -497,9 +497,9 @@ static void inspect_subdirectory(struct zn_inspection *x, struct zn_inspected_lo
     judge_others(x, log, listing, "the metadata", rc == 0);
 }
 
-/* dir -1: the subdirectory could not be opened, for this errno. tenant: NULL if there is none. */
+/* dir -1: the subdirectory could not be opened, for this errno. entry: NULL if there is none. */
 static void inspect_log(struct zn_inspection *x, const char *name, int dir, int error,
-                        const struct zn_tenant *tenant)
+                        const struct zn_manifest_entry *manifest_entry)
 {
     const struct zn_datafile subdirectory = zn_datafile_subdirectory(name);
     struct zn_listing listing = {0};
@@ -508,7 +508,7 @@ static void inspect_log(struct zn_inspection *x, const char *name, int dir, int 
         error = zn_listing_read(&listing, dir, ZN_IN_SUBDIRECTORY, &fault) == 0 ? 0 : fault.error;
     bool is_empty = listing.n == 0 ||
                     (listing.n == 1 && strcmp(listing.files[0].name, ZN_NEW_METADATA_NAME) == 0);
-    struct zn_inspected_log *log = error == 0 && is_empty && !tenant ? NULL : add_log(x);
+    struct zn_inspected_log *log = error == 0 && is_empty && !manifest_entry ? NULL : add_log(x);
     if (!log) {
         judge(x, NULL, subdirectory.name, ZN_INTEGRITY_UNUSED, "empty");
         zn_listing_free(&listing);
@@ -516,8 +516,8 @@ static void inspect_log(struct zn_inspection *x, const char *name, int dir, int 
     }
     log->names_log = true;
     snprintf(log->name, sizeof log->name, "%s", name);
-    if (tenant)
-        log->storage_id = tenant->storage_id;
+    if (manifest_entry)
+        log->storage_id = manifest_entry->storage_id;
     if (error == ENOENT || (error == 0 && is_empty))
         judge(x, log, subdirectory.name, ZN_INTEGRITY_CORRUPT,
               "it is missing or empty: other members can send the log; if it is to go, make the "
@@ -527,9 +527,9 @@ static void inspect_log(struct zn_inspection *x, const char *name, int dir, int 
         judge(x, log, subdirectory.name, ZN_INTEGRITY_UNREADABLE, "%s", strerror(error));
     else
         inspect_subdirectory(x, log, dir, &listing);
-    if (tenant && log->wal_first < tenant->wal_first)
-        log->wal_first = tenant->wal_first;
-    if (!tenant || tenant->storage_id != log->storage_id)
+    if (manifest_entry && log->wal_first < manifest_entry->wal_first)
+        log->wal_first = manifest_entry->wal_first;
+    if (!manifest_entry || manifest_entry->storage_id != log->storage_id)
         log->wal_first = UINT64_MAX;
     zn_listing_free(&listing);
 }
@@ -540,7 +540,7 @@ struct directory {
     int fd;
     struct zn_listing listing;
     struct zn_manifest manifest; /* all zero: there is none */
-    struct zn_tenants tenants;
+    struct zn_manifest_entries entries;
     /* Of the segments with records that a recovery would read: the first one that is not among
      * them, and whether a later one is. */
     uint64_t next_segment;
@@ -558,18 +558,18 @@ static void inspect_named_log(struct zn_inspection *x, const struct directory *d
     if (fd < 0 && error == ENOENT &&
         zn_fs_lstat(dir->fd, zn_datafile_deleted(name).name, &removal) == 0)
         return;
-    inspect_log(x, name, fd, error, zn_tenants_find(&dir->tenants, name));
+    inspect_log(x, name, fd, error, zn_manifest_entries_find(&dir->entries, name));
     zn_fs_close(&fd);
 }
 
 static void inspect_all_logs(struct zn_inspection *x, const struct directory *dir)
 {
-    for (size_t i = 0; i < dir->tenants.n; i++)
-        inspect_named_log(x, dir, dir->tenants.at[i].log);
+    for (size_t i = 0; i < dir->entries.n; i++)
+        inspect_named_log(x, dir, dir->entries.at[i].log);
     for (size_t i = 0; i < dir->listing.n; i++) {
         const struct zn_datafile *file = &dir->listing.files[i];
         if (file->kind == ZN_DATAFILE_SUBDIRECTORY &&
-            !zn_tenants_find(&dir->tenants, zn_datafile_log(file)))
+            !zn_manifest_entries_find(&dir->entries, zn_datafile_log(file)))
             inspect_named_log(x, dir, zn_datafile_log(file));
     }
 }
@@ -618,7 +618,7 @@ static void inspect_wal(struct zn_inspection *x, struct directory *dir)
         number++;
     const struct zn_datafile next = zn_datafile_segment(dir->next_segment);
     const struct zn_inspected_file *judged = find_file(x, NULL, next.name);
-    if (dir->has_gap && judged && judged->verdict == ZN_INTEGRITY_SOUND)
+    if (dir->has_gap && judged && judged->verdict == ZN_INTEGRITY_VALID)
         overrule(x, NULL, next.name, "its records are gone");
     for (size_t i = 0; i < dir->listing.n; i++) {
         const struct zn_datafile *file = &dir->listing.files[i];
@@ -636,8 +636,8 @@ static void judge_fit(struct zn_inspection *x, struct zn_inspected_log *log,
     struct zn_fault fault;
     if (!log->is_whole || metadata->storage_id == 0)
         return;
-    const char *why = zn_metadata_find_loss(metadata, zn_tenants_find(&dir->tenants, log->name),
-                                            dir->next_segment);
+    const char *why = zn_metadata_find_loss(
+        metadata, zn_manifest_entries_find(&dir->entries, log->name), dir->next_segment);
     zn_history_compact(&log->history, metadata->snapshot_index, 0, 0);
     if (why && metadata->origin.group_id != 0)
         judge(x, log, zn_datafile_subdirectory(log->name).name, ZN_INTEGRITY_CORRUPT, "%s", why);
@@ -673,11 +673,11 @@ static int inspect_datadir(struct zn_inspection *x, struct directory *dir, const
         judge_fault(x, NULL, &found);
         return 0;
     }
-    int rc = zn_manifest_read(dir->fd, &mirror, &dir->manifest, &dir->tenants, &found);
+    int rc = zn_manifest_read(dir->fd, &mirror, &dir->manifest, &dir->entries, &found);
     x->updates_n += mirror.sequence;
     judge_mirror(x, NULL, ZN_MANIFEST_NAME, rc, &found);
     if (only)
-        inspect_log(x, only, only_fd, 0, zn_tenants_find(&dir->tenants, only));
+        inspect_log(x, only, only_fd, 0, zn_manifest_entries_find(&dir->entries, only));
     else
         inspect_all_logs(x, dir);
     if (rc == 0)
@@ -717,7 +717,7 @@ static int inspect_directory(struct zn_inspection *x, int fd, struct zn_fault *f
                               zn_name_phrase("log", metadata.log).text);
     else
         rc = inspect_datadir(x, &dir, is_of_log ? metadata.log : NULL, fd, fault);
-    zn_tenants_free(&dir.tenants);
+    zn_manifest_entries_free(&dir.entries);
     zn_listing_free(&dir.listing);
     zn_fs_close(&dir.fd);
     return rc;
@@ -754,7 +754,7 @@ int zn_inspect(struct zn_inspection *x, const char *path, struct zn_fault *fault
     int fd = zn_fs_open(AT_FDCWD, path, O_RDONLY | O_NONBLOCK);
     if (fd < 0)
         return zn_fault_io(fault, path, errno);
-    x->is_sound = true;
+    x->is_valid = true;
     int rc = inspect_open_path(x, fd, path, fault);
     zn_fs_close(&fd);
     if (rc == 0 && x->is_incomplete)

@@ -12,7 +12,7 @@
 
 /* Name, word, and whether such a file is healthy. */
 #define ZN_INTEGRITIES(X)                                                                          \
-    X(SOUND, "sound", true)                                                                        \
+    X(VALID, "sound", true)                                                                        \
     X(UNUSED, "unused", true)                                                                      \
     X(CORRUPT, "corrupt", false)                                                                   \
     X(UNREADABLE, "unreadable", false)                                                             \
@@ -51,7 +51,7 @@ struct zn_inspected_log {
     struct zn_raft_command *members;    /* the last configuration; NULL: not known */
     struct zn_inspected_entry *entries; /* by index; there may be gaps unless it is whole */
     size_t entries_n, entries_max;
-    bool is_whole; /* its own files and the WAL are sound */
+    bool is_whole; /* its own files and the WAL are valid */
 
     /* Private. */
     uint64_t wal_first;        /* its records count from this segment on */
@@ -63,7 +63,7 @@ struct zn_inspection {
     uint64_t wanted_first, wanted_last; /* set by the caller, and all else zero */
 
     enum { ZN_INSPECTED_DATADIR, ZN_INSPECTED_BACKUP, ZN_INSPECTED_SEGMENT } kind;
-    bool is_sound;
+    bool is_valid;
     uint64_t updates_n;            /* of the manifest and all metadata: has a replica moved on? */
     struct zn_inspected_log *logs; /* one, unless a directory or a segment has more or none */
     size_t logs_n;

@@ -120,27 +120,28 @@ static int apply_removal(struct zn_datadir *dir, const struct zn_datafile *reque
                          struct zn_fault *done, struct zn_fault *fault)
 {
     const struct zn_datafile subdirectory = zn_datafile_subdirectory(zn_datafile_log(request));
-    struct zn_tenant *tenant = zn_tenants_find(&dir->tenants, zn_datafile_log(request));
+    struct zn_manifest_entry *entry =
+        zn_manifest_entries_find(&dir->entries, zn_datafile_log(request));
     char aside[ZN_DATAFILE_NAME_MAX + 32];
     struct stat attributes;
     if (zn_fs_lstat(dir->fd, request->name, &attributes) == 0 && S_ISDIR(attributes.st_mode))
         return zn_fault_refused(fault, request->name,
                                 "it is a directory: put a file in its place, or rename it");
-    ZN_SOMETIMES(dir->tenants.n > 1, "one of several logs is removed");
+    ZN_SOMETIMES(dir->entries.n > 1, "one of several logs is removed");
     snprintf(aside, sizeof aside, "removed-%" PRIu64 "-%s", zn_datadir_new_id(0),
              subdirectory.name);
     bool is_kept = zn_fs_rename(dir->fd, subdirectory.name, aside) == 0;
     if ((!is_kept && errno != ENOENT) || zn_fs_fsync(dir->fd) != 0)
         return zn_fault_io(fault, subdirectory.name, errno);
-    const char *result = tenant ? "has removed that log" : "names no log of this directory";
+    const char *result = entry ? "has removed that log" : "names no log of this directory";
     if (is_kept)
         result = "has removed that log, whose subdirectory is now ";
     size_t n = strlen(done->what);
     snprintf(done->what + n, sizeof done->what - n, "%s%s %s%s", n > 0 ? "; " : "", request->name,
              result, is_kept ? aside : "");
     done->code = ZMQNET_ECONFIG;
-    if (tenant)
-        zn_tenants_remove(&dir->tenants, tenant);
+    if (entry)
+        zn_manifest_entries_remove(&dir->entries, entry);
     if (zn_datadir_update(dir, dir->manifest, fault) != 0)
         return fault->code;
     if (zn_fs_unlink(dir->fd, request->name) != 0 || zn_fs_fsync(dir->fd) != 0)
@@ -177,14 +178,14 @@ static int empty_and_remove(struct zn_datadir *dir, const struct zn_datafile *de
 static int forget_deleted(struct zn_datadir *dir, const char *log, struct zn_fault *fault)
 {
     const struct zn_datafile subdirectory = zn_datafile_subdirectory(log);
-    struct zn_tenant *tenant = zn_tenants_find(&dir->tenants, log);
+    struct zn_manifest_entry *entry = zn_manifest_entries_find(&dir->entries, log);
     struct stat attributes;
     if (zn_fs_lstat(dir->fd, subdirectory.name, &attributes) == 0)
         return 0;
     if (errno != ENOENT || zn_fs_fsync(dir->fd) != 0)
         return zn_fault_io(fault, subdirectory.name, errno);
-    if (tenant)
-        zn_tenants_remove(&dir->tenants, tenant);
+    if (entry)
+        zn_manifest_entries_remove(&dir->entries, entry);
     return zn_datadir_update(dir, dir->manifest, fault);
 }
 
@@ -240,31 +241,32 @@ static int make_subdirectory(const struct zn_logdir *log, int *fd, struct zn_fau
     return zn_fs_fsync(parent) == 0 ? 0 : zn_fault_io(fault, log->file.name, errno);
 }
 
-static int put_tenant(struct zn_logdir *log, struct zn_tenant **tenant, struct zn_fault *fault)
+static int put_entry(struct zn_logdir *log, struct zn_manifest_entry **entry,
+                     struct zn_fault *fault)
 {
     struct zn_datadir *dir = log->parent;
     const char *name = log->metadata.log;
-    if (!zn_tenants_find(&dir->tenants, name) && dir->tenants.n == ZN_DATADIR_LOGS_MAX)
+    if (!zn_manifest_entries_find(&dir->entries, name) && dir->entries.n == ZN_DATADIR_LOGS_MAX)
         return zn_fault_refused(fault, "",
                                 "the directory has %d logs: name another one, or remove a log",
                                 ZN_DATADIR_LOGS_MAX);
-    for (size_t i = 0; i < dir->tenants.n; i++)
-        if (dir->tenants.at[i].storage_id == log->metadata.storage_id)
+    for (size_t i = 0; i < dir->entries.n; i++)
+        if (dir->entries.at[i].storage_id == log->metadata.storage_id)
             return zn_fault_refused(fault, log->file.name, "it has the storage id of %s: remove it",
-                                    zn_name_phrase("log", dir->tenants.at[i].log).text);
-    if (!zn_tenants_put(&dir->tenants, name, log->metadata.storage_id))
+                                    zn_name_phrase("log", dir->entries.at[i].log).text);
+    if (!zn_manifest_entries_put(&dir->entries, name, log->metadata.storage_id))
         return zn_fault_io(fault, "", ENOMEM);
     dir->mirror.is_unsure = true;
-    *tenant = zn_tenants_find(&dir->tenants, name);
+    *entry = zn_manifest_entries_find(&dir->entries, name);
     return 0;
 }
 
 static uint64_t new_storage_id(const struct zn_datadir *dir)
 {
     uint64_t highest = dir->wal_id;
-    for (size_t i = 0; i < dir->tenants.n; i++)
-        if (highest < dir->tenants.at[i].storage_id)
-            highest = dir->tenants.at[i].storage_id;
+    for (size_t i = 0; i < dir->entries.n; i++)
+        if (highest < dir->entries.at[i].storage_id)
+            highest = dir->entries.at[i].storage_id;
     return zn_datadir_new_id(highest);
 }
 
@@ -278,13 +280,13 @@ static int missing(const struct zn_logdir *log, struct zn_fault *fault)
 static int enter(struct zn_logdir *log, bool holds_segments, struct zn_fault *fault)
 {
     struct zn_datadir *dir = log->parent;
-    struct zn_tenant *tenant;
-    if (put_tenant(log, &tenant, fault) != 0)
+    struct zn_manifest_entry *entry;
+    if (put_entry(log, &entry, fault) != 0)
         return fault->code;
     if (!holds_segments)
         return zn_datadir_update(dir, dir->manifest, fault);
-    int rc = zn_datadir_note_loss(dir, tenant, dir->manifest.last_segment, fault);
-    log->metadata.wal_loss = tenant->loss;
+    int rc = zn_datadir_note_loss(dir, entry, dir->manifest.last_segment, fault);
+    log->metadata.wal_loss_epoch = entry->loss_epoch;
     return rc;
 }
 
@@ -292,7 +294,7 @@ static int begin(struct zn_logdir *log, const struct zn_claim *claim, struct zn_
 {
     struct zn_datadir *dir = log->parent;
     const char *name = zn_datafile_log(&log->file);
-    bool is_lost = zn_tenants_find(&dir->tenants, name) != NULL;
+    bool is_lost = zn_manifest_entries_find(&dir->entries, name) != NULL;
     ZN_SOMETIMES(is_lost, "a start misses the subdirectory of a log");
     if (is_lost && !claim->has_other_members && !claim->restores)
         return missing(log, fault);
@@ -388,8 +390,9 @@ int zn_logdir_sync(struct zn_logdir *log, struct zn_fault *fault)
 
 void zn_metadata_note_loss(struct zn_metadata *metadata)
 {
-    uint64_t above = metadata->loss > metadata->storage_id ? metadata->loss : metadata->storage_id;
-    metadata->loss = zn_datadir_new_id(above);
+    uint64_t above =
+        metadata->loss_epoch > metadata->storage_id ? metadata->loss_epoch : metadata->storage_id;
+    metadata->loss_epoch = zn_datadir_new_id(above);
 }
 
 void zn_logdir_measure(struct zn_logdir *log)
@@ -400,45 +403,47 @@ void zn_logdir_measure(struct zn_logdir *log)
 /* ---- whether it fits the WAL ---- */
 
 /* With the parent's mutex. */
-static int abandon(struct zn_datadir *dir, struct zn_tenant *tenant, uint64_t wal_first,
+static int abandon(struct zn_datadir *dir, struct zn_manifest_entry *entry, uint64_t wal_first,
                    struct zn_fault *fault)
 {
-    if (tenant->wal_first < wal_first)
-        tenant->wal_first = wal_first;
-    return zn_datadir_note_loss(dir, tenant, wal_first - 1, fault);
+    if (entry->wal_first < wal_first)
+        entry->wal_first = wal_first;
+    return zn_datadir_note_loss(dir, entry, wal_first - 1, fault);
 }
 
 int zn_logdir_abandon_wal(struct zn_logdir *log, uint64_t wal_first, struct zn_fault *fault)
 {
     struct zn_datadir *dir = log->parent;
     zn_mutex_lock(&dir->mutex);
-    struct zn_tenant *tenant = zn_tenants_find(&dir->tenants, zn_datafile_log(&log->file));
-    assert(tenant);
-    int rc = abandon(dir, tenant, wal_first, fault);
+    struct zn_manifest_entry *entry =
+        zn_manifest_entries_find(&dir->entries, zn_datafile_log(&log->file));
+    assert(entry);
+    int rc = abandon(dir, entry, wal_first, fault);
     zn_mutex_unlock(&dir->mutex);
     return rc;
 }
 
 /* With the parent's mutex: enters a log that the manifest does not name. */
-static int take_in(struct zn_logdir *log, uint64_t first_new, struct zn_tenant **tenant,
+static int take_in(struct zn_logdir *log, uint64_t first_new, struct zn_manifest_entry **entry,
                    struct zn_fault *fault)
 {
-    if (put_tenant(log, tenant, fault) != 0)
+    if (put_entry(log, entry, fault) != 0)
         return fault->code;
-    /* It had no record yet: a start was interrupted. */
+    /* It had no record yet: a startup was interrupted. */
     if (log->metadata.origin.group_id == 0)
         return zn_datadir_update(log->parent, log->parent->manifest, fault);
-    return abandon(log->parent, *tenant, first_new, fault);
+    return abandon(log->parent, *entry, first_new, fault);
 }
 
 /* What cannot be read now is checked when its log is opened. */
-static bool is_newer(struct zn_datadir *dir, const struct zn_tenant *tenant, uint64_t first_new)
+static bool is_newer(struct zn_datadir *dir, const struct zn_manifest_entry *entry,
+                     uint64_t first_new)
 {
     struct zn_logdir log;
     struct zn_fault fault;
-    bool is_newer = zn_logdir_read(&log, dir, tenant->log, &fault) == 0 &&
-                    log.metadata.storage_id == tenant->storage_id &&
-                    (tenant->loss == 0 || tenant->loss == log.metadata.wal_loss) &&
+    bool is_newer = zn_logdir_read(&log, dir, entry->log, &fault) == 0 &&
+                    log.metadata.storage_id == entry->storage_id &&
+                    (entry->loss_epoch == 0 || entry->loss_epoch == log.metadata.wal_loss_epoch) &&
                     zn_metadata_is_newer(&log.metadata, first_new);
     zn_logdir_close(&log);
     return is_newer;
@@ -446,9 +451,9 @@ static bool is_newer(struct zn_datadir *dir, const struct zn_tenant *tenant, uin
 
 int zn_logdir_note_newer(struct zn_datadir *dir, uint64_t first_new, struct zn_fault *fault)
 {
-    for (size_t i = 0; i < dir->tenants.n; i++) {
-        struct zn_tenant *tenant = &dir->tenants.at[i];
-        if (is_newer(dir, tenant, first_new) && zn_datadir_note_loss(dir, tenant, 0, fault) != 0)
+    for (size_t i = 0; i < dir->entries.n; i++) {
+        struct zn_manifest_entry *entry = &dir->entries.at[i];
+        if (is_newer(dir, entry, first_new) && zn_datadir_note_loss(dir, entry, 0, fault) != 0)
             return fault->code;
     }
     return 0;
@@ -462,24 +467,24 @@ int zn_logdir_admit(struct zn_logdir *log, uint64_t first_new, bool may_lose,
     int rc = 0;
 
     zn_mutex_lock(&dir->mutex);
-    struct zn_tenant *tenant = zn_tenants_find(&dir->tenants, next.log);
+    struct zn_manifest_entry *entry = zn_manifest_entries_find(&dir->entries, next.log);
     uint64_t wal_end = atomic_load(&dir->wal_end); /* the other logs may have gone on */
     const char *why =
-        zn_metadata_find_loss(&next, tenant, wal_end > first_new ? wal_end : first_new);
+        zn_metadata_find_loss(&next, entry, wal_end > first_new ? wal_end : first_new);
     /* Or the metadata is from before its log began. */
     bool has_log = next.origin.group_id != 0 ||
-                   (tenant && tenant->storage_id == next.storage_id && tenant->wal_first > 0);
+                   (entry && entry->storage_id == next.storage_id && entry->wal_first > 0);
     if (why && has_log && !may_lose)
         rc = zn_fault_corrupt(fault, log->file.name, "%s", why);
-    else if (!tenant || tenant->storage_id != next.storage_id)
-        rc = take_in(log, first_new, &tenant, fault);
+    else if (!entry || entry->storage_id != next.storage_id)
+        rc = take_in(log, first_new, &entry, fault);
     if (rc == 0 && why) {
         if (!has_log) /* it had no record, so it needs no quarantine */
-            tenant->loss = 0;
+            entry->loss_epoch = 0;
         dir->mirror.is_unsure = true;
-        next.wal_loss = tenant->loss;
-        if (next.wal_first < tenant->wal_first)
-            next.wal_first = tenant->wal_first;
+        next.wal_loss_epoch = entry->loss_epoch;
+        if (next.wal_first < entry->wal_first)
+            next.wal_first = entry->wal_first;
     }
     zn_mutex_unlock(&dir->mutex);
     if (rc != 0)

@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: MIT */
 /*
  * The subdirectory of one log. It and the WAL belong together: neither has all of the log's votes
- * and entries. So each is checked against the other, and a mismatch is a loss.
+ * and entries. So each is checked against the other, and a mismatch means data loss.
  *
  *   the subdirectory is    the manifest            that means
  *   missing, or empty      does not name the log   a new log
- *   missing, or empty      names it                a loss; the log begins with another storage id
- *   there                  does not name it        a loss
- *   there                  names it                see zn_metadata_find_loss()
+ *   missing, or empty      names it                data loss; the log begins with another storage
+ *   id there                  does not name it        data loss there                  names it
+ *   see zn_metadata_find_loss()
  *
  * So no accident removes a log. Only the operator does, with the file remove-SUBDIRECTORY; and a
  * replica deletes a shard that has left it.
@@ -72,12 +72,12 @@ int zn_logdir_claim(struct zn_logdir *log, const struct zn_claim *claim, struct 
  * `fault` says what was done, or has code 0. */
 int zn_logdir_apply_removals(struct zn_datadir *dir, struct zn_fault *fault);
 /* Deletes the subdirectory for good, and the manifest forgets the log. It can be repeated after a
- * failure; and after a crash, the removals of the next start finish it. */
+ * failure; and after a crash, the removals of the next startup finish it. */
 int zn_logdir_delete(struct zn_logdir *log, struct zn_fault *fault);
 void zn_logdir_close(struct zn_logdir *log);
 
-/* Notes a loss for each log whose metadata is newer than the WAL, open or not. It has to be before
- * the WAL grows, which would hide that. */
+/* Starts a data-loss epoch for each log whose metadata is newer than the WAL, open or not. It has
+ * to be before the WAL grows, which would hide that. */
 int zn_logdir_note_newer(struct zn_datadir *dir, uint64_t first_new, struct zn_fault *fault);
 /* After zn_wal_scan(), whose `first_new` this takes: checks that the WAL has all that the metadata
  * expects there. If not, the result is that corruption; or, if `may_lose`, the metadata notes a
@@ -93,7 +93,7 @@ int zn_logdir_abandon_wal(struct zn_logdir *log, uint64_t wal_first, struct zn_f
 int zn_logdir_update(struct zn_logdir *log, struct zn_metadata next, struct zn_fault *fault);
 /* Writes the metadata if the disk may have another one. */
 int zn_logdir_sync(struct zn_logdir *log, struct zn_fault *fault);
-/* In memory: a loss that no earlier one, and no member id, is mistaken for. */
+/* Starts a data-loss epoch in memory. It differs from all earlier epochs and member ids. */
 void zn_metadata_note_loss(struct zn_metadata *metadata);
 
 /* After files have come or gone: estimates used_bytes. */

@@ -12,9 +12,9 @@
 #include "storage/names.h"
 
 #define FIELDS_BYTES (7 * 8)
-#define TENANT_BYTES (3 * 8 + ZN_NAME_MAX)
+#define ENTRY_BYTES (3 * 8 + ZN_NAME_MAX)
 
-static_assert(ZN_MIRROR_OVERHEAD_BYTES + FIELDS_BYTES + ZN_DATADIR_LOGS_MAX * TENANT_BYTES <=
+static_assert(ZN_MIRROR_OVERHEAD_BYTES + FIELDS_BYTES + ZN_DATADIR_LOGS_MAX * ENTRY_BYTES <=
                   ZN_MANIFEST_SLOT_BYTES,
               "the longest manifest fits");
 
@@ -23,40 +23,43 @@ static const struct zn_mirror_format format = {ZN_MANIFEST_NAME, ZN_NEW_MANIFEST
 
 /* ---- in memory ---- */
 
-struct zn_tenant *zn_tenants_find(const struct zn_tenants *tenants, const char *log)
+struct zn_manifest_entry *zn_manifest_entries_find(const struct zn_manifest_entries *entries,
+                                                   const char *log)
 {
-    for (size_t i = 0; i < tenants->n; i++)
-        if (strcmp(tenants->at[i].log, log) == 0)
-            return &tenants->at[i];
+    for (size_t i = 0; i < entries->n; i++)
+        if (strcmp(entries->at[i].log, log) == 0)
+            return &entries->at[i];
     return NULL;
 }
 
-bool zn_tenants_put(struct zn_tenants *tenants, const char *log, uint64_t storage_id)
+bool zn_manifest_entries_put(struct zn_manifest_entries *entries, const char *log,
+                             uint64_t storage_id)
 {
-    struct zn_tenant *tenant = zn_tenants_find(tenants, log);
-    if (!tenant) {
-        assert(tenants->n < ZN_DATADIR_LOGS_MAX);
-        struct zn_tenant *at = realloc(tenants->at, (tenants->n + 1) * sizeof *at);
+    struct zn_manifest_entry *entry = zn_manifest_entries_find(entries, log);
+    if (!entry) {
+        assert(entries->n < ZN_DATADIR_LOGS_MAX);
+        struct zn_manifest_entry *at = realloc(entries->at, (entries->n + 1) * sizeof *at);
         if (!at)
             return false;
-        tenants->at = at;
-        tenant = &at[tenants->n++];
+        entries->at = at;
+        entry = &at[entries->n++];
     }
-    *tenant = (struct zn_tenant){.storage_id = storage_id};
-    snprintf(tenant->log, sizeof tenant->log, "%s", log);
+    *entry = (struct zn_manifest_entry){.storage_id = storage_id};
+    snprintf(entry->log, sizeof entry->log, "%s", log);
     return true;
 }
 
-void zn_tenants_remove(struct zn_tenants *tenants, struct zn_tenant *tenant)
+void zn_manifest_entries_remove(struct zn_manifest_entries *entries,
+                                struct zn_manifest_entry *entry)
 {
-    tenants->n--;
-    memmove(tenant, tenant + 1, (size_t)(tenants->at + tenants->n - tenant) * sizeof *tenant);
+    entries->n--;
+    memmove(entry, entry + 1, (size_t)(entries->at + entries->n - entry) * sizeof *entry);
 }
 
-void zn_tenants_free(struct zn_tenants *tenants)
+void zn_manifest_entries_free(struct zn_manifest_entries *entries)
 {
-    free(tenants->at);
-    *tenants = (struct zn_tenants){0};
+    free(entries->at);
+    *entries = (struct zn_manifest_entries){0};
 }
 
 void zn_manifest_set_checkpoint(struct zn_manifest *manifest,
@@ -77,11 +80,11 @@ static bool is_consistent(const struct zn_manifest *m)
            m->last_segment - (c->first - 1) <= ZN_WAL_SEGMENTS_MAX && c->segment <= m->last_segment;
 }
 
-static bool encode(const struct zn_manifest *m, const struct zn_tenants *tenants,
+static bool encode(const struct zn_manifest *m, const struct zn_manifest_entries *entries,
                    struct zn_bytes *fields)
 {
     assert(is_consistent(m));
-    uint8_t *at = zn_bytes_add(fields, FIELDS_BYTES + tenants->n * TENANT_BYTES);
+    uint8_t *at = zn_bytes_add(fields, FIELDS_BYTES + entries->n * ENTRY_BYTES);
     if (!at)
         return false;
     zn_field_put(&at, m->wal_id);
@@ -89,61 +92,61 @@ static bool encode(const struct zn_manifest *m, const struct zn_tenants *tenants
     zn_field_put(&at, m->checkpoint.segment);
     zn_field_put(&at, m->checkpoint.bytes);
     zn_field_put(&at, m->last_segment);
-    zn_field_put(&at, m->loss);
+    zn_field_put(&at, m->loss_epoch);
     zn_field_put(&at, m->held_segment);
-    for (size_t i = 0; i < tenants->n; i++) {
-        const struct zn_tenant *tenant = &tenants->at[i];
-        zn_field_put(&at, tenant->storage_id);
-        zn_field_put(&at, tenant->wal_first);
-        zn_field_put(&at, tenant->loss);
-        zn_field_put_name(&at, tenant->log);
+    for (size_t i = 0; i < entries->n; i++) {
+        const struct zn_manifest_entry *entry = &entries->at[i];
+        zn_field_put(&at, entry->storage_id);
+        zn_field_put(&at, entry->wal_first);
+        zn_field_put(&at, entry->loss_epoch);
+        zn_field_put_name(&at, entry->log);
     }
     assert(at == fields->data + fields->n);
     return true;
 }
 
 /* Of the last one. Every number that grows has room to. */
-static bool is_tenant_valid(const struct zn_tenants *tenants)
+static bool is_entry_valid(const struct zn_manifest_entries *entries)
 {
-    const struct zn_tenant *tenant = &tenants->at[tenants->n - 1];
-    for (const struct zn_tenant *other = tenants->at; other < tenant; other++)
-        if (other->storage_id == tenant->storage_id || strcmp(other->log, tenant->log) == 0)
+    const struct zn_manifest_entry *entry = &entries->at[entries->n - 1];
+    for (const struct zn_manifest_entry *other = entries->at; other < entry; other++)
+        if (other->storage_id == entry->storage_id || strcmp(other->log, entry->log) == 0)
             return false;
-    return tenant->storage_id != 0 && tenant->storage_id <= ZN_RAFT_MEMBER_ID_MAX &&
-           tenant->loss <= ZN_RAFT_MEMBER_ID_MAX && tenant->wal_first <= ZN_FILE_NUMBER_MAX &&
-           zn_name_is_valid(tenant->log);
+    return entry->storage_id != 0 && entry->storage_id <= ZN_RAFT_MEMBER_ID_MAX &&
+           entry->loss_epoch <= ZN_RAFT_MEMBER_ID_MAX && entry->wal_first <= ZN_FILE_NUMBER_MAX &&
+           zn_name_is_valid(entry->log);
 }
 
-static int decode(const struct zn_bytes *fields, struct zn_manifest *m, struct zn_tenants *tenants,
-                  struct zn_fault *fault)
+static int decode(const struct zn_bytes *fields, struct zn_manifest *m,
+                  struct zn_manifest_entries *entries, struct zn_fault *fault)
 {
-    if (fields->n < FIELDS_BYTES || (fields->n - FIELDS_BYTES) % TENANT_BYTES != 0)
+    if (fields->n < FIELDS_BYTES || (fields->n - FIELDS_BYTES) % ENTRY_BYTES != 0)
         return zn_fault_invalid(fault, ZN_MANIFEST_NAME, "length");
-    size_t tenants_n = (fields->n - FIELDS_BYTES) / TENANT_BYTES;
+    size_t entries_n = (fields->n - FIELDS_BYTES) / ENTRY_BYTES;
     const uint8_t *at = fields->data;
     m->wal_id = zn_field_get(&at);
     m->checkpoint.first = zn_field_get(&at);
     m->checkpoint.segment = zn_field_get(&at);
     m->checkpoint.bytes = zn_field_get(&at);
     m->last_segment = zn_field_get(&at);
-    m->loss = zn_field_get(&at);
+    m->loss_epoch = zn_field_get(&at);
     m->held_segment = zn_field_get(&at);
     if (!is_consistent(m))
         return zn_fault_corrupt(fault, ZN_MANIFEST_NAME, "its fields contradict each other");
-    if (m->wal_id > ZN_RAFT_MEMBER_ID_MAX || m->loss > ZN_RAFT_MEMBER_ID_MAX ||
-        m->last_segment >= ZN_FILE_NUMBER_MAX || tenants_n > ZN_DATADIR_LOGS_MAX)
+    if (m->wal_id > ZN_RAFT_MEMBER_ID_MAX || m->loss_epoch > ZN_RAFT_MEMBER_ID_MAX ||
+        m->last_segment >= ZN_FILE_NUMBER_MAX || entries_n > ZN_DATADIR_LOGS_MAX)
         return zn_fault_invalid(fault, ZN_MANIFEST_NAME, "fields");
 
-    tenants->at = calloc(tenants_n + 1, sizeof *tenants->at);
-    if (!tenants->at)
+    entries->at = calloc(entries_n + 1, sizeof *entries->at);
+    if (!entries->at)
         return zn_fault_io(fault, ZN_MANIFEST_NAME, ENOMEM);
-    while (tenants->n < tenants_n) {
-        struct zn_tenant *tenant = &tenants->at[tenants->n++];
-        tenant->storage_id = zn_field_get(&at);
-        tenant->wal_first = zn_field_get(&at);
-        tenant->loss = zn_field_get(&at);
-        zn_field_get_name(&at, tenant->log);
-        if (!is_tenant_valid(tenants))
+    while (entries->n < entries_n) {
+        struct zn_manifest_entry *entry = &entries->at[entries->n++];
+        entry->storage_id = zn_field_get(&at);
+        entry->wal_first = zn_field_get(&at);
+        entry->loss_epoch = zn_field_get(&at);
+        zn_field_get_name(&at, entry->log);
+        if (!is_entry_valid(entries))
             return zn_fault_invalid(fault, ZN_MANIFEST_NAME, "table of logs");
     }
     return 0;
@@ -152,26 +155,26 @@ static int decode(const struct zn_bytes *fields, struct zn_manifest *m, struct z
 /* ---- the file ---- */
 
 int zn_manifest_read(int dir, struct zn_mirror *mirror, struct zn_manifest *manifest,
-                     struct zn_tenants *tenants, struct zn_fault *fault)
+                     struct zn_manifest_entries *entries, struct zn_fault *fault)
 {
     struct zn_bytes fields;
-    *tenants = (struct zn_tenants){0};
+    *entries = (struct zn_manifest_entries){0};
     int rc = zn_mirror_read(dir, &format, mirror, &fields, fault);
     if (rc == 0)
-        rc = decode(&fields, manifest, tenants, fault);
+        rc = decode(&fields, manifest, entries, fault);
     zn_bytes_free(&fields);
     if (rc != 0) {
         *manifest = (struct zn_manifest){0};
-        zn_tenants_free(tenants);
+        zn_manifest_entries_free(entries);
     }
     return rc;
 }
 
 int zn_manifest_write(int dir, struct zn_mirror *mirror, const struct zn_manifest *manifest,
-                      const struct zn_tenants *tenants, struct zn_fault *fault)
+                      const struct zn_manifest_entries *entries, struct zn_fault *fault)
 {
     struct zn_bytes fields = {0};
-    if (!encode(manifest, tenants, &fields))
+    if (!encode(manifest, entries, &fields))
         return zn_fault_io(fault, ZN_MANIFEST_NAME, ENOMEM);
     int rc = zn_mirror_write(dir, &format, mirror, &fields, fault);
     zn_bytes_free(&fields);
@@ -179,10 +182,10 @@ int zn_manifest_write(int dir, struct zn_mirror *mirror, const struct zn_manifes
 }
 
 int zn_manifest_verify(int dir, struct zn_mirror *mirror, const struct zn_manifest *manifest,
-                       const struct zn_tenants *tenants, struct zn_fault *fault)
+                       const struct zn_manifest_entries *entries, struct zn_fault *fault)
 {
     struct zn_bytes fields = {0};
-    if (!encode(manifest, tenants, &fields))
+    if (!encode(manifest, entries, &fields))
         return zn_fault_io(fault, ZN_MANIFEST_NAME, ENOMEM);
     int rc = zn_mirror_verify(dir, &format, mirror, &fields, fault);
     zn_bytes_free(&fields);

@@ -17,7 +17,7 @@ static const struct zn_mirror_format format = {ZN_METADATA_NAME, ZN_NEW_METADATA
 
 /* ---- the fields ---- */
 
-static void put_contradiction(uint8_t **at, const struct zn_contradiction *c)
+static void put_mismatch(uint8_t **at, const struct zn_mismatch *c)
 {
     zn_field_put(at, c->member_id);
     zn_field_put(at, c->first_index);
@@ -27,16 +27,16 @@ static void put_contradiction(uint8_t **at, const struct zn_contradiction *c)
     zn_field_put(at, c->codes_only);
 }
 
-static struct zn_contradiction get_contradiction(const uint8_t **at)
+static struct zn_mismatch get_mismatch(const uint8_t **at)
 {
-    struct zn_contradiction c;
+    struct zn_mismatch c;
     c.member_id = zn_field_get(at);
     c.first_index = zn_field_get(at);
     c.last_index = zn_field_get(at);
     c.own_sum = zn_field_get(at);
     c.their_sum = zn_field_get(at);
     c.codes_only = zn_field_get(at);
-    return c.member_id != 0 ? c : (struct zn_contradiction){0};
+    return c.member_id != 0 ? c : (struct zn_mismatch){0};
 }
 
 static void put_bootstrap(uint8_t **at, const struct zn_bootstrap_record *record)
@@ -65,15 +65,15 @@ static void get_bootstrap(const uint8_t **at, struct zn_bootstrap_record *record
     record->has_yielded = zn_field_get(at) != 0;
 }
 
-/* No member id is 0, so that fills the list of opponents. */
+/* No member id is 0, so that fills the list of disagreeing peers. */
 static void put_alarm(uint8_t **at, const struct zn_alarm *alarm)
 {
-    static const struct zn_contradiction none;
+    static const struct zn_mismatch none;
     zn_field_put(at, alarm->index);
     zn_field_put(at, alarm->is_diverged);
     for (uint32_t i = 0; i < ZN_RAFT_MEMBERS_MAX; i++)
-        put_contradiction(at, i < alarm->opponents_n ? &alarm->opponents[i] : &none);
-    put_contradiction(at, &alarm->replay);
+        put_mismatch(at, i < alarm->mismatches_n ? &alarm->mismatches[i] : &none);
+    put_mismatch(at, &alarm->replay);
     zn_field_put(at, alarm->cleared_index);
 }
 
@@ -82,22 +82,22 @@ static void get_alarm(const uint8_t **at, struct zn_alarm *alarm)
     alarm->index = zn_field_get(at);
     alarm->is_diverged = zn_field_get(at) != 0;
     for (uint32_t i = 0; i < ZN_RAFT_MEMBERS_MAX; i++) {
-        const struct zn_contradiction c = get_contradiction(at);
+        const struct zn_mismatch c = get_mismatch(at);
         if (c.member_id != 0)
-            alarm->opponents[alarm->opponents_n++] = c;
+            alarm->mismatches[alarm->mismatches_n++] = c;
     }
-    alarm->replay = get_contradiction(at);
+    alarm->replay = get_mismatch(at);
     alarm->cleared_index = zn_field_get(at);
 }
 
 static bool is_consistent(const struct zn_metadata *m)
 {
-    for (uint32_t i = 0; i < m->alarm.opponents_n; i++)
-        if (!zn_contradiction_is_valid(&m->alarm.opponents[i]))
+    for (uint32_t i = 0; i < m->alarm.mismatches_n; i++)
+        if (!zn_mismatch_is_valid(&m->alarm.mismatches[i]))
             return false;
-    const struct zn_contradiction *replay = &m->alarm.replay;
+    const struct zn_mismatch *replay = &m->alarm.replay;
     if (replay->member_id != 0 &&
-        (replay->member_id != ZN_OWN_RECORD || !zn_contradiction_is_valid(replay)))
+        (replay->member_id != ZN_OWN_RECORD || !zn_mismatch_is_valid(replay)))
         return false;
     return m->storage_id != 0 && m->moved_first != 0 && m->moved_first <= m->moved_end &&
            m->moved_end - m->moved_first <= ZN_WAL_SEGMENTS_MAX;
@@ -111,8 +111,8 @@ static bool encode(const struct zn_metadata *m, struct zn_bytes *fields)
     if (!at)
         return false;
     zn_field_put(&at, m->storage_id);
-    zn_field_put(&at, m->loss);
-    zn_field_put(&at, m->wal_loss);
+    zn_field_put(&at, m->loss_epoch);
+    zn_field_put(&at, m->wal_loss_epoch);
     put_bootstrap(&at, &m->bootstrap);
     zn_field_put(&at, m->shards_n);
     zn_field_put(&at, m->origin.group_id);
@@ -137,14 +137,14 @@ static bool encode(const struct zn_metadata *m, struct zn_bytes *fields)
 static bool is_in_range(const struct zn_metadata *m)
 {
     const struct zn_alarm *alarm = &m->alarm;
-    if (m->storage_id > ZN_RAFT_MEMBER_ID_MAX || m->loss > ZN_RAFT_MEMBER_ID_MAX)
+    if (m->storage_id > ZN_RAFT_MEMBER_ID_MAX || m->loss_epoch > ZN_RAFT_MEMBER_ID_MAX)
         return false;
     if (m->shards_n > ZN_SHARDS_MAX || m->bootstrap.identity.generation > ZN_GENERATION_MAX)
         return false;
     if (m->snapshot_index > ZN_RAFT_INDEX_MAX || alarm->index > ZN_RAFT_INDEX_MAX ||
         alarm->cleared_index > ZN_RAFT_INDEX_MAX)
         return false;
-    if (alarm->index == 0 && (alarm->is_diverged || alarm->opponents_n > 0))
+    if (alarm->index == 0 && (alarm->is_diverged || alarm->mismatches_n > 0))
         return false;
     return m->moved_end <= ZN_FILE_NUMBER_MAX && m->wal_first <= ZN_FILE_NUMBER_MAX;
 }
@@ -155,8 +155,8 @@ static int decode(const struct zn_bytes *fields, struct zn_metadata *m, struct z
         return zn_fault_invalid(fault, ZN_METADATA_NAME, "length");
     const uint8_t *at = fields->data;
     m->storage_id = zn_field_get(&at);
-    m->loss = zn_field_get(&at);
-    m->wal_loss = zn_field_get(&at);
+    m->loss_epoch = zn_field_get(&at);
+    m->wal_loss_epoch = zn_field_get(&at);
     get_bootstrap(&at, &m->bootstrap);
     m->shards_n = zn_field_get(&at);
     m->origin.group_id = zn_field_get(&at);
@@ -236,13 +236,13 @@ bool zn_metadata_is_newer(const struct zn_metadata *metadata, uint64_t first_new
 }
 
 const char *zn_metadata_find_loss(const struct zn_metadata *metadata,
-                                  const struct zn_tenant *tenant, uint64_t first_new)
+                                  const struct zn_manifest_entry *entry, uint64_t first_new)
 {
-    if (!tenant || tenant->storage_id != metadata->storage_id)
+    if (!entry || entry->storage_id != metadata->storage_id)
         return "the WAL that belongs to it is missing";
-    if (tenant->loss != 0 && tenant->loss != metadata->wal_loss)
+    if (entry->loss_epoch != 0 && entry->loss_epoch != metadata->wal_loss_epoch)
         return "the WAL has lost records of it";
-    if (tenant->wal_first > metadata->wal_first)
+    if (entry->wal_first > metadata->wal_first)
         return "it is older than the WAL";
     if (zn_metadata_is_newer(metadata, first_new))
         return "the WAL is older than it";

@@ -29,8 +29,10 @@ struct zn_metadata {
     char replica[ZN_NAME_MAX + 1];
     char log[ZN_NAME_MAX + 1]; /* its name; "": it has none */
     uint64_t storage_id;       /* in each of its records; also the replica's first member id */
-    uint64_t loss;             /* names the last one, for zn_raft_data_lost(); 0: there was none */
-    uint64_t wal_loss;         /* the last one in the manifest that `loss` accounts for */
+    /* Identifies the last time that the log may have lost records, for zn_raft_data_lost(). It is 0
+     * if that never happened. */
+    uint64_t loss_epoch;
+    uint64_t wal_loss_epoch; /* the manifest's last epoch that `loss_epoch` covers */
     struct zn_bootstrap_record bootstrap;
     uint64_t shards_n; /* not 0: `bootstrap` is about a sharded log with this many shards */
     struct zn_log_origin origin;
@@ -54,10 +56,10 @@ int zn_metadata_verify(int dir, struct zn_mirror *mirror, const struct zn_metada
 
 /* `first_new`: the number behind the last segment. */
 bool zn_metadata_is_newer(const struct zn_metadata *metadata, uint64_t first_new);
-/* Why the WAL may lack records that the metadata expects there; or NULL. `tenant`: what the
+/* Why the WAL may lack records that the metadata expects there; or NULL. `entry`: what the
  * manifest has under the log's name, or NULL. */
 const char *zn_metadata_find_loss(const struct zn_metadata *metadata,
-                                  const struct zn_tenant *tenant, uint64_t first_new);
+                                  const struct zn_manifest_entry *entry, uint64_t first_new);
 /* The fault for a replica that is not the one in the metadata. */
 int zn_metadata_refuse_replica(const struct zn_metadata *metadata, const char *replica,
                                struct zn_fault *fault);

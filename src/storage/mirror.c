@@ -21,7 +21,7 @@ static_assert(ZN_MIRROR_OVERHEAD_BYTES == FIELDS_OFFSET + ZN_CHECKSUM_BYTES, "as
 struct copy {
     uint64_t sequence;
     struct zn_bytes fields;
-    struct zn_fault fault; /* code 0: it is sound */
+    struct zn_fault fault; /* code 0: it is valid */
 };
 
 static int read_copy(struct zn_input *input, const struct zn_mirror_format *format, uint64_t offset,
@@ -70,7 +70,7 @@ static int choose_copy(const struct copy copies[COPIES])
     for (int i = 0; i < COPIES; i++)
         if (copies[i].fault.code == 0)
             return i;
-    return copies[1].fault.error != 0; /* a copy that could not be read may be sound */
+    return copies[1].fault.error != 0; /* a copy that could not be read may be valid */
 }
 
 int zn_mirror_read(int dir, const struct zn_mirror_format *format, struct zn_mirror *mirror,
@@ -134,7 +134,8 @@ static int create(int dir, const struct zn_mirror_format *format, const uint8_t 
     return rc;
 }
 
-/* In whole blocks, since the kernel would first read a part of one, which may be the bad sector. */
+/* In whole blocks, since the kernel would first read a part of one, which may be the damaged
+ * sector. */
 static int overwrite(int fd, const struct zn_mirror_format *format, struct zn_mirror *mirror,
                      const uint8_t *slot, size_t copy_bytes)
 {

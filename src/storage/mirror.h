@@ -29,7 +29,7 @@ struct zn_mirror {
     bool is_unsure;
 };
 
-/* Reads the fields of the newest sound copy, bypassing the page cache; the caller frees them. On
+/* Reads the fields of the newest valid copy, bypassing the page cache; the caller frees them. On
  * success `fault` is what is wrong with the other copy, or has code 0. */
 int zn_mirror_read(int dir, const struct zn_mirror_format *format, struct zn_mirror *mirror,
                    struct zn_bytes *fields, struct zn_fault *fault);
@@ -37,7 +37,7 @@ int zn_mirror_read(int dir, const struct zn_mirror_format *format, struct zn_mir
  * fields or the new ones. */
 int zn_mirror_write(int dir, const struct zn_mirror_format *format, struct zn_mirror *mirror,
                     const struct zn_bytes *fields, struct zn_fault *fault);
-/* For scrubbing: both copies are sound, and are those of the last update. */
+/* For scrubbing: both copies are valid, and are those of the last update. */
 int zn_mirror_verify(int dir, const struct zn_mirror_format *format, struct zn_mirror *mirror,
                      const struct zn_bytes *fields, struct zn_fault *fault);
 

@@ -134,7 +134,7 @@ static int check_subdirectory(const struct zn_logdir *log, const struct zn_move 
     if (log->metadata.storage_id != move->storage_id)
         return zn_fault_corrupt(fault, log->file.name, "it is missing, empty or replaced");
     zn_mutex_lock(&dir->mutex);
-    uint64_t wal_first = zn_tenants_find(&dir->tenants, log->metadata.log)->wal_first;
+    uint64_t wal_first = zn_manifest_entries_find(&dir->entries, log->metadata.log)->wal_first;
     zn_mutex_unlock(&dir->mutex);
     if (log->metadata.wal_first < wal_first)
         return zn_fault_corrupt(fault, log->file.name, "it is older than the WAL");
@@ -146,7 +146,7 @@ static void tell_manifest(const struct zn_logdir *log, uint64_t wal_first)
 {
     struct zn_datadir *dir = log->parent;
     zn_mutex_lock(&dir->mutex);
-    zn_tenants_find(&dir->tenants, log->metadata.log)->wal_first = wal_first;
+    zn_manifest_entries_find(&dir->entries, log->metadata.log)->wal_first = wal_first;
     dir->mirror.is_unsure = true;
     zn_mutex_unlock(&dir->mutex);
 }

@@ -68,12 +68,12 @@ const char *zn_datafile_log(const struct zn_datafile *file)
     return *rest ? rest + 1 : rest;
 }
 
-struct zn_datafile zn_datafile_quarantined(const struct zn_datafile *of, uint64_t loss)
+struct zn_datafile zn_datafile_quarantined(const struct zn_datafile *of, uint64_t loss_epoch)
 {
     assert(of->kind == ZN_DATAFILE_SEGMENT || of->kind == ZN_DATAFILE_SNAPSHOT ||
            of->kind == ZN_DATAFILE_MOVED);
-    struct zn_datafile file = {.kind = ZN_DATAFILE_QUARANTINED, .number = loss};
-    snprintf(file.name, sizeof file.name, "quarantine-%" PRIu64 "-%.29s", loss, of->name);
+    struct zn_datafile file = {.kind = ZN_DATAFILE_QUARANTINED, .number = loss_epoch};
+    snprintf(file.name, sizeof file.name, "quarantine-%" PRIu64 "-%.29s", loss_epoch, of->name);
     return file;
 }
 
@@ -108,12 +108,12 @@ static bool parse_quarantined(const char *name, enum zn_location location, struc
     if (!dash)
         return false;
     char *rest;
-    uint64_t loss = strtoull(dash + 1, &rest, 10);
+    uint64_t loss_epoch = strtoull(dash + 1, &rest, 10);
     struct zn_datafile original;
     if (rest[0] != '-' || !parse_numbered(rest + 1, location, &original) ||
         original.kind == ZN_DATAFILE_FORMER)
         return false;
-    *file = zn_datafile_quarantined(&original, loss);
+    *file = zn_datafile_quarantined(&original, loss_epoch);
     return strcmp(name, file->name) == 0;
 }
 

@@ -57,7 +57,7 @@ struct zn_datafile zn_datafile_moved(uint64_t number);
 struct zn_datafile zn_datafile_subdirectory(const char *log);
 struct zn_datafile zn_datafile_removal(const char *log);
 struct zn_datafile zn_datafile_deleted(const char *log);
-struct zn_datafile zn_datafile_quarantined(const struct zn_datafile *file, uint64_t loss);
+struct zn_datafile zn_datafile_quarantined(const struct zn_datafile *file, uint64_t loss_epoch);
 /* Of a subdirectory, a deleted one, or a removal: the name of its log. */
 const char *zn_datafile_log(const struct zn_datafile *file);
 /* False: the name is not ours there, or is that of the lock. */

@@ -15,23 +15,24 @@
 struct quarantine {
     int dir;
     enum zn_location location;
-    uint64_t loss;
-    struct zn_datafile bad;
+    uint64_t loss_epoch;
+    struct zn_datafile damaged;
     const struct zn_manifest *manifest; /* in the data directory */
     const struct zn_metadata *metadata; /* in a subdirectory */
 };
 
 static bool goes_along(const struct quarantine *q, const struct zn_datafile *file)
 {
-    if (strcmp(file->name, q->bad.name) == 0)
+    if (strcmp(file->name, q->damaged.name) == 0)
         return true;
-    switch (q->bad.kind) {
+    switch (q->damaged.kind) {
     case ZN_DATAFILE_SEGMENT:
-        if (file->kind != ZN_DATAFILE_SEGMENT || file->number < q->bad.number)
+        if (file->kind != ZN_DATAFILE_SEGMENT || file->number < q->damaged.number)
             return false;
         return file->number <= q->manifest->last_segment ||
                zn_segment_is_ours(q->dir, q->manifest->wal_id, file);
-    case ZN_DATAFILE_MOVED: return file->kind == ZN_DATAFILE_MOVED && file->number > q->bad.number;
+    case ZN_DATAFILE_MOVED:
+        return file->kind == ZN_DATAFILE_MOVED && file->number > q->damaged.number;
     default:
         /* Without the snapshot, the files that it has replaced are worth something again. */
         if (file->kind == ZN_DATAFILE_MOVED)
@@ -47,7 +48,8 @@ static int rename_files(const struct quarantine *q, struct zn_fault *fault)
     for (size_t i = 0; rc == 0 && i < listing.n; i++) {
         const struct zn_datafile *file = &listing.files[i];
         if (goes_along(q, file) &&
-            zn_fs_rename(q->dir, file->name, zn_datafile_quarantined(file, q->loss).name) != 0)
+            zn_fs_rename(q->dir, file->name, zn_datafile_quarantined(file, q->loss_epoch).name) !=
+                0)
             rc = zn_fault_io(fault, file->name, errno);
     }
     zn_listing_free(&listing);
@@ -61,21 +63,21 @@ static int rename_files(const struct quarantine *q, struct zn_fault *fault)
 int zn_quarantine_wal(struct zn_datadir *dir, const char *name, struct zn_fault *fault)
 {
     struct quarantine q = {.dir = dir->fd, .location = ZN_IN_DATADIR, .manifest = &dir->manifest};
-    bool is_ours = zn_datafile_parse(name, q.location, &q.bad);
-    assert(is_ours && q.bad.kind == ZN_DATAFILE_SEGMENT);
-    assert(q.bad.number >= dir->manifest.checkpoint.first);
+    bool is_ours = zn_datafile_parse(name, q.location, &q.damaged);
+    assert(is_ours && q.damaged.kind == ZN_DATAFILE_SEGMENT);
+    assert(q.damaged.number >= dir->manifest.checkpoint.first);
     ZN_SOMETIMES(true, "a segment is quarantined");
-    ZN_SOMETIMES(dir->tenants.n > 1, "a segment of several logs is quarantined");
+    ZN_SOMETIMES(dir->entries.n > 1, "a segment of several logs is quarantined");
 
     int rc = zn_datadir_note_loss(dir, NULL, 0, fault);
-    q.loss = dir->manifest.loss;
+    q.loss_epoch = dir->manifest.loss_epoch;
     if (rc == 0)
         rc = rename_files(&q, fault);
     if (rc != 0)
         return rc;
     struct zn_manifest next = dir->manifest;
-    next.last_segment = q.bad.number - 1;
-    if (next.checkpoint.segment >= q.bad.number)
+    next.last_segment = q.damaged.number - 1;
+    if (next.checkpoint.segment >= q.damaged.number)
         next.checkpoint = (struct zn_checkpoint){.first = next.checkpoint.first};
     return zn_datadir_update(dir, next, fault);
 }
@@ -85,27 +87,27 @@ int zn_quarantine_log(struct zn_logdir *log, const char *name, uint64_t first_ne
 {
     struct quarantine q = {
         .dir = log->fd, .location = ZN_IN_SUBDIRECTORY, .metadata = &log->metadata};
-    if (!zn_datafile_parse(name, q.location, &q.bad))
+    if (!zn_datafile_parse(name, q.location, &q.damaged))
         return zn_logdir_abandon_wal(log, first_new, fault);
-    assert(q.bad.kind == ZN_DATAFILE_SNAPSHOT || q.bad.kind == ZN_DATAFILE_MOVED);
-    ZN_SOMETIMES(q.bad.kind == ZN_DATAFILE_SNAPSHOT, "a snapshot is quarantined");
-    ZN_SOMETIMES(q.bad.kind == ZN_DATAFILE_MOVED, "moved records are quarantined");
+    assert(q.damaged.kind == ZN_DATAFILE_SNAPSHOT || q.damaged.kind == ZN_DATAFILE_MOVED);
+    ZN_SOMETIMES(q.damaged.kind == ZN_DATAFILE_SNAPSHOT, "a snapshot is quarantined");
+    ZN_SOMETIMES(q.damaged.kind == ZN_DATAFILE_MOVED, "moved records are quarantined");
 
     struct zn_metadata next = log->metadata;
     zn_metadata_note_loss(&next);
-    q.loss = next.loss;
+    q.loss_epoch = next.loss_epoch;
     int rc = zn_logdir_update(log, next, fault);
-    if (rc == 0 && q.bad.kind == ZN_DATAFILE_MOVED)
+    if (rc == 0 && q.damaged.kind == ZN_DATAFILE_MOVED)
         rc = zn_logdir_abandon_wal(log, first_new, fault);
     if (rc == 0)
         rc = rename_files(&q, fault);
     if (rc != 0)
         return rc;
-    if (q.bad.kind == ZN_DATAFILE_SNAPSHOT) {
+    if (q.damaged.kind == ZN_DATAFILE_SNAPSHOT) {
         next.snapshot_index = 0;
     } else {
-        assert(next.moved_first <= q.bad.number && q.bad.number < next.moved_end);
-        next.moved_end = q.bad.number;
+        assert(next.moved_first <= q.damaged.number && q.damaged.number < next.moved_end);
+        next.moved_end = q.damaged.number;
     }
     return zn_logdir_update(log, next, fault);
 }
@@ -124,8 +126,8 @@ static bool may_have_files(int dir, enum zn_location location)
 
 static bool is_needed(const struct zn_datadir *dir)
 {
-    for (size_t i = 0; i < dir->tenants.n; i++)
-        if (dir->tenants.at[i].loss != 0)
+    for (size_t i = 0; i < dir->entries.n; i++)
+        if (dir->entries.at[i].loss_epoch != 0)
             return true;
     return false;
 }
@@ -134,7 +136,7 @@ bool zn_quarantine_exists(struct zn_logdir *log)
 {
     struct zn_datadir *dir = log->parent;
     zn_mutex_lock(&dir->mutex);
-    bool exists = zn_tenants_find(&dir->tenants, log->metadata.log)->loss != 0;
+    bool exists = zn_manifest_entries_find(&dir->entries, log->metadata.log)->loss_epoch != 0;
     if (!is_needed(dir) && dir->may_have_quarantine)
         exists = dir->manifest.held_segment != 0 || may_have_files(dir->fd, ZN_IN_DATADIR);
     zn_mutex_unlock(&dir->mutex);
@@ -161,10 +163,10 @@ static int delete_files(int dir, enum zn_location location, size_t *files_n, str
 static int release_wal(struct zn_datadir *dir, const struct zn_metadata *metadata, size_t *files_n,
                        struct zn_fault *fault)
 {
-    struct zn_tenant *tenant = zn_tenants_find(&dir->tenants, metadata->log);
+    struct zn_manifest_entry *entry = zn_manifest_entries_find(&dir->entries, metadata->log);
     struct zn_manifest next = dir->manifest;
-    if (tenant->loss == metadata->wal_loss)
-        tenant->loss = 0;
+    if (entry->loss_epoch == metadata->wal_loss_epoch)
+        entry->loss_epoch = 0;
     ZN_SOMETIMES(is_needed(dir), "a quarantine stays for another log");
     if (!is_needed(dir))
         next.held_segment = 0;

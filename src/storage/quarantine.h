@@ -3,8 +3,8 @@
  * Sets files aside that recovery cannot use. They may hold the last copy of an entry, so they are
  * renamed and not deleted. In three steps, after each of which the process may crash:
  *
- *   1. A loss is noted, for each log that may have had a record there. From then on such a log
- *      takes a new member id at its start: it may have forgotten a vote, and must not vote twice.
+ *   1. A data-loss epoch starts for each log that may have had a record there. From then on such a
+ *      log takes a new member id at startup: it may have forgotten a vote, and must not vote twice.
  *   2. The files are renamed. Until step 3, a recovery misses them, and begins at 1 again.
  *   3. The manifest, or the metadata, no longer names them.
  *

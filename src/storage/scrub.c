@@ -63,7 +63,7 @@ int zn_scrub_wal_step(struct zn_scrub *scrub, struct zn_datadir *dir, struct zn_
     if (scrub->kind == ZN_DATAFILE_SEGMENT)
         return scrub_records(scrub, dir->fd, zn_datafile_segment(scrub->number), dir->wal_id,
                              scrub->segment.bytes, fault);
-    int rc = zn_manifest_verify(dir->fd, &dir->mirror, &dir->manifest, &dir->tenants, fault);
+    int rc = zn_manifest_verify(dir->fd, &dir->mirror, &dir->manifest, &dir->entries, fault);
     if (rc == 0)
         zn_scrub_skip(scrub);
     return rc;
@@ -150,22 +150,22 @@ bool zn_scrub_take_turn(struct zn_scrub_schedule *schedule, const struct zn_scru
     return true;
 }
 
-/* ---- the light scrub ---- */
+/* ---- the quick check ---- */
 
-void zn_light_scrub_plan(struct zn_light_scrub *light, const struct zn_wal *wal)
+void zn_quick_check_plan(struct zn_quick_check *check, const struct zn_wal *wal)
 {
-    *light = (struct zn_light_scrub){.lock_mtime = light->lock_mtime};
+    *check = (struct zn_quick_check){.lock_mtime = check->lock_mtime};
     struct zn_segment oldest;
     if (!zn_wal_segment_from(wal, wal->retired + 1, &oldest))
         return;
-    light->closed_first = oldest.number;
-    light->closed_end = wal->current.segment.number;
+    check->closed_first = oldest.number;
+    check->closed_end = wal->current.segment.number;
     if (wal->next.fd >= 0)
-        light->open[light->open_n++] = wal->next;
+        check->open[check->open_n++] = wal->next;
     if (wal->current.fd < 0)
-        light->closed_end++;
+        check->closed_end++;
     else if (wal->current.segment.number > wal->retired)
-        light->open[light->open_n++] = wal->current;
+        check->open[check->open_n++] = wal->current;
 }
 
 /* `inode` 0: any. */
@@ -183,36 +183,36 @@ static int check_attributes(int dir, const char *name, uint64_t bytes_min, ino_t
     return 0;
 }
 
-static void check_lock(struct zn_light_scrub *light, const struct zn_datadir *dir)
+static void check_lock(struct zn_quick_check *check, const struct zn_datadir *dir)
 {
     struct stat lock;
     if (zn_fs_lstat(dir->fd, ZN_LOCK_NAME, &lock) != 0)
         return;
-    light->is_lock_touched = lock.st_mtim.tv_sec != light->lock_mtime.tv_sec ||
-                             lock.st_mtim.tv_nsec != light->lock_mtime.tv_nsec;
-    light->lock_mtime = lock.st_mtim;
+    check->is_lock_touched = lock.st_mtim.tv_sec != check->lock_mtime.tv_sec ||
+                             lock.st_mtim.tv_nsec != check->lock_mtime.tv_nsec;
+    check->lock_mtime = lock.st_mtim;
 }
 
-int zn_light_scrub_wal(struct zn_light_scrub *light, const struct zn_datadir *dir,
+int zn_quick_check_wal(struct zn_quick_check *check, const struct zn_datadir *dir,
                        struct zn_fault *fault)
 {
-    check_lock(light, dir);
+    check_lock(check, dir);
     int rc = 0;
     if (!dir->mirror.is_unsure)
         rc = check_attributes(dir->fd, ZN_MANIFEST_NAME, 2 * ZN_MANIFEST_SLOT_BYTES, 0, fault);
     /* The newest first, since its repair also replaces all before it. */
-    for (size_t i = 0; rc == 0 && i < light->open_n; i++) {
-        const struct zn_open_segment *open = &light->open[i];
+    for (size_t i = 0; rc == 0 && i < check->open_n; i++) {
+        const struct zn_open_segment *open = &check->open[i];
         rc = check_attributes(dir->fd, zn_datafile_segment(open->segment.number).name,
                               open->segment.capacity, open->inode, fault);
     }
-    for (uint64_t end = light->closed_end; rc == 0 && end > light->closed_first; end--)
+    for (uint64_t end = check->closed_end; rc == 0 && end > check->closed_first; end--)
         rc = check_attributes(dir->fd, zn_datafile_segment(end - 1).name,
                               ZN_SEGMENT_HEADER_BYTES + ZN_BLOCK_BYTES, 0, fault);
     return rc;
 }
 
-int zn_light_scrub_log(const struct zn_logdir *log, uint64_t bad_moved, struct zn_fault *fault)
+int zn_quick_check_log(const struct zn_logdir *log, uint64_t damaged_moved, struct zn_fault *fault)
 {
     const struct zn_metadata *metadata = &log->metadata;
     int rc = 0;
@@ -221,7 +221,7 @@ int zn_light_scrub_log(const struct zn_logdir *log, uint64_t bad_moved, struct z
     if (!log->mirror.is_unsure)
         rc = check_attributes(log->fd, ZN_METADATA_NAME, 2 * ZN_METADATA_SLOT_BYTES, 0, fault);
     for (uint64_t n = metadata->moved_end - 1;
-         rc == 0 && n >= metadata->moved_first && n > bad_moved; n--)
+         rc == 0 && n >= metadata->moved_first && n > damaged_moved; n--)
         rc = check_attributes(log->fd, zn_datafile_moved(n).name,
                               ZN_SEGMENT_HEADER_BYTES + ZN_BLOCK_BYTES, 0, fault);
     if (rc == 0 && metadata->snapshot_index != 0)

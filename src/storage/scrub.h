@@ -4,7 +4,7 @@
  * cache, in short steps. Without it, faults would pile up until all replicas restart together.
  *
  * Disks decay slowly, and I/O may be rationed, so there is one pass a day. But a file that somebody
- * removes must not go on taking records for so long. A light scrub (the term is Ceph's) looks at
+ * removes must not go on taking records for so long. A quick check looks at
  * attributes instead of contents, and so can run every few seconds.
  *
  * The loop plans a step, and the thread that also deletes or recycles that file runs it, in the
@@ -54,10 +54,10 @@ static inline void zn_scrub_request(struct zn_scrub_schedule *schedule)
     schedule->next_pass_us = 0;
 }
 
-/* ---- the light scrub ---- */
+/* ---- the quick check ---- */
 
 /* All zero before the first one. */
-struct zn_light_scrub {
+struct zn_quick_check {
     uint64_t closed_first, closed_end; /* numbers of segments */
     struct zn_open_segment open[2];    /* the newest first; the descriptors stay the loop's */
     size_t open_n;
@@ -65,12 +65,12 @@ struct zn_light_scrub {
     bool is_lock_touched; /* since the last one: that is how an operator asks for a pass */
 };
 
-void zn_light_scrub_plan(struct zn_light_scrub *light, const struct zn_wal *wal);
+void zn_quick_check_plan(struct zn_quick_check *check, const struct zn_wal *wal);
 /* Both find a file that was removed or emptied, or replaced while it takes records. They return 0
  * or ZMQNET_EPROTO: I/O errors are left to those who read and write. */
-int zn_light_scrub_wal(struct zn_light_scrub *light, const struct zn_datadir *dir,
+int zn_quick_check_wal(struct zn_quick_check *check, const struct zn_datadir *dir,
                        struct zn_fault *fault);
-/* bad_moved: the files of moved records up to this number are known to be bad. */
-int zn_light_scrub_log(const struct zn_logdir *log, uint64_t bad_moved, struct zn_fault *fault);
+/* damaged_moved: the files of moved records up to this number are known to be damaged. */
+int zn_quick_check_log(const struct zn_logdir *log, uint64_t damaged_moved, struct zn_fault *fault);
 
 #endif

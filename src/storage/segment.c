@@ -49,7 +49,7 @@ static int visit_record(const uint8_t *data, struct zn_extent extent, uint32_t c
     return visitor ? visitor->take(&record, visitor->arg) : 0;
 }
 
-/* Of a sound batch at this offset. */
+/* Of a valid batch at this offset. */
 static int visit_records(struct zn_reader payload, uint64_t offset, uint32_t records_n,
                          const struct zn_record_visitor *visitor)
 {
@@ -272,8 +272,8 @@ bool zn_segment_is_ours(int dir, uint64_t wal_id, const struct zn_datafile *file
 /* ---- a record by its extent ---- */
 
 /* rc: that of a visitor. */
-static int bad_record(const struct zn_segment_reader *reader, uint64_t offset, int rc,
-                      struct zn_fault *fault)
+static int damaged_record(const struct zn_segment_reader *reader, uint64_t offset, int rc,
+                          struct zn_fault *fault)
 {
     if (rc == ZMQNET_ENOMEM)
         return zn_fault_io(fault, reader->input.name, ENOMEM);
@@ -307,7 +307,7 @@ int zn_segment_read_record(struct zn_segment_reader *reader, const struct zn_ext
     rc = ZMQNET_EPROTO;
     if (zn_le64_get(data) == record_checksum(&reader->segment, extent, data))
         rc = visit_record(data, extent, extent.bytes, visitor);
-    return rc == 0 ? 0 : bad_record(reader, extent.offset, rc, fault);
+    return rc == 0 ? 0 : damaged_record(reader, extent.offset, rc, fault);
 }
 
 /* ---- one batch ---- */
@@ -377,7 +377,7 @@ static int read_batch(struct zn_segment_reader *reader, const struct zn_record_v
     rc = visit_records((struct zn_reader){payload, payload + header.payload_bytes}, offset,
                        records_n, visitor);
     if (rc != 0)
-        return bad_record(reader, offset, rc, fault);
+        return damaged_record(reader, offset, rc, fault);
     *is_there = true;
     reader->last_offset = offset;
     reader->segment.bytes += zn_whole_blocks(ZN_BATCH_HEADER_BYTES + header.payload_bytes);
@@ -396,7 +396,7 @@ int zn_segment_read_known(struct zn_segment_reader *reader, uint64_t until, uint
         bool is_there;
         rc = read_batch(reader, visitor, &is_there, fault);
         if (rc == 0 && !is_there)
-            rc = bad_record(reader, reader->segment.bytes, ZMQNET_EPROTO, fault);
+            rc = damaged_record(reader, reader->segment.bytes, ZMQNET_EPROTO, fault);
     }
     reader->input.bytes = reader->segment.capacity;
     return rc;

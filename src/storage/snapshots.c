@@ -313,7 +313,7 @@ int zn_snapshot_undo_restore(struct zn_logdir *log, struct zn_fault *fault)
     return rc;
 }
 
-/* The storage id stays: the first configuration may have it from an earlier start. */
+/* The storage id stays: the first configuration may have it from an earlier startup. */
 static int restore(struct zn_logdir *log, struct zn_snapshot_reader *backup, const char *path,
                    const struct zn_restorer *restorer, struct zn_fault *fault)
 {
@@ -329,7 +329,8 @@ static int restore(struct zn_logdir *log, struct zn_snapshot_reader *backup, con
         rc = copy_backup(log, backup, fault);
     if (rc == 0)
         rc = sync_unfinished(log, &own, &backup->header.of, &header, fault);
-    /* The backup of an earlier start leaves the metadata first: its file may have the same name. */
+    /* The backup of an earlier startup leaves the metadata first: its file may have the same
+     * name. */
     if (rc == 0 && log->metadata.origin.backup_id != backup->id)
         rc = zn_snapshot_undo_restore(log, fault);
 

@@ -35,7 +35,7 @@ int zn_snapshot_publish(struct zn_logdir *log, enum zn_snapshot_purpose purpose,
 
 /* Chunks come in order, and offset 0 starts over. zn_snapshot_install() reports any failure. */
 void zn_snapshot_receive(struct zn_logdir *log, uint64_t offset, const void *chunk, size_t bytes);
-/* Verifies and validates the file before it gets its name. A bad one is deleted.
+/* Verifies and validates the file before it gets its name. A damaged one is deleted.
  * May set *configuration, unless that is NULL, to a reference that the caller drops. */
 int zn_snapshot_install(struct zn_logdir *log, const struct zn_raft_snapshot *snapshot,
                         struct zn_raft_command **configuration, struct zn_fault *fault);

@@ -11,7 +11,7 @@
 #include "os/fork.h"
 #include "storage/header.h"
 
-/* After a start each segment is twice as long as the one before, up to a fraction of the disk. Only
+/* After startup each segment is twice as long as the one before, up to a fraction of the disk. Only
  * a segment for one long batch is longer. */
 #define CAPACITY_MIN (256u << 10)
 #define CAPACITY_MAX (16u << 20)
@@ -135,15 +135,15 @@ void zn_wal_index_free(struct zn_wal_index *index)
     *index = (struct zn_wal_index){0};
 }
 
-static bool begin_index(struct zn_wal_index *index, const struct zn_tenants *tenants)
+static bool begin_index(struct zn_wal_index *index, const struct zn_manifest_entries *entries)
 {
     zn_wal_index_free(index);
-    index->logs = calloc(tenants->n + 1, sizeof *index->logs);
+    index->logs = calloc(entries->n + 1, sizeof *index->logs);
     if (!index->logs)
         return false;
-    for (; index->n < tenants->n; index->n++) {
-        index->logs[index->n].storage_id = tenants->at[index->n].storage_id;
-        index->logs[index->n].wal_first = tenants->at[index->n].wal_first;
+    for (; index->n < entries->n; index->n++) {
+        index->logs[index->n].storage_id = entries->at[index->n].storage_id;
+        index->logs[index->n].wal_first = entries->at[index->n].wal_first;
     }
     qsort(index->logs, index->n, sizeof *index->logs, compare_logs);
     return true;
@@ -213,7 +213,7 @@ int zn_wal_scan(struct zn_wal *wal, struct zn_wal_index *index, const struct zn_
     wal->id = dir->wal_id;
     wal->current.segment = zn_segment_empty(wal->id, manifest->checkpoint.first - 1, 0);
     wal->free_bytes = zn_datadir_free_bytes(dir);
-    if (!begin_index(index, &dir->tenants))
+    if (!begin_index(index, &dir->entries))
         return zn_fault_io(fault, "", ENOMEM);
 
     int rc = 0;
@@ -285,9 +285,9 @@ int zn_wal_settle(const struct zn_wal *wal, struct zn_datadir *dir, struct zn_fa
     /* After a quarantine, numbers are used again. Nothing said of them is about the new ones. */
     if (next.held_segment > next.last_segment)
         next.held_segment = next.last_segment;
-    for (size_t i = 0; i < dir->tenants.n; i++)
-        if (dir->tenants.at[i].wal_first > wal->first_new)
-            dir->tenants.at[i].wal_first = wal->first_new;
+    for (size_t i = 0; i < dir->entries.n; i++)
+        if (dir->entries.at[i].wal_first > wal->first_new)
+            dir->entries.at[i].wal_first = wal->first_new;
     int rc = zn_datadir_update(dir, next, fault);
     if (rc == 0) {
         zn_fs_unlink(dir->fd, ZN_NEW_SEGMENT_NAME);

@@ -9,7 +9,7 @@
  * No log has a live record in the first two groups, and recovery reads only the others.
  *
  * An append is one write into space that was preallocated: blocks that exist need no change of the
- * file system's metadata, and a full disk shows before the space is needed. Each start begins
+ * file system's metadata, and a full disk shows before the space is needed. Each startup begins
  * another segment, since a write of the last process may still be in flight to the one before.
  *
  * Appends wait behind the zeros that fill a new segment. So these are paced: they are written in
@@ -77,7 +77,7 @@ void zn_wal_index_free(struct zn_wal_index *index);
 int zn_wal_scan(struct zn_wal *wal, struct zn_wal_index *index, const struct zn_datadir *dir,
                 struct zn_fault *fault);
 int zn_wal_settle(const struct zn_wal *wal, struct zn_datadir *dir, struct zn_fault *fault);
-/* At a clean stop: notes in the manifest where the WAL ends, so that the next start takes no
+/* At a clean stop: notes in the manifest where the WAL ends, so that the next startup takes no
  * corrupt batch for a torn one. No append may follow. */
 int zn_wal_finish(const struct zn_wal *wal, struct zn_datadir *dir, struct zn_fault *fault);
 void zn_wal_close(struct zn_wal *wal);

@@ -58,38 +58,38 @@ static void preallocate_if_due(struct zn_directory *dir)
 
 int zn_store_append(struct zn_store *store, const struct zn_raft_record *record)
 {
-    struct zn_resident *resident = store->resident;
+    struct zn_log_slot *slot = store->slot;
     struct zn_appender *appender = &store->dir->appender;
-    assert(store->has_log && !resident->is_in_batch);
+    assert(store->has_log && !slot->is_in_batch);
     assert(appender->state == ZN_APPENDER_GATHERING);
-    if (!zn_history_reserve(&resident->history) ||
-        zn_batch_add(&appender->batch, resident->storage_id, record) != 0)
+    if (!zn_history_reserve(&slot->history) ||
+        zn_batch_add(&appender->batch, slot->storage_id, record) != 0)
         return ZMQNET_ENOMEM;
-    resident->is_in_batch = true;
-    resident->next_in_batch = NULL;
+    slot->is_in_batch = true;
+    slot->next_in_batch = NULL;
     if (appender->first) {
-        appender->last->next_in_batch = resident;
+        appender->last->next_in_batch = slot;
     } else {
-        appender->first = resident;
+        appender->first = slot;
         appender->batch_us = zn_clock_us();
     }
-    appender->last = resident;
+    appender->last = slot;
     return 0;
 }
 
 void zn_store_ask_to_append(struct zn_store *store)
 {
-    struct zn_resident *resident = store->resident;
-    if (!resident || resident->is_asking || !store->has_log)
+    struct zn_log_slot *slot = store->slot;
+    if (!slot || slot->is_asking || !store->has_log)
         return;
     struct zn_appender *appender = &store->dir->appender;
-    resident->is_asking = true;
-    resident->next_asking = NULL;
+    slot->is_asking = true;
+    slot->next_asking = NULL;
     if (appender->first_asking)
-        appender->last_asking->next_asking = resident;
+        appender->last_asking->next_asking = slot;
     else
-        appender->first_asking = resident;
-    appender->last_asking = resident;
+        appender->first_asking = slot;
+    appender->last_asking = slot;
 }
 
 static void gather_batch(struct zn_directory *dir, void (*gather)(void *arg))
@@ -98,11 +98,11 @@ static void gather_batch(struct zn_directory *dir, void (*gather)(void *arg))
     appender->state = ZN_APPENDER_GATHERING;
     while (appender->first_asking && appender->batch.bytes.n < ZN_WAL_BATCH_BYTES &&
            !(appender->first && ZN_BUGGIFY(SMALLEST_BATCH))) {
-        struct zn_resident *resident = appender->first_asking;
-        appender->first_asking = resident->next_asking;
-        resident->is_asking = false;
-        if (zn_resident_runs(resident) && resident->store->has_log)
-            gather(resident->store->options.arg);
+        struct zn_log_slot *slot = appender->first_asking;
+        appender->first_asking = slot->next_asking;
+        slot->is_asking = false;
+        if (zn_log_slot_runs(slot) && slot->store->has_log)
+            gather(slot->store->options.arg);
     }
     ZN_SOMETIMES(appender->batch.records_n > 1, "a batch has the records of several logs");
     appender->state = ZN_APPENDER_IDLE;
@@ -124,10 +124,10 @@ static void write_in_thread(struct zn_appender *appender)
 
 static bool has_running_log(const struct zn_directory *dir)
 {
-    const struct zn_resident *resident = dir->residents;
-    while (resident && !zn_resident_runs(resident))
-        resident = resident->next;
-    return resident != NULL;
+    const struct zn_log_slot *slot = dir->slots;
+    while (slot && !zn_log_slot_runs(slot))
+        slot = slot->next;
+    return slot != NULL;
 }
 
 static void start_write(struct zn_directory *dir, void (*gather)(void *arg))
@@ -220,15 +220,14 @@ static int record_written(const struct zn_record *record, void *arg)
 {
     struct durable_batch *batch = arg;
     struct zn_directory *dir = batch->dir;
-    struct zn_resident *resident = dir->appender.first;
-    assert(resident->storage_id == record->storage_id);
-    dir->appender.first = resident->next_in_batch;
-    resident->is_in_batch = false;
-    zn_history_add(&resident->history, ZN_DATAFILE_SEGMENT, dir->wal.current.segment.number,
-                   record);
+    struct zn_log_slot *slot = dir->appender.first;
+    assert(slot->storage_id == record->storage_id);
+    dir->appender.first = slot->next_in_batch;
+    slot->is_in_batch = false;
+    zn_history_add(&slot->history, ZN_DATAFILE_SEGMENT, dir->wal.current.segment.number, record);
     batch->appended.bytes = record->extent.bytes;
-    if (resident->store)
-        zn_jobs_notice(resident->store, ZN_STORE_APPENDED, NULL)->appended = batch->appended;
+    if (slot->store)
+        zn_jobs_notice(slot->store, ZN_STORE_APPENDED, NULL)->appended = batch->appended;
     return 0;
 }
 

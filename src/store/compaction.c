@@ -20,16 +20,16 @@
 
 /* ---- readers ---- */
 
-void zn_compactor_pin(struct zn_resident *resident, struct zn_segment_pin *pin, uint64_t segment)
+void zn_compactor_pin(struct zn_log_slot *slot, struct zn_segment_pin *pin, uint64_t segment)
 {
-    *pin = (struct zn_segment_pin){.next = resident->pins, .segment = segment};
-    resident->pins = pin;
+    *pin = (struct zn_segment_pin){.next = slot->pins, .segment = segment};
+    slot->pins = pin;
 }
 
-void zn_compactor_unpin(struct zn_directory *dir, struct zn_resident *resident,
+void zn_compactor_unpin(struct zn_directory *dir, struct zn_log_slot *slot,
                         struct zn_segment_pin *pin)
 {
-    struct zn_segment_pin **link = &resident->pins;
+    struct zn_segment_pin **link = &slot->pins;
     while (*link != pin)
         link = &(*link)->next;
     *link = pin->next;
@@ -45,14 +45,14 @@ static void tally(struct zn_directory *dir)
     compactor->tallied_segment = dir->wal.current.segment.number;
     compactor->snapshots_bytes = 0;
     zn_wal_begin_tally(&dir->wal);
-    for (struct zn_resident *resident = dir->residents; resident; resident = resident->next) {
-        zn_wal_tally_history(&dir->wal, &resident->history, zn_resident_runs(resident));
-        for (struct zn_segment_pin *pin = resident->pins; pin; pin = pin->next) {
+    for (struct zn_log_slot *slot = dir->slots; slot; slot = slot->next) {
+        zn_wal_tally_history(&dir->wal, &slot->history, zn_log_slot_runs(slot));
+        for (struct zn_segment_pin *pin = slot->pins; pin; pin = pin->next) {
             zn_wal_tally_reader(&dir->wal, pin->segment);
             pin->was_tallied = true;
         }
-        if (resident->store)
-            compactor->snapshots_bytes += resident->store->snapshots.kept_bytes;
+        if (slot->store)
+            compactor->snapshots_bytes += slot->store->snapshots.kept_bytes;
     }
 }
 
@@ -72,7 +72,7 @@ static void segments_deleted(struct zn_directory *dir, struct zn_wal_job *job)
     dir->wal.free_bytes = compactor->deletion.free_bytes;
     zn_jobs_track_wal(dir, ZN_WORK_COMPACTION, job->rc, &job->fault);
     if (job->rc == 0) {
-        zn_bad_files_wal_compacted(dir, compactor->deletion.oldest_segment);
+        zn_damaged_files_wal_compacted(dir, compactor->deletion.oldest_segment);
         return;
     }
     compactor->deletion.oldest_segment = 0;
@@ -94,9 +94,9 @@ static void compact_if_due(struct zn_directory *dir)
     uint64_t oldest_segment = zn_wal_compact(wal, compactor->snapshots_bytes);
     const struct zn_checkpoint checkpoint = zn_wal_checkpoint(wal);
     compactor->wal_first = zn_wal_plan_move(wal);
-    /* The oldest also goes by recycling; that needs no job unless it was bad. */
+    /* The oldest also goes by recycling; that needs no job unless it was damaged. */
     bool has_dropped = wal->closed_n < closed_n || job->oldest_segment == 0 ||
-                       (dir->bad.segment != 0 && dir->bad.segment < oldest_segment);
+                       (dir->damaged.segment != 0 && dir->damaged.segment < oldest_segment);
     if (!has_dropped && checkpoint.first == job->checkpoint.first)
         return;
     job->checkpoint = checkpoint;
@@ -125,7 +125,7 @@ static int move_records(struct zn_logdir *files, struct zn_file_job *file_job)
     struct zn_fault *fault = &file_job->fault;
     int rc = file_job->rc != 0 ? file_job->rc : zn_move_run(files, &job->move, fault);
     job->free_bytes = zn_datadir_free_bytes(files->parent);
-    if (!job->visit.is_unopened)
+    if (!job->log_job.is_unopened)
         zn_logdir_measure(files);
     if (rc == 0 || job->wal_end == 0 || !is_hopeless(fault, job->is_last_try))
         return rc;
@@ -137,55 +137,55 @@ static int move_records(struct zn_logdir *files, struct zn_file_job *file_job)
     return fault->code;
 }
 
-static void adopt_moved(struct zn_resident *resident, struct zn_move *move)
+static void adopt_moved(struct zn_log_slot *slot, struct zn_move *move)
 {
-    struct zn_store *store = resident->store;
+    struct zn_store *store = slot->store;
     if (!store || !store->has_log) {
-        zn_history_moved(&resident->history, move->wal_first, &(struct zn_history){0}, 0);
+        zn_history_moved(&slot->history, move->wal_first, &(struct zn_history){0}, 0);
         return;
     }
     if (move->moved.n > 0)
         store->moved_end = move->moved.runs[0].number + 1;
-    zn_history_moved(&resident->history, move->wal_first, &move->moved, move->snapshot_index);
+    zn_history_moved(&slot->history, move->wal_first, &move->moved, move->snapshot_index);
     if (!store->is_stopped)
         zn_snapshot_files_compact_records(store);
 }
 
-static void report_abandoned(struct zn_directory *dir, const struct zn_resident *resident,
+static void report_abandoned(struct zn_directory *dir, const struct zn_log_slot *slot,
                              struct zn_fault fault)
 {
     size_t n = strlen(fault.what);
     snprintf(fault.what + n, sizeof fault.what - n, ", and %s does not run",
-             zn_name_phrase("log", resident->name).text);
-    zn_jobs_notice_of(dir, resident, ZN_STORE_ABANDONED, &fault);
+             zn_name_phrase("log", slot->name).text);
+    zn_jobs_notice_of(dir, slot, ZN_STORE_ABANDONED, &fault);
 }
 
-static void records_moved(struct zn_directory *dir, struct zn_visit *visit)
+static void records_moved(struct zn_directory *dir, struct zn_log_job *log_job)
 {
     struct zn_compactor *compactor = &dir->compactor;
     struct zn_move_job *job = &compactor->move;
-    struct zn_resident *resident = visit->resident;
-    const struct zn_fault fault = zn_fault_located(&visit->job.fault, resident);
-    int rc = visit->job.rc;
+    struct zn_log_slot *slot = log_job->slot;
+    const struct zn_fault fault = zn_fault_located(&log_job->job.fault, slot);
+    int rc = log_job->job.rc;
     dir->wal.free_bytes = job->free_bytes;
     compactor->moving = NULL;
     compactor->is_due = true;
-    resident->failed_moves_n = rc != 0 && fault.error == 0 ? resident->failed_moves_n + 1 : 0;
-    resident->failed_move_us = dir->now_us;
-    zn_compactor_unpin(dir, resident, &job->pin);
+    slot->failed_moves_n = rc != 0 && fault.error == 0 ? slot->failed_moves_n + 1 : 0;
+    slot->failed_move_us = dir->now_us;
+    zn_compactor_unpin(dir, slot, &job->pin);
     if (rc == 0)
-        adopt_moved(resident, &job->move);
+        adopt_moved(slot, &job->move);
     zn_move_free(&job->move);
 
-    bool is_bad_segment =
+    bool is_damaged_segment =
         rc != 0 && (fault.error == 0 || fault.is_unreadable) && is_of_segment(&fault);
-    if (is_bad_segment)
-        zn_bad_files_judge_wal(dir, &fault);
+    if (is_damaged_segment)
+        zn_damaged_files_judge_wal(dir, &fault);
     if (job->has_abandoned) {
-        zn_history_drop_oldest(&resident->history, resident->history.n);
-        report_abandoned(dir, resident, fault);
+        zn_history_drop_oldest(&slot->history, slot->history.n);
+        report_abandoned(dir, slot, fault);
         dir->backoffs[ZN_WORK_MOVE] = (struct zn_backoff){0};
-    } else if (is_bad_segment) { /* that has been reported, and its repair needs no move */
+    } else if (is_damaged_segment) { /* that has been reported, and its repair needs no move */
         zn_backoff_begin(&dir->backoffs[ZN_WORK_MOVE], dir->now_us);
     } else {
         zn_jobs_track_wal(dir, ZN_WORK_MOVE, rc, &fault);
@@ -194,65 +194,65 @@ static void records_moved(struct zn_directory *dir, struct zn_visit *visit)
     }
 }
 
-static void start_move(struct zn_directory *dir, struct zn_resident *resident, uint64_t wal_first)
+static void start_move(struct zn_directory *dir, struct zn_log_slot *slot, uint64_t wal_first)
 {
     struct zn_compactor *compactor = &dir->compactor;
     struct zn_move_job *job = &compactor->move;
-    const struct zn_history *history = &resident->history;
+    const struct zn_history *history = &slot->history;
     /* On a small disk in steps, each of which makes room for the next. */
     uint64_t bytes =
         dir->wal.free_bytes / 4 < ZN_MOVE_BYTES ? dir->wal.free_bytes / 4 : ZN_MOVE_BYTES;
-    if (!zn_move_plan(&job->move, history, resident->storage_id, wal_first, bytes)) {
+    if (!zn_move_plan(&job->move, history, slot->storage_id, wal_first, bytes)) {
         zn_move_free(&job->move);
         zn_backoff_begin(&dir->backoffs[ZN_WORK_MOVE], dir->now_us);
         return;
     }
     /* The metadata may name a later one, but Raft does not know that one yet. */
-    if (resident->store && resident->store->has_log)
-        job->move.snapshot_index = resident->store->snapshots.latest_index;
-    job->wal_end = zn_resident_runs(resident) ? 0 : history->runs[history->n - 1].number + 1;
-    if (job->wal_end == 0 || dir->now_us > resident->failed_move_us + STREAK_GAP_US)
-        resident->failed_moves_n = 0;
-    job->is_last_try = resident->failed_moves_n + 1 >= ZN_ABANDON_TRIES;
+    if (slot->store && slot->store->has_log)
+        job->move.snapshot_index = slot->store->snapshots.latest_index;
+    job->wal_end = zn_log_slot_runs(slot) ? 0 : history->runs[history->n - 1].number + 1;
+    if (job->wal_end == 0 || dir->now_us > slot->failed_move_us + STREAK_GAP_US)
+        slot->failed_moves_n = 0;
+    job->is_last_try = slot->failed_moves_n + 1 >= ZN_ABANDON_TRIES;
     job->has_abandoned = false;
-    ZN_SOMETIMES(!resident->store, "records of a log that is not open move out of the WAL");
-    compactor->moving = resident;
-    zn_compactor_pin(resident, &job->pin, job->move.runs.runs[0].number);
-    zn_jobs_visit(dir, resident, &job->visit, move_records, records_moved);
+    ZN_SOMETIMES(!slot->store, "records of a log that is not open move out of the WAL");
+    compactor->moving = slot;
+    zn_compactor_pin(slot, &job->pin, job->move.runs.runs[0].number);
+    zn_jobs_submit_for_log(dir, slot, &job->log_job, move_records, records_moved);
 }
 
-/* Its records before this segment have to leave. A log that runs repairs a bad one from memory. */
-static uint64_t wal_first_for(const struct zn_directory *dir, const struct zn_resident *resident)
+/* Its records before this segment have to leave. A log that runs repairs a damaged one from
+ * memory. */
+static uint64_t wal_first_for(const struct zn_directory *dir, const struct zn_log_slot *slot)
 {
     uint64_t wal_first = dir->compactor.wal_first;
     uint64_t current = dir->wal.current.segment.number;
-    if (!zn_resident_runs(resident) && wal_first <= dir->bad.segment)
-        wal_first = dir->bad.segment < current ? dir->bad.segment + 1 : current;
+    if (!zn_log_slot_runs(slot) && wal_first <= dir->damaged.segment)
+        wal_first = dir->damaged.segment < current ? dir->damaged.segment + 1 : current;
     return wal_first;
 }
 
 static void move_if_due(struct zn_directory *dir)
 {
     struct zn_compactor *compactor = &dir->compactor;
-    if ((compactor->wal_first == 0 && dir->bad.segment == 0) || compactor->moving ||
+    if ((compactor->wal_first == 0 && dir->damaged.segment == 0) || compactor->moving ||
         compactor->is_deleting || zn_directory_backs_off(dir, ZN_WORK_MOVE))
         return;
     /* The oldest records first, so that segments go while the others still move. */
-    struct zn_resident *next = NULL;
+    struct zn_log_slot *next = NULL;
     uint64_t oldest = UINT64_MAX;
-    for (struct zn_resident *resident = dir->residents; resident; resident = resident->next) {
-        struct zn_history *history = &resident->history;
+    for (struct zn_log_slot *slot = dir->slots; slot; slot = slot->next) {
+        struct zn_history *history = &slot->history;
         size_t moved_n = zn_history_count_before(history, 0);
-        size_t n = zn_history_count_before(history, wal_first_for(dir, resident));
-        if (n == moved_n || resident->is_deleting ||
-            (resident->store && resident->store->opener.is_busy))
+        size_t n = zn_history_count_before(history, wal_first_for(dir, slot));
+        if (n == moved_n || slot->is_deleting || (slot->store && slot->store->opener.is_busy))
             continue;
         if (n <= history->covered_n) {
             zn_history_drop_oldest(history, n); /* a lagging follower gets the snapshot instead */
             compactor->is_due = true;
         } else if (history->runs[moved_n].number < oldest) {
             oldest = history->runs[moved_n].number;
-            next = resident;
+            next = slot;
         }
     }
     if (next)

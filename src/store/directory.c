@@ -7,7 +7,7 @@
 #include "base/names.h"
 #include "store/internal.h"
 
-/* ---- the start ---- */
+/* ---- the startup ---- */
 
 void zn_stores_init(struct zn_stores *stores, struct zn_ring_loop loop)
 {
@@ -58,14 +58,14 @@ int zn_directory_acquire(struct zn_directory **dir, const struct zn_stores *stor
     return 0;
 }
 
-struct zn_resident *zn_directory_resident(struct zn_directory *dir, const char *name)
+struct zn_log_slot *zn_directory_slot(struct zn_directory *dir, const char *name)
 {
-    struct zn_resident **link = &dir->residents;
+    struct zn_log_slot **link = &dir->slots;
     while (*link && strcmp((*link)->name, name) != 0)
         link = &(*link)->next;
     if (!*link && (*link = calloc(1, sizeof **link)) != NULL) {
         snprintf((*link)->name, sizeof(*link)->name, "%s", name);
-        dir->residents_n++;
+        dir->slots_n++;
     }
     return *link;
 }
@@ -79,12 +79,12 @@ int zn_directory_lock(struct zn_directory *dir, struct zn_fault *removals, struc
         *fault = *removals;
         return fault->code;
     }
-    for (size_t i = 0; i < dir->files.tenants.n; i++) {
-        const struct zn_tenant *tenant = &dir->files.tenants.at[i];
-        struct zn_resident *resident = zn_directory_resident(dir, tenant->log);
-        if (!resident)
+    for (size_t i = 0; i < dir->files.entries.n; i++) {
+        const struct zn_manifest_entry *entry = &dir->files.entries.at[i];
+        struct zn_log_slot *slot = zn_directory_slot(dir, entry->log);
+        if (!slot)
             return zn_fault_io(fault, "", ENOMEM);
-        resident->storage_id = tenant->storage_id;
+        slot->storage_id = entry->storage_id;
     }
     dir->is_locked = true;
     return 0;
@@ -119,7 +119,7 @@ static void checkpoint_written(struct zn_directory *dir, struct zn_wal_job *job)
     checkpointer->is_busy = false;
     checkpointer->has_failed = job->rc != 0;
     if (job->rc == 0 && checkpointer->job.rewrites)
-        zn_bad_files_manifest_written(dir);
+        zn_damaged_files_manifest_written(dir);
     zn_jobs_track_wal(dir, ZN_WORK_MANIFEST, job->rc, &job->fault);
     checkpointer->next_us = dir->now_us + ZN_CHECKPOINT_US;
     if (job->rc != 0 && job->fault.error == ENOENT) /* the directory may be back any moment */
@@ -129,12 +129,12 @@ static void checkpoint_written(struct zn_directory *dir, struct zn_wal_job *job)
 static void checkpoint_if_due(struct zn_directory *dir)
 {
     struct zn_checkpointer *checkpointer = &dir->checkpointer;
-    bool is_urgent = dir->bad.manifest && !checkpointer->has_failed;
+    bool is_urgent = dir->damaged.manifest && !checkpointer->has_failed;
     if (checkpointer->is_busy || (!is_urgent && dir->now_us < checkpointer->next_us))
         return;
     checkpointer->is_busy = true;
     checkpointer->job.checkpoint = zn_wal_checkpoint(&dir->wal);
-    checkpointer->job.rewrites = dir->bad.manifest;
+    checkpointer->job.rewrites = dir->damaged.manifest;
     zn_jobs_submit_wal(dir, &checkpointer->job.job, write_checkpoint, checkpoint_written);
 }
 
@@ -143,9 +143,9 @@ static void checkpoint_if_due(struct zn_directory *dir)
 /* Probably the program has renamed it by mistake; or has dropped it, and nobody its data. */
 static void report_unopened(struct zn_directory *dir)
 {
-    const struct zn_resident *first = NULL;
+    const struct zn_log_slot *first = NULL;
     unsigned n = 0;
-    for (const struct zn_resident *r = dir->residents; r; r = r->next) {
+    for (const struct zn_log_slot *r = dir->slots; r; r = r->next) {
         if (r->was_opened || r->storage_id == 0)
             continue;
         if (n++ == 0)
@@ -167,12 +167,12 @@ static void tick(struct zn_directory *dir)
     struct zn_scrubber *scrubber = &dir->scrubber;
     if (!dir->has_ticked) { /* recovery has just read everything */
         dir->has_ticked = true;
-        scrubber->next_light_us = dir->now_us + ZN_SCRUB_PAUSE_US;
+        scrubber->next_check_us = dir->now_us + ZN_SCRUB_PAUSE_US;
         scrubber->schedule.next_step_us = dir->now_us + ZN_SCRUB_PAUSE_US;
         dir->checkpointer.next_us = dir->now_us + ZN_CHECKPOINT_US;
         report_unopened(dir);
     }
-    zn_bad_files_check_directory(dir);
+    zn_damaged_files_check_directory(dir);
     zn_compactor_tick(dir);
     /* One of these at a time, since the next segment waits behind them. */
     if (scrubber->is_at_wal)
@@ -188,8 +188,8 @@ static bool turn(struct zn_directory *dir)
     zn_appender_poll(dir);
     bool has_ended_job = zn_jobs_end_one(dir);
     /* While all its logs wait for a file, nothing else touches the disk. */
-    for (const struct zn_resident *r = dir->residents; r; r = r->next) {
-        if (!zn_resident_runs(r) || (dir->has_wal && zn_store_is_waiting(r->store)))
+    for (const struct zn_log_slot *r = dir->slots; r; r = r->next) {
+        if (!zn_log_slot_runs(r) || (dir->has_wal && zn_store_is_waiting(r->store)))
             continue;
         if (dir->has_wal)
             tick(dir);
@@ -232,7 +232,7 @@ void zn_directory_assert_invariants(const struct zn_directory *dir)
 
 static bool has_other_store(const struct zn_directory *dir, const struct zn_store *store)
 {
-    for (const struct zn_resident *r = dir->residents; r; r = r->next)
+    for (const struct zn_log_slot *r = dir->slots; r; r = r->next)
         if (r->store && r->store != store)
             return true;
     return false;
@@ -259,9 +259,9 @@ static void detach(struct zn_directory *dir)
 
 static void leave(struct zn_store *store)
 {
-    struct zn_resident *resident = store->resident;
+    struct zn_log_slot *slot = store->slot;
     struct zn_directory *dir = store->dir;
-    struct zn_history *history = &resident->history;
+    struct zn_history *history = &slot->history;
     zn_history_drop_oldest(history, history->covered_n);
     zn_history_drop_oldest(history, zn_history_count_before(history, 0));
     dir->compactor.is_due = true;
@@ -272,8 +272,8 @@ static void leave(struct zn_store *store)
         *link = store->next_due;
         store->is_listed_as_due = false;
     }
-    resident->store = NULL;
-    store->resident = NULL;
+    slot->store = NULL;
+    store->slot = NULL;
     if (dir->stores && !has_other_store(dir, store))
         detach(dir);
 }
@@ -281,7 +281,7 @@ static void leave(struct zn_store *store)
 void zn_store_leave(struct zn_store *store)
 {
     store->is_stopped = true;
-    if (!store->resident)
+    if (!store->slot)
         return;
     if (store->stores)
         zn_mutex_lock(&store->stores->leave_lock);
@@ -294,7 +294,7 @@ void zn_stores_drain(struct zn_stores *stores)
 {
     zn_wal_ring_drain(&stores->ring);
     while (stores->directories)
-        for (struct zn_resident *r = stores->directories->residents; r; r = r->next)
+        for (struct zn_log_slot *r = stores->directories->slots; r; r = r->next)
             if (r->store)
                 zn_store_leave(r->store);
 }
@@ -312,7 +312,7 @@ static void close_directory(struct zn_directory *dir)
     }
     while (zn_jobs_end_one(dir)) {
     }
-    /* If this fails, the next start is one after a crash. */
+    /* If this fails, the next startup is one after a crash. */
     (void)zn_wal_finish(&dir->wal, &dir->files, &fault);
 
     zn_worker_close(&dir->worker);
@@ -324,11 +324,11 @@ static void close_directory(struct zn_directory *dir)
     zn_move_free(&dir->compactor.move.move);
     zn_bytes_free(&dir->appender.batch.bytes);
     zn_datadir_close(&dir->files);
-    while (dir->residents) {
-        struct zn_resident *resident = dir->residents;
-        dir->residents = resident->next;
-        zn_history_free(&resident->history);
-        free(resident);
+    while (dir->slots) {
+        struct zn_log_slot *slot = dir->slots;
+        dir->slots = slot->next;
+        zn_history_free(&slot->history);
+        free(slot);
     }
     free(dir->path);
     free(dir);

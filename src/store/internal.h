@@ -1,34 +1,36 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * Inside the store; store.h has its rules.
+ * The data of the store. store.h has its rules. There are four levels:
  *
- *     struct zn_stores        of a node: the ring, and a list of
- *     struct zn_directory     one data directory: its WAL, and a list of
- *     struct zn_resident      one log in it, open or not: its history, and perhaps its
- *     struct zn_store         an open log: its subdirectory, and its completions
+ *     struct zn_stores     one node. It has the io_uring, and a list of directories.
+ *     struct zn_directory  one data directory. It has the WAL, and a list of log slots.
+ *     struct zn_log_slot   one log in that directory, open or not. It knows where the log's records
+ *                          are, and points to the store if the log is open.
+ *     struct zn_store      one open log. It has the subdirectory, and the completions.
  *
  * Each file calls only files further down; `make tidy` checks the order.
  *
- *   store.c         opens and closes a store; its turn
- *   open.c          from a subdirectory to a log that takes records; its quarantine
- *   directory.c     opens and closes a data directory; its turn; checkpoints
- *   wal_recovery.c  from a data directory to a WAL that takes batches
- *   append.c        gathers and writes batches, and preallocates segments
- *   read.c          entries from the WAL, and chunks of snapshots
- *   compaction.c    frees segments: deletes them, and moves out what is left in them
- *   snapshots.c     snapshots that are taken, received or loaded; compaction of one log
- *   scrubber.c      rereads all files, a step at a time
- *   metadata.c      what the metadata of a log should say
- *   bad_files.c     which files have turned out corrupt or unreadable
- *   jobs.c          jobs, completions, and the back-off
- *   wal_ring.c      the writes of all directories of a node, through one io_uring
+ *   store.c          opens and closes a store, and runs its turn
+ *   open.c           recovers a log from its subdirectory, and manages its quarantine
+ *   directory.c      opens and closes a data directory, runs its turn, and writes checkpoints
+ *   wal_recovery.c   recovers the WAL of a data directory
+ *   append.c         gathers and writes batches, and preallocates segments
+ *   read.c           reads entries from the WAL, and chunks of snapshots
+ *   compaction.c     frees segments, after moving out the records that are still needed
+ *   snapshots.c      takes, receives and loads snapshots, and compacts one log
+ *   scrubber.c       rereads all files, one step at a time
+ *   metadata.c       writes the metadata of a log
+ *   damaged_files.c  tracks which files are corrupt or unreadable
+ *   jobs.c           submits jobs, queues completions, and backs off
+ *   wal_ring.c       writes the WALs of a node through one io_uring
  *
- * In each file a job is a struct that begins with one of three kinds, and two functions: `run` has
- * the files and that struct, and `end` has their owner in the loop, too.
+ * A job is a struct with two functions. `run` is called in a worker thread, and may access only the
+ * files and the job. `end` is called afterwards in the loop, and may also access the store or the
+ * directory. The first member of a job is one of these structs:
  *
- *   struct zn_file_job  a subdirectory, in the worker of its store
- *   struct zn_wal_job   the data directory, in its worker, and with its mutex
- *   struct zn_visit     the subdirectory of any log, on behalf of the data directory
+ *   struct zn_file_job  accesses a subdirectory, in the worker of its store.
+ *   struct zn_wal_job   accesses the data directory, in its worker and while holding its mutex.
+ *   struct zn_log_job   accesses the subdirectory of any log, on behalf of the data directory.
  */
 #ifndef ZN_STORE_INTERNAL_H
 #define ZN_STORE_INTERNAL_H
@@ -41,12 +43,12 @@
 
 struct zn_backoff {
     uint64_t until_us;
-    bool is_failing; /* and that was reported */
+    bool is_failing; /* and the failure was reported */
     int error;       /* the errno in that report, or 0 */
 };
 
-/* Those of one job, or of one tick, of the store and of its directory; and those that the caller
- * causes while it takes them. */
+/* The queue must hold the completions of one job or one tick, both of the store and of its
+ * directory. It must also hold those that the caller causes while it empties the queue. */
 struct zn_completions {
     struct zn_store_completion at[ZN_STORE_COMPLETIONS_MAX];
     size_t n, taken_n;
@@ -63,11 +65,11 @@ struct zn_wal_job {
 
 /* Runs in the worker of the log's store. If the log is not open, it runs in `unopened_worker`,
  * which opens the log's files. */
-struct zn_visit {
+struct zn_log_job {
     /* Must be first. Tells `run` whether an unopened log's metadata could be read. */
     struct zn_file_job job;
-    struct zn_resident *resident;
-    void (*end)(struct zn_directory *dir, struct zn_visit *visit);
+    struct zn_log_slot *slot;
+    void (*end)(struct zn_directory *dir, struct zn_log_job *log_job);
     bool is_unopened;
     struct zn_logdir unopened;
     char name[ZN_NAME_MAX + 1];
@@ -79,73 +81,77 @@ void zn_jobs_submit(struct zn_store *store, struct zn_file_job *job,
 void zn_jobs_submit_wal(struct zn_directory *dir, struct zn_wal_job *job,
                         int (*run)(struct zn_datadir *files, struct zn_wal_job *job),
                         void (*end)(struct zn_directory *dir, struct zn_wal_job *job));
-void zn_jobs_visit(struct zn_directory *dir, struct zn_resident *resident, struct zn_visit *visit,
-                   int (*run)(struct zn_logdir *files, struct zn_file_job *job),
-                   void (*end)(struct zn_directory *dir, struct zn_visit *visit));
-/* Ends one job of the directory's workers. False: none is ready. */
+void zn_jobs_submit_for_log(struct zn_directory *dir, struct zn_log_slot *slot,
+                            struct zn_log_job *log_job,
+                            int (*run)(struct zn_logdir *files, struct zn_file_job *job),
+                            void (*end)(struct zn_directory *dir, struct zn_log_job *log_job));
+/* Ends one job of the directory's workers. Returns false if no job has finished. */
 bool zn_jobs_end_one(struct zn_directory *dir);
 
-/* Both add a completion, whose member of the union the caller sets. `fault` may be NULL. */
+/* Both functions queue a completion and return it, so that the caller can set the member of the
+ * union. `fault` may be NULL. */
 struct zn_store_completion *zn_jobs_complete(struct zn_store *store,
                                              enum zn_store_completion_type type,
                                              const struct zn_file_job *job);
 struct zn_store_completion *zn_jobs_notice(struct zn_store *store,
                                            enum zn_store_completion_type type,
                                            const struct zn_fault *fault);
-/* To each store of the directory. */
+/* Sends a notice to each store of the directory. */
 void zn_jobs_broadcast(struct zn_directory *dir, const struct zn_store_completion *notice);
-/* About a log whose own store cannot tell, to one that can. */
-void zn_jobs_notice_of(struct zn_directory *dir, const struct zn_resident *resident,
+/* Sends a notice about a log that is not running to a store that can report it. */
+void zn_jobs_notice_of(struct zn_directory *dir, const struct zn_log_slot *slot,
                        enum zn_store_completion_type type, const struct zn_fault *fault);
-/* For the stores of other logs: adds the subdirectory to the name of a file in it. */
-struct zn_fault zn_fault_located(const struct zn_fault *fault, const struct zn_resident *resident);
+/* Prefixes the file name in a fault with the log's subdirectory, so that the stores of other logs
+ * can report it. */
+struct zn_fault zn_fault_located(const struct zn_fault *fault, const struct zn_log_slot *slot);
 
-/* Rule 5: without a report; with one, unless that has been made; and after a job, either way. */
+/* These implement rule 5 of store.h. The first starts a back-off. The second also reports the
+ * failure, unless it was already reported. The third handles both results of a job. */
 void zn_backoff_begin(struct zn_backoff *backoff, uint64_t now_us);
 void zn_jobs_failed(struct zn_store *store, enum zn_store_work work, const struct zn_fault *fault);
 void zn_jobs_track(struct zn_store *store, enum zn_store_work work, const struct zn_file_job *job);
-/* The same for the work of a directory. `fault` counts only if `rc` is not 0. */
+/* Like zn_jobs_track(), for the work of a directory. `fault` is used only if `rc` is not 0. */
 void zn_jobs_track_wal(struct zn_directory *dir, enum zn_store_work work, int rc,
                        const struct zn_fault *fault);
 
-/* ---- bad_files.c ---- */
+/* ---- damaged_files.c ---- */
 
-/* Reads of one file that have failed with the same errno. */
+/* Counts the reads of one file that have failed with the same errno. */
 struct zn_read_failures {
     int error; /* 0: there were none */
     uint64_t file_number;
-    unsigned n; /* a second or more apart */
+    unsigned n; /* only failures that are at least a second apart count */
     uint64_t last_us;
 };
 
-struct zn_bad_wal {
-    bool directory; /* it was removed, and some of the files below are still missing */
+struct zn_damaged_wal {
+    bool directory; /* it was removed, and some files are still missing */
     bool manifest;
-    uint64_t segment; /* the number of the last bad one; 0: none is */
+    uint64_t segment; /* the number of the last damaged one; or 0 */
     struct zn_read_failures reads[ZN_DATAFILE_SEGMENT + 1]; /* by the kind of file */
 };
 
-struct zn_bad_log {
-    bool subdirectory; /* likewise */
+struct zn_damaged_log {
+    bool subdirectory; /* it was removed, and some files are still missing */
     bool metadata;
-    uint64_t snapshot_index, last_snapshot_index; /* as in struct zn_bad_files */
-    uint64_t moved;                               /* the number of the last bad one; 0: none is */
+    uint64_t snapshot_index, last_snapshot_index; /* as in struct zn_damaged_files */
+    uint64_t moved;                               /* the number of the last damaged one; or 0 */
     struct zn_read_failures reads[ZN_DATAFILE_MOVED + 1];
 };
 
-/* As zn_store_judge_read(), for the manifest or a segment. */
-bool zn_bad_files_judge_wal(struct zn_directory *dir, const struct zn_fault *fault);
-/* Both give up all files at once if their directory was removed. */
-void zn_bad_files_check_directory(struct zn_directory *dir);
-void zn_bad_files_check_subdirectory(struct zn_store *store);
-/* The runs of its history up to the last one in a bad file. */
-size_t zn_bad_files_count_runs(const struct zn_store *store);
-/* What ends a repair. */
-void zn_bad_files_manifest_written(struct zn_directory *dir);
-void zn_bad_files_wal_compacted(struct zn_directory *dir, uint64_t oldest_segment);
-void zn_bad_files_metadata_written(struct zn_store *store);
-void zn_bad_files_snapshot_replaced(struct zn_store *store);
-void zn_bad_files_compacted(struct zn_store *store, uint64_t oldest_moved);
+/* Like zn_store_judge_read(), for the manifest or a segment. */
+bool zn_damaged_files_judge_wal(struct zn_directory *dir, const struct zn_fault *fault);
+/* If the directory was removed, both functions declare all its files damaged at once. */
+void zn_damaged_files_check_directory(struct zn_directory *dir);
+void zn_damaged_files_check_subdirectory(struct zn_store *store);
+/* Returns how many runs of the log's history there are, up to the last run in a damaged file. */
+size_t zn_damaged_files_count_runs(const struct zn_store *store);
+/* These functions report the events that complete a repair. */
+void zn_damaged_files_manifest_written(struct zn_directory *dir);
+void zn_damaged_files_wal_compacted(struct zn_directory *dir, uint64_t oldest_segment);
+void zn_damaged_files_metadata_written(struct zn_store *store);
+void zn_damaged_files_snapshot_replaced(struct zn_store *store);
+void zn_damaged_files_compacted(struct zn_store *store, uint64_t oldest_moved);
 
 /* ---- metadata.c ---- */
 
@@ -156,56 +162,57 @@ enum zn_metadata_part {
 };
 
 struct zn_metadata_change {
-    unsigned parts; /* only their fields count */
+    unsigned parts; /* only the fields of these parts are written */
     struct zn_bootstrap_record bootstrap;
     uint32_t shards_n;
     struct zn_alarm alarm;
 };
 
 struct zn_metadata_writer {
-    struct zn_metadata_change wanted; /* and not yet with the job */
+    struct zn_metadata_change wanted; /* changes that wait for the next job */
     struct zn_metadata_job {
         struct zn_file_job job;
-        struct zn_metadata_change change; /* no parts: it does not run */
+        struct zn_metadata_change change; /* has no parts while the job is idle */
     } job;
 };
 
-/* Unless that is under way, or backs off. */
+/* Rewrites the metadata, unless a rewrite is already in progress or is backing off. */
 void zn_metadata_writer_rewrite(struct zn_store *store);
 
 /* ---- scrubber.c ---- */
 
-/* Of a directory: one pass covers the WAL and all logs. */
+/* The scrubber of a directory. One pass covers the WAL and all logs. */
 struct zn_scrubber {
     struct zn_wal_scrub_job {
         struct zn_wal_job job;
         struct zn_scrub scrub;
-        struct zn_light_scrub light;
+        struct zn_quick_check check;
     } wal;
     struct zn_log_scrub_job {
-        struct zn_visit visit;
+        struct zn_log_job log_job;
         struct zn_scrub scrub;
         uint64_t trusted_snapshot; /* of an unopened log, between the steps */
     } log;
-    struct zn_resident *resident; /* whose turn it is; NULL: that of the WAL */
-    bool is_at_wal, is_at_log;    /* that job runs */
-    bool has_scrubbed;            /* the first pass is over */
+    struct zn_log_slot *slot;  /* the log that is being scrubbed; NULL: the WAL */
+    bool is_at_wal, is_at_log; /* whether each of the two jobs is running */
+    bool has_scrubbed;         /* the first pass is over */
     struct zn_scrub_schedule schedule;
-    uint64_t next_light_us;
+    uint64_t next_check_us;
 };
 
-/* Of a store. */
-struct zn_light_scrubber {
-    struct zn_light_scrub_job {
+/* The quick check of one store (storage/scrub.h). */
+struct zn_quick_checker {
+    struct zn_quick_check_job {
         struct zn_file_job job;
-        uint64_t bad_moved;
-        bool is_unsure; /* the result: an update of the metadata has failed */
+        uint64_t damaged_moved;
+        bool is_unsure; /* result: an update of the metadata has failed */
     } job;
-    uint64_t next_us;    /* 0: there was no tick yet; UINT64_MAX: the job runs */
-    bool has_bad_backup; /* and that was reported */
+    uint64_t next_us;        /* 0: there was no tick yet; UINT64_MAX: the job runs */
+    bool has_damaged_backup; /* and the damage was reported */
 };
 
-/* Both start a light scrub if one is due; otherwise the first may start a step of a pass. */
+/* Both functions start a quick check if one is due. Otherwise the first function may start the next
+ * step of a pass. */
 void zn_scrubber_tick(struct zn_directory *dir);
 void zn_scrubber_tick_log(struct zn_store *store);
 
@@ -214,8 +221,8 @@ void zn_scrubber_tick_log(struct zn_store *store);
 struct zn_snapshot_files {
     uint64_t latest_index;  /* 0: there is none */
     uint64_t latest_bytes;  /* of its file */
-    uint64_t kept_bytes;    /* of covered records, by the last compaction */
-    uint64_t oldest_moved;  /* that it has left */
+    uint64_t kept_bytes;    /* of obsolete records that the last compaction kept */
+    uint64_t oldest_moved;  /* the oldest file of moved records that it kept */
     unsigned compactions_n; /* jobs that have not ended */
 
     struct zn_take_job { /* creates the file, and later publishes it */
@@ -238,43 +245,44 @@ struct zn_snapshot_files {
     } open;
 };
 
-/* Compacts without a new snapshot: after a start, and after a move. */
+/* Compacts without a new snapshot. This is needed after startup, and after records have been
+ * moved. */
 void zn_snapshot_files_compact_records(struct zn_store *store);
-/* If a file has found no room, the WAL gives up the segments that it keeps for recycling. */
+/* If the fault is a full disk, deletes the segments that the WAL keeps for recycling. */
 void zn_make_room(struct zn_directory *dir, const struct zn_fault *fault);
 
 /* ---- compaction.c ---- */
 
 struct zn_compactor {
-    bool is_due;              /* a history has lost runs, or a reader has let go */
-    uint64_t tallied_segment; /* the current one at the last tally */
-    uint64_t snapshots_bytes; /* of the open logs, then */
-    uint64_t wal_first;       /* the records before this segment should move; 0: none should */
+    bool is_due;              /* a history has shrunk, or a pin was released */
+    uint64_t tallied_segment; /* the current segment at the last tally */
+    uint64_t snapshots_bytes; /* of the open logs, at the last tally */
+    uint64_t wal_first;       /* records before this segment should be moved; or 0 */
 
     bool is_deleting;
     struct zn_deletion_job {
         struct zn_wal_job job;
         struct zn_checkpoint checkpoint;
-        uint64_t oldest_segment; /* 0: the last one has failed, or there was none */
+        uint64_t oldest_segment; /* 0: there was no successful deletion */
         uint64_t free_bytes;     /* of the disk, afterwards */
     } deletion;
 
-    struct zn_resident *moving; /* NULL: the job does not run */
+    struct zn_log_slot *moving; /* whose records are being moved; or NULL */
     struct zn_move_job {
-        struct zn_visit visit;
+        struct zn_log_job log_job;
         struct zn_segment_pin pin;
         struct zn_move move;
-        uint64_t wal_end; /* behind the log's last segment, if it may be given up; else 0 */
+        uint64_t wal_end; /* after the log's last segment, if it may be abandoned; else 0 */
         bool is_last_try;
         uint64_t free_bytes; /* of the disk, afterwards */
-        bool has_abandoned;  /* the result; the fault of the job says why */
+        bool has_abandoned;  /* result; the job's fault has the reason */
     } move;
 };
 
 void zn_compactor_tick(struct zn_directory *dir);
-/* A job is about to read the WAL from this segment on, and later is done. */
-void zn_compactor_pin(struct zn_resident *resident, struct zn_segment_pin *pin, uint64_t segment);
-void zn_compactor_unpin(struct zn_directory *dir, struct zn_resident *resident,
+/* Pins the WAL from this segment on while a job reads it, and releases the pin. */
+void zn_compactor_pin(struct zn_log_slot *slot, struct zn_segment_pin *pin, uint64_t segment);
+void zn_compactor_unpin(struct zn_directory *dir, struct zn_log_slot *slot,
                         struct zn_segment_pin *pin);
 
 /* ---- append.c ---- */
@@ -286,15 +294,15 @@ struct zn_appender {
         ZN_APPENDER_WRITING,
         ZN_APPENDER_COMPLETED
     } state;
-    struct zn_batch batch;                          /* until it is durable */
-    struct zn_resident *first, *last;               /* that have its records, in their order */
-    struct zn_resident *first_asking, *last_asking; /* for the next batches, in their order */
-    uint64_t batch_us;                              /* since when it waits for the disk */
+    struct zn_batch batch;                          /* kept until it is durable */
+    struct zn_log_slot *first, *last;               /* the logs in the batch, in order */
+    struct zn_log_slot *first_asking, *last_asking; /* the logs that wait to append */
+    uint64_t batch_us; /* when the batch started to wait for the disk */
     int last_error;    /* of a write or preallocation, until the disk works again; or 0 */
-    bool was_too_slow; /* and that was reported */
+    bool was_too_slow; /* and the delay was reported */
 
-    struct zn_worker worker; /* where io_uring or direct I/O is refused */
-    struct zn_write_job {    /* while WRITING, it belongs to that thread or to the ring */
+    struct zn_worker worker; /* writes if io_uring or direct I/O is unavailable */
+    struct zn_write_job {    /* belongs to that worker or the ring while WRITING */
         struct zn_job job;
         struct zn_wal_write write;
         int error; /* COMPLETED: 0, or an errno */
@@ -314,62 +322,67 @@ void zn_appender_poll(struct zn_directory *dir);
 
 /* ---- wal_recovery.c ---- */
 
-/* The wait for a file that may be sound. All zero: there is none. */
+/* The state of waiting for an unreadable file, which may still be valid. All zero: there is no
+ * wait. */
 struct zn_wait {
     struct zn_fault unreadable;
-    unsigned failures_n; /* of that file, in a row */
-    struct zn_fault
-        dispensable; /* for the job: its file may go if it is unreadable; code 0: none */
+    unsigned failures_n;           /* consecutive failures of that file */
+    struct zn_fault quarantinable; /* the next job may quarantine this file; code 0: none */
 };
 
 struct zn_wal_recovery {
     struct zn_scan_job {
         struct zn_wal_job job;
-        bool may_lose; /* a log has other members, which can send what a quarantine takes away */
-        struct zn_fault dispensable;
+        bool may_lose; /* other members can resend what a quarantine removes */
+        struct zn_fault quarantinable;
         /* The results. */
         struct zn_wal wal;
         struct zn_wal_index index;
         struct zn_fault quarantine_cause; /* code 0: it has quarantined nothing */
     } job;
-    bool is_busy;    /* the job runs */
+    bool is_busy;    /* the job is running */
     bool is_settled; /* as of zn_wal_settle() */
     struct zn_wait wait;
 };
 
-/* After another failure. Returns whether it is time to ask if the log can do without the file. */
+/* Call this after each failure. Returns whether it is time to ask if the log can survive without
+ * the file. */
 bool zn_wait_note_failure(struct zn_wait *wait, struct zn_backoff *backoff,
                           const struct zn_fault *fault);
-/* The steps of a recovery that may quarantine. `cause`: of the first quarantine, or code 0. */
+/* Whether a recovery may quarantine the file in `fault`. `cause` is the fault that caused the first
+ * quarantine, or has the code 0. */
 bool zn_may_quarantine(const struct zn_fault *fault, bool may_lose,
-                       const struct zn_fault *dispensable, const struct zn_fault *cause);
-/* `when`: "while" or "after". */
+                       const struct zn_fault *quarantinable, const struct zn_fault *cause);
+/* Adds the cause of a quarantine to the text of a later fault. `when` is "while" or "after". */
 void zn_mention_quarantine(struct zn_fault *fault, const char *when, const struct zn_fault *cause);
 
-/* At a start, around the recovery of each log; both block. They do nothing the second time. The
- * result is 0 also if the directory then waits for a file, and so has no WAL. */
+/* Call these at startup, before and after the recovery of each log. Both block, and do their work
+ * only once. They also return 0 if the directory must wait for an unreadable file, and so has no
+ * WAL yet. */
 int zn_wal_recovery_scan(struct zn_directory *dir, bool may_lose, struct zn_fault *fault);
 int zn_wal_recovery_settle(struct zn_directory *dir, struct zn_fault *fault);
-/* Without a WAL. The second one: a log can do without the file. */
+/* These are for a directory that has no WAL yet. Call the second function when a log has said that
+ * it can survive without the file. */
 void zn_wal_recovery_retry_if_due(struct zn_directory *dir);
 void zn_wal_recovery_give_up_if_agreed(struct zn_directory *dir);
 
 /* ---- directory.c ---- */
 
-/* A log of the directory, open or not, as the loop knows it. The manifest has a zn_tenant. */
-struct zn_resident {
-    struct zn_resident *next;
+/* What the loop knows about one log of the directory, whether the log is open or not. Its
+ * counterpart on disk is a struct zn_manifest_entry. */
+struct zn_log_slot {
+    struct zn_log_slot *next;
     char name[ZN_NAME_MAX + 1];
     uint64_t storage_id;       /* 0: the manifest does not name it */
     struct zn_store *store;    /* NULL: it is not open */
     bool was_opened;           /* by this process */
-    bool is_deleting;          /* then no visit begins */
-    struct zn_history history; /* has moved runs only while its store has_log */
+    bool is_deleting;          /* no further zn_log_job may start */
+    struct zn_history history; /* includes moved records only while store->has_log */
     struct zn_segment_pin *pins;
-    unsigned failed_moves_n; /* in a row, for a bad file */
-    uint64_t failed_move_us; /* of the last one */
+    unsigned failed_moves_n; /* consecutive failures due to a damaged file */
+    uint64_t failed_move_us; /* when the last move failed */
     bool is_asking, is_in_batch;
-    struct zn_resident *next_asking, *next_in_batch;
+    struct zn_log_slot *next_asking, *next_in_batch;
 };
 
 struct zn_directory {
@@ -379,15 +392,15 @@ struct zn_directory {
     struct zn_ring_loop loop;  /* for the workers */
     uint64_t now_us;           /* of the last turn */
     bool has_ticked;
-    struct zn_resident *residents;
-    unsigned residents_n;
+    struct zn_log_slot *slots;
+    unsigned slots_n;
 
     char *path;
     bool is_locked;
     struct zn_datadir files;
-    struct zn_worker worker; /* for all files outside the subdirectories but the open segment */
-    /* For visits to logs that are not open. They may be slow, and must not delay the preallocation
-     * of the next segment in `worker`. */
+    struct zn_worker worker; /* for the directory's own files, except the open segment */
+    /* Runs the jobs for logs that are not open. Those jobs may be slow, and must not delay the
+     * preallocation of the next segment in `worker`. */
     struct zn_worker unopened_worker;
     struct zn_wal wal; /* closed until has_wal */
     bool has_wal;
@@ -397,7 +410,7 @@ struct zn_directory {
     struct zn_appender appender;
     struct zn_compactor compactor;
     struct zn_scrubber scrubber;
-    struct zn_bad_wal bad;
+    struct zn_damaged_wal damaged;
     struct zn_checkpointer {
         struct zn_checkpoint_job {
             struct zn_wal_job job;
@@ -409,19 +422,22 @@ struct zn_directory {
     } checkpointer;
 };
 
-/* These block, and belong to the start. The first sets *dir to one of `stores` (which may be NULL)
- * if the path leads there; zn_directory_release() in any case, unless *dir is NULL. */
+/* These functions block, and are called at startup. The first one sets *dir to an existing
+ * directory of `stores` if the path leads there, and to a new one otherwise. `stores` may be NULL.
+ * Unless *dir is NULL, the caller must call zn_directory_release(), even after an error. */
 int zn_directory_acquire(struct zn_directory **dir, const struct zn_stores *stores,
                          const char *path, struct zn_fault *fault);
-/* As zn_datadir_lock(); `removals` as the fault of zn_logdir_apply_removals(). */
+/* Like zn_datadir_lock(). `removals` receives the fault of zn_logdir_apply_removals(). */
 int zn_directory_lock(struct zn_directory *dir, struct zn_fault *removals, struct zn_fault *fault);
-/* Adds one if there is none. NULL: out of memory. */
-struct zn_resident *zn_directory_resident(struct zn_directory *dir, const char *name);
+/* Finds the slot of this log, or adds one. Returns NULL if memory is short. */
+struct zn_log_slot *zn_directory_slot(struct zn_directory *dir, const char *name);
 
 void zn_directory_attach(struct zn_directory *dir, struct zn_stores *stores);
-/* Whether the store could leave: it is not the last one, or nothing is at work. */
+/* Whether the store may leave the loop: either other stores remain, or the directory has no work in
+ * progress. */
 bool zn_directory_can_spare(const struct zn_directory *dir, const struct zn_store *store);
-/* Any thread, once the caller's store has left. The last one blocks, and closes the files. */
+/* Any thread may call this once the caller's store has left the loop. The last call blocks, and
+ * closes the files. */
 void zn_directory_release(struct zn_directory **dir);
 void zn_directory_assert_invariants(const struct zn_directory *dir);
 
@@ -430,36 +446,36 @@ void zn_directory_assert_invariants(const struct zn_directory *dir);
 struct zn_recovery_job {
     struct zn_file_job job;
     struct zn_recovery_reader reader;
-    bool may_lose;               /* it has other members, which can send what is lost */
-    struct zn_fault dispensable; /* as in struct zn_wait */
-    uint64_t first_new;          /* the first segment that can get new records; 0: no WAL yet */
-    struct zn_history in_wal;    /* a copy of its runs there */
-    struct zn_log_origin origin; /* of a log that begins */
+    bool may_lose;                 /* other members can resend lost data */
+    struct zn_fault quarantinable; /* as in struct zn_wait */
+    uint64_t first_new;            /* the first segment that can get new records; 0: no WAL yet */
+    struct zn_history in_wal;      /* a copy of the log's runs in the WAL */
+    struct zn_log_origin origin;   /* for zn_store_begin_log(), like the next field */
     struct zn_bootstrap_record bootstrap;
-    struct zn_claim claim; /* of a subdirectory that is created */
-    const char *log;       /* likewise */
+    struct zn_claim claim; /* for zn_store_create(), like the next field */
+    const char *log;       /* the name of the log */
 
     /* The results. */
     struct zn_history history;
     uint64_t storage_id, moved_first, moved_end;
     struct zn_recovered recovered;
-    struct zn_fault loss_cause;       /* code 0: the WAL has all that the log expects there */
+    struct zn_fault loss_cause;       /* code 0: the WAL has all the log's records */
     struct zn_fault quarantine_cause; /* code 0: it has quarantined nothing */
-    bool has_quarantine;              /* also from an earlier start */
+    bool has_quarantine;              /* including files from before this startup */
     size_t released_n;                /* files that releases have deleted */
 };
 
 struct zn_opener {
     struct zn_recovery_job job;
-    bool is_busy;        /* the job runs */
+    bool is_busy;        /* the job is running */
     struct zn_wait wait; /* for a file that this log alone needs */
-    bool awaits_wal;     /* or for one that all need */
-    bool can_do_without; /* that one, as of its last failure */
+    bool awaits_wal;     /* it waits for a file that all logs need */
+    bool can_do_without; /* the log can survive without that file */
     bool has_told_loss;
     bool has_quarantine;
 };
 
-/* While zn_store_awaits_file(). */
+/* Call this in each tick while zn_store_awaits_file(). */
 void zn_opener_retry_if_due(struct zn_store *store);
 
 /* ---- store.c ---- */
@@ -467,16 +483,15 @@ void zn_opener_retry_if_due(struct zn_store *store);
 struct zn_store {
     struct zn_store_options options;
     struct zn_directory *dir; /* from zn_store_lock() until zn_store_finish() */
-    struct zn_resident
-        *resident;            /* until zn_store_leave(); without it, only `dir->files` is safe */
+    struct zn_log_slot *slot; /* NULL after zn_store_leave(); then use only `dir->files` */
     struct zn_stores *stores; /* NULL until zn_store_attach() */
     uint64_t now_us;          /* of the last call that had a time */
     bool is_stopped;
 
     struct zn_worker worker;
-    struct zn_logdir files; /* belongs to it, from zn_store_attach() until zn_store_drain() */
+    struct zn_logdir files; /* belongs to the worker from attach until drain */
     bool has_log;           /* the subdirectory belongs to a log, and has been recovered */
-    uint64_t moved_end;     /* as in the metadata, but for a move under way */
+    uint64_t moved_end;     /* as in the metadata, except during a move */
     struct zn_completions completions;
     bool is_listed_as_due;
     struct zn_store *next_due;
@@ -485,14 +500,14 @@ struct zn_store {
     struct zn_opener opener;
     struct zn_snapshot_files snapshots;
     struct zn_metadata_writer metadata;
-    struct zn_light_scrubber scrubber;
-    struct zn_bad_log bad;
+    struct zn_quick_checker scrubber;
+    struct zn_damaged_log damaged;
 };
 
-/* It may write, and can repair its records from memory. */
-static inline bool zn_resident_runs(const struct zn_resident *resident)
+/* Whether the log is running. Only then may it append, and repair its records from memory. */
+static inline bool zn_log_slot_runs(const struct zn_log_slot *slot)
 {
-    return resident->store && !resident->store->is_stopped;
+    return slot->store && !slot->store->is_stopped;
 }
 
 static inline bool zn_store_is_waiting(const struct zn_store *store)

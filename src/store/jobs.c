@@ -46,37 +46,39 @@ void zn_jobs_submit_wal(struct zn_directory *dir, struct zn_wal_job *job,
 
 static void run_unopened(void *arg)
 {
-    struct zn_visit *visit = arg;
-    struct zn_file_job *job = &visit->job;
-    job->rc = zn_logdir_read(&visit->unopened, visit->unopened.parent, visit->name, &job->fault);
-    job->rc = job->run(&visit->unopened, job);
-    zn_logdir_close(&visit->unopened);
+    struct zn_log_job *log_job = arg;
+    struct zn_file_job *job = &log_job->job;
+    job->rc =
+        zn_logdir_read(&log_job->unopened, log_job->unopened.parent, log_job->name, &job->fault);
+    job->rc = job->run(&log_job->unopened, job);
+    zn_logdir_close(&log_job->unopened);
 }
 
 /* If the store has left, the loop has ended. */
-static void end_visit(struct zn_store *store, struct zn_file_job *job)
+static void end_log_job(struct zn_store *store, struct zn_file_job *job)
 {
-    struct zn_visit *visit = (struct zn_visit *)job;
-    if (store->resident)
-        visit->end(store->dir, visit);
+    struct zn_log_job *log_job = (struct zn_log_job *)job;
+    if (store->slot)
+        log_job->end(store->dir, log_job);
 }
 
-void zn_jobs_visit(struct zn_directory *dir, struct zn_resident *resident, struct zn_visit *visit,
-                   int (*run)(struct zn_logdir *files, struct zn_file_job *job),
-                   void (*end)(struct zn_directory *dir, struct zn_visit *visit))
+void zn_jobs_submit_for_log(struct zn_directory *dir, struct zn_log_slot *slot,
+                            struct zn_log_job *log_job,
+                            int (*run)(struct zn_logdir *files, struct zn_file_job *job),
+                            void (*end)(struct zn_directory *dir, struct zn_log_job *log_job))
 {
     assert(dir->stores);
-    visit->resident = resident;
-    visit->end = end;
-    visit->is_unopened = !resident->store;
-    if (resident->store) {
-        zn_jobs_submit(resident->store, &visit->job, run, end_visit);
+    log_job->slot = slot;
+    log_job->end = end;
+    log_job->is_unopened = !slot->store;
+    if (slot->store) {
+        zn_jobs_submit(slot->store, &log_job->job, run, end_log_job);
         return;
     }
-    memcpy(visit->name, resident->name, sizeof visit->name);
-    visit->unopened.parent = &dir->files;
-    visit->job = (struct zn_file_job){.run = run};
-    zn_worker_submit(&dir->unopened_worker, &visit->job.job, run_unopened, visit);
+    memcpy(log_job->name, slot->name, sizeof log_job->name);
+    log_job->unopened.parent = &dir->files;
+    log_job->job = (struct zn_file_job){.run = run};
+    zn_worker_submit(&dir->unopened_worker, &log_job->job.job, run_unopened, log_job);
 }
 
 bool zn_jobs_end_one(struct zn_directory *dir)
@@ -86,10 +88,10 @@ bool zn_jobs_end_one(struct zn_directory *dir)
         job->end(dir, job);
         return true;
     }
-    struct zn_visit *visit = (struct zn_visit *)zn_worker_take(&dir->unopened_worker);
-    if (visit)
-        visit->end(dir, visit);
-    return visit != NULL;
+    struct zn_log_job *log_job = (struct zn_log_job *)zn_worker_take(&dir->unopened_worker);
+    if (log_job)
+        log_job->end(dir, log_job);
+    return log_job != NULL;
 }
 
 /* ---- completions ---- */
@@ -101,7 +103,7 @@ struct zn_store_completion *zn_jobs_notice(struct zn_store *store,
     struct zn_completions *completions = &store->completions;
     assert(completions->n < ZN_STORE_COMPLETIONS_MAX);
     struct zn_store_completion *completion = &completions->at[completions->n++];
-    if (store->stores && store->resident && !store->is_listed_as_due) {
+    if (store->stores && store->slot && !store->is_listed_as_due) {
         store->is_listed_as_due = true;
         store->next_due = store->stores->due;
         store->stores->due = store;
@@ -125,35 +127,35 @@ struct zn_store_completion *zn_jobs_complete(struct zn_store *store,
 
 void zn_jobs_broadcast(struct zn_directory *dir, const struct zn_store_completion *notice)
 {
-    for (struct zn_resident *resident = dir->residents; resident; resident = resident->next) {
-        if (!zn_resident_runs(resident))
+    for (struct zn_log_slot *slot = dir->slots; slot; slot = slot->next) {
+        if (!zn_log_slot_runs(slot))
             continue;
-        if (notice->type == ZN_STORE_SCRUBBED && resident->store->options.pool)
+        if (notice->type == ZN_STORE_SCRUBBED && slot->store->options.pool)
             continue; /* it would only wake them all */
-        struct zn_store_completion *copy = zn_jobs_notice(resident->store, notice->type, NULL);
+        struct zn_store_completion *copy = zn_jobs_notice(slot->store, notice->type, NULL);
         *copy = *notice;
         copy->is_shared = true;
     }
 }
 
-struct zn_fault zn_fault_located(const struct zn_fault *fault, const struct zn_resident *resident)
+struct zn_fault zn_fault_located(const struct zn_fault *fault, const struct zn_log_slot *slot)
 {
     struct zn_fault located = *fault;
     struct zn_datafile file;
     if (zn_datafile_parse(fault->file, ZN_IN_SUBDIRECTORY, &file))
         snprintf(located.file, sizeof located.file, "%s/%s",
-                 zn_datafile_subdirectory(resident->name).name, file.name);
+                 zn_datafile_subdirectory(slot->name).name, file.name);
     return located;
 }
 
-void zn_jobs_notice_of(struct zn_directory *dir, const struct zn_resident *resident,
+void zn_jobs_notice_of(struct zn_directory *dir, const struct zn_log_slot *slot,
                        enum zn_store_completion_type type, const struct zn_fault *fault)
 {
-    const struct zn_resident *teller = dir->residents;
-    while (teller && !zn_resident_runs(teller))
+    const struct zn_log_slot *teller = dir->slots;
+    while (teller && !zn_log_slot_runs(teller))
         teller = teller->next;
     if (teller)
-        zn_jobs_notice(teller->store, type, NULL)->fault = zn_fault_located(fault, resident);
+        zn_jobs_notice(teller->store, type, NULL)->fault = zn_fault_located(fault, slot);
 }
 
 /* ---- the back-off ---- */

@@ -29,7 +29,7 @@ static void metadata_written(struct zn_store *store, struct zn_file_job *job)
     unsigned parts = writer->job.change.parts;
     writer->job.change.parts = 0;
     if (job->rc == 0 && (parts & ZN_METADATA_REWRITE))
-        zn_bad_files_metadata_written(store);
+        zn_damaged_files_metadata_written(store);
     zn_jobs_track(store, ZN_WORK_METADATA, job);
     if (parts & ZN_METADATA_BOOTSTRAP)
         zn_jobs_complete(store, ZN_STORE_BOOTSTRAP_SAVED, job);

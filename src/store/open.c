@@ -20,10 +20,10 @@ static int read_subdirectory(struct zn_store *store, const char *replica, struct
 
 static int move_in(struct zn_store *store, const struct zn_claim *claim, struct zn_fault *fault)
 {
-    struct zn_resident *resident = zn_directory_resident(store->dir, store->options.log);
-    if (!resident)
+    struct zn_log_slot *slot = zn_directory_slot(store->dir, store->options.log);
+    if (!slot)
         return zn_fault_io(fault, "", ENOMEM);
-    if (resident->store) {
+    if (slot->store) {
         zn_fault_refused(fault, "", "this node has the log open: give each log a name of its own");
         fault->code = ZMQNET_ESTATE;
         return fault->code;
@@ -32,12 +32,12 @@ static int move_in(struct zn_store *store, const struct zn_claim *claim, struct 
     if (zn_logdir_claim(&store->files, claim, fault) != 0)
         return fault->code;
     if (is_new) {
-        resident->storage_id = store->files.metadata.storage_id;
-        zn_history_free(&resident->history);
+        slot->storage_id = store->files.metadata.storage_id;
+        zn_history_free(&slot->history);
     }
-    resident->store = store;
-    resident->was_opened = true;
-    store->resident = resident;
+    slot->store = store;
+    slot->was_opened = true;
+    store->slot = slot;
     if (fault->code != 0)
         zn_jobs_notice(store, ZN_STORE_LOSS, fault);
     return 0;
@@ -47,7 +47,7 @@ int zn_store_lock(struct zn_store *store, const struct zn_stores *others,
                   const struct zn_claim *claim, struct zn_fault *fault)
 {
     struct zn_fault of_manifest = {0}, removals = {0};
-    assert(!store->stores && !store->resident);
+    assert(!store->stores && !store->slot);
     zn_directory_release(&store->dir);
     int rc = zn_directory_acquire(&store->dir, others, store->options.path, fault);
     if (rc == 0 && !store->dir->is_locked) {
@@ -66,9 +66,9 @@ int zn_store_lock(struct zn_store *store, const struct zn_stores *others,
     if (rc == 0 && removals.code != 0)
         zn_jobs_notice(store, ZN_STORE_REMOVED, &removals);
     if (rc == 0 && of_manifest.code != 0)
-        zn_jobs_notice(store, ZN_STORE_BAD_COPY, &of_manifest);
+        zn_jobs_notice(store, ZN_STORE_DAMAGED_COPY, &of_manifest);
     if (rc == 0 && of_metadata.code != 0)
-        zn_jobs_notice(store, ZN_STORE_BAD_COPY, &of_metadata);
+        zn_jobs_notice(store, ZN_STORE_DAMAGED_COPY, &of_metadata);
     return rc;
 }
 
@@ -87,7 +87,7 @@ int zn_store_list_logs(const struct zn_store *store, void (*visit)(const char *l
         if (listing.files[i].kind == ZN_DATAFILE_SUBDIRECTORY)
             visit(zn_datafile_log(&listing.files[i]), arg);
     zn_listing_free(&listing);
-    for (const struct zn_resident *r = store->dir->residents; r; r = r->next)
+    for (const struct zn_log_slot *r = store->dir->slots; r; r = r->next)
         if (r->storage_id != 0)
             visit(r->name, arg);
     return rc;
@@ -96,8 +96,9 @@ int zn_store_list_logs(const struct zn_store *store, void (*visit)(const char *l
 bool zn_store_has_data(const struct zn_store *store)
 {
     const struct zn_metadata *metadata = zn_store_metadata(store);
-    return store->resident->history.n > 0 || metadata->snapshot_index > 0 || metadata->loss != 0 ||
-           metadata->bootstrap.log_exists || zn_store_is_waiting(store);
+    return store->slot->history.n > 0 || metadata->snapshot_index > 0 ||
+           metadata->loss_epoch != 0 || metadata->bootstrap.log_exists ||
+           zn_store_is_waiting(store);
 }
 
 int zn_store_rename(struct zn_store *store, const char *replica, struct zn_fault *fault)
@@ -115,7 +116,7 @@ int zn_store_restore(struct zn_store *store, const char *path, const struct zn_r
     return zn_snapshot_restore(&store->files, path, restorer, fault);
 }
 
-int zn_store_drop_bad_backup(struct zn_store *store, struct zn_fault *fault)
+int zn_store_drop_damaged_backup(struct zn_store *store, struct zn_fault *fault)
 {
     assert(!store->stores);
     struct zn_snapshot_reader copy = {.input.fd = -1};
@@ -168,7 +169,7 @@ static int load(struct zn_logdir *files, struct zn_recovery_job *job)
             .snapshot_program = zn_raft_configuration_program(snapshot.members),
             .snapshot_identity = {snapshot.label.log_id, 0, snapshot.label.generation},
             .is_snapshot_full = snapshot.has_program_state,
-            .loss = metadata->loss,
+            .loss_epoch = metadata->loss_epoch,
         };
         const struct zn_raft_partial_snapshot incoming = zn_snapshot_resume(files);
         if (reader->begin(metadata, &snapshot, &incoming, reader->records.arg) != 0)
@@ -202,7 +203,7 @@ static int load_or_quarantine(struct zn_logdir *files, struct zn_file_job *file_
     job->quarantine_cause.code = 0;
     job->loss_cause.code = 0;
     while (load(files, job) != 0) {
-        if (!zn_may_quarantine(fault, job->may_lose, &job->dispensable, &job->quarantine_cause))
+        if (!zn_may_quarantine(fault, job->may_lose, &job->quarantinable, &job->quarantine_cause))
             return fault->code;
         const struct zn_fault cause = *fault;
         if (zn_quarantine_log(files, cause.file, job->first_new, fault) != 0) {
@@ -230,20 +231,20 @@ static uint64_t first_new_segment(const struct zn_directory *dir)
 static bool prepare(struct zn_store *store)
 {
     struct zn_recovery_job *job = &store->opener.job;
-    const struct zn_resident *resident = store->resident;
-    job->dispensable = store->opener.wait.dispensable;
+    const struct zn_log_slot *slot = store->slot;
+    job->quarantinable = store->opener.wait.quarantinable;
     job->first_new = first_new_segment(store->dir);
     zn_history_free(&job->in_wal);
     /* Otherwise these are the records of another log with this name. */
-    bool has_runs = store->dir->has_wal && resident->storage_id == job->storage_id;
-    return zn_history_copy(&job->in_wal, &resident->history, 0, has_runs ? resident->history.n : 0);
+    bool has_runs = store->dir->has_wal && slot->storage_id == job->storage_id;
+    return zn_history_copy(&job->in_wal, &slot->history, 0, has_runs ? slot->history.n : 0);
 }
 
 /* From here on the store takes records. */
 static void adopt_log(struct zn_store *store)
 {
     struct zn_recovery_job *job = &store->opener.job;
-    struct zn_resident *resident = store->resident;
+    struct zn_log_slot *slot = store->slot;
     assert(!store->has_log);
     store->has_log = true;
     store->moved_end = job->moved_end;
@@ -251,11 +252,11 @@ static void adopt_log(struct zn_store *store)
     store->opener.has_quarantine = job->has_quarantine;
     zn_store_adopt_snapshot(store, &job->recovered.snapshot);
     zn_history_free(&job->in_wal);
-    if (!resident)
+    if (!slot)
         return;
-    zn_history_free(&resident->history);
-    resident->history = job->history;
-    resident->storage_id = job->storage_id;
+    zn_history_free(&slot->history);
+    slot->history = job->history;
+    slot->storage_id = job->storage_id;
     job->history = (struct zn_history){0};
     store->dir->compactor.is_due = true;
 }
@@ -280,9 +281,9 @@ static void wait_for_file(struct zn_store *store, const struct zn_fault *fault)
         zn_jobs_notice(store, ZN_STORE_UNREADABLE, NULL);
 }
 
-/* ---- at a start ---- */
+/* ---- at startup ---- */
 
-/* The WAL is settled only after the log is read, so a start that fails has written nothing. */
+/* The WAL is settled only after the log is read, so a startup that fails has written nothing. */
 static int recover(struct zn_store *store, bool has_log, struct zn_fault *fault)
 {
     struct zn_directory *dir = store->dir;
@@ -301,8 +302,8 @@ static int recover(struct zn_store *store, bool has_log, struct zn_fault *fault)
     if (zn_wal_recovery_settle(dir, fault) != 0)
         return fault->code;
     if (!has_log) { /* any records under its name are those of another subdirectory */
-        store->resident->storage_id = job->storage_id;
-        zn_history_free(&store->resident->history);
+        store->slot->storage_id = job->storage_id;
+        zn_history_free(&store->slot->history);
         return 0;
     }
     store->opener.awaits_wal = !dir->has_wal;
@@ -391,7 +392,7 @@ static void retried(struct zn_store *store, struct zn_file_job *job)
 static bool can_retry(const struct zn_store *store)
 {
     return store->dir->has_wal && !store->opener.is_busy &&
-           store->dir->compactor.moving != store->resident;
+           store->dir->compactor.moving != store->slot;
 }
 
 void zn_opener_retry_if_due(struct zn_store *store)
@@ -410,7 +411,7 @@ void zn_store_give_up_file(struct zn_store *store)
         zn_wal_recovery_give_up_if_agreed(store->dir);
     } else if (can_retry(store) && opener->wait.failures_n >= ZN_UNREADABLE_TRIES) {
         ZN_SOMETIMES(true, "a leader lets a replica give up an unreadable file");
-        opener->wait.dispensable = opener->wait.unreadable;
+        opener->wait.quarantinable = opener->wait.unreadable;
         start(store, load_or_quarantine, retried);
     }
 }
@@ -439,8 +440,8 @@ static int create(struct zn_logdir *files, struct zn_file_job *file_job)
 static void created(struct zn_store *store, struct zn_file_job *job)
 {
     store->opener.is_busy = false;
-    if (job->rc == 0 && store->resident)
-        store->resident->storage_id = store->opener.job.storage_id;
+    if (job->rc == 0 && store->slot)
+        store->slot->storage_id = store->opener.job.storage_id;
     zn_jobs_complete(store, ZN_STORE_CREATED, job);
 }
 
@@ -448,17 +449,17 @@ void zn_store_create(struct zn_store *store, const struct zn_store *neighbour,
                      const struct zn_claim *claim, const struct zn_recovery_reader *reader)
 {
     struct zn_recovery_job *job = &store->opener.job;
-    if (!store->resident) {
-        struct zn_resident *resident = zn_directory_resident(neighbour->dir, store->options.log);
-        if (!resident) {
+    if (!store->slot) {
+        struct zn_log_slot *slot = zn_directory_slot(neighbour->dir, store->options.log);
+        if (!slot) {
             job->job.rc = zn_fault_io(&job->job.fault, "", ENOMEM);
             zn_jobs_complete(store, ZN_STORE_CREATED, &job->job);
             return;
         }
-        assert(!resident->store && resident->history.n == 0);
-        resident->store = store;
-        resident->was_opened = true;
-        store->resident = resident;
+        assert(!slot->store && slot->history.n == 0);
+        slot->store = store;
+        slot->was_opened = true;
+        store->slot = slot;
         store->dir = neighbour->dir;
         store->files.parent = &store->dir->files;
         store->files.file = zn_datafile_subdirectory(store->options.log);
@@ -480,11 +481,11 @@ static int delete (struct zn_logdir *files, struct zn_file_job *job)
 /* Only now may its records go: a log that came back without some would break its promises. */
 static void deleted(struct zn_store *store, struct zn_file_job *job)
 {
-    struct zn_resident *resident = store->resident;
-    if (job->rc == 0 && resident) {
-        zn_history_free(&resident->history);
-        resident->storage_id = 0;
-        resident->is_deleting = false;
+    struct zn_log_slot *slot = store->slot;
+    if (job->rc == 0 && slot) {
+        zn_history_free(&slot->history);
+        slot->storage_id = 0;
+        slot->is_deleting = false;
     }
     zn_jobs_complete(store, ZN_STORE_DELETED, job);
 }
@@ -492,12 +493,12 @@ static void deleted(struct zn_store *store, struct zn_file_job *job)
 void zn_store_delete(struct zn_store *store)
 {
     assert(store->is_stopped && zn_worker_is_idle(&store->worker));
-    if (!store->resident) { /* it has never had any */
+    if (!store->slot) { /* it has never had any */
         zn_jobs_notice(store, ZN_STORE_DELETED, NULL);
         return;
     }
-    assert(!store->resident->is_in_batch);
-    store->resident->is_deleting = true;
+    assert(!store->slot->is_in_batch);
+    store->slot->is_deleting = true;
     zn_jobs_submit(store, &store->opener.job.job, delete, deleted);
 }
 

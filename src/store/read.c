@@ -10,7 +10,7 @@ bool zn_store_has_entry(const struct zn_store *store, uint64_t index, uint64_t l
 {
     size_t position;
     uint64_t end;
-    return zn_history_find(&store->resident->history, index, last, &position, &end);
+    return zn_history_find(&store->slot->history, index, last, &position, &end);
 }
 
 static int read_entries(struct zn_logdir *files, struct zn_file_job *job)
@@ -27,8 +27,8 @@ static int read_entries(struct zn_logdir *files, struct zn_file_job *job)
 static void entries_read(struct zn_store *store, struct zn_file_job *job)
 {
     struct zn_entries_read *read = (struct zn_entries_read *)job;
-    if (store->resident && read->run.runs[0].kind == ZN_DATAFILE_SEGMENT)
-        zn_compactor_unpin(store->dir, store->resident, &read->pin);
+    if (store->slot && read->run.runs[0].kind == ZN_DATAFILE_SEGMENT)
+        zn_compactor_unpin(store->dir, store->slot, &read->pin);
     zn_history_free(&read->run);
     read->is_given_up = job->rc != 0 && zn_store_judge_read(store, &job->fault);
     if (job->rc != 0 && read->is_replay)
@@ -38,7 +38,7 @@ static void entries_read(struct zn_store *store, struct zn_file_job *job)
 
 bool zn_store_read_entries(struct zn_store *store, struct zn_entries_read *read, uint64_t last)
 {
-    const struct zn_history *history = &store->resident->history;
+    const struct zn_history *history = &store->slot->history;
     size_t position;
     bool is_found = zn_history_find(history, read->wal.first, last, &position, &read->end);
     assert(is_found);
@@ -48,7 +48,7 @@ bool zn_store_read_entries(struct zn_store *store, struct zn_entries_read *read,
         return false;
     }
     if (history->runs[position].kind == ZN_DATAFILE_SEGMENT)
-        zn_compactor_pin(store->resident, &read->pin, history->runs[position].number);
+        zn_compactor_pin(store->slot, &read->pin, history->runs[position].number);
     zn_jobs_submit(store, &read->job, read_entries, entries_read);
     return true;
 }

@@ -15,7 +15,7 @@ uint64_t zn_store_snapshot_index(const struct zn_store *store)
 void zn_store_adopt_snapshot(struct zn_store *store, const struct zn_raft_snapshot *snapshot)
 {
     assert(snapshot->index >= store->snapshots.latest_index);
-    zn_bad_files_snapshot_replaced(store);
+    zn_damaged_files_snapshot_replaced(store);
     store->snapshots.latest_index = snapshot->index;
     store->snapshots.latest_bytes = snapshot->bytes;
 }
@@ -31,8 +31,8 @@ void zn_make_room(struct zn_directory *dir, const struct zn_fault *fault)
 static void note_failed_take(struct zn_store *store, const struct zn_fault *fault)
 {
     if (fault->error == ENOENT)
-        store->bad.metadata = true; /* rewriting it shows whether the directory is gone */
-    if (store->resident)
+        store->damaged.metadata = true; /* rewriting it shows whether the directory is gone */
+    if (store->slot)
         zn_make_room(store->dir, fault);
 }
 
@@ -76,7 +76,7 @@ void zn_store_publish_snapshot(struct zn_store *store, const struct zn_raft_snap
     take->result = (struct zn_published){*snapshot, ZN_SNAPSHOT_FOR_COMPACTION};
     if (is_backup)
         take->result.purpose = ZN_SNAPSHOT_FOR_BACKUP;
-    else if (store->bad.snapshot_index != 0 || zn_store_bad_files(store).records)
+    else if (store->damaged.snapshot_index != 0 || zn_store_damaged_files(store).records)
         take->result.purpose = ZN_SNAPSHOT_FOR_REPAIR;
     take->error = error;
     zn_jobs_submit(store, &take->job, publish, published);
@@ -130,7 +130,7 @@ static void installed(struct zn_store *store, struct zn_file_job *job)
         zn_backoff_begin(&store->backoffs[ZN_WORK_INSTALL], store->now_us);
     else
         zn_jobs_track(store, ZN_WORK_INSTALL, job);
-    if (job->rc != 0 && store->resident)
+    if (job->rc != 0 && store->slot)
         zn_make_room(store->dir, &job->fault);
     zn_jobs_complete(store, ZN_STORE_SNAPSHOT_INSTALLED, job)->configuration =
         store->snapshots.install.configuration;
@@ -201,13 +201,13 @@ static void compact_step_done(struct zn_store *store, struct zn_file_job *file_j
     if (file_job->rc == 0) {
         if (store->snapshots.oldest_moved < job->compaction.oldest_moved)
             store->snapshots.oldest_moved = job->compaction.oldest_moved;
-        zn_bad_files_compacted(store, job->compaction.oldest_moved);
+        zn_damaged_files_compacted(store, job->compaction.oldest_moved);
     }
     if (job->compaction.has_more && !store->is_stopped) {
         zn_jobs_submit(store, file_job, compact_step, compact_step_done);
         return;
     }
-    if (store->resident)
+    if (store->slot)
         store->dir->wal.free_bytes = job->free_bytes;
     assert(store->snapshots.compactions_n > 0);
     store->snapshots.compactions_n--;
@@ -217,7 +217,7 @@ static void compact_step_done(struct zn_store *store, struct zn_file_job *file_j
 /* Of the first file of moved records from this position on; or of the one that is made next. */
 static uint64_t moved_number(const struct zn_store *store, size_t position)
 {
-    const struct zn_history *history = &store->resident->history;
+    const struct zn_history *history = &store->slot->history;
     if (position < history->n && history->runs[position].kind == ZN_DATAFILE_MOVED)
         return history->runs[position].number;
     return store->moved_end;
@@ -225,8 +225,8 @@ static uint64_t moved_number(const struct zn_store *store, size_t position)
 
 static void compact_history(struct zn_store *store)
 {
-    zn_history_compact(&store->resident->history, store->snapshots.latest_index,
-                       store->snapshots.kept_bytes, zn_bad_files_count_runs(store));
+    zn_history_compact(&store->slot->history, store->snapshots.latest_index,
+                       store->snapshots.kept_bytes, zn_damaged_files_count_runs(store));
     store->dir->compactor.is_due = true;
 }
 
@@ -236,7 +236,7 @@ static struct compaction_job *new_compaction(const struct zn_store *store)
     struct compaction_job *job = calloc(1, sizeof *job);
     if (job) {
         job->compaction.oldest_moved = moved_number(store, 0);
-        job->compaction.moved_first = moved_number(store, store->resident->history.covered_n);
+        job->compaction.moved_first = moved_number(store, store->slot->history.covered_n);
     }
     return job;
 }
@@ -262,8 +262,8 @@ bool zn_store_compact(struct zn_store *store, uint64_t kept_bytes, const uint64_
 {
     assert(store->has_log);
     assert(in_use_n <= ZN_SNAPSHOTS_IN_USE_MAX);
-    if (!store->resident)
-        return true; /* the next start does it */
+    if (!store->slot)
+        return true; /* the next startup does it */
     store->snapshots.kept_bytes = kept_bytes;
     compact_history(store);
     struct compaction_job *job = new_compaction(store);
@@ -271,7 +271,7 @@ bool zn_store_compact(struct zn_store *store, uint64_t kept_bytes, const uint64_
         return false;
     struct zn_compaction *compaction = &job->compaction;
     compaction->snapshot_index = store->snapshots.latest_index;
-    compaction->bad_snapshot = store->bad.last_snapshot_index;
+    compaction->damaged_snapshot = store->damaged.last_snapshot_index;
     for (size_t i = 0; i < in_use_n; i++)
         compaction->in_use[i] = in_use[i];
     compaction->in_use_n = in_use_n;
@@ -281,6 +281,6 @@ bool zn_store_compact(struct zn_store *store, uint64_t kept_bytes, const uint64_
 
 struct zn_wal_saving zn_store_saving(const struct zn_store *store, uint64_t index)
 {
-    return zn_wal_saving(&store->dir->wal, &store->resident->history, store->snapshots.latest_index,
+    return zn_wal_saving(&store->dir->wal, &store->slot->history, store->snapshots.latest_index,
                          index);
 }

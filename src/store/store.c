@@ -22,7 +22,7 @@ struct zn_store *zn_store_open(const struct zn_store_options *options)
 
 void zn_store_attach(struct zn_store *store, struct zn_stores *stores)
 {
-    assert(!store->stores && store->resident);
+    assert(!store->stores && store->slot);
     store->stores = stores;
     zn_directory_attach(store->dir, stores);
     if (store->options.pool)
@@ -31,7 +31,7 @@ void zn_store_attach(struct zn_store *store, struct zn_stores *stores)
 
 void zn_store_set_clofork(const struct zn_store *store, bool clofork)
 {
-    if (!store->resident)
+    if (!store->slot)
         return;
     zn_fd_set_clofork(store->files.fd, clofork);
     zn_datadir_set_clofork(&store->dir->files, clofork);
@@ -82,20 +82,20 @@ void zn_store_tick(struct zn_store *store, uint64_t now_us)
         zn_opener_retry_if_due(store);
         return;
     }
-    /* Each start writes records, and without new entries no snapshot would come. */
+    /* Each startup writes records, and without new entries no snapshot would come. */
     if (store->has_log && store->scrubber.next_us == 0)
         zn_snapshot_files_compact_records(store);
-    zn_bad_files_check_subdirectory(store);
-    if (store->bad.metadata)
+    zn_damaged_files_check_subdirectory(store);
+    if (store->damaged.metadata)
         zn_metadata_writer_rewrite(store);
     zn_scrubber_tick_log(store);
 }
 
 uint64_t zn_store_rests_until_us(const struct zn_store *store)
 {
-    bool has_work = !store->has_log || store->resident->is_in_batch ||
-                    store->opener.has_quarantine || zn_bad_files_any(zn_store_bad_files(store)) ||
-                    store->bad.subdirectory;
+    bool has_work = !store->has_log || store->slot->is_in_batch || store->opener.has_quarantine ||
+                    zn_damaged_files_any(zn_store_damaged_files(store)) ||
+                    store->damaged.subdirectory;
     return has_work ? 0 : store->scrubber.next_us;
 }
 
@@ -109,12 +109,12 @@ struct zn_store_status zn_store_status(const struct zn_store *store)
         .is_compacting = store->snapshots.compactions_n > 0,
         .has_quarantine = store->opener.has_quarantine,
     };
-    if (!store->resident)
+    if (!store->slot)
         return status;
     const struct zn_directory *dir = store->dir;
     status.used_bytes += atomic_load(&dir->files.used_bytes);
     status.free_bytes = dir->wal.free_bytes;
-    status.is_appending = store->resident->is_in_batch;
+    status.is_appending = store->slot->is_in_batch;
     status.is_compacting |=
         dir->compactor.is_deleting ||
         (dir->has_wal && dir->compactor.is_due && !zn_directory_backs_off(dir, ZN_WORK_COMPACTION));
@@ -123,7 +123,7 @@ struct zn_store_status zn_store_status(const struct zn_store *store)
 
 int zn_store_error(const struct zn_store *store, uint64_t now_us)
 {
-    if (!store->resident)
+    if (!store->slot)
         return 0;
     const struct zn_directory *dir = store->dir;
     const struct zn_appender *appender = &dir->appender;
@@ -133,7 +133,7 @@ int zn_store_error(const struct zn_store *store, uint64_t now_us)
         return store->opener.wait.unreadable.error;
     if (!store->has_log)
         return 0;
-    if (dir->bad.directory || store->bad.subdirectory)
+    if (dir->damaged.directory || store->damaged.subdirectory)
         return ENOENT;
     if (appender->batch.records_n > 0 && now_us >= appender->batch_us + ZN_RAFT_ELECTION_US)
         return appender->last_error != 0 ? appender->last_error : ETIMEDOUT;
@@ -146,7 +146,7 @@ int zn_store_error(const struct zn_store *store, uint64_t now_us)
 
 struct zn_datafile zn_store_place(const struct zn_store *store)
 {
-    const struct zn_resident *first = store->dir ? store->dir->residents : NULL;
+    const struct zn_log_slot *first = store->dir ? store->dir->slots : NULL;
     if (!first || !first->next)
         return (struct zn_datafile){0};
     return zn_datafile_subdirectory(store->options.log);
@@ -167,9 +167,9 @@ void zn_store_assert_invariants(const struct zn_store *store)
     assert(!store->has_log || !zn_store_is_waiting(store));
     /* What the metadata should say waits only behind a job. */
     assert(store->metadata.wanted.parts == 0 || store->metadata.job.change.parts != 0);
-    if (!store->resident)
+    if (!store->slot)
         return;
-    const struct zn_history *history = &store->resident->history;
+    const struct zn_history *history = &store->slot->history;
     assert(!store->has_log || store->dir->has_wal);
     /* The last record has term and vote. */
     assert(history->covered_n == 0 || history->covered_n < history->n);
@@ -183,7 +183,7 @@ void zn_store_stop(struct zn_store *store) { store->is_stopped = true; }
 bool zn_store_is_idle(const struct zn_store *store)
 {
     return zn_worker_is_idle(&store->worker) &&
-           (!store->resident || zn_directory_can_spare(store->dir, store));
+           (!store->slot || zn_directory_can_spare(store->dir, store));
 }
 
 void zn_store_drain(struct zn_store *store)

@@ -13,13 +13,13 @@
 /* ---- what it has in common with the recovery of a log ---- */
 
 bool zn_may_quarantine(const struct zn_fault *fault, bool may_lose,
-                       const struct zn_fault *dispensable, const struct zn_fault *cause)
+                       const struct zn_fault *quarantinable, const struct zn_fault *cause)
 {
     if (fault->code == ZMQNET_EPROTO)
         return may_lose;
     bool is_first = cause->code == 0; /* a leader's permission is for one file */
-    return is_first && fault->is_unreadable && dispensable->code != 0 &&
-           strcmp(fault->file, dispensable->file) == 0;
+    return is_first && fault->is_unreadable && quarantinable->code != 0 &&
+           strcmp(fault->file, quarantinable->file) == 0;
 }
 
 void zn_mention_quarantine(struct zn_fault *fault, const char *when, const struct zn_fault *cause)
@@ -39,12 +39,12 @@ bool zn_wait_note_failure(struct zn_wait *wait, struct zn_backoff *backoff,
     wait->unreadable = *fault;
     wait->failures_n++;
     /* If it has failed even with a leader's permission, asking again at once would spin. */
-    bool had_permission = wait->dispensable.code != 0;
-    wait->dispensable.code = 0;
+    bool had_permission = wait->quarantinable.code != 0;
+    wait->quarantinable.code = 0;
     return wait->failures_n >= ZN_UNREADABLE_TRIES && !had_permission;
 }
 
-/* ---- at a start, or in the worker ---- */
+/* ---- at startup, or in the worker ---- */
 
 /* Ends, since each quarantine leaves fewer files to read. */
 static int scan_or_quarantine(struct zn_datadir *files, struct zn_scan_job *job)
@@ -52,7 +52,7 @@ static int scan_or_quarantine(struct zn_datadir *files, struct zn_scan_job *job)
     struct zn_fault *fault = &job->job.fault;
     job->quarantine_cause.code = 0;
     while (zn_wal_scan(&job->wal, &job->index, files, fault) != 0) {
-        if (!zn_may_quarantine(fault, job->may_lose, &job->dispensable, &job->quarantine_cause))
+        if (!zn_may_quarantine(fault, job->may_lose, &job->quarantinable, &job->quarantine_cause))
             return fault->code;
         const struct zn_fault cause = *fault;
         if (zn_quarantine_wal(files, cause.file, fault) != 0) {
@@ -81,11 +81,11 @@ static void adopt_wal(struct zn_directory *dir)
     dir->has_wal = true;
     dir->wal = job->wal;
     job->wal = ZN_WAL_CLOSED;
-    for (struct zn_resident *resident = dir->residents; resident; resident = resident->next) {
-        struct zn_indexed_log *log = zn_wal_index_find(&job->index, resident->storage_id);
-        zn_history_free(&resident->history);
+    for (struct zn_log_slot *slot = dir->slots; slot; slot = slot->next) {
+        struct zn_indexed_log *log = zn_wal_index_find(&job->index, slot->storage_id);
+        zn_history_free(&slot->history);
         if (log) {
-            resident->history = log->history;
+            slot->history = log->history;
             log->history = (struct zn_history){0};
         }
     }
@@ -102,14 +102,14 @@ static void note_quarantine(struct zn_directory *dir)
     if (cause->code == 0)
         return;
     zn_jobs_broadcast(dir, &(struct zn_store_completion){ZN_STORE_QUARANTINED, .fault = *cause});
-    for (struct zn_resident *resident = dir->residents; resident; resident = resident->next)
-        if (resident->store)
-            resident->store->opener.has_told_loss = true;
+    for (struct zn_log_slot *slot = dir->slots; slot; slot = slot->next)
+        if (slot->store)
+            slot->store->opener.has_told_loss = true;
 }
 
-static bool awaits_wal(const struct zn_resident *resident)
+static bool awaits_wal(const struct zn_log_slot *slot)
 {
-    return zn_resident_runs(resident) && resident->store->opener.awaits_wal;
+    return zn_log_slot_runs(slot) && slot->store->opener.awaits_wal;
 }
 
 static void wait_for_file(struct zn_directory *dir, const struct zn_fault *fault)
@@ -117,16 +117,16 @@ static void wait_for_file(struct zn_directory *dir, const struct zn_fault *fault
     bool must_ask =
         zn_wait_note_failure(&dir->recovery.wait, &dir->backoffs[ZN_WORK_RECOVERY], fault);
     zn_jobs_track_wal(dir, ZN_WORK_RECOVERY, fault->code, fault);
-    for (struct zn_resident *resident = dir->residents; resident; resident = resident->next) {
-        if (!awaits_wal(resident))
+    for (struct zn_log_slot *slot = dir->slots; slot; slot = slot->next) {
+        if (!awaits_wal(slot))
             continue;
-        resident->store->opener.can_do_without = false;
+        slot->store->opener.can_do_without = false;
         if (must_ask)
-            zn_jobs_notice(resident->store, ZN_STORE_UNREADABLE, NULL);
+            zn_jobs_notice(slot->store, ZN_STORE_UNREADABLE, NULL);
     }
 }
 
-/* ---- at a start ---- */
+/* ---- at startup ---- */
 
 static int wait_or_fail(struct zn_directory *dir, const struct zn_fault *fault)
 {
@@ -171,9 +171,9 @@ int zn_wal_recovery_settle(struct zn_directory *dir, struct zn_fault *fault)
 static void fail_waiting_logs(struct zn_directory *dir, const struct zn_wal_job *job)
 {
     zn_backoff_begin(&dir->backoffs[ZN_WORK_RECOVERY], dir->now_us);
-    for (struct zn_resident *resident = dir->residents; resident; resident = resident->next)
-        if (awaits_wal(resident))
-            zn_jobs_notice(resident->store, ZN_STORE_RECOVERED, &job->fault)->rc = job->rc;
+    for (struct zn_log_slot *slot = dir->slots; slot; slot = slot->next)
+        if (awaits_wal(slot))
+            zn_jobs_notice(slot->store, ZN_STORE_RECOVERED, &job->fault)->rc = job->rc;
 }
 
 static void retried(struct zn_directory *dir, struct zn_wal_job *job)
@@ -200,15 +200,15 @@ static void retry(struct zn_directory *dir)
     struct zn_wal_recovery *recovery = &dir->recovery;
     assert(!dir->has_wal && !recovery->is_busy);
     recovery->is_busy = true;
-    recovery->job.dispensable = recovery->wait.dispensable;
+    recovery->job.quarantinable = recovery->wait.quarantinable;
     zn_jobs_submit_wal(dir, &recovery->job.job, recover, retried);
 }
 
 /* As at a replica that no shard is placed on. No leader would ever be asked. */
 static bool serves_no_log(const struct zn_directory *dir)
 {
-    for (const struct zn_resident *resident = dir->residents; resident; resident = resident->next)
-        if (resident->store ? awaits_wal(resident) : resident->storage_id != 0)
+    for (const struct zn_log_slot *slot = dir->slots; slot; slot = slot->next)
+        if (slot->store ? awaits_wal(slot) : slot->storage_id != 0)
             return false;
     return true;
 }
@@ -226,10 +226,10 @@ void zn_wal_recovery_give_up_if_agreed(struct zn_directory *dir)
     struct zn_wal_recovery *recovery = &dir->recovery;
     if (recovery->is_busy || recovery->wait.failures_n < ZN_UNREADABLE_TRIES)
         return;
-    for (struct zn_resident *resident = dir->residents; resident; resident = resident->next)
-        if (awaits_wal(resident) && !resident->store->opener.can_do_without)
+    for (struct zn_log_slot *slot = dir->slots; slot; slot = slot->next)
+        if (awaits_wal(slot) && !slot->store->opener.can_do_without)
             return;
     ZN_SOMETIMES(true, "the leaders let a replica give up an unreadable segment");
-    recovery->wait.dispensable = recovery->wait.unreadable;
+    recovery->wait.quarantinable = recovery->wait.unreadable;
     retry(dir);
 }

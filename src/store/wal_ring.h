@@ -1,14 +1,16 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * The WAL writes of a node's data directories, through one io_uring.
+ * Writes the WALs of all data directories of a node through one io_uring.
  *
- * They go in rounds, each write to its own file, and the next round begins when the last one has
- * completed. So the disk needs one or two flushes for all of them, and their acknowledgements and
- * new entries leave together, too. Without rounds, 16 WALs would take half as many appends.
+ * The writes are submitted in rounds. A round has at most one write for each WAL, and the next
+ * round starts when all its writes have completed. So the disk needs only one or two flushes for
+ * the whole round, and the resulting messages leave together too. Without rounds, 16 WALs would
+ * sustain half as many appends.
  *
- * Linux ties a write to the thread that submits it. So only a thread of our own does: the node's,
- * or a worker if the program drives the node. The program's thread may exit or hand the node over
- * during a write; and a ring that is open to all threads would interrupt its system calls.
+ * Linux ties a write to the thread that submits it. So only the library's own threads submit
+ * writes: the node's thread, or a worker if the program drives the node. The program's thread is
+ * unsuitable, because it may exit or hand over the node during a write. A ring that is open to all
+ * threads would also interrupt the program's system calls.
  */
 #ifndef ZN_STORE_WAL_RING_H
 #define ZN_STORE_WAL_RING_H
@@ -22,24 +24,25 @@
 
 /* What the ring needs of the event loop. */
 struct zn_ring_loop {
-    bool (*has_thread)(void *arg);   /* of our own; asked once it runs */
-    int (*watch)(void *arg, int fd); /* the loop is to wake at each edge of it; returns 0 if so */
-    void (*wake)(void *arg);         /* from another thread */
+    bool (*has_thread)(void *arg); /* whether the library owns the loop's thread */
+    /* Wakes the loop at each edge of `fd`; returns 0 on success. */
+    int (*watch)(void *arg, int fd);
+    void (*wake)(void *arg); /* called from another thread */
     void *arg;
 };
 
-/* All zero but for `loop`: ready for use. */
+/* A ring is ready for use when `loop` is set and all other fields are zero. */
 struct zn_wal_ring {
     struct zn_ring_loop loop;
     enum {
         ZN_RING_UNUSED,
         ZN_RING_IN_LOOP,
-        ZN_RING_IN_WORKER, /* during its job, that has `uring` and `round` */
+        ZN_RING_IN_WORKER, /* the job owns `uring` and `round` while it runs */
     } mode;
     struct zn_uring *uring;
     bool is_refused;        /* io_uring cannot be used */
     unsigned writes_n;      /* in flight */
-    uint64_t last_write_us; /* when the last one began */
+    uint64_t last_write_us; /* when the last write started */
 
     struct zn_worker worker;
     struct zn_job job;
@@ -50,17 +53,18 @@ struct zn_wal_ring {
     } round[ZN_RING_WRITES_MAX];
 };
 
-/* From the loop, like all functions here. The first call opens the ring. A WAL has one write
- * at a time. Returns false where io_uring is refused, as in Docker's default profile: nothing was
- * written, and nothing will be. */
+/* All these functions must be called in the loop. This one adds a write to the round, and opens the
+ * ring on its first call. Each WAL may have only one write in flight. Returns false if io_uring is
+ * unavailable, as in Docker's default profile. In that case nothing was written, and the ring will
+ * never write anything. */
 bool zn_wal_ring_write(struct zn_wal_ring *ring, const struct zn_wal_write *write, void *tag);
-/* After the last write of a round. */
+/* Call this after adding the last write of a round. */
 void zn_wal_ring_end_round(struct zn_wal_ring *ring);
-/* The tag of a completed write; NULL: there is none, or others of its round are still in flight.
- * *result: as of pwrite(), with a negative errno. */
+/* Returns the tag of a completed write. Returns NULL if there is none, or if other writes of its
+ * round are still in flight. *result is the number of bytes written, or a negative errno. */
 void *zn_wal_ring_take_completed(struct zn_wal_ring *ring, int *result);
-/* In the loop's thread, after its end: waits for the writes in flight, discards their results,
- * and closes the ring. */
+/* Call this in the loop's thread after the loop has ended. Waits for the writes in flight, discards
+ * their results, and closes the ring. */
 void zn_wal_ring_drain(struct zn_wal_ring *ring);
 
 #endif

@@ -226,7 +226,7 @@ static void forge_directory(enum way way)
     assert(zn_datadir_open(&dir, directory, &fault) == 0 && zn_datadir_lock(&dir, &fault) == 0);
     assert(zn_logdir_read(&log, &dir, "", &fault) == 0);
     assert(zn_logdir_claim(&log, &(struct zn_claim){.replica = "ann"}, &fault) == 0);
-    dir.manifest.wal_id = dir.tenants.at[0].storage_id = log.metadata.storage_id = MEMBER_ID;
+    dir.manifest.wal_id = dir.entries.at[0].storage_id = log.metadata.storage_id = MEMBER_ID;
     dir.manifest.last_segment = way == FROM_LEADER ? 0 : 2;
     assert(zn_datadir_update(&dir, dir.manifest, &fault) == 0);
     log.metadata.origin = (struct zn_log_origin){.group_id = LOG_ID, .members = configuration()};
@@ -381,9 +381,9 @@ static bool inspects_as_sound(const char *path)
     struct zn_inspection x = {.wanted_last = UINT64_MAX};
     struct zn_fault fault;
     assert(zn_inspect(&x, path, &fault) == 0);
-    bool is_sound = x.is_sound;
+    bool is_valid = x.is_valid;
     zn_inspection_free(&x);
-    return is_sound;
+    return is_valid;
 }
 
 static void remove_file(const char *name, void *dir)
@@ -413,13 +413,13 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t n)
     }
 
     struct zmqnet_diag diag;
-    bool is_sound = inspects_as_sound(way == FROM_BACKUP ? backup : directory);
-    assert(is_sound || way != FROM_LEADER);
+    bool is_valid = inspects_as_sound(way == FROM_BACKUP ? backup : directory);
+    assert(is_valid || way != FROM_LEADER);
     is_answered = false;
     if (run_replica(way == WITH_PEER, way == FROM_BACKUP ? backup : NULL, &diag))
-        assert(is_sound || way == WITH_PEER);
+        assert(is_valid || way == WITH_PEER);
     else
-        assert(!is_sound || !strstr(diag.text, " is corrupt"));
+        assert(!is_valid || !strstr(diag.text, " is corrupt"));
     assert(is_answered || fuzz_left(&edits) > 0); /* or this target would reach little */
 
     assert(zn_fs_list(dir, remove_file, &dir) == 0 && rmdir(directory) == 0);

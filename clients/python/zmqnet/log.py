@@ -39,7 +39,7 @@ class Log:
     version             the highest version of the program's entries that this replica can apply.
                         It takes effect, as Entry.version, once all members announce it.
     announced_version   1..version; None: `version`. A lower one keeps a rollback possible.
-    replace             this replica joins an existing log, and never founds one.
+    replace             this replica joins an existing log, and never bootstraps one.
     restore             a file or directory from `zmqnet backup`, from which a new log begins.
     restore_other_log   that may be the backup of a log with another name.
     clients             clients of the mesh may append and read.

@@ -158,7 +158,7 @@ static void put_log_json(const struct zn_inspected_log *log, struct zn_text *out
 
 static void put_summary_json(const struct zn_inspection *x, struct zn_text *out)
 {
-    zn_json_add(out, "{'v':1,'ok':%hhd,'kind':%s", x->is_sound, kinds[x->kind]);
+    zn_json_add(out, "{'v':1,'ok':%hhd,'kind':%s", x->is_valid, kinds[x->kind]);
     zn_json_add(out, "'logs':[");
     for (size_t i = 0; i < x->logs_n; i++) {
         zn_json_add(out, "{");
@@ -269,7 +269,7 @@ static void inspect(const struct zn_options *o, struct zn_inspection *x)
                                 o->args[0], fault.what);
             zn_command_fail(o, ZN_PROBLEM_FAILED, "", "%s: %s", o->args[0], fault.what);
         }
-        if (x->is_sound || x->updates_n == updates_n || tries == TRIES)
+        if (x->is_valid || x->updates_n == updates_n || tries == TRIES)
             return;
         updates_n = x->updates_n;
         zn_inspection_free(x);
@@ -282,11 +282,11 @@ int zn_cmd_inspect(const struct zn_options *o)
     struct zn_text out = {0};
     struct zn_problem problem = {0};
     inspect(o, &x);
-    if (!x.is_sound)
+    if (!x.is_valid)
         zn_problem_set(&problem, ZN_PROBLEM_FAILED, "", "%s: not every file is sound", o->args[0]);
     if (o->json) {
         put_summary_json(&x, &out);
-        zn_problem_json_end(x.is_sound ? NULL : &problem, &out);
+        zn_problem_json_end(x.is_valid ? NULL : &problem, &out);
     } else {
         put_summary(&x, &out);
         if (o->entries)
@@ -295,7 +295,7 @@ int zn_cmd_inspect(const struct zn_options *o)
     zn_output_text(&out);
     if (o->entries)
         print_entries(&x, o);
-    if (!x.is_sound)
+    if (!x.is_valid)
         zn_output_problem(&problem);
     zn_inspection_free(&x);
     return problem.exit;

@@ -182,7 +182,8 @@ void sim_recipe_outvote(struct sim_host *host)
     cure_when_outvoted(host);
 }
 
-/* The third member returns to a dispute, whose entries only the leader's opponent still has. */
+/* The third member returns to a dispute, whose entries only the leader's disagreeing peer still
+ * has. */
 void sim_recipe_outvote_compacted_leader(struct sim_host *host)
 {
     struct sim_host *absent = sim_other_member(host);

@@ -19,7 +19,7 @@
 #include "sim/workload.h"
 #include "store/internal.h"
 
-#define REPLAYING_LEADER_US (4 * ZN_SECOND) /* outlasts any stale report of fitness */
+#define REPLAYING_LEADER_US (4 * ZN_SECOND) /* outlasts any stale report of health */
 #define RECENT_US (ZN_SECOND / 2)
 #define CLOCK_REPORT_US (4 * ZN_SECOND) /* without faults, a leader knows each clock after this */
 
@@ -188,7 +188,7 @@ static bool could_take_over(const struct watched *leader, const struct sim_host 
         return false;
     int slot = zn_raft_find(r, group->raft->state.member_id);
     return slot != ZN_RAFT_NO_SLOT && zn_raft_may_succeed(r, slot) && zn_raft_in_contact(r, slot) &&
-           zn_raft_has_caught_up(r, slot) && !r->tracker.peers[slot].fitness.is_impaired;
+           zn_raft_has_caught_up(r, slot) && !r->tracker.peers[slot].health_report.is_impaired;
 }
 
 static bool should_resign(const struct watched *watched)

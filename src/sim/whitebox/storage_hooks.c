@@ -30,7 +30,7 @@ static struct written_wal {
     bool gives_up_file; /* a sound one that it could not read; until recovery has succeeded */
     struct written_batch {
         const struct sim_inode *directory; /* NULL: there was none since the last start */
-        uint64_t loss, segment, offset;
+        uint64_t loss_epoch, segment, offset;
     } batch;
 } all_wals[SIM_REPLICAS_MAX][SIM_LOGS_MAX];
 
@@ -41,7 +41,7 @@ static struct written_log {
     bool gives_up_file;
     /* Digests of its records. */
     const struct sim_inode *directory; /* NULL: none is known */
-    uint64_t loss;
+    uint64_t loss_epoch;
     uint64_t durable;            /* of the last one; 0: it has none */
     uint64_t unsure[UNSURE_MAX]; /* a ring of those that were begun since */
     size_t unsure_n;
@@ -86,8 +86,8 @@ static bool is_in_quarantine(const struct sim_inode *directory, const char *name
 {
     for (size_t i = 0; i < directory->links.n; i++) {
         const char *link = directory->links.at[i].name;
-        const char *loss = strchr(link, '-');
-        const char *rest = loss ? strchr(loss + 1, '-') : NULL;
+        const char *loss_epoch = strchr(link, '-');
+        const char *rest = loss_epoch ? strchr(loss_epoch + 1, '-') : NULL;
         if (rest && strstr(link, "quarantine-") == link && strcmp(rest + 1, name) == 0)
             return true;
     }
@@ -148,7 +148,7 @@ static void check_segments(struct place place, const struct zn_manifest *manifes
 
 SIM_WRAP(zn_manifest_write);
 int __wrap_zn_manifest_write(int dir, struct zn_mirror *mirror, const struct zn_manifest *manifest,
-                             const struct zn_tenants *tenants, struct zn_fault *fault)
+                             const struct zn_manifest_entries *entries, struct zn_fault *fault)
 {
     struct written_wal *wal = wal_in(sim_fs_inode(dir));
     struct place place = {sim_fs_inode(dir), wal->gives_up_file, "the manifest comes to name it"};
@@ -156,7 +156,7 @@ int __wrap_zn_manifest_write(int dir, struct zn_mirror *mirror, const struct zn_
     place.when = "the manifest still names it";
     if (wal->process == sim_this_process())
         check_segments(place, &wal->manifest);
-    int rc = __real_zn_manifest_write(dir, mirror, manifest, tenants, fault);
+    int rc = __real_zn_manifest_write(dir, mirror, manifest, entries, fault);
     if (rc == 0) {
         place.when = "its update has succeeded";
         check_file(place, ZN_MANIFEST_NAME, 0, WHOLE);
@@ -285,7 +285,7 @@ static int note_durable(const struct zn_record *record, void *arg)
     const struct zn_record_visitor *visitor = arg;
     struct written_log *log = log_with(record->storage_id);
     log->directory = find(sim_path_of_subdirectory(sim_log_named(log->metadata.log)));
-    log->loss = log->metadata.loss;
+    log->loss_epoch = log->metadata.loss_epoch;
     log->durable = log->unsure[(log->unsure_n - 1) % UNSURE_MAX];
     log->unsure_n = 0;
     return visitor->take(record, visitor->arg);
@@ -307,8 +307,8 @@ void __wrap_zn_wal_written(struct zn_wal *wal, struct zn_batch *batch,
     struct written_wal *written = wal_in(directory);
     if (written->manifest.last_segment < segment->number)
         SIM_FAIL(DURABILITY, host, "%s takes a batch before the manifest names it", file.name);
-    written->batch =
-        (struct written_batch){directory, written->manifest.loss, segment->number, segment->bytes};
+    written->batch = (struct written_batch){directory, written->manifest.loss_epoch,
+                                            segment->number, segment->bytes};
     sim_verdict_count(SIM_PROGRESS_WAL_BATCHES);
     __real_zn_wal_written(wal, batch, &(struct zn_record_visitor){note_durable, (void *)visitor});
 }
@@ -324,7 +324,7 @@ static void check_end_of_wal(const struct zn_wal *wal, const struct zn_datadir *
     const struct written_batch last = written->batch;
     written->batch.directory = NULL;
     written->gives_up_file = false;
-    if (last.directory != directory || last.loss != dir->manifest.loss)
+    if (last.directory != directory || last.loss_epoch != dir->manifest.loss_epoch)
         return;
     /* Compaction may pass the last batch while the first write to the next segment fails. That no
      * log needed it shows in its replay. */
@@ -399,7 +399,7 @@ int __wrap_zn_history_recover(struct zn_history *history, const struct zn_logdir
         return rc;
     log->gives_up_file = false;
     if (files->fd >= 0 && log->directory == sim_fs_inode(files->fd) &&
-        log->loss == metadata->loss && !may_end_with(log, watched.last))
+        log->loss_epoch == metadata->loss_epoch && !may_end_with(log, watched.last))
         SIM_FAIL(DURABILITY, sim_this_host(), "log %u: a start %s", sim_log_named(metadata->log),
                  log->durable != 0 ? "lacks its last record, and knows of no loss"
                                    : "replays records that it has never written");

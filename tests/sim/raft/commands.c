@@ -305,8 +305,8 @@ static const char *obey_replica(struct sim *s, char **words, int node)
             return "how long?";
         for (int i = 0; i < s->n; i++)
             if (s->nodes[i].up)
-                zn_raft_set_fitness(s->nodes[i].raft, n->member_id,
-                                    (struct zn_fitness){.backlog_us = us});
+                zn_raft_set_health(s->nodes[i].raft, n->member_id,
+                                   (struct zn_health_report){.backlog_us = us});
     } else if (strcmp(verb, "hang") == 0) {
         n->hangs = true;
     } else if (strcmp(verb, "lose") == 0 || strcmp(verb, "damage") == 0) {

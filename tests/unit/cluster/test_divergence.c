@@ -566,7 +566,7 @@ TEST(nor_does_a_member_that_has_no_record)
     assert_settles_as("...");
 }
 
-TEST(a_contradiction_that_cannot_be_replayed_stays)
+TEST(a_mismatch_that_cannot_be_replayed_stays)
 {
     begin_with_errors(0, 0, 0);
     redeploy(ALPHA, 1, IN_CODE);

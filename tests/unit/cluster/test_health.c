@@ -34,11 +34,11 @@ static void assert_health(enum zn_unready readiness, bool is_serving)
     assert_int_equal(zn_health_is_serving(&health, &facts), is_serving);
 }
 
-static struct zn_fitness fitness(void) { return zn_health_fitness(&health, &facts); }
+static struct zn_health_report health_report(void) { return zn_health_own_report(&health, &facts); }
 
 static bool is_report_due(void)
 {
-    return zn_health_is_report_due(&health, fitness(), facts.now_us);
+    return zn_health_is_report_due(&health, health_report(), facts.now_us);
 }
 
 TEST(an_election_alone_changes_nothing)
@@ -70,10 +70,10 @@ TEST(a_diverged_replica_keeps_saying_that_it_is_impaired)
     facts.now_us += ZN_RAFT_REPORT_US;
     assert_true(is_report_due());
 
-    zn_health_receive(&health, 1, fitness(), facts.now_us);
+    zn_health_receive(&health, 1, health_report(), facts.now_us);
     assert_true(
-        zn_health_peer_fitness(&health, &roster, 1, facts.now_us + ZN_RAFT_REPORT_US).is_impaired);
-    assert_false(zn_health_peer_fitness(&health, &roster, 1, facts.now_us + 2 * ZN_RAFT_ELECTION_US)
+        zn_health_peer_report(&health, &roster, 1, facts.now_us + ZN_RAFT_REPORT_US).is_impaired);
+    assert_false(zn_health_peer_report(&health, &roster, 1, facts.now_us + 2 * ZN_RAFT_ELECTION_US)
                      .is_impaired);
 }
 
@@ -81,9 +81,9 @@ TEST(a_slow_disk_impairs_nobody)
 {
     begin();
     facts.is_disk_failing = true;
-    assert_true(fitness().is_impaired);
+    assert_true(health_report().is_impaired);
     facts.is_disk_slow = true;
-    assert_false(fitness().is_impaired);
+    assert_false(health_report().is_impaired);
 }
 
 TEST(a_replica_is_impaired_while_a_callback_is_stuck)
@@ -91,17 +91,17 @@ TEST(a_replica_is_impaired_while_a_callback_is_stuck)
     begin();
     facts.is_stuck = true;
     assert_health(ZN_UNREADY_STUCK, false);
-    assert_true(fitness().is_impaired);
+    assert_true(health_report().is_impaired);
     facts.is_stuck = false;
     assert_health(ZN_READY, true);
-    assert_false(fitness().is_impaired);
+    assert_false(health_report().is_impaired);
 }
 
 TEST(a_backlog_counts_only_against_a_member_that_is_far_less_behind)
 {
     begin();
     after(2 * ZN_RAFT_ELECTION_US, 1, 20, 11);
-    zn_health_receive(&health, 1, (struct zn_fitness){.backlog_us = 5 * ZN_SECOND},
+    zn_health_receive(&health, 1, (struct zn_health_report){.backlog_us = 5 * ZN_SECOND},
                       facts.now_us + ZN_SECOND);
     after(2 * ZN_RAFT_ELECTION_US, 1, 30, 12);
     assert_health(ZN_READY, true);
@@ -113,14 +113,14 @@ TEST(a_replay_is_reported_until_it_ends)
 {
     begin();
     zn_health_init(&health);
-    assert_true(zn_fitness_is_less(fitness(), (struct zn_fitness){0}));
+    assert_true(zn_health_report_is_worse(health_report(), (struct zn_health_report){0}));
     after(0, 1, 1, 0); /* a new leader does not know the commit index */
     for (uint64_t applied = 0; applied <= 3000; applied += 100) {
         after(ZN_SECOND, 1, 5000, applied);
         assert_health(ZN_UNREADY_BEHIND, false);
         assert_true(is_report_due());
     }
-    assert_in_range(fitness().backlog_us, 19 * ZN_SECOND, 21 * ZN_SECOND);
+    assert_in_range(health_report().backlog_us, 19 * ZN_SECOND, 21 * ZN_SECOND);
     after(1, 1, 5000, 5000);
     assert_true(is_report_due());
     after(ZN_SECOND, 1, 5000, 5000);

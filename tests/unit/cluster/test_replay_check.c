@@ -44,13 +44,13 @@ static void write_wal(uint64_t last_index, uint64_t entries_per_record)
     }
 }
 
-static struct zn_contradiction replay(uint64_t wrong_index, uint64_t error)
+static struct zn_mismatch replay(uint64_t wrong_index, uint64_t error)
 {
-    struct zn_contradiction only = {0};
+    struct zn_mismatch only = {0};
     while (chain.last_index < check.end.index) {
         uint64_t index = chain.last_index + 1;
         uint64_t checksum = checksum_of(index) + (index == wrong_index ? error : 0);
-        const struct zn_contradiction found =
+        const struct zn_mismatch found =
             zn_replay_check_step(&check, &chain, index > check.start.index ? checksum : 0);
         assert_true(found.member_id == 0 || only.member_id == 0);
         if (found.member_id != 0)
@@ -65,7 +65,7 @@ TEST(each_entry_behind_the_snapshot_is_checked)
     for (uint64_t wrong = 8; wrong <= 20; wrong++) {
         write_wal(20, 5);
         start(1, 7, 0);
-        const struct zn_contradiction found = replay(wrong, IN_REPLY);
+        const struct zn_mismatch found = replay(wrong, IN_REPLY);
         assert_true(found.first_index == wrong && found.last_index == wrong);
     }
 }
@@ -84,7 +84,7 @@ TEST(a_snapshot_amid_a_shared_checksum_hides_nothing)
 {
     write_wal(1000, 1000);
     start(1, 300, 0);
-    const struct zn_contradiction found = replay(301, IN_REPLY);
+    const struct zn_mismatch found = replay(301, IN_REPLY);
     assert_int_equal(found.first_index, 301);
     assert_int_equal(found.last_index, 1000 - ZN_RECORD_CHECKSUMS_MAX + 1);
 }
@@ -97,7 +97,7 @@ TEST(a_long_wal_is_checked_in_bounded_memory)
         write_wal(last, 64);
         assert_true(wal.capacity <= ZN_REPLAY_CHECKSUMS_MAX);
         start(1, 0, 0);
-        const struct zn_contradiction found = replay(wrong[i], IN_REPLY);
+        const struct zn_mismatch found = replay(wrong[i], IN_REPLY);
         assert_in_range(wrong[i], found.first_index, found.last_index);
         assert_true(found.last_index - found.first_index < 8);
     }

@@ -881,7 +881,7 @@ static void make_directory_with_low_number(int i)
     struct zn_logdir log;
     struct zn_fault fault;
     open_files(&dir, &log, path, names[i]);
-    dir.tenants.at[0].storage_id = log.metadata.storage_id = 5;
+    dir.entries.at[0].storage_id = log.metadata.storage_id = 5;
     assert_int_equal(zn_logdir_update(&log, log.metadata, &fault), 0);
     assert_int_equal(zn_datadir_update(&dir, dir.manifest, &fault), 0);
     zn_logdir_close(&log);
@@ -1998,7 +1998,7 @@ LOG(unreadable_files_stay_while_there_is_no_leader)
     files_end();
     append(ALPHA, "two");
     AWAIT(all_have("one two"));
-    assert_true(metadata_of(ALPHA).loss == 0 && metadata_of(BRAVO).loss == 0);
+    assert_true(metadata_of(ALPHA).loss_epoch == 0 && metadata_of(BRAVO).loss_epoch == 0);
 }
 
 LOG(an_unreadable_file_is_given_up_once_the_others_have_a_leader)
@@ -2007,7 +2007,7 @@ LOG(an_unreadable_file_is_given_up_once_the_others_have_a_leader)
     make_unreadable(ALPHA);
     start_all();
     AWAIT(strstr(members[ALPHA].why, "quarantined files are no longer needed"));
-    assert_true(metadata_of(ALPHA).loss != 0);
+    assert_true(metadata_of(ALPHA).loss_epoch != 0);
     stop(BRAVO);
     append(ALPHA, "two"); /* with alpha's vote */
     assert_true(has(ALPHA, "one two"));
@@ -2027,7 +2027,7 @@ ON_DISK(a_running_replica_replaces_an_unreadable_file)
     lose_power(ALPHA);
     start(ALPHA);
     append(ALPHA, "two");
-    assert_true(has(ALPHA, "one two") && metadata_of(ALPHA).loss == 0);
+    assert_true(has(ALPHA, "one two") && metadata_of(ALPHA).loss_epoch == 0);
 }
 
 /* The kernel reads a record's memory until its write has completed, so closing has to wait. */

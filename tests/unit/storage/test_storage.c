@@ -44,8 +44,8 @@ static void assert_open_fails(const char *replica, int code, const char *sentenc
 /* Of the WAL, or of the log's own files. */
 static uint64_t last_loss(void)
 {
-    uint64_t own = s.log.files.metadata.loss;
-    return own > s.dir.manifest.loss ? own : s.dir.manifest.loss;
+    uint64_t own = s.log.files.metadata.loss_epoch;
+    return own > s.dir.manifest.loss_epoch ? own : s.dir.manifest.loss_epoch;
 }
 
 /* The sentence names the corruption. A quarantine leaves the entries up to `last`, and a loss. */
@@ -53,13 +53,13 @@ static void assert_heals(const char *sentence, uint64_t last)
 {
     assert_open_fails("alpha", ZMQNET_EPROTO, sentence);
     int rc = store_try_open(&s, "alpha");
-    uint64_t loss = last_loss();
+    uint64_t loss_epoch = last_loss();
     for (; rc == ZMQNET_EPROTO; rc = store_recover(&s))
         OK(store_quarantine(&s));
     OK(rc);
     assert_int_equal(s.log.last, last);
     /* With an earlier number, a message about the last loss would end this one. */
-    assert_true(last_loss() > loss);
+    assert_true(last_loss() > loss_epoch);
     store_close(&s);
 }
 
@@ -295,7 +295,7 @@ static void assert_inspect_refuses(void)
 {
     struct zn_inspection inspection = {0};
     OK(zn_inspect(&inspection, directory, &s.fault));
-    assert_true(!inspection.is_sound && inspection.files[0].verdict == ZN_INTEGRITY_REFUSED);
+    assert_true(!inspection.is_valid && inspection.files[0].verdict == ZN_INTEGRITY_REFUSED);
     zn_inspection_free(&inspection);
 }
 
@@ -467,7 +467,7 @@ CASE(what_is_before_the_corruption_stays_and_the_rest_is_renamed)
     assert_last_entry(3);
     for (uint64_t i = 3; i <= 4; i++) {
         const struct zn_datafile file = zn_datafile_segment(i);
-        assert_true(size_of(zn_datafile_quarantined(&file, s.dir.manifest.loss).name) > 0);
+        assert_true(size_of(zn_datafile_quarantined(&file, s.dir.manifest.loss_epoch).name) > 0);
     }
 }
 
@@ -957,16 +957,16 @@ CASE(there_is_a_pass_a_day_and_one_on_request)
     store_close(&s);
 }
 
-static int scrub_lightly(struct zn_light_scrub *light)
+static int scrub_lightly(struct zn_quick_check *light)
 {
-    zn_light_scrub_plan(light, &s.wal);
-    int rc = zn_light_scrub_wal(light, &s.dir, &s.fault);
-    return rc != 0 ? rc : zn_light_scrub_log(&s.log.files, 0, &s.fault);
+    zn_quick_check_plan(light, &s.wal);
+    int rc = zn_quick_check_wal(light, &s.dir, &s.fault);
+    return rc != 0 ? rc : zn_quick_check_log(&s.log.files, 0, &s.fault);
 }
 
 static void assert_light_scrub_finds(const char *name, const char *sentence)
 {
-    assert_int_equal(scrub_lightly(&(struct zn_light_scrub){0}), ZMQNET_EPROTO);
+    assert_int_equal(scrub_lightly(&(struct zn_quick_check){0}), ZMQNET_EPROTO);
     assert_string_equal(s.fault.file, name);
     assert_says(&s, sentence);
 }
@@ -980,7 +980,7 @@ static void lose_and_put_back(const char *name, bool takes_records)
     if (takes_records)
         assert_light_scrub_finds(name, "another file");
     else
-        OK(scrub_lightly(&(struct zn_light_scrub){0}));
+        OK(scrub_lightly(&(struct zn_quick_check){0}));
     OK(renameat(s.dir.fd, "aside", AT_FDCWD, path_of(name)));
     cut(name, 0);
     assert_light_scrub_finds(name, "truncated");
@@ -1014,7 +1014,7 @@ CASE(a_light_scrub_finds_lost_files)
 
 CASE(a_light_scrub_reads_nothing_and_sees_each_request_once)
 {
-    struct zn_light_scrub light = {0};
+    struct zn_quick_check light = {0};
     store_open(&s);
     OK(store_append(&s, 1, 0));
     take_snapshot(1);
@@ -1037,9 +1037,9 @@ static bool inspects_as_sound(void)
 {
     struct zn_inspection inspection = {0};
     OK(zn_inspect(&inspection, directory, &s.fault));
-    bool is_sound = inspection.is_sound;
+    bool is_valid = inspection.is_valid;
     zn_inspection_free(&inspection);
-    return is_sound;
+    return is_valid;
 }
 
 CASE(inspect_needs_no_memory_for_entries_that_it_does_not_show)
@@ -1231,7 +1231,7 @@ static void assert_has(const struct log *log, uint64_t first, uint64_t last, boo
 {
     assert_int_equal(log->first, first);
     assert_int_equal(log->last, last);
-    assert_int_equal(log->files.metadata.loss != 0, has_loss);
+    assert_int_equal(log->files.metadata.loss_epoch != 0, has_loss);
 }
 
 CASE(one_write_has_the_records_of_two_logs)
@@ -1331,7 +1331,7 @@ CASE(a_corrupt_segment_is_a_loss_for_each_log_when_it_is_next_opened)
     write_and_close(3, 9);
     store_open(&s);
     assert_has(&s.log, 1, 9, true);
-    uint64_t loss = s.log.files.metadata.loss;
+    uint64_t loss_epoch = s.log.files.metadata.loss_epoch;
     OK(zn_quarantine_release(&s.log.files, &released_n, &s.fault));
     assert_int_equal(released_n, 0);
 
@@ -1344,7 +1344,7 @@ CASE(a_corrupt_segment_is_a_loss_for_each_log_when_it_is_next_opened)
     has_other_log = true;
     store_open(&s);
     assert_has(&s.other, 1, 2, true);
-    assert_int_equal(s.log.files.metadata.loss, loss);
+    assert_int_equal(s.log.files.metadata.loss_epoch, loss_epoch);
     assert_true(zn_quarantine_exists(&s.other.files) && !zn_quarantine_exists(&s.log.files));
     OK(zn_quarantine_release(&s.other.files, &released_n, &s.fault));
     assert_int_equal(released_n, 2);
@@ -1490,7 +1490,7 @@ CASE(a_stale_subdirectory_is_a_loss)
     assert_false(inspects_as_sound());
     assert_int_equal(store_try_open(&s, "alpha"), ZMQNET_EPROTO);
     assert_says(&s, "no snapshot has the entries before 7");
-    assert_true(s.log.files.metadata.loss != 0);
+    assert_true(s.log.files.metadata.loss_epoch != 0);
     store_crash(&s);
 }
 
@@ -1602,9 +1602,10 @@ CASE(bytes_are_those_recorded)
     struct zn_batch batch = {0};
     store_open(&s);
     s.dir.manifest.wal_id = s.dir.wal_id = s.wal.id = 76;
-    s.dir.tenants.at[0].storage_id = s.log.files.metadata.storage_id = 77;
-    s.log.files.metadata.loss = 78;
-    s.log.files.metadata.wal_loss = s.dir.tenants.at[0].loss = s.dir.manifest.loss = 79;
+    s.dir.entries.at[0].storage_id = s.log.files.metadata.storage_id = 77;
+    s.log.files.metadata.loss_epoch = 78;
+    s.log.files.metadata.wal_loss_epoch = s.dir.entries.at[0].loss_epoch =
+        s.dir.manifest.loss_epoch = 79;
     OK(zn_batch_add(&batch, s.log.files.metadata.storage_id, &save));
     OK(store_write(&s, &batch));
     OK(store_set_origin(&s, &s.log, &origin));

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: MIT */
-/* Snapshots with valid checksums and impossible contents: every reader comes to the same verdict. */
+/* Snapshots with valid checksums and impossible contents: every reader comes to the same
+ * verdict. */
 #include <unistd.h>
 
 #include "storage/header.h"
@@ -96,9 +97,9 @@ static bool inspects_as_sound(const char *path)
 {
     struct zn_inspection inspection = {0};
     OK(zn_inspect(&inspection, path, &s.fault));
-    bool is_sound = inspection.is_sound;
+    bool is_valid = inspection.is_valid;
     zn_inspection_free(&inspection);
-    return is_sound;
+    return is_valid;
 }
 
 static int restore(void)

@@ -108,8 +108,8 @@ static void check_contents(uint64_t snapshot, uint64_t last)
     CHECK(s.log.snapshot.index >= snapshot && s.log.snapshot.term == s.log.snapshot.index);
     CHECK(s.log.first <= s.log.snapshot.index + 1 && s.log.last >= last);
     CHECK(s.other.first == 1 && s.other.last >= last);
-    CHECK(s.log.files.metadata.origin.group_id == LOG_ID && s.dir.manifest.loss == 0);
-    CHECK(s.log.files.metadata.loss == 0 && s.other.files.metadata.loss == 0);
+    CHECK(s.log.files.metadata.origin.group_id == LOG_ID && s.dir.manifest.loss_epoch == 0);
+    CHECK(s.log.files.metadata.loss_epoch == 0 && s.other.files.metadata.loss_epoch == 0);
     CHECK(zn_raft_configuration_has(s.log.files.metadata.origin.members, 7));
 }
 
@@ -127,9 +127,9 @@ static int restore(void)
 static bool inspects_as_sound(const char *path)
 {
     struct zn_inspection inspection = {0};
-    bool is_sound = zn_inspect(&inspection, path, &s.fault) == 0 && inspection.is_sound;
+    bool is_valid = zn_inspect(&inspection, path, &s.fault) == 0 && inspection.is_valid;
     zn_inspection_free(&inspection);
-    return is_sound;
+    return is_valid;
 }
 
 static const char *base_name(const char *name)
@@ -146,19 +146,19 @@ static bool is_mirror(const char *name)
 static bool judge_log(const char *name)
 {
     uint64_t before = directory_hash();
-    bool is_sound = inspects_as_sound(directory);
+    bool is_valid = inspects_as_sound(directory);
     int rc = store_try_open(&s, "alpha");
     if (rc == 0) {
         check_contents(SNAPSHOT, LAST);
         CHECK(s.log.snapshot.index == SNAPSHOT && s.log.last == LAST);
-        CHECK(is_sound || is_mirror(name)); /* which has a second copy */
+        CHECK(is_valid || is_mirror(name)); /* which has a second copy */
     } else {
-        CHECK(rc == ZMQNET_EPROTO && strcmp(s.fault.file, base_name(name)) == 0 && !is_sound);
+        CHECK(rc == ZMQNET_EPROTO && strcmp(s.fault.file, base_name(name)) == 0 && !is_valid);
         unlink(path_of(ZN_LOCK_NAME));
         CHECK(directory_hash() == before);
     }
     store_close(&s);
-    return !is_sound;
+    return !is_valid;
 }
 
 static bool judge_backup(const char *name)
@@ -445,11 +445,11 @@ static void try_quarantine(void)
     begin_failing();
     end_failing(store_quarantine(&s));
     int rc = store_try_open(&s, "alpha");
-    CHECK(s.dir.manifest.loss != 0 || (size_of("wal-2") > 0 && size_of("wal-3") > 0));
+    CHECK(s.dir.manifest.loss_epoch != 0 || (size_of("wal-2") > 0 && size_of("wal-3") > 0));
     if (rc == ZMQNET_EPROTO)
         OK(store_quarantine(&s));
     CHECK(store_recover(&s) == 0 && s.log.snapshot.index == SNAPSHOT);
-    CHECK(s.log.files.metadata.loss != 0 && s.other.files.metadata.loss != 0);
+    CHECK(s.log.files.metadata.loss_epoch != 0 && s.other.files.metadata.loss_epoch != 0);
     OK(zn_quarantine_release(&s.log.files, &files_n, &s.fault));
     CHECK(files_n == 0);
     OK(zn_quarantine_release(&s.other.files, &files_n, &s.fault));

@@ -341,7 +341,7 @@ static struct zn_raft_snapshot take_snapshot(enum zn_snapshot_purpose expected)
 
 static void compact(void) { assert_true(zn_store_compact(alpha.store, 0, NULL, 0)); }
 
-static struct zn_bad_files bad_files(void) { return zn_store_bad_files(alpha.store); }
+static struct zn_damaged_files damaged_files(void) { return zn_store_damaged_files(alpha.store); }
 
 static const struct zn_datadir *datadir(void)
 {
@@ -394,14 +394,14 @@ static void snapshot_and_compact(void)
 /* At alpha, as src/group/repair.c does. */
 static void repair_all(void)
 {
-    for (int i = 0; zn_bad_files_any(bad_files()); i++) {
+    for (int i = 0; zn_damaged_files_any(damaged_files()); i++) {
         uint64_t index = 0;
         assert_in_range(i, 0, 20);
         run_for(ZN_RAFT_RETRY_US);
         bool must_step = zn_store_take_wal_repair(alpha.store, &index);
         if (index == UINT64_MAX)
             give_record(&alpha);
-        else if ((must_step || bad_files().snapshot_index != 0) && !bad_files().mirror)
+        else if ((must_step || damaged_files().snapshot_index != 0) && !damaged_files().mirror)
             snapshot_and_compact();
     }
     run_for(ZN_RAFT_HEARTBEAT_US);
@@ -797,7 +797,7 @@ STORE(an_unreadable_segment_is_given_up_only_if_that_lasts)
         now_us += ZN_RAFT_RETRY_US / 4;
     }
     read_entries(&read, 3, true);
-    EXPECT_FILE(ZN_STORE_BAD_FILE, "wal-1");
+    EXPECT_FILE(ZN_STORE_DAMAGED_FILE, "wal-1");
     EXPECT(ZN_STORE_ENTRIES_READ);
     assert_true(read.is_given_up);
     zn_entries_free(&read.wal.entries);
@@ -813,7 +813,7 @@ STORE(a_stopped_store_gives_up_no_file)
     zn_store_stop(alpha.store);
     EXPECT(ZN_STORE_ENTRIES_READ);
     assert_int_equal(last.rc, ZMQNET_EPROTO);
-    assert_false(zn_bad_files_any(bad_files()));
+    assert_false(zn_damaged_files_any(damaged_files()));
     zn_entries_free(&read.wal.entries);
 }
 
@@ -835,15 +835,15 @@ STORE(a_corrupt_mirror_is_written_again_even_without_a_log)
     assert_int_equal(start(&alpha, true), 0);
     assert_int_equal(tick_for(ZN_SCRUB_PAUSE_US), NONE);
     flip(ZN_MANIFEST_NAME, 100);
-    assert_int_equal(tick_for(PASS_US), ZN_STORE_BAD_FILE);
-    assert_true(bad_files().mirror);
+    assert_int_equal(tick_for(PASS_US), ZN_STORE_DAMAGED_FILE);
+    assert_true(damaged_files().mirror);
     EXPECT_FILE(ZN_STORE_REPAIRED, ZN_MANIFEST_NAME);
     flip(ZN_METADATA_NAME, 100);
-    assert_int_equal(tick_for(PASS_US), ZN_STORE_BAD_FILE);
-    assert_true(bad_files().mirror);
+    assert_int_equal(tick_for(PASS_US), ZN_STORE_DAMAGED_FILE);
+    assert_true(damaged_files().mirror);
     tick_after(0);
     EXPECT_FILE(ZN_STORE_REPAIRED, ZN_METADATA_NAME);
-    assert_false(zn_bad_files_any(bad_files()));
+    assert_false(zn_damaged_files_any(damaged_files()));
 }
 
 STORE(a_corrupt_snapshot_stays_until_another_is_adopted)
@@ -852,8 +852,8 @@ STORE(a_corrupt_snapshot_stays_until_another_is_adopted)
     append(2);
     take_snapshot(ZN_SNAPSHOT_FOR_COMPACTION);
     flip("snapshot-2", 30); /* in its header, which no longer shows that it is ours */
-    assert_int_equal(tick_for(PASS_US), ZN_STORE_BAD_FILE);
-    assert_int_equal(bad_files().snapshot_index, 2);
+    assert_int_equal(tick_for(PASS_US), ZN_STORE_DAMAGED_FILE);
+    assert_int_equal(damaged_files().snapshot_index, 2);
 
     append(1);
     compact();
@@ -873,8 +873,8 @@ STORE(a_corrupt_segment_stays_until_other_files_have_its_contents)
     append(3);
     assert_false(zn_store_take_wal_repair(alpha.store, &index));
     flip("wal-1", RECORD + 70);
-    assert_int_equal(tick_for(PASS_US), ZN_STORE_BAD_FILE);
-    assert_true(bad_files().segment && bad_files().records);
+    assert_int_equal(tick_for(PASS_US), ZN_STORE_DAMAGED_FILE);
+    assert_true(damaged_files().segment && damaged_files().records);
     assert_int_equal(tick_for(PASS_US), ZN_STORE_SCRUBBED); /* the pass goes on behind it */
     assert_true(zn_store_take_wal_repair(alpha.store, &index) && index == UINT64_MAX);
     assert_false(zn_store_take_wal_repair(alpha.store, &index));
@@ -905,7 +905,8 @@ STORE(a_removed_directory_loses_all_files_at_once)
     assert_int_equal(last.fault.error, ENOENT);
     assert_int_equal(tick_for(ZN_RAFT_RETRY_US), ZN_STORE_FAILING); /* the metadata */
     tick_after(0);
-    assert_true(bad_files().mirror && bad_files().snapshot_index == 2 && bad_files().records);
+    assert_true(damaged_files().mirror && damaged_files().snapshot_index == 2 &&
+                damaged_files().records);
     assert_int_equal(zn_store_error(alpha.store, now_us), ENOENT);
 
     assert_int_equal(mkdir(directory, 0700), 0);
@@ -913,7 +914,7 @@ STORE(a_removed_directory_loses_all_files_at_once)
     assert_int_equal(zn_store_error(alpha.store, now_us), 0);
     restart();
     EXPECT(NONE);
-    assert_true(alpha.found.loss == 0 && alpha.last_index >= 3);
+    assert_true(alpha.found.loss_epoch == 0 && alpha.last_index >= 3);
 }
 
 STORE(a_removed_subdirectory_is_made_again)
@@ -922,11 +923,11 @@ STORE(a_removed_subdirectory_is_made_again)
     append(2);
     take_snapshot(ZN_SNAPSHOT_FOR_COMPACTION);
     assert_int_equal(files_remove_directory(path_of("raft")), 0);
-    assert_int_equal(tick_for(PASS_US), ZN_STORE_BAD_FILE);
+    assert_int_equal(tick_for(PASS_US), ZN_STORE_DAMAGED_FILE);
     repair_all();
     restart();
     EXPECT(NONE);
-    assert_true(alpha.found.loss == 0 && alpha.found.snapshot.index == 2);
+    assert_true(alpha.found.loss_epoch == 0 && alpha.found.snapshot.index == 2);
 }
 
 STORE(a_log_that_begins_in_a_replaced_directory_needs_no_repair)
@@ -939,7 +940,7 @@ STORE(a_log_that_begins_in_a_replaced_directory_needs_no_repair)
                        &(struct zn_bootstrap_record){.identity.log_id = LOG_ID});
     EXPECT_OK(ZN_STORE_LOG_BEGUN);
     tick_after(0);
-    assert_false(zn_bad_files_any(bad_files()));
+    assert_false(zn_damaged_files_any(damaged_files()));
 }
 
 /* ---- bad files at a start ---- */
@@ -951,7 +952,7 @@ static void write_log_and_stop(void)
     stop(&alpha);
 }
 
-STORE(without_other_members_a_bad_file_changes_nothing)
+STORE(without_other_members_a_damaged_file_changes_nothing)
 {
     write_log_and_stop();
     files_make_unreadable(path_of("wal-1"));
@@ -975,10 +976,10 @@ STORE(a_corrupt_file_stays_in_quarantine_until_it_is_released)
     assert_int_equal(start(&alpha, true), 0);
     EXPECT(ZN_STORE_QUARANTINED);
     assert_string_equal(last.fault.file, "wal-1");
-    assert_true(alpha.found.loss != 0 && alpha.replayed_n == 0);
+    assert_true(alpha.found.loss_epoch != 0 && alpha.replayed_n == 0);
     const struct zn_datafile segment = zn_datafile_segment(1);
     const struct zn_datafile aside =
-        zn_datafile_quarantined(&segment, alpha.store->dir->files.manifest.loss);
+        zn_datafile_quarantined(&segment, alpha.store->dir->files.manifest.loss_epoch);
 
     restart();
     EXPECT(NONE); /* so that no other job meets the fault */
@@ -1040,7 +1041,7 @@ STORE(a_start_waits_for_an_unreadable_file)
     assert_int_equal(tick_for(2 * ZN_RAFT_RETRY_US), ZN_STORE_WORKING);
     tick_after(0);
     EXPECT_OK(ZN_STORE_RECOVERED);
-    assert_true(last.recovered.loss == 0 && alpha.replayed_n == 3);
+    assert_true(last.recovered.loss_epoch == 0 && alpha.replayed_n == 3);
     assert_false(zn_store_awaits_file(alpha.store));
     append(1);
 }
@@ -1057,7 +1058,7 @@ STORE(an_unreadable_file_is_quarantined_only_with_permission)
     EXPECT(ZN_STORE_QUARANTINED);
     tick_after(0);
     EXPECT_OK(ZN_STORE_RECOVERED); /* and nothing says that the disk works again */
-    assert_true(last.recovered.loss != 0 && size_of("wal-1") == -1);
+    assert_true(last.recovered.loss_epoch != 0 && size_of("wal-1") == -1);
 }
 
 STORE(a_start_waits_for_an_unreadable_snapshot)
@@ -1073,7 +1074,7 @@ STORE(a_start_waits_for_an_unreadable_snapshot)
     zn_store_give_up_file(alpha.store);
     EXPECT(ZN_STORE_QUARANTINED);
     EXPECT_OK(ZN_STORE_RECOVERED);
-    assert_true(last.recovered.loss != 0 && alpha.replayed_n == 3);
+    assert_true(last.recovered.loss_epoch != 0 && alpha.replayed_n == 3);
 }
 
 /* ---- two logs in one directory ---- */
@@ -1117,7 +1118,7 @@ static void assert_beside_is_whole(uint64_t last_index)
     assert_int_equal(start(&beside, false), 0);
     assert_int_equal(beside.replayed_n, last_index);
     assert_int_equal(beside.term, last_index);
-    assert_int_equal(beside.found.loss, 0);
+    assert_int_equal(beside.found.loss_epoch, 0);
 }
 
 STORE(one_write_serves_both_logs)
@@ -1294,7 +1295,7 @@ STORE(corrupt_moved_records_are_repaired_from_memory)
     settle();
     flip("moved-1", RECORD + 100);
     run_for(PASS_US);
-    assert_true(bad_files().records && !bad_files().segment);
+    assert_true(damaged_files().records && !damaged_files().segment);
     repair_all();
     assert_int_equal(size_of("moved-1"), -1);
     stop(&alpha);
@@ -1309,31 +1310,32 @@ static void corrupt_beside_unopened_log(off_t offset)
     assert_int_equal(start(&alpha, true), 0);
     flip("wal-1", RECORD + offset);
     run_for(PASS_US);
-    assert_int_equal(alpha.seen_n[ZN_STORE_BAD_FILE], 1);
+    assert_int_equal(alpha.seen_n[ZN_STORE_DAMAGED_FILE], 1);
     repair_all();
     assert_int_equal(size_of("wal-1"), -1);
 }
 
-STORE(a_log_that_is_not_open_is_saved_from_a_bad_segment)
+STORE(a_log_that_is_not_open_is_saved_from_a_damaged_segment)
 {
     corrupt_beside_unopened_log(100);
     stop(&alpha);
     assert_beside_is_whole(3);
 }
 
-STORE(if_its_own_records_are_bad_it_alone_has_a_loss)
+STORE(if_its_own_records_are_damaged_it_alone_has_a_loss)
 {
     corrupt_beside_unopened_log(350);
     assert_int_equal(alpha.seen_n[ZN_STORE_ABANDONED], 1);
     const struct zn_datafile segment = zn_datafile_segment(1);
-    const struct zn_datafile aside = zn_datafile_quarantined(&segment, datadir()->manifest.loss);
+    const struct zn_datafile aside =
+        zn_datafile_quarantined(&segment, datadir()->manifest.loss_epoch);
     restart();
-    assert_true(alpha.found.loss == 0 && size_of(aside.name) > 0);
+    assert_true(alpha.found.loss_epoch == 0 && size_of(aside.name) > 0);
     assert_int_equal(start(&beside, false), ZMQNET_EPROTO);
     stop(&beside);
     assert_int_equal(start(&beside, true), 0);
     EXPECT_AT(&beside, ZN_STORE_LOSS);
-    assert_true(beside.found.loss != 0);
+    assert_true(beside.found.loss_epoch != 0);
     zn_store_release_quarantine(beside.store);
     EXPECT_AT(&beside, ZN_STORE_RELEASED);
     assert_int_equal(size_of(aside.name), -1);
@@ -1349,7 +1351,7 @@ STORE(a_missing_subdirectory_holds_up_compaction_for_a_minute)
     now_us += 3600 * ZN_SECOND; /* failures of long ago do not count */
     run_for((ZN_ABANDON_TRIES - 2) * ZN_RAFT_RETRY_US);
     assert_true(size_of("wal-1") > 0 && alpha.seen_n[ZN_STORE_FAILING] == 1);
-    assert_true(alpha.seen_n[ZN_STORE_UNOPENED_IS_BAD] > 0);
+    assert_true(alpha.seen_n[ZN_STORE_UNOPENED_IS_DAMAGED] > 0);
     run_for(2 * ZN_RAFT_RETRY_US);
     assert_true(size_of("wal-1") == -1 && alpha.seen_n[ZN_STORE_ABANDONED] == 1);
 }
@@ -1393,7 +1395,7 @@ STORE(an_older_wal_is_never_taken_for_the_right_one)
         stop(&beside);
     }
     assert_int_equal(start(&alpha, true), 0);
-    assert_true(alpha.found.loss != 0);
+    assert_true(alpha.found.loss_epoch != 0);
 }
 
 /* It would take its first member id again, without the vote that it has given. */
@@ -1472,8 +1474,8 @@ STORE(an_unreadable_segment_goes_only_if_each_log_can_do_without)
     run_for(ZN_RAFT_RETRY_US);
     assert_int_equal(size_of("wal-1"), -1);
     assert_true(alpha.seen_n[ZN_STORE_RECOVERED] == 1 && beside.seen_n[ZN_STORE_RECOVERED] == 1);
-    assert_true(zn_store_metadata(alpha.store)->loss != 0);
-    assert_true(zn_store_metadata(beside.store)->loss != 0);
+    assert_true(zn_store_metadata(alpha.store)->loss_epoch != 0);
+    assert_true(zn_store_metadata(beside.store)->loss_epoch != 0);
 }
 
 STORE(a_log_with_an_unreadable_snapshot_waits_alone)
@@ -1508,5 +1510,5 @@ STORE(a_log_whose_records_move_while_it_waits_loses_nothing)
     files_end();
     run_for(2 * ZN_RAFT_RETRY_US);
     assert_true(beside.seen_n[ZN_STORE_RECOVERED] == 1 && beside.last_index == 5);
-    assert_int_equal(zn_store_metadata(beside.store)->loss, 0);
+    assert_int_equal(zn_store_metadata(beside.store)->loss_epoch, 0);
 }

@@ -96,7 +96,7 @@ def migration(
     version: int,
 ) -> typing.Callable[[typing.Callable[[S], None]], typing.Callable[[S], None]]:
     """`@migration(2)` marks a method that runs when version 2 begins: as a command does, after the
-    new fields have got their defaults. It does not run in a log that is founded with that version
+    new fields have got their defaults. It does not run in a log that starts with that version
     or a later one."""
     if not isinstance(version, int) or version < 2:
         raise TypeError("a migration names the version that it leads to: @zmqnet.migration(2)")
