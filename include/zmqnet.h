@@ -969,6 +969,9 @@ struct zmqnet_raft_status {
     const char *leaderless;
     const char *degraded;
     const char *impaired;
+
+    /* This copy has yielded to another log of the same name. It neither serves nor votes. */
+    bool yielded;
 };
 
 /* The i-th member of a log, owned by the status; NULL from members_n on. Any thread. Does not

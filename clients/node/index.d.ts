@@ -269,6 +269,8 @@ export interface LogStatus {
     leaderless: string;
     degraded: string;
     impaired: string;
+    /** This copy has yielded to another log of the same name. It neither serves nor votes. */
+    yielded: boolean;
 }
 
 export interface Step extends Reason {

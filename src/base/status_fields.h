@@ -80,7 +80,8 @@
       "Shards that are impaired at some replica.")                                                 \
     X(NAMES, 43, leaderless, NULL, NULL)                                                           \
     X(NAMES, 44, degraded, NULL, NULL)                                                             \
-    X(NAMES, 45, impaired, NULL, NULL)
+    X(NAMES, 45, impaired, NULL, NULL)                                                             \
+    X(BOOL, 46, yielded, NULL, NULL)
 
 /* struct zmqnet_raft_member */
 #define ZN_MEMBER_FIELDS(X)                                                                        \

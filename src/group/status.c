@@ -248,6 +248,7 @@ void zn_status_publish(struct zn_group *group)
         .disk_error = (uint32_t)zn_store_error(group->store, group->actor.now_us),
         .snapshot_index = raft.snapshot_index,
         .time_ahead_s = time_ahead_s(group),
+        .yielded = zn_identity_has_yielded(&group->bootstrap),
     };
     zn_status_default_strings(&status);
     if (has_state && alarm->replay.member_id != 0) {

@@ -384,6 +384,7 @@ static void publish_status(struct zn_shards *shards)
         .ready = readiness == ZN_READY,
         .disk_bytes = zn_store_status(shards->store).used_bytes,
         .disk_error = (uint32_t)error,
+        .yielded = zn_identity_has_yielded(&shards->bootstrap.rules),
     };
     zn_status_default_strings(&status);
     uint64_t stuck_us = zn_applier_stuck_us(&shards->applier);

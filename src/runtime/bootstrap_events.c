@@ -135,12 +135,14 @@ void zn_bootstrap_report_hold(struct zn_actor *actor, struct zn_bootstrap *boots
     const char *peer = actor->roster->replicas[hold.slot].name;
     bool is_silent = hold.reason == ZN_BLOCKED_PEER_SILENT;
     if (bootstrap->wanted.has_yielded)
-        REPORT_WAITING(actor,
-                       "this copy of the log has yielded to another log, so it neither "
-                       "serves nor votes. To join the other log, move the data directory aside. To "
-                       "return to this log, start all replicas with this log or with empty data "
-                       "directories. At present, %s %s",
-                       peer, is_silent ? "does not respond" : "has a different log");
+        REPORT_WAITING(
+            actor,
+            "this copy of the log has yielded to another log, so it neither serves nor votes. "
+            "To join the other log, move the data directory aside and start with the option "
+            "`replace`. "
+            "This copy becomes active again when every replica runs without the other log. At "
+            "present, %s %s",
+            peer, is_silent ? "does not respond" : "has a different log");
     else if (is_silent)
         REPORT_WAITING(actor,
                        "this replica brings the log of a sole member, and waits for %s to "
@@ -176,9 +178,9 @@ void zn_bootstrap_report_foreign(struct zn_actor *actor, struct zn_bootstrap *bo
 void zn_bootstrap_report_yield(struct zn_actor *actor, const struct zn_bootstrap *bootstrap)
 {
     static const char *const reasons[] = {
-        [ZN_YIELD_SUPERSEDED] = "was restored from a backup of this log",
-        [ZN_YIELD_OTHER_SERVES] = "was already serving",
-        [ZN_YIELD_OUTVOTED] = "has the majority of the replicas",
+        [ZN_YIELD_SUPERSEDED] = "was restored from a backup of this replica's log",
+        [ZN_YIELD_OTHER_SERVES] = "was already serving when this replica returned",
+        [ZN_YIELD_OUTVOTED] = "is the log of most replicas",
     };
     const struct zn_yield *yield = &bootstrap->yield;
     if (yield->reason == ZN_YIELD_GENERATION) {
@@ -189,11 +191,12 @@ void zn_bootstrap_report_yield(struct zn_actor *actor, const struct zn_bootstrap
                          zn_datafile_removal(actor->options->name).name);
         return;
     }
-    zn_events_report(actor, ZN_STOP, ZMQNET_RAFT_EVENT_MISMATCH,
-                     "the data directory belongs to a different log (%016" PRIx64 ") than that of "
-                     "%s (%016" PRIx64 "). This replica stops, because the other log %s. Nothing "
-                     "is deleted. To join the other log, move the data directory aside and start "
-                     "the replica with the option `replace`",
-                     bootstrap->durable.identity.log_id, actor->roster->replicas[yield->slot].name,
-                     yield->log_id, reasons[yield->reason]);
+    zn_events_report(
+        actor, ZN_STOP, ZMQNET_RAFT_EVENT_MISMATCH,
+        "the data directory belongs to a different log (%016" PRIx64
+        ") than that of %s (%016" PRIx64 "). "
+        "That log %s, so this replica stops. Nothing is deleted. To join that log, move the data "
+        "directory aside and start the replica with the option `replace`",
+        bootstrap->durable.identity.log_id, actor->roster->replicas[yield->slot].name,
+        yield->log_id, reasons[yield->reason]);
 }

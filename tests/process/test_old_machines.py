@@ -73,7 +73,7 @@ def test_a_returning_majority_yields(shards, restores):
         before = {name: [log["name"] for log in inspect(mesh, name)] for name in gone}
         for old in bring_back(mesh, kept, gone):
             assert old.wait() == 1
-            assert ("was restored from a backup of this log" if restores else "was already serving") in old.err.text()
+            assert ("was restored from a backup of this replica" if restores else "was already serving") in old.err.text()
         assert read(mesh) == {"new"}
         for name in gone:
             logs = inspect(mesh, name)
@@ -97,6 +97,7 @@ def test_a_copy_that_has_yielded_serves_again_only_when_the_other_log_is_gone(sh
         mesh.kill("alpha")
         mesh.run(*gone)
         says(mesh, "bravo", "has yielded to another log.* alpha does not respond")
+        assert mesh.zmqnet("status").out.count("has yielded to another log") == len(gone)
         with kv.Client(mesh) as client:
             holds_for(lambda: client.ask("get key0") == "not done", 2, "the old log is not served")
 

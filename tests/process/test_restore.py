@@ -64,7 +64,7 @@ def test_the_option_stays():
         assert "has not begun with this backup" in refusal(mesh, "alpha", other)
         assert files == contents(mesh.dir / "alpha")
         shutil.rmtree(mesh.dir / "alpha")
-        assert "to join that log, start without the option `restore`" in refusal(mesh, "alpha", other)
+        assert "To join that log, start without the option `restore`" in refusal(mesh, "alpha", other)
         kv.start(mesh, "alpha")
         with kv.Client(mesh, "alpha") as at_alpha:
             has(at_alpha, "green")

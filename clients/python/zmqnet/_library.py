@@ -351,6 +351,7 @@ class LogStatus(ctypes.Structure):
         ("leaderless", c_char_p),
         ("degraded", c_char_p),
         ("impaired", c_char_p),
+        ("yielded", c_bool),
     ]
 
 

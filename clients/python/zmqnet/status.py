@@ -120,6 +120,7 @@ class LogStatus:
     leaderless: str  # their numbers, as many as fit: "3,17,200-255"
     degraded: str
     impaired: str
+    yielded: bool  # to another log of this name, so the replica neither serves nor votes
 
 
 @dataclasses.dataclass

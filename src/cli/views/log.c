@@ -12,6 +12,8 @@
 #include "base/program.h"
 #include "format/status.h"
 
+#define YIELDED_TEXT "has yielded to another log: see its messages"
+
 /* These voters have no row, and the command cannot ask them. */
 static void put_absent(const struct zmqnet_raft_status *log, struct zn_text *out)
 {
@@ -35,6 +37,8 @@ static void put_index(uint64_t index, struct zn_text *out)
 
 static const char *state_name(enum zmqnet_role role, const struct zmqnet_raft_status *log)
 {
+    if (log->yielded)
+        return YIELDED_TEXT;
     if (role == ZMQNET_ROLE_LEARNER)
         return "learner";
     if (log->ready)
@@ -301,6 +305,8 @@ static void put_shards_row(const struct zn_survey_log *r, const char *name, stru
                    (double)own->disk_bytes / (1 << 20), ZN_DURATION(own->sync_p99_us));
     if (own->disk_error != 0)
         zn_text_printf(out, "disk error: %s\n", strerror((int)own->disk_error));
+    else if (own->yielded)
+        zn_text_add(out, YIELDED_TEXT "\n");
     else if (own->ready)
         zn_text_add(out, "ready\n");
     else

@@ -302,6 +302,7 @@ static void fill_log(Zmqnet__Wire__LogView *to, const struct zmqnet_raft_status 
     to->lagging = text(s->lagging);
     to->throttled = s->throttled;
     to->one_disk = s->one_disk;
+    to->yielded = s->yielded;
     to->snapshot_failures = s->snapshot_failures;
     to->snapshot_error = s->snapshot_error;
     to->snapshot_signal = s->snapshot_signal;
@@ -497,6 +498,7 @@ static void make_bools(Body *b)
         log->diverged = log->diverged != 0;
         log->throttled = log->throttled != 0;
         log->one_disk = log->one_disk != 0;
+        log->yielded = log->yielded != 0;
     }
 }
 
@@ -665,6 +667,7 @@ static struct zmqnet_raft_status some_log(void)
         .lagging = some_text(ZN_NAME_MAX),
         .throttled = number() % 2,
         .one_disk = number() % 2,
+        .yielded = number() % 2,
         .snapshot_failures = (uint32_t)number(),
         .snapshot_error = (uint32_t)number(),
         .snapshot_signal = (uint32_t)number(),

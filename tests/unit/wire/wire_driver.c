@@ -500,6 +500,7 @@ void widest(struct zn_msg *msg, enum zn_type type, enum zn_kind kind, struct zn_
             .leaderless = long_name,
             .degraded = long_name,
             .impaired = long_name,
+            .yielded = true,
             .term = UINT64_MAX,
             .last_index = UINT64_MAX,
             .commit_index = UINT64_MAX,
