@@ -404,6 +404,7 @@ void zn_bootstrap_receive(struct zn_bootstrap *bootstrap, const struct zn_roster
         bootstrap->news_us = now_us;
     peer->has_reported = true;
     peer->report = *report;
+    peer->reported_us = now_us;
     if (zn_bootstrap_is_decided(bootstrap))
         return;
     if (report->identity.log_id != 0)

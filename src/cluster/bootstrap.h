@@ -80,12 +80,13 @@ struct zn_blocked {
     int slot;
 };
 
-/* Why a copy yields. The rules are those of identity.h. */
+/* Why a copy yields, with the strongest reason first. The rules are those of identity.h. */
 struct zn_yield {
     enum zn_yield_reason {
         ZN_YIELD_NONE,
         ZN_YIELD_SUPERSEDED,   /* rule 1 */
         ZN_YIELD_OTHER_SERVES, /* rule 2 */
+        ZN_YIELD_TIE,          /* rule 2, for logs that started serving together */
         ZN_YIELD_OUTVOTED,     /* rule 3 */
         ZN_YIELD_GENERATION,   /* of a shard; the other fields are unused */
     } reason;
@@ -96,6 +97,7 @@ struct zn_yield {
 struct zn_bootstrap_peer {
     bool has_reported; /* on its present connection */
     struct zn_bootstrap_report report;
+    uint64_t reported_us;
     uint64_t asked_storage_id; /* at the coordinator: the peer's, when the attempt started */
     bool was_named_as_foreign; /* identity.h: the operator was told that it has another log */
 };
@@ -121,6 +123,7 @@ struct zn_bootstrap {
     struct zn_standing standing;
     struct zn_yield yield;
     uint64_t served_at_us;    /* when the log was last seen serving */
+    uint64_t sole_index;      /* the last entry when a stray sole voter started to lead; or 0 */
     uint64_t losing_since_us; /* since when another log has looked stronger; or 0 */
 
     uint64_t asking_since_us; /* for the present peers file; 0: there was no step yet */

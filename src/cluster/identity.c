@@ -7,6 +7,12 @@
 
 /* A log that has no leader for longer than this has stopped serving. */
 #define SERVING_GAP_US (5 * ZN_RAFT_ELECTION_US)
+/* While two logs are in contact, their reports are never older than this. */
+#define REPORT_AGE_MAX_US (2 * ZN_RAFT_ELECTION_US)
+/* A lead in serving time up to this may be an error of measurement. */
+#define TIE_US ZN_RAFT_ELECTION_US
+/* Long enough for the other log to yield and say so, if it thinks that it has lost the race. */
+#define TIE_WAIT_US (3 * ZN_RAFT_ELECTION_US)
 
 bool zn_identity_is_foreign(const struct zn_bootstrap *bootstrap, int slot)
 {
@@ -18,23 +24,34 @@ bool zn_identity_is_foreign(const struct zn_bootstrap *bootstrap, int slot)
 
 /* ---- how long a log has been serving ---- */
 
+/* Brings a serving time up to date that was measured at `then_us`. */
+static uint64_t extrapolate_us(uint64_t serving_us, uint64_t then_us, uint64_t now_us)
+{
+    if (serving_us == 0 || now_us <= then_us)
+        return serving_us;
+    uint64_t age_us = now_us - then_us;
+    return serving_us + (age_us < REPORT_AGE_MAX_US ? age_us : REPORT_AGE_MAX_US);
+}
+
 /* The longest time that this replica or any peer reports for the log. */
 static uint64_t serving_us(const struct zn_bootstrap *bootstrap, const struct zn_roster *roster,
-                           uint64_t log_id)
+                           uint64_t log_id, uint64_t now_us)
 {
-    uint64_t longest_us =
-        log_id == bootstrap->durable.identity.log_id ? bootstrap->standing.serving_us : 0;
+    uint64_t longest_us = 0;
+    if (log_id == bootstrap->durable.identity.log_id)
+        longest_us =
+            extrapolate_us(bootstrap->standing.serving_us, bootstrap->served_at_us, now_us);
     for (int slot = 0; slot < roster->n; slot++) {
         const struct zn_bootstrap_peer *peer = &bootstrap->peers[slot];
-        if (peer->has_reported && peer->report.identity.log_id == log_id &&
-            peer->report.standing.serving_us > longest_us)
-            longest_us = peer->report.standing.serving_us;
+        if (!peer->has_reported || peer->report.identity.log_id != log_id)
+            continue;
+        uint64_t us = extrapolate_us(peer->report.standing.serving_us, peer->reported_us, now_us);
+        longest_us = us > longest_us ? us : longest_us;
     }
     return longest_us;
 }
 
-/* A sole voter is always a leader, so that proves nothing if its peers file wants other voters. It
- * is typically a machine that once ran alone, and must not take over a log that is starting. */
+/* Whether this replica is the only voter, although its peers file wants others. */
 static bool is_stray_sole_voter(const struct zn_roster *roster)
 {
     bool are_others_wanted = false;
@@ -49,18 +66,32 @@ static bool is_stray_sole_voter(const struct zn_roster *roster)
     return are_others_wanted && zn_raft_is_voter(zn_roster_self(roster)->member.role);
 }
 
+/* A stray sole voter is typically a machine that once ran alone. It leads at once, and must not
+ * take over from a log that is still starting. So it serves only from its first new entry on. */
+static bool has_only_elected_itself(struct zn_bootstrap *bootstrap, const struct zn_roster *roster,
+                                    uint64_t last_index)
+{
+    if (!is_stray_sole_voter(roster))
+        return false;
+    if (bootstrap->sole_index == 0)
+        bootstrap->sole_index = last_index;
+    return last_index == bootstrap->sole_index;
+}
+
 void zn_identity_track_serving(struct zn_bootstrap *bootstrap, const struct zn_roster *roster,
-                               bool is_serving, uint64_t now_us)
+                               bool is_serving, uint64_t last_index, uint64_t now_us)
 {
     struct zn_standing *standing = &bootstrap->standing;
     if (now_us > bootstrap->served_at_us + SERVING_GAP_US)
         standing->serving_us = 0;
-    if (!is_serving || (standing->serving_us == 0 && is_stray_sole_voter(roster)))
+    if (!is_serving ||
+        (standing->serving_us == 0 && has_only_elected_itself(bootstrap, roster, last_index)))
         return;
     standing->serving_us += standing->serving_us == 0 ? 1 : now_us - bootstrap->served_at_us;
-    /* Taking over the peers' time keeps it growing through a rolling restart. */
-    standing->serving_us = serving_us(bootstrap, roster, bootstrap->durable.identity.log_id);
     bootstrap->served_at_us = now_us;
+    /* Taking over the peers' time keeps it growing through a rolling restart. */
+    standing->serving_us =
+        serving_us(bootstrap, roster, bootstrap->durable.identity.log_id, now_us);
 }
 
 /* ---- copies that are held back: rules 7 and 8 ---- */
@@ -107,26 +138,31 @@ static bool is_contender(const struct zn_bootstrap *bootstrap, const struct zn_r
 }
 
 /* Rules 1 to 3. */
-static struct zn_yield compare(const struct zn_bootstrap *bootstrap, const struct zn_roster *roster)
+static struct zn_yield compare(const struct zn_bootstrap *bootstrap, const struct zn_roster *roster,
+                               uint64_t now_us)
 {
     const struct zn_identity *own = &bootstrap->durable.identity;
-    uint64_t own_serving_us = serving_us(bootstrap, roster, own->log_id);
+    uint64_t own_serving_us = serving_us(bootstrap, roster, own->log_id, now_us);
     struct zn_yield found = {ZN_YIELD_NONE, ZN_NO_SLOT, 0};
     int participants_n = 0;
     int unrelated_n = 0;
     for (int slot = 0; slot < roster->n; slot++) {
-        const struct zn_bootstrap_report *report = &bootstrap->peers[slot].report;
-        const struct zn_identity *theirs = &report->identity;
+        const struct zn_identity *theirs = &bootstrap->peers[slot].report.identity;
         participants_n += zn_bootstrap_is_participant(bootstrap, roster, slot);
         if (!is_contender(bootstrap, roster, slot) || own->source_id == theirs->log_id)
             continue;
         if (theirs->source_id == own->log_id)
             return (struct zn_yield){ZN_YIELD_SUPERSEDED, slot, theirs->log_id};
         unrelated_n++;
-        if (report->standing.serving_us > own_serving_us)
-            found = (struct zn_yield){ZN_YIELD_OTHER_SERVES, slot, theirs->log_id};
-        else if (found.reason != ZN_YIELD_OTHER_SERVES)
-            found = (struct zn_yield){ZN_YIELD_OUTVOTED, slot, theirs->log_id};
+        uint64_t their_serving_us = serving_us(bootstrap, roster, theirs->log_id, now_us);
+        enum zn_yield_reason reason = ZN_YIELD_OUTVOTED;
+        if (their_serving_us > own_serving_us)
+            reason = ZN_YIELD_OTHER_SERVES;
+        else if (their_serving_us != 0 && their_serving_us + TIE_US > own_serving_us &&
+                 theirs->log_id < own->log_id)
+            reason = ZN_YIELD_TIE;
+        if (found.reason == ZN_YIELD_NONE || reason < found.reason)
+            found = (struct zn_yield){reason, slot, theirs->log_id};
     }
     bool is_outvoted = own_serving_us == 0 && unrelated_n > participants_n / 2;
     if (found.reason == ZN_YIELD_OUTVOTED && !is_outvoted)
@@ -148,15 +184,19 @@ void zn_identity_judge(struct zn_bootstrap *bootstrap, const struct zn_roster *r
 {
     bool is_exempt =
         bootstrap->standing.is_removed || (roster->has_former_name && bootstrap->standing.is_held);
-    const struct zn_yield found = compare(bootstrap, roster);
+    const struct zn_yield found = compare(bootstrap, roster, now_us);
     if (is_exempt || found.reason == ZN_YIELD_NONE) {
         bootstrap->losing_since_us = 0;
         return;
     }
     if (bootstrap->losing_since_us == 0)
         bootstrap->losing_since_us = now_us;
-    if (found.reason == ZN_YIELD_SUPERSEDED || have_all_reported(bootstrap, roster) ||
-        now_us >= bootstrap->losing_since_us + ZN_RAFT_ELECTION_US)
+    uint64_t wait_us = ZN_RAFT_ELECTION_US;
+    if (found.reason == ZN_YIELD_TIE)
+        wait_us = TIE_WAIT_US;
+    else if (found.reason == ZN_YIELD_SUPERSEDED || have_all_reported(bootstrap, roster))
+        wait_us = 0;
+    if (now_us >= bootstrap->losing_since_us + wait_us)
         zn_identity_yield(bootstrap, found);
 }
 

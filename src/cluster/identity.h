@@ -7,7 +7,9 @@
  *
  *   1. A restored log supersedes the log from which its backup was taken.
  *   2. Between unrelated logs, the log that has been serving for longer wins. So machines that
- *      return yield to the log that is serving, even if they outnumber it.
+ *      return yield to the log that is serving, even if they outnumber it. Each side underestimates
+ *      the other by the delay of its reports, so in a close race both may think that they have won.
+ *      If both logs are still there after a while, the log with the higher id yields.
  *   3. If neither log is serving, a replica yields when most participants have other logs.
  *   4. Rules 2 and 3 apply only when all participants have reported, or after an election timeout.
  *      A replica that has just restarted first needs to hear how long its own log has been serving.
@@ -35,9 +37,10 @@
 #include "cluster/bootstrap.h"
 
 /* Notes whether the log is serving now, as far as this replica can see. Call it about once per
- * heartbeat interval. Gaps as short as an election do not count. */
+ * heartbeat interval. Gaps as short as an election do not count. `last_index` is that of a plain
+ * log, and 0 for a sharded one. */
 void zn_identity_track_serving(struct zn_bootstrap *bootstrap, const struct zn_roster *roster,
-                               bool is_serving, uint64_t now_us);
+                               bool is_serving, uint64_t last_index, uint64_t now_us);
 
 /* Applies rules 7 and 8, and sets standing.is_held. Returns for which peer the copy waits. */
 struct zn_blocked zn_identity_update_hold(struct zn_bootstrap *bootstrap,

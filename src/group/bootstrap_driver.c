@@ -56,7 +56,7 @@ static void start_write(struct zn_group *group)
     if (starts_group)
         zn_store_begin_log(group->store, &group->startup.origin, record);
     else
-        zn_store_save_bootstrap(group->store, record, 0);
+        zn_store_save_bootstrap(group->store, record, 0, NULL);
 }
 
 static void write_if_due(struct zn_group *group)
@@ -273,7 +273,8 @@ static void check_against_peers(struct zn_group *group)
     group->bootstrap_driver.next_check_us = group->actor.now_us + ZN_RAFT_HEARTBEAT_US;
     step(group); /* forgets the reports of peers that are down */
     bootstrap->standing.is_removed = is_removed(group);
-    zn_identity_track_serving(bootstrap, &group->roster, zn_group_raft_status(group).leader_id != 0,
+    const struct zn_raft_status raft = zn_group_raft_status(group);
+    zn_identity_track_serving(bootstrap, &group->roster, raft.leader_id != 0, raft.last_index,
                               group->actor.now_us);
     zn_identity_judge(bootstrap, &group->roster, group->actor.now_us);
     if (!zn_identity_is_yielding(bootstrap))

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "cluster/join.h"
+#include "log/generations.h"
 #include "log/internal.h"
 #include "log/moves.h"
 #include "log/shard.h"
@@ -80,6 +81,10 @@ void zn_log_bootstrap_init(struct zn_shards *shards, uint64_t backup_id, uint64_
     driver->rules.peers = driver->peers;
     zn_bootstrap_init(&driver->rules, &shards->roster, &options, &record);
     driver->prepared_attempt = record.vote.attempt;
+    const struct zn_blob *table = metadata->generations;
+    if (table)
+        zn_generations_merge(shards, (struct zn_reader){table->data, table->data + table->bytes});
+    shards->generations.saved_hash = shards->generations.hash;
     learn_from_shards(shards);
     ZN_BITMAP_EACH (number, &shards->log->hosted) /* for the first report */
         zn_shard_share_generation(zn_shards_at(shards, number));
@@ -148,13 +153,23 @@ static bool make_shards_fit(struct zn_shards *shards)
 static void write_if_due(struct zn_shards *shards)
 {
     struct zn_bootstrap *rules = &shards->bootstrap.rules;
-    if (!make_shards_fit(shards) || !zn_bootstrap_must_write(rules) ||
+    struct zn_generations *generations = &shards->generations;
+    bool has_new_generations =
+        generations->hash != generations->saved_hash && rules->write != ZN_RECORD_WRITING;
+    if (!make_shards_fit(shards) || !(zn_bootstrap_must_write(rules) || has_new_generations) ||
         zn_store_backs_off(shards->store, ZN_WORK_METADATA, shards->actor.now_us))
         return;
+    struct zn_blob *table = NULL;
+    if (generations->hash != 0 && zn_blob_make(8 * (size_t)shards->log->groups_n, &table) != 0)
+        return; /* the next turn tries again */
+    if (table)
+        (void)zn_generations_encode(shards, table->data);
+    generations->saved_hash = generations->hash;
     const struct zn_bootstrap_record *record = zn_bootstrap_start_write(rules);
     bool is_count_fixed =
         record->identity.log_id != 0 || record->log_exists || record->vote.attempt != 0;
-    zn_store_save_bootstrap(shards->store, record, is_count_fixed ? shards->log->groups_n : 0);
+    zn_store_save_bootstrap(shards->store, record, is_count_fixed ? shards->log->groups_n : 0,
+                            table);
 }
 
 static void report_start(struct zn_shards *shards, bool has_voted_for_it)
@@ -278,7 +293,7 @@ void zn_log_bootstrap_tick(struct zn_shards *shards)
     if (!shards->bootstrap.may_run)
         return;
     uint32_t led_n = zn_bitmap_count(&shards->map.all.of[ZN_SHARDS_LED]);
-    zn_identity_track_serving(rules, &shards->roster, led_n > shards->log->groups_n / 2,
+    zn_identity_track_serving(rules, &shards->roster, led_n > shards->log->groups_n / 2, 0,
                               shards->actor.now_us);
     rules->wanted.has_run |= led_n == shards->log->groups_n;
     if (!shards->is_stopping)

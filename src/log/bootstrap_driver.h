@@ -18,8 +18,8 @@
 
 struct zn_shards;
 
-/* Call when the shards of the data directory are open. Both ids describe the option `restore` as in
- * struct zn_bootstrap_options, and are 0 without that option. */
+/* Call when the shards of the data directory are open. Both ids are as in struct
+ * zn_bootstrap_options, and are 0 unless the option `restore` has a backup of every shard. */
 void zn_log_bootstrap_init(struct zn_shards *shards, uint64_t backup_id, uint64_t source_id);
 /* In each turn. */
 void zn_log_bootstrap_turn(struct zn_shards *shards);

@@ -28,8 +28,7 @@ void zn_generations_raise(struct zn_shards *shards, int number, uint64_t generat
     zn_schedule_turn(shard->handle.actor);
 }
 
-struct zn_reader zn_generations_encode(const struct zn_shards *shards,
-                                       uint8_t data[ZN_SHARDS_MAX * 8])
+struct zn_reader zn_generations_encode(const struct zn_shards *shards, uint8_t *data)
 {
     for (size_t number = 0; number < shards->log->groups_n; number++)
         zn_le64_put(data + 8 * number, shards->generations.highest[number]);

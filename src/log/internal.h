@@ -117,6 +117,7 @@ struct zn_log_bootstrap {
 struct zn_generations {
     uint64_t highest[ZN_SHARDS_MAX]; /* that this replica knows of, for each shard */
     uint64_t hash;                   /* of `highest` */
+    uint64_t saved_hash;             /* of the table that was last given to the store */
 };
 
 struct zn_moves {

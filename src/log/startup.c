@@ -212,9 +212,12 @@ int zn_shards_open_groups(struct zn_shards *shards, const char *restore, struct 
         rc = zn_shard_open(shards, (uint32_t)number, restores ? restore : NULL, diag);
     }
     struct backup_summary summary = {0};
-    if (rc == 0 && restore)
+    if (rc == 0 && zn_bitmap_count(&backups.numbers) == shards->log->groups_n)
         rc = summarize_backups(&backups, restore, &summary, diag);
-    if (rc == 0)
-        zn_log_bootstrap_init(shards, summary.backup_id, summary.source_id);
-    return rc;
+    if (rc != 0)
+        return rc;
+    zn_log_bootstrap_init(shards, summary.backup_id, summary.source_id);
+    if (restore) /* the backup of a single shard needs an existing log */
+        zn_bootstrap_note_log(&shards->bootstrap.rules);
+    return 0;
 }

@@ -98,10 +98,11 @@ void zn_bootstrap_report_blocked(struct zn_actor *actor, struct zn_bootstrap *bo
                        "directories. To bootstrap or restore a log, remove that option");
         break;
     case ZN_BLOCKED_LOG_EXISTS:
-        REPORT_WAITING(actor,
-                       "this replica has heard of a log, or has started to restore one, so "
-                       "it will not bootstrap an empty log. Start the members of that log, or use "
-                       "the option `restore`. For an empty log, use a new data directory");
+        REPORT_WAITING(
+            actor,
+            "this replica has heard of a log, or has started a restore, so it will not bootstrap "
+            "an empty log. Start the members of that log, or use the option `restore` with a "
+            "backup of the whole log. For an empty log, use a new data directory");
         break;
     case ZN_BLOCKED_IN_DOUBT:
         REPORT_WAITING(actor,
@@ -180,6 +181,7 @@ void zn_bootstrap_report_yield(struct zn_actor *actor, const struct zn_bootstrap
     static const char *const reasons[] = {
         [ZN_YIELD_SUPERSEDED] = "was restored from a backup of this replica's log",
         [ZN_YIELD_OTHER_SERVES] = "was already serving when this replica returned",
+        [ZN_YIELD_TIE] = "started serving at the same time, and has the lower id",
         [ZN_YIELD_OUTVOTED] = "is the log of most replicas",
     };
     const struct zn_yield *yield = &bootstrap->yield;

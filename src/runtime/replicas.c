@@ -92,9 +92,9 @@ bool zn_replicas_is_from_old_version(struct zn_actor *actor, int from,
     bool is_old = type < ZN_CLUSTER_MSG_RAFT;
     if (is_old && !actor->peers[from].runs_old_version)
         zn_events_report(actor, ZN_CONTINUE, ZMQNET_RAFT_EVENT_MISMATCH,
-                         "%s runs the log with zmqnet 0.3.0 or earlier, and is ignored. Take a "
-                         "backup with that version, and restore it with this version at all "
-                         "replicas",
+                         "%s runs the log with zmqnet 0.3.0 or earlier, and is ignored. Install "
+                         "this version there, and start it with an empty data directory. If you "
+                         "still need its data, first take a backup with the old version",
                          actor->roster->replicas[from].name);
     actor->peers[from].runs_old_version = is_old;
     return is_old;

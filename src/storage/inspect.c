@@ -705,7 +705,7 @@ static int inspect_directory(struct zn_inspection *x, int fd, struct zn_fault *f
     struct zn_metadata metadata;
     struct zn_mirror mirror;
     bool is_of_log = zn_metadata_read(fd, &mirror, &metadata, fault) == 0;
-    zn_raft_command_drop(&metadata.origin.members);
+    zn_metadata_free(&metadata);
     struct directory dir = {.fd = zn_fs_open(fd, is_of_log ? ".." : ".", O_RDONLY | O_DIRECTORY)};
     if (dir.fd < 0)
         return zn_fault_io(fault, "", errno);
@@ -770,7 +770,7 @@ void zn_inspection_free(struct zn_inspection *x)
         free(log->entries);
         zn_history_free(&log->history);
         zn_raft_command_drop(&log->members);
-        zn_raft_command_drop(&log->metadata.origin.members);
+        zn_metadata_free(&log->metadata);
     }
     free(x->logs);
     free(x->files);

@@ -109,7 +109,7 @@ bool zn_logdir_is_displaced(const struct zn_logdir *log)
 void zn_logdir_close(struct zn_logdir *log)
 {
     zn_fs_close(&log->fd);
-    zn_raft_command_drop(&log->metadata.origin.members);
+    zn_metadata_free(&log->metadata);
 }
 
 /* ---- a log that goes ---- */
@@ -378,7 +378,8 @@ int zn_logdir_update(struct zn_logdir *log, struct zn_metadata next, struct zn_f
     if (rc != 0)
         return rc;
     zn_raft_command_ref(next.origin.members);
-    zn_raft_command_drop(&log->metadata.origin.members);
+    zn_blob_ref(next.generations);
+    zn_metadata_free(&log->metadata);
     log->metadata = next;
     return 0;
 }

@@ -10,7 +10,7 @@
 #include "storage/names.h"
 
 #define ALARM_BYTES ((3 + 6 * (ZN_RAFT_MEMBERS_MAX + 1)) * 8)
-#define FIELDS_BYTES (22 * 8 + 2 * ZN_NAME_MAX + ALARM_BYTES) /* the configuration follows */
+#define FIELDS_BYTES (22 * 8 + 2 * ZN_NAME_MAX + ALARM_BYTES) /* the tail follows */
 
 static const struct zn_mirror_format format = {ZN_METADATA_NAME, ZN_NEW_METADATA_NAME,
                                                ZN_MAGIC_METADATA, ZN_METADATA_SLOT_BYTES};
@@ -103,11 +103,23 @@ static bool is_consistent(const struct zn_metadata *m)
            m->moved_end - m->moved_first <= ZN_WAL_SEGMENTS_MAX;
 }
 
+/* A sharded log has its generations there, and a Raft group may have its initial configuration. */
+static struct zn_reader tail_of(const struct zn_metadata *m)
+{
+    const struct zn_raft_command *members = m->origin.members;
+    if (m->generations)
+        return (struct zn_reader){m->generations->data,
+                                  m->generations->data + m->generations->bytes};
+    return members ? (struct zn_reader){members->body, members->body + members->bytes}
+                   : (struct zn_reader){0};
+}
+
 static bool encode(const struct zn_metadata *m, struct zn_bytes *fields)
 {
     assert(is_consistent(m));
-    uint32_t configuration_bytes = m->origin.members ? m->origin.members->bytes : 0;
-    uint8_t *at = zn_bytes_add(fields, FIELDS_BYTES + configuration_bytes);
+    const struct zn_reader tail = tail_of(m);
+    size_t tail_bytes = tail.at ? zn_reader_left(&tail) : 0;
+    uint8_t *at = zn_bytes_add(fields, FIELDS_BYTES + tail_bytes);
     if (!at)
         return false;
     zn_field_put(&at, m->storage_id);
@@ -128,8 +140,8 @@ static bool encode(const struct zn_metadata *m, struct zn_bytes *fields)
     zn_field_put_name(&at, m->log);
     put_alarm(&at, &m->alarm);
     assert(at == fields->data + FIELDS_BYTES);
-    if (configuration_bytes > 0)
-        memcpy(at, m->origin.members->body, configuration_bytes);
+    if (tail_bytes > 0)
+        memcpy(at, tail.at, tail_bytes);
     return true;
 }
 
@@ -147,6 +159,20 @@ static bool is_in_range(const struct zn_metadata *m)
     if (alarm->index == 0 && (alarm->is_diverged || alarm->mismatches_n > 0))
         return false;
     return m->moved_end <= ZN_FILE_NUMBER_MAX && m->wal_first <= ZN_FILE_NUMBER_MAX;
+}
+
+static int decode_generations(const uint8_t *at, size_t bytes, struct zn_metadata *m,
+                              struct zn_fault *fault)
+{
+    bool is_valid = bytes == 8 * m->shards_n;
+    for (size_t offset = 0; is_valid && offset < bytes; offset += 8)
+        is_valid = zn_le64_get(at + offset) <= ZN_GENERATION_MAX;
+    if (!is_valid)
+        return zn_fault_invalid(fault, ZN_METADATA_NAME, "generations");
+    if (zn_blob_make(bytes, &m->generations) != 0)
+        return zn_fault_io(fault, ZN_METADATA_NAME, ENOMEM);
+    memcpy(m->generations->data, at, bytes);
+    return 0;
 }
 
 static int decode(const struct zn_bytes *fields, struct zn_metadata *m, struct zn_fault *fault)
@@ -177,6 +203,8 @@ static int decode(const struct zn_bytes *fields, struct zn_metadata *m, struct z
         return zn_fault_invalid(fault, ZN_METADATA_NAME, "fields");
     if (fields->n == FIELDS_BYTES)
         return 0;
+    if (m->shards_n != 0)
+        return decode_generations(at, fields->n - FIELDS_BYTES, m, fault);
 
     struct zn_raft_configuration members;
     m->origin.members =
@@ -186,6 +214,12 @@ static int decode(const struct zn_bytes *fields, struct zn_metadata *m, struct z
     if (!zn_raft_configuration_decode(m->origin.members, &members))
         return zn_fault_corrupt(fault, ZN_METADATA_NAME, "its configuration is malformed");
     return 0;
+}
+
+void zn_metadata_free(struct zn_metadata *metadata)
+{
+    zn_raft_command_drop(&metadata->origin.members);
+    zn_blob_drop(&metadata->generations);
 }
 
 /* ---- the file ---- */
@@ -200,7 +234,7 @@ int zn_metadata_read(int dir, struct zn_mirror *mirror, struct zn_metadata *meta
         rc = decode(&fields, metadata, fault);
     zn_bytes_free(&fields);
     if (rc != 0) {
-        zn_raft_command_drop(&metadata->origin.members);
+        zn_metadata_free(metadata);
         *metadata = (struct zn_metadata){0};
     }
     return rc;

@@ -7,6 +7,7 @@
 #define ZN_STORAGE_METADATA_H
 
 #include "base/alarm.h"
+#include "base/blob.h"
 #include "base/bootstrap_record.h"
 #include "base/limits.h"
 #include "raft/entry.h"
@@ -35,6 +36,8 @@ struct zn_metadata {
     uint64_t wal_loss_epoch; /* the manifest's last epoch that `loss_epoch` covers */
     struct zn_bootstrap_record bootstrap;
     uint64_t shards_n; /* not 0: `bootstrap` is about a sharded log with this many shards */
+    /* The highest known generation of each of those shards, as little-endian words; or NULL. */
+    struct zn_blob *generations;
     struct zn_log_origin origin;
     uint64_t snapshot_index;    /* 0: there is no snapshot */
     uint64_t snapshot_group_id; /* in its header: after a restore, that of the former log */
@@ -46,7 +49,10 @@ struct zn_metadata {
     struct zn_alarm alarm;
 };
 
-/* As their namesakes in storage/mirror.h. The caller drops origin.members of what was read. */
+/* Drops the references in origin.members and `generations`. */
+void zn_metadata_free(struct zn_metadata *metadata);
+
+/* As their namesakes in storage/mirror.h. The caller frees the metadata that was read. */
 int zn_metadata_read(int dir, struct zn_mirror *mirror, struct zn_metadata *metadata,
                      struct zn_fault *fault);
 int zn_metadata_write(int dir, struct zn_mirror *mirror, const struct zn_metadata *metadata,

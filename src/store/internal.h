@@ -165,6 +165,7 @@ struct zn_metadata_change {
     unsigned parts; /* only the fields of these parts are written */
     struct zn_bootstrap_record bootstrap;
     uint32_t shards_n;
+    struct zn_blob *generations; /* the job drops this reference in the worker */
     struct zn_alarm alarm;
 };
 

@@ -10,15 +10,18 @@
 /* One write for all parts, so they succeed or fail together. */
 static int write_metadata(struct zn_logdir *files, struct zn_file_job *job)
 {
-    const struct zn_metadata_change *change = &((struct zn_metadata_job *)job)->change;
+    struct zn_metadata_change *change = &((struct zn_metadata_job *)job)->change;
     struct zn_metadata next = files->metadata;
     if (change->parts & ZN_METADATA_BOOTSTRAP) {
         next.bootstrap = change->bootstrap;
         next.shards_n = change->shards_n;
+        next.generations = change->generations;
     }
     if (change->parts & ZN_METADATA_ALARM)
         next.alarm = change->alarm;
-    return zn_logdir_update(files, next, &job->fault);
+    int rc = zn_logdir_update(files, next, &job->fault);
+    zn_blob_drop(&change->generations);
+    return rc;
 }
 
 static void start_if_wanted(struct zn_store *store);
@@ -46,6 +49,7 @@ static void start_if_wanted(struct zn_store *store)
         return;
     job->change = writer->wanted;
     writer->wanted.parts = 0;
+    writer->wanted.generations = NULL;
     zn_jobs_submit(store, &job->job, write_metadata, metadata_written);
 }
 
@@ -62,10 +66,11 @@ static void want(struct zn_store *store, enum zn_metadata_part part)
 }
 
 void zn_store_save_bootstrap(struct zn_store *store, const struct zn_bootstrap_record *record,
-                             uint32_t shards_n)
+                             uint32_t shards_n, struct zn_blob *generations)
 {
     store->metadata.wanted.bootstrap = *record;
     store->metadata.wanted.shards_n = shards_n;
+    store->metadata.wanted.generations = generations;
     want(store, ZN_METADATA_BOOTSTRAP);
 }
 

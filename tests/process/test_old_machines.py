@@ -145,3 +145,35 @@ def test_old_copies_of_a_restored_shard_yield_and_the_other_shards_continue():
             mesh.run(name)
         mesh.settle()
         assert read(mesh) == {"new"}
+
+
+def test_a_restarted_replica_remembers_the_generation_of_a_shard_that_it_does_not_hold():
+    with ShardedMesh(3, shards=1, replicas=1) as mesh:
+        shard = mesh.shard_name(0)
+        old, new, bystander = holders(shard, mesh.names, 3)
+        mesh.run()
+        write(mesh, "old")
+        assert mesh.zmqnet("backup", "--all", "backups", seconds=60).code == 0
+        for name in mesh.names:
+            mesh.kill(name)
+        mesh.list(new, bystander)
+        mesh.run(restore=[mesh.dir / f"backups/raft-{shard}.backup"])
+        write(mesh, "new")
+        wait_until(lambda: mesh.log(bystander)["shards_leaderless"] == 0, 30, "the bystander has heard of the shard")
+        assert mesh.end(new) == 0 and mesh.end(bystander) == 0
+        mesh.list(*mesh.names)
+        mesh.run(bystander, old)
+        says(mesh, old, "from before the shard was restored")
+
+
+def test_the_backup_of_one_shard_starts_no_log():
+    with ShardedMesh(shards=2) as mesh:
+        mesh.run()
+        mesh.settle()
+        assert mesh.zmqnet("backup", "--all", "backups", seconds=60).code == 0
+        for name in mesh.names:
+            mesh.kill(name)
+            shutil.rmtree(mesh.dir / name)
+        mesh.run(restore=[mesh.dir / f"backups/raft-{mesh.shard_name(0)}.backup"])
+        says(mesh, "alpha", "with a backup of the whole log")
+        assert not any(log["log_id"] for log in inspect(mesh, "alpha"))

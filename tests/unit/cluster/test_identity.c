@@ -13,7 +13,7 @@ static struct zn_replica slots[N];
 static struct zn_bootstrap_peer peers[N];
 static struct zn_roster roster;
 static struct zn_bootstrap b;
-static uint64_t now_us;
+static uint64_t now_us, last_index = 7;
 
 static const struct zn_identity own = {.log_id = LOG, .source_id = SOURCE};
 static const struct zn_identity unrelated = {.log_id = OTHER_LOG};
@@ -50,7 +50,7 @@ static void hear_from(int first, int last, struct zn_identity identity, uint64_t
 static void pass_time(uint64_t us, bool is_serving)
 {
     for (uint64_t end_us = now_us + us; now_us < end_us; now_us += ZN_RAFT_HEARTBEAT_US)
-        zn_identity_track_serving(&b, &roster, is_serving, now_us);
+        zn_identity_track_serving(&b, &roster, is_serving, last_index, now_us);
 }
 
 static enum zn_yield_reason judge(void)
@@ -104,7 +104,7 @@ TEST(a_serving_log_does_not_yield_to_a_returning_majority)
     start(false);
     pass_time(ZN_SECOND, true);
     hear(BRAVO, own, 0);
-    hear_from(CHARLIE, ECHO, unrelated, ZN_SECOND / 2);
+    hear_from(CHARLIE, ECHO, unrelated, ZN_SECOND / 2); /* which has the higher id */
     assert_int_equal(judge_after_waiting(), ZN_YIELD_NONE);
 }
 
@@ -114,6 +114,34 @@ TEST(a_returning_majority_yields_to_a_serving_log)
     hear_from(BRAVO, DELTA, own, 0);
     hear(ECHO, unrelated, ZN_SECOND);
     assert_int_equal(judge(), ZN_YIELD_OTHER_SERVES);
+}
+
+/* Regression: the own time overtook that of the last report, so both logs kept serving. */
+TEST(a_small_lead_wins_although_the_reports_age)
+{
+    start(false);
+    pass_time(ZN_SECOND, true);
+    hear(ECHO, unrelated, ZN_SECOND + 150 * ZN_MS);
+    for (int i = 0; i <= 10; i++) {
+        judge();
+        pass_time(ZN_RAFT_HEARTBEAT_US, true);
+    }
+    assert_int_equal(b.yield.reason, ZN_YIELD_OTHER_SERVES);
+}
+
+TEST(the_higher_id_yields_if_both_logs_think_that_they_are_ahead)
+{
+    for (uint64_t log_id = 1; log_id <= 2 * LOG; log_id += 2 * LOG - 1) {
+        start(false);
+        pass_time(ZN_SECOND, true);
+        for (int second = 0; second <= 3; second++) {
+            assert_int_equal(b.yield.reason, ZN_YIELD_NONE);
+            hear(ECHO, (struct zn_identity){.log_id = log_id}, b.standing.serving_us);
+            judge();
+            pass_time(ZN_SECOND, true);
+        }
+        assert_int_equal(b.yield.reason, log_id < LOG ? ZN_YIELD_TIE : ZN_YIELD_NONE);
+    }
 }
 
 TEST(a_restarted_replica_first_hears_how_long_its_own_log_has_served)
@@ -148,13 +176,16 @@ TEST(an_election_does_not_end_the_serving_time_but_an_outage_does)
     assert_int_equal(b.standing.serving_us, 0);
 }
 
-TEST(a_sole_voter_that_once_ran_alone_does_not_count_as_serving)
+TEST(a_sole_voter_that_once_ran_alone_serves_only_from_its_first_new_entry)
 {
     start(false);
     for (int slot = BRAVO; slot < N; slot++)
         slots[slot].member.role = ZMQNET_ROLE_NONE;
     pass_time(ZN_SECOND, true);
     assert_int_equal(b.standing.serving_us, 0);
+    last_index++;
+    pass_time(ZN_SECOND, true);
+    assert_int_not_equal(b.standing.serving_us, 0);
 }
 
 TEST(former_members_neither_prevail_nor_yield)

@@ -1447,7 +1447,7 @@ static struct zn_metadata metadata_of(int i)
     int dir = open(path, O_RDONLY | O_DIRECTORY);
     assert_int_equal(zn_metadata_read(dir, &(struct zn_mirror){0}, &metadata, &fault), 0);
     close(dir);
-    zn_raft_command_drop(&metadata.origin.members);
+    zn_metadata_free(&metadata);
     return metadata;
 }
 

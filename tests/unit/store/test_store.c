@@ -556,7 +556,7 @@ STORE(what_is_wanted_behind_a_job_shares_the_next_update)
     start_log(&alpha);
     uint64_t sequence = alpha.store->files.mirror.sequence;
     zn_metadata_writer_rewrite(alpha.store);
-    zn_store_save_bootstrap(alpha.store, &voted, 0);
+    zn_store_save_bootstrap(alpha.store, &voted, 0, NULL);
     zn_store_save_alarm(alpha.store, &alarm_at_5);
     EXPECT_OK(ZN_STORE_BOOTSTRAP_SAVED);
     EXPECT_OK(ZN_STORE_ALARM_SAVED);
@@ -580,7 +580,7 @@ STORE(a_failed_checkpoint_fails_no_alarm)
 STORE(what_is_wanted_at_a_stop_is_still_written)
 {
     start_log(&alpha);
-    zn_store_save_bootstrap(alpha.store, &voted, 0);
+    zn_store_save_bootstrap(alpha.store, &voted, 0, NULL);
     zn_store_save_alarm(alpha.store, &alarm_at_5);
     restart();
     assert_both_saved();
@@ -599,7 +599,7 @@ STORE(a_failed_update_is_the_callers_to_repeat)
     assert_false(zn_store_backs_off(alpha.store, ZN_WORK_APPEND, now_us));
 
     files_end();
-    zn_store_save_bootstrap(alpha.store, &voted, 0);
+    zn_store_save_bootstrap(alpha.store, &voted, 0, NULL);
     EXPECT_WORKING(ZN_WORK_METADATA);
     EXPECT_OK(ZN_STORE_BOOTSTRAP_SAVED);
     assert_int_equal(zn_store_metadata(alpha.store)->alarm.index, 0);
