@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "base/errors.h"
+#include "base/simulation.h"
 #include "cluster/join.h"
 #include "config/placement.h"
 #include "log/generations.h"
@@ -167,6 +168,25 @@ static int open_state(struct zn_shard *shard, struct zmqnet_diag *diag)
                : 0;
 }
 
+static bool may_have_lost_data(const struct zn_metadata *metadata)
+{
+    return metadata->loss_epoch != 0 || metadata->bootstrap.log_exists;
+}
+
+/* A shard runs only after the log id is durable. So if the log's record is intact and has no id,
+ * the shard was only prepared, and has lost nothing whatever its own metadata says. */
+static bool has_or_had_data(const struct zn_shards *shards, const struct zn_store *store)
+{
+    const struct zn_metadata *of_log = zn_store_metadata(shards->store);
+    if (zn_store_has_data(store))
+        return true;
+    if (!may_have_lost_data(zn_store_metadata(store)))
+        return false;
+    bool may_have_run = of_log->bootstrap.identity.log_id != 0 || may_have_lost_data(of_log);
+    ZN_SOMETIMES(!may_have_run, "a shard that was only prepared seems to have lost data");
+    return may_have_run;
+}
+
 int zn_shard_open(struct zn_shards *shards, uint32_t number, const char *backup,
                   struct zmqnet_diag *diag)
 {
@@ -175,7 +195,7 @@ int zn_shard_open(struct zn_shards *shards, uint32_t number, const char *backup,
         return zn_error_set(diag, ZMQNET_ENOMEM, "out of memory");
     struct zn_group *group = shard->handle.group;
     int rc = zn_group_open_files(group, &shards->actor.runtime->stores, diag);
-    shard->had_data = rc == 0 && zn_store_has_data(shard->handle.actor->store);
+    shard->had_data = rc == 0 && has_or_had_data(shards, shard->handle.actor->store);
     if (shard->had_data)
         rc = open_state(shard, diag);
     if (rc != 0) {

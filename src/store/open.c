@@ -95,9 +95,7 @@ int zn_store_list_logs(const struct zn_store *store, void (*visit)(const char *l
 
 bool zn_store_has_data(const struct zn_store *store)
 {
-    const struct zn_metadata *metadata = zn_store_metadata(store);
-    return store->slot->history.n > 0 || metadata->snapshot_index > 0 ||
-           metadata->loss_epoch != 0 || metadata->bootstrap.log_exists ||
+    return store->slot->history.n > 0 || zn_store_metadata(store)->snapshot_index > 0 ||
            zn_store_is_waiting(store);
 }
 

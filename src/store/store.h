@@ -256,8 +256,8 @@ int zn_store_recover(struct zn_store *store, const struct zn_recovery_reader *re
                      bool has_other_members, struct zn_recovered *recovered,
                      struct zn_fault *fault);
 
-/* Call this after the recovery. Returns whether the log has any record or snapshot, or may have
- * lost one. */
+/* Call this after the recovery. Returns whether the log has any record or snapshot, or has a file
+ * that cannot be read. */
 bool zn_store_has_data(const struct zn_store *store);
 
 /* From now on the store belongs to the loop. `stores` must be the `others` of zn_store_lock(), if
