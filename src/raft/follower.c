@@ -87,9 +87,12 @@ void zn_raft_recv_append_entries(struct zn_raft *r, const struct zn_raft_append_
     f->match_index = zn_raft_max(f->match_index, last_new);
     f->match_index = zn_raft_max(f->match_index, r->commit_index);
     assert(f->match_index <= r->log.last);
-    /* A retransmission: the leader has missed the acknowledgement. */
-    if (request->entries_n > 0 && f->match_index <= f->acked_index)
+    /* A retransmission: the leader has missed the acknowledgement. It is repeated even if a
+     * rejection is also due, because each retransmission may come with a rejected heartbeat. */
+    if (request->entries_n > 0 && f->match_index <= f->acked_index) {
         f->ack_due = true;
+        f->acked_index = 0;
+    }
     /* Entries after last_new may be left over from another leader (figure 3.1). */
     uint64_t committed = zn_raft_min(request->leader_commit, last_new);
     r->commit_index = zn_raft_max(r->commit_index, committed);

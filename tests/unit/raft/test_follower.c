@@ -1,0 +1,38 @@
+/* SPDX-License-Identifier: MIT */
+/* The follower's cumulative responses to AppendEntries. */
+#include "unit.h"
+
+#include "raft/internal.h"
+
+static const struct zn_raft_entry no_op = {.term = 1};
+
+/* Returns the match index that the next responses acknowledge; 0: they acknowledge nothing. */
+static uint64_t take_acknowledgement(struct zn_raft *r)
+{
+    uint64_t match_index = 0;
+    for (struct zn_raft_message m; zn_raft_next_follower_response(r, &m);)
+        if (m.append_entries_response.success)
+            match_index = m.append_entries_response.match_index;
+    return match_index;
+}
+
+/* Regression: a follower never caught up. The leader had missed an acknowledgement, and repeated
+ * its probe together with each heartbeat. The heartbeat referred to the start of the leader's
+ * memory and was rejected, and that rejection replaced the acknowledgement of the probe. */
+TEST(a_rejected_heartbeat_does_not_hide_the_acknowledgement_of_a_retransmission)
+{
+    const struct zn_raft_append_entries probe = {.entries = &no_op, .entries_n = 1};
+    const struct zn_raft_append_entries heartbeat = {.prev_log_index = 28, .prev_log_term = 1};
+    struct zn_raft *r;
+    assert_int_equal(zn_raft_open(&r, &(struct zn_raft_options){.state.member_id = 1}), 0);
+    zn_raft_recv_append_entries(r, &probe);
+    struct zn_raft_record record;
+    assert_true(zn_raft_next_record(r, &record));
+    zn_raft_persisted(r, 0);
+    assert_int_equal(take_acknowledgement(r), 1);
+
+    zn_raft_recv_append_entries(r, &heartbeat);
+    zn_raft_recv_append_entries(r, &probe);
+    assert_int_equal(take_acknowledgement(r), 1);
+    zn_raft_close(&r);
+}
