@@ -45,6 +45,8 @@ static bool pays(const struct zn_snapshot_policy *policy, const struct zn_snapsh
 /* Rule 4. */
 static bool is_short_of_room(const struct zn_snapshot_facts *facts)
 {
+    if (facts->is_wal_full && facts->segments_bytes > 0)
+        return true;
     uint64_t left_bytes = facts->free_bytes - smaller(facts->snapshot_bytes, facts->free_bytes);
     return facts->segments_bytes > left_bytes / 2 || facts->segments_n >= ZN_WAL_SEGMENTS_MAX / 2;
 }

@@ -11,7 +11,8 @@
  *      other, so they grow by another half while a peer announces a snapshot. A peer that hangs or
  *      lies can do no more than that.
  *   4. A small disk comes first: the WAL takes at most half as much as the next snapshot would
- *      leave free.
+ *      leave free. If the WAL cannot grow at all, every log that keeps a segment takes a snapshot,
+ *      however small its share of the WAL is.
  *   5. A failed snapshot is retried, after ZN_SNAPSHOT_PAUSE_FACTOR times as long as the try took.
  *      Whoever needs one (the program, a follower, a backup, a repair) waits only as long as the
  *      try took.
@@ -63,6 +64,7 @@ struct zn_snapshot_facts {
     /* The segments that a snapshot would make obsolete, and the length of their files. */
     uint64_t segments_n, segments_bytes;
     uint64_t free_bytes;      /* of the disk; UINT64_MAX: unknown */
+    bool is_wal_full;         /* the disk has no room for the next segment */
     unsigned rank, members_n; /* rank < members_n */
 };
 

@@ -221,6 +221,7 @@ static struct zn_snapshot_facts gather_facts(const struct zn_group *group)
         .segments_n = saving.segments_n,
         .segments_bytes = saving.segments_bytes,
         .free_bytes = disk.is_compacting ? UINT64_MAX : disk.free_bytes,
+        .is_wal_full = disk.is_wal_full && !disk.is_compacting,
         .members_n = 1,
     };
     if (group->limits.shared_wal_bytes != 0)

@@ -99,7 +99,7 @@ static enum zmqnet_raft_event_kind kind_of(const struct zn_fault *fault)
 
 void zn_events_note_fault(struct zn_actor *actor, const struct zn_fault *fault)
 {
-    if (fault->error == ENOSPC || fault->error == EDQUOT)
+    if (zn_fault_is_full_disk(fault))
         actor->was_disk_full = true;
 }
 
@@ -120,7 +120,7 @@ static void report_failing(struct zn_actor *actor, enum zn_store_work work,
     const char *remedy = NULL;
     if (work == ZN_WORK_RECOVERY && fault->is_unreadable)
         remedy = "check the disk; the replica tries again";
-    if (work == ZN_WORK_MOVE && fault->error != ENOSPC && fault->error != EDQUOT)
+    if (work == ZN_WORK_MOVE && !zn_fault_is_full_disk(fault))
         remedy = "fix that, or remove that log: until then the WAL grows";
     zn_events_report_fault(actor, ZN_CONTINUE, fault, remedy);
 }

@@ -14,6 +14,7 @@
 #ifndef ZN_STORAGE_FAULT_H
 #define ZN_STORAGE_FAULT_H
 
+#include <errno.h>
 #include <stdbool.h>
 
 #include "zmqnet.h"
@@ -40,5 +41,11 @@ int zn_fault_refused(struct zn_fault *fault, const char *file, const char *forma
 
 /* What helps against this errno. */
 const char *zn_fault_remedy(int error);
+
+/* Whether the disk, or the user's quota on it, had no room. */
+static inline bool zn_fault_is_full_disk(const struct zn_fault *fault)
+{
+    return fault->error == ENOSPC || fault->error == EDQUOT;
+}
 
 #endif

@@ -380,9 +380,23 @@ static uint64_t capacity_max(const struct zn_wal *wal)
     return max;
 }
 
+size_t zn_wal_batch_bytes_max(const struct zn_wal *wal)
+{
+    uint64_t max = capacity_max(wal);
+    return max < ZN_WAL_BATCH_BYTES ? (size_t)max : ZN_WAL_BATCH_BYTES;
+}
+
 static uint64_t reserve_bytes(const struct zn_wal *wal)
 {
     return wal->logs_n > 1 ? RESERVE_SEGMENTS * capacity_max(wal) : 0;
+}
+
+/* Whether the next segment has to leave the reserve free. Without a first segment, no log could
+ * apply an entry and take a snapshot. Without a closed segment, compaction has nothing left to
+ * free, so the WAL would wait for ever. */
+static bool keeps_reserve(const struct zn_wal *wal)
+{
+    return wal->current.fd >= 0 && wal->closed_n > 0;
 }
 
 static uint64_t next_capacity(const struct zn_wal *wal, uint64_t batch_bytes)
@@ -441,8 +455,7 @@ bool zn_wal_plan_segment(struct zn_wal *wal, size_t batch_bytes, struct zn_preal
         .to = to,
         .checkpoint = zn_wal_checkpoint(wal),
         .zeros_bytes = ZEROS_BYTES_MIN,
-        /* Without a first segment no log could apply an entry, and take a snapshot. */
-        .reserve_bytes = wal->current.fd < 0 ? 0 : reserve_bytes(wal),
+        .reserve_bytes = keeps_reserve(wal) ? reserve_bytes(wal) : 0,
     };
     /* Long records may saturate the disk. To keep ahead, the zeros then need the longer writes. */
     while (plan->zeros_bytes < 2 * bytes && plan->zeros_bytes < ZEROS_BYTES_MAX)
@@ -656,6 +669,8 @@ static size_t recyclable_max(const struct zn_wal *wal, uint64_t snapshot_bytes)
 {
     if (wal->free_bytes < reserve_bytes(wal)) /* or appends would take what a move has freed */
         return 0;
+    if (wal->is_full) /* the next segment has another length, and needs their room */
+        return 0;
     uint64_t bytes = 2 * ZN_SNAPSHOT_FACTOR * snapshot_bytes;
     if (bytes < 2 * ZN_SNAPSHOT_WAL_BYTES)
         bytes = 2 * ZN_SNAPSHOT_WAL_BYTES;
@@ -691,6 +706,7 @@ uint64_t zn_wal_plan_move(const struct zn_wal *wal)
     if (wal->recyclable_n == wal->closed_n ||
         wal->closed[wal->recyclable_n].needed_bytes >= wal->free_bytes)
         return 0;
+    bool is_stuck = wal->is_full && wal->logs_n > 1;
     uint64_t wal_first = 0, running_bytes = 0, unneeded_bytes = 0;
     uint64_t sparse_bytes = 0; /* unneeded, in segments that have little else */
     for (size_t i = wal->recyclable_n; i < wal->closed_n; i++) {
@@ -703,7 +719,7 @@ uint64_t zn_wal_plan_move(const struct zn_wal *wal)
         sparse_bytes += bytes;
         bool pays = unneeded_bytes >= ZN_SNAPSHOT_WAL_BYTES &&
                     unneeded_bytes >= MOVE_FACTOR * running_bytes;
-        if (pays || sparse_bytes > wal->free_bytes / 2)
+        if (pays || is_stuck || sparse_bytes > wal->free_bytes / 2)
             wal_first = closed->segment.number + 1;
     }
     return wal_first;

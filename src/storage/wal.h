@@ -49,6 +49,7 @@ struct zn_wal {
     uint64_t zeroed_bytes;          /* of the unfinished file that will be `next` */
     uint64_t retired;               /* the segments up to this number: zn_wal_retire() */
     uint64_t free_bytes;            /* of the disk, at the last preallocation, move or compaction */
+    bool is_full;                   /* the last preallocation found no room */
     size_t logs_n;                  /* in the last tally */
     uint64_t torn;                  /* recovery has left out a torn batch of this segment; or 0 */
     uint64_t last_offset;           /* of the last batch that recovery has read */
@@ -95,6 +96,9 @@ struct zn_wal_write {
     uint64_t offset;
 };
 
+/* A batch that has reached this length takes no further record. The limit is lower on a small disk,
+ * because a batch can be written only if the disk has room for all of it. */
+size_t zn_wal_batch_bytes_max(const struct zn_wal *wal);
 /* Completes the batch, and says where it goes. False: it has to wait for another segment. */
 bool zn_wal_place(struct zn_wal *wal, struct zn_batch *batch, struct zn_wal_write *write);
 /* The write has succeeded: as zn_batch_written(), with a visitor that cannot fail. After a failure,

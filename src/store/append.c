@@ -32,6 +32,8 @@ static int preallocate(struct zn_datadir *files, struct zn_wal_job *job)
 static void preallocated(struct zn_directory *dir, struct zn_wal_job *job)
 {
     dir->appender.is_preallocating = false;
+    dir->wal.is_full = job->rc != 0 && zn_fault_is_full_disk(&job->fault);
+    dir->compactor.is_due |= dir->wal.is_full;
     if (job->rc != 0) {
         failed(dir, ZN_WORK_PREALLOCATION, &job->fault);
         return;
@@ -48,6 +50,7 @@ static void preallocate_if_due(struct zn_directory *dir)
         return;
     if (!zn_wal_plan_segment(&dir->wal, appender->batch.bytes.n, &job->plan)) {
         dir->backoffs[ZN_WORK_PREALLOCATION] = (struct zn_backoff){0}; /* no longer needed */
+        dir->wal.is_full = false;
         return;
     }
     appender->is_preallocating = true;
@@ -96,7 +99,7 @@ static void gather_batch(struct zn_directory *dir, void (*gather)(void *arg))
 {
     struct zn_appender *appender = &dir->appender;
     appender->state = ZN_APPENDER_GATHERING;
-    while (appender->first_asking && appender->batch.bytes.n < ZN_WAL_BATCH_BYTES &&
+    while (appender->first_asking && appender->batch.bytes.n < zn_wal_batch_bytes_max(&dir->wal) &&
            !(appender->first && ZN_BUGGIFY(SMALLEST_BATCH))) {
         struct zn_log_slot *slot = appender->first_asking;
         appender->first_asking = slot->next_asking;

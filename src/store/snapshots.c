@@ -22,7 +22,7 @@ void zn_store_adopt_snapshot(struct zn_store *store, const struct zn_raft_snapsh
 
 void zn_make_room(struct zn_directory *dir, const struct zn_fault *fault)
 {
-    if ((fault->error == ENOSPC || fault->error == EDQUOT) && dir->wal.recyclable_n > 0)
+    if (zn_fault_is_full_disk(fault) && dir->wal.recyclable_n > 0)
         dir->wal.free_bytes = 0; /* until it is measured again */
 }
 

@@ -114,6 +114,7 @@ struct zn_store_status zn_store_status(const struct zn_store *store)
     const struct zn_directory *dir = store->dir;
     status.used_bytes += atomic_load(&dir->files.used_bytes);
     status.free_bytes = dir->wal.free_bytes;
+    status.is_wal_full = dir->wal.is_full;
     status.is_appending = store->slot->is_in_batch;
     status.is_compacting |=
         dir->compactor.is_deleting ||

@@ -417,6 +417,7 @@ struct zn_store_status {
     uint64_t used_bytes;     /* by the subdirectory, and by the WAL that it may share */
     uint64_t free_bytes;     /* of the disk, at the last preallocation or compaction */
     bool is_appending;       /* a record is not durable yet */
+    bool is_wal_full;        /* the disk has no room for the next segment */
     bool is_compacting;
     bool has_quarantine;
 };

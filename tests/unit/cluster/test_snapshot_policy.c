@@ -83,6 +83,19 @@ TEST(a_small_disk_keeps_room_for_the_snapshot_and_waits_for_no_peer)
     assert_due(NONE);
 }
 
+TEST(a_full_wal_needs_a_snapshot_of_every_log_that_keeps_a_segment)
+{
+    struct zn_snapshot_policy policy = {0};
+    struct zn_snapshot_facts facts = quiet;
+    facts.free_bytes = 2 * MIB;
+    facts.segments_bytes = 4096;
+    assert_due(NONE);
+    facts.is_wal_full = true;
+    assert_due(DISK);
+    facts.segments_bytes = 0;
+    assert_due(NONE);
+}
+
 /* A snapshot takes 4 s, and is due after 20 s: without announcements they would often overlap. */
 TEST(replicas_take_turns_for_good)
 {

@@ -640,6 +640,42 @@ TEST(a_shared_wal_leaves_room_for_moves)
     }
 }
 
+TEST(a_full_wal_frees_all_that_it_can)
+{
+    struct zn_run run = {ZN_DATAFILE_SEGMENT, 1, 1, 2, .bytes = 200};
+    const struct zn_history idle = {&run, .n = 1};
+    struct zn_wal wal = long_wal(1000 << 20);
+    compact_long_wal(&wal, 9 * 1024, &idle);
+    assert_int_equal(zn_wal_plan_move(&wal), 0);
+    wal.is_full = true;
+    assert_int_equal(zn_wal_plan_move(&wal), 4);
+
+    wal = long_wal(1000 << 20);
+    compact_long_wal(&wal, 40 * 1024, NULL);
+    wal.is_full = true;
+    assert_int_equal(zn_wal_count_surplus(&wal, 100 << 20), wal.recyclable_n);
+    assert_int_equal(zn_wal_plan_move(&wal), 0); /* a log that is alone */
+}
+
+TEST(a_shared_wal_takes_its_reserve_if_nothing_is_left_to_move)
+{
+    struct zn_preallocation plan;
+    struct zn_wal wal = long_wal(SEGMENT_BYTES);
+    wal.closed_n = 0;
+    wal.closed_max = 41;
+    wal.logs_n = 2;
+    wal.current.fd = STDIN_FILENO; /* any: it is not used */
+    wal.next.fd = -1;
+    assert_true(zn_wal_plan_segment(&wal, 2 * SEGMENT_BYTES, &plan));
+    assert_int_equal(plan.reserve_bytes, 0);
+}
+
+TEST(batches_are_shorter_on_a_small_disk)
+{
+    assert_int_equal(zn_wal_batch_bytes_max(&(struct zn_wal){.free_bytes = 1000 << 20}), 4 << 20);
+    assert_int_equal(zn_wal_batch_bytes_max(&(struct zn_wal){.free_bytes = 16 << 20}), 1 << 20);
+}
+
 /* A long log goes on in other segments, and writes old ones again. */
 CASE(segments_are_recycled)
 {
