@@ -1024,8 +1024,8 @@ LOG(a_minority_repairs_nobody)
     lose_directory(CHARLIE);
     start(ALPHA);
     start(CHARLIE);
-    AWAIT(strstr(members[CHARLIE].why, "most other replicas have lost theirs"));
-    AWAIT(strstr(members[ALPHA].why, "most other replicas have lost theirs"));
+    AWAIT(strstr(members[CHARLIE].why, "too few other replicas have the log"));
+    AWAIT(strstr(members[ALPHA].why, "too few other replicas have the log"));
     stop(ALPHA);
     lose_directory(ALPHA);
     assert_int_equal(rename(aside, path), 0);
