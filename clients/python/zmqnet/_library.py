@@ -28,7 +28,7 @@ from ctypes import (
     c_void_p,
 )
 
-VERSION = "0.3.0"  # the oldest library that has all of this file
+VERSION = "0.4.0"  # the oldest library that has all of this file
 
 
 class Sized(ctypes.Structure):
