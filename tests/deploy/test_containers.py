@@ -29,7 +29,7 @@ def token(engine):
 
 
 def wait_refuses_to_bootstrap(engine):
-    refusal = "log.waiting.*may only join one.*without the option `replace`"
+    refusal = "log.waiting.*may only join one.*the option `replace`.*remove that option"
     for name in engine.replicas:
         wait_until(lambda: engine.procs[name].err.matching(refusal), 20, f"{name} waits for a log")
 
