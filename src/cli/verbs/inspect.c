@@ -147,7 +147,7 @@ static void put_log_json(const struct zn_inspected_log *log, struct zn_text *out
     if (log->generation != 0)
         zn_json_add(out, "'generation':%ju", log->generation);
     if (log->metadata.bootstrap.has_yielded)
-        zn_json_add(out, "'yielded':%hhd", true);
+        zn_json_add(out, "'yielded':%hhd", log->metadata.bootstrap.has_yielded);
     put_members(log->members, true, out);
     const struct zn_program program = zn_raft_configuration_program(log->members);
     if (program.version != 0)
