@@ -90,8 +90,17 @@ static void get_alarm(const uint8_t **at, struct zn_alarm *alarm)
     alarm->cleared_index = zn_field_get(at);
 }
 
+/* A group gets its log id and its origin in one write. A sharded log is no group itself. */
+static bool is_origin_consistent(const struct zn_metadata *m)
+{
+    bool is_group = m->shards_n == 0 && m->bootstrap.identity.log_id != 0;
+    return (m->origin.group_id != 0) == is_group && (is_group || !m->origin.members);
+}
+
 static bool is_consistent(const struct zn_metadata *m)
 {
+    if (!is_origin_consistent(m))
+        return false;
     for (uint32_t i = 0; i < m->alarm.mismatches_n; i++)
         if (!zn_mismatch_is_valid(&m->alarm.mismatches[i]))
             return false;
@@ -175,6 +184,11 @@ static int decode_generations(const uint8_t *at, size_t bytes, struct zn_metadat
     return 0;
 }
 
+static int refuse_contradiction(struct zn_fault *fault)
+{
+    return zn_fault_corrupt(fault, ZN_METADATA_NAME, "its fields contradict each other");
+}
+
 static int decode(const struct zn_bytes *fields, struct zn_metadata *m, struct zn_fault *fault)
 {
     if (fields->n < FIELDS_BYTES)
@@ -198,7 +212,7 @@ static int decode(const struct zn_bytes *fields, struct zn_metadata *m, struct z
     zn_field_get_name(&at, m->log);
     get_alarm(&at, &m->alarm);
     if (!is_consistent(m))
-        return zn_fault_corrupt(fault, ZN_METADATA_NAME, "its fields contradict each other");
+        return refuse_contradiction(fault);
     if (!is_in_range(m) || !zn_name_is_valid(m->replica) || !zn_name_is_valid(m->log))
         return zn_fault_invalid(fault, ZN_METADATA_NAME, "fields");
     if (fields->n == FIELDS_BYTES)
@@ -213,7 +227,7 @@ static int decode(const struct zn_bytes *fields, struct zn_metadata *m, struct z
         return zn_fault_io(fault, ZN_METADATA_NAME, ENOMEM);
     if (!zn_raft_configuration_decode(m->origin.members, &members))
         return zn_fault_corrupt(fault, ZN_METADATA_NAME, "its configuration is malformed");
-    return 0;
+    return is_origin_consistent(m) ? 0 : refuse_contradiction(fault);
 }
 
 void zn_metadata_free(struct zn_metadata *metadata)

@@ -230,6 +230,7 @@ static void forge_directory(enum way way)
     dir.manifest.last_segment = way == FROM_LEADER ? 0 : 2;
     assert(zn_datadir_update(&dir, dir.manifest, &fault) == 0);
     log.metadata.origin = (struct zn_log_origin){.group_id = LOG_ID, .members = configuration()};
+    log.metadata.bootstrap.identity.log_id = LOG_ID;
     const struct zn_raft_snapshot snapshot = forge_snapshot(log.fd);
     if (way == FROM_LEADER) {
         assert(zn_logdir_update(&log, log.metadata, &fault) == 0);

@@ -198,6 +198,7 @@ int store_set_origin(struct store *store, struct log *log, const struct zn_log_o
 {
     struct zn_metadata next = log->files.metadata;
     next.origin = *origin;
+    next.bootstrap.identity.log_id = origin->group_id;
     return zn_logdir_update(&log->files, next, &store->fault);
 }
 
