@@ -131,7 +131,9 @@ TEST(a_small_lead_wins_although_the_reports_age)
 
 TEST(the_higher_id_yields_if_both_logs_think_that_they_are_ahead)
 {
-    for (uint64_t log_id = 1; log_id <= 2 * LOG; log_id += 2 * LOG - 1) {
+    const uint64_t other_ids[] = {1, 2 * LOG}; /* one lower and one higher than the own id */
+    for (int i = 0; i < 2; i++) {
+        uint64_t log_id = other_ids[i];
         start(false);
         pass_time(ZN_SECOND, true);
         for (int second = 0; second <= 3; second++) {

@@ -540,12 +540,15 @@ STORE(only_an_empty_buffer_shrinks)
 
 /* ---- the metadata, and checkpoints ---- */
 
-static const struct zn_bootstrap_record yielded = {.identity.log_id = LOG_ID, .has_yielded = true};
+static const struct zn_bootstrap_record bootstrap_record = {
+    .identity.log_id = LOG_ID, .log_exists = true, .vote = {11, 12}, .has_yielded = true};
 static const struct zn_alarm alarm_at_5 = {.index = 5, .is_diverged = true};
 
 static void assert_both_saved(void)
 {
     const struct zn_metadata *metadata = zn_store_metadata(alpha.store);
+    assert_true(metadata->bootstrap.log_exists);
+    assert_int_equal(metadata->bootstrap.vote.attempt, bootstrap_record.vote.attempt);
     assert_true(metadata->bootstrap.has_yielded);
     assert_int_equal(metadata->alarm.index, 5);
 }
@@ -555,7 +558,7 @@ STORE(what_is_wanted_behind_a_job_shares_the_next_update)
     start_log(&alpha);
     uint64_t sequence = alpha.store->files.mirror.sequence;
     zn_metadata_writer_rewrite(alpha.store);
-    zn_store_save_bootstrap(alpha.store, &yielded, 0, NULL);
+    zn_store_save_bootstrap(alpha.store, &bootstrap_record, 0, NULL);
     zn_store_save_alarm(alpha.store, &alarm_at_5);
     EXPECT_OK(ZN_STORE_BOOTSTRAP_SAVED);
     EXPECT_OK(ZN_STORE_ALARM_SAVED);
@@ -579,7 +582,7 @@ STORE(a_failed_checkpoint_fails_no_alarm)
 STORE(what_is_wanted_at_a_stop_is_still_written)
 {
     start_log(&alpha);
-    zn_store_save_bootstrap(alpha.store, &yielded, 0, NULL);
+    zn_store_save_bootstrap(alpha.store, &bootstrap_record, 0, NULL);
     zn_store_save_alarm(alpha.store, &alarm_at_5);
     restart();
     assert_both_saved();
@@ -598,7 +601,7 @@ STORE(a_failed_update_is_the_callers_to_repeat)
     assert_false(zn_store_backs_off(alpha.store, ZN_WORK_APPEND, now_us));
 
     files_end();
-    zn_store_save_bootstrap(alpha.store, &yielded, 0, NULL);
+    zn_store_save_bootstrap(alpha.store, &bootstrap_record, 0, NULL);
     EXPECT_WORKING(ZN_WORK_METADATA);
     EXPECT_OK(ZN_STORE_BOOTSTRAP_SAVED);
     assert_int_equal(zn_store_metadata(alpha.store)->alarm.index, 0);
