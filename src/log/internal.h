@@ -68,7 +68,7 @@ struct zn_shard {
     struct zmqnet_raft handle; /* first */
     struct zmqnet_shard shown;
     char name[ZN_NAME_MAX + 1];
-    bool had_data;         /* at startup; or it may have lost some */
+    bool had_data;         /* at startup it had data, or showed signs of lost data */
     bool restores;         /* it was opened with a backup */
     enum zmqnet_role role; /* of this replica, as of the last turn */
 };

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /*
  * The actor of a sharded log. It has no Raft instance and no state. It bootstraps the shards
- * together, once (founding_driver.h), moves them as the peers file asks (moves.h), and exchanges
+ * together, once (bootstrap_driver.h), moves them as the peers file asks (moves.h), and exchanges
  * reports about them with all other replicas (shard_map.h). It also forwards the calls for shards
  * that are elsewhere, and passes the events of all shards to the program.
  *

@@ -331,7 +331,8 @@ bool zn_store_read_entries(struct zn_store *store, struct zn_entries_read *read,
 
 /* ---- the metadata: one request of each kind at a time; both back off as ZN_WORK_METADATA ---- */
 
-/* The last two are as in struct zn_metadata. The store takes over the reference. */
+/* `shards_n` and `generations` are as in struct zn_metadata. The store takes over the caller's
+ * reference to `generations`. */
 void zn_store_save_bootstrap(struct zn_store *store, const struct zn_bootstrap_record *record,
                              uint32_t shards_n, struct zn_blob *generations);
 void zn_store_save_alarm(struct zn_store *store, const struct zn_alarm *alarm);
