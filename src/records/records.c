@@ -1,0 +1,230 @@
+/* SPDX-License-Identifier: MIT */
+#include "records/records.h"
+
+#include <stdlib.h>
+
+#include "base/le64.h"
+#include "base/limits.h"
+#include "base/simulation.h"
+
+/* A saved tree has the number of its records and the sum of their hashes, and then a put for each
+ * record (effects.h). */
+#define TREE_HEADER_BYTES 16
+
+void zn_records_open(struct zn_records *records, struct zn_records_quota *quota,
+                     size_t entry_bytes_max)
+{
+    records->view.tree = &records->now.published;
+    records->entry_bytes_max = entry_bytes_max;
+    records->share.quota = quota;
+}
+
+static void update_quota(struct zn_records *records)
+{
+    const struct zn_tree *tree = &records->now.published;
+    zn_quota_set_applied(&records->share, tree->summary.n, tree->bytes);
+}
+
+/* ---- entries ---- */
+
+static bool apply_write(struct zn_tree *tree, const struct zn_write *write)
+{
+    struct zn_kv *old = NULL;
+    bool is_done;
+    if (write->is_delete) {
+        is_done = zn_tree_delete(tree, write->key, write->key_bytes, &old);
+    } else {
+        struct zn_kv *record =
+            zn_kv_new(write->key, write->key_bytes, write->value, write->value_bytes);
+        is_done = record && zn_tree_put(tree, record, &old);
+        if (!is_done)
+            zn_kv_drop(&record);
+    }
+    zn_kv_drop(&old);
+    return is_done;
+}
+
+static int apply_writes(struct zn_tree *tree, struct zn_reader writes)
+{
+    struct zn_write write;
+    while (zn_write_take(&writes, &write))
+        if (!apply_write(tree, &write))
+            return ZMQNET_ENOMEM;
+    return 0;
+}
+
+static bool is_staging(const struct zn_records *records)
+{
+    return records->now.staged_entries.summary.n > 0;
+}
+
+static void discard_staged(struct zn_records *records)
+{
+    ZN_SOMETIMES(is_staging(records), "the staged writes of a transaction are discarded");
+    zn_tree_free(&records->now.staged_entries);
+    zn_tree_free(&records->staged);
+}
+
+void zn_records_begin_term(struct zn_records *records)
+{
+    discard_staged(records);
+    if (records->share.quota)
+        zn_quota_set_executed(&records->share, 0);
+}
+
+static int stage(struct zn_records *records, struct zn_reader writes)
+{
+    struct zn_tree *entries = &records->now.staged_entries;
+    if (!is_staging(records))
+        records->staged = zn_tree_clone(&records->now.published);
+    uint8_t number[8]; /* big-endian, so that the keys are in the order of the entries */
+    zn_le64_put(number, __builtin_bswap64(entries->summary.n));
+    const struct zn_write kept = {number, writes.at, (uint32_t)zn_reader_left(&writes),
+                                  sizeof number, .is_delete = false};
+    return apply_write(entries, &kept) ? apply_writes(&records->staged, writes) : ZMQNET_ENOMEM;
+}
+
+static void publish_staged(struct zn_records *records)
+{
+    ZN_SOMETIMES(true, "the last entry of a large transaction publishes it");
+    zn_tree_free(&records->now.published);
+    zn_tree_free(&records->now.staged_entries);
+    records->now.published = records->staged;
+    records->staged = (struct zn_tree){0};
+}
+
+int zn_records_apply(struct zn_records *records, const struct zn_effects *effects)
+{
+    if (effects->flags & ZN_EFFECTS_FIRST)
+        discard_staged(records);
+    else if (!is_staging(records))
+        return ZMQNET_EPROTO;
+    if (!(effects->flags & ZN_EFFECTS_LAST))
+        return stage(records, effects->writes);
+    if (is_staging(records))
+        publish_staged(records);
+    int rc = apply_writes(&records->now.published, effects->writes);
+    update_quota(records);
+    return rc;
+}
+
+void zn_records_clear(struct zn_records *records)
+{
+    zn_records_image_free(&records->now);
+    zn_tree_free(&records->staged);
+    if (!records->share.quota)
+        return;
+    zn_quota_set_executed(&records->share, 0);
+    update_quota(records);
+}
+
+/* ---- saving ---- */
+
+struct zn_records_image zn_records_capture(const struct zn_records *records)
+{
+    ZN_SOMETIMES(is_staging(records), "a snapshot has staged writes");
+    return (struct zn_records_image){zn_tree_clone(&records->now.published),
+                                     zn_tree_clone(&records->now.staged_entries)};
+}
+
+void zn_records_image_free(struct zn_records_image *image)
+{
+    zn_tree_free(&image->published);
+    zn_tree_free(&image->staged_entries);
+}
+
+static int save_record(const struct zn_kv *record, void *to)
+{
+    if (!zn_kv_is_intact(record))
+        return ZMQNET_EDIVERGED;
+    uint8_t header[ZN_WRITE_HEADER_BYTES];
+    zn_write_encode_header(
+        &(struct zn_write){.key_bytes = record->key_bytes, .value_bytes = record->value_bytes},
+        header);
+    size_t bytes = (size_t)record->key_bytes + record->value_bytes;
+    bool is_written =
+        fwrite(header, sizeof header, 1, to) == 1 && fwrite(record->data, 1, bytes, to) == bytes;
+    return is_written ? 0 : ZMQNET_ESYSTEM;
+}
+
+static int save_tree(const struct zn_tree *tree, FILE *to)
+{
+    uint8_t header[TREE_HEADER_BYTES];
+    zn_le64_put(header, tree->summary.n);
+    zn_le64_put(header + 8, tree->summary.hash);
+    if (fwrite(header, sizeof header, 1, to) != 1)
+        return ZMQNET_ESYSTEM;
+    return zn_tree_visit(tree, save_record, to);
+}
+
+int zn_records_save(const struct zn_records_image *image, FILE *to)
+{
+    int rc = save_tree(&image->published, to);
+    return rc != 0 ? rc : save_tree(&image->staged_entries, to);
+}
+
+/* ---- loading ---- */
+
+/* `buffer` is reused for all records. */
+static int load_record(struct zn_tree *tree, uint32_t value_bytes_max, struct zn_bytes *buffer,
+                       FILE *from)
+{
+    uint8_t header[ZN_WRITE_HEADER_BYTES];
+    if (fread(header, sizeof header, 1, from) != 1)
+        return ZMQNET_EINVAL;
+    struct zn_write write = zn_write_decode_header(header);
+    if (write.is_delete || write.key_bytes > ZMQNET_RECORD_KEY_MAX ||
+        write.value_bytes > value_bytes_max)
+        return ZMQNET_EINVAL;
+    size_t bytes = (size_t)write.key_bytes + write.value_bytes;
+    buffer->n = 0;
+    uint8_t *data = zn_bytes_add(buffer, bytes + 1);
+    if (!data)
+        return ZMQNET_ENOMEM;
+    if (fread(data, 1, bytes, from) != bytes)
+        return ZMQNET_EINVAL;
+    write.key = data;
+    write.value = data + write.key_bytes;
+    return apply_write(tree, &write) ? 0 : ZMQNET_ENOMEM;
+}
+
+static int load_tree(struct zn_tree *tree, uint32_t value_bytes_max, FILE *from)
+{
+    uint8_t header[TREE_HEADER_BYTES];
+    if (fread(header, sizeof header, 1, from) != 1)
+        return ZMQNET_EINVAL;
+    const struct zn_summary saved = {zn_le64_get(header), zn_le64_get(header + 8)};
+    struct zn_bytes buffer = {0};
+    int rc = 0;
+    for (uint64_t i = 0; i < saved.n && rc == 0; i++)
+        rc = load_record(tree, value_bytes_max, &buffer, from);
+    zn_bytes_free(&buffer);
+    if (rc == 0 && (tree->summary.n != saved.n || tree->summary.hash != saved.hash))
+        return ZMQNET_EINVAL;
+    return rc;
+}
+
+static int stage_again(const struct zn_kv *entry, void *records)
+{
+    ZN_SOMETIMES(true, "staged writes are loaded from a snapshot");
+    const uint8_t *writes = zn_kv_value(entry);
+    return stage(records, (struct zn_reader){writes, writes + entry->value_bytes});
+}
+
+int zn_records_load(struct zn_records *records, FILE *from)
+{
+    struct zn_tree entries = {0};
+    zn_records_clear(records);
+    int rc = load_tree(&records->now.published, ZMQNET_RECORD_VALUE_MAX, from);
+    if (rc == 0)
+        rc = load_tree(&entries, ZN_RAFT_ENTRY_BYTES_MAX, from);
+    if (rc == 0 && (fgetc(from) != EOF || ferror(from)))
+        rc = ZMQNET_EINVAL;
+    if (rc == 0)
+        rc = zn_tree_visit(&entries, stage_again, records);
+    zn_tree_free(&entries);
+    if (rc != 0)
+        zn_records_clear(records);
+    update_quota(records);
+    return rc;
+}

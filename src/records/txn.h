@@ -1,0 +1,67 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * The transactions of zmqnet_txn.h.
+ *
+ * A transaction writes into the tree itself, and keeps an undo log. So reading its own writes, or
+ * those of earlier transactions in its round, costs nothing extra. The writes are also encoded as
+ * they are made (effects.h). When the round ends, zn_txn_undo_all() takes back the writes of all
+ * its transactions, and the tree changes for good only when their entries are applied. Nobody else
+ * can see the tree in between, because a round has the state to itself, and a snapshot has a clone.
+ *
+ *     zn_txn_begin()  the callback  zn_txn_end()  zn_txn_begin()  ...  zn_txn_undo_all()
+ *
+ * A separate overlay would need no undo log. But it would have to keep a tombstone for each deleted
+ * record, and a scan would have to skip them. For a queue, from which each request takes the first
+ * record, that makes the cost of a round quadratic.
+ */
+#ifndef ZN_RECORDS_TXN_H
+#define ZN_RECORDS_TXN_H
+
+#include "records/effects.h"
+#include "records/quota.h"
+#include "records/read_set.h"
+#include "zmqnet_txn.h"
+
+/* With only `tree` set, the transaction may only read. */
+struct zmqnet_txn {
+    struct zn_tree *tree;
+    struct zn_read_set *reads; /* gets the ranges that are read; may be NULL */
+
+    /* Of all transactions since the last zn_txn_undo_all(). */
+    struct zn_undo *undo;
+    size_t undo_n, undo_max;
+    bool is_damaged; /* taking back a write has failed, so the tree must not be used any more */
+
+    /* Of the present transaction. */
+    bool may_write;
+    bool commits_on_refusal;
+    bool commits; /* it has ended, and its writes stay in the tree for the rest of the round */
+    size_t first_undo;
+    uint64_t writes_n; /* numbers the writes; a rollback does not lower it */
+    struct zn_bytes writes;
+    uint64_t begin_bytes; /* the size of the tree when the transaction began */
+    struct zn_quota_share *share;
+    int error;         /* of a failed write, or 0 */
+    char problem[256]; /* explains an abort to the caller */
+};
+
+/* Begins a transaction that may write. */
+void zn_txn_begin(struct zmqnet_txn *txn, struct zn_quota_share *share);
+
+/* Decides the outcome from what the callback has returned. `code` is at most ZMQNET_CODE_MAX.
+ * The effects are a whole transaction, without writes if it does not commit. They point into the
+ * transaction and to the reply, and are valid until the next function of this header is called. */
+struct zn_effects zn_txn_end(struct zmqnet_txn *txn, int code, const void *reply,
+                             size_t reply_bytes);
+
+/* After zn_txn_end(), if there is no memory for the entries: aborts the transaction after all, and
+ * frees its memory. Returns the effects that replace the earlier ones. */
+struct zn_effects zn_txn_abort_for_memory(struct zmqnet_txn *txn);
+
+/* Takes back the writes of all transactions. Returns false if memory was short for that, or for any
+ * earlier rollback: then the tree has wrong records. */
+bool zn_txn_undo_all(struct zmqnet_txn *txn);
+/* After zn_txn_undo_all(): frees the buffers. The transaction may be used again. */
+void zn_txn_shrink(struct zmqnet_txn *txn);
+
+#endif
