@@ -61,7 +61,8 @@ threads_dep = dependency('threads')
 summary({'io_uring': uring_dep.found(), 'http': microhttpd_dep.found()}, bool_yn: true)
 
 public_inc = include_directories('include')
-public_headers = files('include/zmqnet.h', 'include/zmqnet_raft.h', 'include/zmqnet_test.h')
+public_headers = files('include/zmqnet.h', 'include/zmqnet_raft.h', 'include/zmqnet_txn.h',
+                       'include/zmqnet_test.h')
 if microhttpd_dep.found()
   public_headers += files('include/zmqnet_http.h')
 endif

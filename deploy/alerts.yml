@@ -136,6 +136,20 @@ groups:
         annotations:
           summary: "{{ $value }} snapshots in a row have failed at {{ $labels.instance }}"
 
+      - alert: ZmqnetRecordStoreFull
+        expr: zmqnet_log_records_bytes / (zmqnet_log_records_max_bytes > 0) >= 0.8
+        labels:
+          severity: warning
+        annotations:
+          summary: "The record store of {{ $labels.instance }} is at {{ $value | humanizePercentage }} of its size limit"
+
+      - alert: ZmqnetProgramReportsProblem
+        expr: zmqnet_log_problem == 1
+        labels:
+          severity: warning
+        annotations:
+          summary: "The program at {{ $labels.instance }} reports a problem"
+
       - alert: ZmqnetShardsDown
         expr: zmqnet_log_shards_leaderless > 0 or zmqnet_log_shards_impaired > 0
         for: 1m

@@ -99,7 +99,9 @@ extern "C" {
     X(ENOLOG, -26, "no such replicated log, or it takes no clients, or needs a key")               \
     X(EAPPLY, -27, "the replica has stopped before an entry, or failed at a query")                \
     X(EREPLY, -28, "done, but the reply is above the size limit, or could not be made")            \
-    X(EUNCHANGED, -29, "the answer to a blocking query has not changed")
+    X(EUNCHANGED, -29, "the answer to a blocking query has not changed")                           \
+    X(ENOSPACE, -30, "the record store is at its size limit: nothing was changed")                 \
+    X(EABORTED, -31, "the transaction has failed: nothing was changed")
 
 enum zmqnet_error {
     ZMQNET_OK = 0,
@@ -928,7 +930,8 @@ struct zmqnet_raft_status {
     uint64_t stopped_index; /* the entry that this replica cannot apply, or 0 */
     size_t members_n;       /* for zmqnet_raft_status_member(), in the order of the peers file */
     const struct zmqnet_raft_member *ZMQNET_PRIVATE(members);
-    /* The name of a callback that has been running for 2 s ("save": for 20 s), or "". */
+    /* The name of a callback that has been running for 2 s, or "". "save" is named only after 20 s,
+     * and "execute" only once its caller has given up. */
     const char *stuck;
     uint32_t stuck_s;    /* how long that callback has been running */
     const char *lagging; /* leader only: a follower whose lag is not shrinking, or "" */
@@ -972,6 +975,15 @@ struct zmqnet_raft_status {
 
     /* This copy has yielded to another log of the same name. It neither serves nor votes. */
     bool yielded;
+
+    /* The record store of a transactional log, summed over the shards at this replica. All three
+     * are 0 for any other log. */
+    uint64_t records;
+    uint64_t records_bytes;     /* of keys and values, plus 64 for each record */
+    uint64_t records_bytes_max; /* the size limit that this replica enforces while it leads */
+    /* What the program has reported with zmqnet_raft_set_problem(), or "". It is always "" in
+     * zmqnet_raft_status_get(). */
+    const char *problem;
 };
 
 /* The i-th member of a log, owned by the status; NULL from members_n on. Any thread. Does not

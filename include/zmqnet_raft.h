@@ -14,6 +14,14 @@
  *     change the state              zmqnet_raft_append()          zmqnet_raft_submit()
  *     read it, linearizably         zmqnet_raft_read()            zmqnet_raft_query()
  *
+ * A program defines what an append does in one of two ways.
+ *
+ *   - With `execute`, the log is *transactional*. The library keeps the state, as an ordered map of
+ *     records (zmqnet_txn.h). The leader runs each append as a transaction, and only its writes and
+ *     its reply are replicated. Choose this unless you have a reason not to.
+ *   - With `apply`, `save` and `load`, the program keeps its own state machine. Every replica runs
+ *     each append, and runs it again in every replay, so `apply` must be deterministic.
+ *
  * The members of a log are the first 7 replicas of the peers file, unless `"log"` or `"logs"`
  * there says otherwise. A log is bootstrapped when every replica whose role is not "none"
  * has started with an empty data directory. From then on it is available while a majority runs and
@@ -31,17 +39,19 @@
  * Threads. The callbacks of a log run one at a time, in a thread of their own, and may block; with
  * `apply_in_loop` most of them run in the node's loop. While a callback has been running for 2 s or
  * more, the replica is impaired: it sends its clients elsewhere, and transfers leadership. Only
- * `save` runs concurrently with the others. Any thread may call the functions. Functions that block
- * must not be called from callbacks of the log or of the node, and need a thread that drives the
- * node (zmqnet_start()). The log has no thread before the node runs, so a program may become a
- * daemon in between. If the program forks while the log runs, the child holds neither its files nor
- * its lock, and may only call zmqnet_raft_close().
+ * `execute` may take longer, as long as its caller waits. `save` is the one callback that runs
+ * concurrently with the others. Any thread may call the functions. Functions that block must not be
+ * called from callbacks of the log or of the node, and need a thread that drives the node
+ * (zmqnet_start()). The log has no thread before the node runs, so a program may become a daemon in
+ * between. If the program forks while the log runs, the child holds neither its files nor its lock,
+ * and may only call zmqnet_raft_close().
  */
 #ifndef ZMQNET_RAFT_H
 #define ZMQNET_RAFT_H
 
 #include <stdio.h>
 #include <zmqnet.h>
+#include <zmqnet_txn.h>
 
 #ifdef __cplusplus
 extern "C" {
@@ -71,11 +81,28 @@ struct zmqnet_entry {
     uint64_t time_us;
 };
 
+/* An append that the leader of a transactional log executes. */
+struct zmqnet_request {
+    struct zmqnet_id id; /* of the append, which commits at most once */
+    const void *body;    /* NULL if body_bytes is 0 */
+    size_t body_bytes;
+    /* (term, index) is a fencing token: it grows from one committed transaction to the next.
+     * `index` is that of the transaction's entry, or of its first entry if it needs several. */
+    uint64_t term, index;
+    uint64_t log_id;  /* as in struct zmqnet_entry */
+    uint64_t time_us; /* the log's time, as in struct zmqnet_entry */
+    uint32_t version; /* the program version in effect */
+    /* The time that is left for an answer to reach the caller. A callback that takes much longer
+     * counts as stuck, and the replica gives up leadership. */
+    uint32_t timeout_ms;
+};
+
 struct zmqnet_query {
     const void *body; /* NULL if body_bytes is 0 */
     size_t body_bytes;
     uint64_t token;   /* for zmqnet_raft_answer() */
     uint32_t version; /* the program version in effect */
+    zmqnet_txn *txn;  /* reads the records of a transactional log; NULL for any other log */
 };
 
 struct zmqnet_snapshot {
@@ -211,7 +238,9 @@ struct zmqnet_raft_options {
      * ZMQNET_CANNOT_APPLY stops nothing here, and sends this caller to another replica.
      * A blocking query runs again after later entries, but never while its previous run is
      * unanswered; identical queries share these runs. So equal states should give equal bytes, at
-     * every replica.
+     * every replica. In a transactional log, a blocking query runs again only if a record that it
+     * has read, or a range that it has scanned, may have changed. So its answer must depend on
+     * nothing else, unless it returns ZMQNET_LATER.
      * NULL: queries fail with ZMQNET_ENOLOG. */
     int (*query)(const struct zmqnet_query *query, const void **reply, size_t *reply_bytes,
                  void *arg);
@@ -291,10 +320,11 @@ struct zmqnet_raft_options {
      * mix-up of files. */
     bool restore_other_log;
 
-    /* Required for a sharded log, and not allowed otherwise. A shard was found in the data
-     * directory, or is newly placed at this replica: create its empty state, and set *state. This
-     * pointer becomes the `arg` of all callbacks of the shard, except `on_event`, which keeps the
-     * log's `arg`. The callbacks of one shard run one at a time, those of different shards
+    /* Required for a sharded log, unless it is transactional: then the callbacks of all shards get
+     * the log's `arg` by default. Not allowed for a log without shards. A shard was found in the
+     * data directory, or is newly placed at this replica: create its empty state, and set *state.
+     * This pointer becomes the `arg` of all callbacks of the shard, except `on_event`, which keeps
+     * the log's `arg`. The callbacks of one shard run one at a time, those of different shards
      * concurrently, in any thread of a pool; one that blocks holds up only its shard.
      * Runs in zmqnet_raft_open(), and later in that pool. Returns 0, or -1: the log does not open,
      * or the shard stops at this replica. */
@@ -302,6 +332,31 @@ struct zmqnet_raft_options {
     /* Free the state that `create_shard` made. Runs once, after all other callbacks of the shard:
      * when its removal from this replica is committed, or when the log is closed. */
     void (*drop_shard)(const struct zmqnet_shard *shard, void *state, void *arg);
+
+    /* Execute an append as a transaction. This makes the log transactional, and then `apply`,
+     * `save`, `save_begin`, `sync`, `load` and `digest` must be NULL. A log keeps the kind with
+     * which it began, and refuses a program of the other kind.
+     * The callback runs only at the leader, and sees the writes of all earlier transactions. It
+     * need not be deterministic. It may run again for the same append after a change of leader, but
+     * at most one run commits. So keep all state in the records, and cause no other effects.
+     * reply, reply_bytes   may be set, to at most ZMQNET_ENTRY_MAX bytes that stay valid until the
+     *                      next callback. A longer reply aborts the transaction.
+     * Returns 0 to commit the writes. Or returns a code of 1..ZMQNET_CODE_MAX to refuse: then the
+     * writes are discarded, unless it has called zmqnet_txn_commit_on_refusal(). A higher code
+     * counts as 1. The caller gets the code and the reply once a majority has stored them.
+     * A negative value is a failure: the writes are always discarded, and the caller gets
+     * ZMQNET_EABORTED, with the reply as the explanation.
+     * The callback may take as long as its caller waits (request->timeout_ms), unless it runs in
+     * the node's loop. Other appends wait meanwhile, and after 2 s the leader sends queries to the
+     * other replicas. */
+    int (*execute)(const struct zmqnet_request *request, zmqnet_txn *txn, const void **reply,
+                   size_t *reply_bytes, void *arg);
+    /* The size limit of the record store, for all shards at this replica together. Each record
+     * counts with its key, its value and 64 further bytes. A transaction is aborted if it grows the
+     * store, and leaves it above the limit of the leader.
+     * 0: a fifth of the memory that the process may use, divided among the logs of the node that
+     * have this default. */
+    uint64_t records_bytes_max;
 };
 
 /* In `save_begin` and `save`: the version of the program that is in effect in the state to be
@@ -373,6 +428,10 @@ typedef struct zmqnet_result {
      * EUNKNOWN    an append may have been applied, or may be later: retry with `retry_token`
      * EUNCHANGED  a blocking query has waited for its timeout, and the answer is the known one
      * After any other status, an append was not applied and never will be:
+     * ENOSPACE    the transaction would have grown the record store beyond its size limit
+     * EABORTED    a key, a value, the reply or the whole transaction was above its limit; the
+     *             leader had no memory for it; or `execute` has returned a negative value. With
+     *             ENOSPACE and EABORTED, `reply` contains an explanation
      * ENOLEADER   no replica that was asked knew a leader in time
      * ENOLOG      the replicas have no such log, or it takes no clients or no queries
      * EDIVERGED   the state of the replica has diverged, or its replay contradicts its record
@@ -386,8 +445,8 @@ typedef struct zmqnet_result {
      * has expired, and no retry can learn the outcome. */
     enum zmqnet_cause cause;
     struct zmqnet_id id; /* of an append, as in its entry; 0 if it never had one */
-    uint64_t index;      /* the entry of an append with status 0 or EREPLY; otherwise 0 */
-    int code;            /* status 0: what `apply` or `query` has returned */
+    uint64_t index;      /* the entry of an append that has its outcome in the log; else 0 */
+    int code;            /* status 0: what `execute`, `apply` or `query` has returned */
     const void *reply;   /* NULL if reply_bytes is 0 */
     size_t reply_bytes;
     struct zmqnet_retry_token retry_token; /* all zero, unless an append has ended as EUNKNOWN */
@@ -508,6 +567,13 @@ ZMQNET_API ZMQNET_CHECKED int zmqnet_raft_read_async(zmqnet_raft *raft,
                                                      const struct zmqnet_raft_call *call,
                                                      zmqnet_raft_reader *reader, void *arg);
 
+/* The records of a transactional log at this replica, for reading. In the `reader` of a successful
+ * read they are up to date. In other callbacks of the log, they are what this replica has applied.
+ * Returns a transaction that is valid until the callback returns. Returns NULL if the log is not
+ * transactional, if the caller is not a callback of this log or shard, while a snapshot is being
+ * loaded, or inside `execute`, which has a transaction of its own. Does not block. */
+ZMQNET_API zmqnet_txn *zmqnet_raft_txn(zmqnet_raft *raft);
+
 /* ---- snapshots and backups ------------------------------------------------------------------ */
 
 /* Take a snapshot at this replica now, for example to shorten its next start. The log also takes
@@ -564,6 +630,16 @@ ZMQNET_API ZMQNET_CHECKED int zmqnet_raft_backup_until(zmqnet_node *node, const 
  * Any thread. Does not block. */
 ZMQNET_API void zmqnet_raft_status_get(zmqnet_raft *raft, struct zmqnet_raft_status *status,
                                        size_t size);
+
+/* Report a problem of the program that an operator has to solve, such as a failed migration. While
+ * it is reported, `zmqnet status` shows it and fails, and `zmqnet wait --log` does not succeed. The
+ * replica stays ready, and continues to serve. The problem is not replicated: it lasts at this
+ * replica until this replica's program ends it, or until the process restarts.
+ * raft       a log; or a shard, which stands for its log.
+ * text       for people; copied, and cut to 255 bytes. It replaces the earlier text. NULL or "":
+ *            the problem has ended.
+ * Any thread, also inside callbacks. Does not block. */
+ZMQNET_API void zmqnet_raft_set_problem(zmqnet_raft *raft, const char *text);
 
 /* A histogram of durations since the log was opened. counts[i] is the number of durations above the
  * previous bucket's bound, and up to ZMQNET_TIMING_BOUND_US(i); the last bucket has no bound. Never

@@ -13,6 +13,10 @@
  * answer a query alike: also after `save` and `load`, and after a restart. docs/guides/testing.md
  * has examples, and the usual causes of failures.
  *
+ * A transactional program need not be deterministic, and its test needs only `log` and `entry`. The
+ * test checks its records with `check_records`, and its replicas must answer a query alike. That
+ * finds a query that reads state from outside of the records.
+ *
  * Link with `pkg-config --libs zmqnet-test` INSTEAD OF zmqnet. This library has all functions of
  * zmqnet.h and zmqnet_raft.h, which work only inside the callbacks. It also replaces
  * clock_gettime(), gettimeofday(), time(), getpid(), gethostname() and uname(): each replica has
@@ -47,7 +51,8 @@ struct zmqnet_test_message {
  * Bodies that often touch the same keys or rows find the most bugs. */
 typedef size_t zmqnet_test_generator(char *body, size_t capacity);
 
-/* A test needs `open`, `close`, and either `log` and `entry`, or `handler` and `message`, or both.
+/* A test needs either `log` and `entry`, or `handler` and `message`, or both. It also needs `open`
+ * and `close`. A transactional log may omit both, and then all replicas share the `arg` of `log`.
  * A check returns NULL, or what is wrong, as text that stays valid until the next callback. */
 struct zmqnet_test {
     size_t size; /* 0, or sizeof this struct */
@@ -67,9 +72,10 @@ struct zmqnet_test {
 
     /* ---- a program on the log ---- */
 
-    /* As for zmqnet_raft_open(). The test uses `program`, `version`, `apply_in_loop`, `leases`, and
-     * the callbacks except `on_event`. States are compared by `digest`; without one by what `save`
-     * writes, unless the state is on disk. `save` never runs in a child: it must change nothing. */
+    /* As for zmqnet_raft_open(). The test uses `program`, `version`, `apply_in_loop`, `leases`,
+     * `records_bytes_max`, and the callbacks except `on_event`. States are compared by `digest`;
+     * without one by what `save` writes, unless the state is on disk. `save` never runs in a child:
+     * it must change nothing. */
     const struct zmqnet_raft_options *log;
     zmqnet_test_generator *entry;
     /* Makes queries whose answer depends on the state alone. NULL: queries are empty, or are made
@@ -94,6 +100,12 @@ struct zmqnet_test {
      *            run; owned by the caller. Those before the last start of the replica are missing,
      *            since a crash forgets them, unless the program has used zmqnet_test_data_dir(). */
     const char *(*check)(void *state, const struct zmqnet_test_message *messages, size_t n);
+
+    /* ---- a transactional log ---- */
+
+    /* Are these records right? Runs at each replica after each transaction, and after each snapshot
+     * that it loads. The transaction may only read. May be NULL. */
+    const char *(*check_records)(zmqnet_txn *txn);
 };
 
 /* For a program whose state is on disk: a real directory of the replica whose callback runs. It

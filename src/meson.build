@@ -226,7 +226,15 @@ foreach layer : [
     'runtime/replicas.c',
     'runtime/schedule.c',
   )],
-  ['calls', ['runtime'], [threads_dep, xxhash_dep], files(
+  ['records', ['base'], [xxhash_dep], files(
+    'records/effects.c',
+    'records/quota.c',
+    'records/read_set.c',
+    'records/records.c',
+    'records/tree.c',
+    'records/txn.c',
+  )],
+  ['calls', ['runtime', 'records'], [threads_dep, xxhash_dep], files(
     'calls/calls.c',
     'calls/forward.c',
     'calls/proposals.c',
@@ -239,6 +247,7 @@ foreach layer : [
   ['apply', ['calls'], [threads_dep, xxhash_dep], files(
     'apply/applier.c',
     'apply/capture.c',
+    'apply/round.c',
     'apply/state_machine.c',
   )],
   ['group', ['apply'], [threads_dep, xxhash_dep], files(
@@ -261,6 +270,7 @@ foreach layer : [
     'group/quiescence.c',
     'group/repair.c',
     'group/replayer.c',
+    'group/round_driver.c',
     'group/shutdown.c',
     'group/snapshot_take.c',
     'group/snapshot_transfer.c',
@@ -311,7 +321,7 @@ library_layers = layers.keys()
 zmqnet_deps = [crypto_dep, jansson_dep, sodium_dep, threads_dep, uring_dep]
 
 # Of all shared libraries. CONTRIBUTING.md, "What a release promises", says when these change.
-versioned = {'version': numeric_version, 'soversion': '2', 'link_depends': files('zmqnet.map')}
+versioned = {'version': numeric_version, 'soversion': '3', 'link_depends': files('zmqnet.map')}
 symbol_versions = '-Wl,--version-script=' + meson.current_source_dir() / 'zmqnet.map'
 
 zmqnet_so = shared_library('zmqnet',

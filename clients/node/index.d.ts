@@ -271,6 +271,13 @@ export interface LogStatus {
     impaired: string;
     /** This copy has yielded to another log of the same name. It neither serves nor votes. */
     yielded: boolean;
+    /** The number of records in the record store of a transactional log. */
+    records: number;
+    recordsBytes: number;
+    /** The size limit of that store. */
+    recordsBytesMax: number;
+    /** What the program has reported to the operator, or "". */
+    problem: string;
 }
 
 export interface Step extends Reason {
@@ -689,6 +696,12 @@ export class Replica extends MeshNode<ReplicaEvents> implements AsyncIterable<Me
     logStatus(log?: string): LogStatus;
     /** Take a snapshot here now. `snapshotIndex` of logStatus() shows when it is durable. */
     snapshot(log?: string): void;
+    /**
+     * Report a problem that an operator has to solve. `zmqnet status` shows it and fails, and
+     * `zmqnet wait --log` does not succeed. The replica goes on serving. An empty text ends the
+     * problem, and so does a restart.
+     */
+    setProblem(text: string, log?: string): void;
     /** Durations since the log was opened. */
     timings(log?: string): Timings;
     /** Let another replica lead, if one can. Takes half a second at most. */

@@ -410,6 +410,11 @@ export class Replica extends MeshNode {
         addon.snapshot(this.#handle.native, this.#ownLog(log).number);
     }
 
+    setProblem(text, log) {
+        checkRequired({ text });
+        addon.setProblem(this.#handle.native, this.#ownLog(log).number, text);
+    }
+
     timings(log) {
         return addon.timings(this.#handle.native, this.#ownLog(log).name);
     }

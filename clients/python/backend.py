@@ -107,7 +107,7 @@ def _configure(scratch):
     _run("meson", "setup", "--buildtype=release", build, scratch)
     # Meson has made the link to each library that it can build. These lead nowhere yet, so only a
     # pattern with a wildcard finds them.
-    links = build.rglob("libzmqnet*.so.2")
+    links = build.rglob("libzmqnet*.so.3")
     libraries = [path.resolve().relative_to(build.resolve()) for path in links]
     return build, [*libraries, "subprojects/zmqnet/zmqnet"]
 
@@ -115,12 +115,12 @@ def _configure(scratch):
 def _read_binaries(build):
     found = {}
     for name in LIBRARIES:
-        file = f"lib{name}.so.2"
+        file = f"lib{name}.so.3"
         for directory in "src", "src/sim":
             if (build / directory / file).exists():
                 found[f"zmqnet/lib/{file}"] = (build / directory / file).read_bytes()
-    if "zmqnet/lib/libzmqnet.so.2" not in found or not (build / "zmqnet").exists():
-        raise SystemExit(f"{build} lacks libzmqnet.so.2 or the command: run `ninja -C {build}`")
+    if "zmqnet/lib/libzmqnet.so.3" not in found or not (build / "zmqnet").exists():
+        raise SystemExit(f"{build} lacks libzmqnet.so.3 or the command: run `ninja -C {build}`")
     found[COMMAND] = (build / "zmqnet").read_bytes()
     return found
 

@@ -22,7 +22,7 @@ int zmqnet_open(zmqnet_node **node, const zmqnet_peers *peers, const struct zmqn
     if (!node || !peers)
         return zn_error_set(d, ZMQNET_EINVAL, "zmqnet_open: node and peers must not be NULL");
     *node = NULL;
-    if (zn_abi_copy_in(&own, sizeof own, options, ZN_OPTIONS_SIZE_0_3) != 0)
+    if (zn_abi_copy_in(&own, sizeof own, options, ZN_OPTIONS_SIZE_0_4) != 0)
         return zn_error_set(d, ZMQNET_EINVAL, "zmqnet_open: " ZN_ABI_PROBLEM);
     return zn_node_open(node, peers, &own, d);
 }
@@ -30,7 +30,7 @@ int zmqnet_open(zmqnet_node **node, const zmqnet_peers *peers, const struct zmqn
 int zmqnet_open_channel(zmqnet_node *node, unsigned channel, const struct zmqnet_service *service)
 {
     struct zmqnet_service own;
-    if (zn_abi_copy_in(&own, sizeof own, service, ZN_SERVICE_SIZE_0_3) != 0)
+    if (zn_abi_copy_in(&own, sizeof own, service, ZN_SERVICE_SIZE_0_4) != 0)
         return ZMQNET_EINVAL;
     if (channel == 0 || channel > ZMQNET_CHANNEL_MAX || (service && !own.handler))
         return ZMQNET_EINVAL;
@@ -56,7 +56,7 @@ int zmqnet_open_channel(zmqnet_node *node, unsigned channel, const struct zmqnet
 int zmqnet_observe(zmqnet_node *node, const struct zmqnet_observer *observer)
 {
     struct zmqnet_observer own;
-    if (zn_abi_copy_in(&own, sizeof own, observer, ZN_OBSERVER_SIZE_0_3) != 0)
+    if (zn_abi_copy_in(&own, sizeof own, observer, ZN_OBSERVER_SIZE_0_4) != 0)
         return ZMQNET_EINVAL;
     if (atomic_load(&node->owner) != 0 || (node->logger.next != NULL) == (observer != NULL))
         return ZMQNET_ESTATE;

@@ -133,6 +133,29 @@ static void apply_entries(struct zn_applier *applier, bool must_progress)
     run->apply_us = zn_clock_us() - start_us;
 }
 
+/* The store has writes of the round until its end, so no other callback may run in between. */
+static void run_round(struct zn_applier *applier)
+{
+    struct zn_applier_run *run = &applier->run;
+    struct zn_round *round = run->plan.round;
+    uint64_t start_us = zn_clock_us();
+    uint64_t now_us = start_us;
+    const struct zn_round_request *request;
+    while (run->rc == 0 && now_us < start_us + round->slice_us &&
+           (request = zn_round_take_request(round)) != NULL) {
+        atomic_store_explicit(&applier->patience_us, request->abandoned_us, memory_order_relaxed);
+        atomic_store_explicit(&applier->callback_us, now_us, memory_order_release);
+        run->rc = zn_round_execute(round, &applier->machine, request, now_us);
+        run->executed_n++;
+        now_us = ZN_BUGGIFY(SMALLEST_BATCH) ? UINT64_MAX : zn_clock_us();
+    }
+    if (zn_round_end(round) != 0)
+        run->rc = ZMQNET_ENOMEM;
+    run->apply_us = zn_clock_us() - start_us;
+    atomic_store_explicit(&applier->callback_us, 0, memory_order_relaxed);
+    atomic_store_explicit(&applier->patience_us, 0, memory_order_release);
+}
+
 static void call_on_event(const struct zn_applier *applier, const struct zn_raft_event *event)
 {
     assert(zn_actor_is_in_callback(applier->actor));
@@ -146,6 +169,13 @@ static void call_on_event(const struct zn_applier *applier, const struct zn_raft
     const struct zn_events *events = applier->options.events;
     if (events->on_event)
         events->on_event(&shown, events->arg);
+}
+
+zmqnet_txn *zn_applier_txn(struct zn_applier *applier)
+{
+    if (!zn_actor_is_in_callback(applier->actor) || !applier->run.plan.is_state_whole)
+        return NULL;
+    return zn_state_machine_txn(&applier->machine);
 }
 
 static void run_callbacks(struct zn_applier *applier)
@@ -164,7 +194,8 @@ static void run_callbacks(struct zn_applier *applier)
     /* When time is short, reads and entries take turns, and watches get a run of their own. */
     bool is_for_watches = run->were_watches_skipped && run->watches;
     bool must_progress = true;
-    bool skips_reads = is_for_watches || (run->are_entries_first && run->entries_n > 0);
+    bool skips_reads =
+        is_for_watches || (run->are_entries_first && (run->entries_n > 0 || run->plan.round));
     while (run->reads) {
         bool has_time = announce(applier, "query");
         if (zn_reads_is_success(run->reads)) {
@@ -174,6 +205,12 @@ static void run_callbacks(struct zn_applier *applier)
         }
         zn_reads_complete_first(&run->reads);
         tell_leadership(applier);
+    }
+    if (run->plan.round) {
+        if (announce(applier, "execute") || must_progress)
+            run_round(applier);
+        run->are_entries_first = run->executed_n == 0;
+        return;
     }
     if (!is_for_watches) {
         apply_entries(applier, must_progress);
@@ -185,7 +222,7 @@ static void run_callbacks(struct zn_applier *applier)
     for (struct zn_watch *watch = run->watches; watch && run->rc == 0;) {
         (void)announce(applier, "query");
         watch = zn_watches_run(applier->options.calls, watch, applied_index(applier),
-                               applier->machine.version);
+                               applier->machine.version, zn_applier_txn(applier));
         tell_leadership(applier);
     }
 }
@@ -371,6 +408,7 @@ static bool gather_callbacks(struct zn_applier *applier)
     run->reads = zn_reads_gather(calls, applied_index(applier), plan->is_state_whole);
     run->entries_n = plan->may_apply ? applier->queued_n : 0;
     run->applied_n = 0;
+    run->executed_n = 0;
     run->watches = plan->may_apply ? zn_watches_gather(calls, applied_index(applier)) : NULL;
     for (uint32_t i = 0; i < run->entries_n; i++) {
         struct zn_committed_entry *entry = &applier->queue[i];
@@ -384,7 +422,7 @@ static bool gather_callbacks(struct zn_applier *applier)
         atomic_store_explicit(&entry->proposal, proposal, memory_order_relaxed);
     }
     return has_event || run->ended || run->reads || run->entries_n > 0 || run->watches ||
-           zn_applier_is_leadership_due(applier) || plan->is_forced;
+           plan->round || zn_applier_is_leadership_due(applier) || plan->is_forced;
 }
 
 /* Returns false if nothing is due. */
@@ -436,7 +474,7 @@ bool zn_applier_turn(struct zn_applier *applier)
 {
     assert(zn_actor_is_in_loop(applier->actor));
     zn_watches_turn(applier->options.calls);
-    zn_reads_expire(applier->options.calls, zn_applier_stuck_us(applier) != 0);
+    zn_reads_expire(applier->options.calls, zn_applier_busy_us(applier) != 0);
     if (applier->is_running)
         watch_run(applier, applier->actor->now_us);
     if (applier->is_running || !prepare_run(applier))
@@ -494,7 +532,7 @@ void zn_applier_end(struct zn_applier *applier)
     /* A callback may hang, and no turn is left in which direct calls could time out. */
     zn_proposals_end_all(applier->options.calls);
     zn_watches_turn(applier->options.calls);
-    zn_reads_expire(applier->options.calls, zn_applier_stuck_us(applier) != 0);
+    zn_reads_expire(applier->options.calls, zn_applier_busy_us(applier) != 0);
     if (applier->is_running)
         watch_run(applier, UINT64_MAX);
     if (!applier->actor->options->apply_in_loop)

@@ -14,6 +14,9 @@
  * append is gathered (calls/proposals.h). The loop keeps the time instead. If such a run outlasts
  * its slice after all, the loop ends the batch, and the run goes on like any other.
  *
+ * At the leader of a transactional log, a run may execute a round of transactions (round.h) where
+ * it would otherwise apply entries.
+ *
  * While a callback hangs, the loop fails the overdue calls whose completion is direct
  * (calls/calls.h).
  *
@@ -27,6 +30,7 @@
  * Each file calls only files further down; `make tidy` checks the order.
  *
  *   applier.c        schedules the program's callbacks
+ *   round.c          executes transactions, and encodes their effects
  *   capture.c        saves the state beside `apply`
  *   state_machine.c  applies an entry once; loads a snapshot
  */
@@ -36,6 +40,7 @@
 #include <stdatomic.h>
 
 #include "apply/capture.h"
+#include "apply/round.h"
 #include "apply/state_machine.h"
 #include "calls/calls.h"
 #include "os/worker.h"
@@ -65,13 +70,14 @@ enum zn_run_kind {
 /* What the owner wants of the next run. All zero is a run that leaves the state alone. */
 struct zn_run_plan {
     enum zn_run_kind kind;
+    bool is_state_whole; /* no snapshot is partly loaded, so callbacks may read the state */
 
     /* For ZN_RUN_CALLBACKS. */
-    bool is_state_whole; /* no snapshot is partly loaded, so reads may run */
-    bool may_apply;      /* the queued entries, and the watches */
-    bool may_answer;     /* the appends that wait for those entries */
-    bool is_quick;       /* recent entries were applied fast enough for a batch */
-    bool is_forced;      /* the run is due even if it has nothing to do */
+    bool may_apply;         /* the queued entries, and the watches */
+    bool may_answer;        /* the appends that wait for those entries */
+    bool is_quick;          /* recent entries were applied fast enough for a batch */
+    bool is_forced;         /* the run is due even if it has nothing to do */
+    struct zn_round *round; /* to execute in place of entries and watches; or NULL */
 
     /* For ZN_RUN_LOAD_SNAPSHOT, which follows zn_state_machine_read_snapshot(). */
     struct zn_raft_snapshot snapshot;
@@ -83,7 +89,8 @@ struct zn_applier_run {
     struct zn_run_plan plan;
     bool is_in_thread;
     uint64_t slice_end_us;
-    bool are_entries_first;    /* the last run has used up its time on reads */
+    /* The last run has used up its time on reads. A round counts as entries. */
+    bool are_entries_first;
     bool were_watches_skipped; /* the last run had no time left for watches */
 
     /* What ZN_RUN_CALLBACKS has to do. */
@@ -95,7 +102,8 @@ struct zn_applier_run {
 
     /* The outcome. */
     uint32_t applied_n;    /* fewer than entries_n if rc is not 0, or time is up */
-    uint64_t apply_us;     /* how long the entries took */
+    uint32_t executed_n;   /* requests of the round */
+    uint64_t apply_us;     /* how long the entries, or the requests, took */
     int rc;                /* of the state machine's function, or of `sync` */
     struct zn_fault fault; /* why loading has failed */
 };
@@ -131,6 +139,7 @@ struct zn_applier {
      * a batched run the loop does, too. */
     _Atomic(const char *) callback;
     atomic_ullong callback_us; /* 0: no callback is running */
+    atomic_ullong patience_us; /* the caller of `execute` waits until then; 0 for other callbacks */
 
     /* Committed entries. The owner adds no more until all of these are applied. */
     struct zn_committed_entry *queue;
@@ -166,13 +175,26 @@ bool zn_applier_turn(struct zn_applier *applier);
 /* When the applier next needs a turn for a batch, a read or a direct call; or UINT64_MAX. */
 uint64_t zn_applier_next_us(const struct zn_applier *applier);
 
-/* How long the running callback has taken, if that is too long; else 0. */
-static inline uint64_t zn_applier_stuck_us(const struct zn_applier *applier)
+/* How long the running callback has taken, if queries should no longer wait for it; else 0. */
+static inline uint64_t zn_applier_busy_us(const struct zn_applier *applier)
 {
     uint64_t since_us = atomic_load(&applier->callback_us);
     uint64_t now_us = applier->actor->now_us;
     return since_us != 0 && now_us >= since_us + ZN_CALLBACK_STUCK_US ? now_us - since_us : 0;
 }
+
+/* The same, if the callback has taken so long that the replica is impaired. A slow transaction is
+ * not stuck while its caller waits. Otherwise each new leader would begin it again, and none would
+ * get to commit it. */
+static inline uint64_t zn_applier_stuck_us(const struct zn_applier *applier)
+{
+    if (applier->actor->now_us < atomic_load(&applier->patience_us))
+        return 0;
+    return zn_applier_busy_us(applier);
+}
+
+/* As zmqnet_raft_txn(). Any thread. */
+zmqnet_txn *zn_applier_txn(struct zn_applier *applier);
 
 /* Whether on_leadership() must be called. The loop may ask only while no run is under way. */
 bool zn_applier_is_leadership_due(const struct zn_applier *applier);

@@ -34,6 +34,16 @@ static bool includes_program_state(const struct zn_capture *capture)
 
 uint32_t zmqnet_raft_save_version(void) { return zn_this_thread.save_version; }
 
+static bool save_program_state(struct zn_capture *capture, FILE *to)
+{
+    const struct zmqnet_raft_options *options = capture->machine->options;
+    if (!capture->machine->program.is_transactional)
+        return options->save(to, options->arg) == 0;
+    int rc = zn_records_save(&capture->records, to);
+    capture->is_corrupt = rc == ZMQNET_EDIVERGED;
+    return rc == 0;
+}
+
 static int write_payload(FILE *to, void *arg)
 {
     struct zn_capture *capture = arg;
@@ -44,8 +54,7 @@ static int write_payload(FILE *to, void *arg)
         rc = zn_sessions_save(capture->machine->sessions, write_stream, to);
     zn_this_thread.save_version = capture->saved.version;
     /* Even after an error: only `save` releases what `save_begin` holds. */
-    if (includes_program_state(capture) &&
-        capture->machine->options->save(to, capture->machine->options->arg) != 0)
+    if (includes_program_state(capture) && !save_program_state(capture, to))
         rc = ZMQNET_ESYSTEM;
     zn_this_thread.save_version = 0;
     return rc;
@@ -85,6 +94,8 @@ static void write_in_thread(void *arg)
     frame.is_concurrent = true;
     capture->error = write_file(capture);
     zn_snapshot_writer_close(&capture->writer);
+    /* Here, because freeing what `apply` has replaced meanwhile can take a quarter of a second. */
+    zn_records_image_free(&capture->records);
     zn_actor_leave_callback(&frame);
 }
 
@@ -111,6 +122,10 @@ static bool copy_sessions(struct zn_capture *capture)
 static bool hold_program_state(struct zn_capture *capture)
 {
     const struct zmqnet_raft_options *options = capture->machine->options;
+    if (capture->machine->program.is_transactional) {
+        capture->records = zn_records_capture(&capture->machine->records);
+        return true;
+    }
     if (options->sync) {
         /* Compaction may drop only entries that the state has durably. */
         struct zmqnet_position durable = {0};
@@ -181,8 +196,8 @@ void zn_capture_state(struct zn_capture *capture)
         capture->error = is_too_new ? 0 : ENOMEM;
         return;
     }
-    capture->error = capture->machine->options->save_begin ? capture_for_thread(capture)
-                                                           : capture_by_fork(capture);
+    bool forks = !machine->options->save_begin && !machine->program.is_transactional;
+    capture->error = forks ? capture_by_fork(capture) : capture_for_thread(capture);
 }
 
 /* ---- in the loop ---- */
@@ -210,6 +225,7 @@ bool zn_capture_reap_child(struct zn_capture *capture)
 
 void zn_capture_release(struct zn_capture *capture)
 {
+    zn_records_image_free(&capture->records); /* if the thread has never begun */
     free(capture->sessions);
     capture->sessions = NULL;
     free(capture->checksum_words);

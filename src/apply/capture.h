@@ -3,9 +3,9 @@
  * Saves the state as it was at one entry, while later entries are applied (Raft dissertation,
  * 5.1.1).
  *
- * Only capturing the state runs in order with `apply`: fork(), or the program's `save_begin` or
- * `sync`. Then the child, or a thread, writes the file. The owner decides when that happens,
- * creates the file and publishes it (group/snapshot_take.h).
+ * Only capturing the state runs in order with `apply`: fork(), the program's `save_begin` or
+ * `sync`, or a clone of the record store. Then the child, or a thread, writes the file. The owner
+ * decides when that happens, creates the file and publishes it (group/snapshot_take.h).
  */
 #ifndef ZN_APPLY_CAPTURE_H
 #define ZN_APPLY_CAPTURE_H
@@ -39,14 +39,16 @@ struct zn_capture {
     struct zn_raft_snapshot snapshot;
     struct zn_raft_command *configuration;
     struct zn_process *child; /* NULL: none writes */
-    bool is_held;             /* by `save_begin` or `sync`, for the thread */
-    uint64_t time_us;         /* of the log */
-    char *sessions;           /* a copy, for the thread */
+    bool is_held;             /* by `save_begin`, by `sync` or in `records`, for the thread */
+    struct zn_records_image records; /* of a transactional log; the thread frees it */
+    uint64_t time_us;                /* of the log */
+    char *sessions;                  /* a copy, for the thread */
     size_t sessions_bytes;
 
     /* The outcome. */
-    int error;  /* of the writer: 0, or an errno */
-    int signal; /* that has killed the child; or 0 */
+    int error;       /* of the writer: 0, or an errno */
+    int signal;      /* that has killed the child; or 0 */
+    bool is_corrupt; /* a record no longer matches its hash, so nothing was saved */
 };
 
 /* Appends one entry to the tail of a leaderless backup. Returns 0 or ZMQNET_ENOMEM. */

@@ -18,10 +18,14 @@
 #define HASHED_BYTES_MAX (16u << 10)
 
 int zn_state_machine_open(struct zn_state_machine *machine, const struct zn_actor *actor,
-                          uint32_t answers_max, uint64_t answer_bytes_max)
+                          uint32_t answers_max, uint64_t answer_bytes_max,
+                          struct zn_records_quota *quota)
 {
     machine->actor = actor;
     machine->options = actor->options;
+    machine->program = zn_actor_program(actor);
+    if (machine->program.is_transactional)
+        zn_records_open(&machine->records, quota, ZN_STAGED_ENTRY_BYTES);
     return zn_sessions_open(&machine->sessions, answers_max, answer_bytes_max,
                             zn_rand_incarnation());
 }
@@ -45,6 +49,7 @@ void zn_state_machine_close(struct zn_state_machine *machine)
     close_snapshot(machine);
     free_tail(&machine->tail);
     zn_bytes_free(&machine->results_section);
+    zn_records_clear(&machine->records);
     zn_sessions_close(&machine->sessions);
     zn_raft_command_drop(&machine->configuration);
 }
@@ -141,7 +146,10 @@ static void set_result(zmqnet_result *result, struct zmqnet_id id,
         result->status = ZMQNET_EREPLY;
         return;
     }
-    result->code = cached->code;
+    if (zn_error_is_abort(cached->code))
+        result->status = cached->code;
+    else
+        result->code = cached->code;
     result->reply = cached->reply;
     result->reply_bytes = cached->bytes;
 }
@@ -170,23 +178,34 @@ bool zn_state_machine_find_result(const struct zn_state_machine *machine,
     return true;
 }
 
-static int apply_command(struct zn_state_machine *machine, uint64_t index,
-                         const struct zn_raft_entry *entry, zmqnet_result *result)
+/* A call whose `since` is not before its entry began in the log from whose backup this one was
+ * restored, so its `since` proves nothing here. */
+static bool is_of_former_log(const struct zn_raft_command *command, uint64_t index)
 {
-    const struct zn_raft_command *command = entry->command;
-    if (zn_state_machine_find_result(machine, command, result))
-        return 0;
-    /* The call began in the log from whose backup this one was restored, so its `since` proves
-     * nothing here. */
-    if (command->since >= index) {
-        *result = expired(command);
-        return 0;
-    }
-    ZN_SOMETIMES(index <= machine->on_disk_index, "a state on disk has an entry already");
-    struct zn_session_result cached = {.index = index, .is_lost = true};
-    int rc = index > machine->on_disk_index ? call_apply(machine, index, entry, &cached) : 0;
-    if (rc == 0)
-        rc = zn_sessions_add(machine->sessions, command->id, &cached);
+    return command->since >= index;
+}
+
+bool zn_state_machine_is_new(const struct zn_state_machine *machine,
+                             const struct zn_raft_command *command, uint64_t index)
+{
+    struct zn_session_result cached;
+    return zn_sessions_find(machine->sessions, command->id, command->since, &cached) ==
+               ZN_SESSION_NEW &&
+           !is_of_former_log(command, index);
+}
+
+static uint64_t digest_of(const struct zn_state_machine *machine)
+{
+    if (machine->program.is_transactional)
+        return zn_records_digest(&machine->records);
+    return machine->options->digest ? machine->options->digest(machine->options->arg) : 0;
+}
+
+/* Adds the result of an applied command to its session. Returns 0 or ZMQNET_ENOMEM. */
+static int keep_result(struct zn_state_machine *machine, const struct zn_raft_command *command,
+                       struct zn_session_result cached, zmqnet_result *result)
+{
+    int rc = zn_sessions_add(machine->sessions, command->id, &cached);
     if (rc == 0)
         rc = zn_sessions_confirm(machine->sessions, command->id.origin, command->confirmed);
     if (rc != 0)
@@ -198,20 +217,71 @@ static int apply_command(struct zn_state_machine *machine, uint64_t index,
     /* Use the session's copy: the program's reply is valid only until its next callback, be that
      * `digest` or `done`. */
     cached.reply = zn_sessions_last_reply(machine->sessions);
-    uint64_t digest =
-        machine->options->digest ? machine->options->digest(machine->options->arg) : 0;
-    machine->checksum = hash_entry(command, &cached, digest);
+    machine->checksum = hash_entry(command, &cached, digest_of(machine));
     set_result(result, command->id, &cached);
     return 0;
+}
+
+static int refuse_malformed(struct zn_state_machine *machine)
+{
+    static const char why[] = "it is not a part of a valid transaction";
+    return refuse_entry(machine, why, sizeof why - 1);
+}
+
+/* The leader has consulted the sessions before it executed the request, and its decision is binding
+ * (rule 4 of group/round_driver.h). */
+static int apply_effects(struct zn_state_machine *machine, uint64_t index,
+                         const struct zn_raft_command *command, zmqnet_result *result)
+{
+    struct zn_effects effects;
+    if (!zn_effects_decode(command->body, command->bytes, &effects))
+        return refuse_malformed(machine);
+    if (effects.flags == ZN_EFFECTS_RETRY) {
+        if (!zn_state_machine_find_result(machine, command, result))
+            *result = expired(command);
+        return 0;
+    }
+    int rc = zn_records_apply(&machine->records, &effects);
+    if (rc != 0)
+        return rc == ZMQNET_EPROTO ? refuse_malformed(machine) : rc;
+    if (!(effects.flags & ZN_EFFECTS_LAST)) {
+        *result = expired(command); /* only a faulty client can wait for a staged entry */
+        return 0;
+    }
+    const struct zn_session_result cached = {
+        .index = index,
+        .code = effects.outcome.code,
+        .reply = effects.outcome.reply,
+        .bytes = effects.outcome.reply_bytes,
+    };
+    return keep_result(machine, command, cached, result);
+}
+
+static int apply_command(struct zn_state_machine *machine, uint64_t index,
+                         const struct zn_raft_entry *entry, zmqnet_result *result)
+{
+    const struct zn_raft_command *command = entry->command;
+    if (machine->program.is_transactional)
+        return apply_effects(machine, index, command, result);
+    if (zn_state_machine_find_result(machine, command, result))
+        return 0;
+    if (is_of_former_log(command, index)) {
+        *result = expired(command);
+        return 0;
+    }
+    ZN_SOMETIMES(index <= machine->on_disk_index, "a state on disk has an entry already");
+    struct zn_session_result cached = {.index = index, .is_lost = true};
+    int rc = index > machine->on_disk_index ? call_apply(machine, index, entry, &cached) : 0;
+    return rc != 0 ? rc : keep_result(machine, command, cached, result);
 }
 
 /* Returns 0 or ZMQNET_EAPPLY. */
 static int check_program(struct zn_state_machine *machine, const struct zn_program *program)
 {
-    if (zn_program_is_other(program, machine->options->program)) {
+    if (zn_program_is_other(program, &machine->program)) {
         machine->other_program = *program;
         snprintf(machine->refusal, sizeof machine->refusal, "the log is that of the program %s",
-                 zn_program_text(program->name));
+                 zn_program_phrase(program).text);
         return ZMQNET_EAPPLY;
     }
     if (program->version <= machine->options->version)
@@ -247,6 +317,8 @@ static int apply_entry(struct zn_state_machine *machine, uint64_t index,
     assert(zn_actor_is_in_callback(machine->actor));
     if (zn_raft_is_configuration(entry->command))
         return apply_configuration(machine, entry->command);
+    if (!entry->command)
+        zn_records_begin_term(&machine->records);
     int rc = entry->command ? apply_command(machine, index, entry, result) : 0;
     if (rc == 0)
         set_time(machine, time_at(machine, entry));
@@ -273,6 +345,9 @@ int zn_state_machine_apply(struct zn_state_machine *machine, uint64_t index,
 
 static int call_load(struct zn_state_machine *machine, struct zn_snapshot_reader *reader)
 {
+    machine->was_replaced = true;
+    if (machine->program.is_transactional)
+        return zn_records_load(&machine->records, reader->stream);
     struct zmqnet_snapshot snapshot = {
         .index = reader->header.of.index,
         .log_id = machine->group_id,
@@ -280,7 +355,6 @@ static int call_load(struct zn_state_machine *machine, struct zn_snapshot_reader
     };
     if (snapshot.version < reader->label.state.version)
         snapshot.version = reader->label.state.version;
-    machine->was_replaced = true;
     int rc = machine->options->load(reader->stream, &snapshot, machine->options->arg);
     return rc == 0 && !ferror(reader->stream) ? 0 : ZMQNET_EINVAL;
 }

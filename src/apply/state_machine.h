@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * The replicated state: the program's, behind `apply` and `load`, and the library's own part of it.
+ * The replicated state: the client sessions, and the program's part. That part is either behind the
+ * program's `apply` and `load`, or it is the record store of a transactional log.
  * Only a run of the applier may use it; or, while no run does, the store while it opens a
  * snapshot.
  */
@@ -13,6 +14,7 @@
 #include "base/buffer.h"
 #include "raft/raft.h"
 #include "raft/sessions.h"
+#include "records/records.h"
 #include "runtime/actor.h"
 #include "storage/fault.h"
 #include "storage/snapshot_file.h"
@@ -29,6 +31,7 @@ struct zn_log_tail {
 struct zn_state_machine {
     const struct zn_actor *actor;
     const struct zmqnet_raft_options *options; /* the actor's */
+    struct zn_program program;                 /* that this replica runs; constant */
     /* The owner sets these before anything is applied or loaded. */
     uint64_t storage_id;
     uint64_t group_id; /* the program sees it as `log_id` */
@@ -36,6 +39,8 @@ struct zn_state_machine {
     uint64_t backup_index; /* the last entry of the backup with which the log began; or 0 */
 
     struct zn_sessions *sessions;
+    struct zn_records records; /* of a transactional log */
+    bool is_executing;         /* the program is in `execute`, and the records have its writes */
     struct zn_raft_command *configuration; /* as of the last applied entry, for snapshots */
     atomic_ullong applied_index;           /* any thread may read it */
     uint64_t applied_term;
@@ -61,10 +66,11 @@ struct zn_state_machine {
 };
 
 /* `machine` must be zeroed. The client sessions keep at most `answers_max` results, whose replies
- * have at most `answer_bytes_max` in all. Returns 0 or ZMQNET_ENOMEM; it may be closed in either
- * case. */
+ * have at most `answer_bytes_max` in all. Only a transactional log uses the quota. Returns 0 or
+ * ZMQNET_ENOMEM; it may be closed in either case. */
 int zn_state_machine_open(struct zn_state_machine *machine, const struct zn_actor *actor,
-                          uint32_t answers_max, uint64_t answer_bytes_max);
+                          uint32_t answers_max, uint64_t answer_bytes_max,
+                          struct zn_records_quota *quota);
 void zn_state_machine_close(struct zn_state_machine *machine);
 
 /* Any thread. */
@@ -85,6 +91,17 @@ int zn_state_machine_apply(struct zn_state_machine *machine, uint64_t index,
  * if the command is new. */
 bool zn_state_machine_find_result(const struct zn_state_machine *machine,
                                   const struct zn_raft_command *command, zmqnet_result *result);
+
+/* Whether a command is neither a retry nor too old, if it became the entry at `index`. */
+bool zn_state_machine_is_new(const struct zn_state_machine *machine,
+                             const struct zn_raft_command *command, uint64_t index);
+
+/* Reads the applied records. NULL: the log is not transactional, or `execute` is running. */
+static inline zmqnet_txn *zn_state_machine_txn(struct zn_state_machine *machine)
+{
+    return machine->program.is_transactional && !machine->is_executing ? &machine->records.view
+                                                                       : NULL;
+}
 
 /* Reads the library's part of the snapshot that the store has opened as machine->reader. This is
  * the `read` of zn_store_open_snapshot(), and runs no callback. Returns 0, ZMQNET_EAPPLY (the

@@ -16,13 +16,13 @@
     ((offsetof(type, member) + sizeof((type *)0)->member + _Alignof(size_t) - 1) &                 \
      ~(_Alignof(size_t) - 1))
 
-/* What a `size` of 0 means to the functions of the symbol version ZMQNET_0.3. */
-#define ZN_OPTIONS_SIZE_0_3 ZN_SIZE_THROUGH(struct zmqnet_options, stop_snapshot_ms)
-#define ZN_SERVICE_SIZE_0_3 ZN_SIZE_THROUGH(struct zmqnet_service, arg)
-#define ZN_OBSERVER_SIZE_0_3 ZN_SIZE_THROUGH(struct zmqnet_observer, arg)
-#define ZN_CALL_SIZE_0_3 ZN_SIZE_THROUGH(struct zmqnet_call, follow_up)
-#define ZN_RAFT_OPTIONS_SIZE_0_3 ZN_SIZE_THROUGH(struct zmqnet_raft_options, drop_shard)
-#define ZN_RAFT_CALL_SIZE_0_3 ZN_SIZE_THROUGH(struct zmqnet_raft_call, key_bytes)
+/* What a `size` of 0 means to the functions of the symbol version ZMQNET_0.4. */
+#define ZN_OPTIONS_SIZE_0_4 ZN_SIZE_THROUGH(struct zmqnet_options, stop_snapshot_ms)
+#define ZN_SERVICE_SIZE_0_4 ZN_SIZE_THROUGH(struct zmqnet_service, arg)
+#define ZN_OBSERVER_SIZE_0_4 ZN_SIZE_THROUGH(struct zmqnet_observer, arg)
+#define ZN_CALL_SIZE_0_4 ZN_SIZE_THROUGH(struct zmqnet_call, follow_up)
+#define ZN_RAFT_OPTIONS_SIZE_0_4 ZN_SIZE_THROUGH(struct zmqnet_raft_options, records_bytes_max)
+#define ZN_RAFT_CALL_SIZE_0_4 ZN_SIZE_THROUGH(struct zmqnet_raft_call, key_bytes)
 
 /* For a diagnostic, after the name of the function. */
 #define ZN_ABI_PROBLEM "options.size is wrong, or an option needs a later version of the library"

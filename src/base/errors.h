@@ -8,4 +8,11 @@
 int zn_error_set(struct zmqnet_diag *diag, int code, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
 
+/* Whether this is the outcome of a transaction that the library has rolled back. Like a refusal,
+ * such an outcome is in the log, is final, and has a reply. */
+static inline bool zn_error_is_abort(int status)
+{
+    return status == ZMQNET_ENOSPACE || status == ZMQNET_EABORTED;
+}
+
 #endif

@@ -225,6 +225,9 @@
 /* The tail of the log that is kept in memory. */
 #define ZN_RAFT_LOG_ENTRIES_MAX 262144
 #define ZN_RAFT_LOG_BYTES_MAX (256u << 20)
+/* The body of one entry. A transactional log needs more than ZMQNET_ENTRY_MAX, for the key and the
+ * headers beside a value or a reply of that length. */
+#define ZN_RAFT_ENTRY_BYTES_MAX ((1u << 20) + (8u << 10))
 /* One AppendEntries. A single entry may be longer. */
 #define ZN_RAFT_MESSAGE_ENTRIES_MAX 1024
 #define ZN_RAFT_MESSAGE_BYTES_MAX (256u << 10)
@@ -344,7 +347,29 @@
  * each. With fewer its timer would not pay; slower ones should overlap with replication. */
 #define ZN_APPLIER_BATCH_ENTRIES_MIN 8
 #define ZN_APPLIER_BATCH_ENTRY_NS_MAX 5000
-/* A callback that has run this long is stuck, and its replica impaired. */
+/* The longest time slice of a round of transactions. The shortest is ZN_APPLIER_SLICE_US. */
+#define ZN_ROUND_SLICE_MAX_US (50 * ZN_MS)
+/* The requests of one round of transactions. */
+#define ZN_ROUND_REQUESTS_MAX 8192
+/* A round whose entries are this long begins no further request. */
+#define ZN_ROUND_BYTES (4u << 20)
+/* The writes in one entry of a large transaction, and how many such entries may be uncommitted. */
+#define ZN_STAGED_ENTRY_BYTES (1u << 20)
+#define ZN_STAGED_IN_FLIGHT_MAX 8
+/* What a record counts for beside its key and its value: its header, the allocator's header, and
+ * its share of the tree's nodes. */
+#define ZN_RECORD_OVERHEAD_BYTES 64
+/* By default, records may take this fraction of the memory. A transaction that rewrites all of
+ * them needs four times that at the leader. The rest is for the log and for the program. */
+#define ZN_RECORDS_MEMORY_DIVISOR 5
+/* `status` warns when the record store has reached this share of its limit. */
+#define ZN_RECORDS_WARNING_PERCENT 80
+/* The ranges of keys that a blocking query remembers, a power of two; and the bytes of each
+ * bound. */
+#define ZN_READ_SET_RANGES_MAX 32
+#define ZN_READ_SET_KEY_BYTES 62
+/* A callback that has run this long is stuck, and its replica impaired. `execute` must also have
+ * outlasted its caller. */
 #define ZN_CALLBACK_STUCK_US (2 * ZN_SECOND)
 /* The same for `save`, which holds up nobody, and is only reported. */
 #define ZN_SNAPSHOT_SLOW_US (20 * ZN_SECOND)

@@ -17,7 +17,7 @@
  * CHANGE   enum zmqnet_change        its text          1 if it is COMPLETE
  * ROLE     enum zmqnet_role          its name
  * NAME     up to ZN_NAME_MAX         a string
- * NAMES    up to ZN_NAME_LIST_MAX    a string
+ * NAMES    up to ZN_NAME_LIST_MAX    a string          1 unless it is empty
  * MEMBERS  an array, and `member`_n  an array
  */
 #ifndef ZN_BASE_STATUS_FIELDS_H
@@ -81,7 +81,12 @@
     X(NAMES, 43, leaderless, NULL, NULL)                                                           \
     X(NAMES, 44, degraded, NULL, NULL)                                                             \
     X(NAMES, 45, impaired, NULL, NULL)                                                             \
-    X(BOOL, 46, yielded, NULL, NULL)
+    X(BOOL, 46, yielded, NULL, NULL)                                                               \
+    X(NUMBER, 47, records, "log_records", "Records in the record store.")                          \
+    X(NUMBER, 48, records_bytes, "log_records_bytes", "The size of the record store.")             \
+    X(NUMBER, 49, records_bytes_max, "log_records_max_bytes",                                      \
+      "The size limit of the record store.")                                                       \
+    X(NAMES, 50, problem, "log_problem", "Whether the program reports a problem.")
 
 /* struct zmqnet_raft_member */
 #define ZN_MEMBER_FIELDS(X)                                                                        \

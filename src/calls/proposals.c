@@ -323,7 +323,13 @@ void zn_proposals_refused(struct zn_calls *calls, const struct zn_propose_refuse
         return;
     struct zn_proposal *proposal = calls->proposals.pending[slot];
     zn_tries_refused(&proposal->tries, refusal->tries_n);
-    proposal->tries.was_full = refusal->is_full;
+    /* The new term itself makes this replica send the proposal again. A further try for each
+     * refused one would only add entries to the log. */
+    if (refusal->cause == ZN_REFUSAL_OLD_TERM) {
+        schedule(&calls->proposals, timeout_us(proposal));
+        return;
+    }
+    proposal->tries.was_full = refusal->cause == ZN_REFUSAL_FULL;
     pause_after_refusal(proposal);
 }
 

@@ -14,6 +14,8 @@ static int handler_code(const struct zn_log_response *response)
     switch (response->status) {
     case 0:
     case ZMQNET_EUNCHANGED:
+    case ZMQNET_ENOSPACE:
+    case ZMQNET_EABORTED:
     case ZMQNET_EREPLY: return 0;
     case ZMQNET_EUNKNOWN: return response->is_expired ? ZN_LOG_REFUSED : ZMQNET_CODE_MAYBE_DONE;
     case ZMQNET_ENOLEADER:
@@ -45,7 +47,7 @@ int zn_respond(zmqnet_node *node, uint64_t token, const struct zn_log_response *
     if (rc == ZMQNET_ETOOBIG) {
         const struct zn_log_response without_reply = {
             .operation = response->operation,
-            .status = ZMQNET_EREPLY,
+            .status = zn_error_is_abort(response->status) ? response->status : ZMQNET_EREPLY,
             .index = response->index,
         };
         rc = encode_and_answer(node, token, &without_reply);

@@ -17,6 +17,7 @@
 #include "calls/result.h"
 #include "os/clock.h"
 #include "os/entropy.h"
+#include "records/txn.h"
 #include "runtime/schedule.h"
 
 #define NONE ZN_LIST_NONE
@@ -80,6 +81,8 @@ struct zn_watch {
     uint32_t runs_n; /* of this slot, for tokens */
     uint64_t run_index, run_us;
     struct result result;
+    struct zn_read_set reads;
+    uint32_t version; /* of the program */
 };
 
 struct late_answer {
@@ -253,6 +256,7 @@ static bool free_if_unused(struct zn_watches *all, struct zn_watch *watch)
         return false;
     zn_index_del(&all->by_body, slot_of(all, watch));
     zn_blob_drop(&watch->body);
+    zn_read_set_free(&watch->reads);
     set_state(all, watch, WATCH_FREE);
     return true;
 }
@@ -582,26 +586,53 @@ struct zn_watch *zn_watches_gather(struct zn_calls *calls, uint64_t applied_inde
     return first;
 }
 
+static struct result call_query(struct zn_calls *calls, struct zn_watch *watch, uint32_t version,
+                                zmqnet_txn *txn)
+{
+    const struct zmqnet_raft_options *options = calls->actor->options;
+    watch->runs_n++;
+    watch->version = version;
+    const struct zmqnet_query query = {
+        .body = zn_blob_data(watch->body),
+        .body_bytes = zn_blob_bytes(watch->body),
+        .token = token_of(calls->watches, watch),
+        .version = version,
+        .txn = txn,
+    };
+    const void *reply = NULL;
+    size_t reply_bytes = 0;
+    zn_read_set_clear(&watch->reads);
+    if (txn)
+        txn->reads = &watch->reads;
+    int code = options->query(&query, &reply, &reply_bytes, options->arg);
+    if (txn)
+        txn->reads = NULL;
+    if (txn && code != ZMQNET_LATER) /* a later answer may depend on anything */
+        zn_read_set_seal(&watch->reads, txn->tree);
+    uint64_t unwanted_hash = watch->state == WATCH_STALE ? watch->hash : 0;
+    return result_of(calls, code, reply, reply ? reply_bytes : 0, unwanted_hash);
+}
+
+/* Whether a rerun would give the answer that all watchers know. */
+static bool is_unchanged(const struct zn_watch *watch, uint32_t version, const zmqnet_txn *txn)
+{
+    return txn && watch->state == WATCH_STALE && watch->hash != 0 && watch->version == version &&
+           zn_read_set_is_current(&watch->reads, txn->tree);
+}
+
 struct zn_watch *zn_watches_run(struct zn_calls *calls, struct zn_watch *watch,
-                                uint64_t applied_index, uint32_t version)
+                                uint64_t applied_index, uint32_t version, zmqnet_txn *txn)
 {
     struct zn_watches *all = calls->watches;
     assert(zn_actor_is_in_callback(calls->actor));
     if (all->pace.run_start_us == 0)
         all->pace.run_start_us = zn_clock_us();
-    watch->runs_n++;
-    const struct zmqnet_query query = {
-        .body = zn_blob_data(watch->body),
-        .body_bytes = zn_blob_bytes(watch->body),
-        .token = token_of(all, watch),
-        .version = version,
-    };
-    const void *reply = NULL;
-    size_t reply_bytes = 0;
-    int code =
-        calls->actor->options->query(&query, &reply, &reply_bytes, calls->actor->options->arg);
-    uint64_t unwanted_hash = watch->state == WATCH_STALE ? watch->hash : 0;
-    watch->result = result_of(calls, code, reply, reply ? reply_bytes : 0, unwanted_hash);
+    if (is_unchanged(watch, version, txn)) {
+        ZN_SOMETIMES(true, "a blocking query is not run again, because its records are unchanged");
+        watch->result = (struct result){.hash = watch->hash};
+    } else {
+        watch->result = call_query(calls, watch, version, txn);
+    }
     watch->has_run = true;
     watch->run_index = applied_index;
     watch->run_us = zn_clock_us();

@@ -7,7 +7,9 @@
  *   1. Each watcher has a ReadIndex of its own, and no run on an earlier state counts for it. So
  *      its answer is linearizable, and so is "unchanged", which takes one such run.
  *   2. A watch runs when a watcher has passed its ReadIndex, as an ordinary query would. It runs
- *      again when the state has moved on. It has one run at a time, also with ZMQNET_LATER.
+ *      again when the state has moved on; in a transactional log, only if the records that it has
+ *      read may have changed (records/read_set.h). It has one run at a time, also with
+ *      ZMQNET_LATER.
  *   3. Reruns get 1/ZN_RERUN_SHARE of the applier's time (a token bucket). Owners take turns.
  *   4. A replica that may be missing changes refuses its watchers, also those that it holds.
  *   5. No answer is stored. If a caller is too slow to take a long one, the watch runs again.
@@ -51,9 +53,10 @@ void zn_watches_prune(struct zn_calls *calls);
 struct zn_watch *zn_watches_gather(struct zn_calls *calls, uint64_t applied_index);
 /* In the applier's run: calls `query` for the first watch of the chain, and returns the next one;
  * NULL if there is none, or time is up. The state has the entries up to `applied_index`, and this
- * `version` of the program is in effect. */
+ * `version` of the program is in effect. `txn` reads the records of a transactional log, or is
+ * NULL. */
 struct zn_watch *zn_watches_run(struct zn_calls *calls, struct zn_watch *first,
-                                uint64_t applied_index, uint32_t version);
+                                uint64_t applied_index, uint32_t version, zmqnet_txn *txn);
 /* After the run, with the whole chain: answers the watchers. */
 void zn_watches_end_run(struct zn_calls *calls, struct zn_watch *chain);
 

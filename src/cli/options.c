@@ -99,6 +99,8 @@ const struct zn_option zn_option_rows[] = {
      "the difference at these entries is harmless: end its alarm at all replicas", 0, 0},
     {"entries", 0, TEXT, ON(inspect), AT(entries), "FIRST..LAST", NULL,
      "also print these entries, whole", 0, 0},
+    {"records", 0, FLAG, ON(inspect), AT(records), NULL, NULL,
+     "also print the records in the backup of a transactional log", 0, 0},
     {"restart", 0, FLAG, ON(up), AT(restart), NULL, NULL,
      "start dead replicas again", 0, 0},
     {"timeout", 't', DURATION, ON(send) | ON(bench), AT(timeout_us), "DUR", "2s",

@@ -99,7 +99,7 @@ struct zn_options {
     const char *log_name; /* NULL: the only log */
     const char *shard_key;
     const char *data, *restore; /* the data directory; a backup to bootstrap from */
-    bool replace, restore_other_log, ordered, force, log, survivors, all, accept, watch;
+    bool replace, restore_other_log, ordered, force, log, survivors, all, accept, watch, records;
     bool json, quiet, no_color, help, version, restart;
     bool quorum_given;  /* on the command line */
     uint64_t verbose;   /* how often -v was given; already subtracted from verbosity */

@@ -105,13 +105,13 @@ static struct zn_admission_item *take_item(struct zn_admission_queue *queue)
 
 /* ---- estimates ---- */
 
-/* How long `apply` and the disk need for this backlog, at their recent pace. */
+/* How long the program and the disk need for this backlog, at their recent pace. */
 static uint64_t work_us(const struct zn_admission_queue *queue, uint64_t entries_n, uint64_t bytes)
 {
     uint64_t apply_us = 0;
     uint64_t disk_us = 0;
     if (entries_n >= BACKLOG_ENTRIES_MIN)
-        apply_us = entries_n * queue->apply_ns / 1000;
+        apply_us = entries_n * (queue->execute_ns + queue->apply_ns) / 1000;
     if (bytes >= BACKLOG_BYTES_MIN && queue->written_bytes != 0)
         disk_us = bytes * queue->written_us / queue->written_bytes;
     return apply_us > disk_us ? apply_us : disk_us;
@@ -188,7 +188,16 @@ void zn_admission_adopt(struct zn_admission_queue *queue, const struct zn_raft_c
 
 /* ---- commands that arrive ---- */
 
-static bool add_try(struct zn_admission_item *item, const struct zn_admission_offer *offer)
+/* The deadline of an offer is earlier than its caller's. A client keeps an eighth of its timeout
+ * for itself (service/client.c), and a follower keeps some time for the leader's refusal. */
+static uint64_t abandoned_us(const struct zn_admission_offer *offer, uint64_t now_us)
+{
+    uint64_t left_us = offer->deadline_us > now_us ? offer->deadline_us - now_us : 0;
+    return now_us + left_us + left_us / 7 + ZN_ADMISSION_BACKLOG_US;
+}
+
+static bool add_try(struct zn_admission_item *item, const struct zn_admission_offer *offer,
+                    uint64_t now_us)
 {
     for (int i = 0; i < ZN_ADMISSION_PROPOSERS_MAX; i++) {
         struct zn_admission_proposer *proposer = &item->proposers[i];
@@ -201,6 +210,8 @@ static bool add_try(struct zn_admission_item *item, const struct zn_admission_of
         proposer->tries_n++;
         if (offer->deadline_us < item->deadline_us)
             item->deadline_us = offer->deadline_us;
+        if (abandoned_us(offer, now_us) > item->abandoned_us)
+            item->abandoned_us = abandoned_us(offer, now_us);
         return true;
     }
     return false;
@@ -228,7 +239,7 @@ bool zn_admission_offer(struct zn_admission_queue *queue, const struct zn_admiss
         return false;
     uint32_t slot = zn_index_find(&queue->by_id, id.origin, id.seq);
     if (slot != ZN_INDEX_NONE)
-        return slot % 2 == 1 || add_try(queue->items[slot / 2], offer);
+        return slot % 2 == 1 || add_try(queue->items[slot / 2], offer, now_us);
     if (!may_wait(queue, offer, now_us) || ZN_BUGGIFY(NEEDLESS_REFUSAL))
         return false;
 
@@ -240,6 +251,7 @@ bool zn_admission_offer(struct zn_admission_queue *queue, const struct zn_admiss
         .command = zn_raft_command_ref(offer->command),
         .caller = offer->caller,
         .deadline_us = offer->deadline_us,
+        .abandoned_us = abandoned_us(offer, now_us),
         .proposers[0] = {.slot = (int16_t)offer->from, .tries_n = 1},
     };
     zn_index_put(&queue->by_id, item_slot(item), id.origin, id.seq);
@@ -274,6 +286,21 @@ enum zn_admission_verdict zn_admission_judge(struct zn_admission_queue *queue, u
     return window->is_full ? ZN_ADMISSION_WAIT : ZN_ADMISSION_APPEND;
 }
 
+uint32_t zn_admission_round_size(const struct zn_admission_queue *queue, uint64_t slice_us)
+{
+    uint64_t n = ZN_ADMISSION_WINDOW_MIN;
+    if (queue->execute_ns != 0)
+        n += 2 * slice_us * 1000 / queue->execute_ns;
+    return n < ZN_ROUND_REQUESTS_MAX ? (uint32_t)n : ZN_ROUND_REQUESTS_MAX;
+}
+
+bool zn_admission_is_too_late(const struct zn_admission_queue *queue,
+                              const struct zn_admission_item *item, uint32_t ahead_n,
+                              uint64_t now_us)
+{
+    return is_too_late(work_us(queue, ahead_n, 0), item->deadline_us, now_us);
+}
+
 static void free_item(struct zn_admission_queue *queue, struct zn_admission_item *item)
 {
     zn_fair_queue_remove(&queue->waiting, &item->in_queue);
@@ -288,12 +315,12 @@ void zn_admission_remove(struct zn_admission_queue *queue, struct zn_admission_i
     free_item(queue, item);
 }
 
-void zn_admission_pop(struct zn_admission_queue *queue, uint64_t index)
+void zn_admission_pop(struct zn_admission_queue *queue, struct zn_admission_item *item,
+                      uint64_t index)
 {
-    struct zn_admission_item *head = zn_admission_head(queue);
-    uint32_t slot = add_entry(queue, head->command, index);
-    zn_index_move(&queue->by_id, item_slot(head), slot);
-    free_item(queue, head);
+    uint32_t slot = add_entry(queue, item->command, index);
+    zn_index_move(&queue->by_id, item_slot(item), slot);
+    free_item(queue, item);
 }
 
 /* ---- the pace ---- */
@@ -309,6 +336,18 @@ void zn_admission_time_apply(struct zn_admission_queue *queue, uint32_t entries_
     average(&queue->apply_ns, took_us * 1000 / entries_n);
     if (queue->window.is_full)
         queue->window.entries_n += entries_n;
+}
+
+/* One slow transaction, such as a migration, says little about the next ones. So a sample counts
+ * for at most a few times the average, which still follows a lasting change within a dozen
+ * rounds. */
+void zn_admission_time_execute(struct zn_admission_queue *queue, uint32_t commands_n,
+                               uint64_t took_us)
+{
+    assert(commands_n > 0);
+    uint64_t sample_ns = 1 + took_us * 1000 / commands_n;
+    uint64_t max_ns = 4 * queue->execute_ns + ZN_APPLIER_SLICE_US * 1000;
+    average(&queue->execute_ns, sample_ns < max_ns ? sample_ns : max_ns);
 }
 
 /* Keeps sums of bytes and time, since an average of rates would all but ignore the one write in

@@ -19,6 +19,10 @@
  *   5. A new term refuses all queued commands.
  *   6. A refusal answers every try of the command, of every replica, while all of them still wait.
  *      So each can tell its caller "never applied".
+ *
+ * In a transactional log, commands leave the queue in rounds (group/round_driver.h), and a command
+ * counts as being in the log once its execution has begun. Rounds take the place of rule 3, and the
+ * time for execution is a part of the pace.
  */
 #ifndef ZN_CLUSTER_ADMISSION_H
 #define ZN_CLUSTER_ADMISSION_H
@@ -41,8 +45,9 @@ struct zn_admission_item {
     struct zn_fair_item in_queue;    /* must be first; `next` also links the free list */
     struct zn_raft_command *command; /* a reference */
     struct zn_caller caller;
-    uint32_t number;      /* in `items` */
-    uint64_t deadline_us; /* the earliest deadline among its tries */
+    uint32_t number;       /* in `items` */
+    uint64_t deadline_us;  /* the earliest deadline among its tries */
+    uint64_t abandoned_us; /* by then, the callers of all its tries have given up */
     struct zn_admission_proposer {
         int16_t slot;
         uint16_t tries_n; /* 0: this element is unused */
@@ -69,7 +74,8 @@ struct zn_admission_queue {
 
     uint64_t term; /* in which this replica leads; 0: it does not */
     /* The recent pace; 0: not known. */
-    uint64_t apply_ns;                  /* time to apply one entry: a moving average */
+    uint64_t apply_ns;   /* time to apply one entry: a moving average */
+    uint64_t execute_ns; /* likewise to execute one command; 0 unless the log is transactional */
     uint64_t written_bytes, written_us; /* decaying sums, of long WAL records */
     struct zn_admission_window {
         uint64_t entries_n;
@@ -97,6 +103,12 @@ enum zn_admission_verdict {
 /* Rules 3 to 5, for the first command that waits. `unapplied_n`: entries in the log. */
 enum zn_admission_verdict zn_admission_judge(struct zn_admission_queue *queue, uint64_t unapplied_n,
                                              uint64_t now_us);
+/* How many commands to offer to a round: more than it can probably execute in its time slice. */
+uint32_t zn_admission_round_size(const struct zn_admission_queue *queue, uint64_t slice_us);
+/* Rule 4, for a command that has so many ahead of it in a round. */
+bool zn_admission_is_too_late(const struct zn_admission_queue *queue,
+                              const struct zn_admission_item *item, uint32_t ahead_n,
+                              uint64_t now_us);
 /* NULL: the queue is empty. */
 static inline struct zn_admission_item *zn_admission_head(const struct zn_admission_queue *queue)
 {
@@ -108,8 +120,9 @@ static inline struct zn_admission_item *zn_admission_next(const struct zn_admiss
     return (struct zn_admission_item *)item->in_queue.next;
 }
 
-/* The head of the queue was appended at `index`: moves it to the ring. */
-void zn_admission_pop(struct zn_admission_queue *queue, uint64_t index);
+/* A command that has waited was appended at `index`: moves it to the ring. */
+void zn_admission_pop(struct zn_admission_queue *queue, struct zn_admission_item *item,
+                      uint64_t index);
 /* Removes a refused command, from any position in the queue. */
 void zn_admission_remove(struct zn_admission_queue *queue, struct zn_admission_item *item);
 
@@ -127,6 +140,8 @@ void zn_admission_adopt(struct zn_admission_queue *queue, const struct zn_raft_c
 
 void zn_admission_time_apply(struct zn_admission_queue *queue, uint32_t entries_n,
                              uint64_t took_us);
+void zn_admission_time_execute(struct zn_admission_queue *queue, uint32_t commands_n,
+                               uint64_t took_us);
 void zn_admission_time_write(struct zn_admission_queue *queue, uint64_t bytes, uint64_t took_us);
 
 #endif

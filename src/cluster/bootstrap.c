@@ -187,7 +187,7 @@ static enum zn_blocked_reason blocked_by(const struct zn_bootstrap *bootstrap,
     if (report->backup_id != bootstrap->options.backup_id)
         return ZN_BLOCKED_PEER_OTHER_BACKUP;
     if (keeps_state(bootstrap, roster, slot) && keeps_state(bootstrap, roster, roster->self) &&
-        !zn_program_has_name(&report->program, bootstrap->options.program.name))
+        !zn_program_is_same(&report->program, &bootstrap->options.program))
         return ZN_BLOCKED_PEER_OTHER_PROGRAM;
     return report->consents ? ZN_BLOCKED_NONE : ZN_BLOCKED_PEER_REFUSES;
 }

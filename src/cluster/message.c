@@ -9,6 +9,7 @@
 #include "zmqnet_raft.h"
 
 #define WORD_BYTES 8u
+#define TRANSACTIONAL_BIT (UINT64_C(1) << 32) /* above the version of a program */
 #define SET_WORDS (ZN_SHARDS_MAX / 64)
 #define REPORT_BYTES (20 * WORD_BYTES + ZN_NAME_MAX)
 
@@ -112,7 +113,7 @@ static bool get_checksum_sender(struct zn_reader *in, struct zn_checksum_sender 
 
 static void put_program(uint8_t **at, const struct zn_program *program)
 {
-    put(at, program->version);
+    put(at, program->version + (program->is_transactional ? TRANSACTIONAL_BIT : 0));
     memset(*at, 0, ZN_NAME_MAX);
     memcpy(*at, program->name, strlen(program->name));
     *at += ZN_NAME_MAX;
@@ -124,7 +125,9 @@ static bool get_program(struct zn_reader *in, struct zn_program *program)
     const char *name = (const char *)in->at;
     in->at += ZN_NAME_MAX;
     program->version = (uint32_t)version;
-    return zn_name_copy(program->name, name, strnlen(name, ZN_NAME_MAX)) && version <= UINT32_MAX;
+    program->is_transactional = (version & TRANSACTIONAL_BIT) != 0;
+    return zn_name_copy(program->name, name, strnlen(name, ZN_NAME_MAX)) &&
+           version < 2 * TRANSACTIONAL_BIT;
 }
 
 static void put_set(uint8_t **at, const struct zn_bitmap *set)
@@ -268,7 +271,7 @@ void zn_cluster_message_encode(uint8_t *at, const struct zn_cluster_message *m)
     case ZN_CLUSTER_MSG_PROPOSE_REFUSED:
         put(&at, m->propose_refused.id.origin);
         put(&at, m->propose_refused.id.seq);
-        put(&at, m->propose_refused.is_full);
+        put(&at, m->propose_refused.cause);
         put(&at, m->propose_refused.tries_n);
         break;
     case ZN_CLUSTER_MSG_PROGRESS:
@@ -365,6 +368,18 @@ static bool decode_propose(struct zn_reader *in, struct zn_propose *propose)
     return true;
 }
 
+static bool decode_propose_refused(struct zn_reader *in, struct zn_propose_refused *refusal)
+{
+    refusal->id.origin = get(in);
+    refusal->id.seq = get(in);
+    uint64_t cause = get(in);
+    refusal->tries_n = get(in);
+    if (cause > ZN_REFUSAL_OLD_TERM)
+        return false;
+    refusal->cause = (enum zn_propose_refusal)cause;
+    return true;
+}
+
 static bool decode_checksum(struct zn_reader *in, struct zn_checksum_request *request)
 {
     if (!get_checksum_sender(in, &request->sender))
@@ -404,12 +419,7 @@ bool zn_cluster_message_decode(struct zn_reader in, enum zn_cluster_message_type
     case ZN_CLUSTER_MSG_DISCOVER_RESPONSE:
         return decode_discover_response(&in, &m->discover_response);
     case ZN_CLUSTER_MSG_PROPOSE: return decode_propose(&in, &m->propose);
-    case ZN_CLUSTER_MSG_PROPOSE_REFUSED:
-        m->propose_refused.id.origin = get(&in);
-        m->propose_refused.id.seq = get(&in);
-        m->propose_refused.is_full = get(&in) != 0;
-        m->propose_refused.tries_n = get(&in);
-        return true;
+    case ZN_CLUSTER_MSG_PROPOSE_REFUSED: return decode_propose_refused(&in, &m->propose_refused);
     case ZN_CLUSTER_MSG_PROGRESS: decode_progress(&in, &m->progress, matches); return true;
     case ZN_CLUSTER_MSG_CHECKSUM: return decode_checksum(&in, &m->checksum);
     case ZN_CLUSTER_MSG_CHECKSUM_RESPONSE:

@@ -117,7 +117,11 @@ struct zn_propose {
 
 struct zn_propose_refused {
     struct zmqnet_id id;
-    bool is_full; /* otherwise the responder does not lead in that term, or has revoked the key */
+    enum zn_propose_refusal {
+        ZN_REFUSAL_NOT_NOW,  /* the responder does not lead, or has revoked the key */
+        ZN_REFUSAL_FULL,     /* the leader has no room */
+        ZN_REFUSAL_OLD_TERM, /* the Propose was sent in an earlier term */
+    } cause;
     uint64_t tries_n; /* how many Proposes it answers */
 };
 

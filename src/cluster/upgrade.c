@@ -14,7 +14,7 @@ static bool has_say(const struct zn_replica *replica)
 static uint32_t announced_version(const struct zn_roster *roster, const struct zn_replica *replica)
 {
     const struct zn_program *announced = &replica->announced;
-    return zn_program_has_name(announced, roster->program.name) ? announced->version : 0;
+    return zn_program_is_same(announced, &roster->program) ? announced->version : 0;
 }
 
 bool zn_upgrade_must_ask(const struct zn_roster *roster, int slot)

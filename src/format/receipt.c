@@ -199,6 +199,17 @@ void zn_append_problem(const char *via, int status, struct zn_problem *problem)
                        zmqnet_error_text(status));
 }
 
+void zn_abort_problem(const char *via, const void *reply, size_t reply_bytes,
+                      struct zn_problem *problem)
+{
+    struct zn_text why = {0};
+    zn_text_escaped(&why, reply, reply_bytes);
+    zn_problem_set(problem, ZN_PROBLEM_REFUSED, "",
+                   "%s: the transaction has changed nothing, because %s", via,
+                   zn_text_string(&why));
+    zn_text_free(&why);
+}
+
 void zn_append_json(const struct zn_appended *append, const struct zn_problem *problem,
                     struct zn_text *out)
 {

@@ -28,6 +28,9 @@ struct zn_appended {
 };
 /* The problem of an append with this status of a zmqnet_result. */
 void zn_append_problem(const char *via, int status, struct zn_problem *problem);
+/* For a transaction that the library has aborted, with the reply that explains it. */
+void zn_abort_problem(const char *via, const void *reply, size_t reply_bytes,
+                      struct zn_problem *problem);
 /* The append as a line of JSON; `problem` NULL: a success. */
 void zn_append_json(const struct zn_appended *append, const struct zn_problem *problem,
                     struct zn_text *out);

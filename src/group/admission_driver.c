@@ -17,6 +17,27 @@ static uint64_t applied_index(const struct zn_group *group, const struct zn_raft
     return index > raft->snapshot_index ? index : raft->snapshot_index;
 }
 
+/* ---- rounds ---- */
+
+/* The index of a command's entry is not known while its round runs. So the commands of a round stay
+ * in the ring until the next round begins, or until the log is applied. */
+#define INDEX_OF_ROUND (UINT64_MAX - 1)
+
+/* Precedes every refusal, because a command that has begun must not be refused any more. */
+void zn_admission_driver_cut_round(struct zn_group *group)
+{
+    struct zn_round_driver *driver = &group->round_driver;
+    if (driver->state != ZN_ROUND_EXECUTING || driver->is_cut)
+        return;
+    driver->is_cut = true;
+    uint32_t begun_n = zn_round_cut(&driver->round);
+    for (uint32_t i = 0; i < begun_n; i++)
+        zn_admission_pop(&group->admission_driver.queue, driver->round.requests[i].tag,
+                         INDEX_OF_ROUND);
+}
+
+/* ---- terms ---- */
+
 /* Resets the queue when leadership changes. It opens for a new term only after the waiting commands
  * of the earlier one have been refused. */
 static void follow_term(struct zn_group *group, const struct zn_raft_status *raft)
@@ -24,6 +45,7 @@ static void follow_term(struct zn_group *group, const struct zn_raft_status *raf
     struct zn_admission_queue *queue = &group->admission_driver.queue;
     if (queue->term == leading_term(raft))
         return;
+    zn_admission_driver_cut_round(group);
     queue->term = 0;
     zn_admission_applied(queue, UINT64_MAX);
     zn_throttle_reset(&group->admission_driver.throttle);
@@ -56,6 +78,11 @@ bool zn_admission_driver_offer(struct zn_group *group, struct zn_raft_command *c
     return take_offer(group, &offer);
 }
 
+static enum zn_propose_refusal cause_of(bool is_full)
+{
+    return is_full ? ZN_REFUSAL_FULL : ZN_REFUSAL_NOT_NOW;
+}
+
 static void send_refusal(struct zn_group *group, int to, struct zn_propose_refused refusal)
 {
     const struct zn_cluster_message m = {
@@ -69,9 +96,9 @@ void zn_admission_driver_receive(struct zn_group *group, int from, const struct 
 {
     /* Its sender proposes the command again in each term. On a slow link those tries pile up, and
      * each that arrives after the command was applied would cost an entry. */
-    if (propose->term < group->admission_driver.queue.term) {
-        ZN_SOMETIMES(true, "a leader gets a proposal of an earlier term");
-        send_refusal(group, from, (struct zn_propose_refused){propose->id, false, 1});
+    if (propose->term < zn_group_raft_status(group).term) {
+        ZN_SOMETIMES(true, "a replica gets a proposal of an earlier term");
+        send_refusal(group, from, (struct zn_propose_refused){propose->id, ZN_REFUSAL_OLD_TERM, 1});
         return;
     }
     struct zn_admission_offer offer = {
@@ -90,7 +117,7 @@ void zn_admission_driver_receive(struct zn_group *group, int from, const struct 
     ZN_SOMETIMES(is_revoked, "a follower proposes for a key that the leader has revoked");
     if (!offer.command || is_revoked || !take_offer(group, &offer)) {
         bool is_full = group->admission_driver.queue.term != 0 && !is_revoked;
-        send_refusal(group, from, (struct zn_propose_refused){propose->id, is_full, 1});
+        send_refusal(group, from, (struct zn_propose_refused){propose->id, cause_of(is_full), 1});
     }
     zn_raft_command_drop(&offer.command);
 }
@@ -99,7 +126,8 @@ static void refuse(struct zn_group *group, struct zn_admission_item *item, bool 
 {
     for (int i = 0; i < ZN_ADMISSION_PROPOSERS_MAX && item->proposers[i].tries_n > 0; i++) {
         const struct zn_admission_proposer *proposer = &item->proposers[i];
-        const struct zn_propose_refused refusal = {item->command->id, is_full, proposer->tries_n};
+        const struct zn_propose_refused refusal = {item->command->id, cause_of(is_full),
+                                                   proposer->tries_n};
         if (proposer->slot == group->roster.self)
             zn_proposals_refused(&group->calls, &refusal);
         else
@@ -110,6 +138,7 @@ static void refuse(struct zn_group *group, struct zn_admission_item *item, bool 
 
 void zn_admission_driver_drop_revoked(struct zn_group *group)
 {
+    zn_admission_driver_cut_round(group);
     struct zn_admission_item *next = zn_admission_head(&group->admission_driver.queue);
     while (next) {
         struct zn_admission_item *item = next;
@@ -126,6 +155,7 @@ static void refuse_overdue(struct zn_group *group)
     struct zn_admission_driver *driver = &group->admission_driver;
     if (group->actor.now_us < driver->scan_us)
         return;
+    zn_admission_driver_cut_round(group);
     driver->scan_us = UINT64_MAX;
     struct zn_admission_item *next = zn_admission_head(&driver->queue);
     while (next) {
@@ -138,15 +168,29 @@ static void refuse_overdue(struct zn_group *group)
     }
 }
 
-void zn_admission_driver_run(struct zn_group *group)
+void zn_admission_driver_fill_round(struct zn_group *group)
+{
+    struct zn_admission_queue *queue = &group->admission_driver.queue;
+    struct zn_round *round = &group->round_driver.round;
+    uint32_t requests_max = zn_admission_round_size(queue, round->slice_us);
+    zn_admission_applied(queue, INDEX_OF_ROUND);
+    struct zn_admission_item *next = zn_admission_head(queue);
+    while (next && round->requests_n < requests_max) {
+        struct zn_admission_item *item = next;
+        next = zn_admission_next(item);
+        const struct zn_round_request request = {item->command, item->deadline_us,
+                                                 item->abandoned_us, item};
+        if (zn_admission_is_too_late(queue, item, round->requests_n, group->actor.now_us))
+            refuse(group, item, true);
+        else if (!zn_round_add(round, request))
+            return;
+    }
+}
+
+static void append_waiting(struct zn_group *group, uint64_t applied, uint64_t last_index)
 {
     struct zn_admission_driver *driver = &group->admission_driver;
     struct zn_admission_queue *queue = &driver->queue;
-    const struct zn_raft_status raft = zn_group_raft_status(group);
-    follow_term(group, &raft);
-    uint64_t applied = applied_index(group, &raft);
-    uint64_t last_index = raft.last_index;
-    zn_admission_applied(queue, applied);
     for (;;) {
         uint64_t unapplied_n = last_index > applied ? last_index - applied : 0;
         enum zn_admission_verdict verdict =
@@ -160,11 +204,25 @@ void zn_admission_driver_run(struct zn_group *group)
                 zn_raft_propose(group->raft, head->command) != 0)
                 break;
             zn_throttle_appended(&driver->throttle, group->actor.now_us);
-            zn_admission_pop(queue, ++last_index);
+            zn_admission_pop(queue, head, ++last_index);
         } else {
             refuse(group, head, queue->term != 0);
         }
     }
+}
+
+void zn_admission_driver_run(struct zn_group *group)
+{
+    struct zn_admission_queue *queue = &group->admission_driver.queue;
+    const struct zn_raft_status raft = zn_group_raft_status(group);
+    follow_term(group, &raft);
+    uint64_t applied = applied_index(group, &raft);
+    bool is_round_applied =
+        applied == raft.last_index && group->round_driver.state == ZN_ROUND_IDLE;
+    zn_admission_applied(queue, is_round_applied ? INDEX_OF_ROUND : applied);
+    /* Rule 1 of round_driver.h. Without a term, this only refuses the commands. */
+    if (!group->options.execute || queue->term == 0)
+        append_waiting(group, applied, raft.last_index);
     refuse_overdue(group);
     follow_term(group, &raft);
 }

@@ -15,8 +15,15 @@ bool zn_admission_driver_offer(struct zn_group *group, struct zn_raft_command *c
 void zn_admission_driver_receive(struct zn_group *group, int from,
                                  const struct zn_propose *propose);
 
-/* Appends as many queued commands as the log has room for, and refuses the overdue ones. */
+/* Appends as many queued commands as the log has room for, unless the log is transactional. Refuses
+ * the overdue ones. */
 void zn_admission_driver_run(struct zn_group *group);
+/* For round_driver.h. The first function offers the first commands of the queue to the idle round,
+ * and refuses those that are too late. The commands stay in the queue until the second function
+ * ends the offer: then those that have begun count as being in the log. It does nothing unless a
+ * round is executing and has not been cut. */
+void zn_admission_driver_fill_round(struct zn_group *group);
+void zn_admission_driver_cut_round(struct zn_group *group);
 /* After a reload of the peers file: refuses the queued commands whose caller's key is revoked. */
 void zn_admission_driver_drop_revoked(struct zn_group *group);
 /* In each turn: samples the followers' progress for the throttle, if a sample is due. */

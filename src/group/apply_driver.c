@@ -9,6 +9,7 @@
 #include "group/calls_driver.h"
 #include "group/internal.h"
 #include "group/logging.h"
+#include "group/round_driver.h"
 #include "group/snapshot_take.h"
 #include "group/snapshots.h"
 #include "os/entropy.h"
@@ -32,9 +33,10 @@ static void stop_before(struct zn_group *group, uint64_t index, const char *what
     zn_apply_driver_publish_leadership(group);
     /* Also at a replica that is to keep no state, but is still a member. */
     const struct zn_program *other = &group->applier.machine.other_program;
-    if (zn_program_is_other(other, group->options.program)) {
+    const struct zn_program *own = &group->applier.machine.program;
+    if (zn_program_is_other(other, own)) {
         zn_events_report(&group->actor, ZN_STOP, ZMQNET_RAFT_EVENT_MISMATCH, ZN_OTHER_PROGRAM_TEXT,
-                         zn_program_text(other->name), zn_program_text(group->options.program));
+                         zn_program_phrase(other).text, zn_program_phrase(own).text);
         return;
     }
     /* The scrubber may not have found a damaged file yet. */
@@ -152,6 +154,8 @@ static void run_ended(void *arg, const struct zn_applier_run *run)
     case ZN_RUN_CALLBACKS:
         if (run->entries_n > 0)
             entries_applied(group, run);
+        if (run->plan.round && !zn_group_is_stopped(group))
+            zn_round_driver_executed(group, run);
         break;
     case ZN_RUN_TAKE_SNAPSHOT: zn_snapshot_take_captured(group); break;
     case ZN_RUN_LAST_SYNC:
@@ -248,7 +252,7 @@ static enum zn_run_kind next_kind(const struct zn_group *group)
     return zn_snapshot_take_is_due(group) ? ZN_RUN_TAKE_SNAPSHOT : ZN_RUN_CALLBACKS;
 }
 
-static void plan_callbacks(const struct zn_group *group, struct zn_run_plan *plan)
+static void plan_callbacks(struct zn_group *group, struct zn_run_plan *plan)
 {
     plan->is_state_whole = !is_loading(group);
     plan->may_apply = !zn_group_is_stopped(group) && group->apply_driver.stopped_index == 0 &&
@@ -261,6 +265,13 @@ static void plan_callbacks(const struct zn_group *group, struct zn_run_plan *pla
     /* With a tail, even an empty run is due, since the tail goes on after it. */
     plan->is_forced =
         zn_group_is_running(group) && zn_state_machine_has_tail(&group->applier.machine);
+
+    if (group->options.execute && plan->may_apply && plan->may_answer)
+        plan->round = zn_round_driver_begin(group);
+    /* The answers of watches leave only after the run, so they must not wait for a slow round. They
+     * run when the round's entries are applied. */
+    if (plan->round)
+        plan->may_apply = false;
 }
 
 static void plan_run(void *arg, struct zn_run_plan *plan)
@@ -271,7 +282,10 @@ static void plan_run(void *arg, struct zn_run_plan *plan)
     plan->kind = next_kind(group);
     switch (plan->kind) {
     case ZN_RUN_CALLBACKS: plan_callbacks(group, plan); break;
-    case ZN_RUN_TAKE_SNAPSHOT: zn_snapshot_take_prepare(group); break;
+    case ZN_RUN_TAKE_SNAPSHOT:
+        plan->is_state_whole = true;
+        zn_snapshot_take_prepare(group);
+        break;
     case ZN_RUN_LOAD_SNAPSHOT:
         driver->load_state = ZN_LOAD_IDLE;
         plan->snapshot = driver->snapshot;

@@ -6,6 +6,7 @@
 #include "group/admission_driver.h"
 #include "group/internal.h"
 #include "group/outbox.h"
+#include "group/round_driver.h"
 #include "group/status.h"
 
 /* ---- what the calls ask for ---- */
@@ -52,7 +53,8 @@ static uint64_t read_index(void *arg)
 static bool is_current(void *arg)
 {
     const struct zn_group *group = arg;
-    return zn_group_is_serving(group) && group->health.state == ZN_HEALTH_CAUGHT_UP;
+    return zn_group_is_serving(group) && group->health.state == ZN_HEALTH_CAUGHT_UP &&
+           zn_applier_busy_us(&group->applier) == 0;
 }
 
 int zn_calls_driver_open(struct zn_group *group)
@@ -105,11 +107,13 @@ void zn_calls_driver_turn(struct zn_group *group)
     zn_admission_driver_run(group);
     if (zn_proposals_turn(&group->calls, sends_all, facts.is_serving))
         zn_admission_driver_run(group);
+    zn_round_driver_append(group);
 }
 
 uint64_t zn_calls_driver_next_us(const struct zn_group *group)
 {
     uint64_t next_us =
         zn_earlier(group->calls.proposals.next_us, zn_admission_driver_next_us(group));
+    next_us = zn_earlier(next_us, zn_round_driver_next_us(group));
     return zn_earlier(next_us, zn_watches_next_us(&group->calls, zn_group_applied_index(group)));
 }

@@ -34,7 +34,7 @@ static void describe(const struct lookup *lookup, struct zn_log_response *respon
                       zn_sessions_find(group->applier.machine.sessions, command->id, command->since,
                                        &result) == ZN_SESSION_APPLIED;
     response->index = lookup->index;
-    response->code = result.code == ZN_SESSION_REPLY_TOO_LONG ? 0 : result.code;
+    response->code = result.code > 0 ? result.code : 0;
     response->reply = result.reply;
     response->reply_bytes = at_most(result.bytes, ZN_DIFF_REPLY_BYTES);
     response->entry = (struct zn_log_entry){

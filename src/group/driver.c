@@ -18,6 +18,7 @@
 #include "group/quiescence.h"
 #include "group/repair.h"
 #include "group/replayer.h"
+#include "group/round_driver.h"
 #include "group/shutdown.h"
 #include "group/snapshot_take.h"
 #include "group/snapshot_transfer.h"
@@ -384,6 +385,7 @@ uint64_t zn_driver_shrink(struct zn_group *group, uint64_t kept_bytes)
     zn_catchup_shrink(group);
     zn_proposals_shrink(&group->calls.proposals);
     zn_admission_shrink(&group->admission_driver.queue);
+    zn_round_driver_shrink(group);
     zn_applier_shrink(&group->applier);
     return zn_raft_shrink(group->raft, kept_bytes);
 }

@@ -33,6 +33,8 @@ struct zn_applied zn_group_applied(const struct zn_group *group)
                                atomic_load(&group->applier.machine.published_version)};
 }
 
+zmqnet_txn *zn_group_txn(struct zn_group *group) { return zn_applier_txn(&group->applier); }
+
 /* ---- what happens in the node ---- */
 
 void zn_group_receive(struct zn_group *group, int peer, uint64_t incarnation,

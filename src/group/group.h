@@ -65,10 +65,13 @@ struct zn_group_owner {
     void (*drop_state)(zmqnet_raft *handle, void *state);
 };
 
+struct zn_records_quota;
+
 struct zn_group_limits {
     uint32_t answers_max; /* results in the client sessions */
     uint64_t answer_bytes_max;
     uint32_t held_queries_max;
+    struct zn_records_quota *records_quota; /* which other groups may share */
     /* For these, 0 selects the default of the module. */
     uint32_t checksums_kept; /* cluster/chain.h */
     uint32_t replay_entries; /* as in struct zn_raft_limits */
@@ -187,6 +190,8 @@ struct zn_applied {
 };
 
 struct zn_applied zn_group_applied(const struct zn_group *group);
+/* As zmqnet_raft_txn(). */
+zmqnet_txn *zn_group_txn(struct zn_group *group);
 
 /* ---- what happens in the node ---- */
 

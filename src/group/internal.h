@@ -21,6 +21,7 @@
  *   repair.c             replaces damaged files from memory
  *   apply_driver.c       runs apply/applier.h: what the next run may do, and what follows a run
  *   calls_driver.c       runs calls/calls.h: what the calls are told, and where their commands go
+ *   round_driver.c       runs apply/round.h: the leader's rounds of transactions
  *   admission_driver.c   runs cluster/admission.h and cluster/throttle.h
  *   snapshot_take.c      runs cluster/snapshot_policy.h and apply/capture.h
  *   snapshot_transfer.c  InstallSnapshot: chunks from and to the disk
@@ -159,6 +160,19 @@ struct zn_admission_driver {
     struct zn_throttle throttle;
     uint64_t scan_us;           /* no command that waits has an earlier deadline */
     uint64_t one_disk_since_us; /* acknowledged entries are on this disk alone; 0: they are not */
+};
+
+struct zn_round_driver {
+    enum zn_round_state {
+        ZN_ROUND_IDLE,
+        ZN_ROUND_EXECUTING, /* the applier has the round */
+        ZN_ROUND_APPENDING, /* some of its entries are not in the log yet */
+    } state;
+    bool is_cut; /* zn_round_cut() has been called */
+    uint32_t appended_n;
+    uint64_t executed_us; /* when the last round was executed; 0 once it is applied */
+    uint64_t commit_us;   /* the time between those two moments, when it was last measured */
+    struct zn_round round;
 };
 
 /* Only the leader knows how far each member is. It tells the others, so that one whose disk fails
@@ -342,6 +356,7 @@ struct zn_group {
     struct zn_membership_driver membership_driver;
     struct zn_divergence_driver divergence_driver;
     struct zn_admission_driver admission_driver;
+    struct zn_round_driver round_driver;
     struct zn_progress_reports reports;
     struct zn_outbox outbox;
     struct zn_wal_writer wal_writer;

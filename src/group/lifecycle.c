@@ -14,6 +14,7 @@
 #include "group/membership_driver.h"
 #include "group/quiescence.h"
 #include "group/replayer.h"
+#include "group/round_driver.h"
 #include "group/shutdown.h"
 #include "group/snapshot_take.h"
 #include "group/startup.h"
@@ -106,8 +107,9 @@ static int open_tables(struct zn_group *group)
     if (rc == 0)
         rc = zn_admission_open(&group->admission_driver.queue, zn_rand_incarnation());
     if (rc == 0)
-        rc = zn_state_machine_open(&group->applier.machine, &group->actor,
-                                   group->limits.answers_max, group->limits.answer_bytes_max);
+        rc =
+            zn_state_machine_open(&group->applier.machine, &group->actor, group->limits.answers_max,
+                                  group->limits.answer_bytes_max, group->limits.records_quota);
     return rc;
 }
 
@@ -459,6 +461,7 @@ void zn_group_free(struct zn_group *group)
     zn_bytes_free(&group->diff.kept);
     zn_calls_close(&group->calls);
     zn_divergence_close(&group->divergence);
+    zn_round_driver_close(group);
     zn_admission_close(&group->admission_driver.queue);
     zn_catchup_release(group);
     zn_replayer_release(&group->replayer);

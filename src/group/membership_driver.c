@@ -184,9 +184,14 @@ void zn_membership_driver_follow_role(struct zn_group *group)
 
 /* ---- another program ---- */
 
+static const struct zn_program *own_program(const struct zn_group *group)
+{
+    return &group->applier.machine.program;
+}
+
 static bool is_other_program(const struct zn_group *group, const struct zn_program *program)
 {
-    return zn_group_keeps_state(group) && zn_program_is_other(program, group->options.program);
+    return zn_group_keeps_state(group) && zn_program_is_other(program, own_program(group));
 }
 
 int zn_membership_driver_check_program(const struct zn_group *group, struct zmqnet_diag *diag)
@@ -196,8 +201,8 @@ int zn_membership_driver_check_program(const struct zn_group *group, struct zmqn
     if (!is_other_program(group, &program))
         return 0;
     return zn_error_set(diag, ZMQNET_ECONFIG, "%.200s: " ZN_OTHER_PROGRAM_TEXT,
-                        group->options.data_dir, zn_program_text(program.name),
-                        zn_program_text(group->options.program));
+                        group->options.data_dir, zn_program_phrase(&program).text,
+                        zn_program_phrase(own_program(group)).text);
 }
 
 void zn_membership_driver_stop_other_program(struct zn_group *group)
@@ -205,7 +210,8 @@ void zn_membership_driver_stop_other_program(struct zn_group *group)
     const struct zn_program *program = &group->roster.program;
     if (is_other_program(group, program))
         zn_events_report(&group->actor, ZN_STOP, ZMQNET_RAFT_EVENT_MISMATCH, ZN_OTHER_PROGRAM_TEXT,
-                         zn_program_text(program->name), zn_program_text(group->options.program));
+                         zn_program_phrase(program).text,
+                         zn_program_phrase(own_program(group)).text);
 }
 
 /* ---- at the leader ---- */
@@ -238,6 +244,8 @@ void zn_membership_driver_reconcile(struct zn_group *group)
         gather_facts(group, &facts);
         zn_membership_watch_leader(&group->membership, &facts, leader);
     }
+    if (group->round_driver.state != ZN_ROUND_IDLE)
+        return; /* rule 8 of round_driver.h */
     if (!zn_membership_is_due(&group->membership, leader == group->roster.self,
                               group->actor.now_us))
         return;

@@ -86,7 +86,7 @@ bool zn_quiescence_is_idle(const struct zn_group *group)
 {
     if (!zn_group_is_running(group) || group->shutdown.phase != ZN_SHUTDOWN_NONE)
         return false;
-    if (!zn_calls_is_idle(&group->calls))
+    if (!zn_calls_is_idle(&group->calls) || group->round_driver.state != ZN_ROUND_IDLE)
         return false;
     if (group->applier.is_running || group->apply_driver.stopped_index != 0 ||
         zn_applier_is_leadership_due(&group->applier))

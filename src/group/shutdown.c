@@ -69,8 +69,7 @@ static void await_commit(struct zn_group *group, bool is_overdue)
 static void catch_up(struct zn_group *group, bool is_overdue)
 {
     const struct zn_shutdown *shutdown = &group->shutdown;
-    bool is_impaired =
-        zn_group_state_error(group) != 0 || zn_applier_stuck_us(&group->applier) != 0;
+    bool is_impaired = zn_group_state_error(group) != 0 || zn_applier_busy_us(&group->applier) != 0;
     if (zn_group_applied_index(group) < shutdown->catch_up_index && !is_impaired && !is_overdue)
         return;
     uint64_t left_us = shutdown->wants_snapshot ? time_left_us(group) : 0;
@@ -91,7 +90,7 @@ static void freeze(struct zn_group *group, bool is_overdue)
 {
     const struct zn_applier *applier = &group->applier;
     bool is_applying = applier->is_running && applier->run.plan.kind == ZN_RUN_CALLBACKS;
-    if (is_applying && zn_applier_stuck_us(&group->applier) == 0 && !is_overdue)
+    if (is_applying && zn_applier_busy_us(&group->applier) == 0 && !is_overdue)
         return;
     if (is_applying)
         do_without_snapshot(group, "a callback does not return");

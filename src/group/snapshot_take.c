@@ -37,6 +37,11 @@ static void take_failed(struct zn_group *group, struct zn_fault fault)
     struct zn_capture *capture = &group->applier.capture;
     if (capture->signal != 0)
         explain_signal(capture->signal, &fault);
+    if (capture->is_corrupt)
+        zn_fault_refused(
+            &fault, "",
+            "the state is not saved, because a record has changed in memory. Look for faulty RAM, "
+            "or for a stray write of the program. A restart reloads the records from the disk");
     fault.code = ZMQNET_ESYSTEM; /* whatever it was, it is retried */
     const struct zn_snapshot_failure last = take->failure;
     take->failure = (struct zn_snapshot_failure){true, fault.error, capture->signal};
@@ -148,6 +153,7 @@ void zn_snapshot_take_request(struct zn_group *group, uint64_t index)
     take->was_too_slow = false;
     take->cause = ZN_SNAPSHOT_CAUSE_NONE;
     capture->signal = 0;
+    capture->is_corrupt = false;
     zn_catchup_release(group);
     take->started_us = group->actor.now_us;
     take->index = index;

@@ -139,8 +139,7 @@ static int restore(struct zn_group *group, struct zmqnet_diag *diag)
     struct zn_fault fault;
     const struct zn_metadata *metadata = zn_store_metadata(group->store);
     bool has_log = metadata->origin.group_id != 0;
-    struct zn_program own = zn_roster_self(&group->roster)->announced;
-    own.version = group->options.version;
+    const struct zn_program own = zn_actor_program(&group->actor);
     const struct zn_restorer restorer = {
         .log = group->options.name,
         .takes_other_log = group->options.restore_other_log,

@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/errors.h"
 #include "base/parse.h"
 #include "format/receipt.h"
 #include "http/exchange.h"
@@ -165,7 +166,10 @@ static enum MHD_Result append(struct zn_http_exchange *x)
     if (rc == ZMQNET_EREPLY)
         rc = 0; /* the reply is not shown anyway */
     unsigned status = rc == ZMQNET_ENOLOG ? MHD_HTTP_BAD_REQUEST : zn_http_status_of(rc);
-    if (rc != 0) {
+    if (zn_error_is_abort(rc)) {
+        status = zn_http_status_of(ZMQNET_EREFUSED);
+        zn_abort_problem(h->name, applied->reply, applied->reply_bytes, &problem);
+    } else if (rc != 0) {
         zn_append_problem(h->name, rc, &problem);
     } else if (applied->code != 0) {
         rc = ZMQNET_EREFUSED;

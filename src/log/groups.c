@@ -11,6 +11,10 @@ void zn_log_status_get(zmqnet_raft *handle, struct zmqnet_raft_status *status)
 {
     zn_board_get_status(handle->board, status);
     status->held_queries = atomic_load(&handle->calls->held_queries_n);
+    const struct zn_records_quota *quota = &handle->log->records_quota;
+    status->records = atomic_load(&quota->n);
+    status->records_bytes = atomic_load(&quota->bytes);
+    status->records_bytes_max = quota->bytes_max;
     if (!handle->group)
         return;
     const struct zn_applied applied = zn_group_applied(handle->group);
@@ -80,6 +84,7 @@ void zn_groups_free(struct zn_log *log)
         zn_shards_free(log->shards);
     if (log->handle.group)
         zn_group_free(log->handle.group);
+    pthread_mutex_destroy(&log->problem_lock);
     pthread_mutex_destroy(&log->release_lock);
     free(log->option_strings);
     free(log);

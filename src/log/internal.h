@@ -51,6 +51,12 @@ struct zn_log {
     char *option_strings;
     struct zn_events events;
     struct zn_shards *shards; /* NULL for a plain log */
+    struct zn_records_quota records_quota;
+
+    /* What the program has reported. Any thread may write the first one, under the lock. The last
+     * status points to the second one, which belongs to the loop. */
+    pthread_mutex_t problem_lock;
+    char problem[ZN_NAME_LIST_MAX + 1], shown_problem[ZN_NAME_LIST_MAX + 1];
 
     bool is_closing;              /* the program has closed the log while the loop runs */
     bool is_released;             /* its threads are joined, and its files are closed */

@@ -50,6 +50,8 @@ static struct zn_log *new_log(const struct zmqnet_raft_options *options, uint32_
     log->events.on_event = options->on_event;
     log->events.arg = options->arg;
     log->owners_n = 2;
+    log->records_quota.bytes_max = options->records_bytes_max;
+    pthread_mutex_init(&log->problem_lock, NULL);
     pthread_mutex_init(&log->release_lock, NULL);
     return log;
 }
@@ -72,6 +74,7 @@ static int open_only_group(struct zn_log *log, zmqnet_node *node, const char *re
         .limits.answers_max = ZN_RAFT_ANSWERS_MAX,
         .limits.answer_bytes_max = ZN_RAFT_ANSWER_BYTES_MAX,
         .limits.held_queries_max = ZN_HELD_QUERIES_MAX,
+        .limits.records_quota = &log->records_quota,
         .events = &log->events,
     };
     struct zn_group *group = zn_group_new(node, &program, &options);
@@ -182,6 +185,21 @@ void zmqnet_raft_snapshot(zmqnet_raft *raft)
         zn_group_request_snapshot(raft->group);
     else /* only the loop knows which shards are here */
         atomic_store(&raft->log->shards->wants_snapshot, true);
+}
+
+/* The text goes to terminals and into JSON. So it gets no control characters, and is cut between
+ * two characters of UTF-8. */
+void zmqnet_raft_set_problem(zmqnet_raft *raft, const char *text)
+{
+    struct zn_log *log = raft->log;
+    size_t n = text ? strnlen(text, sizeof log->problem - 1) : 0;
+    while (n > 0 && ((unsigned char)text[n] & 0xc0) == 0x80)
+        n--;
+    zn_mutex_lock(&log->problem_lock);
+    for (size_t i = 0; i < n; i++)
+        log->problem[i] = (unsigned char)text[i] < ' ' || text[i] == 0x7f ? ' ' : text[i];
+    log->problem[n] = '\0';
+    zn_mutex_unlock(&log->problem_lock);
 }
 
 /* A sharded log gets the requests for a shard that does not run here. It answers like a replica

@@ -15,6 +15,7 @@
 #include "log/shards.h"
 #include "log/startup.h"
 #include "log/waiters.h"
+#include "os/memory.h"
 
 /* An actor is that of a group, or that of a sharded log. */
 static struct zn_group *group_of(const struct zn_actor *actor) { return actor->handle->group; }
@@ -241,6 +242,12 @@ static size_t on_status(void *arg, struct zmqnet_raft_status *statuses,
             continue;
         struct zmqnet_raft_status *status = &statuses[n++];
         zn_log_status_get(&log->handle, status);
+        zn_mutex_lock(&log->problem_lock);
+        status->problem = memcpy(log->shown_problem, log->problem, sizeof log->problem);
+        zn_mutex_unlock(&log->problem_lock);
+        /* A former member may still hold its records, but they do not change any more. */
+        if (!log->shards && !log->handle.calls->view.keeps_state)
+            status->records = status->records_bytes = status->records_bytes_max = 0;
         if (log->shards)
             zn_shard_map_list(log->shards, status);
         else
@@ -387,6 +394,24 @@ static int open_module(zmqnet_node *node, struct zn_log_server server)
     return 0;
 }
 
+static bool has_default_records_limit(const struct zn_log *log)
+{
+    return log->options.execute && log->options.records_bytes_max == 0 &&
+           !log->handle.actor->is_detached;
+}
+
+/* All logs are added before the node runs, so no round has read a limit yet. */
+static void divide_memory_for_records(struct zn_logs *logs)
+{
+    unsigned n = 0;
+    for (int i = 0; i < logs->n; i++)
+        n += has_default_records_limit(logs->at[i]);
+    uint64_t bytes = n > 0 ? zn_memory_limit_bytes() / ZN_RECORDS_MEMORY_DIVISOR / n : 0;
+    for (int i = 0; i < logs->n; i++)
+        if (has_default_records_limit(logs->at[i]))
+            logs->at[i]->records_quota.bytes_max = bytes;
+}
+
 int zn_logs_add(struct zn_log *log, struct zn_log_server server)
 {
     assert(!log->logs);
@@ -403,6 +428,7 @@ int zn_logs_add(struct zn_log *log, struct zn_log_server server)
         return ZMQNET_EFULL;
     log->logs = logs;
     logs->at[logs->n++] = log;
+    divide_memory_for_records(logs);
     logs->runtime.groups_max += log->groups_n;
     logs->runtime.must_pin = true;
     if (log->shards) {

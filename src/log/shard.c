@@ -59,13 +59,18 @@ static bool is_holder(zmqnet_raft *handle, const char *replica)
 static bool make_state(zmqnet_raft *handle, void **state)
 {
     const struct zmqnet_raft_options *options = &handle->log->options;
+    if (!options->create_shard) { /* the log is transactional, so the state is the library's */
+        *state = options->arg;
+        return true;
+    }
     return options->create_shard(&zn_shard_of(handle)->shown, state, options->arg) == 0;
 }
 
 static void drop_state(zmqnet_raft *handle, void *state)
 {
     const struct zmqnet_raft_options *options = &handle->log->options;
-    options->drop_shard(&zn_shard_of(handle)->shown, state, options->arg);
+    if (options->drop_shard)
+        options->drop_shard(&zn_shard_of(handle)->shown, state, options->arg);
 }
 
 /* ---- adding a shard ---- */
@@ -90,6 +95,7 @@ static struct zn_group *new_group(struct zn_shards *shards, struct zn_shard *sha
         .limits.shared_wal_bytes = ZN_SHARDS_WAL_BYTES,
         .limits.wal_share_bytes_min = ZN_SHARD_WAL_BYTES_MIN,
         .limits.is_gated = true,
+        .limits.records_quota = &shards->log->records_quota,
 
         /* The members of a shard are a few of many replicas, and change with the placement. */
         .policy.keeps_state_until_deleted = true,

@@ -154,7 +154,8 @@ static bool get_header(struct zn_reader *r, struct entry_header *header)
         fields[__builtin_ctz(differing)] += difference;
     }
     if (fields[LENGTH] > 0)
-        return fields[LENGTH] - 1 <= ZMQNET_ENTRY_MAX && fields[LENGTH] - 1 <= zn_reader_left(r);
+        return fields[LENGTH] - 1 <= ZN_RAFT_ENTRY_BYTES_MAX &&
+               fields[LENGTH] - 1 <= zn_reader_left(r);
     const struct entry_header no_op = {{[TERM] = fields[TERM]}};
     return memcmp(header, &no_op, sizeof no_op) == 0;
 }

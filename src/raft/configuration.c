@@ -9,8 +9,9 @@
 
 /* Each member is three 64-bit words, followed by its context. */
 enum { ID_AT = 0, ROLE_AT = 8, CONTEXT_BYTES_AT = 16, HEADER_BYTES = 24 };
-/* A known program comes first, in the same shape: its version, this tag, and its name. */
+/* A known program comes first, in the same shape: its version, one of these tags, and its name. */
 #define PROGRAM_TAG 256u
+#define TRANSACTIONAL_PROGRAM_TAG 257u
 
 static uint8_t *put_record(uint8_t *at, uint64_t id, uint64_t role, const void *context,
                            uint32_t context_bytes)
@@ -35,8 +36,9 @@ struct zn_raft_command *zn_raft_configuration_encode(const struct zn_raft_config
     if (!c)
         return NULL;
     uint8_t *at = c->body;
+    uint64_t tag = program->is_transactional ? TRANSACTIONAL_PROGRAM_TAG : PROGRAM_TAG;
     if (program->version != 0)
-        at = put_record(at, program->version, PROGRAM_TAG, program->name, name_bytes);
+        at = put_record(at, program->version, tag, program->name, name_bytes);
     for (int i = 0; i < conf->n; i++) {
         const struct zn_raft_member *m = &conf->members[i];
         at = put_record(at, m->id, (uint64_t)m->role, m->context, m->context_bytes);
@@ -48,7 +50,8 @@ struct zn_raft_command *zn_raft_configuration_encode(const struct zn_raft_config
 /* Returns where the members begin; NULL: it is malformed. */
 static const uint8_t *take_program(const struct zn_raft_command *c, struct zn_program *program)
 {
-    if (c->bytes < HEADER_BYTES || zn_le64_get(c->body + ROLE_AT) != PROGRAM_TAG)
+    uint64_t tag = c->bytes < HEADER_BYTES ? 0 : zn_le64_get(c->body + ROLE_AT);
+    if (tag != PROGRAM_TAG && tag != TRANSACTIONAL_PROGRAM_TAG)
         return c->body;
     uint64_t version = zn_le64_get(c->body + ID_AT);
     uint64_t name_bytes = zn_le64_get(c->body + CONTEXT_BYTES_AT);
@@ -57,6 +60,7 @@ static const uint8_t *take_program(const struct zn_raft_command *c, struct zn_pr
     if (!zn_name_copy(program->name, c->body + HEADER_BYTES, (size_t)name_bytes))
         return NULL;
     program->version = (uint32_t)version;
+    program->is_transactional = tag == TRANSACTIONAL_PROGRAM_TAG;
     return c->body + HEADER_BYTES + name_bytes;
 }
 

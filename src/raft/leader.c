@@ -47,15 +47,25 @@ void zn_raft_become_leader(struct zn_raft *r)
     zn_raft_heartbeat(r);
 }
 
+bool zn_raft_takes_proposals(const struct zn_raft *r)
+{
+    /* The target of a leadership transfer has to catch up (3.10). */
+    return r->role == ZN_RAFT_ROLE_LEADER && r->leader.transferee == ZN_RAFT_NO_SLOT;
+}
+
 int zn_raft_propose(struct zn_raft *r, struct zn_raft_command *command)
 {
+    return zn_raft_propose_at(r, command, r->leader.time_us);
+}
+
+int zn_raft_propose_at(struct zn_raft *r, struct zn_raft_command *command, uint64_t time_us)
+{
     assert(!zn_raft_is_configuration(command));
-    /* The target of a leadership transfer has to catch up (3.10). */
-    if (r->role != ZN_RAFT_ROLE_LEADER || r->leader.transferee != ZN_RAFT_NO_SLOT)
+    if (!zn_raft_takes_proposals(r))
         return ZMQNET_ESTATE;
     if (!zn_raft_reserve_entry(r))
         return ZMQNET_EFULL;
-    zn_raft_log_append(&r->log, (struct zn_raft_entry){r->state.term, command, r->leader.time_us});
+    zn_raft_log_append(&r->log, (struct zn_raft_entry){r->state.term, command, time_us});
     if (ZN_BUGGIFY(STEP_DOWN_AFTER_APPEND))
         zn_raft_become_follower(r, r->state.term, ZN_RAFT_NO_SLOT);
     return 0;

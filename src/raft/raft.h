@@ -283,6 +283,10 @@ void zn_raft_snapshot_installed(struct zn_raft *r, uint64_t now_us,
  *   ZMQNET_EFULL   until more entries are committed and applied
  */
 int zn_raft_propose(struct zn_raft *r, struct zn_raft_command *command);
+/* The same for a command that was made at an earlier zn_raft_time_us(), which its entry carries. */
+int zn_raft_propose_at(struct zn_raft *r, struct zn_raft_command *command, uint64_t time_us);
+/* Whether these two would return anything but ZMQNET_ESTATE. */
+bool zn_raft_takes_proposals(const struct zn_raft *r);
 
 /*
  * Appends a configuration to the leader's log, which takes a reference. It takes effect at once

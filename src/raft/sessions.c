@@ -14,6 +14,7 @@
 #include <string.h>
 
 #include "base/array.h"
+#include "base/errors.h"
 #include "base/index.h"
 #include "base/le64.h"
 #include "base/list.h"
@@ -615,7 +616,8 @@ static bool is_result_valid(struct zn_sessions *table, const uint64_t words[RESU
         return false;
     if (words[RESULT_INDEX] == 0 || is_lost > 1)
         return false;
-    if (code != ZN_SESSION_REPLY_TOO_LONG && (code < 0 || code > ZMQNET_CODE_MAX))
+    if (code != ZN_SESSION_REPLY_TOO_LONG && !zn_error_is_abort(code) &&
+        (code < 0 || code > ZMQNET_CODE_MAX))
         return false;
     if (is_lost || code == ZN_SESSION_REPLY_TOO_LONG)
         return bytes == 0;

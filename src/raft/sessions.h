@@ -31,7 +31,7 @@ struct zn_sessions;
 
 struct zn_session_result {
     uint64_t index; /* of the entry that was applied */
-    int32_t code;
+    int32_t code;   /* the application's, the one above, or the status of an aborted transaction */
     const void *reply; /* valid until the next call */
     uint32_t bytes;
     bool is_lost; /* the command was applied, but its result is not known any more */
@@ -54,8 +54,9 @@ void zn_sessions_close(struct zn_sessions **sessions);
 /* since: as in struct zn_raft_command; 0: no session can have expired. */
 enum zn_session_verdict zn_sessions_find(struct zn_sessions *sessions, struct zmqnet_id id,
                                          uint64_t since, struct zn_session_result *result);
-/* After NEW. Copies the reply, of at most reply_bytes_max bytes. Returns 0, or ZMQNET_ENOMEM: then
- * this replica has diverged, and must stop. */
+/* After NEW, which may have been the verdict of an earlier state of the table. Copies the reply, of
+ * at most reply_bytes_max bytes. Returns 0, or ZMQNET_ENOMEM: then this replica has diverged, and
+ * must stop. */
 int zn_sessions_add(struct zn_sessions *sessions, struct zmqnet_id id,
                     const struct zn_session_result *result);
 /* After that, with what the command confirms. Returns likewise. */

@@ -7,6 +7,17 @@
 
 #define TEXT_MAX 512
 
+struct zn_program zn_actor_program(const struct zn_actor *actor)
+{
+    const struct zmqnet_raft_options *options = actor->options;
+    struct zn_program program = {
+        .version = options->version,
+        .is_transactional = options->execute != NULL,
+    };
+    stpcpy(program.name, options->program);
+    return program;
+}
+
 void zn_actor_log(const struct zn_actor *actor, enum zmqnet_level level, const char *id,
                   const char *format, ...)
 {

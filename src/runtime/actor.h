@@ -74,6 +74,9 @@ static inline uint64_t zn_actor_name_hash(const char *name)
     return *name ? zn_name_hash(name, 0) : 0;
 }
 
+/* The program that this replica runs, with the highest version that it supports. Any thread. */
+struct zn_program zn_actor_program(const struct zn_actor *actor);
+
 /* Writes a log line of the node (docs/reference/events.md), with the actor's name in front. */
 void zn_actor_log(const struct zn_actor *actor, enum zmqnet_level level, const char *id,
                   const char *format, ...) __attribute__((format(printf, 4, 5)));

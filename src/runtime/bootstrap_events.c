@@ -61,8 +61,8 @@ static void report_peer(struct zn_actor *actor, const struct zn_bootstrap *boots
         REPORT_WAITING(actor,
                        "%s runs the program %s, but this replica runs %s. Start the same "
                        "program at all members and observers",
-                       peer, zn_program_text(program->name),
-                       zn_program_text(actor->options->program));
+                       peer, zn_program_phrase(program).text,
+                       zn_program_phrase(&bootstrap->options.program).text);
         break;
     default:
         assert(blocked.reason == ZN_BLOCKED_PEER_REFUSES);

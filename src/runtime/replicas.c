@@ -38,7 +38,7 @@ bool zn_replicas_set_file(struct zn_actor *actor, zmqnet_peers *file, bool is_ne
     zn_roster_set_file(roster, file, is_new);
     zn_roster_set_self(roster, zmqnet_node_name(actor->node), is_new);
     struct zn_program *announced = &roster->replicas[roster->self].announced;
-    snprintf(announced->name, sizeof announced->name, "%s", actor->options->program);
+    *announced = zn_actor_program(actor);
     announced->version = actor->options->announced_version;
     return is_reload;
 }

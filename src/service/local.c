@@ -4,6 +4,7 @@
 
 #include "calls/proposals.h"
 #include "calls/reads.h"
+#include "group/group.h"
 #include "log/log.h"
 #include "service/result.h"
 
@@ -80,6 +81,11 @@ int zmqnet_raft_read_async(zmqnet_raft *raft, const struct zmqnet_raft_call *cal
                            zmqnet_raft_reader *reader, void *arg)
 {
     return start_read(raft, call, reader, arg, ZN_COMPLETION_CALLBACK);
+}
+
+zmqnet_txn *zmqnet_raft_txn(zmqnet_raft *raft)
+{
+    return raft->group ? zn_group_txn(raft->group) : NULL;
 }
 
 struct blocking_read {

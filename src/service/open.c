@@ -17,8 +17,19 @@ static const char *check_options(const zmqnet_node *node, const struct zmqnet_ra
 {
     static_assert(ZN_NAME_MAX == 64, "the sentences");
     bool is_replica = zmqnet_node_name(node)[0] != '\0';
-    if (!is_replica || !options->data_dir || !options->apply || !options->save || !options->load)
-        return "zmqnet_raft_open: a replica, data_dir, apply, save and load are needed";
+    if (!is_replica || !options->data_dir)
+        return "zmqnet_raft_open: a log needs a node with a replica's name, and the option "
+               "data_dir";
+    bool has_own_state = options->apply || options->save || options->save_begin || options->sync ||
+                         options->load || options->digest;
+    if (options->execute && has_own_state)
+        return "zmqnet_raft_open: with execute, the library keeps the state, so apply, save, "
+               "save_begin, sync, load and digest must be NULL";
+    if (!options->execute && (!options->apply || !options->save || !options->load))
+        return "zmqnet_raft_open: a log needs either execute, or all of apply, save and load";
+    if (!options->execute && options->records_bytes_max != 0)
+        return "zmqnet_raft_open: records_bytes_max needs execute, because only a transactional "
+               "log has records";
     if (zn_node_message_max(node) < MESSAGE_BYTES_MIN)
         return "zmqnet_raft_open: the node's options.message_max has to be 4 MiB at least";
     if (options->sync && !options->save_begin)
@@ -40,7 +51,7 @@ static const char *check_options(const zmqnet_node *node, const struct zmqnet_ra
 static int check_shards(const struct zmqnet_raft_options *options, uint32_t shards_n,
                         struct zmqnet_diag *diag)
 {
-    if (shards_n > 0 && !options->create_shard)
+    if (shards_n > 0 && !options->create_shard && !options->execute)
         return zn_error_set(
             diag, ZMQNET_ECONFIG,
             "the peers file gives the log %s %u shards, and the program opens it "
@@ -72,7 +83,7 @@ int zmqnet_raft_open_node(zmqnet_node **node, const zmqnet_peers *peers,
         diag = &unread;
     *diag = (struct zmqnet_diag){0};
     struct zmqnet_options own;
-    rc = zn_abi_copy_in(&own, sizeof own, options, ZN_OPTIONS_SIZE_0_3);
+    rc = zn_abi_copy_in(&own, sizeof own, options, ZN_OPTIONS_SIZE_0_4);
     assert(rc == 0); /* zmqnet_open() has taken them */
     return zn_node_open_unlisted(node, peers, &contact, &own, diag);
 }
@@ -86,7 +97,7 @@ int zmqnet_raft_open(zmqnet_raft **raft, zmqnet_node *node,
     *raft = NULL;
     *diag = (struct zmqnet_diag){0};
     struct zmqnet_raft_options own;
-    if (zn_abi_copy_in(&own, sizeof own, options, ZN_RAFT_OPTIONS_SIZE_0_3) != 0)
+    if (zn_abi_copy_in(&own, sizeof own, options, ZN_RAFT_OPTIONS_SIZE_0_4) != 0)
         return zn_error_set(diag, ZMQNET_EINVAL, "zmqnet_raft_open: " ZN_ABI_PROBLEM);
     const char *problem = check_options(node, &own);
     if (problem)

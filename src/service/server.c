@@ -225,6 +225,7 @@ static void call_query(const struct query *query)
         .body_bytes = query->body_bytes,
         .token = query->token,
         .version = zn_group_applied(raft->group).version,
+        .txn = zn_group_txn(raft->group),
     };
     const void *reply = NULL;
     size_t reply_bytes = 0;

@@ -293,6 +293,17 @@ static void put_incomplete(const struct zn_survey_log *r, char why[ZN_SURVEY_TEX
         put_unready(r, log->members[i], why);
 }
 
+/* Any replica may report one, whatever its role. */
+static void put_program_problem(const struct zn_survey_log *r, char why[ZN_SURVEY_TEXT_MAX])
+{
+    for (size_t i = 0; why[0] == '\0' && i < r->survey->n; i++) {
+        const char *name = r->survey->asked[i].name;
+        const struct zmqnet_raft_status *own = zn_survey_log_at(r, name);
+        if (own != NULL && own->problem[0] != '\0')
+            add(why, "the program at %s reports: %s", name, own->problem);
+    }
+}
+
 static bool is_reached_by_another(const struct zn_survey *survey, const char *name)
 {
     for (size_t i = 0; i < survey->n; i++) {
@@ -335,9 +346,10 @@ bool zn_survey_is_complete(const struct zn_survey *survey, char why[ZN_SURVEY_TE
         add(why, "no replica that answers keeps one");
     for (size_t i = 0; why[0] == '\0' && i < n; i++) {
         char reason[ZN_SURVEY_TEXT_MAX] = "";
-        if (reports[i].log->shards > 0)
+        put_program_problem(&reports[i], reason);
+        if (reason[0] == '\0' && reports[i].log->shards > 0)
             put_incomplete_shards(&reports[i], reason);
-        else
+        else if (reason[0] == '\0')
             put_incomplete(&reports[i], reason);
         if (reason[0] != '\0' && reports[i].log->name[0] != '\0')
             add(why, "in log %s, ", reports[i].log->name);

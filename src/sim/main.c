@@ -12,6 +12,7 @@
 #include "sim/leadership.h"
 #include "sim/program.h"
 #include "sim/swarm.h"
+#include "sim/transactions.h"
 #include "sim/verdict.h"
 #include "sim/watchers.h"
 #include "sim/workload.h"
@@ -67,6 +68,7 @@ static void draw(struct sim_plan *plan, uint32_t seed)
         read_hand_written(plan, turn);
         sim_swarm_vary(plan, seed);
     }
+    sim_swarm_draw_program_kind(plan);
 }
 
 static void check_that_calls_succeed(void)
@@ -119,7 +121,8 @@ int main(int argc, char **argv)
         .draw = draw,
         .releases = UINT32_MAX,
         .version_of = version_of,
-        .open_log = sim_program_open,
+        .open_log = sim_transactions_open,
+        .records = &sim_transactions_observer,
         .handle = sim_program_handle,
         .work = sim_workload_main,
         .closed = check_closed,

@@ -20,6 +20,7 @@
 #define LONE_CLIENTS 4
 #define LONG_POLLS (ZN_CALLS_MAX / 2 + 100)
 #define LONG_POLL_MS 8000
+#define SLOW_TRANSACTION_MS 30000
 #define SETTLE_US (3 * ZN_SECOND)
 
 /* via NULL: any replica. */
@@ -306,6 +307,42 @@ void sim_neighbours_overload_one_log(const struct sim_host *via)
     if (rc != 0 || count_run() > FLOOD_CALLS / 4)
         SIM_FAIL(OVERLOAD, via, "an append to an idle log ends as %s, behind %u of a flood",
                  zmqnet_error_name(rc), count_run());
+    flood_close();
+}
+
+/* ---- a slow transaction ---- */
+
+static bool has_other_member(void) { return sim_count_role(ZMQNET_ROLE_MEMBER) > 1; }
+
+void sim_neighbours_slow_transaction(const struct sim_host *via)
+{
+    const struct sim_host_log *leader = &sim_host_of_target(SIM_TARGET_LEADER)->logs[0];
+    uint64_t term = leader->leads_term;
+    /* With a preferred leader, or with clocks that drift, the leader may rightly change. */
+    bool must_stay =
+        term != 0 && !sim_world.plan->preferred_leader && sim_world.plan->drift_percent == 0;
+    flood_open("operator", via);
+    flood_call(flood.client, false, SLOW_TRANSACTION_MS + SLOW_TRANSACTION_MS / 20);
+    const struct flood_call *slow = &flood.calls[0];
+    slow->body->cost_ms = SLOW_TRANSACTION_MS;
+    sim_sleep(2 * SETTLE_US);
+    if (must_stay) { /* a change of the configuration becomes due, and must wait */
+        leader->host->buggify[ZN_BUGGIFY_NEEDLESS_CHANGE].until_us = sim_now_us() + SETTLE_US;
+        leader->host->buggify[ZN_BUGGIFY_NEEDLESS_CHANGE].one_in = 1;
+    }
+    if (has_other_member())
+        call_until_done(NULL, true, 0);
+    if (must_stay && has_other_member() && slow->body->append.position != 0)
+        SIM_FAIL(OVERLOAD, via, "no query is answered during a slow transaction");
+    for (unsigned s = 0; s < SLOW_TRANSACTION_MS / 1000 && slow->body->append.position == 0; s++) {
+        if (must_stay && (!leader->now.is_ready || leader->leads_term != term))
+            SIM_FAIL(LEADERSHIP, leader->host,
+                     "does not stay a ready leader during a slow transaction");
+        sim_sleep(ZN_SECOND);
+    }
+    ZN_SOMETIMES(slow->body->append.position != 0, "a slow transaction commits");
+    if (must_stay && slow->body->append.position == 0)
+        SIM_FAIL(LIVENESS, leader->host, "does not commit a slow transaction");
     flood_close();
 }
 

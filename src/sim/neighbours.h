@@ -29,4 +29,8 @@ void sim_neighbours_overload_one_log(const struct sim_host *via);
 /* A client's append does not wait for its unanswered queries, which are more than any hop takes. */
 void sim_neighbours_long_polls(const struct sim_host *via);
 
+/* One transaction takes half a minute, within its timeout. It must commit after one execution,
+ * while its leader stays ready and other replicas answer queries. */
+void sim_neighbours_slow_transaction(const struct sim_host *via);
+
 #endif

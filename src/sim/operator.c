@@ -79,6 +79,8 @@ static void follow_recipe(const struct sim_step *step, struct sim_host *host)
         sim_wait_for_calm();
         if (step->amount == 1 && sim_world.plan->logs > 1)
             sim_neighbours_overload_one_log(host);
+        else if (step->amount == 2 && sim_is_transactional())
+            sim_neighbours_slow_transaction(host);
         else
             sim_neighbours_overload(host);
         sim_nemesis_resume();

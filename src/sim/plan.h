@@ -28,7 +28,7 @@
 #define SIM_LOGS_MAX 8 /* those of a plan, and the sharded log that they may be shards of */
 #define SIM_WATCHERS_MAX 4
 #define SIM_STEPS_MAX 128
-#define SIM_GOALS_MAX 4
+#define SIM_GOALS_MAX 8
 
 /* Name, default, least, most. */
 #define SIM_SETTINGS(X)                                                                            \
@@ -52,6 +52,8 @@
     X(leases, 0, 0, 1)                                                                             \
     X(apply_in_loop, 0, 0, 1)                                                                      \
     X(state_on_disk, 0, 0, 1)                                                                      \
+    X(transactions, 0, 0, 1)       /* the program has `execute`, unless its state is on disk */    \
+    X(staged_bytes, 0, 0, 1 << 20) /* in one entry of a transaction; 0: as in production */        \
     X(state_bytes, 0, 0, 64 << 20)                                                                 \
     X(snapshot_entries, 0, 0, 1 << 20) /* between two snapshots; 0: a quarter of log_entries */    \
     X(log_entries, 0, 0, 1 << 18)      /* limits of the Raft core; 0: as in production */          \
@@ -139,7 +141,7 @@ enum sim_actor { SIM_NEMESIS, SIM_OPERATOR, SIM_BUGGIFY };
     X(FLOOD, "flood", OPERATOR, 0)                                                                 \
     X(FLOOD_QUERIES, "flood-queries", OPERATOR, 0)                                                 \
     X(LONG_POLLS, "long-polls", OPERATOR, 0)                                                       \
-    X(OVERLOAD, "overload", OPERATOR, 0) /* 1: beside an idle log */                               \
+    X(OVERLOAD, "overload", OPERATOR, 0) /* 1: beside an idle log; 2: by one slow transaction */   \
     X(DNS_OUTAGE, "dns-outage", OPERATOR, 0)                                                       \
     X(ROLLING_RESTART, "rolling-restart", OPERATOR, 0)                                             \
     X(UPGRADE, "upgrade", OPERATOR, 0)                                                             \
@@ -243,6 +245,11 @@ uint32_t sim_plan_get(const struct sim_plan *plan, const struct sim_setting *set
 void sim_plan_set(struct sim_plan *plan, const struct sim_setting *setting, uint32_t value);
 /* After all steps that are not later. Returns false if the plan is full. */
 bool sim_plan_add(struct sim_plan *plan, const struct sim_step *step);
+
+static inline bool sim_plan_is_transactional(const struct sim_plan *plan)
+{
+    return plan->transactions && !plan->state_on_disk;
+}
 
 /* Returns whether the load of the plan needs more than half of the leader's link. */
 bool sim_plan_strains_link(const struct sim_plan *plan);

@@ -12,7 +12,6 @@
 #define CHUNK_BYTES 4096
 #define CALL_BYTES 256
 #define SYNC_US_MAX 10000 /* typical; the deadlines in workload.c leave room for one `sync` */
-#define ODD UINT64_C(0x9e3779b97f4a7c15)
 
 static struct sim_body **bodies; /* by id */
 static size_t bodies_n, bodies_capacity;
@@ -26,7 +25,7 @@ static void fill(uint8_t *data, size_t bytes, uint64_t word)
     size_t at = 0;
     for (; at + sizeof word <= bytes; at += sizeof word) {
         memcpy(data + at, &word, sizeof word);
-        word += ODD;
+        word += SIM_ODD;
     }
     memcpy(data + at, &word, bytes - at);
 }
@@ -44,6 +43,8 @@ struct sim_body *sim_body_new(size_t bytes)
     return body;
 }
 
+struct sim_body *sim_body_of(uint64_t id) { return bodies[id]; }
+
 uint64_t sim_bodies_bytes(void) { return bodies_bytes + bodies_n * CALL_BYTES; }
 
 void *sim_body_encode(const struct sim_body *body)
@@ -53,7 +54,7 @@ void *sim_body_encode(const struct sim_body *body)
     return data;
 }
 
-static struct sim_body *body_receive(const struct sim_host *host, const void *data, size_t bytes)
+struct sim_body *sim_program_receive(const struct sim_host *host, const void *data, size_t bytes)
 {
     uint64_t id = UINT64_MAX;
     if (bytes >= sizeof id)
@@ -73,7 +74,7 @@ static struct sim_body *body_receive(const struct sim_host *host, const void *da
 int sim_program_handle(zmqnet_node *node, const struct zmqnet_message *message, void *arg)
 {
     const struct sim_host *host = arg;
-    struct sim_body *body = body_receive(host, message->body, message->body_bytes);
+    struct sim_body *body = sim_program_receive(host, message->body, message->body_bytes);
     (void)node;
     sim_note(SIM_DETAIL, host->name, "handles call %" PRIu64, body->id);
     sim_receipts_handled(host, &body->message);
@@ -82,7 +83,7 @@ int sim_program_handle(zmqnet_node *node, const struct zmqnet_message *message, 
 
 /* ---- entries and queries ---- */
 
-static void take_time(const struct sim_host_log *log)
+void sim_program_take_time(const struct sim_host_log *log)
 {
     if (sim_world.spares_last_log && log->number == sim_world.plan->logs - 1)
         return;
@@ -92,7 +93,7 @@ static void take_time(const struct sim_host_log *log)
     sim_hang(SIM_FAULT_HUNG_CALLBACKS);
 }
 
-static void work_on(struct sim_body *body)
+void sim_program_work_on(struct sim_body *body)
 {
     body->has_run = true;
     if (body->cost_ms == 0 || !sim_world.has_costs)
@@ -134,7 +135,7 @@ static bool do_members_announce(unsigned log, uint32_t version)
     return do_all || version <= sim_world.version_max;
 }
 
-static void check_version(const struct sim_host_log *log, uint32_t version)
+void sim_program_check_version(const struct sim_host_log *log, uint32_t version)
 {
     if (version == 0 || version > log->host->now.version)
         SIM_FAIL(UNFIT, log->host, "gets version %u, and has %u", version, log->host->now.version);
@@ -156,16 +157,16 @@ static int apply(const struct zmqnet_entry *entry, const void **reply, size_t *r
 {
     struct sim_host_log *log = arg;
     if (!sim_world.plan->apply_in_loop)
-        take_time(log);
-    struct sim_body *body = body_receive(log->host, entry->body, entry->body_bytes);
-    work_on(body);
+        sim_program_take_time(log);
+    struct sim_body *body = sim_program_receive(log->host, entry->body, entry->body_bytes);
+    sim_program_work_on(body);
     sim_note(SIM_DETAIL, log->host->name, "log %u: applies entry %" PRIu64 ", call %" PRIu64,
              log->number, entry->index, body->id);
     if (entry->index <= log->state.index)
         SIM_FAIL(AT_MOST_ONCE, log->host, "applies entry %" PRIu64 " after entry %" PRIu64,
                  entry->index, log->state.index);
     sim_program_check_state(log, "applies an entry");
-    check_version(log, entry->version);
+    sim_program_check_version(log, entry->version);
     sim_leadership_applying(log, entry);
     bool is_of_backup = entry->index <= log->loaded_index;
     if (!is_of_backup)
@@ -177,8 +178,8 @@ static int apply(const struct zmqnet_entry *entry, const void **reply, size_t *r
     sim_history_state(log, &log->state);
     log->state.length++;
     /* So all replicas have to agree on the term, the version and the time, also on replay. */
-    log->state.hash += entry->time_us * ODD;
-    log->state.hash = (log->state.hash + body->id + (entry->term << 32) + entry->version) * ODD;
+    log->state.hash += entry->time_us * SIM_ODD;
+    log->state.hash = (log->state.hash + body->id + (entry->term << 32) + entry->version) * SIM_ODD;
     log->state.log_id = entry->log_id;
     log->state.index = entry->index;
     log->state.version = entry->version;
@@ -194,6 +195,7 @@ static int apply(const struct zmqnet_entry *entry, const void **reply, size_t *r
     if (is_changed)
         log->state.changed_index = entry->index;
     body->entry_id = entry->id;
+    body->entry_index = entry->index;
     sim_history_applied(log, &body->append);
     if (!is_of_backup && !log->host->has_old_log)
         sim_history_time(log, entry);
@@ -238,21 +240,21 @@ static int answer_constant(struct sim_host_log *log, struct sim_body *body)
     return 0;
 }
 
-static int answer(const struct zmqnet_query *query, const void **reply, size_t *reply_bytes,
-                  void *arg)
+int sim_program_answer(const struct zmqnet_query *query, const void **reply, size_t *reply_bytes,
+                       void *arg)
 {
     struct sim_host_log *log = arg;
     sim_program_enter(log, "query");
     if (!sim_world.plan->apply_in_loop)
-        take_time(log);
+        sim_program_take_time(log);
     if (log->is_diverged)
         SIM_FAIL(DIVERGENCE, log->host, "answers a query from a state that has diverged");
     sim_program_check_state(log, "answers a query");
-    check_version(log, query->version);
-    struct sim_body *body = body_receive(log->host, query->body, query->body_bytes);
+    sim_program_check_version(log, query->version);
+    struct sim_body *body = sim_program_receive(log->host, query->body, query->body_bytes);
     if (body->is_constant)
         return answer_constant(log, body);
-    work_on(body);
+    sim_program_work_on(body);
     if (body->is_long_poll)
         return ZMQNET_LATER;
     if (body->is_answered_later) {
@@ -297,7 +299,7 @@ static int save_begin(void *arg)
 {
     struct sim_host_log *log = arg;
     uint32_t version = zmqnet_raft_save_version();
-    check_version(log, version);
+    sim_program_check_version(log, version);
     /* The library cannot know the version of entries that its WAL has lost. */
     struct zmqnet_raft_status status;
     zmqnet_raft_status_get(log->raft, &status, sizeof status);
@@ -315,7 +317,7 @@ static int save(FILE *to, void *arg)
 {
     struct sim_host_log *log = arg;
     uint8_t chunk[CHUNK_BYTES];
-    take_time(log);
+    sim_program_take_time(log);
     sim_hang(SIM_FAULT_HUNG_SAVES);
     if (zmqnet_raft_save_version() != log->held.version)
         SIM_FAIL(INTEGRITY, log->host, "`save` is told another version than `save_begin`");
@@ -326,37 +328,25 @@ static int save(FILE *to, void *arg)
     return written ? 0 : -1;
 }
 
-static int load(FILE *from, const struct zmqnet_snapshot *snapshot, void *arg)
+void sim_program_begin_load(struct sim_host_log *log, const struct zmqnet_snapshot *snapshot)
 {
-    struct sim_host_log *log = arg;
-    struct sim_state state;
-    uint8_t chunk[CHUNK_BYTES], saved[CHUNK_BYTES];
     check_fit(log, "loads a snapshot");
     if (log->now.is_held)
         SIM_FAIL(CALLBACK, log->host, "runs `load` beside `save`");
-    if (ftell(from) != 0)
-        SIM_FAIL(CALLBACK, log->host, "the stream of `load` does not begin with the state");
     if (!log->host->was_given_state)
         SIM_FAIL(UNFIT, log->host, "log %u: loads a snapshot in a role without a state",
                  log->number);
-    check_version(log, snapshot->version);
+    sim_program_check_version(log, snapshot->version);
     log->loaded_index = snapshot->index;
     log->host->now.loaded_us = SIM_NEVER / 2;
-    take_time(log);
-    bool read = fread(&state, sizeof state, 1, from) == 1;
-    for (size_t at = 0; read && at < sim_world.plan->state_bytes; at += CHUNK_BYTES) {
-        size_t bytes = ballast(&state, at, saved);
-        read = fread(chunk, bytes, 1, from) == 1;
-        if (read && memcmp(chunk, saved, bytes) != 0)
-            SIM_FAIL(INTEGRITY, log->host, "loads other bytes than were saved");
-    }
-    log->host->now.loaded_us = sim_now_us();
-    if (!read)
-        return -1;
+    sim_program_take_time(log);
+}
+
+void sim_program_end_load(struct sim_host_log *log, const struct zmqnet_snapshot *snapshot,
+                          struct sim_state state)
+{
     sim_note(SIM_STORY, log->host->name, "log %u: loads the state after entry %" PRIu64,
              log->number, state.index);
-    if (snapshot->version != state.version)
-        SIM_FAIL(INTEGRITY, log->host, "`load` is told another version than `save` was");
     state.version = 0; /* it may have come in effect after the last append */
     sim_history_state(log, &state);
     bool is_banned = state.spoiled_index != 0 && state.spoiled_index == sim_world.banned_index;
@@ -367,6 +357,29 @@ static int load(FILE *from, const struct zmqnet_snapshot *snapshot, void *arg)
     log->state = state;
     log->state.log_id = snapshot->log_id;
     log->is_foreign = false;
+}
+
+static int load(FILE *from, const struct zmqnet_snapshot *snapshot, void *arg)
+{
+    struct sim_host_log *log = arg;
+    struct sim_state state;
+    uint8_t chunk[CHUNK_BYTES], saved[CHUNK_BYTES];
+    if (ftell(from) != 0)
+        SIM_FAIL(CALLBACK, log->host, "the stream of `load` does not begin with the state");
+    sim_program_begin_load(log, snapshot);
+    bool read = fread(&state, sizeof state, 1, from) == 1;
+    for (size_t at = 0; read && at < sim_world.plan->state_bytes; at += CHUNK_BYTES) {
+        size_t bytes = ballast(&state, at, saved);
+        read = fread(chunk, bytes, 1, from) == 1;
+        if (read && memcmp(chunk, saved, bytes) != 0)
+            SIM_FAIL(INTEGRITY, log->host, "loads other bytes than were saved");
+    }
+    log->host->now.loaded_us = sim_now_us();
+    if (!read)
+        return -1;
+    if (snapshot->version != state.version)
+        SIM_FAIL(INTEGRITY, log->host, "`load` is told another version than `save` was");
+    sim_program_end_load(log, snapshot, state);
     return 0;
 }
 
@@ -387,11 +400,11 @@ struct zmqnet_raft_options sim_program_open(struct sim_host_log *log)
     if (!plan->state_on_disk || sim_one_in(2))
         log->state = log->durable;
     return (struct zmqnet_raft_options){
-        .program = log->host->now.is_other_program ? "other" : "list",
+        .program = log->host->now.is_other_program ? "other" : SIM_PROGRAM_NAME,
         .version = log->host->version,
         .announced_version = log->host->announced_version,
         .apply = apply,
-        .query = answer,
+        .query = sim_program_answer,
         .on_leadership = on_leadership,
         .digest = digest,
         .save_begin = save_begin,

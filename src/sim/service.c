@@ -24,6 +24,7 @@
 #define HEAP_SLACK_BYTES (UINT64_C(32) << 20) /* for each log: its slots, buffers, larger tables */
 #define WATCH_TABLES_BYTES (UINT64_C(13) << 20) /* for each log, with its first blocking query */
 #define COPIES_MAX 16 /* of a body: one for each peer, and for some retries */
+#define ABORT_REPLY_BYTES_MAX 256
 #define GRACE_MS 1000
 #define WAKE_US (30 * ZN_MS) /* for the threads of a blocking call */
 
@@ -82,6 +83,8 @@ int __wrap_zn_sessions_open(struct zn_sessions **sessions, uint32_t results_max,
         results_max = plan->sessions;
     if (plan->session_reply_bytes > 0)
         reply_bytes_max = plan->session_reply_bytes;
+    if (sim_is_transactional()) /* as in production, the table has room for any one reply */
+        reply_bytes_max = sim_max(reply_bytes_max, ABORT_REPLY_BYTES_MAX);
     return __real_zn_sessions_open(sessions, results_max, reply_bytes_max, seed);
 }
 

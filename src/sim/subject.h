@@ -11,6 +11,7 @@
 
 struct sim_host;
 struct sim_host_log;
+struct sim_record_observer;
 
 struct sim_subject {
     const char *name; /* the files of shrunk plans begin with it */
@@ -30,6 +31,8 @@ struct sim_subject {
     zmqnet_handler handle;                                            /* `arg` is the host */
     void *(*work)(void *host); /* a thread, until the process is told to terminate */
     void (*closed)(struct sim_host *host);
+
+    const struct sim_record_observer *records; /* for a transactional log */
 
     /* At the console, once the cluster has recovered from the last fault. May be NULL. */
     void (*check_recovery)(void);

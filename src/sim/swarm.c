@@ -732,6 +732,18 @@ void sim_swarm_vary(struct sim_plan *plan, uint32_t seed)
     sim_fit_steps(plan, &r);
 }
 
+/* ---- the kind of program ---- */
+
+void sim_swarm_draw_program_kind(struct sim_plan *plan)
+{
+    struct zn_rand r;
+    zn_rand_seed(&r, (uint64_t)plan->seed << 32);
+    if (plan->transactions || plan->state_on_disk || !one_in(&r, 3))
+        return;
+    plan->transactions = 1;
+    plan->staged_bytes = PICK(&r, 0, 300, 300, 2000);
+}
+
 /* ---- for the programs of users ---- */
 
 void sim_swarm_draw_for_user(struct sim_plan *plan, uint32_t seed, struct sim_traits traits)

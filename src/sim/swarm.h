@@ -17,6 +17,8 @@ void sim_swarm_draw_scenario(struct sim_plan *plan, uint32_t seed, uint32_t turn
 /* Adds random settings and a few faults to a hand-written plan. Such a plan leads straight to a
  * rare state, and the additions explore the neighbourhood of that state. */
 void sim_swarm_vary(struct sim_plan *plan, uint32_t seed);
+/* After any of these three: gives one seed in three the transactional program. */
+void sim_swarm_draw_program_kind(struct sim_plan *plan);
 /* For the program of a user: short, and only with faults that a program can notice. */
 struct sim_traits {
     bool has_log, has_upgrade;

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/errors.h"
 #include "sim/availability.h"
 #include "sim/kernel/memory.h"
 #include "sim/program.h"
@@ -48,7 +49,7 @@ struct call {
 /* A stretch of time within one term. */
 struct window {
     uint64_t term, begun_us, last_index;
-    uint64_t forced_n; /* entries that BUGGIFY had asked for before it */
+    uint64_t forced_n; /* entries that BUGGIFY, or large transactions, had asked for before it */
 };
 
 static struct call *calls, *calls_of_host[SIM_HOSTS_MAX];
@@ -160,7 +161,7 @@ void sim_workload_check_closed(const struct sim_host *host)
 static uint64_t count_forced(void)
 {
     return sim_world.buggified_n[ZN_BUGGIFY_NEEDLESS_RETRY] +
-           sim_world.buggified_n[ZN_BUGGIFY_NEEDLESS_CHANGE];
+           sim_world.buggified_n[ZN_BUGGIFY_NEEDLESS_CHANGE] + sim_world.staged_n;
 }
 
 void sim_workload_begin_window(const struct sim_host_log *at, uint64_t term, uint64_t last_index)
@@ -207,7 +208,8 @@ static struct sim_state state_in(const struct call *call, const zmqnet_result *r
 {
     struct sim_state state = {0};
     bool is_changed = call->body->was_changed && result->code == SIM_CHANGED_CODE;
-    if ((result->code != 0 && !is_changed) || result->reply_bytes != SIM_REPLY_BYTES)
+    bool is_refused = call->body->was_refused && result->code == SIM_REFUSED_CODE;
+    if ((result->code != 0 && !is_changed && !is_refused) || result->reply_bytes != SIM_REPLY_BYTES)
         SIM_FAIL(INTEGRITY, call->at->host,
                  "call %" PRIu64 " (%s) succeeds with the code %d and %zu bytes, which no replica "
                  "has replied",
@@ -250,18 +252,45 @@ static void append_from_done(const struct call *call)
         make_call(call->at, APPEND, BURST_TIMEOUT_MS, false);
 }
 
+/* A transaction that changes nothing has a definite outcome, too. Returns false for other
+ * results. */
+static bool take_refusal(struct call *call, const zmqnet_result *result)
+{
+    struct sim_body *body = call->body;
+    bool is_refusal =
+        body->has_any_ending && result->status == 0 && result->code == SIM_REFUSED_CODE;
+    bool is_abort = zn_error_is_abort(result->status);
+    if (!is_refusal && !is_abort)
+        return false;
+    if (is_abort && (!body->may_be_aborted || result->reply_bytes == 0))
+        SIM_FAIL(TRANSACTION, call->at->host, "call %" PRIu64 " is aborted without a reason",
+                 body->id);
+    if (body->append.position != 0)
+        SIM_FAIL(NEVER, call->at->host, "call %" PRIu64 " is refused, but was applied", body->id);
+    call_end(call, 0, ZMQNET_CAUSE_NONE);
+    call->acked = true;
+    body->was_refused = true;
+    if (is_refusal) {
+        const struct sim_state state = state_in(call, result);
+        sim_history_read(call->at, call->floor, &state);
+    }
+    return true;
+}
+
 static void appended(const zmqnet_result *result, void *arg)
 {
     struct call *call = arg;
     int status = result->status;
     if (call->kind == APPEND && !call->is_blocking)
         sim_program_enter(call->at, "done");
+    if (take_refusal(call, result))
+        return;
     call_end(call, status, result->cause);
     if (status == 0) {
         const struct sim_state state = state_in(call, result);
-        if (result->index != state.index)
+        if (result->index != call->body->entry_index)
             SIM_FAIL(INTEGRITY, call->at->host, "entry %" PRIu64 " is acknowledged as %" PRIu64,
-                     state.index, result->index);
+                     call->body->entry_index, result->index);
         sim_history_acked(call->at, &call->body->append, &state);
         sim_verdict_count(SIM_PROGRESS_APPENDS);
         call->acked = true;
@@ -434,6 +463,7 @@ static void make_call(struct sim_host_log *at, enum kind kind, uint32_t timeout_
     calls = call;
     calls_of_host[at->host->number] = call;
     call->body->append.floor = call->floor;
+    call->body->has_any_ending = sim_is_transactional();
 
     void *data = sim_body_encode(call->body);
     int rc;

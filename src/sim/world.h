@@ -20,6 +20,7 @@
  *   workload.c    the calls of programs, and their deadlines
  *   availability.c says which calls must succeed
  *   watchers.c    their blocking queries
+ *   transactions.c the same program as a transactional one
  *   program.c     the replicated state machine, and the handler of messages
  *   leadership.c  checks on_leadership
  *   history.c     checks that each log is linearizable
@@ -74,6 +75,7 @@ struct sim_change {
 
 #define SIM_NEXT_ENTRY UINT64_MAX
 #define SIM_CHANGED_CODE 7
+#define SIM_REFUSED_CODE 8 /* of a transaction that changes nothing */
 
 /* A log at one host. If the logs are shards, the one behind them is the sharded log. */
 struct sim_host_log {
@@ -106,6 +108,7 @@ struct sim_host_log {
         unsigned deposed_n;                  /* how often it has since */
         uint64_t refused_index;              /* `apply` has said that it cannot; or 0 */
         struct sim_open_query *open_queries; /* that it will answer later */
+        uint64_t records_sum;                /* of the applied records; see transactions.c */
         uint64_t reruns_us;                  /* spent on constant queries that had run before */
         unsigned users_n;                    /* of `raft`, outside of its callbacks */
         bool is_held;                        /* `save` has yet to follow `save_begin` */
@@ -172,7 +175,8 @@ struct sim_world {
     uint64_t banned_index;       /* no replica may get a state that was spoiled there; or 0 */
     uint32_t version_max;        /* the highest that all full members have been set to announce */
     uint64_t buggified_n[ZN_BUGGIFY_KINDS_N];
-    bool has_costs;                           /* of struct sim_body */
+    uint64_t staged_n; /* entries that leaders have appended for large transactions */
+    bool has_costs;    /* of struct sim_body */
     uint64_t flood_appends_n, flood_until_us; /* of all floods; and when the last one ends */
     bool was_restored[SIM_LOGS_MAX];
     uint64_t log_ids[SIM_LOGS_MAX];          /* 0: none was bootstrapped since the last restore */
@@ -224,6 +228,8 @@ static inline bool sim_host_has_state(const struct sim_host *host)
 }
 
 static inline bool sim_is_sharded(void) { return sim_world.plan->shard_replicas > 0; }
+
+static inline bool sim_is_transactional(void) { return sim_plan_is_transactional(sim_world.plan); }
 
 /* Whether the operator's peers file wants this state at its host. */
 static inline bool sim_log_is_kept(const struct sim_host_log *at)

@@ -543,7 +543,7 @@ int zn_snapshot_take_unapplied(struct zn_reader *in, uint64_t *index, struct zn_
 static int add_needed(struct zn_program *needed, const struct zn_raft_command *configuration)
 {
     const struct zn_program program = zn_raft_configuration_program(configuration);
-    if (program.version != 0 && zn_program_is_other(needed, program.name))
+    if (program.version != 0 && zn_program_is_other(needed, &program))
         return ZMQNET_EPROTO;
     if (program.version > needed->version)
         *needed = program;

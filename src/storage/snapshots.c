@@ -283,7 +283,12 @@ static int check_backup(struct zn_snapshot_reader *backup, const char *path,
     if (!loader)
         return 0;
     const struct zn_program program = backup->needed;
-    if (zn_program_is_other(&program, loader->name))
+    if (program.version != 0 && program.is_transactional != loader->is_transactional)
+        return zn_fault_refused(fault, path,
+                                "it is a backup of a program %s `execute`, and this program is of "
+                                "the other kind: restore it with the program that made it",
+                                program.is_transactional ? "with" : "without");
+    if (zn_program_is_other(&program, loader))
         return zn_fault_refused(
             fault, path,
             "it is a backup of %s, and this is %s: restore it with the program that made it",

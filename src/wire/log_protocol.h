@@ -9,6 +9,7 @@
 #define ZN_WIRE_LOG_PROTOCOL_H
 
 #include "base/caller.h"
+#include "base/errors.h"
 #include "base/limits.h"
 #include "base/ranges.h"
 #include "zmqnet.h"
@@ -167,8 +168,11 @@ static inline uint32_t zn_log_held_bytes(const struct zn_log_request *request)
     return request->body_bytes > least ? (uint32_t)request->body_bytes : least;
 }
 
-/* The operation was carried out. */
-static inline bool zn_log_is_done(int status) { return status == 0 || status == ZMQNET_EREPLY; }
+/* The operation has its final outcome. That of an append is in the log. */
+static inline bool zn_log_is_done(int status)
+{
+    return status == 0 || status == ZMQNET_EREPLY || zn_error_is_abort(status);
+}
 
 static inline struct zn_log_position zn_log_position_of(const struct zn_log_response *response)
 {

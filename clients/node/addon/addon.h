@@ -28,6 +28,7 @@
     X(open_log, openLog)         /* handle, log, options */                                        \
     X(answer_query, answerQuery) /* handle, log, token, code, reply */                             \
     X(snapshot, snapshot)        /* handle, log */                                                 \
+    X(set_problem, setProblem)   /* handle, log, text */                                           \
     X(log_status, logStatus)     /* handle, log */                                                 \
     X(shard_of, shardOf)         /* key, shards */                                                 \
     X(timings, timings)          /* handle, logName */                                             \

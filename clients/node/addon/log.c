@@ -298,6 +298,17 @@ napi_value addon_snapshot(napi_env env, napi_callback_info info)
     return NULL;
 }
 
+napi_value addon_set_problem(napi_env env, napi_callback_info info)
+{
+    struct js_arguments arguments = js_arguments(env, info);
+    struct handle *handle = handle_of(env, arguments.at[0]);
+    char text[PATH_MAX];
+    if (handle)
+        zmqnet_raft_set_problem(handle_find_log(handle, arguments.at[1]),
+                                js_to_text(env, arguments.at[2], text));
+    return NULL;
+}
+
 napi_value addon_log_status(napi_env env, napi_callback_info info)
 {
     struct js_arguments arguments = js_arguments(env, info);

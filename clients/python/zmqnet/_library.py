@@ -147,6 +147,7 @@ class Query(ctypes.Structure):
         ("body_bytes", c_size_t),
         ("token", c_uint64),
         ("version", c_uint32),
+        ("txn", c_void_p),
     ]
 
 
@@ -226,6 +227,8 @@ class LogOptions(Sized):
         ("restore_other_log", c_bool),
         ("create_shard", c_void_p),
         ("drop_shard", c_void_p),
+        ("execute", c_void_p),
+        ("records_bytes_max", c_uint64),
     ]
 
 
@@ -352,6 +355,10 @@ class LogStatus(ctypes.Structure):
         ("degraded", c_char_p),
         ("impaired", c_char_p),
         ("yielded", c_bool),
+        ("records", c_uint64),
+        ("records_bytes", c_uint64),
+        ("records_bytes_max", c_uint64),
+        ("problem", c_char_p),
     ]
 
 
@@ -547,6 +554,7 @@ QUICK: Prototypes = {
     "raft_answer": (c_int, RAFT, c_uint64, c_int, *BODY),
     "raft_save_version": (c_uint32,),
     "raft_snapshot": (None, RAFT),
+    "raft_set_problem": (None, RAFT, c_char_p),
     "raft_status_get": (None, RAFT, POINTER(LogStatus), c_size_t),
     "raft_status_member": (POINTER(LogMember), POINTER(LogStatus), c_size_t),
     "raft_timings_get": (c_int, NODE, c_char_p, POINTER(LogTimings), c_size_t),
@@ -588,7 +596,7 @@ class Functions:
 def path_of(name: str) -> str:
     """A wheel has the libraries in the package. Otherwise they are those of the system."""
     directory = pathlib.Path(__file__).parent / "lib"
-    file = f"lib{name}.so.2"
+    file = f"lib{name}.so.3"
     return str(directory / file) if directory.is_dir() else file
 
 

@@ -68,6 +68,7 @@ class Test(lib.Sized):
         ("message", c_void_p),
         ("idempotent", c_bool),
         ("check", c_void_p),
+        ("check_records", c_void_p),
     ]
 
 

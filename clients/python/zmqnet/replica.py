@@ -370,6 +370,14 @@ class Replica(Node):
             self._handle.check()
             lib.quick.raft_snapshot(self._find(log)._raft)
 
+    def set_problem(self, text: str, log: str | None = None) -> None:
+        """Report a problem that an operator has to solve. `zmqnet status` shows it and fails, and
+        `zmqnet wait --log` does not succeed. The replica goes on serving. An empty text ends the
+        problem, and so does a restart. Otherwise as log_status()."""
+        with locked():
+            self._handle.check()
+            lib.quick.raft_set_problem(self._find(log)._raft, text.encode())
+
     def timings(self, log: str | None = None) -> Timings:
         """How long commits, disk syncs, `apply` and snapshots have taken. Otherwise as
         log_status()."""

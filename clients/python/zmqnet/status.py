@@ -121,6 +121,10 @@ class LogStatus:
     degraded: str
     impaired: str
     yielded: bool  # to another log of this name, so the replica neither serves nor votes
+    records: int  # in the record store of a transactional log
+    records_bytes: int
+    records_bytes_max: int  # the size limit of that store
+    problem: str  # what the program has reported to the operator, or ""
 
 
 @dataclasses.dataclass

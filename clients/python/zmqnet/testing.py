@@ -150,7 +150,7 @@ def simulate(job: Job, seed: int, seeds: int) -> str:
     try:
         ctypes.CDLL(str(library))
     except OSError as error:
-        raise Error(f"{error}: install libzmqnet-test2, or the package with pip") from None
+        raise Error(f"{error}: install libzmqnet-test3, or the package with pip") from None
     # Only a preloaded library replaces the clocks of libc. LD_PRELOAD takes no path with a space.
     directories = [os.environ.get("LD_LIBRARY_PATH", "")]
     if library.is_absolute():

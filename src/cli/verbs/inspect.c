@@ -13,6 +13,8 @@
 #include "cli/verbs/verbs.h"
 #include "cluster/contact.h"
 #include "format/json.h"
+#include "os/entropy.h"
+#include "records/records.h"
 #include "storage/inspect.h"
 
 /* A running replica may delete a file after we have read the manifest that lists it. */
@@ -88,7 +90,7 @@ static void put_log(const struct zn_inspection *x, const struct zn_inspected_log
         zn_text_add(out, "yielded\tyes: another copy has replaced this one\n");
     const struct zn_program program = zn_raft_configuration_program(log->members);
     if (program.version != 0)
-        zn_text_printf(out, "program\t%s, version %u\n", zn_program_text(program.name),
+        zn_text_printf(out, "program\t%s, version %u\n", zn_program_phrase(&program).text,
                        program.version);
     if (log->members) {
         zn_text_add(out, "members\t");
@@ -152,6 +154,8 @@ static void put_log_json(const struct zn_inspected_log *log, struct zn_text *out
     const struct zn_program program = zn_raft_configuration_program(log->members);
     if (program.version != 0)
         zn_json_add(out, "'program':%s,'version':%u", program.name, program.version);
+    if (program.is_transactional)
+        zn_json_add(out, "'transactional':true");
     zn_json_add(out, "'term':%ju,'snapshot_index':%ju,'first_index':%ju,'last_index':%ju",
                 log->term, log->snapshot.index, first_index(log), last_index(log));
 }
@@ -175,14 +179,65 @@ static void put_summary_json(const struct zn_inspection *x, struct zn_text *out)
 
 /* ---- entries ---- */
 
-/* of_log: NULL unless there are several. */
-static void put_entry(const struct zn_inspected_entry *entry, const struct zn_inspected_log *of_log,
-                      struct zn_text *out)
+static void put_effects(struct zn_effects effects, struct zn_text *out)
+{
+    if (effects.flags == ZN_EFFECTS_RETRY)
+        zn_text_add(out, "a retry, which was not executed");
+    else if (!(effects.flags & ZN_EFFECTS_LAST))
+        zn_text_add(out, "staged");
+    else if (effects.outcome.code < 0)
+        zn_text_printf(out, "%s  ", zmqnet_error_name(effects.outcome.code));
+    else
+        zn_text_printf(out, "code %d  ", effects.outcome.code);
+    zn_text_escaped(out, effects.outcome.reply, effects.outcome.reply_bytes);
+    for (struct zn_write write; zn_write_take(&effects.writes, &write);) {
+        zn_text_add(out, write.is_delete ? "\n    delete " : "\n    put ");
+        zn_text_escaped(out, write.key, write.key_bytes);
+        zn_text_add(out, write.is_delete ? "" : " = ");
+        zn_text_escaped(out, write.value, write.value_bytes);
+    }
+}
+
+static void put_effects_json(struct zn_effects effects, struct zn_text *out)
+{
+    if (effects.flags == ZN_EFFECTS_RETRY) {
+        zn_json_add(out, "'retry':true");
+    } else if (!(effects.flags & ZN_EFFECTS_LAST)) {
+        zn_json_add(out, "'staged':true");
+    } else {
+        if (effects.outcome.code < 0)
+            zn_json_add(out, "'aborted':%s", zmqnet_error_name(effects.outcome.code));
+        else
+            zn_json_add(out, "'code':%d", effects.outcome.code);
+        zn_json_body(out, "reply", effects.outcome.reply, effects.outcome.reply_bytes);
+    }
+    zn_json_add(out, "'writes':[");
+    for (struct zn_write write; zn_write_take(&effects.writes, &write);) {
+        zn_json_add(out, "{");
+        zn_json_body(out, "key", write.key, write.key_bytes);
+        if (!write.is_delete)
+            zn_json_body(out, "value", write.value, write.value_bytes);
+        zn_json_add(out, "}");
+    }
+    zn_json_add(out, "]");
+}
+
+/* Returns false unless the command is a valid entry of a transactional log. */
+static bool find_effects(const struct zn_inspected_log *log, const struct zn_raft_command *command,
+                         struct zn_effects *effects)
+{
+    return zn_raft_configuration_program(log->members).is_transactional &&
+           zn_effects_decode(command->body, command->bytes, effects);
+}
+
+/* `names_log`: there are several logs. */
+static void put_entry(const struct zn_inspected_entry *entry, const struct zn_inspected_log *log,
+                      bool names_log, struct zn_text *out)
 {
     const struct zn_raft_command *command = entry->command;
-    if (of_log)
-        zn_text_printf(out, "%s  ",
-                       of_log->name[0] ? of_log->name : id_text(of_log->storage_id).text);
+    struct zn_effects effects;
+    if (names_log)
+        zn_text_printf(out, "%s  ", log->name[0] ? log->name : id_text(log->storage_id).text);
     zn_text_printf(out, "%ju  ", entry->index);
     if (entry->term != 0)
         zn_text_printf(out, "term %ju  ", entry->term);
@@ -193,25 +248,32 @@ static void put_entry(const struct zn_inspected_entry *entry, const struct zn_in
         put_members(command, false, out);
     } else {
         zn_text_printf(out, "%s  ", ZN_ID(command->id));
-        zn_text_escaped(out, command->body, command->bytes);
+        if (find_effects(log, command, &effects))
+            put_effects(effects, out);
+        else
+            zn_text_escaped(out, command->body, command->bytes);
     }
     zn_text_add(out, "\n");
 }
 
 static void put_entry_json(const struct zn_inspected_entry *entry,
-                           const struct zn_inspected_log *of_log, struct zn_text *out)
+                           const struct zn_inspected_log *log, bool names_log, struct zn_text *out)
 {
     const struct zn_raft_command *command = entry->command;
+    struct zn_effects effects;
     zn_json_add(out, "{'v':1,'index':%ju,'term':%ju", entry->index, entry->term);
-    if (of_log && of_log->names_log)
-        zn_json_add(out, "'log':%s", of_log->name);
-    if (of_log)
-        zn_json_add(out, "'storage_id':%s", id_text(of_log->storage_id).text);
+    if (names_log && log->names_log)
+        zn_json_add(out, "'log':%s", log->name);
+    if (names_log)
+        zn_json_add(out, "'storage_id':%s", id_text(log->storage_id).text);
     if (zn_raft_is_configuration(command)) {
         put_members(command, true, out);
     } else if (command) {
         zn_json_add(out, "'id':%s,'bytes':%u", ZN_ID(command->id), command->bytes);
-        zn_json_body(out, "message", command->body, command->bytes);
+        if (find_effects(log, command, &effects))
+            put_effects_json(effects, out);
+        else
+            zn_json_body(out, "message", command->body, command->bytes);
     }
     zn_json_add(out, "}\n");
 }
@@ -220,7 +282,6 @@ static void put_entry_json(const struct zn_inspected_entry *entry,
 static bool print_entries_of(const struct zn_inspection *x, const struct zn_inspected_log *log,
                              bool json)
 {
-    const struct zn_inspected_log *of_log = x->logs_n > 1 ? log : NULL;
     bool has_any = false;
     for (size_t i = 0; i < log->entries_n && !zn_output_gone(); i++) {
         const struct zn_inspected_entry *entry = &log->entries[i];
@@ -228,9 +289,9 @@ static bool print_entries_of(const struct zn_inspection *x, const struct zn_insp
         if (entry->index < x->wanted_first || entry->index > x->wanted_last)
             continue;
         if (json)
-            put_entry_json(entry, of_log, &out);
+            put_entry_json(entry, log, x->logs_n > 1, &out);
         else
-            put_entry(entry, of_log, &out);
+            put_entry(entry, log, x->logs_n > 1, &out);
         zn_output_text(&out);
         has_any = true;
     }
@@ -249,6 +310,103 @@ static void print_entries(const struct zn_inspection *x, const struct zn_options
     if (has_any)
         return;
     zn_output_warn("%s: none of the entries %s was found%s", o->args[0], o->entries, reason);
+}
+
+/* ---- records ---- */
+
+/* A backup that was taken without a leader ends with entries, which a restore would apply. */
+static int apply_tail(const struct zn_snapshot_reader *backup, struct zn_records *records)
+{
+    const struct zn_bytes *tail = &backup->unapplied;
+    if (tail->n == 0)
+        return 0;
+    struct zn_reader in = {tail->data, tail->data + tail->n};
+    int rc = 0;
+    while (rc == 0 && zn_reader_left(&in) > 0) {
+        struct zn_entries entries = {0};
+        struct zn_effects effects;
+        uint64_t index;
+        rc = zn_snapshot_take_unapplied(&in, &index, &entries);
+        const struct zn_raft_command *command = rc == 0 ? entries.at[0].command : NULL;
+        if (command && !zn_raft_is_configuration(command)) {
+            if (!zn_effects_decode(command->body, command->bytes, &effects))
+                rc = ZMQNET_EPROTO;
+            else if (effects.flags != ZN_EFFECTS_RETRY)
+                rc = zn_records_apply(records, &effects);
+        }
+        zn_entries_free(&entries);
+    }
+    return rc;
+}
+
+static int load_records(const char *path, struct zn_records *records)
+{
+    struct zn_snapshot_reader backup;
+    struct zn_sessions *sessions = NULL;
+    struct zn_fault fault;
+    int rc = zn_snapshot_open_backup(&backup, path, &fault);
+    if (rc == 0)
+        rc = zn_snapshot_begin_payload(&backup, &fault);
+    if (rc == 0)
+        rc = zn_sessions_open(&sessions, ZN_RAFT_ANSWERS_MAX, ZN_RAFT_ANSWER_BYTES_MAX,
+                              zn_rand_incarnation());
+    if (rc == 0)
+        rc = zn_snapshot_load_sessions(&backup, sessions, &fault);
+    if (rc == 0)
+        rc = zn_records_load(records, backup.stream);
+    if (rc == 0)
+        rc = apply_tail(&backup, records);
+    zn_sessions_close(&sessions);
+    zn_snapshot_close(&backup);
+    return rc;
+}
+
+static void print_record(const struct zmqnet_record *record, bool json)
+{
+    struct zn_text out = {0};
+    if (json) {
+        zn_json_add(&out, "{'v':1");
+        zn_json_body(&out, "key", record->key, record->key_bytes);
+        zn_json_body(&out, "value", record->value, record->value_bytes);
+        zn_json_add(&out, "}\n");
+    } else {
+        zn_text_escaped(&out, record->key, record->key_bytes);
+        zn_text_add(&out, "\t");
+        zn_text_escaped(&out, record->value, record->value_bytes);
+        zn_text_add(&out, "\n");
+    }
+    zn_output_text(&out);
+}
+
+/* Returns the exit code. */
+static int print_records(const struct zn_options *o)
+{
+    struct zn_records_quota quota = {0};
+    struct zn_records records = {0};
+    zn_records_open(&records, &quota, ZN_STAGED_ENTRY_BYTES);
+    int rc = load_records(o->args[0], &records);
+    struct zmqnet_record record = {0};
+    while (rc == 0 && !zn_output_gone() &&
+           zmqnet_txn_next(&records.view, &(struct zmqnet_key_range){0}, &record))
+        print_record(&record, o->json);
+    zn_records_clear(&records);
+    if (rc == 0)
+        return 0;
+    return zn_command_problem(o, ZN_PROBLEM_FAILED, "", "%s: its records cannot be read: %s",
+                              o->args[0],
+                              rc == ZMQNET_ENOMEM ? "out of memory" : "they are malformed");
+}
+
+static void check_that_it_has_records(const struct zn_inspection *x, const struct zn_options *o)
+{
+    if (x->kind != ZN_INSPECTED_BACKUP)
+        zn_command_fail(
+            o, ZN_PROBLEM_USAGE, "take a backup with `zmqnet backup FILE`, and name that file",
+            "%s: --records needs a backup, and this is a %s", o->args[0], kinds[x->kind]);
+    if (x->is_valid && !zn_raft_configuration_program(x->logs[0].members).is_transactional)
+        zn_command_fail(o, ZN_PROBLEM_USAGE, "leave out --records",
+                        "%s: the log is not transactional, so only its program can read its state",
+                        o->args[0]);
 }
 
 /* ---- the command ---- */
@@ -282,6 +440,8 @@ int zn_cmd_inspect(const struct zn_options *o)
     struct zn_text out = {0};
     struct zn_problem problem = {0};
     inspect(o, &x);
+    if (o->records)
+        check_that_it_has_records(&x, o);
     if (!x.is_valid)
         zn_problem_set(&problem, ZN_PROBLEM_FAILED, "", "%s: not every file is sound", o->args[0]);
     if (o->json) {
@@ -289,7 +449,7 @@ int zn_cmd_inspect(const struct zn_options *o)
         zn_problem_json_end(x.is_valid ? NULL : &problem, &out);
     } else {
         put_summary(&x, &out);
-        if (o->entries)
+        if (o->entries || o->records)
             zn_text_add(&out, "\n");
     }
     zn_output_text(&out);
@@ -297,6 +457,8 @@ int zn_cmd_inspect(const struct zn_options *o)
         print_entries(&x, o);
     if (!x.is_valid)
         zn_output_problem(&problem);
+    else if (o->records)
+        problem.exit = print_records(o);
     zn_inspection_free(&x);
     return problem.exit;
 }

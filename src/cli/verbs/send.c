@@ -202,6 +202,8 @@ static int report_append(struct sender *s, const struct zn_log_response *respons
                        "%s: no answer in time; the message was not appended", appended.via);
     else if (!zn_log_is_done(response->status))
         zn_command_log_problem(&answer, appended.via, s->peers, &problem);
+    else if (zn_error_is_abort(response->status))
+        zn_abort_problem(appended.via, appended.reply, appended.reply_bytes, &problem);
     else if (response->code != 0)
         set_refusal(&problem, &appended, response->code);
     note_signal(&problem);

@@ -78,7 +78,7 @@ static void give_up(struct waiting *w)
     const char *hint = "zmqnet status shows why; --timeout waits longer";
     if (w->log[0] != '\0')
         zn_command_fail(
-            o, kind, "--timeout waits longer",
+            o, kind, hint,
             "after %s, the replicated log is not ready with the members of the peers file: %s",
             ZN_DURATION(o->timeout_us), w->log);
     if (reached >= wanted(w))

@@ -187,6 +187,51 @@ static void put_failing_snapshots(const struct zn_survey_log *r, struct zn_text 
     }
 }
 
+static void put_program_problems(const struct zn_survey_log *r, struct zn_text *out)
+{
+    for (size_t i = 0; i < r->survey->n; i++) {
+        const char *name = r->survey->asked[i].name;
+        const struct zmqnet_raft_status *own = zn_survey_log_at(r, name);
+        if (own == NULL || own->problem[0] == '\0')
+            continue;
+        zn_text_printf(out, "  the program at %s reports: ", name);
+        zn_text_escaped(out, own->problem, strlen(own->problem));
+        zn_text_add(out, "\n");
+    }
+}
+
+static double records_percent(const struct zmqnet_raft_status *log)
+{
+    return 100 * (double)log->records_bytes / (double)log->records_bytes_max;
+}
+
+/* Describes the replica whose record store is closest to its limit. */
+static void put_records(const struct zn_survey_log *r, struct zn_text *out)
+{
+    const struct zmqnet_raft_status *fullest = NULL;
+    const char *name = NULL;
+    for (size_t i = 0; i < r->survey->n; i++) {
+        const struct zmqnet_raft_status *own = zn_survey_log_at(r, r->survey->asked[i].name);
+        if (own == NULL || own->records_bytes_max == 0 ||
+            (fullest && records_percent(own) <= records_percent(fullest)))
+            continue;
+        fullest = own;
+        name = r->survey->asked[i].name;
+    }
+    if (!fullest)
+        return;
+    unsigned shift = fullest->records_bytes < (1u << 20) ? 10 : 20;
+    zn_text_printf(out, "  records at %s: %" PRIu64 ", which take %.1f %s, or %d%% of the limit\n",
+                   name, fullest->records, (double)fullest->records_bytes / (1u << shift),
+                   shift == 10 ? "KiB" : "MiB", (int)records_percent(fullest));
+    if (records_percent(fullest) >= ZN_RECORDS_WARNING_PERCENT)
+        zn_text_printf(out,
+                       "  warning: the record store is at %d%% of its size limit of %" PRIu64
+                       " bytes, beyond which it cannot grow.\n  Delete records, add memory, or "
+                       "raise the option `records_bytes_max`\n",
+                       (int)records_percent(fullest), fullest->records_bytes_max);
+}
+
 /* Clocks are off by seconds, or by decades. */
 static void put_span(uint32_t seconds, struct zn_text *out)
 {
@@ -268,6 +313,8 @@ static void put_log(const struct zn_survey_log *r, struct zn_text *out)
     put_clocks(log, out);
     put_failing_snapshots(r, out);
     put_differences(r, out);
+    put_program_problems(r, out);
+    put_records(r, out);
     if (log->outdated[0] != '\0')
         zn_text_printf(out, "  version %u of %s is in effect; the next one waits for %s\n",
                        log->version, zn_program_text(log->program), log->outdated);
@@ -341,6 +388,8 @@ static void put_shards(const struct zn_survey_log *r, struct zn_text *out)
     if (log->shards_moving > 0)
         zn_text_printf(out, "  %u yet to move; %u %% are in place\n", log->shards_moving,
                        (log->shards - log->shards_moving) * 100 / log->shards);
+    put_program_problems(r, out);
+    put_records(r, out);
     size_t table = out->n;
     zn_text_add(out, "  name\tplaced\theld\tleads\tsize\tsync p99\tstate\n");
     for (size_t i = 0; i < r->survey->n; i++)

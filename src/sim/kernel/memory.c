@@ -52,6 +52,8 @@ void sim_memory_end_own(void) { is_own = false; }
 /* A simulated process is not charged for free pages. */
 void zn_memory_trim(void) {}
 
+uint64_t zn_memory_limit_bytes(void) { return UINT64_C(8) << 30; }
+
 static struct block **bucket_of(uintptr_t address)
 {
     return &buckets[address * UINT64_C(0x9e3779b97f4a7c15) >> (64 - BUCKET_BITS)];

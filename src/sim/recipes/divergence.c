@@ -106,7 +106,8 @@ void sim_recipe_diverge(struct sim_host *host)
     else if (host->listing.role == ZMQNET_ROLE_MEMBER)
         tempt_to_outvote(host, spoiled_index);
 
-    if (spoiled_index % 2 == 0 && sim_one_in(2)) {
+    /* A spoiled record store differs for good, so accepting the entry would not end the alarm. */
+    if (spoiled_index % 2 == 0 && !sim_is_transactional() && sim_one_in(2)) {
         log->is_diverged = false;
         sim_world.banned_index = 0;
         sim_command_accept();

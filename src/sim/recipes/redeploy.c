@@ -251,6 +251,18 @@ static void redeploy_version(struct sim_host *host)
     accept_unless_replayed(host, index);
 }
 
+/* A transactional program gives other results at each run anyway. However it is stopped, its next
+ * release must start without an alarm. */
+static void redeploy_transactions(struct sim_host *host)
+{
+    append_to_all_wals(host);
+    if (sim_one_in(2))
+        kill_all();
+    else
+        stop_all();
+    install_everywhere((struct sim_change){0}, sim_world.version_max);
+}
+
 /* ---- the recipe ---- */
 
 static bool is_possible(const struct sim_host *host, enum sim_redeploy how)
@@ -285,7 +297,8 @@ void sim_recipe_redeploy(struct sim_host *host, enum sim_redeploy how)
     sim_sleep(MISTAKE_US); /* until open appends have ended */
     sim_command_wait();
 
-    switch (how) {
+    switch (sim_is_transactional() ? SIM_REDEPLOY_ANY : how) {
+    case SIM_REDEPLOY_ANY: redeploy_transactions(host); break;
     case SIM_REDEPLOY_CLEANLY: redeploy_cleanly(host); break;
     case SIM_REDEPLOY_AFTER_CRASH: redeploy_after_crash(host, NULL); break;
     case SIM_REDEPLOY_AFTER_ABSENCE: redeploy_after_crash(other_with_state(host), host); break;

@@ -36,6 +36,28 @@ struct sim_record *sim_record_find(uint64_t index)
     return NULL;
 }
 
+static struct request {
+    struct request *earlier;
+    struct zmqnet_id id;
+    struct sim_bytes body;
+} * last_request;
+
+void sim_request_add(const struct zmqnet_request *request)
+{
+    struct request *added = sim_alloc(sizeof *added);
+    *added = (struct request){last_request, request->id,
+                              sim_bytes_copy(request->body, request->body_bytes)};
+    last_request = added;
+}
+
+struct sim_bytes sim_request_find(struct zmqnet_id id)
+{
+    const struct request *request = last_request;
+    while (request->id.origin != id.origin || request->id.seq != id.seq)
+        request = request->earlier;
+    return request->body;
+}
+
 static size_t first_difference(struct sim_bytes a, struct sim_bytes b)
 {
     size_t i = 0;
@@ -83,6 +105,9 @@ static const char *likely_cause(const struct sim_witness *a, const struct sim_wi
     if (aspect != SIM_ASPECT_STATE && is_poison(a->observation.bytes) &&
         is_poison(b->observation.bytes))
         return "the reply points to a local variable, or into the body";
+    if (a->replica.release->log.execute)
+        return "`query` depends on something other than the records, such as a variable that "
+               "`execute` changes, or a clock";
     if (a->replica.release != b->replica.release)
         return "the new release does not keep to entry->version";
     if (aspect == SIM_ASPECT_ANSWER && a->replica.host == b->replica.host &&

@@ -35,6 +35,10 @@ struct sim_record *sim_record_add(const struct zmqnet_entry *entry);
 /* The last one at or before this index; NULL: there is none. */
 struct sim_record *sim_record_find(uint64_t index);
 
+/* The entry of a transaction does not have its request. These keep the request for messages. */
+void sim_request_add(const struct zmqnet_request *request);
+struct sim_bytes sim_request_find(struct zmqnet_id id);
+
 bool sim_observations_equal(struct sim_observation a, struct sim_observation b);
 void sim_compare(const struct sim_replica *replica, struct sim_record *record,
                  enum sim_aspect aspect, struct sim_observation observation);

@@ -64,7 +64,7 @@ static uint64_t digest(void *log)
 /* A database may save the same state in different ways. */
 static bool are_snapshots_comparable(const struct zmqnet_raft_options *program)
 {
-    return !program->digest && !program->sync;
+    return !program->digest && !program->sync && !program->execute;
 }
 
 /* The digest, or else a snapshot. Without data if there is no way to tell at the moment. */
@@ -148,6 +148,7 @@ static void probe(struct sim_replica *replica, struct sim_record *record)
         .body_bytes = record->query.n,
         .token = NO_TOKEN,
         .version = record->version,
+        .txn = replica->txn,
     };
     struct sim_observation answer = answer_and_check(replica, &asked);
     if (answer.code == ZMQNET_LATER)
@@ -227,6 +228,90 @@ static void on_leadership(uint64_t term, void *log)
     replica->release->log.on_leadership(term, replica->state);
     sim_replica_check_invariant(replica, "`on_leadership`");
 }
+
+/* ---- transactions ---- */
+
+#define CALLBACK_STACK_BYTES (1u << 20) /* well within the stack of a simulated thread */
+
+static int execute(const struct zmqnet_request *request, zmqnet_txn *txn, const void **reply,
+                   size_t *reply_bytes, void *log)
+{
+    struct sim_replica *replica = replica_of(log);
+    take_time(replica);
+    struct sim_bytes body = sim_bytes_copy(request->body, request->body_bytes);
+    struct zmqnet_request given = *request;
+    given.body = body.data;
+    const struct sim_quote quote = sim_quote(body, 0);
+    sim_request_add(request);
+
+    sim_replica_enter(replica, "executes %s", quote.text);
+    int code = replica->release->log.execute(&given, txn, reply, reply_bytes, replica->state);
+    /* No other replica executes the request, so comparing replies would not find this bug. */
+    if (*reply_bytes > 0 &&
+        (uintptr_t)__builtin_frame_address(0) - (uintptr_t)*reply < CALLBACK_STACK_BYTES)
+        SIM_FAIL(CALLBACK, replica->host,
+                 "the reply to %s points to a local variable of `execute`, which has ended",
+                 quote.text);
+    sim_replica_leave(NULL); /* the reply may point into the body */
+    const struct sim_observation result = keep_reply(replica, code, *reply, *reply_bytes);
+    sim_bytes_free(&body);
+    sim_note(SIM_DETAIL, replica->host->name, "executes %s: %d %s", quote.text, code,
+             sim_quote(result.bytes, 0).text);
+    *reply = result.bytes.data;
+    *reply_bytes = result.bytes.n;
+    return code;
+}
+
+static void check_records(struct sim_replica *replica, struct sim_record *record, const char *after,
+                          zmqnet_txn *txn)
+{
+    replica->index = record->index;
+    sim_replica_enter(replica, "runs `check_records` after %s", after);
+    const char *wrong =
+        replica->release->test.check_records ? replica->release->test.check_records(txn) : NULL;
+    if (wrong)
+        SIM_FAIL(INVARIANT, replica->host, "after %s: %s", after, wrong);
+    replica->txn = txn;
+    check_state(replica, record, after);
+    replica->txn = NULL;
+}
+
+static bool before_entry(struct sim_host_log *log, const struct sim_effects *effects,
+                         zmqnet_txn *txn)
+{
+    (void)effects;
+    (void)txn;
+    take_time(replica_of(log));
+    return true;
+}
+
+static void after_entry(struct sim_host_log *log, const struct sim_effects *effects,
+                        zmqnet_txn *txn)
+{
+    if (!effects->is_last)
+        return;
+    struct zmqnet_entry entry = effects->entry;
+    const struct sim_bytes body = sim_request_find(entry.id);
+    entry.body = body.data;
+    entry.body_bytes = body.n;
+    char name[SIM_QUOTE_MAX + 32];
+    snprintf(name, sizeof name, "entry %" PRIu64 " %s", entry.index, sim_quote(body, 0).text);
+    check_records(replica_of(log), sim_record_add(&entry), name, txn);
+}
+
+static void after_load(struct sim_host_log *log, const struct zmqnet_snapshot *snapshot,
+                       zmqnet_txn *txn)
+{
+    struct sim_record *record = sim_record_find(snapshot->index);
+    if (txn && record)
+        check_records(replica_of(log), record, "loading a snapshot", txn);
+}
+
+const struct sim_record_observer sim_user_records_observer = {
+    .before_entry = before_entry,
+    .after_entry = after_entry,
+    .after_load = after_load,
+};
 
 /* ---- snapshots ---- */
 
@@ -342,15 +427,11 @@ uint32_t sim_user_version_of(uint32_t release)
 struct zmqnet_raft_options sim_user_log_open(struct sim_host_log *log)
 {
     const struct zmqnet_raft_options *program = &replica_of(log)->release->log;
-    return (struct zmqnet_raft_options){
+    struct zmqnet_raft_options options = {
         .program = program->program,
         .version = program->version,
         .announced_version = sim_user_version_of(log->host->announced_version),
-        .apply = apply,
         .query = program->query ? query : NULL,
-        .save_begin = save_begin,
-        .save = save,
-        .load = load,
         .sync = program->sync ? sync_state : NULL,
         .digest = program->digest ? digest : NULL,
         .on_leadership = program->on_leadership ? on_leadership : NULL,
@@ -358,5 +439,15 @@ struct zmqnet_raft_options sim_user_log_open(struct sim_host_log *log)
         .clients = true,
         .apply_in_loop = program->apply_in_loop,
         .leases = program->leases,
+        .records_bytes_max = program->records_bytes_max,
     };
+    if (program->execute) {
+        options.execute = execute;
+    } else {
+        options.apply = apply;
+        options.save_begin = save_begin;
+        options.save = save;
+        options.load = load;
+    }
+    return options;
 }

@@ -90,10 +90,10 @@ struct sim_replica *sim_replica_of(const struct sim_host *host) { return &replic
 
 void sim_replica_close(struct sim_replica *replica)
 {
-    if (!replica->state)
-        return;
-    sim_replica_enter(replica, "runs `close`");
-    replica->release->test.close(replica->state);
+    if (replica->state && replica->release->test.close) {
+        sim_replica_enter(replica, "runs `close`");
+        replica->release->test.close(replica->state);
+    }
     replica->state = NULL;
     sim_bytes_free(&replica->snapshot);
     sim_bytes_free(&replica->reply);
@@ -106,6 +106,10 @@ void sim_replica_open(struct sim_host *host)
     sim_libc_begin_process(host);
     host->now.version = host->version;
     *replica = (struct sim_replica){.host = host, .release = &sim_user.releases[host->version - 1]};
+    if (!replica->release->test.open) {
+        replica->state = replica->release->log.arg;
+        return;
+    }
     sim_replica_enter(replica, "runs `open`");
     replica->state = replica->release->test.open();
     if (!replica->state)

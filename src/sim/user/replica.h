@@ -45,7 +45,8 @@ struct sim_bytes {
 struct sim_replica {
     struct sim_host *host;
     const struct sim_release *release;
-    void *state; /* the program's; NULL: it is closed */
+    void *state;     /* the program's; NULL: it is closed, or has none */
+    zmqnet_txn *txn; /* reads the records of a transactional log, while they are checked */
 
     uint64_t index;        /* of the last entry in the state */
     uint64_t loaded_index; /* the state after this entry came from `load` or from the disk; or 0 */

@@ -14,7 +14,7 @@
 #include "sim/user/log.h"
 
 #define STACK_BYTES (8u << 20) /* as a thread of glibc has */
-#define TEST_SIZE_0_3 ZN_SIZE_THROUGH(struct zmqnet_test, check)
+#define TEST_SIZE_0_4 ZN_SIZE_THROUGH(struct zmqnet_test, check_records)
 #define CALM_US ZN_SECOND
 
 static const char usage[] =
@@ -91,21 +91,29 @@ static const char *add_release(const struct zmqnet_test *given)
 {
     struct sim_release *release = &sim_user.releases[sim_user.releases_n++];
     struct zmqnet_test *test = &release->test;
-    if (zn_abi_copy_in(test, sizeof *test, given, TEST_SIZE_0_3) != 0)
+    if (zn_abi_copy_in(test, sizeof *test, given, TEST_SIZE_0_4) != 0)
         return ZN_ABI_PROBLEM;
     if (test->log) {
         if (zn_abi_copy_in(&release->log, sizeof release->log, test->log,
-                           ZN_RAFT_OPTIONS_SIZE_0_3) != 0)
+                           ZN_RAFT_OPTIONS_SIZE_0_4) != 0)
             return ZN_ABI_PROBLEM;
         test->log = &release->log;
     }
     sim_user.test = test;
-    if (!test->open || !test->close)
+    bool is_transactional = test->log && test->log->execute;
+    if (!test->open != !test->close || (!test->open && !is_transactional))
         return "`open` and `close` are needed";
+    if (is_transactional && (test->log->apply || test->log->save || test->log->save_begin ||
+                             test->log->sync || test->log->load || test->log->digest))
+        return "a `log` with `execute` has no `apply`, `save`, `save_begin`, `sync`, `load` or "
+               "`digest`";
+    if (test->check_records && !is_transactional)
+        return "`check_records` needs a `log` with `execute`";
     if (!test->log && !test->handler)
         return "`log` or `handler` is needed";
-    if (test->log && (!test->log->apply || !test->log->save || !test->log->load))
-        return "`log` needs `apply`, `save` and `load`";
+    if (test->log && !is_transactional &&
+        (!test->log->apply || !test->log->save || !test->log->load))
+        return "`log` needs either `execute`, or `apply`, `save` and `load`";
     if (test->log && test->log->sync && !test->log->save_begin)
         return "`sync` needs `save_begin`";
     return NULL;
@@ -127,6 +135,9 @@ static const char *take_test(const struct zmqnet_test *given)
         return "`handler` needs `message`";
     if (!sim_user.releases[0].test.log != !test->log)
         return "both releases need a `log`, or neither";
+    if (!sim_user.releases[0].log.execute !=
+        !sim_user.releases[sim_user.releases_n - 1].log.execute)
+        return "both releases need `execute`, or neither, because a log keeps its kind";
     if (sim_user_version_of(1) > sim_user_version_of(sim_user.releases_n))
         return "`previous` has a higher version";
     return NULL;
@@ -164,6 +175,7 @@ int zmqnet_test_main(int argc, char **argv, const struct zmqnet_test *test)
         .version_of = sim_user_version_of,
         .begin = begin,
         .open_log = sim_user.test->log ? sim_user_log_open : NULL,
+        .records = &sim_user_records_observer,
         .opened = opened,
         .handle = sim_user_handle,
         .work = sim_user_calls_main,

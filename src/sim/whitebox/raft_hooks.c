@@ -8,6 +8,7 @@
 #include <inttypes.h>
 
 #include "cluster/contact.h"
+#include "group/admission_driver.h"
 #include "group/internal.h"
 #include "log/internal.h"
 #include "log/shard.h"
@@ -421,6 +422,23 @@ int __wrap_zn_raft_propose(struct zn_raft *r, struct zn_raft_command *command)
     sim_verdict_count(SIM_PROGRESS_RAFT_PROPOSALS);
     if (rc == 0)
         check_time(watched, zn_raft_log_entry(&r->log, r->log.last).time_us);
+    return rc;
+}
+
+/* A round takes its time when it begins. */
+SIM_WRAP(zn_admission_driver_fill_round);
+void __wrap_zn_admission_driver_fill_round(struct zn_group *group)
+{
+    check_time(watch(group->raft), zn_raft_time_us(group->raft));
+    __real_zn_admission_driver_fill_round(group);
+}
+
+SIM_WRAP(zn_raft_propose_at);
+int __wrap_zn_raft_propose_at(struct zn_raft *r, struct zn_raft_command *command, uint64_t time_us)
+{
+    int rc = __real_zn_raft_propose_at(r, command, time_us);
+    sim_verdict_count(SIM_PROGRESS_RAFT_PROPOSALS);
+    sim_world.staged_n += rc == 0 && command->id.seq == 0;
     return rc;
 }
 

@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * whitebox/ has the parts of zmqnet-system-sim that look inside the library:
+ * whitebox/ has the parts of the simulator that look inside the library. libzmqnet-test has only
+ * the first one.
  *
+ *   record_hooks.c   shows the subject each state of a record store
  *   old_messages.c   repeats messages that have arrived before
  *   session_hooks.c  checks the client sessions against a model
  *   storage_hooks.c  what storage takes for durable is on the device

@@ -107,7 +107,7 @@ static int open_in_thread(void **state)
     const struct zn_applier_options options = {
         .calls = &owner.calls, .events = &events, .plan = plan_run, .ended = run_ended};
     zn_applier_open(&applier, &owner.actor, &options);
-    return zn_state_machine_open(&applier.machine, &owner.actor, ENTRIES_MAX, 1024);
+    return zn_state_machine_open(&applier.machine, &owner.actor, ENTRIES_MAX, 1024, NULL);
 }
 
 static int open_in_loop(void **state)
@@ -215,7 +215,8 @@ IN_LOOP_TEST(an_entry_that_cannot_be_applied_stays_in_the_queue_with_all_behind_
 
     /* The append is committed, so no later refusal may say that it was never applied. */
     assert_int_equal(first.n, 0);
-    zn_proposals_refused(&owner.calls, &(struct zn_propose_refused){owner.proposed->id, true, 1});
+    zn_proposals_refused(&owner.calls,
+                         &(struct zn_propose_refused){owner.proposed->id, ZN_REFUSAL_FULL, 1});
     owner.calls.view.state_error = ZMQNET_EAPPLY;
     take_turn();
     assert_true(zn_applier_turn(&applier));

@@ -30,7 +30,8 @@ static void elect(int leader)
 
 static void refuse_last(bool is_full)
 {
-    const struct zn_propose_refused refusal = {owner.proposed->id, is_full, 1};
+    const struct zn_propose_refused refusal = {owner.proposed->id,
+                                               is_full ? ZN_REFUSAL_FULL : ZN_REFUSAL_NOT_NOW, 1};
     zn_proposals_refused(&owner.calls, &refusal);
 }
 
@@ -366,7 +367,7 @@ CALLS_TEST(equal_queries_share_a_watch_once_their_read_index_is_applied)
     owner.options.query = answer_query;
     struct zn_callback_frame frame;
     zn_actor_enter_callback(&owner.actor, &frame);
-    assert_null(zn_watches_run(&owner.calls, chain, 5, 1));
+    assert_null(zn_watches_run(&owner.calls, chain, 5, 1, NULL));
     zn_actor_leave_callback(&frame);
     zn_watches_end_run(&owner.calls, chain);
     assert_int_equal(owner.polls_answered_n, 2);

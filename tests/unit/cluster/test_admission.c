@@ -36,7 +36,7 @@ static void append(uint64_t seq, uint64_t index)
 {
     assert_int_equal(zn_admission_judge(&queue, 0, NOW_US), ZN_ADMISSION_APPEND);
     assert_int_equal(zn_admission_head(&queue)->command->id.seq, seq);
-    zn_admission_pop(&queue, index);
+    zn_admission_pop(&queue, zn_admission_head(&queue), index);
 }
 
 TEST(a_retry_is_no_second_entry_until_the_first_is_applied)
@@ -95,10 +95,10 @@ TEST(the_queue_is_bounded_in_number_and_no_owner_has_it_all)
     for (owner = 2; owner < 20; owner++)
         n += fill(1);
     assert_int_equal(n, ZN_ADMISSION_ITEMS_MAX);
-    zn_admission_pop(&queue, 1);
+    zn_admission_pop(&queue, zn_admission_head(&queue), 1);
     assert_int_equal(fill(1), 1);
     for (uint64_t index = 2; index <= n + 1; index++)
-        zn_admission_pop(&queue, index);
+        zn_admission_pop(&queue, zn_admission_head(&queue), index);
     zn_admission_applied(&queue, UINT64_MAX);
     assert_int_equal(queue.unapplied_bytes, 0);
     zn_admission_close(&queue);

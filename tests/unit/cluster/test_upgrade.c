@@ -21,7 +21,8 @@ static void announce(const char *versions)
     static struct zn_replica replicas[N];
     roster = (struct zn_roster){.n = N, .replicas = replicas, .program = conf.program};
     for (int slot = 0; slot < N; slot++) {
-        const struct zn_program own = {"kv", (uint32_t)(versions[slot] - '0')}, other = {"sql", 9};
+        const struct zn_program own = {.name = "kv", .version = (uint32_t)(versions[slot] - '0')};
+        const struct zn_program other = {.name = "sql", .version = 9};
         conf.members[conf.n++] =
             (struct zn_raft_member){.id = 1 + (uint64_t)slot, .role = roles[slot]};
         roster.replicas[slot] =

@@ -130,7 +130,7 @@ static int check_snapshot(struct store *store, struct log *log)
         assert_int_equal(at, state_bytes);
         struct zn_raft_configuration conf;
         assert_true(zn_raft_configuration_decode(reader.members, &conf));
-        assert_true(zn_program_has_name(&conf.program, "kv") && conf.program.version == 2);
+        assert_true(strcmp(conf.program.name, "kv") == 0 && conf.program.version == 2);
         if (reader.header.of.index == log->files.metadata.origin.backup_index)
             assert_int_equal(conf.n, 0); /* a restore drops the members */
         else

@@ -107,7 +107,9 @@ static int restore(void)
     forge("backup");
     return zn_snapshot_restore(
         &s.log.files, path_of("raft/backup"),
-        &(struct zn_restorer){.log = "", .program = &(struct zn_program){"kv", 2}}, &s.fault);
+        &(struct zn_restorer){.log = "",
+                              .program = &(struct zn_program){.name = "kv", .version = 2}},
+        &s.fault);
 }
 
 static int install(void)

@@ -156,6 +156,7 @@ static void want_status(const Zmqnet__Wire__StatusView *v)
         want_text(v->logs[i]->leaderless, ZN_NAME_LIST_MAX);
         want_text(v->logs[i]->degraded, ZN_NAME_LIST_MAX);
         want_text(v->logs[i]->impaired, ZN_NAME_LIST_MAX);
+        want_text(v->logs[i]->problem, ZN_NAME_LIST_MAX);
     }
     for (size_t i = 0; i < v->n_peers; i++) {
         want_text(v->peers[i]->name, ZN_NAME_MAX);
@@ -303,6 +304,10 @@ static void fill_log(Zmqnet__Wire__LogView *to, const struct zmqnet_raft_status 
     to->throttled = s->throttled;
     to->one_disk = s->one_disk;
     to->yielded = s->yielded;
+    to->records = s->records;
+    to->records_bytes = s->records_bytes;
+    to->records_bytes_max = s->records_bytes_max;
+    to->problem = text(s->problem);
     to->snapshot_failures = s->snapshot_failures;
     to->snapshot_error = s->snapshot_error;
     to->snapshot_signal = s->snapshot_signal;
@@ -553,8 +558,8 @@ static struct {
     struct zmqnet_raft_status logs[ZN_RAFT_LOGS_MAX];
     struct zmqnet_raft_member members[ZN_RAFT_MEMBERS_MAX];
     zmqnet_status status;
-    char texts[3 + 4 * ZN_REPLICAS_MAX + ZN_STATUS_COUNTERS_MAX + 3 * ZN_RAFT_LOGS_MAX]
-              [ZN_ENDPOINT_MAX + 1];
+    char texts[3 + 4 * ZN_REPLICAS_MAX + ZN_STATUS_COUNTERS_MAX + 12 * ZN_RAFT_LOGS_MAX +
+               ZN_RAFT_MEMBERS_MAX][ZN_ENDPOINT_MAX + 1];
     size_t texts_n;
     uint8_t replies[ZN_REPLICAS_MAX * BODY_MAX];
     size_t replies_n;
@@ -563,6 +568,7 @@ static struct {
 /* Now and then at its limit, or not ASCII. */
 static const char *some_text(size_t max)
 {
+    assert_true(ours.texts_n < sizeof ours.texts / sizeof *ours.texts);
     char *s = ours.texts[ours.texts_n++];
     size_t n = one_in(3) ? 0 : one_in(8) ? max : below(max < 30 ? max : 30);
     for (size_t i = 0; i < n; i++)
@@ -668,6 +674,10 @@ static struct zmqnet_raft_status some_log(void)
         .throttled = number() % 2,
         .one_disk = number() % 2,
         .yielded = number() % 2,
+        .records = number(),
+        .records_bytes = number(),
+        .records_bytes_max = number(),
+        .problem = some_text(ZN_NAME_LIST_MAX),
         .snapshot_failures = (uint32_t)number(),
         .snapshot_error = (uint32_t)number(),
         .snapshot_signal = (uint32_t)number(),
