@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * No clock decides what `apply` does. The leader's monotonic clock only decides when it proposes to
- * expire a lock, and that entry names the renewal that has run out. If another renewal gets into
- * the log first, the expiry does nothing.
+ * Only the leader executes a request, so it may decide by its own monotonic clock whether a lock
+ * has expired. A reading of that clock means nothing at another replica. So each lock also has the
+ * term in which the reading was taken, and a later leader counts from the moment at which it began
+ * to lead.
  */
 #include "locks.h"
 
@@ -12,33 +13,28 @@
 #include <string.h>
 #include <time.h>
 
-#define LOCKS_MAX 256
 #define LINE_MAX_BYTES 128
-#define EXPIRE_AGAIN_MS 1000
 #define JOB_PERIOD_MS 1000
+
+/* The records are "lock/NAME", with a struct lock, and "jobs", with a number. */
+#define LOCK_PREFIX "lock/"
+#define JOBS_KEY "jobs"
 
 struct token {
     uint64_t term, index;
 };
 
-/* All zero: the slot is free. */
 struct lock {
-    char name[LOCKS_NAME_MAX];
     struct token token;
-    uint64_t renewed_index; /* of the entry with which the time to live began */
     uint64_t ttl_ms;
+    uint64_t renewed_term, renewed_ms; /* when the time to live began */
 };
 
+/* Nothing in here is replicated. */
 struct locks {
-    struct {
-        struct lock locks[LOCKS_MAX];
-        uint64_t jobs_accepted;
-    } replicated;
-
-    /* Of this replica alone, and by its own clock. */
-    uint64_t expires_ms[LOCKS_MAX];
+    _Atomic uint64_t term; /* in which this replica leads, or 0. locks_tick() reads it, too */
+    uint64_t leading_since_ms;
     uint64_t job_due_ms;
-    _Atomic uint64_t term; /* in which it leads, or 0. locks_tick() reads it, too */
     zmqnet_raft *raft;
     locks_job *job;
     void *job_arg;
@@ -47,15 +43,15 @@ struct locks {
 
 struct locks *locks_new(locks_job *job, void *job_arg)
 {
-    struct locks *table = calloc(1, sizeof *table);
-    if (!table)
+    struct locks *service = calloc(1, sizeof *service);
+    if (!service)
         return NULL;
-    table->job = job;
-    table->job_arg = job_arg;
-    return table;
+    service->job = job;
+    service->job_arg = job_arg;
+    return service;
 }
 
-void locks_attach(struct locks *table, zmqnet_raft *raft) { table->raft = raft; }
+void locks_attach(struct locks *service, zmqnet_raft *raft) { service->raft = raft; }
 
 static uint64_t now_ms(void)
 {
@@ -64,84 +60,124 @@ static uint64_t now_ms(void)
     return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
 }
 
-/* ---- entries and queries ---- */
+/* ---- records ---- */
 
-/* The name "" finds a free slot. NULL: there is none. */
-static struct lock *find(struct locks *table, const char *name)
+struct key {
+    char text[sizeof LOCK_PREFIX + LOCKS_NAME_MAX];
+};
+
+static struct key key_of(const char *name)
 {
-    for (size_t i = 0; i < LOCKS_MAX; i++)
-        if (strcmp(table->replicated.locks[i].name, name) == 0)
-            return &table->replicated.locks[i];
-    return NULL;
+    struct key key;
+    snprintf(key.text, sizeof key.text, LOCK_PREFIX "%s", name);
+    return key;
 }
 
-static void renew(struct locks *table, struct lock *lock, uint64_t index)
+/* Copies the value, because the store does not align it. Returns false if there is no such
+ * record. */
+static bool get(zmqnet_txn *txn, const char *key, void *value, size_t bytes)
 {
-    lock->renewed_index = index;
-    table->expires_ms[lock - table->replicated.locks] = now_ms() + lock->ttl_ms;
+    struct zmqnet_record record;
+    if (!zmqnet_txn_get(txn, key, strlen(key), &record))
+        return false;
+    memcpy(value, record.value, bytes);
+    return true;
 }
 
-static int reply_with_token(struct locks *table, const struct lock *lock)
+/* If a write fails, the library aborts the transaction. */
+static void put(zmqnet_txn *txn, const char *key, const void *value, size_t bytes)
 {
-    snprintf(table->reply, sizeof table->reply, "%" PRIu64 ".%" PRIu64, lock->token.term,
-             lock->token.index);
+    zmqnet_txn_put(txn, key, strlen(key), value, bytes);
+}
+
+/* ---- requests ---- */
+
+/* Nobody could renew while there was no leader, so a new leader gives each lock its whole time. */
+static bool has_expired(const struct locks *service, const struct lock *lock)
+{
+    uint64_t since_ms =
+        lock->renewed_term == service->term ? lock->renewed_ms : service->leading_since_ms;
+    return service->term != 0 && now_ms() > since_ms + lock->ttl_ms;
+}
+
+static int renew(zmqnet_txn *txn, const char *key, struct lock lock, uint64_t term)
+{
+    lock.renewed_term = term;
+    lock.renewed_ms = now_ms();
+    put(txn, key, &lock, sizeof lock);
     return LOCKS_OK;
 }
 
-static int acquire(struct locks *table, const char *name, uint64_t ttl_ms,
-                   const struct zmqnet_entry *entry)
+static void reply_with_token(struct locks *service, struct token token)
+{
+    snprintf(service->reply, sizeof service->reply, "%" PRIu64 ".%" PRIu64, token.term,
+             token.index);
+}
+
+static int acquire(struct locks *service, zmqnet_txn *txn, const char *key, uint64_t ttl_ms,
+                   const struct zmqnet_request *request)
 {
     if (ttl_ms == 0 || ttl_ms > LOCKS_TTL_MAX_MS)
         return LOCKS_INVALID;
-    if (find(table, name))
+    if (zmqnet_txn_get(txn, key, strlen(key), NULL))
         return LOCKS_HELD;
-    struct lock *lock = find(table, "");
-    if (!lock)
-        return LOCKS_FULL;
-    snprintf(lock->name, sizeof lock->name, "%s", name);
-    lock->token = (struct token){entry->term, entry->index};
-    lock->ttl_ms = ttl_ms;
-    renew(table, lock, entry->index);
-    return reply_with_token(table, lock);
+    const struct lock lock = {.token = {request->term, request->index}, .ttl_ms = ttl_ms};
+    reply_with_token(service, lock.token);
+    return renew(txn, key, lock, request->term);
 }
 
-static int expire(struct lock *lock, uint64_t renewed_index)
+static int release(zmqnet_txn *txn, const char *key)
 {
-    if (!lock || lock->renewed_index != renewed_index)
-        return LOCKS_NOT_HELD;
-    *lock = (struct lock){0};
+    zmqnet_txn_delete(txn, key, strlen(key));
     return LOCKS_OK;
 }
 
-static bool is_held_with(const struct lock *lock, struct token token)
+/* The lock may have been renewed since the leader asked for this. */
+static int expire(const struct locks *service, zmqnet_txn *txn, const char *key)
 {
-    return lock && lock->token.term == token.term && lock->token.index == token.index;
+    struct lock lock;
+    if (!get(txn, key, &lock, sizeof lock))
+        return LOCKS_NOT_HELD;
+    return has_expired(service, &lock) ? release(txn, key) : LOCKS_HELD;
 }
 
-static int run_command(struct locks *table, const char *line, const struct zmqnet_entry *entry)
+static int work(struct locks *service, zmqnet_txn *txn)
+{
+    uint64_t jobs_n = 0;
+    get(txn, JOBS_KEY, &jobs_n, sizeof jobs_n);
+    jobs_n++;
+    put(txn, JOBS_KEY, &jobs_n, sizeof jobs_n);
+    snprintf(service->reply, sizeof service->reply, "%" PRIu64, jobs_n);
+    return LOCKS_OK;
+}
+
+static bool is_same_token(struct token a, struct token b)
+{
+    return a.term == b.term && a.index == b.index;
+}
+
+static int run_command(struct locks *service, zmqnet_txn *txn, const char *line,
+                       const struct zmqnet_request *request)
 {
     char name[LOCKS_NAME_MAX], verb[8];
-    uint64_t number;
+    uint64_t ttl_ms;
     struct token token;
-    if (sscanf(line, "acquire %31s %" SCNu64, name, &number) == 2)
-        return acquire(table, name, number, entry);
-    if (sscanf(line, "expire %31s %" SCNu64, name, &number) == 2)
-        return expire(find(table, name), number);
+    if (sscanf(line, "acquire %31s %" SCNu64, name, &ttl_ms) == 2)
+        return acquire(service, txn, key_of(name).text, ttl_ms, request);
+    if (sscanf(line, "expire %31s", name) == 1)
+        return expire(service, txn, key_of(name).text);
     if (sscanf(line, "%7s %31s %" SCNu64 ".%" SCNu64, verb, name, &token.term, &token.index) != 4)
         return LOCKS_INVALID;
 
-    struct lock *lock = find(table, name);
-    if (!is_held_with(lock, token))
+    const struct key key = key_of(name);
+    struct lock lock;
+    if (!get(txn, key.text, &lock, sizeof lock) || !is_same_token(lock.token, token))
         return LOCKS_NOT_HELD;
     if (strcmp(verb, "renew") == 0)
-        renew(table, lock, entry->index);
-    else if (strcmp(verb, "release") == 0)
-        *lock = (struct lock){0};
-    else if (strcmp(verb, "work") == 0)
-        snprintf(table->reply, sizeof table->reply, "%" PRIu64, ++table->replicated.jobs_accepted);
-    else
-        return LOCKS_INVALID;
-    return LOCKS_OK;
+        return renew(txn, key.text, lock, request->term);
+    if (strcmp(verb, "release") == 0)
+        return release(txn, key.text);
+    return strcmp(verb, "work") == 0 ? work(service, txn) : LOCKS_INVALID;
 }
 
 /* A body that is too long counts as empty. */
@@ -152,117 +188,92 @@ static void copy_line(char line[LINE_MAX_BYTES], const void *body, size_t body_b
         memcpy(line, body, body_bytes);
 }
 
-static int apply(const struct zmqnet_entry *entry, const void **reply, size_t *reply_bytes,
-                 void *arg)
+static int execute(const struct zmqnet_request *request, zmqnet_txn *txn, const void **reply,
+                   size_t *reply_bytes, void *arg)
 {
-    struct locks *table = arg;
+    struct locks *service = arg;
     char line[LINE_MAX_BYTES];
-    copy_line(line, entry->body, entry->body_bytes);
-    table->reply[0] = '\0';
-    int code = run_command(table, line, entry);
-    *reply = table->reply;
-    *reply_bytes = strlen(table->reply);
+    copy_line(line, request->body, request->body_bytes);
+    service->reply[0] = '\0';
+    int code = run_command(service, txn, line, request);
+    *reply = service->reply;
+    *reply_bytes = strlen(service->reply);
     return code;
 }
 
 static int query(const struct zmqnet_query *asked, const void **reply, size_t *reply_bytes,
                  void *arg)
 {
-    struct locks *table = arg;
+    struct locks *service = arg;
     char line[LINE_MAX_BYTES], name[LOCKS_NAME_MAX];
+    struct lock lock;
     copy_line(line, asked->body, asked->body_bytes);
     if (sscanf(line, "holder %31s", name) != 1)
         return LOCKS_INVALID;
-    const struct lock *lock = find(table, name);
-    if (!lock)
+    if (!get(asked->txn, key_of(name).text, &lock, sizeof lock))
         return LOCKS_NOT_HELD;
-    int code = reply_with_token(table, lock);
-    *reply = table->reply;
-    *reply_bytes = strlen(table->reply);
-    return code;
+    reply_with_token(service, lock.token);
+    *reply = service->reply;
+    *reply_bytes = strlen(service->reply);
+    return LOCKS_OK;
 }
 
 /* ---- the leader ---- */
 
-static void restart_timers(struct locks *table)
-{
-    for (size_t i = 0; i < LOCKS_MAX; i++)
-        table->expires_ms[i] = now_ms() + table->replicated.locks[i].ttl_ms;
-}
-
-/* Nobody could renew while there was no leader, so each lock gets its whole time again. */
 static void on_leadership(uint64_t term, void *arg)
 {
-    struct locks *table = arg;
-    table->term = term;
-    restart_timers(table);
+    struct locks *service = arg;
+    service->term = term;
+    service->leading_since_ms = now_ms();
 }
 
-/* A lock that is still there after EXPIRE_AGAIN_MS gets another entry, whatever the reason. */
+/* A lock that is still there at the next tick gets another request, whatever the reason. */
 static void ignore_result(const zmqnet_result *result, void *arg)
 {
     (void)result;
     (void)arg;
 }
 
-static void propose_expiries(struct locks *table, uint64_t now)
+static void request_expiries(struct locks *service, zmqnet_txn *txn)
 {
-    for (size_t i = 0; i < LOCKS_MAX; i++) {
-        const struct lock *lock = &table->replicated.locks[i];
+    const size_t prefix_bytes = strlen(LOCK_PREFIX);
+    const struct zmqnet_key_range all = {.prefix = LOCK_PREFIX, .prefix_bytes = prefix_bytes};
+    for (struct zmqnet_record record = {0}; zmqnet_txn_next(txn, &all, &record);) {
+        struct lock lock;
         char line[LINE_MAX_BYTES];
-        if (lock->name[0] == '\0' || now <= table->expires_ms[i])
+        memcpy(&lock, record.value, sizeof lock);
+        if (!has_expired(service, &lock))
             continue;
-        snprintf(line, sizeof line, "expire %s %" PRIu64, lock->name, lock->renewed_index);
-        if (zmqnet_raft_append_async(table->raft, line, strlen(line), NULL, ignore_result, NULL) ==
-            0)
-            table->expires_ms[i] = now + EXPIRE_AGAIN_MS;
+        snprintf(line, sizeof line, "expire %.*s", (int)(record.key_bytes - prefix_bytes),
+                 (const char *)record.key + prefix_bytes);
+        (void)!zmqnet_raft_append_async(service->raft, line, strlen(line), NULL, ignore_result,
+                                        NULL);
     }
 }
 
 static void do_leader_duties(int status, void *arg)
 {
-    struct locks *table = arg;
-    uint64_t now = now_ms();
-    if (status != 0 || table->term == 0)
+    struct locks *service = arg;
+    if (status != 0 || service->term == 0)
         return;
-    propose_expiries(table, now);
-    if (now >= table->job_due_ms) {
-        table->job_due_ms = now + JOB_PERIOD_MS;
-        table->job(table->term, table->job_arg);
+    request_expiries(service, zmqnet_raft_txn(service->raft));
+    if (now_ms() >= service->job_due_ms) {
+        service->job_due_ms = now_ms() + JOB_PERIOD_MS;
+        service->job(service->term, service->job_arg);
     }
 }
 
-/* A read runs as a callback of the log, in order with `apply`: so the table needs no mutex. If it
- * is not accepted, the next tick tries again. */
-void locks_tick(struct locks *table)
+/* A read runs as a callback of the log, so it may use the records, and needs no mutex. If it is not
+ * accepted, the next tick tries again. */
+void locks_tick(struct locks *service)
 {
-    if (table->term != 0)
-        (void)!zmqnet_raft_read_async(table->raft, NULL, do_leader_duties, table);
-}
-
-/* ---- snapshots ---- */
-
-static int save(FILE *to, void *arg)
-{
-    const struct locks *table = arg;
-    return fwrite(&table->replicated, sizeof table->replicated, 1, to) == 1 ? 0 : -1;
-}
-
-static int load(FILE *from, const struct zmqnet_snapshot *snapshot, void *arg)
-{
-    struct locks *table = arg;
-    (void)snapshot;
-    if (fread(&table->replicated, sizeof table->replicated, 1, from) != 1)
-        return -1;
-    restart_timers(table);
-    return 0;
+    if (service->term != 0)
+        (void)!zmqnet_raft_read_async(service->raft, NULL, do_leader_duties, service);
 }
 
 const struct zmqnet_raft_options locks_callbacks = {
     .program = "locks",
-    .apply = apply,
+    .execute = execute,
     .query = query,
-    .save = save,
-    .load = load,
     .on_leadership = on_leadership,
 };

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * The lock service in the simulator (docs/guides/testing.md). Beside the replicas, an observer
- * follows the replies, and knows the true time.
+ * The lock service in the simulator (docs/guides/testing.md). An observer follows the replies, and
+ * knows the true time. It keeps what it knows of each lock in the store, inside the service's
+ * transaction. So its knowledge is rolled back whenever that transaction is.
  */
 #include <inttypes.h>
 #include <stdlib.h>
@@ -18,13 +19,14 @@ struct token {
     uint64_t term, index;
 };
 
+struct observed_lock {
+    bool is_held;
+    struct token token, previous;
+    uint64_t ttl_us, renewed_us;
+};
+
 static struct {
-    uint64_t index; /* of the last entry that any replica has applied */
-    struct observed_lock {
-        bool is_held;
-        struct token token, previous;
-        uint64_t ttl_us, renewed_us;
-    } locks[NAMES];
+    struct observed_lock hints[NAMES]; /* as last executed; only to choose tokens for requests */
     uint64_t job_term;
     uintptr_t job_process;
     const char *wrong;
@@ -41,14 +43,19 @@ static void require(bool holds, const char *wrong)
         observer.wrong = wrong;
 }
 
-/* An entry that has succeeded. */
-static void observe(const char *line, const char *reply)
+/* A request that has succeeded. */
+static void observe(zmqnet_txn *txn, const char *line, const char *reply)
 {
     char verb[8];
     unsigned name;
     struct token token = {0}; /* or the time to live, in `term` */
     sscanf(line, "%7s n%u %" SCNu64 ".%" SCNu64, verb, &name, &token.term, &token.index);
-    struct observed_lock *lock = &observer.locks[name];
+    const char key[] = {'~', (char)name};
+    struct observed_lock *lock = &observer.hints[name];
+    struct zmqnet_record record;
+    *lock = (struct observed_lock){0};
+    if (zmqnet_txn_get(txn, key, sizeof key, &record))
+        memcpy(lock, record.value, sizeof *lock);
     uint64_t now_us = zmqnet_test_now_us();
 
     if (strcmp(verb, "acquire") == 0) {
@@ -70,20 +77,18 @@ static void observe(const char *line, const char *reply)
             lock->renewed_us = now_us;
         lock->is_held = strcmp(verb, "release") != 0;
     }
+    zmqnet_txn_put(txn, key, sizeof key, lock, sizeof *lock);
 }
 
-static int apply(const struct zmqnet_entry *entry, const void **reply, size_t *reply_bytes,
-                 void *table)
+static int execute(const struct zmqnet_request *request, zmqnet_txn *txn, const void **reply,
+                   size_t *reply_bytes, void *service)
 {
     char line[128], text[128];
-    int code = locks_callbacks.apply(entry, reply, reply_bytes, table);
-    if (entry->index <= observer.index)
-        return code;
-    observer.index = entry->index;
-    snprintf(line, sizeof line, "%.*s", (int)entry->body_bytes, (const char *)entry->body);
+    int code = locks_callbacks.execute(request, txn, reply, reply_bytes, service);
+    snprintf(line, sizeof line, "%.*s", (int)request->body_bytes, (const char *)request->body);
     snprintf(text, sizeof text, "%.*s", (int)*reply_bytes, (const char *)*reply);
     if (code == LOCKS_OK)
-        observe(line, text);
+        observe(txn, line, text);
     return code;
 }
 
@@ -99,32 +104,32 @@ static void job(uint64_t term, void *process)
     observer.job_process = (uintptr_t)process;
 }
 
-static const char *invariant(void *table)
+static const char *invariant(void *service)
 {
-    (void)table;
+    (void)service;
     return observer.wrong;
 }
 
-static void *open_table(void)
+static void *open_service(void)
 {
     static uintptr_t processes;
     return locks_new(job, (void *)++processes);
 }
 
-static void start(void *table, zmqnet_node *node, zmqnet_raft *raft)
+static void start(void *service, zmqnet_node *node, zmqnet_raft *raft)
 {
     (void)node;
-    locks_attach(table, raft);
+    locks_attach(service, raft);
 }
 
-static void tick(void *table) { locks_tick(table); }
+static void tick(void *service) { locks_tick(service); }
 
 /* From the holder of a lock, or from one that has lost it without noticing. */
 static size_t random_entry(char *body, size_t capacity)
 {
     static const char *const verbs[] = {"work", "work", "work", "renew", "renew", "release"};
     unsigned name = zmqnet_test_random(NAMES);
-    const struct observed_lock *lock = &observer.locks[name];
+    const struct observed_lock *lock = &observer.hints[name];
     const struct token token = zmqnet_test_random(3) == 0 ? lock->previous : lock->token;
     if (zmqnet_test_random(3) == 0)
         return (size_t)snprintf(body, capacity, "acquire n%u %u", name,
@@ -142,9 +147,9 @@ static size_t random_query(char *body, size_t capacity)
 int main(int argc, char **argv)
 {
     struct zmqnet_raft_options log = locks_callbacks;
-    log.apply = apply;
+    log.execute = execute;
     const struct zmqnet_test test = {
-        .open = open_table,
+        .open = open_service,
         .start = start,
         .tick = tick,
         .close = free,
