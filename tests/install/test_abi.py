@@ -29,8 +29,8 @@ def build_grown_library(directory):
         return output
     with concurrent.futures.ThreadPoolExecutor(2) as pool:
         objects = list(pool.map(compile_one, sources))
-    subprocess.run(["cc", "-shared", "-pthread", f"-Wl,-soname,libzmqnet.so.2,--version-script={src / 'zmqnet.map'}",
-                    *objects, "-lcrypto", "-ljansson", "-lsodium", "-o", directory / "libzmqnet.so.2"], check=True)
+    subprocess.run(["cc", "-shared", "-pthread", f"-Wl,-soname,libzmqnet.so.3,--version-script={src / 'zmqnet.map'}",
+                    *objects, "-lcrypto", "-ljansson", "-lsodium", "-o", directory / "libzmqnet.so.3"], check=True)
 
 
 @pytest.mark.parametrize("grown", [False, pytest.param(True, marks=[pytest.mark.slow, pytest.mark.limit(300)])],

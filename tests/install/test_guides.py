@@ -13,7 +13,7 @@ from test_install import Installed, pytestmark, run  # noqa: F401 - the skip is 
 from support import env, netns
 from support.pages import Reader, blocks
 
-C_SERVICE = ("tutorials/c.md", "The state machine", "Snapshots", "The replica", "A client", "Run it")
+C_SERVICE = ("guides/state-machine-c.md", "The state machine", "Snapshots", "The replica", "A client", "Run it")
 
 
 @pytest.fixture(name="environment", scope="module")
@@ -46,6 +46,12 @@ def _reader(environment, tmp_path):
 def test_tutorial(reader, tutorial):
     with reader:
         reader.follow(f"tutorials/{tutorial}.md")
+
+
+@pytest.mark.limit(120)
+def test_state_machine_in_c(reader):
+    with reader:
+        reader.follow("guides/state-machine-c.md")
 
 
 @pytest.mark.slow
@@ -133,7 +139,7 @@ def test_guide_with_the_service_in_c(reader, guide):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("language, page", [
-    ("C", "tutorials/c.md"),
+    ("C", "guides/state-machine-c.md"),
     ("Python", "guides/state-machine-python.md"),
     ("Node.js", "guides/state-machine-node.md"),
 ])
@@ -207,6 +213,16 @@ AROUND_FRAGMENTS = {
         int load(FILE *from, const struct zmqnet_snapshot *snapshot, void *arg);
         {}
         int append(zmqnet_node *node, const char *entry, zmqnet_result *result) { int rc; {} return rc; }""",
+    "transactions": """
+        #include <string.h>
+        #include <zmqnet_test.h>
+        enum { QUEUE_IS_EMPTY = 1 };
+        zmqnet_raft *raft;
+        int pay(zmqnet_txn *txn);
+        int execute(const struct zmqnet_request *request, zmqnet_txn *txn, const void **reply, size_t *reply_bytes, void *arg);
+        int query(const struct zmqnet_query *query, const void **reply, size_t *reply_bytes, void *arg);
+        zmqnet_test_generator random_request;
+        {} {} {} {} {}""",
     "several-logs": """
         struct { zmqnet_raft *raft; } users, paris;
         int apply(const struct zmqnet_entry *entry, const void **reply, size_t *reply_bytes, void *arg);

@@ -30,7 +30,7 @@ class Installed:
                        env={**os.environ, "DESTDIR": str(destdir)})
         self.files = [p for p in destdir.rglob("*") if not p.is_dir()]
         self.pc = self.only("zmqnet.pc")
-        self.lib = self.only("libzmqnet.so.2").parent
+        self.lib = self.only("libzmqnet.so.3").parent
         self.prefix = self.only("zmqnet.h").parents[1]
 
     def only(self, name):
@@ -51,10 +51,10 @@ def _installed(tmp_path_factory):
     return Installed(tmp_path_factory.mktemp("destdir"))
 
 
-HEADERS = {"libzmqnet.so.2": ("zmqnet.h", "zmqnet_raft.h"), "libzmqnet-http.so.2": ("zmqnet_http.h",)}
+HEADERS = {"libzmqnet.so.3": ("zmqnet.h", "zmqnet_raft.h", "zmqnet_txn.h"), "libzmqnet-http.so.3": ("zmqnet_http.h",)}
 
 
-def header(library="libzmqnet.so.2"):
+def header(library="libzmqnet.so.3"):
     text = "".join((env.ROOT / "include" / name).read_text() for name in HEADERS[library])
     return re.sub(r"/\*.*?\*/", "", text, flags=re.S)
 
@@ -103,7 +103,7 @@ def test_service_keeps_a_replicated_log(installed, tmp_path):
 
 def test_libraries_are_installed(installed):
     assert installed.only("libzmqnet.a").stat().st_size > 0
-    assert os.readlink(installed.lib / "libzmqnet.so") == "libzmqnet.so.2"
+    assert os.readlink(installed.lib / "libzmqnet.so") == "libzmqnet.so.3"
 
 
 @pytest.mark.parametrize("library", HEADERS)
@@ -154,10 +154,10 @@ def test_bill_of_materials_has_every_library(installed):
     assert {part["name"].removeprefix("lib") for part in parts} == {"xxhash", *loaded} - {"c"}
 
 
-@pytest.mark.parametrize("path", ["bin/zmqnet", "lib/libzmqnet.so.2"])
+@pytest.mark.parametrize("path", ["bin/zmqnet", "lib/libzmqnet.so.3"])
 def test_programs_are_hardened(installed, path):
     """As Debian builds its packages: what a fault of ours lets somebody write does not run."""
-    program = installed.lib / "libzmqnet.so.2" if path.startswith("lib") else installed.prefix / path
+    program = installed.lib / "libzmqnet.so.3" if path.startswith("lib") else installed.prefix / path
     read = run("readelf", "--wide", "--file-header", "--program-headers", "--dynamic", "--dyn-syms", program)
     assert "DYN (" in read, "position-independent"
     assert "GNU_RELRO" in read and re.search(r"FLAGS.*\bNOW\b", read), "full RELRO"
@@ -177,7 +177,7 @@ def test_header_is_self_contained(installed, compiler, name):
 def test_versions_agree(installed):
     of_header = re.search(r'#define ZMQNET_VERSION "([^"]+)"', header()).group(1)
     assert installed.pkg_config("--modversion") == [of_header]
-    assert (installed.lib / "libzmqnet.so.2").resolve().name == f"libzmqnet.so.{of_header.split('-')[0]}"
+    assert (installed.lib / "libzmqnet.so.3").resolve().name == f"libzmqnet.so.{of_header.split('-')[0]}"
     assert of_header in run(installed.prefix / "bin" / "zmqnet", "version")
     for path, line, dev in (("clients/python/pyproject.toml", 'version = "{}"', ".dev0"),
                             ("clients/node/package.json", '"version": "{}"', "-dev"),
@@ -195,7 +195,7 @@ def test_example_builds_with_the_installed_library(installed, tmp_path, example,
     run("cc", "-std=gnu11", *env.warnings(), env.ROOT / "examples" / example,
         "-o", tmp_path / "example", *flags)
     needed = run("objdump", "-p", tmp_path / "example")
-    assert ("libzmqnet.so.2" in needed) == (not static)
+    assert ("libzmqnet.so.3" in needed) == (not static)
 
 
 def check_consumers(directory, **kwargs):
@@ -281,7 +281,7 @@ def test_the_test_library_takes_the_place_of_the_real_one(installed, tmp_path):
     def exports(library):
         listed = run("nm", "-D", "--defined-only", installed.lib / library)
         return {line.split()[2].split("@")[0] for line in listed.splitlines()} - {"_init", "_fini"}
-    assert exports("libzmqnet-test.so.2") == exports("libzmqnet.so.2") | {
+    assert exports("libzmqnet-test.so.3") == exports("libzmqnet.so.3") | {
         "zmqnet_test_main", "zmqnet_test_random", "zmqnet_test_now_us", "zmqnet_test_data_dir",
         "clock_gettime", "gettimeofday", "time", "getpid", "gethostname", "uname"}
     run("cc", env.ROOT / "examples" / "tally.c", "-o", "test", "-Wl,--no-as-needed",

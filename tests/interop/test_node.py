@@ -74,7 +74,7 @@ CALLS = {
     "status_heard": "heard", "status_log": "logs", "status_step": "steps", "raft_status_member": "members",
     "raft_open": "state", "raft_close": "close", "raft_append_async": "append", "raft_submit_async": "append",
     "raft_query_async": "read", "raft_answer": "query", "raft_read_async": "barrier",
-    "raft_snapshot": "snapshot",
+    "raft_snapshot": "snapshot", "raft_set_problem": "setProblem",
     "raft_status_get": "logStatus", "raft_timings_get": "timings", "raft_transfer_leadership": "transferLeadership",
     "http_open": "http", "http_close": "close", "http_ready": "setReady", "http_number": "number",
     "http_log": "logLine", "raft_backup_until": "backup", "raft_save_version": "save",
@@ -104,6 +104,8 @@ LEFT_OUT = {
     "an EventEmitter takes any number of listeners": ["observe", "observer.*"],
     "JavaScript has it at hand": ["open", "node_name", "peers_find"],
     "a promise or a method stands for it": ["receipt.follows", "message.token", "query.token"],
+    "only C programs have transactional logs so far": [
+        "raft_options.execute", "raft_options.records_bytes_max", "raft_txn", "query.txn", r"request\..*"],
     "it is part of a string": ["id.*", "retry_token.*", "diag.*"],
 }
 
@@ -229,6 +231,11 @@ for (const log of ["jobs", "own"]) {
     await until(() => replica.logStatus(log).snapshotIndex >= index);
     await replica.transferLeadership(log);
 }
+const problems = async () => (await replica.status()).logs.map((log) => log.problem);
+replica.setProblem("the migration has failed", "own");
+assert.deepEqual(await problems(), ["", "the migration has failed"]);
+replica.setProblem("", "own");
+assert.deepEqual(await problems(), ["", ""]);
 assert.equal(String((await client().append("x", { log: "jobs" })).reply), "jobs");
 await assert.rejects(client().append("x", { log: "own" }), { kind: "ENOLOG" });
 assert.throws(() => replica.logStatus(), { kind: "ENOLOG" });

@@ -372,6 +372,15 @@ with replica(state=Held()) as alpha:
     until(lambda: alpha.log_status().snapshot_index >= index)""")
 
 
+def test_a_program_reports_a_problem():
+    alone(HELD + """
+goes_on.set()
+with replica(state=Held()) as alpha:
+    for text in "the migration has failed", "":
+        alpha.set_problem(text)
+        assert alpha.status().logs[""].problem == text""")
+
+
 @pytest.mark.slow
 def test_a_call_with_time_left_is_not_full():
     """The library turns reads away while an entry takes more than two seconds."""

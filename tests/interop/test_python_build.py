@@ -42,10 +42,10 @@ def test_a_wheel_carries_our_libraries_and_no_others(wheel, tmp_path):
     assert "-py3-none-linux_" in wheel.name
     zipfile.ZipFile(wheel).extractall(tmp_path)
     assert sorted(path.name for path in tmp_path.rglob("*.so*")) == [
-        "libzmqnet-http.so.2", "libzmqnet-test.so.2", "libzmqnet.so.2"]
+        "libzmqnet-http.so.3", "libzmqnet-test.so.3", "libzmqnet.so.3"]
     maps = run("import zmqnet; zmqnet._library.http(); print(open('/proc/self/maps').read())", tmp_path)
     assert {line.split(maxsplit=5)[5] for line in maps.splitlines() if "libzmqnet" in line} == {
-        f"{tmp_path}/zmqnet/lib/libzmqnet{name}.so.2" for name in ("", "-http")}
+        f"{tmp_path}/zmqnet/lib/libzmqnet{name}.so.3" for name in ("", "-http")}
 
 
 @pytest.mark.slow

@@ -83,6 +83,7 @@ COUNTERPARTS = {
     "Replica.read_local": "raft_read",
     "Replica.read_local_async": "raft_read_async",
     "Replica.snapshot": "raft_snapshot",
+    "Replica.set_problem": "raft_set_problem",
     "Replica.log_status": "raft_status_get",
     "Replica.timings": "raft_timings_get",
     "Replica.set_ready": "http_ready",
@@ -115,6 +116,7 @@ COUNTERPARTS = {
 # The package's README.md says the same to users.
 LEFT_OUT = {
     "raft_options.apply_in_loop": "the node's loop must not wait for the GIL",
+    "raft_options.execute raft_options.records_bytes_max raft_txn": "only C programs have transactional logs so far",
     "observe observer.logger observer.log_level observer.on_event observer.on_close":
         "for C libraries; the HTTP server is the one observer, and a program has `on_event` and `logging`",
 }
@@ -135,7 +137,7 @@ RECORDS = {
     "step": ("Step", ""),
     "status": ("Status", ""),
     "entry": ("Entry", ""),
-    "query": ("Query", "body= token="),  # it is the body
+    "query": ("Query", "body= token= txn="),  # it is the body
     "snapshot": ("Snapshot", ""),
     "shard": ("Shard", "raft= has_left="),  # its name leads to the log; `drop` is told
     "raft_event": ("LogEvent", ""),
@@ -224,7 +226,7 @@ for name, value in {**vars(lib), "Test": zmqnet._simulation.Test}.items():
     # A member in the padding at the end would change no size.
     for struct, members in public.structs().items():
         known = re.findall(rf"_Static_assert\(offsetof\(struct {struct}, (\w+)\)", lines)
-        assert known == members or struct == "zmqnet_observer", struct
+        assert known == members or struct in ("zmqnet_observer", "zmqnet_request"), struct
 
 
 def test_every_public_function_has_a_docstring():
@@ -238,7 +240,7 @@ for module in zmqnet, zmqnet.testing:
 
 def test_the_loader_refuses_an_older_library(tmp_path):
     version = re.search(r'#define ZMQNET_VERSION "([\d.]+)', (env.ROOT / "include/zmqnet.h").read_text())[1]
-    subprocess.run(["cc", "-shared", "-fPIC", "-xc", "-", "-o", tmp_path / "libzmqnet.so.2"], check=True,
+    subprocess.run(["cc", "-shared", "-fPIC", "-xc", "-", "-o", tmp_path / "libzmqnet.so.3"], check=True,
                    input=b'const char *zmqnet_version(void) { return "0.1.10"; }')
     done = subprocess.run([sys.executable, "-c", "import zmqnet"], capture_output=True, text=True,
                           env=env.clean(python.ENVIRONMENT | {"LD_LIBRARY_PATH": str(tmp_path)}))

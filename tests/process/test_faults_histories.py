@@ -2,7 +2,7 @@
 """What clients of the key-value store saw during faults of replicas, links and disks is linearizable.
 
 `make faults` checks 200 histories. Each has a fault that is drawn by its number, and the next fault begins while the
-replicas still recover from the one before.
+replicas still recover from the one before. It checks as many with a transactional program that is not deterministic.
 """
 
 import math
@@ -200,15 +200,19 @@ CASES = [[(number, random.Random(f"fault {number}").choice(FAULTS)) for number i
 
 @pytest.mark.limit(300 if FULL else 60)
 @pytest.mark.parametrize("case", CASES, ids=lambda case: f"from_{case[0][0]}")
-def test_histories(case):
+@pytest.mark.parametrize("program", ["apply", "execute"])
+def test_histories(case, program):
     with ProxiedMesh(run=0) as mesh:
+        if program == "execute":
+            kv.use_transactions(mesh)
+            case = [(1000 + number, fault) for number, fault in case]
         kv.start(mesh, *mesh.names)
         for number, fault in case:
             check(mesh, number, fault)
 
 
 @pytest.mark.limit(300 if FULL else 60)
-@pytest.mark.parametrize("case", range(4 if FULL else 1))
+@pytest.mark.parametrize("case", range(8 if FULL else 2))
 @pytest.mark.slow
 def test_histories_during_configuration_changes(case):
     """Five replicas get other roles, and a replica is killed, paused or shut down before the change is complete."""
@@ -222,6 +226,8 @@ def test_histories_during_configuration_changes(case):
             done = mesh.zmqnet("wait", "--log", "-t", "60s", seconds=70)
             assert done.code == 0, done
 
+        if case % 2 == 1:
+            kv.use_transactions(mesh)
         kv.start(mesh, *mesh.names)
         for number in range(10 if FULL else 2):
             check(mesh, 10 * case + number, give_roles)

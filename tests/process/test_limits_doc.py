@@ -6,7 +6,7 @@ import re
 from support import env
 
 LIMITS = (env.ROOT / "src" / "base" / "limits.h").read_text()
-HEADER = "".join((env.ROOT / "include" / name).read_text() for name in ("zmqnet.h", "zmqnet_raft.h"))
+HEADER = "".join((env.ROOT / "include" / name).read_text() for name in ("zmqnet.h", "zmqnet_raft.h", "zmqnet_txn.h"))
 PAGE = (env.ROOT / "docs" / "reference" / "limits.md").read_text()
 TABLES = PAGE.partition("\n## Quotas")[0]
 
@@ -55,6 +55,12 @@ ROWS = {
     "logs in a data directory, open or not": "ZN_DATADIR_LOGS_MAX",
     "WAL segments; files of moved records of a log": "ZN_WAL_SEGMENTS_MAX, ZN_WAL_SEGMENTS_MAX",
     "Raft messages that wait to be sent to one replica": "ZN_QUEUE_BYTES_MAX B",
+    "the key of a record; its value": "ZMQNET_RECORD_KEY_MAX B, ZMQNET_RECORD_VALUE_MAX B",
+    "the writes of one transaction": "ZMQNET_TXN_MAX B",
+    "the reply of `execute`": "ZMQNET_ENTRY_MAX B",
+    "requests in one round": "ZN_ROUND_REQUESTS_MAX",
+    "uncommitted entries of a large transaction": "ZN_STAGED_IN_FLIGHT_MAX",
+    "ranges of keys that a blocking query remembers": "ZN_READ_SET_RANGES_MAX",
     "shards of all logs; members of a shard; name of a sharded log":
         "ZN_SHARDS_MAX, ZN_SHARD_REPLICAS_MAX, ZN_SHARDED_NAME_MAX B",
     "shards of a log that a replica receives at a time": "ZN_SHARD_JOINS_MAX",
@@ -101,7 +107,7 @@ UNTOLD = {"ZN_RAFT_INDEX_MAX", "ZN_RAFT_START_INDEX_MAX", "ZN_RAFT_TERM_MAX", "Z
           "ZN_EXPECTED_MAX", "ZN_FILES_MAX", "ZN_FLUSH_BYTES_MAX", "ZN_HTTP_EVENTS_MAX",
           "ZN_HTTP_ARGUMENTS_MAX", "ZN_CHUNK_BYTES_MAX", "ZN_TIMEOUTS_MAX", "ZN_RAFT_PEERS_MAX",
           "ZN_NAME_LIST_MAX", "ZN_LOG_HINTS_MAX", "ZN_RAFT_CALLS_MAX", "ZN_ADMISSION_PROPOSERS_MAX",
-          "ZN_SNAPSHOTS_IN_USE_MAX", "ZN_STORE_COMPLETIONS_MAX", "ZN_GROUPS_MAX"}
+          "ZN_SNAPSHOTS_IN_USE_MAX", "ZN_STORE_COMPLETIONS_MAX", "ZN_GROUPS_MAX", "ZN_RAFT_ENTRY_BYTES_MAX"}
 
 
 def defined():

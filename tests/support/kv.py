@@ -6,18 +6,24 @@ import subprocess
 import threading
 import time
 
-from support import env, wire
+from support import build, env, wire
 from support.wait import wait_until
 
 START_SECONDS = 20
 WRITES = 300  # acknowledged before and after a leader failure
 
 
+def use_transactions(mesh, **variables):
+    """From now on, start() runs support/records.c, with these environment variables. It has the same protocol."""
+    mesh.kv_program = [*(f"{name}={value}" for name, value in variables.items()), build.program("records.c")]
+
+
 def start(mesh, *names, restore=()):
     """Start replicas, with a data directory each. A replica may reach its limit of the size of files. restore: [the file of a
     backup]."""
+    program = getattr(mesh, "kv_program", [env.BUILD / "kv-replica"])
     for name in names:
-        mesh.adopt(name, mesh.spawn_at(name, "env", "--ignore-signal=XFSZ", env.BUILD / "kv-replica",
+        mesh.adopt(name, mesh.spawn_at(name, "env", "--ignore-signal=XFSZ", *program,
                                        mesh.path_of(name), name, mesh.dir / name, *restore))
     for name in names:
         mesh.wait_ready(name)

@@ -32,6 +32,6 @@ def import_package():
     """Into the process of the tests, for the parts that need no replica. Skips the module if that cannot be."""
     if env.sanitizers():
         pytest.skip(unsanitized.kwargs["reason"], allow_module_level=True)
-    ctypes.CDLL(env.BUILD / "src/libzmqnet.so.2")  # the package then finds it by its name
+    ctypes.CDLL(env.BUILD / "src/libzmqnet.so.3")  # the package then finds it by its name
     sys.path.insert(0, str(PACKAGE))
     return importlib.import_module("zmqnet")

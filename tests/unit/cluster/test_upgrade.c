@@ -16,7 +16,7 @@ static void announce(const char *versions)
     static const enum zmqnet_role roles[N] = {ZMQNET_ROLE_MEMBER,   ZMQNET_ROLE_MEMBER,
                                               ZMQNET_ROLE_MEMBER,   ZMQNET_ROLE_LEARNER,
                                               ZMQNET_ROLE_OBSERVER, ZMQNET_ROLE_WITNESS};
-    struct zn_raft_configuration conf = {.program = {"kv", 2}};
+    struct zn_raft_configuration conf = {.program = {.name = "kv", .version = 2}};
     zn_raft_command_drop(&roster.configuration);
     static struct zn_replica replicas[N];
     roster = (struct zn_roster){.n = N, .replicas = replicas, .program = conf.program};

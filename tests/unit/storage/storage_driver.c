@@ -42,8 +42,9 @@ int directory_remove(void **state)
 
 struct zn_raft_command *one_member(void)
 {
-    const struct zn_raft_configuration list = {
-        .n = 1, .members = {{7, ZMQNET_ROLE_MEMBER, 5, "alpha"}}, .program = {"kv", 2}};
+    const struct zn_raft_configuration list = {.n = 1,
+                                               .members = {{7, ZMQNET_ROLE_MEMBER, 5, "alpha"}},
+                                               .program = {.name = "kv", .version = 2}};
     struct zn_raft_command *members = zn_raft_configuration_encode(&list);
     assert_non_null(members);
     return members;

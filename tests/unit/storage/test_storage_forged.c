@@ -36,7 +36,7 @@ static const uint8_t checksums[8 * INDEX];
 static const struct forgery sound = {
     .term = 4,
     .group_id = LOG_ID,
-    .tail_program = {"kv", 1},
+    .tail_program = {.name = "kv", .version = 1},
     .tail_indexes = {7, 6, INDEX},
     .results = {.storage_id = 1,
                 .version_index = INDEX,
