@@ -2,12 +2,14 @@
 /*
  * A replica of zmqnet's replicated log under load:
  *
- *     log_zmqnet PEERS NAME DATA_DIR OPEN MS loop|thread load|large|broadcasts|reads|hashes
+ *     log_zmqnet PEERS NAME DATA_DIR OPEN MS loop|thread load|large|broadcasts|reads|hashes|transactions
  *
  * The replica that is the leader keeps OPEN appends open for MS, counts the commits, and prints a line of JSON. `apply`
  * runs in the node's loop, or in a thread of its own. `large` entries have 64 KiB. With `broadcasts`, the leader also
  * broadcasts, and prints how long that takes. With `reads`, it has a lease, and reads its state instead. With `hashes`, each
- * entry costs LOG_HASHES times more of the hash with which replicas compare their states.
+ * entry costs LOG_HASHES times more of the hash with which replicas compare their states. With
+ * `transactions`, each append is a transaction that reads and writes one of COUNTERS_N small
+ * records.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -22,6 +24,8 @@
 #include "log.h"
 #include "zmqnet_raft.h"
 
+#define COUNTERS_N 1000
+
 static const struct zmqnet_raft_call call = {.timeout_ms = 10000};
 static zmqnet_raft *raft;
 static struct log_load load;
@@ -32,6 +36,18 @@ static int apply(const struct zmqnet_entry *entry, const void **reply, size_t *r
 {
     (void)entry, (void)reply, (void)reply_bytes, (void)arg;
     return 0;
+}
+
+static int execute(const struct zmqnet_request *request, zmqnet_txn *txn, const void **reply,
+                   size_t *reply_bytes, void *arg)
+{
+    (void)reply, (void)reply_bytes, (void)arg;
+    uint64_t key = request->id.seq % COUNTERS_N, count = 0;
+    struct zmqnet_record record;
+    if (zmqnet_txn_get(txn, &key, sizeof key, &record))
+        memcpy(&count, record.value, sizeof count);
+    count++;
+    return zmqnet_txn_put(txn, &key, sizeof key, &count, sizeof count);
 }
 
 static int save(FILE *to, void *arg)
@@ -135,14 +151,16 @@ int main(int argc, char **argv)
     if (strcmp(argv[7], "large") == 0)
         entry_bytes = LOG_LARGE_BYTES;
     const struct zmqnet_options options = {.name = argv[2]};
-    const struct zmqnet_raft_options log = {.data_dir = argv[3],
-                                            .apply = apply,
-                                            .save = save,
-                                            .load = restore,
-                                            .apply_in_loop = strcmp(argv[6], "loop") == 0,
-                                            .digest =
-                                                strcmp(argv[7], "hashes") == 0 ? hash_often : NULL,
-                                            .leases = reads};
+    struct zmqnet_raft_options log = {.data_dir = argv[3],
+                                      .apply = apply,
+                                      .save = save,
+                                      .load = restore,
+                                      .apply_in_loop = strcmp(argv[6], "loop") == 0,
+                                      .digest = strcmp(argv[7], "hashes") == 0 ? hash_often : NULL,
+                                      .leases = reads};
+    if (strcmp(argv[7], "transactions") == 0)
+        log = (struct zmqnet_raft_options){
+            .data_dir = log.data_dir, .execute = execute, .apply_in_loop = log.apply_in_loop};
     if (zmqnet_peers_load(argv[1], &peers, &diag, 1, NULL) != 0 ||
         zmqnet_open(&node, peers, &options, &diag) != 0 ||
         zmqnet_raft_open(&raft, node, &log, &diag) != 0 || zmqnet_start(node) != 0)

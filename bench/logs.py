@@ -49,6 +49,8 @@ SERVICES = {"Python": env.ROOT / "bench/log_service.py", "Node.js": env.ROOT / "
 NODE_ADDON = env.BUILD / "clients/node/zmqnet.node"
 SERVICE_LOADS = ((1, 1), (1, 64), (3, 1), (3, 64))  # replicas, open calls
 SERVICE_RECORDS = 250_000
+TRANSACTIONS_IN_FLIGHT = (1, 64, 4000)
+RECORDS = 1_000_000
 SEVERAL = (16, 1)  # logs on one mesh
 NAMES = ("alpha", "bravo", "charlie")
 START_SECONDS = 20
@@ -180,6 +182,20 @@ def reads(seconds, directory):
     """How many reads a leader with a lease answers in a second, from a single thread."""
     with _scratch(directory) as (procs, scratch):
         return _zmqnet(procs, scratch, 64, round(1000 * seconds), load="reads")
+
+
+def transactions(load, apply, open_, seconds, directory):
+    """Commits per second. `load` is "transactions", or "load" for plain appends."""
+    with _scratch(directory) as (procs, scratch):
+        return {"rate": _zmqnet(procs, scratch, open_, round(1000 * seconds), apply, load)["rate"]}
+
+
+def records(directory):
+    """The import of RECORDS records, and the longest call during their snapshot."""
+    with _scratch(directory) as (procs, scratch):
+        path = _peers(scratch)
+        procs += [Proc([_program("log_records"), path, name, scratch / name, RECORDS], extra_env=_library()) for name in NAMES]
+        return _result(procs, LARGE_SECONDS)
 
 
 def hash_share(seconds, directory):

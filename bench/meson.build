@@ -30,6 +30,10 @@ shared_module('slow_disk', 'slow_disk.c',
   include_directories: inc,
   link_with: layers['os'])
 
+executable('log_records', 'log_records.c',
+  include_directories: inc,
+  link_with: [zmqnet_so, layers['os']])
+
 executable('log_large', 'log_large.c',
   include_directories: inc,
   link_with: [zmqnet_so, layers['os']])

@@ -2,11 +2,12 @@
 """The reports of bench/run about the replicated log."""
 import plot
 from logs import BOTTLENECKS, CLIENT, CLIENTS, EMBEDDED, IN_LOOP, IN_THREAD, KEEPS_UP, OFFERED, OVERLOAD, WATCH_OPEN, WATCHERS, WAYS
-from logs import NATS, OURS, SERVICE_LOADS, SERVICE_RECORDS, SERVICES
+from logs import NATS, OURS, RECORDS, SERVICE_LOADS, SERVICE_RECORDS, SERVICES, TRANSACTIONS_IN_FLIGHT
 from report import MIB, Report, ahead, lead, median, number, ratios, spread, table
 
 # By open appends, against libraft.
 EMBEDDED_GOALS = {IN_LOOP: {1: 0.95, 64: 3.5, 4000: 15}, IN_THREAD: {1: 0.85, 64: 2.5}}
+TRANSACTION_GOALS = {1: 0.9, 4000: 0.4}  # by appends in flight, against plain appends
 BESIDE_GOALS = {"loop": 2.2, "thread": 2.5}
 MEDIAN_GOALS_MS = {"kill -9": 150, "SIGTERM": 50}
 LONGEST_GOALS_MS = {"kill -9": 500, "SIGTERM": 500}
@@ -169,6 +170,25 @@ def watch(results):
                 goals += [(f"{load}: commits", "at least", 0.8, median(ratios(rates, alone)), "x the rate without watchers"),
                           (f"{load}: delay, 99th percentile", "under", 50, median(p99_ms), "ms")]
     return Report(table(["open appends", "watchers", "commits a second", "median delay, ms", "99th percentile, ms"], rows), goals)
+
+
+def transactions(results):
+    rows, goals = [], []
+    for apply, place in (("thread", "a thread"), ("loop", "the loop")):
+        for open_ in TRANSACTIONS_IN_FLIGHT:
+            ours, plain = (_rounds(results, "rate", "rate", load=load, apply=apply, open=open_) for load in ("transactions", "load"))
+            rows.append([place, number(open_), spread(list(ours.values())), spread(list(plain.values())), spread(ratios(ours, plain), 2)])
+            if open_ in TRANSACTION_GOALS:
+                goals.append((f"transactions, {number(open_)} in flight, callbacks in {place}", "at least", TRANSACTION_GOALS[open_],
+                              median(ratios(ours, plain)), "x the rate of plain appends"))
+    import_ms, snapshot_ms, before_ms, during_ms = ([r[key] / 1000 for r in results.of("records")]
+                                                    for key in ("import_us", "snapshot_us", "before_us", "during_us"))
+    goals.append((f"the longest call during a snapshot of {number(RECORDS)} records", "under", 50, max(during_ms, default=None), "ms"))
+    return Report(table(["callbacks run in", "in flight", "transactions a second", "plain appends a second", "ratio"], rows) + "\n"
+                  + table([f"{number(RECORDS)} records of 200 bytes", "ms"],
+                          [["importing them in one transaction", spread(import_ms)], ["a snapshot at the leader", spread(snapshot_ms)],
+                           ["the longest call during that snapshot", spread(during_ms)],
+                           ["the longest call in the two seconds before it", spread(before_ms)]]), goals)
 
 
 def service(results):
