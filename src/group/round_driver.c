@@ -53,6 +53,7 @@ struct zn_round *zn_round_driver_begin(struct zn_group *group)
     round->time_us =
         larger(zn_raft_time_us(group->raft), atomic_load(&group->applier.machine.time_us));
     driver->state = ZN_ROUND_EXECUTING;
+    zn_raft_set_unfinished_work(group->raft, true);
     driver->is_cut = false;
     driver->appended_n = 0;
     return round;
@@ -60,8 +61,11 @@ struct zn_round *zn_round_driver_begin(struct zn_group *group)
 
 /* ---- the end ---- */
 
-static void end_round(struct zn_round_driver *driver)
+static void end_round(struct zn_group *group)
 {
+    struct zn_round_driver *driver = &group->round_driver;
+    if (group->raft)
+        zn_raft_set_unfinished_work(group->raft, false);
     zn_round_clear(&driver->round);
     driver->state = ZN_ROUND_IDLE;
 }
@@ -78,7 +82,7 @@ void zn_round_driver_executed(struct zn_group *group, const struct zn_applier_ru
     }
     if (run->rc == 0)
         return;
-    end_round(driver);
+    end_round(group);
     zn_events_out_of_memory(&group->actor);
 }
 
@@ -113,7 +117,7 @@ void zn_round_driver_append(struct zn_group *group)
     if (!may_go_on(group, &raft)) {
         ZN_SOMETIMES(driver->appended_n == 0, "a round is dropped after its execution");
         ZN_SOMETIMES(driver->appended_n > 0, "only a part of a round is appended");
-        end_round(driver);
+        end_round(group);
         return;
     }
     for (; driver->appended_n < round->entries_n; driver->appended_n++) {
@@ -125,7 +129,7 @@ void zn_round_driver_append(struct zn_group *group)
         zn_throttle_appended(&group->admission_driver.throttle, group->actor.now_us);
         zn_raft_command_drop(entry);
     }
-    end_round(driver);
+    end_round(group);
 }
 
 uint64_t zn_round_driver_next_us(const struct zn_group *group)
@@ -146,6 +150,6 @@ void zn_round_driver_shrink(struct zn_group *group)
 
 void zn_round_driver_close(struct zn_group *group)
 {
-    end_round(&group->round_driver);
+    end_round(group);
     zn_round_shrink(&group->round_driver.round);
 }

@@ -22,7 +22,8 @@
  *      has appended nothing else since. Otherwise the rest of the round is dropped, and the next
  *      leader executes those requests again. Every prefix of a round is valid by itself.
  *   8. Changes of the configuration wait for the end of a round. By rule 7, they would otherwise
- *      undo the work of a slow transaction.
+ *      undo the work of a slow transaction. For the same reason, the leader does not resign for a
+ *      slow disk during a round.
  */
 #ifndef ZN_GROUP_ROUND_DRIVER_H
 #define ZN_GROUP_ROUND_DRIVER_H

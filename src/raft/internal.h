@@ -151,6 +151,7 @@ struct zn_raft_leader {
     enum zn_raft_leader_change transfer_cause;
     uint64_t transfer_deadline_us;
     struct zn_raft_disk_probe disk_probe;
+    bool has_unfinished_work; /* see zn_raft_set_unfinished_work() */
     uint64_t resign_after_us; /* rate limit for transfers that the leader itself wants */
     uint64_t time_us;         /* of new entries, as of the last zn_raft_set_clock() */
 };

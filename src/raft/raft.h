@@ -218,6 +218,10 @@ void zn_raft_resume(struct zn_raft *r, uint64_t now_us, uint64_t member_id, uint
 /* While on, this replica begins no election. Afterwards, its election timeout is due at once. */
 void zn_raft_hold_campaign(struct zn_raft *r, uint64_t now_us, bool on);
 
+/* While on, the leader has work that a transfer would discard, such as a part of a large
+ * transaction. It then resigns for its disk only if that is stalled, not if it is merely slow. */
+void zn_raft_set_unfinished_work(struct zn_raft *r, bool on);
+
 /* How well a member, which may be this replica, could lead. It votes as before. */
 void zn_raft_set_health(struct zn_raft *r, uint64_t member_id,
                         struct zn_health_report health_report);

@@ -105,6 +105,8 @@ void zn_raft_resign_if_unfit(struct zn_raft *r)
     zn_raft_resign(r, is_impaired ? ZN_RAFT_LEADER_CHANGE_IMPAIRED : ZN_RAFT_LEADER_CHANGE_BACKLOG);
 }
 
+void zn_raft_set_unfinished_work(struct zn_raft *r, bool on) { r->leader.has_unfinished_work = on; }
+
 static bool any_fit_follower_has(const struct zn_raft *r, uint64_t index)
 {
     for (int slot = 1; slot < r->tracker.n; slot++)
@@ -133,7 +135,8 @@ void zn_raft_resign_if_disk_is_slow(struct zn_raft *r)
     if (probe->follower_took_us == 0)
         return;
     uint64_t limit_us = zn_raft_max(SLOW_FACTOR * probe->follower_took_us, SLOW_US);
-    limit_us = zn_raft_min(limit_us, STALLED_US);
+    /* A large transaction slows the disk down by itself, and would do so at the next leader too. */
+    limit_us = r->leader.has_unfinished_work ? STALLED_US : zn_raft_min(limit_us, STALLED_US);
     if (elapsed_us >= limit_us && r->now_us >= r->leader.resign_after_us) {
         r->leader.resign_after_us = r->now_us + RESIGN_INTERVAL_US;
         ZN_SOMETIMES(true, "a leader resigns for its slow disk");
