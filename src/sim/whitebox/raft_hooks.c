@@ -10,6 +10,7 @@
 #include "cluster/contact.h"
 #include "group/admission_driver.h"
 #include "group/internal.h"
+#include "group/round_driver.h"
 #include "log/internal.h"
 #include "log/shard.h"
 #include "raft/internal.h"
@@ -431,6 +432,22 @@ void __wrap_zn_admission_driver_fill_round(struct zn_group *group)
 {
     check_time(watch(group->raft), zn_raft_time_us(group->raft));
     __real_zn_admission_driver_fill_round(group);
+}
+
+/* No round begins during a transfer, so this transfer has begun during the round. */
+SIM_WRAP(zn_round_driver_append);
+void __wrap_zn_round_driver_append(struct zn_group *group)
+{
+    const struct zn_raft *r = group->raft;
+    if (group->round_driver.state != ZN_ROUND_IDLE && r->role == ZN_RAFT_ROLE_LEADER &&
+        r->leader.transferee != ZN_RAFT_NO_SLOT &&
+        r->leader.transfer_cause == ZN_RAFT_LEADER_CHANGE_SLOW_DISK &&
+        r->state.term == group->round_driver.round.term &&
+        r->leader.disk_probe.start_us + ZN_RAFT_ELECTION_US / 4 < /* it has caused the transfer */
+            r->leader.transfer_deadline_us - zn_raft_timeout_us(r, r->leader.transferee) &&
+        r->now_us - r->leader.disk_probe.start_us < 4 * ZN_RAFT_ELECTION_US)
+        SIM_FAIL(LEADERSHIP, sim_this_host(), "gives up a round, although its disk is only slow");
+    __real_zn_round_driver_append(group);
 }
 
 SIM_WRAP(zn_raft_propose_at);
