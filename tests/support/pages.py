@@ -135,8 +135,10 @@ class Reader(contextlib.AbstractContextManager):
         self._outputs.append((command, output))
         # A process is gone before a person has typed the next command.
         killed = re.fullmatch(r"kill (?:-9 )?(\$[^#]*)(#.*)?", command)
-        then = f"wait {killed[1]}" if killed else ""
-        self._shell.write(f"{{ {command}\n}} < /dev/null > {output} 2>&1; code=$?; {then}\necho $code\n")
+        first, then = "", f"wait {killed[1]}" if killed else ""
+        if killed and killed[1].startswith("$("):  # a process that is not a child of this shell
+            first, then = f"victim={killed[1]}\n", "while kill -0 $victim 2> /dev/null; do sleep 0.01; done"
+        self._shell.write(f"{first}{{ {command}\n}} < /dev/null > {output} 2>&1; code=$?; {then}\necho $code\n")
         wait_until(lambda: len(self._shell.out.all()) == len(self._outputs), 60, f"the end of `{command}`")
         return int(self._shell.out.all()[-1]), output.read_text(errors="replace")
 
