@@ -86,7 +86,7 @@ static struct zn_raft_command *configuration(void)
         .n = 2,
         .members = {{MEMBER_ID, ZMQNET_ROLE_MEMBER, 16, "\3ann\t127.0.0.1\1"},
                     {MEMBER_ID + 1, ZMQNET_ROLE_OBSERVER, 16, "\3bob\t127.0.0.1\2"}},
-        .program = {"anything", VERSION},
+        .program = {.name = "anything", .version = VERSION},
     };
     return zn_raft_configuration_encode(&conf);
 }
