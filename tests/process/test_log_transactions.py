@@ -139,7 +139,12 @@ def test_a_leader_resigns_once_its_callback_has_outlasted_the_caller():
         leader = kv.leader(mesh)
         others = [name for name in mesh.names if name != leader]
         with mesh.client(leader) as client:
-            client.send(append_body(client, leader, "sleep 1000000", 1500))
+            def has_begun():
+                """On a busy machine, the short timeout may pass before the request is executed."""
+                client.send(append_body(client, leader, "sleep 1000000", 1500))
+                client.recv(2)
+                return mesh.runs("sleep 1000000")
+            wait_until(has_begun, 60, "the transaction begins")
             wait_until(lambda: mesh.log(leader)["stuck"] == "execute", 60, "the callback counts as stuck")
         wait_until(lambda: kv.leader(mesh, others) != leader, 60, "another replica leads")
         mesh.kill(leader)
