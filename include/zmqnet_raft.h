@@ -419,6 +419,9 @@ struct zmqnet_raft_call {
      * ZMQNET_ENOLOG. */
     const void *key;
     size_t key_bytes;
+    /* For a blocking query: a number by which zmqnet_raft_cancel_query() can end it. Give each call
+     * of a node a different number. 0: the call cannot be cancelled. Other calls ignore it. */
+    uint64_t cancel_id;
 };
 
 /* The result of an append or a query. Read only. */
@@ -533,6 +536,14 @@ ZMQNET_API ZMQNET_CHECKED int zmqnet_raft_query_async(zmqnet_node *client, const
                                                       const void *body, size_t body_bytes,
                                                       const struct zmqnet_raft_call *call,
                                                       zmqnet_raft_done *done, void *arg);
+
+/* Cancel the blocking query that was started with this call->cancel_id, so that the replica no
+ * longer holds it or runs it. The query ends soon afterwards with ZMQNET_ECLOSED, unless it has got
+ * another result first. Does nothing if no such query is pending.
+ * Returns 0, ZMQNET_EINVAL (cancel_id is 0), ZMQNET_ECLOSED, ZMQNET_ESTATE (a replica in a child
+ * of fork()), ZMQNET_EFULL or ZMQNET_ENOMEM. After the last two, the query continues.
+ * Any thread, also inside callbacks. Does not block. */
+ZMQNET_API int zmqnet_raft_cancel_query(zmqnet_node *client, uint64_t cancel_id);
 
 /* Answer a query whose callback returned, or is going to return, ZMQNET_LATER.
  * token      from the query.

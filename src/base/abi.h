@@ -22,7 +22,7 @@
 #define ZN_OBSERVER_SIZE_0_4 ZN_SIZE_THROUGH(struct zmqnet_observer, arg)
 #define ZN_CALL_SIZE_0_4 ZN_SIZE_THROUGH(struct zmqnet_call, follow_up)
 #define ZN_RAFT_OPTIONS_SIZE_0_4 ZN_SIZE_THROUGH(struct zmqnet_raft_options, records_bytes_max)
-#define ZN_RAFT_CALL_SIZE_0_4 ZN_SIZE_THROUGH(struct zmqnet_raft_call, key_bytes)
+#define ZN_RAFT_CALL_SIZE_0_4 ZN_SIZE_THROUGH(struct zmqnet_raft_call, cancel_id)
 
 /* For a diagnostic, after the name of the function. */
 #define ZN_ABI_PROBLEM "options.size is wrong, or an option needs a later version of the library"

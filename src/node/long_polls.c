@@ -10,12 +10,24 @@
 #include "os/thread.h"
 
 #define SEQ_SLOTS (2 * ZN_HELD_QUERIES_MAX) /* so that a free one is soon found */
+#define CANCEL_ID_BITS 12
 #define NOWHERE (-1)
+
+/* Asks the loop to begin a poll, or to cancel one. Many share a slot of the command ring, and leave
+ * the other slots to appends. */
+struct command {
+    struct zn_task task; /* first */
+    struct command *next_in_task;
+    zmqnet_node *node;
+    struct zn_long_poll *poll; /* the poll to begin, which contains this command; or NULL */
+    uint64_t cancel_id;        /* otherwise the poll to cancel */
+};
 
 struct zn_long_poll {
     struct zn_timer timer; /* first. The deadline; while it is NOWHERE, the next try */
-    struct zn_task task;
-    struct zn_long_poll *next_in_task;
+    struct command command;
+    /* Its chain in `by_cancel_id`. `link` is the pointer to this poll, or NULL if it is in none. */
+    struct zn_long_poll *next_in_chain, **link;
     zmqnet_node *node;
     struct zn_long_poll_spec spec;
     uint64_t deadline_us;
@@ -52,6 +64,10 @@ static void free_poll(struct zn_long_poll *poll)
 {
     struct zn_long_polls *polls = &poll->node->long_polls;
     leave_replica(poll);
+    if (poll->link)
+        *poll->link = poll->next_in_chain;
+    if (poll->next_in_chain)
+        poll->next_in_chain->link = poll->link;
     if (zn_timer_is_set(&poll->timer))
         zn_timer_clear(&polls->timers, &poll->timer);
     atomic_fetch_sub(&polls->charged_bytes, zn_log_held_bytes(&poll->spec.request));
@@ -365,57 +381,113 @@ static int new_poll(zmqnet_node *node, const struct zn_long_poll_spec *spec,
     return 0;
 }
 
+/* Fibonacci hashing, because the ids may be counters or addresses. Our own program chooses them. */
+static struct zn_long_poll **chain_of(const struct zn_long_polls *polls, uint64_t cancel_id)
+{
+    return &polls->by_cancel_id[cancel_id * UINT64_C(0x9e3779b97f4a7c15) >> (64 - CANCEL_ID_BITS)];
+}
+
 /* Returns false if there is no memory. */
 static bool begin(struct zn_long_poll *poll)
 {
     struct zn_long_polls *polls = &poll->node->long_polls;
     if (!polls->by_seq)
         polls->by_seq = calloc(SEQ_SLOTS, sizeof *polls->by_seq);
-    if (!polls->by_seq)
+    if (!polls->by_cancel_id)
+        polls->by_cancel_id = calloc(1u << CANCEL_ID_BITS, sizeof *polls->by_cancel_id);
+    if (!polls->by_seq || !polls->by_cancel_id)
         return false;
     if (!polls->timers.slots && zn_heap_init(&polls->timers, ZN_HELD_QUERIES_MAX) != 0)
         return false;
+    if (poll->spec.cancel_id != 0) {
+        poll->link = chain_of(polls, poll->spec.cancel_id);
+        poll->next_in_chain = *poll->link;
+        if (poll->next_in_chain)
+            poll->next_in_chain->link = &poll->next_in_chain;
+        *poll->link = poll;
+    }
     poll->unheld_us = poll->node->now_us;
     schedule(poll, 0);
     return true;
 }
 
-static struct zn_long_poll *poll_of(struct zn_task *task)
+static void interrupt(zmqnet_node *node, uint64_t cancel_id)
 {
-    return (void *)((char *)task - offsetof(struct zn_long_poll, task));
+    if (!node->long_polls.by_cancel_id)
+        return;
+    struct zn_long_poll *poll = *chain_of(&node->long_polls, cancel_id);
+    while (poll && poll->spec.cancel_id != cancel_id)
+        poll = poll->next_in_chain;
+    if (!poll)
+        return;
+    if (poll->replica != NOWHERE)
+        transmit(poll, NULL);
+    end_with(poll, ZMQNET_ECLOSED, ZMQNET_CAUSE_INTERRUPTED);
 }
 
-static void begin_all(struct zn_task *task)
+/* Cancellations run last, because they may refer to polls that begin in the same task. */
+static void run_commands(struct zn_task *task)
 {
-    for (struct zn_long_poll *poll = poll_of(task), *next; poll; poll = next) {
-        next = poll->next_in_task;
-        if (!begin(poll))
-            end_with(poll, ZMQNET_EFULL, ZMQNET_CAUSE_NONE);
+    struct command *cancellations = NULL, *next;
+    for (struct command *command = (struct command *)task; command; command = next) {
+        next = command->next_in_task;
+        if (!command->poll) {
+            command->next_in_task = cancellations;
+            cancellations = command;
+        } else if (!begin(command->poll)) {
+            end_with(command->poll, ZMQNET_EFULL, ZMQNET_CAUSE_NONE);
+        }
+    }
+    for (struct command *command = cancellations; command; command = next) {
+        next = command->next_in_task;
+        interrupt(command->node, command->cancel_id);
+        free(command);
     }
 }
 
-/* Polls share a slot of the command ring, and leave the others to appends. */
+/* The newest task is offered first, so a cancellation never overtakes its poll. */
 static bool join(struct zn_task *task, const void *arg)
 {
-    if (task->run != begin_all)
+    if (task->run != run_commands)
         return false;
-    struct zn_long_poll *poll = *(struct zn_long_poll *const *)arg;
-    poll->next_in_task = poll_of(task)->next_in_task;
-    poll_of(task)->next_in_task = poll;
+    struct command *first = (struct command *)task, *command = *(struct command *const *)arg;
+    command->next_in_task = first->next_in_task;
+    first->next_in_task = command;
     return true;
+}
+
+static int submit(zmqnet_node *node, struct command *command)
+{
+    command->task.run = run_commands;
+    command->node = node;
+    if (zn_commands_join(&node->commands, join, &command))
+        return 0;
+    const struct zn_command slot = {.type = ZN_CMD_TASK, .task = &command->task};
+    return zn_commands_push(&node->commands, &slot, zn_this_thread.node == node);
 }
 
 int zn_node_long_poll(zmqnet_node *node, const struct zn_long_poll_spec *spec)
 {
     struct zn_long_poll *poll;
     int rc = new_poll(node, spec, &poll);
-    if (rc != 0 || zn_commands_join(&node->commands, join, &poll))
+    if (rc != 0)
         return rc;
-    poll->task.run = begin_all;
-    const struct zn_command command = {.type = ZN_CMD_TASK, .task = &poll->task};
-    rc = zn_commands_push(&node->commands, &command, zn_this_thread.node == node);
+    poll->command.poll = poll;
+    rc = submit(node, &poll->command);
     if (rc != 0)
         free_poll(poll);
+    return rc;
+}
+
+int zn_node_interrupt_long_poll(zmqnet_node *node, uint64_t cancel_id)
+{
+    struct command *command = malloc(sizeof *command);
+    if (!command)
+        return ZMQNET_ENOMEM;
+    *command = (struct command){.cancel_id = cancel_id};
+    int rc = submit(node, command);
+    if (rc != 0)
+        free(command);
     return rc;
 }
 
@@ -443,5 +515,7 @@ void zn_long_polls_close(struct zn_long_polls *polls)
     assert(polls->timers.n == 0);
     zn_heap_free(&polls->timers);
     free(polls->by_seq);
+    free(polls->by_cancel_id);
     polls->by_seq = NULL;
+    polls->by_cancel_id = NULL;
 }

@@ -22,8 +22,9 @@
 
 struct zn_long_polls {
     atomic_ullong charged_bytes;  /* also of those that wait for the loop; any thread */
-    struct zn_heap timers;        /* one for each poll. It and `by_seq` come with the first poll */
+    struct zn_heap timers;        /* one for each poll. It and the tables come with the first */
     struct zn_long_poll **by_seq; /* those that are at a replica, by the low bits of their seq */
+    struct zn_long_poll **by_cancel_id; /* a hash table with chaining */
     uint64_t last_seq;
     uint32_t preferred; /* the replica that has last served one, plus 1; 0: none has */
     zn_connection connections[ZN_REPLICAS_MAX]; /* as of the last turn; 0: it is not up */

@@ -159,9 +159,13 @@ struct zn_long_poll_spec {
     void (*held)(void *arg);       /* a replica holds it; may be NULL */
     zn_long_poll_done *done;
     void *arg;
+    uint64_t cancel_id; /* for zn_node_interrupt_long_poll(); 0: none */
 };
 /* Any thread. Returns 0, ZMQNET_EFULL, ZMQNET_ECLOSED, ZMQNET_ENOMEM. */
 int zn_node_long_poll(zmqnet_node *node, const struct zn_long_poll_spec *spec);
+/* Cancels the poll with this id, if it is still pending, and calls its `done` with ZMQNET_ECLOSED.
+ * Any thread. Returns as zn_node_long_poll(). */
+int zn_node_interrupt_long_poll(zmqnet_node *node, uint64_t cancel_id);
 /* The same in the loop, for one that can be cancelled until its `done`. NULL: there is no room. */
 struct zn_long_poll *zn_node_begin_long_poll(zmqnet_node *node,
                                              const struct zn_long_poll_spec *spec);

@@ -484,7 +484,8 @@ static int send_long_poll(const struct submission *sub)
     *caller = sub->caller;
     /* Without a choice of replicas, the program should soon hear that it is seeing no changes. */
     bool has_choice = zmqnet_node_name(sub->client)[0] == '\0' && !zn_node_has_via(sub->client);
-    struct zn_long_poll_spec spec = {.done = on_long_poll_done, .arg = caller};
+    struct zn_long_poll_spec spec = {
+        .done = on_long_poll_done, .arg = caller, .cancel_id = sub->options.cancel_id};
     spec.request = (struct zn_log_request){
         .operation = ZN_LOG_QUERY,
         .timeout_ms = sub->options.timeout_ms,
@@ -605,4 +606,13 @@ int zmqnet_raft_query_async(zmqnet_node *client, const char *log, const void *bo
                             zmqnet_raft_done *done, void *arg)
 {
     return start(ZN_LOG_QUERY, client, log, body, body_bytes, call, done, arg);
+}
+
+int zmqnet_raft_cancel_query(zmqnet_node *client, uint64_t cancel_id)
+{
+    if (cancel_id == 0)
+        return ZMQNET_EINVAL;
+    if (zn_node_origin(client) == 0) /* in a child of fork(), this renews a client */
+        return ZMQNET_ESTATE;
+    return zn_node_interrupt_long_poll(client, cancel_id);
 }

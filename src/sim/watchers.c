@@ -13,6 +13,7 @@
 /* Enough for a replica, and a forwarder, to see that they are cut off. */
 #define MISSED_US (12 * ZN_SECOND)
 #define CONSTANTS 20
+#define CANCELLED_ONE_IN 16
 #define HASH_OF_NOTHING UINT64_C(0x2d06800538d394c2)
 
 struct watcher {
@@ -23,6 +24,7 @@ struct watcher {
 
     /* The last call. */
     bool is_open;
+    uint64_t cancel_id;
     uint64_t floor;
     uint32_t timeout_ms;
     uint64_t begun_us;
@@ -30,6 +32,7 @@ struct watcher {
 };
 
 static struct watcher watchers[SIM_HOSTS_MAX][SIM_LOGS_MAX * SIM_WATCHERS_MAX];
+static uint64_t last_cancel_id;
 
 static unsigned watchers_n(void) { return sim_world.plan->logs * sim_world.plan->watchers; }
 
@@ -109,8 +112,10 @@ static void ask(struct watcher *watcher)
         watcher->timeout_ms = ZMQNET_TIMEOUT_MS;
     watcher->begun_us = sim_now_us();
     watcher->outdated_us = SIM_NEVER;
+    watcher->cancel_id = ++last_cancel_id;
     const struct zmqnet_raft_call call = {.timeout_ms = watcher->timeout_ms,
-                                          .known_hash = watcher->hash};
+                                          .known_hash = watcher->hash,
+                                          .cancel_id = watcher->cancel_id};
     void *data = sim_body_encode(watcher->body);
     if (zmqnet_raft_query_async(at->host->now.node, sim_log_name(at->number), data,
                                 watcher->body->bytes, &call, on_result, watcher) != 0)
@@ -128,6 +133,16 @@ static const struct sim_body *shared_body(bool is_answered_later)
     return bodies[is_answered_later];
 }
 
+/* A cancelled query must end as if its timeout had passed at this moment. */
+static void cancel(struct watcher *watcher)
+{
+    if (zmqnet_raft_cancel_query(watcher->at->host->now.node, watcher->cancel_id) != 0)
+        return;
+    watcher->cancel_id = 0;
+    watcher->begun_us = sim_now_us();
+    watcher->timeout_ms = 0;
+}
+
 static void tick(struct sim_host *host)
 {
     unsigned logs_n = sim_world.plan->logs;
@@ -143,6 +158,8 @@ static void tick(struct sim_host *host)
             continue;
         if (!watcher->is_open)
             ask(watcher);
+        else if (watcher->hash != 0 && watcher->cancel_id % CANCELLED_ONE_IN == 1)
+            cancel(watcher);
         else if (watcher->length < sim_history_floor(watcher->at->number))
             watcher->outdated_us = sim_min(watcher->outdated_us, sim_now_us());
     }

@@ -301,6 +301,48 @@ WATCH(a_stop_ends_blocking_queries_and_the_replicas_drop_them)
     await_held(ALPHA, 0);
 }
 
+static void watch_with_id(zmqnet_node *node, uint64_t cancel_id, uint64_t hash)
+{
+    const struct zmqnet_raft_call call = {
+        .timeout_ms = LONG_TIMEOUT_MS, .known_hash = hash, .cancel_id = cancel_id};
+    assert_int_equal(
+        zmqnet_raft_query_async(node, NULL, &cancel_id, sizeof cancel_id, &call, count, NULL), 0);
+}
+
+WATCH(a_cancelled_query_ends_and_the_replicas_drop_it)
+{
+    uint64_t hash = start("charlie");
+    assert_int_equal(zmqnet_raft_cancel_query(outsider.node, 0), ZMQNET_EINVAL);
+    assert_int_equal(zmqnet_raft_cancel_query(outsider.node, 99999), 0);
+    for (uint64_t id = 1; id <= 12000; id++)
+        watch_with_id(outsider.node, id, hash);
+    watch_with_id(seats[ALPHA].node, 1, hash);
+    await_held(ALPHA, 12001);
+
+    for (uint64_t id = 1; id <= 12000; id++)
+        if (id % 6 != 0)
+            assert_int_equal(zmqnet_raft_cancel_query(outsider.node, id), 0);
+    assert_int_equal(zmqnet_raft_cancel_query(seats[ALPHA].node, 1), 0);
+    AWAIT(ended.n == 10001);
+    assert_int_equal(ended.status, ZMQNET_ECLOSED);
+    await_held(CHARLIE, 2000);
+    await_held(ALPHA, 2000);
+    put(2);
+    AWAIT(ended.n == 12001);
+    assert_int_equal(ended.answered_n, 2000);
+}
+
+WATCH(a_cancellation_never_overtakes_its_query)
+{
+    uint64_t hash = start(NULL);
+    for (uint64_t id = 1; id <= 5000; id++) {
+        watch_with_id(outsider.node, id, hash);
+        assert_int_equal(zmqnet_raft_cancel_query(outsider.node, id), 0);
+    }
+    AWAIT(ended.n == 5000);
+    assert_int_equal(ended.answered_n, 0);
+}
+
 WATCH(watchers_leave_a_log_that_closes)
 {
     uint64_t hash = start(NULL);
