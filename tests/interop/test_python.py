@@ -1079,3 +1079,16 @@ with replica(state=Sum(), data_dir="a") as alpha, replica("bravo", state=wrong, 
     error = raised(alpha.backup, "copy")
 assert error.name == "EDIVERGED" and "that you trust" in str(error) and not os.path.exists("copy"), error
 """)
+
+
+def test_a_wait_ends_even_if_its_time_is_up_before_it_has_begun():
+    """As when a busy machine preempts the thread. open() of a service then never returned."""
+    program = """
+import contextlib, queue
+from zmqnet._threads import Mailbox
+for _ in range(50_000):
+    with contextlib.suppress(queue.Empty):
+        Mailbox().get(1e-6)
+"""
+    with Mesh(run=0) as mesh:
+        assert python.start(mesh, program).wait(25) == 0

@@ -114,6 +114,18 @@ def why_not_wait() -> str:
 # ---- waiting ----
 
 
+def get_within(items: typing.Any, seconds: float | None) -> typing.Any:
+    """SimpleQueue.get() of CPython first takes the queue's lock if that is free, and then computes
+    the time that is left. If the thread was preempted for the whole timeout in between, that time
+    is negative, and it waits for ever. After a failed get_nowait(), the lock is not free."""
+    if seconds is not None:
+        try:
+            return items.get_nowait()
+        except queue.Empty:
+            pass
+    return items.get(timeout=seconds)
+
+
 class Mailbox:
     """A queue with one reader. put() never blocks, and is safe anywhere."""
 
@@ -130,7 +142,7 @@ class Mailbox:
         """Raises queue.Empty after `seconds`."""
         hub = gevent_hub()
         if hub is None:
-            return self._items.get(timeout=seconds)
+            return get_within(self._items, seconds)
         arrived = importlib.import_module("gevent.event").Event()
         self._wake = lambda: hub.loop and hub.loop.run_callback_threadsafe(arrived.set)
         while self._items.empty():
@@ -252,7 +264,7 @@ class Dispatcher:
                         os.write(2, HUB_IS_BLOCKED)  # `logging` may need the hub
                 posts += 1
             with contextlib.suppress(queue.Empty):
-                ended.get(timeout=REPOST_SECONDS)
+                get_within(ended, REPOST_SECONDS)
                 break
         return results
 
