@@ -63,9 +63,6 @@ def _metadata(project):
         "Description-Content-Type: text/markdown",
     ]
     lines += [f"Requires-Dist: {requirement}" for requirement in project["dependencies"]]
-    for extra, requirements in _table("project.optional-dependencies").items():
-        lines.append(f"Provides-Extra: {extra}")
-        lines += [f'Requires-Dist: {each}; extra == "{extra}"' for each in requirements]
     return "\n".join(lines).encode() + b"\n\n" + (HERE / "README.md").read_bytes()
 
 

@@ -63,7 +63,7 @@ def test_pip_installs_all_modules_and_the_command(wheel, tmp_path):
     requirements = subprocess.check_output(
         [venv / "bin/python", "-c", "import importlib.metadata, zmqnet; print(*importlib.metadata.requires('zmqnet'), sep='\\n')"],
         env={}, text=True).splitlines()
-    assert {"pydantic>=2.12", 'hypothesis; extra == "testing"'} <= set(requirements)
+    assert "pydantic>=2.12" in requirements
 
     # The process is the C program itself, so its pid takes signals.
     with Mesh(1, run=0) as mesh:

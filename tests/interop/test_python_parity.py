@@ -100,6 +100,10 @@ COUNTERPARTS = {
     "State.load": "raft_options.load",
     "Query": "raft_options.query raft_answer",
 
+    "command": "raft_options.execute",
+    "open(records_bytes_max)": "raft_options.records_bytes_max",
+    "Watch.close": "raft_cancel_query raft_call.cancel_id",
+
     "counter_text": "counter_text",
     "Status.peers": "status_peer",
     "Status.counters": "status_counter",
@@ -116,7 +120,7 @@ COUNTERPARTS = {
 # The package's README.md says the same to users.
 LEFT_OUT = {
     "raft_options.apply_in_loop": "the node's loop must not wait for the GIL",
-    "raft_options.execute raft_options.records_bytes_max raft_txn": "only C programs have transactional logs so far",
+    "raft_txn": "a service reads its records only in queries",
     "observe observer.logger observer.log_level observer.on_event observer.on_close":
         "for C libraries; the HTTP server is the one observer, and a program has `on_event` and `logging`",
 }
@@ -226,7 +230,7 @@ for name, value in {**vars(lib), "Test": zmqnet._simulation.Test}.items():
     # A member in the padding at the end would change no size.
     for struct, members in public.structs().items():
         known = re.findall(rf"_Static_assert\(offsetof\(struct {struct}, (\w+)\)", lines)
-        assert known == members or struct in ("zmqnet_observer", "zmqnet_request"), struct
+        assert known == members or struct == "zmqnet_observer", struct
 
 
 def test_every_public_function_has_a_docstring():

@@ -40,6 +40,7 @@ class Shop:
 
     @zmqnet.command
     def fail(self) -> None:
+        self.stock.clear()
         open("/")
 
     @zmqnet.query
@@ -56,13 +57,11 @@ CHANGED = V1.replace("    n: int\n", "    n: int\n    note: str = ''\n").replace
         return self.calls
 """
 V2 = CHANGED + """
-    __version__ = 2
-
     @zmqnet.migration(2)
     def begin_counting(self) -> None:
-        self.calls += 100
+        self.calls += 1000000
 """
-HEAD = "import asyncio, sys, threading, zmqnet\nfrom dataclasses import dataclass, field\n"
+HEAD = "import asyncio, decimal, os, sys, threading, time, zmqnet\nfrom dataclasses import dataclass, field\n"
 # Evaluates each line of its input.
 TAIL = """
 def outcome(function):
@@ -132,12 +131,12 @@ def is_healthy(mesh):
     return mesh.zmqnet("wait", "--log", "-t", "60s", seconds=70).code == 0
 
 
-def test_a_result_of_none_for_an_int_is_lost_though_the_command_has_run():
+def test_a_result_of_none_for_an_int_fails_the_command():
     forgets_to_return = V1.replace("        return self.stock[item]\n", "")
     with Mesh(run=0) as mesh:
         program = Program(mesh, forgets_to_return)
-        assert program("shop.call(Shop.add, 'tea')").startswith("ReplyLost Shop.add has run")
-        assert program("shop.call(Shop.left, 'tea')") == "1"
+        assert program("shop.call(Shop.add, 'tea')").startswith("Failed add has failed, and nothing was changed: the result must be int")
+        assert program("shop.call(Shop.left, 'tea')") == "0"
 
 
 def test_a_service_begins_with_no_set_up():
@@ -146,11 +145,11 @@ def test_a_service_begins_with_no_set_up():
         assert program("shop.call(Shop.add, 'tea', n=3), shop.call(Shop.left, item='tea'), shop.is_replica") == "(3, 3, True)"
         assert program("shop.call(Shop.order, Line('tea', 1))") == "Line(item='tea', n=1)"
         assert program("shop.call(Shop.add, 'tea', -4)") == "Refused 409 sold out"
-        assert program("shop.call(Shop.fail)").startswith("Failed fail has failed with IsADirectoryError")
+        assert program("shop.call(Shop.fail)").startswith("Failed fail has failed, and nothing was changed: IsADirectoryError")
         assert program("issubclass(zmqnet.Failed, zmqnet.Refused)") == "False"
-        assert program("shop.call(Shop.add, 'tea', '1')") == "TypeError Shop.add takes (item: str, n: int), not {'item': 'tea', 'n': '1'}"
+        assert program("shop.call(Shop.add, 'tea', '1')") == "TypeError Shop.add: n must be int, but it is '1'"
         assert program("shop.add('tea')").endswith("write .call(Shop.add, ...)")
-        assert program("shop.call(Shop.add, 'tea', key='k')").endswith("options go to using()")
+        assert program("shop.call(Shop.add, 'tea', key='k')").endswith("Options go to using()")
         wait_until(lambda: program.proc.err.matching("ignores ./peers.json"), 10, "a warning")
         assert program("shop.call(Shop.add)").startswith("TypeError Shop.add: missing a required argument: 'item'")
         assert program("shop.call(Shop.__init__)").endswith("is not a command or a query of Shop")
@@ -206,17 +205,149 @@ def test_a_wrong_peers_file_is_an_error(options, environment, said):
         assert not (mesh.dir / "shop.data").exists()
 
 
-def test_an_initial_state_that_a_snapshot_changes_is_refused():
+def test_an_initial_state_of_the_wrong_type_is_refused():
     source = V1 + "    def __post_init__(self):\n        self.stock['tea'] = None\n"
     with Mesh(run=0) as mesh:
-        assert re.match("TypeError .*Shop.stock.tea is written as None", Program(mesh, source).answer())
+        assert re.match("TypeError Shop.stock: its default\\['tea'\\] must be int", Program(mesh, source).answer())
 
 
-def test_a_factory_of_uvicorn_waits_for_the_start():
+def test_uvicorn_does_not_start_with_a_class_that_is_refused():
+    """It loads the application in a running event loop, where open() does not wait."""
     with Mesh(run=0) as mesh:
-        (mesh.dir / "app.py").write_text(HEAD + V1 + "def make():\n    zmqnet.open(Shop, restore='missing.backup')\n    return print")
+        assert Program(mesh, V1).answer() == "None"
+        (mesh.dir / "app.py").write_text(HEAD + V1.replace("[str, int]", "[str, str]") + "def make():\n    zmqnet.open(Shop)\n    return print")
         server = mesh.spawn(sys.executable, "-m", "uvicorn", "--factory", "app:make", "--port", "0", extra_env=python.ENVIRONMENT)
-        assert server.wait(30) != 0 and server.err.matching("missing.backup")
+        assert server.wait(30) != 0 and server.err.matching(r"Shop.stock\[\] is stored as integer")
+
+
+def test_a_call_waits_for_a_start_that_nobody_has_awaited():
+    program = HEAD + V1 + """
+async def main():
+    print(await zmqnet.open(Shop, timeout=120).aio.call(Shop.add, "tea"))
+    zmqnet.open(Shop, data_dir="other", restore="missing.backup", timeout=120).call(Shop.add, "tea")
+asyncio.run(main())
+"""
+    with Mesh(run=0) as mesh:
+        proc = python.start(mesh, program)
+        assert proc.wait(60) == 1 and proc.out.all() == ["1"] and "missing.backup" in proc.err.all()[-1]
+
+
+UNRULY = V1 + """
+    rows: zmqnet.Table[int, str] = zmqnet.table()
+
+    @zmqnet.command
+    def run(self, code: str) -> str:
+        self.stock["tea"], self.rows[0] = 99, "written"
+        len(self.rows)
+        exec(code, globals(), names := {"self": self, "result": ""})
+        return str(names["result"])
+decimal.getcontext().rounding = decimal.ROUND_HALF_UP
+"""
+
+
+@pytest.mark.parametrize("code", ["while True: pass", "while True:\n try: [0 for _ in range(999)]\n except Exception: pass"])
+def test_a_command_that_runs_past_its_deadline_is_interrupted(code):
+    with Mesh(run=0) as mesh:
+        program = Program(mesh, UNRULY)
+        # On a busy machine the caller may give up before the answer arrives.
+        assert re.match("Failed run has failed, and nothing was changed: it was interrupted at its deadline|Unknown",
+                        program(f"shop.using(timeout=4).call(Shop.run, {code!r})"))
+        assert program("shop.call(Shop.add, 'tea')") == "1"
+        wait_until(lambda: program.proc.err.matching("DeadlineExceeded"), 10, "the traceback")
+
+
+def test_a_command_has_the_decimal_context_and_cannot_keep_its_tables():
+    with Mesh(run=0) as mesh:
+        program = Program(mesh, UNRULY)
+        assert program("shop.call(Shop.run, 'result = round(decimal.Decimal(125) / 1000, 2)')") == "'0.13'"
+        assert program("shop.call(Shop.run, 'sys.kept = self.rows')") == "''"
+        assert "only while its command or query is running" in program("sys.kept.get(1)")
+        assert "only while its command or query is running" in program("shop.call(Shop.run, 'len(sys.kept)')")
+
+
+def test_a_full_store_refuses_to_grow():
+    with Mesh(run=0) as mesh:
+        program = Program(mesh, UNRULY, "records_bytes_max=100_000")
+        for rows in 1100, 100_000:  # the first exceeds the limit only together with the schema
+            refused = program(f"shop.call(Shop.run, 'self.rows.update(dict.fromkeys(range({rows}), 10 * chr(65)))')")
+            assert re.match("Failed run has failed, and nothing was changed: .*limit", refused), refused
+        assert program("shop.call(Shop.add, 'tea')") == "1"
+
+
+def test_a_closed_or_abandoned_watch_is_cancelled_at_the_replica():
+    program = HEAD + V1 + """
+async def held(shop, n):
+    while (await shop.client.status_async("solo")).logs["Shop"].held_queries != n:
+        await asyncio.sleep(0.01)
+
+async def follow(watch):
+    async for _ in watch: ...
+
+async def main():
+    async with zmqnet.open(Shop, timeout=120) as shop:
+        kept = [shop.watch(Shop.left, f"kept {i}") for i in range(100)]
+        tasks = [asyncio.create_task(follow(watch)) for watch in [*kept, *(shop.watch(Shop.left, str(i)) for i in range(100))]]
+        await held(shop, 200)
+        for watch in kept:
+            watch.close()
+        await asyncio.wait_for(held(shop, 100), 25)  # before the queries would time out
+        while tasks:
+            tasks.pop().cancel()
+        await asyncio.wait_for(held(shop, 0), 25)
+asyncio.run(main())
+"""
+    with Mesh(run=0) as mesh:
+        proc = python.start(mesh, program)
+        assert proc.wait(80) == 0, proc.err.text()
+
+
+CELL = HEAD + V1 + "shop = zmqnet.open(Shop, timeout=120)\nprint(shop.call(Shop.add, 'tea', 0) + shop.call(Shop.left, 'tea'))"
+# IPython runs its cells in one namespace without a file. Jupyter does that in a running event loop.
+KERNELS = {"terminal": "run()", "jupyter": "async def main(): run()\nimport asyncio; asyncio.run(main())"}
+
+
+@pytest.mark.parametrize("kernel", KERNELS)
+def test_a_notebook_runs_the_class_that_was_defined_last(kernel):
+    cells = [CELL.replace("return self.stock.get(item, 0)", f"return {result}") for result in ("1", "2", "1")]
+    cells += [f"N = {n}\n" + CELL.replace("self, item: str) -> int:\n        return self.stock.get(item, 0)",
+                                          "self, item: str, n: int = N) -> int:\n        return n") for n in (3, 4)]
+    with Mesh(run=0) as mesh:
+        proc = python.start(mesh, f"import sys\ndef run():\n for cell in sys.argv[1:]: exec(cell, globals())\n{KERNELS[kernel]}", *cells)
+        assert proc.wait(60) == 0 and proc.out.all() == ["1", "2", "1", "3", "4"]
+
+
+def test_a_renamed_service_and_another_one_with_the_same_name():
+    store = V1.replace("class Shop", "class Store") + "Shop = Store\n"
+    with Mesh(run=0) as mesh:
+        first = Program(mesh, V1)
+        assert first("shop.call(Shop.add, 'tea')") == "1"
+        assert "Shop shares no field with the stored data, which has stock" in Program(mesh, V1.replace("stock", "sent")).answer()
+        assert first("shop.is_replica") == "True"
+        first.end()
+        assert "open it with program='Shop'" in Program(mesh, store, "data_dir='shop.data'").answer()
+        assert Program(mesh, store, "program='Shop'")("shop.call(Shop.add, 'tea'), [*shop.client.status('solo').logs]") == "(2, ['Shop'])"
+
+
+def test_the_directory_and_the_backup_of_a_service_of_0_3_are_refused_untouched():
+    """Such a service was a hand-written state machine in the unnamed log."""
+    earlier = """
+import zmqnet
+class State:
+    def apply(self, entry): ...
+    def save(self): return "{}"
+    def load(self, file): ...
+with zmqnet.Replica("peers.json", "alpha", state=State(), data_dir="shop.data/log", program="Shop", timeout=120) as replica:
+    replica.append("entry")
+    replica.backup("old.backup")
+"""
+    with Mesh(1, run=0) as mesh:
+        def files():
+            return {path: path.is_file() and path.read_bytes() for path in [*(mesh.dir / "shop.data").rglob("*"), mesh.dir / "old.backup"]}
+        assert python.start(mesh, earlier).wait(60) == 0
+        before = files()
+        assert "has a service of zmqnet 0.3.0" in Program(mesh, V1, "name='alpha'").answer()
+        assert re.match("Error .*old.backup", Program(mesh, V1, "data_dir='new', restore='old.backup'").answer())
+        assert files() == before
 
 
 @pytest.mark.slow
@@ -253,15 +384,15 @@ def test_calls_count_once_through_crashes():
 
 @pytest.mark.slow
 def test_a_call_that_is_unknown_is_retried_with_its_retry_token():
-    """The first try is applied, and its answer dies with the replica."""
+    """The first try kills its replica."""
     source = V1.replace("        return self.stock[item]\n", """        if not os.path.exists("crashed"):
             open("crashed", "w").close()
             os.kill(os.getpid(), 9)
         return self.stock[item]\n""")
     with Mesh(run=0) as mesh:
-        first = Program(mesh, "import os\n" + source)
+        first = Program(mesh, source)
         assert first.answer() == "None"
-        assert Program(mesh, "import os\n" + source)("shop.call(Shop.add, 'tea'), shop.call(Shop.left, 'tea')") == "(1, 1)"
+        assert Program(mesh, source)("shop.call(Shop.add, 'tea'), shop.call(Shop.left, 'tea')") == "(1, 1)"
         assert first.proc.wait() == -9
 
 
@@ -271,88 +402,84 @@ def test_a_rolling_deploy():
         programs = three(mesh, V1)
         client = Program(mesh, V1, "peers='peers.json'")
         client("load.start()")
+        leader = mesh.view("alpha")["logs"][0]["leader"]
+        first, second = (name for name in mesh.names if name != leader)
 
-        programs["alpha"].end()
-        refused = replica(mesh, CHANGED, "alpha").answer()
-        assert refused.startswith("Error Shop has changed, but its version has not: the field calls is new; "), refused
-        assert "the parameter add.by is new" in refused and refused.endswith("Write `__version__ = 2` into the class")
-
-        for name in "alpha", "bravo":
-            programs[name].end()
-            new = programs[name] = replica(mesh, V2, name)
-            assert new("shop.call(Shop.add, 'tea', 0, by=''), shop.call(Shop.order, Line('tea', 1))") == (
-                "(0, Line(item='tea', n=1, note=''))")
-            assert new("shop.call(Shop.add, 'tea', by='me')") == "Refused 501 add has no 'by' in version 1, which is in effect"
-            assert new("shop.call(Shop.order, Line('tea', 1, 'x'))").startswith("Refused 501 order.line has no 'note'")
-            assert new("shop.call(Shop.count)").startswith("Refused 501 there is no command 'count'")
-            assert is_healthy(mesh)
-        programs["bravo"].end()  # back to the old class, from a snapshot of the new one
-        programs["bravo"] = replica(mesh, V1, "bravo")
-        assert programs["bravo"].answer() == "None" and is_healthy(mesh)
-        for name in "bravo", "charlie":
-            programs[name].end()
-            programs[name] = replica(mesh, V2, name)
+        def restart(name, source):
+            programs[name].proc.kill()
+            programs[name] = replica(mesh, source, name)
             assert programs[name].answer() == "None" and is_healthy(mesh)
+            return programs[name]
 
-        wait_until(lambda: programs["alpha"]("shop.call(Shop.count)").isdigit(), 30, "version 2 is in effect")
+        # New code can call an old leader, unless it uses something new.
+        new = restart(first, V2)
+        assert new("shop.call(Shop.add, 'tea', 0, by=''), shop.call(Shop.order, Line('tea', 1))") == "(0, Line(item='tea', n=1, note=''))"
+        new("globals().update(calls=[], waiting=threading.Thread(target=lambda: calls.append(shop.call(Shop.count)))), waiting.start()")
+        if mesh.view("alpha")["logs"][0]["leader"] == leader:  # a stall of this machine may have caused an election
+            refused = mesh.send("--ordered", "-t", "60s", '{"call": "add", "args": {"item": "tea", "by": "me"}}')
+            assert "with code 501: add.by does not exist" in refused.err or mesh.view("alpha")["logs"][0]["leader"] != leader
+
+        restart(second, V2)
+        restart(second, V1)
+        restart(leader, V2)
+        assert json.loads(mesh.zmqnet("query", "-t", "60s", '{"schema": null}').out)["version"] == 1
+        assert int(restart(second, V2)("shop.call(Shop.count)")) // 1000000 == 1
+        assert new("waiting.join(), len(calls)") == "(None, 1)"
         assert client("load.end()") == client("shop.call(Shop.left, 'load')")
-        states = {program("shop._host.tenure.replica.read_local(lambda: shop._host.tenure.machine.contents.state)")
-                  for program in programs.values()}
-        assert len(states) == 1 and int(re.search(r"calls=(\d+)", states.pop())[1]) >= 100
-        assert is_healthy(mesh)
-        assert not [line for program in programs.values() for line in program.proc.err.matching("differ")]
 
-        programs["alpha"].end()
-        assert replica(mesh, V2, "alpha")("shop.close()") == "None"
-        assert replica(mesh, V1, "alpha").answer().startswith("Error Shop has the version 1, but 2 is in effect")
-        (mesh.dir / "alpha/replica.json").unlink()  # it may lag, so the log has the last word
-        assert re.match("Error .*needs version 2 of the program", replica(mesh, V1, "alpha").answer())
+        programs[second].end()
+        assert replica(mesh, V1, second).answer().startswith("Error the data of Shop has been migrated to version 2")
+        (mesh.dir / second / "replica.json").unlink()  # it may lag, so the log has the last word
+        assert replica(mesh, V1, second).answer().startswith("Error the data of Shop has been migrated to version 2")
 
 
 @pytest.mark.slow
-def test_a_changed_class_cannot_join_with_an_empty_directory():
+def test_a_class_that_misreads_cannot_join_with_an_empty_directory():
     with Mesh(run=0) as mesh:
         programs = three(mesh, V1)
         assert programs["bravo"]("shop.call(Shop.add, 'tea')") == "1"
         programs["alpha"].end()
-        assert "its version has not" in Program(mesh, CHANGED, "name='alpha', data_dir='empty'").answer()
+        assert "is stored as integer" in Program(mesh, V1.replace("[str, int]", "[str, str]"), "name='alpha', data_dir='empty'").answer()
         assert Program(mesh, V1, "name='alpha', data_dir='empty'")("shop.call(Shop.add, 'tea')") == "2"
         assert is_healthy(mesh)
 
 
 @pytest.mark.slow
-def test_a_sole_member_needs_no_version():
+@pytest.mark.parametrize("role", ["witness", "observer", "none"])
+def test_a_migration_waits_only_for_the_replicas_that_keep_the_state(role):
+    indexed = UNRULY.replace("zmqnet.table()", "zmqnet.table()\n    by_text = zmqnet.index(rows, lambda text: text)")
+    migrated = indexed.replace("\ndecimal.", "\n    @zmqnet.migration(2)\n    def fill(self): self.stock['tea'] = 7\ndecimal.")
     with Mesh(run=0) as mesh:
-        def run(source, line, options=""):
-            program = Program(mesh, source, options)
-            answer = program(line)
-            program.end()
-            return answer
-        assert run(V1, "shop.call(Shop.add, 'tea')") == "1"
-        assert run(CHANGED, "shop.call(Shop.add, 'tea', by='me'), shop.call(Shop.count)") == "(2, 1)"
-        assert run(V2, "shop.call(Shop.count)", "announced_version=1") == "1"
-        assert run(V2, "shop.call(Shop.count)") == "101"
-        refused = Program(mesh, V2.replace("dict[str, int]", "dict[str, str]")).answer()
-        assert "Shop.stock.tea is written as 2, and cannot be read" in refused, refused
-        assert run(V2, "shop.call(Shop.left, 'tea')") == "2"
+        peers = json.loads((mesh.dir / "peers.json").read_text())
+        peers["replicas"][2]["log"] = role
+        (mesh.dir / "peers.json").write_text(json.dumps(peers))
+        programs = three(mesh, UNRULY)
+        for name in mesh.names:
+            programs[name].end()
+            programs[name] = replica(mesh, migrated, name)
+            is_migrated = name == "charlie" or (name == "bravo" and role != "observer")
+            assert programs[name]("shop.call(Shop.left, 'tea')") == ("7" if is_migrated else "0") and is_healthy(mesh)
 
 
 @pytest.mark.slow
-def test_the_replay_of_a_sole_member_is_checked():
+def test_a_sole_member_reports_a_failed_migration_and_can_be_rolled_back():
     with Mesh(run=0) as mesh:
-        program = Program(mesh, V1)
-        # The record of an entry goes to the disk with the next one.
-        assert program("shop.call(Shop.add, 'tea', -1)") == "Refused 409 sold out"
-        assert program("shop.call(Shop.add, 'rum'), shop.call(Shop.add, 'rum')") == "(1, 2)"
-        program.proc.kill()
-        assert "replay" in Program(mesh, CHANGED.replace("< 0", "< -5")).answer()
-        assert Program(mesh, CHANGED)("shop.call(Shop.left, 'tea'), shop.call(Shop.count)") == "(0, 0)"
+        def run(source, line):
+            program = Program(mesh, source)
+            answer, status = program(line), zmqnet("-p", mesh.dir / "shop.data/peers.json", "status")
+            program.proc.kill()
+            return answer, status.code, "migration 2 (begin_counting) has failed" in status.out
+        assert run(V1, "shop.call(Shop.add, 'tea', -1), 1") == ("Refused 409 sold out", 0, False)
+        assert run(CHANGED.replace("< 0", "< -5"), "shop.call(Shop.add, 'tea', by='me'), shop.call(Shop.count)") == ("(1, 1)", 0, False)
+        assert run(V2 + "        raise OSError", "shop.call(Shop.count)")[::2] == ("1", True)
+        assert run(V1, "shop.call(Shop.add, 'tea')") == ("2", 0, False)
+        assert run(V2, "shop.call(Shop.count)") == run(V2, "shop.call(Shop.count)") == ("1000001", 0, False)
 
 
 @pytest.mark.slow
 def test_the_same_directory_grows_to_three_replicas():
     with Mesh(run=0, keyed=True) as mesh:
-        for source in V1, CHANGED:  # those who join could not replay what the first class has done
+        for source in V1, CHANGED:
             program = Program(mesh, source.replace("< 0", "< -5") if source is V1 else source)
             assert program("shop.call(Shop.add, 'tea', -1 if 'count' not in dir(Shop) else 3)") in ("-1", "2")
             program.end()
@@ -369,11 +496,12 @@ def test_a_backup_has_the_schema_and_the_keys():
     with Mesh(run=0) as mesh:
         program = Program(mesh, V1)
         assert program("shop.using(key='k').call(Shop.add, 'tea'), shop.client.backup('last.backup') > 0") == "(1, True)"
+        assert "is stored as integer" in Program(mesh, V1.replace("[str, int]", "[str, str]"), "data_dir='restored', restore='last.backup'").answer()
         restored = Program(mesh, V2, "data_dir='restored', restore='last.backup'")
-        assert restored("shop.using(key='k').call(Shop.add, 'tea'), shop.call(Shop.count)") == "(1, 100)"
+        assert restored("shop.using(key='k').call(Shop.add, 'tea'), shop.call(Shop.count)") == "(1, 1000000)"
 
 
-TYPES = HEAD + V1 + """
+TYPES = HEAD + "from zmqnet.testing import Sandbox\n" + V1 + """
     def plain(self) -> int:
         return self.left("tea")
 
@@ -381,6 +509,16 @@ TYPES = HEAD + V1 + """
 class Other:
     @zmqnet.command
     def go(self) -> None: ...
+
+    lines: zmqnet.Table[int, Line] = zmqnet.table()
+    by_item = zmqnet.index(lines, lambda line: (zmqnet.descending(line.item), -line.n))
+    by_name = zmqnet.index(lines, lambda line: line.name)  # wrong
+
+    def use(self) -> int:
+        self.lines["1"] = Line("tea", 1)  # wrong
+        self.by_item.first("tea").n  # wrong
+        texts: list[str] = self.by_item.range().keys().page(5)[0]  # wrong
+        return sum(key + line.n for key, line in self.lines.items()) + zmqnet.removed(self, "old", list[int])[0]
 
 async def main() -> None:
     with zmqnet.open(Shop) as blocking:
@@ -397,6 +535,8 @@ async def main() -> None:
         await shop.call(Other.go)  # wrong
         shop.watch(Shop.add, "tea")  # wrong
     Shop().add(1)  # wrong
+    Sandbox(Shop).upgrade(Other).call(Other.go)
+    Sandbox(Shop).call(Other.go)  # wrong
 """
 
 

@@ -6,9 +6,11 @@ import contextlib
 import http.client
 import json
 import os
+import pathlib
 import signal
 import socket
 import sys
+import sysconfig
 import urllib.request
 
 import pytest
@@ -22,7 +24,7 @@ slow = pytest.mark.slow
 
 POLLS_SECONDS = 0.7  # a process that wants the replica tries several times meanwhile, even one that was just forked
 
-# Each order keeps the edition of the code that has applied it. So a replay by another edition shows.
+# Each order keeps the edition of the code that has run it.
 SHOP = """
 import dataclasses, os, signal, zmqnet
 
@@ -34,7 +36,7 @@ class Shop:
 
     @zmqnet.command
     def order(self, id: str) -> int:
-        if os.path.exists("crash") and not id.startswith(f"{{os.getpid()}}-"):  # committed, and another one waits
+        if os.path.exists("crash") and not id.startswith(f"{{os.getpid()}}-"):  # while another worker waits
             os.remove("crash")
             os.kill(os.getpid(), signal.SIGKILL)
         self.orders.append((id, EDITION))
@@ -162,7 +164,10 @@ class Project(contextlib.ExitStack):
         return [[int(word) if word.isdigit() else word for word in line.split()] for line in lines]
 
     def python(self, *args, **environment):
-        process = proc.Proc([sys.executable, *args], cwd=self.dir, extra_env=python.ENVIRONMENT | environment)
+        return self.start(sys.executable, *args, **environment)
+
+    def start(self, *argv, **environment):
+        process = proc.Proc(argv, cwd=self.dir, extra_env=python.ENVIRONMENT | environment)
         self.enter_context(process)
         self.callback(kill_group, process.pid)  # also orphans
         return process
@@ -232,7 +237,7 @@ def stop(server):
 
 
 def check_clean_stop(project):
-    """Another edition finds the orders as they were, which it would not by a replay."""
+    """No process keeps the replica, and another edition finds the orders as they were."""
     project.edit(9)
     orders = project.console().call("all")
     assert orders and 9 not in [edition for _, edition in orders]
@@ -371,6 +376,44 @@ def test_gevent(project, options):
         check_clean_stop(project)
 
 
+# ---- uWSGI, which forks from C ----
+
+
+def uwsgi(project, *options):
+    plugin = pathlib.Path("/usr/lib/uwsgi/plugins/python3_plugin.so")
+    if not plugin.exists() or f"libpython3.{sys.version_info.minor}." not in proc.run("ldd", plugin).out:
+        pytest.skip("no uWSGI for this Python: on Debian, scripts/bootstrap installs it")
+    project.write("app.py", FLASK)
+    return project.start("uwsgi-core", "--plugin", "python3", "--http-socket", f"127.0.0.1:{project.port}", "--module", "app:app", "--need-app",
+                         "--pythonpath", sysconfig.get_path("purelib"), "--die-on-term", "--master", "--processes", "2", *options)
+
+
+@slow
+@pytest.mark.parametrize("options", [(), ("--lazy-apps",)], ids=["preload", "lazy"])
+def test_uwsgi(project, options):
+    with project:
+        master = uwsgi(project, "--enable-threads", *options)
+        first = project.wait_for_leader(lambda pid: pid in proc.children(master.pid))  # without any request
+        assert project.get_when_up("order?id=a") == 1
+        os.kill(first, signal.SIGKILL)
+        project.wait_for_replica(1, but=[master.pid, first])
+        project.edit(2)
+        master.signal(signal.SIGHUP)
+        project.wait_for_replica(2)
+        assert stop(master) == 0 and not master.err.matching("NO MERCY")
+        check_clean_stop(project)
+
+
+@slow
+def test_uwsgi_without_threads_is_told_what_it_needs(project):
+    with project:
+        if tuple(map(int, proc.run("sh", "-c", "uwsgi-core --version || echo 0").out.split("-")[0].split("."))) >= (2, 0, 27):
+            master = uwsgi(project, "--disable-threads")
+        else:
+            master = uwsgi(project)
+        assert master.wait(30) != 0 and master.err.matching("Start uWSGI with --enable-threads")
+
+
 # ---- uvicorn, and Flask's server ----
 
 
@@ -403,7 +446,7 @@ RELOADERS = {
 
 @slow
 @pytest.mark.parametrize("name", RELOADERS)
-def test_a_reloader_runs_the_edited_class_and_replays_nothing(project, name):
+def test_a_reloader_runs_the_edited_class(project, name):
     app, command = RELOADERS[name]
     with project:
         project.write("app.py", app)
@@ -435,10 +478,11 @@ def test_uvicorn_run_in_a_script_that_it_imports_again(project):
         check_clean_stop(project)
 
 
-def test_sigterm_stops_the_replica_of_a_program_without_a_handler(project):
+def test_open_leaves_no_signal_handler_and_sigterm_loses_nothing(project):
     with project:
         console = project.console()
         console.call("order", "a")
+        assert console("[signal.getsignal(signal.SIGTERM), signal.getsignal(signal.SIGINT) is signal.default_int_handler]") == [0, True]
         assert stop(console.process) == -signal.SIGTERM
         check_clean_stop(project)
 

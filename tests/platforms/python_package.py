@@ -126,7 +126,7 @@ def test_a_typed_service():
         assert shop.call(Shop.add, "tea", 2) == 2
     with zmqnet.open(Shop, timeout=60) as shop:
         assert shop.call(Shop.left, "tea") == 2
-    zmqnet.testing.check(Shop, seeds=1)
+    assert zmqnet.testing.Sandbox(Shop).call(Shop.add, "tea", 2) == 2
 
 
 def test_the_command():

@@ -41,7 +41,7 @@ def parse_arguments() -> argparse.Namespace:
     serve.add_argument("--http-token", metavar="FILE")
     serve.add_argument("--replace", action="store_true", default=None)
     serve.add_argument("--restore", metavar="FILE")
-    serve.add_argument("--announced-version", type=int, metavar="N")
+    serve.add_argument("--records-bytes-max", type=int, metavar="BYTES")
     serve.add_argument("--stop-snapshot-timeout", type=float, metavar="SECONDS")
     return parser.parse_args()
 

@@ -205,10 +205,18 @@ class Calls:
             call.is_given_up = True
             if threads.holds_lock():  # before Python 3.10, Ctrl-C can skip the end of a `with`
                 threads.lock.release()
+            if call.kind == Kind.BLOCKING_QUERY:
+                self.cancel(call)
         result, exception = news
         if exception:
             raise exception
         return result
+
+    def cancel(self, call: Call) -> None:
+        """Makes the replica drop a blocking query for which nobody waits any more."""
+        with locked():
+            if self._open.get(call.number) is call and not self._handle.why_closed:
+                lib.quick.raft_cancel_query(self._handle.node, call.number)
 
     def _receive(self, call: Call) -> typing.Any:
         while True:

@@ -141,6 +141,41 @@ class Entry(ctypes.Structure):
     ]
 
 
+class Request(ctypes.Structure):
+    _fields_ = [
+        ("id", Id),
+        ("body", c_void_p),
+        ("body_bytes", c_size_t),
+        ("term", c_uint64),
+        ("index", c_uint64),
+        ("log_id", c_uint64),
+        ("time_us", c_uint64),
+        ("version", c_uint32),
+        ("timeout_ms", c_uint32),
+    ]
+
+
+class Record(ctypes.Structure):
+    _fields_ = [
+        ("key", c_void_p),
+        ("key_bytes", c_size_t),
+        ("value", c_void_p),
+        ("value_bytes", c_size_t),
+    ]
+
+
+class KeyRange(ctypes.Structure):
+    _fields_ = [
+        ("prefix", c_char_p),
+        ("prefix_bytes", c_size_t),
+        ("from_", c_char_p),
+        ("from_bytes", c_size_t),
+        ("to", c_char_p),
+        ("to_bytes", c_size_t),
+        ("reverse", c_bool),
+    ]
+
+
 class Query(ctypes.Structure):
     _fields_ = [
         ("body", c_void_p),
@@ -183,6 +218,7 @@ class LogCall(Sized):
         ("known_hash", c_uint64),
         ("key", c_char_p),
         ("key_bytes", c_size_t),
+        ("cancel_id", c_uint64),
     ]
 
 
@@ -424,6 +460,7 @@ ESTATE = -9
 EDEADLK = -10
 ECLOSED = -11
 EFULL = -12
+ETOOBIG = -13
 ENOQUORUM = -14
 EUNKNOWN = -15
 ENEVERSENT = -16
@@ -435,11 +472,15 @@ ENOLOG = -26
 EAPPLY = -27
 EREPLY = -28
 EUNCHANGED = -29
+ENOSPACE = -30
+EABORTED = -31
 LATER = -1000
 CANNOT_APPLY = -1001
 CODE_MAYBE_DONE = 65533
 CODE_TRY_ANOTHER = 65534
 ENTRY_MAX = 1 << 20
+RECORD_KEY_MAX = 4096
+RECORD_VALUE_MAX = 1 << 20
 SENDER_CLIENT = 1
 LEVEL_DEBUG = 0
 LEVEL_INFO = 1
@@ -452,7 +493,7 @@ ATTEMPTS_MAX = 100
 NO_SNAPSHOT = 2**32 - 1
 CHANNEL_MAX = 255
 
-NODE = RAFT = PEERS = FILE = ARG = c_void_p
+NODE = RAFT = TXN = PEERS = FILE = ARG = c_void_p
 OUT = POINTER(c_void_p)
 DIAG = POINTER(Diag)
 REPLY = (OUT, POINTER(c_size_t))
@@ -464,6 +505,7 @@ ON_RELOAD = ctypes.CFUNCTYPE(c_int, NODE, c_bool, DIAG, ARG)
 PROGRESS = ctypes.CFUNCTYPE(None, NODE, Id, POINTER(Delivery), ARG)
 GOT_STATUS = ctypes.CFUNCTYPE(None, NODE, c_int, c_void_p, c_int, ARG)
 APPLY = ctypes.CFUNCTYPE(c_int, POINTER(Entry), *REPLY, ARG)
+EXECUTE = ctypes.CFUNCTYPE(c_int, POINTER(Request), TXN, *REPLY, ARG)
 QUERY = ctypes.CFUNCTYPE(c_int, POINTER(Query), *REPLY, ARG)
 SAVE = ctypes.CFUNCTYPE(c_int, FILE, ARG)
 IS_CANCELLED = ctypes.CFUNCTYPE(c_bool, ARG)
@@ -550,6 +592,7 @@ QUICK: Prototypes = {
     "raft_append_async": (c_int, RAFT, *LOG_CALL),
     "raft_submit_async": (c_int, NODE, c_char_p, *LOG_CALL),
     "raft_query_async": (c_int, NODE, c_char_p, *LOG_CALL),
+    "raft_cancel_query": (c_int, NODE, c_uint64),
     "raft_read_async": (c_int, RAFT, POINTER(LogCall), READER, ARG),
     "raft_answer": (c_int, RAFT, c_uint64, c_int, *BODY),
     "raft_save_version": (c_uint32,),
@@ -558,6 +601,14 @@ QUICK: Prototypes = {
     "raft_status_get": (None, RAFT, POINTER(LogStatus), c_size_t),
     "raft_status_member": (POINTER(LogMember), POINTER(LogStatus), c_size_t),
     "raft_timings_get": (c_int, NODE, c_char_p, POINTER(LogTimings), c_size_t),
+    "txn_get": (c_bool, TXN, *BODY, POINTER(Record)),
+    "txn_next": (c_bool, TXN, POINTER(KeyRange), POINTER(Record)),
+    "txn_count": (c_uint64, TXN, POINTER(KeyRange)),
+    "txn_put": (c_int, TXN, *BODY, *BODY),
+    "txn_delete": (c_int, TXN, *BODY),
+    "txn_savepoint": (c_uint64, TXN),
+    "txn_rollback": (c_int, TXN, c_uint64),
+    "txn_commit_on_refusal": (None, TXN),
     "result_free": (None, OUT),
     "status_async": (c_int, NODE, c_char_p, c_uint32, GOT_STATUS, ARG),
     "trace_async": (c_int, NODE, c_char_p, Id, c_uint32, GOT_STATUS, ARG),

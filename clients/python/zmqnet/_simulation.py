@@ -187,8 +187,7 @@ def observe(state: object, ignore: frozenset[str], root: str = "state") -> Obser
         for name in attributes.keys() - ignore:
             visit(attributes[name], f"{path}.{name}", parents, out)
 
-    view = getattr(type(state), "__zmqnet_observed__", None)  # of a service
-    visit(view(state) if view else state, root, (), found)
+    visit(state, root, (), found)
     return found
 
 

@@ -66,7 +66,7 @@ class Log:
         on_leadership: typing.Callable[[int], object] | None = None,
     ) -> None:
         if not isinstance(state, Shards):
-            states.check_state(state)
+            self._check_state(state)
         elif on_leadership:
             raise TypeError("each shard has its own leader: make `on_leadership` a method")
         announced_version = version if announced_version is None else announced_version
@@ -100,6 +100,8 @@ class Log:
         self._writer: Writer | None = None  # between save_begin and save
         self._is_torn = False  # `apply` has stopped, perhaps halfway
 
+    _check_state = staticmethod(states.check_state)
+
     def _check_unused(self) -> None:
         if self._is_used or id(self._state) in used:
             raise Error(
@@ -117,7 +119,15 @@ class Log:
     def _open(self, handle: Handle, report: typing.Callable[[LogEvent], None]) -> None:
         self._handle = handle
         self._report = report
-        wrap = handle.dispatcher.wrap
+        for name, callback in self._callbacks().items():
+            setattr(self._options, name, handle.keep(callback))
+        diag = lib.Diag()
+        check(lib.blocking.raft_open(self._raft, handle.node, self._options, diag), diag)
+        handle.rafts[self.name] = self._raft
+
+    def _callbacks(self) -> dict[str, object]:
+        """By their names in struct zmqnet_raft_options."""
+        wrap = self._handle.dispatcher.wrap
         is_sharded = isinstance(self._state, Shards)
         methods = self._state.state_class if is_sharded else self._state
 
@@ -126,7 +136,7 @@ class Log:
                 return lambda *arguments: getattr(self._shards[arguments[-1]], name)(*arguments)
             return getattr(self, name)
 
-        callbacks = {
+        callbacks: dict[str, object] = {
             "apply": lib.APPLY(
                 self._apply_in_shard if is_sharded else wrap(self._apply, self._tear)
             ),
@@ -146,11 +156,7 @@ class Log:
         if is_sharded:
             callbacks["create_shard"] = lib.CREATE_SHARD(wrap(self._create_shard))
             callbacks["drop_shard"] = lib.DROP_SHARD(wrap(self._drop_shard))
-        for name, callback in callbacks.items():
-            setattr(self._options, name, handle.keep(callback))
-        diag = lib.Diag()
-        check(lib.blocking.raft_open(self._raft, handle.node, self._options, diag), diag)
-        handle.rafts[self.name] = self._raft
+        return callbacks
 
     # ---- shards: each is a Log that is never opened ----
 

@@ -510,7 +510,7 @@ class Node:
         options.known_hash = known_hash
 
         def start(timeout_ms: int, number: int) -> object:
-            options.timeout_ms = timeout_ms
+            options.timeout_ms, options.cancel_id = timeout_ms, number
             return lib.quick.raft_query_async(*head, options, None, number)
 
         kind = Kind.BLOCKING_QUERY if known_hash else Kind.READ

@@ -249,6 +249,8 @@ def error_of_receipt(receipt: Receipt) -> Error:
 
 
 def error_of_result(result: Result) -> Error | None:
+    if result.status in (lib.ENOSPACE, lib.EABORTED):
+        return failure(result.status, lib.text(result.reply), result)
     if result.status != 0:
         return failure(result.status, OF_LOG.get(result.status, ""), result)
     if result.code != 0:

@@ -1,8 +1,13 @@
 # SPDX-License-Identifier: MIT
-"""Find out before deployment whether the replicas of a state stay equal.
+"""Unit tests for services and for hand-written state machines.
+
+Sandbox runs the class of a service in the test's own thread:
 
     def test_shop():
-        zmqnet.testing.check(Shop)
+        shop = zmqnet.testing.Sandbox(Shop)
+        assert shop.call(Shop.sell, "tea", 2) == 8
+
+check() finds out whether the replicas of a hand-written State stay equal:
 
     def test_colours():
         zmqnet.testing.check(Colours, lambda random: f"{random.choice('abc')}={random.random()}")
@@ -15,8 +20,7 @@ several hash seeds."""
 from __future__ import annotations
 
 import ctypes
-import functools
-import itertools
+import importlib
 import os
 import pathlib
 import pickle
@@ -30,9 +34,23 @@ import typing
 from . import _library as lib
 from ._simulation import RAISED, Job, Observation, data_dir, difference
 from .results import Body, Error, to_bytes
-from .state import State, has_method
+from .state import State
 
-__all__ = ["Failure", "check", "data_dir"]
+if typing.TYPE_CHECKING:
+    from .service.testing import Sandbox
+else:
+
+    def __getattr__(name):
+        """Only services need pydantic, whose import takes longer than all the rest."""
+        if name != "Sandbox":
+            raise AttributeError(f"module 'zmqnet.testing' has no attribute {name!r}")
+        return importlib.import_module(".service.testing", __package__).Sandbox
+
+    def __dir__():
+        return [*globals(), "Sandbox"]
+
+
+__all__ = ["Failure", "Sandbox", "check", "data_dir"]
 
 Generator = typing.Callable[[random.Random], Body]
 
@@ -47,7 +65,7 @@ class Failure(AssertionError):
 
 
 def check(
-    state: type | typing.Callable[[], State],
+    state: typing.Callable[[], State],
     entry: Generator | None = None,
     query: Generator | None = None,
     *,
@@ -56,15 +74,9 @@ def check(
     seeds: int = 10,
     seed: int = 1,
 ) -> None:
-    """For the class of a service, that is all it needs: Hypothesis makes calls from its types,
-    with numbers up to 1000 unless a constraint says more. It is a failure if a method raises
-    anything but Refused, if a query or a snapshot changes the state, if the state has one object in
-    two places, or if two replicas differ. It warns of a method that has accepted no call, or that
-    refuses after a change. Of the options, only `seeds` and `seed` apply.
-
-    For a State: after each entry, compare the replies, the answers to a query, `digest`, and all
-    attributes and items of the states. Any exception in a method of the state is a failure, except
-    Refused in `apply` and `query`.
+    """After each entry, compare the replies, the answers to a query, `digest`, and all attributes
+    and items of the states. Any exception in a method of the state is a failure, except Refused in
+    `apply` and `query`.
 
     state    makes an empty state. Other interpreters import it, so it is a class or a function at
              the top level of a module, or a functools.partial of one.
@@ -84,21 +96,16 @@ def check(
         factory = pickle.dumps(state)
     except (pickle.PicklingError, AttributeError) as error:
         raise TypeError(f"`state` has to be at the top level of a module: {error}") from None
-    if entry:
-        source = random.Random(seed)
-        entries = generate(entry, source, "entry")
-        queries = generate(query, source, "query") if query else []
-    elif has_method(state, "apply") and has_method(state, "load"):
+    if hasattr(state, "__zmqnet_code__"):
+        raise TypeError(
+            "the replicas of a service cannot diverge, so it needs no check(). "
+            "Test it with zmqnet.testing.Sandbox"
+        )
+    if not entry:
         raise TypeError("a State needs `entry`, which makes its entries")
-    else:
-        from .service.testing import Search, Subject  # they need pydantic and Hypothesis
-
-        search = Search(typing.cast(type, state), seed, seeds)
-        if search.problem:
-            raise Failure(search.problem)
-        factory = pickle.dumps(functools.partial(Subject, search.definition.cls))
-        entries, queries = repeated(search.entries), repeated(search.queries)
-        version = search.definition.version
+    source = random.Random(seed)
+    entries = generate(entry, source, "entry")
+    queries = generate(query, source, "query") if query else []
     job = Job(
         factory=factory,
         path=[os.path.abspath(directory) for directory in sys.path],
@@ -114,11 +121,6 @@ def check(
 
 def generate(generator: Generator, source: random.Random, name: str) -> list[bytes]:
     return [to_bytes(generator(source), f"the result of `{name}`") for _ in range(BODIES)]
-
-
-def repeated(bodies: list[bytes]) -> list[bytes]:
-    """From the last examples of Hypothesis, since its first ones are the simplest."""
-    return list(itertools.islice(itertools.cycle(bodies[-BODIES:]), BODIES))
 
 
 def run(job: Job, arguments: list[str], **environment: str) -> subprocess.CompletedProcess[str]:

@@ -17,7 +17,7 @@ from ._handle import Handle
 from ._threads import Mailbox
 from .results import Error, Refused, Result, Unchanged, cause_text
 
-HOLD_SECONDS = 30.0  # of a blocking query; an abandoned one keeps its room for so long
+HOLD_SECONDS = 30.0  # the timeout of each blocking query
 RETRY_SECONDS = 0.5
 
 OUTAGES = (lib.ENOLEADER, lib.ENEVERSENT, lib.EUNKNOWN, lib.EFULL)
@@ -52,10 +52,16 @@ class Watch:
         self._is_closed = False
 
     def close(self) -> None:
-        """End the iteration, also one that waits. For any thread, task or signal handler."""
+        """End the iteration, even if it is waiting, and cancel the query at the replica. Any
+        thread, task or signal handler may call this."""
         self._is_closed = True
         if call := self._call:
             call.interrupt()
+            self._calls.cancel(call)
+
+    def __del__(self) -> None:
+        if self._call:  # its task was cancelled
+            self._calls.cancel(self._call)
 
     def __iter__(self) -> Watch:
         return self

@@ -1,25 +1,41 @@
 # SPDX-License-Identifier: MIT
 """A replicated service as one class, on top of Client and Replica. A module uses only later ones:
 
-    testing     for zmqnet.testing: calls from the types
-    handle      open(), and calls with their retries
-    host        the thread that runs the replica while this worker is elected; the leader's tasks
-    election    which worker that is: the locks and files in the service's directory
-    process     what kind of process this is; its signals
-    machine     the State behind the log: entries, queries, and the start of a version
-    upgrade     the defaults of a version's new fields
-    snapshot    its snapshots, which are read back before they count
-    keys        idempotency keys
-    definition  a class, as a schema and the codecs of its fields and methods
-    describe    Python's types as JSON Schema; refuses those that JSON would change
-    schema      JSON against a schema, and one schema against another
-    methods     the decorators, and context()
+    testing       Sandbox, which runs a class in a unit test
+    handle        open(), and calls with their retries
+    host          the thread that runs the replica while this worker is elected; the leader's tasks
+    election      which worker that is: the locks and files in the service's directory
+    process       what kind of process this is
+    replica       the running replica: its transactional log, and the steps of its deploy
 
-docs/reference/service-protocol.md has the formats."""
+    executor      runs each call as a transaction, and turns exceptions into outcomes
+    deadline      interrupts a call that runs too long
+    idempotency   idempotency keys
+    deploy        how a release takes effect: new fields, indexes and migrations
+    state         `self` of a call, its commit, and removed fields
+    definition    a class: its fields, tables, indexes and methods
+    tables        Table and Index
+    declarations  the types of tables and indexes
+    transaction   what fields and tables share during a call
 
+    catalog       the stored schema, and the entries of stored indexes
+    annotations   builds the codec for a type annotation
+    schema        the rules by which a release may extend the stored types
+    layout        the keys of the records
+    records       the codecs of classes with named fields
+    values        the other codecs between Python's values and JSON
+    store         the record store, in a log or in memory
+    methods       the decorators, and context()
+
+docs/reference/service-protocol.md has the formats, which the package for Node.js shares."""
+
+from .declarations import descending
 from .handle import AsyncService, AsyncServiceWatch, Failed, Service, ServiceWatch, open
-from .host import Leadership
-from .methods import CommandMethod, Context, Method, QueryMethod, command, context, migration, query
+from .methods import CommandMethod, Context, Method, QueryMethod, StoredAs
+from .methods import command, context, migration, query
+from .replica import Leadership
+from .state import delete_removed, removed
+from .tables import Index, Range, Table, View, index, table
 
 __all__ = [
     "AsyncService",
@@ -27,14 +43,24 @@ __all__ = [
     "CommandMethod",
     "Context",
     "Failed",
+    "Index",
     "Leadership",
     "Method",
     "QueryMethod",
+    "Range",
     "Service",
     "ServiceWatch",
+    "StoredAs",
+    "Table",
+    "View",
     "command",
     "context",
+    "delete_removed",
+    "descending",
+    "index",
     "migration",
     "open",
     "query",
+    "removed",
+    "table",
 ]

@@ -1,26 +1,28 @@
 # SPDX-License-Identifier: MIT
-"""The class of a service, as its schema and the codecs of its fields and methods."""
+"""The class of a service: its fields, tables, indexes, methods and migrations."""
 
 from __future__ import annotations
 
 import collections
-import contextlib
 import dataclasses
 import hashlib
 import inspect
-import json
 import typing
 
 import pydantic
-import typing_extensions
-from pydantic_core import to_json
+from pydantic_core import from_json, to_json
 
-from .. import _library as lib
-from ..log import VERSION_MAX
-from .describe import PLAIN, Annotation, Codec, Describer, Field, Place
-from .describe import fields_of, is_subclass, origin_of, type_hints, with_default
-from .methods import Code, CommandMethod, Method, blank_context
-from .schema import Defaults, Json, Schema
+from .annotations import Compiler, Declared, Use, constant_default, fields_of, origin_of
+from .annotations import split_annotated, stored_name, type_hints, with_default
+from .declarations import IndexType, TableType
+from .methods import Code, CommandMethod, Method
+from .records import Field, is_transient
+from .schema import Fields
+from .tables import Index, Table
+from .transaction import dump
+from .values import Json, Mismatch, Scope
+
+SCHEMA_BYTES_MAX = 512 << 10  # leaves half of the record to removed fields and to the members
 
 
 class Signature:
@@ -29,73 +31,72 @@ class Signature:
     def __init__(self, cls: type, name: str, method: Method[typing.Any, ..., typing.Any]) -> None:
         self.name = name
         self.title = f"{cls.__name__}.{name}"
-        self.head = b'{"call":"%b","args":' % name.encode()  # of its entries
+        self.head = b'{"call":%b,"args":' % to_json(name)  # of its calls
         self.function = method.function
         self.is_command = isinstance(method, CommandMethod)
         hints = type_hints(self.function, cls)
         if "return" not in hints:
             raise TypeError(f"{self.title}: give its result a type, as in `-> int` or `-> None`")
-        self.returns: Annotation = hints["return"]
-        self.parameters: dict[str, Field] = {}
         parameters = list(inspect.signature(self.function).parameters.values())[1:]
+        declared = {}
         for p in parameters:
             if p.kind not in (p.POSITIONAL_OR_KEYWORD, p.KEYWORD_ONLY):
                 raise TypeError(f"{self.title}: arguments are sent by name, so `{p}` cannot be")
             if p.name not in hints:
                 raise TypeError(f"{self.title}: give `{p.name}` a type, as in `{p.name}: int`")
-            self.parameters[p.name] = Field(hints[p.name])
+            declared[p.name] = Declared(hints[p.name])
             if p.default is not p.empty:
-                self.parameters[p.name] = with_default(hints[p.name], p.default)
-        self._positional = [p.name for p in parameters if p.kind == p.POSITIONAL_OR_KEYWORD]
+                declared[p.name] = with_default(hints[p.name], p.default)
+        compiler = Compiler(Use.ARGUMENT)
+        self.args = compiler.compile_parameters(self.title, declared)
+        self.result = Compiler(Use.RESULT).compile(hints["return"], f"{self.title}, its result")
         self._signature = inspect.Signature(parameters)
-        classes = {name: field.annotation for name, field in self.parameters.items()}
-        self.plain = classes if all(cls in PLAIN for cls in classes.values()) else None
-        is_simple = self.plain is not None and len(self._positional) == len(parameters)
-        self._plain_args = list(classes.values()) if is_simple else None
+        self._positional = [p.name for p in parameters if p.kind == p.POSITIONAL_OR_KEYWORD]
+        self._runs_constructors = any(record.cls is not dict for record in compiler.records)
 
-    def compile(self, schema: Schema, has_models: bool) -> None:
-        """After describe.py has had its say, whose errors are clearer than those of pydantic."""
-        self.types = (schema.commands if self.is_command else schema.queries)[self.name]
-        self._schema = schema
-        records = (schema.mentions(t, "$ref") for t in self.types["args"]["properties"].values())
-        self._may_have_models = has_models and any(records)
-        annotations = {name: field.annotation for name, field in self.parameters.items()}
-        typed_dict: typing.Any = typing_extensions.TypedDict
-        self.args = Codec(typed_dict(self.name, annotations, total=False))
-        self.result = Codec(self.returns)
-
-    def encode_args(self, args: tuple[object, ...], kwargs: dict[str, object]) -> bytes:
-        """Those that the caller has given: the schema in effect has the defaults of the others."""
-        if [*map(type, args)] == self._plain_args and not kwargs:
-            try:
-                return to_json(dict(zip(self._positional, args)))
-            except ValueError:  # a str with a surrogate, which gets its error below
-                pass
+    def bind(self, args: tuple[object, ...], kwargs: dict[str, object]) -> dict[str, object]:
+        """The arguments by name. The replica supplies the defaults of those that are missing."""
+        if not kwargs and len(args) == len(self._positional) == len(self.args.fields):
+            return dict(zip(self._positional, args))
         try:
-            given = self._signature.bind(*args, **kwargs).arguments
+            return self._signature.bind(*args, **kwargs).arguments
         except TypeError as error:
-            hint = "; options go to using()" if {"key", "timeout"} & kwargs.keys() else ""
+            hint = ". Options go to using()" if {"key", "timeout"} & kwargs.keys() else ""
             raise TypeError(f"{self.title}: {error}{hint}") from None
+
+    def encode_args(self, given: dict[str, object]) -> bytes:
+        """Raises TypeError unless the method would receive the same values."""
+        scope = Scope()
         try:
-            text = self.args.encode(given)
-        except ValueError as error:
-            expected = ", ".join(f"{name}: {self._name_of_type(name)}" for name in given)
-            raise TypeError(f"{self.title} takes ({expected}), not {given!r:.200}") from error
-        if self._may_have_models:
-            # For `exclude_unset` in the command. But a default may have been changed in place, or
-            # be the tag of a union.
-            with contextlib.suppress(ValueError, RuntimeError):
-                short = self.args.encode_set_fields(given)
-                if self.args.encode(self.args.decode(short)) == text:
-                    return short
-        return text
+            json = self.args.encode(given, scope)
+            if self._runs_constructors:
+                self._check_constructors(json, scope)
+            return dump(json)
+        except Mismatch as mismatch:
+            mismatch.path = mismatch.path.removeprefix(".") or "an argument"
+            raise TypeError(f"{self.title}: {mismatch}") from None
 
-    def _name_of_type(self, name: str) -> str:
-        return inspect.formatannotation(self.parameters[name].annotation)
+    def _check_constructors(self, json: dict[str, Json], scope: Scope) -> None:
+        """The replica constructs each record again, which runs __post_init__() a second time."""
+        for name, item in json.items():
+            codec = self.args.fields[name].codec
+            if type(item) not in (dict, list):
+                continue
+            try:
+                again = codec.encode(codec.decode(from_json(to_json(item)), scope), scope)
+            except Exception:  # the replica will refuse it
+                continue
+            if again != item:
+                raise Mismatch("would be changed by its own constructor or validators", name)
 
-    def filled(self, args: Json) -> Json:
-        """With the defaults of the class."""
-        return self._schema.project(args, self.types["args"], Defaults.FILL)
+    def without_defaults(self, given: dict[str, object]) -> tuple[Json, list[str]]:
+        """The JSON of the arguments without the fields that have their defaults, and the names of
+        those fields."""
+        scope = Scope()
+        defaulted: dict[str, bool] = {}
+        scope.defaulted = defaulted
+        json = self.args.encode(given, scope)
+        return json, [name for name, is_default in defaulted.items() if is_default]
 
 
 class Definition:
@@ -103,112 +104,136 @@ class Definition:
 
     def __init__(self, cls: typing.Any) -> None:
         if not isinstance(cls, type):
-            raise TypeError(f"a service is a class, not an object: give {type(cls).__name__}")
+            raise TypeError(f"a service is a class, not an object. Give {type(cls).__name__}")
         self.cls: typing.Any = cls
         self.name = cls.__name__
-        if not dataclasses.is_dataclass(cls) and not is_subclass(cls, pydantic.BaseModel):
-            raise TypeError(f"{self.name} has to name its fields: add @dataclass")
-        version = getattr(cls, "__version__", 1)
-        if type(version) is not int or not 1 <= version <= VERSION_MAX:
-            raise TypeError(f"{self.name}.__version__ is a whole number from 1, not {version!r}")
-        self.version = version
-
-        self.fields = fields_of(cls)
-        self.fields.pop("__version__", None)  # if it has an annotation
-        for name, field in self.fields.items():
-            if not field.default:
-                raise TypeError(f"{self.name}.{name} needs a default: a service begins with those")
+        if not dataclasses.is_dataclass(cls):
+            raise TypeError(f"{self.name} must be a dataclass. Add @dataclass")
         members = {name: m for base in reversed(cls.__mro__) for name, m in vars(base).items()}
-        self._check_attributes(members)
-        self.signatures = {
-            method: Signature(cls, name, method)
-            for name, method in members.items()
-            if isinstance(method, Method)
-        }
+        self.stored = Compiler(Use.STORED)
+        self.fields: dict[str, Field] = {}  # the ordinary ones
+        self.tables: dict[str, TableType] = {}
+        self.indexes: dict[str, IndexType] = {}
+        self.described: Fields = {}  # the fields and tables, for the stored schema
+        try:
+            self._compile_state(members)
+            self.signatures = {
+                method: Signature(cls, name, method)
+                for name, method in members.items()
+                if isinstance(method, Method)
+            }
+        except pydantic.PydanticUserError as error:
+            raise TypeError(f"{self.name}: {error.message}") from None
         self.commands = {s.name: s for s in self.signatures.values() if s.is_command}
         self.queries = {s.name: s for s in self.signatures.values() if not s.is_command}
         if not self.commands:
-            raise TypeError(f"{self.name} has no command: mark a method with @zmqnet.command")
+            raise TypeError(f"{self.name} has no command. Mark a method with @zmqnet.command")
         self.migrations = self._find_migrations(members.values())
+        self.version = max(self.migrations, default=1)
 
-        try:
-            self._compile()
-        except pydantic.PydanticUserError as error:
-            raise TypeError(f"{self.name}: {error.message}") from None
+        text = to_json(self.described)
+        if len(text) > SCHEMA_BYTES_MAX:
+            raise TypeError(
+                f"the types and defaults of {self.name} take {len(text)} bytes, but the limit is "
+                f"{SCHEMA_BYTES_MAX}. Let a command fill the state"
+            )
         source: Code = getattr(cls, "__zmqnet_code__")
-        text = source.hash + json.dumps(self.schema.data, sort_keys=True)
-        self.code = source._replace(hash=hashlib.sha256(text.encode()).hexdigest())
+        self.code = source._replace(hash=hashlib.sha256(source.hash.encode() + text).hexdigest())
 
-    def build(self, values: dict[str, object]) -> typing.Any:
-        """A state. The fields that are missing get their defaults."""
-        with blank_context():
-            if is_subclass(self.cls, pydantic.BaseModel):
-                return self.cls.model_construct(**values)
-            late = [field.name for field in dataclasses.fields(self.cls) if not field.init]
-            state = self.cls(**{name: value for name, value in values.items() if name not in late})
-        for name in values.keys() & late:
-            object.__setattr__(state, name, values[name])
+    def _compile_state(self, members: dict[str, object]) -> None:
+        declared = fields_of(self.cls)
+        self._check_attributes(members, declared)
+        for name, field in declared.items():
+            if not field.factory:
+                example = "zmqnet.table()" if is_table(field.annotation) else "0"
+                raise TypeError(f"{self.name}.{name} needs a default, as in `= {example}`")
+        states = self._initial_state(), self._initial_state()
+        for name, field in declared.items():
+            key, path = stored_name(name, field.annotation), f"{self.name}.{name}"
+            if key in self.described:
+                raise TypeError(f"two fields of {self.name} are both stored as {key!r}")
+            if is_table(field.annotation):
+                self.tables[name] = compile_table(self.stored, field.annotation, name, key, path)
+                self.described[key] = {"type": self.tables[name].type, "optional": True}
+            else:
+                self.fields[name] = Field(name, key, self.stored.compile(field.annotation, path))
+                default = self._default_of(self.fields[name], field, states)
+                self.described[key] = {"type": self.fields[name].codec.type, "default": default}
+        for name, index in members.items():
+            if isinstance(index, Index):
+                table = self.tables.get(getattr(index._table, "name", ""))
+                if not table or name in declared:
+                    raise TypeError(
+                        f"{self.name}.{name}: write `{name} = zmqnet.index(table, ...)` without a "
+                        "type, where `table` is a field of the type zmqnet.Table"
+                    )
+                self.indexes[name] = IndexType(name, table, index._columns, index._is_unique)
+
+    def _initial_state(self) -> object:
+        """The only instance for which __post_init__() runs."""
+        try:
+            state = self.cls()
+        except RuntimeError as error:
+            raise TypeError(f"the initial state of {self.name} must be constant: {error}") from None
+        for name in getattr(state, "__dict__", {}).keys() - self.cls.__dataclass_fields__.keys():
+            if not is_transient(self.cls, name):
+                raise TypeError(f"{self.name}.{name} is not a field, so it would not be stored")
         return state
 
-    def _check_attributes(self, members: dict[str, object]) -> None:
-        """What looks like a field and is none would be in no snapshot."""
-        hints = {} if is_subclass(self.cls, pydantic.BaseModel) else type_hints(self.cls, self.cls)
-        for name in members.keys() - self.fields.keys():
-            is_constant = name.isupper() or name.startswith(("__", "model_", "_abc_"))
+    def _default_of(self, field: Field, declared: Declared, states: tuple[object, object]) -> Json:
+        values = (getattr(state, field.name) for state in states)
+        is_model_field = isinstance(getattr(states[0], field.name), pydantic.fields.FieldInfo)
+        try:
+            default = constant_default(field.codec, declared.factory)
+            if default is not None and not is_model_field:
+                default = constant_default(field.codec, values.__next__)
+        except Mismatch as mismatch:
+            raise TypeError(f"{self.name}.{field.name}: its default{mismatch}") from None
+        if default is None:
+            raise TypeError(
+                f"{self.name}.{field.name} needs a constant default. Use None, and set the field "
+                "in a command"
+            )
+        return from_json(default)
+
+    def _check_attributes(self, members: dict[str, object], fields: dict[str, Declared]) -> None:
+        """An attribute that looks like a field, but is none, would not be stored."""
+        hints = type_hints(self.cls, self.cls)
+        for name in members.keys() - fields.keys():
+            is_constant = name.isupper() or name.startswith(("__", "_abc_"))
             if is_constant or typing.ClassVar in (hints.get(name), origin_of(hints.get(name))):
                 continue
             if name in hints and "__dataclass_fields__" not in vars(self.cls):
-                raise TypeError(f"{self.name} has fields of its own: add @dataclass")
+                raise TypeError(f"{self.name} has fields of its own. Add @dataclass")
             if isinstance(members[name], (list, dict, set, collections.deque)):
                 raise TypeError(
-                    f"{self.name}.{name} is no field, so no snapshot would have it: give it a type "
+                    f"{self.name}.{name} is not a field, so it would not be stored. Give it a type "
                     "and a default_factory. Write a constant in capitals, or as a ClassVar"
                 )
 
-    def _compile(self) -> None:
-        describer = Describer()
-        self.schema = self._describe(describer)
-        if (size := len(to_json({"schema": self.schema.data, "sole": True}))) > lib.ENTRY_MAX:
-            raise TypeError(
-                f"{self.name}: the schema has {size} bytes with its defaults, and an entry at most "
-                f"{lib.ENTRY_MAX}: let a command fill the state"
-            )
-        self.classes, self.records = describer.classes, describer.records
-        self.has_typed_dicts = any(record.is_typed_dict for record in self.records.values())
-        has_models = any(is_subclass(r.cls, pydantic.BaseModel) for r in self.records.values())
-        self.codecs = {name: Codec(field.annotation) for name, field in self.fields.items()}
-        for signature in self.signatures.values():
-            signature.compile(self.schema, has_models)
-
     def _find_migrations(
         self, members: typing.Iterable[object]
-    ) -> list[tuple[int, typing.Callable[[object], None]]]:
-        found = []
+    ) -> dict[int, typing.Callable[[object], None]]:
+        found: dict[int, typing.Callable[[object], None]] = {}
         for function in filter(inspect.isfunction, members):
-            version = getattr(function, "__zmqnet_migration__", 0)
-            if version > self.version:
-                raise TypeError(
-                    f"{function.__qualname__} leads to version {version}: "
-                    f"write `__version__ = {version}` into the class"
-                )
-            if version:
-                found.append((version, function))
-        return sorted(found, key=lambda migration: migration[0])
+            if version := getattr(function, "__zmqnet_migration__", 0):
+                if version in found:
+                    raise TypeError(f"{self.name} has two migrations to version {version}")
+                found[version] = function
+        for version in found:
+            if version < max(found) and version + 1 not in found:
+                raise TypeError(f"{self.name} lacks @zmqnet.migration({version + 1})")
+        return found
 
-    def _describe(self, describer: Describer) -> Schema:
-        def method(signature: Signature) -> object:
-            place = Place(signature.title, is_state=False)
-            return {
-                "args": describer.record(signature.parameters, place),
-                "result": describer.type(signature.returns, place.at(", its result")),
-            }
 
-        data = {
-            "version": self.version,
-            "fields": describer.record(self.fields, Place(self.name, is_state=True))["properties"],
-            "commands": {name: method(signature) for name, signature in self.commands.items()},
-            "queries": {name: method(signature) for name, signature in self.queries.items()},
-            "$defs": describer.defs,
-        }
-        describer.finish()
-        return Schema(data)
+def is_table(annotation: object) -> bool:
+    bare = split_annotated(annotation)[0]
+    return Table in (bare, origin_of(bare))
+
+
+def compile_table(rows: Compiler, annotation: object, name: str, key: str, path: str) -> TableType:
+    args = typing.get_args(split_annotated(annotation)[0])
+    if len(args) != 2:
+        raise TypeError(f"{path}: give the types of the keys and rows, as in Table[int, Job]")
+    key_codec = Compiler(Use.KEY).compile(args[0], f"the key of {path}")
+    return TableType(name, key, key_codec, rows.compile(args[1], f"{path}[]"))

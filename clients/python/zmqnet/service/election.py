@@ -29,7 +29,7 @@ from .. import _library as lib
 from ..peers import Peers, init_keys
 from ..results import Error
 from .methods import Code
-from .schema import Json, Schema
+from .values import Json
 
 SOLO = "solo"  # the name of a replica without a peers file
 SOLO_PORTS = range(10000, 20000)  # in the ephemeral range, a client could connect to itself
@@ -94,7 +94,7 @@ class Election:
     log/           the data directory of the log
     workers.lock   the locks
     claim.json     rule 2: the latest code, and the replica that the directory is open for
-    replica.json   the code of the replica when it was last ready, and the schema in effect
+    replica.json   the code of the replica when it was last ready, and a copy of the stored schema
     peers.json     without a peers file of the program: that of the one replica, beside keys/"""
 
     def __init__(self, directory: pathlib.Path, code: Code, is_dedicated: bool) -> None:
@@ -103,6 +103,7 @@ class Election:
         self.has_entered = False
         self._code = code
         self._is_dedicated = is_dedicated
+        self._announced = ""  # the revision of the schema in replica.json, while we hold READY
         directory.mkdir(0o700, parents=True, exist_ok=True)
         self._begin()
 
@@ -111,10 +112,11 @@ class Election:
         self._parent = PARENTS + os.getppid()
         self._child_seen_at = -RESPAWN_SECONDS
 
-    def after_fork(self, is_worker: bool) -> None:
+    def after_fork(self) -> None:
         """A worker has the code, and so the claim, of its parent."""
         self._locks.close()
-        if is_worker and not self._is_dedicated:
+        self._announced = ""
+        if not self._is_dedicated:
             self._begin()
             if self.has_entered:
                 self._show_presence()
@@ -145,19 +147,22 @@ class Election:
             if not claim or claim["loaded_ns"] < self._code.loaded_ns:
                 self._write("claim.json", {"replica": replica, **self._code._asdict()})
 
-    def is_eligible(self) -> bool:
-        self.why_not = "" if self._is_dedicated else self._obstacle()
+    def is_eligible(self, is_superseded: bool) -> bool:
+        """`is_superseded`: another handle of this process takes precedence."""
+        self.why_not = "" if self._is_dedicated else self._blocked_reason(is_superseded)
         if self.why_not:
             self._locks.release(self._parent)
         else:
             self._locks.share(self._parent)
         return not self.why_not
 
-    def _obstacle(self) -> str:
+    def _blocked_reason(self, is_superseded: bool) -> str:
         if self._locks.is_held_by_other(PARENTS + os.getpid()):
             self._child_seen_at = time.monotonic()
         if self._locks.is_held_by_other(DEDICATED):
             return "`python -m zmqnet serve` runs it"
+        if is_superseded:
+            return "it has opened the service again, and the later handle runs it"
         if not self._is_latest():
             return "a process with newer code has opened the service; reload this one"
         if time.monotonic() - self._child_seen_at < RESPAWN_SECONDS:
@@ -179,13 +184,19 @@ class Election:
     def win(self) -> bool:
         return self._locks.take(REPLICA)
 
-    def announce(self, in_effect: Schema) -> None:
+    def announce(self, schema: Json) -> None:
         """The replica in this process is ready."""
-        self._write("replica.json", {**self._code._asdict(), "schema": in_effect.data})
-        self._locks.take(READY)
+        if schema["revision"] != self._announced:
+            self._write("replica.json", {**self._code._asdict(), "schema": schema})
+            self._locks.take(READY)
+            self._announced = schema["revision"]
+
+    def withdraw(self) -> None:
+        """The replica is about to stop."""
+        self._locks.release(READY)
+        self._announced = ""
 
     def resign(self) -> None:
-        self._locks.release(READY)
         self._locks.release(REPLICA)
 
     def is_other_ready(self, runs_any_code: bool) -> bool:
@@ -194,11 +205,11 @@ class Election:
         record = self._read("replica.json")
         return bool(record) and (runs_any_code or record["hash"] == self._code.hash)
 
-    def last_schema(self) -> Schema | None:
-        """The one in effect when the replica was last ready, unless its log has been removed."""
+    def last_schema(self) -> Json:
+        """The stored schema when the replica was last ready. None if its log has been removed."""
         record = self._read("replica.json")
-        has_log = any(self.directory.glob("log/*"))
-        return Schema(record["schema"]) if record and has_log else None
+        has_log = any(self.directory.glob("log/raft-*"))
+        return record["schema"] if record and has_log else None
 
     # ---- a replica without a peers file ----
 
@@ -232,6 +243,26 @@ class Election:
         draft = self.directory / f"{name}.new"
         draft.write_text(json.dumps(value))
         draft.replace(self.directory / name)
+
+
+def check_directory(directory: pathlib.Path, service: str) -> None:
+    """Raises Error if the directory has the data of another service, or of an earlier zmqnet. The
+    library would start a second, empty log beside that data."""
+    if (directory / "log/raft").exists():
+        raise Error(
+            f"{directory} has a service of zmqnet 0.3.0, whose data this release cannot read. "
+            "Nothing was changed. Read the data with the old release, and load it through commands "
+            "into a service with a new data directory",
+            lib.ECONFIG,
+        )
+    names = [path.name.removeprefix("raft-") for path in directory.glob("log/raft-*")]
+    if names and service not in names:
+        raise Error(
+            f"{directory} has the data of the service {names[0]}, and not of {service}. If you "
+            f"have renamed the class, open it with program={names[0]!r}. Otherwise give it a "
+            "`data_dir` of its own",
+            lib.ECONFIG,
+        )
 
 
 def byte_of(code_hash: str) -> int:

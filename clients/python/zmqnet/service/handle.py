@@ -13,7 +13,6 @@ import re
 import time
 import typing
 
-import pydantic
 from pydantic_core import from_json, to_json
 from typing_extensions import Self
 
@@ -22,15 +21,17 @@ from .._answers import logger
 from .._calls import schedule
 from .._threads import Mailbox, Thread
 from ..node import Client, to_ms
-from ..results import Error, Path, Refused, ReplyLost, Result, Unknown
+from ..results import Error, NoLeader, Path, Refused, ReplyLost, Result, Unknown
 from ..watch import IMPAIRMENTS, OUTAGES, WRONG_KEYS, Watch
 from . import process
 from .definition import Definition, Signature
 from .election import SOLO
-from .host import OPENING_POLL_SECONDS, Host, Leadership, Settings
-from .keys import KEY_MAX
+from .executor import FAILED, NOT_YET
+from .host import OPENING_POLL_SECONDS, Host
+from .idempotency import KEY_MAX
 from .methods import Method, P, QueryMethod, R, S
-from .schema import FAILED, NOT_IN_FORCE, Defaults
+from .replica import ABORTED, Leadership, Settings
+from .values import Mismatch, Scope
 
 TIMEOUT_SECONDS = 10.0
 PAUSE_SECONDS = 0.05  # between two tries
@@ -48,8 +49,9 @@ served: dict[str, dict[str, typing.Any]] = {}
 
 
 class Failed(Error):
-    """A command or a query has raised an unexpected exception, or returned a value that is not of
-    its type. What a command had changed by then stays changed."""
+    """A command or a query has failed, and nothing was changed. It has raised an unexpected
+    exception, has run past its deadline, has stored or returned a value that does not fit its type,
+    or has exceeded a size limit. The text says which, and the replica logs the traceback."""
 
 
 def open(
@@ -68,36 +70,39 @@ def open(
     http_token: Path | None = None,
     replace: bool | None = None,
     restore: Path | None = None,
-    announced_version: int | None = None,
+    records_bytes_max: int | None = None,
     stop_snapshot_timeout: float = 10,
 ) -> Service[S]:
     """Open the service that a class defines. All processes that open the same directory elect one
     to run the replica; each can make calls. It stays open until close(), the end of `with`, or the
     exit of the program. With `async with` or `await`, the result is an AsyncService.
 
-    service        a dataclass or a pydantic model, with methods marked by @command and @query.
+    service        a dataclass, with methods marked by @command and @query.
     peers          the peers file. None: ./peers.json if there is a `name`; otherwise there is just
                    one replica, with a port on the loopback and keys of its own.
     name           of this replica in the peers file. None: with a file, this is only a client.
-    data_dir       for this replica alone; None: ./shop.data for the class Shop.
+    data_dir       for this replica alone; None: ./shop.data for the service Shop.
     key_file       None: keys/NAME.key beside the peers file, if that exists.
     replica        False: this process is only a client, beside `python -m zmqnet serve`.
     timeout        seconds that a call may take with all its retries, at most 300.
     ready_timeout  seconds to wait here; None: no limit.
-    program        the name under which the log keeps the state; None: that of the class.
+    program        the name of the service and of its log; None: the name of the class. When you
+                   rename the class, give its old name here.
+    records_bytes_max  the size limit of the state; None: a fifth of the memory.
 
     The others are those of Replica. As for the command, what is None may come from the environment:
     ZMQNET_PEERS, ZMQNET_NAME, ZMQNET_DATA, ZMQNET_KEY, ZMQNET_LISTEN, ZMQNET_HTTP,
     ZMQNET_HTTP_TOKEN, ZMQNET_REPLACE and ZMQNET_RESTORE.
 
-    If SIGTERM has no handler, this sets one: it stops the replica, and the process then dies of it.
+    Blocks until the service is ready, and meanwhile tells the logger "zmqnet" what it waits for.
+    In a running event loop it returns at once, and `with`, `async with`, `await` or the first call
+    waits instead. A SIGINT or SIGTERM that the program handles ends the wait early, so that a
+    server can shut down. The process may be killed at any time without harm to the data.
 
-    Blocks until the service is ready, and meanwhile tells the logger "zmqnet" what it waits for. In
-    a function of a running event loop, `async with` or `await` waits instead. A SIGINT or SIGTERM
-    that the program handles ends the wait early, so that a server can shut down.
+    Commands and queries see the context variables as they are now, including the `decimal` context.
 
-    Raises TypeError for a class that cannot be a service. Raises Error if the class has changed
-    without its `__version__`, if the replica cannot start, or at `ready_timeout`."""
+    Raises TypeError for a class that cannot be a service. Raises Error if the class would misread
+    the stored data, if the replica cannot start, or at `ready_timeout`."""
     definition = Definition(service)
     to_ms(timeout)
     options: dict[str, typing.Any] = dict(
@@ -111,7 +116,7 @@ def open(
         http_token=http_token,
         replace=replace,
         restore=restore,
-        announced_version=announced_version,
+        records_bytes_max=records_bytes_max,
         stop_snapshot_timeout=stop_snapshot_timeout,
     )
     is_dedicated = definition.name in served
@@ -123,8 +128,7 @@ def open(
     settings.is_dedicated = is_dedicated
     settings.is_candidate &= is_dedicated or not process.is_in_pool()
     handle: Service[S] = Service(Host(definition, settings), None, timeout, ready_timeout)
-    if not (process.is_unborn() or will_await()):
-        process.let_uvicorn_exit()
+    if not (process.is_unborn() or process.is_uwsgi_master() or is_loop_running()):
         handle.__enter__()
     return handle
 
@@ -151,9 +155,14 @@ def settings_of(
     if options.get("replace") is None:
         options["replace"] = os.environ.get("ZMQNET_REPLACE", "").lower() not in ("", "0", "false")
 
+    program = program or re.sub(r"[^\w.-]", "_", definition.name, flags=re.ASCII)[:NAME_MAX]
+    if not re.fullmatch(rf"[\w.-]{{1,{NAME_MAX}}}", program, flags=re.ASCII):
+        raise ValueError(f"`program` must be 1 to {NAME_MAX} of A-Za-z0-9._-, not {program!r}")
+    if (options.get("records_bytes_max") or 0) < 0:
+        raise ValueError("`records_bytes_max` must be a positive number of bytes")
     name = name or os.environ.get("ZMQNET_NAME", "")
     file = path(peers, "ZMQNET_PEERS") or path(None, "PEERS_PATH")
-    directory = path(data_dir, "ZMQNET_DATA") or pathlib.Path(f"{definition.name.lower()}.data")
+    directory = path(data_dir, "ZMQNET_DATA") or pathlib.Path(f"{program.lower()}.data")
     directory = directory.absolute()
     key = path(key_file, "ZMQNET_KEY")
     is_solo = not file and not name
@@ -166,22 +175,36 @@ def settings_of(
     file = file or pathlib.Path("peers.json").absolute()
     if name and not key and (beside := file.parent / "keys" / f"{name}.key").exists():
         key = beside
-    program = program or re.sub(r"[^\w.-]", "_", definition.name, flags=re.ASCII)[:NAME_MAX]
     is_candidate = replica and bool(name)
     return Settings(file, name, key, directory, is_solo, is_candidate, False, program, options)
 
 
-def will_await() -> bool:
-    """Of the caller of open(). uvicorn loads its application in a running loop, and neither the top
-    level of a module nor a factory awaits anything."""
+def is_loop_running() -> bool:
     try:
         asyncio.get_running_loop()
     except RuntimeError:
         return False
-    caller = inspect.stack(0)[2].frame.f_code
-    is_loading = any(names.get("__name__") == "uvicorn.config" for names in process.callers())
-    is_plain = is_loading or caller.co_name == "<module>"
-    return not is_plain or bool(caller.co_flags & inspect.CO_COROUTINE)
+    return True
+
+
+def check_key(key: str) -> str:
+    if not (isinstance(key, str) and 1 <= len(key) <= KEY_MAX):
+        raise ValueError(f"`key` must be a str of 1 to {KEY_MAX} characters, not {key!r:.60}")
+    return key
+
+
+def signature_of(definition: Definition, method: typing.Any) -> Signature:
+    if signature := definition.signatures.get(method):
+        return signature
+    text = f"{method!r} is not a command or a query of {definition.name}"
+    if isinstance(method, Method) and repr(method).startswith(f"{definition.cls.__qualname__}."):
+        text += " as it was opened. The class has been defined again, so open it again"
+    raise TypeError(text)
+
+
+def body_of(signature: Signature, given: dict[str, object], key: str | None) -> bytes:
+    tail = b',"key":%b}' % to_json(key) if key and signature.is_command else b"}"
+    return signature.head + signature.encode_args(given) + tail
 
 
 def pause(seconds: float) -> None:
@@ -192,31 +215,61 @@ def pause(seconds: float) -> None:
 class Call:
     """The tries of one call. Together they take effect once at most."""
 
-    __slots__ = ("host", "signature", "body", "unknown", "deadline", "seconds_left")
+    __slots__ = ("host", "signature", "given", "body", "unknown", "deadline", "seconds_left")
 
-    def __init__(self, host: Host, signature: Signature, body: bytes, timeout: float) -> None:
+    def __init__(
+        self,
+        host: Host,
+        signature: Signature,
+        given: dict[str, object],
+        key: str | None,
+        timeout: float,
+    ) -> None:
         self.host = host
         self.signature = signature
-        self.body = body
+        self.given: dict[str, object] | None = given  # until _mark_optional() has used them
+        self.body = body_of(signature, given, key)
         self.unknown: Error | None = None  # of an earlier try, with its retry token
         self.deadline = time.monotonic() + timeout
         self.seconds_left = timeout
 
+    def must_wait(self) -> bool:
+        """Whether the service is still starting. An older release might answer meanwhile."""
+        host = self.host
+        if host.is_ready or host.is_closed or process.is_unborn():
+            return False
+        if host.failure:
+            raise host.failure
+        if process.is_uwsgi_master():
+            text = (
+                "the master of uWSGI cannot make calls. Make them in a worker, or use --lazy-apps"
+            )
+            raise Error(text, lib.ESTATE)
+        self.seconds_left = self.deadline - time.monotonic() - OPENING_POLL_SECONDS
+        if self.seconds_left < PAUSE_SECONDS:
+            raise NoLeader(f"{host.definition.name} is not ready: {host.waits_for}", lib.ENOLEADER)
+        return True
+
     def value_of(self, result: Result) -> typing.Any:
         try:
-            return self.signature.result.decode(result.reply)
-        except pydantic.ValidationError as error:
-            text = f"{self.signature.title} has run, but this class cannot read its result"
-            raise ReplyLost(f"{text}: {error}", lib.EREPLY, result) from None
+            return self.signature.result.decode(from_json(result.reply), Scope())
+        except Mismatch as mismatch:
+            text = f"{self.signature.title} has run, but this release cannot read its result"
+            raise ReplyLost(f"{text}: {mismatch.at('it')}", lib.EREPLY, result) from None
 
     def pause_after(self, error: Error) -> float:
         """The seconds until the next try. Raises what the caller has to see instead."""
         if isinstance(error, Refused):
             if error.code == FAILED:
                 raise Failed(error.text, 0, error.receipt) from None
-            if error.code != NOT_IN_FORCE or not self._leave_out_new_defaults():
+            if error.code != NOT_YET:
                 raise error
             self.unknown = None
+            if self._mark_optional():
+                return 0
+        elif error.status in ABORTED:
+            text = f"{self.signature.name} has failed, and nothing was changed: {error}"
+            raise Failed(text, error.status, error.receipt) from None
         elif self.host.failure:
             raise self.host.failure
         elif not self._is_transient(error):
@@ -237,20 +290,14 @@ class Call:
             return bool(getattr(error.receipt, "retry_token", None))
         return error.status in TRANSIENT
 
-    def _leave_out_new_defaults(self) -> bool:
-        """A call uses nothing new if it gives the new parameters and fields only their defaults."""
-        own, in_effect = self.host.definition.schema, self.host.in_effect
-        kind, name = "commands" if self.signature.is_command else "queries", self.signature.name
-        if not in_effect or name not in in_effect.data[kind]:
-            return False
-        call = from_json(self.body)
-        args, own_type = call["args"], own.data[kind][name]["args"]
-        call["args"] = in_effect.project(args, in_effect.data[kind][name]["args"])
-        full, again = (own.project(a, own_type, Defaults.FILL) for a in (args, call["args"]))
-        if full != again or call["args"] == args:
-            return False
-        self.body = to_json(call)
-        return True
+    def _mark_optional(self) -> bool:
+        """An older release can run the call if its new fields only have their defaults. Returns
+        whether the call now says so."""
+        given, self.given = self.given, None
+        names = self.signature.without_defaults(given)[1] if given else []
+        if names:
+            self.body = b'%b,"optional":%b}' % (self.body[:-1], to_json(names))
+        return bool(names)
 
 
 class Handle(typing.Generic[S]):
@@ -262,7 +309,6 @@ class Handle(typing.Generic[S]):
     ) -> None:
         self._host = host
         self._key = key
-        self._tail = b"}" if key is None else b',"key":%b}' % to_json(key)
         self._timeout = timeout
         self._ready_timeout = ready_timeout
 
@@ -271,15 +317,13 @@ class Handle(typing.Generic[S]):
 
         key      an idempotency key of 1 to 255 characters, such as the id of a request. Of all
                  commands with that key, through any process and replica, only the first runs. The
-                 others get its result, or Refused with 422 if their arguments differ. A key is kept
+                 others get its result or its refusal, or Refused with 422 if their arguments
+                 differ. A failure is not stored, so a retry runs the command again. A key is kept
                  for 24 hours, unless 100 000 later ones, or 64 MiB of results, come sooner.
         timeout  seconds, at most 300."""
-        if key is not None and not (isinstance(key, str) and 1 <= len(key) <= KEY_MAX):
-            raise ValueError(f"`key` is a str of 1 to {KEY_MAX} characters, not {key!r:.60}")
+        key = self._key if key is None else check_key(key)
         to_ms(timeout)
-        return type(self)(
-            self._host, key or self._key, timeout or self._timeout, self._ready_timeout
-        )
+        return type(self)(self._host, key, timeout or self._timeout, self._ready_timeout)
 
     if not typing.TYPE_CHECKING:  # a type checker would accept every misspelt name
 
@@ -293,7 +337,7 @@ class Handle(typing.Generic[S]):
     @property
     def is_replica(self) -> bool:
         """Whether this process runs the replica at the moment."""
-        return self._host.tenure is not None
+        return self._host.running is not None
 
     @property
     def client(self) -> Client:
@@ -303,13 +347,9 @@ class Handle(typing.Generic[S]):
     def _call(
         self, method: typing.Any, args: tuple[object, ...], kwargs: dict[str, object]
     ) -> Call:
-        definition = self._host.definition
-        signature = definition.signatures.get(method)
-        if not signature:
-            raise TypeError(f"{method!r} is not a command or a query of {definition.name}")
-        tail = self._tail if signature.is_command else b"}"
-        body = signature.head + signature.encode_args(args, kwargs) + tail
-        return Call(self._host, signature, body, self._timeout)
+        self._host.notice_fork()
+        signature = signature_of(self._host.definition, method)
+        return Call(self._host, signature, signature.bind(args, kwargs), self._key, self._timeout)
 
     def _query(
         self, method: typing.Any, args: tuple[object, ...], kwargs: dict[str, object]
@@ -321,6 +361,7 @@ class Handle(typing.Generic[S]):
 
     def _is_ready(self, since: float) -> bool:
         host, limit = self._host, self._ready_timeout
+        host.is_awaited = True
         if host.failure:
             raise host.failure
         if host.is_closed:
@@ -337,11 +378,17 @@ class Service(Handle[S]):
         """Run a command or a query, and return its result. Tries again until the timeout, through
         elections, restarts and takeovers; a command runs once at most.
 
-        Raises TypeError for wrong arguments. Raises Refused: by the method; with 400 for an
-        argument beyond its constraints, 422 for a key that is used up, or 501 for what is not yet
-        in effect. Raises Failed or ReplyLost after a command has run, and Unknown if it may have:
-        only a call with the same key can safely repeat it. After any other Error it has not run."""
+        Raises TypeError for wrong arguments. Raises Refused if the method has refused. Its code is
+        400 for an argument that violates a constraint, 409 for a unique index, 422 for a key that
+        was used for another call, and 501 if the leader's release still lacked the command at the
+        timeout. Raises Failed if the method has failed. In all these cases nothing was changed.
+
+        Raises Unknown if the command may have run. Only a call with the same key can safely repeat
+        it. Raises ReplyLost if it has run, but this release cannot read the result. After any other
+        Error, the command has not run."""
         call, client = self._call(method, args, kwargs), self._host.client
+        while call.must_wait():
+            pause(OPENING_POLL_SECONDS)
         while True:
             try:
                 if call.signature.is_command:
@@ -392,7 +439,7 @@ class Service(Handle[S]):
         since = time.monotonic()
         try:
             with process.noting_stop_signals() as signals:
-                while not self._is_ready(since) and not signals:
+                while not self._is_ready(since) and not signals and not process.is_uwsgi_master():
                     pause(OPENING_POLL_SECONDS)
         except BaseException:
             self.close()
@@ -426,6 +473,8 @@ class AsyncService(Handle[S]):
     async def call(self, method: Method[S, P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
         """As Service.call(). A command whose caller is cancelled may still run."""
         call, client = self._call(method, args, kwargs), self._host.client
+        while call.must_wait():
+            await asyncio.sleep(OPENING_POLL_SECONDS)
         while True:
             try:
                 if call.signature.is_command:

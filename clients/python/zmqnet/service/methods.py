@@ -1,12 +1,12 @@
 # SPDX-License-Identifier: MIT
-"""What the class of a service is written with: three decorators, and context()."""
+"""What the class of a service is written with: three decorators, StoredAs, and context()."""
 
 from __future__ import annotations
 
 import contextlib
 import contextvars
+import dataclasses
 import datetime
-import functools
 import hashlib
 import inspect
 import pathlib
@@ -19,18 +19,11 @@ import uuid
 
 from typing_extensions import Concatenate, ParamSpec, Self
 
-from ..state import Entry
-
 S = typing.TypeVar("S")
 P = ParamSpec("P")
 R = typing.TypeVar("R")
 
 EPOCH = datetime.datetime(1970, 1, 1, tzinfo=datetime.timezone.utc)
-
-if typing.TYPE_CHECKING:
-    Descriptor = object
-else:
-    Descriptor = property  # a BaseModel would take any other class for a field without a type
 
 
 class Code(typing.NamedTuple):
@@ -40,9 +33,9 @@ class Code(typing.NamedTuple):
     loaded_ns: int  # by the monotonic clock, which all processes of a machine share
 
 
-class Method(Descriptor, typing.Generic[S, P, R]):
+class Method(typing.Generic[S, P, R]):
     """A command or a query of the class S. At an instance it is the plain method, so methods can
-    call each other, and a unit test needs no replica."""
+    call each other."""
 
     def __init__(self, function: typing.Callable[Concatenate[S, P], R]) -> None:
         self.function = plain(function)
@@ -50,7 +43,7 @@ class Method(Descriptor, typing.Generic[S, P, R]):
 
     def __set_name__(self, owner: type, name: str) -> None:
         if "__zmqnet_code__" not in vars(owner):
-            setattr(owner, "__zmqnet_code__", read_code(self.function.__globals__))
+            setattr(owner, "__zmqnet_code__", read_code(owner, self.function.__globals__))
 
     @typing.overload
     def __get__(self, state: None, owner: type | None = None) -> Self:
@@ -76,30 +69,36 @@ class QueryMethod(Method[S, P, R]):
 
 
 def command(function: typing.Callable[Concatenate[S, P], R]) -> CommandMethod[S, P, R]:
-    """Marks a method that changes the state. It runs at every replica, one call at a time, and
-    again after a restart. So it touches nothing but `self`, and takes the time and random numbers
-    from context(). Its parameters and its result need types.
+    """Marks a method that changes the state. Its parameters and its result need types.
 
-    `raise Refused(code, text)` refuses the call. Any other exception reaches the caller as Failed.
-    Either way the changes so far stay: check first, and change afterwards. Only Stop and
-    MemoryError stop the replica."""
+    The leader runs the commands one at a time, each as a transaction. If a command raises an
+    exception, runs past its caller's timeout, or stores a value that does not fit its type, nothing
+    changes, and the caller gets Failed. `raise Refused(code, text)` also changes nothing.
+
+    A command may use clocks and random numbers. It may run again after a failover, but it commits
+    at most once. So it must not have other effects, such as sending an e-mail."""
     return CommandMethod(function)
 
 
 def query(function: typing.Callable[Concatenate[S, P], R]) -> QueryMethod[S, P, R]:
-    """Marks a method that only reads the state. It runs at one replica, between two commands, and
-    sees all that were acknowledged anywhere before. Otherwise as command()."""
+    """Marks a method that only reads the state. It runs at any one replica, and sees every command
+    that was acknowledged before the call. It is interrupted after 10 seconds."""
     return QueryMethod(function)
 
 
 def migration(
     version: int,
 ) -> typing.Callable[[typing.Callable[[S], None]], typing.Callable[[S], None]]:
-    """`@migration(2)` marks a method that runs when version 2 begins: as a command does, after the
-    new fields have got their defaults. It does not run in a log that starts with that version
-    or a later one."""
-    if not isinstance(version, int) or version < 2:
-        raise TypeError("a migration names the version that it leads to: @zmqnet.migration(2)")
+    """`@migration(2)` marks the method that takes the data from version 1 to version 2.
+
+    A migration is one transaction. It runs once, when every member has a release that contains it.
+    After it has committed, releases without it are refused. A new service starts at the version of
+    its last migration, and does not run any."""
+    if type(version) is not int or version < 2:
+        raise TypeError(
+            "a migration names the version of the data that it produces. The data starts at "
+            "version 1, so the first migration is @zmqnet.migration(2)"
+        )
 
     def mark(function: typing.Callable[[S], None]) -> typing.Callable[[S], None]:
         setattr(plain(function), "__zmqnet_migration__", version)
@@ -108,21 +107,30 @@ def migration(
     return mark
 
 
+@dataclasses.dataclass(frozen=True)
+class StoredAs:
+    """Renames a field or a table without touching its data, which stays under the old name:
+
+    title: Annotated[str, zmqnet.StoredAs("subject")]"""
+
+    name: str
+
+
 def plain(function: object) -> types.FunctionType:
     if not isinstance(function, types.FunctionType):
         raise TypeError(f"{function!r} is not a plain method")
     kinds = (inspect.iscoroutinefunction, inspect.isgeneratorfunction, inspect.isasyncgenfunction)
     if any(is_kind(function) for is_kind in kinds):
         raise TypeError(
-            f"{function.__qualname__} is async or a generator, and the log waits for nothing: "
-            "make it a plain method"
+            f"{function.__qualname__} is async or a generator, but a transaction cannot wait. "
+            "Make it a plain method"
         )
     return function
 
 
-def read_code(names: dict[str, typing.Any]) -> Code:
-    """Of the module with these globals, and of the modules that it has imported from. It is read
-    while the class is being defined, since the files may be replaced right afterwards."""
+def read_code(cls: type, names: dict[str, typing.Any]) -> Code:
+    """Hashes the module with these globals, and the modules that it has imported from. They are
+    read while the class is being defined, because the files may be replaced right afterwards."""
     paths = {names.get("__file__")}
     for value in list(names.values()):
         if issubclass(type(value), (type, types.FunctionType)):
@@ -130,71 +138,86 @@ def read_code(names: dict[str, typing.Any]) -> Code:
         if type(value) is types.ModuleType:
             paths.add(vars(value).get("__file__"))
     hashes = []
+    if not names.get("__file__"):  # the cell of a notebook
+        functions = [getattr(member, "function", member) for member in vars(cls).values()]
+        hashes += [digest_of(f.__code__) for f in functions if isinstance(f, types.FunctionType)]
     for path in filter(None, paths):
         with contextlib.suppress(OSError):
             hashes.append(hashlib.sha256(pathlib.Path(path).read_bytes()).digest())
     return Code(hashlib.sha256(b"".join(sorted(hashes))).hexdigest(), time.monotonic_ns())
 
 
-# ---- the context of a command ----
+def digest_of(code: types.CodeType) -> bytes:
+    constants = [digest_of(c) if isinstance(c, types.CodeType) else c for c in code.co_consts]
+    return hashlib.sha256(repr((code.co_code, code.co_names, constants)).encode()).digest()
+
+
+# ---- the context of a call ----
+
+
+class Stamp(typing.NamedTuple):
+    """The place of a command in the log."""
+
+    time_us: int
+    term: int
+    position: int  # the index of its entry
 
 
 class Context:
-    """What a command may know besides its arguments. All of it is the same at every replica, and on
-    every replay."""
+    """What a command can know besides its arguments. A query can read only `version`."""
 
-    def __init__(self, entry: Entry, version: int) -> None:
-        self._entry = entry
+    def __init__(self, stamp: Stamp | None, version: int) -> None:
+        self._stamp = stamp
         self._version = version
 
     @property
     def version(self) -> int:
-        """The `__version__` in effect, which during a deploy is below that of the class."""
+        """The version of the data: 1, or the number of the last migration that has committed."""
         return self._version
 
     @property
     def time(self) -> datetime.datetime:
-        """When the command was appended, in UTC. It never decreases within a log."""
-        return EPOCH + datetime.timedelta(microseconds=self._entry.time_us)
+        """The log's time, in UTC. Unlike the clock of the leader, it never goes back in a failover,
+        and a test can set it."""
+        return EPOCH + datetime.timedelta(microseconds=self._of_command().time_us)
 
     @property
     def term(self) -> int:
-        """Of the leader that has appended the command: its Leadership.token."""
-        return self._entry.term
+        """The term of the leader that runs the command, which is its Leadership.token."""
+        return self._of_command().term
 
     @property
     def token(self) -> tuple[int, int]:
         """A fencing token, (term, index). It grows with each command, also across a restore."""
-        return self._entry.term, self._entry.index
+        return self._of_command().term, self._of_command().position
 
-    @functools.cached_property
+    @property
     def random(self) -> random.Random:
-        """Seeded from the entry. Whoever has seen that can predict it, so make secrets outside of
-        the command. Only random() and getrandbits() are the same in all versions of Python."""
-        return random.Random(f"{self._entry.id} {self._entry.time_us}")
+        """Random numbers from the operating system. Any other source is allowed too."""
+        return random.SystemRandom()
 
     def uuid(self) -> uuid.UUID:
-        """A new one with each call, from `random`."""
-        return uuid.UUID(int=self.random.getrandbits(128), version=4)
+        """The same as uuid.uuid4()."""
+        return uuid.uuid4()
+
+    def _of_command(self) -> Stamp:
+        if not self._stamp:
+            raise RuntimeError(
+                "a query has no time or token, because a watch would not notice that they change. "
+                "Pass the time as an argument"
+            )
+        return self._stamp
 
 
 current: contextvars.ContextVar[Context] = contextvars.ContextVar("context")
 
 
 def context() -> Context:
-    """Of the command or migration that is running. Raises RuntimeError elsewhere, also in a query,
-    which has no entry."""
+    """The context of the running command, query or migration. Raises RuntimeError elsewhere."""
     try:
         return current.get()
     except LookupError:
-        raise RuntimeError("zmqnet.context() works only while a service runs a command") from None
-
-
-@contextlib.contextmanager
-def blank_context() -> typing.Iterator[None]:
-    """For a default_factory that calls context(), where there is no entry."""
-    token = current.set(Context(Entry(0, "", b"", 0, 0, 1), 1))
-    try:
-        yield
-    finally:
-        current.reset(token)
+        raise RuntimeError(
+            "zmqnet.context() works only while a service runs a call. In a test, make the call "
+            "through zmqnet.testing.Sandbox"
+        ) from None

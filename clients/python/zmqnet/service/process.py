@@ -1,36 +1,25 @@
 # SPDX-License-Identifier: MIT
-"""What kind of process this is, and how it gets to stop its replica before it dies."""
+"""What kind of process this is. Not every process that opens a service should run its replica."""
 
 from __future__ import annotations
 
 import contextlib
 import functools
-import inspect
-import os
 import pathlib
 import signal
 import sys
 import types
 import typing
 
-from .._threads import Thread
-from . import snapshot
+from .. import _library as lib
+from ..results import Error
 
 POOLS = ("multiprocessing.pool", "multiprocessing.managers", "concurrent.futures.process")
-FORKS_NO_WORKER = ("multiprocessing", "subprocess", snapshot.__name__)
-MAIN_MODULES = ("__main__", "__mp_main__")
-
-
-def callers() -> typing.Iterator[dict[str, typing.Any]]:
-    """The globals of each frame of this thread."""
-    frame = inspect.currentframe()
-    while frame := frame and frame.f_back:
-        yield frame.f_globals
 
 
 def is_unborn() -> bool:
-    """`multiprocessing` has started this interpreter, and has yet to say what for: meanwhile it
-    imports the main module. A fork server stays so."""
+    """`multiprocessing` has started this interpreter, and has not yet said what for. Meanwhile it
+    imports the main module. A fork server stays in this state."""
     return is_spawned() and not sys.modules["multiprocessing"].parent_process()
 
 
@@ -42,83 +31,63 @@ def is_spawned() -> bool:
     return False
 
 
-def is_in_pool() -> bool:
+def multiprocessing_identity() -> object:
+    """Changes when `multiprocessing` starts to run its target in a child of fork()."""
     module = sys.modules.get("multiprocessing.process")
-    target = getattr(module and module.current_process(), "_target", None)
+    return module and module.parent_process() and module.current_process()
+
+
+def is_in_pool() -> bool:
+    target = getattr(multiprocessing_identity(), "_target", None)
     return getattr(target, "__module__", "") in POOLS
 
 
-def is_forking_worker() -> bool:
-    """In a hook of fork()."""
-    return not any(names.get("__name__", "").startswith(FORKS_NO_WORKER) for names in callers())
-
-
-def is_importing_script() -> bool:
-    """Under a second name, as uvicorn.run("app:app") does in app.py."""
-    script = getattr(sys.modules["__main__"], "__file__", None)
-    return bool(script) and any(
-        names.get("__file__") == script and names.get("__name__") not in MAIN_MODULES
-        for names in callers()
-    )
-
-
-# ---- SIGTERM ----
+# ---- uWSGI ----
 #
-# Its default action skips atexit, and with that the snapshot. The next start would replay entries,
-# perhaps with code that has changed.
+# It loads the application in its master, and forks the workers from C. It does not let Python
+# reinitialise the GIL in a worker, so the master must not have any threads of Python.
 
 
-class Terminator:
-    """A handler that runs `stop`, and then the default action. Both in a thread, since the
-    interrupted code may hold any lock. That code goes on, as if the signal had come later."""
-
-    def __init__(self, stop: typing.Callable[[], object]) -> None:
-        self._stop = stop
-
-    def __call__(self, _number: int, _frame: types.FrameType | None) -> None:
-        signal.signal(signal.SIGTERM, signal.SIG_DFL)
-        Thread(self._terminate, may_wait=True)
-
-    def _terminate(self) -> None:
-        try:
-            self._stop()
-        finally:
-            os.kill(os.getpid(), signal.SIGTERM)
-            os._exit(128 + signal.SIGTERM)  # the first process of a container ignores it
+def uwsgi() -> typing.Any:
+    """Its built-in module, or None in any other host."""
+    module = sys.modules.get("uwsgi")
+    return module if hasattr(module, "worker_id") else None
 
 
-def stop_at_sigterm(stop: typing.Callable[[], object]) -> None:
-    """Unless the program has a handler. Only the main thread can set one."""
-    if signal.getsignal(signal.SIGTERM) == signal.SIG_DFL:
-        with contextlib.suppress(ValueError):
-            signal.signal(signal.SIGTERM, Terminator(stop))
+def is_uwsgi_master() -> bool:
+    server = uwsgi()
+    return bool(server and server.worker_id() == 0 and (server.masterpid() or server.numproc > 1))
 
 
-def forget_sigterm() -> None:
-    if isinstance(signal.getsignal(signal.SIGTERM), Terminator):
-        signal.signal(signal.SIGTERM, signal.SIG_DFL)
+def check_uwsgi_threads() -> None:
+    if uwsgi() and not getattr(uwsgi(), "has_threads", False):
+        raise Error(
+            "uWSGI runs without threads, so a worker that waits for a request would block the "
+            "replica. Start uWSGI with --enable-threads, with or without --lazy-apps",
+            lib.ECONFIG,
+        )
 
 
-def let_uvicorn_exit() -> None:
-    """After its shutdown, uvicorn restores the default action and raises SIGTERM again. raise(3)
-    aims at the calling thread, so if that blocks the signal, the process exits as usual instead.
-    Another kill(2) still reaches the other threads."""
-    handler = signal.getsignal(signal.SIGTERM)
+def after_uwsgi_fork(function: typing.Callable[[], object]) -> None:
+    previous = getattr(uwsgi(), "post_fork_hook", lambda: None)
 
-    def block(number: int, frame: types.FrameType | None) -> None:
-        assert callable(handler)
-        signal.pthread_sigmask(signal.SIG_BLOCK, [number])
-        handler(number, frame)
+    def hook() -> None:
+        function()
+        previous()
 
-    if getattr(handler, "__module__", "") == "uvicorn.server":
-        with contextlib.suppress(ValueError):
-            signal.signal(signal.SIGTERM, block)
+    uwsgi().post_fork_hook = hook
+
+
+# ---- signals ----
 
 
 @contextlib.contextmanager
 def noting_stop_signals() -> typing.Iterator[list[int]]:
-    """Lists each SIGINT and SIGTERM that a handler of the program gets meanwhile. The handler of a
-    server only sets a flag, at which it looks once its application has started."""
+    """Lists each SIGINT and SIGTERM that a handler of the program gets meanwhile.
+
+    This is needed only while open() waits. The handler of a server such as uvicorn just sets a
+    flag, and the server looks at that flag after its application has started. So without this, a
+    server that waits for the other replicas could not be stopped."""
     noted: list[int] = []
     handlers: dict[int, typing.Callable[..., object]] = {}
 
@@ -127,8 +96,7 @@ def noting_stop_signals() -> typing.Iterator[list[int]]:
         handlers[number](number, frame)
 
     for number in signal.SIGINT, signal.SIGTERM:
-        handler = signal.getsignal(number)
-        if callable(handler) and not isinstance(handler, Terminator):
+        if callable(handler := signal.getsignal(number)):
             handlers[number] = handler
             with contextlib.suppress(ValueError):  # only the main thread can set one
                 signal.signal(number, note)

@@ -1,0 +1,174 @@
+# SPDX-License-Identifier: MIT
+"""The stored schema, in the form that a transaction needs.
+
+An index is a stored declaration, and its entries are computed from the JSON of the rows. So every
+release can build and maintain every index, including those that its own class does not declare."""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import time
+import typing
+
+from pydantic_core import from_json, to_json
+
+from .. import _library as lib
+from ..results import Refused
+from . import layout
+from .schema import fields_in
+from .store import Store
+from .values import Json, Mismatch, Type, show
+
+FORMAT = 1
+DUPLICATE = 409  # the code of a refusal by a unique index
+BATCH_SECONDS = 0.02  # of work on an index, for which commands have to wait
+
+
+def empty_schema(version: int) -> Json:
+    return {
+        "format": FORMAT,
+        "revision": "",
+        "version": version,
+        "fields": {},
+        "indexes": [],
+        "last_index_id": 0,
+        "dropped": [],
+        "members": {},
+        "failure": None,
+    }
+
+
+def read_schema(store: Store) -> Json:
+    """None before the first release has announced itself."""
+    return from_json(store.get(layout.SCHEMA) or b"null")
+
+
+def write_schema(store: Store, schema: Json) -> None:
+    """The new revision is a hash of the contents, which include the previous revision."""
+    revision = hashlib.sha256(to_json(schema)).hexdigest()[:16]
+    store.put(layout.SCHEMA, to_json({**schema, "revision": revision}))
+    store.put(layout.REVISION, revision.encode())
+
+
+def identity_of(declaration: Json) -> str:
+    """An index has no stored name, so renaming it in the class costs nothing."""
+    parts = [[p["path"], p["order"], p["descending"]] for p in declaration["parts"]]
+    identity = [declaration["table"], parts, declaration["unique"]]
+    return json.dumps(identity, separators=(",", ":"), ensure_ascii=False)
+
+
+def split_row(record: bytes) -> tuple[bytes, bytes]:
+    """The JSON of the key, and that of the row."""
+    key, _, row = record.partition(b"\n")
+    return key, row
+
+
+class StoredIndex:
+    def __init__(self, stored: Json, row: Type) -> None:
+        self.table = stored["table"]
+        self.prefix = layout.index_prefix(stored["id"])
+        self.is_unique = stored["unique"]
+        self.is_built = "cursor" not in stored
+        self.columns = ", ".join(".".join(part["path"]) or "the row" for part in stored["parts"])
+        self._parts = [
+            (steps_of(part["path"], row), part["order"], part["descending"])
+            for part in stored["parts"]
+        ]
+
+    def values_of(self, row: Json) -> list[Json]:
+        values = []
+        for steps, _, _ in self._parts:
+            value = row
+            for name, default in steps:
+                value = value.get(name, default) if type(value) is dict else None
+            values.append(value)
+        return values
+
+    def key_of(self, values: list[Json]) -> bytes:
+        """The key of an entry is this, followed by the key of the row."""
+        try:
+            pairs = zip(values, self._parts)
+            return self.prefix + b"".join([layout.encode_part(v, p[1], p[2]) for v, p in pairs])
+        except Mismatch as mismatch:
+            raise mismatch.at(f", in the index on {self.columns},")
+
+    def check_size(self, key: bytes, row_key: bytes) -> None:
+        if (size := len(key) + len(row_key)) > lib.RECORD_KEY_MAX:
+            raise Mismatch(
+                f"needs a key of {size} bytes in the index on {self.columns}, but the limit is "
+                f"{lib.RECORD_KEY_MAX}. Limit the length of the indexed values"
+            )
+
+    def must_be_unique(self, values: list[Json]) -> bool:
+        """As in SQL, any number of rows may have None."""
+        return self.is_unique and None not in values
+
+    def check_unique(self, store: Store, key: bytes, values: list[Json]) -> None:
+        if store.count(key, layout.end_of(key)) > 1:
+            shown = ", ".join(map(show, values))
+            text = f"{self.columns} must be unique in {self.table}, but two rows have {shown}"
+            raise Refused(DUPLICATE, text)
+
+    def build(self, store: Store, cursor: str) -> str | None:
+        """Indexes the next rows from `cursor` on. Returns the new cursor, or None at the end.
+        Commands maintain the index meanwhile, so a row behind the cursor is never missed."""
+        prefix = layout.table_prefix(self.table)
+        for key, record in timed(store.scan(prefix + bytes.fromhex(cursor), layout.end_of(prefix))):
+            if record is None:
+                return key[len(prefix) :].hex()
+            key_text, row = split_row(record)
+            values, row_key = self.values_of(from_json(row)), key[len(prefix) :]
+            try:
+                self.check_size(entry := self.key_of(values), row_key)
+            except Mismatch as mismatch:
+                raise mismatch.at(f"{self.table}[{key_text.decode()}]")
+            store.put(entry + row_key, row_key)
+            if self.must_be_unique(values):
+                self.check_unique(store, entry, values)
+        return None
+
+
+def steps_of(path: list[str], type_: Type) -> list[tuple[str, Json]]:
+    """Each name of the path, with the default for rows that are older than that field."""
+    steps = []
+    for name in path:
+        field = fields_in(type_).get(name, {})
+        steps.append((name, field.get("default")))
+        type_ = field.get("type", [])
+    return steps
+
+
+def timed(records: typing.Iterator[tuple[bytes, bytes]]) -> typing.Iterator[tuple[bytes, Json]]:
+    """One batch of records. If time runs out, the last item is the next key, with None."""
+    end = time.monotonic() + BATCH_SECONDS
+    for key, record in records:
+        if time.monotonic() > end:
+            yield key, None
+            return
+        yield key, record
+
+
+def delete_entries(store: Store, index_id: int) -> bool:
+    """Deletes one batch of the entries of a dropped index. Returns whether none are left."""
+    prefix = layout.index_prefix(index_id)
+    for key, record in timed(store.scan(prefix, layout.end_of(prefix))):
+        store.delete(key)
+        if record is None:
+            return False
+    return True
+
+
+class Catalog:
+    def __init__(self, schema: Json) -> None:
+        self.schema = schema
+        self.version: int = schema["version"]
+        fields = schema["fields"].items()
+        self.defaults = {name: to_json(f["default"]) for name, f in fields if "default" in f}
+        self.indexes: dict[str, StoredIndex] = {}  # by identity_of()
+        self.indexes_of: dict[str, list[StoredIndex]] = {}  # by the stored name of the table
+        for stored in schema["indexes"]:
+            if "error" not in stored:
+                index = StoredIndex(stored, schema["fields"][stored["table"]]["type"][0]["item"])
+                self.indexes[identity_of(stored)] = index
+                self.indexes_of.setdefault(index.table, []).append(index)

@@ -1,0 +1,90 @@
+# SPDX-License-Identifier: MIT
+"""Interrupts a call that runs past its deadline, as Ctrl-C interrupts the main thread.
+
+The interpreter delivers the exception between two bytecodes. So a call that is blocked in C, for
+example in time.sleep() or on a socket, is interrupted only when that function returns."""
+
+from __future__ import annotations
+
+import contextlib
+import ctypes
+import queue
+import time
+import typing
+
+from .._threads import Mailbox, Thread, get_ident, sleep
+
+T = typing.TypeVar("T")
+
+TICK_SECONDS = 0.05
+
+raise_in_thread = ctypes.pythonapi["PyThreadState_SetAsyncExc"]
+
+
+class DeadlineExceeded(BaseException):
+    """Not an Exception, so that `except Exception` in a command does not catch it."""
+
+
+class Watchdog:
+    """Watches one call at a time. It takes no lock, because an interrupted call could leave a lock
+    held. Instead, each side sets its own flag and then reads the flag of the other side."""
+
+    def __init__(self) -> None:
+        self._deadline: float | None = None  # of the running call
+        self._target = 0  # the thread of that call
+        self._is_firing = False
+        self._has_fired = False
+        self._is_idle = False
+        self._is_closed = False
+        self._wake = Mailbox()
+        self._thread = Thread(self._watch)
+
+    def close(self) -> None:
+        self._is_closed = True
+        self._wake.put(None)
+        self._thread.join()
+
+    def run(self, seconds: float, function: typing.Callable[..., T], *arguments: object) -> T:
+        """Raises DeadlineExceeded, even if the function catches the interruption."""
+        self._target = get_ident()
+        self._has_fired = False
+        try:
+            try:
+                self._deadline = time.monotonic() + seconds
+                if self._is_idle:
+                    self._is_idle = False
+                    self._wake.put(None)
+                result = function(*arguments)
+            finally:
+                self._deadline = None
+                self._await_watchdog()
+        except DeadlineExceeded:  # which may have interrupted the `finally` above
+            self._deadline = None
+            self._await_watchdog()
+            raise
+        if self._has_fired:
+            raise DeadlineExceeded
+        return result
+
+    def _await_watchdog(self) -> None:
+        """Afterwards no interruption is pending, and none can follow."""
+        while self._is_firing:
+            sleep(0)
+        if self._has_fired:
+            raise_in_thread(ctypes.c_ulong(self._target), None)
+
+    def _watch(self) -> None:
+        while not self._is_closed:
+            # A tick passes before it goes idle again, so that a stream of calls does not wake it.
+            with contextlib.suppress(queue.Empty):
+                self._wake.get(TICK_SECONDS)
+            self._is_firing = True
+            deadline = self._deadline
+            if deadline is not None and time.monotonic() > deadline:
+                self._has_fired = True
+                raise_in_thread(ctypes.c_ulong(self._target), ctypes.py_object(DeadlineExceeded))
+            self._is_firing = False
+            self._is_idle = True
+            if self._deadline is None and not self._is_closed:
+                self._wake.get()
+            self._is_idle = False

@@ -1,0 +1,92 @@
+# SPDX-License-Identifier: MIT
+"""What the fields and tables of a service share during one call.
+
+A record is decoded when the call first uses it. A command keeps the decoded objects until it ends.
+It then encodes them again, and writes those that have changed. No object outlives its call, so a
+failed command and a query cannot leave anything behind."""
+
+from __future__ import annotations
+
+
+from pydantic_core import from_json, to_json
+
+from .catalog import Catalog, StoredIndex
+from .records import Record
+from .store import Store
+from .values import Codec, Json, Mismatch, Scope, Union, Violation
+
+# A shorter text cannot exceed the parser's limits of 200 levels and 4,300 digits.
+ALWAYS_PARSES_BYTES = 400
+
+
+class NotYet(Exception):
+    """This release cannot serve the call yet. A retry, or another replica, will."""
+
+
+def dump(json: Json) -> bytes:
+    """Raises Mismatch for what could not be read back."""
+    try:
+        text = to_json(json)
+        if len(text) > ALWAYS_PARSES_BYTES:
+            from_json(text)
+    except ValueError as error:
+        raise Mismatch(f"cannot be written as JSON: {error}") from None
+    return text
+
+
+def has_removed_fields(codec: Codec) -> bool:
+    core = codec.core()
+    if isinstance(core, Union):
+        return any(map(has_removed_fields, core.members))
+    return isinstance(core, Record) and bool(core.removed)
+
+
+class Transaction(Scope):
+    is_migration = False
+
+    def __init__(self, store: Store, catalog: Catalog, is_writable: bool) -> None:
+        self.extras = {}
+        self.store = store
+        self.catalog = catalog
+        self.is_writable = is_writable
+        # Checked at the commit, so that a command can swap the values of two rows.
+        self.unique_checks: dict[bytes, tuple[StoredIndex, list[Json]]] = {}
+
+    def changed_text(
+        self, codec: Codec, value: object, old: bytes | None, is_replaced: bool
+    ) -> bytes | None:
+        """Encodes a value whose stored JSON is `old`. Returns None if the value has not changed.
+
+        The comparison is with the original as this release would encode it. Otherwise, merely
+        reading an old record would rewrite it, or would fail because of a newer constraint."""
+        violation = None
+        try:
+            text = dump(codec.encode(value, self))
+        except Violation as error:
+            violation, text = error, self._unchecked_text(codec, value)
+        if text == old:
+            return None
+        if old is not None and not is_replaced:
+            if text == self._unchecked_text(codec, codec.decode(from_json(old), self)):
+                return None
+        if violation:
+            raise violation
+        return text
+
+    def _unchecked_text(self, codec: Codec, value: object) -> bytes:
+        self.checks_constraints = False
+        try:
+            return dump(codec.encode(value, self))
+        finally:
+            self.checks_constraints = True
+
+    def inherit_extras(self, new: object, old: object) -> None:
+        """A new object that replaces a record keeps the fields that this release does not know. An
+        object that was read from another record brings its own."""
+        extras = self.extras.get(id(old))
+        if extras and type(new) is type(old) and id(new) not in self.extras:
+            self.extras[id(new)] = extras._replace(owner=new, fields=dict(extras.fields))
+
+    def check_unique(self) -> None:
+        for key, (index, values) in self.unique_checks.items():
+            index.check_unique(self.store, key, values)

@@ -1,0 +1,611 @@
+# SPDX-License-Identifier: MIT
+"""Codecs between Python's values and JSON. annotations.py builds a tree of them for each type.
+
+A codec either preserves a value or refuses it with Mismatch. That is why this is not left to
+pydantic, which converts values, runs the program's validators on stored data, and drops the fields
+that it does not know."""
+
+from __future__ import annotations
+
+import base64
+import collections
+import datetime
+import decimal
+import enum
+import math
+import reprlib
+import typing
+import uuid
+
+import pydantic
+from pydantic_core import from_json, to_json
+
+Json = typing.Any
+Branch = dict[str, Json]
+Type = list[Branch]  # the description of a type; see schema.py
+
+MISSING: typing.Any = object()
+NoneType = type(None)
+NON_FINITE = ("Infinity", "-Infinity", "NaN")
+
+# How well JSON matches a member of a union.
+NO_MATCH, SAME_CLASS, PLAUSIBLE, EXACT = range(4)
+
+shortener = reprlib.Repr()
+shortener.maxstring = shortener.maxother = 80
+show = shortener.repr
+
+
+class Mismatch(ValueError):
+    """A value does not fit its type. The text is a sentence whose subject is `path`."""
+
+    def __init__(self, problem: str, path: str = "") -> None:
+        super().__init__()
+        self.problem = problem
+        self.path = path
+
+    def at(self, step: str) -> Mismatch:
+        self.path = step + self.path
+        return self
+
+    def __str__(self) -> str:
+        return f"{self.path[:300]} {self.problem}"
+
+
+class Violation(Mismatch):
+    """The value has the right class, but violates a constraint."""
+
+
+class UnknownField(Mismatch):
+    """A call has a parameter or a field that this release does not have."""
+
+
+class Extras(typing.NamedTuple):
+    """The stored fields of an object that its class does not have."""
+
+    owner: object  # keeps its id() unique
+    type_name: str
+    removed: dict[str, Json]  # the descriptions of all such fields in the stored schema
+    fields: dict[str, Json]
+
+
+class Scope:
+    """What the codecs share during one call."""
+
+    checks_constraints = True
+    # Decoding arguments: the unknown fields that may be ignored.
+    ignorable: typing.Container[str] = ()
+    # Encoding arguments: if this is not None, fields that have their defaults are left out. It then
+    # tells for each name whether all fields of that name had their defaults.
+    defaulted: dict[str, bool] | None = None
+
+    def __init__(self) -> None:
+        self.extras: dict[int, Extras] = {}  # by the id() of the owner
+
+
+def wrong_class(value: object, expected: str) -> Mismatch:
+    return Mismatch(f"must be {expected}, but it is {show(value)}")
+
+
+class Codec:
+    """Converts the values of one type."""
+
+    name: str  # of the type, for messages
+    type: Type
+    classes: tuple[typing.Any, ...] = ()  # of the values
+    json_classes: tuple[typing.Any, ...] = ()
+
+    def encode(self, value: typing.Any, scope: Scope) -> Json:
+        raise NotImplementedError
+
+    def decode(self, json: Json, scope: Scope) -> typing.Any:
+        raise NotImplementedError
+
+    def holds(self, value: object) -> bool:
+        """Whether this member of a union is meant for the value."""
+        return type(value) in self.classes
+
+    def match(self, json: Json) -> int:
+        return EXACT if type(json) in self.json_classes else NO_MATCH
+
+    def core(self) -> Codec:
+        """The codec without its constraints, and without None."""
+        return self
+
+
+# ---- scalars ----
+
+
+class Plain(Codec):
+    """None, bool, int or str. Subclasses are refused, because they would not come back."""
+
+    KINDS = {NoneType: "null", bool: "boolean", int: "integer", str: "string"}
+
+    def __init__(self, cls: typing.Any) -> None:
+        self.cls = cls
+        self.name = "None" if cls is NoneType else cls.__name__
+        self.type = [{"kind": self.KINDS[cls]}]
+        self.classes = self.json_classes = (cls,)
+
+    def encode(self, value: typing.Any, scope: Scope) -> Json:
+        if type(value) is not self.cls:
+            raise wrong_class(value, self.name)
+        return value
+
+    decode = encode  # type: ignore[assignment]
+
+
+class Float(Codec):
+    """Accepts an int that a float represents exactly, as type checkers do."""
+
+    name = "float"
+    classes = json_classes = (float,)
+
+    def __init__(self) -> None:
+        self.type = [{"kind": "number"}]
+
+    def encode(self, value: typing.Any, scope: Scope) -> Json:
+        number = self._exact(value)
+        if math.isfinite(number):
+            return number
+        return "NaN" if math.isnan(number) else NON_FINITE[number < 0]
+
+    def decode(self, json: Json, scope: Scope) -> typing.Any:
+        return float(json) if json in NON_FINITE else self._exact(json, is_json=True)
+
+    def match(self, json: Json) -> int:
+        return SAME_CLASS if type(json) is int or json in NON_FINITE else super().match(json)
+
+    def _exact(self, value: object, is_json: bool = False) -> float:
+        if type(value) is float:
+            if is_json and not math.isfinite(value):
+                raise Mismatch("is too large for a float")
+            return value
+        if type(value) is not int:
+            raise wrong_class(value, "float")
+        if value.bit_length() > 1000 or float(value) != value:
+            raise Mismatch(f"is {show(value)}, which a float cannot represent exactly")
+        return float(value)
+
+
+class TextKind(typing.NamedTuple):
+    cls: type
+    format: typing.Callable[[typing.Any], str]
+    parse: typing.Callable[[str], typing.Any]
+
+
+def format_time(time: datetime.datetime | datetime.time) -> str:
+    if time.tzinfo and time.tzinfo.utcoffset(None) is None:
+        raise Mismatch(
+            f"is in the time zone {time.tzinfo}, but only an offset can be stored or sent. "
+            "Convert it with astimezone(timezone.utc)"
+        )
+    text = time.isoformat()
+    return text[:-6] + "Z" if text.endswith("+00:00") else text
+
+
+def time_parser(cls: typing.Any) -> typing.Callable[[str], typing.Any]:
+    def parse(text: str) -> typing.Any:
+        if "." in text:  # fromisoformat() needs 6 digits in Python 3.9, and drops the others later
+            whole, _, fraction = text.partition(".")
+            zone = fraction.lstrip("0123456789")
+            digits = fraction[: len(fraction) - len(zone)].rstrip("0")
+            if len(digits) > 6:
+                raise ValueError
+            text = f"{whole}.{digits:0<6}{zone}"
+        return cls.fromisoformat(text.replace("Z", "+00:00"))
+
+    return parse
+
+
+def parse_decimal(text: str) -> decimal.Decimal:
+    # With a context of its own, because the program may have disabled the trap for bad input.
+    return decimal.Decimal(text, decimal.BasicContext)
+
+
+DURATION = pydantic.TypeAdapter(datetime.timedelta)
+TEXT_KINDS = {
+    "bytes": TextKind(
+        bytes,
+        lambda data: base64.urlsafe_b64encode(data).decode(),
+        lambda text: base64.b64decode(text + "=" * (-len(text) % 4), b"-_", validate=True),
+    ),
+    "decimal": TextKind(decimal.Decimal, str, parse_decimal),
+    "date-time": TextKind(datetime.datetime, format_time, time_parser(datetime.datetime)),
+    "date": TextKind(datetime.date, datetime.date.isoformat, datetime.date.fromisoformat),
+    "time": TextKind(datetime.time, format_time, time_parser(datetime.time)),
+    "duration": TextKind(
+        datetime.timedelta,
+        lambda duration: DURATION.dump_python(duration, mode="json"),
+        DURATION.validate_python,
+    ),
+    "uuid": TextKind(uuid.UUID, str, uuid.UUID),
+}
+
+
+class Text(Codec):
+    """A value of one of the TEXT_KINDS, which is a string in JSON."""
+
+    json_classes = (str,)
+
+    def __init__(self, kind: str) -> None:
+        self._cls, self._format, self._parse = TEXT_KINDS[kind]
+        self.name = self._cls.__name__
+        self.type = [{"kind": kind}]
+        self.classes = (self._cls,)
+
+    def encode(self, value: typing.Any, scope: Scope) -> Json:
+        if type(value) is self._cls:
+            return self._format(value)
+        if type(value) is int and self._cls is decimal.Decimal:  # such as the sum of no prices
+            return str(value)
+        raise wrong_class(value, self.name)
+
+    def decode(self, json: Json, scope: Scope) -> typing.Any:
+        if type(json) is str:
+            try:
+                return self._parse(json)
+            except (ValueError, ArithmeticError):
+                pass
+        raise wrong_class(json, f"a {self.name} in a string")
+
+
+class Choice(Codec):
+    """An enum or a Literal. `members` has the name, if any, the JSON and the value of each."""
+
+    def __init__(self, name: str, members: list[tuple[str | None, Json, object]]) -> None:
+        self.name = name
+        described = [{"name": member, "value": json} for member, json, _ in members]
+        self.type = [{"kind": "enum", "members": described}]
+        # With the class in the key, because 1 == True.
+        self._json = {(type(value), value): json for _, json, value in members}
+        self._values = {(type(json), json): value for _, json, value in members}
+        self.classes = tuple({cls for cls, _ in self._json})
+        self.json_classes = tuple({cls for cls, _ in self._values})
+
+    def encode(self, value: typing.Any, scope: Scope) -> Json:
+        if not self.holds(value):
+            raise wrong_class(value, self.name)
+        return self._json[type(value), value]
+
+    def decode(self, json: Json, scope: Scope) -> typing.Any:
+        if self.match(json) != EXACT:
+            raise Mismatch(f"is {show(json)}, which is not a value of {self.name} in this release")
+        return self._values[type(json), json]
+
+    def holds(self, value: object) -> bool:
+        return type(value) in self.classes and (type(value), value) in self._json
+
+    def match(self, json: Json) -> int:
+        if type(json) not in self.json_classes:
+            return NO_MATCH
+        return EXACT if (type(json), json) in self._values else SAME_CLASS
+
+
+class Flags(Codec):
+    json_classes = (int,)
+
+    def __init__(self, cls: type[enum.Flag]) -> None:
+        bits = [(name, flag.value) for name, flag in cls.__members__.items()]
+        members = [{"name": name, "value": bit} for name, bit in bits if bin(bit).count("1") == 1]
+        self.name = cls.__name__
+        self.type = [{"kind": "flags", "members": members}]
+        self.classes = (cls,)
+
+    def encode(self, value: typing.Any, scope: Scope) -> Json:
+        if not self.holds(value):
+            raise wrong_class(value, self.name)
+        return value.value
+
+    def decode(self, json: Json, scope: Scope) -> typing.Any:
+        try:
+            if type(json) is int and (flags := self.classes[0](json)).value == json:
+                return flags
+        except ValueError:
+            pass
+        raise Mismatch(f"is {show(json)}, which is not a value of {self.name} in this release")
+
+
+class Custom(Codec):
+    """A type that only pydantic can convert, such as a Path. Each value is read back as a check."""
+
+    json_classes = (str,)
+
+    def __init__(self, name: str, cls: object, adapter: pydantic.TypeAdapter[typing.Any]) -> None:
+        self.name = name
+        self.type = [{"kind": "custom", "name": name}]
+        self.classes = (cls,) if isinstance(cls, type) else ()
+        self._adapter = adapter
+
+    def encode(self, value: typing.Any, scope: Scope) -> Json:
+        try:
+            text = self._adapter.dump_json(value, round_trip=True, warnings="error")
+            copy = self._adapter.validate_json(text)
+        except ValueError:
+            raise wrong_class(value, self.name) from None
+        if copy != value:
+            raise Mismatch(f"is {show(value)}, which would be read back as {show(copy)}")
+        return from_json(text)
+
+    def decode(self, json: Json, scope: Scope) -> typing.Any:
+        try:
+            return self._adapter.validate_json(to_json(json))
+        except pydantic.ValidationError as error:
+            raise invalid(error) from None
+
+    def holds(self, value: object) -> bool:
+        return isinstance(value, self.classes)
+
+
+class AnyJson(Codec):
+    """Any, object or JsonValue: only what JSON itself can represent."""
+
+    name = "JSON"
+
+    def __init__(self) -> None:
+        self.type = [{"kind": "any"}]
+
+    def encode(self, value: typing.Any, scope: Scope) -> Json:
+        cls = type(value)
+        if cls in Plain.KINDS or (cls is float and math.isfinite(value)):
+            return value
+        if cls is list:
+            return convert_items(self.encode, value, scope)
+        if cls is not dict or not all(type(key) is str for key in value):
+            raise Mismatch(f"is {show(value)}, which is not plain JSON. Declare its exact type")
+        return dict(zip(value, convert_items(self.encode, value.values(), scope, value)))
+
+    decode = encode  # type: ignore[assignment]
+
+
+# ---- containers ----
+
+
+def convert_items(
+    convert: typing.Callable[[typing.Any, Scope], typing.Any],
+    items: typing.Iterable[typing.Any],
+    scope: Scope,
+    keys: typing.Iterable[object] = (),
+) -> list[typing.Any]:
+    """`keys` name the items in an error. By default their positions do."""
+    converted: list[typing.Any] = []
+    try:
+        for item in items:
+            converted.append(convert(item, scope))
+    except Mismatch as mismatch:
+        position = len(converted)
+        raise mismatch.at(f"[{show(list(keys)[position]) if keys else position}]")
+    return converted
+
+
+class Collection(Codec):
+    """A list, a deque, a set, a frozenset, or a tuple of any length."""
+
+    json_classes = (list,)
+
+    def __init__(self, classes: tuple[typing.Any, ...], item: Codec) -> None:
+        self.classes = classes  # the first is the class of decoded values
+        self.name = f"{classes[0].__name__}[{item.name}]"
+        self._is_set = classes[0] in (set, frozenset)
+        self.type = [{"kind": "set" if self._is_set else "list", "item": item.type}]
+        self._item = item
+
+    def encode(self, value: typing.Any, scope: Scope) -> Json:
+        if type(value) not in self.classes:
+            raise wrong_class(value, self.name)
+        if type(value) is collections.deque and value.maxlen is not None:
+            raise Mismatch("has a maxlen, which would be lost. Remove the old items yourself")
+        items = convert_items(self._item.encode, value, scope)
+        if self._is_set:  # so that equal sets give equal bytes
+            items.sort(key=lambda item: (0, item) if type(item) is int else (1, to_json(item)))
+        return items
+
+    def decode(self, json: Json, scope: Scope) -> typing.Any:
+        if type(json) is not list:
+            raise wrong_class(json, self.name)
+        items = convert_items(self._item.decode, json, scope)
+        return items if self.classes[0] is list else self.classes[0](items)
+
+
+class Tuple(Codec):
+    """A tuple of fixed length. Outside of stored values, also a NamedTuple."""
+
+    json_classes = (list,)
+
+    def __init__(self, cls: typing.Any, items: list[Codec]) -> None:
+        self.items = items
+        self.classes = (cls, tuple)
+        self.name = f"{cls.__name__}[{', '.join(item.name for item in items)}]"
+        self.type = [{"kind": "tuple", "items": [item.type for item in items]}]
+        self._make = getattr(cls, "_make", tuple)
+        if cls is not tuple:
+            self.type[0]["name"] = " ".join(cls._fields)
+
+    def encode(self, value: typing.Any, scope: Scope) -> Json:
+        if type(value) not in self.classes or len(value) != len(self.items):
+            raise wrong_class(value, self.name)
+        pairs = zip(self.items, value)
+        return convert_items(lambda pair, scope: pair[0].encode(pair[1], scope), pairs, scope)
+
+    def decode(self, json: Json, scope: Scope) -> typing.Any:
+        if type(json) is not list or len(json) != len(self.items):
+            raise wrong_class(json, self.name)
+        pairs = zip(self.items, json)
+        items = convert_items(lambda pair, scope: pair[0].decode(pair[1], scope), pairs, scope)
+        return self._make(items)
+
+
+class Mapping(Codec):
+    """A dict or one of its relatives. A key that is not a string becomes its JSON text."""
+
+    json_classes = (dict,)
+
+    def __init__(
+        self, classes: tuple[typing.Any, ...], key: Codec, item: Codec, factory: object = None
+    ) -> None:
+        self.classes = classes  # the first is the class of decoded values
+        self.name = f"{classes[0].__name__}[{key.name}, {item.name}]"
+        self.type = [{"kind": "map", "key": key.type, "item": item.type}]
+        self._key = key
+        self._item = item
+        self._factory = factory  # of a defaultdict
+
+    def encode(self, value: typing.Any, scope: Scope) -> Json:
+        if type(value) not in self.classes:
+            raise wrong_class(value, self.name)
+        if self._factory and value.default_factory is not self._factory:
+            raise Mismatch(f"must have the default_factory {self._factory!r}, but it has another")
+        keys = convert_items(self._encode_key, value, scope, value)
+        return dict(zip(keys, convert_items(self._item.encode, value.values(), scope, value)))
+
+    def decode(self, json: Json, scope: Scope) -> typing.Any:
+        if type(json) is not dict:
+            raise wrong_class(json, self.name)
+        keys = convert_items(self._decode_key, json, scope, json)
+        items = dict(zip(keys, convert_items(self._item.decode, json.values(), scope, json)))
+        if len(items) != len(json):
+            raise Mismatch("has two keys that mean the same")
+        if self._factory:
+            return self.classes[0](self._factory, items)
+        return items if self.classes[0] is dict else self.classes[0](items)
+
+    def _encode_key(self, key: object, scope: Scope) -> str:
+        try:
+            json = self._key.encode(key, scope)
+        except Mismatch as mismatch:
+            mismatch.problem = f"has a key that {mismatch.problem}"
+            raise
+        return json if type(json) is str else to_json(json).decode()
+
+    def _decode_key(self, text: str, scope: Scope) -> object:
+        if str in self._key.json_classes or text in NON_FINITE:
+            return self._key.decode(text, scope)
+        try:
+            json = from_json(text)
+        except ValueError:
+            json = text
+        return self._key.decode(json, scope)
+
+
+# ---- unions and other wrappers ----
+
+
+class Wrapper(Codec):
+    """Leaves the choice among the members of a union to `inner`."""
+
+    inner: Codec
+
+    def encode(self, value: typing.Any, scope: Scope) -> Json:
+        return self.inner.encode(value, scope)
+
+    def decode(self, json: Json, scope: Scope) -> typing.Any:
+        return self.inner.decode(json, scope)
+
+    def holds(self, value: object) -> bool:
+        return self.inner.holds(value)
+
+    def match(self, json: Json) -> int:
+        return self.inner.match(json)
+
+    def core(self) -> Codec:
+        return self.inner.core()
+
+
+class Recursion(Wrapper):
+    """A type inside of itself. `inner` is set when that type is complete."""
+
+    def __init__(self, name: str, levels_up: int) -> None:
+        self.name = name
+        self.type = [{"kind": "recursion", "name": str(levels_up)}]
+
+
+class Nullable(Wrapper):
+    def __init__(self, inner: Codec) -> None:
+        self.inner = inner
+        self.name = f"{inner.name} | None"
+        self.type = [*inner.type, {"kind": "null"}]
+
+    def encode(self, value: typing.Any, scope: Scope) -> Json:
+        return None if value is None else self.inner.encode(value, scope)
+
+    def decode(self, json: Json, scope: Scope) -> typing.Any:
+        return None if json is None else self.inner.decode(json, scope)
+
+    def holds(self, value: object) -> bool:
+        return value is None or self.inner.holds(value)
+
+    def match(self, json: Json) -> int:
+        return EXACT if json is None else self.inner.match(json)
+
+
+class Union(Codec):
+    def __init__(self, members: list[Codec]) -> None:
+        self.members = members
+        self.name = " | ".join(member.name for member in members)
+        branches = [branch for member in members for branch in member.type]
+        self.type = [branch for branch in branches if branch["kind"] != "enum"]
+        if values := [m for b in branches if b["kind"] == "enum" for m in b["members"]]:
+            self.type.append({"kind": "enum", "members": values})
+
+    def encode(self, value: typing.Any, scope: Scope) -> Json:
+        holders = [member for member in self.members if member.holds(value)]
+        error: Mismatch | None = None
+        for member in holders or self.members:
+            try:
+                json = member.encode(value, scope)
+            except Mismatch as mismatch:
+                error = error or mismatch
+                continue
+            if (reader := self._reader(json)) is not member and holders:
+                raise Mismatch(f"is {show(value)}, which would be read back as {reader.name}")
+            return json
+        raise error if error and holders else wrong_class(value, self.name)
+
+    def decode(self, json: Json, scope: Scope) -> typing.Any:
+        if not self.match(json):
+            raise wrong_class(json, self.name)
+        return self._reader(json).decode(json, scope)
+
+    def holds(self, value: object) -> bool:
+        return any(member.holds(value) for member in self.members)
+
+    def match(self, json: Json) -> int:
+        return max(member.match(json) for member in self.members)
+
+    def _reader(self, json: Json) -> Codec:
+        return max(self.members, key=lambda member: member.match(json))
+
+
+def invalid(error: pydantic.ValidationError) -> Violation:
+    first = error.errors()[0]
+    path = "".join(f".{part}" for part in first["loc"])
+    return Violation(f"is not valid: {first['msg']}, but it is {show(first['input'])}", path)
+
+
+class Checked(Wrapper):
+    """A type with constraints or validators, which `adapter` applies. An argument is validated when
+    it arrives. A stored value is checked when it is written, and never when it is read."""
+
+    def __init__(
+        self, inner: Codec, adapter: pydantic.TypeAdapter[typing.Any], is_argument: bool
+    ) -> None:
+        self.inner = inner
+        self.name, self.type, self.json_classes = inner.name, inner.type, inner.json_classes
+        self._adapter = adapter
+        self._is_argument = is_argument
+
+    def encode(self, value: typing.Any, scope: Scope) -> Json:
+        json = self.inner.encode(value, scope)
+        if not self._is_argument and scope.checks_constraints:
+            self._validate(value)
+        return json
+
+    def decode(self, json: Json, scope: Scope) -> typing.Any:
+        value = self.inner.decode(json, scope)
+        return self._validate(value) if self._is_argument else value
+
+    def _validate(self, value: object) -> typing.Any:
+        try:
+            return self._adapter.validate_python(value)
+        except pydantic.ValidationError as error:
+            raise invalid(error) from None

@@ -1,0 +1,1190 @@
+# SPDX-License-Identifier: MIT
+"""Services in Python, without a log: types, transactions, tables, keys, and changes of the class."""
+
+import collections
+import contextvars
+import dataclasses
+import datetime
+import decimal
+import enum
+import functools
+import json
+import logging
+import math
+import pathlib
+import random
+import sys
+import types
+import typing
+import uuid
+from dataclasses import dataclass, field
+from typing import Annotated, Any, Literal, Optional
+
+import hypothesis
+import pydantic
+import pytest
+import typing_extensions
+from hypothesis import strategies as st
+
+from support import python
+
+zmqnet = python.import_package()
+
+from zmqnet import Failed, Refused, StoredAs, Table  # noqa: E402
+from zmqnet.service import catalog, deploy, idempotency, layout  # noqa: E402
+from zmqnet.service.deadline import DeadlineExceeded, Watchdog  # noqa: E402
+from zmqnet.service.definition import Definition  # noqa: E402
+from zmqnet.service.records import Record  # noqa: E402
+from zmqnet.service.store import MemoryStore  # noqa: E402
+from zmqnet.testing import Sandbox  # noqa: E402
+
+FAILED = 65532
+UTC = datetime.timezone.utc
+actions = []
+
+
+@dataclass
+class Scripted:
+    """Runs the functions of a test as commands and queries."""
+
+    @zmqnet.command
+    def do(self) -> None:
+        actions.append(actions.pop()(self))
+
+    @zmqnet.query
+    def look(self) -> None:
+        actions.append(actions.pop()(self))
+
+
+def do(sandbox, action, method=Scripted.do):
+    actions[:] = [action]
+    sandbox.call(method)
+    return actions.pop()
+
+
+def look(sandbox, action):
+    return do(sandbox, action, Scripted.look)
+
+
+def records(sandbox):
+    return dict(sandbox._world.store.scan(b"", b"\xff"))
+
+
+def send(sandbox, body):
+    """As a client of the JSON protocol."""
+    code, reply = sandbox._execute(body if isinstance(body, bytes) else json.dumps(body).encode())
+    return code, reply.decode()
+
+
+def call(sandbox, name, key=None, /, **args):
+    return send(sandbox, {"call": name, "args": args, **({"key": key} if key else {})})
+
+
+def define(source):
+    """The class S of a release. Its fields are the indented lines at the end of `source`."""
+    module = sys.modules["release"] = types.ModuleType("release")
+    vars(module).update({**globals(), "__name__": "release"})
+    exec(source.replace("class S:", "@dataclass\nclass S(Scripted):"), vars(module))
+    return module.S
+
+
+def holder(annotation, make):
+    """A service with one field, `value`."""
+    def put(self, value):
+        self.value = value
+        return self.value
+    put.__annotations__ = {"value": annotation, "return": annotation}
+    return dataclasses.make_dataclass("Holder", [("value", annotation, field(default_factory=make))], bases=(Scripted,),
+                                      namespace={"put": zmqnet.command(put)})
+
+
+# ---- types ----
+
+class Colour(enum.Enum):
+    RED = "red"
+    GREEN = "green"
+
+
+class Size(enum.IntEnum):
+    SMALL = 1
+
+
+@dataclass
+class Point:
+    x: int
+    y: float = 0
+
+
+@dataclass
+class Spot(Point):
+    name: str = ""
+
+
+@dataclass
+class Twin:
+    x: int
+    y: float = 0
+
+
+@dataclass(frozen=True, slots=True)
+class Frozen:
+    data: bytes
+
+
+class Cat(pydantic.BaseModel):
+    kind: Literal["cat"] = "cat"
+    first_name: str = pydantic.Field("", alias="firstName")
+
+    @pydantic.computed_field
+    def loud(self) -> str:
+        return self.first_name.upper()
+
+
+class Dog(pydantic.BaseModel):
+    kind: Literal["dog"] = "dog"
+    weight: float = 0
+
+
+class Moody(pydantic.BaseModel):
+    _mood: int = 0
+
+
+class Blob(pydantic.BaseModel):
+    data: bytes
+
+
+class Hidden(pydantic.BaseModel):
+    secret: int = pydantic.Field(0, exclude=True)
+
+
+class Pair(typing.NamedTuple):
+    left: int
+    right: str = "r"
+
+
+@dataclass
+class Tree:
+    children: list["Tree"] = field(default_factory=list)
+
+
+@dataclass
+class Stamped:
+    id: uuid.UUID = field(default_factory=uuid.uuid4)
+
+
+@dataclass
+class Late:
+    n: int = field(default=0, init=False)
+
+
+class Row(typing_extensions.TypedDict):
+    a: int
+    b: int
+
+
+class Rights(enum.Flag):
+    READ = 1
+    WRITE = 2
+
+
+@dataclass
+class Doubling:
+    n: int
+
+    def __post_init__(self):
+        self.n *= 2
+
+
+class Plain:
+    pass
+
+
+class Berlin(datetime.tzinfo):
+    def utcoffset(self, time):
+        return time and datetime.timedelta(hours=1)
+
+
+KEPT = [
+    (dict[int, list[str]], {2: ["b"], 1: []}),
+    (dict[Colour, Size], {Colour.RED: Size.SMALL}),
+    (dict[Size, bool], {Size.SMALL: True}),
+    (dict[uuid.UUID, datetime.date], {uuid.UUID(int=1): datetime.date(2020, 1, 2)}),
+    (tuple[int, str | None], (1, None)),
+    (frozenset[tuple[int, ...]], frozenset({(1,), (2, 3)})),
+    (set[str], {"b", "a", "c"}),
+    (collections.deque[Point], collections.deque([Point(1, 0.1)])),
+    (collections.Counter[str], collections.Counter("aab")),
+    (collections.defaultdict[str, list[int]], collections.defaultdict(list, a=[1])),
+    (list[Cat | Dog], [Dog(), Cat(firstName="tom")]),
+    (Annotated[Cat | Dog, pydantic.Field(discriminator="kind")], Cat()),
+    (list[int | float | str], [1, 1.0, "1"]),
+    (Frozen, Frozen(b"\xff\0")),
+    (Pair, Pair(1)),
+    (Tree, Tree([Tree([Tree()])])),
+    (decimal.Decimal, decimal.Decimal("1.10")),
+    (datetime.datetime, datetime.datetime(2020, 1, 2, tzinfo=datetime.timezone.utc)),
+    (datetime.timedelta, datetime.timedelta(1, 2, 3)),
+    (pathlib.Path, pathlib.Path("a/b")),
+    (pydantic.JsonValue, {"a": [1, None, 1.5]}),
+    (Annotated[int, pydantic.Field(gt=0)], 10**30),
+    (Annotated[float, pydantic.Field(lt=math.inf)], 1.5),
+    (dict[typing_extensions.TypeAliasType("Name", str), int], {"a": 1}),
+    (list[Row], [{"b": 1, "a": 2}]),
+    (pydantic.RootModel[list[int]], pydantic.RootModel[list[int]]([1])),
+    (list[float], [-0.0, 1e16, 5e-324, math.inf, -math.inf]),
+    (Rights, Rights.READ | Rights.WRITE),
+    (dict[Literal[1, 2], str], {2: "b"}),
+    (list[Literal[Colour.RED] | int], [Colour.RED, 1]),
+    (dict[str, Any], {"a": [1, 1.0, True, None]}),
+    (list[Blob | None], [Blob(data=b"\xff"), None]),
+    (Hidden, Hidden(secret=1)),
+    (list[Late], [Late()]),
+    (list[Stamped], [Stamped(uuid.UUID(int=1))]),
+    (datetime.datetime, datetime.datetime(2020, 1, 2, 3, 4, 5, 6000)),
+    (datetime.time, datetime.time(1, 2, 3, 4)),
+    (str, "\0\n\U0001f600"),
+]
+
+
+@pytest.mark.parametrize("annotation, value", KEPT, ids=lambda _: "")
+def test_a_value_survives_a_call_a_record_and_a_result(annotation, value):
+    cls = holder(Optional[annotation], lambda: None)
+    sandbox = Sandbox(cls)
+    for copy in sandbox.call(cls.put, value), look(sandbox, lambda s: s.value):
+        assert copy == value and type(copy) is type(value)
+        assert repr(copy) == repr(value) or annotation not in (list[float], list[int | float | str], dict[str, Any], decimal.Decimal)
+    assert look(Sandbox(holder(annotation, lambda: value)), lambda s: s.value) == value
+
+
+@pytest.mark.parametrize("annotation, make, why", [
+    (dict[tuple[int, int], str], dict, "Holder.value: .* cannot be the key of a dict"),
+    (dict[int | None, str], dict, "cannot be the key"),
+    (list[Point | Twin], list, "look alike"),
+    (list[Point | Spot], list, "look alike"),
+    (list[str | uuid.UUID], list, "look alike"),
+    (list[str | Colour], list, "look alike"),
+    (list[list[int] | set[int] | None], list, "look alike"),
+    (list[dict[str, int] | Point], list, "look alike"),
+    (typing.Sequence[int], list, "no definite class"),
+    (list[typing.Callable[[], int]], list, "no definite class"),
+    (list[pydantic.SecretStr], list, "asterisks"),
+    (list[Moody], list, "private attributes of Moody would be lost"),
+    (list[Plain], list, "Make it a dataclass"),
+    (list[Table[int, int]], list, "a Table can only be a field of the service itself"),
+    (datetime.date, datetime.date.today, "needs a constant default"),
+    (uuid.UUID, uuid.uuid4, "needs a constant default"),
+    (str, lambda: "x" * (1 << 20), "take .* bytes"),
+    (int, lambda: None, "its default must be int, but it is None"),
+], ids=lambda _: "")
+def test_a_type_that_would_not_come_back_is_refused(annotation, make, why):
+    with pytest.raises(TypeError, match=why):
+        Definition(holder(annotation, make))
+
+
+def with_attribute():
+    point = Point(1)
+    point.cache = 1
+    return point
+
+
+def nested(depth):
+    return functools.reduce(lambda inner, _: [inner], range(depth), [])
+
+
+@pytest.mark.parametrize("annotation, value, why", [
+    (list[int], [1, None], r"value\[1\] must be int, but it is None"),
+    (dict[str, int], {"a": "1"}, r"value\['a'\] must be int, but it is '1'"),
+    (dict[int, int], {"1": 1}, "has a key that must be int"),
+    (int, True, "must be int"),
+    (int, 1.0, "must be int"),
+    (int, 10**5000, "cannot be written"),
+    (float, 2**53 + 1, "cannot represent exactly"),
+    (str, "\ud800", "cannot be written"),
+    (str, Colour.RED, "must be str"),
+    (Colour, "red", "must be Colour"),
+    (decimal.Decimal, 0.1, "must be Decimal"),
+    (datetime.date, datetime.datetime(2020, 1, 2, 3), "must be date"),
+    (datetime.datetime, datetime.datetime(2020, 1, 2, tzinfo=Berlin()), "only an offset"),
+    (list[int], (1,), r"must be list\[int\]"),
+    (collections.deque[int], collections.deque([1], 5), "maxlen"),
+    (Point, Spot(1), "must be Point"),
+    (Point, with_attribute(), "value.cache is not a field of Point"),
+    (Row, {"a": 1}, "value.b is missing"),
+    (Row, {"a": 1, "b": 1, "c": 1}, "value.c is not a field"),
+    (pydantic.JsonValue, [math.inf], "not plain JSON"),
+    (Any, {1: 2}, "not plain JSON"),
+    (Any, (1, 2), "not plain JSON"),
+    (Any, nested(220), "cannot be written"),
+    (float | str, math.inf, "would be read back as str"),
+    (pathlib.Path, "a/b", "must be Path|would be read back"),
+], ids=lambda _: "")
+def test_a_value_that_would_change_is_refused(annotation, value, why):
+    cls = holder(Optional[annotation], lambda: None)
+    sandbox = Sandbox(cls)
+    before = records(sandbox)
+    with pytest.raises(TypeError, match=why):
+        sandbox.call(cls.put, value)
+    with pytest.raises(Failed, match=why):
+        do(sandbox, lambda s: setattr(s, "value", value))
+    cls.put.function = lambda self, value_=value, **_: value_
+    sandbox._executor.definition.commands["put"].function = cls.put.function
+    with pytest.raises(Failed, match="the result"):
+        sandbox.call(cls.put, None)
+    assert records(sandbox) == before
+
+
+def test_a_constructor_that_changes_its_fields_is_refused_in_a_call_and_never_runs_on_a_record():
+    cls = holder(Optional[Doubling], lambda: None)
+    sandbox = Sandbox(cls)
+    with pytest.raises(TypeError, match="would be changed by its own constructor"):
+        sandbox.call(cls.put, Doubling(1))
+    do(sandbox, lambda s: setattr(s, "value", Doubling(1)))
+    assert look(sandbox, lambda s: s.value.n) == 2
+
+
+@pytest.mark.parametrize("source, why", [
+    ("class S(object):\n @command\n def f(self) -> None: ...", "Add @dataclass"),
+    ("class S(pydantic.BaseModel):\n n: int = 0", "must be a dataclass"),
+    ("@dataclass\nclass S():\n n: int = 0", "has no command"),
+    ("class S:\n n: int", "S.n needs a default"),
+    ("class S:\n t: Table[int, int]", r"as in `= zmqnet.table\(\)`"),
+    ("class S:\n t: Table = zmqnet.table()", "give the types of the keys and rows"),
+    ("class S:\n t: Table[list[int], int] = zmqnet.table()", "has no sort order"),
+    ("class S:\n @command\n def f(self, n) -> None: ...", "give `n` a type"),
+    ("class S:\n @command\n def f(self): ...", "give its result a type"),
+    ("class S:\n orders = []", "S.orders is not a field"),
+    ("class S:\n def __post_init__(self): self.cache = 1", "S.cache is not a field"),
+    ("class S(Scripted):\n n: int = 0", "Add @dataclass"),
+    ("class S:\n @command\n def f(self, *n: int) -> None: ...", "sent by name"),
+    ("class S:\n @command\n def f(self, n: 'Missing'): ...", "S.f: name 'Missing' is not defined"),
+    ("class S:\n @command\n async def f(self): ...", "is async"),
+    ("class S:\n @zmqnet.migration(1)\n def m(self): ...", r"the first migration is @zmqnet.migration\(2\)"),
+    ("class S:\n @zmqnet.migration(2)\n def m(self): ...\n @zmqnet.migration(4)\n def n(self): ...", r"lacks @zmqnet.migration\(3\)"),
+    ("class S:\n a: int = 0\n b: Annotated[int, StoredAs('a')] = 0", "both stored as 'a'"),
+    ("class S:\n t: Table[int, Point] = zmqnet.table()\n i = zmqnet.index(t, lambda p: p.z)", "Point has no field 'z'"),
+    ("class S:\n t: Table[int, Point] = zmqnet.table()\n i = zmqnet.index(t, lambda p: p.x + 1)", "can only name fields"),
+    ("class S:\n t: Table[int, Point] = zmqnet.table()\n i = zmqnet.index(t, lambda p: p.x or p.y)", "can only name fields"),
+    ("class S:\n t: Table[int, Point] = zmqnet.table()\n i = zmqnet.index(t, lambda p: p.x is None)", "can only name fields"),
+    ("class S:\n t: Table[int, Tree] = zmqnet.table()\n i = zmqnet.index(t, lambda t: t.children)", "has no sort order"),
+    ("class S:\n n: int = 0\n i = zmqnet.index(n, lambda n: n)", r"declared with zmqnet.table\(\)"),
+])
+def test_a_mistake_in_the_class_is_named(source, why):
+    with pytest.raises(TypeError, match=why):
+        Definition(define("command = zmqnet.command\n" + source))
+
+
+def test_types_that_contain_each_other_compile_quickly():
+    names = [f"N{i}" for i in range(12)]
+    source = "".join(f"@dataclass\nclass {n}:\n child: Optional['Node'] = None\n kind: Literal['{n}'] = '{n}'\n" for n in names)
+    sandbox = Sandbox(define(f"{source}Node = typing.Union[{', '.join(names)}]\nclass S:\n root: Optional[Node] = None"))
+    module = sys.modules["release"]
+    tree = module.N3(module.N7(module.N3(module.N0())))
+    do(sandbox, lambda s: setattr(s, "root", tree))
+    assert look(sandbox, lambda s: s.root) == tree
+
+
+# ---- calls ----
+
+@dataclass
+class Shop(Scripted):
+    stock: dict[str, int] = field(default_factory=dict)
+    points: Table[int, Point] = zmqnet.table()
+    total: Annotated[int, pydantic.Field(ge=0)] = 0
+
+    @zmqnet.command
+    def add(self, item: str, n: Annotated[int, pydantic.Field(ge=0)] = 1) -> int:
+        self.stock[item] = self.stock.get(item, 0) + n
+        return self.stock[item]
+
+    @zmqnet.command
+    def mark(self, point: Point, tags: set[str] = frozenset(), when: datetime.date | None = None) -> set[str]:
+        self.points[len(self.points)] = point
+        return set(tags)
+
+    @zmqnet.command
+    def fail(self, how: str) -> int:
+        self.add("tried")
+        self.mark(Point(1))
+        assert len(self.points) > 0  # which writes the row
+        return eval(how)
+
+    @zmqnet.query
+    def peek(self, how: str) -> int:
+        return eval(how)
+
+
+def throw(error):
+    raise error
+
+
+@pytest.mark.parametrize("body, code, text", [
+    (b"", 400, "a call is JSON"),
+    (b"\xff", 400, "a call is JSON"),
+    (b"[" * 100_000, 400, "a call is JSON"),
+    (b'["add"]', 400, "a call is JSON"),
+    (b'{"call": ["add"]}', 400, "a call is JSON"),
+    (b'{"call": "add", "args": ["tea"]}', 400, "a call is JSON"),
+    (b'{"call": "add", "args": {"item": "tea"}, "keys": "k"}', 400, "a call is JSON"),
+    (b'{"call": "add", "args": {"item": "tea"}, "optional": "n"}', 400, "a call is JSON"),
+    (b'{"call": "add", "args": {"item": "\\ud800"}}', 400, "a call is JSON"),
+    (b'{"call": "add", "args": {"item": "tea", "n": %s}}' % (b"9" * 5000), 400, "a call is JSON"),
+    (b'{"call": "add", "args": {"item": "tea"}, "key": 1}', 400, "a key must be a string"),
+    (b'{"call": "add", "args": {"item": "tea"}, "key": ""}', 400, "a key must be a string"),
+    (b'{"call": "add"}', 400, "add.item is missing"),
+    (b'{"call": "add", "args": {"item": "tea", "n": "1"}}', 400, "add.n must be int, but it is '1'"),
+    (b'{"call": "add", "args": {"item": "tea", "n": true}}', 400, "add.n must be int, but it is True"),
+    (b'{"call": "add", "args": {"item": "tea", "n": -1}}', 400, "add.n is not valid: Input should be greater than or equal to 0"),
+    (b'{"call": "mark", "args": {"point": {"x": 1, "y": 1e999}}}', 400, "mark.point.y is too large"),
+    (b'{"call": "mark", "args": {"point": {"x": 1, "y": 1%s}}}' % (b"0" * 400), 400, "cannot represent exactly"),
+    (b'{"call": "mark", "args": {"point": {"x": 1, "y": NaN}}}', 400, "a call is JSON"),
+    (b'{"call": "mark", "args": {"point": {"x": 1}, "when": "today"}}', 400, "mark.when must be a date"),
+    (b'{"call": "mark", "args": {"point": {"x": 1, "z": 1}}}', 501, "mark.point.z does not exist in this release"),
+    (b'{"call": "peek", "args": {"how": "1"}}', 400, "peek is a query"),
+    (b'{"call": "__init__"}', 501, "has no command '__init__'"),
+    (b'{"schema": null}', 400, "a call is JSON"),
+    (b'{"step": "announce", "revision": "", "schema": {}}', 400, "a call is JSON"),
+    (b'{"step": "migrate", "revision": "", "secret": ""}', 400, "a call is JSON"),
+], ids=lambda value: str(value)[:60])
+def test_a_malformed_call_is_refused(body, code, text):
+    shop = Sandbox(Shop)
+    before = records(shop)
+    refusal = send(shop, body)
+    assert refusal[0] == code and text in refusal[1], refusal
+    assert records(shop) == before
+
+
+NAMES = st.sampled_from(["call", "args", "key", "optional", "secret", "add", "mark", "item", "n", "point", "tags", "x", "y", "when"])
+VALUES = st.recursive(st.none() | st.booleans() | st.integers() | st.floats() | st.text(max_size=3) | NAMES,
+                      lambda inner: st.lists(inner, max_size=3) | st.dictionaries(NAMES, inner, max_size=3), max_leaves=8)
+CALLS = st.fixed_dictionaries({"call": st.sampled_from(["add", "mark"]), "args": st.dictionaries(NAMES, VALUES, max_size=2)},
+                              optional={"key": VALUES, "optional": VALUES})
+examples = hypothesis.settings(max_examples=300, derandomize=True, database=None, deadline=None,
+                               suppress_health_check=list(hypothesis.HealthCheck))
+
+
+def test_no_message_makes_a_call_fail():
+    shop = Sandbox(Shop)
+
+    @examples
+    @hypothesis.given(VALUES | CALLS)
+    def apply(message):
+        assert send(shop, message)[0] in (0, 400, 422, 501)
+    apply()
+
+
+@pytest.mark.parametrize("how, why", [
+    ("{}[1]", "KeyError: 1"), ("open('/')", "IsADirectoryError"), ("throw(SystemExit())", "SystemExit"),
+    ("throw(zmqnet.Stop())", "Stop"), ("throw(MemoryError())", "MemoryError"), ("throw(Refused(65532))", "Refused"),
+    ("(lambda f: f(f))(lambda f: f(f))", "RecursionError"), ("'text'", "the result must be int"), ("None", "the result must be int"),
+    ("setattr(self, 'total', -1) or 0", "total is not valid|cannot assign"), ("setattr(self, 'totl', 1) or 0", "totl"),
+    ("setattr(self, 'points', {}) or 0", "cannot be replaced|cannot assign"),
+    ("self.points.update({7: 'text'}) or 0", r"points\[7\] must be Point|read-only"),
+    ("self.points['7']", "a key of points must be int"),
+])
+def test_a_failure_changes_nothing_and_says_why(how, why):
+    shop = Sandbox(Shop)
+    before = records(shop)
+    for method in Shop.fail, Shop.peek:
+        with pytest.raises(Failed, match=why):
+            shop.call(method, how)
+    assert records(shop) == before
+
+
+def test_a_refusal_changes_nothing_and_keeps_its_code():
+    shop = Sandbox(Shop)
+    before = records(shop)
+    assert call(shop, "fail", how="throw(Refused(409, 'sold out'))") == (409, "sold out")
+    assert records(shop) == before
+
+
+def test_a_query_cannot_change_the_state():
+    shop = Sandbox(Shop)
+    shop.call(Shop.mark, Point(1))
+    before = records(shop)
+    look(shop, lambda s: (s.stock.update(tea=1), setattr(s.points[0], "x", 2)))
+    assert records(shop) == before and look(shop, lambda s: (s.stock, s.points[0].x)) == ({}, 1)
+
+
+def test_a_test_sees_the_exception_of_a_failure():
+    with pytest.raises(Failed) as raised:
+        Sandbox(Shop).call(Shop.fail, "1 // 0")
+    assert isinstance(raised.value.__cause__, ZeroDivisionError)
+
+
+@pytest.mark.parametrize("action, why", [
+    (lambda s: s.stock.update({str(i) * 100: i for i in range(5000)}), "stock has .* bytes as JSON, but the limit of a record is 1 MiB"),
+    (lambda s: s.names.update({"k" * 5000: ""}), "has a key of 5.* bytes, but the limit is 4096"),
+    (lambda s: s.names.update(k="v" * 5000), "in the index on the row, but the limit is 4096"),
+])
+def test_a_limit_is_named(action, why):
+    cls = define("class S:\n stock: dict[str, int] = field(default_factory=dict)\n names: Table[str, str] = zmqnet.table()\n"
+                 " by_name = zmqnet.index(names, lambda name: name)")
+    with pytest.raises(Failed, match=why):
+        do(Sandbox(cls), action)
+
+
+def test_a_growing_field_is_reported_early_and_rarely(caplog):
+    shop = Sandbox(Shop)
+    with caplog.at_level(logging.WARNING, "zmqnet"):
+        for i in range(70):
+            shop.call(Shop.add, f"{i:01000}")
+    assert [record.getMessage()[:32] for record in caplog.records] == [f"Shop.stock has grown to {n} KiB. " for n in (16, 34)]
+
+
+class Patch(pydantic.BaseModel):
+    name: str | None = None
+    mail: Annotated[str, pydantic.AfterValidator(str.lower)] | None = None
+    tags: list[str] = []
+
+
+@dataclass
+class Made:
+    id: uuid.UUID = field(default_factory=lambda: zmqnet.context().uuid())
+
+
+@dataclass
+class Users:
+    LIMITS = {"a constant": 1}
+
+    @zmqnet.command
+    def patch(self, patch: Patch) -> tuple[set[str], list[str], str | None]:
+        return patch.model_fields_set, patch.tags, patch.mail
+
+    @zmqnet.command
+    def make(self, made: Made, name: Annotated[str, pydantic.StringConstraints(to_lower=True)] = "") -> str:
+        return name or str(made.id)
+
+
+def test_arguments_are_validated_and_a_model_knows_which_fields_were_set():
+    users = Sandbox(Users)
+    assert users.call(Users.patch, Patch(name=None)) == ({"name"}, [], None)
+    changed = Patch()
+    changed.tags.append("in place")
+    assert users.call(Users.patch, changed)[1] == ["in place"]
+    assert call(users, "patch", patch={"mail": "ADA"}) == (0, '[["mail"],[],"ada"]')
+    assert call(users, "make", made={}) != call(users, "make", made={})
+    assert call(users, "make", made={}, name="ADA") == (0, '"ada"')
+
+
+def test_a_set_is_sent_sorted():
+    tags = [f"tag {i}" for i in range(10)]
+    assert json.loads(call(Sandbox(Shop), "mark", point={"x": 1}, tags=tags[::-1])[1]) == tags
+
+
+def test_the_test_controls_the_clock():
+    start = datetime.datetime(2001, 2, 3, tzinfo=UTC)
+    shop = Sandbox(Shop, time=start)
+    first = do(shop, lambda _: zmqnet.context())
+    shop.advance(datetime.timedelta(hours=1))
+    shop.using(key="k").advance(0.5)
+    second = do(shop, lambda _: zmqnet.context())
+    assert (first.time, second.time) == (start, shop.time) and (shop.time - start).total_seconds() == 3600.5
+    assert first.token < second.token and first.version == look(shop, lambda _: zmqnet.context().version) == 1
+    with pytest.raises(Failed, match="a query has no time"):
+        look(shop, lambda _: zmqnet.context().time)
+    with pytest.raises(RuntimeError, match="zmqnet.testing.Sandbox"):
+        zmqnet.context()
+    with pytest.raises(RuntimeError, match="zmqnet.testing.Sandbox"):
+        len(Shop().points)
+
+
+def test_a_call_sees_the_context_variables_of_the_opener_and_leaks_none():
+    variable = contextvars.ContextVar("tenant")
+    variable.set("ours")
+    shop = Sandbox(Shop)
+    assert [do(shop, lambda _: (variable.get(), variable.set("changed"))[0]) for _ in range(2)] == ["ours", "ours"]
+
+
+@pytest.mark.parametrize("catches", [False, True])
+def test_the_watchdog_interrupts_a_call_and_no_later_one(catches):
+    def spin():
+        try:
+            while True:
+                pass
+        except DeadlineExceeded:
+            if not catches:
+                raise
+    watchdog = Watchdog()
+    for _ in range(3):
+        with pytest.raises(DeadlineExceeded):
+            watchdog.run(0, spin)
+        assert all(watchdog.run(3600, sum, range(100)) == 4950 for _ in range(5000))
+    watchdog.close()
+
+
+# ---- idempotency keys ----
+
+def test_a_key_runs_once():
+    shop = Sandbox(Shop)
+    assert call(shop, "add", "k", item="tea") == (0, "1")
+    assert call(shop, "add", item="tea") == (0, "2")
+    assert call(shop, "add", "k", n=1, item="tea") == (0, "1") and shop.using(key="k").call(Shop.add, "tea") == 1
+    assert call(shop, "add", "k", item="tea", n=2)[0] == call(shop, "do", "k")[0] == 422
+    assert call(shop, "mark", "m", point={"x": 1}, tags=["a", "b"]) == call(shop, "mark", "m", tags=["b", "a"], point={"x": 1, "y": 0})
+    assert look(shop, lambda s: (s.stock, len(s.points))) == ({"tea": 2}, 1)
+
+
+def test_a_key_stores_a_refusal_without_the_changes():
+    shop = Sandbox(Shop)
+    how = "throw(Refused(409, random.random()))"
+    assert call(shop, "fail", "k", how=how) == call(shop, "fail", "k", how=how) != call(shop, "fail", how=how)
+    assert look(shop, lambda s: (s.stock, len(s.points))) == ({}, 0)
+
+
+def test_a_key_does_not_store_a_failure():
+    source = "class S:\n n: int = 0\n @zmqnet.command\n def add(self) -> int:\n  self.n += 1\n  return self.n // {}"
+    broken = Sandbox(define(source.format(0)))
+    assert call(broken, "add", "k")[0] == FAILED
+    fixed = broken.upgrade(define(source.format(1)))
+    assert call(fixed, "add", "k") == call(fixed, "add", "k") == (0, "1")
+    assert call(fixed.upgrade(define("class S:\n n: int = 0")), "add", "k") == (0, "1")
+
+
+def test_a_malformed_call_does_not_use_up_its_key():
+    shop = Sandbox(Shop)
+    assert call(shop, "add", "k", item=1)[0] == 400
+    assert call(shop, "add", "k", item="tea") == (0, "1")
+
+
+def test_a_key_is_kept_for_a_day():
+    shop = Sandbox(Shop)
+    replies = []
+    for seconds in 0, 24 * 3600, 0.001:
+        shop.advance(seconds)
+        replies.append(call(shop, "add", "k", item="tea")[1])
+    assert replies == ["1", "1", "2"]
+    shop.advance(25 * 3600)
+    call(shop, "add", "other", item="tea")
+    assert [key for key in records(shop) if key[:1] in b"ke" and key.endswith(b"k")] == []
+
+
+@pytest.mark.parametrize("reply, kept", [(b"", 100_000), (bytes((1 << 20) - 50), 64)], ids=["number", "bytes"])
+def test_the_oldest_keys_make_room(reply, kept):
+    store = MemoryStore()
+    for i in range(kept + 2):
+        idempotency.add(store, f"{i:06}", idempotency.Outcome(i, 0, [], reply))
+    assert store.count(b"k", b"l") == store.count(b"e", b"f") == kept
+    assert not idempotency.find(store, "000001", 0) and idempotency.find(store, "000002", 0)
+
+
+# ---- tables ----
+
+ORDERED = [
+    (Optional[int], st.none() | st.integers()),
+    (float, st.floats(allow_nan=False)),
+    (decimal.Decimal, st.decimals(allow_nan=False)),
+    (str, st.text("\0\1\2a\xff\uffff\U0001f600", max_size=3)),
+    (bytes, st.binary(max_size=3)),
+    (bool, st.booleans()),
+    (datetime.datetime, st.datetimes(timezones=st.sampled_from([UTC, datetime.timezone(datetime.timedelta(hours=-7))]))),
+    (datetime.datetime, st.datetimes()),
+    (datetime.date, st.dates()),
+    (datetime.time, st.times()),
+    (datetime.timedelta, st.timedeltas()),
+    (uuid.UUID, st.uuids()),
+]
+
+
+@pytest.mark.parametrize("annotation, strategy", ORDERED, ids=lambda _: "")
+def test_keys_and_indexes_sort_as_their_values_do(annotation, strategy):
+    def rank(value):
+        return value is not None, value
+    globals()["Key"] = annotation
+    cls = define("class S:\n t: Table[tuple[Key, int], Key] = zmqnet.table()\n down = zmqnet.index(t, zmqnet.descending)")
+
+    @hypothesis.settings(examples, max_examples=40)
+    @hypothesis.given(st.lists(strategy, max_size=8))
+    def check(keys):
+        sandbox = Sandbox(cls)
+        do(sandbox, lambda s: s.t.update({(key, -i): key for i, key in enumerate(keys)}))
+        assert look(sandbox, lambda s: [key for key, _ in s.t]) == sorted(keys, key=rank)
+        assert look(sandbox, lambda s: list(s.down.range())) == sorted(keys, key=rank, reverse=True)
+        for key in keys:
+            assert look(sandbox, lambda s: (s.t.count(key), s.down.count(key))) == (keys.count(key),) * 2
+    check()
+
+
+def test_the_keys_on_disk_never_change():
+    for value, is_descending, key in json.loads(pathlib.Path(__file__).with_name("service_keys.json").read_text()):
+        order = {"$date": "date-time", "$bytes": "bytes"}.get(next(iter(value))) if isinstance(value, dict) else ""
+        assert layout.encode_part(next(iter(value.values())) if order else value, order, is_descending).hex() == key
+
+
+@dataclass
+class Owner:
+    name: str
+
+
+@dataclass
+class Job:
+    state: Literal["ready", "done"] = "ready"
+    priority: int = 0
+    owner: Optional[Owner] = None
+    tags: list[str] = field(default_factory=list)
+
+
+@dataclass
+class Jobs(Scripted):
+    jobs: Table[int, Job] = zmqnet.table()
+    by_urgency = zmqnet.index(jobs, lambda job: (job.state, -job.priority))
+    by_owner = zmqnet.index(jobs, lambda job: job.owner.name, unique=True)
+
+
+def filled(n):
+    sandbox = Sandbox(Jobs)
+    do(sandbox, lambda s: s.jobs.update({i: Job(priority=i % 10) for i in range(n)}))
+    return sandbox
+
+
+def test_a_table_is_a_mapping():
+    def use(s):
+        assert not s.jobs and s.jobs.get(1) is None and s.jobs.first() is None
+        s.jobs[2] = s.jobs.setdefault(3, Job(priority=3))
+        s.jobs[1] = Job()
+        s.jobs[1].tags.append("in place")
+        assert s.jobs[1] is s.jobs[1] and 1 in s.jobs and 4 not in s.jobs and len(s.jobs) == 3
+        assert list(s.jobs) == list(s.jobs.keys()) == [1, 2, 3] and list(reversed(s.jobs)) == [3, 2, 1]
+        assert s.jobs.pop(3).priority == 3
+        for missing in s.jobs.__getitem__, s.jobs.__delitem__:
+            with pytest.raises(KeyError):
+                missing(3)
+    sandbox = Sandbox(Jobs)
+    do(sandbox, use)
+    assert look(sandbox, lambda s: dict(s.jobs.items())) == {1: Job(tags=["in place"]), 2: Job(priority=3)}
+    do(sandbox, lambda s: s.jobs.clear())
+    assert records(sandbox).keys() == {layout.SCHEMA, layout.REVISION}
+
+
+@pytest.mark.parametrize("seed", range(5))
+def test_tables_and_indexes_agree_with_a_model(seed):
+    """Also inside the command that makes the changes, and after it has failed."""
+    source, sandbox, model = random.Random(seed), Sandbox(Jobs), {}
+
+    def compare(s, rows):
+        state, low, high = source.choice(["ready", "done"]), source.randrange(-1, 5), source.randrange(-1, 5)
+        wanted = sorted((k for k, job in rows.items() if job.state == state and low < job.priority <= high),
+                        key=lambda k: (-rows[k].priority, k))
+        assert list(s.by_urgency.range(state, gt=low, le=high).keys()) == wanted
+        assert list(s.by_urgency.range(state, ge=low + 1, lt=high + 1, reverse=True)) == [rows[k] for k in wanted[::-1]]
+        assert s.by_urgency.count(state, gt=low, le=high) == len(wanted)
+        assert s.by_owner.count(le="~") == sum(job.owner is not None for job in rows.values())
+        assert s.by_owner.count(ge="n") == sum(bool(job.owner and job.owner.name >= "n") for job in rows.values())
+        assert list(s.jobs.range(ge=low, lt=3 * high).items()) == sorted(i for i in rows.items() if low <= i[0] < 3 * high)
+
+    def change(s, rows, fails):
+        for _ in range(source.randrange(1, 12)):
+            key, kind, priority = source.randrange(15), source.randrange(7), source.randrange(4)
+            for table in s.jobs, rows:
+                if kind == 0 or key not in table:
+                    table[key] = Job(priority=priority)
+                elif kind == 1:
+                    del table[key]
+                elif kind == 2:
+                    table[key].state = "done"
+                elif kind == 3:
+                    table[key].priority = priority
+                elif kind == 4:
+                    table[key].owner = Owner(f"a{key}")
+                elif table[key].owner:
+                    table[key].owner.name = f"z{key}"
+            if source.random() < 0.4:
+                compare(s, rows)
+        if fails:
+            raise Refused
+
+    for _ in range(60):
+        rows, fails = {k: dataclasses.replace(j, owner=j.owner and Owner(j.owner.name)) for k, j in model.items()}, source.random() < 0.2
+        try:
+            do(sandbox, lambda s: change(s, rows, fails))
+            model = rows
+        except Refused:
+            assert fails
+        look(sandbox, lambda s: compare(s, model))
+
+
+def test_rows_that_are_dicts_are_found_after_a_change():
+    def use(s):
+        s.t.update({i: {"a": i, "b": 0} for i in range(3)})
+        s.by_a.first()["a"] = 9
+        return [row["a"] for row in s.by_a.range()]
+    assert do(Sandbox(define("class S:\n t: Table[int, Row] = zmqnet.table()\n by_a = zmqnet.index(t, lambda r: r['a'])")), use) == [1, 2, 9]
+
+
+def test_a_loop_sees_each_row_once_even_if_it_moves_the_row():
+    def demote(s):
+        for job in s.by_urgency.range("ready"):
+            job.priority -= 100
+            assert s.by_urgency.count("ready") == 20
+    sandbox = filled(20)
+    do(sandbox, demote)
+    assert look(sandbox, lambda s: [job.priority for job in s.jobs.values()]) == [i % 10 - 100 for i in range(20)]
+
+
+@pytest.mark.parametrize("reverse", [False, True])
+def test_pages_survive_changes_between_them(reverse):
+    sandbox, seen, cursor = filled(30), [], None
+    expected = look(sandbox, lambda s: list(s.by_urgency.range("ready", reverse=reverse).keys()))
+    for _ in range(5):
+        keys, cursor = look(sandbox, lambda s: s.by_urgency.range("ready", reverse=reverse).keys().page(6, cursor))
+        do(sandbox, lambda s: s.jobs.pop(keys[-1]))
+        seen += keys
+    assert seen == expected and cursor is None
+    assert look(sandbox, lambda s: s.jobs.range(ge=28).keys().page(5, "AAAA"))[0] in ([28], [29], [28, 29])
+    with pytest.raises(Refused, match="is not a cursor"):
+        look(sandbox, lambda s: s.jobs.values().page(5, "\xe9"))
+
+
+@pytest.mark.parametrize("search, why", [
+    (lambda s: s.by_urgency.first("redy"), "must be one of 'ready', 'done'"),
+    (lambda s: s.by_urgency.count("ready", ge="1"), "must be int"),
+    (lambda s: s.by_urgency.range("ready", 1, 2), "has only 2 parts"),
+])
+def test_a_search_for_the_wrong_type_fails(search, why):
+    with pytest.raises(Failed, match=why):
+        look(filled(1), search)
+
+
+def test_a_unique_index_refuses_a_duplicate_at_the_commit():
+    def swap(s):
+        s.jobs[0].owner.name = "bob"
+        assert s.by_owner.count("bob") == 2
+        s.jobs[1].owner.name = "ada"
+    sandbox = filled(4)
+    do(sandbox, lambda s: [setattr(s.jobs[i], "owner", Owner(name)) for i, name in enumerate(["ada", "bob"])])
+    do(sandbox, swap)
+    before = records(sandbox)
+    with pytest.raises(Refused, match="owner.name must be unique in jobs, but two rows have 'ada'") as raised:
+        do(sandbox, lambda s: s.jobs.update({9: Job(owner=Owner("ada"))}))
+    assert raised.value.code == 409 and records(sandbox) == before
+
+
+@pytest.fixture(name="work")
+def _work(monkeypatch):
+    """Counts the rows that are encoded or decoded, and the operations on the store."""
+    counter = collections.Counter()
+    for cls, names in (Record, ("encode", "decode")), (MemoryStore, ("get", "put", "delete", "count")):
+        for name in names:
+            def counted(*args, function=getattr(cls, name), name=name):
+                counter[name] += 1
+                return function(*args)
+            monkeypatch.setattr(cls, name, counted)
+    return counter
+
+
+def claim(s):
+    job = s.by_urgency.first("ready")
+    job.state = "done"
+    return len(s.jobs)
+
+
+def test_the_work_of_a_call_does_not_depend_on_the_size_of_the_table(work):
+    counts = []
+    for sandbox in filled(20), filled(2000):
+        work.clear()
+        do(sandbox, claim)
+        counts.append(dict(work))
+    assert counts[0] == counts[1]
+
+
+def test_a_command_that_reads_its_own_writes_takes_linear_work(work):
+    sandbox = filled(1000)
+    work.clear()
+    do(sandbox, lambda s: [claim(s) for _ in range(1000)])
+    assert look(sandbox, lambda s: s.by_urgency.count("done")) == 1000 and work["encode"] < 10_000
+
+
+# ---- changing the class ----
+
+def row_release(row, more="", table="t: Table[int, R] = zmqnet.table()"):
+    return define(f"@dataclass\nclass R:\n {row}\nclass S:\n {table}\n {more}")
+
+
+def row_class(sandbox):
+    return next(iter(sandbox._executor.definition.tables.values())).row.cls
+
+
+def put_row(sandbox, key, *args, **kwargs):
+    do(sandbox, lambda s: s.t.update({key: row_class(sandbox)(*args, **kwargs)}))
+
+
+def rows(sandbox):
+    return look(sandbox, lambda s: {key: dataclasses.astuple(row) for key, row in s.t.items()})
+
+
+def test_a_rollback_preserves_the_fields_tables_and_indexes_that_it_does_not_know():
+    old_class = row_release("a: int")
+    new_class = row_release("a: int; b: str = 'none'", "n: int = 0\n u: Table[int, int] = zmqnet.table()\n by_b = zmqnet.index(t, lambda r: (r.b, r.a))")
+    old = Sandbox(old_class)
+    put_row(old, 0, 0)
+    new = old.upgrade(new_class)
+    for key in 1, 2, 3:
+        put_row(new, key, key, f"b{key}")
+    do(new, lambda s: (setattr(s, "n", 5), s.u.update({1: 2})))
+
+    def old_code(s):
+        s.t[1].a = 10  # in place
+        s.t[2] = dataclasses.replace(s.t[2], a=20)  # replaced
+        s.t[4] = s.t.pop(3)  # moved
+        s.t[5] = row_class(old)(50)
+    do(old, old_code)  # as an old leader during the deploy
+    expected = {0: (0, "none"), 1: (10, "b1"), 2: (20, "b2"), 4: (3, "b3"), 5: (50, "none")}
+    assert rows(new) == expected and look(new, lambda s: list(s.by_b.range().keys())) == [1, 2, 4, 0, 5]
+
+    back = new.upgrade(old_class)
+    assert not [key for key in records(back) if key.startswith(layout.INDEX)]
+    do(back, lambda s: setattr(s.t[0], "a", 60))
+    again = back.upgrade(new_class)
+    assert look(again, lambda s: (s.n, s.u[1], list(s.by_b.range("none").keys()))) == (5, 2, [5, 0])
+
+
+def test_unknown_fields_move_with_their_objects():
+    source = "@dataclass\nclass L:\n n: int{}\n@dataclass\nclass C:\n lines: list[L]{}\nclass S:\n c: Optional[C] = None"
+    old = Sandbox(define(source.format("", "")))
+    new = old.upgrade(define(source.format("; gift: bool = False", "; note: str = ''")))
+    module = sys.modules["release"]
+    do(new, lambda s: setattr(s, "c", module.C([module.L(1), module.L(2, True), module.L(3)], "fragile")))
+    do(old, lambda s: setattr(s, "c", type(s.c)(s.c.lines[1:])))
+    assert look(new, lambda s: dataclasses.astuple(s.c)) == ([(2, True), (3, False)], "fragile")
+
+
+def test_a_field_keeps_the_default_with_which_it_was_added():
+    sandbox = Sandbox(row_release("a: int"))
+    put_row(sandbox, 0, 0)
+    sandbox = sandbox.upgrade(row_release("a: int; b: int = 1", "n: int = 1"))
+    sandbox = sandbox.upgrade(row_release("a: int; b: int = 2", "n: int = 2\n by_b = zmqnet.index(t, lambda r: r.b)"))
+    put_row(sandbox, 1, 0)
+    assert rows(sandbox) == {0: (0, 1), 1: (0, 2)} and look(sandbox, lambda s: (s.n, s.by_b.count(1))) == (1, 1)
+
+
+def test_reading_an_old_record_neither_rewrites_nor_validates_it():
+    sandbox = Sandbox(row_release("a: int; s: str"))
+    put_row(sandbox, 0, -1, "Ada")
+    sandbox = sandbox.upgrade(row_release(
+        "s: Annotated[str, pydantic.StringConstraints(to_lower=True)]; a: pydantic.PositiveInt; b: int = 0\n"
+        " def __post_init__(self): raise ValueError"))
+    before = records(sandbox)
+    assert do(sandbox, lambda s: (s.t[0].a, s.t[0].s)) == (-1, "Ada") and records(sandbox) == before
+    with pytest.raises(Failed, match=r"t\[0\].a is not valid"):
+        do(sandbox, lambda s: setattr(s.t[0], "b", 1))
+    do(sandbox, lambda s: s.t.pop(0))
+
+
+def test_the_validator_of_a_model_does_not_run_on_stored_data():
+    class Task(pydantic.BaseModel):
+        due: Annotated[int, pydantic.AfterValidator(lambda due: due if due > now else throw(ValueError("too late")))]
+    now, cls = 0, holder(Optional[Task], lambda: None)
+    sandbox, task = Sandbox(cls), Task(due=1)
+    sandbox.call(cls.put, task)
+    now = 2
+    assert do(sandbox, lambda s: s.value) == task
+    with pytest.raises(Refused, match="too late"):
+        sandbox.call(cls.put, task)
+
+
+def test_a_rename_keeps_the_stored_name_and_the_index():
+    old = Sandbox(row_release("a: int", "n: int = 0\n i = zmqnet.index(t, lambda r: r.a)"))
+    put_row(old, 0, 7)
+    entries = [key for key in records(old) if key.startswith(layout.INDEX)]
+    new = old.upgrade(row_release("z: Annotated[int, StoredAs('a')]", "m: Annotated[int, StoredAs('n')] = 0\n j = zmqnet.index(u, lambda r: r.z)",
+                                  "u: Annotated[Table[int, R], StoredAs('t')] = zmqnet.table()"))
+    assert entries == [key for key in records(new) if key.startswith(layout.INDEX)]
+    do(new, lambda s: (setattr(s.j.first(7), "z", 8), setattr(s, "m", 1)))
+    assert look(old, lambda s: (s.i.first(8).a, s.n)) == (8, 1)
+
+
+def enum_release(members, base="enum.Enum", annotation="E"):
+    return f"class E({base}):\n {members}\nclass S:\n f: list[{annotation}] = field(default_factory=list)"
+
+
+def field_release(annotation):
+    return f"class S:\n f: list[{annotation}] = field(default_factory=list)"
+
+
+def record_release(fields):
+    return f"@dataclass\nclass R:\n {fields}\n" + field_release("R")
+
+
+@pytest.mark.parametrize("old, new, why", [
+    (field_release("int"), field_release("str"), r"S.f\[\] is stored as integer, but this release has string. .* migration"),
+    (field_release("int"), field_release("float"), "stored as integer"),
+    (field_release("Optional[int]"), field_release("int"), "stored as integer or null"),
+    (field_release("str"), field_release("Literal['a']"), "stored as string"),
+    (field_release("str"), field_release("uuid.UUID"), "stored as string"),
+    (field_release("list[int]"), field_release("set[int]"), "stored as list"),
+    (field_release("tuple[int, int]"), field_release("tuple[int, int, int]"), "another tuple"),
+    (field_release("dict[int, int]"), field_release("dict[str, int]"), "the key of"),
+    (field_release("Cat | Dog"), field_release("Cat"), "stored as record or record"),
+    (field_release("int"), "class S:\n f: Table[int, int] = zmqnet.table()", "stored as list, but this release has table"),
+    (field_release("int"), "class S:\n g: int = 0", "S shares no field with the stored data, which has f"),
+    (record_release("a: int = 0"), record_release("b: int = 0"), "shares no field"),
+    (record_release("a: int"), record_release("a: int; b: int"), r"S.f\[\].b needs a constant default"),
+    (record_release("a: int"), record_release("a: int; b: uuid.UUID = field(default_factory=uuid.uuid4)"), "needs a constant default"),
+    (record_release("a: int"), record_release("a: int; b: datetime.date = field(default_factory=lambda: datetime.date.today())"), "constant"),
+    (record_release("a: int; b: int"), record_release("a: int; c: int = 0"), r'StoredAs\("b"\)'),
+    (enum_release("A = enum.auto(); B = enum.auto()"), enum_release("A = enum.auto(); N = enum.auto(); B = enum.auto()"), "means B"),
+    (enum_release("A = 1; B = 2"), enum_release("A = 2; B = 1"), "A is stored as 1, but its value is now 2"),
+    (enum_release("A = 'a'; B = 'b'"), enum_release("A = 'b'; B = 'a'"), "its value is now"),
+    (enum_release("A = 1; B = 2", "enum.IntEnum"), enum_release("A = 1; C = 2", "enum.IntEnum"), "keep the old name as an alias"),
+    (enum_release("A = 1; B = 2", "enum.Flag"), enum_release("B = 1; A = 2", "enum.Flag"), "its value is now"),
+    (enum_release("A = 1; B = 2", annotation="dict[E, int]"), enum_release("B = 1; A = 2", annotation="dict[E, int]"), "its value is now"),
+    (enum_release("A = 1; B = 2"), enum_release("A = 1"), "may contain B"),
+], ids=lambda _: "")
+def test_a_class_that_would_misread_the_data_is_refused(old, new, why):
+    sandbox = Sandbox(define(old))
+    with pytest.raises(zmqnet.Error, match=why):
+        sandbox.upgrade(define(new))
+    assert look(sandbox, lambda s: s.f) == []
+
+
+@pytest.mark.parametrize("old, new", [
+    (field_release("int"), field_release("Optional[int]")),
+    (field_release("int"), field_release("pydantic.PositiveInt")),
+    (field_release("Point"), field_release("Twin")),
+    (field_release("Tree"), field_release("Optional[Tree]")),
+    (field_release("Cat"), field_release("Dog | Cat")),
+    (field_release("list[int]"), field_release("tuple[int, ...]")),
+    (field_release("Literal['a']"), field_release("Literal['b', 'a']")),
+    (record_release("a: int; b: int"), record_release("b: int; a: int = 0")),
+    (record_release("a: int; b: int = 0"), record_release("a: int")),
+    (enum_release("A = 1"), enum_release("B = 2; A = 1")),
+    (enum_release("A = 1"), enum_release("Z = 1; A = 1")),
+    (enum_release("A = 'a'"), enum_release("Z = 'a'")),
+    (enum_release("A = 1; ALL = 1", "enum.Flag"), enum_release("A = 1; B = 2; ALL = 1", "enum.Flag")),
+], ids=lambda _: "")
+def test_a_compatible_change_can_be_deployed_and_rolled_back(old, new):
+    Sandbox(define(old)).upgrade(define(new)).upgrade(define(old)).upgrade(define(new))
+
+
+def test_old_code_fails_only_for_the_records_with_a_new_enum_member():
+    old = Sandbox(row_release("a: Literal['x']"))
+    new = old.upgrade(row_release("a: Literal['x', 'y']"))
+    put_row(new, 0, "x"), put_row(new, 1, "y"), put_row(new, 2, "y")
+    assert do(old, lambda s: (s.t[0].a, len(s.t), list(s.t), 1 in s.t)) == ("x", 3, [0, 1, 2], True)
+    with pytest.raises(Failed, match=r"the stored t\[1\].a is 'y', which is not a value of .* in this release"):
+        look(old, lambda s: s.t[1])
+    do(old, lambda s: s.t.__delitem__(2))
+    assert rows(new) == {0: ("x",), 1: ("y",)}
+
+
+def test_an_index_is_built_in_batches_while_commands_run(monkeypatch):
+    def three_at_a_time(found):
+        for n, (key, record) in enumerate(found):
+            yield key, (record if n < 3 else None)
+    monkeypatch.setattr(catalog, "timed", three_at_a_time)
+    old, source = Sandbox(row_release("a: int")), random.Random(1)
+    for key in range(0, 60, 2):
+        put_row(old, key, key)
+    new_class = row_release("a: int", "i = zmqnet.index(t, lambda r: -r.a)")
+    release, steps_n = deploy.Release(Definition(new_class), "new"), 0
+    while step := release.plan(catalog.read_schema(old._world.store), ["sandbox", "new"]).step:
+        assert send(old, old._executor.entry_of(step)) == send(old, old._executor.entry_of(step)) == (0, "null")
+        put_row(old, source.randrange(60), source.randrange(100))
+        do(old, lambda s: s.t.pop(source.randrange(60), None))
+        steps_n += 1
+    new = old.upgrade(new_class)
+    assert steps_n > 8 and look(new, lambda s: [(r.a,) for r in s.i.range()]) == sorted(rows(new).values(), reverse=True)
+
+
+def test_a_unique_index_on_duplicates_is_refused_and_can_be_deployed_later():
+    old, new_class = Sandbox(row_release("a: int")), row_release("a: int", "i = zmqnet.index(t, lambda r: r.a, unique=True)")
+    put_row(old, 0, 7), put_row(old, 1, 7)
+    with pytest.raises(zmqnet.Error, match="the index i cannot be built: a must be unique in t, but two rows have 7"):
+        old.upgrade(new_class)
+    put_row(old, 2, 7), put_row(old, 2, 8), put_row(old, 1, 9)
+    assert look(old.upgrade(new_class), lambda s: list(s.i.range().keys())) == [0, 2, 1]
+
+
+# ---- migrations ----
+
+PRICES = "@dataclass\nclass R:\n name: str; price: str = '0'\nclass S:\n t: Table[int, R] = zmqnet.table()\n" \
+         " log: list[Point] = field(default_factory=list)\n old: Table[str, Point] = zmqnet.table()"
+CENTS = """
+@dataclass
+class R:
+    name: str
+    cents: int = 0
+class S:
+    t: Table[int, R] = zmqnet.table()
+    points: Table[int, Point] = zmqnet.table()
+
+    @zmqnet.migration(2)
+    def to_cents(self):
+        self.points.update(enumerate([*zmqnet.removed(self, "log", list[Point]), *zmqnet.removed(self, "old", Table[str, Point]).values()]))
+        assert zmqnet.removed(self, "log") == [{"x": 1, "y": 0}]
+        zmqnet.delete_removed(self, "log"), zmqnet.delete_removed(self, "old")
+        for row in self.t.values():
+            row.cents = round(100 * float(zmqnet.removed(row, "price", str)%s))
+            zmqnet.delete_removed(row, "price")
+"""
+
+
+def priced():
+    sandbox = Sandbox(define(PRICES))
+    put_row(sandbox, 0, "tea", "1.5"), put_row(sandbox, 1, "rum", "n/a")
+    do(sandbox, lambda s: (s.log.append(Point(1)), s.old.update(a=Point(2))))
+    return sandbox
+
+
+def test_a_migration_that_raises_changes_nothing_and_its_correction_runs_once():
+    old = priced()
+    data = {key: value for key, value in records(old).items() if key not in (layout.SCHEMA, layout.REVISION)}
+    with pytest.raises(Failed, match=r"migration 2 \(to_cents\) has failed, and nothing was changed: ValueError: .*'n/a'"):
+        old.upgrade(define(CENTS % ""))
+    assert data.items() <= records(old).items() and len(records(old)) == len(data) + 2
+    assert rows(old) == {0: ("tea", "1.5"), 1: ("rum", "n/a")}
+
+    corrected = define(CENTS % ".replace('n/a', '9')")
+    new = old.upgrade(corrected).upgrade(corrected)
+    assert rows(new) == {0: ("tea", 150), 1: ("rum", 900)}
+    assert look(new, lambda s: (list(s.points.values()), zmqnet.context().version)) == ([Point(1), Point(2)], 2)
+    assert not [key for key, value in records(new).items() if key != layout.SCHEMA and (b"price" in value or b"old" in key or b"log" in key)]
+    with pytest.raises(zmqnet.Error, match=r"migrated to version 2, but this release does not have @zmqnet.migration\(2\)"):
+        new.upgrade(define(PRICES))
+    with pytest.raises(Refused, match="migrated to version 2"):
+        do(old, lambda s: s.t.clear())
+
+
+def numbered(*versions):
+    migrations = "".join(f"\n @zmqnet.migration({v})\n def to_{v}(self): self.ran.append({v})" for v in versions)
+    return define("class S:\n ran: list[int] = field(default_factory=list)" + migrations)
+
+
+def test_migrations_run_in_order_but_not_in_a_new_service():
+    assert look(Sandbox(numbered()).upgrade(numbered(3, 2)).upgrade(numbered(3, 4)), lambda s: s.ran) == [2, 3, 4]
+    assert look(Sandbox(numbered(2, 3)), lambda s: (s.ran, zmqnet.context().version)) == ([], 3)
+    with pytest.raises(zmqnet.Error, match=r"has version 1, but this release does not have @zmqnet.migration\(2\)"):
+        Sandbox(numbered()).upgrade(numbered(3))
+
+
+def test_only_a_migration_deletes_removed_data():
+    sandbox = priced().upgrade(row_release("name: str"))
+    assert look(sandbox, lambda s: zmqnet.removed(s.t[0], "price")) == "1.5"
+    for action, why in [(lambda s: zmqnet.delete_removed(s, "log"), "only a migration"),
+                        (lambda s: zmqnet.removed(s, "t"), "has no removed field 't', only"),
+                        (lambda s: zmqnet.removed(s, "log", list[str]), "give the type that log had")]:
+        with pytest.raises(Failed, match=why):
+            do(sandbox, action)
+
+
+def test_a_migration_waits_for_every_member_and_a_deploy_ends_its_alarm():
+    sandbox, members = priced(), ["a", "b", "c"]
+    classes = {"old": define(PRICES), "broken": define(CENTS % ""), "fixed": define(CENTS % ".replace('n/a', '9')")}
+    running = {}
+
+    def restart(member, name):
+        """The member that starts is also the leader."""
+        definition = Definition(classes[name])
+        definition.code = definition.code._replace(hash=name)
+        running[member] = deploy.Release(definition, member)
+        sandbox._executor = type(sandbox._executor)(definition, contextvars.copy_context(), None)
+        while step := running[member].plan(catalog.read_schema(sandbox._world.store), members).step:
+            code, reply = send(sandbox, sandbox._executor.entry_of(step))
+            if code:
+                send(sandbox, sandbox._executor.entry_of(deploy.failure_of(step, reply)))
+        schema = catalog.read_schema(sandbox._world.store)
+        return schema["version"], sum("n/a" in release.plan(schema, members).problem for release in running.values())
+
+    assert [restart(member, "broken") for member in members] == [(1, 0), (1, 0), (1, 3)]
+    assert restart("b", "broken") == (1, 3)
+    assert [restart("a", "old"), restart("a", "broken")] == [(1, 0), (1, 3)]
+    assert [restart(member, "fixed") for member in "abc"] == [(1, 0), (1, 0), (2, 0)]
