@@ -117,7 +117,7 @@ wheel: release  ## the package for Python on this machine, in build/; a portable
 
 npm: $(RELEASE)/build.ninja  ## the package for Node.js on this machine, in build/; a portable one: make platforms ONLY=npm
 	@$(MESON) configure $(RELEASE) -Dnode=true
-	@$(call build_in,$(RELEASE),clients/node/zmqnet.node)
+	@$(call build_in,$(RELEASE),zmqnet clients/node/zmqnet.node)
 	@mkdir -p $(BUILD)
 	@scripts/package/npm-package $(RELEASE) $(BUILD)
 

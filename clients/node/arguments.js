@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: MIT
 /* Checks of what programs pass. The addon would take a value of the wrong type for "default". */
+import { types } from "node:util";
 import { MeshError } from "./errors.js";
 
 export const LEVELS = ["debug", "info", "warn", "error"]; // enum zmqnet_level
@@ -23,6 +24,14 @@ export class Shards {
                     "`save` and `load`, as in `new Shards(Users)`",
             );
         this.stateClass = stateClass;
+    }
+}
+
+/* For services only: the `state` of a transactional log. The functions get the request or query,
+ * and then the handle and the number of the log for the addon's transaction functions. */
+export class Transactions {
+    constructor(execute, query, recordsBytesMax) {
+        Object.assign(this, { execute, query, recordsBytesMax });
     }
 }
 
@@ -61,7 +70,7 @@ const RULES = {
     logs: [Array.isArray, "an array, with the options of each log"],
 
     state: [
-        (value) => value instanceof Shards || isState(value),
+        (value) => value instanceof Shards || value instanceof Transactions || isState(value),
         "an object with the functions `apply`, `save` and `load`, such as `new State()`; " +
             "for a sharded log, `new Shards(State)`",
     ],
@@ -95,7 +104,7 @@ const RULES = {
     ],
     knownHash: [(value) => isText(value) && /^[0-9a-f]{16}$/.test(value), "the `hash` of a result"],
     shardKey: [
-        (value) => typeof value === "string" || value instanceof Uint8Array,
+        (value) => typeof value === "string" || types.isUint8Array(value),
         "a string or Buffer",
     ],
     shards: whole(1, 1024),
@@ -109,13 +118,22 @@ export const BACKUP_RULES = { ...RULES, timeout: whole(1, 2 ** 32 - 1, "millisec
 
 const FUNCTIONS = [(value) => typeof value === "object" && value, "an object with functions"];
 
-/* Of service(), open() and using(). */
+/* Of service(), table(), index(), open() and using(). */
 export const SERVICE_RULES = {
     ...RULES,
     state: [isFunction, "a function that returns the initial state"],
     commands: FUNCTIONS,
     queries: FUNCTIONS,
     migrations: FUNCTIONS,
+    args: [FUNCTIONS[0], "an object with a schema for each method that has one"],
+    schema: [Boolean, "a Standard Schema"],
+    defaults: [FUNCTIONS[0], "an object with the default of each added field"],
+    storedAs: [
+        (value) => FUNCTIONS[0](value) && Object.values(value).every(isText),
+        "an object with the stored name of each renamed field",
+    ],
+    unique: FLAG,
+    recordsBytesMax: whole(1, Number.MAX_SAFE_INTEGER, "bytes"),
     peers: TEXT,
     keyFile: TEXT,
     replica: FLAG,
@@ -146,7 +164,7 @@ export function checkOptions(options = {}, names, rules = RULES) {
 
 /* A copy, since a call may wait while the program reuses its buffer. */
 export function toBytes(value, what) {
-    if (typeof value === "string" || value instanceof Uint8Array) return Buffer.from(value);
+    if (typeof value === "string" || types.isUint8Array(value)) return Buffer.from(value);
     throw new TypeError(`${what} is ${value?.constructor?.name ?? value}, not a string or Buffer`);
 }
 

@@ -3,7 +3,7 @@
 import { writeSync } from "node:fs";
 import { format } from "node:util";
 import { isMainThread } from "node:worker_threads";
-import { addon } from "./addon.js";
+import { addon } from "./addon.cjs";
 
 /* STATUS.EINVAL is -1, and so on. */
 export const STATUS = Object.fromEntries(
@@ -96,6 +96,8 @@ export function errorOfReceipt(receipt) {
 /* Of an append or query that has failed or was refused. */
 export function errorOfResult(result) {
     if (result.status === 0) return new Refused(result.code, result.reply, result);
+    if (result.status === STATUS.ENOSPACE || result.status === STATUS.EABORTED)
+        return errorOf(result.status, String(result.reply), result);
     const why = result.why && `: ${result.why}`;
     return errorOf(result.status, textOf(result.status) + why, result);
 }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: MIT
 /* A node of the library from open to close, and its calls as promises. */
-import { addon } from "./addon.js";
+import { addon } from "./addon.cjs";
 import { STATUS, errorOf } from "./errors.js";
 import { Window } from "./window.js";
 
@@ -73,7 +73,7 @@ export class Handle {
     /*
      * start(native, number, timeout) starts the call in the addon, with the time that is left.
      * settle(value, status) makes the promise's value of its completion, or throws.
-     * cancel(native) ends a call that is aborted after its start.
+     * cancel(native, number) ends a call that is aborted after its start.
      * mayRestart: whether it starts again after "full".
      */
     call(kind, { bytes = 0, timeout, signal, onProgress, cancel, mayRestart }, start, settle) {
@@ -81,7 +81,7 @@ export class Handle {
         return new Promise((resolve, reject) => {
             signal?.throwIfAborted();
             const window = this.#windows[kind];
-            let hasStarted = false;
+            let number; // of its latest start
             const end = (report, outcome) => {
                 if (call.isSettled) return;
                 call.isSettled = true;
@@ -99,16 +99,16 @@ export class Handle {
                 onProgress,
                 settle,
                 start: (left) => {
-                    const number = ++this.#lastNumber;
+                    number = ++this.#lastNumber;
                     start(this.native, number, left);
                     this.#inFlight.set(number, call);
-                    hasStarted = true;
                 },
                 resolve: (value) => end(resolve, value),
                 reject: (error) => end(reject, error),
                 abort: (reason) => {
                     window.cancel(call);
-                    if (hasStarted && !this.#closed && unclosed.has(this)) cancel?.(this.native);
+                    if (this.#inFlight.has(number) && !this.#closed && unclosed.has(this))
+                        cancel?.(this.native, number);
                     call.reject(reason);
                 },
             };

@@ -17,4 +17,4 @@ export {
 } from "./errors.js";
 export { Shards } from "./arguments.js";
 export { Client, Replica, initKeys, newKey, readPeers, shardOf, version } from "./nodes.js";
-export { context, open, service } from "./service/index.js";
+export { context, deleteRemoved, index, open, removed, service, table } from "./service/index.js";

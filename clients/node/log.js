@@ -2,8 +2,8 @@
 /* A replicated log at a replica: runs the program's state for the callbacks of addon/log.c, each of
  * which waits for an answer with a `code`. */
 import { types } from "node:util";
-import { addon } from "./addon.js";
-import { Shards, checkOptions, toBytes } from "./arguments.js";
+import { addon } from "./addon.cjs";
+import { Shards, Transactions, checkOptions, toBytes } from "./arguments.js";
 import { MeshError, Refused, STATUS, Stop, checkCode, printError } from "./errors.js";
 
 export const LOG_OPTIONS = [
@@ -22,7 +22,7 @@ export const LOG_OPTIONS = [
 ];
 
 const LATER = -1000; // ZMQNET_LATER
-const CANNOT_APPLY = -1001; // ZMQNET_CANNOT_APPLY
+export const CANNOT_APPLY = -1001; // ZMQNET_CANNOT_APPLY
 const REPLY_MAX = 1 << 20; // ZMQNET_ENTRY_MAX
 const SHARD_NUMBERS = 1024; // as in addon/handle.h
 const CAUSES_MAX = 16; // a chain of `cause` may be a circle
@@ -99,27 +99,6 @@ function attempt(name, run) {
     }
 }
 
-/* A result of `save`, for services only: an iterator of Buffers, which runs between later entries.
- * So it must not read the state, only a copy. If it throws, the snapshot does not count. */
-export class Chunks {
-    #iterator;
-    #isLoopDue = false;
-
-    constructor(iterator) {
-        this.#iterator = iterator;
-    }
-
-    /* Node.js delivers up to 1000 of the addon's events in a row, before any timer or socket. */
-    nextAnswer() {
-        if (this.#isLoopDue) return { code: LATER };
-        const { done, value } = this.#iterator.next();
-        if (done) return DONE;
-        this.#isLoopDue = true;
-        setImmediate(() => (this.#isLoopDue = false));
-        return { code: LATER, reply: value };
-    }
-}
-
 export class Log {
     /* For the addon: from 1. */
     number;
@@ -130,7 +109,6 @@ export class Log {
     #methods; // of the state, or of those of the shards
     #native; // undefined once a shard is dropped
     #leadership; // an AbortController, while this replica leads
-    #chunks; // of the snapshot that is being written
 
     constructor(number, replicaName, options) {
         const { state, log = "", dataDir } = checkOptions(options, LOG_OPTIONS);
@@ -162,6 +140,8 @@ export class Log {
             hasQuery: this.#methods.query !== undefined,
             hasSync: this.#methods.sync !== undefined,
             isSharded: this.#state instanceof Shards,
+            isTransactional: this.#state instanceof Transactions,
+            recordsBytesMax: this.#state.recordsBytesMax,
         });
     }
 
@@ -216,7 +196,14 @@ export class Log {
         }
     }
 
-    query({ body, token, version }) {
+    execute(request) {
+        return this.#state.execute(request, this.#native, this.number);
+    }
+
+    query(query) {
+        if (this.#state instanceof Transactions)
+            return this.#state.query(query, this.#native, this.number);
+        const { body, token, version } = query;
         try {
             const result = this.#state.query(body, { version });
             if (!isPromise(result)) return answerOf("query", result);
@@ -243,19 +230,8 @@ export class Log {
     }
 
     save(version) {
-        return attempt("save", () => {
-            const saved = this.#state.save({ version });
-            if (!(saved instanceof Chunks))
-                return { code: 0, reply: toBytes(saved, "the result of `save`") };
-            this.#chunks = saved;
-            return { code: LATER };
-        });
-    }
-
-    saveMore() {
-        const answer = attempt("save", () => this.#chunks.nextAnswer());
-        if (answer.code !== LATER) this.#chunks = undefined;
-        return answer;
+        const save = () => toBytes(this.#state.save({ version }), "the result of `save`");
+        return attempt("save", () => ({ code: 0, reply: save() }));
     }
 
     load({ saved, ...snapshot }) {

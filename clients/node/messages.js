@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: MIT
 /* The messages for a replica, from their arrival until the program takes them. */
-import { addon } from "./addon.js";
+import { addon } from "./addon.cjs";
 import { toBytes } from "./arguments.js";
 import { MAYBE_DONE, STATUS, TRY_ANOTHER, checkCode } from "./errors.js";
 

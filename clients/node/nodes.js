@@ -3,7 +3,7 @@
 import { EventEmitter } from "node:events";
 import { existsSync } from "node:fs";
 import { dirname, isAbsolute, join, resolve } from "node:path";
-import { addon } from "./addon.js";
+import { addon } from "./addon.cjs";
 import {
     BACKUP_RULES,
     LEVELS,
@@ -234,6 +234,7 @@ class MeshNode extends EventEmitter {
             const forAddon = { timeout: left, knownHash, shardKey, hasShardKey };
             addon.query(native, call, forAddon, body, options.log);
         };
+        if (knownHash) options.cancel = addon.cancelQuery;
         const kind = knownHash ? "blockingQuery" : "read";
         return this.#handle.call(kind, options, start, settleResult);
     }
@@ -351,7 +352,7 @@ export class Replica extends MeshNode {
     #addHandlers() {
         const { handlers, native } = this.#handle;
         const logOf = (number) => this.#logs[number - 1] ?? this.#shards.get(number);
-        for (const callback of ["apply", "query", "save", "saveMore", "load", "sync"])
+        for (const callback of ["apply", "execute", "query", "save", "load", "sync"])
             handlers[callback] = (number, value) => logOf(number)[callback](value);
         for (const callback of ["createShard", "dropShard"])
             handlers[callback] = (number, shard) => logOf(number)[callback](shard, this.#shards);

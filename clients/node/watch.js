@@ -9,7 +9,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { Refused, Unchanged } from "./errors.js";
 import { callsOf } from "./handle.js";
 
-const HOLD_MS = 30000; // of a blocking query; an abandoned one keeps its room for so long
+const HOLD_MS = 30000; // the timeout of each blocking query
 const RETRY_MS = 500;
 
 const OUTAGES = ["ENOLEADER", "ENEVERSENT", "EUNKNOWN", "EFULL"];

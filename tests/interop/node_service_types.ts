@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: MIT
 /* Never runs: `tsc --strict` has to accept it, which needs an error at each marked line. */
-import { Failed, Refused, Service, context, open, service } from "zmqnet";
+import { Failed, Refused, Service, context, index, open, removed, service, table } from "zmqnet";
+import { sandbox } from "zmqnet/testing";
+import { z } from "zod";
 
 interface Order {
     item: string;
@@ -10,7 +12,6 @@ interface Order {
 
 const Shop = service({
     name: "Shop",
-    version: 2,
     state: () => ({ stock: new Map<string, number>(), orders: [] as Order[] }),
     commands: {
         sell({ item, n }: Order) {
@@ -87,3 +88,81 @@ service({ ...base, commands: { set(_: { at: Date }) {} } });
 service({ ...base, commands: { set(_n: number) {} } });
 // @ts-expect-error: the handle has that name
 service({ ...base, commands: { close() {} } });
+
+const Job = z.object({
+    state: z.enum(["ready", "done"]),
+    priority: z.number(),
+    due: z.date().optional(),
+    owner: z.object({ name: z.string() }).nullable(),
+    tags: z.array(z.string()),
+});
+type Job = z.infer<typeof Job>;
+
+const Jobs = service({
+    name: "Jobs",
+    state() {
+        const jobs = table<number, Job>({ schema: Job, defaults: { tags: [] } });
+        // @ts-expect-error: misspelt
+        index(jobs, ["state", "-prio"]);
+        // @ts-expect-error: an array has no order
+        index(jobs, ["tags"]);
+        // @ts-expect-error: the default has the wrong type
+        table<number, Job>({ defaults: { priority: "high" } });
+        return {
+            lastId: 0,
+            jobs,
+            notes: table<[number, string], string>(),
+            byUrgency: index(jobs, ["state", "-priority"]),
+            byOwner: index(jobs, ["owner.name", "due"], { unique: true }),
+        };
+    },
+    args: {
+        submit: z.object({ priority: z.number().default(0) }),
+        page: z.object({ cursor: z.string().nullable() }),
+    },
+    commands: {
+        submit({ priority }) {
+            // @ts-expect-error: the schema gives a number
+            priority.length;
+            this.jobs.set(++this.lastId, { state: "ready", priority, owner: null, tags: [] });
+            return this.lastId;
+        },
+        claim() {
+            const job = this.byUrgency.first("ready", { gte: 1, reverse: true });
+            if (job) job.state = "done";
+            this.byOwner.count("ada", { lte: context().time });
+            this.byOwner.count(null, null);
+            this.notes.range(1, { gt: "a" });
+            // @ts-expect-error: no such state
+            this.byUrgency.first("redy");
+            // @ts-expect-error: the bound has the wrong type
+            this.byUrgency.count("ready", { lt: "5" });
+            // @ts-expect-error: the key is a number
+            this.jobs.get("1");
+            return job?.priority;
+        },
+    },
+    queries: {
+        page({ cursor }) {
+            // @ts-expect-error: a query changes nothing
+            this.jobs.delete(1);
+            // @ts-expect-error: nor through an index
+            this.byUrgency.first()!.priority++;
+            return this.byUrgency.range("ready").keys().page(10, cursor);
+        },
+    },
+    migrations: {
+        2() {
+            for (const note of removed<string[]>(this, "log")) this.notes.set([0, note], note);
+        },
+    },
+    storedAs: { lastId: "counter" },
+});
+
+const jobs = sandbox(Jobs, { time: new Date() });
+jobs.using({ key: "k" }).submit({}).toFixed();
+jobs.page({ cursor: null }).items[0].toFixed();
+jobs.advance(1000);
+jobs.upgrade(Shop).sell({ item: "tea", n: 1 }).toFixed();
+// @ts-expect-error: the schema wants a number
+jobs.submit({ priority: "1" });

@@ -74,7 +74,7 @@ CALLS = {
     "status_heard": "heard", "status_log": "logs", "status_step": "steps", "raft_status_member": "members",
     "raft_open": "state", "raft_close": "close", "raft_append_async": "append", "raft_submit_async": "append",
     "raft_query_async": "read", "raft_answer": "query", "raft_read_async": "barrier",
-    "raft_snapshot": "snapshot", "raft_set_problem": "setProblem",
+    "raft_snapshot": "snapshot", "raft_set_problem": "setProblem", "raft_cancel_query": "signal",
     "raft_status_get": "logStatus", "raft_timings_get": "timings", "raft_transfer_leadership": "transferLeadership",
     "http_open": "http", "http_close": "close", "http_ready": "setReady", "http_number": "number",
     "http_log": "logLine", "raft_backup_until": "backup", "raft_save_version": "save",
@@ -89,7 +89,8 @@ RENAMED = {
     "raft_options.on_event": "logEvent", "raft_call.timeout_ms": "timeout", "message.from": "origin",
     "event.peer": "name", "event.code": "error", "options.stop_snapshot_ms": "stopSnapshotTimeout",
     "raft_call.key": "shardKey", "raft_call.key_bytes": "shardKey", "raft_options.create_shard": "Shards",
-    "raft_options.drop_shard": "drop", "shard.raft": "barrier",
+    "raft_options.drop_shard": "drop", "shard.raft": "barrier", "raft_call.cancel_id": "signal",
+    "raft_options.records_bytes_max": "open",
 }
 LEFT_OUT = {
     "a backup can always be aborted": ["raft_backup"],
@@ -104,8 +105,7 @@ LEFT_OUT = {
     "an EventEmitter takes any number of listeners": ["observe", "observer.*"],
     "JavaScript has it at hand": ["open", "node_name", "peers_find"],
     "a promise or a method stands for it": ["receipt.follows", "message.token", "query.token"],
-    "only C programs have transactional logs so far": [
-        "raft_options.execute", "raft_options.records_bytes_max", "raft_txn", "query.txn", r"request\..*"],
+    "a service stands for it": ["raft_options.execute", "raft_txn", "query.txn", r"request\..*"],
     "it is part of a string": ["id.*", "retry_token.*", "diag.*"],
 }
 

@@ -7,7 +7,7 @@ import re
 
 import pytest
 
-from support import env, ports, proc
+from support import env, needs, ports, proc
 from support.mesh import Mesh
 
 PORTABLE = os.environ.get("ZMQNET_NPM_PACKAGE")
@@ -52,6 +52,33 @@ await echoOverTls();
 console.log(JSON.stringify(loaded));
 """
 
+# As Jest does: the package is loaded by its "require" condition, into a context of its own, and gets objects from outside.
+LIKE_JEST = """
+const fs = require("node:fs"), path = require("node:path"), vm = require("node:vm");
+const realm = vm.createContext({ process, console, Buffer, TextDecoder, AbortController, AbortSignal, URL, performance,
+                                 setTimeout, clearTimeout, setImmediate, structuredClone });
+const modules = new Map();
+function load(file) {
+    if (!/[.]c?js$/.test(file)) return require(file);
+    if (!modules.has(file)) {
+        const module = modules.set(file, { exports: {} }).get(file);
+        const inner = (name) => load(name.startsWith(".") ? path.resolve(path.dirname(file), name) : name);
+        vm.compileFunction(fs.readFileSync(file, "utf8"), ["module", "exports", "require"], { parsingContext: realm, filename: file })(
+            module, module.exports, inner);
+    }
+    return modules.get(file).exports;
+}
+const { exports: paths } = require("./node_modules/zmqnet/package.json");
+[realm.zmqnet, realm.testing] = [".", "./testing"].map((name) => load(path.resolve("node_modules/zmqnet", paths[name].require)));
+vm.runInContext(`(async () => {
+    const Counter = zmqnet.service({ name: "Counter", state: () => structuredClone({ seen: new Map(), at: [new Date(0)] }),
+                                     commands: { add({ n }) { return structuredClone([this.seen.set(n, structuredClone({})).size + n]); } } });
+    const counter = await zmqnet.open(Counter, { timeout: 60000 });
+    console.log(...testing.sandbox(Counter).add(structuredClone({ n: 1 })), ...(await counter.add(structuredClone({ n: 2 }))));
+    await counter.close();
+})()`, realm);
+"""
+
 
 def succeed(*argv, **more):
     done = proc.run(*argv, **more)
@@ -64,18 +91,20 @@ def check_portable(package, loaded):
     assert [path for path in loaded if not path.startswith(str(package)) and not re.search(of_glibc, path)] == []
     libraries = list((package / "lib").iterdir())
     assert all(library.name.startswith("zmqnet-") for library in libraries)
-    needed = re.findall(r"GLIBC_2\.(\d+)", succeed("objdump", "-T", package / "zmqnet.node", *libraries))
+    needed = re.findall(r"GLIBC_2\.(\d+)", succeed("objdump", "-T", package / "zmqnet.node", package / "bin/zmqnet", *libraries))
     assert max(map(int, needed)) <= 28
     licensed = " ".join(path.name for path in (package / "licenses").iterdir() if any(path.iterdir()))
     for library in libraries:
-        assert re.search(r"-lib(.+?)\.so", library.name)[1].replace("hogweed", "nettle") in licensed
+        assert re.search(r"-lib(.+?)\.so", library.name)[1].replace("hogweed", "nettle").replace("crypto", "openssl") in licensed
 
 
-@pytest.mark.limit(60)
+@pytest.mark.limit(120)
 @pytest.mark.slow
 def test_package():
     with Mesh(2, run=0) as mesh:
-        file = PORTABLE or succeed(env.ROOT / "scripts/package/npm-package", env.BUILD, mesh.dir).strip()
+        if not PORTABLE:
+            needs.check("npm registry")
+        file = PORTABLE or succeed(env.ROOT / "scripts/package/npm-package", env.BUILD, mesh.dir, seconds=100).strip()
         (mesh.dir / "package.json").write_text('{"type": "module"}')
         succeed("npm", "install", "--offline", "--no-audit", "--no-fund", file, cwd=mesh.dir)
         package = mesh.dir.resolve() / "node_modules/zmqnet"
@@ -86,5 +115,9 @@ def test_package():
         loaded = json.loads(succeed("node", "program.js", f"127.0.0.1:{ports.take(1)[0]}", cwd=mesh.dir))
         assert str(package / "zmqnet.node") in loaded
         assert not [path for path in loaded if re.search(r"/[^/]*lib(crypto|ssl|zmqnet)[^/]*$", path)]
+
+        assert succeed("npx", "--no-install", "zmqnet", "check", cwd=mesh.dir) == succeed(env.ZMQNET, "check", cwd=mesh.dir)
+        (mesh.dir / "like_jest.cjs").write_text(LIKE_JEST)
+        assert succeed("node", "like_jest.cjs", cwd=mesh.dir, seconds=60) == "2 3\n"
         if PORTABLE:
             check_portable(package, loaded)

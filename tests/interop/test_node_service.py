@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""clients/node/service: typed services, in real processes. test_node_types.py has their types."""
+"""clients/node/service: typed services, in real processes. test_node_sandbox.py has what needs no log, test_node_types.py the types."""
 
 import json
 import signal
@@ -11,30 +11,29 @@ from support import python
 from support.mesh import Mesh
 from support.wait import holds_for, wait_until
 
-# shop(1) and shop(2) are two versions. In the second, an old command counts in a new field.
+# shop(1) and shop(2) are two releases. In the second, an old command counts in a new field, which a migration sets to 0.
 SHOP = """
-const { Failed, context, open, service } = zmqnet;
-const shop = (version = 1, { fields, commands, queries, migrations, as = version } = {}) => service({
-    name: "Shop",
-    version: as,
-    state: () => ({ stock: new Map(), ...(version >= 2 && { calls: 0, opened: null }), ...fields }),
+const { Failed, context, index, open, service, table } = zmqnet;
+const shop = (release = 1, { fields, commands, queries, migrations, name = "Shop" } = {}) => service({
+    name,
+    state: () => ({ stock: table(), ...(release >= 2 && { calls: 0, opened: null }), ...fields }),
     commands: {
         add({ item, n }) {
             const left = (this.stock.get(item) ?? 0) + n;
-            if (left < 0) throw new Refused(409, "sold out");
-            if (version >= 2) this.calls++;
             this.stock.set(item, left);
+            if (left < 0) throw new Refused(409, "sold out");
+            if (release >= 2) this.calls++;
             return left;
         },
-        ...(version >= 2 && { clear() { this.stock.clear(); } }),
+        ...(release >= 2 && { clear() { this.stock.delete("rum"); } }),
         ...commands,
     },
     queries: {
         left({ item }) { return this.stock.get(item) ?? 0; },
-        ...(version >= 2 && { news() { return [this.calls, this.opened]; } }),
+        ...(release >= 2 && { news() { return [this.calls, this.opened]; } }),
         ...queries,
     },
-    migrations: migrations ?? (as >= 2 ? { 2() { this.opened = this.stock.get("tea"); } } : {}),
+    migrations: migrations ?? (release >= 2 ? { 2() { [this.calls, this.opened] = [0, this.stock.get("tea")]; } } : {}),
 });
 const tea = { item: "tea" }, oneTea = { item: "tea", n: 1 };
 """
@@ -128,6 +127,7 @@ def test_calls_without_any_setup():
     run_alone(SHOP + """
 const Shop = shop(1, { commands: {
     crash() { this.stock.set("tea", 99); null.x; },
+    keep() { globalThis.kept = this.stock; },
     misspell() { this.stok = 1; },
     later: () => Promise.reject(new Error("late")),
     map: () => ({ all: new Map() }),
@@ -154,9 +154,11 @@ assert.equal(s.watch.add, undefined);
 await assert.rejects(s.add({ item: "tea", n: -6 }), { name: "Refused", code: 409, text: "sold out" });
 for (const call of [s.misspell, s.later, s.map, s.now, () => s.watch.now().next(), s.crash])
     await assert.rejects(call, (error) => error instanceof Failed && !(error instanceof Refused));
-await assert.rejects(s.crash(), /crash has failed with TypeError/);
-assert.equal(await s.left(tea), 99);
+await assert.rejects(s.crash(), /crash has failed, and nothing was changed: TypeError: Cannot read/);
+assert.equal(await s.add({ item: "tea", n: 94 }), 99);
 assert.equal(await s.nothing(), null);
+await s.keep();
+assert.throws(() => kept.get("rum"), /only while its command or query is running/);
 await assert.rejects(s.add({ item: new Date(), n: 1 }), /TypeError: args.item is an instance of Date/);
 await assert.rejects(s.add({ item: "tea", n: NaN }), /args.n is NaN/);
 await assert.rejects(s.using({ signal: AbortSignal.abort(new Error("mine")) }).left(tea), /mine/);
@@ -197,7 +199,8 @@ const s = await open(shop(1, { commands: { raise({ what }) {
     const recurse = () => recurse() + 1;
     if (what === "file") fs.readFileSync("/no/such/file");
     if (what === "stack") recurse();
-    throw { null: null, text: "text", proxy, cause: new Error("", { cause: new Stop() }),
+    this.stock.clear();
+    throw { null: null, text: "text", proxy, cause: new Stop(),
             code: Object.assign(new Refused(), { code: 65534 }) }[what];
 } } }), { timeout: 60000 });
 await s.add(oneTea);
@@ -205,18 +208,16 @@ for (const what of ["file", "stack", "null", "text", "proxy", "cause", "code"])
     await assert.rejects(s.raise({ what }), Failed, what);
 
 const schema = JSON.parse((await s.client.read('{"schema": null}')).reply);
-const bogus = (change) => JSON.stringify({ schema: { ...schema, ...change } });
+const step = (secret) => JSON.stringify({ step: "announce", revision: schema.revision, schema: { ...schema, version: 9 }, secret });
 const add = (args) => `{"call": "add", "args": ${args}}`;
 const malformed = [
     "", "{", "null", "[]", "7", "{}", Buffer.from('{"call": "\xff"}', "latin1"), '{"call": 1}',
     '{"call": "add", "more": 1}', '{"call": "add", "__proto__": {}}', '{"call": "add", "key": 1}',
     '{"call": "add", "key": ""}', `{"call": "add", "key": "${"k".repeat(256)}"}`,
-    add("null"), add("[]"), add('{"item": "tea", "n": 1e999}'), add('{"a": [{"__proto__": {}}]}'),
+    add("null"), add("[]"), add('{"item": "tea", "n": 1e999}'), add('{"item": "tea", "n": 9007199254740993}'), add('{"a": [{"__proto__": {}}]}'),
     add(`{"item": ${"[".repeat(300000)}${"]".repeat(300000)}}`),
     '{"schema": 1}', '{"schema": {}}', '{"schema": null, "more": 1}',
-    bogus({}), bogus({ fields: {} }), bogus({ version: 0 }), bogus({ version: 2 }), bogus({ commands: [] }),
-    bogus({ fields: { stock: null } }), bogus({ fields: { stock: {} } }), bogus({ fields: { "a b": { default: 1 } } }),
-    bogus({ fields: { a: { default: { $map: 1 } } } }), bogus({ fields: { a: { default: { $date: "x" } } } }),
+    step(undefined), step(""), step("0".repeat(32)), step({}),
 ];
 for (const body of malformed)
     for (const call of ["append", "read"])
@@ -224,168 +225,86 @@ for (const body of malformed)
 for (const name of ["__proto__", "constructor", "toString", "", "x".repeat(1000000)])
     for (const call of ["append", "read"])
         await assert.rejects(s.client[call](JSON.stringify({ call: name })), { code: 501 });
-await assert.rejects(s.client.append('{"call": "left"}'), { code: 501 });
-await assert.rejects(s.client.read('{"call": "add"}'), { code: 501 });
+await assert.rejects(s.client.append('{"call": "left"}'), { code: 400, message: /is a query/ });
+await assert.rejects(s.client.read('{"call": "add"}'), { code: 400, message: /is a command/ });
 
-for (const name of ["__proto__", "constructor", "\ud800\n"])
+for (const name of ["__proto__", "constructor", "é\0\n"])
     assert.equal(await s.using({ key: name }).add({ item: name, n: 1 }), 1);
 const nested = (levels) => `{"item": "deep", "n": 1, "a": ${"[".repeat(levels - 1)}0${"]".repeat(levels - 1)}}`;
-await assert.rejects(s.client.append(add(nested(65))), { code: 400 });
-await assert.rejects(s.add(JSON.parse(nested(65))), /TypeError: args has a circle, or more than 64 levels/);
-assert.equal(await s.add(JSON.parse(nested(64))), 1);
+await assert.rejects(s.client.append(add(nested(191))), { code: 400 });
+await assert.rejects(s.add(JSON.parse(nested(191))), /TypeError: args.* has a cycle, or more than 190 levels/);
+assert.equal(await s.add(JSON.parse(nested(190))), 1);
 assert.equal(await s.add(oneTea), 2);
 await s.client.backup("last.backup");
 await s.close();
 """)
 
 
-def test_stop_stops_the_replica_and_its_next_start():
-    with Mesh(1, run=0) as mesh:
-        definition = "shop(1, { commands: { stop() { throw new zmqnet.Stop('no room'); } } })"
-        first = Worker(mesh, definition).opened()
-        first("void s.stop().catch(() => {})")
-        wait_until(lambda: first.proc.err.matching("cannot be applied"), 10, "the replica stops")
-        first.stop()
-        assert "no room" in Worker(mesh, definition).refusal()
-
-
-def test_definitions_that_are_refused():
-    run_alone(SHOP + r"""
-const refuses = (more, text) => assert.throws(() => service({ name: "A", state: () => ({}), ...more }), text);
-refuses({ commands: { async a() {} } }, /the command a is async/);
-refuses({ queries: { *a() {} } }, /the query a is async or a generator/);
-refuses({ commands: { close() {} } }, /rename the command/);
-refuses({ queries: { then() {} } }, /rename the query/);
-refuses({ commands: { a() {} }, queries: { a() {} } }, /rename the query/);
-refuses({ commands: { ["__proto__"]() {} } }, /no name for a command/);
-refuses({ migrations: { 2() {} } }, /the migration 2 would never run/);
-refuses({ comands: {} }, /no option/);
-refuses({ state: () => [] }, /plain object/);
-
-const shared = [], circle = {};
-circle.next = circle;
-class Order {}
-for (const [a, text] of [
-    [new Map([["x y", [new Order()]]]), /a\["x y"\]\[0\] is an instance of Order.*use a plain object/],
-    [{ b: shared, c: shared }, /a.c is an object that the state has in another place.*store a copy/],
-    [circle, /a.next is an object/],
-    [new Set([{}]), /a has an object as a key/],
-    [{ f() {} }, /a.f is a function/],
-    [{ get g() { return 1; } }, /a.g is a getter/],
-    [new Date("never"), /a is an invalid Date/],
-    [Object.create(null), /a is an object without a class/],
-    [new (class Stock extends Map {})(), /a is an instance of Stock/],
-    [[1, , 3], /a would be different after a snapshot/],
-    [{ [Symbol()]: 1 }, /a would be different/],
-    [Object.assign(new Map(), { tea: 1 }), /a would be different/],
-    [{ b: [1, , 3] }, /a would be different/],
-    [[{ [Symbol()]: 1 }], /a would be different/],
-    [{ b: Object.defineProperty({}, "c", { value: 1 }) }, /a.b.c is a getter, or hidden/],
-    ...[[1], new Set(), new Date(0), Buffer.alloc(1)].map((b) => [{ b: Object.assign(b, { tea: 1 }) }, /a.b would be different/]),
-    [{ b: Object.assign([], { [Symbol()]: 1 }) }, /a.b would be different/],
-    [JSON.parse("[".repeat(5000) + "]".repeat(5000)), /a has more than 400 levels/],
-])
-    refuses({ state: () => ({ a }) }, text);
-refuses({ state: () => ({ a: shared, b: shared }) }, /b is an object that/);
-""")
-
-
-def test_a_snapshot_restores_the_state_or_does_not_count():
-    program = run_alone(SHOP + r"""
-import { inspect } from "node:util";
-const many = Array.from({ length: 4500 }, (_, i) => (i * 7919) % 4500);
-const values = () => ({
-    list: [...many], set: new Set(many), map: new Map(many.map((i) => [i, { i }])),
-    object: Object.fromEntries(many.flatMap((i) => [[`k${i}`, i], [i, i]])),
-    odd: [NaN, -0, -Infinity, 2n ** 70n, undefined, { a: undefined }, new Date(1), Buffer.from([255]), "\ud800\n",
-          { $map: [] }, { $$set: 1, $: 2 }, JSON.parse('{"__proto__": {"a": 1}}'), new Map([[NaN, new Set([1n])]])],
-});
-const show = (value) => inspect(value, { depth: null, maxArrayLength: null }); // with the order of keys
-const Shop = shop(1, {
-    fields: { list: null, set: null, map: null, object: null, odd: null },
-    commands: { fill() { Object.assign(this, values()); }, share() { this.odd = this.list; } },
-    queries: { show() { const { stock, ...rest } = this; return show(rest); } },
-});
-let s = await open(Shop, { timeout: 60000 });
-await s.fill();
+def test_a_backup_has_the_records_and_the_keys():
+    run_alone(SHOP + """
+let s = await open(shop(), { timeout: 60000 });
+await s.using({ key: "k" }).add(oneTea);
 await s.client.backup("last.backup");
 await s.close();
-s = await open(Shop, { timeout: 60000, dataDir: "restored", restore: "last.backup" });
-assert.ok((await s.show()) === show(values()));
-await s.share();
+s = await open(shop(2), { timeout: 60000, dataDir: "restored", restore: "last.backup" });
+assert.deepEqual([await s.using({ key: "k" }).add(oneTea), await s.news()], [1, [0, 1]]);
 await s.close();
 """)
-    assert program.err.matching("odd is an object that the state has in another place")
 
 
-@pytest.mark.slow
-def test_calls_go_on_during_a_snapshot_and_do_not_get_into_it():
-    program = run_alone(SHOP + r"""
-const Shop = shop(1, {
-    fields: { rows: [] },
-    commands: {
-        fill() { this.rows = Array.from({ length: 20000 }, () => ({ n: [0] })); },
-        count() { return [++this.rows[0].n[0], ++this.rows.at(-1).n[0]]; },
-        spoil() { delete this.rows[19000]; },
-    },
-});
-let s = await open(Shop, { timeout: 60000 });
-await s.fill();
-
-// Only the writer of a snapshot gives JSON.stringify() an array of rows.
-const { stringify } = JSON, countsByLine = [];
-let counts = 0, isOn = true;
-JSON.stringify = (value, ...more) => (value?.[0]?.n && countsByLine.push(counts), stringify(value, ...more));
-const load = (async () => { while (isOn) [counts] = await s.count(); })();
-while (new Set(countsByLine).size < 3) { // on a busy machine, one snapshot may be over sooner than a call
-    countsByLine.length = 0;
-    await s.client.backup("last.backup");
-}
-isOn = false;
-await load;
-await s.spoil();
-await assert.rejects(s.client.backup("spoilt.backup"), /cannot be saved/);
-await s.close();
-
-s = await open(Shop, { timeout: 60000, dataDir: "restored", restore: "last.backup" });
-const [first, last] = await s.count();
-assert.equal(first, last);
-await s.close();
-""")
-    assert program.err.matching("rows would be different after a snapshot")
-
-
-def test_keys_are_kept_for_a_time_and_a_number():
-    run_alone("""
-import { Keys } from "./node_modules/zmqnet/service/keys.js";
-const day = 24 * 3600e6, record = (key, timeUs, reply = "") => ({ key, timeUs, hash: "", code: 0, reply });
-let keys = new Keys();
-for (let i = 0; i <= 100000; i++) keys.add(record(`k${i}`, i));
-keys = new Keys(keys.toRows());
-assert.ok(!keys.find("k0", 0) && keys.find("k1", day + 1));
-assert.ok(!keys.find("k1", day + 2) && keys.find("k2", day + 2));
-for (let i = 0; i <= 64; i++) keys.add(record(`big${i}`, day, "x".repeat(1 << 20)));
-assert.ok(!keys.find("big0", day) && keys.find("big1", day));
-""")
-
-
-def test_a_sole_member_changes_without_a_version_and_migrates_with_one():
+def test_a_full_store_refuses_to_grow():
     run_alone(SHOP + """
-const opened = (...args) => open(shop(...args), { timeout: 60000 });
-let s = await opened(1, { fields: { gone: 1 } });
-await s.add(oneTea);
+const s = await open(shop(1, { commands: { fill() { for (let i = 0; i < 9999; i++) this.stock.set(`${i}`, i); } } }),
+                     { timeout: 60000, recordsBytesMax: 100000 });
+await assert.rejects(s.fill(), (error) => error instanceof Failed && error.kind === "ENOSPACE" && /limit/.test(error.message));
+assert.equal(await s.add(oneTea), 1);
 await s.close();
-s = await opened(2, { as: 1 });
-await s.add(oneTea);
-assert.deepEqual(await s.news(), [1, null]);
+""")
+
+
+def test_a_closed_watch_is_cancelled_at_the_replica():
+    run_alone(SHOP + """
+const s = await open(shop(), { timeout: 60000 });
+const held = async (n) => until(async () => (await s.client.status("solo")).logs[0].heldQueries === n);
+const stop = new AbortController();
+const watches = Array.from({ length: 200 }, (_, i) => (i % 2 ? s : s.using({ signal: stop.signal })).watch.left({ item: `${i}` }));
+for (const watch of watches) await watch.next();
+watches.forEach((watch) => watch.next().catch(() => {}));
+await held(200);
+setTimeout(() => process.exit(1), 25000).unref(); // before the queries would time out
+stop.abort();
+await held(100);
+await Promise.all(watches.map((watch) => watch.return()));
+await held(0);
 await s.close();
-const migrations = { 3() { this.opened.push(context().version); }, 2() { this.opened = [this.calls]; } };
-for (const _ of [1, 2]) {
-    s = await opened(2, { as: 3, migrations });
-    assert.deepEqual(await s.news(), [1, [1, 3]]);
-    await s.close();
+""")
+
+
+def test_a_renamed_service_and_another_one_with_the_same_name():
+    run_alone(SHOP + """
+let s = await open(shop(), { timeout: 60000 });
+await s.add(oneTea);
+await assert.rejects(open(service({ name: "Shop", state: () => ({ sent: 0 }) })), /Shop shares no field with the stored data/);
+assert.ok(s.isReplica);
+await s.close();
+const Store = shop(1, { name: "Store" });
+await assert.rejects(open(Store, { dataDir: "shop.data" }), /has the data of the service Shop.*program: "Shop"/);
+s = await open(Store, { timeout: 60000, program: "Shop" });
+assert.deepEqual([await s.left(tea), (await s.client.status("solo")).logs[0].name], [1, "Shop"]);
+await s.close();
+""")
+
+
+def test_a_hot_reload_runs_the_latest_definition():
+    """The text of the definition is the same, and the old handle is never closed."""
+    run_alone(SHOP + """
+const load = (edition) => open(shop(1, { queries: { edition: () => edition } }), { timeout: 60000 });
+const handles = [];
+for (const edition of [1, 2, 3]) {
+    handles.push(await load(edition));
+    assert.deepEqual([await handles.at(-1).add(oneTea), await handles.at(-1).edition(), await handles[0].edition()], [edition, edition, edition]);
 }
-await assert.rejects(opened(2), /Shop has the version 2, but 3 is in effect/);
+await Promise.all(handles.map((handle) => handle.close()));
 """)
 
 
@@ -413,37 +332,47 @@ await s.close();
 """)
 
 
-def test_a_replay_that_differs_is_refused():
+@pytest.mark.parametrize("end", ["process.kill(process.pid, 'SIGKILL')", "process.kill(process.pid, 'SIGUSR2')", "process.exit()"])
+def test_changed_code_starts_however_the_old_process_has_ended(end):
     with Mesh(1, run=0) as mesh:
-        first = Worker(mesh, stopSnapshotTimeout=0).opened()
-        first("s.add(oneTea)")
-        first.stop()
-        assert "replay" in Worker(mesh, "shop(1, { commands: { add: () => 7 } })").refusal()
-        assert Worker(mesh).opened()("s.left(tea)") == 1
+        first = Worker(mesh).opened()
+        first.proc.write(f"s.add(oneTea).then(() => {end})\n")
+        first.proc.wait(30)
+        assert Worker(mesh, "shop(1, { commands: { add: () => 7 } })").opened()("s.left(tea)") == 1
+
+
+def test_a_process_that_exits_inside_a_command_commits_none_of_it():
+    with Mesh(1, run=0) as mesh:
+        first = Worker(mesh, "shop(1, { commands: { quit() { this.stock.set('tea', this.stock.size + 9).size; process.exit(3); } } })").opened()
+        first.proc.write("s.quit()\n")
+        assert first.proc.wait(30) == 3
+        assert Worker(mesh).opened()("s.left(tea)") == 0
 
 
 # ---- workers ----
 
 @pytest.mark.slow
-def test_a_worker_thread_is_never_the_replica():
+def test_a_worker_thread_runs_the_replica_unless_a_main_thread_does():
     with Mesh(1, run=0) as mesh:
         (mesh.dir / "thread.mjs").write_text("""
 import { parentPort } from "node:worker_threads";
 import * as zmqnet from "zmqnet";""" + SHOP + """
 const s = await open(shop(), { timeout: 60000 });
-parentPort.postMessage(await s.add(oneTea));
-parentPort.on("message", () => s.using({ timeout: 1000 }).left(tea).then(
-    () => parentPort.postMessage("answered"), () => parentPort.postMessage(s.isReplica)));
+parentPort.postMessage([await s.add(oneTea), s.isReplica]);
+parentPort.on("message", () => {});
 """)
         run(mesh, SHOP + """
 import { Worker } from "node:worker_threads";
+for (const n of [1, 2]) {
+    const thread = new Worker("./thread.mjs");
+    assert.deepEqual(await once(thread, "message"), [[n, true]]);
+    await thread.terminate();
+}
 const s = await open(shop(), { timeout: 60000 });
 const thread = new Worker("./thread.mjs");
-assert.deepEqual(await once(thread, "message"), [1]);
-await s.close();
-thread.postMessage("");
-assert.deepEqual(await once(thread, "message"), [false]);
+assert.deepEqual(await once(thread, "message"), [[3, false]]);
 await thread.terminate();
+await s.close();
 """)
 
 
@@ -561,22 +490,22 @@ def test_rolling_deploy():
         caller = Worker(mesh, "shop(2)", peers="peers.json").opened()
         caller("startLoad()")
 
-        assert "the field calls is new" in member(mesh, "alpha", "shop(2, { as: 1 })").refusal()
-        lacking = "service({ name: 'Shop', version: 2, state: () => ({}) })"
-        assert "the command add is gone" in member(mesh, "alpha", lacking).refusal()
+        misreading = "service({ name: 'Shop', state: () => ({ stock: new Map() }) })"
+        assert "Shop.stock is stored as a table" in member(mesh, "alpha", misreading).refusal()
         assert workers["alpha"]("s.isReplica")
+        assert "with code 501" in mesh.zmqnet("send", "--ordered", "-t", "60s", '{"call": "clear"}').err
 
         for name in mesh.names:
-            assert caller.attempt("s.clear()")["error"].startswith("501")
             workers[name].stop()
             workers[name] = member(mesh, name, "shop(2)").opened()
             everyone.append(workers[name])
             caller.wait_for_load()
-            if name == "alpha":  # the old program loads the snapshot of the new one
-                workers[name].stop()
+            if name == "alpha":  # a new query works at once, and the old release can come back
+                assert caller("s.news()")[1] is None
+                workers[name].proc.kill()
                 member(mesh, name).opened().stop()
                 workers[name] = member(mesh, name, "shop(2)").opened()
-        wait_until(lambda: "value" in caller.attempt("s.news()"), 15, "version 2 is in effect")
+        assert caller("s.news()")[1] is not None
         caller.wait_for_load()
         results = caller("stopLoad()")
         assert_once_each(results, caller("s.left(tea)"))
@@ -591,10 +520,32 @@ def test_rolling_deploy():
 
 
 @pytest.mark.slow
+@pytest.mark.limit(180)
+def test_a_migration_that_throws_changes_nothing_and_is_reported():
+    with Mesh(3, run=0) as mesh:
+        workers = {name: member(mesh, name) for name in mesh.names}
+        [worker.opened() for worker in workers.values()][0]("s.add(oneTea)")
+
+        def deploy(definition, *names):
+            for name in names:
+                workers[name].proc.kill()
+                workers[name] = member(mesh, name, definition).opened()
+
+        broken = "shop(2, { migrations: { 2() { this.stock.clear(); this.stock.size; throw new RangeError('n/a'); } } })"
+        deploy(broken, *mesh.names)
+        for done in mesh.zmqnet("status"), mesh.zmqnet("wait", "--log", "-t", "3s"):
+            assert done.code != 0 and "migration 2 has failed, and nothing was changed: RangeError: n/a" in done.out + done.err, done
+        assert workers["alpha"]("s.add(oneTea)") == 2
+        deploy("shop()", "bravo")
+        assert mesh.zmqnet("wait", "--log", "-t", "60s", seconds=70).code == 0
+        deploy("shop(2)", *mesh.names)
+        assert workers["alpha"]("s.news()") == [0, 2] and mesh.zmqnet("wait", "--log", "-t", "60s", seconds=70).code == 0
+
+
+@pytest.mark.slow
 @pytest.mark.limit(120)
 def test_growth_from_one_to_three():
     with Mesh(3, run=0, keyed=True) as mesh:
-        # The new members cannot replay what earlier programs have done.
         for earlier in "shop(1, { commands: { old() {} } })", "shop(1, { commands: { old: () => 1 }, fields: { a: 1 } })":
             solo = Worker(mesh, earlier).opened()
             solo("s.old()")
@@ -665,7 +616,7 @@ def test_calls_across_languages(server):
 
         assert node("s.using({ key: 'first' }).add({ n: 3, item: 'té' })") == 3
         assert node.attempt("s.add({ item: 'té', n: -4 })") == {"error": "409: sold out"}
-        assert node.attempt("s.crash()")["error"].startswith("Failed: crash has failed with")
+        assert node.attempt("s.crash()")["error"].startswith("Failed: crash has failed, and nothing was changed")
         assert mesh.zmqnet("send", "--ordered", '{"call": "add", "args": {"item": "té", "n": 2}}').code == 0
         assert mesh.zmqnet("query", '{"call": "left", "args": {"item": "té"}}').json == 5
         assert node("s.watch.left({ item: 'té' }).next()")["value"] == 5
@@ -677,23 +628,57 @@ def test_an_older_program_is_refused_without_the_record_of_the_schema():
         workers = [member(mesh, name, "shop(2)") for name in mesh.names]
         [worker.opened() for worker in workers][0].stop()
         (mesh.dir / "alpha/replica.json").unlink()
-        assert "needs version 2 of the program" in member(mesh, "alpha").refusal()
+        assert "has been migrated to version 2" in member(mesh, "alpha").refusal()
 
 
-def test_only_the_schema_of_the_program_takes_effect():
-    run_alone(SHOP + """
-const { Machine } = await import("./node_modules/zmqnet/service/machine.js");
-const begin = (machine, message) => machine.apply({ body: Buffer.from(JSON.stringify(message)), version: 2 });
-const refuses = (machine, message) => assert.throws(() => begin(machine, message), { code: 400 });
-for (const own of [shop(2), shop(2, { as: 3 })]) {
-    const machine = new Machine(own);
-    begin(machine, { schema: shop().schema });
-    refuses(machine, { schema: { ...shop(2).schema, fields: {} } });
-    begin(machine, { schema: shop(2).schema });
-}
-const changed = shop(2, { as: 1 }), second = new Machine(changed);
-begin(second, { schema: shop().schema });
-refuses(second, { schema: changed.schema });
-begin(second, { schema: changed.schema, sole: true });
-assert.throws(() => service({ name: "S", state: () => ({ since: new Date() }) }), /field since is another one each time/);
+PYTHON_JOBS = """
+import dataclasses, sys, zmqnet
+
+@dataclasses.dataclass
+class Job:
+    state: str
+    priority: int = 5
+
+@dataclasses.dataclass
+class Jobs:
+    last_id: int = 0
+    jobs: zmqnet.Table[tuple[str, int], Job] = zmqnet.table()
+    by_urgency = zmqnet.index(jobs, lambda job: (job.state, -job.priority))
+
+    @zmqnet.command
+    def submit(self, priority: int) -> list[int]:
+        self.last_id += 1
+        self.jobs["é", self.last_id] = Job("ready", priority)
+        return [id for _, id in self.by_urgency.range("ready").keys()]
+
+with zmqnet.open(Jobs, timeout=120) as jobs:
+    print(jobs.using(key="k").call(Jobs.submit, 10), jobs.call(Jobs.submit, int(sys.argv[1])))
+"""
+
+
+@pytest.mark.slow
+def test_both_languages_have_the_same_records():
+    with Mesh(1, run=0) as mesh:
+        def run_python(priority):
+            program = python.start(mesh, PYTHON_JOBS, priority)
+            assert program.wait(60) == 0, program.err.text()
+            return program.out.all()
+        assert run_python("-3") == ["[1] [1, 2]"]
+        run(mesh, """
+const { index, open, service, table } = zmqnet;
+const s = await open(service({
+    name: "Jobs",
+    state() {
+        const jobs = table();
+        return { last_id: 0, jobs, byUrgency: index(jobs, ["state", "-priority"]) };
+    },
+    commands: { submit({ priority }) {
+        this.jobs.set(["é", ++this.last_id], { state: "ready", priority });
+        return Array.from(this.byUrgency.range("ready").keys(), ([, id]) => id);
+    } },
+}), { timeout: 60000 });
+assert.deepEqual([await s.using({ key: "k" }).submit({ priority: 10 }), await s.submit({ priority: 2 })], [[1], [1, 3, 2]]);
+assert.equal(JSON.parse((await s.client.read('{"schema": null}')).reply).last_index_id, 1);
+await s.close();
 """)
+        assert run_python("0") == ["[1] [1, 3, 4, 2]"]

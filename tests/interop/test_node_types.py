@@ -35,7 +35,7 @@ def write_programs(page, directory):
 @pytest.mark.limit(120)
 def test_types(tmp_path):
     shutil.copytree(env.ROOT / "clients/node", tmp_path / "node_modules/zmqnet", ignore=shutil.ignore_patterns("node_modules"))
-    for name in "@types", "undici-types":
+    for name in "@types", "undici-types", "zod":
         shutil.copytree(built.node_types() / name, tmp_path / "node_modules" / name)
     (tmp_path / "package.json").write_text('{"type": "module"}')
 

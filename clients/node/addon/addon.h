@@ -32,12 +32,20 @@
     X(log_status, logStatus)     /* handle, log */                                                 \
     X(shard_of, shardOf)         /* key, shards */                                                 \
     X(timings, timings)          /* handle, logName */                                             \
+    /* txn.c; each takes handle and log first */                                                   \
+    X(txn_get, txnGet)       /* key */                                                             \
+    X(txn_next, txnNext)     /* low, high, after, mode */                                          \
+    X(txn_count, txnCount)   /* low, high */                                                       \
+    X(txn_put, txnPut)       /* key, value */                                                      \
+    X(txn_delete, txnDelete) /* key */                                                             \
+    X(txn_refuse_but_commit, txnRefuseButCommit)                                                   \
     /* calls.c */                                                                                  \
-    X(send, send)       /* handle, call, options, body, peer */                                    \
-    X(append, append)   /* handle, call, options, body, logName, log */                            \
-    X(query, query)     /* handle, call, options, body, logName */                                 \
-    X(barrier, barrier) /* handle, call, options, log */                                           \
-    X(status, status)   /* handle, call, options, peer, id */                                      \
+    X(send, send)                /* handle, call, options, body, peer */                           \
+    X(append, append)            /* handle, call, options, body, logName, log */                   \
+    X(query, query)              /* handle, call, options, body, logName */                        \
+    X(cancel_query, cancelQuery) /* handle, call */                                                \
+    X(barrier, barrier)          /* handle, call, options, log */                                  \
+    X(status, status)            /* handle, call, options, peer, id */                             \
     /* backup.c */                                                                                 \
     X(cancel_backup, cancelBackup) /* handle */                                                    \
     X(backup, backup)              /* handle, call, timeout, path, logName */                      \

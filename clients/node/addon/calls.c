@@ -164,11 +164,22 @@ napi_value addon_query(napi_env env, napi_callback_info info)
         return NULL;
     struct zmqnet_raft_call options = log_options(env, call.arguments.at[2]);
     options.known_hash = js_to_uint64(env, js_get(env, call.arguments.at[2], "knownHash"));
+    options.cancel_id = call.completion->subject;
     struct js_span body = js_to_span(env, call.arguments.at[3]);
     const char *name = JS_TO_TEXT(env, call.arguments.at[4]);
     int rc = zmqnet_raft_query_async(call.handle->node, name, body.data, body.bytes, &options,
                                      on_result, call.completion);
     return call_started(&call, rc);
+}
+
+/* If the cancellation fails, the query simply continues until its timeout. */
+napi_value addon_cancel_query(napi_env env, napi_callback_info info)
+{
+    struct js_arguments arguments = js_arguments(env, info);
+    struct handle *handle = handle_of(env, arguments.at[0]);
+    if (handle)
+        zmqnet_raft_cancel_query(handle->node, js_to_count(env, arguments.at[1]));
+    return NULL;
 }
 
 /* The state changes only in the JavaScript thread, and only forwards. So that thread may read it

@@ -20,6 +20,8 @@ struct log {
     struct answer last;  /* of `apply` or `query`, whose reply the library may still use */
     struct answer saved; /* from save_begin until save returns */
     bool is_torn; /* `apply` has stopped, perhaps halfway: a snapshot would make that permanent */
+    zmqnet_txn *txn;    /* while JavaScript runs `execute`, or `query` of a transactional log */
+    uint64_t savepoint; /* the start of that transaction */
     /* Of a sharded log. JavaScript uses one only between its `createShard` and `dropShard`. */
     struct log **shards;
 };

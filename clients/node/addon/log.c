@@ -11,6 +11,8 @@
 #include "handle.h"
 #include "structs.h"
 
+#define CODE_NOT_YET 501 /* as in service/executor.js */
+
 /* ---- entries and queries ---- */
 
 static napi_value entry_to_js(napi_env env, const void *entry) { return js_entry(env, entry); }
@@ -53,8 +55,47 @@ static int on_query(const struct zmqnet_query *query, const void **reply, size_t
 {
     struct log *log = arg;
     forget(&log->last);
-    if (!mailbox_ask(log->mailbox, "query", log->number, query_to_js, query, &log->last))
+    log->txn = query->txn;
+    bool is_answered =
+        mailbox_ask(log->mailbox, "query", log->number, query_to_js, query, &log->last);
+    log->txn = NULL;
+    if (!is_answered)
         return ZMQNET_CANNOT_APPLY;
+    *reply = log->last.reply;
+    *reply_bytes = log->last.reply_bytes;
+    return log->last.code;
+}
+
+static napi_value request_to_js(napi_env env, const void *data)
+{
+    const struct zmqnet_request *request = data;
+    napi_value value = js_object(env);
+    js_set(env, value, "body", js_bytes(env, request->body, request->body_bytes));
+    js_set(env, value, "term", js_count(env, request->term));
+    js_set(env, value, "index", js_count(env, request->index));
+    js_set(env, value, "timeUs", js_count(env, request->time_us));
+    return value;
+}
+
+/* Without an answer, the caller is told to try again, as after any other loss of the leader. */
+static int on_execute(const struct zmqnet_request *request, zmqnet_txn *txn, const void **reply,
+                      size_t *reply_bytes, void *arg)
+{
+    static const char no_answer[] = "the leader's JavaScript thread has ended, or memory is short";
+    struct log *log = arg;
+    forget(&log->last);
+    log->txn = txn;
+    log->savepoint = zmqnet_txn_savepoint(txn);
+    bool is_answered =
+        mailbox_ask(log->mailbox, "execute", log->number, request_to_js, request, &log->last);
+    log->txn = NULL;
+    if (!is_answered) {
+        /* JavaScript may have asked to commit on a refusal. */
+        (void)zmqnet_txn_rollback(txn, log->savepoint);
+        *reply = no_answer;
+        *reply_bytes = strlen(no_answer);
+        return CODE_NOT_YET;
+    }
     *reply = log->last.reply;
     *reply_bytes = log->last.reply_bytes;
     return log->last.code;
@@ -80,20 +121,13 @@ static int on_save_begin(void *arg)
     return is_answered && log->saved.code != -1 ? 0 : -1;
 }
 
-/* After an answer with ZMQNET_LATER, JavaScript has more to write. */
 static int on_save(FILE *to, void *arg)
 {
     struct log *log = arg;
-    for (;;) {
-        size_t bytes = log->saved.reply_bytes;
-        bool is_written = bytes == 0 || fwrite(log->saved.reply, bytes, 1, to) == 1;
-        int code = is_written ? log->saved.code : -1;
-        forget(&log->saved);
-        if (code != ZMQNET_LATER)
-            return code;
-        if (!mailbox_ask(log->mailbox, "saveMore", log->number, NULL, NULL, &log->saved))
-            return -1;
-    }
+    size_t bytes = log->saved.reply_bytes;
+    bool is_written = bytes == 0 || fwrite(log->saved.reply, bytes, 1, to) == 1;
+    forget(&log->saved);
+    return is_written ? 0 : -1;
 }
 
 struct loaded {
@@ -239,7 +273,7 @@ napi_value addon_open_log(napi_env env, napi_callback_info info)
         free(log);
         return js_check(env, ZMQNET_ENOMEM, NULL);
     }
-    const struct zmqnet_raft_options options = {
+    struct zmqnet_raft_options options = {
         .data_dir = JS_TO_TEXT(env, js_get(env, given, "dataDir")),
         .name = JS_TO_TEXT(env, js_get(env, given, "log")),
         .program = JS_TO_TEXT(env, js_get(env, given, "program")),
@@ -248,13 +282,8 @@ napi_value addon_open_log(napi_env env, napi_callback_info info)
         .replace = js_to_bool(env, js_get(env, given, "replace")),
         .restore = JS_TO_TEXT(env, js_get(env, given, "restore")),
         .restore_other_log = js_to_bool(env, js_get(env, given, "restoreOtherLog")),
-        .apply = on_apply,
         .query = js_to_bool(env, js_get(env, given, "hasQuery")) ? on_query : NULL,
-        .save = on_save,
-        .save_begin = on_save_begin,
         .sync = js_to_bool(env, js_get(env, given, "hasSync")) ? on_sync : NULL,
-        .load = on_load,
-        .digest = on_digest,
         .on_leadership = on_leadership,
         .on_event = on_event,
         .arg = log,
@@ -264,6 +293,16 @@ napi_value addon_open_log(napi_env env, napi_callback_info info)
         .create_shard = is_sharded ? on_create_shard : NULL,
         .drop_shard = is_sharded ? on_drop_shard : NULL,
     };
+    if (js_to_bool(env, js_get(env, given, "isTransactional"))) {
+        options.execute = on_execute;
+        options.records_bytes_max = js_to_count(env, js_get(env, given, "recordsBytesMax"));
+    } else {
+        options.apply = on_apply;
+        options.save = on_save;
+        options.save_begin = on_save_begin;
+        options.load = on_load;
+        options.digest = on_digest;
+    }
     struct zmqnet_diag diag;
     int rc = zmqnet_raft_open(&log->raft, handle->node, &options, &diag);
     if (rc != 0) {

@@ -4,12 +4,15 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { SERVICE_RULES, checkOptions } from "../arguments.js";
 import { CODE_FAILED, Failed, Refused, Unknown } from "../errors.js";
 import { IMPAIRMENTS, isOutage } from "../watch.js";
-import { checkArguments } from "./values.js";
+import { NOT_YET } from "./executor.js";
+import { ABORTED } from "./replica.js";
+import { writeArguments } from "./values.js";
 
 const RETRY_MS = 50;
 
 /* ECLOSED may be that of a replica. */
-const isTransient = (error) => isOutage(error) || [...IMPAIRMENTS, "ECLOSED"].includes(error.kind);
+const isTransient = (error) =>
+    isOutage(error) || [...IMPAIRMENTS, "ECLOSED"].includes(error.kind) || error.code === NOT_YET;
 
 /* Calls attempt(timeout) until it succeeds, fails for good, or the time is up. */
 async function persist(host, { timeout, signal }, attempt, mayRetry = () => true) {
@@ -32,6 +35,7 @@ function append(host, body, options) {
     const attempt = (timeout) =>
         host.client.append(body, { timeout, signal: options.signal, retry });
     return persist(host, options, attempt, (error) => {
+        if (error instanceof Refused) retry = undefined;
         if (!(error instanceof Unknown)) return true;
         retry = error;
         return error.receipt?.retryToken !== undefined && error.receipt.cause !== "TOO_OLD";
@@ -44,12 +48,16 @@ function read(host, body, options) {
     );
 }
 
-function bodyOf(call, args = {}, key = undefined) {
-    checkArguments(args);
-    return JSON.stringify({ call, args, key });
+export function bodyOf(name, args = {}, key = undefined) {
+    const tail = key === undefined ? "" : `,"key":${JSON.stringify(key)}`;
+    return `{"call":"${name}","args":${writeArguments(args)}${tail}}`;
 }
 
 function translate(error) {
+    if (ABORTED.includes(error?.status)) {
+        const text = `the command has failed, and nothing was changed: ${error.message}`;
+        return new Failed(text, error.status, error.receipt);
+    }
     const hasFailed = error instanceof Refused && error.code === CODE_FAILED;
     return hasFailed ? new Failed(error.text, error.status, error.receipt) : error;
 }

@@ -1,52 +1,68 @@
 // SPDX-License-Identifier: MIT
-/* What a command may know of its entry. */
-import { createHash } from "node:crypto";
+/* What a call can know besides its arguments. */
+import { randomUUID } from "node:crypto";
 
 let current;
 
 class Context {
-    #draws = 0;
+    #stamp; // undefined in a query
 
-    constructor({ timeUs, term, index }, version) {
-        Object.assign(this, { timeUs, term, index, version });
+    constructor(stamp, version) {
+        this.#stamp = stamp;
+        this.version = version;
+    }
+
+    get #ofCommand() {
+        if (this.#stamp) return this.#stamp;
+        throw new Error(
+            "a query has no time or token, because a watch would not notice that they change. " +
+                "Pass the time as an argument",
+        );
+    }
+
+    get timeUs() {
+        return this.#ofCommand.timeUs;
     }
 
     get time() {
         return new Date(this.timeUs / 1000);
     }
 
+    get term() {
+        return this.#ofCommand.term;
+    }
+
+    get index() {
+        return this.#ofCommand.index;
+    }
+
     get token() {
         return [this.term, this.index];
     }
 
-    /* Arrow functions, for `const { random } = context()`. */
-    random = () => this.#draw().readUIntBE(0, 6) / 2 ** 48;
+    random() {
+        return Math.random();
+    }
 
-    uuid = () => {
-        const bytes = this.#draw().subarray(0, 16);
-        bytes[6] = (bytes[6] & 0x0f) | 0x40; // the version and the variant: RFC 9562, 5.4
-        bytes[8] = (bytes[8] & 0x3f) | 0x80;
-        return bytes.toString("hex").replace(/(.{8})(.{4})(.{4})(.{4})/, "$1-$2-$3-$4-");
-    };
-
-    /* A hash in counter mode. Replays depend on it, so it can never change. */
-    #draw() {
-        const seed = `${this.term} ${this.index} ${this.timeUs} ${this.#draws++}`;
-        return createHash("sha256").update(seed).digest();
+    uuid() {
+        return randomUUID();
     }
 }
 
 export function context() {
-    if (!current)
-        throw new Error("context() is only for commands and migrations: only they have an entry");
-    return current;
+    if (current) return current;
+    throw new Error(
+        "context() works only while a service runs a call. In a test, make the call through " +
+            'sandbox() of "zmqnet/testing"',
+    );
 }
 
-export function withContext(entry, version, run) {
-    current = new Context(entry, version);
+export function withContext(stamp, version, run) {
+    const outer = current;
+    current = new Context(stamp, version);
     try {
         return run();
     } finally {
-        current = undefined;
+        current = outer;
     }
 }

@@ -4,14 +4,16 @@ import { createHash } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { types } from "node:util";
 import { SERVICE_RULES, checkOptions } from "../arguments.js";
-import { isName, makeSchema } from "./schema.js";
-import { writeSnapshot } from "./snapshot.js";
-import { checkArguments, encode, isPlainObject } from "./values.js";
+import { IndexDeclaration, IndexType, TableDeclaration, TableType } from "./declarations.js";
+import { describeField } from "./declarations.js";
+import { canonicalJson, isPlainObject, isSchema } from "./values.js";
 
-const OPTIONS = ["name", "version", "state", "commands", "queries", "migrations"];
-const ENTRY_MAX = 1 << 20; // ZMQNET_ENTRY_MAX
+const OPTIONS = ["name", "state", "commands", "queries", "args", "migrations", "storedAs"];
+const SCHEMA_BYTES_MAX = 512 << 10; // leaves half of the record to removed fields and the members
 /* Members of the handle. With `then`, it would pass for a promise. */
 const RESERVED = ["using", "watch", "isReplica", "client", "whileLeading", "close", "then"];
+
+const isName = (name) => /^[A-Za-z_]\w*$/.test(name) && name !== "__proto__";
 
 function checkName(name, noun) {
     if (!isName(name))
@@ -23,8 +25,8 @@ function functionsOf(given = {}, noun) {
         if (typeof run !== "function") throw new TypeError(`the ${noun} ${name} is no function`);
         if (types.isAsyncFunction(run) || types.isGeneratorFunction(run))
             throw new TypeError(
-                `the ${noun} ${name} is async or a generator, and the log awaits nothing: ` +
-                    "make it a plain function, and wait in its caller",
+                `the ${noun} ${name} is async or a generator, but a transaction cannot wait. ` +
+                    "Make it a plain function, and wait in its caller",
             );
     }
     return new Map(Object.entries(given));
@@ -40,46 +42,85 @@ function methodsOf(given, noun, taken) {
     return methods;
 }
 
-function migrationsOf(given, version) {
-    const migrations = functionsOf(given, "migration");
-    for (const to of migrations.keys())
-        if (!/^[1-9]\d*$/.test(to) || to < 2 || to > version)
+function migrationsOf(given) {
+    const entries = Array.from(functionsOf(given, "migration"), ([to, run]) => {
+        if (!/^[1-9]\d*$/.test(to) || to < 2)
             throw new TypeError(
-                `the migration ${to} would never run: name it after the version that it leads ` +
-                    `to, from 2 up to \`version\`, which is ${version}`,
+                `the migration ${to} would never run. Name it after the version of the data that ` +
+                    "it produces. The data starts at version 1, so the first migration is 2",
             );
-    return new Map(Array.from(migrations, ([to, run]) => [Number(to), run]));
+        return [Number(to), run];
+    });
+    const gap = entries.find(([to], i) => i + 1 < entries.length && entries[i + 1][0] !== to + 1);
+    if (gap) throw new TypeError(`the service lacks migration ${gap[0] + 1}`);
+    return new Map(entries);
 }
 
-function defaultsOf(state) {
+function schemasOf(given = {}, names) {
+    for (const [name, schema] of Object.entries(given)) {
+        if (!names.includes(name))
+            throw new TypeError(`\`args\` has ${name}, but there is no such command or query`);
+        if (!isSchema(schema))
+            throw new TypeError(
+                `args.${name} must be a Standard Schema, as zod and valibot make them`,
+            );
+    }
+    return new Map(Object.entries(given));
+}
+
+/* The parts of a Definition that describe the state. */
+function layoutOf(state, storedAs) {
     if (!isPlainObject(state))
         throw new TypeError("`state` has to return a plain object, as in `() => ({ total: 0 })`");
-    const fields = new Map(Object.entries(state));
-    for (const name of fields.keys()) checkName(name, "field");
-    Array.from(writeSnapshot({}, fields)); // only for its checks
-    return new Map(Array.from(fields, ([name, value]) => [name, encode(value)]));
+    const [fields, tables, indexes, described] = [new Map(), new Map(), new Map(), {}];
+    const types = new Map(); // by declaration
+    for (const [name, value] of Object.entries(state)) {
+        checkName(name, "field");
+        if (value instanceof IndexDeclaration) continue;
+        const storedName = Object.hasOwn(storedAs, name) ? storedAs[name] : name;
+        checkName(storedName, "field");
+        if (Object.hasOwn(described, storedName))
+            throw new TypeError(`two fields are both stored as ${storedName}`);
+        if (value instanceof TableDeclaration) {
+            tables.set(name, new TableType(name, storedName, value.options));
+            types.set(value, tables.get(name));
+        } else {
+            fields.set(name, storedName);
+        }
+        described[storedName] = tables.get(name)?.described ?? describeField(name, value);
+    }
+    for (const [name, value] of Object.entries(state).filter(
+        ([, v]) => v instanceof IndexDeclaration,
+    )) {
+        if (!types.has(value.table))
+            throw new TypeError(`the table of the index ${name} must be a field of the same state`);
+        indexes.set(name, new IndexType(name, types.get(value.table), value));
+    }
+    for (const name of Object.keys(storedAs))
+        if (!fields.has(name) && !tables.has(name))
+            throw new TypeError(`\`storedAs\` has ${name}, but the state has no such field`);
+    return { names: Object.keys(state), fields, tables, indexes, described };
 }
 
-function steadyDefaultsOf(state) {
-    const first = defaultsOf(state());
+function constantLayoutOf(state, storedAs) {
+    const first = layoutOf(state(), storedAs);
     Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 2); // 2 ms, so that a time shows
-    for (const [name, encoded] of defaultsOf(state()))
-        if (JSON.stringify(encoded) !== JSON.stringify(first.get(name)))
+    for (const [name, field] of Object.entries(layoutOf(state(), storedAs).described))
+        if (canonicalJson(field) !== canonicalJson(first.described[name] ?? null))
             throw new TypeError(
-                `the default of the field ${name} is another one each time, and so at each ` +
-                    "replica: set it in a command, from context()",
+                `${name} needs a constant default. Use null, and set it in a command`,
             );
+    const size = Buffer.byteLength(JSON.stringify(first.described));
+    if (size > SCHEMA_BYTES_MAX)
+        throw new TypeError(
+            `the initial state takes ${size} bytes, but the limit is ${SCHEMA_BYTES_MAX}. Let a ` +
+                "command fill the state",
+        );
     return first;
 }
 
-/* The schema is an entry, and has to pass as one. */
-function checkSize(schema) {
-    checkArguments({ schema });
-    if (Buffer.byteLength(JSON.stringify({ schema, sole: true })) > ENTRY_MAX)
-        throw new TypeError("the initial state has more than 1 MiB: fill it by commands");
-}
-
-/* The text of the module that has called service(), with its helpers and constants. */
+/* The text of the module that has called service(). Only the stack names that module, and without
+ * its text, a release that changes only a helper function would look like the previous one. */
 function sourceOfCaller() {
     const { prepareStackTrace } = Error;
     try {
@@ -97,30 +138,36 @@ function sourceOfCaller() {
 
 export class Definition {
     name;
+    /* Of the data: 1, or the number of the last migration. */
     version;
-    /* Maps: by name, the encoded default or the function; migrations by version. */
-    defaults;
+    /* Of the state: all `names`; Maps by name with the stored names of the ordinary `fields`, the
+     * TableTypes and the IndexTypes; and what the stored schema needs, in `described`. */
+    names;
+    fields;
+    tables;
+    indexes;
+    described;
+    /* Maps by name. Migrations are by version. */
     commands;
     queries;
+    argumentSchemas;
     migrations;
-    schema;
     /* For the election: { hash, loadedNs }, by the monotonic clock that all processes share. */
     code;
 
-    constructor({ name, version = 1, state, commands, queries, migrations }, source) {
+    constructor({ name, state, commands, queries, args, migrations, storedAs = {} }, source) {
         this.name = name;
-        this.version = version;
-        this.defaults = steadyDefaultsOf(state);
+        Object.assign(this, constantLayoutOf(state, storedAs));
         this.commands = methodsOf(commands, "command", RESERVED);
         this.queries = methodsOf(queries, "query", [...RESERVED, ...this.commands.keys()]);
-        this.migrations = migrationsOf(migrations, version);
-        this.schema = makeSchema(this);
-        checkSize(this.schema);
+        this.argumentSchemas = schemasOf(args, [...this.commands.keys(), ...this.queries.keys()]);
+        this.migrations = migrationsOf(migrations);
+        this.version = Math.max(1, ...this.migrations.keys());
 
-        const functions = [...this.commands, ...this.queries, ...this.migrations];
+        const functions = [state, ...this.commands, ...this.queries, ...this.migrations];
         const hash = createHash("sha256").update(source).update(functions.join());
         this.code = {
-            hash: hash.update(JSON.stringify(this.schema)).digest("hex"),
+            hash: hash.update(JSON.stringify(this.described)).digest("hex"),
             loadedNs: Number(process.hrtime.bigint()),
         };
     }

@@ -8,13 +8,15 @@
  *     that was loaded later. The claim outlasts the process, so old code never takes the replica
  *     back, unless the new code is gone before it has been ready.
  *  3. The primary of a cluster is not eligible while a worker of it is, nor for a while afterwards.
+ *  4. A worker thread is not eligible while a main thread takes part, because pools start and end
+ *     their threads at any time.
  *
  * The directory is that of the package for Python:
  *
  *     log/           the data directory of the log
  *     workers.lock   the locks
  *     claim.json     rule 2: the latest code, and the replica that the directory is open for
- *     replica.json   the code of the replica when it was last ready, and the schema in effect
+ *     replica.json   the code of the replica when it was last ready, and a copy of the schema
  *     peers.json     without a peers file of the program: that of the one replica, beside keys/
  */
 import cluster from "node:cluster";
@@ -23,7 +25,8 @@ import * as fs from "node:fs";
 import { createServer } from "node:net";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { addon } from "../addon.js";
+import { isMainThread } from "node:worker_threads";
+import { addon } from "../addon.cjs";
 import { STATUS, errorOf } from "../errors.js";
 import { initKeys, readPeers } from "../nodes.js";
 
@@ -38,6 +41,7 @@ const REPLICA = 0;
 const READY = 1; // it serves, and replica.json is its own
 const OPEN = 2; // shared by all who have the directory open
 const SET_UP = 4; // for a moment, while claim.json or peers.json is written
+const MAIN_THREADS = 5; // shared by those that are eligible
 const PARENTS = 16; // plus a pid: shared by its eligible workers
 const CODES = 2 ** 32; // plus the beginning of a hash: shared by the processes with that code
 
@@ -51,6 +55,7 @@ export class Election {
     #fd;
     #parent = PARENTS + process.ppid;
     #workerSeenAt = -Infinity;
+    #announced; // the revision of the schema in replica.json, while we hold READY
 
     constructor(directory, code) {
         this.#directory = directory;
@@ -84,15 +89,21 @@ export class Election {
         });
     }
 
-    isEligible() {
-        this.whyNot = this.#obstacle();
+    /* `isSuperseded`: this thread has opened the service again, with another definition. */
+    isEligible(isSuperseded) {
+        this.whyNot = this.#blockedReason(isSuperseded);
+        if (isMainThread) addon.setLock(this.#fd, MAIN_THREADS, this.whyNot ? "none" : "shared");
         if (cluster.isWorker)
             addon.setLock(this.#fd, this.#parent, this.whyNot ? "none" : "shared");
         return !this.whyNot;
     }
 
-    #obstacle() {
+    #blockedReason(isSuperseded) {
         if (addon.isLocked(this.#fd, PARENTS + process.pid)) this.#workerSeenAt = performance.now();
+        if (isSuperseded)
+            return "it has opened the service again with another definition, whose handle runs it";
+        if (!isMainThread && addon.isLocked(this.#fd, MAIN_THREADS))
+            return "this worker thread leaves it to a main thread";
         if (!this.#isLatest())
             return "a process with newer code has opened the service; reload this one";
         if (performance.now() - this.#workerSeenAt < RESPAWN_MS)
@@ -118,13 +129,20 @@ export class Election {
 
     /* The replica in this process is ready. */
     announce(schema) {
+        if (schema.revision === this.#announced) return;
+        this.#announced = schema.revision;
         const { hash, loadedNs } = this.#code;
         this.#write("replica.json", { hash, loaded_ns: loadedNs, schema });
         addon.setLock(this.#fd, READY, "exclusive");
     }
 
-    resign() {
+    /* The replica is about to stop. */
+    withdraw() {
         addon.setLock(this.#fd, READY, "none");
+        this.#announced = undefined;
+    }
+
+    resign() {
         addon.setLock(this.#fd, REPLICA, "none");
     }
 
@@ -133,10 +151,9 @@ export class Election {
         return runsAnyCode || this.#read("replica.json")?.hash === this.#code.hash;
     }
 
-    /* The one in effect when the replica was last ready, unless its log has been removed. */
+    /* The stored schema when the replica was last ready, unless its log has been removed. */
     lastSchema() {
-        const log = this.#path("log");
-        const hasLog = fs.existsSync(log) && fs.readdirSync(log).length > 0;
+        const hasLog = logsIn(this.#directory).length > 0;
         return hasLog ? this.#read("replica.json")?.schema : undefined;
     }
 
@@ -179,7 +196,7 @@ export class Election {
         try {
             return JSON.parse(fs.readFileSync(this.#path(name), "utf8"));
         } catch (error) {
-            if (error.code === "ENOENT" || error instanceof SyntaxError) return undefined;
+            if (error.code === "ENOENT" || error.name === "SyntaxError") return undefined;
             throw error;
         }
     }
@@ -190,6 +207,32 @@ export class Election {
         complete?.(draft);
         fs.renameSync(draft, this.#path(name));
     }
+}
+
+function logsIn(directory) {
+    const log = join(directory, "log");
+    const entries = fs.existsSync(log) ? fs.readdirSync(log) : [];
+    return entries.filter((name) => name.startsWith("raft-")).map((name) => name.slice(5));
+}
+
+/* Throws if the directory has the data of another service, or of an earlier zmqnet. The library
+ * would start a second, empty log beside that data. */
+export function checkDirectory(directory, service) {
+    if (fs.existsSync(join(directory, "log/raft")))
+        throw errorOf(
+            STATUS.ECONFIG,
+            `${directory} has a service of zmqnet 0.3.0, whose data this release cannot read. ` +
+                "Nothing was changed. Read the data with the old release, and load it through " +
+                "commands into a service with a new data directory",
+        );
+    const names = logsIn(directory);
+    if (names.length > 0 && !names.includes(service))
+        throw errorOf(
+            STATUS.ECONFIG,
+            `${directory} has the data of the service ${names[0]}, and not of ${service}. If you ` +
+                `have renamed the service, open it with \`program: "${names[0]}"\`. Otherwise ` +
+                "give it a `dataDir` of its own",
+        );
 }
 
 function isFree(port) {

@@ -9,10 +9,10 @@ import { statSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { MeshError, STATUS, errorOf, printError } from "../errors.js";
 import { Client, readPeers } from "../nodes.js";
-import { Election } from "./election.js";
-import { SCHEMA_QUERY } from "./machine.js";
-import { checkFit } from "./schema.js";
-import { ASK_MS, Tenure, hasOneMember } from "./tenure.js";
+import { merge } from "./deploy.js";
+import { Election, checkDirectory } from "./election.js";
+import { SCHEMA_QUERY } from "./executor.js";
+import { ASK_MS, RunningReplica } from "./replica.js";
 
 const POLL_MS = 100;
 const OPENING_POLL_MS = 10;
@@ -23,12 +23,15 @@ const REPORT_MS = 5000;
 
 const pause = (ms, options) => sleep(ms, undefined, options).catch(() => {});
 
+/* Those of this thread that take part in an election, in the order in which they have entered. */
+const candidates = new Set();
+
 export class Host {
     client;
     #definition;
     #settings;
     #election; // undefined: only a client
-    #tenure; // undefined: the replica does not run here
+    #replica; // undefined: the replica does not run here
     #isReady = false; // it has been, and then stays so
     #waitsFor = "its replica is starting";
     #peersStamp;
@@ -43,7 +46,7 @@ export class Host {
     }
 
     get isReplica() {
-        return this.#tenure !== undefined;
+        return this.#replica !== undefined;
     }
 
     get isClosed() {
@@ -73,28 +76,33 @@ export class Host {
     }
 
     async #enter() {
-        const { peers, name, keyFile, directory, isSolo, isCandidate } = this.#settings;
+        const { peers, name, keyFile, directory, program, isSolo, isCandidate } = this.#settings;
         if (!isSolo) checkListed(peers, name); // before anything is created
-        if (isSolo || isCandidate) this.#election = new Election(directory, this.#definition.code);
+        if (isSolo || isCandidate) {
+            checkDirectory(directory, program);
+            this.#election = new Election(directory, this.#definition.code);
+        }
         if (isSolo) await this.#election.makePeers({ needsPort: false });
         this.#peersStamp = stampOf(peers);
-        this.client = new Client(peers, { key: keyFile });
+        this.client = new Client(peers, { key: keyFile, log: program });
         if (!isCandidate) {
             this.#election?.leave();
             this.#election = undefined;
             return;
         }
-        // Before the claim, which would stop a replica that runs.
+        // Refuse a definition before it takes the replica away from a running release. The replica
+        // checks again, because this copy of the schema may be out of date.
         const last = this.#election.lastSchema();
-        if (last) checkFit(this.#definition, last, hasOneMember(this.client.peers()));
-        await this.#election.enter(`the replica ${name} of ${this.#definition.name}`);
+        if (last) merge(this.#definition, last);
+        await this.#election.enter(`the replica ${name} of ${program}`);
+        candidates.add(this);
     }
 
     async #becomeReady() {
         const deadline = performance.now() + (this.#settings.readyTimeout ?? Infinity);
         let reportAt = performance.now() + FIRST_REPORT_MS;
         for (;;) {
-            await this.#turn();
+            const hasProgressed = await this.#turn();
             if (this.#isReady) return;
             const text = `${this.#definition.name} is not ready: ${this.#waitsFor}`;
             if (performance.now() > deadline) throw errorOf(STATUS.ENOLEADER, text);
@@ -102,7 +110,7 @@ export class Host {
                 printError(text);
                 reportAt = performance.now() + REPORT_MS;
             }
-            await pause(OPENING_POLL_MS);
+            if (!hasProgressed) await pause(OPENING_POLL_MS);
         }
     }
 
@@ -112,8 +120,7 @@ export class Host {
         const ref = this.#election !== undefined;
         while (!signal.aborted) {
             try {
-                await this.#turn();
-                await pause(POLL_MS, { signal, ref });
+                if (!(await this.#turn())) await pause(POLL_MS, { signal, ref });
             } catch (error) {
                 const shown = error instanceof MeshError ? error.message : error;
                 printError(`${this.#definition.name}:`, shown);
@@ -125,10 +132,12 @@ export class Host {
         await this.#leave();
     }
 
+    /* Returns whether there is more to do at once. */
     async #turn() {
         this.#followPeers();
-        if (this.#election) await this.#takePart();
-        else if (!this.#isReady) await this.#askService();
+        if (this.#election) return this.#takePart();
+        if (!this.#isReady) await this.#askService();
+        return false;
     }
 
     /* `zmqnet reload` reaches only replicas. */
@@ -153,19 +162,31 @@ export class Host {
         }
     }
 
+    /* The handles of this thread that compete for the same replica with another definition. A hot
+     * reloader defines the service again, and never closes the old handle. */
+    #siblings() {
+        const isRival = (other) =>
+            other.#settings.directory === this.#settings.directory &&
+            other.#definition !== this.#definition;
+        const all = [...candidates];
+        return { all: all.filter(isRival), newer: all.slice(all.indexOf(this)).filter(isRival) };
+    }
+
     async #takePart() {
         const election = this.#election;
-        const isEligible = election.isEligible();
-        if (this.#tenure && !isEligible) await this.#resign();
-        else if (!this.#tenure && isEligible && election.win()) await this.#startReplica();
+        const siblings = this.#siblings();
+        const isEligible = election.isEligible(siblings.newer.length > 0);
+        if (this.#replica && !isEligible) await this.#resign();
+        else if (!this.#replica && isEligible && election.win()) await this.#startReplica();
 
-        if (this.#tenure) {
-            await this.#tend(this.#tenure);
-        } else if (!this.#isReady) {
+        if (this.#replica) return this.#tend(this.#replica);
+        if (!this.#isReady) {
             const why = election.whyNot || "another worker runs it, whose log says more";
             this.#waitsFor = `it waits for its replica, since ${why}`;
-            this.#isReady = election.isOtherReady(!isEligible);
+            const isAboutToWin = isEligible && siblings.all.some((other) => other.isReplica);
+            this.#isReady = !isAboutToWin && election.isOtherReady(!isEligible);
         }
+        return false;
     }
 
     async #startReplica() {
@@ -173,34 +194,36 @@ export class Host {
             await this.#election.makePeers({ needsPort: true });
             this.#followPeers();
         }
-        this.#tenure = new Tenure(this.#definition, this.#settings);
+        this.#replica = new RunningReplica(this.#definition, this.#settings);
     }
 
-    async #tend(tenure) {
-        const before = tenure.settled;
-        await tenure.tend();
-        this.#waitsFor = tenure.waitsFor;
-        if (!tenure.settled) return;
-        if (tenure.settled !== before) this.#election.announce(tenure.settled);
+    async #tend(replica) {
+        const hasProgressed = await replica.tend();
+        this.#waitsFor = replica.waitsFor;
+        if (!replica.isReady) return hasProgressed;
+        this.#election.announce(replica.schema);
         this.#isReady = true;
 
-        const { leadership } = tenure;
+        const { leadership } = replica;
         for (const run of this.#tasks.filter(
             (run) => leadership && run.leadership !== leadership,
         )) {
             run.leadership = leadership;
             run.done = run.done.then(() => lead(run.task, leadership));
         }
+        return hasProgressed;
     }
 
     async #resign() {
-        const tenure = this.#tenure;
-        this.#tenure = undefined;
-        await tenure?.stop().catch((error) => printError(error.message));
+        const replica = this.#replica;
+        this.#replica = undefined;
+        this.#election?.withdraw();
+        await replica?.stop().catch((error) => printError(error.message));
         this.#election?.resign();
     }
 
     async #leave() {
+        candidates.delete(this);
         this.#election?.leave();
         await this.client?.close();
     }

@@ -18,16 +18,29 @@ export type Json<T> = unknown extends T
 
 /** The state as a query sees it: read-only at any depth. */
 export type ReadonlyState<T> =
-    T extends Map<infer Key, infer Value>
-        ? ReadonlyMap<Key, ReadonlyState<Value>>
-        : T extends Set<infer Item>
-          ? ReadonlySet<Item>
-          : T extends Date | Uint8Array
-            ? T
-            : { readonly [Key in keyof T]: ReadonlyState<T[Key]> };
+    T extends Table<infer K, infer Row>
+        ? ReadonlyTable<K, ReadonlyState<Row>>
+        : T extends Index<infer K, infer Row, infer Parts>
+          ? Index<K, ReadonlyState<Row>, Parts>
+          : T extends Map<infer K, infer Value>
+            ? ReadonlyMap<K, ReadonlyState<Value>>
+            : T extends Set<infer Item>
+              ? ReadonlySet<Item>
+              : T extends Date | Uint8Array
+                ? T
+                : { readonly [Name in keyof T]: ReadonlyState<T[Name]> };
+
+/** A schema of any library that implements [Standard Schema](https://standardschema.dev), such as
+ * zod, valibot or arktype. It must not be async. */
+export interface Schema<Input = unknown, Output = Input> {
+    readonly "~standard": {
+        readonly validate: (value: unknown) => unknown;
+        readonly types?: { readonly input: Input; readonly output: Output } | undefined;
+    };
+}
 
 /** Commands or queries by name. Each takes one object of named arguments, or nothing. */
-export type Methods = Record<string, (args: any) => any>;
+export type Methods = Record<string, (...args: any) => any>;
 
 /** For each command or query that {@link service} does not accept, the compiler's message. */
 export type Mistakes<M extends Methods> = {
@@ -41,34 +54,57 @@ export type Mistakes<M extends Methods> = {
           : `${Name} has to take one object of JSON, return JSON, and not be async`;
 }[keyof M & string];
 
+/** The methods that have a schema get its output. */
+export type Checked<Args> = {
+    [Name in keyof Args]?: (args: Args[Name] extends Schema<any, infer Out> ? Out : never) => any;
+};
+
+/** The methods as their callers see them. Those that have a schema take its input. */
+export type Called<M, Args> = {
+    [Name in keyof M]: M[Name] extends (...args: infer Given) => infer Result
+        ? (
+              ...args: Name extends keyof Args
+                  ? [args: Args[Name] extends Schema<infer In, any> ? In : never]
+                  : Given
+          ) => Result
+        : never;
+};
+
 /** The argument of {@link service}. In all of its functions but `state`, `this` is the state. */
-export interface ServiceOptions<State, Commands extends Methods, Queries extends Methods> {
-    /** The name of the program, such as "Shop": at most 64 characters of `A-Za-z0-9._-`. */
+export interface ServiceOptions<State, Commands, Queries, Args> {
+    /** The name of the service and of its log, such as "Shop": 1 to 64 of `A-Za-z0-9._-`. */
     name: string;
-    /** 1 by default. Raise it when you add a field, a command or a query, or change a default. The
-     * new version takes effect once all members run it. A sole member needs none. */
-    version?: number;
     /**
-     * The fields, with their defaults. They may hold what JSON can, and Map, Set, Date, Buffer,
-     * bigint, undefined, NaN and Infinity. The keys of a Map and the items of a Set are primitives.
-     * No instances of other classes, no functions, and no object in two places: a snapshot could
-     * not restore those, and fails with their path.
+     * The fields with their defaults, the tables, and the indexes. An ordinary field is stored as
+     * one record, so put anything that grows into a {@link table}.
+     *
+     * A record may hold what JSON can, and Map, Set, Date, Buffer, bigint, undefined, NaN and
+     * Infinity. The keys of a Map and the items of a Set must be primitives. A command that stores
+     * anything else fails. An object that is stored in two places becomes two objects.
      */
     state: () => State;
     /**
-     * They change the state, at every replica and again in each replay. So they are deterministic
-     * and change nothing else; {@link context} has the time and random numbers. A command may throw
-     * `Refused`. Any other exception reaches the caller as {@link Failed}, except `Stop`, which
-     * stops this replica. **Nothing is rolled back**: check first, and change afterwards.
+     * The leader runs the commands one at a time, each as a transaction. If a command throws,
+     * nothing changes. The caller gets a `Refused` as it was thrown, and anything else as
+     * {@link Failed}.
      *
-     * Types do not exist at run time, so check arguments that come from outside your program.
+     * A command may use clocks and random numbers. It may run again after a failover, but it
+     * commits at most once. So it must not have other effects, such as sending an e-mail.
      */
-    commands?: Commands & ThisType<State>;
-    /** They read the state, linearizably, and change nothing. They may throw `Refused`. */
-    queries?: Queries & ThisType<ReadonlyState<State>>;
-    /** By version. Each runs once, as a command does, when its version takes effect: after new
-     * fields have got their defaults. None runs for a new log. */
+    commands?: Commands & NoInfer<Checked<Args>> & ThisType<State>;
+    /** They only read the state, and see every command that was acknowledged before the call. */
+    queries?: Queries & NoInfer<Checked<Args>> & ThisType<ReadonlyState<State>>;
+    /** A schema for the arguments of a command or a query, by its name. The replica refuses a call
+     * that does not fit with the code 400. Without a schema, nothing checks the arguments. */
+    args?: Args & Record<string, Schema<any, any>>;
+    /**
+     * `2() { ... }` takes the data from version 1 to version 2, and so on. A migration is one
+     * transaction. It runs once, when every member has a release that contains it. After it has
+     * committed, releases without it are refused. A new service does not run any.
+     */
     migrations?: Record<number, (this: State) => undefined>;
+    /** Renames fields and tables without touching their data: `{ newName: "oldName" }`. */
+    storedAs?: { [Name in keyof NoInfer<State>]?: string };
 }
 
 declare const methods: unique symbol;
@@ -76,6 +112,7 @@ declare const methods: unique symbol;
 /** What {@link service} returns, and {@link open} takes. */
 export interface Definition<Commands extends Methods, Queries extends Methods> {
     readonly name: string;
+    /** Of its data: 1, or the number of its last migration. */
     readonly version: number;
     /** @hidden Only for the compiler. */
     readonly [methods]?: [Commands, Queries];
@@ -98,48 +135,195 @@ export interface Definition<Commands extends Methods, Queries extends Methods> {
  * await using counter = await open(Counter);
  * console.log(await counter.add({ n: 2 }));
  * ```
- * @throws {TypeError} a function is async, a name is reserved or used twice, or a snapshot could
- * not restore the initial state
+ * @throws {TypeError} a function is async, a name is reserved or used twice, or the initial state
+ * is not constant or cannot be stored
  */
 export function service<
     State extends object,
     Commands extends Methods = {},
     Queries extends Methods = {},
+    Args extends object = {},
 >(
-    options: ServiceOptions<State, Commands, Queries> & {
-        name: [Mistakes<Commands> | Mistakes<Queries>] extends [never]
+    options: ServiceOptions<State, Commands, Queries, Args> & {
+        name: [Mistakes<Called<Commands, Args>> | Mistakes<Called<Queries, Args>>] extends [never]
             ? string
-            : { mistake: Mistakes<Commands> | Mistakes<Queries> };
+            : { mistake: Mistakes<Called<Commands, Args>> | Mistakes<Called<Queries, Args>> };
     },
-): Definition<Commands, Queries>;
+): Definition<Called<Commands, Args>, Called<Queries, Args>>;
 
-/** Of the entry that is being applied. The same at every replica, and in every replay. */
+/** What a command can know besides its arguments. A query can read only `version`. */
 export interface Context {
-    /** When the entry was appended, by the clocks of a majority. It never decreases in a log. */
+    /** The log's time. Unlike the clock of the leader, it never goes back in a failover, and a test
+     * can set it. */
     readonly time: Date;
     /** The same in microseconds since 1970. */
     readonly timeUs: number;
-    /** Of the schema in effect. During a rolling deploy it is still the previous one. */
+    /** The version of the data: 1, or the number of the last migration that has committed. */
     readonly version: number;
     readonly term: number;
     readonly index: number;
-    /** A fencing token: it grows from entry to entry, compared term first. */
+    /** A fencing token: it grows from command to command, compared term first. */
     readonly token: readonly [term: number, index: number];
-    /** As `Math.random()`. Not for secrets: whoever can read the log can compute it. */
+    /** The same as `Math.random()`. */
     random(): number;
-    /** A UUID of version 4, from the same source. */
+    /** The same as `crypto.randomUUID()`. */
     uuid(): string;
 }
 
 /**
- * In a command or a migration: what takes the place of clocks and random numbers.
- * @throws {Error} anywhere else, also in a query
+ * The context of the running command, query or migration.
+ * @throws {Error} anywhere else
  */
 export function context(): Context;
 
-/** A command or query has thrown an unexpected exception, whose stack is in the replica's own log.
- * What the command had changed stays changed. */
+/** A command or a query has failed, and nothing was changed. It has thrown an unexpected exception,
+ * has stored or returned a value that is not allowed, or has exceeded a size limit. The message
+ * says which, and the replica logs the stack. */
 export class Failed extends MeshError {}
+
+/* ---- tables ---- */
+
+/** One part of a key. Numbers and bigints sort together. Strings sort by their code points. */
+export type KeyPart = string | number | bigint | boolean | Date | Buffer | null;
+
+/** The key of a row: one part, or an array of parts. */
+export type Key = KeyPart | readonly KeyPart[];
+
+/** Bounds for one part of a key. With any bound, rows that have null there are left out. */
+export interface Bounds<T> {
+    gt?: NonNullable<T>;
+    gte?: NonNullable<T>;
+    lt?: NonNullable<T>;
+    lte?: NonNullable<T>;
+    /** Start with the last row. */
+    reverse?: boolean;
+}
+
+/** The values of the first parts of a key, and then {@link Bounds} for the next part, if any. Give
+ * a descending part as its plain value. */
+export type Search<Parts> = Parts extends readonly [infer First, ...infer Rest]
+    ? [] | [Bounds<First>] | [Exclude<First, undefined>, ...Search<Rest>]
+    : [] | [{ reverse?: boolean }];
+
+/** Rows, keys or entries in sorted order. It reads them only as you iterate. */
+export interface View<T> extends Iterable<T> {
+    /** Their number. It reads none of them. */
+    readonly size: number;
+    first(): T | undefined;
+    /** Up to `limit` of them, and the cursor for the next page, which is null after the last page.
+     * A cursor is a URL-safe string. It stays valid while rows are added or deleted. */
+    page(limit: number, cursor?: string | null): { items: T[]; cursor: string | null };
+}
+
+/** The rows that `range()` has selected. */
+export interface Range<K, Row> extends View<Row> {
+    /** The keys that these rows have in their table. */
+    keys(): View<K>;
+    entries(): View<[K, Row]>;
+}
+
+/** What a table and an index have in common. */
+export interface Sorted<K, Row, Parts> {
+    /** `jobs.range({ gte: 100 })`, or `byUrgency.range("ready", { gt: 5 })` */
+    range(...search: Search<Parts>): Range<K, Row>;
+    /** The first row of that range. */
+    first(...search: Search<Parts>): Row | undefined;
+    /** The number of rows in that range. It reads none of them. */
+    count(...search: Search<Parts>): number;
+}
+
+/** A {@link Table} in a query. */
+export interface ReadonlyTable<K, Row>
+    extends Sorted<K, Row, [K] extends [readonly unknown[]] ? K : [K]>,
+        Iterable<[K, Row]> {
+    readonly size: number;
+    get(key: K): Row | undefined;
+    has(key: K): boolean;
+    keys(): View<K>;
+    values(): View<Row>;
+    entries(): View<[K, Row]>;
+}
+
+/** Like a Map, but sorted by key, and with each row in a record of its own. So the cost of a call
+ * depends only on the rows that it uses. A command may change a row in place. */
+export interface Table<K, Row> extends ReadonlyTable<K, Row> {
+    set(key: K, row: Row): this;
+    delete(key: K): boolean;
+    clear(): void;
+}
+
+declare const parts: unique symbol;
+
+/** The rows of a table, sorted by some of their fields. Rows that are equal in those fields are
+ * sorted by their keys. */
+export interface Index<K, Row, Parts> extends Sorted<K, Row, Parts> {
+    /** @hidden Only for the compiler. */
+    readonly [parts]: Parts;
+}
+
+/** The options of {@link table}. */
+export interface TableOptions<Row> {
+    /** Checks each row that a command writes. It never changes a row, and never runs on a read. */
+    schema?: Schema<any, Row>;
+    /** The fields that you have added since the first release, each with the value that older rows
+     * get. Use `undefined` for an optional field. A release that does not know such a field
+     * preserves it. */
+    defaults?: Partial<NoInfer<Row>>;
+    /** Renames fields of the rows without touching their data: `{ newName: "oldName" }`. */
+    storedAs?: { [Name in keyof NoInfer<Row>]?: string };
+}
+
+/** Declares a table in `state`: `jobs: table<number, Job>()`. */
+export function table<K extends Key, Row>(options?: TableOptions<Row>): Table<K, Row>;
+
+/** The fields of `T` that have a sort order. A nested field is written as "owner.name". */
+export type Path<T, Depth extends unknown[] = []> = Depth["length"] extends 3
+    ? never
+    : {
+          [Name in keyof T & string]-?: NonNullable<T[Name]> extends KeyPart
+              ? Name
+              : NonNullable<T[Name]> extends Iterable<unknown>
+                ? never
+                : `${Name}.${Path<NonNullable<T[Name]>, [...Depth, unknown]>}`;
+      }[keyof T & string];
+
+/** The type of the field with that {@link Path}. */
+export type ValueAt<T, P> = P extends `-${infer Name}`
+    ? ValueAt<T, Name>
+    : P extends `${infer Name extends keyof T & string}.${infer Rest}`
+      ? ValueAt<NonNullable<T[Name]>, Rest> | null
+      : T[P & keyof T] | (undefined extends T[P & keyof T] ? null : never);
+
+/**
+ * Declares an index in `state`, beside its table.
+ *
+ * @example
+ * ```ts
+ * state() {
+ *     const jobs = table<number, Job>();
+ *     return { jobs, byUrgency: index(jobs, ["state", "-priority"]) };
+ * }
+ * ```
+ * @param fields a "-" reverses the order of a field. A missing field counts as null.
+ * @param options with `unique`, a command that leaves two rows with equal values is refused with
+ * the code 409. Rows that have null in one of the fields do not count.
+ */
+export function index<K, Row, const Fields extends readonly (Path<Row> | `-${Path<Row>}`)[]>(
+    table: Table<K, Row>,
+    fields: Fields,
+    options?: { unique?: boolean },
+): Index<K, Row, { [I in keyof Fields]: ValueAt<Row, Fields[I]> }>;
+
+/**
+ * Reads a field or a table that is stored, but that `state` no longer has. It is meant for
+ * migrations: `removed<Order[]>(this, "orders")`. A table is a {@link ReadonlyTable}. Changes to
+ * the result are not stored.
+ * @throws {TypeError} there is no such removed field
+ */
+export function removed<T = unknown>(state: object, storedName: string): T;
+
+/** In a migration, this deletes the data of a field or a table that `state` no longer has. */
+export function deleteRemoved(state: object, storedName: string): void;
 
 /* ---- running and calling it ---- */
 
@@ -171,8 +355,11 @@ export interface OpenOptions {
     replace?: boolean;
     /** A file from `zmqnet backup`, with which a new log begins: `$ZMQNET_RESTORE`. */
     restore?: string;
-    /** By default the service's `version`. A lower one keeps a rollback possible. */
-    announcedVersion?: number;
+    /** The name under which the data is stored; by default the service's `name`. When you change
+     * that name, give the old one here. */
+    program?: string;
+    /** The size limit of the state, in bytes; by default a fifth of the memory. */
+    recordsBytesMax?: number;
     /** Milliseconds that the snapshot of a clean stop may take; by default 10000. */
     stopSnapshotTimeout?: number;
 }
@@ -180,8 +367,9 @@ export interface OpenOptions {
 /** The options of {@link Caller.using}. */
 export interface UsingOptions {
     /** An idempotency key of 1 to 255 characters, such as the id of a request. For 24 hours, or
-     * 100 000 keys, the same command with the same arguments gets the first result again, and does
-     * not run. Another one gets `Refused` with 422. Queries ignore the key. */
+     * 100 000 keys, the same command with the same arguments gets the first result or refusal
+     * again, and does not run. Another call gets `Refused` with 422. A failure is not stored, so a
+     * retry runs the command again. Queries ignore the key. */
     key?: string;
     /** Whole milliseconds for each call, with its retries; for a watch, for its first answer. */
     timeout?: number;
@@ -196,11 +384,11 @@ export type Returned<T> = T extends void ? null : T;
  * Commands and queries as async functions. A call retries until its timeout, and takes effect once
  * at most. It rejects with:
  *
- * - `Refused`: by the command; or 400 (malformed), 422 (see `key`), 501 (not yet in effect)
- * - {@link Failed}: the command has thrown something else
+ * - `Refused`: by the command, or with the code 400 (the arguments do not fit), 409 (a unique
+ *   index), 422 (see `key`) or 501 (the leader's release still lacked the command at the timeout)
+ * - {@link Failed}: the command has failed, and nothing was changed
  * - `Unknown`: the time is up, and the command may take effect. Call again with the same `key`
  * - `NoLeader`, `NeverSent`, `Full`: the time is up, and the command has had no effect
- * - `ReplyLost`: the command has run, but its result has more than 1 MiB
  * - `TypeError`: the arguments are no JSON
  */
 export type Calls<M extends Methods> = {
@@ -272,11 +460,12 @@ export type Service<D> =
  *
  * Of the workers with one `dataDir`, one is the replica, and another takes over when it exits. The
  * one whose code was loaded last is preferred, and a `node:cluster` primary yields to its workers.
- * A worker thread is only ever a client. A worker keeps its process running until `close()`. If the
- * replica fails later, that is logged, and the workers start it again.
+ * A worker thread yields to any main thread. A worker keeps its process running until `close()`,
+ * and may be killed at any time. If the replica fails later, that is logged, and the workers start
+ * it again.
  *
  * @throws {MeshError} the peers file is missing; the port is taken; the data directory is another
- * replica's; the schema has changed without a new version; a replay differs; `readyTimeout`
+ * replica's or another service's; this release would misread the stored data; `readyTimeout`
  */
 export function open<Commands extends Methods, Queries extends Methods>(
     definition: Definition<Commands, Queries>,

@@ -3,21 +3,29 @@
  * A replicated service as one object, on top of Client and Replica. index.d.ts documents all that
  * is public, and docs/reference/service-protocol.md the formats. A module uses only later ones:
  *
- *     calls       commands, queries and watches, with their retries
- *     host        runs the replica while this worker is elected; the leader's tasks
- *     election    which worker that is: the locks and files in the service's directory
- *     tenure      that replica, and how its schema takes effect
- *     machine     the state behind the log: entries, queries, and the start of a version
- *     definition  service()
- *     context     context()
- *     keys        idempotency keys
- *     snapshot    snapshots, which are read back before they count
- *     schema      one schema against another
- *     values      what JSON and snapshots can carry
+ *     testing       sandbox(), which runs a service in a unit test
+ *     calls         commands, queries and watches, with their retries
+ *     host          runs the replica while this worker is elected; the leader's tasks
+ *     election      which worker that is: the locks and files in the service's directory
+ *     replica       the running replica: its transactional log, and the steps of its deploy
+ *
+ *     executor      runs each call as a transaction, and turns exceptions into outcomes
+ *     idempotency   idempotency keys
+ *     deploy        how a release takes effect: new fields, indexes and migrations
+ *     state         `this` of a call, its commit, and removed fields
+ *     definition    service()
+ *     declarations  table() and index()
+ *     tables        tables, indexes and ranges, as a call sees them
+ *     rows          the rows that a call has used, and their changes
+ *
+ *     catalog       the stored schema, and the entries of stored indexes
+ *     layout        the keys of the records
+ *     values        values to JSON and back
+ *     store         the record store, in a log or in memory
+ *     context       context()
  */
 import { existsSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
-import { isMainThread } from "node:worker_threads";
 import { SERVICE_RULES, checkOptions } from "../arguments.js";
 import { makeCaller } from "./calls.js";
 import { Definition } from "./definition.js";
@@ -25,7 +33,9 @@ import { SOLO } from "./election.js";
 import { Host } from "./host.js";
 
 export { context } from "./context.js";
+export { index, table } from "./declarations.js";
 export { service } from "./definition.js";
+export { deleteRemoved, removed } from "./state.js";
 
 const OPTIONS = [
     "peers",
@@ -40,7 +50,8 @@ const OPTIONS = [
     "httpToken",
     "replace",
     "restore",
-    "announcedVersion",
+    "program",
+    "recordsBytesMax",
     "stopSnapshotTimeout",
 ];
 const TIMEOUT_MS = 10000;
@@ -66,15 +77,20 @@ function placeOf(options, directory) {
 }
 
 function settingsOf(definition, options) {
+    const program = options.program ?? definition.name;
+    if (!/^[\w.-]{1,64}$/.test(program))
+        throw new TypeError(
+            `the name of a service must be 1 to 64 of A-Za-z0-9._-, not "${program}"`,
+        );
     const directory = resolve(
-        options.dataDir ?? variable("ZMQNET_DATA") ?? `${definition.name.toLowerCase()}.data`,
+        options.dataDir ?? variable("ZMQNET_DATA") ?? `${program.toLowerCase()}.data`,
     );
     const place = placeOf(options, directory);
     return {
         ...place,
         directory,
-        // A thread may be ended at any moment, and pools start many.
-        isCandidate: place.name !== undefined && options.replica !== false && isMainThread,
+        program,
+        isCandidate: place.name !== undefined && options.replica !== false,
         readyTimeout: options.readyTimeout,
         ofReplica: {
             listen: options.listen ?? variable("ZMQNET_LISTEN"),
@@ -82,7 +98,7 @@ function settingsOf(definition, options) {
             httpToken: absolute(options.httpToken ?? variable("ZMQNET_HTTP_TOKEN")),
             replace: options.replace ?? !/^(0|false)$/i.test(variable("ZMQNET_REPLACE") ?? "0"),
             restore: absolute(options.restore ?? variable("ZMQNET_RESTORE")),
-            announcedVersion: options.announcedVersion,
+            recordsBytesMax: options.recordsBytesMax,
             stopSnapshotTimeout: options.stopSnapshotTimeout,
         },
     };

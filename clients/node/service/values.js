@@ -1,235 +1,186 @@
 // SPDX-License-Identifier: MIT
 /*
- * Arguments and results are plain JSON. The state may hold more, so in snapshots and defaults an
- * object with the one key "$map", "$set" and so on is a tag, and a real key gets a second "$".
+ * Values to JSON and back. Arguments and results are plain JSON. A record may hold more, so there
+ * an object whose only key is "$map", "$set" and so on is a tag. A real object that looks like a
+ * tag gets another "$".
  *
- * JSON.stringify() alone would change or drop in silence what is refused here.
+ * JSON.stringify() alone would silently change or drop what is refused here. Classes are recognised
+ * by their shape, because a test runner such as Jest makes its objects in another realm.
  */
-import { isDeepStrictEqual } from "node:util";
+import { types } from "node:util";
 
-/* Far below the limit of any stack, which differs between replicas. A command may nest its
- * arguments further, so the state may be deeper. */
-const ARGUMENTS = { depthMax: 64, mayHaveProto: false }; // as deep as in Python
-const RESULT = { depthMax: 200, mayHaveProto: true };
-const STATE_DEPTH_MAX = 400;
+const DEPTH_MAX = 190; // the parser of the package for Python accepts 200 levels
 const PATH_CHARACTERS_MAX = 200;
+const TAG = /^\$+(map|set|date|bytes|bigint|number|undefined)$/;
+const TOKENS = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
 
-export const isPlainObject = (value) =>
-    typeof value === "object" &&
-    value !== null &&
-    Object.getPrototypeOf(value) === Object.prototype;
+/* A value cannot be stored or sent. The message is a sentence whose subject is `path`. */
+export class Mismatch extends TypeError {
+    #path = "";
+    #problem;
 
-/* `path` is the name of the whole, and the keys below it. */
-function misfit([name, ...keys], problem) {
-    const stepOf = (key) => {
-        if (typeof key !== "string") return `[${key}]`;
-        return /^[A-Za-z_]\w*$/.test(key) ? `.${key}` : `[${JSON.stringify(key)}]`;
-    };
-    return new TypeError(
-        `${(name + keys.map(stepOf).join("")).slice(0, PATH_CHARACTERS_MAX)} ${problem}`,
-    );
+    constructor(problem) {
+        super(problem);
+        this.#problem = problem;
+    }
+
+    at(step) {
+        this.#path = step + this.#path;
+        this.message = `${this.#path.slice(0, PATH_CHARACTERS_MAX)} ${this.#problem}`;
+        return this;
+    }
 }
 
-function describe(value) {
-    if (typeof value === "number" || value === undefined) return String(value);
+/* Runs `run`, and puts `step` in front of the path of a Mismatch. */
+export function at(step, run) {
+    try {
+        return run();
+    } catch (error) {
+        throw error instanceof Mismatch ? error.at(step) : error;
+    }
+}
+
+export function stepOf(key) {
+    if (typeof key !== "string") return `[${String(key)}]`;
+    return /^[A-Za-z_]\w*$/.test(key) ? `.${key}` : `[${JSON.stringify(key)}]`;
+}
+
+const isRootPrototype = (prototype) =>
+    prototype === Object.prototype ||
+    (prototype !== null &&
+        Object.getPrototypeOf(prototype) === null &&
+        Object.hasOwn(prototype, "isPrototypeOf"));
+
+export const isPlainObject = (value) =>
+    typeof value === "object" && value !== null && isRootPrototype(Object.getPrototypeOf(value));
+
+/* For an array, a Map, a Set or a Date: whether it is not an instance of a subclass. */
+const isBuiltIn = (value) =>
+    Object.getPrototypeOf(value) !== null &&
+    isRootPrototype(Object.getPrototypeOf(Object.getPrototypeOf(value)));
+
+export function describe(value) {
+    if (typeof value === "number" || value === undefined || value === null) return String(value);
     if (typeof value !== "object") return `a ${typeof value}`;
     const name = Object.getPrototypeOf(value)?.constructor?.name;
     return name ? `an instance of ${name}` : "an object without a class";
 }
 
-/* ---- arguments and results ---- */
+/* ---- writing ---- */
 
-function checkJson(value, path, rules) {
-    if (path.length - 1 > rules.depthMax)
-        throw misfit([path[0]], `has a circle, or more than ${rules.depthMax} levels`);
-    if (value === null || ["string", "boolean"].includes(typeof value) || Number.isFinite(value))
-        return;
+const hasLostProperties = () =>
+    new Mismatch("has a property that would be lost, such as a symbol or a hidden one");
 
-    const isArray = Array.isArray(value);
-    const isObject =
-        typeof value === "object" && (isPlainObject(value) || !Object.getPrototypeOf(value));
-    if (!isArray && !isObject)
-        throw misfit(
-            path,
-            `is ${describe(value)}, which JSON cannot carry: use a string, a finite number, ` +
-                "an array or a plain object",
-        );
-    for (const key of isArray ? value.keys() : Object.keys(value)) {
-        path.push(key);
+function writeAt(key, value, rules, depth) {
+    try {
+        return write(value, rules, depth + 1);
+    } catch (error) {
+        throw error instanceof Mismatch ? error.at(stepOf(key)) : error;
+    }
+}
+
+function writeArray(array, rules, depth) {
+    let text = "";
+    for (let i = 0; i < array.length; i++) {
+        if (!(i in array)) throw new Mismatch("is a hole in an array").at(stepOf(i));
+        text += (i > 0 ? "," : "") + writeAt(i, array[i], rules, depth);
+    }
+    // Reflect.ownKeys() would make a string of each index.
+    if (Object.values(array).length > array.length || Object.getOwnPropertySymbols(array).length)
+        throw hasLostProperties();
+    return `[${text}]`;
+}
+
+function writeObject(object, rules, depth) {
+    const keys = Object.keys(object);
+    if (Reflect.ownKeys(object).length !== keys.length) throw hasLostProperties();
+    const escape = rules.hasTags && keys.length === 1 && TAG.test(keys[0]) ? "$" : "";
+    let text = "";
+    for (const key of keys) {
+        // A command that copied this key would change a prototype.
         if (key === "__proto__" && !rules.mayHaveProto)
-            throw misfit(path, "is not allowed as a key");
-        if (isArray || value[key] !== undefined) checkJson(value[key], path, rules);
-        path.pop();
+            throw new Mismatch("is not allowed as a key").at(stepOf(key));
+        const value = object[key];
+        if (value === undefined && !rules.hasTags) continue; // it still reads as undefined
+        if (text) text += ",";
+        text += `${JSON.stringify(escape + key)}:${writeAt(key, value, rules, depth)}`;
     }
+    return `{${text}}`;
 }
 
-/* A command that copied the key "__proto__" would change a prototype, at every replica. */
-export function checkArguments(args) {
+/* An object as a key counts by its identity, which a record does not keep. */
+function writeMapKey(key, rules, depth) {
+    if (typeof key === "object" && key !== null)
+        throw new Mismatch("has an object as a key. Use a string or a number, such as its id");
+    return write(key, rules, depth);
+}
+
+/* Returns undefined for a value that has no tag either. */
+function writeTagged(value, rules, depth) {
+    if (value === undefined) return '{"$undefined":null}';
+    if (typeof value === "bigint") return `{"$bigint":"${value}"}`;
+    if (typeof value === "number") return `{"$number":"${value}"}`;
+    if (Buffer.isBuffer(value)) return `{"$bytes":"${value.toString("base64")}"}`;
+    const isKnown = types.isMap(value) || types.isSet(value) || types.isDate(value);
+    if (!isKnown || !isBuiltIn(value)) return undefined;
+    if (Reflect.ownKeys(value).length > 0) throw hasLostProperties();
+    if (types.isSet(value))
+        return `{"$set":[${Array.from(value, (item) => writeMapKey(item, rules, depth))}]}`;
+    if (types.isMap(value)) {
+        const writeEntry = ([key, item]) =>
+            `[${writeMapKey(key, rules, depth)},${writeAt(key, item, rules, depth + 2)}]`;
+        return `{"$map":[${Array.from(value, writeEntry)}]}`;
+    }
+    if (Number.isNaN(value.getTime())) throw new Mismatch("is an invalid Date");
+    return `{"$date":"${value.toISOString()}"}`;
+}
+
+function write(value, rules, depth) {
+    if (typeof value === "string") return JSON.stringify(value);
+    if (Number.isFinite(value)) return Object.is(value, -0) ? "-0.0" : String(value);
+    if (value === null || typeof value === "boolean") return String(value);
+    if (depth >= DEPTH_MAX) throw new Mismatch(`has a cycle, or more than ${DEPTH_MAX} levels`);
+    if (Array.isArray(value) && isBuiltIn(value)) return writeArray(value, rules, depth);
+    const isBare = typeof value === "object" && Object.getPrototypeOf(value) === null;
+    if (isPlainObject(value) || (isBare && !rules.hasTags)) return writeObject(value, rules, depth);
+    const text = rules.hasTags ? writeTagged(value, rules, depth) : undefined;
+    if (text === undefined) throw new Mismatch(`is ${describe(value)}, ${rules.remedy}`);
+    return text;
+}
+
+const CALL_REMEDY =
+    "which JSON cannot carry. Use a string, a finite number, an array or a plain object";
+const ARGUMENTS = { hasTags: false, mayHaveProto: false, remedy: CALL_REMEDY };
+const RESULT = { hasTags: false, mayHaveProto: true, remedy: CALL_REMEDY };
+const STORED = {
+    hasTags: true,
+    mayHaveProto: true,
+    remedy: "which cannot be stored. Use a plain object, an array, a Map, Set, Date or Buffer",
+};
+
+export function writeArguments(args) {
     if (typeof args !== "object" || args === null || Array.isArray(args))
-        throw new TypeError("args has to be one object, with the arguments by name");
-    checkJson(args, ["args"], ARGUMENTS);
+        throw new Mismatch("must be an object, as in `{ n: 1 }`").at("args");
+    return at("args", () => write(args, ARGUMENTS, 0));
 }
 
-export function writeResult(result = null) {
-    checkJson(result, ["result"], RESULT);
-    return JSON.stringify(result);
+export const writeResult = (result) => at("the result", () => write(result ?? null, RESULT, 0));
+
+export const writeStored = (value) => write(value, STORED, 0);
+
+/* With sorted keys, so that their order does not matter. */
+export function canonicalJson(json) {
+    if (typeof json !== "object" || json === null) return JSON.stringify(json);
+    if (Array.isArray(json)) return `[${json.map(canonicalJson)}]`;
+    const member = (key) => `${JSON.stringify(key)}:${canonicalJson(json[key])}`;
+    return `{${Object.keys(json).sort().map(member)}}`;
 }
 
-/* Equal for values that differ only in the order of their keys. */
-export function canonicalJson(value) {
-    const byKey = ([a], [b]) => (a < b ? -1 : 1);
-    return JSON.stringify(value, (_, item) =>
-        isPlainObject(item) ? Object.fromEntries(Object.entries(item).sort(byKey)) : item,
-    );
-}
-
-/* ---- the state ---- */
-
-export const WOULD_DIFFER =
-    "would be different after a snapshot: leave no holes in arrays, use no symbols as keys, and " +
-    "put properties only on plain objects";
-
-/*
- * An exact copy, or a TypeError with the path. Holes in arrays and the symbols of plain objects are
- * copied too, and left to the read back. `seen` has the objects of the fields before this one.
- *
- * All calls wait for this pass, so it does nothing that can be done later with the copy.
- */
-export function copyField(name, field, seen) {
-    const path = [name];
-
-    function copyAt(key, value) {
-        path.push(key);
-        const copied = copy(value);
-        path.pop();
-        return copied;
-    }
-
-    /* An object as a key counts by its identity, which no snapshot has. */
-    function copyKey(key) {
-        if (typeof key === "object" && key !== null)
-            throw misfit(path, "has an object as a key: use a string or number, such as its id");
-        return copy(key);
-    }
-
-    function copyPlainObject(object) {
-        const keys = Object.getOwnPropertyNames(object);
-        for (const key of keys) {
-            const property = Object.getOwnPropertyDescriptor(object, key);
-            if (!("value" in property) || !property.enumerable)
-                throw misfit([...path, key], "is a getter, or hidden: use a plain property");
-        }
-        const copied = { ...object };
-        for (const key of keys) copied[key] = copyAt(key, copied[key]);
-        return copied;
-    }
-
-    function copyArray(array) {
-        let itemsN = 0;
-        const copied = array.map((item, i) => {
-            itemsN++;
-            return copyAt(i, item);
-        });
-        // Reflect.ownKeys() would make a string of each index.
-        if (Object.values(array).length > itemsN || Object.getOwnPropertySymbols(array).length > 0)
-            throw misfit(path, WOULD_DIFFER);
-        return copied;
-    }
-
-    function copyBuffer(buffer) {
-        const copied = Buffer.from(buffer);
-        if (!isDeepStrictEqual(buffer, copied)) throw misfit(path, WOULD_DIFFER);
-        return copied;
-    }
-
-    function checkBare(value) {
-        if (Reflect.ownKeys(value).length > 0) throw misfit(path, WOULD_DIFFER);
-    }
-
-    function copyObject(value) {
-        const seenN = seen.size;
-        if (seen.add(value).size === seenN)
-            throw misfit(
-                path,
-                "is an object that the state has in another place too: store a copy, or its id",
-            );
-        if (path.length > STATE_DEPTH_MAX)
-            throw misfit([name], `has more than ${STATE_DEPTH_MAX} levels: use a Map of ids`);
-
-        switch (Object.getPrototypeOf(value)) {
-            case Object.prototype:
-                return copyPlainObject(value);
-            case Array.prototype:
-                return copyArray(value);
-            case Map.prototype: {
-                checkBare(value);
-                const copied = new Map();
-                value.forEach((item, key) => copied.set(copyKey(key), copyAt(key, item)));
-                return copied;
-            }
-            case Set.prototype:
-                checkBare(value);
-                return new Set(Array.from(value, copyKey));
-            case Date.prototype:
-                checkBare(value);
-                if (Number.isNaN(value.getTime()))
-                    throw misfit(path, "is an invalid Date: check it before you store it");
-                return new Date(value);
-            case Buffer.prototype:
-                return copyBuffer(value);
-            default:
-                throw unsupported(value);
-        }
-    }
-
-    function copy(value) {
-        if (typeof value === "function" || typeof value === "symbol") throw unsupported(value);
-        return typeof value === "object" && value !== null ? copyObject(value) : value;
-    }
-
-    function unsupported(value) {
-        return misfit(
-            path,
-            `is ${describe(value)}, which a snapshot cannot restore: use a plain object, ` +
-                "an array, a Map, a Set, a Date or a Buffer",
-        );
-    }
-
-    return copy(field);
-}
-
-const hasDollar = (key) => key.startsWith("$");
-
-/* `rename` is for the keys with a "$". Without any, a spread is several times as fast. */
-function mapObject(object, keys, rename, convert) {
-    if (keys.some(hasDollar))
-        return Object.fromEntries(
-            keys.map((key) => [hasDollar(key) ? rename(key) : key, convert(object[key])]),
-        );
-    const mapped = { ...object };
-    for (const key of keys) mapped[key] = convert(mapped[key]);
-    return mapped;
-}
-
-/* Turns what copyField() accepts into what JSON.stringify() can write. */
-export function encode(value) {
-    if (value === undefined) return { $undefined: null };
-    if (typeof value === "bigint") return { $bigint: String(value) };
-    if (Object.is(value, -0)) return { $number: "-0" };
-    if (typeof value === "number" && !Number.isFinite(value)) return { $number: String(value) };
-    if (typeof value !== "object" || value === null) return value;
-
-    if (Array.isArray(value)) return value.map(encode);
-    if (value instanceof Map) return { $map: Array.from(value, encode) };
-    if (value instanceof Set) return { $set: Array.from(value, encode) };
-    if (value instanceof Date) return { $date: value.toISOString() };
-    if (value instanceof Buffer) return { $bytes: value.toString("base64") };
-    return mapObject(value, Object.keys(value), (key) => `$${key}`, encode);
-}
+/* ---- reading ---- */
 
 const DECODERS = new Map([
-    ["$map", (entries) => new Map(entries.map(([key, item]) => [decode(key), decode(item)]))],
-    ["$set", (items) => new Set(items.map(decode))],
+    ["$map", (entries) => new Map(revive(entries))],
+    ["$set", (items) => new Set(revive(items))],
     ["$date", (text) => new Date(text)],
     ["$bytes", (text) => Buffer.from(text, "base64")],
     ["$number", Number],
@@ -237,12 +188,47 @@ const DECODERS = new Map([
     ["$undefined", () => undefined],
 ]);
 
-/* Shares no object with `encoded`. */
-export function decode(encoded) {
-    if (typeof encoded !== "object" || encoded === null) return encoded;
-    if (Array.isArray(encoded)) return encoded.map(decode);
-    const keys = Object.keys(encoded);
-    const [tag] = keys;
-    if (DECODERS.has(tag)) return DECODERS.get(tag)(encoded[tag]);
-    return mapObject(encoded, keys, (key) => key.slice(1), decode);
+/* Replaces the tags in parsed JSON, in place. */
+function revive(json) {
+    if (typeof json !== "object" || json === null) return json;
+    const keys = Object.keys(json);
+    if (keys.length === 1 && TAG.test(keys[0])) {
+        const decode = DECODERS.get(keys[0]);
+        return decode ? decode(json[keys[0]]) : { [keys[0].slice(1)]: revive(json[keys[0]]) };
+    }
+    for (const key of keys) json[key] = revive(json[key]);
+    return json;
+}
+
+export const readStored = (text) =>
+    text.includes('"$') ? revive(JSON.parse(text)) : JSON.parse(text);
+
+/* Returns an integer in this JSON text that JSON.parse() would round, if there is one. */
+export function findRoundedInteger(text) {
+    if (!/\d{16}/.test(text)) return undefined;
+    const isRounded = (token) =>
+        !Number.isFinite(Number(token)) ||
+        (String(Number(token)) !== token && BigInt(Number(token)) !== BigInt(token));
+    return text.match(TOKENS).find((token) => /^-?\d{16,}$/.test(token) && isRounded(token));
+}
+
+/* ---- Standard Schema (standardschema.dev) ---- */
+
+export const isSchema = (schema) => typeof schema?.["~standard"]?.validate === "function";
+
+/* Returns { value } or { issues }. */
+export function tryValidate(schema, value) {
+    const result = schema["~standard"].validate(value);
+    if (!types.isPromise(result)) return result;
+    result.catch(() => {});
+    throw new TypeError("a schema is async or has thrown, but a transaction cannot wait");
+}
+
+/* Returns what the schema makes of the value. Throws Mismatch. */
+export function validate(schema, value) {
+    const result = tryValidate(schema, value);
+    if (!result.issues) return result.value;
+    const [{ message, path = [] }] = result.issues;
+    const steps = Array.from(path, (part) => stepOf(typeof part === "object" ? part.key : part));
+    throw new Mismatch(`is not valid: ${message}`).at(steps.join(""));
 }

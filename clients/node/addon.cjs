@@ -1,0 +1,33 @@
+// SPDX-License-Identifier: MIT
+/*
+ * Loads zmqnet.node, which contains the C library. addon/addon.h lists its functions.
+ *
+ * This file is CommonJS, because the CommonJS build of the package, which Jest needs, shares it.
+ */
+"use strict";
+
+const { version } = require("./package.json");
+
+function load() {
+    try {
+        // Not a literal, so that a bundler leaves it alone, and the program gets the advice below.
+        return require([".", "zmqnet.node"].join("/"));
+    } catch (error) {
+        throw new Error(
+            `zmqnet.node cannot be loaded on ${process.platform} ${process.arch}. Install the ` +
+                "package that `make npm` builds on this machine. If you use a bundler, keep " +
+                "zmqnet out of the bundle, as with `esbuild --external:zmqnet`",
+            { cause: error },
+        );
+    }
+}
+
+const addon = load();
+
+if (addon.version !== version)
+    throw new Error(
+        `zmqnet.node has the library ${addon.version}, and this package is ${version}: ` +
+            "install the package again",
+    );
+
+module.exports = { addon };

@@ -1,0 +1,88 @@
+// SPDX-License-Identifier: MIT
+/* table() and index(), and the types that a service makes of them. */
+import { SERVICE_RULES, checkOptions } from "../arguments.js";
+import { identityOf } from "./catalog.js";
+import { tablePrefix } from "./layout.js";
+import { at, isSchema, stepOf, writeStored } from "./values.js";
+
+/* Node.js has no types at run time. */
+export const UNKNOWN = { kind: "unknown" };
+
+export class TableDeclaration {
+    constructor(options) {
+        this.options = options;
+    }
+}
+
+export class IndexDeclaration {
+    constructor(table, fields, unique) {
+        Object.assign(this, { table, fields, unique });
+    }
+}
+
+export function table(given) {
+    const options = checkOptions(given, ["schema", "defaults", "storedAs"], SERVICE_RULES);
+    if (options.schema && !isSchema(options.schema))
+        throw new TypeError("`schema` must be a Standard Schema, as zod and valibot make them");
+    return new TableDeclaration(options);
+}
+
+export function index(table, fields, given) {
+    if (!(table instanceof TableDeclaration))
+        throw new TypeError("the first argument of index() must be the result of table()");
+    const isPath = (field) => typeof field === "string" && /^-?[^.-][^.]*(\.[^.]+)*$/.test(field);
+    if (!Array.isArray(fields) || fields.length === 0 || !fields.every(isPath))
+        throw new TypeError('an index needs the names of its fields, as in ["state", "-priority"]');
+    return new IndexDeclaration(
+        table,
+        fields,
+        checkOptions(given, ["unique"], SERVICE_RULES).unique,
+    );
+}
+
+/* The description of a field for the stored schema. */
+export function describeField(name, value) {
+    const json = JSON.parse(at(name, () => writeStored(value)));
+    return { type: [UNKNOWN], default: JSON.parse(JSON.stringify(json)) };
+}
+
+export class TableType {
+    /* From each name in the program to its stored name, and back. */
+    renames = new Map();
+    /* The stored names of the fields that have `defaults`. */
+    declared = new Set();
+    /* The IndexTypes that this release declares. */
+    indexes = [];
+
+    constructor(name, storedName, { schema, defaults = {}, storedAs = {} } = {}) {
+        Object.assign(this, { name, storedName, schema, prefix: tablePrefix(storedName) });
+        for (const [field, stored] of Object.entries(storedAs)) {
+            if (this.renames.has(field) || this.renames.has(stored))
+                throw new TypeError(`\`storedAs\` of ${name} uses a name twice`);
+            this.renames.set(field, stored).set(stored, field);
+        }
+        const fields = Object.entries(defaults).map(([field, value]) => {
+            const stored = this.renames.get(field) ?? field;
+            this.declared.add(stored);
+            if (value === undefined) return [stored, { type: [UNKNOWN], optional: true }];
+            return [stored, describeField(`${name}'s default${stepOf(field)}`, value)];
+        });
+        const item = [{ ...UNKNOWN, fields: Object.fromEntries(fields) }];
+        this.described = { type: [{ kind: "table", key: [UNKNOWN], item }], optional: true };
+    }
+}
+
+export class IndexType {
+    constructor(name, table, { fields, unique = false }) {
+        Object.assign(this, { name, table });
+        table.indexes.push(this);
+        /* With the names in the program. `parts` has the stored names. */
+        this.paths = fields.map((field) => field.replace(/^-/, "").split("."));
+        this.parts = this.paths.map(([first, ...rest], i) => {
+            const path = [table.renames.get(first) ?? first, ...rest];
+            return { path, order: "", descending: fields[i].startsWith("-") };
+        });
+        this.declaration = { table: table.storedName, parts: this.parts, unique };
+        this.identity = identityOf(this.declaration);
+    }
+}

@@ -1,0 +1,96 @@
+// SPDX-License-Identifier: MIT
+/*
+ * The keys of a service's records, as strings with one character for each byte. The package for
+ * Python uses the same bytes, and they are on disk, so they must never change.
+ * docs/reference/service-protocol.md specifies them.
+ */
+import { types } from "node:util";
+import { Mismatch, describe } from "./values.js";
+
+export const SCHEMA = "s";
+export const REVISION = "r"; // a hash of the schema, so that a call notices a change cheaply
+export const FIELD = "f";
+export const OUTCOME = "k"; // by idempotency key
+export const OUTCOME_BY_TIME = "e";
+export const OUTCOME_BYTES = "b";
+const TABLE = "t";
+const INDEX = "i";
+
+export const KEY_BYTES_MAX = 4096; // ZMQNET_RECORD_KEY_MAX
+export const VALUE_BYTES_MAX = 1 << 20; // ZMQNET_RECORD_VALUE_MAX
+
+/* The first byte of each part of a key. */
+const [NULL, FALSE, TRUE, NEGATIVE, ZERO, POSITIVE, BYTES, STRING, INSTANT] =
+    "\x01\x02\x03\x04\x05\x06\x07\x08\x09";
+const EXPONENT_BIAS = 0x8000;
+const INFINITE = "\xff\xff\0";
+
+export const bytesOf = (text) =>
+    /^[\0-\x7f]*$/.test(text) ? text : Buffer.from(text).toString("latin1");
+
+export function bigEndian(number, length) {
+    let bytes = "";
+    for (let rest = number; bytes.length < length; rest = Math.floor(rest / 256))
+        bytes = String.fromCharCode(rest % 256) + bytes;
+    return bytes;
+}
+
+export const tablePrefix = (storedName) => TABLE + encodePart(storedName);
+export const indexPrefix = (id) => INDEX + bigEndian(id, 4);
+
+/* The lowest key that is above all keys with this prefix. */
+export function endOf(prefix) {
+    let last = prefix.length - 1;
+    while (prefix[last] === "\xff") last--;
+    return prefix.slice(0, last) + String.fromCharCode(prefix.charCodeAt(last) + 1);
+}
+
+function invert(bytes) {
+    let inverted = "";
+    for (let i = 0; i < bytes.length; i++)
+        inverted += String.fromCharCode(255 - bytes.charCodeAt(i));
+    return inverted;
+}
+
+const encodeBytes = (bytes) =>
+    `${bytes.replaceAll("\x01", "\x01\x02").replaceAll("\0", "\x01\x01")}\0`;
+
+/* The number is 0.DIGITS times 10 ** exponent. All types of numbers share this encoding. */
+function encodeDigits(isNegative, digits, exponent) {
+    if (exponent >= EXPONENT_BIAS - 1) throw new Mismatch("is too large a number for a key");
+    const magnitude = `${bigEndian(exponent + EXPONENT_BIAS, 2)}${digits.replace(/0+$/, "")}\0`;
+    return isNegative ? NEGATIVE + invert(magnitude) : POSITIVE + magnitude;
+}
+
+function encodeNumber(number) {
+    if (number === 0 || number === 0n) return ZERO;
+    if (typeof number === "bigint" || Number.isSafeInteger(number)) {
+        const digits = String(number < 0 ? -number : number);
+        return encodeDigits(number < 0, digits, digits.length);
+    }
+    if (!Number.isFinite(number))
+        return number < 0 ? NEGATIVE + invert(INFINITE) : POSITIVE + INFINITE;
+    const [mantissa, exponent] = Math.abs(number).toExponential().split("e");
+    return encodeDigits(number < 0, mantissa.replace(".", ""), Number(exponent) + 1);
+}
+
+function encodeAscending(value) {
+    if (typeof value === "string") {
+        if (/\p{Surrogate}/u.test(value)) throw new Mismatch("has half of a surrogate pair");
+        return STRING + encodeBytes(bytesOf(value));
+    }
+    const isNumber = typeof value === "number" && !Number.isNaN(value);
+    if (isNumber || typeof value === "bigint") return encodeNumber(value);
+    if (typeof value === "boolean") return value ? TRUE : FALSE;
+    if (value === null) return NULL;
+    if (types.isDate(value) && !Number.isNaN(value.getTime()))
+        return INSTANT + encodeNumber(BigInt(value.getTime()) * 1000n);
+    if (Buffer.isBuffer(value)) return BYTES + encodeBytes(value.toString("latin1"));
+    throw new Mismatch(`is ${describe(value)}, which has no sort order`);
+}
+
+/* Encodes one part of a key, so that the bytes sort as the values do. No encoding is a prefix of
+ * another one, so parts can be concatenated, and inverting a part reverses its order. */
+export function encodePart(value, isDescending = false) {
+    return isDescending ? invert(encodeAscending(value)) : encodeAscending(value);
+}

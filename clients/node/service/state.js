@@ -1,0 +1,164 @@
+// SPDX-License-Identifier: MIT
+/* `this` of a command or a query, its commit, and what a migration needs for removed fields. */
+import { printError } from "../errors.js";
+import { own } from "./catalog.js";
+import { TableType } from "./declarations.js";
+import { FIELD, bytesOf, endOf, tablePrefix } from "./layout.js";
+import { Rows, checkValueSize } from "./rows.js";
+import { BINARY, ENDED } from "./store.js";
+import { Index, Table } from "./tables.js";
+import { at, readStored, writeStored } from "./values.js";
+
+const LARGE_FIELD_BYTES = 16 << 10;
+const CALL = Symbol("the call behind `this`");
+
+/* `this` is a proxy, which reads each field from the store on first use. */
+const HANDLER = {
+    get: (target, name) => (name === CALL ? target[CALL] : target[CALL].get(name)),
+    set: (target, name, value) => target[CALL].set(name, value),
+    has: (target, name) => target[CALL].definition.names.includes(name),
+    ownKeys: (target) => target[CALL].definition.names,
+    getOwnPropertyDescriptor(target, name) {
+        if (!this.has(target, name)) return undefined;
+        return { get: () => target[CALL].get(name), enumerable: true, configurable: true };
+    },
+    defineProperty: (target, name, { value }) => target[CALL].set(name, value),
+    deleteProperty(_target, name) {
+        throw new TypeError(`the field ${String(name)} cannot be deleted. Set it to null`);
+    },
+};
+
+/* One run of a command, a query or a migration. */
+export class Call {
+    isMigration = false;
+    /* The objects that were read as rows. */
+    decoded = new Set();
+    /* Checked at the commit, so that a command can swap the values of two rows. */
+    uniqueChecks = new Map();
+    #isWritable;
+    #isRunning = true;
+    #fields = new Map(); // by name: { value, stored }, the latter if it was read
+    #tables = new Map(); // Rows, by name
+
+    constructor(definition, store, catalog, isWritable) {
+        this.definition = definition;
+        this.store = store;
+        this.catalog = catalog;
+        this.#isWritable = isWritable;
+        this.state = new Proxy({ [CALL]: this }, HANDLER);
+    }
+
+    end() {
+        this.#isRunning = false;
+    }
+
+    checkRunning() {
+        if (!this.#isRunning) throw new Error(ENDED);
+    }
+
+    get(name) {
+        this.checkRunning();
+        const { fields, tables, indexes } = this.definition;
+        if (tables.has(name)) return new Table(this.#rowsOf(tables.get(name)));
+        if (indexes.has(name))
+            return new Index(this.#rowsOf(indexes.get(name).table), indexes.get(name));
+        if (!fields.has(name)) return undefined;
+        if (!this.#fields.has(name)) {
+            const stored = this.storedText(fields.get(name));
+            this.#fields.set(name, { value: readStored(stored), stored });
+        }
+        return this.#fields.get(name).value;
+    }
+
+    set(name, value) {
+        this.checkRunning();
+        const { fields, names } = this.definition;
+        if (!this.#isWritable)
+            throw new TypeError(
+                `a query cannot assign to ${String(name)}. Only a command can change the state`,
+            );
+        if (!names.includes(name))
+            throw new TypeError(
+                `${String(name)} is not a field of the state, so it would not be stored`,
+            );
+        if (!fields.has(name))
+            throw new TypeError(`${name} cannot be replaced. Use clear() and set() of the table`);
+        this.#fields.set(name, { value, stored: this.#fields.get(name)?.stored });
+        return true;
+    }
+
+    storedText(storedName) {
+        return this.store.get(FIELD + bytesOf(storedName)) ?? this.catalog.defaults.get(storedName);
+    }
+
+    #rowsOf(type) {
+        if (!this.#tables.has(type.name))
+            this.#tables.set(type.name, new Rows(type, this, this.#isWritable));
+        return this.#tables.get(type.name);
+    }
+
+    /* Writes what has changed. Throws Mismatch, or Refused for a unique index. `warnedBytes` has
+     * the size at which each field was last reported. */
+    commit(warnedBytes) {
+        for (const [name, { value, stored }] of this.#fields) {
+            const text = at(name, () => writeStored(value));
+            if (text === stored) continue;
+            at(name, () => checkValueSize(text));
+            if (text.length > Math.max(LARGE_FIELD_BYTES, 2 * (warnedBytes.get(name) ?? 0))) {
+                warnedBytes.set(name, text.length);
+                this.#warnOfSize(name, text.length);
+            }
+            this.store.put(FIELD + bytesOf(this.definition.fields.get(name)), text);
+        }
+        for (const rows of this.#tables.values()) rows.commit();
+        for (const [key, { index, values }] of this.uniqueChecks)
+            index.checkUnique(this.store, key, values);
+    }
+
+    #warnOfSize(name, size) {
+        printError(
+            `${this.definition.name}.${name} has grown to ${size >> 10} KiB. It is one record, ` +
+                "so each call that uses it reads all of it, and each change rewrites all of it. " +
+                "Commands will fail when it reaches 1 MiB. Move its items to a table(), as the " +
+                "guide on changing a service shows",
+        );
+    }
+}
+
+/* Returns the call behind `state`, and whether the removed field is a table. */
+function findRemoved(state, name) {
+    const call = state?.[CALL];
+    if (!call)
+        throw new TypeError(
+            "the first argument must be `this` of a migration. A row still has its removed " +
+                "fields as properties, which `delete` deletes",
+        );
+    const stored = own(call.catalog.schema.fields, name);
+    if (!stored || Object.hasOwn(call.definition.described, name))
+        throw new TypeError(
+            `there is no removed field ${name}. A removed field is one that is stored, but that ` +
+                "`state` no longer has",
+        );
+    return [call, stored.type[0].kind === "table"];
+}
+
+export function removed(state, name) {
+    const [call, isTable] = findRemoved(state, name);
+    if (!isTable) return readStored(call.storedText(name));
+    const type = new TableType(name, name);
+    type.declared = new Set(call.catalog.rowDefaults.get(name).keys());
+    return new Table(new Rows(type, call, false));
+}
+
+export function deleteRemoved(state, name) {
+    const [{ store, catalog, isMigration }, isTable] = findRemoved(state, name);
+    if (!isMigration)
+        throw new TypeError(
+            "only a migration may call deleteRemoved(), because until then a rollback " +
+                "needs the data",
+        );
+    if (!isTable) return store.delete(FIELD + bytesOf(name));
+    const indexes = catalog.indexesOf.get(name) ?? [];
+    for (const prefix of [tablePrefix(name), ...indexes.map((index) => index.prefix)])
+        for (const [key] of store.scan(prefix, endOf(prefix), BINARY)) store.delete(key);
+}

@@ -1,0 +1,142 @@
+// SPDX-License-Identifier: MIT
+/*
+ * The record store during one transaction, as in include/zmqnet_txn.h. Keys are binary strings, and
+ * values are text, except for the entries of an index, which are binary too. A range includes `low`
+ * and excludes `high`. A scan may put and delete records between two steps.
+ */
+import { addon } from "../addon.cjs";
+import { errorOf } from "../errors.js";
+
+/* The bits of the `mode` of a scan. */
+export const REVERSE = 1;
+export const BINARY = 2;
+
+export const ENDED =
+    "the state of a service can be used only while its command or query is running. Return the " +
+    "values that you need, instead of keeping a table or `this`";
+
+/* The library has refused a write. It explains the reason to the caller by itself. */
+export class WriteFailed extends Error {
+    constructor(status) {
+        super(errorOf(status).message);
+        this.status = status;
+    }
+}
+
+function check(status) {
+    if (status !== 0) throw new WriteFailed(status);
+}
+
+/* The store of a replicated log. The library frees the transaction when its callback returns. */
+export class LogStore {
+    #native;
+    #log;
+
+    constructor(native, log) {
+        this.#native = native;
+        this.#log = log;
+    }
+
+    end() {
+        this.#native = undefined;
+    }
+
+    get #live() {
+        if (!this.#native) throw new Error(ENDED);
+        return this.#native;
+    }
+
+    get(key) {
+        return addon.txnGet(this.#live, this.#log, key);
+    }
+
+    *scan(low, high, mode = 0) {
+        let pair;
+        while ((pair = addon.txnNext(this.#live, this.#log, low, high, pair?.[0], mode)))
+            yield pair;
+    }
+
+    count(low, high) {
+        return addon.txnCount(this.#live, this.#log, low, high);
+    }
+
+    put(key, value, encoding = "utf8") {
+        check(addon.txnPut(this.#live, this.#log, key, Buffer.from(value, encoding)));
+    }
+
+    delete(key) {
+        check(addon.txnDelete(this.#live, this.#log, key));
+    }
+
+    /* Takes back all writes so far. Later writes commit even though the call is refused. */
+    refuseButCommit() {
+        check(addon.txnRefuseButCommit(this.#live, this.#log));
+    }
+}
+
+/* The store of a sandbox. A transaction lasts from one call of end() to the next. */
+export class MemoryStore {
+    #values = new Map();
+    #keys = []; // sorted
+    #undo = new Map();
+    #commitsRefusal = false;
+
+    end(hasSucceeded) {
+        if (!hasSucceeded && !this.#commitsRefusal) this.#rollBack();
+        this.#undo = new Map();
+        this.#commitsRefusal = false;
+    }
+
+    get(key) {
+        return this.#values.get(key);
+    }
+
+    *scan(low, high, mode = 0) {
+        while (this.count(low, high) > 0) {
+            const key = this.#keys[mode & REVERSE ? this.#rank(high) - 1 : this.#rank(low)];
+            if (mode & REVERSE) high = key;
+            else low = `${key}\0`;
+            yield [key, this.#values.get(key)];
+        }
+    }
+
+    count(low, high) {
+        return Math.max(0, this.#rank(high) - this.#rank(low));
+    }
+
+    put(key, value) {
+        if (!this.#undo.has(key)) this.#undo.set(key, this.#values.get(key));
+        if (!this.#values.has(key)) this.#keys.splice(this.#rank(key), 0, key);
+        this.#values.set(key, value);
+    }
+
+    delete(key) {
+        if (!this.#values.has(key)) return;
+        if (!this.#undo.has(key)) this.#undo.set(key, this.#values.get(key));
+        this.#values.delete(key);
+        this.#keys.splice(this.#rank(key), 1);
+    }
+
+    refuseButCommit() {
+        this.#rollBack();
+        this.#commitsRefusal = true;
+    }
+
+    #rollBack() {
+        for (const [key, value] of this.#undo) {
+            if (value === undefined) this.delete(key);
+            else this.put(key, value);
+        }
+    }
+
+    /* The number of lower keys. */
+    #rank(key) {
+        let [low, high] = [0, this.#keys.length];
+        while (low < high) {
+            const middle = (low + high) >> 1;
+            if (this.#keys[middle] < key) low = middle + 1;
+            else high = middle;
+        }
+        return low;
+    }
+}

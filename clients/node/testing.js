@@ -1,0 +1,3 @@
+// SPDX-License-Identifier: MIT
+/* "zmqnet/testing". testing.d.ts documents it. */
+export { sandbox } from "./service/testing.js";
