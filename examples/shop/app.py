@@ -68,9 +68,9 @@ app.add_middleware(CORSMiddleware, allow_origins=["*"], allow_methods=["*"], all
 async def to_http(request: Request, error: zmqnet.Error) -> JSONResponse:
     if isinstance(error, zmqnet.Refused):
         status = error.code  # the shop's codes, and zmqnet's own, are those of HTTP
-    elif isinstance(error, (zmqnet.Failed, zmqnet.ReplyLost)):
-        status = 500  # it has run, and a retry would not help
-    elif isinstance(error, zmqnet.Unknown):
+    elif isinstance(error, zmqnet.Failed):
+        status = 500  # it has met a bug, and has changed nothing
+    elif isinstance(error, (zmqnet.Unknown, zmqnet.ReplyLost)):
         status = 504  # it may have run: retry with the same key
     else:
         status = 503  # it has not run
@@ -99,6 +99,8 @@ async def events(shop: OpenShop, request: Request) -> AsyncIterator[Overview]:
     try:
         async for overview in watch:
             yield overview
+    except zmqnet.Error:  # an outage, which the page notices because it gets no event
+        pass
     finally:
         stopping.cancel()
 

@@ -3,7 +3,7 @@
 
 from dataclasses import dataclass, field
 from datetime import datetime
-from uuid import UUID
+from uuid import UUID, uuid4
 
 from pydantic import BaseModel, Field, NonNegativeInt
 
@@ -13,6 +13,7 @@ PRICES = {"tea": 450, "coffee": 820, "honey": 690, "chocolate": 380}
 SHELF = 50  # holds so many of an item
 LOW = 10  # and is refilled at so many
 PAGE = 100
+LATEST = 8
 
 
 class Basket(BaseModel):
@@ -47,33 +48,30 @@ class Overview:
 
 @dataclass
 class Shop:
-    __version__ = 1
-
+    # An ordinary field is one record. Whatever grows belongs in a table.
     products: dict[str, Product] = field(
         default_factory=lambda: {item: Product(price) for item, price in PRICES.items()}
     )
-    orders: list[Order] = field(default_factory=list)
+    orders: zmqnet.Table[int, Order] = zmqnet.table()  # numbered from 0
 
     @zmqnet.command
     def place_order(self, basket: Basket) -> Order:
-        # A refusal undoes nothing: check first, and change afterwards.
         product = self.products.get(basket.item)
         if product is None:
             raise zmqnet.Refused(404, "there is no such item")
         if product.stock < basket.quantity:
             raise zmqnet.Refused(409, f"only {product.stock} left")
 
-        context = zmqnet.context()  # its ids and its time are the same at every replica
         order = Order(
-            id=context.uuid(),
-            time=context.time,
+            id=uuid4(),
+            time=zmqnet.context().time,
             customer=basket.customer,
             item=basket.item,
             quantity=basket.quantity,
             total=product.price * basket.quantity,
         )
         product.stock -= order.quantity
-        self.orders.append(order)
+        self.orders[len(self.orders)] = order
         return order
 
     @zmqnet.command
@@ -92,8 +90,9 @@ class Shop:
 
     @zmqnet.query
     def list_orders(self, start: NonNegativeInt) -> list[Order]:
-        return self.orders[start : start + PAGE]
+        return list(self.orders.range(ge=start, lt=start + PAGE))
 
     @zmqnet.query
     def overview(self) -> Overview:
-        return Overview(self.products, len(self.orders), self.orders[-8:])
+        count = len(self.orders)
+        return Overview(self.products, count, list(self.orders.range(ge=count - LATEST)))

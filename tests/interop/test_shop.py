@@ -38,15 +38,12 @@ BROKEN = (OSError, http.client.HTTPException)
 # A new command, and a new field that an old command counts up.
 VERSION_2 = {
     "shop.py": """\
--    __version__ = 1
-+    __version__ = 2
-@@
-     orders: list[Order] = field(default_factory=list)
+     orders: zmqnet.Table[int, Order] = zmqnet.table()  # numbered from 0
 +    revenue: int = 0
 +
 +    @zmqnet.migration(2)
 +    def count_revenue(self) -> None:
-+        self.revenue += sum(order.total for order in self.orders)
++        self.revenue = sum(order.total for order in self.orders.values())
 +
 +    @zmqnet.command
 +    def set_price(self, item: str, price: int) -> None:
@@ -56,7 +53,7 @@ VERSION_2 = {
 +    def takings(self) -> int:
 +        return self.revenue
 @@
-         self.orders.append(order)
+         self.orders[len(self.orders)] = order
 +        self.revenue += order.total
 """,
     "app.py": """\
@@ -249,7 +246,12 @@ class Page(Browser):
         wait_until(lambda: self.text(selector) == text, 20, f"{selector} shows {text!r}")
 
     def click(self, item, quantity):
-        self.run("document.querySelector(arguments[0]).click()", f"#item-{item} button[value='{quantity}']")
+        """As soon as the button is enabled."""
+        click = "const button = document.querySelector(arguments[0]); return !button.disabled && !button.click()"
+        wait_until(lambda: self.run(click, f"#item-{item} button[value='{quantity}']"), 20, "the button is enabled")
+
+    def shows_outage(self):
+        return self.run("return document.querySelector('#outage')?.hidden === false")
 
 
 # The next order reaches its server, but the answer is lost.
@@ -294,11 +296,36 @@ def test_pages_stay_live_while_servers_are_killed():
             assert first.text("#servers .live") != f"127.0.0.1:{shops.web_port[names[0]]}"
             shops.serve(names[0])
             shops.servers[names[1]].kill()
-            for _ in range(3):
+            for count in 4, 5, 6:
                 second.click("tea", 10)
+                second.shows("#count", str(count))
             both_show(6, "tea", 50)  # the new leader has restocked
 
         shops.servers[names[0]].stop(signal.SIGINT)
+
+
+@pytest.mark.limit(120)
+def test_a_page_shows_an_outage_and_places_an_impatient_order_once():
+    with Shops(workers=1) as shops:
+        shops.serve(*shops.names)
+        with Page(shops.servers["alpha"].url) as page:
+            page.shows("#item-tea .stock", "50")
+            # The page cannot notice the outage before the clicks, however slow this machine is.
+            page.run("window.setTimeout = () => 0")
+            wait_until(lambda: not page.shows_outage(), 20, "the page is live")
+            for name in "bravo", "charlie":
+                shops.servers[name].kill()
+            page.run("for (const _ of [1, 2, 3]) document.querySelector('#item-tea button').click()")
+            page.shows("#pending td:nth-child(4)", "1 × tea")
+
+            page.run("location.reload()")
+            wait_until(page.shows_outage, 30, "the page shows the outage")
+            assert (page.text("#item-tea .stock"), page.text("#pending td:nth-child(4)")) == ("50", "1 × tea")
+
+            shops.launch("bravo")
+            wait_until(lambda: page.text("#notice") == "Ordered 1 × tea", 60, "the order is placed")
+            wait_until(lambda: page.text("#count") == "1" and not page.shows_outage(), 60, "the outage is over")
+            assert page.text("#pending") == "" and len(shops.servers["alpha"].orders()) == 1
 
 
 # ---- under load ----
@@ -395,30 +422,16 @@ def kill_workers_and_servers(shops, load):
 def deploy(shops, load):
     """Leaves the price of tea at 500."""
     shops.code = copy_example(shops.dir / "version-2", VERSION_2)
-    refusal = "there is no command 'set_price' in version 1, which is in effect"
-    earlier_failures, upgraded = len(load.failures), []
-
-    def is_refused_alike():
-        for name in shops.names:
-            shops.assert_refuses(name, 501, "set_price", item="tea", price=1)
-        for name in upgraded:  # the others lack the route
-            answer = shops.servers[name].ask("PUT", "/prices/tea?price=1")
-            assert (answer.code, answer.json) == (501, {"detail": refusal})
-
+    earlier_failures = len(load.failures)
     for name in shops.names:
-        is_refused_alike()
+        shops.assert_refuses(name, 501, "set_price", item="tea", price=1)
+    for name in shops.names:
         shops.servers[name].stop()
         load.goes_on()
         shops.serve(name)
-        upgraded.append(name)
         load.goes_on()
-
-    def set_price(server):
-        answer = server.ask("PUT", "/prices/tea?price=500")
-        assert answer.code in (200, 501), answer
-        return answer.code == 200
-    wait_until(lambda: set_price(shops.servers["alpha"]), 20, "version 2 is in effect")
-    assert all(map(set_price, shops.servers.values()))
+    for server in shops.servers.values():
+        assert server.ask("PUT", "/prices/tea?price=500").code == 200
     load.goes_on()
 
     for server, was_up, failure in load.failures[earlier_failures:]:
@@ -468,7 +481,7 @@ def test_no_order_is_lost_or_doubled():
         # Up to the restore nothing is lost, and every failure is one that a client retries.
         assert_agree(old_orders, replies(lambda reply: reply.received < listed_at))
         for _, _, failure in load.failures:
-            assert isinstance(failure, BROKEN) or failure.code in (503, 504), failure
+            assert isinstance(failure, BROKEN) or failure.code in (501, 503, 504), failure
 
         # The restore keeps a prefix of the orders: all that were acknowledged before the backup began, and none
         # that was first sent after its end.

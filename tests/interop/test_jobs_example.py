@@ -1,0 +1,200 @@
+# SPDX-License-Identifier: MIT
+"""examples/jobs: through five releases under load, and as its README says."""
+
+import collections
+import contextlib
+import itertools
+import json
+import os
+import re
+import shutil
+import sys
+import threading
+
+import pytest
+
+from support import env, python
+from support.mesh import Mesh
+from support.pages import Reader, edited
+from support.wait import wait_until
+
+zmqnet = python.import_package()
+pytestmark = [python.unsanitized, pytest.mark.slow]
+
+EXAMPLE = env.ROOT / "examples/jobs"
+LEASE_SECONDS = "2"
+COMPLETE = '''         job.state, job.token, job.due, job.outcome = "done", None, None, result\n'''
+
+# It raises after it has changed the job.
+BUG = COMPLETE + """\
++        assert len(self.jobs) and id % 20 != 0, "the bug"
+"""
+NEW_FIELD = """\
+     outcome: str = ""  # the result, or the last error
++    origin: str = "unknown"
+@@
+     by_due = zmqnet.index(jobs, lambda job: job.due)
++    by_origin = zmqnet.index(jobs, lambda job: job.origin)
++
++    @zmqnet.query
++    def from_origin(self, origin: str) -> list[int]:
++        return list(self.by_origin.range(origin).keys())
+@@
+-        return self.last_id
++        self.jobs[self.last_id].origin = "new"
++        return self.last_id
+"""
+MIGRATION = NEW_FIELD + """\
+@@
+     def leased(self, id: int, token: UUID) -> Job:
+-        \"""A worker whose lease has ended must not overwrite the work of its successor.\"""
++        return self.checked(id, token)
++
++    @zmqnet.migration(2)
++    def name_origins(self) -> None:
++        for job in self.jobs.values():
++            job.origin = "old" if job.origin == "unknown" else job.origin
++            {}
++
++    def checked(self, id: int, token: UUID) -> Job:
+"""
+RELEASES = {"bug": BUG, "fix": None, "field": NEW_FIELD, "broken": MIGRATION.format("job.payload = str(1 // (job.id - 10))"),
+            "corrected": MIGRATION.format("")}
+
+
+class Queue(Mesh):
+    def __init__(self):
+        super().__init__(3, run=0, keyed=True)
+        self.servers = {}
+        for release, change in RELEASES.items():
+            directory = shutil.copytree(EXAMPLE, self.dir / release)
+            if change:
+                (directory / "jobs.py").write_text(edited("change", (EXAMPLE / "jobs.py").read_text(), change))
+
+    def python(self, release, *args, **more):
+        path = os.pathsep.join([str(self.dir / release), python.ENVIRONMENT["PYTHONPATH"]])
+        return self.spawn(sys.executable, *args, extra_env=python.ENVIRONMENT | {"PYTHONPATH": path} | more)
+
+    def launch(self, name, release):
+        if name in self.servers:
+            self.servers[name].kill()
+        self.servers[name] = self.python(release, "-m", "zmqnet", "serve", "server:Jobs", "-n", name, "--data", f"{name}.data")
+        return self.servers[name]
+
+    def replace(self, name, release):
+        server = self.launch(name, release)
+        wait_until(lambda: server.out.all() or server.code is not None, 60, f"{name} is ready with the release {release}")
+        assert server.code is None
+
+    def worker(self):
+        return self.python("fix", self.dir / "fix/worker.py", "sums", LEASE_SECONDS, ZMQNET_PEERS="peers.json")
+
+    def is_healthy(self):
+        return self.zmqnet("wait", "--log", "-t", "60s", seconds=70).code == 0
+
+
+class Load(contextlib.AbstractContextManager):
+    """A producer that retries with idempotency keys, and two workers."""
+
+    PAUSE_SECONDS = 0.02  # the servers need the CPU to start
+
+    def __init__(self, queue):
+        self.client = zmqnet.Client(queue.dir / "peers.json", timeout=20)
+        self.payloads = {}  # by the id of each acknowledged job
+        self.workers = [queue.worker(), queue.worker()]
+        self._queue = queue
+        self._is_over = threading.Event()
+        self._producer = threading.Thread(target=self._produce, daemon=True)
+        self._producer.start()
+
+    def _produce(self):
+        for n in itertools.takewhile(lambda _: not self._is_over.wait(self.PAUSE_SECONDS), itertools.count()):
+            args = {"queue": "sums", "payload": f"{n} 1000", "priority": n % 3, "attempts_max": 1000}
+            while True:
+                with contextlib.suppress(zmqnet.Error):
+                    self.payloads[int(self.client.append(json.dumps({"call": "submit", "args": args, "key": str(n)})).reply)] = args["payload"]
+                    break
+                self._is_over.wait(self.PAUSE_SECONDS)
+
+    def ask(self, name, **args):
+        def answered():
+            with contextlib.suppress(zmqnet.Error):
+                return [json.loads(self.client.read(json.dumps({"call": name, "args": args})).reply)]
+        return wait_until(answered, 60, f"an answer to {name}")[0]
+
+    def completions(self):
+        return [int(found[1]) for worker in self.workers for line in worker.out.all() if (found := re.match(r"job (\d+) is done", line))]
+
+    def goes_on(self):
+        submitted, completed = len(self.payloads), len(self.completions())
+        wait_until(lambda: len(self.payloads) > submitted + 5 and len(self.completions()) > completed + 5, 60, "jobs are submitted and done")
+
+    def kill_a_worker(self):
+        self.workers[-1].kill()
+        self.workers.append(self._queue.worker())
+
+    def stop_producing(self):
+        self._is_over.set()
+        wait_until(lambda: not self._producer.is_alive(), 60, "the producer has its last answer")
+
+    def __exit__(self, *_):
+        self._is_over.set()
+
+
+@pytest.mark.limit(400)
+def test_no_job_is_lost_or_completed_twice_in_five_releases():
+    with Queue() as queue, Load(queue) as load:
+        def deploy(release, is_healthy=True):
+            for name in queue.names:
+                queue.replace(name, release)
+                assert (name == queue.names[-1] and not is_healthy) or queue.is_healthy()
+                load.goes_on()
+            load.kill_a_worker()
+
+        for name in queue.names:
+            queue.launch(name, "bug")
+        wait_until(lambda: any(worker.err.matching("nothing was changed: AssertionError: the bug") for worker in load.workers), 60, "the bug")
+        assert load.ask("get", id=20)["state"] != "done"
+        deploy("fix")
+
+        deploy("field")
+        marked = load.ask("from_origin", origin="new")
+        assert marked and 1 in load.ask("from_origin", origin="unknown")
+        deploy("fix")
+
+        deploy("broken", is_healthy=False)
+        for done in queue.zmqnet("status"), queue.zmqnet("wait", "--log", "-t", "3s"):
+            assert done.code != 0 and re.search(r"migration 2 \(name_origins\) has failed.*ZeroDivisionError", done.out + done.err), done
+        assert load.ask("from_origin", origin="old") == []
+
+        queue.replace("alpha", "corrected")
+        assert queue.is_healthy()
+        for name in "bravo", "charlie":
+            queue.replace(name, "corrected")
+            assert queue.is_healthy()
+            load.goes_on()
+        assert set(marked) <= set(load.ask("from_origin", origin="new"))
+        assert 1 in load.ask("from_origin", origin="old") and load.ask("from_origin", origin="unknown") == []
+        too_old = queue.launch("alpha", "field")
+        assert too_old.wait(60) == 2 and too_old.err.matching("has been migrated to version 2")
+        queue.replace("alpha", "corrected")
+
+        load.stop_producing()
+        total = len(load.payloads)
+        wait_until(lambda: load.ask("counts", queue="sums")["done"] == total, 180, "all jobs are done")
+        jobs, cursor = load.ask("browse", state="done")
+        while cursor:
+            more, cursor = load.ask("browse", state="done", cursor=cursor)
+            jobs += more
+        assert {job["id"]: job["payload"] for job in jobs} == load.payloads and sum(load.ask("counts", queue="sums").values()) == total
+        assert all(int(job["outcome"]) == sum(map(int, job["payload"].split())) for job in jobs)
+        assert max(collections.Counter(load.completions()).values()) == 1
+        assert queue.is_healthy()
+
+
+@pytest.mark.limit(120)
+def test_readme(tmp_path):
+    path = os.pathsep.join([os.path.dirname(sys.executable), str(env.ZMQNET.parent), os.environ["PATH"]])
+    with Reader(tmp_path, python.ENVIRONMENT | {"PATH": path}) as reader:
+        shutil.copytree(EXAMPLE, reader.dir, dirs_exist_ok=True)
+        reader.follow(EXAMPLE / "README.md")
