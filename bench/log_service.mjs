@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: MIT
 /* A service in Node.js beside a state by hand that does the same. Arguments and results are those of log_service.py. */
-import { Client, Replica, open, service } from "zmqnet";
+import { Client, Replica, open, service, table } from "zmqnet";
 
 const WARMUP_SECONDS = 0.5;
 const FILL_RECORDS = 5000; // by one command
@@ -8,7 +8,7 @@ const TIMEOUT_MS = 60000;
 
 const Shop = service({
     name: "Shop",
-    state: () => ({ stock: new Map(), orders: new Map() }),
+    state: () => ({ stock: new Map(), orders: table() }),
     commands: {
         add({ item, n }) {
             this.stock.set(item, (this.stock.get(item) ?? 0) + n);
@@ -20,8 +20,16 @@ const Shop = service({
                 this.orders.set(i, { customer: `customer ${i}`, total: i / 4, lines });
             }
         },
+        scanInCommand: scan,
     },
+    queries: { scanInQuery: scan },
 });
+
+function scan() {
+    let total = 0;
+    for (const order of this.orders.values()) total += order.total;
+    return total;
+}
 
 class RawShop {
     #stock = new Map();
@@ -87,7 +95,13 @@ async function snapshot(peers, dataDir, name, records) {
         await shop.add({ item: "tea", n: 1 });
         longest = Math.max(longest, now() - before);
     }
-    return { longest_ms: 1000 * longest, seconds };
+    const result = { longest_ms: 1000 * longest, seconds };
+    for (const [name, call] of [["query_scan_s", shop.scanInQuery], ["command_scan_s", shop.scanInCommand]]) {
+        const before = now();
+        await call();
+        result[name] = now() - before;
+    }
+    return result;
 }
 
 const [kind, ...rest] = process.argv.slice(2);

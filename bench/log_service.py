@@ -3,12 +3,15 @@
 
     log_service.py typed|raw PEERS DIR NAME                  a replica
     log_service.py typed|raw PEERS DIR NAME OPEN SECONDS     also makes calls, through a client of its own; NAME "": only that
-    log_service.py snapshot PEERS DIR NAME RECORDS           the longest call while a snapshot of so many records is taken
+    log_service.py snapshot PEERS DIR NAME RECORDS           the longest call while a snapshot of so many records is taken; scans
+    log_service.py examples DIR RECORDS                      the calls of both examples, with few records and with so many
 """
 import asyncio
 import contextlib
 import json
+import pathlib
 import signal
+import statistics
 import sys
 import time
 from dataclasses import dataclass, field
@@ -18,6 +21,8 @@ import zmqnet
 WARMUP_SECONDS = 0.5
 FILL_RECORDS = 5000  # by one command
 TIMEOUT_SECONDS = 60
+FEW_RECORDS = 1000
+PAIRS = 1000
 
 
 @dataclass
@@ -36,7 +41,7 @@ class Order:
 @dataclass
 class Shop:
     stock: dict[str, int] = field(default_factory=dict)
-    orders: dict[int, Order] = field(default_factory=dict)
+    orders: zmqnet.Table[int, Order] = zmqnet.table()
 
     @zmqnet.command
     def add(self, item: str, n: int) -> int:
@@ -47,6 +52,14 @@ class Shop:
     def fill(self, n: int) -> None:
         for i in range(len(self.orders), len(self.orders) + n):
             self.orders[i] = Order(f"customer {i}", i / 4, [Line("tea", i), Line("rum", 1)])
+
+    @zmqnet.query
+    def scan_in_query(self) -> float:
+        return sum(order.total for order in self.orders.values())
+
+    @zmqnet.command
+    def scan_in_command(self) -> float:
+        return self.scan_in_query()
 
 
 class RawShop(dict):
@@ -100,17 +113,68 @@ def snapshot(peers, directory, name, records):
     with zmqnet.open(Shop, peers, name, data_dir=directory, timeout=TIMEOUT_SECONDS) as shop:
         for _ in range(int(records) // FILL_RECORDS):
             shop.call(Shop.fill, FILL_RECORDS)
-        replica = shop._host.tenure.replica
+        replica = shop._host.running.replica
         index, begin, longest = replica.log_status().applied_index, time.monotonic(), 0
         replica.snapshot()
         while replica.log_status().snapshot_index < index:
             before = time.monotonic()
             shop.call(Shop.add, "tea", 1)
             longest = max(longest, time.monotonic() - before)
-        print(json.dumps({"longest_ms": 1000 * longest, "seconds": time.monotonic() - begin}), flush=True)
+        result = {"longest_ms": 1000 * longest, "seconds": time.monotonic() - begin}
+        scans = {"query_scan_s": Shop.scan_in_query, "command_scan_s": Shop.scan_in_command}
+        print(json.dumps(result | {name: seconds_of(shop.call, scan) for name, scan in scans.items()}), flush=True)
+
+
+def seconds_of(function, *arguments):
+    begin = time.monotonic()
+    function(*arguments)
+    return time.monotonic() - begin
+
+
+def examples(directory, records):
+    """For each example, the median ratio of the times that the same calls take in a large service and in a small one."""
+    sys.path += [str(pathlib.Path(__file__).parents[1] / "examples" / name) for name in ("jobs", "shop")]
+    import jobs
+    import shop
+
+    @dataclass
+    class FilledJobs(jobs.Jobs):
+        @zmqnet.command
+        def fill(self, n: int) -> None:
+            for i in range(n):
+                self.submit("mail", "hello", i % 10)
+
+    @dataclass
+    class FilledShop(shop.Shop):
+        @zmqnet.command
+        def fill(self, n: int) -> None:
+            self.products["tea"].stock += n + PAIRS
+            for _ in range(n):
+                self.place_order(basket)
+
+    def run_job(service):
+        service.call(jobs.Jobs.submit, "mail", "hello", 5)
+        job = service.call(jobs.Jobs.claim, "mail")
+        service.call(jobs.Jobs.complete, job.id, job.token, "sent")
+        service.call(jobs.Jobs.counts, "mail")
+
+    def run_order(service):
+        service.call(shop.Shop.place_order, basket)
+        service.call(shop.Shop.overview)
+
+    basket, ratios = shop.Basket(customer="Ada", item="tea", quantity=1), {}
+    for name, cls, run in ("jobs", FilledJobs, run_job), ("shop", FilledShop, run_order):
+        small, large = (zmqnet.open(cls, data_dir=f"{directory}-{name}-{size}", timeout=TIMEOUT_SECONDS) for size in ("small", "large"))
+        with small, large:
+            for service in [small] + [large] * (int(records) // FEW_RECORDS):
+                service.call(cls.fill, FEW_RECORDS)
+            ratios[name] = statistics.median(seconds_of(run, large) / seconds_of(run, small) for _ in range(PAIRS))
+    print(json.dumps(ratios), flush=True)
 
 
 if sys.argv[1] == "snapshot":
     snapshot(*sys.argv[2:])
+elif sys.argv[1] == "examples":
+    examples(*sys.argv[2:])
 else:
     asyncio.run(calls({"typed": typed, "raw": raw}[sys.argv[1]], *sys.argv[2:]))

@@ -48,7 +48,7 @@ WATCHERS, WATCH_OPEN = (0, 1000, 10_000), (64, 4000)
 SERVICES = {"Python": env.ROOT / "bench/log_service.py", "Node.js": env.ROOT / "bench/log_service.mjs"}
 NODE_ADDON = env.BUILD / "clients/node/zmqnet.node"
 SERVICE_LOADS = ((1, 1), (1, 64), (3, 1), (3, 64))  # replicas, open calls
-SERVICE_RECORDS = 250_000
+SERVICE_RECORDS = 200_000
 TRANSACTIONS_IN_FLIGHT = (1, 64, 4000)
 RECORDS = 1_000_000
 SEVERAL = (16, 1)  # logs on one mesh
@@ -316,6 +316,12 @@ def service_snapshot(language, directory):
     with _scratch(directory) as (procs, scratch):
         start = _service_starter(language, scratch)
         procs.append(start("snapshot", _peers(scratch, NAMES[:1]), scratch / "own", NAMES[0], SERVICE_RECORDS))
+        return _result(procs, LARGE_SECONDS)
+
+
+def service_examples(directory):
+    with _scratch(directory) as (procs, scratch):
+        procs.append(_service_starter("Python", scratch)("examples", scratch / "own", SERVICE_RECORDS))
         return _result(procs, LARGE_SECONDS)
 
 

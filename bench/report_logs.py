@@ -203,11 +203,17 @@ def service(results):
                          spread(ratios(typed, raw), 2)])
             goals.append((f"{language}: typed calls; {route}; {open_} open", "at least", 0.7, median(ratios(typed, raw)),
                           "x the rate of raw appends"))
-        longest, seconds = ([r[key] for r in results.of("snapshot", system=language)] for key in ("longest_ms", "seconds"))
-        snapshots.append([language, spread(seconds, 1), spread(longest)])
-        goals.append((f"{language}: the longest call during a snapshot of {records}", "under", 250, max(longest, default=None), "ms"))
+        longest, *seconds = ([r[key] for r in results.of("snapshot", system=language)]
+                             for key in ("longest_ms", "seconds", "query_scan_s", "command_scan_s"))
+        snapshots.append([language, spread(seconds[0], 2), spread(longest), *(spread(scan, 1) for scan in seconds[1:])])
+        goals.append((f"{language}: the longest call during a snapshot of {records}", "under", 50, max(longest, default=None), "ms"))
+    growth = {example: median([r[example] for r in results.of("examples")]) for example in ("jobs", "shop")}
+    goals += [(f"examples/{example}: calls with {records}", "under", 1.5, ratio, "x the time with 1 000") for example, ratio in growth.items()]
     return Report(table(["language", "route", "open calls", "typed calls a second", "raw appends a second", "ratio"], rows) + "\n"
-                  + table(["language", f"a snapshot of {records}, s", "the longest call meanwhile, ms"], snapshots)
+                  + table(["language", f"a snapshot of {records}, s", "the longest call meanwhile, ms", "a full scan in a query, s",
+                           "in a command, s"], snapshots) + "\n"
+                  + table(["example", f"the time of its calls with {records}, relative to 1 000 records"],
+                          [[example, spread([r[example] for r in results.of("examples")], 2)] for example in growth])
                   + _left_out(results), goals)
 
 

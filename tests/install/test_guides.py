@@ -10,6 +10,7 @@ import sys
 import pytest
 from test_install import Installed, pytestmark, run  # noqa: F401 - the skip is ours too
 
+from interop import built
 from support import env, netns
 from support.pages import Reader, blocks
 
@@ -70,6 +71,13 @@ def test_services(reader):
 
 @pytest.mark.slow
 @pytest.mark.limit(120)
+def test_changing_a_service(reader):
+    with reader:
+        reader.follow("guides/changing-a-service.md")
+
+
+@pytest.mark.slow
+@pytest.mark.limit(120)
 def test_workers(reader):
     with reader:
         reader.follow("guides/workers.md")
@@ -93,6 +101,7 @@ def install_node_package(reader):
 def test_tutorial_in_node(reader):
     with reader:
         install_node_package(reader)
+        (reader.dir / "node_modules/zod").symlink_to(built.node_types() / "zod")
         reader.follow("tutorials/node.md")
 
 
