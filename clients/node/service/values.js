@@ -121,15 +121,18 @@ function writeTagged(value, rules, depth) {
     if (typeof value === "bigint") return `{"$bigint":"${value}"}`;
     if (typeof value === "number") return `{"$number":"${value}"}`;
     if (Buffer.isBuffer(value)) return `{"$bytes":"${value.toString("base64")}"}`;
-    const isKnown = types.isMap(value) || types.isSet(value) || types.isDate(value);
-    if (!isKnown || !isBuiltIn(value)) return undefined;
+    const isMap = types.isMap(value);
+    const isSet = !isMap && types.isSet(value);
+    if (!(isMap || isSet || types.isDate(value)) || !isBuiltIn(value)) return undefined;
     if (Reflect.ownKeys(value).length > 0) throw hasLostProperties();
-    if (types.isSet(value))
-        return `{"$set":[${Array.from(value, (item) => writeMapKey(item, rules, depth))}]}`;
-    if (types.isMap(value)) {
-        const writeEntry = ([key, item]) =>
-            `[${writeMapKey(key, rules, depth)},${writeAt(key, item, rules, depth + 2)}]`;
-        return `{"$map":[${Array.from(value, writeEntry)}]}`;
+    if (isMap || isSet) {
+        let text = "";
+        value.forEach((item, key) => {
+            const keyText = writeMapKey(key, rules, depth);
+            if (text) text += ",";
+            text += isMap ? `[${keyText},${writeAt(key, item, rules, depth + 2)}]` : keyText;
+        });
+        return `{"${isMap ? "$map" : "$set"}":[${text}]}`;
     }
     if (Number.isNaN(value.getTime())) throw new Mismatch("is an invalid Date");
     return `{"$date":"${value.toISOString()}"}`;
@@ -188,9 +191,10 @@ const DECODERS = new Map([
     ["$undefined", () => undefined],
 ]);
 
-/* Replaces the tags in parsed JSON, in place. */
+/* Replaces the tags in parsed JSON, which it may change. */
 function revive(json) {
     if (typeof json !== "object" || json === null) return json;
+    if (Array.isArray(json)) return json.map(revive);
     const keys = Object.keys(json);
     if (keys.length === 1 && TAG.test(keys[0])) {
         const decode = DECODERS.get(keys[0]);

@@ -168,13 +168,14 @@ class Executor:
                     KEY_REUSED, "this key was used for another command or other arguments"
                 )
             return first.code, first.reply
+        savepoint = store.savepoint()
         try:
             code, reply = 0, run(signature, call, args)
         except Refused as error:
             if not (refused := refusal(error)) or refused[0] == NOT_YET:
                 raise
             code, reply = refused
-            store.refuse_but_commit()
+            store.refuse_but_commit(savepoint)
         if (size := len(reply)) > lib.RECORD_VALUE_MAX - idempotency.HEADER_BYTES_MAX:
             raise Mismatch(f"has {size} bytes, which is too much to store with a key", "the result")
         idempotency.add(store, key, Outcome(stamp.time_us, code, hashes, reply))

@@ -6,7 +6,7 @@ from __future__ import annotations
 import contextvars
 import typing
 
-from pydantic_core import from_json
+from pydantic_core import from_json, to_json
 
 from .._answers import logger
 from . import layout
@@ -227,11 +227,11 @@ def removed(owner: object, name: str, as_type: object = typing.Any) -> typing.An
     if isinstance(reader, TableType):
         return Table(Rows(reader, call, is_writable=False))
     if owner is call.state:
-        json = from_json(call.stored_text(name))
+        text = call.stored_text(name)
     else:
-        json = call.extras[id(owner)].fields.get(name, stored.get("default"))
+        text = to_json(call.extras[id(owner)].fields.get(name, stored.get("default")))
     try:
-        return reader.decode(json, call)
+        return reader.decode(from_json(text), call)
     except Mismatch as mismatch:
         raise mismatch.at(f"the removed field {name}")
 

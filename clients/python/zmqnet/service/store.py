@@ -44,7 +44,10 @@ class Store(typing.Protocol):
     def delete(self, key: bytes) -> None:
         ...
 
-    def refuse_but_commit(self) -> None:
+    def savepoint(self) -> int:
+        """Call it before the first write."""
+
+    def refuse_but_commit(self, savepoint: int) -> None:
         """Takes back all writes so far. Later writes commit even though the call is refused."""
 
 
@@ -52,13 +55,12 @@ class LogStore:
     """The store of a replicated log. The library frees the transaction when its callback returns.
     So each method checks that the callback is still running, and in the calling thread."""
 
-    __slots__ = ("_txn", "_thread", "_record", "_savepoint")
+    __slots__ = ("_txn", "_thread", "_record")
 
     def __init__(self, txn: int) -> None:
         self._txn = txn
         self._thread: int | None = get_ident()
         self._record = lib.Record()
-        self._savepoint = lib.quick.txn_savepoint(txn)
 
     def end(self) -> None:
         self._thread = None
@@ -92,8 +94,11 @@ class LogStore:
         if status := lib.quick.txn_delete(self._live(), key, len(key)):
             raise WriteFailed(status)
 
-    def refuse_but_commit(self) -> None:
-        if status := lib.quick.txn_rollback(self._live(), self._savepoint):
+    def savepoint(self) -> int:
+        return int(lib.quick.txn_savepoint(self._live()))
+
+    def refuse_but_commit(self, savepoint: int) -> None:
+        if status := lib.quick.txn_rollback(self._live(), savepoint):
             raise WriteFailed(status)
         lib.quick.txn_commit_on_refusal(self._txn)
 
@@ -139,7 +144,10 @@ class MemoryStore:
             self._undo.setdefault(key, self._values.pop(key))
             del self._keys[bisect.bisect_left(self._keys, key)]
 
-    def refuse_but_commit(self) -> None:
+    def savepoint(self) -> int:
+        return 0
+
+    def refuse_but_commit(self, savepoint: int) -> None:
         self._roll_back()
         self._commits_refusal = True
 

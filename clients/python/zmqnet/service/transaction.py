@@ -35,6 +35,8 @@ def dump(json: Json) -> bytes:
 
 
 def has_removed_fields(codec: Codec) -> bool:
+    if not codec.has_records:
+        return False
     core = codec.core()
     if isinstance(core, Union):
         return any(map(has_removed_fields, core.members))
@@ -66,7 +68,7 @@ class Transaction(Scope):
             violation, text = error, self._unchecked_text(codec, value)
         if text == old:
             return None
-        if old is not None and not is_replaced:
+        if old is not None and not is_replaced and codec.has_records:
             if text == self._unchecked_text(codec, codec.decode(from_json(old), self)):
                 return None
         if violation:

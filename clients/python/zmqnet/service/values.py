@@ -12,6 +12,7 @@ import collections
 import datetime
 import decimal
 import enum
+import functools
 import math
 import reprlib
 import typing
@@ -94,11 +95,14 @@ class Codec:
     type: Type
     classes: tuple[typing.Any, ...] = ()  # of the values
     json_classes: tuple[typing.Any, ...] = ()
+    # The classes of the values that are their own JSON, for the fast paths of containers.
+    plain: frozenset[typing.Any] = frozenset()
 
     def encode(self, value: typing.Any, scope: Scope) -> Json:
         raise NotImplementedError
 
     def decode(self, json: Json, scope: Scope) -> typing.Any:
+        """The value may share objects with `json`."""
         raise NotImplementedError
 
     def holds(self, value: object) -> bool:
@@ -107,6 +111,11 @@ class Codec:
 
     def match(self, json: Json) -> int:
         return EXACT if type(json) in self.json_classes else NO_MATCH
+
+    @functools.cached_property
+    def has_records(self) -> bool:
+        """If not, every release writes a value in the same way."""
+        return b'"kind":"record"' in to_json(self.type)
 
     def core(self) -> Codec:
         """The codec without its constraints, and without None."""
@@ -126,6 +135,7 @@ class Plain(Codec):
         self.name = "None" if cls is NoneType else cls.__name__
         self.type = [{"kind": self.KINDS[cls]}]
         self.classes = self.json_classes = (cls,)
+        self.plain = frozenset([cls])
 
     def encode(self, value: typing.Any, scope: Scope) -> Json:
         if type(value) is not self.cls:
@@ -395,7 +405,8 @@ class Collection(Codec):
             raise wrong_class(value, self.name)
         if type(value) is collections.deque and value.maxlen is not None:
             raise Mismatch("has a maxlen, which would be lost. Remove the old items yourself")
-        items = convert_items(self._item.encode, value, scope)
+        is_plain = self._item.plain.issuperset(map(type, value))
+        items = list(value) if is_plain else convert_items(self._item.encode, value, scope)
         if self._is_set:  # so that equal sets give equal bytes
             items.sort(key=lambda item: (0, item) if type(item) is int else (1, to_json(item)))
         return items
@@ -403,7 +414,8 @@ class Collection(Codec):
     def decode(self, json: Json, scope: Scope) -> typing.Any:
         if type(json) is not list:
             raise wrong_class(json, self.name)
-        items = convert_items(self._item.decode, json, scope)
+        is_plain = self._item.plain.issuperset(map(type, json))
+        items = json if is_plain else convert_items(self._item.decode, json, scope)
         return items if self.classes[0] is list else self.classes[0](items)
 
 
@@ -455,19 +467,28 @@ class Mapping(Codec):
             raise wrong_class(value, self.name)
         if self._factory and value.default_factory is not self._factory:
             raise Mismatch(f"must have the default_factory {self._factory!r}, but it has another")
+        if self._is_plain(value):
+            return dict(value)
         keys = convert_items(self._encode_key, value, scope, value)
         return dict(zip(keys, convert_items(self._item.encode, value.values(), scope, value)))
 
     def decode(self, json: Json, scope: Scope) -> typing.Any:
         if type(json) is not dict:
             raise wrong_class(json, self.name)
-        keys = convert_items(self._decode_key, json, scope, json)
-        items = dict(zip(keys, convert_items(self._item.decode, json.values(), scope, json)))
+        items = json
+        if not self._is_plain(json):
+            keys = convert_items(self._decode_key, json, scope, json)
+            items = dict(zip(keys, convert_items(self._item.decode, json.values(), scope, json)))
         if len(items) != len(json):
             raise Mismatch("has two keys that mean the same")
         if self._factory:
             return self.classes[0](self._factory, items)
         return items if self.classes[0] is dict else self.classes[0](items)
+
+    def _is_plain(self, items: dict[object, object]) -> bool:
+        keys = self._key.plain
+        has_text_keys = str in keys and keys.issuperset(map(type, items))
+        return has_text_keys and self._item.plain.issuperset(map(type, items.values()))
 
     def _encode_key(self, key: object, scope: Scope) -> str:
         try:
