@@ -182,6 +182,10 @@ class Row(typing_extensions.TypedDict):
     b: int
 
 
+class Void(enum.Enum):
+    NOTHING = None
+
+
 class Rights(enum.Flag):
     READ = 1
     WRITE = 2
@@ -315,6 +319,7 @@ def nested(depth):
     (Any, {1: 2}, "not plain JSON"),
     (Any, (1, 2), "not plain JSON"),
     (Any, nested(220), "cannot be written"),
+    (Void, Void.NOTHING, "would be read back as None"),
     (float | str, math.inf, "would be read back as str"),
     (pathlib.Path, "a/b", "must be Path|would be read back"),
 ], ids=lambda _: "")
@@ -366,6 +371,7 @@ def test_a_constructor_that_changes_its_fields_is_refused_in_a_call_and_never_ru
     ("class S:\n t: Table[int, Point] = zmqnet.table()\n i = zmqnet.index(t, lambda p: p.x or p.y)", "can only name fields"),
     ("class S:\n t: Table[int, Point] = zmqnet.table()\n i = zmqnet.index(t, lambda p: p.x is None)", "can only name fields"),
     ("class S:\n t: Table[int, Tree] = zmqnet.table()\n i = zmqnet.index(t, lambda t: t.children)", "has no sort order"),
+    ("class S:\n t: Table[int, int] = zmqnet.table()\n i: zmqnet.Index = zmqnet.index(t, lambda n: n)", "Remove its annotation"),
     ("class S:\n n: int = 0\n i = zmqnet.index(n, lambda n: n)", r"declared with zmqnet.table\(\)"),
 ])
 def test_a_mistake_in_the_class_is_named(source, why):
@@ -479,7 +485,7 @@ def test_no_message_makes_a_call_fail():
     ("setattr(self, 'total', -1) or 0", "total is not valid|cannot assign"), ("setattr(self, 'totl', 1) or 0", "totl"),
     ("setattr(self, 'points', {}) or 0", "cannot be replaced|cannot assign"),
     ("self.points.update({7: 'text'}) or 0", r"points\[7\] must be Point|read-only"),
-    ("self.points['7']", "a key of points must be int"),
+    ("self.points['7']", "in the table points, key must be int"),
 ])
 def test_a_failure_changes_nothing_and_says_why(how, why):
     shop = Sandbox(Shop)
@@ -680,6 +686,7 @@ ORDERED = [
     (datetime.datetime, st.datetimes()),
     (datetime.date, st.dates()),
     (datetime.time, st.times()),
+    (datetime.time, st.times(timezones=st.sampled_from([UTC, datetime.timezone(datetime.timedelta(hours=-7))]))),
     (datetime.timedelta, st.timedeltas()),
     (uuid.UUID, st.uuids()),
 ]
@@ -820,6 +827,20 @@ def test_a_loop_sees_each_row_once_even_if_it_moves_the_row():
     assert look(sandbox, lambda s: [job.priority for job in s.jobs.values()]) == [i % 10 - 100 for i in range(20)]
 
 
+def test_a_loop_skips_the_rows_that_it_has_moved_out_of_its_range():
+    def close_successors(s):
+        return [(key, setattr(s.jobs[key - 1], "state", "done"))[0] for key in s.by_urgency.range("ready").keys()]
+    assert do(filled(6), close_successors) == [5, 3, 1]
+
+
+def test_a_number_finds_its_row_and_a_key_keeps_its_spelling():
+    def use(s):
+        assert decimal.Decimal("1.000") not in s.t
+        s.t[decimal.Decimal("1")] = 2**60
+        return s.i.count(2**60), str(*s.t)
+    assert do(Sandbox(define("class S:\n t: Table[decimal.Decimal, float] = zmqnet.table()\n i = zmqnet.index(t, lambda x: x)")), use) == (1, "1")
+
+
 @pytest.mark.parametrize("reverse", [False, True])
 def test_pages_survive_changes_between_them(reverse):
     sandbox, seen, cursor = filled(30), [], None
@@ -831,7 +852,7 @@ def test_pages_survive_changes_between_them(reverse):
     assert seen == expected and cursor is None
     assert look(sandbox, lambda s: s.jobs.range(ge=28).keys().page(5, "AAAA"))[0] in ([28], [29], [28, 29])
     with pytest.raises(Refused, match="is not a cursor"):
-        look(sandbox, lambda s: s.jobs.values().page(5, "\xe9"))
+        look(sandbox, lambda s: s.jobs.values().page(5, "!!"))
 
 
 @pytest.mark.parametrize("search, why", [
@@ -842,6 +863,15 @@ def test_pages_survive_changes_between_them(reverse):
 def test_a_search_for_the_wrong_type_fails(search, why):
     with pytest.raises(Failed, match=why):
         look(filled(1), search)
+
+
+@pytest.mark.parametrize("stored, bound", [(UTC, None), (None, UTC)])
+def test_times_with_and_without_a_zone_cannot_be_compared(stored, bound):
+    sandbox = Sandbox(define("class S:\n t: Table[int, datetime.datetime] = zmqnet.table()\n i = zmqnet.index(t, zmqnet.descending)"))
+    do(sandbox, lambda s: s.t.update({1: datetime.datetime(2020, 1, 1, tzinfo=stored)}))
+    assert look(sandbox, lambda s: s.i.count(lt=datetime.datetime.now(stored))) == 1
+    with pytest.raises(Failed, match="cannot be compared with the stored times"):
+        look(sandbox, lambda s: s.i.count(lt=datetime.datetime.now(bound)))
 
 
 def test_a_unique_index_refuses_a_duplicate_at_the_commit():
@@ -956,6 +986,25 @@ def test_a_field_keeps_the_default_with_which_it_was_added():
     assert rows(sandbox) == {0: (0, 1), 1: (0, 2)} and look(sandbox, lambda s: (s.n, s.by_b.count(1))) == (1, 1)
 
 
+def test_an_index_is_rebuilt_when_an_optional_field_gets_a_default():
+    index = "class S:\n t: Table[int, R] = zmqnet.table()\n i = zmqnet.index(t, lambda r: r['p'])"
+    old = Sandbox(define("class R(typing_extensions.TypedDict, total=False):\n p: int\n" + index))
+    do(old, lambda s: s.t.update({0: {}, 1: {}, 2: {"p": 5}}))
+    new = old.upgrade(define("@dataclass\nclass R:\n p: int = 7\n" + index))
+    assert look(new, lambda s: list(s.i.range().keys())) == [2, 0, 1]
+    do(new, lambda s: s.t.clear())
+    assert not [key for key in records(new) if key.startswith(layout.INDEX)]
+
+
+def test_a_removed_field_does_not_move_to_a_table_that_has_never_had_it():
+    old = Sandbox(row_release("a: int; price: str = ''"))
+    put_row(old, 0, 1, "4.50")
+    new = old.upgrade(row_release("a: int", "u: Table[int, R] = zmqnet.table()"))
+    do(new, lambda s: s.u.update(s.t))
+    later = new.upgrade(row_release("a: int; price: int = 0", table="u: Table[int, R] = zmqnet.table()"))
+    assert look(later, lambda s: s.u[0].price) == 0 and rows(old) == {0: (1, "4.50")}
+
+
 def test_reading_an_old_record_neither_rewrites_nor_validates_it():
     sandbox = Sandbox(row_release("a: int; s: str"))
     put_row(sandbox, 0, -1, "Ada")
@@ -992,6 +1041,13 @@ def test_a_rename_keeps_the_stored_name_and_the_index():
     assert look(old, lambda s: (s.i.first(8).a, s.n)) == (8, 1)
 
 
+def test_a_rename_without_the_stored_name_causes_a_warning(caplog):
+    old_class = row_release("a: int; price: str = '0'")
+    Sandbox(old_class).upgrade(row_release("a: int; cost: str = '0'; n: int = 0"))
+    Sandbox(old_class).upgrade(row_release("a: int; price: str = '0'; note: str = ''")).upgrade(old_class)
+    assert [record.getMessage()[:17] + record.getMessage()[-17:] for record in caplog.records] == ['S.t[].cost is newStoredAs("price")']
+
+
 def enum_release(members, base="enum.Enum", annotation="E"):
     return f"class E({base}):\n {members}\nclass S:\n f: list[{annotation}] = field(default_factory=list)"
 
@@ -1009,10 +1065,11 @@ def record_release(fields):
     (field_release("int"), field_release("float"), "stored as integer"),
     (field_release("Optional[int]"), field_release("int"), "stored as integer or null"),
     (field_release("str"), field_release("Literal['a']"), "stored as string"),
+    (field_release("float"), field_release("float | str"), "stored as number"),
     (field_release("str"), field_release("uuid.UUID"), "stored as string"),
     (field_release("list[int]"), field_release("set[int]"), "stored as list"),
     (field_release("tuple[int, int]"), field_release("tuple[int, int, int]"), "another tuple"),
-    (field_release("dict[int, int]"), field_release("dict[str, int]"), "the key of"),
+    (field_release("dict[int, int]"), field_release("dict[str, int]"), "in S.f.., key is stored as integer"),
     (field_release("Cat | Dog"), field_release("Cat"), "stored as record or record"),
     (field_release("int"), "class S:\n f: Table[int, int] = zmqnet.table()", "stored as list, but this release has table"),
     (field_release("int"), "class S:\n g: int = 0", "S shares no field with the stored data, which has f"),
@@ -1161,7 +1218,7 @@ def test_only_a_migration_deletes_removed_data():
     assert look(sandbox, lambda s: zmqnet.removed(s.t[0], "price")) == "1.5"
     for action, why in [(lambda s: zmqnet.delete_removed(s, "log"), "only a migration"),
                         (lambda s: zmqnet.removed(s, "t"), "has no removed field 't', only"),
-                        (lambda s: zmqnet.removed(s, "log", list[str]), "give the type that log had")]:
+                        (lambda s: zmqnet.removed(s, "log", list[str]), "the type that log had: log.. is stored as record, but that type has string$")]:
         with pytest.raises(Failed, match=why):
             do(sandbox, action)
 

@@ -261,6 +261,7 @@ def test_a_command_has_the_decimal_context_and_cannot_keep_its_tables():
         program = Program(mesh, UNRULY)
         assert program("shop.call(Shop.run, 'result = round(decimal.Decimal(125) / 1000, 2)')") == "'0.13'"
         assert program("shop.call(Shop.run, 'sys.kept = self.rows')") == "''"
+        assert "cannot close its own service" in program("shop.call(Shop.run, 'shop.close()')")
         assert "only while its command or query is running" in program("sys.kept.get(1)")
         assert "only while its command or query is running" in program("shop.call(Shop.run, 'len(sys.kept)')")
 

@@ -20,7 +20,7 @@ from pydantic_core import from_json, to_json
 
 from . import schema, values
 from .methods import StoredAs
-from .records import ArgumentRecord, Field, Record, ResultRecord
+from .records import ArgumentRecord, Field, Record
 from .values import Codec, Mismatch, NoneType, Scope
 
 Annotation = typing.Any
@@ -380,8 +380,7 @@ class Compiler:
                 raise place.refuse(f"two fields of {name} are both stored as {key!r}")
             codec = self._codec(annotation, place.at(f".{field_name}"))
             fields.append(Field(field_name, key, codec, factory, is_needed))
-        kinds = {Use.STORED: Record, Use.ARGUMENT: ArgumentRecord}
-        record = kinds.get(self.use, ResultRecord)(name, cls, fields)
+        record = (ArgumentRecord if self.use is Use.ARGUMENT else Record)(name, cls, fields)
         self.records.append(record)
         self._defaults += [(record, field, place.at(f".{field.name}")) for field in fields]
         return record

@@ -139,6 +139,23 @@ def steps_of(path: list[str], type_: Type) -> list[tuple[str, Json]]:
     return steps
 
 
+def needs_rebuild(index: Json, old_fields: Json, new_fields: Json) -> bool:
+    """A row that lacks a field is indexed under the field's default. So the entries become wrong if
+    a field that rows may lack gets a default."""
+    for part in index["parts"]:
+        old, new = (
+            fields[index["table"]]["type"][0]["item"] for fields in (old_fields, new_fields)
+        )
+        for name in part["path"]:
+            before, after = fields_in(old).get(name, {"optional": True}), fields_in(new).get(
+                name, {}
+            )
+            if "optional" in before and before.get("default") != after.get("default"):
+                return True
+            old, new = before.get("type", []), after.get("type", [])
+    return False
+
+
 def timed(records: typing.Iterator[tuple[bytes, bytes]]) -> typing.Iterator[tuple[bytes, Json]]:
     """One batch of records. If time runs out, the last item is the next key, with None."""
     end = time.monotonic() + BATCH_SECONDS

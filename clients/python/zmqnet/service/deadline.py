@@ -9,6 +9,7 @@ from __future__ import annotations
 import contextlib
 import ctypes
 import queue
+import sys
 import time
 import typing
 
@@ -17,6 +18,8 @@ from .._threads import Mailbox, Thread, get_ident, sleep
 T = typing.TypeVar("T")
 
 TICK_SECONDS = 0.05
+DEFERRAL_SECONDS = 1.0  # at most, while the call is inside of `logging`
+DEFERRED_TICK_SECONDS = 0.001
 
 raise_in_thread = ctypes.pythonapi["PyThreadState_SetAsyncExc"]
 
@@ -34,6 +37,7 @@ class Watchdog:
         self._target = 0  # the thread of that call
         self._is_firing = False
         self._has_fired = False
+        self._is_deferring = False
         self._is_idle = False
         self._is_closed = False
         self._wake = Mailbox()
@@ -73,14 +77,22 @@ class Watchdog:
         if self._has_fired:
             raise_in_thread(ctypes.c_ulong(self._target), None)
 
+    def _is_due(self, deadline: float) -> bool:
+        """`logging` takes its locks just outside of `try`. An interruption there would leave a lock
+        held, and every thread that logs would hang."""
+        late = time.monotonic() - deadline
+        if 0 < late < DEFERRAL_SECONDS and (frame := sys._current_frames().get(self._target)):
+            self._is_deferring = frame.f_globals.get("__name__") == "logging"
+        return late > 0 and not self._is_deferring
+
     def _watch(self) -> None:
         while not self._is_closed:
             # A tick passes before it goes idle again, so that a stream of calls does not wake it.
             with contextlib.suppress(queue.Empty):
-                self._wake.get(TICK_SECONDS)
-            self._is_firing = True
+                self._wake.get(DEFERRED_TICK_SECONDS if self._is_deferring else TICK_SECONDS)
+            self._is_firing, self._is_deferring = True, False
             deadline = self._deadline
-            if deadline is not None and time.monotonic() > deadline:
+            if deadline is not None and self._is_due(deadline):
                 self._has_fired = True
                 raise_in_thread(ctypes.c_ulong(self._target), ctypes.py_object(DeadlineExceeded))
             self._is_firing = False

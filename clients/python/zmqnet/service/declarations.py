@@ -73,6 +73,8 @@ class Part:
         json: Json = value
         if value is not None and not (self._is_number and type(value) in (int, float)):
             json = self.codec.core().encode(value, scope)
+        elif self.order == "number" and type(value) is int and abs(value) < 1e308:
+            json = float(value) if float(value) == value else value  # a float has fewer digits
         return layout.encode_part(json, self.order, self.is_descending)
 
 
@@ -101,7 +103,7 @@ class TableType:
             pairs = zip(json, self.parts)
             return b"".join([layout.encode_part(item, part.order) for item, part in pairs]), json
         except Mismatch as mismatch:
-            raise mismatch.at(f"a key of {self.name}")
+            raise mismatch.at(f"in the table {self.name}, key")
 
 
 class IndexType:

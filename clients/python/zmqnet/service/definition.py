@@ -144,6 +144,10 @@ class Definition:
         declared = fields_of(self.cls)
         self._check_attributes(members, declared)
         for name, field in declared.items():
+            if isinstance(members.get(name), Index):
+                raise TypeError(
+                    f"{self.name}.{name} is an index, not a field. Remove its annotation"
+                )
             if not field.factory:
                 example = "zmqnet.table()" if is_table(field.annotation) else "0"
                 raise TypeError(f"{self.name}.{name} needs a default, as in `= {example}`")
@@ -162,10 +166,9 @@ class Definition:
         for name, index in members.items():
             if isinstance(index, Index):
                 table = self.tables.get(getattr(index._table, "name", ""))
-                if not table or name in declared:
+                if not table:
                     raise TypeError(
-                        f"{self.name}.{name}: write `{name} = zmqnet.index(table, ...)` without a "
-                        "type, where `table` is a field of the type zmqnet.Table"
+                        f"{self.name}.{name} must index a field of the type zmqnet.Table"
                     )
                 self.indexes[name] = IndexType(name, table, index._columns, index._is_unique)
 

@@ -18,7 +18,9 @@ from __future__ import annotations
 import secrets
 import typing
 
-from .catalog import FORMAT, Catalog, delete_entries, empty_schema, identity_of, write_schema
+from .._answers import logger
+from .catalog import FORMAT, Catalog, delete_entries, empty_schema, identity_of
+from .catalog import needs_rebuild, write_schema
 from .definition import Definition
 from .schema import Fields, Merger, Misfit
 from .store import Store
@@ -55,6 +57,7 @@ class Release:
     def __init__(self, definition: Definition, member: str) -> None:
         self._definition = definition
         self._member = member
+        self._warnings: set[str] = set()  # that were logged
         self._indexes = {index.identity: index for index in definition.indexes.values()}
         self._announcement = {
             "run": secrets.token_hex(8),
@@ -70,7 +73,10 @@ class Release:
         if not schema and not is_member:
             return Plan(waits_for="no member has started yet")
         schema = schema or empty_schema(definition.version)
-        fields, _ = merge(definition, schema)
+        fields, merger = merge(definition, schema)
+        for text in set(merger.warnings) - self._warnings:
+            self._warnings.add(text)
+            logger.warning("%s", text)
         if not is_member:  # a witness, for example, which runs no calls
             return Plan()
         version = schema["version"] + 1
@@ -86,9 +92,7 @@ class Release:
         stored = {identity_of(index): index for index in schema["indexes"]}
         is_announced = schema["members"].get(self._member) == self._announcement
         if not is_announced or fields != schema["fields"] or self._indexes.keys() - stored.keys():
-            announce = step(
-                "announce", schema=self._announced({**schema, "fields": fields}, members)
-            )
+            announce = step("announce", schema=self._announced(schema, fields, members))
             return Plan(announce, "the leader has not stored its schema yet")
         for identity, index in self._indexes.items():
             if error := stored[identity].get("error"):
@@ -113,23 +117,27 @@ class Release:
         is_unchanged = all(a["release"] in failure["releases"] for a in announced.values())
         return Plan(sweep, problem=failure["reason"] if is_unchanged else "")
 
-    def _announced(self, schema: Json, members: list[str]) -> Json:
+    def _announced(self, schema: Json, fields: Fields, members: list[str]) -> Json:
         announced = {name: a for name, a in schema["members"].items() if name in members}
         announced[self._member] = self._announcement
         declared = {identity for a in announced.values() for identity in a["indexes"]}
+        missing = {identity: index.declaration for identity, index in self._indexes.items()}
         indexes, dropped, last_id = [], list(schema["dropped"]), schema["last_index_id"]
         for index in schema["indexes"]:
-            is_retried = "error" in index and identity_of(index) in self._indexes
-            if identity_of(index) in declared and not is_retried:
-                indexes.append(index)
-            else:
+            identity = identity_of(index)
+            if identity not in declared or ("error" in index and identity in missing):
                 dropped.append(index["id"])
-        for identity, own in self._indexes.items():
-            if identity not in map(identity_of, indexes):
-                last_id += 1
-                indexes.append({**own.declaration, "id": last_id, "cursor": ""})
+            elif needs_rebuild(index, schema["fields"], fields):
+                dropped.append(index["id"])
+                missing[identity] = {key: index[key] for key in ("table", "parts", "unique")}
+            else:
+                indexes.append(index)
+                missing.pop(identity, None)
+        for declaration in missing.values():
+            last_id += 1
+            indexes.append({**declaration, "id": last_id, "cursor": ""})
         changes = {"indexes": indexes, "dropped": dropped, "last_index_id": last_id}
-        return {**schema, **changes, "members": announced}
+        return {**schema, **changes, "fields": fields, "members": announced}
 
 
 def failure_of(step: Json, reason: str) -> Json:

@@ -113,6 +113,8 @@ class Host:
 
     def close(self) -> None:
         """Leaves the replica to other processes. Blocks while it stops."""
+        if _threads.role() is _threads.CALLBACK:
+            raise Error("a command or a query cannot close its own service", lib.EDEADLK)
         self.notice_fork()
         self.is_closed = True
         self._closing.put(None)

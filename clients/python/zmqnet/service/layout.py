@@ -33,7 +33,10 @@ EPOCH = datetime.datetime(1970, 1, 1, tzinfo=datetime.timezone.utc)
 # The kinds of values whose JSON strings do not sort as the values do.
 ORDERS: dict[str, typing.Callable[[str], object]] = {
     "number": float,  # "Infinity"
-    **{kind: TEXT_KINDS[kind].parse for kind in ("bytes", "decimal", "date-time", "duration")},
+    **{
+        kind: TEXT_KINDS[kind].parse
+        for kind in ("bytes", "decimal", "date-time", "time", "duration")
+    },
 }
 
 
@@ -104,5 +107,6 @@ ENCODERS: dict[type, typing.Callable[[typing.Any], bytes]] = {
     bytes: lambda data: BYTES + encode_bytes(data),
     str: lambda text: STRING + encode_bytes(text.encode()),
     datetime.datetime: encode_time,
+    datetime.time: lambda time: encode_time(datetime.datetime.combine(EPOCH, time)),
     datetime.timedelta: lambda duration: encode_integer(duration // MICROSECOND),
 }

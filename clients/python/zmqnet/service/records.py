@@ -39,7 +39,6 @@ class Record(Codec):
     runs no code of the class."""
 
     json_classes = (dict,)
-    _keeps_extras = True
 
     def __init__(self, name: str, cls: typing.Any, fields: list[Field]) -> None:
         """`cls` is dict for a TypedDict."""
@@ -91,8 +90,7 @@ class Record(Codec):
         if len(members) != len(json):
             self._check_attributes(members)
         if scope.extras and (extras := scope.extras.get(id(value))):
-            if extras.type_name == self.name and self._keeps_extras:
-                json.update(extras.fields)
+            json.update(self._extras_to_keep(extras))
         return json
 
     def decode(self, json: Json, scope: Scope) -> typing.Any:
@@ -130,6 +128,22 @@ class Record(Codec):
             return SAME_CLASS
         return EXACT if self._keys.issuperset(json) else PLAUSIBLE
 
+    def _extras_to_keep(self, extras: Extras) -> dict[str, Json]:
+        """An object that moves takes along only the fields that the stored schema has at its new
+        place. Otherwise a later release could declare such a name with another type."""
+        if extras.removed is self.removed:
+            return extras.fields
+
+        def kinds(removed: dict[str, Json], key: str) -> set[str]:
+            return {branch["kind"] for branch in removed.get(key, {}).get("type", ())}
+
+        known = [key for key in extras.fields if key in extras.removed]
+        return {
+            key: extras.fields[key]
+            for key in known
+            if kinds(extras.removed, key) <= kinds(self.removed, key)
+        }
+
     def _members_of(self, value: typing.Any) -> dict[str, object]:
         if self.cls is dict:
             return typing.cast("dict[str, object]", value)
@@ -157,7 +171,7 @@ class Record(Codec):
         self, values: dict[str, object], unknown: dict[str, Json], scope: Scope
     ) -> typing.Any:
         value = self._build(values)
-        scope.extras[id(value)] = Extras(value, self.name, self.removed, unknown)
+        scope.extras[id(value)] = Extras(value, self.removed, unknown)
         return value
 
     def _build(self, values: dict[str, object]) -> typing.Any:
@@ -188,17 +202,9 @@ def is_transient(cls: type, name: str) -> bool:
     return name.startswith("__") or isinstance(getattr(cls, name, None), functools.cached_property)
 
 
-class ResultRecord(Record):
-    """A record in a result. The caller ignores the fields that its own release does not have."""
-
-    _keeps_extras = False
-
-
 class ArgumentRecord(Record):
     """A record in the arguments of a call, or those arguments themselves. Its constructor runs, and
     with it the validators of the class."""
-
-    _keeps_extras = False
 
     def encode(self, value: typing.Any, scope: Scope) -> Json:
         json = super().encode(value, scope)

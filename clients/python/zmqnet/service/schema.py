@@ -87,6 +87,7 @@ class Merger:
         self._records = {id(record.type[0]): record for record in records}
         self._is_migrating = is_migrating
         self._pairs: list[tuple[Record, Branch]] = []
+        self.warnings: list[str] = []  # of changes that are safe, but may be mistakes
 
     def bind(self) -> None:
         """Tells each codec the result of the merge."""
@@ -117,11 +118,23 @@ class Merger:
                     f"{path}.{name} needs a constant default, because the stored records do not "
                     "have this field. Give it one, such as None, and fill it in a migration"
                 )
+            if not known and not self._is_migrating:
+                self._look_for_rename(
+                    name, field, {n: stored[n] for n in stored.keys() - own.keys()}, path
+                )
             if known:  # the default with which it was added remains
                 type_ = self.type(known["type"], field["type"], f"{path}.{name}")
                 field = {**field, **known, "type": type_}
             merged[name] = field
         return merged
+
+    def _look_for_rename(self, name: str, field: Json, removed: Fields, path: str) -> None:
+        for old_name, old in removed.items():
+            if describe(old["type"]) == describe(field["type"]):
+                self.warnings.append(
+                    f"{path}.{name} is new, so it starts without data, and the data of {old_name} "
+                    f'is no longer used. If this is a rename, use zmqnet.StoredAs("{old_name}")'
+                )
 
     def type(self, stored: Type, own: Type, path: str) -> Type:
         if stored[0]["kind"] == "unknown":  # a service in Node.js has no types at run time
@@ -137,7 +150,9 @@ class Merger:
                 merged.append(old)
             else:
                 raise self._changed(stored, own, path)
-        if any(look_alike(branch, old) for branch in new for old in merged):
+        # A float that is not finite is stored as a string.
+        kinds = {(branch["kind"], old["kind"]) for branch in new for old in merged}
+        if ("string", "number") in kinds or any(look_alike(b, old) for b in new for old in merged):
             raise self._changed(stored, own, path)
         return merged + [{**branch, "added": True} for branch in new]
 
@@ -149,7 +164,7 @@ class Merger:
     def _branch(self, stored: Branch, own: Branch, path: str) -> Branch:
         merged = dict(stored)
         if "key" in stored:
-            merged["key"] = self.type(stored["key"], own["key"], f"the key of {path}")
+            merged["key"] = self.type(stored["key"], own["key"], f"in {path}, key")
         if "item" in stored:
             merged["item"] = self.type(stored["item"], own["item"], f"{path}[]")
         if "items" in stored:

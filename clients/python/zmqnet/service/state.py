@@ -16,7 +16,7 @@ from .declarations import TableType, observers
 from .definition import Definition, compile_table, is_table
 from .methods import Context, Stamp, current
 from .records import Field, is_transient
-from .schema import Merger, Misfit
+from .schema import MIGRATE, Merger, Misfit
 from .store import Store
 from .tables import BoundIndex, Rows, Table, check_sizes
 from .transaction import Transaction, has_removed_fields
@@ -187,7 +187,12 @@ class Call(Transaction):
                 try:
                     merger.type(stored["type"], result.type, name)
                 except Misfit as misfit:
-                    raise TypeError(f"give the type that {name} had: {misfit}") from None
+                    why = (
+                        str(misfit)
+                        .removesuffix(f". {MIGRATE}")
+                        .replace("this release", "that type")
+                    )
+                    raise TypeError(f"give removed() the type that {name} had: {why}") from None
                 merger.bind()
             self.classes.removed_types[key] = (stored, result)  # which keeps the id() unique
         return self.classes.removed_types[key][1]
@@ -220,7 +225,9 @@ def removed(owner: object, name: str, as_type: object = typing.Any) -> typing.An
     as_type  the type that the field had. Without it, the result is plain JSON. A table needs its
              type, as in `zmqnet.Table[int, OldJob]`.
 
-    Changes to the result are not stored. Raises LookupError if there is no such removed field."""
+    An object that lacks the field gives its default. That includes the objects that this release
+    has created. Changes to the result are not stored. Raises LookupError if there is no such removed
+    field."""
     call = running_call("removed")
     stored = call.removed_field(owner, name)
     reader = call.reader_of(stored, name, as_type)

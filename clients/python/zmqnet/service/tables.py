@@ -5,6 +5,7 @@ from __future__ import annotations
 
 import base64
 import dataclasses
+import datetime
 import functools
 import itertools
 import typing
@@ -17,13 +18,14 @@ from . import layout
 from .catalog import StoredIndex, split_row
 from .declarations import FIELDS_ONLY, Column, IndexType, Part, TableType, observers
 from .transaction import NotYet, Transaction, dump, has_removed_fields
-from .values import MISSING, Json, Mismatch, show
+from .values import MISSING, TEXT_KINDS, Json, Mismatch, show
 
 K = typing.TypeVar("K")
 V = typing.TypeVar("V")
 T = typing.TypeVar("T")
 
 BAD_CURSOR = 400
+UTC = datetime.timezone.utc
 UNREAD: typing.Any = object()
 
 
@@ -60,7 +62,8 @@ class Rows:
         except Mismatch as mismatch:
             raise TypeError(str(mismatch)) from None
         row = self.at(encoded)
-        row.key_text = row.key_text or dump(json)
+        if row.value is MISSING:
+            row.key_text = dump(json)
         return row
 
     def at(self, key: bytes, record: bytes | None = None) -> Row:
@@ -106,6 +109,13 @@ class Rows:
             self._dirty.pop(row.key, None)
             if row.value is not MISSING and self.type.watched_paths:
                 self._observe(row)
+
+    def has_moved(self, key: bytes, entry: bytes) -> bool:
+        """Whether the command has changed a row so that it no longer has this entry of an index."""
+        if not (row := self._rows.get(key)):
+            return False
+        self._write(row)
+        return self.txn.store.get(entry) is None
 
     def commit(self) -> None:
         for row in self._rows.values():
@@ -206,7 +216,7 @@ class Span:
         for key, record in rows.txn.store.scan(self.low, self.high, self.reverse):
             if not is_index:
                 row = rows.at(key[len(self.base) :], record)
-            elif record in seen:
+            elif record in seen or rows.has_moved(record, key):
                 continue
             else:
                 row = rows.at(record)
@@ -216,12 +226,24 @@ class Span:
 
     def after(self, cursor: str) -> Span:
         try:
-            key = self.base + base64.b64decode(cursor + "==", b"-_", validate=False)
+            key = self.base + TEXT_KINDS["bytes"].parse(cursor)
         except ValueError:
             raise Refused(BAD_CURSOR, f"{show(cursor)} is not a cursor from page()") from None
         if self.reverse:
             return dataclasses.replace(self, high=min(self.high, key))
         return dataclasses.replace(self, low=max(self.low, key + b"\0"))
+
+
+def check_same_kind_of_time(
+    rows: Rows, base: bytes, prefix: bytes, part: Part, bound: datetime.datetime
+) -> None:
+    """As in Python itself, a time with a zone cannot be compared with a time without one."""
+    other = (
+        prefix[:-1] + part.encode(bound.replace(tzinfo=None if bound.tzinfo else UTC), rows.txn)[:1]
+    )
+    if Span(rows, base, other, layout.end_of(other), False).count():
+        have = "do not have a time zone" if bound.tzinfo else "have a time zone"
+        raise Mismatch(f"cannot be compared with the stored times, some of which {have}")
 
 
 class View(typing.Generic[T]):
@@ -241,6 +263,9 @@ class View(typing.Generic[T]):
 
     def __len__(self) -> int:
         return self._span.count()
+
+    def __repr__(self) -> str:
+        return "<a lazy range, which list() would read>"
 
     def first(self) -> T | None:
         """The first one, or None if there is none."""
@@ -306,6 +331,8 @@ class Sorted(typing.Generic[K, V]):
             for value, is_lower, is_inclusive in bounds and [(None, True, False), *bounds]:
                 part = parts[len(prefix)]
                 before = start + part.encode(value, rows.txn)
+                if type(value) is datetime.datetime:
+                    check_same_kind_of_time(rows, base, before[: len(start) + 1], part, value)
                 if is_lower != part.is_descending:
                     low = max(low, before if is_inclusive else layout.end_of(before))
                 else:
@@ -435,6 +462,11 @@ class BoundIndex(Index[K, V]):
     def __init__(self, type_: IndexType, rows: Rows) -> None:
         self._type = type_
         self._rows = rows
+
+    def __getitem__(self, _key: object) -> typing.NoReturn:
+        raise TypeError(
+            f"an index is not a mapping. Use {self._type.name}.first(...) or range(...)"
+        )
 
     def _keys(self) -> tuple[Rows, str, bytes, list[Part]]:
         stored = self._rows.txn.catalog.indexes.get(self._type.identity)

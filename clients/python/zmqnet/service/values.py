@@ -65,7 +65,6 @@ class Extras(typing.NamedTuple):
     """The stored fields of an object that its class does not have."""
 
     owner: object  # keeps its id() unique
-    type_name: str
     removed: dict[str, Json]  # the descriptions of all such fields in the stored schema
     fields: dict[str, Json]
 
@@ -547,7 +546,10 @@ class Nullable(Wrapper):
         self.type = [*inner.type, {"kind": "null"}]
 
     def encode(self, value: typing.Any, scope: Scope) -> Json:
-        return None if value is None else self.inner.encode(value, scope)
+        json = None if value is None else self.inner.encode(value, scope)
+        if json is None and value is not None:
+            raise Mismatch(f"is {show(value)}, which would be read back as None")
+        return json
 
     def decode(self, json: Json, scope: Scope) -> typing.Any:
         return None if json is None else self.inner.decode(json, scope)
