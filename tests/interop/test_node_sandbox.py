@@ -81,6 +81,7 @@ for (const [act, message] of [
     [() => null.x, /do has failed, and nothing was changed: TypeError: Cannot read/],
     [(s) => (s.m = 1), /m is not a field/], [(s) => delete s.n, /cannot be deleted/], [(s) => (s.t = new Map()), /cannot be replaced/],
     [(s) => s.t.set(2, undefined), /t\[2\] is undefined/], [(s) => s.t.get(undefined), /a key of t is undefined/],
+    [(s) => s.t.get(["a"]), /a key of t is an array with fewer than two parts/],
     [(s) => s.t.set(2, { a: [] }), /t\[2\], in the index on a, is an instance of Array/],
     [(s) => s.t.set("k".repeat(5000), {}), /the limit is 4096/], [(s) => s.t.set(2, { a: "k".repeat(5000) }), /in the index on a, but the limit/],
     [(s) => (s.n = "x".repeat(1 << 20)), /n has \d+ bytes as JSON/], [(s) => s.i.range(1, 2), /has only 1 parts/],
@@ -276,6 +277,19 @@ const Unique = withTable({}, (t) => ({ i: index(t, ["a"], { unique: true }) }));
 assert.throws(() => old.upgrade(Unique), /the index i cannot be built: a must be unique in t, but two rows have 50/);
 command(old, (s) => s.t.delete(6));
 assert.equal(look(old.upgrade(Unique), (s) => s.i.count()), 5);
+""")
+
+
+def test_an_index_is_rebuilt_when_its_field_gets_a_default():
+    check(r"""
+const release = (defaults) => withTable({ defaults }, (t) => ({ i: index(t, ["p"]) }));
+const old = sandbox(release());
+command(old, (s) => s.t.set(0, {}).set(1, {}).set(2, { p: 5 }));
+const next = old.upgrade(release({ p: 7 }));
+assert.deepEqual(look(next, (s) => [...s.i.range().keys()]), [2, 0, 1]);
+const skipped = (s) => Array.from(s.i.range({ lt: 9 }).keys(), (key) => ((s.t.get(0).p = 9), key));
+assert.deepEqual(command(next, skipped), [2, 1]);
+assert.equal(command(next, (s) => (s.t.clear(), s.i.count())), 0);
 """)
 
 

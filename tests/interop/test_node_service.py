@@ -200,11 +200,12 @@ const s = await open(shop(1, { commands: { raise({ what }) {
     if (what === "file") fs.readFileSync("/no/such/file");
     if (what === "stack") recurse();
     this.stock.clear();
-    throw { null: null, text: "text", proxy, cause: new Stop(),
+    const getter = Object.defineProperty(new Error(), "message", { get() { throw getter; } });
+    throw { getter, null: null, text: "text", proxy, cause: new Stop(),
             code: Object.assign(new Refused(), { code: 65534 }) }[what];
 } } }), { timeout: 60000 });
 await s.add(oneTea);
-for (const what of ["file", "stack", "null", "text", "proxy", "cause", "code"])
+for (const what of ["file", "stack", "getter", "null", "text", "proxy", "cause", "code"])
     await assert.rejects(s.raise({ what }), Failed, what);
 
 const schema = JSON.parse((await s.client.read('{"schema": null}')).reply);

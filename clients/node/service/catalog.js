@@ -6,7 +6,7 @@
  * release can build and maintain every index, including those that it does not declare itself.
  */
 import { createHash } from "node:crypto";
-import { inspect } from "node:util";
+import { inspect, isDeepStrictEqual } from "node:util";
 import { Refused } from "../errors.js";
 import { KEY_BYTES_MAX, REVISION, SCHEMA, encodePart, endOf } from "./layout.js";
 import { indexPrefix, tablePrefix } from "./layout.js";
@@ -64,6 +64,14 @@ function stepsOf(path, type) {
         type = field?.type;
         return [name, readStored(defaultTextOf(field) ?? "null")];
     });
+}
+
+/* A row that lacks a field is indexed under the field's default. So the entries become wrong if
+ * such a field gets a default. */
+export function needsRebuild({ table, parts }, oldFields, newFields) {
+    const defaultsIn = (fields) =>
+        parts.map(({ path }) => stepsOf(path, fields[table].type[0].item));
+    return !isDeepStrictEqual(defaultsIn(oldFields), defaultsIn(newFields));
 }
 
 class StoredIndex {

@@ -17,7 +17,7 @@
 import { randomBytes } from "node:crypto";
 import { STATUS, errorOf } from "../errors.js";
 import { Catalog, FORMAT, deleteEntries, emptySchema, identityOf, own } from "./catalog.js";
-import { writeSchema } from "./catalog.js";
+import { needsRebuild, writeSchema } from "./catalog.js";
 import { canonicalJson } from "./values.js";
 
 const REASON_CHARACTERS_MAX = 400;
@@ -112,7 +112,7 @@ export class Release {
             this.#announcement.indexes.every((identity) => indexes.has(identity));
         if (!isAnnounced) {
             const step = stepOf("announce", {
-                schema: this.#announced({ ...schema, fields }, members),
+                schema: this.#announced(schema, fields, members),
             });
             return { step, waitsFor: "the leader has not stored its schema yet" };
         }
@@ -144,23 +144,28 @@ export class Release {
         return { step, problem: isUnchanged ? failure.reason : undefined };
     }
 
-    #announced(schema, names) {
+    #announced(schema, fields, names) {
         const others = Object.entries(schema.members).filter(([name]) => names.includes(name));
         const members = Object.fromEntries([...others, [this.#member, this.#announcement]]);
         const declared = Object.values(members).flatMap((member) => member.indexes);
-        const isKept = (index) =>
-            declared.includes(identityOf(index)) &&
-            (index.error === undefined || !this.#indexes.has(identityOf(index)));
-        const indexes = schema.indexes.filter(isKept);
-        const dropped = [
-            ...schema.dropped,
-            ...schema.indexes.filter((i) => !isKept(i)).map((i) => i.id),
-        ];
+        const missing = new Map(Array.from(this.#indexes, ([key, i]) => [key, i.declaration]));
+        const [indexes, dropped] = [[], [...schema.dropped]];
+        for (const index of schema.indexes) {
+            const [identity, { id, table, parts, unique, error }] = [identityOf(index), index];
+            if (!declared.includes(identity) || (error !== undefined && missing.has(identity))) {
+                dropped.push(id);
+            } else if (needsRebuild(index, schema.fields, fields)) {
+                dropped.push(id);
+                missing.set(identity, { table, parts, unique });
+            } else {
+                indexes.push(index);
+                missing.delete(identity);
+            }
+        }
         let lastId = schema.last_index_id;
-        for (const [identity, { declaration }] of this.#indexes)
-            if (!indexes.some((index) => identityOf(index) === identity))
-                indexes.push({ ...declaration, id: ++lastId, cursor: "" });
-        return { ...schema, members, indexes, dropped, last_index_id: lastId };
+        for (const declaration of missing.values())
+            indexes.push({ ...declaration, id: ++lastId, cursor: "" });
+        return { ...schema, fields, members, indexes, dropped, last_index_id: lastId };
     }
 }
 

@@ -51,7 +51,7 @@ export type Mistakes<M extends Methods> = {
                 Json<ReturnType<M[Name]>>,
             ]
           ? never
-          : `${Name} has to take one object of JSON, return JSON, and not be async`;
+          : `${Name} must take one object and not be async. JSON has no Date, Map or bigint`;
 }[keyof M & string];
 
 /** The methods that have a schema get its output. */
@@ -60,14 +60,10 @@ export type Checked<Args> = {
 };
 
 /** The methods as their callers see them. Those that have a schema take its input. */
-export type Called<M, Args> = {
-    [Name in keyof M]: M[Name] extends (...args: infer Given) => infer Result
-        ? (
-              ...args: Name extends keyof Args
-                  ? [args: Args[Name] extends Schema<infer In, any> ? In : never]
-                  : Given
-          ) => Result
-        : never;
+export type Called<M extends Methods, Args> = {
+    [Name in keyof M]: Name extends keyof Args
+        ? (args: Args[Name] extends Schema<infer In, any> ? In : never) => ReturnType<M[Name]>
+        : M[Name];
 };
 
 /** The argument of {@link service}. In all of its functions but `state`, `this` is the state. */
@@ -360,6 +356,8 @@ export interface OpenOptions {
     program?: string;
     /** The size limit of the state, in bytes; by default a fifth of the memory. */
     recordsBytesMax?: number;
+    /** What the replica prints on standard error; by default "info". "warn" suits tests. */
+    logLevel?: "debug" | "info" | "warn" | "error";
     /** Milliseconds that the snapshot of a clean stop may take; by default 10000. */
     stopSnapshotTimeout?: number;
 }

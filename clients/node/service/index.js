@@ -52,6 +52,7 @@ const OPTIONS = [
     "restore",
     "program",
     "recordsBytesMax",
+    "logLevel",
     "stopSnapshotTimeout",
 ];
 const TIMEOUT_MS = 10000;
@@ -99,6 +100,7 @@ function settingsOf(definition, options) {
             replace: options.replace ?? !/^(0|false)$/i.test(variable("ZMQNET_REPLACE") ?? "0"),
             restore: absolute(options.restore ?? variable("ZMQNET_RESTORE")),
             recordsBytesMax: options.recordsBytesMax,
+            logLevel: options.logLevel,
             stopSnapshotTimeout: options.stopSnapshotTimeout,
         },
     };

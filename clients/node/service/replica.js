@@ -16,6 +16,7 @@ const STEPS_CHANNEL = 254;
 const STEP_MS = 300000; // ZMQNET_TIMEOUT_MAX_MS
 const REVIEW_MS = 1000; // while a migration is pending, or the replica is joining
 const NEEDS_OPERATOR = ["waiting", "mismatch", "diverged", "cannot_apply"];
+const ROUTINE = ["bootstrapped", "recovered"];
 const STATELESS_ROLES = ["witness", "none"];
 
 function transactionsOf(executor, recordsBytesMax) {
@@ -24,9 +25,9 @@ function transactionsOf(executor, recordsBytesMax) {
         try {
             const { code, reply } = run(request, store);
             return { code, reply: Buffer.from(reply) };
-        } catch (error) {
-            printError("a failure cannot be reported:", error);
-            return { code: CODE_FAILED };
+        } catch {
+            const reply = Buffer.from("the call has thrown something that cannot even be printed");
+            return { code: CODE_FAILED, reply };
         } finally {
             store.end();
         }
@@ -76,7 +77,8 @@ export class RunningReplica {
         this.#replica.on("error", (error) => (this.#failure = error));
         this.#replica.on("logEvent", ({ kind, fatal, text }) => {
             if (NEEDS_OPERATOR.includes(kind)) this.#event = text;
-            if (!fatal) printError(text);
+            const isQuiet = ROUTINE.includes(kind) && ["warn", "error"].includes(options.logLevel);
+            if (!fatal && !isQuiet) printError(text);
         });
         this.#serveMessages();
     }

@@ -94,10 +94,14 @@ export class Rows {
     }
 
     find(key) {
+        if (Array.isArray(key) && key.length < 2)
+            throw new Mismatch("is an array with fewer than two parts").at(
+                `a key of ${this.type.name}`,
+            );
         const encode = () =>
             Array.isArray(key) ? key.map((part) => encodePart(part)).join("") : encodePart(key);
         const row = this.at(at(`a key of ${this.type.name}`, encode));
-        row.keyText ||= writeStored(key);
+        if (row.value === MISSING) row.keyText = writeStored(key);
         return row;
     }
 
@@ -208,6 +212,15 @@ export class Rows {
             this.#dirty.delete(row);
             if (row.value !== MISSING) this.#poll(row);
         }
+    }
+
+    /* Whether the command has changed a row so that it no longer has this entry of an index. */
+    hasMoved(key, entry) {
+        const row = this.#rows.get(key);
+        if (!row) return false;
+        this.#write(row);
+        if (row.value !== MISSING && row.value !== UNREAD) this.#poll(row);
+        return this.call.store.count(entry, `${entry}\0`) === 0;
     }
 
     commit() {

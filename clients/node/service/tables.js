@@ -21,7 +21,8 @@ function* scan({ rows, index, base, low, high, reverse }) {
     rows.flush(index);
     const mode = (reverse ? REVERSE : 0) | (isIndex ? BINARY : 0);
     for (const [key, record] of rows.call.store.scan(low, high, mode)) {
-        if (isIndex && seen.size === seen.add(record).size) continue;
+        if (isIndex && (seen.has(record) || rows.hasMoved(record, key))) continue;
+        if (isIndex) seen.add(record);
         const row = isIndex ? rows.at(record) : rows.at(key.slice(base.length), record);
         if (row.value !== MISSING) yield [key, row];
     }
