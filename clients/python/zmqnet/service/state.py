@@ -226,8 +226,9 @@ def removed(owner: object, name: str, as_type: object = typing.Any) -> typing.An
              type, as in `zmqnet.Table[int, OldJob]`.
 
     An object that lacks the field gives its default. That includes the objects that this release
-    has created. Changes to the result are not stored. Raises LookupError if there is no such removed
-    field."""
+    has created. Changes to the result are not stored.
+
+    Raises LookupError if there is no such removed field."""
     call = running_call("removed")
     stored = call.removed_field(owner, name)
     reader = call.reader_of(stored, name, as_type)
