@@ -147,4 +147,4 @@ def test_the_test_of_the_readme(tmp_path):
 
 def test_a_service_is_sent_to_the_sandbox(tmp_path):
     (tmp_path / "shop.py").write_text("import zmqnet.testing\nclass Shop:\n @zmqnet.command\n def f(self): ...\nzmqnet.testing.check(Shop)")
-    assert "Test it with zmqnet.testing.Sandbox" in run(tmp_path, "shop.py").stderr
+    assert "Test it with zmqnet.testing.Sandbox" in run(tmp_path, "shop.py").stdout
