@@ -280,12 +280,13 @@ assert.equal(look(old.upgrade(Unique), (s) => s.i.count()), 5);
 """)
 
 
-def test_an_index_is_rebuilt_when_its_field_gets_a_default():
+def test_a_field_gets_a_default_only_while_it_has_no_index():
     check(r"""
 const release = (defaults) => withTable({ defaults }, (t) => ({ i: index(t, ["p"]) }));
 const old = sandbox(release());
 command(old, (s) => s.t.set(0, {}).set(1, {}).set(2, { p: 5 }));
-const next = old.upgrade(release({ p: 7 }));
+assert.throws(() => old.upgrade(release({ p: 7 })), /t\[\].p cannot get a default while it is indexed/);
+const next = old.upgrade(withTable({ defaults: { p: 7 } })).upgrade(release({ p: 7 }));
 assert.deepEqual(look(next, (s) => [...s.i.range().keys()]), [2, 0, 1]);
 const skipped = (s) => Array.from(s.i.range({ lt: 9 }).keys(), (key) => ((s.t.get(0).p = 9), key));
 assert.deepEqual(command(next, skipped), [2, 1]);

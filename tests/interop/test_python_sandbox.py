@@ -16,6 +16,7 @@ import random
 import sys
 import types
 import typing
+import unittest.mock
 import uuid
 from dataclasses import dataclass, field
 from typing import Annotated, Any, Literal, Optional
@@ -371,6 +372,7 @@ def test_a_constructor_that_changes_its_fields_is_refused_in_a_call_and_never_ru
     ("class S:\n t: Table[int, Point] = zmqnet.table()\n i = zmqnet.index(t, lambda p: p.x or p.y)", "can only name fields"),
     ("class S:\n t: Table[int, Point] = zmqnet.table()\n i = zmqnet.index(t, lambda p: p.x is None)", "can only name fields"),
     ("class S:\n t: Table[int, Tree] = zmqnet.table()\n i = zmqnet.index(t, lambda t: t.children)", "has no sort order"),
+    ("@dataclass\nclass R:\n p: int\n n: Optional['R']\nclass S:\n t: Table[int, R] = zmqnet.table()\n i = zmqnet.index(t, lambda r: r.n.p)", "inside of itself"),
     ("class S:\n t: Table[int, int] = zmqnet.table()\n i: zmqnet.Index = zmqnet.index(t, lambda n: n)", "Remove its annotation"),
     ("class S:\n n: int = 0\n i = zmqnet.index(n, lambda n: n)", r"declared with zmqnet.table\(\)"),
 ])
@@ -986,14 +988,40 @@ def test_a_field_keeps_the_default_with_which_it_was_added():
     assert rows(sandbox) == {0: (0, 1), 1: (0, 2)} and look(sandbox, lambda s: (s.n, s.by_b.count(1))) == (1, 1)
 
 
-def test_an_index_is_rebuilt_when_an_optional_field_gets_a_default():
-    index = "class S:\n t: Table[int, R] = zmqnet.table()\n i = zmqnet.index(t, lambda r: r['p'])"
-    old = Sandbox(define("class R(typing_extensions.TypedDict, total=False):\n p: int\n" + index))
-    do(old, lambda s: s.t.update({0: {}, 1: {}, 2: {"p": 5}}))
-    new = old.upgrade(define("@dataclass\nclass R:\n p: int = 7\n" + index))
-    assert look(new, lambda s: list(s.i.range().keys())) == [2, 0, 1]
+@pytest.mark.parametrize("unique", [False, True])
+def test_an_optional_field_gets_a_default_only_while_it_has_no_index(unique):
+    before, after = "class R(typing_extensions.TypedDict, total=False):\n p: int\n", "@dataclass\nclass R:\n p: int = 7\n"
+    table, index = "class S:\n t: Table[int, R] = zmqnet.table()\n", f" i = zmqnet.index(t, lambda r: r['p'], unique={unique})"
+    old = Sandbox(define(before + table + index))
+    do(old, lambda s: s.t.update({0: {}, 2: {"p": 5}}))
+    stored = json.loads(records(old)[layout.SCHEMA])
+    with pytest.raises(zmqnet.Error, match=r"t\[\].p cannot get a default while it is indexed"):
+        old.upgrade(define(after + table + index))
+    assert json.loads(records(old)[layout.SCHEMA]) == {**stored, "revision": unittest.mock.ANY, "members": unittest.mock.ANY}
+    new = old.upgrade(define(after + table)).upgrade(define(after + table + index))
+    assert look(new, lambda s: list(s.i.range().keys())) == [2, 0]
     do(new, lambda s: s.t.clear())
     assert not [key for key in records(new) if key.startswith(layout.INDEX)]
+
+
+TWO_TABLES = "t: Table[int, R] = zmqnet.table()\n u: Table[int, R] = zmqnet.table()"
+
+
+def test_a_row_that_moves_keeps_the_default_of_a_removed_field():
+    sandbox, latest = Sandbox(row_release("a: int")), row_release("a: int; b: str = 'web'", table=TWO_TABLES)
+    put_row(sandbox, 0, 1)
+    sandbox = sandbox.upgrade(row_release("a: int; b: str = 'post'")).upgrade(latest).upgrade(row_release("a: int", table=TWO_TABLES))
+    do(sandbox, lambda s: s.u.update(s.t))
+    assert look(sandbox.upgrade(latest), lambda s: s.u[0].b) == "post"
+
+
+def test_a_row_cannot_move_to_where_a_removed_field_has_another_type():
+    sandbox = Sandbox(row_release("a: int; b: list[str] = field(default_factory=list)"))
+    put_row(sandbox, 0, 1, ["x"])
+    sandbox = sandbox.upgrade(row_release("a: int", table=TWO_TABLES))
+    sandbox = sandbox.upgrade(row_release("a: int; b: list[int] = field(default_factory=list)", table="u: Table[int, R] = zmqnet.table()"))
+    with pytest.raises(Failed, match="u.0..b is a removed field that has another type here"):
+        do(sandbox.upgrade(row_release("a: int", table=TWO_TABLES)), lambda s: s.u.update(s.t))
 
 
 def test_a_removed_field_does_not_move_to_a_table_that_has_never_had_it():

@@ -66,12 +66,13 @@ function stepsOf(path, type) {
     });
 }
 
-/* A row that lacks a field is indexed under the field's default. So the entries become wrong if
- * such a field gets a default. */
-export function needsRebuild({ table, parts }, oldFields, newFields) {
-    const defaultsIn = (fields) =>
-        parts.map(({ path }) => stepsOf(path, fields[table].type[0].item));
-    return !isDeepStrictEqual(defaultsIn(oldFields), defaultsIn(newFields));
+/* A row that lacks a field is indexed under the field's default. So the entries would become wrong
+ * if such a field got a default. Returns the part of the index for which that is so, if any. */
+export function partWithNewDefault({ table, parts }, oldFields, newFields) {
+    const stepsIn = (fields, path) => stepsOf(path, fields[table].type[0].item);
+    return parts.find(
+        ({ path }) => !isDeepStrictEqual(stepsIn(oldFields, path), stepsIn(newFields, path)),
+    );
 }
 
 class StoredIndex {

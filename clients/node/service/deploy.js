@@ -17,7 +17,7 @@
 import { randomBytes } from "node:crypto";
 import { STATUS, errorOf } from "../errors.js";
 import { Catalog, FORMAT, deleteEntries, emptySchema, identityOf, own } from "./catalog.js";
-import { needsRebuild, writeSchema } from "./catalog.js";
+import { partWithNewDefault, writeSchema } from "./catalog.js";
 import { canonicalJson } from "./values.js";
 
 const REASON_CHARACTERS_MAX = 400;
@@ -151,16 +151,20 @@ export class Release {
         const missing = new Map(Array.from(this.#indexes, ([key, i]) => [key, i.declaration]));
         const [indexes, dropped] = [[], [...schema.dropped]];
         for (const index of schema.indexes) {
-            const [identity, { id, table, parts, unique, error }] = [identityOf(index), index];
-            if (!declared.includes(identity) || (error !== undefined && missing.has(identity))) {
-                dropped.push(id);
-            } else if (needsRebuild(index, schema.fields, fields)) {
-                dropped.push(id);
-                missing.set(identity, { table, parts, unique });
-            } else {
-                indexes.push(index);
-                missing.delete(identity);
+            const identity = identityOf(index);
+            const isRetried = index.error !== undefined && missing.has(identity);
+            if (!declared.includes(identity) || isRetried) {
+                dropped.push(index.id);
+                continue;
             }
+            const part = partWithNewDefault(index, schema.fields, fields);
+            if (part)
+                throw misfit(
+                    `${index.table}[].${part.path.join(".")} cannot get a default while it is ` +
+                        "indexed. First deploy a release without that index to all replicas",
+                );
+            indexes.push(index);
+            missing.delete(identity);
         }
         let lastId = schema.last_index_id;
         for (const declaration of missing.values())

@@ -16,7 +16,7 @@ from pydantic_core import from_json, to_json
 from .. import _library as lib
 from ..results import Refused
 from . import layout
-from .schema import fields_in
+from .schema import Misfit, fields_in
 from .store import Store
 from .values import Json, Mismatch, Type, show
 
@@ -139,21 +139,21 @@ def steps_of(path: list[str], type_: Type) -> list[tuple[str, Json]]:
     return steps
 
 
-def needs_rebuild(index: Json, old_fields: Json, new_fields: Json) -> bool:
-    """A row that lacks a field is indexed under the field's default. So the entries become wrong if
-    a field that rows may lack gets a default."""
+def check_defaults(index: Json, old_fields: Json, new_fields: Json) -> None:
+    """A row that lacks a field is indexed under the field's default. So the entries would become
+    wrong if a field that rows may lack got a default. Raises Misfit."""
+    table = index["table"]
     for part in index["parts"]:
-        old, new = (
-            fields[index["table"]]["type"][0]["item"] for fields in (old_fields, new_fields)
-        )
+        old, new = (fields[table]["type"][0]["item"] for fields in (old_fields, new_fields))
         for name in part["path"]:
-            before, after = fields_in(old).get(name, {"optional": True}), fields_in(new).get(
-                name, {}
-            )
+            before = fields_in(old).get(name, {"optional": True})
+            after = fields_in(new).get(name, {})
             if "optional" in before and before.get("default") != after.get("default"):
-                return True
+                raise Misfit(
+                    f"{table}[].{'.'.join(part['path'])} cannot get a default while it is indexed. "
+                    "First deploy a release without that index to all replicas"
+                )
             old, new = before.get("type", []), after.get("type", [])
-    return False
 
 
 def timed(records: typing.Iterator[tuple[bytes, bytes]]) -> typing.Iterator[tuple[bytes, Json]]:

@@ -117,10 +117,17 @@ class IndexType:
 
     def _add_part(self, column: Column) -> Json:
         codec, stored_path = self.table.row, []
+        visited: list[Record] = []
         for depth, name in enumerate(column._path_):
             record = codec.core()
             if not isinstance(record, Record) or name not in record.fields:
                 raise TypeError(f"{self.name}: {codec.name} has no field {name!r}. {FIELDS_ONLY}")
+            if record in visited:  # the stored schema has no defaults for that level
+                raise TypeError(
+                    f"{self.name}: an index cannot follow {record.name} inside of itself. Copy "
+                    "the value into a field of the row"
+                )
+            visited.append(record)
             if record.cls is dict:
                 self.table.has_unwatchable_rows = True
             elif not issubclass(record.cls, tuple):

@@ -20,7 +20,7 @@ import typing
 
 from .._answers import logger
 from .catalog import FORMAT, Catalog, delete_entries, empty_schema, identity_of
-from .catalog import needs_rebuild, write_schema
+from .catalog import check_defaults, write_schema
 from .definition import Definition
 from .schema import Fields, Merger, Misfit
 from .store import Store
@@ -127,10 +127,8 @@ class Release:
             identity = identity_of(index)
             if identity not in declared or ("error" in index and identity in missing):
                 dropped.append(index["id"])
-            elif needs_rebuild(index, schema["fields"], fields):
-                dropped.append(index["id"])
-                missing[identity] = {key: index[key] for key in ("table", "parts", "unique")}
             else:
+                check_defaults(index, schema["fields"], fields)
                 indexes.append(index)
                 missing.pop(identity, None)
         for declaration in missing.values():

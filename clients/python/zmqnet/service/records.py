@@ -134,15 +134,17 @@ class Record(Codec):
         if extras.removed is self.removed:
             return extras.fields
 
-        def kinds(removed: dict[str, Json], key: str) -> set[str]:
-            return {branch["kind"] for branch in removed.get(key, {}).get("type", ())}
-
-        known = [key for key in extras.fields if key in extras.removed]
-        return {
-            key: extras.fields[key]
-            for key in known
-            if kinds(extras.removed, key) <= kinds(self.removed, key)
-        }
+        kept = {}
+        for key, source in extras.removed.items():
+            target = self.removed.get(key)
+            value = extras.fields.get(key, source.get("default", MISSING))
+            if target is None or value is MISSING:
+                continue
+            if without_history(source["type"]) != without_history(target["type"]):
+                why = "is a removed field that has another type here. Store a new object instead"
+                raise Mismatch(why, f".{key}")
+            kept[key] = value
+        return kept
 
     def _members_of(self, value: typing.Any) -> dict[str, object]:
         if self.cls is dict:
@@ -195,6 +197,16 @@ class Record(Codec):
         else:
             vars(value).update(values)
         return value
+
+
+def without_history(description: Json) -> Json:
+    """A part of the stored schema, without the marks of what was added later."""
+    if type(description) is list:
+        return [without_history(item) for item in description]
+    if type(description) is dict:
+        items = description.items()
+        return {key: without_history(item) for key, item in items if (key, item) != ("added", True)}
+    return description
 
 
 def is_transient(cls: type, name: str) -> bool:
