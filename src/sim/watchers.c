@@ -25,6 +25,7 @@ struct watcher {
     /* The last call. */
     bool is_open;
     uint64_t cancel_id;
+    bool is_to_be_cancelled;
     uint64_t floor;
     uint32_t timeout_ms;
     uint64_t begun_us;
@@ -113,6 +114,7 @@ static void ask(struct watcher *watcher)
     watcher->begun_us = sim_now_us();
     watcher->outdated_us = SIM_NEVER;
     watcher->cancel_id = ++last_cancel_id;
+    watcher->is_to_be_cancelled = false;
     const struct zmqnet_raft_call call = {.timeout_ms = watcher->timeout_ms,
                                           .known_hash = watcher->hash,
                                           .cancel_id = watcher->cancel_id};
@@ -120,6 +122,8 @@ static void ask(struct watcher *watcher)
     if (zmqnet_raft_query_async(at->host->now.node, sim_log_name(at->number), data,
                                 watcher->body->bytes, &call, on_result, watcher) != 0)
         watcher->is_open = false;
+    else if (watcher->cancel_id == call.cancel_id && call.known_hash != 0)
+        watcher->is_to_be_cancelled = call.cancel_id % CANCELLED_ONE_IN == 1;
     sim_free(data);
 }
 
@@ -136,9 +140,12 @@ static const struct sim_body *shared_body(bool is_answered_later)
 /* A cancelled query must end as if its timeout had passed at this moment. */
 static void cancel(struct watcher *watcher)
 {
-    if (zmqnet_raft_cancel_query(watcher->at->host->now.node, watcher->cancel_id) != 0)
+    uint64_t cancel_id = watcher->cancel_id;
+    if (zmqnet_raft_cancel_query(watcher->at->host->now.node, cancel_id) != 0)
         return;
-    watcher->cancel_id = 0;
+    if (watcher->cancel_id != cancel_id) /* the node's thread has run, and has asked again */
+        return;
+    watcher->is_to_be_cancelled = false;
     watcher->begun_us = sim_now_us();
     watcher->timeout_ms = 0;
 }
@@ -158,7 +165,7 @@ static void tick(struct sim_host *host)
             continue;
         if (!watcher->is_open)
             ask(watcher);
-        else if (watcher->hash != 0 && watcher->cancel_id % CANCELLED_ONE_IN == 1)
+        else if (watcher->is_to_be_cancelled)
             cancel(watcher);
         else if (watcher->length < sim_history_floor(watcher->at->number))
             watcher->outdated_us = sim_min(watcher->outdated_us, sim_now_us());
