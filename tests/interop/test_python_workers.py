@@ -107,9 +107,10 @@ AT_TOP_LEVEL = FASTAPI.format(top_level="shop = zmqnet.open(Shop, timeout=60)", 
 
 # Evaluates lines, and prints their values.
 CONSOLE = """
-import json, sys, zmqnet
+import json, signal, sys, zmqnet
 from shop import *
 
+signal.signal(signal.SIGINT, signal.default_int_handler)  # a background job of a shell inherits SIG_IGN
 shop = zmqnet.open(Shop, timeout=60, **json.loads(sys.argv[1]))
 shop.while_leading(lead)
 print("null")
