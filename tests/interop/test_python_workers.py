@@ -392,15 +392,22 @@ def uwsgi(project, *options):
 @slow
 @pytest.mark.parametrize("options", [(), ("--lazy-apps",)], ids=["preload", "lazy"])
 def test_uwsgi(project, options):
+    def wait_until_accepting(count):
+        """A worker of uWSGI loses any signal that arrives before it has imported the application."""
+        wait_until(lambda: len(master.err.matching("^a worker is accepting")) == count, 30, f"{count} workers have started")
+
     with project:
-        master = uwsgi(project, "--enable-threads", *options)
+        master = uwsgi(project, "--enable-threads", "--hook-accepting", "print:a worker is accepting", *options)
         first = project.wait_for_leader(lambda pid: pid in proc.children(master.pid))  # without any request
         assert project.get_when_up("order?id=a") == 1
+        wait_until_accepting(2)
         os.kill(first, signal.SIGKILL)
         project.wait_for_replica(1, but=[master.pid, first])
+        wait_until_accepting(3)
         project.edit(2)
         master.signal(signal.SIGHUP)
         project.wait_for_replica(2)
+        wait_until_accepting(5)
         assert stop(master) == 0 and not master.err.matching("NO MERCY")
         check_clean_stop(project)
 
