@@ -11,6 +11,7 @@ import sys
 import pytest
 
 from support import env, python
+from support.disks import file_system, full
 from support.mesh import Mesh
 from support.proc import zmqnet
 from support.wait import wait_until
@@ -273,6 +274,26 @@ def test_a_full_store_refuses_to_grow():
             refused = program(f"shop.call(Shop.run, 'self.rows.update(dict.fromkeys(range({rows}), 10 * chr(65)))')")
             assert re.match("Failed run has failed, and nothing was changed: .*limit", refused), refused
         assert program("shop.call(Shop.add, 'tea')") == "1"
+
+
+@pytest.mark.needs("loop devices")
+@pytest.mark.slow
+def test_a_command_on_a_full_disk_counts_once_when_there_is_space_again():
+    def add(key, timeout=120):
+        return program(f"shop.using(key='{key}', timeout={timeout}).call(Shop.add, 'x' * 200_000)")
+
+    with Mesh(run=0) as mesh, file_system(mesh.dir) as disk:
+        program = Program(mesh, V1, "data_dir='disk/shop'")
+        assert add(1) == "1"
+        with full(disk):
+            # The WAL has preallocated some space, so the first commands may still succeed.
+            key = next(key for key in range(2, 100) if add(key, timeout=2) != str(key))
+            wait_until(lambda: program.proc.err.matching("free some disk space"), 20, "the replica says why it waits")
+        assert add(key) == str(key) and add(key + 1) == str(key + 1)
+
+        program.proc.kill()
+        program = Program(mesh, V1, "data_dir='disk/shop'")
+        assert add(key) == str(key) and program("shop.call(Shop.left, 'x' * 200_000)") == str(key + 1)
 
 
 def test_a_closed_or_abandoned_watch_is_cancelled_at_the_replica():

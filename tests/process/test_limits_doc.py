@@ -159,6 +159,26 @@ def test_the_page_states_the_memory_of_all_tables():
     assert f"all tables full would take {round(total / (1 << 30))} GiB" in PAGE
 
 
+def test_the_limits_of_services_are_those_of_both_packages():
+    def constant(module, name, languages=("python", "node")):
+        paths = {"python": f"python/zmqnet/service/{module}.py", "node": f"node/service/{module}.js"}
+        sources = [(env.ROOT / "clients" / paths[language]).read_text() for language in languages]
+        value, = {eval(re.search(rf"\b{name} = ([\d_.< ]+)", source)[1]) for source in sources}  # noqa: S307
+        return value
+
+    section = PAGE.partition("\n## A service in Python or Node.js")[2].partition("\n## ")[0]
+    assert re.findall(r"^\| .+? \| (.*\d.*) \| .* \|$", section, re.M) == [
+        as_documented("ZMQNET_RECORD_VALUE_MAX B"),
+        f"about {as_documented('ZMQNET_RECORD_KEY_MAX B')}",
+        f"about {constant('values', 'DEPTH_MAX', ['node'])}",
+        f"{constant('executor', 'QUERY_SECONDS', ['python']):g} s",
+        f"{number('ZMQNET_TIMEOUT_MAX_MS') // 1000} s",
+        f"{constant('idempotency', 'KEYS_MAX'):,}; {constant('idempotency', 'BYTES_MAX') >> 20} MiB",
+        f"{constant('definition', 'SCHEMA_BYTES_MAX') >> 10} KiB",
+    ]
+    assert f"a warning from {constant('state', 'LARGE_FIELD_BYTES') >> 10} KiB on" in section
+
+
 def test_the_examples_of_the_wire_are_golden_bytes():
     told = re.findall(r"^[0-9a-f]{40,}$", (env.ROOT / "docs" / "reference" / "wire.md").read_text(), re.M)
     golden = (env.ROOT / "tests" / "unit" / "wire" / "wire_driver.c").read_text().replace('"\n     "', "")
