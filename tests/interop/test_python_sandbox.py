@@ -819,6 +819,14 @@ def test_rows_that_are_dicts_are_found_after_a_change():
     assert do(Sandbox(define("class S:\n t: Table[int, Row] = zmqnet.table()\n by_a = zmqnet.index(t, lambda r: r['a'])")), use) == [1, 2, 9]
 
 
+def test_an_index_follows_a_change_from_false_to_zero():
+    """The two are equal in Python, but they are different keys."""
+    sandbox = Sandbox(define("class S:\n t: Table[int, Literal[False, 0]] = zmqnet.table()\n i = zmqnet.index(t, lambda row: row)"))
+    for value in False, 0:
+        do(sandbox, lambda s: s.t.update({1: value}))
+    assert look(sandbox, lambda s: (s.i.count(False), s.i.count(0))) == (0, 1)
+
+
 def test_a_loop_sees_each_row_once_even_if_it_moves_the_row():
     def demote(s):
         for job in s.by_urgency.range("ready"):

@@ -155,22 +155,30 @@ class Rows:
         old_json, new_json = (MISSING if t is None else from_json(t) for t in (row.stored, text))
         changes = []
         for index in indexes:
-            old, new = (j is not MISSING and index.values_of(j) for j in (old_json, new_json))
-            if old != new:
-                new_key = new and index.key_of(new)
-                if new_key:
-                    index.check_size(new_key, row.key)
-                changes.append((index, old and entry_if_any(index, old), new_key, new))
+            old = [] if old_json is MISSING else index.values_of(old_json)
+            new = [] if new_json is MISSING else index.values_of(new_json)
+            if are_same_values(old, new):
+                continue
+            old_key = entry_if_any(index, old) if old else None
+            new_key = index.key_of(new) if new else None
+            if new_key:
+                index.check_size(new_key, row.key)
+            changes.append((index, old_key, new_key, new))
         for index, old_key, new_key, values in changes:
             if old_key:
                 self.txn.store.delete(old_key + row.key)
-            if new_key and values:
+            if new_key:
                 self.txn.store.put(new_key + row.key, row.key)
                 if index.must_be_unique(values):
                     self.txn.unique_checks[new_key] = (index, values)
 
     def _name_of(self, row: Row) -> str:
         return f"{self.type.name}[{row.key_text[:100].decode(errors='ignore')}]"
+
+
+def are_same_values(old: list[Json], new: list[Json]) -> bool:
+    """This also compares the classes, because False == 0 although their keys differ."""
+    return old == new and list(map(type, old)) == list(map(type, new))
 
 
 def entry_if_any(index: StoredIndex, values: list[Json]) -> bytes | None:
