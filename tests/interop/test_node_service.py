@@ -10,6 +10,7 @@ from test_node import pytestmark, run, run_alone, start  # noqa: F401 - the skip
 from support import python
 from support.mesh import Mesh
 from support.wait import holds_for, wait_until
+from support.web import Web
 
 # shop(1) and shop(2) are two releases. In the second, an old command counts in a new field, which a migration sets to 0.
 SHOP = """
@@ -40,6 +41,7 @@ const tea = { item: "tea" }, oneTea = { item: "tea", n: 1 };
 
 # A process that evaluates each line of its input, and prints the result.
 WORKER = """
+import * as fs from "node:fs";
 import { createInterface } from "node:readline";
 import * as zmqnet from "zmqnet";
 const { Refused } = zmqnet;
@@ -518,6 +520,20 @@ def test_rolling_deploy():
         assert caller("s.clear()") is None
         assert not any(log_of(mesh, name)["diverged_index"] for name in mesh.names)
         assert not [line for worker in everyone for line in worker.proc.err.matching("differ|diverg|has failed")]
+
+
+@pytest.mark.slow
+@pytest.mark.limit(120)
+def test_a_replica_is_not_ready_until_its_migration_has_committed():
+    held = "shop(2, { migrations: { 2() { fs.writeFileSync('hold', ''); while (fs.existsSync('hold')); } } })"
+    with Mesh(1, run=0) as mesh:
+        web = Web(mesh)
+        member(mesh, "alpha").opened().stop()
+        Worker(mesh, held, name="alpha", dataDir="alpha", http=f"localhost:{web.port['alpha']}")
+        wait_until((mesh.dir / "hold").exists, 30, "the migration runs")
+        holds_for(lambda: web.get("alpha", "/readyz").code == 503, 0.5, "alpha is not ready")
+        (mesh.dir / "hold").unlink()
+        wait_until(lambda: web.get("alpha", "/readyz").code == 200, 30, "alpha is ready")
 
 
 @pytest.mark.slow

@@ -14,7 +14,8 @@ from support import env, python
 from support.disks import file_system, full
 from support.mesh import Mesh
 from support.proc import zmqnet
-from support.wait import wait_until
+from support.wait import holds_for, wait_until
+from support.web import Web
 
 pytestmark = [python.unsanitized, pytest.mark.limit(90)]
 
@@ -282,13 +283,21 @@ def test_a_command_on_a_full_disk_counts_once_when_there_is_space_again():
     def add(key, timeout=120):
         return program(f"shop.using(key='{key}', timeout={timeout}).call(Shop.add, 'x' * 200_000)")
 
+    def is_stuck():
+        """The WAL has preallocated some space, so the first commands may still succeed. On a busy machine, a command may
+        also time out for no reason, and is then tried again."""
+        nonlocal key
+        if add(key, timeout=2) == str(key):
+            key += 1
+            return False
+        return program.proc.err.matching("free some disk space")
+
+    key = 2
     with Mesh(run=0) as mesh, file_system(mesh.dir) as disk:
         program = Program(mesh, V1, "data_dir='disk/shop'")
         assert add(1) == "1"
         with full(disk):
-            # The WAL has preallocated some space, so the first commands may still succeed.
-            key = next(key for key in range(2, 100) if add(key, timeout=2) != str(key))
-            wait_until(lambda: program.proc.err.matching("free some disk space"), 20, "the replica says why it waits")
+            wait_until(is_stuck, 30, "a command waits, and the replica says why")
         assert add(key) == str(key) and add(key + 1) == str(key + 1)
 
         program.proc.kill()
@@ -481,6 +490,20 @@ def test_a_migration_waits_only_for_the_replicas_that_keep_the_state(role):
             programs[name] = replica(mesh, migrated, name)
             is_migrated = name == "charlie" or (name == "bravo" and role != "observer")
             assert programs[name]("shop.call(Shop.left, 'tea')") == ("7" if is_migrated else "0") and is_healthy(mesh)
+
+
+@pytest.mark.slow
+def test_a_replica_is_not_ready_until_its_migration_has_committed():
+    held = V2 + "        open('hold', 'w').close()\n        while os.path.exists('hold'): os.sched_yield()\n"
+    with Mesh(1, run=0) as mesh:
+        web, old = Web(mesh), replica(mesh, V1, "alpha")
+        assert old.answer() == "None"
+        old.end()
+        replica(mesh, held, "alpha", f"http='localhost:{web.port['alpha']}'")
+        wait_until((mesh.dir / "hold").exists, 30, "the migration runs")
+        holds_for(lambda: web.get("alpha", "/readyz").code == 503, 0.5, "alpha is not ready")
+        (mesh.dir / "hold").unlink()
+        wait_until(lambda: web.get("alpha", "/readyz").code == 200, 30, "alpha is ready")
 
 
 @pytest.mark.slow

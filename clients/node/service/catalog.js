@@ -172,7 +172,7 @@ export function deleteEntries(store, id) {
 export class Catalog {
     indexes = new Map(); // by identityOf()
     indexesOf = new Map(); // by the stored name of the table
-    defaults = new Map(); // JSON, by the stored name of an ordinary field
+    defaults; // a Map of JSON, by the stored name of an ordinary field
     rowDefaults = new Map(); // for each table, such a Map of the declared fields of its rows
 
     constructor(schema) {

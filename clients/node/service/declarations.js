@@ -43,7 +43,7 @@ export function index(table, fields, given) {
 /* The description of a field for the stored schema. */
 export function describeField(name, value) {
     const json = JSON.parse(at(name, () => writeStored(value)));
-    return { type: [UNKNOWN], default: JSON.parse(JSON.stringify(json)) };
+    return { type: [UNKNOWN], default: json };
 }
 
 export class TableType {

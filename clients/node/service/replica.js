@@ -8,7 +8,7 @@ import { Release, failureOf } from "./deploy.js";
 import { Executor, SCHEMA_QUERY } from "./executor.js";
 import { LogStore } from "./store.js";
 
-/* Of the replica's own calls: its host must also notice when it has to stop. */
+/* The timeout of the replica's own calls. It is short, so that the host soon notices a close(). */
 export const ASK_MS = 1000;
 export const ABORTED = [STATUS.ENOSPACE, STATUS.EABORTED];
 /* Only replicas may send on this channel. It carries the steps of a deploy to the leader. */

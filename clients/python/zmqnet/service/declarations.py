@@ -140,8 +140,8 @@ class IndexType:
         return {"path": stored_path, "order": part.order, "descending": part.is_descending}
 
 
-# Of the running command. For the id() of an object, it has the rows that contain the object, each
-# with a function to call when the object changes.
+# Each running command has such a map. It leads from the id() of an object to the rows that contain
+# the object. Each row has a function to call when the object changes.
 observers: contextvars.ContextVar[dict[int, dict[object, typing.Callable[[], object]]] | None]
 observers = contextvars.ContextVar("observers", default=None)
 

@@ -127,7 +127,8 @@ class Executor:
             logger.error("%s: %s has failed", self.definition.name, name, exc_info=error)
         else:
             self.last_error = error
-        text = f"{name} has failed{', and nothing was changed' * is_command}: {why}"
+        consequence = ", and nothing was changed" if is_command else ""
+        text = f"{name} has failed{consequence}: {why}"
         return FAILED, text[:TEXT_CHARACTERS_MAX].encode(errors="replace")
 
     # ---- calls ----

@@ -34,7 +34,8 @@ from .values import Json
 # Only replicas may send on this channel. It carries the steps of a deploy to the leader.
 STEPS_CHANNEL = 254
 STEP_SECONDS = lib.TIMEOUT_MAX_MS / 1000  # which limits a migration
-ASK_SECONDS = 1.0  # of the replica's own calls: its thread must also notice when it has to stop
+# The timeout of the replica's own calls. It is short, so that the host soon notices a close().
+ASK_SECONDS = 1.0
 REVIEW_SECONDS = 1.0  # while a migration is pending, or the replica is joining
 ABORTED = (lib.ENOSPACE, lib.EABORTED)
 STATELESS_ROLES = ("witness", "none")

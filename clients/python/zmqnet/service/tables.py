@@ -329,14 +329,17 @@ class Sorted(typing.Generic[K, V]):
 
         Give a descending part as its plain value. Raises TypeError for a value of another type."""
         rows, name, base, parts = self._keys()
+        # Each value, whether it is a lower bound, and whether the range includes it.
         bounds = [(gt, True, False), (ge, True, True), (lt, False, False), (le, False, True)]
         bounds = [bound for bound in bounds if bound[0] is not None]
+        if bounds:
+            bounds.insert(0, (None, True, False))  # "greater than None" leaves out those rows
         if len(prefix) + bool(bounds) > len(parts):
             raise TypeError(f"the key of {name} has only {len(parts)} parts")
         try:
             start = base + b"".join([p.encode(v, rows.txn) for v, p in zip(prefix, parts)])
             low, high = start, layout.end_of(start)
-            for value, is_lower, is_inclusive in bounds and [(None, True, False), *bounds]:
+            for value, is_lower, is_inclusive in bounds:
                 part = parts[len(prefix)]
                 before = start + part.encode(value, rows.txn)
                 if type(value) is datetime.datetime:

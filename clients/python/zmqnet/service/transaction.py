@@ -7,7 +7,6 @@ failed command and a query cannot leave anything behind."""
 
 from __future__ import annotations
 
-
 from pydantic_core import from_json, to_json
 
 from .catalog import Catalog, StoredIndex
