@@ -355,6 +355,37 @@ def test_a_process_that_exits_inside_a_command_commits_none_of_it():
 # ---- workers ----
 
 @pytest.mark.slow
+@pytest.mark.limit(120)
+@pytest.mark.parametrize("first", ["main", "thread"])
+def test_a_worker_thread_with_later_code_of_its_own_yields_to_a_main_thread(first):
+    """As when a bundler makes one file for the main thread and another one for the workers."""
+    def open_in_main():
+        main("open(defined, { timeout: 120000 }).then((opened) => void (s = opened))")
+
+    with Mesh(1, run=0) as mesh:
+        (mesh.dir / "thread.mjs").write_text('import * as zmqnet from "zmqnet";' + SHOP + """
+const s = await open(shop(), { timeout: 120000 });
+console.log(await s.add(oneTea));
+for await (const n of s.watch.left(tea)) if (n === 2) break;
+while (!s.isReplica) await new Promise((resolve) => setTimeout(resolve, 5));
+console.log("the thread is the replica");
+""")
+        main = Worker(mesh, dataDir="unused").opened()
+        main("s.close().then(() => void (globalThis.defined = shop()))")
+        if first == "main":
+            open_in_main()
+        pool = start(mesh, 'import { Worker } from "node:worker_threads"; new Worker("./thread.mjs");')
+        wait_until(pool.out.all, 30, "the thread has made a call")
+        if first == "thread":
+            open_in_main()
+        wait_until(lambda: main("s.isReplica"), 30, "the main thread is the replica")
+        holds_for(lambda: main("s.isReplica"), 1, "the main thread keeps the replica")
+        assert main("s.add(oneTea)") == 2
+        main.stop()
+        wait_until(lambda: pool.out.matching("the thread is the replica"), 30, "the thread takes over")
+
+
+@pytest.mark.slow
 def test_a_worker_thread_runs_the_replica_unless_a_main_thread_does():
     with Mesh(1, run=0) as mesh:
         (mesh.dir / "thread.mjs").write_text("""

@@ -9,7 +9,8 @@
  *     back, unless the new code is gone before it has been ready.
  *  3. The primary of a cluster is not eligible while a worker of it is, nor for a while afterwards.
  *  4. A worker thread is not eligible while a main thread takes part, because pools start and end
- *     their threads at any time.
+ *     their threads at any time. This takes precedence over rule 2, because a bundler may give the
+ *     same release one file for its main thread and another one for its worker threads.
  *
  * The directory is that of the package for Python:
  *
@@ -84,9 +85,17 @@ export class Election {
             addon.setLock(this.#fd, OPEN, "shared");
             const { hash, loadedNs } = this.#code;
             addon.setLock(this.#fd, byteOf(hash), "shared");
-            if (claim && claim.loaded_ns >= loadedNs) return;
-            this.#write("claim.json", { replica, hash, loaded_ns: loadedNs });
+            if (isMainThread) addon.setLock(this.#fd, MAIN_THREADS, "shared");
+            if (claim && !this.#mayReplace(claim)) return;
+            const ours = { replica, hash, loaded_ns: loadedNs, is_worker_thread: !isMainThread };
+            this.#write("claim.json", ours);
         });
+    }
+
+    #mayReplace(claim) {
+        if (isMainThread && claim.is_worker_thread) return true;
+        if (!isMainThread && addon.isLocked(this.#fd, MAIN_THREADS)) return false;
+        return claim.loaded_ns < this.#code.loadedNs;
     }
 
     /* `isSuperseded`: this thread has opened the service again, with another definition. */
@@ -116,6 +125,7 @@ export class Election {
         const { hash, loadedNs } = this.#code;
         if (!claim || claim.hash === hash) return true;
         if (addon.isLocked(this.#fd, byteOf(claim.hash))) return false;
+        if (claim.loaded_ns < loadedNs) return true; // only rule 4 has kept us from claiming
         const ready = this.#read("replica.json") ?? { hash: "", loaded_ns: 0 };
         const isRecent = ready.hash === hash || ready.loaded_ns < loadedNs;
         return isRecent && ready.hash !== claim.hash;
