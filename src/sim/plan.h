@@ -25,7 +25,9 @@
 #define SIM_REPLICAS_MAX 10 /* ever: a name is not used again */
 #define SIM_CLIENTS_MAX 2
 #define SIM_HOSTS_MAX (SIM_REPLICAS_MAX + SIM_CLIENTS_MAX)
-#define SIM_LOGS_MAX 8 /* those of a plan, and the sharded log that they may be shards of */
+#define SIM_PLAIN_LOGS_MAX 7
+#define SIM_SHARDS_MAX 128
+#define SIM_LOGS_MAX (SIM_SHARDS_MAX + 1) /* the shards, and the sharded log itself */
 #define SIM_WATCHERS_MAX 4
 #define SIM_STEPS_MAX 128
 #define SIM_GOALS_MAX 8
@@ -45,7 +47,7 @@
     X(keys, 0, 0, 1)                                                                               \
     X(dns, 0, 0, 1)                                                                                \
     /* The program. */                                                                             \
-    X(logs, 1, 1, SIM_LOGS_MAX - 1)                                                                \
+    X(logs, 1, 1, SIM_SHARDS_MAX) /* without shards, a run opens SIM_PLAIN_LOGS_MAX at most */ \
     X(sharing, 0, 0, SIM_LOGS_MAX) /* the first so many logs name one data directory */            \
     X(shard_replicas, 0, 0, 5) /* not 0: the logs are the shards of one, with so many members */   \
     X(zones, 0, 0, 3)          /* that the replicas name in turn */                                \

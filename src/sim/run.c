@@ -56,6 +56,8 @@ void sim_run(const struct sim_plan *plan, const struct sim_run_options *options,
     }
     if (fitted.shard_replicas > 0)
         fitted.sharing = SIM_LOGS_MAX;
+    else if (fitted.logs > SIM_PLAIN_LOGS_MAX) /* the shrinker may have turned the shards off */
+        fitted.logs = SIM_PLAIN_LOGS_MAX;
     sim_memory_open();
     sim_trace_open(options->verbosity);
     sim_verdict_open(outcome, options->is_strict);

@@ -157,7 +157,7 @@ static void note_configuration(struct sim_host *host, const char *text)
 {
     char name[ZN_NAME_MAX + 1] = "";
     (void)!sscanf(text, "log=%64s", name);
-    for (unsigned log = 0; log < SIM_LOGS_MAX; log++) {
+    for (unsigned log = 0; log < sim_world.plan->logs; log++) {
         if (strcmp(name, sim_log_name(log)) != 0)
             continue;
         host->logs[log].configuration.index = strtoull(strstr(text, " entry=") + 7, NULL, 10);

@@ -408,7 +408,7 @@ static void draw_faults_in_recipe(struct sim_plan *plan, struct zn_rand *r, stru
 static void draw_sharded_cluster(struct sim_plan *plan, struct zn_rand *r)
 {
     plan->shard_replicas = PICK(r, 1, 2, 3, 3, 3, 3, 3, 5);
-    plan->logs = PICK(r, 1, 2, 4, 4, SIM_LOGS_MAX - 1);
+    plan->logs = PICK(r, 1, 2, 4, 4, 7);
     plan->zones = PICK(r, 0, 0, 2, 3);
     plan->members = PICK(r, 1, 2, 3, 3, 3, 4, 4, 5, 6);
     plan->witnesses = 0;
@@ -546,7 +546,7 @@ static void draw_shard_move(struct sim_plan *plan, struct zn_rand *r)
     draw_sharded_cluster(plan, r);
     plan->members = PICK(r, 2, 2, 3, 3, 4);
     plan->shard_replicas = 3;
-    plan->logs = PICK(r, 4, SIM_LOGS_MAX - 1);
+    plan->logs = PICK(r, 4, 7);
     plan->calls_per_s = PICK(r, 1, 2, 5);
     plan->watchers = 0;
     enum sim_action action = PICK(r, SIM_DO_SET_ROLE, SIM_DO_SET_ROLE, SIM_DO_SET_ROLE, SIM_DO_MOVE,

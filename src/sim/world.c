@@ -11,7 +11,7 @@
 struct sim_world sim_world;
 
 static char log_names[SIM_LOGS_MAX][ZN_NAME_MAX + 1] = {
-    "", "second", "third", "fourth", "fifth", "sixth", "seventh", "eighth",
+    "", "second", "third", "fourth", "fifth", "sixth", "seventh",
 };
 
 static struct sim_machine *machine_new(const char *name, const struct sim_plan *plan)

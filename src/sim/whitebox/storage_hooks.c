@@ -339,7 +339,7 @@ static void check_end_of_wal(const struct zn_wal *wal, const struct zn_datadir *
     if (!host->has_lost_files || end != last.offset)
         SIM_FAIL(DURABILITY, host, "a start drops written records of %s",
                  zn_datafile_segment(last.segment).name);
-    for (unsigned log = 0; log < SIM_LOGS_MAX; log++)
+    for (unsigned log = 0; log < sim_world.plan->logs; log++)
         if (find(sim_path_of_data(log)) == directory)
             all_logs[host->number][log].directory = NULL;
 }
