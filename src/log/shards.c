@@ -126,6 +126,8 @@ static void complete(struct zn_shards *shards)
          (c = zn_store_next(shards->store, shards->actor.now_us));) {
         if (c->type == ZN_STORE_BOOTSTRAP_SAVED)
             zn_log_bootstrap_saved(shards, c);
+        else if (c->type == ZN_STORE_RECOVERED) /* only a failure is reported to such a store */
+            zn_events_report_fault(&shards->actor, ZN_STOP, &c->fault, NULL);
         else
             zn_events_report_notice(&shards->actor, c);
     }

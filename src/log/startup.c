@@ -80,7 +80,8 @@ int zn_shards_open_files(struct zn_shards *shards, const struct zn_stores *other
     char first[ZN_NAME_MAX + 1];
     zn_shard_name_write(first, shards->log->options.name, 0, shards->log->groups_n);
     bool has_other_members = zn_placement_of(shards->roster.file, first).n > 1;
-    const struct zn_claim claim = zn_actor_claim(&shards->actor, has_other_members);
+    struct zn_claim claim = zn_actor_claim(&shards->actor, has_other_members);
+    claim.keeps_log = false; /* only the shards have records, and can release a quarantine */
     struct zn_fault fault;
     if (zn_store_lock(shards->store, others, &claim, &fault) != 0)
         return zn_actor_refuse_corrupt(&shards->actor, &fault, has_other_members, diag);

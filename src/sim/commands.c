@@ -289,6 +289,31 @@ bool sim_command_is_complete(void)
     return would_return;
 }
 
+/* Returns the name of a quarantined file in or below this directory, or NULL. */
+static const char *find_quarantined(const struct sim_inode *directory)
+{
+    const char *found = NULL;
+    for (size_t i = 0; !found && i < directory->links.n; i++) {
+        const struct sim_link *link = &directory->links.at[i];
+        if (strstr(link->name, "quarantine-") == link->name)
+            found = link->name;
+        else if (link->inode->is_directory && strstr(link->name, "removed-") != link->name)
+            found = find_quarantined(link->inode);
+    }
+    return found;
+}
+
+void sim_command_await_no_quarantine(void)
+{
+    SIM_EACH_REPLICA (host) {
+        struct sim_wait wait = sim_wait_for(host);
+        const char *name;
+        while (host->listing.listed &&
+               (name = find_quarantined(sim_disk_find(host->machine->disk, "/data"))) != NULL)
+            sim_keep_waiting(&wait, "does not delete %s", name);
+    }
+}
+
 struct zmqnet_raft_status sim_command_status(const struct sim_host *replica, bool *leads)
 {
     struct client client = client_open(replica);

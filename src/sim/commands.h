@@ -14,7 +14,9 @@ void sim_command_reload(const struct sim_host *replica);
 /* `zmqnet wait --log`: until every replica is ready and reaches all others, and each log has
  * committed the members of the peers file. */
 void sim_command_wait(void);
-/* One poll of that command: whether it would return. */
+/* `zmqnet inspect` at each listed replica, until none has a file in quarantine. */
+void sim_command_await_no_quarantine(void);
+/* One poll of `zmqnet wait --log`: whether it would return. */
 bool sim_command_is_complete(void);
 /* `zmqnet backup -n`, to sim_path_of_backup() at the console. Returns how many appends it must
  * have. */

@@ -47,7 +47,7 @@
     X(keys, 0, 0, 1)                                                                               \
     X(dns, 0, 0, 1)                                                                                \
     /* The program. */                                                                             \
-    X(logs, 1, 1, SIM_SHARDS_MAX) /* without shards, a run opens SIM_PLAIN_LOGS_MAX at most */ \
+    X(logs, 1, 1, SIM_SHARDS_MAX)  /* without shards, a run opens SIM_PLAIN_LOGS_MAX at most */    \
     X(sharing, 0, 0, SIM_LOGS_MAX) /* the first so many logs name one data directory */            \
     X(shard_replicas, 0, 0, 5) /* not 0: the logs are the shards of one, with so many members */   \
     X(zones, 0, 0, 3)          /* that the replicas name in turn */                                \

@@ -64,7 +64,7 @@ struct zn_datadir {
     struct zn_mirror mirror;     /* while that is unsure, a checkpoint is written, changed or not */
     struct zn_manifest manifest; /* as of the last update that succeeded */
     struct zn_manifest_entries entries; /* may be ahead of that; then `mirror` is unsure */
-    bool may_have_quarantine; /* if not, a thousand logs need not each list the directory */
+    bool may_have_quarantine;           /* if not, a checkpoint need not list the directory */
 };
 
 #define ZN_DATADIR_CLOSED                                                                          \

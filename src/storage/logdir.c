@@ -480,7 +480,8 @@ int zn_logdir_admit(struct zn_logdir *log, uint64_t first_new, bool may_lose,
     else if (!entry || entry->storage_id != next.storage_id)
         rc = take_in(log, first_new, &entry, fault);
     if (rc == 0 && why) {
-        if (!has_log) /* it had no record, so it needs no quarantine */
+        /* It had no record, so it needs no quarantine, unless it replaces a lost subdirectory. */
+        if (!has_log && next.wal_loss_epoch == 0)
             entry->loss_epoch = 0;
         dir->mirror.is_unsure = true;
         next.wal_loss_epoch = entry->loss_epoch;

@@ -114,11 +114,11 @@ int zn_quarantine_log(struct zn_logdir *log, const char *name, uint64_t first_ne
 
 /* ---- the end ---- */
 
-static bool may_have_files(int dir, enum zn_location location)
+static bool may_have_files(const struct zn_logdir *log)
 {
     struct zn_listing listing;
     struct zn_fault fault;
-    bool may_have = zn_listing_read(&listing, dir, location, &fault) != 0 ||
+    bool may_have = zn_listing_read(&listing, log->fd, ZN_IN_SUBDIRECTORY, &fault) != 0 ||
                     zn_listing_find(&listing, ZN_DATAFILE_QUARANTINED);
     zn_listing_free(&listing);
     return may_have;
@@ -137,10 +137,8 @@ bool zn_quarantine_exists(struct zn_logdir *log)
     struct zn_datadir *dir = log->parent;
     zn_mutex_lock(&dir->mutex);
     bool exists = zn_manifest_entries_find(&dir->entries, log->metadata.log)->loss_epoch != 0;
-    if (!is_needed(dir) && dir->may_have_quarantine)
-        exists = dir->manifest.held_segment != 0 || may_have_files(dir->fd, ZN_IN_DATADIR);
     zn_mutex_unlock(&dir->mutex);
-    return exists || may_have_files(log->fd, ZN_IN_SUBDIRECTORY);
+    return exists || may_have_files(log);
 }
 
 static int delete_files(int dir, enum zn_location location, size_t *files_n, struct zn_fault *fault)
@@ -160,23 +158,32 @@ static int delete_files(int dir, enum zn_location location, size_t *files_n, str
     return rc;
 }
 
-static int release_wal(struct zn_datadir *dir, const struct zn_metadata *metadata, size_t *files_n,
-                       struct zn_fault *fault)
+int zn_quarantine_release_wal(struct zn_datadir *dir, size_t *files_n, struct zn_fault *fault)
+{
+    if (!dir->may_have_quarantine || is_needed(dir))
+        return 0;
+    struct zn_manifest next = dir->manifest;
+    next.held_segment = 0;
+    /* The files may go only when the manifest on the disk agrees that no log needs them. */
+    bool must_write = dir->mirror.is_unsure || dir->manifest.held_segment != 0;
+    int rc = must_write ? zn_datadir_update(dir, next, fault) : 0;
+    if (rc == 0)
+        rc = delete_files(dir->fd, ZN_IN_DATADIR, files_n, fault);
+    dir->may_have_quarantine = rc != 0;
+    zn_datadir_measure(dir);
+    return rc;
+}
+
+static int release_entry(struct zn_datadir *dir, const struct zn_metadata *metadata,
+                         size_t *files_n, struct zn_fault *fault)
 {
     struct zn_manifest_entry *entry = zn_manifest_entries_find(&dir->entries, metadata->log);
-    struct zn_manifest next = dir->manifest;
     if (entry->loss_epoch == metadata->wal_loss_epoch)
         entry->loss_epoch = 0;
     ZN_SOMETIMES(is_needed(dir), "a quarantine stays for another log");
-    if (!is_needed(dir))
-        next.held_segment = 0;
-    int rc = zn_datadir_update(dir, next, fault);
-    if (rc == 0 && !is_needed(dir)) {
-        rc = delete_files(dir->fd, ZN_IN_DATADIR, files_n, fault);
-        dir->may_have_quarantine = rc != 0;
-    }
-    zn_datadir_measure(dir);
-    return rc;
+    if (zn_datadir_update(dir, dir->manifest, fault) != 0)
+        return fault->code;
+    return zn_quarantine_release_wal(dir, files_n, fault);
 }
 
 int zn_quarantine_release(struct zn_logdir *log, size_t *files_n, struct zn_fault *fault)
@@ -184,7 +191,7 @@ int zn_quarantine_release(struct zn_logdir *log, size_t *files_n, struct zn_faul
     if (delete_files(log->fd, ZN_IN_SUBDIRECTORY, files_n, fault) != 0)
         return fault->code;
     zn_mutex_lock(&log->parent->mutex);
-    int rc = release_wal(log->parent, &log->metadata, files_n, fault);
+    int rc = release_entry(log->parent, &log->metadata, files_n, fault);
     zn_mutex_unlock(&log->parent->mutex);
     return rc;
 }

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/names.h"
+#include "storage/quarantine.h"
 #include "store/internal.h"
 
 /* ---- the startup ---- */
@@ -104,13 +105,27 @@ void zn_directory_attach(struct zn_directory *dir, struct zn_stores *stores)
     dir->loop = stores->ring.loop;
 }
 
-/* ---- checkpoints ---- */
+/* ---- checkpoints, and the end of a quarantine that no log needs ---- */
 
 static int write_checkpoint(struct zn_datadir *files, struct zn_wal_job *wal_job)
 {
-    const struct zn_checkpoint_job *job = (struct zn_checkpoint_job *)wal_job;
+    struct zn_checkpoint_job *job = (struct zn_checkpoint_job *)wal_job;
     files->mirror.is_unsure |= job->rewrites;
-    return zn_datadir_checkpoint(files, &job->checkpoint, &wal_job->fault);
+    if (zn_datadir_checkpoint(files, &job->checkpoint, &wal_job->fault) != 0)
+        return wal_job->fault.code;
+    job->released_n = 0;
+    job->release_rc = zn_quarantine_release_wal(files, &job->released_n, &wal_job->fault);
+    return 0;
+}
+
+static void report_release(struct zn_directory *dir, const struct zn_checkpoint_job *job)
+{
+    if (job->release_rc != 0) {
+        zn_jobs_track_wal(dir, ZN_WORK_RELEASE, job->release_rc, &job->job.fault);
+    } else if (job->released_n > 0) {
+        dir->backoffs[ZN_WORK_RELEASE] = (struct zn_backoff){0};
+        zn_jobs_broadcast(dir, &(struct zn_store_completion){.type = ZN_STORE_RELEASED});
+    }
 }
 
 static void checkpoint_written(struct zn_directory *dir, struct zn_wal_job *job)
@@ -121,6 +136,8 @@ static void checkpoint_written(struct zn_directory *dir, struct zn_wal_job *job)
     if (job->rc == 0 && checkpointer->job.rewrites)
         zn_damaged_files_manifest_written(dir);
     zn_jobs_track_wal(dir, ZN_WORK_MANIFEST, job->rc, &job->fault);
+    if (job->rc == 0)
+        report_release(dir, &checkpointer->job);
     checkpointer->next_us = dir->now_us + ZN_CHECKPOINT_US;
     if (job->rc != 0 && job->fault.error == ENOENT) /* the directory may be back any moment */
         checkpointer->next_us = dir->backoffs[ZN_WORK_MANIFEST].until_us;

@@ -417,6 +417,9 @@ struct zn_directory {
             struct zn_wal_job job;
             struct zn_checkpoint checkpoint;
             bool rewrites; /* even if the checkpoint has not moved */
+            /* The results of zn_quarantine_release_wal(), if the job has succeeded. */
+            int release_rc;
+            size_t released_n;
         } job;
         bool is_busy, has_failed;
         uint64_t next_us;
@@ -472,11 +475,14 @@ struct zn_opener {
     struct zn_wait wait; /* for a file that this log alone needs */
     bool awaits_wal;     /* it waits for a file that all logs need */
     bool can_do_without; /* the log can survive without that file */
+    /* The subdirectory belongs to no log, so the store did not wait for the WAL. The WAL has since
+     * been recovered, and the subdirectory has yet to be compared with it. */
+    bool must_check_wal;
     bool has_told_loss;
     bool has_quarantine;
 };
 
-/* Call this in each tick while zn_store_awaits_file(). */
+/* Call this in each tick. Repeats a recovery that could not be completed at startup. */
 void zn_opener_retry_if_due(struct zn_store *store);
 
 /* ---- store.c ---- */

@@ -245,6 +245,7 @@ static void adopt_log(struct zn_store *store)
     struct zn_log_slot *slot = store->slot;
     assert(!store->has_log);
     store->has_log = true;
+    store->opener.must_check_wal = false;
     store->moved_end = job->moved_end;
     store->snapshots.oldest_moved = job->moved_first;
     store->opener.has_quarantine = job->has_quarantine;
@@ -257,6 +258,15 @@ static void adopt_log(struct zn_store *store)
     slot->storage_id = job->storage_id;
     job->history = (struct zn_history){0};
     store->dir->compactor.is_due = true;
+}
+
+/* The subdirectory belongs to no log. Any records under its name are those of another one. */
+static void adopt_empty_subdirectory(struct zn_store *store)
+{
+    if (!store->slot)
+        return;
+    store->slot->storage_id = store->opener.job.storage_id;
+    zn_history_free(&store->slot->history);
 }
 
 static void report_loss(struct zn_store *store)
@@ -299,9 +309,8 @@ static int recover(struct zn_store *store, bool has_log, struct zn_fault *fault)
     }
     if (zn_wal_recovery_settle(dir, fault) != 0)
         return fault->code;
-    if (!has_log) { /* any records under its name are those of another subdirectory */
-        store->slot->storage_id = job->storage_id;
-        zn_history_free(&store->slot->history);
+    if (!has_log) {
+        adopt_empty_subdirectory(store);
         return 0;
     }
     store->opener.awaits_wal = !dir->has_wal;
@@ -386,6 +395,22 @@ static void retried(struct zn_store *store, struct zn_file_job *job)
     zn_jobs_complete(store, ZN_STORE_RECOVERED, job)->recovered = opener->job.recovered;
 }
 
+static void checked_wal(struct zn_store *store, struct zn_file_job *job)
+{
+    store->opener.is_busy = false;
+    if (store->is_stopped)
+        return;
+    ZN_SOMETIMES(job->rc == 0, "a subdirectory without a log is recovered late");
+    report_loss(store);
+    if (job->rc == 0)
+        adopt_empty_subdirectory(store);
+    store->opener.must_check_wal = job->rc != 0 && job->fault.error != 0;
+    if (job->rc == 0 || store->opener.must_check_wal)
+        zn_jobs_track(store, ZN_WORK_RECOVERY, job);
+    else
+        zn_jobs_complete(store, ZN_STORE_RECOVERED, job);
+}
+
 /* Nothing else may change the history while a recovery has its copy. */
 static bool can_retry(const struct zn_store *store)
 {
@@ -395,8 +420,11 @@ static bool can_retry(const struct zn_store *store)
 
 void zn_opener_retry_if_due(struct zn_store *store)
 {
+    bool is_waiting = zn_store_is_waiting(store);
+    if (!is_waiting && !store->opener.must_check_wal)
+        return;
     if (can_retry(store) && !zn_store_backs_off(store, ZN_WORK_RECOVERY, store->now_us))
-        start(store, load_or_quarantine, retried);
+        start(store, load_or_quarantine, is_waiting ? retried : checked_wal);
 }
 
 void zn_store_give_up_file(struct zn_store *store)
@@ -533,9 +561,11 @@ void zn_store_begin_log(struct zn_store *store, const struct zn_log_origin *orig
 {
     const struct zn_directory *dir = store->dir;
     assert(!store->has_log && !zn_store_is_waiting(store));
-    if (!dir->has_wal) {
-        zn_jobs_notice(store, ZN_STORE_LOG_BEGUN, &dir->recovery.wait.unreadable)->rc =
-            ZMQNET_ESYSTEM;
+    if (!dir->has_wal || store->opener.is_busy) { /* the caller tries again */
+        struct zn_fault fault = dir->recovery.wait.unreadable;
+        if (dir->has_wal)
+            zn_fault_io(&fault, "", EAGAIN);
+        zn_jobs_notice(store, ZN_STORE_LOG_BEGUN, &fault)->rc = ZMQNET_ESYSTEM;
         return;
     }
     store->opener.job.origin = *origin;

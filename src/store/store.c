@@ -78,10 +78,9 @@ void zn_store_tick(struct zn_store *store, uint64_t now_us)
     store->now_us = now_us;
     if (store->is_stopped)
         return;
-    if (zn_store_is_waiting(store)) {
-        zn_opener_retry_if_due(store);
+    zn_opener_retry_if_due(store);
+    if (zn_store_is_waiting(store))
         return;
-    }
     /* Each startup writes records, and without new entries no snapshot would come. */
     if (store->has_log && store->scrubber.next_us == 0)
         zn_snapshot_files_compact_records(store);

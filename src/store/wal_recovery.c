@@ -65,11 +65,19 @@ static int scan_or_quarantine(struct zn_datadir *files, struct zn_scan_job *job)
     return 0;
 }
 
+static int settle(const struct zn_wal *wal, struct zn_datadir *files, struct zn_fault *fault)
+{
+    int rc = zn_wal_settle(wal, files, fault);
+    if (rc == 0)
+        zn_datadir_measure(files);
+    return rc;
+}
+
 static int recover(struct zn_datadir *files, struct zn_wal_job *wal_job)
 {
     struct zn_scan_job *job = (struct zn_scan_job *)wal_job;
     int rc = scan_or_quarantine(files, job);
-    return rc != 0 ? rc : zn_wal_settle(&job->wal, files, &wal_job->fault);
+    return rc != 0 ? rc : settle(&job->wal, files, &wal_job->fault);
 }
 
 /* ---- the result ---- */
@@ -155,9 +163,8 @@ int zn_wal_recovery_settle(struct zn_directory *dir, struct zn_fault *fault)
 {
     if (!dir->has_wal || dir->recovery.is_settled)
         return 0;
-    if (zn_wal_settle(&dir->wal, &dir->files, fault) == 0) {
+    if (settle(&dir->wal, &dir->files, fault) == 0) {
         dir->recovery.is_settled = true;
-        zn_datadir_measure(&dir->files);
         return 0;
     }
     dir->has_wal = false;
@@ -168,11 +175,11 @@ int zn_wal_recovery_settle(struct zn_directory *dir, struct zn_fault *fault)
 /* ---- an unreadable segment ---- */
 
 /* No further try would help. */
-static void fail_waiting_logs(struct zn_directory *dir, const struct zn_wal_job *job)
+static void fail_all_logs(struct zn_directory *dir, const struct zn_wal_job *job)
 {
     zn_backoff_begin(&dir->backoffs[ZN_WORK_RECOVERY], dir->now_us);
     for (struct zn_log_slot *slot = dir->slots; slot; slot = slot->next)
-        if (awaits_wal(slot))
+        if (zn_log_slot_runs(slot))
             zn_jobs_notice(slot->store, ZN_STORE_RECOVERED, &job->fault)->rc = job->rc;
 }
 
@@ -184,11 +191,14 @@ static void retried(struct zn_directory *dir, struct zn_wal_job *job)
     if (job->rc != 0 && job->fault.error != 0) {
         wait_for_file(dir, &job->fault);
     } else if (job->rc != 0) {
-        fail_waiting_logs(dir, job);
+        fail_all_logs(dir, job);
     } else {
         recovery->wait = (struct zn_wait){0};
         recovery->is_settled = true;
         adopt_wal(dir);
+        for (struct zn_log_slot *slot = dir->slots; slot; slot = slot->next)
+            if (slot->store && !slot->store->opener.awaits_wal)
+                slot->store->opener.must_check_wal = true;
         if (recovery->job.quarantine_cause.code != 0) /* then the file has not become readable */
             dir->backoffs[ZN_WORK_RECOVERY] = (struct zn_backoff){0};
         zn_jobs_track_wal(dir, ZN_WORK_RECOVERY, 0, NULL);

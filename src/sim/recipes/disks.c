@@ -53,13 +53,14 @@ static const struct sim_link *choose_file(const struct sim_links *files)
 
 static void corrupt_any_file(struct sim_host *host, bool is_one_bit)
 {
-    unsigned log = sim_random_below(sim_world.plan->logs);
+    /* A sharded log has a subdirectory of its own, too. */
+    unsigned log = sim_random_below(sim_world.plan->logs + sim_is_sharded());
     const struct sim_path path =
         sim_one_in(2) ? sim_path_of_data(log) : sim_path_of_subdirectory(log);
     struct sim_inode *directory = sim_disk_find(host->machine->disk, path.text);
     const struct sim_link *file = directory ? choose_file(&directory->links) : NULL;
     if (file && file->inode->is_directory && sim_is_sharded() &&
-        !strstr(file->name, sim_log_name(log)))
+        file->inode != sim_disk_find(host->machine->disk, sim_path_of_subdirectory(log).text))
         return;
     if (file && file->inode->is_directory && !is_one_bit && !sim_process_runs(host->now.process)) {
         sim_deploy_remove_log(host, log, false);
@@ -134,6 +135,8 @@ void sim_recipe_corrupt(struct sim_host *host, bool is_one_bit)
         sim_nemesis_ambush(host, 1 + sim_random_below(8));
     sim_service_start(host);
     sim_command_wait();
+    if (sim_one_in(2)) /* otherwise the next fault may find a quarantine */
+        sim_command_await_no_quarantine();
     host->has_lost_files = false;
 }
 

@@ -1480,6 +1480,67 @@ STORE(an_unreadable_segment_goes_only_if_each_log_can_do_without)
     assert_true(zn_store_metadata(beside.store)->loss_epoch != 0);
 }
 
+static bool is_quarantined(uint64_t number)
+{
+    const struct zn_datafile segment = zn_datafile_segment(number);
+    uint64_t loss_epoch = beside.store->dir->files.manifest.loss_epoch;
+    return size_of(zn_datafile_quarantined(&segment, loss_epoch).name) > 0;
+}
+
+/* Alpha has a log, and `beside` has only a subdirectory. Alpha gives up the first segment. */
+static void recover_late_beside_empty_subdirectory(void)
+{
+    start_log(&alpha);
+    append(3);
+    assert_int_equal(start(&beside, true), 0);
+    stop_both();
+    files_make_unreadable(path_of("wal-1"));
+    assert_int_equal(start(&beside, true), 0);
+    assert_int_equal(start(&alpha, true), 0);
+    run_for(2 * ZN_UNREADABLE_TRIES * ZN_RAFT_RETRY_US);
+    zn_store_give_up_file(alpha.store);
+    run_for(2 * ZN_CHECKPOINT_US);
+    assert_true(alpha.seen_n[ZN_STORE_RECOVERED] == 1 && beside.seen_n[ZN_STORE_RECOVERED] == 0);
+    assert_true(is_quarantined(1));
+}
+
+STORE(a_subdirectory_without_a_log_keeps_no_late_quarantine)
+{
+    recover_late_beside_empty_subdirectory();
+    zn_store_release_quarantine(alpha.store);
+    settle();
+    assert_false(is_quarantined(1));
+}
+
+STORE(a_quarantine_goes_with_the_last_log_that_needs_it)
+{
+    recover_late_beside_empty_subdirectory();
+    zn_store_stop(alpha.store);
+    zn_store_delete(alpha.store);
+    EXPECT_OK(ZN_STORE_DELETED);
+    run_for(2 * ZN_CHECKPOINT_US);
+    assert_false(is_quarantined(1));
+    assert_int_equal(beside.seen_n[ZN_STORE_RELEASED], 1);
+}
+
+STORE(a_late_recovery_refuses_metadata_from_before_the_log)
+{
+    start_log(&alpha);
+    assert_int_equal(start(&beside, true), 0);
+    struct zn_bytes early = get_file("raft-other/METADATA");
+    stop(&beside);
+    start_log(&beside);
+    append_to_both(3);
+    stop_both();
+    put_file("raft-other/METADATA", early.data, early.n);
+    zn_bytes_free(&early);
+    files_make_unreadable(path_of("wal-1"));
+    assert_true(start(&alpha, true) == 0 && start(&beside, true) == 0);
+    files_end();
+    run_for(2 * ZN_RAFT_RETRY_US);
+    assert_int_equal(beside.seen_n[ZN_STORE_RECOVERED], 1); /* which reports only failures */
+}
+
 STORE(a_log_with_an_unreadable_snapshot_waits_alone)
 {
     start_both_logs();
