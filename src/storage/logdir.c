@@ -325,7 +325,7 @@ int zn_logdir_claim(struct zn_logdir *log, const struct zn_claim *claim, struct 
 {
     *fault = (struct zn_fault){0};
     if (log->metadata.storage_id != 0)
-        return zn_directory_sync_seen(log->fd, ZN_METADATA_NAME, fault);
+        return log->mirror.is_unsure ? zn_directory_sync_seen(log->fd, ZN_METADATA_NAME, fault) : 0;
     zn_mutex_lock(&log->parent->mutex);
     int rc = begin(log, claim, fault);
     zn_mutex_unlock(&log->parent->mutex);

@@ -18,8 +18,12 @@ static_assert(ZN_MIRROR_OVERHEAD_BYTES + FIELDS_BYTES + ZN_DATADIR_LOGS_MAX * EN
                   ZN_MANIFEST_SLOT_BYTES,
               "the longest manifest fits");
 
-static const struct zn_mirror_format format = {ZN_MANIFEST_NAME, ZN_NEW_MANIFEST_NAME,
-                                               ZN_MAGIC_MANIFEST, ZN_MANIFEST_SLOT_BYTES};
+static const struct zn_mirror_format format = {
+    .name = ZN_MANIFEST_NAME,
+    .new_name = ZN_NEW_MANIFEST_NAME,
+    .magic = ZN_MAGIC_MANIFEST,
+    .slot_bytes = ZN_MANIFEST_SLOT_BYTES,
+};
 
 /* ---- in memory ---- */
 

@@ -12,8 +12,13 @@
 #define ALARM_BYTES ((3 + 6 * (ZN_RAFT_MEMBERS_MAX + 1)) * 8)
 #define FIELDS_BYTES (22 * 8 + 2 * ZN_NAME_MAX + ALARM_BYTES) /* the tail follows */
 
-static const struct zn_mirror_format format = {ZN_METADATA_NAME, ZN_NEW_METADATA_NAME,
-                                               ZN_MAGIC_METADATA, ZN_METADATA_SLOT_BYTES};
+static const struct zn_mirror_format format = {
+    .name = ZN_METADATA_NAME,
+    .new_name = ZN_NEW_METADATA_NAME,
+    .magic = ZN_MAGIC_METADATA,
+    .slot_bytes = ZN_METADATA_SLOT_BYTES,
+    .has_mark = true, /* a startup may open a thousand of these files */
+};
 
 /* ---- the fields ---- */
 

@@ -16,10 +16,15 @@
 
 static_assert(ZN_MIRROR_OVERHEAD_BYTES == FIELDS_OFFSET + ZN_CHECKSUM_BYTES, "as in the diagram");
 
+static uint64_t mark_offset(const struct zn_mirror_format *format)
+{
+    return COPIES * (uint64_t)format->slot_bytes - ZN_BLOCK_BYTES;
+}
+
 /* ---- reading ---- */
 
 struct copy {
-    uint64_t sequence;
+    uint64_t sequence, checksum;
     struct zn_bytes fields;
     struct zn_fault fault; /* code 0: it is valid */
 };
@@ -50,6 +55,7 @@ static int read_copy(struct zn_input *input, const struct zn_mirror_format *form
                                 input->bytes);
 
     copy->sequence = zn_le64_get(data + ZN_STAMP_BYTES + 8);
+    copy->checksum = zn_le64_get(data + bytes - ZN_CHECKSUM_BYTES);
     if (copy->sequence > SEQUENCE_MAX)
         return zn_fault_invalid(fault, format->name, "fields");
     uint8_t *fields = zn_bytes_add(&copy->fields, (size_t)bytes - ZN_MIRROR_OVERHEAD_BYTES);
@@ -73,6 +79,21 @@ static int choose_copy(const struct copy copies[COPIES])
     return copies[1].fault.error != 0; /* a copy that could not be read may be valid */
 }
 
+/* Whether the update that wrote these copies has ended with its completion mark. */
+static bool is_complete(struct zn_input *input, const struct zn_mirror_format *format,
+                        const struct copy copies[COPIES])
+{
+    const uint8_t *mark;
+    struct zn_fault ignored;
+    if (!format->has_mark ||
+        zn_input_read(input, mark_offset(format), ZN_CHECKSUM_BYTES, &mark, &ignored) != 0)
+        return false;
+    for (int i = 0; i < COPIES; i++)
+        if (copies[i].fault.code != 0 || copies[i].checksum != zn_le64_get(mark))
+            return false;
+    return true;
+}
+
 int zn_mirror_read(int dir, const struct zn_mirror_format *format, struct zn_mirror *mirror,
                    struct zn_bytes *fields, struct zn_fault *fault)
 {
@@ -82,6 +103,7 @@ int zn_mirror_read(int dir, const struct zn_mirror_format *format, struct zn_mir
     int rc = zn_input_open(&input, dir, format->name, ZN_IO_DIRECT, fault);
     for (uint64_t i = 0; rc == 0 && i < COPIES; i++)
         read_copy(&input, format, i * format->slot_bytes, &copies[i]);
+    bool is_durable = rc == 0 && is_complete(&input, format, copies);
     zn_input_close(&input);
     if (rc != 0)
         return rc;
@@ -96,7 +118,12 @@ int zn_mirror_read(int dir, const struct zn_mirror_format *format, struct zn_mir
     ZN_SOMETIMES(other->fault.code == ZMQNET_EPROTO, "one copy of a mirror is torn or corrupt");
     ZN_SOMETIMES(other->fault.code == 0 && other->sequence != copies[chosen].sequence,
                  "one copy of a mirror is older");
-    *mirror = (struct zn_mirror){copies[chosen].sequence, 1 - chosen, .is_unsure = true};
+    *mirror = (struct zn_mirror){
+        .sequence = copies[chosen].sequence,
+        .other_copy = 1 - chosen,
+        .is_unsure = !is_durable,
+        .has_durable_name = is_durable,
+    };
     *fields = copies[chosen].fields;
     *fault = other->fault;
     return 0;
@@ -122,16 +149,15 @@ int zn_mirror_verify(int dir, const struct zn_mirror_format *format, struct zn_m
 
 /* ---- writing: these return 0, or -1 with errno ---- */
 
-static int create(int dir, const struct zn_mirror_format *format, const uint8_t *slot)
+/* Leaves the file open in *fd, also after a failure. */
+static int create(int dir, const struct zn_mirror_format *format, const uint8_t *slot, int *fd)
 {
-    int rc = 0;
-    int fd = zn_io_create(dir, format->new_name);
-    if (fd < 0 || zn_io_write(fd, slot, format->slot_bytes, 0) != 0 ||
-        zn_io_write(fd, slot, format->slot_bytes, format->slot_bytes) != 0 ||
-        zn_fs_fdatasync(fd) != 0 || zn_io_publish(dir, format->new_name, format->name) != 0)
-        rc = -1;
-    zn_fs_close(&fd);
-    return rc;
+    *fd = zn_io_create(dir, format->new_name);
+    if (*fd < 0 || zn_io_write(*fd, slot, format->slot_bytes, 0) != 0 ||
+        zn_io_write(*fd, slot, format->slot_bytes, format->slot_bytes) != 0 ||
+        zn_fs_fdatasync(*fd) != 0)
+        return -1;
+    return zn_io_publish(dir, format->new_name, format->name);
 }
 
 /* In whole blocks, since the kernel would first read a part of one, which may be the damaged
@@ -154,6 +180,16 @@ static int overwrite(int fd, const struct zn_mirror_format *format, struct zn_mi
     return 0;
 }
 
+/* A failure is ignored, because the update is durable without its mark. */
+static void write_mark(int fd, const struct zn_mirror_format *format, const uint8_t *slot,
+                       size_t copy_bytes)
+{
+    uint8_t block[ZN_BLOCK_BYTES] = {0};
+    assert(copy_bytes <= format->slot_bytes - sizeof block);
+    memcpy(block, slot + copy_bytes - ZN_CHECKSUM_BYTES, ZN_CHECKSUM_BYTES);
+    (void)zn_io_write(fd, block, sizeof block, mark_offset(format));
+}
+
 int zn_mirror_write(int dir, const struct zn_mirror_format *format, struct zn_mirror *mirror,
                     const struct zn_bytes *fields, struct zn_fault *fault)
 {
@@ -173,12 +209,19 @@ int zn_mirror_write(int dir, const struct zn_mirror_format *format, struct zn_mi
 
     int rc = -1;
     int fd = zn_fs_open(dir, format->name, O_WRONLY | O_NOFOLLOW | O_NONBLOCK);
-    if (fd >= 0)
+    if (fd >= 0) {
         rc = overwrite(fd, format, mirror, slot, bytes);
-    else if (errno == ENOENT)
-        rc = create(dir, format, slot);
+        if (rc == 0 && format->has_mark && !mirror->has_durable_name)
+            rc = zn_fs_fsync(dir); /* the mark vouches for the name, too */
+    } else if (errno == ENOENT) {
+        mirror->has_durable_name = false;
+        rc = create(dir, format, slot, &fd);
+    }
     if (rc != 0)
         rc = zn_fault_io(fault, format->name, errno);
+    else if (format->has_mark)
+        write_mark(fd, format, slot, bytes);
+    mirror->has_durable_name |= rc == 0;
     ZN_SOMETIMES(rc != 0, "an update of a mirror fails");
     mirror->is_unsure = rc != 0;
     zn_fs_close(&fd);

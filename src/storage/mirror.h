@@ -7,6 +7,12 @@
  * nothing. Nobody acts on an update before both copies have it; so either is safe to go on with.
  *
  *     | stamp | length | sequence | fields ... | checksum | unused |
+ *
+ * A process that opens the file cannot see whether its predecessor was killed before a sync. It
+ * must therefore sync the file and write it again. A format can avoid that with a *completion
+ * mark*: after the last sync of an update, the checksum of the copy is written to the last block
+ * of the file. A mark that matches both copies proves that they and the file's name are durable.
+ * The mark itself is never synced, because a lost mark only makes the next startup slower.
  */
 #ifndef ZN_STORAGE_MIRROR_H
 #define ZN_STORAGE_MIRROR_H
@@ -19,14 +25,17 @@
 struct zn_mirror_format {
     const char *name, *new_name, *magic;
     uint32_t slot_bytes; /* whole blocks */
+    bool has_mark;       /* then no copy may reach into the last block of its slot */
 };
 
 /* What a process knows of the file. */
 struct zn_mirror {
     uint64_t sequence; /* counts updates, also those that have failed */
     int other_copy;    /* the one that may be torn or old, and so is written first */
-    /* The disk may differ from memory: an update has failed, or was that of an earlier process. */
+    /* The disk may differ from memory: an update has failed, or it was made by an earlier process
+     * and has no completion mark. */
     bool is_unsure;
+    bool has_durable_name; /* false if that is not known */
 };
 
 /* Reads the fields of the newest valid copy, bypassing the page cache; the caller frees them. On

@@ -22,6 +22,8 @@
 
 #define WHOLE UINT64_MAX
 #define UNSURE_MAX 16
+/* Of the metadata: all but the block of its completion mark, which is never synced. */
+#define METADATA_COPIES_BYTES (2 * ZN_METADATA_SLOT_BYTES - ZN_BLOCK_BYTES)
 
 /* What was last written to a data directory, by the number of its first log. */
 static struct written_wal {
@@ -67,7 +69,7 @@ static struct written_log *log_named(const char *name)
     return &all_logs[sim_this_host()->number][sim_log_named(name)];
 }
 
-/* It is open, so it has written its metadata. */
+/* It is open, so it has written its metadata, or has found that durable. */
 static struct written_log *log_with(uint64_t storage_id)
 {
     struct written_log *logs = all_logs[sim_this_host()->number];
@@ -206,11 +208,27 @@ int __wrap_zn_metadata_write(int dir, struct zn_mirror *mirror, const struct zn_
     if (rc != 0)
         return rc;
     place.when = "its update has succeeded";
-    check_file(place, ZN_METADATA_NAME, 0, WHOLE);
+    check_file(place, ZN_METADATA_NAME, 0, METADATA_COPIES_BYTES);
     log->process = sim_this_process();
     log->metadata = *metadata;
     sim_verdict_count(SIM_PROGRESS_METADATA);
     return 0;
+}
+
+/* A startup does not write the metadata again if its completion mark says that it is durable. */
+SIM_WRAP(zn_logdir_sync);
+int __wrap_zn_logdir_sync(struct zn_logdir *files, struct zn_fault *fault)
+{
+    struct written_log *log = log_named(zn_datafile_log(&files->file));
+    if (!files->mirror.is_unsure && files->fd >= 0 && log->process != sim_this_process()) {
+        const struct place place = {sim_fs_inode(files->fd), log->gives_up_file,
+                                    "a start relies on it without a sync"};
+        check_file(place, ZN_METADATA_NAME, 0, METADATA_COPIES_BYTES);
+        check_files_of_log(place, &files->metadata);
+        log->process = sim_this_process();
+        log->metadata = files->metadata;
+    }
+    return __real_zn_logdir_sync(files, fault);
 }
 
 /* ---- a quarantine needs a cause ---- */

@@ -375,6 +375,38 @@ CASE(one_copy_of_the_metadata_is_enough)
     assert_open_fails("alpha", ZMQNET_EPROTO, "METADATA is corrupt");
 }
 
+/* Whether a startup would have to sync the metadata, and write it again. */
+static bool is_metadata_unsure(void)
+{
+    OK(zn_datadir_open(&s.dir, directory, &s.fault));
+    OK(zn_logdir_read(&s.log.files, &s.dir, "", &s.fault));
+    bool is_unsure = s.log.files.mirror.is_unsure;
+    zn_logdir_close(&s.log.files);
+    zn_datadir_close(&s.dir);
+    return is_unsure;
+}
+
+CASE(a_startup_relies_only_on_metadata_with_its_completion_mark)
+{
+    const size_t mark = 2 * ZN_METADATA_SLOT_BYTES - ZN_BLOCK_BYTES;
+    write_and_crash(1, 3);
+    assert_false(is_metadata_unsure());
+
+    /* A process is killed during the last sync of an update, so the mark is the previous one. */
+    struct zn_bytes before = get_file("METADATA");
+    store_open(&s);
+    OK(zn_logdir_update(&s.log.files, s.log.files.metadata, &s.fault));
+    store_crash(&s);
+    struct zn_bytes after = get_file("METADATA");
+    memcpy(after.data + mark, before.data + mark, ZN_BLOCK_BYTES);
+    put_file("METADATA", after.data, after.n);
+    assert_true(is_metadata_unsure());
+    assert_last_entry(3);
+    assert_false(is_metadata_unsure());
+    zn_bytes_free(&after);
+    zn_bytes_free(&before);
+}
+
 TEST(each_name_of_a_log_has_a_subdirectory_of_its_own)
 {
     static const char *const logs[][2] = {{"", "raft"},
