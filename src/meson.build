@@ -247,6 +247,8 @@ foreach layer : [
   ['apply', ['calls'], [threads_dep, xxhash_dep], files(
     'apply/applier.c',
     'apply/capture.c',
+    'apply/child.c',
+    'apply/forker.c',
     'apply/round.c',
     'apply/state_machine.c',
   )],

@@ -30,6 +30,7 @@ void zn_applier_open(struct zn_applier *applier, struct zn_actor *actor,
     applier->options = *options;
     applier->actor = actor;
     applier->capture.machine = &applier->machine;
+    applier->capture.forker = options->forker;
     open_worker(&applier->worker, actor, options->pool);
     open_worker(&applier->capture.worker, actor, options->pool);
     actor->worker = &applier->worker;
@@ -324,6 +325,7 @@ static void end_run(struct zn_applier *applier)
 {
     struct zn_applier_run *run = &applier->run;
     applier->is_running = false;
+    applier->capture.has_forked = false;
     /* zn_applier_poll() may have set it just after the run. */
     atomic_store_explicit(&applier->callback_us, 0, memory_order_relaxed);
     if (applier->options.ended)
@@ -347,6 +349,8 @@ static void end_finished_run(struct zn_applier *applier)
 void zn_applier_poll(struct zn_applier *applier)
 {
     end_finished_run(applier);
+    if (applier->capture.has_forked)
+        end_run(applier);
     if (!is_batched(applier) || applier->actor->now_us < atomic_load(&applier->batch_end_us))
         return;
     ZN_SOMETIMES(true, "a batched run outlasts its slice");
@@ -486,7 +490,10 @@ bool zn_applier_turn(struct zn_applier *applier)
         return true;
     }
     applier->is_running = true;
-    zn_worker_submit(&applier->worker, &applier->job, work, applier);
+    if (applier->run.plan.kind == ZN_RUN_TAKE_SNAPSHOT && applier->options.forker)
+        zn_forker_join(applier->options.forker, &applier->capture);
+    else
+        zn_worker_submit(&applier->worker, &applier->job, work, applier);
     return false;
 }
 
@@ -564,7 +571,7 @@ void zn_applier_close(struct zn_applier *applier)
     struct zn_capture *capture = &applier->capture;
     zn_worker_join(&capture->worker);
     zn_worker_close(&capture->worker);
-    zn_process_close(&capture->child);
+    zn_capture_cancel_child(capture);
     zn_capture_release(capture);
     zn_applier_shrink(applier);
 }

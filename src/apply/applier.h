@@ -31,7 +31,9 @@
  *
  *   applier.c        schedules the program's callbacks
  *   round.c          executes transactions, and encodes their effects
+ *   forker.c         gathers the states that share a fork()
  *   capture.c        saves the state beside `apply`
+ *   child.c          a child process that saves several states
  *   state_machine.c  applies an entry once; loads a snapshot
  */
 #ifndef ZN_APPLY_APPLIER_H
@@ -40,6 +42,7 @@
 #include <stdatomic.h>
 
 #include "apply/capture.h"
+#include "apply/forker.h"
 #include "apply/round.h"
 #include "apply/state_machine.h"
 #include "calls/calls.h"
@@ -112,6 +115,8 @@ struct zn_applier_options {
     struct zn_calls *calls;   /* their actor is the applier's, too */
     struct zn_events *events; /* to pass to the program; NULL: another applier does that */
     struct zn_pool *pool;     /* has the applier's threads; NULL: it has its own */
+    /* Takes the snapshots, so `plan` may ask for one only while it is open; or NULL. */
+    struct zn_forker *forker;
     /* Both run in the loop, and after zn_applier_end() perhaps in the applier's thread. `plan`
      * fills in a zeroed plan. `ended` finds the applied entries at the front of the queue. They
      * are NULL for an owner that has no state, whose applier only passes on events. */

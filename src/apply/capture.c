@@ -99,15 +99,17 @@ static void write_in_thread(void *arg)
     zn_actor_leave_callback(&frame);
 }
 
-/* ---- capturing: in a run of the applier ---- */
-
-/* The child is killed when the forking thread exits, but that lives as long as the applier. */
-static int capture_by_fork(struct zn_capture *capture)
+static int write_in_child(uint32_t task, void *captures)
 {
-    int error = zn_process_start(&capture->child, write_file, capture, capture->writer.fd);
-    zn_snapshot_writer_close(&capture->writer);
+    struct zn_capture *capture = ((struct zn_capture **)captures)[task];
+    struct zn_callback_frame frame;
+    zn_actor_enter_callback(capture->machine->actor, &frame);
+    int error = write_file(capture);
+    zn_actor_leave_callback(&frame);
     return error;
 }
+
+/* ---- capturing: in a run of the applier ---- */
 
 /* `apply` will change the sessions while the thread writes. */
 static bool copy_sessions(struct zn_capture *capture)
@@ -169,9 +171,9 @@ static bool begin_tail_with_configuration(struct zn_capture *capture)
     return rest != NULL;
 }
 
-void zn_capture_state(struct zn_capture *capture)
+/* Notes which state this is. Returns false if it cannot be saved. */
+static bool describe_state(struct zn_capture *capture)
 {
-    assert(zn_actor_is_in_worker(capture->machine->actor));
     const struct zn_state_machine *machine = capture->machine;
     uint64_t applied_index = zn_state_machine_applied_index(machine);
     capture->time_us = atomic_load(&machine->time_us);
@@ -194,10 +196,44 @@ void zn_capture_state(struct zn_capture *capture)
         zn_snapshot_writer_close(&capture->writer);
         capture->is_held = false;
         capture->error = is_too_new ? 0 : ENOMEM;
-        return;
+        return false;
     }
-    bool forks = !machine->options->save_begin && !machine->program.is_transactional;
-    capture->error = forks ? capture_by_fork(capture) : capture_for_thread(capture);
+    return true;
+}
+
+/* The child is killed when the forking thread exits, but that lives as long as the appliers. */
+struct zn_child *zn_capture_by_fork(struct zn_capture *const *captures, uint32_t n)
+{
+    struct zn_capture *tasks[ZN_FORK_SHARDS_MAX];
+    int fds[ZN_FORK_SHARDS_MAX];
+    uint32_t tasks_n = 0;
+    assert(n <= ZN_FORK_SHARDS_MAX);
+    for (uint32_t i = 0; i < n; i++) {
+        if (!describe_state(captures[i]))
+            continue;
+        fds[tasks_n] = captures[i]->writer.fd;
+        tasks[tasks_n++] = captures[i];
+    }
+    struct zn_child *child = NULL;
+    int error = tasks_n > 0 ? zn_child_start(&child, write_in_child, tasks, fds, tasks_n) : 0;
+    for (uint32_t i = 0; i < tasks_n; i++) {
+        zn_snapshot_writer_close(&tasks[i]->writer);
+        tasks[i]->error = error;
+        tasks[i]->child = child ? zn_child_ref(child) : NULL;
+        tasks[i]->task = i;
+    }
+    return child;
+}
+
+void zn_capture_state(struct zn_capture *capture)
+{
+    assert(zn_actor_is_in_worker(capture->machine->actor));
+    if (zn_capture_forks(capture->machine->options)) {
+        struct zn_child *child = zn_capture_by_fork(&capture, 1);
+        zn_child_drop(&child); /* the capture has a reference of its own */
+    } else if (describe_state(capture)) {
+        capture->error = capture_for_thread(capture);
+    }
 }
 
 /* ---- in the loop ---- */
@@ -206,21 +242,32 @@ bool zn_capture_begin_writing(struct zn_capture *capture)
 {
     if (capture->is_held)
         zn_worker_submit(&capture->worker, &capture->job, write_in_thread, capture);
-    else if (capture->child) /* if this fails, the next heartbeat polls */
-        (void)!zn_node_watch(capture->machine->actor->node, zn_process_fd(capture->child));
+    else if (capture->child && !capture->forker) /* if this fails, the next heartbeat polls */
+        (void)!zn_node_watch(capture->machine->actor->node, zn_child_fd(capture->child));
     return capture->is_held || capture->child;
 }
 
 /* Without an exit status, the file alone tells whether the snapshot is complete. */
-bool zn_capture_reap_child(struct zn_capture *capture)
+enum zn_child_task_state zn_capture_poll_child(struct zn_capture *capture)
 {
-    int status;
-    if (!capture->child || !zn_process_has_exited(capture->child, &status))
-        return false;
-    capture->error = status > 0 ? status : 0;
-    capture->signal = status < 0 ? -status : 0;
-    zn_process_close(&capture->child);
-    return true;
+    /* The last reference waits for the child, which the loop must not do. A forker keeps its own
+     * reference until the child has exited. */
+    if (!capture->forker && !zn_child_has_exited(capture->child))
+        return ZN_TASK_RUNNING;
+    const struct zn_child_task_status status = zn_child_status(capture->child, capture->task);
+    if (status.state == ZN_TASK_DONE || status.state == ZN_TASK_WITHDRAWN) {
+        capture->error = status.error;
+        capture->signal = status.signal;
+        zn_child_drop(&capture->child);
+    }
+    return status.state;
+}
+
+void zn_capture_cancel_child(struct zn_capture *capture)
+{
+    if (capture->child)
+        zn_child_cancel(capture->child, capture->task);
+    zn_child_drop(&capture->child);
 }
 
 void zn_capture_release(struct zn_capture *capture)

@@ -12,8 +12,8 @@
 
 #include <stdatomic.h>
 
+#include "apply/child.h"
 #include "apply/state_machine.h"
-#include "os/process.h"
 #include "os/worker.h"
 
 /* From the start of the applier's run until the writer has ended, the fields belong to
@@ -23,6 +23,8 @@ struct zn_capture {
     struct zn_worker worker; /* runs `save` for programs that have `save_begin` */
     struct zn_job job;
     atomic_bool is_cancelled; /* any further write of that thread fails */
+    struct zn_forker *forker; /* NULL: this state shares no fork() with others */
+    bool has_forked;          /* the forker has captured the state, and the run can end */
 
     /* The owner sets these before the capture. */
     struct zn_snapshot_writer writer; /* an open file, which the capture closes */
@@ -38,8 +40,9 @@ struct zn_capture {
     /* What was captured. */
     struct zn_raft_snapshot snapshot;
     struct zn_raft_command *configuration;
-    struct zn_process *child; /* NULL: none writes */
-    bool is_held;             /* by `save_begin`, by `sync` or in `records`, for the thread */
+    struct zn_child *child; /* NULL: none writes */
+    uint32_t task;          /* in that child */
+    bool is_held;           /* by `save_begin`, by `sync` or in `records`, for the thread */
     struct zn_records_image records; /* of a transactional log; the thread frees it */
     uint64_t time_us;                /* of the log */
     char *sessions;                  /* a copy, for the thread */
@@ -55,13 +58,26 @@ struct zn_capture {
 int zn_capture_add_to_tail(struct zn_bytes *tail, uint64_t index,
                            const struct zn_raft_entry *entry);
 
+/* Whether a state of this program is captured by fork(). */
+static inline bool zn_capture_forks(const struct zmqnet_raft_options *program)
+{
+    return !program->save_begin && !program->execute;
+}
+
 /* In a run of the applier, in its thread: captures the state. */
 void zn_capture_state(struct zn_capture *capture);
+/* Captures at most ZN_FORK_SHARDS_MAX states with one fork(). None of their callbacks may be
+ * running. The child's tasks are the captures that then have a `child`, in their order. Returns a
+ * reference to the child, or NULL if all captures have failed. */
+struct zn_child *zn_capture_by_fork(struct zn_capture *const *captures, uint32_t n);
 /* In the loop, after that run: lets the writing begin. Returns false if capturing has failed. */
 bool zn_capture_begin_writing(struct zn_capture *capture);
-/* In the loop: whether the child has ended since the last call. For the thread, the owner takes
- * the job from `worker`. */
-bool zn_capture_reap_child(struct zn_capture *capture);
+/* In the loop, while the capture has a child: returns the state of its task. The capture leaves the
+ * child if that is ZN_TASK_DONE or ZN_TASK_WITHDRAWN. For the thread, the owner takes the job from
+ * `worker` instead. */
+enum zn_child_task_state zn_capture_poll_child(struct zn_capture *capture);
+/* Stops the child from writing, if there is one. May wait for the child to die. */
+void zn_capture_cancel_child(struct zn_capture *capture);
 /* Frees the copies that the writer has needed. */
 void zn_capture_release(struct zn_capture *capture);
 

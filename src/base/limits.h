@@ -408,9 +408,14 @@
 #define ZN_SHARD_REPLICAS_MAX 7
 /* Shards of one log that a replica receives at a time. */
 #define ZN_SHARD_JOINS_MAX 16
-/* Shards of a node that take a snapshot at a time; and that load one. */
+/* Threads, or child processes, that save shards of a node at a time; and shards that load a
+ * snapshot at a time. */
 #define ZN_SHARD_SNAPSHOTS_MAX 4
 #define ZN_SHARD_LOADS_MAX 64
+/* Shards of a node that wait for a fork(), or are saved by a child. Each holds a descriptor. */
+#define ZN_FORK_SHARDS_MAX 128
+/* How long a shard waits for other shards to share a fork(), or for its turn in the child. */
+#define ZN_FORK_PATIENCE_US (250 * ZN_MS)
 /* A shard quiesces when it has been idle for so long: longer than a round of checksums. */
 #define ZN_QUIESCE_US (2 * ZN_SECOND)
 /* It resumes when a peer has been silent for so long, and two round trips. */

@@ -298,12 +298,13 @@ static void plan_run(void *arg, struct zn_run_plan *plan)
     }
 }
 
-void zn_apply_driver_open(struct zn_group *group, struct zn_events *events, struct zn_pool *pool)
+void zn_apply_driver_open(struct zn_group *group, const struct zn_group_options *given)
 {
     const struct zn_applier_options options = {
         .calls = &group->calls,
-        .events = events,
-        .pool = pool,
+        .events = given->events,
+        .pool = given->callback_pool,
+        .forker = zn_capture_forks(&group->options) ? given->forker : NULL,
         .plan = plan_run,
         .ended = run_ended,
         .arg = group,

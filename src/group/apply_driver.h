@@ -17,9 +17,10 @@
 #include "store/store.h"
 
 struct zn_group;
+struct zn_group_options;
 
-/* `events` and `pool` are as in struct zn_applier_options. Cannot fail. */
-void zn_apply_driver_open(struct zn_group *group, struct zn_events *events, struct zn_pool *pool);
+/* Cannot fail. */
+void zn_apply_driver_open(struct zn_group *group, const struct zn_group_options *given);
 /* For ZN_STORE_SNAPSHOT_OPENED. */
 void zn_apply_driver_snapshot_opened(struct zn_group *group,
                                      const struct zn_store_completion *opened);

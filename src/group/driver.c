@@ -425,10 +425,11 @@ static void end_turn(struct zn_group *group, bool has_more)
     const struct zn_snapshot_take *take = &group->snapshot_take;
     if (take->state == ZN_TAKE_IDLE || zn_group_is_stopped(group) ||
         group->actor.now_us >= take->started_us + ZN_SNAPSHOT_SLOW_US)
-        zn_schedule_leave(&group->actor, ZN_GATE_SNAPSHOT);
+        zn_schedule_leave(&group->actor, zn_group_snapshot_gate(group));
     if (group->snapshots.loading_index == 0 || zn_group_is_stopped(group) ||
         zn_applier_stuck_us(&group->applier) != 0)
         zn_schedule_leave(&group->actor, ZN_GATE_LOAD);
+    zn_snapshot_take_tell_forker(group);
     share_memory(group);
     if (!has_more && zn_quiescence_try(group)) {
         (void)zn_driver_shrink(group, 0);
@@ -437,8 +438,8 @@ static void end_turn(struct zn_group *group, bool has_more)
         return;
     }
     zn_store_ask_to_append(group->store);
-    /* The exit of a snapshot's child wakes the loop, but does not schedule the group. */
-    bool is_polled = take->state == ZN_TAKE_WRITING;
+    /* The exit of a snapshot's child wakes the loop, but only a forker schedules the group. */
+    bool is_polled = take->state == ZN_TAKE_WRITING && !group->applier.options.forker;
     zn_schedule_end_turn(&group->actor, has_more ? group->actor.now_us : next_turn_us(group),
                          is_polled);
 }

@@ -65,6 +65,7 @@ struct zn_group_owner {
     void (*drop_state)(zmqnet_raft *handle, void *state);
 };
 
+struct zn_forker;
 struct zn_records_quota;
 
 struct zn_group_limits {
@@ -127,6 +128,7 @@ struct zn_group_options {
 
     /* Any of these may be NULL. */
     struct zn_pool *callback_pool, *file_pool; /* otherwise the group has threads of its own */
+    struct zn_forker *forker;                  /* otherwise the group forks for itself */
     struct zn_events *events;                  /* a queue that the group passes on to the program */
     struct zn_board *timings;         /* gets the group's timings, instead of its own board */
     struct zn_heartbeats *heartbeats; /* otherwise the group never quiesces */

@@ -492,6 +492,11 @@ static inline int zn_group_state_error(const struct zn_group *group)
     return zn_group_is_frozen(group) ? ZMQNET_ECLOSED : 0;
 }
 
+static inline enum zn_gate zn_group_snapshot_gate(const struct zn_group *group)
+{
+    return group->applier.options.forker ? ZN_GATE_FORK : ZN_GATE_SNAPSHOT;
+}
+
 /* Whether the group may take or load a snapshot now. If not, it gets a turn when it may try
  * again. */
 static inline bool zn_group_enter_gate(struct zn_group *group, enum zn_gate gate)

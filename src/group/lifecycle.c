@@ -51,7 +51,7 @@ static void drop_state(void *arg)
 {
     struct zn_group *group = arg;
     struct zn_lifecycle *life = &group->lifecycle;
-    zn_process_close(&group->applier.capture.child); /* which may take long to die */
+    zn_capture_cancel_child(&group->applier.capture);
     if (!life->has_state)
         return;
     struct zn_callback_frame frame;
@@ -131,7 +131,7 @@ struct zn_group *zn_group_new(zmqnet_node *node, const struct zmqnet_raft_option
     group->calls.is_closed = true; /* until it is OPEN */
     zn_health_init(&group->health);
     zn_board_open(&group->board, &group->options);
-    zn_apply_driver_open(group, options->events, options->callback_pool);
+    zn_apply_driver_open(group, options);
     if (open_tables(group) != 0) {
         zn_group_release(group);
         zn_group_free(group);

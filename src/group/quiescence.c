@@ -77,7 +77,7 @@ static bool has_snapshot_work(const struct zn_group *group)
     const struct zn_snapshots *snapshots = &group->snapshots;
     return group->snapshot_take.state != ZN_TAKE_IDLE || group->snapshot_policy.failures_n > 0 ||
            atomic_load(&group->wants_snapshot) ||
-           zn_schedule_is_waiting(&group->actor, ZN_GATE_SNAPSHOT) ||
+           zn_schedule_is_waiting(&group->actor, zn_group_snapshot_gate(group)) ||
            group->snapshot_policy.wanted_index > zn_store_snapshot_index(group->store) ||
            snapshots->is_load_due || snapshots->loading_index != 0 || snapshots->old_pins_n > 0;
 }

@@ -147,7 +147,7 @@ void zn_snapshot_take_request(struct zn_group *group, uint64_t index)
         return;
     if (group->apply_driver.stopped_index != 0 && index >= group->apply_driver.stopped_index)
         return; /* it would wait for ever */
-    if (!zn_group_enter_gate(group, ZN_GATE_SNAPSHOT))
+    if (!zn_group_enter_gate(group, zn_group_snapshot_gate(group)))
         return;
     take->state = ZN_TAKE_CREATING;
     take->was_too_slow = false;
@@ -169,7 +169,7 @@ static bool can_start(const struct zn_group *group)
 void zn_snapshot_take_for_repair(struct zn_group *group, uint64_t index)
 {
     if (!can_start(group) || zn_group_applied_index(group) < index ||
-        !zn_group_enter_gate(group, ZN_GATE_SNAPSHOT))
+        !zn_group_enter_gate(group, zn_group_snapshot_gate(group)))
         return;
     if (index == group->snapshots.full.index)
         group->applier.capture.is_full = true; /* a follower may be waiting for it */
@@ -201,7 +201,7 @@ bool zn_snapshot_take_ensure_full(struct zn_group *group, uint64_t index)
     if (index == ZN_LEADERLESS_BACKUP_INDEX &&
         zn_pins_has(&group->snapshots.pins, index, group->actor.now_us))
         return false; /* a new one would replace the file under its readers */
-    if (can_start(group) && zn_group_enter_gate(group, ZN_GATE_SNAPSHOT)) {
+    if (can_start(group) && zn_group_enter_gate(group, zn_group_snapshot_gate(group))) {
         capture->is_full = true;
         capture->is_leaderless_backup = index == ZN_LEADERLESS_BACKUP_INDEX;
         zn_snapshot_take_request(group, index);
@@ -388,6 +388,16 @@ static void report_if_too_slow(struct zn_group *group)
         "`save` waits for a lock (save_begin in zmqnet_raft.h)");
 }
 
+/* A shared child has not reached this state, because of another state's `save`. That is no failure
+ * of this group. */
+static void start_again(struct zn_group *group)
+{
+    struct zn_capture *capture = &group->applier.capture;
+    group->snapshot_take.state = ZN_TAKE_CREATING;
+    zn_capture_release(capture);
+    zn_store_create_snapshot(group->store, &capture->writer);
+}
+
 void zn_snapshot_take_poll(struct zn_group *group)
 {
     struct zn_snapshot_take *take = &group->snapshot_take;
@@ -398,10 +408,12 @@ void zn_snapshot_take_poll(struct zn_group *group)
         copy_log_tail(group);
     if (take->state != ZN_TAKE_WRITING || zn_group_is_stopped(group))
         return;
-    if (zn_capture_reap_child(capture))
-        start_publishing(group);
-    else
-        report_if_too_slow(group);
+    switch (capture->child ? zn_capture_poll_child(capture) : ZN_TASK_RUNNING) {
+    case ZN_TASK_WAITING: take->started_us = group->actor.now_us; break; /* `save` has not begun */
+    case ZN_TASK_RUNNING: report_if_too_slow(group); break;
+    case ZN_TASK_WITHDRAWN: start_again(group); break;
+    case ZN_TASK_DONE: start_publishing(group); break;
+    }
 }
 
 /* ---- DUE ---- */
@@ -411,6 +423,8 @@ bool zn_snapshot_take_is_due(const struct zn_group *group)
     const struct zn_snapshot_take *take = &group->snapshot_take;
     const struct zn_capture *capture = &group->applier.capture;
     if (take->state != ZN_TAKE_DUE)
+        return false;
+    if (capture->forker && !zn_forker_is_open(capture->forker))
         return false;
     if (group->applier.machine.is_foreign)
         return false;
@@ -423,6 +437,15 @@ bool zn_snapshot_take_is_due(const struct zn_group *group)
     /* If no further entry will be applied, do not wait for the requested index. */
     bool is_last = group->apply_driver.stopped_index != 0 || zn_group_is_frozen(group);
     return is_of_use && (applied_index >= take->index || is_last);
+}
+
+void zn_snapshot_take_tell_forker(struct zn_group *group)
+{
+    const struct zn_applier *applier = &group->applier;
+    bool has_joined = applier->is_running && applier->run.plan.kind == ZN_RUN_TAKE_SNAPSHOT;
+    bool is_due = group->snapshot_take.state == ZN_TAKE_DUE && !zn_group_is_stopped(group);
+    if (applier->options.forker)
+        zn_forker_set_due(applier->options.forker, &group->actor, is_due && !has_joined);
 }
 
 /* Copies the checksums for the snapshot. If memory is short, it is taken without them. */

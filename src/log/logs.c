@@ -193,6 +193,7 @@ static uint64_t on_turn(void *arg, uint64_t now_us)
     }
     if (runtime->must_pin)
         pin_peers(logs);
+    next_us = zn_earlier(next_us, zn_forker_turn(&logs->forker, now_us));
     next_us = zn_earlier(next_us, zn_pool_turn(&runtime->callback_pool, now_us));
     next_us = zn_earlier(next_us, zn_pool_turn(&runtime->file_pool, now_us));
     next_us = zn_earlier(next_us, zn_schedule_next_us(&runtime->schedule));
@@ -287,6 +288,7 @@ static void on_end(void *arg)
 {
     struct zn_logs *logs = arg;
     zn_forwarder_end(&logs->calls.forwarder);
+    zn_forker_end(&logs->forker);
     ZN_ACTORS_EACH(actor, &logs->runtime.schedule)
     zn_logs_end_actor(actor->handle);
 }
@@ -310,6 +312,7 @@ static void on_close(void *arg)
 
 static void free_module(struct zn_logs *logs)
 {
+    zn_forker_close(&logs->forker);
     zn_pool_close(&logs->runtime.callback_pool);
     zn_pool_close(&logs->runtime.file_pool);
     zn_schedule_close(&logs->runtime.schedule);
@@ -359,6 +362,7 @@ static int open_module(zmqnet_node *node, struct zn_log_server server)
         return ZMQNET_ENOMEM;
     zn_pool_open(&logs->runtime.callback_pool, zn_node_signal_mask(node), 2 * ZN_SHARDS_MAX);
     zn_pool_open(&logs->runtime.file_pool, NULL, ZN_FILE_THREADS_MAX);
+    zn_forker_open(&logs->forker, node, &logs->runtime.schedule, &logs->runtime.callback_pool);
     const struct zmqnet_service service = {.handler = server.on_request, .arg = logs};
     int rc = zn_shared_calls_open(&logs->calls);
     if (rc == 0)

@@ -115,6 +115,7 @@ static struct zn_group *new_group(struct zn_shards *shards, struct zn_shard *sha
 
         .callback_pool = &runtime->callback_pool,
         .file_pool = &runtime->file_pool,
+        .forker = &shards->log->logs->forker,
         .timings = &shards->board,
         .heartbeats = &shards->heartbeats,
         .number = shard->shown.number,

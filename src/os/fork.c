@@ -28,7 +28,12 @@ static struct zn_clofork_port *ports;
 static atomic_int delays_n; /* grows only under the lock */
 
 static atomic_uint generation = 1;
-static _Thread_local int kept_fds[2] = {-1, -1};
+/* The arguments of zn_fork_keeping(), while this thread is in it. */
+static _Thread_local const struct kept_fds {
+    int fd;
+    const int *others;
+    size_t others_n;
+} * kept;
 
 unsigned zn_fork_generation(void) { return atomic_load(&generation); }
 
@@ -188,6 +193,14 @@ static void before_fork(void)
     }
 }
 
+static bool is_kept(int fd)
+{
+    for (size_t i = 0; kept && i < kept->others_n; i++)
+        if (fd == kept->others[i])
+            return true;
+    return kept && fd == kept->fd;
+}
+
 static void after_fork_in_child(void)
 {
     int end = atomic_exchange(&flags_end, 0);
@@ -195,7 +208,7 @@ static void after_fork_in_child(void)
         if (!(atomic_load(&flags[fd / WORD_BITS]) & bit_of(fd)))
             continue;
         zn_fd_set_clofork(fd, false);
-        if (fd != kept_fds[0] && fd != kept_fds[1])
+        if (!is_kept(fd))
             close(fd);
     }
     if (ports)
@@ -214,12 +227,11 @@ __attribute__((constructor(101))) static void register_handlers(void)
     assert(rc == 0);
 }
 
-pid_t zn_fork_keeping(int fd, int other_fd)
+pid_t zn_fork_keeping(int fd, const int *others, size_t others_n)
 {
-    kept_fds[0] = fd;
-    kept_fds[1] = other_fd;
+    const struct kept_fds fds = {fd, others, others_n};
+    kept = &fds;
     pid_t pid = fork();
-    kept_fds[0] = -1;
-    kept_fds[1] = -1;
+    kept = NULL;
     return pid;
 }

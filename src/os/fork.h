@@ -43,8 +43,8 @@ void zn_fork_unlock(void);
 void zn_fork_delay(void);
 void zn_fork_resume(void);
 
-/* fork(), whose child keeps two descriptors in spite of their flags. */
-pid_t zn_fork_keeping(int fd, int other_fd);
+/* fork(), whose child keeps `fd` and `others` in spite of their flags. */
+pid_t zn_fork_keeping(int fd, const int *others, size_t others_n);
 
 /* Calls `visit` with each descriptor of the process, and perhaps with unused numbers. Allocates
  * nothing. */

@@ -31,11 +31,17 @@
 
 #define FIRST_FD (STDERR_FILENO + 1)
 
+struct shared {
+    int result; /* of `run`: an exit status could be that of any exit() */
+    max_align_t of_caller[];
+};
+
 struct zn_process {
     pid_t pid;
     int control[2]; /* a pipe: the first byte lets the child run, a second one kills it */
     int exited_fd;  /* an eventfd */
-    int *result;    /* of `run`, in shared memory: an exit status could be that of any exit() */
+    struct shared *shared;
+    size_t shared_bytes;
     pthread_t reaper;
     int status; /* the reaper's, until it sets has_exited */
     atomic_bool has_exited;
@@ -43,31 +49,45 @@ struct zn_process {
 
 /* ---- in the child ---- */
 
+/* Returns the lowest descriptor from `first` on that the child keeps; or INT_MAX. */
+static int next_kept(const struct zn_process_options *options, int first)
+{
+    int next = INT_MAX;
+    for (size_t i = 0; i < options->keep_fds_n; i++)
+        if (first <= options->keep_fds[i] && options->keep_fds[i] < next)
+            next = options->keep_fds[i];
+    return next;
+}
+
 /* Linux 5.9. */
-static bool close_by_range(int keep_fd)
+static bool close_by_range(const struct zn_process_options *options)
 {
 #ifdef SYS_close_range
-    if (keep_fd > FIRST_FD && syscall(SYS_close_range, FIRST_FD, keep_fd - 1, 0) != 0)
-        return false;
-    int above = keep_fd < FIRST_FD ? FIRST_FD : keep_fd + 1;
-    return syscall(SYS_close_range, above, UINT_MAX, 0) == 0;
+    for (int first = FIRST_FD;;) {
+        int kept = next_kept(options, first);
+        if (kept > first && syscall(SYS_close_range, first, kept - 1, 0) != 0)
+            return false;
+        if (kept == INT_MAX)
+            return true;
+        first = kept + 1;
+    }
 #else
-    (void)keep_fd;
+    (void)options;
     return false;
 #endif
 }
 
-static void close_unless_kept(int fd, void *keep_fd)
+static void close_unless_kept(int fd, void *options)
 {
-    if (fd >= FIRST_FD && fd != *(int *)keep_fd)
+    if (fd >= FIRST_FD && next_kept(options, fd) != fd)
         close(fd);
 }
 
 /* The child would otherwise hold the program's own ports and file locks. */
-static void close_descriptors(int keep_fd)
+static void close_descriptors(struct zn_process_options options)
 {
-    if (!close_by_range(keep_fd))
-        zn_fd_for_each(close_unless_kept, &keep_fd);
+    if (!close_by_range(&options))
+        zn_fd_for_each(close_unless_kept, &options);
 }
 
 /* When memory is short, the kernel kills the child first: copied pages may be the reason. */
@@ -82,11 +102,12 @@ static void offer_to_oom_killer(void)
 
 static _Noreturn void end_child(const struct zn_process *p, int result)
 {
-    *p->result = result;
+    p->shared->result = result;
     _exit(result);
 }
 
-static void prepare_child(const struct zn_process *p, pid_t parent, int keep_fd)
+static void prepare_child(const struct zn_process *p, pid_t parent,
+                          const struct zn_process_options *options)
 {
     /* A signal for the whole process group is the parent's business. */
     zn_signals_disarm_handlers();
@@ -101,7 +122,7 @@ static void prepare_child(const struct zn_process *p, pid_t parent, int keep_fd)
     if (read(p->control[0], &byte, 1) != 1)
         end_child(p, errno);
 
-    close_descriptors(keep_fd);
+    close_descriptors(*options);
     offer_to_oom_killer();
 }
 
@@ -113,7 +134,7 @@ static int wait_for_status(const struct zn_process *p)
     while (waitid(P_PID, (id_t)p->pid, &info, WEXITED) != 0)
         if (errno != EINTR)
             return 0;
-    return info.si_code == CLD_EXITED ? *p->result : -info.si_status;
+    return info.si_code == CLD_EXITED ? p->shared->result : -info.si_status;
 }
 
 static void send_byte(const struct zn_process *p)
@@ -157,20 +178,21 @@ static void free_process(struct zn_process *p)
     zn_fd_close(&p->control[0]);
     zn_fd_close(&p->control[1]);
     zn_fd_close(&p->exited_fd);
-    munmap(p->result, sizeof *p->result);
+    munmap(p->shared, p->shared_bytes);
     free(p);
 }
 
-int zn_process_start(struct zn_process **process, int (*run)(void *arg), void *arg, int keep_fd)
+int zn_process_start(struct zn_process **process, const struct zn_process_options *options)
 {
     *process = NULL;
     struct zn_process *p = malloc(sizeof *p);
     if (!p)
         return ENOMEM;
     *p = (struct zn_process){.pid = -1, .control = {-1, -1}};
-    p->result =
-        mmap(NULL, sizeof *p->result, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
-    if (p->result == MAP_FAILED) {
+    p->shared_bytes = sizeof *p->shared + options->shared_bytes;
+    p->shared =
+        mmap(NULL, p->shared_bytes, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+    if (p->shared == MAP_FAILED) {
         free(p);
         return ENOMEM;
     }
@@ -179,11 +201,11 @@ int zn_process_start(struct zn_process **process, int (*run)(void *arg), void *a
     zn_signals_block_all(&mask); /* until the child has disarmed the handlers */
     pid_t parent = getpid();
     if (open_descriptors(p))
-        p->pid = zn_fork_keeping(p->control[0], keep_fd);
+        p->pid = zn_fork_keeping(p->control[0], options->keep_fds, options->keep_fds_n);
     if (p->pid == 0) {
-        prepare_child(p, parent, keep_fd);
+        prepare_child(p, parent, options);
         zn_signals_set_mask(&mask);
-        end_child(p, run(arg));
+        end_child(p, options->run(p->shared->of_caller, options->arg));
     }
 
     int error = p->pid < 0 ? errno : supervise(p);
@@ -200,6 +222,8 @@ int zn_process_start(struct zn_process **process, int (*run)(void *arg), void *a
     return error;
 }
 
+void *zn_process_shared(const struct zn_process *p) { return p->shared->of_caller; }
+
 int zn_process_fd(const struct zn_process *p) { return p->exited_fd; }
 
 bool zn_process_has_exited(const struct zn_process *p, int *status)
@@ -210,14 +234,19 @@ bool zn_process_has_exited(const struct zn_process *p, int *status)
     return true;
 }
 
+void zn_process_kill(const struct zn_process *p)
+{
+    fcntl(p->control[0], F_SETFL, O_ASYNC);
+    send_byte(p);
+}
+
 void zn_process_close(struct zn_process **process)
 {
     struct zn_process *p = *process;
     if (!p)
         return;
     *process = NULL;
-    fcntl(p->control[0], F_SETFL, O_ASYNC);
-    send_byte(p);
+    zn_process_kill(p);
     zn_thread_join(p->reaper);
     free_process(p);
 }

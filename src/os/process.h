@@ -3,20 +3,32 @@
  * A function that runs in a child of fork(), on a copy-on-write image of this process.
  *
  * The embedding program may reap all its children or ignore SIGCHLD. That can lose the exit status,
- * and nothing else. Any thread, but one at a time for each process.
+ * and nothing else. Any thread, but zn_process_close() must be the last call for a process.
  */
 #ifndef ZN_OS_PROCESS_H
 #define ZN_OS_PROCESS_H
 
 #include <stdbool.h>
+#include <stddef.h>
 
 struct zn_process;
 
-/* Forks a child that exits with the result of run(arg), 0 to 255. The child keeps `keep_fd` and the
- * standard streams and no other descriptor, and is killed when the calling thread exits. It has
- * that thread's signal mask, and of the program's handlers only those of a crash. Returns 0, or an
- * errno with *process NULL. */
-int zn_process_start(struct zn_process **process, int (*run)(void *arg), void *arg, int keep_fd);
+struct zn_process_options {
+    int (*run)(void *shared, void *arg); /* returns 0 to 255 */
+    void *arg;
+    const int *keep_fds;
+    size_t keep_fds_n;
+    size_t shared_bytes; /* of zeroed memory that the child and its parent share */
+};
+
+/* Forks a child that exits with the result of `run`. The child keeps `keep_fds` and the standard
+ * streams and no other descriptor, and is killed when the calling thread exits. It has that
+ * thread's signal mask, and of the program's handlers only those of a crash. Returns 0, or an errno
+ * with *process NULL. */
+int zn_process_start(struct zn_process **process, const struct zn_process_options *options);
+
+/* The shared memory, which is aligned for any type. */
+void *zn_process_shared(const struct zn_process *process);
 
 /* Becomes readable when the child has exited. For epoll only: do not read or close it. */
 int zn_process_fd(const struct zn_process *process);
@@ -24,6 +36,9 @@ int zn_process_fd(const struct zn_process *process);
 /* Never blocks. If true, *status is the result of `run`, or minus the signal that has killed the
  * child; or 0 if it has exited within `run`, or somebody else has reaped it. */
 bool zn_process_has_exited(const struct zn_process *process, int *status);
+
+/* Kills the child if it still runs, and does not wait for it. */
+void zn_process_kill(const struct zn_process *process);
 
 /* Kills the child if it still runs, waits for it, and sets *process to NULL, which it may be. */
 void zn_process_close(struct zn_process **process);

@@ -5,10 +5,19 @@
 
 #include "base/simulation.h"
 #include "os/entropy.h"
+#include "os/poller.h"
 #include "runtime/runtime.h"
+
+/* Connections may take seven eighths of the descriptors. Snapshots may take half of the rest. */
+#define FORK_FDS_DIVISOR 16
 
 int zn_schedule_open(struct zn_schedule *schedule)
 {
+    uint64_t fds_n = zn_fd_limit() / FORK_FDS_DIVISOR + 1;
+    schedule->gates[ZN_GATE_SNAPSHOT].inside_max = ZN_SHARD_SNAPSHOTS_MAX;
+    schedule->gates[ZN_GATE_FORK].inside_max =
+        fds_n < ZN_FORK_SHARDS_MAX ? (uint32_t)fds_n : ZN_FORK_SHARDS_MAX;
+    schedule->gates[ZN_GATE_LOAD].inside_max = ZN_SHARD_LOADS_MAX;
     int rc = zn_heap_init(&schedule->timers, ZN_GROUPS_MAX);
     return rc != 0 ? rc : zn_index_init(&schedule->by_name, ZN_GROUPS_MAX, zn_rand_incarnation());
 }
@@ -90,8 +99,7 @@ void zn_schedule_signal(struct zn_actor *actor)
 
 static bool is_full(const struct zn_schedule *schedule, enum zn_gate gate)
 {
-    static const uint32_t inside_max[ZN_GATES] = {ZN_SHARD_SNAPSHOTS_MAX, ZN_SHARD_LOADS_MAX};
-    return zn_bitmap_count(&schedule->gates[gate].inside) >= inside_max[gate];
+    return zn_bitmap_count(&schedule->gates[gate].inside) >= schedule->gates[gate].inside_max;
 }
 
 bool zn_schedule_is_waiting(const struct zn_actor *actor, enum zn_gate gate)

@@ -16,8 +16,9 @@
 #include "base/index.h"
 #include "runtime/actor.h"
 
-/* A gate limits how many groups of a node take, or load, a snapshot at the same time. */
-enum zn_gate { ZN_GATE_SNAPSHOT, ZN_GATE_LOAD, ZN_GATES };
+/* A gate limits how many groups of a node take, or load, a snapshot at the same time. Groups that
+ * share a fork() for their snapshots pass ZN_GATE_FORK instead of ZN_GATE_SNAPSHOT. */
+enum zn_gate { ZN_GATE_SNAPSHOT, ZN_GATE_FORK, ZN_GATE_LOAD, ZN_GATES };
 
 struct zn_schedule {
     struct zn_actor *at[ZN_GROUPS_MAX]; /* by slot; a detached one gets no turn */
@@ -29,6 +30,7 @@ struct zn_schedule {
     struct zn_bitmap backlogged; /* may have messages that wait for a connection (group/outbox.h) */
     struct {
         struct zn_bitmap inside, waiting;
+        uint32_t inside_max;
     } gates[ZN_GATES];
 
     /* For any thread. */

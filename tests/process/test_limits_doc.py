@@ -64,7 +64,9 @@ ROWS = {
     "shards of all logs; members of a shard; name of a sharded log":
         "ZN_SHARDS_MAX, ZN_SHARD_REPLICAS_MAX, ZN_SHARDED_NAME_MAX B",
     "shards of a log that a replica receives at a time": "ZN_SHARD_JOINS_MAX",
-    "shards of a node that take a snapshot at a time; that load one": "ZN_SHARD_SNAPSHOTS_MAX, ZN_SHARD_LOADS_MAX",
+    "threads or child processes that save shards at a time; shards that load a snapshot":
+        "ZN_SHARD_SNAPSHOTS_MAX, ZN_SHARD_LOADS_MAX",
+    "shards that wait for a `fork()`, or are being saved by a child process": "ZN_FORK_SHARDS_MAX",
     "replies in the client sessions of a shard; their bytes": "ZN_SHARD_ANSWERS_MAX, ZN_SHARD_ANSWER_BYTES_MAX B",
     "blocking queries that a shard holds": "ZN_SHARD_HELD_QUERIES_MAX",
     "dropped machines that a sharded log still needs": "ZN_SHARD_UNLISTED_MAX",

@@ -8,13 +8,17 @@
 #include "os/fork.h"
 #include "os/process.h"
 
-int zn_process_start(struct zn_process **process, int (*run)(void *arg), void *arg, int keep_fd)
+int zn_process_start(struct zn_process **process, const struct zn_process_options *options)
 {
-    (void)run;
-    (void)arg;
-    (void)keep_fd;
+    (void)options;
     *process = NULL;
     return ENOSYS;
+}
+
+void *zn_process_shared(const struct zn_process *process)
+{
+    assert(process);
+    return NULL;
 }
 
 int zn_process_fd(const struct zn_process *process)
@@ -29,6 +33,8 @@ bool zn_process_has_exited(const struct zn_process *process, int *status)
     *status = -1;
     return true;
 }
+
+void zn_process_kill(const struct zn_process *process) { assert(process); }
 
 void zn_process_close(struct zn_process **process) { assert(!*process); }
 

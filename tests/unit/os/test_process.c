@@ -18,14 +18,29 @@
 
 #define DEADLINE_S 60
 #define FDS_MAX 256
+#define OTHER_KEPT_FD 101
 #define REFUSED 77 /* an exit status: this machine does not allow the experiment */
 
 /* The helpers also run in children, where cmocka's assertions would go on with the next test. */
 
+struct call {
+    int (*run)(void *);
+    void *arg;
+};
+
+static int make_call(void *shared, void *call)
+{
+    *(int *)shared = 1;
+    return ((struct call *)call)->run(((struct call *)call)->arg);
+}
+
 static struct zn_process *start(int (*run)(void *), void *arg, int keep_fd)
 {
     struct zn_process *p;
-    int error = zn_process_start(&p, run, arg, keep_fd);
+    const int fds[] = {keep_fd, OTHER_KEPT_FD};
+    const struct zn_process_options options = {make_call, &(struct call){run, arg}, fds, 2,
+                                               sizeof(int)};
+    int error = zn_process_start(&p, &options);
     assert(error == 0);
     return p;
 }
@@ -45,6 +60,7 @@ static int status_of(int (*run)(void *), void *arg, int keep_fd)
 {
     struct zn_process *p = start(run, arg, keep_fd);
     int status = await_status(p);
+    assert(*(int *)zn_process_shared(p) == 1);
     zn_process_close(&p);
     return status;
 }
@@ -212,7 +228,7 @@ static int count_wrong_fds(void *keep_fd)
     int wrong = 0;
     for (int fd = STDERR_FILENO; fd < FDS_MAX; fd++) {
         bool is_open = fcntl(fd, F_GETFD) >= 0;
-        wrong += is_open != (fd == STDERR_FILENO || fd == *(int *)keep_fd);
+        wrong += is_open != (fd == STDERR_FILENO || fd == *(int *)keep_fd || fd == OTHER_KEPT_FD);
     }
     return wrong;
 }
@@ -223,6 +239,7 @@ static int keep_each_fd(void)
     setrlimit(RLIMIT_NOFILE, &(struct rlimit){FDS_MAX, FDS_MAX});
     for (size_t i = 0; i < sizeof fds / sizeof *fds; i++)
         dup2(STDERR_FILENO, fds[i]);
+    dup2(STDERR_FILENO, OTHER_KEPT_FD);
     for (size_t i = 0; i < sizeof fds / sizeof *fds; i++)
         wrong += status_of(count_wrong_fds, &fds[i], fds[i]) != 0;
     return wrong;
@@ -238,7 +255,7 @@ static int without_proc(void)
     return refuse_calls(SYS_getdents64, SYS_getdents64, EPERM) ? on_linux_4_18() : REFUSED;
 }
 
-TEST(the_child_keeps_one_descriptor) { assert_int_equal(isolated(keep_each_fd), 0); }
+TEST(the_child_keeps_only_the_given_descriptors) { assert_int_equal(isolated(keep_each_fd), 0); }
 
 TEST(also_without_close_range) { assert_int_equal(isolated(on_linux_4_18), 0); }
 

@@ -1,0 +1,76 @@
+# SPDX-License-Identifier: MIT
+"""Costs that must not multiply with the number of shards: syncs, forks and stored replies."""
+
+import contextlib
+import signal
+
+import pytest
+
+from support import build
+from support.shards import ShardedMesh
+from support.wait import wait_until
+
+
+@contextlib.contextmanager
+def one_replica(shards, descriptors=1024, **variables):
+    """A replica of support/sharded.c, with entries in each shard."""
+    with ShardedMesh(count=1, listed=1, shards=shards, replicas=1) as mesh:
+        mesh.kv_program = [*(f"{name}={value}" for name, value in variables.items()),
+                           "prlimit", f"--nofile={descriptors}", build.program("sharded.c")]
+        mesh.run()
+        mesh.settle()
+        replica = mesh.procs["alpha"]
+        replica.signal(signal.SIGUSR2)
+        wait_until(lambda: lines(replica, "appended"), 120, "all shards have their entries")
+        assert not lines(replica, "failed")
+        yield mesh, replica
+
+
+def lines(replica, word):
+    return [line for line in replica.out.text().splitlines() if line.startswith(word)]
+
+
+def snapshots(mesh):
+    """The file of each shard that has a snapshot, by its number."""
+    return {int(path.parent.name.split(".")[1].split("-")[0]): path
+            for path in (mesh.dir / "alpha").glob("raft-*/snapshot-*")}
+
+
+def append(mesh, number, body):
+    sent = mesh.zmqnet("send", "--ordered", "--log-name", mesh.shard_name(number), body)
+    assert sent.code == 0, sent
+
+
+def stop(replica):
+    replica.signal(signal.SIGTERM)
+    assert replica.wait(90) == 0
+
+
+@pytest.mark.slow
+def test_a_stop_shares_its_forks_and_a_startup_syncs_no_shard():
+    with one_replica(256, descriptors=256) as (mesh, replica):
+        stop(replica)
+        assert len(snapshots(mesh)) == 256
+        assert len(lines(replica, "fork")) <= 128  # about 16 with so few descriptors, unless the machine is slow
+        mesh.run()
+        assert int(lines(mesh.procs["alpha"], "syncs")[0].split()[1]) < 32
+
+
+def test_a_callback_that_fails_or_hangs_costs_only_its_own_shard_the_snapshot():
+    with one_replica(32) as (mesh, replica):
+        for number, body in (3, "crash"), (9, "fail"), (14, "hang"):
+            append(mesh, number, body)
+        mesh.spawn_zmqnet("send", "--ordered", "--log-name", mesh.shard_name(20), "block")
+        wait_until(lambda: lines(replica, "blocked"), 30, "`apply` hangs")
+        replica.signal(signal.SIGUSR1)
+        wait_until(lambda: set(snapshots(mesh)) == set(range(32)) - {3, 9, 14, 20}, 30, "the others are saved")
+
+        def failures():
+            return {line.split()[1]: line for line in lines(replica, "event") if "is not saved" in line}
+        wait_until(lambda: len(failures()) >= 2, 30, "the failures are reported")
+        assert set(failures()) == {"kv.3-of-32:", "kv.9-of-32:"}
+        assert "killed by signal 9" in failures()["kv.3-of-32:"]
+        assert "has failed" in failures()["kv.9-of-32:"]
+        append(mesh, 3, "mended")
+        wait_until(lambda: 3 in snapshots(mesh), 60, "the snapshot is retried")
+        mesh.kill("alpha")
