@@ -41,6 +41,15 @@ static inline struct zn_bitmap zn_bitmap_minus(const struct zn_bitmap *a, const 
     return rest;
 }
 
+/* The members of both `a` and `b`. */
+static inline struct zn_bitmap zn_bitmap_both(const struct zn_bitmap *a, const struct zn_bitmap *b)
+{
+    struct zn_bitmap both;
+    for (int w = 0; w < ZN_BITMAP_WORDS; w++)
+        both.words[w] = a->words[w] & b->words[w];
+    return both;
+}
+
 static inline uint32_t zn_bitmap_count(const struct zn_bitmap *bitmap)
 {
     int n = 0;

@@ -88,7 +88,9 @@ void zn_health_update(struct zn_health *health, const struct zn_roster *roster,
     X(CANNOT_APPLY, "it cannot apply an entry")                                                    \
     X(STUCK, "a callback does not return")                                                         \
     X(NO_LEADER, "it knows no leader")                                                             \
-    X(BEHIND, "it has not caught up")
+    X(BEHIND, "it has not caught up")                                                              \
+    X(SHARDS_STARTING, "some of its shards do not work here yet")                                  \
+    X(SHARDS_UNAVAILABLE, "it can neither serve nor forward the calls for most shards")
 
 enum zn_unready {
     ZN_READY,

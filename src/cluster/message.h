@@ -209,6 +209,7 @@ enum zn_shard_set {
      * led by a member that it has removed too early. */
     ZN_SHARDS_UNCONFIRMED,
     ZN_SHARDS_IMPAIRED,
+    ZN_SHARDS_WORKING, /* a voter that is ready and serving, as in cluster/health.h */
     ZN_SHARDS_LED,
     ZN_SHARDS_MOVING,
     ZN_SHARDS_DEGRADED,

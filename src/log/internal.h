@@ -86,7 +86,7 @@ struct zn_shard_sets {
 
 struct zn_shard_map {
     struct zn_shard_sets own;
-    struct zn_bitmap behind; /* held here, and not ready */
+    struct zn_bitmap behind; /* this replica serves their calls itself, but is not ready in them */
     bool has_changed;        /* `own`, since the last report */
 
     /* By the slots of the log's roster. */
@@ -105,8 +105,9 @@ struct zn_shard_map {
     struct zn_shard_sets all;              /* of this replica, and of the peers that are current */
     struct zn_bitmap without_listed_voter; /* no replica of the peers file is a confirmed voter */
     bool knows_all_holders;                /* every replica of the peers file has reported */
+    struct zn_bitmap working_at_listed;    /* at some replica of the peers file */
     enum zn_unready readiness;
-    /* Until then, a starting replica is unready if any shard has no leader. */
+    /* Until then, a starting replica does not believe that a shard works at no member. */
     uint64_t grace_end_us;
 
     char lists[3][ZN_NAME_LIST_MAX + 1]; /* the last status points into these */

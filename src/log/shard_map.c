@@ -11,7 +11,7 @@
 /* Limits the periodic reports that a replica receives, whatever the size of the mesh. */
 #define REPORTS_PER_SECOND 50
 #define MISSED_REPORTS_MAX 4
-/* How long a starting replica waits for all shards to elect a leader. */
+/* How long a starting replica waits for reports and elections that may yet show a shard to work. */
 #define GRACE_US (5 * ZN_RAFT_ELECTION_US)
 
 /* ---- this replica ---- */
@@ -77,18 +77,20 @@ void zn_shard_map_update(struct zn_shard *shard)
     bool runs = zn_group_phase_of(handle->group) == ZN_GROUP_OPEN && !summary.has_yielded;
     bool is_held = runs && raft->role == ZMQNET_ROLE_MEMBER;
     bool leads = runs && raft->leader_id != 0 && raft->leader_id == raft->member_id;
+    bool is_serving = runs && zn_group_is_serving(handle->group);
+    bool is_ready = handle->board->status.ready;
     put(shard, ZN_SHARDS_STORED, summary.group_id != 0);
     put(shard, ZN_SHARDS_HELD, is_held);
     put(shard, ZN_SHARDS_UNCONFIRMED,
         is_held && raft->leader_id == 0 && raft->configuration_index > raft->commit_index);
     put(shard, ZN_SHARDS_IMPAIRED, is_impaired(shard, &summary));
+    put(shard, ZN_SHARDS_WORKING, is_held && is_serving && is_ready);
     put(shard, ZN_SHARDS_LED, leads);
     put(shard, ZN_SHARDS_MOVING, leads && is_moving(roster, raft));
     put(shard, ZN_SHARDS_DEGRADED, leads && is_degraded(roster));
     bool is_wanted = zn_roster_self(roster)->wanted != ZMQNET_ROLE_NONE;
     zn_bitmap_put(&handle->log->shards->map.behind, (int)shard->shown.number,
-                  is_held && is_wanted && !handle->board->status.ready &&
-                      !is_impaired(shard, &summary));
+                  is_wanted && is_serving && !is_ready);
     follow_role(shard, raft);
 }
 
@@ -112,27 +114,46 @@ static struct zn_bitmap find_leaderless(const struct zn_shards *shards)
     return zn_bitmap_minus(&shards->numbers, &shards->map.all.of[ZN_SHARDS_LED]);
 }
 
-/* A replica forwards the calls that it cannot serve. So one shard that is down must not take all
- * replicas out of service, and a shard that is moving here counts only during the startup. */
-static enum zn_unready judge_readiness(const struct zn_shards *shards)
+/* The shards for which a call of this replica's program can succeed (route.c). */
+static struct zn_bitmap find_usable(const struct zn_shards *shards)
 {
     const struct zn_shard_map *map = &shards->map;
-    const struct zn_bitmap leaderless = find_leaderless(shards);
-    const struct zn_bitmap behind = zn_bitmap_minus(&map->behind, &leaderless);
-    struct zn_bitmap awaited = zn_bitmap_minus(&shards->moves.placed, &map->own.of[ZN_SHARDS_HELD]);
-    awaited = zn_bitmap_minus(&awaited, &leaderless);
-    awaited = zn_bitmap_minus(&awaited, &map->own.of[ZN_SHARDS_IMPAIRED]);
-    bool is_starting = !shards->board.was_ever_ready;
-    uint32_t leaderless_max =
-        is_starting && shards->actor.now_us < map->grace_end_us ? 0 : shards->log->groups_n / 2;
+    /* A replica that the peers file has dropped forwards nothing, and serves only where it leads. */
+    if (!zn_roster_self(&shards->roster)->is_listed)
+        return zn_bitmap_both(&map->own.of[ZN_SHARDS_WORKING], &map->own.of[ZN_SHARDS_LED]);
+    return zn_bitmap_minus(&map->working_at_listed, &map->behind);
+}
+
+/* The shards that this replica has or should have, and that do not work here. */
+static struct zn_bitmap find_missing(const struct zn_shards *shards)
+{
+    const struct zn_shard_sets *own = &shards->map.own;
+    struct zn_bitmap expected = shards->moves.placed;
+    zn_bitmap_add_all(&expected, &own->of[ZN_SHARDS_HELD]);
+    zn_bitmap_add_all(&expected, &own->of[ZN_SHARDS_IMPAIRED]);
+    return zn_bitmap_minus(&expected, &own->of[ZN_SHARDS_WORKING]);
+}
+
+/* By the two rules in shard_map.h. */
+static enum zn_unready judge_readiness(struct zn_shards *shards)
+{
+    struct zn_shard_map *map = &shards->map;
+    const struct zn_bitmap usable = find_usable(shards);
+    const struct zn_bitmap missing = find_missing(shards);
+    const struct zn_bitmap awaited = zn_bitmap_both(&missing, &map->all.of[ZN_SHARDS_WORKING]);
+    uint32_t usable_n = zn_bitmap_count(&usable);
+    bool are_most_usable = usable_n > shards->log->groups_n / 2;
+    if (!are_most_usable || !zn_bitmap_is_empty(&awaited))
+        map->grace_end_us = shards->actor.now_us + GRACE_US;
 
     if (!shards->bootstrap.may_run)
         return ZN_UNREADY_NO_ROLE;
-    if (zn_bitmap_count(&leaderless) > leaderless_max)
-        return ZN_UNREADY_NO_LEADER;
-    if (is_starting && !zn_bitmap_is_empty(&awaited))
-        return ZN_UNREADY_NO_ROLE;
-    return zn_bitmap_is_empty(&behind) ? ZN_READY : ZN_UNREADY_BEHIND;
+    if (!are_most_usable)
+        return ZN_UNREADY_SHARDS_UNAVAILABLE;
+    bool do_all_work = usable_n == shards->log->groups_n && zn_bitmap_is_empty(&missing);
+    if (!shards->board.was_ever_ready && !do_all_work && shards->actor.now_us < map->grace_end_us)
+        return ZN_UNREADY_SHARDS_STARTING;
+    return ZN_READY;
 }
 
 void zn_shard_map_sum_up(struct zn_shards *shards)
@@ -143,6 +164,7 @@ void zn_shard_map_sum_up(struct zn_shards *shards)
     map->all = map->own;
     map->without_listed_voter = shards->numbers;
     map->knows_all_holders = true;
+    map->working_at_listed = (struct zn_bitmap){0};
     for (int slot = 0; slot < roster->n; slot++) {
         const struct zn_replica *replica = &roster->replicas[slot];
         struct zn_shard_view *view = &map->peers[slot];
@@ -157,13 +179,13 @@ void zn_shard_map_sum_up(struct zn_shards *shards)
         if (!replica->is_listed)
             continue;
         const struct zn_shard_sets *sets = is_self ? &map->own : &view->sets;
+        if (is_self || view->is_current)
+            zn_bitmap_add_all(&map->working_at_listed, &sets->of[ZN_SHARDS_WORKING]);
         const struct zn_bitmap confirmed =
             zn_bitmap_minus(&sets->of[ZN_SHARDS_HELD], &sets->of[ZN_SHARDS_UNCONFIRMED]);
         map->without_listed_voter = zn_bitmap_minus(&map->without_listed_voter, &confirmed);
         map->knows_all_holders = map->knows_all_holders && (is_self || view->reported_us != 0);
     }
-    if (zn_bitmap_is_empty(&map->all.of[ZN_SHARDS_LED]))
-        map->grace_end_us = shards->actor.now_us + GRACE_US;
     map->readiness = judge_readiness(shards);
 }
 
@@ -203,6 +225,8 @@ int zn_shard_map_next_replica(const struct zn_shards *shards, const char *shard,
     bool is_shard = zn_shard_name_parse(shard, &name);
     assert(is_shard && name.count == shards->log->groups_n);
     int slot = find(shards, ZN_SHARDS_LED, name.number, asked);
+    if (slot == ZN_NO_SLOT || !has(shards, slot, ZN_SHARDS_WORKING, name.number))
+        slot = find(shards, ZN_SHARDS_WORKING, name.number, asked);
     if (slot == ZN_NO_SLOT)
         slot = find(shards, ZN_SHARDS_HELD, name.number, asked);
     if (slot != ZN_NO_SLOT)

@@ -5,6 +5,17 @@
  * Each replica tells all others which shards it holds and leads, in a ShardReport: after a change,
  * and periodically. The map is a hint, and may be out of date. It routes calls, decides when to
  * join a shard, feeds the status, and can delay a restore; but no vote and no deletion rests on it.
+ *
+ * The map also decides whether this replica is ready. A shard *works* at a replica if that replica
+ * votes in it, and would be ready if the shard were a plain log (cluster/health.h).
+ *
+ *   1. After startup, a replica is not ready until each shard that it holds, or that the peers file
+ *      places there, works there. This stops a rolling update at the first replica that a release
+ *      breaks. Shards that work at no member are excepted, because one lost shard must not keep
+ *      all replicas out of service.
+ *   2. At all times, a replica is ready only if it can serve or forward its program's calls for
+ *      more than half of the shards. A shard that fails here later counts as long as it works at a
+ *      replica to which the calls can be forwarded.
  */
 #ifndef ZN_LOG_SHARD_MAP_H
 #define ZN_LOG_SHARD_MAP_H

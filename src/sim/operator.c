@@ -51,6 +51,7 @@ static void follow_recipe(const struct sim_step *step, struct sim_host *host)
             sim_recipe_reshuffle(host);
         break;
     case SIM_DO_NEWCOMERS: sim_recipe_start_newcomers_alone(host); break;
+    case SIM_DO_BREAK_SHARDS: sim_recipe_break_shards(host); break;
     case SIM_DO_IDLE_FAILOVER:
     case SIM_DO_HUNG_SHARDS:
         sim_wait_for_calm();

@@ -132,10 +132,11 @@ enum sim_actor { SIM_NEMESIS, SIM_OPERATOR, SIM_BUGGIFY };
     X(SET_ROLE, "set-role", OPERATOR, 0)                                                           \
     X(TAKE_BACK, "take-back", OPERATOR, 0) /* 1: of a promotion that alpha has missed */           \
     X(MOVE, "move", OPERATOR, 0) /* 1: a sole member is renamed; 2: and starts before its peers */ \
-    /* The next four: of a sharded log. */                                                         \
+    /* The next five: of a sharded log. */                                                         \
     X(RESHUFFLE, "reshuffle", OPERATOR, 0) /* 1: all others go, and a removal is undone */         \
     X(NEWCOMERS, "newcomers", OPERATOR, 0)                                                         \
     X(IDLE_FAILOVER, "idle-failover", OPERATOR, 0)                                                 \
+    X(BREAK_SHARDS, "break-shards", OPERATOR, 0)                                                   \
     X(HUNG_SHARDS, "hung-shards", OPERATOR, 0)                                                     \
     X(ROTATE_KEY, "rotate-key", OPERATOR, 0)                                                       \
     X(REVOKE_KEY, "revoke-key", OPERATOR, 0) /* 1: of a client whose call waits for it */          \

@@ -63,6 +63,7 @@ static bool fits_sharded_log(const struct sim_plan *plan, const struct sim_step 
     case SIM_DO_SET_ROLE:
     case SIM_DO_TAKE_BACK:
         return step->role == ZMQNET_ROLE_MEMBER || step->role == ZMQNET_ROLE_NONE;
+    case SIM_DO_BREAK_SHARDS: return !plan->transactions; /* a replay runs no `execute` */
     case SIM_DO_IDLE_FAILOVER: return plan->watchers == 0;
     case SIM_DO_HUNG_SHARDS:
         return !plan->apply_in_loop && do_all_hosts_call_while_shards_hang(plan);
@@ -121,6 +122,7 @@ bool sim_rules_allow(const struct sim_cluster *cluster, const struct sim_step *s
     case SIM_DO_RESHUFFLE:
     case SIM_DO_NEWCOMERS:
     case SIM_DO_IDLE_FAILOVER:
+    case SIM_DO_BREAK_SHARDS:
     case SIM_DO_HUNG_SHARDS: return plan->shard_replicas > 0 && is_replica;
     case SIM_DO_ADD:
         return has_spare_machine(cluster) && may_exchange(cluster, ZMQNET_ROLE_NONE, step->role);

@@ -427,7 +427,7 @@ static void draw_sharded_recipes(struct sim_plan *plan, struct zn_rand *r, uint3
             PICK(r, SIM_DO_RESHUFFLE, SIM_DO_RESHUFFLE, SIM_DO_RESHUFFLE, SIM_DO_RESHUFFLE,
                  SIM_DO_NEWCOMERS, SIM_DO_ADD, SIM_DO_REMOVE, SIM_DO_REPLACE, SIM_DO_REPLACE_DEAD,
                  SIM_DO_SET_ROLE, SIM_DO_TAKE_BACK, SIM_DO_MOVE, SIM_DO_IDLE_FAILOVER,
-                 SIM_DO_IDLE_FAILOVER, SIM_DO_HUNG_SHARDS, SIM_DO_ROTATE_KEY,
+                 SIM_DO_IDLE_FAILOVER, SIM_DO_HUNG_SHARDS, SIM_DO_BREAK_SHARDS, SIM_DO_ROTATE_KEY,
                  SIM_DO_ROLLING_RESTART, SIM_DO_RESTORE, SIM_DO_RESTORE_ONE_LOG,
                  SIM_DO_OLD_MACHINES, SIM_DO_LOSE_DISK, SIM_DO_LOSE_FILE);
         struct sim_step step = draw_step(plan, r, action);

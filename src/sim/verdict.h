@@ -30,6 +30,7 @@
     X(WATCH, "watch")                                                                              \
     X(OVERLOAD, "overload") /* a flood keeps nobody out, and what is shed ends as "full" */        \
     X(AVAILABILITY, "availability") /* availability.h */                                           \
+    X(READINESS, "readiness")       /* the rules of log/shard_map.h */                             \
     X(DEADLINE, "deadline")                                                                        \
     X(RESOURCES, "resources")         /* bounds of memory; leaks */                                \
     X(AMPLIFICATION, "amplification") /* an append is about one entry */                           \

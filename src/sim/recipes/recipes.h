@@ -12,6 +12,7 @@
  *   redeploy.c     a changed program gives an entry another result
  *   upgrades.c     versions, rollbacks, and programs that do not fit the log
  *   idle_shards.c  shards fail over while they are idle, or hang
+ *   readiness.c    shards break, and their replicas must not report that they are ready
  *   shards.c       machines of a sharded log come and go
  *   members.c      the members of a log change
  *   common.c       the parts that several recipes share
@@ -92,5 +93,9 @@ void sim_recipe_redeploy(struct sim_host *host, enum sim_redeploy how);
 
 void sim_recipe_idle_failover(const struct sim_host *host);
 void sim_recipe_hang_other_shards(void);
+
+/* ---- readiness.c ---- */
+
+void sim_recipe_break_shards(struct sim_host *host);
 
 #endif
