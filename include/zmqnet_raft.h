@@ -134,7 +134,9 @@ struct zmqnet_position {
  *                has given another result than before the restart
  * CANNOT_APPLY   the replica has stopped before the entry `index`
  * SLOW_CALLBACK  a callback of the program holds up the log
- * NO_MEMORY      always fatal */
+ * NO_MEMORY      always fatal
+ * DROPPED        `index` events were left out at this point, because 2048 were already waiting for
+ *                `on_event`, or because memory was short. A fatal event is never left out */
 #define ZMQNET_RAFT_EVENTS(X)                                                                      \
     X(BOOTSTRAPPED, 1, "bootstrapped")                                                             \
     X(JOINING, 2, "joining")                                                                       \
@@ -147,7 +149,8 @@ struct zmqnet_position {
     X(DIVERGED, 9, "diverged")                                                                     \
     X(CANNOT_APPLY, 10, "cannot_apply")                                                            \
     X(SLOW_CALLBACK, 11, "slow_callback")                                                          \
-    X(NO_MEMORY, 12, "no_memory")
+    X(NO_MEMORY, 12, "no_memory")                                                                  \
+    X(DROPPED, 13, "dropped")
 
 enum zmqnet_raft_event_kind {
 #define ZMQNET_RAFT_EVENT_ENUM(name, value, text) ZMQNET_RAFT_EVENT_##name = value,
@@ -162,7 +165,7 @@ ZMQNET_API const char *zmqnet_raft_event_name(enum zmqnet_raft_event_kind kind);
 struct zmqnet_raft_event {
     enum zmqnet_raft_event_kind kind; /* a later version may have more */
     bool fatal;       /* the log has stopped at this replica, which should exit; the last event */
-    uint64_t index;   /* the entry that it is about; 0: none */
+    uint64_t index;   /* the entry that it is about, or 0; for DROPPED, the number of events */
     const char *text; /* for people: the data directory, what has happened, and the remedy */
     const char *log;  /* the name of the log, or of the shard, that it is about */
 };
@@ -295,7 +298,7 @@ struct zmqnet_raft_options {
      * lower terms. The term grows across a restore only by the clock: a restored log begins above
      * the backup's term, and above the Unix time of its first member, in seconds. May be NULL. */
     void (*on_leadership)(uint64_t term, void *arg);
-    /* May be NULL. */
+    /* Gets the events one at a time, in the order in which they happened. May be NULL. */
     void (*on_event)(const struct zmqnet_raft_event *event, void *arg);
     void *arg; /* of all callbacks */
 

@@ -356,10 +356,11 @@ export interface LogEvent {
         | "diverged"
         | "cannot_apply"
         | "slow_callback"
-        | "no_memory";
+        | "no_memory"
+        | "dropped";
     /** The log has stopped at this replica. "error" follows. */
     fatal: boolean;
-    /** The entry that it is about, or 0. */
+    /** The entry that it is about, or 0. For "dropped", the number of events that were left out. */
     index: number;
     /** What has happened, and the remedy. */
     text: string;

@@ -511,7 +511,7 @@ bool zn_applier_is_idle(const struct zn_applier *applier)
 {
     const struct zn_calls *calls = applier->options.calls;
     const struct zn_events *events = applier->options.events;
-    if (!zn_calls_is_idle(calls) || calls->reads.head || (events && events->n > 0))
+    if (!zn_calls_is_idle(calls) || calls->reads.head || (events && !zn_events_is_empty(events)))
         return false;
     return !applier->is_running && !zn_applier_is_leadership_due(applier) &&
            zn_worker_is_idle(&applier->capture.worker);

@@ -251,6 +251,8 @@
 #define ZN_SHARDS_MAX 1024
 /* Raft groups of one node. */
 #define ZN_GROUPS_MAX (ZN_RAFT_LOGS_MAX + ZN_SHARDS_MAX)
+/* Events of a log that wait for `on_event`. All shards may fail, and recover, at the same time. */
+#define ZN_RAFT_EVENTS_MAX (2 * ZN_SHARDS_MAX)
 /* The threads of a pool that are not blocked; one is, if its job has taken so long. */
 #define ZN_POOL_THREADS 4
 #define ZN_POOL_BLOCKED_US (10 * ZN_MS)

@@ -91,6 +91,8 @@ static void report_start(struct zn_group *group)
     bool is_shared = zn_store_place(group->store).name[0] != '\0';
     if (!is_initial_member && group->bootstrap.options.restores)
         zn_startup_report_leftover_restore(group);
+    if (group->policy.begins_silently)
+        return;
     if (!is_initial_member)
         zn_events_report(&group->actor, ZN_CONTINUE, ZMQNET_RAFT_EVENT_JOINING,
                          "the %s is new, and the others have a log: they send it, and until then "

@@ -34,6 +34,20 @@ void zn_divergence_driver_init(struct zn_group *group)
 
 /* ---- the operator ---- */
 
+/* The command for the operator. Without the name, it fails for a shard, or beside other logs. */
+struct diff_command {
+    char text[sizeof "zmqnet diff --log-name " + ZN_NAME_MAX];
+};
+
+static struct diff_command diff_command(const struct zn_group *group)
+{
+    struct diff_command command;
+    const char *name = group->options.name;
+    snprintf(command.text, sizeof command.text, "zmqnet diff%s%s", *name ? " --log-name " : "",
+             name);
+    return command;
+}
+
 static void report_dispute(struct zn_group *group, const struct zn_alarm *alarm)
 {
     char names[ZN_NAME_LIST_MAX + 1] = "";
@@ -45,15 +59,17 @@ static void report_dispute(struct zn_group *group, const struct zn_alarm *alarm)
         zn_events_report_entry(
             &group->actor, ZN_CONTINUE, ZMQNET_RAFT_EVENT_DIVERGED, alarm->index,
             "entry %" PRIu64 " has got another code than at %.100s, from another version of the "
-            "program: roll back the new one. zmqnet diff %" PRIu64 "..%" PRIu64 " shows the entry",
-            alarm->index, *names ? names : "other members", alarm->index, alarm->index);
+            "program: roll back the new one. %s %" PRIu64 "..%" PRIu64 " shows the entry",
+            alarm->index, *names ? names : "other members", diff_command(group).text, alarm->index,
+            alarm->index);
         return;
     }
-    zn_events_report_entry(
-        &group->actor, ZN_CONTINUE, ZMQNET_RAFT_EVENT_DIVERGED, alarm->index,
-        "since entry %" PRIu64 " the state is not that of %.100s, and no majority says "
-        "who is right: zmqnet diff %" PRIu64 "..%" PRIu64 " shows the entry",
-        alarm->index, *names ? names : "other members", alarm->index, alarm->index);
+    zn_events_report_entry(&group->actor, ZN_CONTINUE, ZMQNET_RAFT_EVENT_DIVERGED, alarm->index,
+                           "since entry %" PRIu64
+                           " the state is not that of %.100s, and no majority says "
+                           "who is right: %s %" PRIu64 "..%" PRIu64 " shows the entry",
+                           alarm->index, *names ? names : "other members", diff_command(group).text,
+                           alarm->index, alarm->index);
 }
 
 static void report_replay(struct zn_group *group, const struct zn_mismatch *replay)
@@ -65,10 +81,10 @@ static void report_replay(struct zn_group *group, const struct zn_mismatch *repl
         &group->actor, ZN_CONTINUE, ZMQNET_RAFT_EVENT_DIVERGED, replay->first_index,
         "the replay of the entries %" PRIu64 "..%" PRIu64 " gives other results than callers were "
         "told, so this replica serves nobody: start the earlier program%s; or, if all replicas "
-        "have the new results, keep them with zmqnet diff --accept %" PRIu64 "..%" PRIu64,
+        "have the new results, keep them with %s --accept %" PRIu64 "..%" PRIu64,
         replay->first_index, replay->last_index,
-        can_replay ? "" : " with a healthy replica's state", replay->first_index,
-        replay->last_index);
+        can_replay ? "" : " with a healthy replica's state", diff_command(group).text,
+        replay->first_index, replay->last_index);
 }
 
 static bool awaits_confirmation(struct zn_group *group)
@@ -103,12 +119,12 @@ static void report(struct zn_group *group)
     case ZN_DIVERGENCE_CONTRADICTED: report_replay(group, &alarm->replay); break;
     case ZN_DIVERGENCE_DISPUTED: report_dispute(group, alarm); break;
     case ZN_DIVERGENCE_DIVERGED:
-        zn_events_report_entry(
-            &group->actor, group->options.stop_on_divergence ? ZN_STOP : ZN_CONTINUE,
-            ZMQNET_RAFT_EVENT_DIVERGED, alarm->index,
-            "since entry %" PRIu64 " the state is not that of most members: zmqnet "
-            "diff %" PRIu64 "..%" PRIu64 " shows the entry",
-            alarm->index, alarm->index, alarm->index);
+        zn_events_report_entry(&group->actor,
+                               group->options.stop_on_divergence ? ZN_STOP : ZN_CONTINUE,
+                               ZMQNET_RAFT_EVENT_DIVERGED, alarm->index,
+                               "since entry %" PRIu64 " the state is not that of most members: "
+                               "%s %" PRIu64 "..%" PRIu64 " shows the entry",
+                               alarm->index, diff_command(group).text, alarm->index, alarm->index);
         break;
     }
     driver->reported = state;

@@ -95,6 +95,7 @@ struct zn_group_policy {
     bool ignores_shared_notices;   /* of the data directory, which each of its stores gets */
     bool ignores_removed_replicas; /* it does not ask them to reload the peers file */
     bool waits_silently;           /* it does not report what its bootstrap waits for */
+    bool begins_silently;          /* nor that it has bootstrapped or joined its log */
     bool logs_quietly;             /* as in struct zn_actor */
 
     /* A restore waits while a peer still has another log, instead of stopping the group. */

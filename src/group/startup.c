@@ -127,7 +127,7 @@ void zn_startup_report_leftover_restore(struct zn_group *group)
     if (!group->options.replace)
         remedy = ": add the option `replace`, or machines that all boot without their disks "
                  "restore it again";
-    zn_events_report_once(
+    zn_events_report_about_log(
         &group->actor, ZMQNET_RAFT_EVENT_MISMATCH,
         "the log has already begun with the backup of the option `restore`, and goes on%s", remedy);
 }

@@ -57,7 +57,7 @@ static void add(struct zn_http_events *e, const char *kind, const char *event,
     if (e->n == ZN_HTTP_EVENTS_MAX)
         evict(e);
     struct zn_http_event *new = &e->at[e->n++];
-    *new = (struct zn_http_event){.id = id};
+    *new = (struct zn_http_event){.id = id, .number = e->added_n++};
     snprintf(new->kind, sizeof new->kind, "%s", kind);
     zn_text_printf(&new->text, "id: %ju\ndata: ", id);
     zn_json_add(&new->text, "{'v':1,'event':%s,'at_us':%ju,", event, id);
@@ -87,8 +87,21 @@ void zn_http_events_state(struct zn_http_events *e, const struct zmqnet_event *e
 struct reader {
     struct zn_http_stream stream;
     struct zn_http_events *e;
-    uint64_t last; /* the id of the event that was read */
+    uint64_t last;     /* the id of the event that was read */
+    uint64_t expected; /* the number of the next event that was added after the stream began */
 };
+
+/* It has no id of its own, so a client that reconnects continues after the last real event. */
+static void put_dropped(uint64_t dropped_n, uint64_t at_us, struct zn_text *chunk)
+{
+    char line[32];
+    snprintf(line, sizeof line, "count=%ju", (uintmax_t)dropped_n);
+    zn_text_add(chunk, "data: ");
+    zn_json_add(chunk,
+                "{'v':1,'event':'log','at_us':%ju,'level':'warn','id':'http.dropped','text':%s}",
+                at_us, line);
+    zn_text_add(chunk, "\n\n");
+}
 
 /* An idle stream gets a keep-alive comment every second, which detects a client that has gone. */
 static void next_event(void *stream, struct zn_text *chunk)
@@ -106,6 +119,10 @@ static void next_event(void *stream, struct zn_text *chunk)
     if (!e->ended && i == e->n) {
         zn_text_add(chunk, ":\n");
     } else if (!e->ended) {
+        if (e->at[i].number > r->expected)
+            put_dropped(e->at[i].number - r->expected, e->at[i].id, chunk);
+        if (e->at[i].number >= r->expected)
+            r->expected = e->at[i].number + 1;
         zn_text_bytes(chunk, e->at[i].text.bytes, e->at[i].text.n);
         r->last = e->at[i].id;
     }
@@ -119,6 +136,9 @@ enum MHD_Result zn_http_events_read(struct zn_http_events *e, struct MHD_Connect
     if (r == NULL)
         return MHD_NO;
     *r = (struct reader){.stream = {.next = next_event, .close = free}, .e = e};
+    pthread_mutex_lock(&e->lock);
+    r->expected = e->added_n;
+    pthread_mutex_unlock(&e->lock);
     if (last != NULL)
         (void)zn_parse_u64(last, 0, UINT64_MAX, &r->last);
     zn_text_add(&r->stream.chunk, ": events of this replica\n\n"); /* flushes the headers */

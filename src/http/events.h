@@ -16,10 +16,12 @@ struct zn_http_events {
     pthread_cond_t changed; /* there is a new event, or `ended` */
     struct zn_http_event {
         uint64_t id;                 /* strictly increasing */
+        uint64_t number;             /* of the events that were added before it */
         char kind[ZN_HTTP_KIND_MAX]; /* the id of a log line; "state" */
         struct zn_text text;
     } at[ZN_HTTP_EVENTS_MAX]; /* the oldest first */
     size_t n;
+    uint64_t added_n;
     bool ended;
 };
 
@@ -29,7 +31,7 @@ void zn_http_events_log(struct zn_http_events *e, enum zmqnet_level level, const
                         const char *text);
 void zn_http_events_state(struct zn_http_events *e, const struct zmqnet_event *event);
 /* Stream the buffered events after the id `last` (NULL: all), then all new ones. A slow client
- * misses those that are evicted meanwhile. */
+ * misses those that are evicted meanwhile, and is told how many. */
 enum MHD_Result zn_http_events_read(struct zn_http_events *e, struct MHD_Connection *connection,
                                     const char *last);
 /* End all streams, including any opened later. */

@@ -84,6 +84,7 @@ void zn_groups_free(struct zn_log *log)
         zn_shards_free(log->shards);
     if (log->handle.group)
         zn_group_free(log->handle.group);
+    zn_events_close(&log->events);
     pthread_mutex_destroy(&log->problem_lock);
     pthread_mutex_destroy(&log->release_lock);
     free(log->option_strings);

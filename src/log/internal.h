@@ -97,8 +97,9 @@ struct zn_shard_map {
         struct zn_bitmap ever_placed;
         uint64_t peers_hash, generations_hash; /* in its last report */
         bool has_reported_on_connection;
-        uint64_t reported_us; /* when its last report came; 0: never */
-        bool is_current;      /* the peer is up, and its last report is recent */
+        bool was_named_as_mismatch; /* in an event, since its last valid report */
+        uint64_t reported_us;       /* when its last report came; 0: never */
+        bool is_current;            /* the peer is up, and its last report is recent */
     } peers[ZN_REPLICAS_MAX];
 
     /* As of zn_shard_map_sum_up(). */
@@ -160,8 +161,9 @@ struct zn_shards {
 
     atomic_bool wants_snapshot; /* the program has asked for one of each shard */
     bool is_stopping;           /* the log is being closed, or its node is being stopped */
-    bool has_reported_mismatch;
-    bool has_reported_once; /* an event with `is_once_per_log` */
+    struct {
+        uint64_t hash, until_us;
+    } repeated; /* the last event with `is_about_log` that a shard has passed on */
     uint64_t next_tick_us, next_report_us;
 };
 

@@ -49,6 +49,7 @@ static struct zn_log *new_log(const struct zmqnet_raft_options *options, uint32_
     log->groups_n = groups_n;
     log->events.on_event = options->on_event;
     log->events.arg = options->arg;
+    log->events.log = log->options.name;
     log->owners_n = 2;
     log->records_quota.bytes_max = options->records_bytes_max;
     pthread_mutex_init(&log->problem_lock, NULL);

@@ -13,26 +13,41 @@
 #include "log/generations.h"
 #include "log/internal.h"
 #include "log/shard_map.h"
+#include "os/clock.h"
+
+#define REPETITION_US (60 * ZN_SECOND)
 
 /* ---- what the group asks of the log ---- */
+
+/* Whether another shard has just reported the same. The texts differ only in their prefix, which is
+ * the shard's subdirectory. */
+static bool is_repetition(struct zn_shards *shards, const struct zn_raft_event *event)
+{
+    uint64_t hash = zn_actor_name_hash(event->text + event->prefix_bytes);
+    uint64_t now_us = zn_clock_us();
+    if (hash == shards->repeated.hash && now_us < shards->repeated.until_us)
+        return true;
+    shards->repeated.hash = hash;
+    shards->repeated.until_us = now_us + REPETITION_US;
+    return false;
+}
 
 /* The events of all shards wait in the queue of their log, for which none of them is fatal. */
 static void report(zmqnet_raft *handle, const struct zn_raft_event *event)
 {
     struct zn_shards *shards = handle->log->shards;
-    /* The log reports these once, for all its shards. */
-    if (event->kind == ZMQNET_RAFT_EVENT_BOOTSTRAPPED || event->kind == ZMQNET_RAFT_EVENT_JOINING)
+    /* A closed log still passes on what its shards report during their clean stops. */
+    if (shards->calls.view.is_stopped && !handle->log->is_closing)
         return;
-    if (event->is_once_per_log && shards->has_reported_once)
+    if (event->is_about_log && is_repetition(shards, event))
         return;
-    shards->has_reported_once |= event->is_once_per_log;
 
     struct zn_raft_event of_log = *event;
     size_t n = strlen(of_log.text);
     if (event->is_fatal)
         snprintf(of_log.text + n, sizeof of_log.text - n, " (this shard has stopped here)");
     of_log.is_fatal = false;
-    shards->actor.report(&shards->actor, &of_log);
+    zn_events_push(&handle->log->events, &of_log);
     zn_schedule_turn(&shards->actor);
 }
 
@@ -107,6 +122,7 @@ static struct zn_group *new_group(struct zn_shards *shards, struct zn_shard *sha
         .policy.ignores_shared_notices = true,
         .policy.ignores_removed_replicas = true,
         .policy.waits_silently = !backup,
+        .policy.begins_silently = !backup || shards->bootstrap.restores_all,
         .policy.logs_quietly = true,
 
         /* To restore a single shard, the replicas remove it one after another, so that the other

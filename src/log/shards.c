@@ -260,10 +260,10 @@ static void report_to_all(struct zn_shards *shards)
 
 static void report_mismatch(struct zn_shards *shards, int from, const char *what)
 {
-    if (!shards->has_reported_mismatch)
+    if (!shards->map.peers[from].was_named_as_mismatch)
         zn_events_report(&shards->actor, ZN_CONTINUE, ZMQNET_RAFT_EVENT_MISMATCH, "%s %s",
                          shards->roster.replicas[from].name, what);
-    shards->has_reported_mismatch = true;
+    shards->map.peers[from].was_named_as_mismatch = true;
 }
 
 /* Copies that have been superseded must get no calls, even before their replica knows it. */
@@ -294,6 +294,7 @@ static void receive_report(struct zn_shards *shards, int from, const struct zn_s
     view->peers_hash = report->bootstrap.peers_hash;
     view->generations_hash = report->generations_hash;
     view->has_reported_on_connection = true;
+    view->was_named_as_mismatch = false;
     view->reported_us = shards->actor.now_us;
 
     bool is_listed = shards->roster.replicas[from].is_listed;

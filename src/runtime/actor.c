@@ -18,6 +18,15 @@ struct zn_program zn_actor_program(const struct zn_actor *actor)
     return program;
 }
 
+/* A line that ends a warning is not routine, and neither is a new version of the program. */
+static bool is_routine(enum zmqnet_level level, const char *id)
+{
+    if (level != ZMQNET_LEVEL_INFO)
+        return strcmp(id, "log.unready") == 0;
+    return strcmp(id, "log.converged") != 0 && strcmp(id, "log.unthrottled") != 0 &&
+           strcmp(id, "log.version") != 0;
+}
+
 void zn_actor_log(const struct zn_actor *actor, enum zmqnet_level level, const char *id,
                   const char *format, ...)
 {
@@ -27,7 +36,7 @@ void zn_actor_log(const struct zn_actor *actor, enum zmqnet_level level, const c
     va_start(args, format);
     vsnprintf(text, sizeof text, format, args);
     va_end(args);
-    if (actor->logs_quietly && (level == ZMQNET_LEVEL_INFO || strcmp(id, "log.unready") == 0))
+    if (actor->logs_quietly && is_routine(level, id))
         level = ZMQNET_LEVEL_DEBUG;
     if (actor->options->name[0] == '\0')
         zn_logger_write(log, level, id, "%s", text);

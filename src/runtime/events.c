@@ -6,27 +6,88 @@
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 /* ---- the queue ---- */
 
+struct zn_queued_event {
+    struct zn_queued_event *next;
+    struct zn_raft_event event;
+    uint64_t dropped_n; /* left out after this one */
+};
+
 void zn_events_push(struct zn_events *events, const struct zn_raft_event *event)
 {
-    if (events->n < ZN_EVENTS_MAX)
-        events->n++;
-    events->queue[events->n - 1] = *event;
+    if (events->has_ended)
+        return;
+    if (event->is_fatal) {
+        events->fatal = *event;
+        events->has_ended = true;
+        return;
+    }
+    struct zn_queued_event *queued =
+        events->queued_n < ZN_RAFT_EVENTS_MAX ? malloc(sizeof *queued) : NULL;
+    if (!queued) {
+        uint64_t *dropped_n = events->tail ? &events->tail->dropped_n : &events->dropped_n;
+        *dropped_n += 1;
+        return;
+    }
+    *queued = (struct zn_queued_event){.event = *event};
+    if (events->tail)
+        events->tail->next = queued;
+    else
+        events->head = queued;
+    events->tail = queued;
+    events->queued_n++;
+}
+
+static void take_dropped(struct zn_events *events, struct zn_raft_event *event)
+{
+    *event = (struct zn_raft_event){.kind = ZMQNET_RAFT_EVENT_DROPPED, .index = events->dropped_n};
+    snprintf(event->log, sizeof event->log, "%s", events->log);
+    snprintf(event->text, sizeof event->text,
+             "%" PRIu64 " events were left out here, because `on_event` did not keep up or memory "
+             "was short. For the problems that remain, run: zmqnet status",
+             events->dropped_n);
+    events->dropped_n = 0;
+}
+
+static void take_head(struct zn_events *events, struct zn_raft_event *event)
+{
+    struct zn_queued_event *head = events->head;
+    *event = head->event;
+    events->dropped_n = head->dropped_n;
+    events->head = head->next;
+    if (!events->head)
+        events->tail = NULL;
+    events->queued_n--;
+    free(head);
 }
 
 bool zn_events_take(struct zn_events *events, struct zn_raft_event *event)
 {
-    if (events->n == 0) {
-        event->kind = 0;
-        return false;
+    event->kind = 0;
+    if (events->dropped_n > 0) {
+        take_dropped(events, event);
+    } else if (events->head) {
+        take_head(events, event);
+    } else if (events->fatal.kind != 0) {
+        *event = events->fatal;
+        events->fatal.kind = 0;
     }
-    *event = events->queue[0];
-    events->n--;
-    memmove(events->queue, events->queue + 1, events->n * sizeof *events->queue);
-    return true;
+    return event->kind != 0;
+}
+
+bool zn_events_is_empty(const struct zn_events *events)
+{
+    return events->dropped_n == 0 && !events->head && events->fatal.kind == 0;
+}
+
+void zn_events_close(struct zn_events *events)
+{
+    for (struct zn_raft_event event; events->head;)
+        take_head(events, &event);
 }
 
 /* ---- reporting ---- */
@@ -47,6 +108,7 @@ __attribute__((format(printf, 4, 0))) static void report(struct zn_actor *actor,
     const struct zn_datafile place = zn_store_place(actor->store);
     int n = snprintf(event->text, sizeof event->text, "%.200s%s%s: ", actor->options->data_dir,
                      place.name[0] ? "/" : "", place.name);
+    event->prefix_bytes = (uint32_t)n;
     vsnprintf(event->text + n, sizeof event->text - (size_t)n, format, args);
     pass_to_owner(actor, consequence, event);
 }
@@ -70,10 +132,10 @@ void zn_events_report_entry(struct zn_actor *actor, enum zn_consequence conseque
     va_end(args);
 }
 
-void zn_events_report_once(struct zn_actor *actor, enum zmqnet_raft_event_kind kind,
-                           const char *format, ...)
+void zn_events_report_about_log(struct zn_actor *actor, enum zmqnet_raft_event_kind kind,
+                                const char *format, ...)
 {
-    struct zn_raft_event event = {.kind = kind, .is_once_per_log = true};
+    struct zn_raft_event event = {.kind = kind, .is_about_log = true};
     va_list args;
     va_start(args, format);
     report(actor, ZN_CONTINUE, &event, format, args);

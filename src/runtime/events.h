@@ -9,31 +9,43 @@
 #include "runtime/actor.h"
 #include "store/store.h"
 
-#define ZN_EVENTS_MAX 8
-
 struct zn_raft_event {
     enum zmqnet_raft_event_kind kind; /* 0: there is none */
     bool is_fatal;
-    bool is_once_per_log; /* every group of the log may report it, and the first report is enough */
+    bool is_about_log; /* every group of the log may report the same, so the owner may skip some */
     uint64_t index;
     char text[512];
+    uint32_t prefix_bytes; /* of `text`: the path with which it begins, if it is about the log */
     char log[ZN_NAME_MAX + 1];
 };
 
 /* ---- the queue of a log ---- */
 
+/* The caller sets the first three members, and zeroes the others. */
 struct zn_events {
     /* NULL: events are dropped when their turn comes. */
     void (*on_event)(const struct zmqnet_raft_event *event, void *arg);
     void *arg;
-    struct zn_raft_event queue[ZN_EVENTS_MAX];
-    size_t n;
+    const char *log; /* its name */
+
+    /* In the order in which they are taken. */
+    uint64_t dropped_n; /* left out before `head` */
+    struct zn_queued_event *head, *tail;
+    struct zn_raft_event fatal; /* needs no memory, since it may be about the lack of memory */
+
+    size_t queued_n; /* from `head` to `tail` */
+    bool has_ended;  /* with a fatal event */
 };
 
-/* Copies the event into the queue. In a full queue it replaces the newest event. */
+/* Copies the event into the queue. If ZN_RAFT_EVENTS_MAX events are waiting, or memory is short, it
+ * is left out, and an event of the kind DROPPED at its place counts it. A fatal event is never left
+ * out, and ends the queue. */
 void zn_events_push(struct zn_events *events, const struct zn_raft_event *event);
 /* Takes the oldest event. Returns false, with a kind of 0, if there is none. */
 bool zn_events_take(struct zn_events *events, struct zn_raft_event *event);
+bool zn_events_is_empty(const struct zn_events *events);
+/* Frees the events that nobody has taken. */
+void zn_events_close(struct zn_events *events);
 
 /* ---- reporting ---- */
 
@@ -52,8 +64,8 @@ void zn_events_report_entry(struct zn_actor *actor, enum zn_consequence conseque
                             enum zmqnet_raft_event_kind kind, uint64_t index, const char *format,
                             ...) __attribute__((format(printf, 5, 6)));
 /* The same for an event that is true of the whole log, and stops nothing. */
-void zn_events_report_once(struct zn_actor *actor, enum zmqnet_raft_event_kind kind,
-                           const char *format, ...) __attribute__((format(printf, 3, 4)));
+void zn_events_report_about_log(struct zn_actor *actor, enum zmqnet_raft_event_kind kind,
+                                const char *format, ...) __attribute__((format(printf, 3, 4)));
 /* Reports that memory has run out, which stops the actor. */
 void zn_events_out_of_memory(struct zn_actor *actor);
 

@@ -24,6 +24,7 @@ ROWS = {
     "open channels of a node, beside channel 0": "ZN_CHANNELS_MAX",
     "chunks of a leader's snapshot that wait for the disk": "ZN_RAFT_UNWRITTEN_CHUNKS_MAX",
     "logs of a node": "ZN_RAFT_LOGS_MAX",
+    "events of a log that wait for `on_event`": "ZN_RAFT_EVENTS_MAX",
     "replicas that keep a log": "ZN_RAFT_MEMBERS_MAX",
     "an entry; its reply": "ZMQNET_ENTRY_MAX B",
     "entries in memory; their bytes": "ZN_RAFT_LOG_ENTRIES_MAX, ZN_RAFT_LOG_BYTES_MAX B",

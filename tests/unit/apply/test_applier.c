@@ -98,7 +98,7 @@ static int open_in_thread(void **state)
     memset(&seen, 0, sizeof seen);
     first = second = (struct outcome){0};
     last_index = 0;
-    events = (struct zn_events){.on_event = on_event};
+    events = (struct zn_events){.on_event = on_event, .log = "jobs"};
     plan = (struct zn_run_plan){.is_state_whole = true, .may_apply = true, .may_answer = true};
     sem_init(&is_hanging, 0, 0);
     sem_init(&may_go_on, 0, 0);
@@ -122,6 +122,7 @@ static int close_applier(void **state)
     sem_post(&may_go_on); /* in case the test has failed */
     zn_applier_join(&applier);
     zn_applier_close(&applier);
+    zn_events_close(&events);
     zn_state_machine_close(&applier.machine);
     sem_destroy(&is_hanging);
     sem_destroy(&may_go_on);
@@ -277,6 +278,40 @@ IN_LOOP_TEST(each_run_begins_with_one_event)
     assert_false(zn_applier_is_idle(&applier));
     assert_true(zn_applier_turn(&applier));
     assert_string_equal(seen.story, "one a two");
+}
+
+static void push_numbered(uint64_t first, uint64_t last)
+{
+    for (uint64_t i = first; i <= last; i++)
+        zn_events_push(&events,
+                       &(struct zn_raft_event){.kind = ZMQNET_RAFT_EVENT_DIVERGED, .index = i});
+}
+
+static void take_event(enum zmqnet_raft_event_kind kind, uint64_t index)
+{
+    struct zn_raft_event event;
+    assert_true(zn_events_take(&events, &event));
+    assert_int_equal(event.kind, kind);
+    assert_int_equal(event.index, index);
+}
+
+IN_LOOP_TEST(events_beyond_the_limit_are_counted_at_their_place)
+{
+    push_numbered(1, ZN_RAFT_EVENTS_MAX + 3);
+    take_event(ZMQNET_RAFT_EVENT_DIVERGED, 1);
+    push_numbered(9000, 9001); /* there is room for the first one */
+    zn_events_push(&events,
+                   &(struct zn_raft_event){.kind = ZMQNET_RAFT_EVENT_NO_MEMORY, .is_fatal = true});
+    push_event("after the end");
+
+    for (uint64_t i = 2; i <= ZN_RAFT_EVENTS_MAX; i++)
+        take_event(ZMQNET_RAFT_EVENT_DIVERGED, i);
+    take_event(ZMQNET_RAFT_EVENT_DROPPED, 3);
+    take_event(ZMQNET_RAFT_EVENT_DIVERGED, 9000);
+    take_event(ZMQNET_RAFT_EVENT_DROPPED, 1);
+    assert_false(zn_events_is_empty(&events));
+    take_event(ZMQNET_RAFT_EVENT_NO_MEMORY, 0);
+    assert_true(zn_events_is_empty(&events));
 }
 
 IN_LOOP_TEST(a_term_is_told_once_its_first_entry_is_applied)

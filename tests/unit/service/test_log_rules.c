@@ -32,8 +32,8 @@ static struct counter {
     size_t terms_n;
     uint64_t count_at_election;
 
-    struct zmqnet_raft_event events[ZMQNET_RAFT_EVENT_NO_MEMORY + 1]; /* the last of each kind */
-    char texts[ZMQNET_RAFT_EVENT_NO_MEMORY + 1][512];
+    struct zmqnet_raft_event events[ZMQNET_RAFT_EVENT_DROPPED + 1]; /* the last of each kind */
+    char texts[ZMQNET_RAFT_EVENT_DROPPED + 1][512];
 } counters[SECOND + SEATS];
 
 /* ---- the program ---- */
