@@ -92,7 +92,7 @@ groups:
           summary: "{{ $labels.instance }} has entries that are not being committed"
 
       - alert: ZmqnetReplicaNotReady
-        expr: zmqnet_log_ready == 0
+        expr: zmqnet_log_ready == 0 or zmqnet_log_shards_working < zmqnet_log_shards_held
         for: 5m
         labels:
           severity: warning
@@ -151,12 +151,12 @@ groups:
           summary: "The program at {{ $labels.instance }} reports a problem"
 
       - alert: ZmqnetShardsDown
-        expr: zmqnet_log_shards_leaderless > 0 or zmqnet_log_shards_impaired > 0
+        expr: zmqnet_log_shards_unavailable > 0 or zmqnet_log_shards_impaired > 0
         for: 1m
         labels:
           severity: critical
         annotations:
-          summary: "{{ $value }} shards have no leader or are in trouble, says {{ $labels.instance }}"
+          summary: "{{ $value }} shards are unavailable or impaired, says {{ $labels.instance }}"
 
       # This is expected while a member beside a witness restarts.
       - alert: ZmqnetOneDisk

@@ -863,7 +863,8 @@ struct zmqnet_peer_status {
     X(NONE_STAYS, 7, "would leave with all others: keep at least one in the peers file")           \
     X(BLOCKED, 8, "cannot join while other members are down")                                      \
     X(UNCOMMITTED, 9, "has yet to store the change")                                               \
-    X(LAST_HEALTHY, 10, "cannot leave while all members that stay are impaired")
+    X(LAST_HEALTHY, 10, "cannot leave while all members that stay are impaired")                   \
+    X(RESTORE, 11, "must run with this peers file and without its copy before a shard is restored")
 
 enum zmqnet_change {
 #define ZMQNET_CHANGE_ENUM(name, value, text) ZMQNET_CHANGE_##name = value,
@@ -904,7 +905,8 @@ struct zmqnet_raft_status {
     uint32_t sync_p99_us;   /* 99th percentile of recent disk sync latency; 0: no sync yet */
     /* The replica can serve clients. A member or an observer is ready if its disk works, it has
      * caught up, and it has heard from a leader recently. A witness needs only a working disk. A
-     * replica that does not store the log (its term is 0) has to reach a majority of the voters. */
+     * replica that does not store the log (its term is 0) has to reach a majority of the voters.
+     * For a sharded log, see "Readiness" in docs/guides/sharding.md. */
     bool ready;
     /* The replica has lost data, and counts towards no quorum until it has caught up again. */
     bool recovering;
@@ -957,9 +959,11 @@ struct zmqnet_raft_status {
      * those that this replica had recorded. `diverged` is then set. */
     uint64_t replay_diverged_to;
 
-    /* The number of shards; 0: the log is not sharded. A sharded log has no leader, term or members
-     * of its own. Its `last_index`, `commit_index` and `applied_index` are sums over the shards at
-     * this replica, except in zmqnet_raft_status_get(). */
+    /* The number of shards; 0: the log is not sharded. A sharded log has no `leader`. The other
+     * fields above sum up the shards at this replica: an index is their sum, `term` is the highest,
+     * `version` is the lowest, a list names the replicas that any shard names, and a fault is that
+     * of the worst shard. The members are only the replicas whose clocks are off.
+     * zmqnet_raft_status_get() leaves the sums, the term and the version at 0. */
     uint32_t shards;
     uint32_t shards_held; /* shards in which this replica votes */
     uint32_t shards_led;  /* shards that this replica leads */
@@ -968,7 +972,8 @@ struct zmqnet_raft_status {
     uint32_t shards_leaderless; /* without a leader, and so unavailable */
     uint32_t shards_degraded;   /* with a leader, but too few members that are up and listed */
     uint32_t shards_impaired;   /* stopped, diverged, stuck or on a failing disk at some replica */
-    /* The shards behind the last three counts, as in "3,17,200-255"; truncated if too long. */
+    /* The shards behind the last three counts, as in "3,17,200-255". A list that is too long
+     * ends with ",...". `shard_map` is always complete. */
     const char *leaderless;
     const char *degraded;
     const char *impaired;
@@ -984,6 +989,25 @@ struct zmqnet_raft_status {
     /* What the program has reported with zmqnet_raft_set_problem(), or "". It is always "" in
      * zmqnet_raft_status_get(). */
     const char *problem;
+
+    /* Of all shards: those that take no calls, because they have no leader, or because they work at
+     * no replica of the peers file that this replica reaches. */
+    uint32_t shards_unavailable;
+    uint32_t shards_working; /* of `shards_held`: those in which this replica is ready */
+    /* One letter for each shard, by its number. It is the first of these that applies: u for
+     * unavailable, i for impaired, d for degraded, m for moving, o for in order. The letter is a
+     * capital if this replica holds the shard. Always "" in zmqnet_raft_status_get(). */
+    const char *shard_map;
+    /* For each kind of fault: how many shards have it at this replica, and the name of the worst
+     * one, or "". The fields named in each comment are those of that shard. */
+    uint32_t shards_diverged;
+    const char *diverged_shard; /* `diverged_index`, `diverged`, `replay_diverged_to` */
+    uint32_t shards_stopped;
+    const char *stopped_shard; /* `stopped_index`, which is 0 if another fault has stopped it */
+    uint32_t shards_stuck;
+    const char *stuck_shard; /* `stuck`, `stuck_s`; "" if the log's own `on_event` is stuck */
+    uint32_t shards_unsaved;
+    const char *unsaved_shard; /* `snapshot_failures`, `snapshot_error`, `snapshot_signal` */
 };
 
 /* The i-th member of a log, owned by the status; NULL from members_n on. Any thread. Does not

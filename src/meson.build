@@ -294,6 +294,7 @@ foreach layer : [
     'log/shard_map.c',
     'log/shards.c',
     'log/startup.c',
+    'log/summary.c',
     'log/waiters.c',
   )],
   ['service', ['log'], [threads_dep], files(

@@ -278,6 +278,28 @@ export interface LogStatus {
     recordsBytesMax: number;
     /** What the program has reported to the operator, or "". */
     problem: string;
+    /** Without a leader, or working at no replica of the peers file. */
+    shardsUnavailable: number;
+    /** Held by this replica, and ready here. */
+    shardsWorking: number;
+    /** A letter for each shard, as described in zmqnet.h. */
+    shardMap: string;
+    /** At this replica. */
+    shardsDiverged: number;
+    /** The shard that `divergedIndex` is about. */
+    divergedShard: string;
+    /** At this replica. */
+    shardsStopped: number;
+    /** The shard that `stoppedIndex` is about. */
+    stoppedShard: string;
+    /** At this replica. */
+    shardsStuck: number;
+    /** The shard that `stuck` is about. */
+    stuckShard: string;
+    /** At this replica: their snapshots fail. */
+    shardsUnsaved: number;
+    /** The shard that `snapshotFailures` is about. */
+    unsavedShard: string;
 }
 
 export interface Step extends Reason {

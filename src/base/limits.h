@@ -43,7 +43,7 @@
 /* Trace steps in a status. */
 #define ZN_STEPS_MAX 512
 /* Fields decoded of one message, nested messages included. */
-#define ZN_MESSAGE_FIELDS_MAX 81920
+#define ZN_MESSAGE_FIELDS_MAX 98304
 /* A message without its bodies: numbers, two names, the connections of a replica, a text. */
 #define ZN_MESSAGE_HEAD_MAX 1024
 /* A delivery without its reply. */

@@ -48,6 +48,27 @@ static inline void zn_names_add(char list[ZN_NAME_LIST_MAX + 1], const char *nam
     memcpy(list + bytes, name, strlen(name) + 1);
 }
 
+/* Takes the first name of a list, and returns the rest of the list. */
+static inline const char *zn_names_take(const char *list, char name[ZN_NAME_MAX + 1])
+{
+    size_t bytes = strcspn(list, ",");
+    snprintf(name, ZN_NAME_MAX + 1, "%.*s", (int)bytes, list);
+    return list + bytes + (list[bytes] == ',');
+}
+
+/* Adds the names of `others` that are not in the list yet. */
+static inline void zn_names_merge(char list[ZN_NAME_LIST_MAX + 1], const char *others)
+{
+    while (*others) {
+        char name[ZN_NAME_MAX + 1], listed[ZN_NAME_MAX + 1] = "";
+        others = zn_names_take(others, name);
+        for (const char *rest = list; *rest && strcmp(listed, name) != 0;)
+            rest = zn_names_take(rest, listed);
+        if (strcmp(listed, name) != 0)
+            zn_names_add(list, name);
+    }
+}
+
 /* For messages: `the log "jobs"`, or `the log without a name`. */
 struct zn_name_phrase {
     char text[ZN_NAME_MAX + 32];

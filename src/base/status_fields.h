@@ -18,11 +18,15 @@
  * ROLE     enum zmqnet_role          its name
  * NAME     up to ZN_NAME_MAX         a string
  * NAMES    up to ZN_NAME_LIST_MAX    a string          1 unless it is empty
+ * MAP      up to ZN_SHARDS_MAX       a string
  * MEMBERS  an array, and `member`_n  an array
  */
 #ifndef ZN_BASE_STATUS_FIELDS_H
 #define ZN_BASE_STATUS_FIELDS_H
 
+#include <stdio.h>
+
+#include "base/limits.h"
 #include "zmqnet.h"
 
 /* struct zmqnet_raft_status */
@@ -86,7 +90,22 @@
     X(NUMBER, 48, records_bytes, "log_records_bytes", "The size of the record store.")             \
     X(NUMBER, 49, records_bytes_max, "log_records_max_bytes",                                      \
       "The size limit of the record store.")                                                       \
-    X(NAMES, 50, problem, "log_problem", "Whether the program reports a problem.")
+    X(NAMES, 50, problem, "log_problem", "Whether the program reports a problem.")                 \
+    X(NUMBER, 51, shards_unavailable, "log_shards_unavailable", "Shards that take no calls.")      \
+    X(NUMBER, 52, shards_working, "log_shards_working", "Shards that work at this replica.")       \
+    X(MAP, 53, shard_map, NULL, NULL)                                                              \
+    X(NUMBER, 54, shards_diverged, "log_shards_diverged",                                          \
+      "Shards at this replica whose states differ.")                                               \
+    X(NAME, 55, diverged_shard, NULL, NULL)                                                        \
+    X(NUMBER, 56, shards_stopped, "log_shards_stopped",                                            \
+      "Shards that have stopped at this replica.")                                                 \
+    X(NAME, 57, stopped_shard, NULL, NULL)                                                         \
+    X(NUMBER, 58, shards_stuck, "log_shards_stuck",                                                \
+      "Shards at this replica with a stuck callback.")                                             \
+    X(NAME, 59, stuck_shard, NULL, NULL)                                                           \
+    X(NUMBER, 60, shards_unsaved, "log_shards_unsaved",                                            \
+      "Shards at this replica whose snapshots fail.")                                              \
+    X(NAME, 61, unsaved_shard, NULL, NULL)
 
 /* struct zmqnet_raft_member */
 #define ZN_MEMBER_FIELDS(X)                                                                        \
@@ -113,5 +132,37 @@ static inline void zn_status_default_strings(struct zmqnet_raft_status *log)
     ZN_LOG_FIELDS(ZN_DEFAULT)
 #undef ZN_DEFAULT
 }
+
+/* From 0 for none, over a dispute and a state that is outvoted, to a replay that differs. */
+static inline int zn_status_divergence_rank(const struct zmqnet_raft_status *log)
+{
+    return (log->diverged_index != 0) + log->diverged + (log->replay_diverged_to != 0);
+}
+
+/* Whether a membership change waits for the operator, and does not just take its time. */
+static inline bool zn_change_is_blocked(enum zmqnet_change change)
+{
+    return change >= ZMQNET_CHANGE_FILE_DIFFERS && change != ZMQNET_CHANGE_UNCOMMITTED;
+}
+
+/* For messages: " (kv.3-of-8 and 7 more shards)". It follows the wording for a plain log, and is
+ * empty if `worst` is, as for such a log. */
+struct zn_shards_phrase {
+    char text[ZN_NAME_MAX + 32];
+};
+
+static inline struct zn_shards_phrase zn_shards_phrase(const char *worst, uint32_t shards_n)
+{
+    struct zn_shards_phrase phrase = {""};
+    if (worst[0] != '\0' && shards_n > 1)
+        snprintf(phrase.text, sizeof phrase.text, " (%s and %u more shard%s)", worst, shards_n - 1,
+                 shards_n > 2 ? "s" : "");
+    else if (worst[0] != '\0')
+        snprintf(phrase.text, sizeof phrase.text, " (%s)", worst);
+    return phrase;
+}
+
+/* `kind` is diverged, stopped, stuck or unsaved. */
+#define ZN_SHARDS_PHRASE(log, kind) zn_shards_phrase((log)->kind##_shard, (log)->shards_##kind).text
 
 #endif

@@ -54,6 +54,7 @@ struct zmqnet_raft_member zn_status_member(const struct zmqnet_raft_status *log,
 #define JSON_BOOL(key, value) zn_json_add(out, "%s:%hhd", key, value)
 #define JSON_NAME(key, value) zn_json_add(out, "%s:%s", key, value)
 #define JSON_NAMES JSON_NAME
+#define JSON_MAP JSON_NAME
 #define JSON_ERRNO(key, value) JSON_NAME(key, (value) != 0 ? strerror((int)(value)) : "")
 #define JSON_CHANGE(key, value) JSON_NAME(key, zmqnet_change_text(value))
 #define JSON_ROLE(key, value) JSON_NAME(key, zmqnet_role_name(value))

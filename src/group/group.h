@@ -117,6 +117,8 @@ struct zn_heartbeats {
             uint64_t heard_us;
             uint64_t unix_us; /* the peer's wall clock at `heard_us`; 0: unknown */
         } leading, following;
+        /* How far the peer's wall clock was ahead of ours when that last resumed the groups. */
+        int64_t clock_offset_us;
     } peers[ZN_REPLICAS_MAX];
 };
 

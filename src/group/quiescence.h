@@ -13,6 +13,7 @@
  *   4. Either side resumes all after ZN_RESUME_US of silence, and Raft's timers then run from when
  *      the peer was last heard. So CheckQuorum and elections take as long as ever.
  *   5. A call, a message, a new peers file, or a change of a member's connection resumes a group.
+ *      So does a change of a member's wall clock.
  *
  * This module has rules 1 and 5. The owner of struct zn_heartbeats has the others.
  */

@@ -92,7 +92,9 @@ static struct zn_health_facts health_facts(const struct zn_group *group, enum zm
 
 bool zn_group_is_serving(const struct zn_group *group)
 {
-    const struct zn_health_facts facts = health_facts(group, zn_group_raft_status(group).role);
+    struct zn_health_facts facts = health_facts(group, zn_group_raft_status(group).role);
+    if (group->quiescence.is_quiesced) /* the leader is alive, or the group would have resumed */
+        facts.now_us = group->health.leader_seen_us;
     return zn_health_is_serving(&group->health, &facts);
 }
 

@@ -59,6 +59,7 @@ static void log_sample(struct zn_text *out, const char *metric, const char *log,
 #define GAUGE_ROLE(value) 0
 #define GAUGE_NAME(value) 0
 #define GAUGE_NAMES(value) ((value)[0] != '\0')
+#define GAUGE_MAP(value) 0
 #define GAUGE_MEMBERS(value) 0
 #define GAUGE_VALUE(type, number, member, ...) GAUGE_##type(from->member),
 #define GAUGE_ROW(type, number, member, metric, help) {#member, metric, help},

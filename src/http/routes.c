@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/status_fields.h"
 #include "format/connectivity.h"
 #include "format/problem.h"
 #include "format/status.h"
@@ -38,16 +39,21 @@ static enum MHD_Result handle_readyz(struct zn_http_exchange *x)
     else if (log && log->disk_error != 0)
         zn_text_printf(&line, "disk error: %s\n", strerror((int)log->disk_error));
     else if (log && log->replay_diverged_to != 0)
-        zn_text_printf(&line, "its replay diverged in entries %ju..%ju\n", log->diverged_index,
-                       log->replay_diverged_to);
+        zn_text_printf(&line, "its replay diverged in entries %ju..%ju%s\n", log->diverged_index,
+                       log->replay_diverged_to, ZN_SHARDS_PHRASE(log, diverged));
     else if (log && log->diverged_index != 0)
-        zn_text_printf(&line, "its state diverged at entry %ju\n", log->diverged_index);
+        zn_text_printf(&line, "its state diverged at entry %ju%s\n", log->diverged_index,
+                       ZN_SHARDS_PHRASE(log, diverged));
     else if (log && log->stopped_index != 0)
-        zn_text_printf(&line, "entry %ju cannot be applied\n", log->stopped_index);
+        zn_text_printf(&line, "entry %ju cannot be applied%s\n", log->stopped_index,
+                       ZN_SHARDS_PHRASE(log, stopped));
+    else if (log && log->shards_stopped > 0)
+        zn_text_printf(&line, "shards have stopped here%s\n", ZN_SHARDS_PHRASE(log, stopped));
     else if (log && log->stuck[0] != '\0')
-        zn_text_printf(&line, "`%s` has not returned for %u s\n", log->stuck, log->stuck_s);
-    else if (log && log->shards_leaderless > 0)
-        zn_text_printf(&line, "%u of %u shards have no leader\n", log->shards_leaderless,
+        zn_text_printf(&line, "`%s` has not returned for %u s%s\n", log->stuck, log->stuck_s,
+                       ZN_SHARDS_PHRASE(log, stuck));
+    else if (log && log->shards_unavailable > 0)
+        zn_text_printf(&line, "%u of %u shards are unavailable\n", log->shards_unavailable,
                        log->shards);
     else if (log && log->shards > 0)
         zn_text_add(&line, "the shards that are placed here have not caught up\n");

@@ -67,6 +67,20 @@ void zn_heartbeats_receive(struct zn_shards *shards, int from, const struct zn_h
     zn_replicas_send(&shards->actor, from, 0, &m);
 }
 
+/* A leader compares the clocks only in its turns. Without this rule, the status of an idle log
+ * would show neither that a clock has gone wrong, nor that it has been corrected. */
+static void resume_if_clock_has_moved(struct zn_shards *shards, struct zn_peer_heartbeats *peer)
+{
+    if (peer->leading.unix_us == 0)
+        return;
+    int64_t offset_us = (int64_t)(peer->leading.unix_us - zn_clock_read_us(CLOCK_REALTIME));
+    uint64_t moved_us = (uint64_t)offset_us - (uint64_t)peer->clock_offset_us;
+    if (zn_earlier(moved_us, -moved_us) <= ZN_RAFT_CLOCK_SKEW_US / 2)
+        return;
+    peer->clock_offset_us = offset_us;
+    resume_all(shards, peer->leading.groups);
+}
+
 void zn_heartbeats_receive_response(struct zn_shards *shards, int from,
                                     const struct zn_heartbeat_response *response)
 {
@@ -74,4 +88,5 @@ void zn_heartbeats_receive_response(struct zn_shards *shards, int from,
     const struct zn_bitmap confirmed = zn_bitmap_minus(&cover->groups, &response->refused);
     resume_all(shards, zn_bitmap_minus(&cover->groups, &confirmed));
     hear(cover, shards, response->unix_us);
+    resume_if_clock_has_moved(shards, &shards->heartbeats.peers[from]);
 }

@@ -10,6 +10,7 @@
  *   waiters.c           the threads that wait for a leadership transfer, or for a close
  *   groups.c            what is done to all groups of a log
  *   shards.c            the actor of a sharded log: its roster, its messages, its turn, its status
+ *   summary.c           sums up the statuses of the shards in that of their log
  *   startup.c           the startup of a sharded log; its number of shards
  *   bootstrap_driver.c  runs the bootstrap and identity rules of src/cluster for the whole log
  *   moves.c             which shards come to this replica, and which leave it
@@ -78,6 +79,9 @@ struct zn_shard {
     bool had_data;         /* at startup it had data, or showed signs of lost data */
     bool restores;         /* it was opened with a backup */
     enum zmqnet_role role; /* of this replica, as of the last turn */
+    /* The last value of that field in its status, and when the value was new. */
+    uint32_t time_ahead_s;
+    uint64_t time_ahead_since_us;
 };
 
 struct zn_shard_sets {
@@ -86,8 +90,9 @@ struct zn_shard_sets {
 
 struct zn_shard_map {
     struct zn_shard_sets own;
-    struct zn_bitmap behind; /* this replica serves their calls itself, but is not ready in them */
-    bool has_changed;        /* `own`, since the last report */
+    struct zn_bitmap behind;  /* this replica serves their calls itself, but is not ready in them */
+    struct zn_bitmap notable; /* their status has a fault or a warning (summary.h) */
+    bool has_changed;         /* `own`, since the last report */
 
     /* By the slots of the log's roster. */
     struct zn_shard_view {
@@ -111,7 +116,19 @@ struct zn_shard_map {
     /* Until then, a starting replica does not believe that a shard works at no member. */
     uint64_t grace_end_us;
 
-    char lists[3][ZN_NAME_LIST_MAX + 1]; /* the last status points into these */
+    /* The last status points into these. */
+    char lists[3][ZN_NAME_LIST_MAX + 1];
+    char letters[ZN_SHARDS_MAX + 1];
+};
+
+struct zn_log_summary {
+    /* The last status points into these. */
+    char absent[ZN_NAME_LIST_MAX + 1], outdated[ZN_NAME_LIST_MAX + 1];
+    struct zmqnet_raft_member members[ZN_RAFT_MEMBERS_MAX];
+
+    /* The counts in the last line "log.shards", and when the next line may follow. */
+    uint32_t unavailable_n, impaired_n, degraded_n;
+    uint64_t next_line_us;
 };
 
 struct zn_log_bootstrap {
@@ -157,6 +174,7 @@ struct zn_shards {
     struct zn_generations generations;
     struct zn_moves moves;
     struct zn_shard_map map;
+    struct zn_log_summary summary;
     struct zn_heartbeats heartbeats;
 
     atomic_bool wants_snapshot; /* the program has asked for one of each shard */

@@ -14,6 +14,7 @@
 #include "log/shard_map.h"
 #include "log/shards.h"
 #include "log/startup.h"
+#include "log/summary.h"
 #include "log/waiters.h"
 #include "os/memory.h"
 
@@ -249,10 +250,12 @@ static size_t on_status(void *arg, struct zmqnet_raft_status *statuses,
         /* A former member may still hold its records, but they do not change any more. */
         if (!log->shards && !log->handle.calls->view.keeps_state)
             status->records = status->records_bytes = status->records_bytes_max = 0;
-        if (log->shards)
+        if (log->shards) {
             zn_shard_map_list(log->shards, status);
-        else
+            zn_summary_add_details(log->shards, status, peers, peers_n);
+        } else {
             zn_group_describe_members(log->handle.group, status, peers, peers_n);
+        }
     }
     return n;
 }

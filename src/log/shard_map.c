@@ -74,23 +74,30 @@ void zn_shard_map_update(struct zn_shard *shard)
     const struct zn_roster *roster = handle->actor->roster;
     const struct zn_group_summary summary = zn_group_summarize(handle->group);
     const struct zn_raft_status *raft = &summary.raft;
+    const struct zmqnet_raft_status *status = &handle->board->status;
     bool runs = zn_group_phase_of(handle->group) == ZN_GROUP_OPEN && !summary.has_yielded;
     bool is_held = runs && raft->role == ZMQNET_ROLE_MEMBER;
     bool leads = runs && raft->leader_id != 0 && raft->leader_id == raft->member_id;
     bool is_serving = runs && zn_group_is_serving(handle->group);
-    bool is_ready = handle->board->status.ready;
+    bool has_fault = is_impaired(shard, &summary);
+    bool has_warning = status->recovering || status->lagging[0] != '\0' || status->time_ahead_s > 0;
     put(shard, ZN_SHARDS_STORED, summary.group_id != 0);
     put(shard, ZN_SHARDS_HELD, is_held);
     put(shard, ZN_SHARDS_UNCONFIRMED,
         is_held && raft->leader_id == 0 && raft->configuration_index > raft->commit_index);
-    put(shard, ZN_SHARDS_IMPAIRED, is_impaired(shard, &summary));
-    put(shard, ZN_SHARDS_WORKING, is_held && is_serving && is_ready);
+    put(shard, ZN_SHARDS_IMPAIRED, has_fault || (is_held && status->disk_error != 0));
+    put(shard, ZN_SHARDS_WORKING, is_held && is_serving && status->ready);
     put(shard, ZN_SHARDS_LED, leads);
     put(shard, ZN_SHARDS_MOVING, leads && is_moving(roster, raft));
     put(shard, ZN_SHARDS_DEGRADED, leads && is_degraded(roster));
     bool is_wanted = zn_roster_self(roster)->wanted != ZMQNET_ROLE_NONE;
     zn_bitmap_put(&handle->log->shards->map.behind, (int)shard->shown.number,
-                  is_wanted && is_serving && !is_ready);
+                  is_wanted && is_serving && !status->ready);
+    zn_bitmap_put(&handle->log->shards->map.notable, (int)shard->shown.number,
+                  has_fault || has_warning);
+    if (status->time_ahead_s != shard->time_ahead_s)
+        shard->time_ahead_since_us = handle->actor->now_us;
+    shard->time_ahead_s = status->time_ahead_s;
     follow_role(shard, raft);
 }
 
@@ -99,6 +106,7 @@ void zn_shard_map_forget(const struct zn_shard *shard)
     for (int set = 0; set < ZN_SHARD_SETS; set++)
         put(shard, (enum zn_shard_set)set, false);
     zn_bitmap_put(&shard->handle.log->shards->map.behind, (int)shard->shown.number, false);
+    zn_bitmap_put(&shard->handle.log->shards->map.notable, (int)shard->shown.number, false);
 }
 
 /* ---- all replicas ---- */
@@ -118,17 +126,31 @@ static struct zn_bitmap find_leaderless(const struct zn_shards *shards)
 static struct zn_bitmap find_usable(const struct zn_shards *shards)
 {
     const struct zn_shard_map *map = &shards->map;
-    /* A replica that the peers file has dropped forwards nothing, and serves only where it leads. */
+    /* A replica that the peers file has dropped forwards nothing, and serves only where it
+     * leads. */
     if (!zn_roster_self(&shards->roster)->is_listed)
         return zn_bitmap_both(&map->own.of[ZN_SHARDS_WORKING], &map->own.of[ZN_SHARDS_LED]);
     return zn_bitmap_minus(&map->working_at_listed, &map->behind);
 }
 
-/* The shards that this replica has or should have, and that do not work here. */
+struct zn_bitmap zn_shard_map_restoring(const struct zn_shards *shards)
+{
+    struct zn_bitmap restoring = {0};
+    const struct zn_bitmap empty =
+        zn_bitmap_minus(&shards->log->hosted, &shards->map.own.of[ZN_SHARDS_STORED]);
+    ZN_BITMAP_EACH (number, &empty)
+        zn_bitmap_put(&restoring, number,
+                      zn_shards_at(shards, number)->restores && !shards->bootstrap.restores_all);
+    return restoring;
+}
+
+/* The shards that this replica has or should have, and that do not work here. The restore of a
+ * single shard needs all replicas to restart, so none of them may wait for that shard. */
 static struct zn_bitmap find_missing(const struct zn_shards *shards)
 {
     const struct zn_shard_sets *own = &shards->map.own;
-    struct zn_bitmap expected = shards->moves.placed;
+    const struct zn_bitmap restoring = zn_shard_map_restoring(shards);
+    struct zn_bitmap expected = zn_bitmap_minus(&shards->moves.placed, &restoring);
     zn_bitmap_add_all(&expected, &own->of[ZN_SHARDS_HELD]);
     zn_bitmap_add_all(&expected, &own->of[ZN_SHARDS_IMPAIRED]);
     return zn_bitmap_minus(&expected, &own->of[ZN_SHARDS_WORKING]);
@@ -282,11 +304,22 @@ bool zn_shard_map_allows_restore(const struct zn_shard *shard, const char **peer
 
 /* ---- the status ---- */
 
+static struct zn_bitmap find_unavailable(const struct zn_shards *shards)
+{
+    const struct zn_shard_map *map = &shards->map;
+    const struct zn_bitmap available =
+        zn_bitmap_both(&map->working_at_listed, &map->all.of[ZN_SHARDS_LED]);
+    return zn_bitmap_minus(&shards->numbers, &available);
+}
+
 void zn_shard_map_count(const struct zn_shards *shards, struct zmqnet_raft_status *status)
 {
     const struct zn_shard_map *map = &shards->map;
     const struct zn_bitmap leaderless = find_leaderless(shards);
+    const struct zn_bitmap unavailable = find_unavailable(shards);
     status->shards = shards->log->groups_n;
+    status->shards_unavailable = zn_bitmap_count(&unavailable);
+    status->shards_working = zn_bitmap_count(&map->own.of[ZN_SHARDS_WORKING]);
     status->shards_held = zn_bitmap_count(&map->own.of[ZN_SHARDS_HELD]);
     status->shards_led = zn_bitmap_count(&map->own.of[ZN_SHARDS_LED]);
     status->shards_moving = zn_bitmap_count(&map->all.of[ZN_SHARDS_MOVING]);
@@ -306,11 +339,37 @@ static const char *list(char text[ZN_NAME_LIST_MAX + 1], const struct zn_bitmap 
             last++;
         int bytes = first == last ? snprintf(range, sizeof range, ",%d", first)
                                   : snprintf(range, sizeof range, ",%d-%d", first, last);
-        if (n + (size_t)bytes > ZN_NAME_LIST_MAX)
+        if (n + (size_t)bytes + strlen(",...") > ZN_NAME_LIST_MAX) {
+            stpcpy(text + n, ",...");
             break;
+        }
         n = (size_t)(stpcpy(text + n, n == 0 ? range + 1 : range) - text);
     }
     return text;
+}
+
+/* As zmqnet.h describes `shard_map`. A later set overwrites an earlier one. */
+static const char *draw(struct zn_shards *shards)
+{
+    struct zn_shard_map *map = &shards->map;
+    const struct zn_bitmap unavailable = find_unavailable(shards);
+    const struct {
+        const struct zn_bitmap *set;
+        char elsewhere, held;
+    } layers[] = {
+        {&shards->numbers, 'o', 'O'},
+        {&map->all.of[ZN_SHARDS_MOVING], 'm', 'M'},
+        {&map->all.of[ZN_SHARDS_DEGRADED], 'd', 'D'},
+        {&map->all.of[ZN_SHARDS_IMPAIRED], 'i', 'I'},
+        {&unavailable, 'u', 'U'},
+    };
+    for (size_t i = 0; i < sizeof layers / sizeof *layers; i++) {
+        ZN_BITMAP_EACH (number, layers[i].set) {
+            bool is_held = zn_bitmap_has(&map->own.of[ZN_SHARDS_HELD], number);
+            map->letters[number] = is_held ? layers[i].held : layers[i].elsewhere;
+        }
+    }
+    return map->letters;
 }
 
 void zn_shard_map_list(struct zn_shards *shards, struct zmqnet_raft_status *status)
@@ -323,13 +382,7 @@ void zn_shard_map_list(struct zn_shards *shards, struct zmqnet_raft_status *stat
     zn_shard_map_count(shards, status);
 
     const struct zn_bitmap leaderless = find_leaderless(shards);
-    ZN_BITMAP_EACH (number, &map->own.of[ZN_SHARDS_HELD]) {
-        const zmqnet_raft *shard = shards->log->groups[number];
-        status->last_index += shard->board->status.last_index;
-        status->commit_index += shard->board->status.commit_index;
-        status->applied_index += zn_group_applied(shard->group).index;
-        status->held_queries += atomic_load(&shard->calls->held_queries_n);
-    }
+    status->shard_map = draw(shards);
     status->leaderless = list(map->lists[0], &leaderless);
     status->degraded = list(map->lists[1], &map->all.of[ZN_SHARDS_DEGRADED]);
     status->impaired = list(map->lists[2], &map->all.of[ZN_SHARDS_IMPAIRED]);

@@ -20,15 +20,16 @@
 #ifndef ZN_LOG_SHARD_MAP_H
 #define ZN_LOG_SHARD_MAP_H
 
+#include "base/bitmap.h"
 #include "base/set.h"
 #include "zmqnet_raft.h"
 
 struct zn_shard;
 struct zn_shards;
 
-/* Updates `own` and `behind` after each turn of a shard. */
+/* Updates `own`, `behind` and `notable` after each turn of a shard. */
 void zn_shard_map_update(struct zn_shard *shard);
-/* Removes a shard that is being freed from `own` and `behind`. */
+/* Removes a shard that is being freed from `own`, `behind` and `notable`. */
 void zn_shard_map_forget(const struct zn_shard *shard);
 /* In each turn of the log: combines the reports of all replicas, and judges readiness. */
 void zn_shard_map_sum_up(struct zn_shards *shards);
@@ -44,6 +45,8 @@ int zn_shard_map_next_replica(const struct zn_shards *shards, const char *shard,
 /* Whether the named replica has reported that it holds the shard. */
 bool zn_shard_map_is_holder(const struct zn_shard *shard, const char *replica);
 
+/* The shards that wait here to be restored from a backup of their own, not from a directory. */
+struct zn_bitmap zn_shard_map_restoring(const struct zn_shards *shards);
 /* Whether the shard may be restored from a backup. All replicas must run with this peers file, and
  * no listed or dropped replica may have the shard. A directory of backups restores nothing once
  * every shard has had a leader, because the option can then only be left over. If the result is
@@ -52,7 +55,8 @@ bool zn_shard_map_allows_restore(const struct zn_shard *shard, const char **peer
 
 /* Adds the counts of shards to the log's status. Cheap enough for each turn. */
 void zn_shard_map_count(const struct zn_shards *shards, struct zmqnet_raft_status *status);
-/* Adds fresh counts, sums over the shards and lists of shard numbers, for a status request. */
+/* Adds fresh counts, the lists of shard numbers and the letters of the map, for a status
+ * request. */
 void zn_shard_map_list(struct zn_shards *shards, struct zmqnet_raft_status *status);
 
 #endif

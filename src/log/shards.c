@@ -18,6 +18,7 @@
 #include "log/shard.h"
 #include "log/shard_map.h"
 #include "log/startup.h"
+#include "log/summary.h"
 #include "runtime/datadir.h"
 #include "runtime/replicas.h"
 
@@ -238,6 +239,11 @@ static void send_reports(struct zn_shards *shards, const struct zn_set *to)
         const struct zn_shard_view *view = &shards->map.peers[slot];
         bool has_table =
             view->has_reported_on_connection && view->generations_hash == shards->generations.hash;
+        /* This replica refuses the calls of a dropped one, which may not know that it is
+         * dropped. */
+        m.shard_report.sets[ZN_SHARDS_WORKING] = (struct zn_bitmap){0};
+        if (shards->roster.replicas[slot].is_listed)
+            m.shard_report.sets[ZN_SHARDS_WORKING] = shards->map.own.of[ZN_SHARDS_WORKING];
         m.shard_report.generations = (struct zn_reader){generations, generations};
         if (!has_table)
             m.shard_report.generations = zn_generations_encode(shards, generations);
@@ -397,6 +403,9 @@ static void publish_status(struct zn_shards *shards)
     zn_shard_map_count(shards, &status);
     if (!is_stopped)
         zn_board_log_stuck(&shards->board, &shards->actor, &status);
+    zn_summary_add_faults(shards, &status);
+    if (readiness != ZN_UNREADY_STOPPED)
+        zn_summary_log(shards, &status);
     zn_board_publish(&shards->board, &status);
 }
 

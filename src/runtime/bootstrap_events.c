@@ -35,7 +35,9 @@ static void report_peer(struct zn_actor *actor, const struct zn_bootstrap *boots
         else
             REPORT_WAITING(actor,
                            "this replica has no log yet, and %s has not opened the log. "
-                           "Start every replica of the peers file with this log",
+                           "Start every replica of the peers file with this log. If they run "
+                           "already, they may "
+                           "lack this peers file: copy it to them, and run `zmqnet reload`",
                            peer);
         break;
     case ZN_BLOCKED_PEER_HAS_LOG:

@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/status_fields.h"
 #include "config/placement.h"
 
 __attribute__((format(printf, 2, 3))) static void add(char text[ZN_SURVEY_TEXT_MAX],
@@ -36,19 +37,19 @@ static const struct zmqnet_raft_status *find_log(const zmqnet_status *s, const c
 }
 
 /* The most authoritative report: the leader's own, else that of a replica which knows a leader. The
- * highest term breaks ties. */
+ * highest term breaks ties. Of a sharded log, it is the report with the most available shards. */
 static struct zn_survey_log best_report(const struct zn_survey *survey, const char *name)
 {
     struct zn_survey_log best = {.survey = survey};
-    int best_rank = 0;
+    int64_t best_rank = 0;
     for (size_t i = 0; i < survey->n; i++) {
         const zmqnet_status *s = survey->asked[i].status;
         const struct zmqnet_raft_status *log = find_log(s, name);
         if (log == NULL)
             continue;
-        bool has_leader = log->leader[0] != '\0' || (log->shards > 0 && log->ready);
+        bool has_leader = log->leader[0] != '\0';
         bool is_leader = strcmp(log->leader, s->name) == 0;
-        int rank = has_leader + is_leader;
+        int64_t rank = has_leader + is_leader + (int64_t)log->shards - log->shards_unavailable;
         if (best.log == NULL || rank > best_rank ||
             (rank == best_rank && log->term > best.log->term)) {
             best.status = s;
@@ -131,7 +132,8 @@ uint32_t zn_survey_placed_n(const struct zn_survey_log *r, const char *name)
     return zn_bitmap_count(&placed);
 }
 
-/* No one replica knows the members of all shards. So each that has any has to be ready. */
+/* No one replica knows the members of all shards. So each replica that has any must be ready, and
+ * all its shards must work there. */
 static bool shards_tolerate_failure(const struct zn_survey_log *r, size_t *ready)
 {
     bool are_sound = true;
@@ -139,14 +141,15 @@ static bool shards_tolerate_failure(const struct zn_survey_log *r, size_t *ready
     for (size_t i = 0; i < r->survey->n; i++) {
         const char *name = r->survey->asked[i].name;
         const struct zmqnet_raft_status *own = zn_survey_log_at(r, name);
-        if (own == NULL || !own->ready) {
-            are_sound = are_sound && zn_survey_placed_n(r, name) == 0;
+        if (own == NULL || !own->ready || own->shards_working < own->shards_held) {
+            bool holds_shards = own != NULL && own->shards_held > 0;
+            are_sound = are_sound && !holds_shards && zn_survey_placed_n(r, name) == 0;
             continue;
         }
         *ready += 1;
         led_n += own->shards_led;
         are_sound =
-            are_sound && own->shards_leaderless + own->shards_degraded + own->shards_impaired == 0;
+            are_sound && own->shards_unavailable + own->shards_degraded + own->shards_impaired == 0;
     }
     return are_sound && led_n == r->log->shards;
 }
@@ -199,6 +202,30 @@ void zn_survey_add_progress(struct zmqnet_raft_member member, char text[ZN_SURVE
         add(text, ", about %" PRIu32 " s", member.catch_up_eta_s);
 }
 
+/* Returns whether the replica has a fault. */
+static bool put_fault(const struct zmqnet_raft_status *own, const char *name,
+                      char why[ZN_SURVEY_TEXT_MAX])
+{
+    if (own->replay_diverged_to != 0)
+        add(why, "the replay of %s differs in entries %" PRIu64 "..%" PRIu64 "%s", name,
+            own->diverged_index, own->replay_diverged_to, ZN_SHARDS_PHRASE(own, diverged));
+    else if (own->diverged_index != 0)
+        add(why, "%s diverged at entry %" PRIu64 "%s%s", name, own->diverged_index,
+            own->diverged ? "" : ", disputed", ZN_SHARDS_PHRASE(own, diverged));
+    else if (own->disk_error != 0)
+        add(why, "%s has a disk error: %s", name, strerror((int)own->disk_error));
+    else if (own->stopped_index != 0)
+        add(why, "%s cannot apply entry %" PRIu64 "%s", name, own->stopped_index,
+            ZN_SHARDS_PHRASE(own, stopped));
+    else if (own->shards_stopped > 0)
+        add(why, "shards have stopped at %s%s", name, ZN_SHARDS_PHRASE(own, stopped));
+    else if (own->stuck[0] != '\0')
+        add(why, "%s is stuck in `%s`%s", name, own->stuck, ZN_SHARDS_PHRASE(own, stuck));
+    else
+        return false;
+    return true;
+}
+
 /* Adds nothing if the replica is ready in the role that the leader has given it, not in its former
  * one. A disputed replica is ready, but may have the wrong state. */
 static void put_unready(const struct zn_survey_log *r, struct zmqnet_raft_member member,
@@ -209,19 +236,9 @@ static void put_unready(const struct zn_survey_log *r, struct zmqnet_raft_member
     bool is_sound = own != NULL && own->ready && own->diverged_index == 0;
     if (is_sound && find_member(own, name).role == member.role)
         return;
-    if (own != NULL && own->replay_diverged_to != 0)
-        add(why, "the replay of %s differs in entries %" PRIu64 "..%" PRIu64, name,
-            own->diverged_index, own->replay_diverged_to);
-    else if (own != NULL && own->diverged_index != 0)
-        add(why, "%s diverged at entry %" PRIu64 "%s", name, own->diverged_index,
-            own->diverged ? "" : ", disputed");
-    else if (own != NULL && own->disk_error != 0)
-        add(why, "%s has a disk error: %s", name, strerror((int)own->disk_error));
-    else if (own != NULL && own->stopped_index != 0)
-        add(why, "%s cannot apply entry %" PRIu64, name, own->stopped_index);
-    else if (own != NULL && own->stuck[0] != '\0')
-        add(why, "%s is stuck in `%s`", name, own->stuck);
-    else if (own == NULL && zn_survey_has_asked(r->survey, name))
+    if (own != NULL && put_fault(own, name, why))
+        return;
+    if (own == NULL && zn_survey_has_asked(r->survey, name))
         add(why, "%s does not answer, or keeps no log", name);
     else if (own != NULL && own->leader[0] == '\0' && member.role != ZMQNET_ROLE_WITNESS)
         add(why, "%s does not hear the leader", name);
@@ -234,9 +251,7 @@ static void put_unsettled_shards(const struct zn_survey_log *r, const char *name
 {
     const struct zmqnet_raft_status *own = zn_survey_log_at(r, name);
     uint32_t placed_n = zn_survey_placed_n(r, name);
-    if (own->disk_error != 0)
-        add(why, "%s has a disk error: %s", name, strerror((int)own->disk_error));
-    else if (own->shards_leaderless > 0)
+    if (own->shards_leaderless > 0)
         add(why, "%s knows no leader of %u of the shards: %s", name, own->shards_leaderless,
             own->leaderless);
     else if (own->shards_impaired > 0)
@@ -248,8 +263,20 @@ static void put_unsettled_shards(const struct zn_survey_log *r, const char *name
         add(why, "too few members in %u of the shards: %s", own->shards_degraded, own->degraded);
     else if (own->shards_held != placed_n)
         add(why, "%s holds %u shards, and is to hold %u", name, own->shards_held, placed_n);
-    else if (!own->ready)
+    else if (!own->ready || own->shards_working < own->shards_held || own->shards_unavailable > 0)
         add(why, "%s has not caught up", name);
+}
+
+bool zn_survey_find_blocked_shard(const struct zn_survey_log *r, struct zn_survey_log *blocked)
+{
+    for (size_t i = 0; i < r->survey->n; i++) {
+        const struct zmqnet_raft_status *own = zn_survey_log_at(r, r->survey->asked[i].name);
+        if (own == NULL || !zn_change_is_blocked(own->change))
+            continue;
+        *blocked = (struct zn_survey_log){r->survey, r->survey->asked[i].status, own};
+        return true;
+    }
+    return false;
 }
 
 static void put_incomplete_shards(const struct zn_survey_log *r, char why[ZN_SURVEY_TEXT_MAX])
@@ -266,6 +293,11 @@ static void put_incomplete_shards(const struct zn_survey_log *r, char why[ZN_SUR
         else
             led_n += own->shards_led;
     }
+    for (size_t i = 0; why[0] == '\0' && i < survey->n; i++)
+        put_fault(zn_survey_log_at(r, survey->asked[i].name), survey->asked[i].name, why);
+    struct zn_survey_log blocked;
+    if (why[0] == '\0' && zn_survey_find_blocked_shard(r, &blocked))
+        add(why, "%s %s", blocked.log->changing, zn_survey_change_text(&blocked));
     for (size_t i = 0; why[0] == '\0' && i < survey->n; i++)
         put_unsettled_shards(r, survey->asked[i].name, why);
     if (why[0] == '\0' && led_n != r->log->shards)

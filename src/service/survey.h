@@ -53,6 +53,9 @@ void zn_survey_add_progress(struct zmqnet_raft_member member, char text[ZN_SURVE
 
 /* How many shards of a sharded log the survey's peers file places at this replica. */
 uint32_t zn_survey_placed_n(const struct zn_survey_log *r, const char *name);
+/* Whether some replica reports that the move or the restore of a shard waits for the operator. If
+ * so, sets *blocked to its report. */
+bool zn_survey_find_blocked_shard(const struct zn_survey_log *r, struct zn_survey_log *blocked);
 
 struct zn_fragile_log {
     char name[ZN_NAME_MAX + 1];

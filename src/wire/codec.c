@@ -30,6 +30,7 @@ static_assert(sizeof(struct zmqnet_connection) == 2, "a connection is two bytes,
 #define STRING_MAX(type, ...) +STRING_MAX_##type
 #define STRING_MAX_NAME ZN_NAME_MAX
 #define STRING_MAX_NAMES ZN_NAME_LIST_MAX
+#define STRING_MAX_MAP ZN_SHARDS_MAX
 #define STRING_MAX_NUMBER 0
 #define STRING_MAX_BOOL 0
 #define STRING_MAX_ERRNO 0
@@ -91,6 +92,7 @@ ZN_PROTO_INLINE void put_text(struct zn_out *o, unsigned field, const char *s, s
 #define PUT_FIXED64(number, member) zn_proto_put_fixed64(o, number, m->member)
 #define PUT_NAME(number, member) put_text(o, number, m->member, ZN_NAME_MAX)
 #define PUT_NAMES(number, member) put_text(o, number, m->member, ZN_NAME_LIST_MAX)
+#define PUT_MAP(number, member) put_text(o, number, m->member, ZN_SHARDS_MAX)
 #define PUT_ENDPOINT(number, member) put_text(o, number, m->member, ZN_ENDPOINT_MAX)
 #define PUT_BODY(number, member)                                                                   \
     zn_proto_put_bytes(o, number, zn_blob_data(m->member), zn_blob_bytes(m->member))
@@ -166,7 +168,9 @@ size_t zn_wire_begin_body(size_t n, uint8_t *out)
 
 #define MEMBERS_MAX (ZN_RAFT_LOGS_MAX * ZN_RAFT_MEMBERS_MAX) /* of all logs */
 /* Enough for all strings of the largest message. */
-#define TEXTS_MAX (4 * ZN_REPLICAS_MAX * (ZN_ENDPOINT_MAX + 1) + MEMBERS_MAX * (ZN_NAME_MAX + 1))
+#define TEXTS_MAX                                                                                  \
+    (4 * ZN_REPLICAS_MAX * (ZN_ENDPOINT_MAX + 1) + MEMBERS_MAX * (ZN_NAME_MAX + 1) +               \
+     ZN_RAFT_LOGS_MAX * STRINGS_MAX(ZN_LOG_FIELDS))
 
 /* Unused parts of the arrays are never touched. */
 struct zn_decoder {
@@ -295,6 +299,8 @@ static struct zn_span skip_unknown(struct zn_span in, uint64_t tag, unsigned n)
     READ_BYTES(number, m->member = take_text(d, zn_proto_take_bytes(&in), ZN_NAME_MAX))
 #define READ_NAMES(number, member)                                                                 \
     READ_BYTES(number, m->member = take_text(d, zn_proto_take_bytes(&in), ZN_NAME_LIST_MAX))
+#define READ_MAP(number, member)                                                                   \
+    READ_BYTES(number, m->member = take_text(d, zn_proto_take_bytes(&in), ZN_SHARDS_MAX))
 #define READ_ENDPOINT(number, member)                                                              \
     READ_BYTES(number, m->member = take_text(d, zn_proto_take_bytes(&in), ZN_ENDPOINT_MAX))
 #define READ_BODY(number, member) READ_BYTES(number, d->member = zn_proto_take_bytes(&in))

@@ -41,7 +41,7 @@ CASES = {
     "ZmqnetSnapshotsFail": ({"zmqnet_log_snapshot_failures": "1 1 1 2 3"}, [2, 3], 4),
     "ZmqnetRecordStoreFull": ({"zmqnet_log_records_bytes": "0 79 80", "zmqnet_log_records_max_bytes": "0 100 100"}, [0, 1], 2),
     "ZmqnetProgramReportsProblem": ({"zmqnet_log_problem": "0 1"}, [0], 1),
-    "ZmqnetShardsDown": ({"zmqnet_log_shards_leaderless": "0 3 0 2 2"}, [1, 3], 4),
+    "ZmqnetShardsDown": ({"zmqnet_log_shards_unavailable": "0 3 0 2 2"}, [1, 3], 4),
     "ZmqnetOneDisk": ({"zmqnet_log_one_disk": "0 1 0 1 1"}, [1, 3], 4),
     "ZmqnetWritersThrottled": ({"zmqnet_log_throttled": "1 1 0x17 1 1 0 1 1 0 1 1 0 1 1"}, [11, 29], 30),
 }

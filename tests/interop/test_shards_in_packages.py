@@ -67,7 +67,7 @@ def test_the_programs_of_the_guide_keep_their_data_when_a_machine_joins(language
 
 
 @pytest.mark.slow
-def test_the_page_lists_the_shards_that_need_attention():
+def test_the_page_draws_the_shards_that_need_attention():
     with ShardedMesh(shards=8, replicas=1) as mesh:
         web = Web(mesh)
         program = of_guide("python", 0).replace("state=", "http=sys.argv[2], state=")
@@ -75,12 +75,54 @@ def test_the_page_lists_the_shards_that_need_attention():
         mesh.settle()
         lost = [number for number in range(8) if "charlie" in holders(mesh.shard_name(number), mesh.names, 1)]
         with Browser(f"http://localhost:{web.port['alpha']}/") as page:
-            def shown():
-                return " ".join(page.run("return document.querySelector('#log').innerText").split())
-            wait_until(lambda: "8 shards" in shown() and "leaderless" not in shown(), 20, "all is well")
+            def marked(state):
+                return page.run("return [...document.querySelectorAll('.map .shard')].flatMap("
+                                "(mark, i) => mark.dataset.shard === arguments[0] ? [i] : [])", state)
+            wait_until(lambda: marked("o") == list(range(8)), 20, "all is well")
             replicas["charlie"].kill()
-            wait_until(lambda: f"leaderless {len(lost)} ({lost[0]}" in shown(), 20, "the shards of charlie are listed")
+            wait_until(lambda: marked("u") == lost, 20, "the shards of charlie are marked")
+            banner = page.run("return document.querySelector('#problem').innerText")
+            assert re.match(f"kv: {len(lost)} of 8 shards (is|are) unavailable — charlie is", banner)
             assert page.complaints() == []
+
+
+BREAKABLE = """
+import signal, sys, zmqnet
+
+class Part:
+    def __init__(self, shard): pass
+    def apply(self, entry): pass
+    def save(self): return "state"
+    def load(self, file):
+        if sys.argv[2] == "broken":
+            raise ValueError("this release cannot read the snapshot")
+
+def tell(event):
+    if event.log != "kv":
+        print("event", event.log, flush=True)
+
+with zmqnet.Replica("peers.json", sys.argv[1], log="kv", state=zmqnet.Shards(Part), on_log_event=tell):
+    signal.pause()
+"""
+
+
+@pytest.mark.slow
+def test_a_release_that_stops_all_shards_is_not_ready_and_names_each_shard():
+    with ShardedMesh(shards=24) as mesh:
+        replicas = {name: start(mesh, "python", BREAKABLE, name, "sound") for name in mesh.listed}
+        mesh.settle()
+        shards = {mesh.shard_name(number) for number in range(mesh.shards)}
+        for shard in shards:
+            assert mesh.zmqnet("backup", "-n", "alpha", "--log-name", shard, mesh.dir / shard).code == 0  # for a snapshot
+        replicas["alpha"].kill()
+        replicas["alpha"].wait()
+        broken = start(mesh, "python", BREAKABLE, "alpha", "broken")
+        wait_until(lambda: said(broken, "event") == shards, 30, "the program hears of each shard")
+        log = wait_until(lambda: (log := mesh.log("alpha"))["shard_map"] == "I" * 24 and log["shards_stopped"] == 24 and log,
+                         30, "the shards are impaired, and still available")
+        assert (log["ready"], log["shards_working"], log["stopped_shard"]) == (False, 0, "kv.0-of-24")
+        status = mesh.zmqnet("status")
+        assert status.code == 3 and re.search(r"alpha .* not ready; .* \(kv.0-of-24 and 23 more shards\)", status.out), status
 
 
 PYTHON = """

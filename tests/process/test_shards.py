@@ -134,7 +134,7 @@ def test_a_majority_does_not_bootstrap_the_shards():
         mesh.run("alpha", "bravo")
         wait_until(lambda: mesh.procs["alpha"].err.matching("charlie has not opened the log"), 20, "the reason")
         assert mesh.on_disk("alpha") == set()
-        wait_until(lambda: ", 0 with a leader" in mesh.zmqnet("status").out, 20, "the status says so")
+        wait_until(lambda: "16 of 16 shards are unavailable\n  no replica that answers has a shard yet" in mesh.zmqnet("status").out, 20, "the status says so")
         mesh.run("charlie")
         mesh.settle()
 

@@ -355,6 +355,7 @@ static void set_camel_case(napi_env env, napi_value object, const char *member, 
 #define FROM_BOOL(value) js_bool(env, value)
 #define FROM_NAME(value) js_text(env, value)
 #define FROM_NAMES FROM_NAME
+#define FROM_MAP FROM_NAME
 #define FROM_CHANGE(value) js_text(env, change_name((int)(value)))
 #define FROM_ROLE(value) js_text(env, zmqnet_role_name(value))
 #define FROM_MEMBERS(value) js_members(env, from)

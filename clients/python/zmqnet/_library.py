@@ -395,6 +395,17 @@ class LogStatus(ctypes.Structure):
         ("records_bytes", c_uint64),
         ("records_bytes_max", c_uint64),
         ("problem", c_char_p),
+        ("shards_unavailable", c_uint32),
+        ("shards_working", c_uint32),
+        ("shard_map", c_char_p),
+        ("shards_diverged", c_uint32),
+        ("diverged_shard", c_char_p),
+        ("shards_stopped", c_uint32),
+        ("stopped_shard", c_char_p),
+        ("shards_stuck", c_uint32),
+        ("stuck_shard", c_char_p),
+        ("shards_unsaved", c_uint32),
+        ("unsaved_shard", c_char_p),
     ]
 
 

@@ -125,6 +125,17 @@ class LogStatus:
     records_bytes: int
     records_bytes_max: int  # the size limit of that store
     problem: str  # what the program has reported to the operator, or ""
+    shards_unavailable: int  # without a leader, or working at no replica of the peers file
+    shards_working: int  # held by this replica, and ready here
+    shard_map: str  # a letter for each shard, as described in zmqnet.h
+    shards_diverged: int  # at this replica
+    diverged_shard: str  # the shard that `diverged_index` is about
+    shards_stopped: int  # at this replica
+    stopped_shard: str  # the shard that `stopped_index` is about
+    shards_stuck: int  # at this replica
+    stuck_shard: str  # the shard that `stuck` is about
+    shards_unsaved: int  # at this replica: their snapshots fail
+    unsaved_shard: str  # the shard that `snapshot_failures` is about
 
 
 @dataclasses.dataclass

@@ -7,21 +7,23 @@
 
 #include <errno.h>
 #include <inttypes.h>
+#include <stdlib.h>
 #include <string.h>
 
+#include "base/names.h"
 #include "base/program.h"
+#include "base/status_fields.h"
 #include "format/status.h"
 
 #define YIELDED_TEXT "has yielded to another log: see its messages"
 
 /* These voters have no row, and the command cannot ask them. */
-static void put_absent(const struct zmqnet_raft_status *log, struct zn_text *out)
+static void put_absent(const char *absent, bool lacks_leader, struct zn_text *out)
 {
-    if (log->absent[0] == '\0')
+    if (absent[0] == '\0')
         return;
-    zn_text_printf(out, "  no longer in the peers file and down, but still voting: %s\n",
-                   log->absent);
-    if (log->leader[0] == '\0')
+    zn_text_printf(out, "  no longer in the peers file and down, but still voting: %s\n", absent);
+    if (lacks_leader)
         zn_text_add(out, "  a majority of all voters has to run for their removal: start them with "
                          "the data directories that they had\n");
 }
@@ -63,6 +65,31 @@ static uint64_t highest_match_index(const struct zn_survey_log *r, const char *n
     return highest;
 }
 
+/* For the column "state". Returns whether the replica has a fault. */
+static bool put_fault(const struct zmqnet_raft_status *own, struct zn_text *out)
+{
+    if (own->disk_error != 0)
+        zn_text_printf(out, "disk error: %s", strerror((int)own->disk_error));
+    else if (own->stopped_index != 0)
+        zn_text_printf(out, "cannot apply entry %" PRIu64 "%s", own->stopped_index,
+                       ZN_SHARDS_PHRASE(own, stopped));
+    else if (own->stuck[0] != '\0')
+        zn_text_printf(out, "stuck in `%s` for %" PRIu32 " s%s", own->stuck, own->stuck_s,
+                       ZN_SHARDS_PHRASE(own, stuck));
+    else if (own->replay_diverged_to != 0)
+        zn_text_printf(out, "replay diverged in entries %" PRIu64 "..%" PRIu64 "%s",
+                       own->diverged_index, own->replay_diverged_to,
+                       ZN_SHARDS_PHRASE(own, diverged));
+    else if (own->diverged_index != 0)
+        zn_text_printf(out, "diverged at entry %" PRIu64 "%s%s", own->diverged_index,
+                       own->diverged ? "" : ", disputed", ZN_SHARDS_PHRASE(own, diverged));
+    else if (own->shards_stopped > 0)
+        zn_text_printf(out, "stopped%s", ZN_SHARDS_PHRASE(own, stopped));
+    else
+        return false;
+    return true;
+}
+
 static void put_row(const struct zn_survey_log *r, struct zmqnet_raft_member member,
                     struct zn_text *out)
 {
@@ -73,19 +100,7 @@ static void put_row(const struct zn_survey_log *r, struct zmqnet_raft_member mem
         put_index(member.role == ZMQNET_ROLE_WITNESS ? 0 : own->applied_index, out);
         zn_text_printf(out, "\t%.1f MiB\t%s\t", (double)own->disk_bytes / (1 << 20),
                        ZN_DURATION(own->sync_p99_us));
-        if (own->disk_error != 0)
-            zn_text_printf(out, "disk error: %s", strerror((int)own->disk_error));
-        else if (own->stopped_index != 0)
-            zn_text_printf(out, "cannot apply entry %" PRIu64, own->stopped_index);
-        else if (own->stuck[0] != '\0')
-            zn_text_printf(out, "stuck in `%s` for %" PRIu32 " s", own->stuck, own->stuck_s);
-        else if (own->replay_diverged_to != 0)
-            zn_text_printf(out, "replay diverged in entries %" PRIu64 "..%" PRIu64,
-                           own->diverged_index, own->replay_diverged_to);
-        else if (own->diverged_index != 0)
-            zn_text_printf(out, "diverged at entry %" PRIu64 "%s", own->diverged_index,
-                           own->diverged ? "" : ", disputed");
-        else
+        if (!put_fault(own, out))
             zn_text_add(out, state_name(member.role, own));
         char progress[ZN_SURVEY_TEXT_MAX] = "";
         zn_survey_add_progress(member, progress);
@@ -122,6 +137,16 @@ static void put_leader(const struct zn_survey_log *r, struct zn_text *out)
                        log->term, log->commit_index);
 }
 
+static void put_removed_directory(const struct zmqnet_raft_status *own, const char *name,
+                                  struct zn_text *out)
+{
+    if (own->disk_error == ENOENT)
+        zn_text_printf(out,
+                       "  the data directory of %s was removed: keep it running, and "
+                       "make the directory again, empty\n",
+                       name);
+}
+
 /* Why the log makes no progress. If most data directories are lost, so is the commit index. */
 static void put_reasons(const struct zn_survey_log *r, struct zn_text *out)
 {
@@ -137,11 +162,7 @@ static void put_reasons(const struct zn_survey_log *r, struct zn_text *out)
         if (own != NULL) {
             writable += zn_survey_is_voter(role) && own->disk_error == 0;
             recovering += own->recovering && role != ZMQNET_ROLE_OBSERVER;
-            if (own->disk_error == ENOENT)
-                zn_text_printf(out,
-                               "  the data directory of %s was removed: keep it running, and "
-                               "make the directory again, empty\n",
-                               name);
+            put_removed_directory(own, name, out);
         } else if (!has_leader && zn_survey_has_asked(r->survey, name) &&
                    (role == ZMQNET_ROLE_MEMBER || role == ZMQNET_ROLE_WITNESS)) {
             zn_text_printf(out, "  %s votes, and does not answer: start it\n", name);
@@ -182,8 +203,8 @@ static void put_failing_snapshots(const struct zn_survey_log *r, struct zn_text 
             continue;
         char why[ZN_SNAPSHOT_FAILURE_MAX];
         zn_status_snapshot_failure(own, why);
-        zn_text_printf(out, "  snapshots fail at %s (%u in a row), so its WAL grows: %s\n", name,
-                       own->snapshot_failures, why);
+        zn_text_printf(out, "  snapshots fail at %s (%u in a row), so its WAL grows: %s%s\n", name,
+                       own->snapshot_failures, why, ZN_SHARDS_PHRASE(own, unsaved));
     }
 }
 
@@ -244,61 +265,119 @@ static void put_span(uint32_t seconds, struct zn_text *out)
         zn_text_add(out, ZN_DURATION(seconds * ZN_SECOND));
 }
 
-static void put_clocks(const struct zmqnet_raft_status *log, struct zn_text *out)
+static void put_clock(const char *name, uint32_t skew_s, struct zn_text *out)
 {
-    for (size_t i = 0; i < log->members_n; i++) {
-        const struct zmqnet_raft_member *member = &log->members[i];
-        if (member->clock_skew_s == 0)
-            continue;
-        zn_text_printf(out, "  the clock of %s differs from the others by ", member->name);
-        put_span(member->clock_skew_s, out);
-        zn_text_add(out, ": check its time service\n");
-    }
-    if (log->time_ahead_s == 0)
+    if (skew_s == 0)
+        return;
+    zn_text_printf(out, "  the clock of %s differs from the others by ", name);
+    put_span(skew_s, out);
+    zn_text_add(out, ": check its time service\n");
+}
+
+static void put_time_ahead(uint32_t ahead_s, struct zn_text *out)
+{
+    if (ahead_s == 0)
         return;
     zn_text_add(out, "  the time of entries stands still, ");
-    put_span(log->time_ahead_s, out);
+    put_span(ahead_s, out);
     zn_text_add(out, " ahead of the clocks:\n  correct them; if they are right, wait, or take a "
                      "backup and restore it\n");
+}
+
+static void put_outdated(const struct zmqnet_raft_status *log, const char *outdated,
+                         struct zn_text *out)
+{
+    if (outdated[0] != '\0')
+        zn_text_printf(out, "  version %u of %s is in effect; the next one waits for %s\n",
+                       log->version, zn_program_text(log->program), outdated);
+}
+
+/* The number in a name such as "kv.17-of-256"; 0 for any other text. */
+static unsigned long shard_number(const char *name)
+{
+    const char *dot = strrchr(name, '.');
+    return dot ? strtoul(dot + 1, NULL, 10) : 0;
+}
+
+/* The advice is about one shard at a time, because an index means nothing in another shard. Each
+ * replica names its worst shard, and this chooses among them by the same rule (log/summary.c).
+ * Returns "" for a plain log. */
+static const char *choose_diverged_shard(const struct zn_survey_log *r)
+{
+    const char *worst = "";
+    int worst_rank = 0;
+    for (size_t i = 0; i < r->survey->n; i++) {
+        const struct zmqnet_raft_status *own = zn_survey_log_at(r, r->survey->asked[i].name);
+        int rank = own != NULL ? zn_status_divergence_rank(own) : 0;
+        if (rank == 0 || rank < worst_rank ||
+            (rank == worst_rank && shard_number(own->diverged_shard) >= shard_number(worst)))
+            continue;
+        worst = own->diverged_shard;
+        worst_rank = rank;
+    }
+    return worst;
+}
+
+/* Whether the replica is a member that can serve, and can give its state to the others. */
+static bool is_healthy_member(const struct zmqnet_raft_status *own, const char *name,
+                              const char *shard)
+{
+    if (shard[0] == '\0')
+        return own->ready && own->diverged_index == 0 &&
+               zn_status_member(own, name).role == ZMQNET_ROLE_MEMBER;
+    unsigned long number = shard_number(shard);
+    return number < strlen(own->shard_map) && strchr("IDMO", own->shard_map[number]) != NULL &&
+           strcmp(own->diverged_shard, shard) != 0;
 }
 
 /* Once for all replicas: after a redeploy, each may have the same to say. */
 static void put_differences(const struct zn_survey_log *r, struct zn_text *out)
 {
-    const char *option = r->log->name[0] ? " --log-name " : "";
+    const char *shard = choose_diverged_shard(r);
+    const char *log_name = shard[0] ? shard : r->log->name;
+    const char *option = log_name[0] ? " --log-name " : "";
     uint64_t first = UINT64_MAX;
     uint64_t last = 0;
     bool has_alarm = false;
     bool has_healthy = false;
     bool has_next_version = false;
+    bool has_more_shards = false;
     for (size_t i = 0; i < r->status->peers_n; i++) {
         const struct zmqnet_raft_status *own = zn_survey_log_at(r, r->status->peers[i].name);
         if (own == NULL)
             continue;
+        bool names_shard = strcmp(own->diverged_shard, shard) == 0;
         has_alarm |= own->diverged_index != 0;
-        has_healthy |= own->ready && own->diverged_index == 0 &&
-                       zn_status_member(own, r->status->peers[i].name).role == ZMQNET_ROLE_MEMBER;
+        has_healthy |= is_healthy_member(own, r->status->peers[i].name, shard);
         has_next_version |= own->version != 0 && own->announced_version > own->version;
-        if (own->diverged_index != 0 && own->diverged_index < first)
+        has_more_shards |= own->shards_diverged > (names_shard ? 1 : 0);
+        if (names_shard && own->diverged_index != 0 && own->diverged_index < first)
             first = own->diverged_index;
-        if (own->replay_diverged_to > last)
+        if (names_shard && own->replay_diverged_to > last)
             last = own->replay_diverged_to;
     }
     if (last != 0) {
         zn_text_add(out, "  a replay gives other results than callers were told: start the earlier "
                          "program,\n  or ");
-        zn_text_add(out, has_healthy
-                             ? "start with an empty data directory, to get the state of the "
-                               "ready members;\n  only if no more than replies differ"
-                             : "keep the new results");
+        if (!has_healthy)
+            zn_text_add(out, "keep the new results");
+        else if (shard[0] != '\0') /* an empty data directory would lose the other shards, too */
+            zn_text_add(out, "remove the shard from that replica, to get the state of the other "
+                             "members;\n  only if no more than replies differ");
+        else
+            zn_text_add(out, "start with an empty data directory, to get the state of the "
+                             "ready members;\n  only if no more than replies differ");
         zn_text_printf(out, ": zmqnet diff%s%s --accept %" PRIu64 "..%" PRIu64 "\n", option,
-                       r->log->name, first, last);
+                       log_name, first, last);
     } else if (has_alarm) {
         zn_text_printf(out,
                        "  replicas give different results: restart no further one before you have "
                        "seen\n  zmqnet diff%s%s %" PRIu64 "..%" PRIu64 "\n",
-                       option, r->log->name, first, first);
+                       option, log_name, first, first);
     }
+    if (has_more_shards)
+        zn_text_add(out, "  more shards differ, each at its own entries: the messages of the "
+                         "replicas name them all\n");
     if (has_alarm && has_next_version)
         zn_text_add(out, "  no new version takes effect while results differ\n");
 }
@@ -308,16 +387,16 @@ static void put_log(const struct zn_survey_log *r, struct zn_text *out)
     const struct zmqnet_raft_status *log = r->log;
     put_leader(r, out);
     put_reasons(r, out);
-    put_absent(log, out);
+    put_absent(log->absent, log->leader[0] == '\0', out);
     put_redundancy(log, out);
-    put_clocks(log, out);
+    for (size_t i = 0; i < log->members_n; i++)
+        put_clock(log->members[i].name, log->members[i].clock_skew_s, out);
+    put_time_ahead(log->time_ahead_s, out);
     put_failing_snapshots(r, out);
     put_differences(r, out);
     put_program_problems(r, out);
     put_records(r, out);
-    if (log->outdated[0] != '\0')
-        zn_text_printf(out, "  version %u of %s is in effect; the next one waits for %s\n",
-                       log->version, zn_program_text(log->program), log->outdated);
+    put_outdated(log, log->outdated, out);
     if (log->witness_index > 0)
         zn_text_printf(out,
                        "  the entries %" PRIu64 " to %" PRIu64 " were acknowledged, and no replica "
@@ -350,34 +429,140 @@ static void put_shards_row(const struct zn_survey_log *r, const char *name, stru
     }
     zn_text_printf(out, "%u\t%u\t%.1f MiB\t%s\t", own->shards_held, own->shards_led,
                    (double)own->disk_bytes / (1 << 20), ZN_DURATION(own->sync_p99_us));
-    if (own->disk_error != 0)
-        zn_text_printf(out, "disk error: %s\n", strerror((int)own->disk_error));
-    else if (own->yielded)
+    if (own->yielded) {
         zn_text_add(out, YIELDED_TEXT "\n");
-    else if (own->ready)
-        zn_text_add(out, "ready\n");
+        return;
+    }
+    zn_text_add(out, own->ready ? "ready" : "not ready");
+    struct zn_text fault = {0};
+    if (put_fault(own, &fault))
+        zn_text_printf(out, "; %s", zn_text_string(&fault));
+    else if (!own->ready && own->shards_unavailable * 2 >= own->shards)
+        zn_text_add(out, "; reaches too few shards");
+    else if (own->shards_working < own->shards_held)
+        zn_text_printf(out, "; %u of its shards work", own->shards_working);
+    else if (own->recovering)
+        zn_text_add(out, "; waits for shards");
+    zn_text_free(&fault);
+    zn_text_add(out, "\n");
+}
+
+/* What the replicas say of a sharded log together. Each knows only about the shards that it has. */
+struct findings {
+    bool has_begun;       /* some replica has a shard */
+    size_t other_files_n; /* replicas whose peers file is not ours */
+    char absent[ZN_NAME_LIST_MAX + 1], outdated[ZN_NAME_LIST_MAX + 1];
+    uint32_t time_ahead_s;
+    const struct zmqnet_raft_status *oldest; /* with the lowest version in effect */
+    const struct zmqnet_raft_status *slowed; /* with a lagging follower; or NULL */
+};
+
+static void gather_findings(const struct zn_survey_log *r, struct findings *all)
+{
+    *all = (struct findings){.oldest = r->log};
+    for (size_t i = 0; i < r->survey->n; i++) {
+        const struct zmqnet_raft_status *own = zn_survey_log_at(r, r->survey->asked[i].name);
+        if (own == NULL)
+            continue;
+        all->has_begun |= own->term != 0 || own->shards_leaderless < own->shards;
+        all->other_files_n +=
+            r->survey->asked[i].status->peers_hash != zmqnet_peers_hash(r->survey->peers);
+        zn_names_merge(all->absent, own->absent);
+        zn_names_merge(all->outdated, own->outdated);
+        if (own->time_ahead_s > all->time_ahead_s)
+            all->time_ahead_s = own->time_ahead_s;
+        if (own->version != 0 && (all->oldest->version == 0 || own->version < all->oldest->version))
+            all->oldest = own;
+        if (own->lagging[0] != '\0' && (!all->slowed || own->throttled))
+            all->slowed = own;
+    }
+}
+
+static void put_consequence(const struct zmqnet_raft_status *log, struct zn_text *out)
+{
+    zn_text_printf(out, "replicated log %s: ", log->name);
+    if (log->shards_unavailable > 0)
+        zn_text_printf(out, "%u of %u shards %s unavailable\n", log->shards_unavailable,
+                       log->shards, log->shards_unavailable == 1 ? "is" : "are");
     else
-        zn_text_add(out, own->shards_leaderless > 0 ? "knows too few leaders\n" : "catching up\n");
+        zn_text_printf(out, "%u shards, each with a leader\n", log->shards);
+}
+
+/* A restore comes last, because it loses writes, and most causes pass without one. */
+static void put_leaderless(const struct zn_survey_log *r, struct zn_text *out)
+{
+    zn_text_printf(out, "  without a leader: %s\n", r->log->leaderless);
+    bool do_all_run = true;
+    for (size_t i = 0; i < r->survey->n; i++) {
+        const char *name = r->survey->asked[i].name;
+        if (zn_survey_log_at(r, name) != NULL || zn_survey_placed_n(r, name) == 0)
+            continue;
+        zn_text_printf(out, "  %s is to hold shards, and does not run the log: start it\n", name);
+        do_all_run = false;
+    }
+    struct zn_survey_log blocked;
+    if (zn_survey_find_blocked_shard(r, &blocked) && blocked.log->change == ZMQNET_CHANGE_RESTORE)
+        return; /* the operator is at it, and a later line has the next step */
+    if (do_all_run)
+        zn_text_add(out,
+                    "  if this lasts, most of their members have stopped them, have lost them, "
+                    "or are cut off\n");
+    zn_text_add(out,
+                "  restore a shard only if most of its members have lost it for good: a restore "
+                "discards\n  all writes since the backup\n");
+}
+
+static void put_unavailable(const struct zn_survey_log *r, const struct findings *all,
+                            struct zn_text *out)
+{
+    const struct zmqnet_raft_status *log = r->log;
+    if (!all->has_begun)
+        zn_text_add(out, "  no replica that answers has a shard yet; their messages say what they "
+                         "wait for.\n  A new log begins when all replicas run with the same peers "
+                         "file, and the same `restore`, if any\n");
+    else if (log->shards_leaderless > 0)
+        put_leaderless(r, out);
+    if (log->shards_unavailable > log->shards_leaderless)
+        zn_text_printf(out, "  %u with a leader, but working at no replica of the peers file\n",
+                       log->shards_unavailable - log->shards_leaderless);
+    put_absent(all->absent, log->shards_leaderless > 0, out);
+}
+
+/* The lines that a plain log has, too. */
+static void put_shard_warnings(const struct zn_survey_log *r, const struct findings *all,
+                               struct zn_text *out)
+{
+    const struct zn_survey *survey = r->survey;
+    for (size_t i = 0; i < r->status->peers_n; i++) {
+        const char *name = r->status->peers[i].name;
+        uint32_t skew_s = 0;
+        for (size_t k = 0; k < survey->n; k++) {
+            const struct zmqnet_raft_status *own = zn_survey_log_at(r, survey->asked[k].name);
+            if (own != NULL && zn_status_member(own, name).clock_skew_s > skew_s)
+                skew_s = zn_status_member(own, name).clock_skew_s;
+        }
+        put_clock(name, skew_s, out);
+        if (zn_survey_log_at(r, name) != NULL)
+            put_removed_directory(zn_survey_log_at(r, name), name, out);
+    }
+    put_time_ahead(all->time_ahead_s, out);
+    if (all->slowed)
+        put_redundancy(all->slowed, out);
+    put_failing_snapshots(r, out);
+    put_differences(r, out);
+    put_outdated(all->oldest, all->outdated, out);
 }
 
 static void put_shards(const struct zn_survey_log *r, struct zn_text *out)
 {
     const struct zmqnet_raft_status *log = r->log;
-    uint32_t led_n = log->shards - log->shards_leaderless;
-    zn_text_printf(out, "replicated log %s: %u shards, ", log->name, log->shards);
-    if (led_n == log->shards)
-        zn_text_add(out, "each with a leader\n");
-    else
-        zn_text_printf(out, "%u with a leader\n", led_n);
+    struct findings all;
+    gather_findings(r, &all);
+    put_consequence(log, out);
     uint32_t own_n = zmqnet_peers_shards(r->survey->peers, log->name);
     if (own_n != log->shards)
-        zn_text_printf(out, "  your peers file gives it %u: correct that\n", own_n);
-    if (led_n == 0)
-        zn_text_add(out, "  a new log begins when all replicas run with the same peers file, and\n"
-                         "  the same `restore`, if any; their log messages name who does not\n");
-    else if (led_n < log->shards)
-        zn_text_printf(out, "  without a leader: %s\n  start their members, or restore them\n",
-                       log->leaderless);
+        zn_text_printf(out, "  your peers file gives it %u shards: correct that\n", own_n);
+    put_unavailable(r, &all, out);
     if (log->shards_impaired > 0)
         zn_text_printf(
             out, "  %u stopped, diverged or impaired at some replica, whose log says why: %s\n",
@@ -388,6 +573,16 @@ static void put_shards(const struct zn_survey_log *r, struct zn_text *out)
     if (log->shards_moving > 0)
         zn_text_printf(out, "  %u yet to move; %u %% are in place\n", log->shards_moving,
                        (log->shards - log->shards_moving) * 100 / log->shards);
+    struct zn_survey_log blocked;
+    if (all.other_files_n > 0)
+        zn_text_printf(out,
+                       "  %zu of the replicas run with a different peers file than yours, and "
+                       "`placed` follows yours.\n  If yours is the newer one, copy it to all "
+                       "machines, and run: zmqnet reload\n",
+                       all.other_files_n);
+    else if (zn_survey_find_blocked_shard(r, &blocked))
+        zn_text_printf(out, "  %s %s\n", blocked.log->changing, zn_survey_change_text(&blocked));
+    put_shard_warnings(r, &all, out);
     put_program_problems(r, out);
     put_records(r, out);
     size_t table = out->n;

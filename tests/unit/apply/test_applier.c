@@ -280,9 +280,9 @@ IN_LOOP_TEST(each_run_begins_with_one_event)
     assert_string_equal(seen.story, "one a two");
 }
 
-static void push_numbered(uint64_t first, uint64_t last)
+static void push_numbered(uint64_t from, uint64_t to)
 {
-    for (uint64_t i = first; i <= last; i++)
+    for (uint64_t i = from; i <= to; i++)
         zn_events_push(&events,
                        &(struct zn_raft_event){.kind = ZMQNET_RAFT_EVENT_DIVERGED, .index = i});
 }

@@ -156,6 +156,11 @@ static void want_status(const Zmqnet__Wire__StatusView *v)
         want_text(v->logs[i]->leaderless, ZN_NAME_LIST_MAX);
         want_text(v->logs[i]->degraded, ZN_NAME_LIST_MAX);
         want_text(v->logs[i]->impaired, ZN_NAME_LIST_MAX);
+        want_text(v->logs[i]->shard_map, ZN_SHARDS_MAX);
+        want_text(v->logs[i]->diverged_shard, ZN_NAME_MAX);
+        want_text(v->logs[i]->stopped_shard, ZN_NAME_MAX);
+        want_text(v->logs[i]->stuck_shard, ZN_NAME_MAX);
+        want_text(v->logs[i]->unsaved_shard, ZN_NAME_MAX);
         want_text(v->logs[i]->problem, ZN_NAME_LIST_MAX);
     }
     for (size_t i = 0; i < v->n_peers; i++) {
@@ -325,6 +330,17 @@ static void fill_log(Zmqnet__Wire__LogView *to, const struct zmqnet_raft_status 
     to->leaderless = text(s->leaderless);
     to->degraded = text(s->degraded);
     to->impaired = text(s->impaired);
+    to->shards_unavailable = s->shards_unavailable;
+    to->shards_working = s->shards_working;
+    to->shards_diverged = s->shards_diverged;
+    to->shards_stopped = s->shards_stopped;
+    to->shards_stuck = s->shards_stuck;
+    to->shards_unsaved = s->shards_unsaved;
+    to->shard_map = text(s->shard_map);
+    to->diverged_shard = text(s->diverged_shard);
+    to->stopped_shard = text(s->stopped_shard);
+    to->stuck_shard = text(s->stuck_shard);
+    to->unsaved_shard = text(s->unsaved_shard);
     to->name = text(s->name);
 }
 
@@ -558,8 +574,8 @@ static struct {
     struct zmqnet_raft_status logs[ZN_RAFT_LOGS_MAX];
     struct zmqnet_raft_member members[ZN_RAFT_MEMBERS_MAX];
     zmqnet_status status;
-    char texts[3 + 4 * ZN_REPLICAS_MAX + ZN_STATUS_COUNTERS_MAX + 12 * ZN_RAFT_LOGS_MAX +
-               ZN_RAFT_MEMBERS_MAX][ZN_ENDPOINT_MAX + 1];
+    char texts[3 + 4 * ZN_REPLICAS_MAX + ZN_STATUS_COUNTERS_MAX + 17 * ZN_RAFT_LOGS_MAX +
+               ZN_RAFT_MEMBERS_MAX][ZN_SHARDS_MAX + 1];
     size_t texts_n;
     uint8_t replies[ZN_REPLICAS_MAX * BODY_MAX];
     size_t replies_n;
@@ -695,6 +711,17 @@ static struct zmqnet_raft_status some_log(void)
         .leaderless = some_text(ZN_NAME_LIST_MAX),
         .degraded = some_text(ZN_NAME_LIST_MAX),
         .impaired = some_text(ZN_NAME_LIST_MAX),
+        .shards_unavailable = (uint32_t)number(),
+        .shards_working = (uint32_t)number(),
+        .shards_diverged = (uint32_t)number(),
+        .shards_stopped = (uint32_t)number(),
+        .shards_stuck = (uint32_t)number(),
+        .shards_unsaved = (uint32_t)number(),
+        .shard_map = some_text(ZN_SHARDS_MAX),
+        .diverged_shard = some_text(ZN_NAME_MAX),
+        .stopped_shard = some_text(ZN_NAME_MAX),
+        .stuck_shard = some_text(ZN_NAME_MAX),
+        .unsaved_shard = some_text(ZN_NAME_MAX),
         .term = number(),
         .last_index = number(),
         .commit_index = number(),
