@@ -267,6 +267,9 @@
 #define ZN_RAFT_LEASE_US (ZN_RAFT_ELECTION_US / 4)
 /* Candidates that succeed a leader are staggered by this plus two round trips. */
 #define ZN_RAFT_STAGGER_US (50 * ZN_MS)
+/* A peer's last report of its clock is advanced by at most this much. So a leader whose own clocks
+ * run fast cannot move the time of the log further ahead than this. */
+#define ZN_RAFT_CLOCK_ADVANCE_US ZN_RAFT_ELECTION_US
 /* A candidate forgets the clocks that it has not heard of for this long. */
 #define ZN_RAFT_CLOCK_STALE_US (10 * ZN_SECOND)
 /* The status names a clock, or the time of a log, that is further off than this. */

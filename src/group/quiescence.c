@@ -32,10 +32,8 @@ static void uncover(struct zn_cover *cover, struct zn_group *group, const char *
     int slot = zn_roster_find_name(&group->roster, peer);
     if (slot == ZN_NO_SLOT || !group->quiescence.is_quiesced)
         return;
-    uint64_t unix_us =
-        cover->unix_us == 0 ? 0 : cover->unix_us + (group->actor.now_us - cover->heard_us);
     zn_raft_resume(group->raft, group->actor.now_us, group->roster.replicas[slot].member.id,
-                   cover->heard_us, unix_us);
+                   cover->heard_us, cover->unix_us);
 }
 
 void zn_group_resume(struct zn_group *group)

@@ -6,13 +6,20 @@
 /* In the year 2255. Sums do not overflow, and a double holds any time up to here. */
 #define UNIX_US_MAX ((UINT64_C(1) << 53) - 1)
 
-void zn_raft_clock_report(struct zn_raft_clock *clock, int slot, uint64_t unix_us)
+void zn_raft_clock_report_dated(struct zn_raft_clock *clock, int slot, uint64_t unix_us,
+                                uint64_t dated_us)
 {
     assert(0 <= slot && slot < ZN_RAFT_PEERS_MAX);
     clock->reports[slot] = (struct zn_raft_clock_report){
         .unix_us = unix_us < UNIX_US_MAX ? unix_us : UNIX_US_MAX,
-        .dated_us = clock->now_us,
+        .dated_us = dated_us,
     };
+    clock->undated &= ~(UINT64_C(1) << slot);
+}
+
+void zn_raft_clock_report(struct zn_raft_clock *clock, int slot, uint64_t unix_us)
+{
+    zn_raft_clock_report_dated(clock, slot, unix_us, clock->now_us);
     clock->undated |= UINT64_C(1) << slot;
 }
 
@@ -24,17 +31,33 @@ void zn_raft_clock_advance(struct zn_raft_clock *clock, uint64_t now_us)
         clock->reports[__builtin_ctzll(clock->undated)].dated_us = now_us;
 }
 
+/* A report may be dated after the last zn_raft_clock_advance(). */
+static uint64_t age_us(const struct zn_raft_clock *clock, int slot)
+{
+    uint64_t dated_us = clock->reports[slot].dated_us;
+    return clock->now_us > dated_us ? clock->now_us - dated_us : 0;
+}
+
 void zn_raft_clock_forget_stale(struct zn_raft_clock *clock)
 {
     for (int slot = 0; slot < ZN_RAFT_PEERS_MAX; slot++)
-        if (clock->now_us - clock->reports[slot].dated_us > ZN_RAFT_CLOCK_STALE_US)
+        if (age_us(clock, slot) > ZN_RAFT_CLOCK_STALE_US)
             clock->reports[slot].unix_us = 0;
+}
+
+/* The last report, advanced by its age but by no more than the limit; 0: there is no report. */
+static uint64_t extrapolate_us(const struct zn_raft_clock *clock, int slot, uint64_t limit_us)
+{
+    uint64_t unix_us = clock->reports[slot].unix_us;
+    uint64_t advance_us = age_us(clock, slot);
+    if (advance_us > limit_us)
+        advance_us = limit_us;
+    return unix_us == 0 ? 0 : unix_us + advance_us;
 }
 
 uint64_t zn_raft_clock_read_us(const struct zn_raft_clock *clock, int slot)
 {
-    const struct zn_raft_clock_report *report = &clock->reports[slot];
-    return report->unix_us == 0 ? 0 : report->unix_us + (clock->now_us - report->dated_us);
+    return extrapolate_us(clock, slot, ZN_RAFT_CLOCK_ADVANCE_US);
 }
 
 /* Into n values that ascend. */
@@ -57,13 +80,13 @@ uint64_t zn_raft_clock_majority_us(const struct zn_raft_clock *clock, uint64_t v
 
 uint64_t zn_raft_clock_skew_us(const struct zn_raft_clock *clock, uint64_t voters, int slot)
 {
-    uint64_t own_us = zn_raft_clock_read_us(clock, slot);
+    uint64_t own_us = extrapolate_us(clock, slot, UINT64_MAX);
     if (own_us == 0)
         return 0;
     uint64_t distances_us[ZN_RAFT_PEERS_MAX];
     int n = 0;
     for (uint64_t rest = voters; rest != 0; rest &= rest - 1) {
-        uint64_t other_us = zn_raft_clock_read_us(clock, __builtin_ctzll(rest));
+        uint64_t other_us = extrapolate_us(clock, __builtin_ctzll(rest), UINT64_MAX);
         uint64_t distance_us = other_us > own_us ? other_us - own_us : own_us - other_us;
         if (other_us != 0)
             insert_sorted(distances_us, n++, distance_us);

@@ -47,7 +47,7 @@ void zn_raft_resume(struct zn_raft *r, uint64_t now_us, uint64_t member_id, uint
     peer->contact_us = heard_us;
     peer->progress.catch_up.start_us = now_us; /* it has had all entries all along */
     if (unix_us != 0)
-        zn_raft_clock_report(&r->clock, slot, unix_us);
+        zn_raft_clock_report_dated(&r->clock, slot, unix_us, heard_us);
     if (slot == r->leader_slot) {
         r->now_us = heard_us;
         zn_raft_reset_election_timer(r);

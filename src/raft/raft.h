@@ -211,7 +211,7 @@ void zn_raft_set_backpressure(struct zn_raft *r, uint64_t now_us, uint64_t membe
  * may still have a minority that is behind. */
 bool zn_raft_is_quiet(const struct zn_raft *r);
 /* Before the next event: this leader or follower of ours was alive at heard_us, and its wall clock
- * shows unix_us at least; 0: unknown. */
+ * had reached unix_us by then; 0: unknown. */
 void zn_raft_resume(struct zn_raft *r, uint64_t now_us, uint64_t member_id, uint64_t heard_us,
                     uint64_t unix_us);
 

@@ -102,6 +102,7 @@ enum sim_actor { SIM_NEMESIS, SIM_OPERATOR, SIM_BUGGIFY };
     X(CLOCK_AHEAD, "clock-ahead", NEMESIS, 100000)    /* seconds */                                \
     X(CLOCK_BEHIND, "clock-behind", NEMESIS, 100000)  /* seconds */                                \
     X(CLOCK_YEAR, "clock-year", NEMESIS, 130)         /* years after 1970 */                       \
+    X(CLOCK_RACE, "clock-race", NEMESIS, 100)         /* seconds that all its clocks gain */       \
     X(NO_MEMORY, "no-memory", NEMESIS, 200)           /* one in so many calls fails */             \
     X(NO_DESCRIPTORS, "no-descriptors", NEMESIS, 8)   /* one in so many calls fails */             \
     X(SLOW_CALLBACKS, "slow-callbacks", NEMESIS, 400) /* ms */                                     \

@@ -37,6 +37,21 @@ void sim_machine_set_clock(struct sim_machine *machine, int64_t error_us)
         machine->realtime_error_max_us = error_us;
 }
 
+void sim_machine_race_clocks(struct sim_machine *machine, uint64_t gain_us, uint64_t until_us)
+{
+    machine->race =
+        (struct sim_clock_race){sim_now_us(), until_us, gain_us, sim_machine_gained_us(machine)};
+}
+
+uint64_t sim_machine_gained_us(const struct sim_machine *machine)
+{
+    const struct sim_clock_race *race = &machine->race;
+    if (sim_now_us() >= race->until_us)
+        return race->earlier_gains_us + race->gain_us;
+    uint64_t ppm = (sim_now_us() - race->from_us) * 1000000 / (race->until_us - race->from_us);
+    return race->earlier_gains_us + race->gain_us / 1000000 * ppm;
+}
+
 void sim_machine_suspend(struct sim_machine *machine, uint64_t until_us)
 {
     struct sim_faults *f = &machine->faults;

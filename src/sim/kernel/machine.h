@@ -78,6 +78,10 @@ struct sim_machine {
     int64_t realtime_error_us;
     int64_t realtime_error_min_us, realtime_error_max_us; /* so far */
     uint64_t realtime_set_us;                             /* when it last changed */
+    struct sim_clock_race { /* the last one: all clocks gain time evenly during an interval */
+        uint64_t from_us, until_us, gain_us;
+        uint64_t earlier_gains_us;
+    } race;
     uint64_t link_busy_until_us;
     uint64_t network_bytes; /* of packets from and to it */
     uint64_t written_bytes;
@@ -93,6 +97,11 @@ static inline bool sim_machine_has(const struct sim_machine *machine, enum sim_f
 }
 
 void sim_machine_set_clock(struct sim_machine *machine, int64_t error_us);
+/* A faulty clock source: the wall clock and the monotonic clocks gain this much time until
+ * until_us, and keep it. An interval of a microsecond makes a jump. */
+void sim_machine_race_clocks(struct sim_machine *machine, uint64_t gain_us, uint64_t until_us);
+/* What the clocks have gained in races so far. */
+uint64_t sim_machine_gained_us(const struct sim_machine *machine);
 void sim_machine_suspend(struct sim_machine *machine, uint64_t until_us);
 /* The virtual time so far, without that of suspends. */
 uint64_t sim_machine_awake_us(const struct sim_machine *machine);

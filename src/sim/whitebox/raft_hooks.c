@@ -23,6 +23,7 @@
 
 #define REPLAYING_LEADER_US (4 * ZN_SECOND) /* outlasts any stale report of health */
 #define RECENT_US (ZN_SECOND / 2)
+#define TIME_AHEAD_US ZN_SECOND /* docs/guides/time.md: the most that a fast leader can add */
 #define CLOCK_REPORT_US (4 * ZN_SECOND) /* without faults, a leader knows each clock after this */
 
 /* A restore begins another log, with another id. */
@@ -231,9 +232,19 @@ static bool has_only_clock_faults(const struct sim_plan *plan)
     return plan->drift_percent == 0;
 }
 
+/* How far the leader's monotonic clock may advance a report beyond what the machine's clock shows.
+ * Only a faster clock may do that at all, whoever has paused. */
+static uint64_t excess_us(const struct sim_machine *leader, const struct sim_machine *machine)
+{
+    bool is_faster = leader->hardware.clock_permille > machine->hardware.clock_permille ||
+                     sim_machine_gained_us(leader) > 0;
+    return leader != machine && is_faster ? TIME_AHEAD_US : 0;
+}
+
 /* What a leader that has heard from this machine may take its clock to show. Under faults a report
- * may be of any age; but none may run ahead, whoever has paused. */
-static struct zn_range plausible_times_us(const struct sim_machine *machine)
+ * may be of any age. */
+static struct zn_range plausible_times_us(const struct sim_machine *leader,
+                                          const struct sim_machine *machine)
 {
     uint64_t now_us = sim_now_us();
     if (has_only_clock_faults(sim_world.plan) &&
@@ -241,9 +252,10 @@ static struct zn_range plausible_times_us(const struct sim_machine *machine)
         uint64_t shown_us = SIM_EPOCH_US + (uint64_t)machine->realtime_error_us + now_us;
         return (struct zn_range){shown_us - CLOCK_REPORT_US, shown_us};
     }
-    uint64_t fastest_us = now_us + now_us * sim_world.plan->drift_percent / 100 + ZN_MS;
+    uint64_t elapsed_us = sim_machine_to_local_us(machine, now_us) +
+                          sim_machine_gained_us(machine) + excess_us(leader, machine) + ZN_MS;
     return (struct zn_range){SIM_EPOCH_US + (uint64_t)machine->realtime_error_min_us,
-                             SIM_EPOCH_US + (uint64_t)machine->realtime_error_max_us + fastest_us};
+                             SIM_EPOCH_US + (uint64_t)machine->realtime_error_max_us + elapsed_us};
 }
 
 /* A majority has reached the time of a new entry, and none is known to be past it. So it lies
@@ -262,7 +274,8 @@ static void check_time(const struct watched *leader, uint64_t time_us)
         const struct zn_replica *voter = &roster->replicas[i];
         if (!zn_raft_is_voter(voter->member.role))
             continue;
-        const struct zn_range times_us = plausible_times_us(sim_host_named(voter->name)->machine);
+        const struct zn_range times_us =
+            plausible_times_us(leader->at->host->machine, sim_host_named(voter->name)->machine);
         int slot = zn_raft_find(r, voter->member.id);
         bool was_heard = slot == ZN_RAFT_SELF || r->tracker.peers[slot].progress.acked_round > 0;
         if (times_us.last >= time_us)

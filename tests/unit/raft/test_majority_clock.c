@@ -67,7 +67,39 @@ TEST(stale_reports_are_forgotten)
     zn_raft_clock_advance(&c, 1 + ZN_RAFT_CLOCK_STALE_US);
     zn_raft_clock_forget_stale(&c);
     assert_int_equal(zn_raft_clock_read_us(&c, 0), 0);
-    assert_int_equal(zn_raft_clock_read_us(&c, 1), NOW + ZN_RAFT_CLOCK_STALE_US);
+    assert_int_equal(zn_raft_clock_read_us(&c, 1), NOW + ZN_RAFT_CLOCK_ADVANCE_US);
+}
+
+/* Slot 0 is the leader, whose wall clock and monotonic clock jump together. Slot 2 is silent. */
+TEST(a_fast_leader_advances_the_others_only_by_the_limit)
+{
+    const uint64_t jump_us = Y2100 - NOW;
+    uint64_t voters = SHOW(NOW, NOW, NOW);
+    zn_raft_clock_report(&c, 0, NOW + jump_us);
+    zn_raft_clock_report(&c, 1, NOW + 5);
+    zn_raft_clock_advance(&c, jump_us);
+    assert_int_equal(zn_raft_clock_majority_us(&c, voters), NOW + ZN_RAFT_CLOCK_ADVANCE_US);
+}
+
+TEST(a_report_from_quiescence_advances_from_its_date)
+{
+    SHOW(NOW, 0);
+    zn_raft_clock_report(&c, 1, Y2100);
+    zn_raft_clock_report_dated(&c, 1, NOW, 1000);
+    assert_int_equal(zn_raft_clock_read_us(&c, 1), NOW);
+    zn_raft_clock_advance(&c, 1007);
+    assert_int_equal(zn_raft_clock_read_us(&c, 1), NOW + 7);
+    zn_raft_clock_advance(&c, Y2100);
+    assert_int_equal(zn_raft_clock_read_us(&c, 1), NOW + ZN_RAFT_CLOCK_ADVANCE_US);
+}
+
+TEST(a_silent_peer_is_not_skewed)
+{
+    uint64_t voters = SHOW(NOW, NOW, NOW);
+    zn_raft_clock_report(&c, 0, NOW + 60 * ZN_SECOND);
+    zn_raft_clock_report(&c, 1, NOW + 60 * ZN_SECOND);
+    zn_raft_clock_advance(&c, 60 * ZN_SECOND);
+    assert_int_equal(zn_raft_clock_skew_us(&c, voters, 2), 0);
 }
 
 TEST(no_report_overflows)
