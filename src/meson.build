@@ -28,6 +28,7 @@ foreach layer : [
     'base/logger.c',
     'base/nearest.c',
     'base/parse.c',
+    'base/shard_name.c',
     'base/rand.c',
     'base/ranges.c',
     'base/quota.c',

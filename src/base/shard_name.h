@@ -1,0 +1,25 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * A shard is a log named like "users.17-of-256". With the number of shards in its name, no client,
+ * replica, subdirectory or backup that goes by another number can be mistaken for it.
+ */
+#ifndef ZN_BASE_SHARD_NAME_H
+#define ZN_BASE_SHARD_NAME_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "base/limits.h"
+
+struct zn_shard_name {
+    char log[ZN_NAME_MAX + 1];
+    uint32_t number, count; /* number < count <= ZN_SHARDS_MAX */
+};
+
+/* `log` has ZN_SHARDED_NAME_MAX bytes at most. */
+void zn_shard_name_write(char name[ZN_NAME_MAX + 1], const char *log, uint32_t number,
+                         uint32_t count);
+/* False: it is not the name of a shard. */
+bool zn_shard_name_parse(const char *name, struct zn_shard_name *shard);
+
+#endif
