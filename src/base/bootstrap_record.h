@@ -11,6 +11,10 @@
 
 #define ZN_GENERATION_MAX (UINT64_C(1) << 62)
 
+/* The backup id of a shard that the operator restarts without a backup. That is a restore of an
+ * empty state, and follows the same rules. The id of a real backup is always odd. */
+#define ZN_EMPTY_BACKUP_ID 2
+
 /* All Raft groups of a log carry its identity. */
 struct zn_identity {
     uint64_t log_id;    /* random; 0: the replica belongs to no log yet */

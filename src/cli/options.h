@@ -28,6 +28,7 @@
     X(trace, "ID", 1, 1, "show the timeline of a message")                                         \
     X(backup, "FILE", 1, 1, "write an online backup of the replicated state to a file")            \
     X(inspect, "PATH", 1, 1, "verify and describe a data directory or a backup, without a mesh")   \
+    X(remove, "DATA_DIR", 1, 1, "remove a log from the data directory of a stopped replica")       \
     X(diff, "FIRST..LAST", 1, 1, "show log entries, and each replica's reply to them")             \
     X(completion, "bash|zsh|fish", 1, INT_MAX, "print a completion script for a shell")            \
     X(version, "", 0, 0, "print the version")                                                      \
@@ -100,7 +101,7 @@ struct zn_options {
     const char *shard_key;
     const char *data, *restore; /* the data directory; a backup to bootstrap from */
     bool replace, restore_other_log, ordered, force, log, survivors, all, accept, watch, records;
-    bool json, quiet, no_color, help, version, restart;
+    bool json, quiet, no_color, help, version, restart, restart_empty;
     bool quorum_given;  /* on the command line */
     uint64_t verbose;   /* how often -v was given; already subtracted from verbosity */
     uint64_t verbosity; /* 0..4; lower is more verbose */

@@ -21,12 +21,13 @@ void zn_bootstrap_driver_init(struct zn_group *group)
 {
     const struct zn_metadata *metadata = zn_store_metadata(group->store);
     const struct zn_recovered *found = &group->startup.found;
+    bool restarts_empty = zn_metadata_restarts_empty(metadata);
     const struct zn_bootstrap_options options = {
         .participants = ZN_PARTICIPANTS_WITH_ROLE,
         .storage_id = metadata->storage_id,
         .program = zn_roster_self(&group->roster)->announced,
-        .only_joins = group->options.replace,
-        .restores = group->options.restore != NULL,
+        .only_joins = group->options.replace && !restarts_empty,
+        .restores = group->options.restore != NULL || restarts_empty,
         .backup_id = group->startup.origin.backup_id,
         .source_id = found->snapshot_identity.log_id,
         .seed = zn_rand_incarnation(),
@@ -89,7 +90,13 @@ static void report_start(struct zn_group *group)
 {
     bool is_initial_member = group->bootstrap_driver.is_initial_member;
     bool is_shared = zn_store_place(group->store).name[0] != '\0';
-    if (!is_initial_member && group->bootstrap.options.restores)
+    bool restarts_empty = group->bootstrap.options.backup_id == ZN_EMPTY_BACKUP_ID;
+    if (is_initial_member && restarts_empty) {
+        zn_events_report(&group->actor, ZN_CONTINUE, ZMQNET_RAFT_EVENT_BOOTSTRAPPED,
+                         "the shard has restarted empty, because of --restart-empty");
+        return;
+    }
+    if (!is_initial_member && group->bootstrap.options.restores && !restarts_empty)
         zn_startup_report_leftover_restore(group);
     if (group->policy.begins_silently)
         return;
@@ -218,7 +225,8 @@ static void discover_if_due(struct zn_group *group)
         send_to_all(group);
     driver->has_heard_foreign = false;
     /* The owner reports the reason for its veto. */
-    if (!has_log && !group->policy.waits_silently && !bootstrap->is_vetoed)
+    bool is_silent = group->policy.waits_silently && !bootstrap->options.restores;
+    if (!has_log && !is_silent && !bootstrap->is_vetoed)
         zn_bootstrap_report_blocked(&group->actor, &group->bootstrap);
 }
 
@@ -256,12 +264,12 @@ static void check_against_owner(struct zn_group *group)
     const struct zn_identity *own = &bootstrap->durable.identity;
     const struct zn_identity required = group->owner.identity(group->actor.handle);
     if (own->log_id != required.log_id)
-        zn_events_report(
-            &group->actor, ZN_STOP, ZMQNET_RAFT_EVENT_MISMATCH,
-            "these files belong to a different log (%016" PRIx64 ") than the data "
-            "directory (%016" PRIx64 "). To move them aside, create the file %s in the "
-            "data directory and restart the replica",
-            own->log_id, required.log_id, zn_datafile_removal(group->options.name).name);
+        zn_events_report(&group->actor, ZN_STOP, ZMQNET_RAFT_EVENT_MISMATCH,
+                         "these files belong to a different log (%016" PRIx64 ") than the data "
+                         "directory (%016" PRIx64
+                         "). To move them aside, stop the replica and run %s",
+                         own->log_id, required.log_id,
+                         zn_remove_command(group->options.data_dir, group->options.name).text);
     else if (own->generation < required.generation || bootstrap->durable.has_yielded)
         zn_identity_yield(bootstrap, (struct zn_yield){.reason = ZN_YIELD_GENERATION});
 }

@@ -274,7 +274,6 @@ static void complete(struct zn_group *group, const struct zn_store_completion *c
     case ZN_STORE_QUARANTINED:
     case ZN_STORE_LOSS:
     case ZN_STORE_RELEASED:
-    case ZN_STORE_REMOVED:
     case ZN_STORE_UNOPENED:
     case ZN_STORE_UNOPENED_IS_DAMAGED:
     case ZN_STORE_ABANDONED: zn_events_report_notice(&group->actor, c); break;

@@ -94,8 +94,8 @@ struct zn_group_policy {
     /* The owner has taken over these duties. */
     bool ignores_shared_notices;   /* of the data directory, which each of its stores gets */
     bool ignores_removed_replicas; /* it does not ask them to reload the peers file */
-    bool waits_silently;           /* it does not report what its bootstrap waits for */
-    bool begins_silently;          /* nor that it has bootstrapped or joined its log */
+    bool waits_silently;           /* it reports only what a restore waits for, not a join */
+    bool begins_silently;          /* it does not report that it has bootstrapped or joined */
     bool logs_quietly;             /* as in struct zn_actor */
 
     /* A restore waits while a peer still has another log, instead of stopping the group. */

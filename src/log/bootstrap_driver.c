@@ -278,10 +278,27 @@ static void report_restore(struct zn_shards *shards)
             return;
         }
         zn_events_report(&shards->actor, ZN_CONTINUE, ZMQNET_RAFT_EVENT_WAITING,
-                         "the restore of %s waits for %s, which has to run with this peers file, "
-                         "and without that shard: to give it up there, start with the file %s",
-                         shard->name, peer, zn_datafile_removal(shard->name).name);
+                         "the %s of %s waits for %s, which must run with this peers file, and "
+                         "without its old copy of the shard. To remove that copy, stop %s and run "
+                         "%s there%s",
+                         shard->restarts_empty ? "restart" : "restore", shard->name, peer, peer,
+                         zn_remove_command(NULL, shard->name).text,
+                         shard->restarts_empty ? " with --restart-empty" : "");
         return;
+    }
+}
+
+/* A request to restart a shard empty counts only while the peers file places the shard here. If it
+ * stayed, a much later edit could bring the shard here and let the request replace its data. */
+static void drop_misplaced_restarts(struct zn_shards *shards)
+{
+    struct zn_bitmap misplaced = zn_bitmap_minus(&shards->log->hosted, &shards->moves.placed);
+    misplaced = zn_bitmap_minus(&misplaced, &shards->map.own.of[ZN_SHARDS_STORED]);
+    ZN_BITMAP_EACH (number, &misplaced) {
+        struct zn_shard *shard = zn_shards_at(shards, number);
+        const struct zn_group_summary summary = zn_group_summarize(shard->handle.group);
+        if (shard->restarts_empty && summary.group_id == 0 && !summary.is_joining_log)
+            zn_shard_delete(shard);
     }
 }
 
@@ -296,6 +313,8 @@ void zn_log_bootstrap_tick(struct zn_shards *shards)
     zn_identity_track_serving(rules, &shards->roster, led_n > shards->log->groups_n / 2, 0,
                               shards->actor.now_us);
     rules->wanted.has_run |= led_n == shards->log->groups_n;
-    if (!shards->is_stopping)
-        report_restore(shards);
+    if (shards->is_stopping)
+        return;
+    drop_misplaced_restarts(shards);
+    report_restore(shards);
 }

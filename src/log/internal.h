@@ -77,7 +77,8 @@ struct zn_shard {
     struct zmqnet_shard shown;
     char name[ZN_NAME_MAX + 1];
     bool had_data;         /* at startup it had data, or showed signs of lost data */
-    bool restores;         /* it was opened with a backup */
+    bool restores;         /* it was opened with a backup, or to restart empty */
+    bool restarts_empty;   /* as zn_metadata_restarts_empty() said when it was opened */
     enum zmqnet_role role; /* of this replica, as of the last turn */
     /* The last value of that field in its status, and when the value was new. */
     uint32_t time_ahead_s;

@@ -121,7 +121,7 @@ static struct zn_group *new_group(struct zn_shards *shards, struct zn_shard *sha
         /* The log does these things once, and its status lists the shards without a leader. */
         .policy.ignores_shared_notices = true,
         .policy.ignores_removed_replicas = true,
-        .policy.waits_silently = !backup,
+        .policy.waits_silently = true,
         .policy.begins_silently = !backup || shards->bootstrap.restores_all,
         .policy.logs_quietly = true,
 
@@ -218,6 +218,9 @@ int zn_shard_open(struct zn_shards *shards, uint32_t number, const char *backup,
         return zn_error_set(diag, ZMQNET_ENOMEM, "out of memory");
     struct zn_group *group = shard->handle.group;
     int rc = zn_group_open_files(group, &shards->actor.runtime->stores, diag);
+    shard->restarts_empty =
+        rc == 0 && zn_metadata_restarts_empty(zn_store_metadata(shard->handle.actor->store));
+    shard->restores |= shard->restarts_empty;
     shard->had_data = rc == 0 && has_or_had_data(shards, shard->handle.actor->store);
     if (shard->had_data)
         rc = open_state(shard, diag);

@@ -228,6 +228,7 @@ struct zn_raft {
     struct zn_rand rand;
     uint64_t now_us;
     uint64_t unix_offset_us; /* wall-clock time minus now_us, at startup */
+    bool replaces_log;       /* as in struct zn_raft_options */
 
     /* Persistent state (figure 3.1). */
     struct zn_raft_hard_state state;

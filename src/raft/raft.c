@@ -40,6 +40,7 @@ int zn_raft_open(struct zn_raft **out, const struct zn_raft_options *o)
     }
     r->now_us = o->now_us;
     r->unix_offset_us = o->unix_us - o->now_us;
+    r->replaces_log = o->replaces_log;
     r->lease.enabled = o->leases;
     zn_rand_seed(&r->rand, o->seed);
     /* Random, so that responses to an earlier incarnation do not match. */
@@ -74,7 +75,7 @@ void zn_raft_bootstrap(struct zn_raft *r, struct zn_raft_command *configuration)
 {
     assert(r->log.last == r->snapshot.index);
     assert(zn_raft_is_configuration(configuration));
-    if (r->snapshot.index > 0) {
+    if (r->snapshot.index > 0 || r->replaces_log) {
         uint64_t unix_s = (r->unix_offset_us + r->now_us) / ZN_SECOND;
         r->state.term = zn_raft_max(r->state.term, unix_s);
     }

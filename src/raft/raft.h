@@ -102,7 +102,8 @@ struct zn_raft_options {
     uint64_t now_us;
     uint64_t unix_us; /* wall-clock time: bounds plausible terms, and orders new member ids */
     struct zn_raft_limits limits;
-    bool leases; /* as a leader, serve reads under a lease (6.4.1) */
+    bool leases;       /* as a leader, serve reads under a lease (6.4.1) */
+    bool replaces_log; /* though it has no snapshot: zn_raft_bootstrap() acts as for a restore */
 
     /* From the disk. `state` precedes the first record: the snapshot's term, and the member id. */
     struct zn_raft_hard_state state;

@@ -25,6 +25,15 @@ static void report_peer(struct zn_actor *actor, const struct zn_bootstrap *boots
 {
     const char *peer = actor->roster->replicas[blocked.slot].name;
     const struct zn_program *program = &bootstrap->peers[blocked.slot].report.program;
+    bool lacks_request =
+        blocked.reason == ZN_BLOCKED_PEER_SILENT || blocked.reason == ZN_BLOCKED_PEER_OTHER_BACKUP;
+    if (bootstrap->options.backup_id == ZN_EMPTY_BACKUP_ID && lacks_request) {
+        REPORT_WAITING(actor,
+                       "this shard restarts empty only if all its members were told to. Stop %s, "
+                       "run %s there with --restart-empty, and start it again",
+                       peer, zn_remove_command(NULL, actor->options->name).text);
+        return;
+    }
     switch (blocked.reason) {
     case ZN_BLOCKED_PEER_SILENT:
         if (bootstrap->options.restores)
@@ -190,9 +199,9 @@ void zn_bootstrap_report_yield(struct zn_actor *actor, const struct zn_bootstrap
     if (yield->reason == ZN_YIELD_GENERATION) {
         zn_events_report(actor, ZN_STOP, ZMQNET_RAFT_EVENT_MISMATCH,
                          "this copy is from before the shard was restored, so it neither serves "
-                         "nor votes. Its files are kept. To move them aside, create the file %s in "
-                         "the data directory and restart the replica",
-                         zn_datafile_removal(actor->options->name).name);
+                         "nor votes. Its files are kept. To move them aside, stop the replica and "
+                         "run %s",
+                         zn_remove_command(actor->options->data_dir, actor->options->name).text);
         return;
     }
     zn_events_report(

@@ -60,15 +60,15 @@ static bool is_of_log(const struct zn_fault *fault)
 int zn_actor_refuse_corrupt(const struct zn_actor *actor, const struct zn_fault *fault,
                             bool has_other_members, struct zmqnet_diag *diag)
 {
-    char anew[170] = "keep this directory, and start with a new one";
-    char remedy[300];
+    char anew[60 + sizeof(struct zn_remove_command)] =
+        "keep this directory, and start with a new one";
+    char remedy[100 + sizeof anew];
     if (is_of_log(fault))
-        snprintf(anew, sizeof anew,
-                 "keep a copy of this directory, and start with the file %s in it",
-                 zn_datafile_removal(actor->options->name).name);
+        snprintf(anew, sizeof anew, "keep a copy of this directory, run %s, start again",
+                 zn_remove_command(actor->options->data_dir, actor->options->name).text);
     if (has_other_members && !zn_actor_has_other_name(actor))
         snprintf(remedy, sizeof remedy,
-                 "%s, and with the option `replace`: the other replicas send the log", anew);
+                 "%s, and set the option `replace`: the other replicas send the log", anew);
     else
         snprintf(remedy, sizeof remedy, "no other member has the log: %s, and restore a backup",
                  anew);

@@ -9,6 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/shard_name.h"
 /* ---- the queue ---- */
 
 struct zn_queued_event {
@@ -217,11 +218,18 @@ static void report_repaired(struct zn_actor *actor, const struct zn_datafile *fi
 
 static void report_unopened(struct zn_actor *actor, const struct zn_fault *fault)
 {
-    char remedy[256 + sizeof fault->file];
+    struct zn_datafile subdirectory;
+    struct zn_shard_name shard;
+    bool is_parsed = zn_datafile_parse(fault->file, ZN_IN_DATADIR, &subdirectory);
+    assert(is_parsed);
+    const char *log = zn_datafile_log(&subdirectory);
+    if (zn_shard_name_parse(log, &shard))
+        log = shard.log;
+    char remedy[150 + sizeof(struct zn_remove_command)];
     snprintf(remedy, sizeof remedy,
-             "its files are kept; look for a mistyped name or a failed open in the program, or to "
-             "remove the log make the file remove-%s, and start the replica again",
-             fault->file);
+             "its files are kept. Look for a mistyped name or a failed open in the program. To "
+             "remove the log, stop the replica and run %s",
+             zn_remove_command(actor->options->data_dir, log).text);
     zn_events_report_fault(actor, ZN_CONTINUE, fault, remedy);
 }
 
@@ -263,7 +271,6 @@ void zn_events_report_notice(struct zn_actor *actor, const struct zn_store_compl
                                "a new member id; the others send what is missing if a majority is "
                                "intact");
         break;
-    case ZN_STORE_REMOVED: zn_events_report_fault(actor, ZN_CONTINUE, &notice->fault, NULL); break;
     case ZN_STORE_UNOPENED: report_unopened(actor, &notice->fault); break;
     case ZN_STORE_UNOPENED_IS_DAMAGED:
         zn_events_report_fault(actor, ZN_CONTINUE, &notice->fault,

@@ -7,6 +7,8 @@
 
 #include "sim/kernel/disk.h"
 #include "sim/kernel/memory.h"
+#include "sim/verdict.h"
+#include "storage/removal.h"
 
 #define FIRST_PORT 3264
 
@@ -81,23 +83,62 @@ void sim_deploy_empty_disk(struct sim_host *host)
         sim_deploy_forget_state(&host->logs[log]);
 }
 
+static struct removal_run {
+    struct zn_log_removal removal;
+    struct zn_fault fault;
+    bool is_done;
+} removal_run;
+
+static void *removal_main(void *unused)
+{
+    (void)unused;
+    removal_run.is_done = zn_remove_log(&removal_run.removal, &removal_run.fault) == 0 ||
+                          removal_run.fault.code == ZMQNET_ECONFIG; /* it has no data directory */
+    return NULL;
+}
+
+/* `zmqnet remove` runs on the replica's machine, and suffers its faults. The operator repeats the
+ * command until it succeeds. */
+static void run_removal(struct sim_host *host, unsigned log, bool restarts_empty)
+{
+    const struct sim_path data = sim_path_of_data(log);
+    const struct sim_wait wait = sim_wait_for(host);
+    const char *name = sim_log_name(log);
+    do {
+        removal_run = (struct removal_run){
+            .removal = {.path = data.text, .log = name, .restarts_empty = restarts_empty}};
+        const struct sim_process *process = NULL;
+        if (!sim_machine_has(host->machine, SIM_FAULT_POWER_OFF))
+            process = sim_process_start(host->machine, removal_main, NULL);
+        do
+            sim_keep_waiting(&wait, "log %u: cannot be removed: %s", log, removal_run.fault.what);
+        while (sim_process_runs(process));
+    } while (!removal_run.is_done);
+}
+
 void sim_deploy_remove_log(struct sim_host *host, unsigned log, bool is_meant)
 {
     const struct sim_path path = sim_path_of_subdirectory(log);
     struct sim_inode *directory = sim_disk_find(host->machine->disk, sim_path_of_data(log).text);
     const char *name = strrchr(path.text, '/') + 1;
-    char request[sizeof path.text];
-    snprintf(request, sizeof request, "remove-%s", name);
     assert(!sim_process_runs(host->now.process));
     sim_note(SIM_STORY, host->name, "%s is %s", path.text, is_meant ? "to be removed" : "gone");
     sim_deploy_forget_state(&host->logs[log]);
-    if (!directory)
-        return;
-    if (is_meant)
-        sim_directory_create(host->machine->disk, directory, request, false);
-    else if (sim_directory_find(directory, name))
-        sim_directory_rename(directory, name, "");
-    sim_directory_sync(directory);
+    if (is_meant) {
+        run_removal(host, log, false);
+    } else if (directory) {
+        if (sim_directory_find(directory, name))
+            sim_directory_rename(directory, name, "");
+        sim_directory_sync(directory);
+    }
+}
+
+void sim_deploy_restart_empty(struct sim_host *host, unsigned log)
+{
+    assert(!sim_process_runs(host->now.process));
+    sim_note(SIM_STORY, host->name, "log %u: is to restart empty", log);
+    sim_deploy_forget_state(&host->logs[log]);
+    run_removal(host, log, true);
 }
 
 /* ---- keys ---- */

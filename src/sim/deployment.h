@@ -39,6 +39,8 @@ void sim_deploy_copy(const char *from, struct sim_machine *to, const char *path)
 void sim_deploy_empty_disk(struct sim_host *host);
 /* Likewise, only of one log: as the operator asks for it, or by the loss of its subdirectory. */
 void sim_deploy_remove_log(struct sim_host *host, unsigned log, bool is_meant);
+/* `zmqnet remove --restart-empty`, of a shard. */
+void sim_deploy_restart_empty(struct sim_host *host, unsigned log);
 /* The same for a state alone. */
 void sim_deploy_forget_state(struct sim_host_log *log);
 /* The operator's file as it is now. */

@@ -112,7 +112,12 @@ static void follow_recipe(const struct sim_step *step, struct sim_host *host)
     case SIM_DO_RESTORE:
     case SIM_DO_RESTORE_MISTYPED:
     case SIM_DO_RESTORE_SURVIVOR: sim_recipe_restore(host, step->action); break;
-    case SIM_DO_RESTORE_ONE_LOG: sim_recipe_restore_last_log(host); break;
+    case SIM_DO_RESTORE_ONE_LOG:
+        if (step->amount == 2 && sim_is_sharded())
+            sim_recipe_restart_last_shard_empty();
+        else
+            sim_recipe_restore_last_log(host);
+        break;
     case SIM_DO_RESTORE_SURVIVORS: sim_recipe_restore_survivors(host); break;
     case SIM_DO_OLD_MACHINES: sim_recipe_bring_back_old_machines(host, step->amount); break;
     case SIM_DO_DIVERGE: sim_recipe_diverge(host); break;

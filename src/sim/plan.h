@@ -157,7 +157,7 @@ enum sim_actor { SIM_NEMESIS, SIM_OPERATOR, SIM_BUGGIFY };
     X(OVERLAPPING_BACKUPS, "overlapping-backups", OPERATOR, 0)                                     \
     X(BACKUP_FAILOVER, "backup-failover", OPERATOR, 0)                                             \
     X(RESTORE, "restore", OPERATOR, 0)                                                             \
-    X(RESTORE_ONE_LOG, "restore-one-log", OPERATOR, 0)                                             \
+    X(RESTORE_ONE_LOG, "restore-one-log", OPERATOR, 4) /* 2: a shard restarts empty instead */     \
     X(RESTORE_SURVIVOR, "restore-survivor", OPERATOR, 0)                                           \
     X(RESTORE_SURVIVORS, "restore-survivors", OPERATOR, 0)                                         \
     X(RESTORE_MISTYPED, "restore-mistyped", OPERATOR, 0)                                           \

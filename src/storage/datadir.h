@@ -12,6 +12,7 @@
  * Each file calls only files further down; `make tidy` checks the order.
  *
  *   inspect.c        reads a data directory or a backup, and changes nothing
+ *   removal.c        removes a log at the operator's request
  *   scrub.c          rereads the files of a running replica, a step at a time
  *   quarantine.c     sets corrupt files aside
  *   compaction.c     deletes what no log needs any more

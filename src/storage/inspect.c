@@ -399,17 +399,6 @@ static void judge_obsolete(struct zn_inspection *x, struct zn_inspected_log *log
           fault->what);
 }
 
-static void judge_removal(struct zn_inspection *x, const struct zn_listing *listing,
-                          const struct zn_datafile *request)
-{
-    const struct zn_datafile subdirectory = zn_datafile_subdirectory(zn_datafile_log(request));
-    bool is_there = false;
-    for (size_t i = 0; i < listing->n; i++)
-        is_there |= strcmp(listing->files[i].name, subdirectory.name) == 0;
-    judge(x, NULL, request->name, ZN_INTEGRITY_VALID, "the next start removes %s, which %s",
-          subdirectory.name, is_there ? "you can still inspect by itself" : "is not here");
-}
-
 /* `mirror`: the file that should name them, as a phrase; has_mirror: it could be read. */
 static void judge_others(struct zn_inspection *x, struct zn_inspected_log *log,
                          const struct zn_listing *listing, const char *mirror, bool has_mirror)
@@ -425,8 +414,6 @@ static void judge_others(struct zn_inspection *x, struct zn_inspected_log *log,
             judge(x, log, name, ZN_INTEGRITY_UNUSED, "unfinished");
         else if (file->kind == ZN_DATAFILE_DELETED)
             judge(x, log, name, ZN_INTEGRITY_UNUSED, "of a shard that has left; being deleted");
-        else if (file->kind == ZN_DATAFILE_REMOVAL)
-            judge_removal(x, listing, file);
         else if (!has_mirror)
             judge(x, log, name, ZN_INTEGRITY_UNCHECKED, "for lack of %s: inspect it alone", mirror);
         else
@@ -520,9 +507,8 @@ static void inspect_log(struct zn_inspection *x, const char *name, int dir, int 
         log->storage_id = manifest_entry->storage_id;
     if (error == ENOENT || (error == 0 && is_empty))
         judge(x, log, subdirectory.name, ZN_INTEGRITY_CORRUPT,
-              "it is missing or empty: other members can send the log; if it is to go, make the "
-              "file %s",
-              zn_datafile_removal(name).name);
+              "it is missing or empty: other members can send the log; to remove the log, run %s",
+              zn_remove_command(NULL, name).text);
     else if (error != 0)
         judge(x, log, subdirectory.name, ZN_INTEGRITY_UNREADABLE, "%s", strerror(error));
     else
@@ -550,13 +536,11 @@ struct directory {
 static void inspect_named_log(struct zn_inspection *x, const struct directory *dir,
                               const char *name)
 {
-    struct stat removal;
-    if (zn_fs_lstat(dir->fd, zn_datafile_removal(name).name, &removal) == 0)
-        return;
+    struct stat deleted;
     int fd = zn_fs_open(dir->fd, zn_datafile_subdirectory(name).name, O_RDONLY | O_DIRECTORY);
     int error = errno;
     if (fd < 0 && error == ENOENT &&
-        zn_fs_lstat(dir->fd, zn_datafile_deleted(name).name, &removal) == 0)
+        zn_fs_lstat(dir->fd, zn_datafile_deleted(name).name, &deleted) == 0)
         return;
     inspect_log(x, name, fd, error, zn_manifest_entries_find(&dir->entries, name));
     zn_fs_close(&fd);

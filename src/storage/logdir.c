@@ -3,7 +3,6 @@
 
 #include <assert.h>
 #include <errno.h>
-#include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -114,41 +113,6 @@ void zn_logdir_close(struct zn_logdir *log)
 
 /* ---- a log that goes ---- */
 
-/* Each step can be repeated. The request goes last, and for good, or it would hit the next log.
- * Adds to the text of `done`. */
-static int apply_removal(struct zn_datadir *dir, const struct zn_datafile *request,
-                         struct zn_fault *done, struct zn_fault *fault)
-{
-    const struct zn_datafile subdirectory = zn_datafile_subdirectory(zn_datafile_log(request));
-    struct zn_manifest_entry *entry =
-        zn_manifest_entries_find(&dir->entries, zn_datafile_log(request));
-    char aside[ZN_DATAFILE_NAME_MAX + 32];
-    struct stat attributes;
-    if (zn_fs_lstat(dir->fd, request->name, &attributes) == 0 && S_ISDIR(attributes.st_mode))
-        return zn_fault_refused(fault, request->name,
-                                "it is a directory: put a file in its place, or rename it");
-    ZN_SOMETIMES(dir->entries.n > 1, "one of several logs is removed");
-    snprintf(aside, sizeof aside, "removed-%" PRIu64 "-%s", zn_datadir_new_id(0),
-             subdirectory.name);
-    bool is_kept = zn_fs_rename(dir->fd, subdirectory.name, aside) == 0;
-    if ((!is_kept && errno != ENOENT) || zn_fs_fsync(dir->fd) != 0)
-        return zn_fault_io(fault, subdirectory.name, errno);
-    const char *result = entry ? "has removed that log" : "names no log of this directory";
-    if (is_kept)
-        result = "has removed that log, whose subdirectory is now ";
-    size_t n = strlen(done->what);
-    snprintf(done->what + n, sizeof done->what - n, "%s%s %s%s", n > 0 ? "; " : "", request->name,
-             result, is_kept ? aside : "");
-    done->code = ZMQNET_ECONFIG;
-    if (entry)
-        zn_manifest_entries_remove(&dir->entries, entry);
-    if (zn_datadir_update(dir, dir->manifest, fault) != 0)
-        return fault->code;
-    if (zn_fs_unlink(dir->fd, request->name) != 0 || zn_fs_fsync(dir->fd) != 0)
-        return zn_fault_io(fault, request->name, errno);
-    return 0;
-}
-
 /* Files that are not ours stay, under a name that is not ours either. */
 static int empty_and_remove(struct zn_datadir *dir, const struct zn_datafile *deleted,
                             struct zn_fault *fault)
@@ -166,10 +130,9 @@ static int empty_and_remove(struct zn_datadir *dir, const struct zn_datafile *de
     if (error == 0 && zn_fs_rmdir(dir->fd, deleted->name) != 0)
         error = errno;
     if (error == ENOTEMPTY || error == ENOTDIR || error == ELOOP) {
-        char aside[ZN_DATAFILE_NAME_MAX + 32];
-        snprintf(aside, sizeof aside, "removed-%" PRIu64 "-%s", zn_datadir_new_id(0),
-                 zn_datafile_subdirectory(zn_datafile_log(deleted)).name);
-        error = zn_fs_rename(dir->fd, deleted->name, aside) == 0 ? 0 : errno;
+        const struct zn_aside_name aside =
+            zn_aside_name(zn_datafile_log(deleted), zn_datadir_new_id(0));
+        error = zn_fs_rename(dir->fd, deleted->name, aside.text) == 0 ? 0 : errno;
     }
     return error == 0 || error == ENOENT ? 0 : zn_fault_io(fault, deleted->name, error);
 }
@@ -210,20 +173,14 @@ static int finish_deletion(struct zn_datadir *dir, const struct zn_datafile *del
     return rc != 0 ? rc : empty_and_remove(dir, deleted, fault);
 }
 
-int zn_logdir_apply_removals(struct zn_datadir *dir, struct zn_fault *fault)
+int zn_logdir_finish_deletions(struct zn_datadir *dir, struct zn_fault *fault)
 {
     struct zn_listing listing;
-    struct zn_fault done = {0};
     int rc = zn_listing_read(&listing, dir->fd, ZN_IN_DATADIR, fault);
-    for (size_t i = 0; rc == 0 && i < listing.n; i++) {
-        if (listing.files[i].kind == ZN_DATAFILE_REMOVAL)
-            rc = apply_removal(dir, &listing.files[i], &done, fault);
-        else if (listing.files[i].kind == ZN_DATAFILE_DELETED)
+    for (size_t i = 0; rc == 0 && i < listing.n; i++)
+        if (listing.files[i].kind == ZN_DATAFILE_DELETED)
             rc = finish_deletion(dir, &listing.files[i], fault);
-    }
     zn_listing_free(&listing);
-    if (rc == 0)
-        *fault = done;
     return rc;
 }
 

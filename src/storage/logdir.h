@@ -9,7 +9,7 @@
  *   id there                  does not name it        data loss there                  names it
  *   see zn_metadata_find_loss()
  *
- * So no accident removes a log. Only the operator does, with the file remove-SUBDIRECTORY; and a
+ * So no accident removes a log. Only the operator does, with `zmqnet remove` (removal.h); and a
  * replica deletes a shard that has left it.
  */
 #ifndef ZN_STORAGE_LOGDIR_H
@@ -67,12 +67,11 @@ struct zn_claim {
 /* After both, in a directory that is locked: makes the subdirectory and its metadata, if there is
  * none. On success, `fault` says that they replace lost ones, or has code 0. */
 int zn_logdir_claim(struct zn_logdir *log, const struct zn_claim *claim, struct zn_fault *fault);
-/* Before the first zn_logdir_read() that counts: removes the logs for which the operator has asked.
- * Their subdirectories get a name that is not ours, and the manifest forgets them. On success,
- * `fault` says what was done, or has code 0. */
-int zn_logdir_apply_removals(struct zn_datadir *dir, struct zn_fault *fault);
+/* Before the first zn_logdir_read() that counts: finishes the deletions that a crash has
+ * interrupted. */
+int zn_logdir_finish_deletions(struct zn_datadir *dir, struct zn_fault *fault);
 /* Deletes the subdirectory for good, and the manifest forgets the log. It can be repeated after a
- * failure; and after a crash, the removals of the next startup finish it. */
+ * failure; and after a crash, the next startup finishes it. */
 int zn_logdir_delete(struct zn_logdir *log, struct zn_fault *fault);
 void zn_logdir_close(struct zn_logdir *log);
 

@@ -49,6 +49,13 @@ struct zn_metadata {
     struct zn_alarm alarm;
 };
 
+/* Whether `zmqnet remove --restart-empty` has left this subdirectory, and its shard has yet to
+ * start. The request ends when the subdirectory gets a group, so it cannot take effect twice. */
+static inline bool zn_metadata_restarts_empty(const struct zn_metadata *metadata)
+{
+    return metadata->origin.group_id == 0 && metadata->origin.backup_id == ZN_EMPTY_BACKUP_ID;
+}
+
 /* Drops the references in origin.members and `generations`. */
 void zn_metadata_free(struct zn_metadata *metadata);
 

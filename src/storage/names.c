@@ -13,7 +13,6 @@
 
 #define SUBDIRECTORY_PREFIX "raft"
 #define DELETED_PREFIX "deleted-" SUBDIRECTORY_PREFIX
-#define REMOVAL_PREFIX "remove-" SUBDIRECTORY_PREFIX
 
 static struct zn_datafile numbered(enum zn_datafile_kind kind, const char *prefix, uint64_t number)
 {
@@ -39,10 +38,8 @@ struct zn_datafile zn_datafile_moved(uint64_t number)
 
 static const char *prefix_of(enum zn_datafile_kind kind)
 {
-    if (kind == ZN_DATAFILE_DELETED)
-        return DELETED_PREFIX;
-    assert(kind == ZN_DATAFILE_SUBDIRECTORY || kind == ZN_DATAFILE_REMOVAL);
-    return kind == ZN_DATAFILE_REMOVAL ? REMOVAL_PREFIX : SUBDIRECTORY_PREFIX;
+    assert(kind == ZN_DATAFILE_SUBDIRECTORY || kind == ZN_DATAFILE_DELETED);
+    return kind == ZN_DATAFILE_DELETED ? DELETED_PREFIX : SUBDIRECTORY_PREFIX;
 }
 
 static struct zn_datafile of_log(enum zn_datafile_kind kind, const char *log)
@@ -57,8 +54,6 @@ struct zn_datafile zn_datafile_subdirectory(const char *log)
 {
     return of_log(ZN_DATAFILE_SUBDIRECTORY, log);
 }
-
-struct zn_datafile zn_datafile_removal(const char *log) { return of_log(ZN_DATAFILE_REMOVAL, log); }
 
 struct zn_datafile zn_datafile_deleted(const char *log) { return of_log(ZN_DATAFILE_DELETED, log); }
 
@@ -75,6 +70,30 @@ struct zn_datafile zn_datafile_quarantined(const struct zn_datafile *of, uint64_
     struct zn_datafile file = {.kind = ZN_DATAFILE_QUARANTINED, .number = loss_epoch};
     snprintf(file.name, sizeof file.name, "quarantine-%" PRIu64 "-%.29s", loss_epoch, of->name);
     return file;
+}
+
+struct zn_aside_name zn_aside_name(const char *log, uint64_t id)
+{
+    struct zn_aside_name name;
+    snprintf(name.text, sizeof name.text, "removed-%" PRIu64 "-%s", id,
+             zn_datafile_subdirectory(log).name);
+    return name;
+}
+
+static bool is_short_word(const char *path)
+{
+    for (size_t n = 0; path[n] != '\0'; n++)
+        if (n == ZN_NAME_MAX || !(zn_name_allows(path[n]) || path[n] == '/'))
+            return false;
+    return path[0] != '-';
+}
+
+struct zn_remove_command zn_remove_command(const char *path, const char *log)
+{
+    struct zn_remove_command command;
+    snprintf(command.text, sizeof command.text, "`zmqnet remove %s%s%s`",
+             path && is_short_word(path) ? path : "DATA_DIR", *log ? " --log-name " : "", log);
+    return command;
 }
 
 /* A name is ours if we would have written it just so: "wal-007" is not. */
@@ -154,7 +173,6 @@ bool zn_datafile_parse(const char *name, enum zn_location location, struct zn_da
     if (parse_numbered(name, location, file) || parse_quarantined(name, location, file))
         return true;
     return location == ZN_IN_DATADIR && (parse_of_log(name, ZN_DATAFILE_SUBDIRECTORY, file) ||
-                                         parse_of_log(name, ZN_DATAFILE_REMOVAL, file) ||
                                          parse_of_log(name, ZN_DATAFILE_DELETED, file));
 }
 

@@ -6,6 +6,7 @@
 #ifndef ZN_STORAGE_NAMES_H
 #define ZN_STORAGE_NAMES_H
 
+#include "base/limits.h"
 #include "storage/fault.h"
 
 /* In the data directory. A `.new` is unfinished; the first one is made before the directory is
@@ -35,7 +36,6 @@ enum zn_datafile_kind {
     ZN_DATAFILE_SNAPSHOT,     /* snapshot-INDEX */
     ZN_DATAFILE_MOVED,        /* moved-NUMBER: records that were moved out of the WAL */
     ZN_DATAFILE_SUBDIRECTORY, /* raft-NAME; raft, for the log without a name */
-    ZN_DATAFILE_REMOVAL,      /* remove-SUBDIRECTORY: the operator's word that a log is to go */
     ZN_DATAFILE_DELETED,      /* deleted-SUBDIRECTORY: of a shard that has left; being emptied */
     ZN_DATAFILE_UNFINISHED,
     ZN_DATAFILE_QUARANTINED, /* quarantine-LOSS-NAME, of a file with a number */
@@ -55,13 +55,25 @@ struct zn_datafile zn_datafile_snapshot(uint64_t index);
 struct zn_datafile zn_datafile_moved(uint64_t number);
 /* The prefix makes any valid name of a log safe, such as "..". */
 struct zn_datafile zn_datafile_subdirectory(const char *log);
-struct zn_datafile zn_datafile_removal(const char *log);
 struct zn_datafile zn_datafile_deleted(const char *log);
 struct zn_datafile zn_datafile_quarantined(const struct zn_datafile *file, uint64_t loss_epoch);
-/* Of a subdirectory, a deleted one, or a removal: the name of its log. */
+/* Of a subdirectory, or a deleted one: the name of its log. */
 const char *zn_datafile_log(const struct zn_datafile *file);
 /* False: the name is not ours there, or is that of the lock. */
 bool zn_datafile_parse(const char *name, enum zn_location location, struct zn_datafile *file);
+
+/* removed-ID-SUBDIRECTORY. This name is not ours, so nothing reads or deletes what has it. */
+struct zn_aside_name {
+    char text[ZN_DATAFILE_NAME_MAX + 32];
+};
+struct zn_aside_name zn_aside_name(const char *log, uint64_t id);
+
+/* For messages: the command that removes this log from this data directory, in backticks. If `path`
+ * is NULL, long, or in need of quotes, the command has a placeholder instead. */
+struct zn_remove_command {
+    char text[2 * ZN_NAME_MAX + 32];
+};
+struct zn_remove_command zn_remove_command(const char *path, const char *log);
 
 /* Our files in a directory, by kind and then by number. */
 struct zn_listing {

@@ -365,9 +365,8 @@ int zn_snapshot_restore(struct zn_logdir *log, const char *path, const struct zn
         rc = zn_fault_refused(
             fault, "",
             "the directory has a log already, which has not begun with this backup: start without "
-            "the option `restore`; or keep a copy of the directory, and remove the log by making "
-            "the file %s in it",
-            zn_datafile_removal(metadata->log).name);
+            "the option `restore`; or keep a copy of the directory, and remove the log with %s",
+            zn_remove_command(log->parent->path, metadata->log).text);
     }
     zn_snapshot_close(&backup);
     return rc;

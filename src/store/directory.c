@@ -71,13 +71,14 @@ struct zn_log_slot *zn_directory_slot(struct zn_directory *dir, const char *name
     return *link;
 }
 
-int zn_directory_lock(struct zn_directory *dir, struct zn_fault *removals, struct zn_fault *fault)
+int zn_directory_lock(struct zn_directory *dir, struct zn_fault *fault)
 {
     assert(!dir->is_locked);
     if (zn_datadir_lock(&dir->files, fault) != 0)
         return fault->code;
-    if (zn_logdir_apply_removals(&dir->files, removals) != 0) {
-        *fault = *removals;
+    struct zn_fault of_deletion; /* `fault` may have a notice about the manifest */
+    if (zn_logdir_finish_deletions(&dir->files, &of_deletion) != 0) {
+        *fault = of_deletion;
         return fault->code;
     }
     for (size_t i = 0; i < dir->files.entries.n; i++) {

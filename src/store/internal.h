@@ -431,8 +431,8 @@ struct zn_directory {
  * Unless *dir is NULL, the caller must call zn_directory_release(), even after an error. */
 int zn_directory_acquire(struct zn_directory **dir, const struct zn_stores *stores,
                          const char *path, struct zn_fault *fault);
-/* Like zn_datadir_lock(). `removals` receives the fault of zn_logdir_apply_removals(). */
-int zn_directory_lock(struct zn_directory *dir, struct zn_fault *removals, struct zn_fault *fault);
+/* Like zn_datadir_lock(). */
+int zn_directory_lock(struct zn_directory *dir, struct zn_fault *fault);
 /* Finds the slot of this log, or adds one. Returns NULL if memory is short. */
 struct zn_log_slot *zn_directory_slot(struct zn_directory *dir, const char *name);
 

@@ -46,12 +46,12 @@ static int move_in(struct zn_store *store, const struct zn_claim *claim, struct 
 int zn_store_lock(struct zn_store *store, const struct zn_stores *others,
                   const struct zn_claim *claim, struct zn_fault *fault)
 {
-    struct zn_fault of_manifest = {0}, removals = {0};
+    struct zn_fault of_manifest = {0};
     assert(!store->stores && !store->slot);
     zn_directory_release(&store->dir);
     int rc = zn_directory_acquire(&store->dir, others, store->options.path, fault);
     if (rc == 0 && !store->dir->is_locked) {
-        rc = zn_directory_lock(store->dir, &removals, fault);
+        rc = zn_directory_lock(store->dir, fault);
         of_manifest = *fault;
         /* If that is the process of another replica, stopping it is not the remedy. */
         struct zn_fault why;
@@ -63,8 +63,6 @@ int zn_store_lock(struct zn_store *store, const struct zn_stores *others,
     const struct zn_fault of_metadata = *fault;
     if (rc == 0)
         rc = move_in(store, claim, fault);
-    if (rc == 0 && removals.code != 0)
-        zn_jobs_notice(store, ZN_STORE_REMOVED, &removals);
     if (rc == 0 && of_manifest.code != 0)
         zn_jobs_notice(store, ZN_STORE_DAMAGED_COPY, &of_manifest);
     if (rc == 0 && of_metadata.code != 0)

@@ -110,7 +110,6 @@ enum zn_store_completion_type {
     ZN_STORE_LOSS,           /* fault: the subdirectory and the WAL do not match */
     ZN_STORE_UNREADABLE,     /* recovery keeps failing: see zn_store_give_up_file() */
     ZN_STORE_RELEASED,       /* the files in quarantine are deleted */
-    ZN_STORE_REMOVED,        /* startup has carried out the operator's `remove-...` files */
 
     /* Notices about another log in the same directory, which is not running. `fault` names its
      * subdirectory. */

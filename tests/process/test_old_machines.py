@@ -123,7 +123,7 @@ def test_old_copies_of_a_restored_shard_yield_and_the_other_shards_continue():
         for shard in lost:
             for name in kept:
                 assert mesh.end(name) == 0
-                (mesh.dir / name / f"remove-raft-{shard}").touch()
+                assert mesh.zmqnet("remove", name, "--log-name", shard).code == 0
                 mesh.run(name, restore=[mesh.dir / f"backups/raft-{shard}.backup"])
             write(mesh, "new", [key for key in KEYS if mesh.shard_name(shard_of(key, mesh.shards)) == shard])
         write(mesh, "new")
@@ -133,7 +133,7 @@ def test_old_copies_of_a_restored_shard_yield_and_the_other_shards_continue():
             mesh.adopt(name, old)
         for name in gone:
             for shard in lost:
-                says(mesh, name, f"from before the shard was restored.* remove-raft-{shard} ")
+                says(mesh, name, f"from before the shard was restored.* --log-name {shard}`")
             assert read(mesh, name) == {"new"}
         assert read(mesh) == {"new"}
 
@@ -141,7 +141,7 @@ def test_old_copies_of_a_restored_shard_yield_and_the_other_shards_continue():
             assert mesh.end(name) == 0
             assert {log["name"] for log in inspect(mesh, name) if log.get("yielded")} == set(lost)
             for shard in lost:
-                (mesh.dir / name / f"remove-raft-{shard}").touch()
+                assert mesh.zmqnet("remove", name, "--log-name", shard).code == 0
             mesh.run(name)
         mesh.settle()
         assert read(mesh) == {"new"}

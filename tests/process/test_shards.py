@@ -400,7 +400,7 @@ def test_a_shard_without_a_majority_waits_for_a_restore_and_the_others_go_on():
             shard = mesh.shard_name(number)
             for name in sorted(members[number], key=gone.__contains__):  # first the one that still has it
                 assert mesh.end(name) == 0
-                (mesh.dir / name / f"remove-raft-{shard}").touch()
+                assert mesh.zmqnet("remove", name, "--log-name", shard).code == 0
                 mesh.run(name, restore=[backups / f"raft-{shard}.backup"])
             wait_until(lambda: str(number) not in mesh.log(gone[0])["leaderless"], 30, "it has a leader")
         mesh.settle()
@@ -419,11 +419,56 @@ def test_a_sound_shard_is_rolled_back_one_replica_at_a_time():
         kept_keys = [key for key in KEYS if shard_of(key, mesh.shards) != 1]
         for name in mesh.names:
             assert mesh.end(name) == 0
-            (mesh.dir / name / f"remove-raft-{shard}").touch()
+            assert mesh.zmqnet("remove", name, "--log-name", shard).code == 0
             mesh.run(name, restore=[backups / f"raft-{shard}.backup"])
             assert read(mesh, name, kept_keys) == {"b"}
         mesh.settle()
         assert read(mesh, keys=set(KEYS) - set(kept_keys)) == {"a"}
+
+
+# ---- removal ----
+
+def test_a_removed_log_loses_all_its_shards():
+    with ShardedMesh() as mesh:
+        begin(mesh)
+        for name in mesh.running():
+            mesh.kill(name)
+        for name in mesh.listed:
+            done = mesh.zmqnet("remove", name, "--log-name", LOG, "--json")
+            assert (done.code, done.json["shards"]) == (0, mesh.shards), done
+            assert not list((mesh.dir / name).glob("raft*"))
+        mesh.run()
+        mesh.settle()
+        assert mesh.zmqnet("query", "--shard-key", "key0", "get key0").out.strip() == ""
+
+
+@pytest.mark.slow
+def test_a_lost_shard_restarts_empty_once_and_its_old_copy_yields():
+    with ShardedMesh(4, listed=4, shards=1, replicas=1) as mesh:
+        shard = mesh.shard_name(0)
+        old, new, later = holders(shard, mesh.names, 3)
+        others = [name for name in mesh.names if name != old]
+        begin(mesh)
+        mesh.kill(old)
+        mesh.list(*others)
+        for name in others:
+            assert mesh.end(name) == 0
+            refused = mesh.zmqnet("remove", name, "--log-name", f"{LOG}.0-of-2", "--restart-empty")
+            assert refused.code == 2 and "with 2 shards" in refused.err, refused
+            assert mesh.zmqnet("remove", name, "--log-name", shard, "--restart-empty").code == 0
+            mesh.run(name)
+        write(mesh, "b", KEYS[:1])
+        assert mesh.zmqnet("query", "--shard-key", "key1", "get key1").out.strip() == ""
+        wait_until(lambda: not mesh.on_disk(later), 30, "a replica drops the request for a shard that is elsewhere")
+        mesh.kill(new)
+        mesh.run(new)
+        assert read(mesh, keys=KEYS[:1]) == {"b"}
+
+        mesh.list(*mesh.names)
+        mesh.run(old)
+        mesh.reload()
+        wait_until(lambda: mesh.procs[old].err.matching("from before the shard was restored"), 30, "it yields")
+        assert read(mesh, old, KEYS[:1]) == {"b"}
 
 
 # ---- idle shards ----

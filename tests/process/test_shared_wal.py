@@ -54,13 +54,16 @@ def test_the_logs_share_a_wal_and_inspect_tells_them_apart():
 def test_a_removal_is_reported_and_so_is_a_mistyped_one():
     with Tally(1) as log:
         begin(log)
-        for name in "remove-raft-..", "remove-raft-user":
-            (log.dir / "alpha" / name).touch()
-        before = log.zmqnet("inspect", "alpha").out
-        assert "raft-.., which you can still inspect" in before and "raft-user, which is not here" in before
+        before = contents(log.dir / "alpha")
+        mistyped = log.zmqnet("remove", "alpha", "--log-name", "user")
+        assert mistyped.code == 0 and "nothing was removed" in mistyped.out and "It contains: users,.." in mistyped.out, mistyped
+        unnamed = log.zmqnet("remove", "alpha")
+        assert unnamed.code == 2 and "--log-name" in unnamed.err, unnamed
+        assert sorted(contents(log.dir / "alpha")) == sorted(before)
+        done = log.zmqnet("remove", "alpha", "--log-name", "..")
+        assert done.code == 0 and 'removed the log ".."' in done.out and "alpha/removed-" in done.out, done
+        assert log.zmqnet("remove", "alpha", "--log-name", "..", "--json").json["removed"] is False
         log.run("alpha", **BOTH)
-        says(log, "alpha", r"remove-raft-\.\. has removed that log, whose subdirectory is now removed-\d+-raft-\.\.")
-        says(log, "alpha", "remove-raft-user names no log")
         says(log, "alpha", r"alpha/raft-\.\.: a new log begins, since the subdirectories")
         assert (count(log, "users"), count(log, "..")) == (1, 0)
         removed = log.zmqnet("inspect", *log.dir.glob("alpha/removed-*"))
@@ -73,7 +76,7 @@ def test_a_log_that_is_not_opened_keeps_its_data_and_holds_up_nothing():
     with Tally(1) as log:
         begin(log)
         log.run("alpha", **FIRST)
-        says(log, "alpha", r'the log "\.\." is not open.* mistyped .* remove-raft-\.\.,')
+        says(log, "alpha", r'the log "\.\." is not open.* mistyped .* `zmqnet remove \S+ --log-name \.\.`')
         for _ in range(5):
             for _ in range(20):
                 assert log.zmqnet("send", "--ordered", "--log-name", "users", "-t", "20s", "-", stdin=b"x" * 1_000_000).code == 0
@@ -95,13 +98,13 @@ def test_one_log_is_restored_or_begun_anew():
         append(log, "..")
         append(log, "users")
         log.kill("alpha")
-        assert "making the file remove-raft-.." in log.refusal("alpha", **BOTH, second_restore="copy")
+        assert " --log-name ..`" in log.refusal("alpha", **BOTH, second_restore="copy")
 
         for options, expected in ({"second_restore": "copy"}, 2), ({}, 0):
             for name in log.running():
                 log.kill(name)
             for name in log.names:
-                (log.dir / name / "remove-raft-..").touch()
+                assert log.zmqnet("remove", name, "--log-name", "..").code == 0
             for _ in range(2):  # its old records are still in the WAL
                 log.run(*log.names, **BOTH, **options)
                 assert (count(log, "users"), count(log, "..")) == (2, expected)
@@ -173,15 +176,18 @@ def test_a_corrupt_snapshot_asks_to_give_up_only_its_log():
         wait_until(lambda: "up to entry" in log.zmqnet("inspect", "alpha").out, 60, "a snapshot")
         log.kill("alpha")
         flip(*log.dir.glob("alpha/raft-users/snapshot-*"), 20)
-        assert "start with the file remove-raft-users" in log.refusal("alpha", **BOTH)
+        assert " --log-name users`" in log.refusal("alpha", **BOTH)
 
 
-def test_a_directory_removes_no_log():
+def test_a_removal_refuses_a_running_replica_and_a_wrong_path():
     with Tally(1) as log:
         begin(log)
-        (log.dir / "alpha/remove-raft-users").mkdir()
-        assert "it is a directory: put a file in its place" in log.refusal("alpha", **BOTH)
-        assert (log.dir / "alpha/raft-users").exists()
+        log.run("alpha", **BOTH)
+        assert count(log, "users") == 1
+        for path, why in ("alpha", "another process uses"), ("nowhere", "not a data directory"), (".", "not a data directory"):
+            refused = log.zmqnet("remove", path, "--log-name", "users")
+            assert refused.code == 2 and why in refused.err, refused
+        assert (log.dir / "alpha/raft-users").exists() and not (log.dir / "nowhere").exists()
 
 
 @pytest.mark.parametrize("lost", ["raft-..", "raft-../METADATA", "MANIFEST wal-1"])

@@ -112,6 +112,21 @@ void sim_recipe_restore_last_log(const struct sim_host *source)
     restore_backups(log, floors, start_last_log_from_backup);
 }
 
+static void start_last_shard_empty(struct sim_host *host)
+{
+    unsigned log = sim_world.plan->logs - 1;
+    sim_deploy_restart_empty(host, log);
+    sim_history_state(&host->logs[log], &(struct sim_state){0}); /* as if it had loaded a backup */
+    sim_service_start(host);
+}
+
+/* docs/guides/sharding.md: a shard has no backup, and the operator gives up its data. */
+void sim_recipe_restart_last_shard_empty(void)
+{
+    const uint64_t floors[SIM_LOGS_MAX] = {0};
+    restore_backups(sim_world.plan->logs - 1, floors, start_last_shard_empty);
+}
+
 /* The replica with the longest log survives, too: it may be a deposed leader. The backup must have
  * all that either one has applied. */
 void sim_recipe_restore_survivors(struct sim_host *first)

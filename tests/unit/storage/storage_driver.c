@@ -218,7 +218,7 @@ int store_try_open(struct store *store, const char *replica)
     if (rc == 0)
         rc = zn_datadir_lock(&store->dir, &store->fault);
     if (rc == 0)
-        rc = zn_logdir_apply_removals(&store->dir, &store->fault);
+        rc = zn_logdir_finish_deletions(&store->dir, &store->fault);
     if (rc == 0)
         rc = read_log(store, &store->log, "", replica);
     if (rc == 0 && has_other_log)

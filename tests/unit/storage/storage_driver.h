@@ -7,6 +7,7 @@
 #define ZN_TESTS_STORAGE_DRIVER_H
 
 #include "storage/move.h"
+#include "storage/removal.h"
 #include "storage/snapshots.h"
 #include "storage/wal.h"
 #include "unit/unit.h"

@@ -428,7 +428,7 @@ TEST(each_name_of_a_log_has_a_subdirectory_of_its_own)
     assert_string_equal(zn_datafile_log(&file), longest);
     assert_false(zn_datafile_parse("raft-", ZN_IN_DATADIR, &file));
     assert_false(zn_datafile_parse("raft.new", ZN_IN_DATADIR, &file));
-    assert_true(zn_datafile_parse(zn_datafile_removal(longest).name, ZN_IN_DATADIR, &file));
+    assert_true(zn_datafile_parse(zn_datafile_deleted(longest).name, ZN_IN_DATADIR, &file));
     assert_string_equal(zn_datafile_log(&file), longest);
 }
 
@@ -1496,10 +1496,9 @@ CASE(the_records_of_a_removed_log_never_come_back)
     OK(mkdir(path_of("raft"), 0700));
     assert_false(inspects_as_sound());
     assert_open_fails("alpha", ZMQNET_EPROTO, "raft: it is missing or empty");
-    put_file("remove-raft", "", 0);
+    OK(zn_remove_log(&(struct zn_log_removal){.path = directory, .log = ""}, &s.fault));
     assert_true(inspects_as_sound());
     store_open(&s);
-    assert_int_equal(size_of("remove-raft"), -1);
     assert_has(&s.log, 0, 0, false);
     assert_false(s.log.files.metadata.bootstrap.log_exists);
     assert_has(&s.other, 1, 6, false);

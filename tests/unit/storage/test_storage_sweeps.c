@@ -373,18 +373,20 @@ SWEEP(failed_calls_of_a_move) { sweep_calls(reset_to_log, try_move, 50); }
 
 static void try_removal(void)
 {
-    put_file("remove-raft-" OTHER, "", 0);
     begin_failing();
-    end_failing(store_try_open(&s, "alpha"));
+    int rc = zn_remove_log(&(struct zn_log_removal){.path = directory, .log = OTHER}, &s.fault);
+    end_failing(rc);
+    if (rc != 0)
+        OK(zn_remove_log(&(struct zn_log_removal){.path = directory, .log = OTHER}, &s.fault));
     for (int i = 0; i < 2; i++) {
-        CHECK(store_try_open(&s, "alpha") == 0 && size_of("remove-raft-" OTHER) == -1);
+        CHECK(store_try_open(&s, "alpha") == 0);
         CHECK(s.log.last == LAST && s.other.last == 0 &&
               !s.other.files.metadata.bootstrap.log_exists);
         store_close(&s);
     }
 }
 
-SWEEP(failed_calls_of_a_removal) { sweep_calls(reset_to_log, try_removal, 50); }
+SWEEP(failed_calls_of_a_removal) { sweep_calls(reset_to_log, try_removal, 15); }
 
 static void try_install(void)
 {

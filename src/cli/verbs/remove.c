@@ -1,0 +1,111 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * `zmqnet remove DATA_DIR`: removes a log, or one shard, from the data directory of a stopped
+ * replica. storage/removal.h does that; here are the messages. It needs no peers file.
+ */
+#include <inttypes.h>
+
+#include "base/names.h"
+#include "base/shard_name.h"
+#include "cli/command.h"
+#include "cli/output.h"
+#include "cli/verbs/verbs.h"
+#include "storage/names.h"
+#include "storage/removal.h"
+
+static int report_fault(const struct zn_options *o, const struct zn_fault *fault)
+{
+    enum zn_problem_kind kind = ZN_PROBLEM_FAILED;
+    char hint[ZN_HINT_MAX] = "";
+    if (fault->code == ZMQNET_ECONFIG)
+        kind = ZN_PROBLEM_CONFIG;
+    else if (fault->code == ZMQNET_EPROTO)
+        snprintf(hint, sizeof hint, "that file is corrupt, and `zmqnet inspect` shows more");
+    else
+        snprintf(hint, sizeof hint, "the removal may be incomplete, so run the command again: %s",
+                 zn_fault_remedy(fault->error));
+    return zn_command_problem(o, kind, hint, "%s: %s%s%s", o->args[0], fault->file,
+                              fault->file[0] ? ": " : "", fault->what);
+}
+
+static void put_result(const struct zn_log_removal *removal, bool is_shard, struct zn_text *out)
+{
+    const struct zn_name_phrase what = zn_name_phrase(is_shard ? "shard" : "log", removal->log);
+    if (!removal->was_found) {
+        zn_text_printf(out, "%s: nothing was removed, because it does not contain %s",
+                       removal->path, what.text);
+        if (!is_shard && removal->others[0] != '\0')
+            zn_text_printf(out, ". It contains: %s", removal->others);
+    } else {
+        zn_text_printf(out, "%s: removed %s", removal->path, what.text);
+        if (!is_shard && removal->shards_n > 0)
+            zn_text_printf(out, " and %u shard%s", removal->shards_n, zn_text_s(removal->shards_n));
+    }
+    zn_text_add(out, "\n");
+    if (removal->aside_id != 0)
+        zn_text_printf(out,
+                       "Its files are now in %s/removed-%" PRIu64 "-*, which you may delete.\n",
+                       removal->path, removal->aside_id);
+}
+
+static void put_next_step(const struct zn_log_removal *removal, bool is_shard, struct zn_text *out)
+{
+    if (!removal->was_found && !removal->restarts_empty)
+        return;
+    zn_text_add(out, "If your program keeps this state on disk, move that aside too. Then start "
+                     "the replica.\n");
+    if (removal->restarts_empty)
+        zn_text_add(out, "The shard restarts empty when you have done the same at every replica, "
+                         "and all replicas run.\n");
+    else if (is_shard)
+        zn_text_add(out, "The shard's leader sends it again, if it belongs here. A shard that is "
+                         "lost everywhere needs the option `restore`, or --restart-empty.\n");
+    else
+        zn_text_add(out, "If the program still opens the log, the other replicas send it again. To "
+                         "start it empty, remove it at every replica before you start any.\n");
+}
+
+static void put_json(const struct zn_log_removal *removal, struct zn_text *out)
+{
+    char prefix[40];
+    zn_json_add(out, "{'v':1,'ok':true,'log':%s,'removed':%hhd,'shards':%ju,'restart_empty':%hhd",
+                removal->log, removal->was_found, (uintmax_t)removal->shards_n,
+                removal->restarts_empty);
+    snprintf(prefix, sizeof prefix, "removed-%" PRIu64 "-", removal->aside_id);
+    if (removal->aside_id != 0)
+        zn_json_add(out, "'kept_prefix':%s", prefix);
+    zn_json_add(out, "}\n");
+}
+
+int zn_cmd_remove(const struct zn_options *o)
+{
+    struct zn_log_removal removal = {
+        .path = o->args[0],
+        .log = o->log_name != NULL ? o->log_name : "",
+        .restarts_empty = o->restart_empty,
+    };
+    struct zn_shard_name shard;
+    struct zn_fault fault;
+    struct zn_text out = {0};
+    zn_command_check_log_name(o);
+    bool is_shard = zn_shard_name_parse(removal.log, &shard);
+    if (removal.restarts_empty && !is_shard)
+        return zn_command_problem(o, ZN_PROBLEM_USAGE,
+                                  "name a shard, as in --log-name users.17-of-256",
+                                  "--restart-empty is for one shard, because a whole log starts "
+                                  "empty by itself once it is removed at every replica");
+    if (zn_remove_log(&removal, &fault) != 0)
+        return report_fault(o, &fault);
+    if (!removal.was_found && o->log_name == NULL && removal.others[0] != '\0')
+        return zn_command_problem(o, ZN_PROBLEM_USAGE, "choose one with --log-name",
+                                  "%s: nothing was removed, because all its logs have names: %s",
+                                  removal.path, removal.others);
+    if (o->json) {
+        put_json(&removal, &out);
+    } else {
+        put_result(&removal, is_shard, &out);
+        put_next_step(&removal, is_shard, &out);
+    }
+    zn_output_text(&out);
+    return 0;
+}
