@@ -604,6 +604,8 @@ ZMQNET_API void zmqnet_raft_snapshot(zmqnet_raft *raft);
  * every entry that was acknowledged before this call, so it needs a leader. The file is synced and
  * read back before it gets its name, so `path` never holds a part of a backup. After an error
  * `path` is unchanged; or it has the new backup, if only the sync of its directory has failed.
+ * A file that is further ahead in the same log than the new backup is never replaced, and neither
+ * is a file that cannot be read for that comparison. Delete such a file if you want it replaced.
  * node       a client takes the state of options.via, or else of any replica where the log works,
  *            over connections of its own; if that one fails or stalls, of another one. A replica
  *            takes its own state, and needs zmqnet_start().
@@ -619,9 +621,9 @@ ZMQNET_API void zmqnet_raft_snapshot(zmqnet_raft *raft);
  * or read back), ZMQNET_ENOLEADER (also from a replica without a state), ZMQNET_ENOLOG,
  * ZMQNET_ENEVERSENT (the replica is not reached), ZMQNET_EUNKNOWN (a timeout), ZMQNET_EDIVERGED
  * (the state has diverged, or is disputed), ZMQNET_EAPPLY, ZMQNET_EPROTO (the snapshot is corrupt
- * or gone, three times), ZMQNET_ESTATE (the replica cannot save, or has not started),
- * ZMQNET_ESECURITY (see options.clients), ZMQNET_ECLOSED, ZMQNET_EDEADLK (from a callback),
- * ZMQNET_EFULL, ZMQNET_ENOFILE, ZMQNET_ENOMEM.
+ * or gone, three times), ZMQNET_ESTATE (the replica cannot save, or has not started; or `path` is
+ * further ahead), ZMQNET_ESECURITY (see options.clients), ZMQNET_ECLOSED, ZMQNET_EDEADLK (from a
+ * callback), ZMQNET_EFULL, ZMQNET_ENOFILE, ZMQNET_ENOMEM.
  * Any thread, also several at once. Blocks for at most the timeout, and for the disk. zmqnet_stop()
  * and zmqnet_close() in another thread end the transfer; the latter waits for this call. */
 ZMQNET_API ZMQNET_CHECKED int zmqnet_raft_backup(zmqnet_node *node, const char *log,

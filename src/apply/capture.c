@@ -72,6 +72,7 @@ static int write_file(void *arg)
         .label.time_us = capture->time_us,
         .label.log_id = capture->machine->identity.log_id,
         .label.generation = capture->machine->identity.generation,
+        .label.source_id = capture->machine->identity.source_id,
         .unapplied = &capture->log_tail,
         .results = capture->results,
         .is_cancelled = &capture->is_cancelled,

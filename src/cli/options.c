@@ -81,6 +81,8 @@ const struct zn_option zn_option_rows[] = {
      "keep a replicated log, in a subdirectory for each replica", 0, 0},
     {"force", 0, FLAG, ON(reload), AT(force), NULL, NULL,
      "take a peers file although others have neither this one nor the last one", 0, 0},
+    {"force", 0, FLAG, ON(backup), AT(force), NULL, NULL,
+     "replace the file even if it is further ahead in the log than the new backup", 0, 0},
     {"replace", 0, FLAG, ON(serve), AT(replace), NULL, NULL,
      "join an existing log: never bootstrap from an empty data directory", 0, 0},
     {"restore", 0, TEXT, ON(serve), AT(restore), "FILE", NULL,

@@ -3,6 +3,7 @@
 
 #include <assert.h>
 #include <errno.h>
+#include <inttypes.h>
 #include <string.h>
 
 #include "base/errors.h"
@@ -73,28 +74,35 @@ static int fail_by_response(struct zn_backup *b)
     return zn_error_set(&b->diag, code, "%s", why);
 }
 
-/* Later requests go to this replica; NULL: to any. The caller's client will not do. It may send
- * them through another replica, which has no right to operate. And without a `via` it sends no low
- * watermark, so that the chunks would fill the replica's dedup table. */
-static int connect_to(struct zn_backup *b, const char *name)
+static int open_client(struct zn_backup *b, zmqnet_node **client, const char *via)
 {
     zmqnet_node *node = b->options.node;
-    if (zmqnet_node_name(node)[0] != '\0')
-        return 0;
-    struct zmqnet_options options = {.via = name, .queued = true, .log_level = ZMQNET_LEVEL_ERROR};
+    struct zmqnet_options options = {.via = via, .queued = true, .log_level = ZMQNET_LEVEL_ERROR};
     if (b->options.shares_logger) {
         const struct zn_logger *logger = zn_node_logger(node);
         options.logger = logger->write;
         options.logger_arg = logger->arg;
         options.log_level = logger->level;
     }
-    zmqnet_close(&b->client);
+    zmqnet_close(client);
     b->failure = ZN_BACKUP_LOCAL;
-    int rc = zn_node_open_sibling(&b->client, node, options, &b->diag);
+    int rc = zn_node_open_sibling(client, node, options, &b->diag);
     if (rc != 0)
         return rc;
-    rc = zmqnet_start(b->client);
-    return rc == 0 ? 0 : fail_locally(b, rc);
+    rc = zmqnet_start(*client);
+    if (rc == 0)
+        return 0;
+    zmqnet_close(client);
+    return fail_locally(b, rc);
+}
+
+/* Later requests go to this replica; NULL: to any. The caller's client will not do. It may send
+ * them through another replica, which has no right to operate. And without a `via` it sends no low
+ * watermark, so that the chunks would fill the replica's dedup table. */
+static int connect_to(struct zn_backup *b, const char *name)
+{
+    bool is_replica = zmqnet_node_name(b->options.node)[0] != '\0';
+    return is_replica ? 0 : open_client(b, &b->client, name);
 }
 
 /* As zmqnet_request(), but ends as soon as the backup is called off. */
@@ -102,11 +110,12 @@ static int request_as_client(struct zn_backup *b, const void *message, size_t by
                              const struct zmqnet_call *call)
 {
     struct zmqnet_item item = {0};
-    int rc = zmqnet_request_async(b->client, NULL, message, bytes, call, NULL, NULL);
+    zmqnet_node *client = b->target ? b->options.series->client : b->client;
+    int rc = zmqnet_request_async(client, b->target, message, bytes, call, NULL, NULL);
     while (rc == 0) {
         if (is_called_off(b))
             return ZMQNET_ECLOSED;
-        rc = zmqnet_take(b->client, ZMQNET_QUEUE_RESULTS, &item, 1, POLL_MS);
+        rc = zmqnet_take(client, ZMQNET_QUEUE_RESULTS, &item, 1, POLL_MS);
     }
     if (rc < 0)
         return rc;
@@ -118,6 +127,7 @@ static int request_as_client(struct zn_backup *b, const void *message, size_t by
 static int ask(struct zn_backup *b, struct zn_log_request request, uint32_t timeout_ms)
 {
     zmqnet_node *node = b->options.node;
+    bool is_client = b->client || b->target;
     if (b->options.deadline_us != 0) {
         uint32_t left_ms = (uint32_t)zn_clock_left_ms(b->options.deadline_us);
         if (left_ms == 0)
@@ -127,7 +137,7 @@ static int ask(struct zn_backup *b, struct zn_log_request request, uint32_t time
     }
     if (request.operation == ZN_LOG_READ_INDEX) {
         request.timeout_ms = timeout_ms - timeout_ms / 8; /* it gives up first, and can say why */
-        request.leader_wait_ms = b->client ? 0 : request.timeout_ms; /* as in client.c */
+        request.leader_wait_ms = is_client ? 0 : request.timeout_ms; /* as in client.c */
     }
     zn_log_request_set_name(&request, b->options.log);
     uint8_t message[ZN_LOG_REQUEST_HEAD_BYTES];
@@ -138,7 +148,7 @@ static int ask(struct zn_backup *b, struct zn_log_request request, uint32_t time
         .timeout_ms = timeout_ms, .idempotent = true, .channel = ZMQNET_CHANNEL_LOG};
     zmqnet_receipt_free(&b->receipt);
     int rc;
-    if (b->client)
+    if (is_client)
         rc = request_as_client(b, message, bytes, &call);
     else
         rc = zmqnet_request(node, zmqnet_node_name(node), message, bytes, &call, &b->receipt);
@@ -148,6 +158,84 @@ static int ask(struct zn_backup *b, struct zn_log_request request, uint32_t time
         return fail_locally(b, rc);
     b->response = zn_log_response_of(b->receipt, request.operation);
     return 0;
+}
+
+/* ---- the series ---- */
+
+void zn_backup_series_close(struct zn_backup_series *series) { zmqnet_close(&series->client); }
+
+static int open_series(struct zn_backup *b)
+{
+    struct zn_backup_series *series = b->options.series;
+    if (!series || series->client)
+        return 0;
+    series->opened_us = zn_clock_us();
+    return open_client(b, &series->client, NULL);
+}
+
+/* The replicas that are worth asking, by their index in the peers file. In doubt, all of them. */
+static struct zn_set find_reachable(const struct zn_backup *b)
+{
+    const struct zn_backup_series *series = b->options.series;
+    struct zn_set reachable = {0};
+    zmqnet_status *status = NULL;
+    for (size_t i = 0; i < zmqnet_peers_count(b->sources.peers); i++)
+        zn_set_add(&reachable, (int)i);
+    if (!series || zn_clock_us() < series->opened_us + SURVIVOR_MS * ZN_MS ||
+        zmqnet_status_get(series->client, NULL, 0, &status, NULL) != 0)
+        return reachable;
+    for (size_t i = 0; i < status->peers_n; i++) {
+        const struct zmqnet_peer_status *peer = zmqnet_status_peer(status, i);
+        int index = zmqnet_peers_find(b->sources.peers, peer->name);
+        if (index >= 0 && peer->state != ZMQNET_STATE_UP && peer->state != ZMQNET_STATE_SUSPECT)
+            zn_set_remove(&reachable, index);
+    }
+    zmqnet_status_free(&status);
+    return reachable;
+}
+
+static bool is_reachable(const struct zn_backup *b, size_t i)
+{
+    const struct zn_set reachable = find_reachable(b);
+    return zn_set_has(&reachable, (int)i);
+}
+
+static bool has_waited_enough(const struct zn_backup *b, const struct zn_set *reachable)
+{
+    const struct zn_backup_series *series = b->options.series;
+    return series && series->has_waited &&
+           memcmp(reachable, &series->waited_with, sizeof *reachable) == 0;
+}
+
+/* The mesh does not repeat a refused request that names its replica, so this does not wait. */
+static int ask_once(struct zn_backup *b, size_t i, enum zn_log_operation operation,
+                    uint32_t timeout_ms)
+{
+    b->target = zmqnet_peers_get(b->sources.peers, i)->name;
+    int rc = ask(b, (struct zn_log_request){.operation = operation}, timeout_ms);
+    b->target = NULL;
+    return rc;
+}
+
+/* Asks each candidate once, until one confirms a read. Otherwise `response` is the most telling
+ * refusal, because a replica that does not have the log knows nothing about its leader. */
+static int look_for_leader(struct zn_backup *b, struct zn_set candidates)
+{
+    size_t last = 0;
+    int without_leader = -1;
+    if (zn_set_is_empty(&candidates))
+        return fail(b, ZN_BACKUP_LOCAL, ZMQNET_ENEVERSENT, "no replica to ask is reachable");
+    ZN_SET_EACH (i, &candidates) {
+        last = (size_t)i;
+        int rc = ask_once(b, last, ZN_LOG_READ_INDEX, LEADER_MS);
+        if (rc != 0 || b->response.status == 0)
+            return rc;
+        if (b->response.status == ZMQNET_ENOLEADER)
+            without_leader = i;
+    }
+    if (without_leader < 0 || (size_t)without_leader == last)
+        return 0;
+    return ask_once(b, (size_t)without_leader, ZN_LOG_READ_INDEX, LEADER_MS);
 }
 
 /* ---- the source ---- */
@@ -160,6 +248,29 @@ static int ask_read_index(struct zn_backup *b)
     int rc = ask(b, request, LEADER_MS);
     if (rc == 0 && b->options.from && b->receipt->status == ZMQNET_EUNKNOWN)
         rc = ask(b, request, LEADER_MS);
+    return rc;
+}
+
+/* Leaves in `response` either the index that the backup must reach, or why there is none. */
+static int find_read_index(struct zn_backup *b)
+{
+    struct zn_backup_series *series = b->options.series;
+    struct zn_set reachable = find_reachable(b);
+    if (has_waited_enough(b, &reachable)) {
+        struct zn_set named = {0};
+        if (b->options.from)
+            zn_set_add(&named, zmqnet_peers_find(b->sources.peers, b->options.from));
+        int rc = look_for_leader(b, b->options.from ? zn_set_and(reachable, named) : reachable);
+        if (rc != 0 || b->response.status != 0)
+            return rc;
+    }
+    uint64_t asked_us = zn_clock_us();
+    int rc = ask_read_index(b);
+    bool has_waited = zn_clock_us() - asked_us >= LEADER_MS / 2 * ZN_MS;
+    if (series && rc == 0 && b->response.status != 0 && has_waited) {
+        series->has_waited = true;
+        series->waited_with = find_reachable(b);
+    }
     return rc;
 }
 
@@ -177,7 +288,10 @@ static int choose_survivor(struct zn_backup *b, const zmqnet_peers *peers)
     struct zn_backup_survivors *all = &b->survivors;
     size_t n = zmqnet_peers_count(peers);
     for (size_t i = 0; i < n; i++) {
-        int rc = ask_position(b, zmqnet_peers_get(peers, i)->name, SURVIVOR_MS);
+        if (!is_reachable(b, i))
+            continue;
+        int rc = b->options.series ? ask_once(b, i, ZN_LOG_POSITION, SURVIVOR_MS)
+                                   : ask_position(b, zmqnet_peers_get(peers, i)->name, SURVIVOR_MS);
         if (rc != 0)
             return rc;
         all->has_answered[i] = b->response.status == 0;
@@ -269,7 +383,8 @@ static int fail_over(struct zn_backup *b)
             continue;
         const char *name = zmqnet_peers_get(sources->peers, sources->current)->name;
         struct zn_backup probe = {.options = b->options};
-        int rc = probe_source(&probe, b, name);
+        int rc =
+            is_reachable(b, sources->current) ? probe_source(&probe, b, name) : ZMQNET_ENEVERSENT;
         if (b->index == 0 && b->is_confirmed && rc == 0)
             b->index = probe.response.index;
         zn_backup_close(&probe);
@@ -302,9 +417,11 @@ int zn_backup_choose(struct zn_backup *b)
     const struct zn_log_response *response = &b->response;
     b->id = zn_rand_incarnation();
     b->sources.peers = zmqnet_node_peers(b->options.node);
-    int rc = connect_to(b, b->options.from);
+    int rc = open_series(b);
     if (rc == 0)
-        rc = ask_read_index(b);
+        rc = connect_to(b, b->options.from);
+    if (rc == 0)
+        rc = find_read_index(b);
     if (rc != 0)
         return rc;
 
@@ -348,7 +465,8 @@ static int ask_chunk(struct zn_backup *b, const struct zn_destination *to, uint6
     size_t round = round_of(&b->sources);
     uint64_t wait_us = (b->sources.has_stalled && offset == 0 ? TURN_MS : SNAPSHOT_MS) * ZN_MS;
     uint64_t stalled_us = may_leave ? zn_clock_us() + wait_us : UINT64_MAX;
-    for (;;) {
+    /* The snapshot of a small shard is ready within milliseconds, so the first pauses are short. */
+    for (int pause_ms = 2;; pause_ms = pause_ms < POLL_MS / 2 ? 2 * pause_ms : POLL_MS) {
         if (b->options.on_progress)
             b->options.on_progress();
         int rc = ask(b, request, may_leave && round == 0 ? FIRST_ROUND_MS : CHUNK_MS);
@@ -365,8 +483,8 @@ static int ask_chunk(struct zn_backup *b, const struct zn_destination *to, uint6
             return 0;
         if (zn_clock_us() >= stalled_us)
             return fail(b, ZN_BACKUP_STALLED, ZMQNET_EUNKNOWN, "its snapshot is not ready");
-        int left_ms = b->options.deadline_us ? zn_clock_left_ms(b->options.deadline_us) : POLL_MS;
-        zn_poll_readable(-1, left_ms < POLL_MS ? left_ms : POLL_MS);
+        int left_ms = b->options.deadline_us ? zn_clock_left_ms(b->options.deadline_us) : pause_ms;
+        zn_poll_readable(-1, left_ms < pause_ms ? left_ms : pause_ms);
     }
 }
 
@@ -442,6 +560,7 @@ static int read_back(struct zn_backup *b, const struct zn_destination *to)
         rc = zn_snapshot_verify(&reader, &fault);
     if (rc == 0)
         rc = zn_snapshot_validate(&reader, &fault);
+    b->label = reader.label;
     zn_snapshot_close(&reader);
     if (rc == 0)
         return 0;
@@ -466,6 +585,67 @@ int zn_backup_fetch(struct zn_backup *b, struct zn_destination *to)
         return fail(b, ZN_BACKUP_OTHER_BYTES, ZMQNET_ESYSTEM,
                     "the file has other bytes beside the backup, and cannot be restored");
     return to->is_stream ? 0 : read_back(b, to);
+}
+
+/* ---- the file that is to be replaced ---- */
+
+/* Fails if the existing file may have entries that the new backup lacks. Within one Raft group that
+ * is Raft's rule (cluster/survivors.h), by which a longer tail of uncommitted entries from an older
+ * term is behind. A restore supersedes all that came before it (cluster/identity.h). */
+static int compare_with(struct zn_backup *b, const struct zn_snapshot_reader *existing)
+{
+    const struct zn_snapshot_header *header = &b->check.header;
+    const struct zn_snapshot_label *label = &existing->label;
+    const struct zn_log_position theirs = {.term = existing->header.of.term,
+                                           .index = existing->header.of.index};
+    const struct zn_log_position ours = {.term = header->of.term, .index = header->of.index};
+    b->failure = ZN_BACKUP_BEHIND;
+    if (existing->header.group_id == header->group_id && zn_survivors_is_ahead(&theirs, &ours))
+        return zn_error_set(&b->diag, ZMQNET_ESTATE,
+                            "the existing file ends with entry %" PRIu64 " in term %" PRIu64
+                            ", and the new backup only with entry %" PRIu64 " in term %" PRIu64,
+                            theirs.index, theirs.term, ours.index, ours.term);
+    if (b->label.log_id == 0 || strcmp(label->log, b->label.log) != 0)
+        return 0;
+    bool has_later_generation =
+        label->log_id == b->label.log_id && label->generation > b->label.generation;
+    if (has_later_generation || label->source_id == b->label.log_id)
+        return zn_error_set(&b->diag, ZMQNET_ESTATE,
+                            "the existing file is from after a restore, and the new backup is of "
+                            "a copy from before that restore");
+    return 0;
+}
+
+/* A corrupt file cannot be restored, so it may go. An error of the disk proves nothing. */
+static int check_existing(struct zn_backup *b, const struct zn_destination *to)
+{
+    struct zn_snapshot_reader existing;
+    struct zn_fault fault;
+    int verdict = 0;
+    int rc = zn_snapshot_open_named(&existing, to->directory_fd, to->name, &fault);
+    if (rc == 0)
+        rc = zn_snapshot_begin_payload(&existing, &fault);
+    if (rc == 0)
+        verdict = compare_with(b, &existing);
+    if (verdict != 0)
+        rc = zn_snapshot_verify(&existing, &fault);
+    zn_snapshot_close(&existing);
+    if (rc == 0)
+        return verdict;
+    if (rc == ZMQNET_EPROTO) /* also if there is no such file */
+        return 0;
+    b->failure = ZN_BACKUP_UNCOMPARED;
+    return zn_error_set(&b->diag, ZMQNET_ESYSTEM,
+                        "the existing file may be further ahead, and cannot be read: %s",
+                        fault.what);
+}
+
+int zn_backup_publish(struct zn_backup *b, struct zn_destination *to)
+{
+    int rc = b->options.force ? 0 : check_existing(b, to);
+    if (rc != 0)
+        return rc;
+    return zn_destination_publish(to) == 0 ? 0 : fail_to_write(b);
 }
 
 void zn_backup_close(struct zn_backup *b)
@@ -497,9 +677,7 @@ static int back_up_to_file(struct zn_backup *b, struct zn_destination *to, const
     rc = zn_backup_fetch(b, to);
     if (rc == 0 && is_called_off(b))
         rc = fail_locally(b, ZMQNET_ECLOSED);
-    if (rc == 0 && zn_destination_publish(to) != 0)
-        rc = fail_to_write(b);
-    return rc;
+    return rc != 0 ? rc : zn_backup_publish(b, to);
 }
 
 int zmqnet_raft_backup(zmqnet_node *node, const char *log, const char *path, uint32_t timeout_ms,

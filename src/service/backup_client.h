@@ -4,7 +4,7 @@
  *
  *     zn_backup_choose()         the replica, and the entry that the backup has to reach
  *     zn_backup_fetch()          verifies each chunk, writes it; syncs the file, and reads it back
- *     zn_destination_publish()   only now is the last backup replaced
+ *     zn_backup_publish()        only now is the last backup replaced, unless it is further ahead
  *
  * A confirmed backup has every entry that was acknowledged before it began. A replica that is named
  * also serves one while there is no leader: after a permanent loss of quorum, that is the best that
@@ -20,20 +20,42 @@
 #ifndef ZN_SERVICE_BACKUP_CLIENT_H
 #define ZN_SERVICE_BACKUP_CLIENT_H
 
+#include "base/set.h"
 #include "service/destination.h"
 #include "storage/snapshot_file.h"
 #include "wire/log_protocol.h"
+
+/*
+ * What the backups of one command share, so that it waits once for dead machines and for missing
+ * leaders, and not once for each log and shard. All zero at first.
+ *
+ * The series keeps a client that dials every replica. Once that client has had time to connect,
+ * the backups skip the replicas that it does not reach. A replica that returns is asked again.
+ *
+ * After one backup has waited for a leader in vain, the others ask each replica only once. They
+ * wait again if a replica has failed or returned since then, because elections follow.
+ */
+struct zn_backup_series {
+    zmqnet_node *client;
+    uint64_t opened_us;
+    bool has_waited;
+    struct zn_set waited_with; /* the replicas that were reachable after that wait */
+};
+
+void zn_backup_series_close(struct zn_backup_series *series);
 
 struct zn_backup_options {
     /* A replica asks itself. A client only lends its peers file, its key and its `via`, and need
      * not run. */
     zmqnet_node *node;
-    const char *log;           /* a valid name; NULL: the only one */
-    const char *from;          /* of a client: this replica, even without a leader; may be NULL */
-    bool survivors;            /* of a client, without `from` */
-    bool shares_logger;        /* that of the client may be called outside of its loop */
-    uint64_t deadline_us;      /* 0: none */
-    void (*on_progress)(void); /* before each chunk; may be NULL */
+    const char *log;  /* a valid name; NULL: the only one */
+    const char *from; /* of a client: this replica, even without a leader; may be NULL */
+    bool survivors;   /* of a client, without `from` */
+    bool force;       /* replaces the file even if that is further ahead */
+    struct zn_backup_series *series;     /* of a client without a `via`; may be NULL */
+    bool shares_logger;                  /* that of the client may be called outside of its loop */
+    uint64_t deadline_us;                /* 0: none */
+    void (*on_progress)(void);           /* before each chunk; may be NULL */
     void (*on_failover)(const char *to); /* `via` and `diag` say from whom, and why; may be NULL */
     bool (*is_cancelled)(void *arg);     /* may be NULL */
     void *arg;
@@ -50,6 +72,8 @@ enum zn_backup_failure {
     ZN_BACKUP_WRITE,       /* see `error` */
     ZN_BACKUP_OTHER_BYTES, /* a stream has led to a file that was not empty */
     ZN_BACKUP_READ_BACK,   /* see `error` */
+    ZN_BACKUP_BEHIND,      /* the existing file is further ahead, and is kept */
+    ZN_BACKUP_UNCOMPARED,  /* the existing file cannot be read, and is kept */
 };
 
 /* In the order of the peers file. */
@@ -71,7 +95,8 @@ struct zn_backup_sources {
 /* The caller sets the options, and all else to zero. */
 struct zn_backup {
     struct zn_backup_options options;
-    zmqnet_node *client;             /* our own; NULL at a replica */
+    zmqnet_node *client; /* our own; NULL at a replica */
+    const char *target;  /* while not NULL, requests go there, through the client of the series */
     zmqnet_receipt *receipt;         /* of the last request */
     struct zn_log_response response; /* points into it */
 
@@ -85,6 +110,7 @@ struct zn_backup {
 
     uint64_t id;
     struct zn_snapshot_check check; /* of what has been written */
+    struct zn_snapshot_label label; /* of a regular file, once it has been read back */
     int restarts_n;                 /* at this source */
 
     enum zn_backup_failure failure;
@@ -95,6 +121,8 @@ struct zn_backup {
 int zn_backup_choose(struct zn_backup *b);
 /* `to` is open. */
 int zn_backup_fetch(struct zn_backup *b, struct zn_destination *to);
+/* After that, for a regular file. */
+int zn_backup_publish(struct zn_backup *b, struct zn_destination *to);
 /* In any case. All but `receipt`, `response` and `sources` can still be read. */
 void zn_backup_close(struct zn_backup *b);
 

@@ -355,48 +355,64 @@ static zmqnet_receipt *ask_log(const struct client *client, unsigned log,
     return receipt;
 }
 
-/* `zmqnet backup -n`. Returns the last entry of the backup, or 0. */
+/* `zmqnet backup -n`. Returns the last entry of the backup, or 0. The recipes want the state of
+ * this very replica, so a file that is further ahead makes the next try use --force. */
 static uint64_t back_up_by_name(const struct client *client, const struct sim_host *replica,
-                                unsigned log, bool has_leader, struct zmqnet_diag *why)
+                                unsigned log, bool has_leader, bool *force, struct zmqnet_diag *why)
 {
     struct zn_backup b = {
         .options.node = client->node,
         .options.log = sim_log_name(log),
         .options.from = replica->name,
+        .options.force = *force,
         .options.deadline_us = zn_clock_us() + BACKUP_MS * ZN_MS,
         .diag.text = "no leader confirms it, or the file has failed",
     };
     struct zn_destination to;
     bool is_made = zn_destination_find(&to, BACKUP_PATH) == 0 && zn_destination_open(&to) == 0 &&
                    zn_backup_choose(&b) == 0 && (b.is_confirmed || !has_leader) &&
-                   zn_backup_fetch(&b, &to) == 0 && zn_destination_publish(&to) == 0;
+                   zn_backup_fetch(&b, &to) == 0 && zn_backup_publish(&b, &to) == 0;
+    *force |= !is_made && b.failure == ZN_BACKUP_BEHIND;
+    ZN_SOMETIMES(*force, "a backup keeps a file that is further ahead");
     zn_backup_close(&b);
     zn_destination_close(&to);
     *why = b.diag;
     return is_made ? b.check.header.of.index : 0;
 }
 
-/* The last entry of the backup at the console, which has to be whole; 0: there is none. */
-static uint64_t inspect_backup(void)
+/* The header of the backup at the console, which has to be whole; all zero: there is none. */
+static struct zn_snapshot_header inspect_backup(void)
 {
     struct zn_snapshot_reader reader;
     struct zn_fault fault;
     if (!sim_disk_find(sim_world.console->disk, BACKUP_PATH))
-        return 0;
+        return (struct zn_snapshot_header){0};
     if (zn_snapshot_open_backup(&reader, BACKUP_PATH, &fault) != 0 ||
         zn_snapshot_verify(&reader, &fault) != 0)
         SIM_FAIL(INTEGRITY, NULL, "the backup cannot be restored: %s", fault.what);
-    uint64_t last = reader.header.of.index;
+    const struct zn_snapshot_header header = reader.header;
     zn_snapshot_close(&reader);
-    return last;
+    return header;
+}
+
+static void check_not_behind(const struct zn_snapshot_header *before,
+                             const struct zn_snapshot_header *after, unsigned log)
+{
+    bool is_behind = after->of.term < before->of.term ||
+                     (after->of.term == before->of.term && after->of.index < before->of.index);
+    if (after->group_id == before->group_id && is_behind)
+        SIM_FAIL(DURABILITY, NULL,
+                 "log %u: a backup of entry %" PRIu64 " has replaced one of entry %" PRIu64, log,
+                 after->of.index, before->of.index);
 }
 
 /* One try, after which the console's disk loses power. Returns as back_up_by_name(). */
 static uint64_t try_backup(const struct client *client, const struct sim_host *replica,
-                           unsigned log, bool has_leader, struct zmqnet_diag *why)
+                           unsigned log, bool has_leader, bool *force, struct zmqnet_diag *why)
 {
     struct sim_machine *console = sim_world.console;
-    bool had_backup = sim_disk_find(console->disk, BACKUP_PATH) != NULL;
+    const struct zn_snapshot_header before = inspect_backup();
+    bool is_forced = *force;
     if (sim_one_in(4)) {
         console->faults.until_us[SIM_FAULT_WRITE_ERRORS] = sim_world.faults_until_us;
         console->faults.amount[SIM_FAULT_WRITE_ERRORS] = 4;
@@ -407,7 +423,7 @@ static uint64_t try_backup(const struct client *client, const struct sim_host *r
         (void)!zmqnet_raft_backup(client->node, sim_log_name(log), BACKUP_PATH, BACKUP_MS, &last,
                                   why);
     else
-        last = back_up_by_name(client, replica, log, has_leader, why);
+        last = back_up_by_name(client, replica, log, has_leader, force, why);
     console->faults.until_us[SIM_FAULT_WRITE_ERRORS] = 0;
     /* Elections and overload need no fault. But no snapshot may then be lost, or be refused. */
     bool is_calm =
@@ -416,11 +432,13 @@ static uint64_t try_backup(const struct client *client, const struct sim_host *r
     if (last == 0 && is_calm && is_refused)
         SIM_FAIL(LIVENESS, replica, "log %u: a backup fails without a fault: %s", log, why->text);
     sim_disk_lose_power(console->disk);
-    uint64_t found = inspect_backup();
-    if (last != 0 && found != last)
+    const struct zn_snapshot_header after = inspect_backup();
+    if (last != 0 && after.of.index != last)
         SIM_FAIL(INTEGRITY, NULL, "log %u: a backup that was reported is not on the disk", log);
-    if (had_backup && found == 0)
+    if (before.of.index != 0 && after.of.index == 0)
         SIM_FAIL(INTEGRITY, NULL, "log %u: a failed backup has destroyed the last one", log);
+    if (!is_forced)
+        check_not_behind(&before, &after, log);
     return last;
 }
 
@@ -459,7 +477,8 @@ uint64_t sim_command_backup(const struct sim_host *replica, unsigned log, bool h
     uint64_t floor = has_leader ? sim_history_floor(log) : replica->logs[log].state.length;
     struct zmqnet_diag why;
     uint64_t last;
-    while ((last = try_backup(&client, replica, log, has_leader, &why)) == 0)
+    bool force = false;
+    while ((last = try_backup(&client, replica, log, has_leader, &force, &why)) == 0)
         sim_keep_waiting(&wait, "log %u: gives no backup: %s", log, why.text);
     sim_deploy_copy(BACKUP_PATH, sim_world.console, sim_path_of_backup(log).text);
     /* A replica may apply what only the disks of others have, and then forgets it in a crash. */
@@ -607,13 +626,17 @@ const struct sim_host *sim_command_choose_survivor(struct sim_host *const *survi
 {
     struct client client = client_open(NULL);
     struct sim_wait wait = sim_wait_for(NULL);
+    struct zn_backup_series series = {0};
     for (;;) {
-        struct zn_backup b = {
-            .options = {.node = client.node, .log = sim_log_name(log), .survivors = true}};
+        struct zn_backup b = {.options = {.node = client.node,
+                                          .log = sim_log_name(log),
+                                          .survivors = true,
+                                          .series = &series}};
         int rc = zn_backup_choose(&b);
         zn_backup_close(&b);
         wait.host = find_skipped(&b, survivors, n);
         if (rc == 0 && !wait.host) {
+            zn_backup_series_close(&series);
             zmqnet_close(&client.node);
             return sim_host_named(b.via);
         }

@@ -111,7 +111,11 @@ static void follow_recipe(const struct sim_step *step, struct sim_host *host)
         break;
     case SIM_DO_RESTORE:
     case SIM_DO_RESTORE_MISTYPED:
-    case SIM_DO_RESTORE_SURVIVOR: sim_recipe_restore(host, step->action); break;
+    case SIM_DO_RESTORE_SURVIVOR:
+        if (step->action == SIM_DO_RESTORE_SURVIVOR && step->amount == 1)
+            sim_recipe_back_up_without(host);
+        sim_recipe_restore(host, step->action);
+        break;
     case SIM_DO_RESTORE_ONE_LOG:
         if (step->amount == 2 && sim_is_sharded())
             sim_recipe_restart_last_shard_empty();

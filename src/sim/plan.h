@@ -157,8 +157,8 @@ enum sim_actor { SIM_NEMESIS, SIM_OPERATOR, SIM_BUGGIFY };
     X(OVERLAPPING_BACKUPS, "overlapping-backups", OPERATOR, 0)                                     \
     X(BACKUP_FAILOVER, "backup-failover", OPERATOR, 0)                                             \
     X(RESTORE, "restore", OPERATOR, 0)                                                             \
-    X(RESTORE_ONE_LOG, "restore-one-log", OPERATOR, 4) /* 2: a shard restarts empty instead */     \
-    X(RESTORE_SURVIVOR, "restore-survivor", OPERATOR, 0)                                           \
+    X(RESTORE_ONE_LOG, "restore-one-log", OPERATOR, 4)   /* 2: a shard restarts empty instead */   \
+    X(RESTORE_SURVIVOR, "restore-survivor", OPERATOR, 0) /* 1: it is behind the last backup */     \
     X(RESTORE_SURVIVORS, "restore-survivors", OPERATOR, 0)                                         \
     X(RESTORE_MISTYPED, "restore-mistyped", OPERATOR, 0)                                           \
     X(OLD_MACHINES, "old-machines", OPERATOR, 2) /* 1: after two restores; 2: of one shard */      \

@@ -183,12 +183,14 @@ static void write_label(struct zn_snapshot_writer *w, const struct zn_snapshot_l
 
 static void write_identity(struct zn_snapshot_writer *w, const struct zn_snapshot_label *label)
 {
-    uint8_t data[2 * 8];
+    uint8_t data[3 * 8];
     uint8_t *at = data;
     zn_field_put(&at, label->log_id);
     zn_field_put(&at, label->generation);
+    if (label->source_id != 0)
+        zn_field_put(&at, label->source_id);
     if (label->log_id != 0)
-        write_section(w, IDENTITY_MARK, data, sizeof data);
+        write_section(w, IDENTITY_MARK, data, (size_t)(at - data));
 }
 
 static void write_results(struct zn_snapshot_writer *w, const struct zn_snapshot_results *results)
@@ -278,6 +280,14 @@ int zn_snapshot_open(struct zn_snapshot_reader *r, int dir, struct zn_datafile f
     if (rc == 0 && file.number != 0 && file.number != r->header.of.index)
         return zn_fault_corrupt(fault, file.name, "it has the header of another snapshot");
     return rc;
+}
+
+int zn_snapshot_open_named(struct zn_snapshot_reader *r, int dir, const char *name,
+                           struct zn_fault *fault)
+{
+    *r = (struct zn_snapshot_reader){0};
+    int rc = zn_input_open(&r->input, dir, name, ZN_IO_CACHED, fault);
+    return rc != 0 ? rc : read_header(r, true, fault);
 }
 
 /* Otherwise the replicas of the restored log would refuse each other's messages. */
@@ -494,14 +504,15 @@ static int read_label(struct zn_snapshot_reader *r)
 static int read_identity(struct zn_snapshot_reader *r)
 {
     uint64_t bytes;
-    uint8_t data[2 * 8];
+    uint8_t data[3 * 8] = {0}; /* only a restored log has the third word */
     if (!begin_section(r, IDENTITY_MARK, &bytes))
         return 0;
-    if (bytes != sizeof data || !read_exactly(r, data, sizeof data))
+    if ((bytes != sizeof data && bytes != sizeof data - 8) || !read_exactly(r, data, (size_t)bytes))
         return ZMQNET_EPROTO;
     const uint8_t *at = data;
     r->label.log_id = zn_field_get(&at);
     r->label.generation = zn_field_get(&at);
+    r->label.source_id = zn_field_get(&at);
     return r->label.generation <= ZN_GENERATION_MAX ? 0 : ZMQNET_EPROTO;
 }
 

@@ -52,8 +52,8 @@ struct zn_snapshot_label {
      * snapshot, and so of its configuration. */
     struct zn_version_at state;
     uint64_t time_us; /* of the log, before any unapplied entries */
-    /* As in struct zn_identity. Both are 0 in a backup of 0.3.0. */
-    uint64_t log_id, generation;
+    /* As in struct zn_identity. All are 0 in a backup of 0.3.0. */
+    uint64_t log_id, generation, source_id;
 };
 
 /* How the replica that took a snapshot has applied its last entries (cluster/chain.h). */
@@ -142,6 +142,9 @@ int zn_snapshot_open(struct zn_snapshot_reader *reader, int dir, struct zn_dataf
                      enum zn_io_mode mode, struct zn_fault *fault);
 int zn_snapshot_open_backup(struct zn_snapshot_reader *reader, const char *path,
                             struct zn_fault *fault);
+/* As zn_snapshot_open(), for a file of any name. Keeps `name`. */
+int zn_snapshot_open_named(struct zn_snapshot_reader *reader, int dir, const char *name,
+                           struct zn_fault *fault);
 void zn_snapshot_close(struct zn_snapshot_reader *reader);
 /* Whether its header fits its name. A user may have called a file snapshot-20270101. */
 bool zn_snapshot_is_ours(int dir, const struct zn_datafile *file);

@@ -53,7 +53,7 @@ def test_each_call_fails_once(log):
 
     done, calls = backup(-1)
     assert done.code == 0 and is_sound(log, file) and file.stat().st_mode & 0o777 == 0o600, done
-    assert [call for call, _ in itertools.groupby(calls)] == "open create write sync open read rename open sync".split()
+    assert [call for call, _ in itertools.groupby(calls)] == "open create write sync open read open read rename open sync".split()
     for n, call in enumerate(calls):
         done, _ = backup(n)
         assert f"call {call} fails" in done.err
@@ -104,6 +104,27 @@ def test_an_equal_survivor_takes_over():
         (log.dir / "alpha" / "raft/snapshot.new").mkdir()
         done = log.zmqnet("backup", "--survivors", "--json", "copy")
         assert done.code == 0 and done.json["via"] == "bravo" and is_sound(log, "copy"), done
+
+
+@pytest.mark.slow
+def test_a_backup_from_before_a_restore_does_not_replace_a_later_one():
+    with Log(1) as log:
+        log.begin("alpha")
+        assert log.append("one").code == 0 and log.zmqnet("backup", "first").code == 0
+        log.kill("alpha")
+        (log.dir / "alpha").rename(log.dir / "old")
+        log.begin("alpha", args=["--restore", "first"])
+        assert log.append("two").code == 0 and log.zmqnet("backup", "copy").code == 0
+        log.kill("alpha")
+        (log.dir / "alpha").rename(log.dir / "new")
+        (log.dir / "old").rename(log.dir / "alpha")
+        log.begin("alpha")
+        assert log.append("three").code == 0
+        later = (log.dir / "copy").read_bytes()
+        kept = log.zmqnet("backup", "copy")
+        assert kept.code == 1 and "from after a restore" in kept.err and (log.dir / "copy").read_bytes() == later, kept
+        (log.dir / "copy").write_bytes(later[:-1] + bytes([later[-1] ^ 1]))
+        assert log.zmqnet("backup", "copy").code == 0, "a corrupt file is replaced"
 
 
 def test_several_at_once(log):

@@ -426,6 +426,32 @@ def test_a_sound_shard_is_rolled_back_one_replica_at_a_time():
         assert read(mesh, keys=set(KEYS) - set(kept_keys)) == {"a"}
 
 
+@pytest.mark.slow
+def test_a_stale_survivor_replaces_only_the_backups_that_it_is_not_behind():
+    with ShardedMesh(shards=64) as mesh:
+        begin(mesh)
+        mesh.settle()
+        mesh.kill("charlie")
+        write(mesh, "b", KEYS[:1])
+        backups = back_up_all(mesh)
+        newer = backups / f"raft-{mesh.shard_name(shard_of(KEYS[0], mesh.shards))}.backup"
+        missing = backups / f"raft-{mesh.shard_name(shard_of(KEYS[0], mesh.shards) ^ 1)}.backup"
+        before = newer.read_bytes()
+        missing.unlink()
+        mesh.kill("alpha")
+        mesh.kill("bravo")
+        mesh.run("charlie")
+        # Waiting for each shard would take minutes.
+        done = mesh.zmqnet("backup", "--all", "--survivors", backups, seconds=60)
+        assert done.code == 3 and f"{newer.name} is kept" in done.err and "files are further ahead" in done.err, done
+        assert done.err.count("alpha is skipped") == 1
+        assert newer.read_bytes() == before and missing.exists()
+        failed = mesh.zmqnet("backup", "--all", backups, seconds=60)
+        assert failed.code == 1 and "64 of 64 logs and shards have no new backup" in failed.err, failed
+        assert mesh.zmqnet("backup", "--all", "-n", "charlie", "--force", backups, seconds=60).code == 0
+        assert newer.read_bytes() != before
+
+
 # ---- removal ----
 
 def test_a_removed_log_loses_all_its_shards():

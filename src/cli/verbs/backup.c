@@ -33,6 +33,8 @@ static struct backup {
     const zmqnet_peers *peers;
     const char *path;
     struct zn_backup job;
+    struct zn_backup_series series;
+    struct zn_set told_silent; /* the replicas of which a warning has said that they are silent */
     struct zn_destination to;
     bool is_stdout, is_stderr; /* the backup goes there, so nothing else may */
     uint64_t asked_us;         /* for the first chunk */
@@ -105,6 +107,13 @@ static int report_failure(const struct backup *b)
     case ZN_BACKUP_READ_BACK:
         return zn_command_problem(o, ZN_PROBLEM_FAILED, zn_fault_remedy(job->error),
                                   "%s: no backup was made, since %s", b->path, why);
+    case ZN_BACKUP_BEHIND:
+        return zn_command_problem(
+            o, ZN_PROBLEM_FAILED, "restore that file; or name another file, or add --force",
+            "%s is kept, since it is further ahead than %s: %s", b->path, job->via, why);
+    case ZN_BACKUP_UNCOMPARED:
+        return zn_command_problem(o, ZN_PROBLEM_FAILED, "name another file, or add --force",
+                                  "%s is kept, since %s", b->path, why);
     case ZN_BACKUP_BAD_SNAPSHOT:
         hint = "run the command again, or ask another replica with -n";
         break;
@@ -180,37 +189,46 @@ static void begin_timeout(const struct zn_options *o)
 
 /* ---- what the backup has ---- */
 
-/* chosen NULL: there is none. */
+/* chosen NULL: there is none. With --all, only what needs attention is said, and with the file. */
 static void explain_survivor(const struct backup *b, const struct zn_backup_survivors *all, int i,
                              const struct zn_log_position *chosen)
 {
     const struct zn_log_position *position = &all->positions[i];
-    const char *name = zmqnet_peers_get(b->peers, (size_t)i)->name;
-    if (!all->has_answered[i])
-        WARN(b, "%s is skipped: it does not answer, or runs without a log", name);
-    else if (position->holds == ZN_LOG_HOLDS_NOTHING)
-        WARN(b, "%s is skipped: it keeps no entries, or has lost them", name);
-    else if (position->holds == ZN_LOG_HOLDS_DIVERGED_STATE)
+    char name[PATH_MAX + ZN_NAME_MAX + 3];
+    snprintf(name, sizeof name, "%s%s%s", b->o.all ? b->path : "", b->o.all ? ": " : "",
+             zmqnet_peers_get(b->peers, (size_t)i)->name);
+    if (position->holds == ZN_LOG_HOLDS_NOTHING) {
+        if (!b->o.all)
+            WARN(b, "%s is skipped: it keeps no entries, or has lost them", name);
+    } else if (position->holds == ZN_LOG_HOLDS_DIVERGED_STATE) {
         WARN(b, "%s is skipped: its state differs from that of most members, or from its own past",
              name);
-    else if (!chosen || position->log_id != chosen->log_id)
+    } else if (!chosen || position->log_id != chosen->log_id) {
         WARN(b, "%s is skipped: it has the log %016" PRIx64, name, position->log_id);
-    else if (zn_survivors_is_ahead(position, chosen))
+    } else if (zn_survivors_is_ahead(position, chosen)) {
         WARN(b,
              "%s, the witness, knows of entry %" PRIu64 " in term %" PRIu64 ", which no survivor "
              "has: acknowledged entries may be missing",
              name, position->index, position->term);
-    else if (position != chosen && position->holds != ZN_LOG_HOLDS_POSITION)
+    } else if (position != chosen && position->holds != ZN_LOG_HOLDS_POSITION && !b->o.all) {
         WARN(b,
              "%s is skipped: it has nothing more, and ends with entry %" PRIu64 " in term %" PRIu64,
              name, position->index, position->term);
+    }
 }
 
-static void explain_choice(const struct backup *b)
+static void explain_choice(struct backup *b)
 {
     const struct zn_backup_survivors *all = &b->job.survivors;
-    for (int i = 0; i < all->n; i++)
-        explain_survivor(b, all, i, all->chosen < 0 ? NULL : &all->positions[all->chosen]);
+    for (int i = 0; i < all->n; i++) {
+        if (all->has_answered[i]) {
+            explain_survivor(b, all, i, all->chosen < 0 ? NULL : &all->positions[all->chosen]);
+        } else if (!zn_set_has(&b->told_silent, i)) {
+            zn_set_add(&b->told_silent, i);
+            WARN(b, "%s is skipped: it does not answer, or runs without a log",
+                 zmqnet_peers_get(b->peers, (size_t)i)->name);
+        }
+    }
     if (b->job.is_disputed)
         WARN(b,
              "the state of %s differs from that of another member, and no majority says who is "
@@ -231,8 +249,9 @@ static void report_done(const struct backup *b, uint64_t elapsed_us)
     } else if (!b->is_stdout) {
         if (b->o.all)
             zn_text_printf(&out, "%s  ", b->path);
-        zn_text_printf(&out, "%s  entry %ju, %ju bytes in %s\n", b->job.via, made->index,
-                       made->bytes, ZN_DURATION(elapsed_us));
+        zn_text_printf(&out, "%s  entry %ju, %ju bytes in %s%s\n", b->job.via, made->index,
+                       made->bytes, ZN_DURATION(elapsed_us),
+                       b->o.all && !b->job.is_confirmed ? ", unconfirmed" : "");
     }
     zn_output_text(&out);
     if (b->job.is_diverged)
@@ -240,7 +259,7 @@ static void report_done(const struct backup *b, uint64_t elapsed_us)
              "the state of %s differs from that of most members: this backup has that state, and "
              "may end with entries that were never acknowledged",
              b->job.via);
-    else if (!b->job.is_confirmed)
+    else if (!b->job.is_confirmed && !b->o.all)
         WARN(b,
              "no leader has confirmed this backup (`zmqnet status` says why): it has "
              "what %s has, except for quarantined files, and its last entries may "
@@ -292,6 +311,8 @@ static int take(struct backup *b, const char *log, const char *path)
                                     .log = log,
                                     .from = b->o.name,
                                     .survivors = b->o.survivors,
+                                    .force = b->o.force,
+                                    .series = &b->series,
                                     .shares_logger = true,
                                     .on_progress = show_progress,
                                     .on_failover = show_failover,
@@ -304,14 +325,14 @@ static int take(struct backup *b, const char *log, const char *path)
         rc = zn_backup_fetch(&b->job, &b->to);
     if (!b->o.all)
         set_timer(0); /* the backup is whole, or has failed */
+    if (rc == 0 && !b->to.is_stream)
+        rc = zn_backup_publish(&b->job, &b->to);
     if (rc != 0)
         rc = report_failure(b);
     zn_backup_close(&b->job);
     zmqnet_close(&b->job.options.node);
     if (rc != 0)
         return rc;
-    if (!b->to.is_stream && zn_destination_publish(&b->to) != 0)
-        file_failed(b);
     report_done(b, zn_clock_us() - begun_us);
     return 0;
 }
@@ -339,14 +360,27 @@ static void add_log(const struct backup *b, struct logs *logs, const char *name,
     logs->at[logs->n++].shards = shards;
 }
 
+static bool is_connected(zmqnet_node *node, const char *name)
+{
+    zmqnet_status *own = NULL;
+    bool is_up = zmqnet_status_get(node, NULL, 0, &own, NULL) != 0; /* in doubt, it is asked */
+    for (size_t i = 0; own != NULL && i < own->peers_n; i++)
+        if (strcmp(own->peers[i].name, name) == 0)
+            is_up = own->peers[i].state == ZMQNET_STATE_UP;
+    zmqnet_status_free(&own);
+    return is_up;
+}
+
 /* Those that a replica has opened; and those of the peers file, lest one is left out in silence. */
 static void find_logs(const struct backup *b, struct logs *logs)
 {
     zmqnet_node *node = zn_command_client(&b->o, b->peers, NULL, true);
+    uint64_t dialled_us = zn_clock_us() + STATUS_MS * ZN_MS; /* the client dials all at once */
     for (size_t i = 0; i < zmqnet_peers_count(b->peers); i++) {
         const char *name = zmqnet_peers_get(b->peers, i)->name;
         zmqnet_status *status = NULL;
-        if (zmqnet_status_get(node, name, STATUS_MS, &status, NULL) != 0)
+        bool is_dead = zn_clock_us() >= dialled_us && !is_connected(node, name);
+        if (is_dead || zmqnet_status_get(node, name, STATUS_MS, &status, NULL) != 0)
             WARN(b, "%s does not say which logs it has", name);
         for (size_t k = 0; status != NULL && k < status->logs_n; k++)
             add_log(b, logs, status->logs[k].name, status->logs[k].shards);
@@ -372,36 +406,75 @@ static int take_into(struct backup *b, const char *log, const char *directory)
     return code;
 }
 
+struct outcomes {
+    uint32_t all_n, unconfirmed_n;
+    uint32_t kept_n;   /* the existing file is further ahead */
+    uint32_t failed_n; /* for any other reason */
+    char failed[ZN_NAME_LIST_MAX + 1];
+};
+
+static void count_outcome(struct outcomes *outcomes, const struct zn_backup *job, const char *name,
+                          int code)
+{
+    outcomes->all_n++;
+    if (code == 0) {
+        outcomes->unconfirmed_n += !job->is_confirmed;
+    } else if (job->failure == ZN_BACKUP_BEHIND) {
+        outcomes->kept_n++;
+    } else {
+        outcomes->failed_n++;
+        zn_names_add(outcomes->failed, *name ? name : "the one without a name");
+    }
+}
+
+/* Returns the exit code. A file that is kept because it is ahead can be restored, so it makes the
+ * result degraded and not failed. */
+static int report_outcomes(const struct backup *b, const struct outcomes *of, const char *directory)
+{
+    char kept[160] = "";
+    if (of->unconfirmed_n > 0)
+        WARN(b,
+             "no leader has confirmed %u of the new backups (`zmqnet status` says why): each has "
+             "what its replica has, except for quarantined files, and its last entries may never "
+             "have been acknowledged",
+             of->unconfirmed_n);
+    if (of->failed_n == 0 && of->kept_n == 0)
+        return 0;
+    if (of->failed_n == 0)
+        return zn_command_problem(
+            &b->o, ZN_PROBLEM_DEGRADED,
+            "restore the directory as it is; only --force replaces such files",
+            "%u of %u logs and shards have no new backup in %s, since their "
+            "existing files are further ahead",
+            of->kept_n, of->all_n, directory);
+    if (of->kept_n > 0)
+        snprintf(kept, sizeof kept, ", and %u whose existing files are further ahead", of->kept_n);
+    return zn_command_problem(
+        &b->o, of->failed_n < of->all_n ? ZN_PROBLEM_DEGRADED : ZN_PROBLEM_FAILED,
+        "--log-name takes one again", "%u of %u logs and shards have no new backup in %s: %s%s",
+        of->failed_n + of->kept_n, of->all_n, directory, of->failed, kept);
+}
+
 static int take_all(struct backup *b, const char *directory)
 {
     static struct logs logs;
-    char failed[ZN_NAME_LIST_MAX + 1] = "";
-    uint32_t all_n = 0;
-    uint32_t failed_n = 0;
+    struct outcomes outcomes = {0};
     find_logs(b, &logs);
     b->path = directory;
     if (zn_destination_make_directory(directory) != 0)
         file_failed(b);
     for (size_t i = 0; i < logs.n; i++) {
         uint32_t shards = logs.at[i].shards;
-        for (uint32_t number = 0; number < (shards > 0 ? shards : 1); number++, all_n++) {
+        for (uint32_t number = 0; number < (shards > 0 ? shards : 1); number++) {
             char name[ZN_NAME_MAX + 1];
             stpcpy(name, logs.at[i].name);
             if (shards > 0)
                 zn_shard_name_write(name, logs.at[i].name, number, shards);
-            if (take_into(b, name, directory) == 0)
-                continue;
-            failed_n++;
-            zn_names_add(failed, *name ? name : "the one without a name");
+            count_outcome(&outcomes, &b->job, name, take_into(b, name, directory));
         }
     }
     set_timer(0);
-    if (failed_n == 0)
-        return 0;
-    return zn_command_problem(&b->o, failed_n < all_n ? ZN_PROBLEM_DEGRADED : ZN_PROBLEM_FAILED,
-                              "--log-name takes one again",
-                              "%u of %u logs and shards have no new backup in %s: %s", failed_n,
-                              all_n, directory, failed);
+    return report_outcomes(b, &outcomes, directory);
 }
 
 int zn_cmd_backup(const struct zn_options *o)
@@ -419,5 +492,7 @@ int zn_cmd_backup(const struct zn_options *o)
     if (o->timeout_us != 0)
         begin_timeout(o);
     atexit(discard);
-    return o->all ? take_all(b, o->args[0]) : take(b, o->log_name, o->args[0]);
+    int code = o->all ? take_all(b, o->args[0]) : take(b, o->log_name, o->args[0]);
+    zn_backup_series_close(&b->series);
+    return code;
 }

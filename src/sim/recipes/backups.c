@@ -13,6 +13,8 @@
 #include "sim/service.h"
 #include "sim/verdict.h"
 
+#define ABSENCE_MS 8000 /* long enough for an election, some appends and a backup */
+
 void sim_recipe_back_up(const struct sim_host *host)
 {
     for (unsigned log = 0; log < sim_world.plan->logs; log++) {
@@ -91,6 +93,22 @@ void sim_recipe_restore(const struct sim_host *source, enum sim_action how)
         floors[log] = sim_command_backup(sim_keeper_of(log, source), log, !is_sole_survivor);
     restore_backups(
         0, floors, how == SIM_DO_RESTORE_MISTYPED ? start_from_backup_mistyped : start_from_backup);
+}
+
+/* The first log gets its regular backup while this replica is cut off. */
+void sim_recipe_back_up_without(const struct sim_host *absent)
+{
+    const struct sim_step partition = {
+        .action = SIM_DO_PARTITION, .target = absent->number, .for_ms = ABSENCE_MS};
+    const struct sim_host *source = NULL;
+    SIM_EACH_REPLICA (host)
+        if (host != absent && sim_host_has_state(host) && sim_keeper_of(0, host) == host)
+            source = host;
+    if (!source)
+        return;
+    sim_nemesis_strike_now(&partition);
+    sim_sleep(ABSENCE_MS / 2 * ZN_MS);
+    sim_command_backup(source, 0, true);
 }
 
 static void start_last_log_from_backup(struct sim_host *host)

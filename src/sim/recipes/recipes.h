@@ -63,6 +63,7 @@ void sim_recipe_flood(const struct sim_host *via, bool has_queries);
 
 void sim_recipe_back_up(const struct sim_host *host);
 void sim_recipe_restore(const struct sim_host *source, enum sim_action how);
+void sim_recipe_back_up_without(const struct sim_host *absent);
 void sim_recipe_restore_last_log(const struct sim_host *source);
 void sim_recipe_restart_last_shard_empty(void);
 void sim_recipe_restore_survivors(struct sim_host *first);
