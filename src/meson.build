@@ -58,6 +58,7 @@ foreach layer : [
     'config/parse.c',
     'config/peers.c', 'config/placement.c',
     'config/revoked.c',
+    'config/zones.c',
   )],
   ['wire', ['base'], [], files(
     'wire/codec.c',

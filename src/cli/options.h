@@ -21,7 +21,7 @@
     X(status, "", 0, 0, "show which replica reaches which; with -n one view and its counters")     \
     X(top, "", 0, 0, "show how busy each replica is, every second")                                \
     X(bench, "", 0, 0, "put load on the mesh and measure it")                                      \
-    X(check, "", 0, 0, "list the errors of the peers file")                                        \
+    X(check, "", 0, 0, "list the errors of the peers file, and where it places shards")            \
     X(keys, "init|new NAME|show", 1, 2,                                                            \
       "make the keys of a mesh, or of one NAME; show whose they are")                              \
     X(reload, "", 0, 0, "have each replica read its peers file and its key again")                 \

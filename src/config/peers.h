@@ -8,6 +8,7 @@
  *   contact.c      one replica's name, address and keys, without a file
  *   revoked.c      the keys that reloads have taken away
  *   parse.c        parses and validates the JSON
+ *   zones.c        warnings about what the zones do to the shards
  *   placement.c    shards: of a key, and where they go; the roles in a log
  *   peers.c        derived fields, lookups, reference counting
  *   diagnostics.c  collects errors and warnings

@@ -452,6 +452,32 @@ def test_a_stale_survivor_replaces_only_the_backups_that_it_is_not_behind():
         assert newer.read_bytes() != before
 
 
+# ---- zones ----
+
+@pytest.mark.parametrize("zones, warnings", [
+    ("aabbcc", []), ("aaabbbcc", []), ("      ", []),
+    ("aaabbb", ["shards lose their majority"]),
+    ("aaabbbc", ["zone c gets about 64 shards"]),
+    ("aabbcd", ["spelling"]),
+    ("aabbcc ", ["these have none: golf"]),
+])
+def test_check_shows_the_placement_and_judges_the_zones(zones, warnings):
+    with ShardedMesh(len(zones), listed=len(zones), shards=64) as mesh:
+        for name, zone in zip(mesh.names, zones):
+            mesh.rows[name].update({"zone": zone} if zone.strip() else {})
+        mesh.list(*mesh.names)
+        checked = mesh.zmqnet("check", "--json").json
+        found = [each["text"] for each in checked["findings"] if "zone" in each["text"].partition("warning:")[2]]
+        assert len(found) == len(warnings) and all(part in text for part, text in zip(warnings, found)), found
+        counts = {each["name"]: each["shards"] for each in checked["sharded_logs"][0]["placed"]}
+        assert sum(counts.values()) == 3 * 64
+        assert ["alpha", str(counts["alpha"])] in [line.split()[:2] for line in mesh.zmqnet("check").out.splitlines()]
+        if not zones.strip():
+            assert counts == {name: len(placed(mesh, name)) for name in mesh.names}
+        if zones == "aaabbb":
+            assert warnings[0] in mesh.zmqnet("reload").err
+
+
 # ---- removal ----
 
 def test_a_removed_log_loses_all_its_shards():

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /*
  * `zmqnet check`: read the peers file and list its errors and warnings, without opening a socket.
+ * It also shows how many shards the file places on each machine.
  *
  * Exit 2: there are errors. Warnings do not change the exit code.
  */
@@ -12,6 +13,8 @@
 #include "cli/keys.h"
 #include "cli/output.h"
 #include "cli/verbs/verbs.h"
+#include "config/placement.h"
+#include "config/zones.h"
 
 /* An outgoing connection may take a port in the ephemeral range before the replica starts. Returns
  * the new number of diagnostics. */
@@ -36,6 +39,57 @@ static size_t warn_ephemeral_ports(const struct zn_options *o, const zmqnet_peer
     return n;
 }
 
+static uint32_t count_placed(const zmqnet_peers *peers, const char *log, size_t i)
+{
+    const struct zn_bitmap placed =
+        zn_placement_shards_at(peers, log, zmqnet_peers_get(peers, i)->name);
+    return zn_bitmap_count(&placed);
+}
+
+static void put_placement_text(const zmqnet_peers *peers, const char *log, struct zn_text *out)
+{
+    uint32_t shards = zmqnet_peers_shards(peers, log);
+    bool has_zones = false;
+    for (size_t i = 0; i < zmqnet_peers_count(peers); i++)
+        has_zones |= zn_zone_of(peers, i)[0] != '\0';
+    zn_text_printf(out, "log %s: %u shard%s\n", log, shards, zn_text_s(shards));
+    size_t table = out->n;
+    zn_text_add(out, has_zones ? "  name\tplaced\tzone\n" : "  name\tplaced\n");
+    for (size_t i = 0; i < zmqnet_peers_count(peers); i++) {
+        const char *zone = zn_zone_of(peers, i);
+        zn_text_printf(out, "  %s\t%u", zmqnet_peers_get(peers, i)->name,
+                       count_placed(peers, log, i));
+        if (has_zones)
+            zn_text_printf(out, "\t%s", zone[0] != '\0' ? zone : "-");
+        zn_text_add(out, "\n");
+    }
+    zn_text_columns(out, table);
+}
+
+static void put_placement_json(const zmqnet_peers *peers, const char *log, struct zn_text *out)
+{
+    zn_json_add(out, "{'name':%s,'shards':%ju,'placed':[", log,
+                (uintmax_t)zmqnet_peers_shards(peers, log));
+    for (size_t i = 0; i < zmqnet_peers_count(peers); i++) {
+        zn_json_add(out, "{'name':%s,'shards':%ju", zmqnet_peers_get(peers, i)->name,
+                    (uintmax_t)count_placed(peers, log, i));
+        if (zn_zone_of(peers, i)[0] != '\0')
+            zn_json_add(out, "'zone':%s", zn_zone_of(peers, i));
+        zn_json_add(out, "}");
+    }
+    zn_json_add(out, "]}");
+}
+
+/* The name of the n-th log that has shards; NULL behind the last. */
+static const char *find_sharded_log(const zmqnet_peers *peers, size_t n)
+{
+    const char *log;
+    for (size_t i = 0; (log = zn_placement_log(peers, i)) != NULL; i++)
+        if (zmqnet_peers_shards(peers, log) > 0 && n-- == 0)
+            break;
+    return log;
+}
+
 /* `peers` is NULL if the file has errors. */
 static void put_text(const struct zn_options *o, const zmqnet_peers *peers,
                      const struct zmqnet_diag *diags, size_t n, struct zn_text *out)
@@ -54,6 +108,8 @@ static void put_text(const struct zn_options *o, const zmqnet_peers *peers,
     }
     zn_text_printf(out, "; hash %s\n", ZN_HASH(zmqnet_peers_hash(peers)));
     zn_keys_explain(o, peers, out);
+    for (size_t i = 0; find_sharded_log(peers, i) != NULL; i++)
+        put_placement_text(peers, find_sharded_log(peers, i), out);
 }
 
 static void put_json(const struct zn_options *o, const zmqnet_peers *peers,
@@ -78,6 +134,12 @@ static void put_json(const struct zn_options *o, const zmqnet_peers *peers,
         zn_json_add(out, "'text':%s}", diags[i].text);
     }
     zn_json_add(out, "]");
+    if (peers == NULL || find_sharded_log(peers, 0) == NULL)
+        return;
+    zn_json_add(out, "'sharded_logs':[");
+    for (size_t i = 0; find_sharded_log(peers, i) != NULL; i++)
+        put_placement_json(peers, find_sharded_log(peers, i), out);
+    zn_json_add(out, "]");
 }
 
 int zn_cmd_check(const struct zn_options *o)
@@ -87,11 +149,13 @@ int zn_cmd_check(const struct zn_options *o)
     struct zn_text out = {0};
     size_t n;
     zmqnet_peers *peers = zn_command_read_peers(o, diags, &n);
-    if (peers != NULL)
+    if (peers != NULL) {
+        n += zn_zones_warn(peers, o->peers, diags + n, ZN_DIAGS_MAX - n);
         n = warn_ephemeral_ports(o, peers, diags, n);
-    else
+    } else {
         zn_problem_set(&problem, ZN_PROBLEM_CONFIG, "correct the file and check it again",
                        "%s has errors", o->peers);
+    }
     if (o->json) {
         put_json(o, peers, diags, n, &out);
         zn_problem_json_end(peers == NULL ? &problem : NULL, &out);

@@ -8,6 +8,7 @@
 #include "cli/output.h"
 #include "cli/verbs/verbs.h"
 #include "cli/views/views.h"
+#include "config/zones.h"
 #include "os/clock.h"
 
 #define TIMEOUT_MS 5000
@@ -75,11 +76,21 @@ static void report_configuration(struct zn_views *v)
     zn_output_text(&out);
 }
 
+/* A reload starts to move shards at once, and the operator may not have run `zmqnet check`. */
+static void warn_of_zones(const struct zn_views *v)
+{
+    static struct zmqnet_diag warnings[ZN_DIAGS_MAX];
+    size_t n = v->o->quiet ? 0 : zn_zones_warn(v->peers, v->o->peers, warnings, ZN_DIAGS_MAX);
+    for (size_t i = 0; i < n; i++)
+        zn_output_warn("%s", warnings[i].text);
+}
+
 /* Returns the highest exit code. */
 int zn_cmd_reload(const struct zn_options *o)
 {
     struct zn_views *v = zn_views_open(o);
     int worst = 0;
+    warn_of_zones(v);
     zn_views_query(v, TIMEOUT_MS, UINT64_MAX); /* all at once, so that time-outs do not add up */
     for (size_t i = 0; i < v->n && zn_command_signal(0) == 0; i++) {
         int code = reload(v, &v->views[i]);
