@@ -84,12 +84,13 @@ void zn_http_events_state(struct zn_http_events *e, const struct zmqnet_event *e
     add(e, "state", "state", &members);
 }
 
-struct reader {
-    struct zn_http_stream stream;
-    struct zn_http_events *e;
-    uint64_t last;     /* the id of the event that was read */
-    uint64_t expected; /* the number of the next event that was added after the stream began */
-};
+struct zn_http_cursor zn_http_events_begin(struct zn_http_events *e, uint64_t last)
+{
+    pthread_mutex_lock(&e->lock);
+    const struct zn_http_cursor cursor = {last, e->added_n};
+    pthread_mutex_unlock(&e->lock);
+    return cursor;
+}
 
 /* It has no id of its own, so a client that reconnects continues after the last real event. */
 static void put_dropped(uint64_t dropped_n, uint64_t at_us, struct zn_text *chunk)
@@ -104,29 +105,40 @@ static void put_dropped(uint64_t dropped_n, uint64_t at_us, struct zn_text *chun
 }
 
 /* An idle stream gets a keep-alive comment every second, which detects a client that has gone. */
-static void next_event(void *stream, struct zn_text *chunk)
+void zn_http_events_next(struct zn_http_events *e, struct zn_http_cursor *cursor,
+                         struct zn_text *chunk)
 {
-    struct reader *r = stream;
-    struct zn_http_events *e = r->e;
     const struct timespec until = zn_cond_deadline(ZN_SECOND);
     size_t i = 0;
     int rc = 0;
     pthread_mutex_lock(&e->lock);
-    while (!e->ended && rc == 0 && (e->n == 0 || e->at[e->n - 1].id <= r->last))
+    while (!e->ended && rc == 0 && (e->n == 0 || e->at[e->n - 1].id <= cursor->last))
         rc = pthread_cond_timedwait(&e->changed, &e->lock, &until);
-    while (i < e->n && e->at[i].id <= r->last)
+    while (i < e->n && e->at[i].id <= cursor->last)
         i++;
     if (!e->ended && i == e->n) {
         zn_text_add(chunk, ":\n");
     } else if (!e->ended) {
-        if (e->at[i].number > r->expected)
-            put_dropped(e->at[i].number - r->expected, e->at[i].id, chunk);
-        if (e->at[i].number >= r->expected)
-            r->expected = e->at[i].number + 1;
+        if (e->at[i].number > cursor->expected)
+            put_dropped(e->at[i].number - cursor->expected, e->at[i].id, chunk);
+        if (e->at[i].number >= cursor->expected)
+            cursor->expected = e->at[i].number + 1;
         zn_text_bytes(chunk, e->at[i].text.bytes, e->at[i].text.n);
-        r->last = e->at[i].id;
+        cursor->last = e->at[i].id;
     }
     pthread_mutex_unlock(&e->lock);
+}
+
+struct reader {
+    struct zn_http_stream stream;
+    struct zn_http_events *e;
+    struct zn_http_cursor cursor;
+};
+
+static void next_event(void *stream, struct zn_text *chunk)
+{
+    struct reader *r = stream;
+    zn_http_events_next(r->e, &r->cursor, chunk);
 }
 
 enum MHD_Result zn_http_events_read(struct zn_http_events *e, struct MHD_Connection *connection,
@@ -135,12 +147,11 @@ enum MHD_Result zn_http_events_read(struct zn_http_events *e, struct MHD_Connect
     struct reader *r = calloc(1, sizeof *r);
     if (r == NULL)
         return MHD_NO;
-    *r = (struct reader){.stream = {.next = next_event, .close = free}, .e = e};
-    pthread_mutex_lock(&e->lock);
-    r->expected = e->added_n;
-    pthread_mutex_unlock(&e->lock);
+    uint64_t last_id = 0;
     if (last != NULL)
-        (void)zn_parse_u64(last, 0, UINT64_MAX, &r->last);
+        (void)zn_parse_u64(last, 0, UINT64_MAX, &last_id);
+    *r = (struct reader){.stream = {.next = next_event, .close = free}, .e = e};
+    r->cursor = zn_http_events_begin(e, last_id);
     zn_text_add(&r->stream.chunk, ": events of this replica\n\n"); /* flushes the headers */
     return zn_http_stream_open(&r->stream, connection, "text/event-stream");
 }

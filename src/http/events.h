@@ -30,6 +30,19 @@ void zn_http_events_open(struct zn_http_events *e);
 void zn_http_events_log(struct zn_http_events *e, enum zmqnet_level level, const char *id,
                         const char *text);
 void zn_http_events_state(struct zn_http_events *e, const struct zmqnet_event *event);
+
+/* How far a reader is. */
+struct zn_http_cursor {
+    uint64_t last;     /* the id of the event that was read */
+    uint64_t expected; /* the number of the next event that was added after the reader began */
+};
+
+/* For a reader that has had all events up to the id `last`. */
+struct zn_http_cursor zn_http_events_begin(struct zn_http_events *e, uint64_t last);
+/* Adds the reader's next event to `chunk`. If it has missed events, their number comes first. Waits
+ * for an event for up to a second, and then adds a comment. Adds nothing after the end. */
+void zn_http_events_next(struct zn_http_events *e, struct zn_http_cursor *cursor,
+                         struct zn_text *chunk);
 /* Stream the buffered events after the id `last` (NULL: all), then all new ones. A slow client
  * misses those that are evicted meanwhile, and is told how many. */
 enum MHD_Result zn_http_events_read(struct zn_http_events *e, struct MHD_Connection *connection,

@@ -87,11 +87,13 @@ def test_the_page_draws_the_shards_that_need_attention():
 
 
 BREAKABLE = """
-import signal, sys, zmqnet
+import signal, sys, threading, zmqnet
 
 class Part:
     def __init__(self, shard): pass
-    def apply(self, entry): pass
+    def apply(self, entry):
+        if entry.body == f"hang {sys.argv[1]}".encode():
+            threading.Event().wait()
     def save(self): return "state"
     def load(self, file):
         if sys.argv[2] == "broken":
@@ -123,6 +125,11 @@ def test_a_release_that_stops_all_shards_is_not_ready_and_names_each_shard():
         assert (log["ready"], log["shards_working"], log["stopped_shard"]) == (False, 0, "kv.0-of-24")
         status = mesh.zmqnet("status")
         assert status.code == 3 and re.search(r"alpha .* not ready; .* \(kv.0-of-24 and 23 more shards\)", status.out), status
+
+        # A shard that fails after startup is named, too, but its replica forwards the calls and stays ready.
+        assert mesh.zmqnet("send", "--ordered", "-n", "charlie", "--log-name", "kv.7-of-24", "hang bravo").code == 0
+        wait_until(lambda: re.search(r"bravo .*  ready; stuck in `apply` for \d+ s \(kv.7-of-24\)", mesh.zmqnet("status").out),
+                   30, "the status names the stuck shard")
 
 
 PYTHON = """

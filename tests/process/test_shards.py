@@ -6,7 +6,7 @@ import shutil
 
 import pytest
 
-from support import env, kv, proc
+from support import env, kv, machine, proc
 from support.disks import write_recorded_backup
 from support.shards import LOG, ShardedMesh, holders, shard_of
 from support.wait import holds_for, wait_until
@@ -524,6 +524,25 @@ def test_a_lost_shard_restarts_empty_once_and_its_old_copy_yields():
 
 
 # ---- idle shards ----
+
+@pytest.mark.slow
+def test_the_status_of_idle_shards_follows_a_wrong_clock():
+    def set_clock(seconds):
+        (mesh.dir / "next.clock").symlink_to(str(seconds))
+        (mesh.dir / "next.clock").replace(mesh.dir / "bravo.clock")
+
+    with ShardedMesh() as mesh:
+        mesh.run("alpha", "charlie")
+        set_clock(0)
+        mesh.kv_program = [machine.preloaded()[1], f"CLOCK_FILE={mesh.dir / 'bravo.clock'}", env.BUILD / "kv-replica"]
+        mesh.run("bravo")
+        mesh.settle()
+        for seconds in 3600, 0:
+            holds_for(lambda: mesh.log("alpha")["ready"], 3, "the shards stay ready while they quiesce")
+            set_clock(seconds)
+            wait_until(lambda: ("the clock of bravo differs" in mesh.zmqnet("status").out) == (seconds != 0), 30,
+                       "the status follows the clock")
+
 
 @pytest.mark.slow
 def test_shards_hold_no_descriptors_and_few_threads():

@@ -169,3 +169,21 @@ TEST(test_frequent_events_keep_rare_ones)
         assert_true(e.at[i].id > e.at[i - 1].id);
     zn_http_events_close(&e);
 }
+
+TEST(test_a_slow_reader_is_told_how_many_events_it_has_missed)
+{
+    static struct zn_http_events e;
+    zn_http_events_open(&e);
+    struct zn_http_cursor cursor = zn_http_events_begin(&e, 0);
+    for (int i = 0; i < ZN_HTTP_EVENTS_MAX + 7; i++)
+        zn_http_events_log(&e, ZMQNET_LEVEL_WARN, "delivery.failed", "peer=bravo");
+    for (int i = 0; i < ZN_HTTP_EVENTS_MAX; i++) {
+        struct zn_text chunk = {0};
+        zn_http_events_next(&e, &cursor, &chunk);
+        const char *notice = "\"id\":\"http.dropped\",\"text\":\"count=7\"}\n\nid: ";
+        assert_int_equal(strstr(zn_text_string(&chunk), i == 0 ? notice : "dropped") != NULL,
+                         i == 0);
+        zn_text_free(&chunk);
+    }
+    zn_http_events_close(&e);
+}
