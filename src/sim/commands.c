@@ -242,6 +242,10 @@ static bool shard_is_healthy(struct survey *survey, unsigned log)
             return lacks(survey, host, "log %u: does not %s", log, at->is_placed ? "come" : "go");
         if (at->is_placed && at->version < sim_world.version_max)
             return lacks(survey, host, "log %u: has version %u", log, at->version);
+        if (at->is_placed && at->now.alarm.diverged_index != 0)
+            return lacks(survey, host, "log %u: has an alarm", log);
+        if (at->is_placed && !at->now.is_ready)
+            return lacks(survey, host, "log %u: is not ready", log);
     }
     return true;
 }
@@ -314,8 +318,20 @@ void sim_command_await_no_quarantine(void)
     }
 }
 
-struct zmqnet_raft_status sim_command_status(const struct sim_host *replica, bool *leads)
+/* The command sums the shards up, so this waits for the program to poll the status of its shard. */
+static struct sim_alarm status_of_shard(const struct sim_host_log *shard, bool *leads)
 {
+    struct sim_wait wait = sim_wait_for(shard->host);
+    while (shard->now.polled_us <= wait.since_us)
+        sim_keep_waiting(&wait, "log %u: gives no status", shard->number);
+    *leads = shard->leads_term != 0;
+    return shard->now.alarm;
+}
+
+struct sim_alarm sim_command_status(const struct sim_host *replica, bool *leads)
+{
+    if (sim_is_sharded())
+        return status_of_shard(&replica->logs[0], leads);
     struct client client = client_open(replica);
     struct sim_wait wait = sim_wait_for(replica);
     zmqnet_status *status = NULL;
@@ -324,7 +340,7 @@ struct zmqnet_raft_status sim_command_status(const struct sim_host *replica, boo
         zmqnet_status_free(&status);
         sim_keep_waiting(&wait, "gives no status");
     }
-    const struct zmqnet_raft_status log = {
+    const struct sim_alarm alarm = {
         .diverged_index = status->logs[0].diverged_index,
         .diverged = status->logs[0].diverged,
         .replay_diverged_to = status->logs[0].replay_diverged_to,
@@ -332,7 +348,7 @@ struct zmqnet_raft_status sim_command_status(const struct sim_host *replica, boo
     *leads = strcmp(status->logs[0].leader, replica->name) == 0;
     zmqnet_status_free(&status);
     zmqnet_close(&client.node);
-    return log;
+    return alarm;
 }
 
 /* ---- backup and diff: docs/reference/log-protocol.md has the messages ---- */
@@ -668,7 +684,7 @@ void sim_command_accept(void)
     for (;;) {
         wait.host = NULL;
         SIM_EACH_REPLICA (host)
-            if (sim_host_has_state(host) && !accept_at(host))
+            if (sim_log_is_kept(&host->logs[0]) && !accept_at(host))
                 wait.host = host;
         if (!wait.host)
             return;

@@ -32,8 +32,7 @@ const struct sim_host *sim_command_choose_survivor(struct sim_host *const *survi
                                                    unsigned log);
 /* `zmqnet diff --accept`, for the first log, until it succeeds. */
 void sim_command_accept(void);
-/* `zmqnet status -n`, of the first log: once the replica answers, and has a Raft instance. Without
- * its texts. */
-struct zmqnet_raft_status sim_command_status(const struct sim_host *replica, bool *leads);
+/* `zmqnet status -n`, of the first log: once the replica answers, and has a Raft instance. */
+struct sim_alarm sim_command_status(const struct sim_host *replica, bool *leads);
 
 #endif

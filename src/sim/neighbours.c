@@ -68,15 +68,15 @@ static const struct sim_body *append_plain(const struct sim_host *via, uint64_t 
     sim_sleep(PLAIN_MS * ZN_MS);
     struct sim_body *body = sim_body_new(0);
     void *data = sim_body_encode(body);
-    const struct zn_log_request request = {
+    struct zn_log_request request = {
         .operation = ZN_LOG_APPEND,
-        .has_name = true,
         .timeout_ms = PLAIN_MS,
         .since = 1,
         .id.seq = seq,
         .body = data,
         .body_bytes = body->bytes,
     };
+    zn_log_request_set_name(&request, sim_log_name(0));
     struct zn_blob blob = {.refs = 1, .data = sim_alloc(zn_log_request_bytes_max(&request))};
     blob.bytes = zn_log_request_encode(&request, blob.data);
     struct plain_submit submit = {
@@ -157,8 +157,9 @@ static void call_until_done(const struct sim_host *via, bool is_query, uint32_t 
         struct sim_body *body = sim_body_new(0);
         void *data = sim_body_encode(body);
         body->cost_ms = cost_ms;
-        int rc = is_query ? zmqnet_raft_query(client, "", data, body->bytes, NULL, NULL)
-                          : zmqnet_raft_submit(client, "", data, body->bytes, NULL, NULL);
+        int rc = is_query
+                     ? zmqnet_raft_query(client, sim_log_name(0), data, body->bytes, NULL, NULL)
+                     : zmqnet_raft_submit(client, sim_log_name(0), data, body->bytes, NULL, NULL);
         sim_free(data);
         if (rc == 0 || (!is_query && body->has_run))
             break;
@@ -211,9 +212,10 @@ static void flood_call(zmqnet_node *client, bool is_query, uint32_t timeout_ms)
     sim_world.flood_appends_n += !is_query;
     void *data = sim_body_encode(call->body);
     size_t bytes = call->body->bytes;
-    int rc = is_query
-                 ? zmqnet_raft_query_async(client, "", data, bytes, &options, on_result, call)
-                 : zmqnet_raft_submit_async(client, "", data, bytes, &options, on_result, call);
+    int rc = is_query ? zmqnet_raft_query_async(client, sim_log_name(0), data, bytes, &options,
+                                                on_result, call)
+                      : zmqnet_raft_submit_async(client, sim_log_name(0), data, bytes, &options,
+                                                 on_result, call);
     assert(rc == 0);
     sim_free(data);
 }
@@ -226,6 +228,15 @@ static unsigned count_run(void)
     return n;
 }
 
+/* Returns a kind of call that has yet to succeed at this host, for any log; or NULL. */
+static const char *find_unproved(const struct sim_host *host)
+{
+    const char *kind = NULL;
+    for (unsigned log = 0; !kind && log < sim_world.plan->logs; log++)
+        kind = sim_workload_unproved(&host->logs[log]);
+    return kind;
+}
+
 void sim_neighbours_begin_flood(const struct sim_host *via, bool has_queries)
 {
     flood_open("batch", via);
@@ -236,7 +247,7 @@ void sim_neighbours_begin_flood(const struct sim_host *via, bool has_queries)
     SIM_EACH_HOST (host) {
         struct sim_wait wait = sim_wait_for(host);
         const char *kind;
-        while (host->listing.listed && (kind = sim_workload_unproved(&host->logs[0])) != NULL) {
+        while (host->listing.listed && (kind = find_unproved(host)) != NULL) {
             if (count_run() > FLOOD_CALLS / 2)
                 SIM_FAIL(OVERLOAD, host, "no %s succeeds while %u calls of a flood through %s do",
                          kind, count_run(), via->name);
@@ -312,7 +323,7 @@ void sim_neighbours_overload_one_log(const struct sim_host *via)
 
 /* ---- a slow transaction ---- */
 
-static bool has_other_member(void) { return sim_count_role(ZMQNET_ROLE_MEMBER) > 1; }
+static bool has_other_member(void) { return sim_count_log_members() > 1; }
 
 void sim_neighbours_slow_transaction(const struct sim_host *via)
 {
@@ -367,8 +378,8 @@ void sim_neighbours_long_polls(const struct sim_host *via)
     const struct zmqnet_raft_call options = {.timeout_ms = LONG_POLL_MS};
     unsigned ended_n = 0;
     for (unsigned i = 0; i < LONG_POLLS; i++) {
-        int rc = zmqnet_raft_query_async(flood.client, "", data, poll->bytes, &options, count_end,
-                                         &ended_n);
+        int rc = zmqnet_raft_query_async(flood.client, sim_log_name(0), data, poll->bytes, &options,
+                                         count_end, &ended_n);
         assert(rc == 0);
     }
     sim_free(data);

@@ -20,8 +20,23 @@ static bool takes_snapshots_often(void)
     return sim_world.plan->log_entries != 0 || sim_world.plan->snapshot_entries != 0;
 }
 
+/* These recipes are about the state of log 0 at their host. */
+static bool needs_state_of_first_log(enum sim_action action)
+{
+    switch (action) {
+    case SIM_DO_ROLL_BACK:
+    case SIM_DO_REDEPLOY:
+    case SIM_DO_FOREIGN_STATE:
+    case SIM_DO_OVERLAPPING_BACKUPS:
+    case SIM_DO_DIVERGE:
+    case SIM_DO_OUTVOTE: return true;
+    default: return false;
+    }
+}
+
 static void follow_recipe(const struct sim_step *step, struct sim_host *host)
 {
+    const struct sim_cluster cluster = sim_world_cluster();
     switch (step->action) {
     case SIM_DO_ADD: sim_recipe_add(step->role); break;
     case SIM_DO_REMOVE: sim_recipe_remove_replica(host, false); break;
@@ -39,7 +54,7 @@ static void follow_recipe(const struct sim_step *step, struct sim_host *host)
             sim_recipe_take_back(host, step->role);
         break;
     case SIM_DO_MOVE:
-        if (sim_can_be_renamed(host) && (step->amount > 0 || sim_one_in(2)))
+        if (sim_rules_can_be_renamed(&cluster, host->number) && (step->amount > 0 || sim_one_in(2)))
             sim_recipe_rename_sole_member(host, step->amount == 2 || sim_one_in(4));
         else
             sim_recipe_move(host);
@@ -186,6 +201,8 @@ void sim_operator_begin(const struct sim_step *step)
         sim_verdict_skip(step);
         return;
     }
+    if (needs_state_of_first_log(step->action)) /* a plan cannot know where a shard is placed */
+        host = sim_keeper_of(0, host);
     sim_world.recipe = *step;
     sim_world.recipe.target = host->number;
     sim_world.in_recipe = true;

@@ -338,6 +338,7 @@ void sim_program_begin_load(struct sim_host_log *log, const struct zmqnet_snapsh
                  log->number);
     sim_program_check_version(log, snapshot->version);
     log->loaded_index = snapshot->index;
+    log->now.has_loaded = true;
     log->host->now.loaded_us = SIM_NEVER / 2;
     sim_program_take_time(log);
 }

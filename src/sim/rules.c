@@ -14,9 +14,17 @@ static unsigned count_members(const struct sim_cluster *cluster)
     return sim_rules_count(cluster, ZMQNET_ROLE_MEMBER);
 }
 
+unsigned sim_rules_count_log_members(const struct sim_cluster *cluster)
+{
+    unsigned members = count_members(cluster);
+    uint32_t shard_replicas = cluster->plan->shard_replicas;
+    return shard_replicas != 0 && shard_replicas < members ? shard_replicas : members;
+}
+
+/* Of one plain log, or of one shard. */
 static unsigned count_voters(const struct sim_cluster *cluster)
 {
-    return count_members(cluster) + sim_rules_count(cluster, ZMQNET_ROLE_WITNESS);
+    return sim_rules_count_log_members(cluster) + sim_rules_count(cluster, ZMQNET_ROLE_WITNESS);
 }
 
 static bool has_spare_machine(const struct sim_cluster *cluster)
@@ -29,8 +37,7 @@ static bool can_be_lost(const struct sim_cluster *cluster, enum zmqnet_role role
 {
     if (role != ZMQNET_ROLE_MEMBER && role != ZMQNET_ROLE_WITNESS)
         return true;
-    uint32_t shard_replicas = cluster->plan->shard_replicas;
-    return count_voters(cluster) >= 3 && (shard_replicas == 0 || shard_replicas >= 3);
+    return count_voters(cluster) >= 3;
 }
 
 /* At least one member must stay. There may be one witness, and only beside two members or more. */
@@ -46,7 +53,7 @@ static bool may_exchange(const struct sim_cluster *cluster, enum zmqnet_role rem
 
 bool sim_rules_can_be_outvoted(const struct sim_cluster *cluster, unsigned host)
 {
-    unsigned members = count_members(cluster);
+    unsigned members = sim_rules_count_log_members(cluster);
     return members - (cluster->hosts[host].role == ZMQNET_ROLE_MEMBER) > members / 2;
 }
 
@@ -56,35 +63,27 @@ static bool do_all_hosts_call_while_shards_hang(const struct sim_plan *plan)
     return 2000 * (plan->members + plan->clients) / plan->calls_per_s <= SIM_HUNG_SHARDS_MS / 4;
 }
 
-static bool fits_sharded_log(const struct sim_plan *plan, const struct sim_step *step)
+/* Every recipe runs with shards, except for the cases that are listed here. */
+static bool is_meaningless_for_shards(const struct sim_step *step)
 {
-    switch (step->action) {
-    case SIM_DO_ADD:
-    case SIM_DO_SET_ROLE:
-    case SIM_DO_TAKE_BACK:
-        return step->role == ZMQNET_ROLE_MEMBER || step->role == ZMQNET_ROLE_NONE;
-    case SIM_DO_BREAK_SHARDS: return !plan->transactions; /* a replay runs no `execute` */
-    case SIM_DO_IDLE_FAILOVER: return plan->watchers == 0;
-    case SIM_DO_HUNG_SHARDS:
-        return !plan->apply_in_loop && do_all_hosts_call_while_shards_hang(plan);
-    case SIM_DO_REMOVE:
-    case SIM_DO_REPLACE:
-    case SIM_DO_REPLACE_DEAD:
-    case SIM_DO_MOVE:
-    case SIM_DO_RESHUFFLE:
-    case SIM_DO_NEWCOMERS:
-    case SIM_DO_ROTATE_KEY:
-    case SIM_DO_ROLLING_RESTART:
-    case SIM_DO_BACKUP:
-    case SIM_DO_RESTORE:
-    case SIM_DO_RESTORE_ONE_LOG:
-    case SIM_DO_OLD_MACHINES:
-    case SIM_DO_UPGRADE:
-    case SIM_DO_LOSE_FILE:
-    case SIM_DO_FLIP_BIT: return true;
-    case SIM_DO_LOSE_DISK: return step->amount == 0;
-    default: return false;
+    /* A program opens a sharded log as a whole, and cannot leave out one shard. */
+    if (step->action == SIM_DO_OMIT_LOG)
+        return true;
+    /* A shard has only full members. An observer or a witness would be a replica without a role. */
+    return sim_action_has_role(step->action) && step->role != ZMQNET_ROLE_MEMBER &&
+           step->role != ZMQNET_ROLE_NONE;
+}
+
+bool sim_rules_can_be_renamed(const struct sim_cluster *cluster, unsigned host)
+{
+    unsigned spare_n = 0;
+    for (unsigned other = 0; other < SIM_REPLICAS_MAX; other++) {
+        if (other != host && cluster->hosts[other].is_listed)
+            return false;
+        spare_n += !cluster->hosts[other].was_listed;
     }
+    /* The data directory of a sharded log cannot be renamed. Its shards move instead. */
+    return spare_n >= 3 && cluster->is_built_in && cluster->plan->shard_replicas == 0;
 }
 
 /* The host has a state. */
@@ -92,7 +91,7 @@ static bool may_redeploy(const struct sim_cluster *cluster, uint32_t how, bool i
 {
     if (!cluster->is_built_in || cluster->plan->state_on_disk)
         return false;
-    bool has_two_members = count_members(cluster) >= 2;
+    bool has_two_members = sim_rules_count_log_members(cluster) >= 2;
     switch (how) {
     case SIM_REDEPLOY_AFTER_ABSENCE: return count_voters(cluster) >= 3 || !is_member;
     case SIM_REDEPLOY_FIX:
@@ -112,18 +111,23 @@ bool sim_rules_allow(const struct sim_cluster *cluster, const struct sim_step *s
     bool is_member = is_replica && role == ZMQNET_ROLE_MEMBER;
     bool has_state = is_member || (is_replica && role == ZMQNET_ROLE_OBSERVER);
     bool is_expendable = is_replica && can_be_lost(cluster, role);
+    bool is_sharded = plan->shard_replicas > 0;
+    unsigned log_members_n = sim_rules_count_log_members(cluster);
     bool is_removable = is_replica && may_exchange(cluster, role, ZMQNET_ROLE_NONE);
     bool is_replaceable =
         is_replica && has_spare_machine(cluster) && may_exchange(cluster, role, role);
-    if (plan->shard_replicas > 0 && !fits_sharded_log(plan, step))
+    if (is_sharded && is_meaningless_for_shards(step))
         return false;
 
     switch (step->action) {
     case SIM_DO_RESHUFFLE:
-    case SIM_DO_NEWCOMERS:
-    case SIM_DO_IDLE_FAILOVER:
-    case SIM_DO_BREAK_SHARDS:
-    case SIM_DO_HUNG_SHARDS: return plan->shard_replicas > 0 && is_replica;
+    case SIM_DO_NEWCOMERS: return is_sharded && is_replica;
+    case SIM_DO_BREAK_SHARDS: /* a replay runs no `execute` */
+        return is_sharded && is_replica && !plan->transactions;
+    case SIM_DO_IDLE_FAILOVER: return is_sharded && is_replica && plan->watchers == 0;
+    case SIM_DO_HUNG_SHARDS:
+        return is_sharded && is_replica && !plan->apply_in_loop &&
+               do_all_hosts_call_while_shards_hang(plan);
     case SIM_DO_ADD:
         return has_spare_machine(cluster) && may_exchange(cluster, ZMQNET_ROLE_NONE, step->role);
     case SIM_DO_REMOVE: return is_removable;
@@ -142,7 +146,7 @@ bool sim_rules_allow(const struct sim_cluster *cluster, const struct sim_step *s
     case SIM_DO_CLAIM_ID: return is_replica && cluster->is_built_in;
     case SIM_DO_ROTATE_KEY:
     case SIM_DO_REVOKE_KEY: return is_listed && plan->keys;
-    case SIM_DO_BACKUP_FAILOVER: return count_members(cluster) >= 3;
+    case SIM_DO_BACKUP_FAILOVER: return log_members_n >= 3;
     case SIM_DO_BACKUP:
     case SIM_DO_OVERLAPPING_BACKUPS:
     case SIM_DO_RESTORE:
@@ -151,9 +155,8 @@ bool sim_rules_allow(const struct sim_cluster *cluster, const struct sim_step *s
     case SIM_DO_RESTORE_SURVIVORS: return has_state;
     case SIM_DO_OLD_MACHINES:
         /* An old sole voter of a shard would lead before it could hear from anybody. */
-        return is_member && cluster->is_built_in && count_members(cluster) >= 3 &&
-               (plan->shard_replicas == 0 || plan->shard_replicas >= 3);
-    case SIM_DO_DIVERGE: return has_state && count_members(cluster) > (is_member ? 1 : 0);
+        return is_member && cluster->is_built_in && log_members_n >= 3;
+    case SIM_DO_DIVERGE: return has_state && log_members_n > (is_member ? 1 : 0);
     case SIM_DO_OUTVOTE: return has_state && sim_rules_can_be_outvoted(cluster, host);
     case SIM_DO_RETIRE: return is_removable && role != ZMQNET_ROLE_NONE;
     case SIM_DO_SOLE_MEMBER: return is_replica && role == ZMQNET_ROLE_NONE;

@@ -26,7 +26,11 @@ struct sim_cluster {
 
 /* Returns the number of listed replicas that have this role. */
 unsigned sim_rules_count(const struct sim_cluster *cluster, enum zmqnet_role role);
-/* Returns whether the members other than `host` form a majority. */
+/* Returns the number of full members that one plain log, or one shard, has. */
+unsigned sim_rules_count_log_members(const struct sim_cluster *cluster);
+/* Returns whether the operator may give this replica's data directory to one with another name. */
+bool sim_rules_can_be_renamed(const struct sim_cluster *cluster, unsigned host);
+/* Returns whether the other members of a log that `host` keeps form a majority. */
 bool sim_rules_can_be_outvoted(const struct sim_cluster *cluster, unsigned host);
 /* Returns whether the operator may follow this step at `host`. The step's target is ignored. */
 bool sim_rules_allow(const struct sim_cluster *cluster, const struct sim_step *step, unsigned host);

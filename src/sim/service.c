@@ -104,9 +104,14 @@ static void give_up(struct sim_host *host, int code, const char *text)
 
 static void note_stop(struct sim_host_log *log, const struct zmqnet_raft_event *event)
 {
+    if (sim_is_sharded())
+        log = &log->host->logs[sim_log_named(event->log)];
     bool is_outdated = log->host->now.version < sim_world.version_max;
     if (event->index != log->now.refused_index && !is_outdated)
         SIM_FAIL(FALSE_ALARM, log->host, "%s", event->text);
+    /* A shard's events come in the thread of the sharded log, in no order with its callbacks. */
+    if (sim_is_sharded())
+        return;
     log->now.has_stopped = true;
     sim_leadership_must_be_over(log);
 }
@@ -137,8 +142,7 @@ static void on_log_event(const struct zmqnet_raft_event *event, void *arg)
     bool is_false_divergence = event->kind == ZMQNET_RAFT_EVENT_DIVERGED && !sim_world.may_differ;
     if (is_false_divergence || event->kind == ZMQNET_RAFT_EVENT_BAD_MESSAGE)
         SIM_FAIL(FALSE_ALARM, host, "%s", event->text);
-    /* Those of a shard come in the thread of the sharded log, in no order with its callbacks. */
-    if (event->kind == ZMQNET_RAFT_EVENT_CANNOT_APPLY && !sim_is_sharded())
+    if (event->kind == ZMQNET_RAFT_EVENT_CANNOT_APPLY)
         note_stop(log, event);
     bool needs_restart = event->fatal || strstr(event->text, "this shard has stopped");
     if (needs_restart && !host->now.terminate && !is_half_deleted(host, event))
@@ -153,16 +157,18 @@ static void on_event(zmqnet_node *node, const struct zmqnet_event *event, void *
         SIM_FAIL(FALSE_ALARM, host, "hears that another replica runs under its name");
 }
 
-static void note_configuration(struct sim_host *host, const char *text)
+/* The log that a record with this text is about. */
+static struct sim_host_log *log_of_record(struct sim_host *host, const char *text)
 {
     char name[ZN_NAME_MAX + 1] = "";
     (void)!sscanf(text, "log=%64s", name);
-    for (unsigned log = 0; log < sim_world.plan->logs; log++) {
-        if (strcmp(name, sim_log_name(log)) != 0)
-            continue;
-        host->logs[log].configuration.index = strtoull(strstr(text, " entry=") + 7, NULL, 10);
-        host->logs[log].configuration.recorded_us = sim_now_us();
-    }
+    return &host->logs[sim_log_named(name)];
+}
+
+static void note_configuration(struct sim_host_log *log, const char *text)
+{
+    log->configuration.index = strtoull(strstr(text, " entry=") + 7, NULL, 10);
+    log->configuration.recorded_us = sim_now_us();
 }
 
 static void on_log_line(enum zmqnet_level level, const char *id, const char *text, void *arg)
@@ -171,8 +177,9 @@ static void on_log_line(enum zmqnet_level level, const char *id, const char *tex
     if (host->now.node && zn_node_runs(host->now.node) && zn_this_thread.node != host->now.node)
         SIM_FAIL(CALLBACK, host, "gets the record %s outside of the loop", id);
     if (strcmp(id, "log.members") == 0)
-        note_configuration(host, text);
-    if (strcmp(id, "log.snapshot") == 0 && !strstr(text, "log=") && strstr(text, "clean stop"))
+        note_configuration(log_of_record(host, text), text);
+    if (strcmp(id, "log.snapshot") == 0 && strstr(text, "clean stop") &&
+        log_of_record(host, text)->number == 0)
         host->now.has_stop_snapshot = true;
     sim_note(level == ZMQNET_LEVEL_ERROR ? SIM_STORY : SIM_DETAIL, host->name, "%s %s", id, text);
 }
@@ -199,6 +206,10 @@ static void poll_status(struct sim_host_log *log)
     log->leads_term = leads ? status.term : 0;
     sim_log_let_go(log);
     log->now.is_ready = status.ready;
+    log->now.alarm =
+        (struct sim_alarm){status.diverged_index, status.replay_diverged_to, status.diverged};
+    if (status.term != 0)
+        log->now.polled_us = sim_now_us();
     log->last_index = status.last_index;
     log->version = status.version;
     if (leads && sim_world.subject->is_built_in)
@@ -220,6 +231,8 @@ static int read_configuration(struct sim_host *host, struct zmqnet_diag *diag)
 {
     const struct sim_path key = sim_path_of_key(host->name);
     const struct sim_path data = sim_path_of_data(0);
+    /* Shards report their snapshots only at the level DEBUG. */
+    bool needs_debug = sim_is_sharded() && sim_world.needs_stop_snapshots;
     const struct zmqnet_options options = {
         .name = host->is_replica ? host->name : NULL,
         .key = sim_world.plan->keys ? key.text : NULL,
@@ -227,7 +240,7 @@ static int read_configuration(struct sim_host *host, struct zmqnet_diag *diag)
         .handler_arg = host,
         .logger = on_log_line,
         .logger_arg = host,
-        .log_level = ZMQNET_LEVEL_INFO,
+        .log_level = needs_debug ? ZMQNET_LEVEL_DEBUG : ZMQNET_LEVEL_INFO,
         .on_event = on_event,
         .event_arg = host,
         .on_reload = zmqnet_reload_file,

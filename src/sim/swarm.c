@@ -9,6 +9,8 @@
 
 #define FAULTS_MS 30000 /* steps begin within this time */
 #define USER_FAULTS_MS 5000
+#define MANY_SHARDS_ONE_IN 20 /* of the plans that have shards, and few steps */
+#define MANY_SHARDS_STEPS_MAX 16
 #define RESTART_MS 1500 /* about what one replica takes in a rolling restart */
 
 static uint32_t below(struct zn_rand *r, size_t n) { return (uint32_t)zn_rand_below(r, n); }
@@ -163,6 +165,8 @@ static bool destroys_data(enum sim_action action)
 /* The operator would skip most of these recipes in a cluster that was not drawn for them. */
 static void make_possible(struct sim_plan *plan, struct sim_step *step)
 {
+    if (step->action == SIM_DO_OMIT_LOG && plan->shard_replicas > 0)
+        step->action = SIM_DO_LOSE_FILE; /* the most similar recipe that rules.c allows */
     if (destroys_data(step->action) && plan->members + plan->witnesses < 3)
         plan->members = 3;
     if (destroys_data(step->action) && plan->shard_replicas > 0 && plan->shard_replicas < 3)
@@ -343,8 +347,6 @@ static void draw_moves(struct sim_plan *plan, struct zn_rand *r)
     struct sim_step step = draw_step(plan, r,
                                      PICK(r, SIM_DO_OMIT_LOG, SIM_DO_OMIT_LOG, SIM_DO_FLIP_BIT,
                                           SIM_DO_LOSE_FILE, SIM_DO_RESTORE_ONE_LOG));
-    if (step.action == SIM_DO_OMIT_LOG && plan->shard_replicas > 0)
-        step.action = SIM_DO_LOSE_FILE; /* a program cannot leave out one shard */
     make_possible(plan, &step);
     sim_plan_add(plan, &step);
 }
@@ -420,22 +422,52 @@ static void draw_sharded_cluster(struct sim_plan *plan, struct zn_rand *r)
         plan->idle_recipes = SIM_LOAD_NO_CALLS;
 }
 
+/* Half of the recipes are about moves and idle shards. The others are any that a plain log has. */
 static void draw_sharded_recipes(struct sim_plan *plan, struct zn_rand *r, uint32_t recipes_n)
 {
     for (uint32_t n = recipes_n; n > 0; n--) {
         enum sim_action action =
             PICK(r, SIM_DO_RESHUFFLE, SIM_DO_RESHUFFLE, SIM_DO_RESHUFFLE, SIM_DO_RESHUFFLE,
                  SIM_DO_NEWCOMERS, SIM_DO_ADD, SIM_DO_REMOVE, SIM_DO_REPLACE, SIM_DO_REPLACE_DEAD,
-                 SIM_DO_SET_ROLE, SIM_DO_TAKE_BACK, SIM_DO_MOVE, SIM_DO_IDLE_FAILOVER,
-                 SIM_DO_IDLE_FAILOVER, SIM_DO_HUNG_SHARDS, SIM_DO_BREAK_SHARDS, SIM_DO_ROTATE_KEY,
-                 SIM_DO_ROLLING_RESTART, SIM_DO_RESTORE, SIM_DO_RESTORE_ONE_LOG,
-                 SIM_DO_OLD_MACHINES, SIM_DO_LOSE_DISK, SIM_DO_LOSE_FILE);
+                 SIM_DO_SET_ROLE, SIM_DO_TAKE_BACK, SIM_DO_IDLE_FAILOVER, SIM_DO_IDLE_FAILOVER,
+                 SIM_DO_HUNG_SHARDS, SIM_DO_BREAK_SHARDS, SIM_DO_OLD_MACHINES, SIM_DO_LOSE_FILE);
+        if (one_in(r, 2))
+            action = draw_action(r, SIM_OPERATOR);
         struct sim_step step = draw_step(plan, r, action);
         if (step.role != ZMQNET_ROLE_NONE)
             step.role = ZMQNET_ROLE_MEMBER;
         make_possible(plan, &step);
         sim_plan_add(plan, &step);
     }
+}
+
+/* Takes the candidate unless it would make the operator skip a step. */
+static void take_if_steps_fit(struct sim_plan *plan, const struct sim_plan *candidate)
+{
+    if (sim_fit_count_skipped(candidate) <= sim_fit_count_skipped(plan))
+        *plan = *candidate;
+}
+
+/* Turns the logs of a plan into shards. */
+static void make_sharded(struct sim_plan *plan, uint32_t shards_n)
+{
+    plan->shard_replicas = 3;
+    plan->logs = shards_n;
+    plan->disk_mib = 64;
+}
+
+/* Many shards reach the limits on concurrent joins and snapshots, and make long batches. Such a run
+ * costs several times as much CPU time, so it is rare, and only a plan with few steps gets them. */
+static void perhaps_draw_many_shards(struct sim_plan *plan, struct zn_rand *r)
+{
+    if (plan->shard_replicas == 0 || plan->steps_n > MANY_SHARDS_STEPS_MAX ||
+        !one_in(r, MANY_SHARDS_ONE_IN))
+        return;
+    struct sim_plan candidate = *plan;
+    candidate.logs = PICK(r, 64, 64, 64, 64, 67, SIM_SHARDS_MAX);
+    candidate.state_bytes %= 10000;
+    candidate.watchers = 0;
+    take_if_steps_fit(plan, &candidate);
 }
 
 /* Avoids settings that cost much CPU time together, and find no more than a cheaper seed. */
@@ -452,6 +484,7 @@ static void limit_cost(struct sim_plan *plan)
 /* Sets what depends on all other settings, and fits the steps to the final cluster. */
 static void finish_plan(struct sim_plan *plan, struct zn_rand *r)
 {
+    perhaps_draw_many_shards(plan, r);
     limit_cost(plan);
     /* As in production, the WAL then has many more entries than the memory. */
     if (one_in(r, 4) && plan->log_entries <= 64)
@@ -593,7 +626,8 @@ static void draw_damaged_shared_wal(struct sim_plan *plan, struct zn_rand *r)
 {
     plan->logs = PICK(r, 2, 2, 3);
     plan->sharing = plan->logs;
-    enum sim_action action = one_in(r, 4) ? SIM_DO_LOSE_FILE : SIM_DO_OMIT_LOG;
+    bool omits_log = plan->shard_replicas == 0 && !one_in(r, 4);
+    enum sim_action action = omits_log ? SIM_DO_OMIT_LOG : SIM_DO_LOSE_FILE;
     unsigned host = below(r, plan->members);
     add_exact(plan, action, host, 3000, 0, PICK(r, 2, 3, 3, 3, 3, 4));
 }
@@ -642,6 +676,8 @@ void sim_swarm_draw_scenario(struct sim_plan *plan, uint32_t seed, uint32_t turn
     plan->body_bytes = PICK(&r, 64, 2000);
     plan->watchers = PICK(&r, 0, 0, 0, 1);
     plan->keys = one_in(&r, 8);
+    if (one_in(&r, 4)) /* some scenarios have shards in any case */
+        make_sharded(plan, PICK(&r, 2, 4));
     scenarios[turn % (sizeof scenarios / sizeof *scenarios)](plan, &r);
     draw_few_faults(plan, &r, PICK(&r, 0, 1, 2));
     finish_plan(plan, &r);
@@ -661,28 +697,21 @@ static bool may_vary(const struct sim_setting *setting)
 #undef IS
 }
 
-/* Takes the candidate unless it would make the operator skip a step. */
-static void take_if_steps_fit(struct sim_plan *plan, const struct sim_plan *candidate)
-{
-    if (sim_fit_count_skipped(candidate) <= sim_fit_count_skipped(plan))
-        *plan = *candidate;
-}
-
-/* A plan that was written for one log also runs with shards, and with logs that share a WAL. */
+/* A plan for plain logs also runs with shards, and a plan for one log with two that share a WAL. */
 static void vary_logs(struct sim_plan *plan, struct zn_rand *r)
 {
     struct sim_plan candidate = *plan;
-    if (plan->logs > 1 || plan->shard_replicas > 0 || one_in(r, 2))
+    if (plan->shard_replicas > 0 || one_in(r, 2))
         return;
     if (sim_plan_strains_link(plan))
         return; /* several leaders would overload each other's links for good */
     if (plan->witnesses + plan->observers == 0 && !one_in(r, 3)) {
-        candidate.shard_replicas = 3;
-        candidate.logs = PICK(r, 2, 4);
-        candidate.disk_mib = 64;
+        make_sharded(&candidate, plan->logs);
+        take_if_steps_fit(plan, &candidate);
+        candidate.logs = PICK(r, 2, 4); /* a few recipes need exactly one log */
         take_if_steps_fit(plan, &candidate);
     }
-    if (plan->shard_replicas == 0) {
+    if (plan->shard_replicas == 0 && plan->logs == 1) {
         plan->logs = 2;
         plan->sharing = 2;
     }
@@ -722,6 +751,7 @@ void sim_swarm_vary(struct sim_plan *plan, uint32_t seed)
         if (plan->steps[i].action == SIM_DO_BURST &&
             plan->steps[i].amount > sim_actions[SIM_DO_BURST].amount_max)
             plan->log_entries = written.log_entries;
+    perhaps_draw_many_shards(plan, &r);
     limit_cost(plan);
 
     draw_few_faults(plan, &r, PICK(&r, 1, 1, 2, 4));
@@ -740,8 +770,10 @@ void sim_swarm_draw_program_kind(struct sim_plan *plan)
     zn_rand_seed(&r, (uint64_t)plan->seed << 32);
     if (plan->transactions || plan->state_on_disk || !one_in(&r, 3))
         return;
-    plan->transactions = 1;
-    plan->staged_bytes = PICK(&r, 0, 300, 300, 2000);
+    struct sim_plan candidate = *plan;
+    candidate.transactions = 1;
+    candidate.staged_bytes = PICK(&r, 0, 300, 300, 2000);
+    take_if_steps_fit(plan, &candidate);
 }
 
 /* ---- for the programs of users ---- */

@@ -4,6 +4,7 @@
 #include <assert.h>
 
 #include "cluster/message.h"
+#include "cluster/roster.h"
 #include "node/module.h"
 #include "sim/deployment.h"
 #include "sim/kernel/memory.h"
@@ -42,7 +43,9 @@ struct proposal {
 static void propose_to_all(struct zn_task *task)
 {
     struct proposal *proposal = (struct proposal *)task;
-    const struct zn_cluster_header header = {.type = ZN_CLUSTER_MSG_PROPOSE};
+    const struct zn_cluster_header header = {
+        .name_hash = sim_is_sharded() ? zn_name_hash(sim_log_name(0), 0) : 0,
+        .type = ZN_CLUSTER_MSG_PROPOSE};
     size_t bytes = ZN_CLUSTER_HEADER_BYTES + zn_cluster_message_bytes(&proposal->message);
     SIM_EACH_REPLICA (host) {
         uint8_t *at = zn_node_post(proposal->node, zn_node_find(proposal->node, host->name), bytes);

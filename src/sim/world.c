@@ -107,6 +107,12 @@ unsigned sim_count_role(enum zmqnet_role role)
     return sim_rules_count(&cluster, role);
 }
 
+unsigned sim_count_log_members(void)
+{
+    const struct sim_cluster cluster = sim_world_cluster();
+    return sim_rules_count_log_members(&cluster);
+}
+
 const char *sim_log_name(unsigned log) { return log_names[log]; }
 
 unsigned sim_log_named(const char *name)
@@ -119,11 +125,11 @@ unsigned sim_log_named(const char *name)
     return log;
 }
 
-const struct sim_host *sim_keeper_of(unsigned log, const struct sim_host *host)
+struct sim_host *sim_keeper_of(unsigned log, const struct sim_host *host)
 {
     while (!sim_log_is_kept(&host->logs[log]))
         host = sim_host_of_target(SIM_TARGET_ALL);
-    return host;
+    return &sim_world.hosts[host->number];
 }
 
 zmqnet_raft *sim_log_hold(struct sim_host_log *at)

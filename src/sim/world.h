@@ -77,6 +77,12 @@ struct sim_change {
 #define SIM_CHANGED_CODE 7
 #define SIM_REFUSED_CODE 8 /* of a transaction that changes nothing */
 
+/* The fields of a log's status that describe a divergence. */
+struct sim_alarm {
+    uint64_t diverged_index, replay_diverged_to;
+    bool diverged;
+};
+
 /* A log at one host. If the logs are shards, the one behind them is the sharded log. */
 struct sim_host_log {
     struct sim_host *host;
@@ -113,6 +119,9 @@ struct sim_host_log {
         unsigned users_n;                    /* of `raft`, outside of its callbacks */
         bool is_held;                        /* `save` has yet to follow `save_begin` */
         bool is_ready;                       /* as of the last poll of its status */
+        struct sim_alarm alarm;              /* likewise */
+        uint64_t polled_us;                  /* the last poll that has found a Raft instance */
+        bool has_loaded;                     /* `load` has been called */
         bool has_stopped; /* the library has reported that, or a version that is too high */
     } now;                /* of the running process */
 };
@@ -206,6 +215,8 @@ struct sim_host *sim_host_named(const char *name);
 struct sim_host *sim_host_of_target(unsigned target);
 /* Of the replicas in the operator's peers file. */
 unsigned sim_count_role(enum zmqnet_role role);
+/* The full members of one plain log, or of one shard. */
+unsigned sim_count_log_members(void);
 /* The cluster as the operator's peers file describes it now. */
 struct sim_cluster sim_world_cluster(void);
 
@@ -237,8 +248,15 @@ static inline bool sim_log_is_kept(const struct sim_host_log *at)
     return sim_is_sharded() ? at->is_placed : sim_host_has_state(at->host);
 }
 
+/* Whether the operator's peers file makes the host a full member of log 0, which may be a shard.
+ * The recipes that are about the state of one log use that log. */
+static inline bool sim_host_is_log_member(const struct sim_host *host)
+{
+    return host->listing.role == ZMQNET_ROLE_MEMBER && sim_log_is_kept(&host->logs[0]);
+}
+
 /* The host, if it keeps that log; or else any that does. */
-const struct sim_host *sim_keeper_of(unsigned log, const struct sim_host *host);
+struct sim_host *sim_keeper_of(unsigned log, const struct sim_host *host);
 
 /* The handle of a shard goes when it leaves. This returns NULL then; or else keeps it from going
  * until sim_log_let_go(). */

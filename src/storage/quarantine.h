@@ -30,9 +30,9 @@ bool zn_quarantine_exists(struct zn_logdir *log);
 /* The log needs no file in quarantine any more. Deletes its own, and those of the WAL unless
  * another log needs them. Adds their number to *files_n. */
 int zn_quarantine_release(struct zn_logdir *log, size_t *files_n, struct zn_fault *fault);
-/* Deletes the quarantined segments if no log needs them, and adds their number to *files_n. The last
- * log that needed them may have been deleted, or may have turned out to have no records. Call this
- * with the directory's mutex. */
+/* Deletes the quarantined segments if no log needs them, and adds their number to *files_n. The
+ * last log that needed them may have been deleted, or may have turned out to have no records. Call
+ * this with the directory's mutex. */
 int zn_quarantine_release_wal(struct zn_datadir *dir, size_t *files_n, struct zn_fault *fault);
 
 #endif

@@ -250,8 +250,9 @@ struct zn_recovery_reader {
  *     ZN_STORE_RECOVERED.
  *
  * Without other members, both cases are errors and change nothing. A subdirectory that belongs to
- * no log accepts no records until zn_store_begin_log(). Its store never waits for the WAL. It repeats
- * its recovery once the WAL can be read, and reports ZN_STORE_RECOVERED only if that fails for good. */
+ * no log accepts no records until zn_store_begin_log(). Its store never waits for the WAL. It
+ * repeats its recovery once the WAL can be read, and reports ZN_STORE_RECOVERED only if that fails
+ * for good. */
 int zn_store_recover(struct zn_store *store, const struct zn_recovery_reader *reader,
                      bool has_other_members, struct zn_recovered *recovered,
                      struct zn_fault *fault);

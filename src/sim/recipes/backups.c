@@ -37,7 +37,10 @@ static void start_from_backup(struct sim_host *host)
 
 static bool has_begun_to_copy_backups(const struct sim_host *host)
 {
-    const struct sim_path path = sim_path_of_subdirectory(sim_world.plan->logs - 1);
+    unsigned log = sim_world.plan->logs - 1;
+    while (sim_is_sharded() && log > 0 && !host->logs[log].is_placed)
+        log--;
+    const struct sim_path path = sim_path_of_subdirectory(log);
     const struct sim_inode *directory = sim_disk_find(host->machine->disk, path.text);
     for (size_t i = 0; directory && i < directory->links.n; i++)
         if (strstr(directory->links.at[i].name, "snapshot"))
@@ -82,15 +85,47 @@ static void restore_backups(unsigned first_log, const uint64_t floors[SIM_LOGS_M
     sim_for_each_replica(begin);
 }
 
+struct survivors {
+    struct sim_host *hosts[SIM_REPLICAS_MAX];
+    int n;
+};
+
+static struct survivors find_keepers(unsigned log, const struct survivors *all)
+{
+    struct survivors keepers = {0};
+    for (int i = 0; i < all->n; i++)
+        if (sim_log_is_kept(&all->hosts[i]->logs[log]))
+            keepers.hosts[keepers.n++] = all->hosts[i];
+    return keepers;
+}
+
+/* Kills the other replicas. If no survivor keeps a shard, one of its members survives, too. */
+static void kill_all_but(struct survivors *survivors)
+{
+    for (unsigned log = 0; log < sim_world.plan->logs; log++)
+        if (find_keepers(log, survivors).n == 0)
+            survivors->hosts[survivors->n++] = sim_keeper_of(log, survivors->hosts[0]);
+    SIM_EACH_REPLICA (host) {
+        bool survives = false;
+        for (int i = 0; i < survivors->n; i++)
+            survives |= survivors->hosts[i] == host;
+        if (!survives)
+            sim_service_kill(host);
+    }
+}
+
 void sim_recipe_restore(const struct sim_host *source, enum sim_action how)
 {
-    bool is_sole_survivor = how == SIM_DO_RESTORE_SURVIVOR;
+    bool has_leaders = how != SIM_DO_RESTORE_SURVIVOR;
     uint64_t floors[SIM_LOGS_MAX] = {0};
-    SIM_EACH_REPLICA (host)
-        if (is_sole_survivor && host != source)
-            sim_service_kill(host);
-    for (unsigned log = 0; log < sim_world.plan->logs; log++)
-        floors[log] = sim_command_backup(sim_keeper_of(log, source), log, !is_sole_survivor);
+    struct survivors survivors = {{&sim_world.hosts[source->number]}, 1};
+    if (!has_leaders)
+        kill_all_but(&survivors);
+    for (unsigned log = 0; log < sim_world.plan->logs; log++) {
+        const struct sim_host *keeper =
+            has_leaders ? sim_keeper_of(log, source) : find_keepers(log, &survivors).hosts[0];
+        floors[log] = sim_command_backup(keeper, log, has_leaders);
+    }
     restore_backups(
         0, floors, how == SIM_DO_RESTORE_MISTYPED ? start_from_backup_mistyped : start_from_backup);
 }
@@ -145,36 +180,41 @@ void sim_recipe_restart_last_shard_empty(void)
     restore_backups(sim_world.plan->logs - 1, floors, start_last_shard_empty);
 }
 
-/* The replica with the longest log survives, too: it may be a deposed leader. The backup must have
- * all that either one has applied. */
+/* The backup must have all that any survivor has applied. Returns how many appends that is. */
+static uint64_t back_up_best_survivor(unsigned log, const struct survivors *keepers)
+{
+    const struct sim_process *before[SIM_REPLICAS_MAX];
+    uint64_t applied = 0;
+    /* After a crash, a state may be ahead of its WAL. */
+    bool is_certain = !sim_world.plan->state_on_disk;
+    for (int i = 0; i < keepers->n; i++) {
+        before[i] = keepers->hosts[i]->now.process;
+        applied = sim_max(applied, keepers->hosts[i]->logs[log].state.length);
+        is_certain &= sim_process_runs(before[i]);
+    }
+    const struct sim_host *source = sim_command_choose_survivor(keepers->hosts, keepers->n, log);
+    uint64_t floor = sim_command_backup(source, log, false);
+    for (int i = 0; i < keepers->n; i++)
+        is_certain &= keepers->hosts[i]->now.process == before[i];
+    return is_certain ? sim_max(floor, applied) : floor;
+}
+
+/* The replica with the longest log survives, too: it may be a deposed leader. */
 void sim_recipe_restore_survivors(struct sim_host *first)
 {
-    struct sim_host *survivors[2] = {first, first};
+    struct sim_host *second = NULL;
     SIM_EACH_REPLICA (host) {
-        bool is_longer =
-            survivors[1] == first || host->logs[0].last_index > survivors[1]->logs[0].last_index;
-        if (host != first && sim_host_has_state(host) && is_longer)
-            survivors[1] = host;
+        bool is_longer = !second || host->logs[0].last_index > second->logs[0].last_index;
+        if (host != first && sim_log_is_kept(&host->logs[0]) && is_longer)
+            second = host;
     }
-    SIM_EACH_REPLICA (host)
-        if (host != survivors[0] && host != survivors[1])
-            sim_service_kill(host);
+    struct survivors survivors = {{first, second}, second ? 2 : 1};
+    kill_all_but(&survivors);
 
     uint64_t floors[SIM_LOGS_MAX] = {0};
     for (unsigned log = 0; log < sim_world.plan->logs; log++) {
-        const struct sim_process *before[2] = {survivors[0]->now.process,
-                                               survivors[1]->now.process};
-        uint64_t applied =
-            sim_max(survivors[0]->logs[log].state.length, survivors[1]->logs[log].state.length);
-        bool were_running = sim_process_runs(before[0]) && sim_process_runs(before[1]);
-        const struct sim_host *source = sim_command_choose_survivor(survivors, 2, log);
-        floors[log] = sim_command_backup(source, log, false);
-        /* After a crash, a state may be ahead of its WAL. */
-        bool is_certain = were_running && !sim_world.plan->state_on_disk &&
-                          survivors[0]->now.process == before[0] &&
-                          survivors[1]->now.process == before[1];
-        if (is_certain)
-            floors[log] = sim_max(floors[log], applied);
+        const struct survivors keepers = find_keepers(log, &survivors);
+        floors[log] = back_up_best_survivor(log, &keepers);
     }
     restore_backups(0, floors, start_from_backup);
 }

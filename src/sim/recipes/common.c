@@ -24,9 +24,17 @@ struct sim_host *sim_other_member(const struct sim_host *than)
     return NULL;
 }
 
+struct sim_host *sim_other_log_member(const struct sim_host *than)
+{
+    SIM_EACH_REPLICA (host)
+        if (host != than && sim_host_is_log_member(host))
+            return host;
+    return NULL;
+}
+
 bool sim_is_one_of_three_members(const struct sim_host *host)
 {
-    return host->listing.role == ZMQNET_ROLE_MEMBER && sim_count_role(ZMQNET_ROLE_MEMBER) == 3 &&
+    return host->listing.role == ZMQNET_ROLE_MEMBER && sim_count_log_members() == 3 &&
            sim_count_role(ZMQNET_ROLE_WITNESS) == 0;
 }
 

@@ -13,6 +13,9 @@
 struct sim_host *sim_spare_machine(void);
 /* Returns a listed member other than this host, or NULL. */
 struct sim_host *sim_other_member(const struct sim_host *than);
+/* Likewise, among the members of log 0. */
+struct sim_host *sim_other_log_member(const struct sim_host *than);
+/* Whether the host is a member, and each log or shard has three members and no witness. */
 bool sim_is_one_of_three_members(const struct sim_host *host);
 
 /* The operator may be called away here, while the faults continue. */

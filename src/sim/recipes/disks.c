@@ -21,7 +21,7 @@ void sim_recipe_try_data_of_other_member(struct sim_host *host)
     host->may_give_up = true;
     sim_service_start(host);
     sim_sleep(SIM_MISTAKE_US);
-    if (host->gave_up == 0 && host->logs[0].raft)
+    if (host->gave_up == 0 && host->logs[sim_is_sharded() ? sim_world.plan->logs : 0].raft)
         SIM_FAIL(INTEGRITY, host, "runs with the data directory of another member");
     sim_service_kill(host);
     sim_deploy_empty_disk(host);

@@ -14,7 +14,7 @@ static bool wait_for_alarm(const struct sim_host *host, bool must_be_marked)
     struct sim_wait wait = sim_wait_for(host);
     for (;;) {
         bool leads;
-        const struct zmqnet_raft_status status = sim_command_status(host, &leads);
+        const struct sim_alarm status = sim_command_status(host, &leads);
         if (status.diverged_index != 0 && (status.diverged || !must_be_marked) &&
             !(status.diverged && leads))
             return status.diverged;
@@ -29,19 +29,19 @@ static void check_that_alarm_lasts(struct sim_host *host)
     bool leads;
     sim_service_kill(host);
     sim_service_start(host);
-    if (sim_command_status(host, &leads).diverged_index == 0 && host->now.loaded_us == 0)
+    if (sim_command_status(host, &leads).diverged_index == 0 && !host->logs[0].now.has_loaded)
         SIM_FAIL(DIVERGENCE, host, "has no alarm after a restart");
 }
 
 /* The diverged replica is the only one that can lead, and a member needs its snapshot. */
 static void tempt_to_spread(struct sim_host *host)
 {
-    struct sim_host *lagging = sim_other_member(host);
+    struct sim_host *lagging = sim_other_log_member(host);
     sim_service_stop(lagging);
     sim_sleep(SIM_SETTLE_US);
     sim_restart(host); /* which compacts its WAL */
     SIM_EACH_REPLICA (other)
-        if (other != host && other->listing.role == ZMQNET_ROLE_MEMBER)
+        if (other != host && sim_host_is_log_member(other))
             sim_service_stop(other);
     sim_service_start(lagging);
     sim_sleep(2 * SIM_SETTLE_US);
@@ -60,7 +60,7 @@ static void tempt_to_outvote(struct sim_host *host, uint64_t spoiled_index)
         sim_sleep(2 * SIM_SETTLE_US);
         sim_world.banned_index = spoiled_index;
         SIM_EACH_REPLICA (other)
-            if (other != host && other->listing.role == ZMQNET_ROLE_MEMBER)
+            if (other != host && sim_host_is_log_member(other))
                 sim_service_kill(other); /* so that the spoiled one leads next */
         sim_restart(host);
         SIM_EACH_REPLICA (other)
@@ -118,7 +118,7 @@ void sim_recipe_diverge(struct sim_host *host)
         sim_deploy_empty_disk(host);
         sim_service_start(host);
     } else {
-        sim_recipe_restore(sim_other_member(host), SIM_DO_RESTORE);
+        sim_recipe_restore(sim_other_log_member(host), SIM_DO_RESTORE);
     }
     sim_command_wait();
     sim_world.may_differ = false;
@@ -155,11 +155,11 @@ static void crash_before_record(struct sim_host *host)
  * rest store it, and apply it right after a restart. */
 void sim_recipe_outvote(struct sim_host *host)
 {
-    struct sim_host *opponent = sim_one_in(2) ? sim_other_member(host) : NULL;
+    struct sim_host *opponent = sim_one_in(2) ? sim_other_log_member(host) : NULL;
     sim_world.load = SIM_LOAD_NO_APPENDS;
     sim_wait_for_calm();
     SIM_EACH_REPLICA (other)
-        if (other != host && other != opponent && other->listing.role == ZMQNET_ROLE_MEMBER)
+        if (other != host && other != opponent && sim_host_is_log_member(other))
             other->refuses_until_us = SIM_NEVER;
     sim_world.may_differ = true;
     host->logs[0].spoils_next = true;
@@ -187,7 +187,7 @@ void sim_recipe_outvote(struct sim_host *host)
  * has. */
 void sim_recipe_outvote_compacted_leader(struct sim_host *host)
 {
-    struct sim_host *absent = sim_other_member(host);
+    struct sim_host *absent = sim_other_log_member(host);
     sim_wait_for_calm();
     sim_service_kill(absent);
     sim_sleep(SIM_SETTLE_US);

@@ -13,17 +13,6 @@
 #define SILENCE_MS 6000                /* after which connections are given up */
 #define SHARD_MOVE_US (15 * ZN_SECOND) /* without faults, a shard has moved by then */
 
-bool sim_can_be_renamed(const struct sim_host *host)
-{
-    unsigned spare_n = 0;
-    SIM_EACH_REPLICA (other) {
-        if (other != host && other->listing.listed)
-            return false;
-        spare_n += !sim_host_was_listed(other);
-    }
-    return spare_n >= 3 && sim_world.subject->is_built_in && !sim_is_sharded();
-}
-
 void sim_recipe_add(enum zmqnet_role role)
 {
     struct sim_host *host = sim_spare_machine();
@@ -107,6 +96,7 @@ void sim_recipe_replace_stolen(struct sim_host *host)
 {
     struct sim_loot loot = sim_thief_steal(host);
     struct sim_host *successor = sim_spare_machine();
+    uint64_t edited_us = sim_now_us();
     sim_service_stop(host);
     host->listing.listed = false;
     sim_deploy_list(successor, host->listing.role);
@@ -118,7 +108,7 @@ void sim_recipe_replace_stolen(struct sim_host *host)
     sim_service_start(successor);
     sim_copy_file(host);
     sim_service_start(host); /* the change may need its vote */
-    sim_command_wait();
+    sim_wait_for_move(edited_us);
     sim_service_stop(host);
 }
 

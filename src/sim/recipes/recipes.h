@@ -24,7 +24,6 @@
 
 /* ---- members.c ---- */
 
-bool sim_can_be_renamed(const struct sim_host *host);
 void sim_recipe_add(enum zmqnet_role role);
 void sim_wait_for_move(uint64_t edited_us);
 void sim_recipe_remove_replica(struct sim_host *host, bool with_successor);

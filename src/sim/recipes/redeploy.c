@@ -11,7 +11,7 @@
 
 #define EACH_WITH_STATE(host)                                                                      \
     SIM_EACH_REPLICA (host)                                                                        \
-        for (bool once = sim_host_has_state(host); once; once = false)
+        for (bool once = sim_log_is_kept(&host->logs[0]); once; once = false)
 
 /* ---- parts ---- */
 
@@ -96,12 +96,12 @@ static uint64_t append_to_all_wals(struct sim_host *at)
     }
 }
 
-static struct zmqnet_raft_status wait_for_alarm(const struct sim_host *host)
+static struct sim_alarm wait_for_alarm(const struct sim_host *host)
 {
     struct sim_wait wait = sim_wait_for(host);
     for (;;) {
         bool leads;
-        const struct zmqnet_raft_status status = sim_command_status(host, &leads);
+        const struct sim_alarm status = sim_command_status(host, &leads);
         if (status.diverged_index != 0)
             return status;
         sim_keep_waiting(&wait, "has another result, and no alarm");
@@ -164,7 +164,7 @@ static void redeploy_after_crash(struct sim_host *at, struct sim_host *absent)
     for (unsigned starts_n = 0; starts_n < 2; starts_n++) {
         sim_sleep(MISTAKE_US);
         EACH_WITH_STATE (host) {
-            const struct zmqnet_raft_status status = wait_for_alarm(host);
+            const struct sim_alarm status = wait_for_alarm(host);
             if (!status.diverged || status.diverged_index != change.index ||
                 status.replay_diverged_to != (host == absent ? 0 : change.index))
                 SIM_FAIL(DIVERGENCE, host, "has the wrong verdict on its replay");
@@ -275,7 +275,7 @@ static bool is_possible(const struct sim_host *host, enum sim_redeploy how)
 static struct sim_host *other_with_state(const struct sim_host *than)
 {
     struct sim_host *host = sim_world.hosts;
-    while (host == than || !sim_host_has_state(host))
+    while (host == than || !sim_log_is_kept(&host->logs[0]))
         host++;
     return host;
 }
@@ -290,7 +290,8 @@ void sim_recipe_redeploy(struct sim_host *host, enum sim_redeploy how)
     sim_world.needs_stop_snapshots = true;
     EACH_WITH_STATE (each) {
         sim_command_wait();
-        if (each->now.stop_snapshot_ms != ZMQNET_STOP_SNAPSHOT_MS)
+        /* The options of the process depend on `needs_stop_snapshots`. */
+        if (each->now.stop_snapshot_ms != ZMQNET_STOP_SNAPSHOT_MS || sim_is_sharded())
             sim_service_stop(each);
         sim_service_start(each);
     }

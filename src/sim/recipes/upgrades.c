@@ -74,7 +74,7 @@ void sim_recipe_roll_back(struct sim_host *host)
  * neither load nor take again. */
 void sim_recipe_roll_back_and_lead(struct sim_host *host)
 {
-    struct sim_host *lagging = sim_other_member(host);
+    struct sim_host *lagging = sim_other_log_member(host);
     sim_wait_for_calm();
     sim_service_kill(lagging);
     sim_world.load = SIM_LOAD_FULL;
