@@ -207,6 +207,16 @@ static void ask_for_programs(struct zn_group *group)
             zn_bootstrap_driver_send(group, slot);
 }
 
+/* This replica may have missed its own removal, and the present leader may have joined afterwards.
+ * Requests for votes go only to known members, so that leader would never learn the member id that
+ * it needs to add this replica again. */
+static void send_to_unknown_members(struct zn_group *group)
+{
+    for (int slot = 0; slot < group->roster.n; slot++)
+        if (group->roster.replicas[slot].member.id == 0)
+            zn_bootstrap_driver_send(group, slot);
+}
+
 /* Discover continues after the bootstrap while other logs are around, and while the configuration
  * lacks this replica, because the leader needs the member id that Discover announces. */
 static void discover_if_due(struct zn_group *group)
@@ -223,6 +233,8 @@ static void discover_if_due(struct zn_group *group)
     bool is_unlisted = group->raft && zn_group_raft_status(group).role == ZMQNET_ROLE_NONE;
     if (!has_log || is_unlisted || bootstrap->standing.is_held || driver->has_heard_foreign)
         send_to_all(group);
+    else if (group->raft && zn_group_raft_status(group).leader_id == 0)
+        send_to_unknown_members(group);
     driver->has_heard_foreign = false;
     /* The owner reports the reason for its veto. */
     bool is_silent = group->policy.waits_silently && !bootstrap->options.restores;

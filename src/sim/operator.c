@@ -62,6 +62,8 @@ static void follow_recipe(const struct sim_step *step, struct sim_host *host)
     case SIM_DO_RESHUFFLE:
         if (step->amount == 1 && host->listing.role == ZMQNET_ROLE_MEMBER)
             sim_recipe_drop_all_but_partitioned(host);
+        else if (step->amount == 2 && sim_spare_machine() && sim_other_member(host))
+            sim_recipe_return_after_missed_removal(host);
         else
             sim_recipe_reshuffle(host);
         break;

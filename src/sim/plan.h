@@ -134,7 +134,8 @@ enum sim_actor { SIM_NEMESIS, SIM_OPERATOR, SIM_BUGGIFY };
     X(TAKE_BACK, "take-back", OPERATOR, 0) /* 1: of a promotion that alpha has missed */           \
     X(MOVE, "move", OPERATOR, 0) /* 1: a sole member is renamed; 2: and starts before its peers */ \
     /* The next five: of a sharded log. */                                                         \
-    X(RESHUFFLE, "reshuffle", OPERATOR, 0) /* 1: all others go, and a removal is undone */         \
+    /* 1: all others go, and a removal is undone; 2: it misses its removal, and comes back. */     \
+    X(RESHUFFLE, "reshuffle", OPERATOR, 0)                                                         \
     X(NEWCOMERS, "newcomers", OPERATOR, 0)                                                         \
     X(IDLE_FAILOVER, "idle-failover", OPERATOR, 0)                                                 \
     X(BREAK_SHARDS, "break-shards", OPERATOR, 0)                                                   \

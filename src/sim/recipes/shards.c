@@ -6,7 +6,8 @@
 #include "sim/recipes/recipes.h"
 #include "sim/service.h"
 
-#define FREEZE_US (8 * ZN_SECOND) /* enough for an election and a promotion */
+#define FREEZE_US (8 * ZN_SECOND)      /* enough for an election and a promotion */
+#define MISSED_EDIT_US (8 * ZN_SECOND) /* enough to replace all members of a few shards */
 
 static void list_newcomers(unsigned n)
 {
@@ -95,6 +96,44 @@ void sim_recipe_drop_all_but_partitioned(struct sim_host *stays)
     sim_sleep(ZN_SECOND / 2);
     strike(SIM_DO_PARTITION, stays, SIM_MISTAKE_US);
     finish_reshuffle(sim_now_us());
+}
+
+static void publish_edit_except_at(const struct sim_host *host)
+{
+    SIM_EACH_REPLICA (other)
+        if (other->listing.listed && other != host)
+            copy_and_hang_up(other);
+}
+
+/* The host misses its removal, because it lacks that file and its messages to Raft are lost. The
+ * shards then move to machines that are already connected to the host, and that learn nothing about
+ * it from their snapshots. Finally the file wants the host again. */
+void sim_recipe_return_after_missed_removal(struct sim_host *host)
+{
+    bool is_new[SIM_REPLICAS_MAX] = {0};
+    for (unsigned n = 0; n < 3 && sim_spare_machine(); n++) {
+        is_new[sim_spare_machine()->number] = true;
+        sim_recipe_add(ZMQNET_ROLE_NONE);
+    }
+    sim_wait_for_calm();
+    struct sim_step fault = {.action = SIM_DO_BUGGIFY_KIND(LOST_MESSAGE),
+                             .target = host->number,
+                             .for_ms = 2 * MISSED_EDIT_US / ZN_MS,
+                             .amount = 1};
+    sim_nemesis_strike_now(&fault);
+    fault.action = SIM_DO_BUGGIFY_KIND(NEEDLESS_SNAPSHOT);
+    fault.target = SIM_TARGET_ALL;
+    sim_nemesis_strike_now(&fault);
+    host->listing.role = ZMQNET_ROLE_NONE;
+    publish_edit_except_at(host);
+    sim_sleep(MISSED_EDIT_US);
+
+    SIM_EACH_REPLICA (each)
+        each->listing.role = is_new[each->number] ? ZMQNET_ROLE_MEMBER : ZMQNET_ROLE_NONE;
+    publish_edit_except_at(host);
+    sim_sleep(MISSED_EDIT_US);
+    sim_nemesis_resume();
+    sim_recipe_set_role(host, ZMQNET_ROLE_MEMBER);
 }
 
 /* Shards come to the host while the first replica is frozen, and then the host alone gets the old
