@@ -201,6 +201,7 @@ foreach layer : [
     'node/burst.c',
     'node/commands.c',
     'node/inbound.c',
+    'node/log_hints.c',
     'node/long_polls.c',
     'node/loop.c',
     'node/node.c',

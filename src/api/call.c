@@ -63,6 +63,8 @@ static void classify_for_log(struct zn_pending *p, const void *body, size_t byte
         return;
     p->call.is_query = request.operation == ZN_LOG_QUERY;
     p->is_append = request.operation == ZN_LOG_APPEND && request.id.seq == 0;
+    if (p->is_append && request.has_name)
+        p->shard_key = zn_node_shard_key(request.name);
 }
 
 /* The loop resolves the target, since the peers file may change. If `done` is NULL, the receipt

@@ -237,6 +237,8 @@
 #define ZN_RAFT_SHARED_BODY_BYTES_MAX 1024
 /* Chunks of a leader's snapshot that wait for the disk: twice what a correct leader sends ahead. */
 #define ZN_RAFT_UNWRITTEN_CHUNKS_MAX 64
+/* Those of all groups of a node. Beyond this, each group may have only one such chunk. */
+#define ZN_UNWRITTEN_BYTES_MAX (128u << 20)
 /* An index in a file. No log gets so far, and sums of indexes do not overflow. */
 #define ZN_RAFT_INDEX_MAX (UINT64_C(1) << 62)
 /* The index of a backup or of a leader's snapshot, which has to leave the log room to grow. */
@@ -331,8 +333,9 @@
 /* What `zmqnet diff` shows of an entry, and of its reply. */
 #define ZN_DIFF_ENTRY_BYTES 1024
 #define ZN_DIFF_REPLY_BYTES 256
-/* The bodies of pending appends. */
+/* The bodies of a node's pending appends; and the least that an append or a read is charged. */
 #define ZN_RAFT_APPEND_BYTES_MAX (256u << 20)
+#define ZN_RAFT_CALL_BYTES_MIN 256u
 /* Commands that the leader remembers until they are applied; and those that wait for room. */
 #define ZN_ADMISSION_ITEMS_MAX 32768
 /* The bodies of those that wait. */
@@ -427,13 +430,19 @@
 #define ZN_RESUME_US (ZN_RAFT_ELECTION_US / 2)
 /* Machines that the peers file has dropped, and that a sharded log still needs. */
 #define ZN_SHARD_UNLISTED_MAX 32
-/* What one shard has in place of ZN_RAFT_ANSWERS_MAX and ZN_RAFT_ANSWER_BYTES_MAX. The client
- * sessions are replicated, so these are the same at every replica, whatever else it keeps. */
+/* The most that one shard has in place of ZN_RAFT_ANSWERS_MAX, ZN_RAFT_ANSWER_BYTES_MAX and
+ * ZN_HELD_QUERIES_MAX. */
 #define ZN_SHARD_ANSWERS_MAX 4096
 #define ZN_SHARD_ANSWER_BYTES_MAX (4u << 20)
-/* Likewise for ZN_RAFT_CHECKSUMS_KEPT and ZN_HELD_QUERIES_MAX; the entries that a replay keeps. */
-#define ZN_SHARD_CHECKSUMS_KEPT 8192
 #define ZN_SHARD_HELD_QUERIES_MAX 4096
+/* The same for all shards of a log together. A shard gets an equal part of these, if that is less.
+ * The client sessions are replicated, so the part depends on the log's number of shards, and not on
+ * how many of them a replica holds. */
+#define ZN_SHARDS_ANSWERS_MAX (1u << 20)
+#define ZN_SHARDS_ANSWER_BYTES_MAX (128u << 20)
+#define ZN_SHARDS_HELD_QUERIES_MAX (1u << 20)
+/* What a shard has in place of ZN_RAFT_CHECKSUMS_KEPT; and the entries that its replay keeps. */
+#define ZN_SHARD_CHECKSUMS_KEPT 8192
 #define ZN_SHARD_REPLAY_ENTRIES 1024
 /* In place of ZN_SNAPSHOT_WAL_BYTES: its part of the first, but at least the second. */
 #define ZN_SHARDS_WAL_BYTES (256u << 20)

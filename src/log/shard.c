@@ -90,6 +90,13 @@ static void drop_state(zmqnet_raft *handle, void *state)
 
 /* ---- adding a shard ---- */
 
+/* A shard's part of a limit for the whole log. */
+static uint32_t part_of(const struct zn_shard *shard, uint32_t log_max, uint32_t shard_max)
+{
+    uint32_t part = log_max / shard->shown.count;
+    return part < shard_max ? part : shard_max;
+}
+
 static struct zn_group *new_group(struct zn_shards *shards, struct zn_shard *shard,
                                   const char *backup)
 {
@@ -102,9 +109,11 @@ static struct zn_group *new_group(struct zn_shards *shards, struct zn_shard *sha
     const struct zn_group_options options = {
         .handle = &shard->handle,
         .owner = {report, may_bootstrap, identity, is_holder, make_state, drop_state},
-        .limits.answers_max = ZN_SHARD_ANSWERS_MAX,
-        .limits.answer_bytes_max = ZN_SHARD_ANSWER_BYTES_MAX,
-        .limits.held_queries_max = ZN_SHARD_HELD_QUERIES_MAX,
+        .limits.answers_max = part_of(shard, ZN_SHARDS_ANSWERS_MAX, ZN_SHARD_ANSWERS_MAX),
+        .limits.answer_bytes_max =
+            part_of(shard, ZN_SHARDS_ANSWER_BYTES_MAX, ZN_SHARD_ANSWER_BYTES_MAX),
+        .limits.held_queries_max =
+            part_of(shard, ZN_SHARDS_HELD_QUERIES_MAX, ZN_SHARD_HELD_QUERIES_MAX),
         .limits.checksums_kept = ZN_SHARD_CHECKSUMS_KEPT,
         .limits.replay_entries = ZN_SHARD_REPLAY_ENTRIES,
         .limits.shared_wal_bytes = ZN_SHARDS_WAL_BYTES,

@@ -90,10 +90,11 @@ static void call(zmqnet_node *node, struct zn_pending *p)
         return;
     }
     uint64_t seq_before = zn_mesh_last_seq(node->mesh);
-    p->previous_seq = node->last_append_seq;
+    uint64_t shard_key = p->shard_key; /* the step may free the call */
+    p->previous_seq = zn_node_last_append_seq(node, shard_key);
     zn_node_step(node, &event);
     if (zn_mesh_last_seq(node->mesh) != seq_before) /* else it was refused without an id */
-        node->last_append_seq = zn_mesh_last_seq(node->mesh);
+        zn_node_set_last_append_seq(node, shard_key, zn_mesh_last_seq(node->mesh));
 }
 
 static void command_run(zmqnet_node *node, struct zn_command *c)

@@ -217,13 +217,21 @@ struct zn_log_hint {
 };
 /* As zn_node_find(), but for any thread: a new file may change it at once. */
 int zn_node_index_of(zmqnet_node *node, const char *name);
-/* `key` stands for the log. Any thread. */
+/* The `key` that stands for the log with this name. Any thread, like the next one. */
+uint64_t zn_node_log_key(const char *log);
 struct zn_log_hint zn_node_log_hint(zmqnet_node *node, uint64_t key);
 /* `leader` may be "". */
 void zn_node_set_log_hint(zmqnet_node *node, uint64_t key, uint64_t index, const char *leader);
-/* As zn_confirmations_add() and zn_confirmations_next(), for what it submits. Any thread. */
-void zn_node_confirm(zmqnet_node *node, struct zn_range finished);
-struct zn_range zn_node_next_confirmed(zmqnet_node *node);
+/* As zn_confirmations_add() and zn_confirmations_next(), for what it submits. Any thread.
+ *
+ * Each shard has confirmations of its own, in which all calls to others count as finished. Appends
+ * to hundreds of shards end in any order, so together they would leave more gaps than a set of
+ * ranges can hold. `shard_key` is the shard's `key`, or 0 for any plain log. Plain logs share one
+ * set, because a client may call the same plain log with its name and without. */
+void zn_node_confirm(zmqnet_node *node, uint64_t shard_key, struct zn_range finished);
+struct zn_range zn_node_next_confirmed(zmqnet_node *node, uint64_t shard_key);
+/* The `shard_key` for the log with this name. */
+uint64_t zn_node_shard_key(const char *log);
 
 /* May this thread wait for the loop? Any thread. Returns 0, ZMQNET_EDEADLK (from a callback),
  * ZMQNET_ESTATE (no thread drives the node). */

@@ -127,8 +127,7 @@ static int mesh_open(zmqnet_node *node)
     if (client)
         config.incarnation = zn_id_proved(config.secrets[0]);
     node->incarnation = config.incarnation;
-    node->confirmations = (struct zn_confirmations){0}; /* a child of fork() counts anew */
-    node->last_append_seq = 0;
+    zn_node_reset_confirmations(node); /* a child of fork() counts anew */
     int rc = zn_mesh_open(&config, zn_clock_us(), &node->mesh);
     if (rc != 0)
         return rc;
@@ -423,54 +422,6 @@ int zn_node_index_of(zmqnet_node *node, const char *name)
     int index = *name ? zmqnet_peers_find(node->peers, name) : -1;
     zn_mutex_unlock(&node->lock);
     return index;
-}
-
-struct zn_log_hint zn_node_log_hint(zmqnet_node *node, uint64_t key)
-{
-    zn_mutex_lock(&node->lock);
-    uint32_t slot = node->heard_n > 0 ? zn_index_find(&node->heard_by_key, key, 0) : ZN_INDEX_NONE;
-    struct zn_heard_hint heard = {.hint.leader = -1};
-    if (slot != ZN_INDEX_NONE)
-        heard = node->heard[slot];
-    zn_mutex_unlock(&node->lock);
-    if (zn_clock_us() >= heard.at_us + ZN_HEARD_INDEX_US)
-        heard.hint.index = 0;
-    return heard.hint;
-}
-
-/* With the lock. A full table forgets some other log. ZN_INDEX_NONE: out of memory. */
-static uint32_t add_hint(zmqnet_node *node, uint64_t key)
-{
-    struct zn_index *index = &node->heard_by_key;
-    uint32_t slot = node->heard_n;
-    if (slot == ZN_LOG_HINTS_MAX) {
-        slot = (uint32_t)(key % ZN_LOG_HINTS_MAX);
-        zn_index_del(index, slot);
-    } else if (slot == index->slots_max) {
-        uint32_t n = zn_array_capacity(slot, slot + 1, ZN_LOG_HINTS_MAX);
-        if (!ZN_ARRAY_RESIZE(node->heard, slot, n) ||
-            !(slot == 0 ? zn_index_init(index, n, key) == 0 : zn_index_resize(index, n)))
-            return ZN_INDEX_NONE;
-    }
-    node->heard_n += slot == node->heard_n;
-    zn_index_put(index, slot, key, 0);
-    return slot;
-}
-
-void zn_node_set_log_hint(zmqnet_node *node, uint64_t key, uint64_t index, const char *leader)
-{
-    struct zn_heard_hint heard = {
-        .at_us = node->now_us,
-        .hint.index = index,
-        .hint.leader = *leader ? zmqnet_peers_find(node->peers, leader) : -1,
-    };
-    zn_mutex_lock(&node->lock);
-    uint32_t slot = node->heard_n > 0 ? zn_index_find(&node->heard_by_key, key, 0) : ZN_INDEX_NONE;
-    if (slot == ZN_INDEX_NONE)
-        slot = add_hint(node, key);
-    if (slot != ZN_INDEX_NONE)
-        node->heard[slot] = heard;
-    zn_mutex_unlock(&node->lock);
 }
 
 uint64_t zn_node_origin(zmqnet_node *node)

@@ -14,6 +14,7 @@
  *   long_polls.c     blocking queries of the replicated log, beside the tables of the mesh
  *   notifications.c  notifications of the mesh -> log lines and events
  *   results.c        completed calls and queries -> receipts and statuses for the user
+ *   log_hints.c      as a client of logs: their leaders, and which appends it can confirm
  *   commands.c       commands of other threads for the loop
  *   queue.c          results and messages that the program takes itself
  *   burst.c          when to give memory back
@@ -64,7 +65,8 @@ struct zn_pending {
     zmqnet_got_status got_status; /* in place of `done` */
     struct zmqnet_diag *diag;     /* with got_status: why a reload failed; may be NULL */
     bool is_append;               /* a first try, whose id becomes that of an entry */
-    uint64_t previous_seq;        /* of such a call: that of the one before it */
+    uint64_t shard_key;           /* of such a call, as for zn_node_confirm() */
+    uint64_t previous_seq;        /* of such a call: that of the one before it with this key */
 };
 static_assert(offsetof(struct zn_pending, body) == 0, "freed with the body");
 
@@ -111,11 +113,14 @@ struct zmqnet_node {
     unsigned holds_n;     /* zn_node_hold() */
     unsigned holds_generation; /* of the process whose threads these are */
     pthread_cond_t released;
-    struct zn_confirmations confirmations; /* for all logs, and under the lock, too */
+    struct zn_confirmations confirmations; /* for all plain logs, and under the lock, too */
     struct zn_heard_hint {
-        uint64_t key, at_us;
+        uint64_t at_us;
         struct zn_log_hint hint;
-    } * heard; /* a cache, which grows with use */
+        /* Only for a shard. */
+        struct zn_confirmations confirmations;
+        uint64_t last_append_seq; /* 0: none is known */
+    } * heard;                    /* a cache, which grows with use */
     uint32_t heard_n;
     struct zn_index heard_by_key;
     const zmqnet_peers *file; /* the peers file as read */
@@ -133,7 +138,7 @@ struct zmqnet_node {
     struct zn_key_pair *keys;  /* our own; NULL: none */
     struct zn_mesh *mesh;
     struct zn_actions out;
-    uint64_t last_append_seq; /* see struct zn_pending */
+    uint64_t last_append_seq; /* to a plain log; see struct zn_pending */
     struct zn_decoder *decoder;
     int epoll_fd, timer_fd; /* -1: the node has not begun */
     uint64_t armed_us;      /* when timer_fd will be readable, UINT64_MAX: never */
@@ -223,5 +228,14 @@ const zmqnet_status *zn_node_status(zmqnet_node *node, const zmqnet_status *of_m
 
 /* notifications.c */
 void zn_node_notify(zmqnet_node *node, const struct zn_notification *notification);
+
+/* ---- log_hints.c ---- */
+
+/* In the loop: the last sequence number that an append with this `shard_key` has used, or may have
+ * used. */
+uint64_t zn_node_last_append_seq(zmqnet_node *node, uint64_t shard_key);
+void zn_node_set_last_append_seq(zmqnet_node *node, uint64_t shard_key, uint64_t seq);
+/* For a new origin, before the loop runs. */
+void zn_node_reset_confirmations(zmqnet_node *node);
 
 #endif

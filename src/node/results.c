@@ -12,25 +12,6 @@
 
 #include "os/clock.h"
 
-/* ---- confirmations ---- */
-
-void zn_node_confirm(zmqnet_node *node, struct zn_range finished)
-{
-    if (zn_range_is_empty(finished))
-        return;
-    zn_mutex_lock(&node->lock);
-    zn_confirmations_add(&node->confirmations, finished);
-    zn_mutex_unlock(&node->lock);
-}
-
-struct zn_range zn_node_next_confirmed(zmqnet_node *node)
-{
-    zn_mutex_lock(&node->lock);
-    const struct zn_range confirmed = zn_confirmations_next(&node->confirmations);
-    zn_mutex_unlock(&node->lock);
-    return confirmed;
-}
-
 /* ---- receipts ---- */
 
 static void done_receipt(zmqnet_node *node, const struct zn_pending *p, zmqnet_receipt *r)
@@ -48,7 +29,7 @@ static void done_receipt(zmqnet_node *node, const struct zn_pending *p, zmqnet_r
     /* The other calls between two appends must leave no gap. Confirmed any earlier, they would be
      * a range of their own for each append that is open. */
     if (p->is_append && r->id.seq != 0)
-        zn_node_confirm(node, (struct zn_range){p->previous_seq + 1, r->id.seq - 1});
+        zn_node_confirm(node, p->shard_key, (struct zn_range){p->previous_seq + 1, r->id.seq - 1});
     p->done(node, r, p->arg);
 }
 

@@ -6,10 +6,15 @@
  * results in LRU order, and there are as many slots for sessions as for results. So a session that
  * is evicted has no results left. `horizon` covers all evicted sessions: a call that began after
  * the horizon was not applied before it.
+ *
+ * The long replies of a session are also linked in the order of their sequence numbers. A client
+ * adds at the top of that list, and confirms from where it has stopped the last time. So both take
+ * constant time for each reply, however many results the table has.
  */
 #include "raft/sessions.h"
 
 #include <assert.h>
+#include <stddef.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -28,6 +33,13 @@ struct confirmed {
     uint64_t dropped_seq; /* results in the ranges may be gone up to this sequence number */
 };
 
+struct long_reply {
+    struct long_reply *lower, *higher; /* of the same session */
+    uint64_t seq;
+    uint32_t result; /* its position in the table */
+    max_align_t data[];
+};
+
 struct session {
     uint64_t origin;
     uint64_t highest_seq;        /* it has no result above this one */
@@ -35,6 +47,8 @@ struct session {
     uint64_t horizon;            /* of the table when this session began */
     uint64_t last_index;         /* of its last entry */
     struct confirmed *confirmed; /* NULL: nothing yet */
+    struct long_reply *highest;  /* NULL: it has no long reply */
+    struct long_reply *cursor;   /* where the next confirmation begins its search; or NULL */
     struct zn_links lru;
 };
 
@@ -47,7 +61,7 @@ struct cached_result {
     bool is_dropped; /* only within make_room() */
     union {
         uint8_t short_reply[SHORT_REPLY_BYTES];
-        void *long_reply;
+        struct long_reply *long_reply;
     };
 };
 
@@ -63,7 +77,8 @@ struct share {
 
 struct zn_sessions {
     uint32_t used[RESOURCES], capacity[RESOURCES];
-    uint64_t horizon; /* the last index of any evicted session */
+    uint64_t horizon;             /* the last index of any evicted session */
+    struct long_reply *oversized; /* longer than the capacity, and not part of `used`; or NULL */
 
     struct cached_result *results;
     uint32_t results_n;
@@ -84,14 +99,65 @@ static const void *reply_of(const struct cached_result *result)
 {
     if (result->bytes == 0)
         return NULL;
-    return result->bytes > SHORT_REPLY_BYTES ? result->long_reply : result->short_reply;
+    if (result->bytes > SHORT_REPLY_BYTES)
+        return result->long_reply->data;
+    return result->short_reply;
+}
+
+/* ---- long replies ---- */
+
+static bool is_oversized(const struct zn_sessions *table, uint32_t bytes)
+{
+    return bytes > SHORT_REPLY_BYTES && bytes > table->capacity[REPLY_BYTES];
+}
+
+static void link_reply(struct session *session, struct long_reply *reply)
+{
+    reply->lower = session->highest;
+    reply->higher = NULL;
+    while (reply->lower && reply->lower->seq > reply->seq) {
+        reply->higher = reply->lower;
+        reply->lower = reply->lower->lower;
+    }
+    if (reply->lower)
+        reply->lower->higher = reply;
+    if (reply->higher)
+        reply->higher->lower = reply;
+    else
+        session->highest = reply;
+}
+
+static void unlink_reply(struct session *session, const struct long_reply *reply)
+{
+    if (session->cursor == reply)
+        session->cursor = reply->higher;
+    if (reply->lower)
+        reply->lower->higher = reply->higher;
+    if (reply->higher)
+        reply->higher->lower = reply->lower;
+    else
+        session->highest = reply->lower;
+}
+
+/* Returns the session's first long reply from this sequence number on; or NULL. */
+static struct long_reply *seek_reply(const struct session *session, uint64_t seq)
+{
+    struct long_reply *reply = session->cursor ? session->cursor : session->highest;
+    while (reply && reply->lower && reply->lower->seq >= seq)
+        reply = reply->lower;
+    while (reply && reply->seq < seq)
+        reply = reply->higher;
+    return reply;
 }
 
 /* ---- making room ---- */
 
-static uint32_t cost(const struct cached_result *result, enum resource resource)
+static uint32_t cost(const struct zn_sessions *table, const struct cached_result *result,
+                     enum resource resource)
 {
-    return resource == RESULTS ? !result->is_dropped : result->bytes;
+    if (resource == RESULTS)
+        return !result->is_dropped;
+    return is_oversized(table, result->bytes) ? 0 : result->bytes;
 }
 
 /* Never the last result of a session: no later command has come to confirm it. */
@@ -111,20 +177,31 @@ static bool was_dropped(const struct session *session, uint64_t seq)
     return confirmed && seq <= confirmed->dropped_seq && zn_ranges_has(&confirmed->ranges, seq);
 }
 
-static void drop_reply(struct zn_sessions *table, struct cached_result *result)
+static void free_long_reply(struct zn_sessions *table, const struct cached_result *result)
+{
+    if (table->oversized == result->long_reply)
+        table->oversized = NULL;
+    else
+        table->used[REPLY_BYTES] -= result->bytes;
+    unlink_reply(&table->sessions[result->session], result->long_reply);
+    free(result->long_reply);
+}
+
+static inline void drop_reply(struct zn_sessions *table, struct cached_result *result)
 {
     if (result->bytes == 0)
         return;
     if (result->bytes > SHORT_REPLY_BYTES)
-        free(result->long_reply);
-    table->used[REPLY_BYTES] -= result->bytes;
+        free_long_reply(table, result);
+    else
+        table->used[REPLY_BYTES] -= result->bytes;
     result->bytes = 0;
     result->is_lost = true;
 }
 
 /* If more than the reply goes, raises the session's watermark to cover it. */
-static void drop(struct zn_sessions *table, struct cached_result *result, enum resource resource,
-                 uint64_t *watermark)
+static inline void drop(struct zn_sessions *table, struct cached_result *result,
+                        enum resource resource, uint64_t *watermark)
 {
     drop_reply(table, result);
     if (resource == REPLY_BYTES)
@@ -151,8 +228,8 @@ static void count_shares(struct zn_sessions *table, enum resource resource, uint
     for (uint32_t i = table->results_n; i-- > 0;) {
         const struct cached_result *result = &table->results[i];
         struct share *share = &table->shares[result->session];
-        share->held += cost(result, resource);
-        total += cost(result, resource);
+        share->held += cost(table, result, resource);
+        total += cost(table, result, resource);
         if (total <= spared_max)
             share->spared = share->held;
     }
@@ -181,9 +258,9 @@ static void drop_above_quota(struct zn_sessions *table, enum resource resource, 
     for (uint32_t i = 0; i < table->results_n && table->used[resource] > goal; i++) {
         struct cached_result *result = &table->results[i];
         struct share *share = &table->shares[result->session];
-        if (cost(result, resource) == 0 || share->held <= max(quota, share->spared))
+        if (cost(table, result, resource) == 0 || share->held <= max(quota, share->spared))
             continue;
-        share->held -= cost(result, resource);
+        share->held -= cost(table, result, resource);
         drop(table, result, resource, &table->sessions[result->session].evicted_seq);
     }
 }
@@ -199,9 +276,13 @@ static void compact(struct zn_sessions *table)
     struct cached_result *results = table->results;
     uint32_t kept_n = 0;
     clear_index(table);
-    for (uint32_t i = 0; i < table->results_n; i++)
-        if (!results[i].is_dropped)
-            results[kept_n++] = results[i];
+    for (uint32_t i = 0; i < table->results_n; i++) {
+        if (results[i].is_dropped)
+            continue;
+        if (results[i].bytes > SHORT_REPLY_BYTES)
+            results[i].long_reply->result = kept_n;
+        results[kept_n++] = results[i];
+    }
     assert(kept_n == table->used[RESULTS]);
     table->results_n = kept_n;
 }
@@ -323,6 +404,7 @@ static uint32_t begin_session(struct zn_sessions *table, uint64_t origin)
     uint32_t slot;
     if (table->sessions_n == table->capacity[RESULTS]) {
         slot = table->lru.head;
+        assert(!table->sessions[slot].highest);
         table->horizon = table->sessions[slot].last_index;
         free(table->sessions[slot].confirmed);
         zn_list_remove(&table->lru, chain, slot);
@@ -382,12 +464,9 @@ static void forget_range(const struct zn_sessions *table, struct session *sessio
     zn_ranges_remove(&confirmed->ranges, chosen);
 }
 
-int zn_sessions_confirm(struct zn_sessions *table, uint64_t origin, struct zn_range confirmed)
+static inline int add_range(const struct zn_sessions *table, struct session *session,
+                            struct zn_range confirmed)
 {
-    if (zn_range_is_empty(confirmed))
-        return 0;
-    struct session *session = find_session(table, origin);
-    assert(session);
     if (!session->confirmed)
         session->confirmed = calloc(1, sizeof *session->confirmed);
     if (!session->confirmed)
@@ -396,6 +475,31 @@ int zn_sessions_confirm(struct zn_sessions *table, uint64_t origin, struct zn_ra
     if (session->confirmed->ranges.n > ZN_RANGES_MAX)
         forget_range(table, session, added);
     return 0;
+}
+
+/* The newest reply stays even if its own command confirms it, because it has yet to be sent. */
+static void drop_long_replies(struct zn_sessions *table, struct session *session,
+                              struct zn_range confirmed)
+{
+    struct long_reply *reply = seek_reply(session, confirmed.first);
+    while (reply && reply->seq <= confirmed.last) {
+        struct cached_result *result = &table->results[reply->result];
+        reply = reply->higher;
+        if (result != &table->results[table->results_n - 1])
+            drop_reply(table, result);
+    }
+    session->cursor = reply;
+}
+
+int zn_sessions_confirm(struct zn_sessions *table, uint64_t origin, struct zn_range confirmed)
+{
+    if (zn_range_is_empty(confirmed))
+        return 0;
+    struct session *session = find_session(table, origin);
+    assert(session);
+    if (session->highest)
+        drop_long_replies(table, session, confirmed);
+    return add_range(table, session, confirmed);
 }
 
 /* ---- results ---- */
@@ -440,6 +544,30 @@ static uint32_t room(const struct zn_sessions *table, enum resource resource)
     return table->capacity[resource] - table->used[resource];
 }
 
+/* Copies the long reply of the newest result. Returns 0 or ZMQNET_ENOMEM. */
+static int add_long_reply(struct zn_sessions *table, const void *data, uint32_t bytes)
+{
+    struct cached_result *cached = &table->results[table->results_n - 1];
+    if (is_oversized(table, bytes) && table->oversized)
+        drop_reply(table, &table->results[table->oversized->result]);
+    struct long_reply *reply = malloc(sizeof *reply + bytes);
+    if (!reply) {
+        cached->is_lost = true;
+        return ZMQNET_ENOMEM;
+    }
+    reply->seq = cached->seq;
+    reply->result = table->results_n - 1;
+    memcpy(reply->data, data, bytes);
+    link_reply(&table->sessions[cached->session], reply);
+    cached->long_reply = reply;
+    cached->bytes = bytes;
+    if (is_oversized(table, bytes))
+        table->oversized = reply;
+    else
+        table->used[REPLY_BYTES] += bytes;
+    return 0;
+}
+
 int zn_sessions_add(struct zn_sessions *table, struct zmqnet_id id,
                     const struct zn_session_result *result)
 {
@@ -447,33 +575,28 @@ int zn_sessions_add(struct zn_sessions *table, struct zmqnet_id id,
         return ZMQNET_ENOMEM;
     if (room(table, RESULTS) == 0)
         make_room(table, RESULTS, 1);
-    if (room(table, REPLY_BYTES) < result->bytes)
+    if (room(table, REPLY_BYTES) < result->bytes && !is_oversized(table, result->bytes))
         make_room(table, REPLY_BYTES, result->bytes);
 
-    struct cached_result *cached = &table->results[table->results_n];
+    struct cached_result *cached = &table->results[table->results_n++];
     *cached = (struct cached_result){
         .seq = id.seq,
         .index = result->index,
         .code = result->code,
-        .bytes = result->bytes,
         .is_lost = result->is_lost,
     };
-    if (result->bytes > SHORT_REPLY_BYTES) {
-        cached->long_reply = malloc(result->bytes);
-        if (!cached->long_reply)
-            return ZMQNET_ENOMEM;
-        memcpy(cached->long_reply, result->reply, result->bytes);
-    } else if (result->bytes > 0) {
-        memcpy(cached->short_reply, result->reply, result->bytes);
-    }
-    table->results_n++;
     table->used[RESULTS]++;
-    table->used[REPLY_BYTES] += result->bytes;
-
     cached->session = touch_session(table, id.origin);
     struct session *session = &table->sessions[cached->session];
     session->last_index = result->index;
     session->highest_seq = max(session->highest_seq, id.seq);
+
+    if (result->bytes > SHORT_REPLY_BYTES)
+        return add_long_reply(table, result->reply, result->bytes);
+    if (result->bytes > 0)
+        memcpy(cached->short_reply, result->reply, result->bytes);
+    cached->bytes = result->bytes;
+    table->used[REPLY_BYTES] += result->bytes;
     return 0;
 }
 
@@ -606,14 +729,11 @@ static int load_session(struct zn_sessions *table, zn_sessions_read_fn *read, vo
     return 0;
 }
 
-static bool is_result_valid(struct zn_sessions *table, const uint64_t words[RESULT_WORDS])
+static bool is_result_valid(const uint64_t words[RESULT_WORDS])
 {
-    const struct session *session = find_session(table, words[RESULT_ORIGIN]);
     uint64_t bytes = words[RESULT_BYTES];
     uint64_t is_lost = words[RESULT_CODE] >> LOST_SHIFT;
     int32_t code = (int32_t)words[RESULT_CODE];
-    if (!session || find_result(table, session, words[RESULT_SEQ]))
-        return false;
     if (words[RESULT_INDEX] == 0 || is_lost > 1)
         return false;
     if (code != ZN_SESSION_REPLY_TOO_LONG && !zn_error_is_abort(code) &&
@@ -621,16 +741,20 @@ static bool is_result_valid(struct zn_sessions *table, const uint64_t words[RESU
         return false;
     if (is_lost || code == ZN_SESSION_REPLY_TOO_LONG)
         return bytes == 0;
-    return bytes <= ZMQNET_ENTRY_MAX && bytes <= room(table, REPLY_BYTES);
+    return bytes <= ZMQNET_ENTRY_MAX;
 }
 
-static int load_result(struct zn_sessions *table, zn_sessions_read_fn *read, void *arg)
+/* `fits` is false for the oldest results of a table with higher limits, which expire. */
+static int load_result(struct zn_sessions *table, bool fits, zn_sessions_read_fn *read, void *arg)
 {
     uint64_t words[RESULT_WORDS];
     int rc = read_words(read, arg, words, RESULT_WORDS);
     if (rc != 0)
         return rc;
-    if (!is_result_valid(table, words))
+    struct session *session = find_session(table, words[RESULT_ORIGIN]);
+    if (!is_result_valid(words))
+        return ZMQNET_EINVAL;
+    if (fits && (!session || find_result(table, session, words[RESULT_SEQ])))
         return ZMQNET_EINVAL;
     size_t reply_bytes = (size_t)words[RESULT_BYTES];
     void *reply = malloc(reply_bytes + 1);
@@ -647,13 +771,16 @@ static int load_result(struct zn_sessions *table, zn_sessions_read_fn *read, voi
     };
     if (reply_bytes > 0)
         rc = read(reply, reply_bytes, arg);
-    if (rc == 0)
+    if (rc == 0 && fits)
         rc = zn_sessions_add(table, id, &result);
+    else if (session)
+        session->evicted_seq = max(session->evicted_seq, id.seq);
     free(reply);
     return rc;
 }
 
-static int load_range(struct zn_sessions *table, zn_sessions_read_fn *read, void *arg)
+static int load_range(struct zn_sessions *table, bool has_all_sessions, zn_sessions_read_fn *read,
+                      void *arg)
 {
     uint64_t words[RANGE_WORDS];
     int rc = read_words(read, arg, words, RANGE_WORDS);
@@ -661,9 +788,11 @@ static int load_range(struct zn_sessions *table, zn_sessions_read_fn *read, void
         return rc;
     const struct zn_range range = {words[RANGE_FIRST], words[RANGE_LAST]};
     struct session *session = find_session(table, words[RANGE_ORIGIN]);
+    if (!session && !has_all_sessions)
+        return 0;
     if (!session || zn_range_is_empty(range) || ranges_n(session) == ZN_RANGES_MAX)
         return ZMQNET_EINVAL;
-    rc = zn_sessions_confirm(table, session->origin, range);
+    rc = add_range(table, session, range);
     if (rc == 0)
         session->confirmed->dropped_seq = words[RANGE_DROPPED_SEQ];
     return rc;
@@ -679,20 +808,22 @@ int zn_sessions_load(struct zn_sessions *table, zn_sessions_read_fn *read, void 
         return rc;
     uint64_t sessions_n = (uint32_t)header[HEADER_SESSIONS_N];
     uint64_t all_ranges_n = header[HEADER_SESSIONS_N] >> RANGES_SHIFT;
-    if (max(sessions_n, header[HEADER_RESULTS_N]) > table->capacity[RESULTS] ||
+    uint64_t results_n = header[HEADER_RESULTS_N];
+    uint32_t capacity = table->capacity[RESULTS];
+    if (max(sessions_n, results_n) > ZN_RAFT_ANSWERS_MAX ||
         all_ranges_n > sessions_n * ZN_RANGES_MAX)
         return ZMQNET_EINVAL;
     for (uint64_t i = 0; rc == 0 && i < sessions_n; i++)
         rc = load_session(table, read, arg);
-    for (uint64_t i = 0; rc == 0 && i < header[HEADER_RESULTS_N]; i++)
-        rc = load_result(table, read, arg);
+    for (uint64_t i = 0; rc == 0 && i < results_n; i++)
+        rc = load_result(table, results_n - i <= capacity, read, arg);
     for (uint64_t i = 0; rc == 0 && i < all_ranges_n; i++)
-        rc = load_range(table, read, arg);
+        rc = load_range(table, sessions_n <= capacity, read, arg);
     if (rc != 0) {
         clear(table);
         return rc;
     }
-    table->horizon = header[HEADER_HORIZON];
+    table->horizon = max(table->horizon, header[HEADER_HORIZON]);
     return 0;
 }
 

@@ -7,6 +7,9 @@
  * at any replica and after any change of leaders. A session begins with the client's first command,
  * and expires when the table needs its place.
  *
+ * A reply is freed as soon as a later command of its client confirms it, unless it is so short that
+ * it takes no memory of its own. The rest of the result stays until the table is full.
+ *
  * A table that is full, of results or of the bytes of their replies, makes room for many at once:
  *
  * 1. It drops those that their client has confirmed, oldest first, until it is half empty.
@@ -45,7 +48,8 @@ enum zn_session_verdict {
 
 /* Holds results_max results, and as many sessions. All replicas have to use the same number.
  * Beyond reply_bytes_max in all, results lose only their replies, which does not affect what is
- * applied. The seed is secret, as that of zn_index_init(), and changes no result.
+ * applied. In addition, the table holds the newest reply that is longer than reply_bytes_max.
+ * The seed is secret, as that of zn_index_init(), and changes no result.
  * Returns 0 or ZMQNET_ENOMEM. */
 int zn_sessions_open(struct zn_sessions **sessions, uint32_t results_max, uint64_t reply_bytes_max,
                      uint64_t seed);
@@ -54,9 +58,8 @@ void zn_sessions_close(struct zn_sessions **sessions);
 /* since: as in struct zn_raft_command; 0: no session can have expired. */
 enum zn_session_verdict zn_sessions_find(struct zn_sessions *sessions, struct zmqnet_id id,
                                          uint64_t since, struct zn_session_result *result);
-/* After NEW, which may have been the verdict of an earlier state of the table. Copies the reply, of
- * at most reply_bytes_max bytes. Returns 0, or ZMQNET_ENOMEM: then this replica has diverged, and
- * must stop. */
+/* After NEW, which may have been the verdict of an earlier state of the table. Copies the reply.
+ * Returns 0, or ZMQNET_ENOMEM: then this replica has diverged, and must stop. */
 int zn_sessions_add(struct zn_sessions *sessions, struct zmqnet_id id,
                     const struct zn_session_result *result);
 /* After that, with what the command confirms. Returns likewise. */
@@ -71,7 +74,8 @@ typedef int zn_sessions_write_fn(const void *data, size_t bytes, void *arg);
 typedef int zn_sessions_read_fn(void *data, size_t bytes, void *arg);
 
 int zn_sessions_save(const struct zn_sessions *sessions, zn_sessions_write_fn *write, void *arg);
-/* Replaces everything. Also returns ZMQNET_EINVAL (no table of these limits saves such bytes) or
+/* Replaces everything. If the saved table had higher limits, as in a backup of an earlier release,
+ * its oldest results and sessions expire. Also returns ZMQNET_EINVAL (no table saves such bytes) or
  * ZMQNET_ENOMEM. After an error the table is empty. */
 int zn_sessions_load(struct zn_sessions *sessions, zn_sessions_read_fn *read, void *arg);
 /* Of all that the table names. That of a valid snapshot is not beyond its last entry. */

@@ -20,7 +20,6 @@
 #include "base/simulation.h"
 #include "base/tries.h"
 #include "calls/result.h"
-#include "cluster/roster.h"
 #include "config/placement.h"
 #include "node/module.h"
 #include "os/clock.h"
@@ -58,8 +57,8 @@ struct batch {
 struct call {
     zmqnet_node *client;
     struct zn_log_request request; /* APPEND or QUERY; a retry has the first try's `id.seq` */
-    uint64_t log_key;
-    int leader; /* as in struct zn_log_hint */
+    uint64_t log_key, shard_key;   /* for the node's hints, and for its confirmations */
+    int leader;                    /* as in struct zn_log_hint */
     uint64_t deadline_us;
     uint64_t asked_us; /* as in struct zn_any_request, for the first message */
     zmqnet_raft_done *done;
@@ -174,13 +173,15 @@ static bool retry_alone(const struct call *call, struct caller caller,
 }
 
 /* Each run of settled appends is one range. */
-static void confirm_batch(const struct batch *batch, uint64_t first_seq)
+static void confirm_batch(const struct call *call, uint64_t first_seq)
 {
+    const struct batch *batch = call->batch;
     uint64_t run_seq = first_seq;
     for (uint32_t i = 0; i <= batch->appends_n; i++) {
         if (i < batch->appends_n && (batch->settled >> i & 1))
             continue;
-        zn_node_confirm(batch->client, (struct zn_range){run_seq, first_seq + i - 1});
+        zn_node_confirm(call->client, call->shard_key,
+                        (struct zn_range){run_seq, first_seq + i - 1});
         run_seq = first_seq + i + 1;
     }
 }
@@ -209,7 +210,7 @@ static void end_batch(const struct call *call, const zmqnet_result *whole)
         end_append(batch, i, &result);
     }
     if (whole->id.seq != 0)
-        confirm_batch(batch, whole->id.seq);
+        confirm_batch(call, whole->id.seq);
     free(batch);
 }
 
@@ -221,7 +222,8 @@ static void complete(struct call *call, zmqnet_result result, const zmqnet_recei
         end_batch(call, &result);
     } else {
         if (result.status != ZMQNET_EUNKNOWN) /* only an append has an id */
-            zn_node_confirm(call->client, (struct zn_range){result.id.seq, result.id.seq});
+            zn_node_confirm(call->client, call->shard_key,
+                            (struct zn_range){result.id.seq, result.id.seq});
         call->done(&result, call->arg);
     }
     free(call);
@@ -304,19 +306,19 @@ static int guess_leader(zmqnet_node *client, const char *log)
 static struct call *call_new(zmqnet_node *client, struct zn_log_request request,
                              const struct zmqnet_raft_call *options)
 {
-    uint64_t log_key = request.has_name ? zn_name_hash(request.name, 0) : ONLY_LOG_KEY;
+    uint64_t log_key = request.has_name ? zn_node_log_key(request.name) : ONLY_LOG_KEY;
+    uint64_t shard_key = request.has_name ? zn_node_shard_key(request.name) : 0;
     struct zn_log_hint hint = {.leader = -1}; /* a query loads the leader least at a follower */
     if (request.operation == ZN_LOG_APPEND) {
         hint = zn_node_log_hint(client, log_key);
-        request.confirmed = zn_node_next_confirmed(client);
+        request.confirmed = zn_node_next_confirmed(client, shard_key);
         request.id.seq = options->retry.id.seq;
         request.since = options->retry.since;
         if (request.since == 0)
             request.since = hint.index;
     }
     /* But most replicas lack any one shard. */
-    struct zn_shard_name shard;
-    if (hint.leader < 0 && request.has_name && zn_shard_name_parse(request.name, &shard)) {
+    if (hint.leader < 0 && shard_key != 0) {
         hint.leader = zn_node_log_hint(client, log_key).leader;
         if (hint.leader < 0)
             hint.leader = guess_leader(client, request.name);
@@ -325,7 +327,12 @@ static struct call *call_new(zmqnet_node *client, struct zn_log_request request,
     if (!call)
         return NULL;
     *call = (struct call){
-        .client = client, .request = request, .log_key = log_key, .leader = hint.leader};
+        .client = client,
+        .request = request,
+        .log_key = log_key,
+        .shard_key = shard_key,
+        .leader = hint.leader,
+    };
     if (request.body_bytes > 0)
         call->request.body = memcpy(call->body, request.body, request.body_bytes);
     if (request.batch_n > 0)

@@ -53,7 +53,11 @@ struct window {
 };
 
 static struct call *calls, *calls_of_host[SIM_HOSTS_MAX];
-static struct zmqnet_id abandoned[64]; /* a ring: appends that stay unknown */
+/* A ring of the appends that stay unknown. */
+static struct abandoned {
+    unsigned log;
+    struct zmqnet_id id;
+} abandoned[64];
 static size_t abandoned_n;
 static struct window windows[SIM_REPLICAS_MAX][SIM_LOGS_MAX];
 static uint64_t probe_since_us = SIM_NEVER;
@@ -218,10 +222,12 @@ static struct sim_state state_in(const struct call *call, const zmqnet_result *r
     return state;
 }
 
-void sim_workload_check_confirmed(uint64_t origin, struct zn_range confirmed)
+void sim_workload_check_confirmed(unsigned log, uint64_t origin, struct zn_range confirmed)
 {
     for (size_t i = 0; i < sim_min(abandoned_n, SIM_COUNT(abandoned)); i++) {
-        const struct zmqnet_id id = abandoned[i];
+        const struct zmqnet_id id = abandoned[i].id;
+        if (sim_is_sharded() && abandoned[i].log != log)
+            continue; /* a client confirms to each shard only what concerns that shard */
         if (id.origin == origin && confirmed.first <= id.seq && id.seq <= confirmed.last)
             SIM_FAIL(SESSION, sim_this_host(),
                      "a caller confirms its append %" PRIu64 ", whose outcome is unknown", id.seq);
@@ -303,7 +309,8 @@ static void appended(const zmqnet_result *result, void *arg)
                !call->at->host->now.terminate && sim_one_in(2)) {
         retry(call, result);
     } else if (status == ZMQNET_EUNKNOWN) {
-        abandoned[abandoned_n++ % SIM_COUNT(abandoned)] = result->retry_token.id;
+        abandoned[abandoned_n++ % SIM_COUNT(abandoned)] =
+            (struct abandoned){call->at->number, result->retry_token.id};
     }
 }
 

@@ -26,7 +26,7 @@ void sim_workload_check_open(const struct sim_host *host);
 /* The process has closed its node, so no call may be open. */
 void sim_workload_check_closed(const struct sim_host *host);
 /* A command confirms this range, so no caller may be left with an unknown outcome in it. */
-void sim_workload_check_confirmed(uint64_t origin, struct zn_range confirmed);
+void sim_workload_check_confirmed(unsigned log, uint64_t origin, struct zn_range confirmed);
 /* Call the first at an election, which all open appends follow with another try, and the second now
  * and then with the status of a leader. */
 void sim_workload_begin_window(const struct sim_host_log *at, uint64_t term, uint64_t last_index);

@@ -74,3 +74,21 @@ def test_a_callback_that_fails_or_hangs_costs_only_its_own_shard_the_snapshot():
         append(mesh, 3, "mended")
         wait_until(lambda: 3 in snapshots(mesh), 60, "the snapshot is retried")
         mesh.kill("alpha")
+
+
+@pytest.mark.slow
+def test_the_confirmations_of_a_client_reach_each_shard():
+    """The appends to 128 shards end in any order. Snapshots contain the client sessions, so they show what is kept."""
+    reply_bytes = 8 << 10
+    with one_replica(128, ROUNDS=32, REPLY_BYTES=reply_bytes) as (mesh, replica):
+        stop(replica)
+        # A reply can be confirmed only when it has arrived, and the client has 64 appends in flight.
+        kept = sum(path.stat().st_size // reply_bytes for path in snapshots(mesh).values())
+        assert 128 <= kept <= 4 * 128
+
+
+@pytest.mark.slow
+def test_the_longest_reply_works_although_it_exceeds_the_part_of_a_shard():
+    with one_replica(256, ROUNDS=0, REPLY_BYTES=1 << 20) as (mesh, _):
+        for _ in range(2):
+            append(mesh, 7, "entry")

@@ -11,11 +11,13 @@
  *    save the same bytes, until the next copy replaces it. This covers fields that no lookup shows,
  *    such as the order of eviction, without naming any field.
  * 3. A table that was loaded from a snapshot saves the bytes that it was loaded from.
+ * 4. A long reply is gone as soon as a later command has confirmed it.
  */
 #include <assert.h>
 #include <inttypes.h>
 #include <string.h>
 
+#include "apply/state_machine.h"
 #include "raft/sessions.h"
 #include "sim/kernel/memory.h"
 #include "sim/verdict.h"
@@ -23,8 +25,9 @@
 #include "sim/workload.h"
 
 /* Checking every id after every command would take quadratic time. */
-#define CHECK_EVERY 16 /* commands */
-#define CHECKED_IDS 64 /* the newest ids; and about as many of the older ones */
+#define CHECK_EVERY 16       /* commands */
+#define SHORT_REPLY_BYTES 16 /* such a reply may stay after its confirmation */
+#define CHECKED_IDS 64       /* the newest ids; and about as many of the older ones */
 
 SIM_WRAP(zn_sessions_add);
 SIM_WRAP(zn_sessions_close);
@@ -153,7 +156,16 @@ static uint32_t results_max(void)
 {
     if (sim_world.plan->sessions != 0)
         return sim_world.plan->sessions;
-    return sim_is_sharded() ? ZN_SHARD_ANSWERS_MAX : ZN_RAFT_ANSWERS_MAX;
+    if (!sim_is_sharded())
+        return ZN_RAFT_ANSWERS_MAX;
+    return (uint32_t)sim_min(ZN_SHARDS_ANSWERS_MAX / sim_world.plan->logs, ZN_SHARD_ANSWERS_MAX);
+}
+
+static uint64_t reply_bytes_max(void)
+{
+    if (!sim_is_sharded())
+        return ZN_RAFT_ANSWER_BYTES_MAX;
+    return sim_min(ZN_SHARDS_ANSWER_BYTES_MAX / sim_world.plan->logs, ZN_SHARD_ANSWER_BYTES_MAX);
 }
 
 static void check_applied(const struct model *model, const struct applied *applied)
@@ -195,8 +207,7 @@ static void renew_copy(struct model *model)
         SIM_FAIL(SESSION, sim_this_host(),
                  "its client sessions develop differently after they were saved and loaded");
     sim_memory_begin_own();
-    uint64_t bytes_max = sim_is_sharded() ? ZN_SHARD_ANSWER_BYTES_MAX : ZN_RAFT_ANSWER_BYTES_MAX;
-    int rc = model->copy ? 0 : zn_sessions_open(&model->copy, results_max(), bytes_max, 0);
+    int rc = model->copy ? 0 : zn_sessions_open(&model->copy, results_max(), reply_bytes_max(), 0);
     assert(rc == 0);
     rc = __real_zn_sessions_load(model->copy, read_image, &image);
     sim_memory_end_own();
@@ -207,6 +218,22 @@ static void renew_copy(struct model *model)
     sim_free(image.data);
     ZN_SOMETIMES(true, "client sessions are compared with a saved copy");
     check_ids(model);
+}
+
+/* ---- rule 4 ---- */
+
+static void check_dropped(const struct model *model, uint64_t origin, struct zn_range confirmed)
+{
+    const struct applied *applied = model->newest->before;
+    for (int n = 0; applied && n < CHECKED_IDS; n++, applied = applied->before) {
+        const struct zmqnet_id id = applied->id;
+        struct zn_session_result result;
+        if (id.origin == origin && confirmed.first <= id.seq && id.seq <= confirmed.last &&
+            find(model, id, 0, &result) == ZN_SESSION_APPLIED && result.bytes > SHORT_REPLY_BYTES)
+            SIM_FAIL(SESSION, sim_this_host(),
+                     "keeps the reply of entry %" PRIu64 ", although its client has confirmed it",
+                     applied->index);
+    }
 }
 
 /* ---- the hooks ---- */
@@ -252,7 +279,8 @@ int __wrap_zn_sessions_confirm(struct zn_sessions *table, uint64_t origin,
                                struct zn_range confirmed)
 {
     struct model *model = *link_of(table);
-    sim_workload_check_confirmed(origin, confirmed);
+    const struct zn_callback_frame *frame = zn_this_thread.log;
+    sim_workload_check_confirmed(sim_log_named(frame->actor->options->name), origin, confirmed);
     int rc = __real_zn_sessions_confirm(table, origin, confirmed);
     if (rc != 0) { /* the replica stops */
         __real_zn_sessions_close(&model->copy);
@@ -262,6 +290,8 @@ int __wrap_zn_sessions_confirm(struct zn_sessions *table, uint64_t origin,
     rc = model->copy ? __real_zn_sessions_confirm(model->copy, origin, confirmed) : 0;
     sim_memory_end_own();
     assert(rc == 0);
+    if (!zn_range_is_empty(confirmed) && model->newest->number % CHECK_EVERY == 0)
+        check_dropped(model, origin, confirmed);
     return 0;
 }
 

@@ -220,7 +220,7 @@ static int close_table(void **state)
 /* The command confirms all from `first` up to its predecessor; 0: nothing. */
 static void apply(uint64_t origin, uint64_t seq, uint64_t first)
 {
-    static const char reply[FULL_BYTES];
+    static const char reply[2 * FULL_BYTES];
     assert_int_equal(find(table, origin, seq, last_index), ZN_SESSION_NEW);
     const struct zn_session_result result = {
         .index = ++last_index, .reply = reply, .bytes = reply_bytes};
@@ -301,6 +301,53 @@ CASE(clients_that_have_gone_crowd_nobody_out)
         assert_all(BUSY, seq - 20, seq - 1, ZN_SESSION_APPLIED);
         apply(BUSY, seq, 0);
     }
+}
+
+TEST_WITH(a_reply_is_dropped_as_soon_as_it_is_confirmed, with_long_replies, close_table)
+{
+    const uint64_t late[] = {4, 2, 6, 1, 3, 5};
+    apply_all(QUIET, 1, 3, false);
+    for (size_t i = 0; i < sizeof late / sizeof *late; i++)
+        apply(BUSY, late[i], 0);
+    apply(BUSY, 7, 5);
+    assert_all(BUSY, 1, 4, ZN_SESSION_APPLIED);
+    assert_all(BUSY, 5, 6, ZN_SESSION_EXPIRED);
+    assert_int_equal(zn_sessions_confirm(table, BUSY, (struct zn_range){2, 7}), 0);
+    assert_all(BUSY, 1, 1, ZN_SESSION_APPLIED);
+    assert_all(BUSY, 2, 6, ZN_SESSION_EXPIRED);
+    assert_all(BUSY, 7, 7, ZN_SESSION_APPLIED); /* the newest reply has yet to be sent */
+    assert_all(QUIET, 1, 3, ZN_SESSION_APPLIED);
+}
+
+TEST_WITH(one_reply_may_be_longer_than_the_limit, with_table, close_table)
+{
+    apply(QUIET, 1, 0);
+    reply_bytes = 2 * FULL_BYTES;
+    apply_all(BUSY, 1, 2, false);
+    reply_bytes = FULL_BYTES / 4;
+    apply_all(OTHERS, 1, 8, false);
+    assert_all(QUIET, 1, 1, ZN_SESSION_APPLIED);
+    assert_all(BUSY, 1, 1, ZN_SESSION_EXPIRED);
+    assert_all(BUSY, 2, 2, ZN_SESSION_APPLIED);
+}
+
+/* The shards of release 0.3.0 had larger tables than those of a log with many shards have now. */
+TEST_WITH(a_smaller_table_loads_the_newest_results, with_long_replies, close_table)
+{
+    static struct file f;
+    struct zn_sessions *small = make();
+    enum { CLIENTS = 3 * ANSWERS_MAX };
+    for (uint64_t origin = 1; origin <= CLIENTS; origin++)
+        apply_all(origin, 1, 2, origin % 2);
+    assert_int_equal(zn_sessions_save(table, write_file, &f), 0);
+    assert_int_equal(zn_sessions_load(small, read_file, &f), 0);
+    assert_int_equal(f.at, f.n);
+    for (uint64_t origin = 1; origin < CLIENTS; origin++)
+        for (uint64_t seq = 1; seq <= 2; seq++)
+            assert_int_equal(find(small, origin, seq, 1), ZN_SESSION_EXPIRED);
+    assert_int_equal(find(small, CLIENTS, 2, 1), ZN_SESSION_APPLIED);
+    assert_int_equal(find(small, 1, 3, last_index), ZN_SESSION_NEW);
+    zn_sessions_close(&small);
 }
 
 TEST_WITH(short_replies_need_no_allocation, with_table, close_table)
