@@ -5,17 +5,28 @@
 
 #include "runtime/runtime.h"
 
-/* All shares together exceed the limit by a quarter at most. */
+/* Calls that wait for one stuck group must not keep their owner from the other groups. So each
+ * group has a small share, which may be used beyond the node's limit. */
 static bool is_within_share(const struct zn_calls *calls, uint64_t bytes, uint64_t bytes_max)
 {
     unsigned groups_max = calls->actor->runtime->groups_max;
     return groups_max > 1 && bytes < bytes_max / 4 / groups_max;
 }
 
+/* One long call can be many times the share of a shard, so the shares need a common limit. */
+static uint64_t with_shares(uint64_t bytes_max) { return bytes_max + bytes_max / 4; }
+
+/* The shares take an owner to two thirds of their common limit at most. That is below the node's
+ * limit, so every other owner still has a quota, in every group. */
 bool zn_calls_has_quota(const struct zn_calls *calls, uint32_t bucket)
 {
-    return zn_quota_allows(&calls->shared->client_quotas, bucket, ZN_RAFT_CLIENT_BYTES_MAX) ||
-           is_within_share(calls, calls->client_bytes, ZN_RAFT_CLIENT_BYTES_MAX);
+    const struct zn_quotas *quotas = &calls->shared->client_quotas;
+    if (zn_quota_allows(quotas, bucket, ZN_RAFT_CLIENT_BYTES_MAX))
+        return true;
+    uint64_t held =
+        bucket < ZN_REPLICAS_MAX ? 0 : quotas->held[bucket]; /* a replica may take all */
+    return is_within_share(calls, calls->client_bytes, ZN_RAFT_CLIENT_BYTES_MAX) &&
+           quotas->total + held / 2 < with_shares(ZN_RAFT_CLIENT_BYTES_MAX);
 }
 
 void zn_calls_charge(struct zn_calls *calls, struct zn_charge charge)
@@ -29,6 +40,12 @@ void zn_calls_discharge(struct zn_calls *calls, struct zn_charge charge)
     if (!zn_actor_is_in_worker(calls->actor))
         zn_quota_release(&calls->shared->client_quotas, charge.bucket, charge.bytes);
     calls->client_bytes -= charge.bytes;
+}
+
+/* Each group limits its own number of calls. This limits the number for the node. */
+static uint32_t cost_of(uint32_t body_bytes)
+{
+    return body_bytes > ZN_RAFT_CALL_BYTES_MIN ? body_bytes : ZN_RAFT_CALL_BYTES_MIN;
 }
 
 int zn_calls_admit(struct zn_calls *calls, uint32_t body_bytes, struct zn_charge charge)
@@ -45,10 +62,12 @@ int zn_calls_admit(struct zn_calls *calls, uint32_t body_bytes, struct zn_charge
         atomic_fetch_sub(&calls->calls_n, 1);
         return ZMQNET_ECLOSED;
     }
-    uint64_t own_bytes = atomic_fetch_add(&calls->call_bytes, body_bytes);
-    uint64_t bytes = atomic_fetch_add(&calls->shared->call_bytes, body_bytes) + body_bytes;
-    bool fits =
-        body_bytes == 0 || bytes <= bytes_max || is_within_share(calls, own_bytes, bytes_max);
+    uint32_t cost = cost_of(body_bytes);
+    uint64_t own_bytes = atomic_fetch_add(&calls->call_bytes, cost);
+    uint64_t bytes = atomic_fetch_add(&calls->shared->call_bytes, cost) + cost;
+    bool fits = bytes <= bytes_max;
+    if (!fits && (body_bytes == 0 || is_within_share(calls, own_bytes, bytes_max)))
+        fits = bytes <= with_shares(bytes_max);
     if (before < calls_max && fits)
         return 0;
     zn_calls_release(calls, body_bytes);
@@ -57,8 +76,8 @@ int zn_calls_admit(struct zn_calls *calls, uint32_t body_bytes, struct zn_charge
 
 void zn_calls_release(struct zn_calls *calls, uint32_t body_bytes)
 {
-    atomic_fetch_sub(&calls->shared->call_bytes, body_bytes);
-    atomic_fetch_sub(&calls->call_bytes, body_bytes);
+    atomic_fetch_sub(&calls->shared->call_bytes, cost_of(body_bytes));
+    atomic_fetch_sub(&calls->call_bytes, cost_of(body_bytes));
     unsigned before = atomic_fetch_sub(&calls->calls_n, 1);
     assert(before > 0);
 }

@@ -95,6 +95,8 @@ struct late_answer {
 struct zn_watches {
     struct watcher *watchers;
     uint32_t watchers_max;
+    struct zn_quotas
+        quotas; /* of watchers, since a shard's table is smaller than the node's limit */
     uint32_t fresh_watcher; /* the first slot never used */
     struct zn_list free_watchers, reading;
     struct zn_heap deadlines; /* of all watchers */
@@ -281,6 +283,7 @@ static void drop(struct watcher *watcher)
     remove_poller(&calls->shared->pollers, watcher->among_pollers);
     zn_quota_release(&watcher->calls->shared->held_quotas, watcher->charge.bucket,
                      watcher->charge.bytes);
+    zn_quota_release(&all->quotas, watcher->charge.bucket, 1);
     watcher->state = WATCHER_FREE;
     zn_list_append(&all->free_watchers, ZN_CHAIN(all->watchers, in_watch), slot);
     atomic_store_explicit(&calls->held_queries_n, all->deadlines.n, memory_order_relaxed);
@@ -790,7 +793,7 @@ int zn_watches_add(struct zn_calls *calls, struct zn_poller from,
     struct zn_watches *all = calls->watches;
     uint32_t bucket = zn_node_owner_bucket(calls->actor->node, request->caller.owner);
     if (!zn_quota_allows(&calls->shared->held_quotas, bucket, ZN_HELD_BYTES_MAX) ||
-        all->deadlines.n == all->watchers_max)
+        !zn_quota_allows(&all->quotas, bucket, all->watchers_max))
         return ZMQNET_EFULL;
 
     uint32_t slot = all->free_watchers.tail;
@@ -820,6 +823,7 @@ int zn_watches_add(struct zn_calls *calls, struct zn_poller from,
     pollers->at[watcher->among_pollers] = watcher;
     zn_index_put(&pollers->index, watcher->among_pollers, from.address, from.seq);
     zn_quota_charge(&calls->shared->held_quotas, bucket, watcher->charge.bytes);
+    zn_quota_charge(&all->quotas, bucket, 1);
     atomic_store_explicit(&calls->held_queries_n, all->deadlines.n, memory_order_relaxed);
     zn_schedule_turn(calls->actor);
 

@@ -7,6 +7,7 @@
 #include "group/internal.h"
 #include "group/outbox.h"
 #include "group/snapshots.h"
+#include "runtime/runtime.h"
 
 /* ---- the leader ---- */
 
@@ -57,6 +58,18 @@ void zn_snapshot_transfer_send_chunk(struct zn_group *group, const struct zn_raf
 
 /* ---- the follower ---- */
 
+/* A replica that has been away may receive a thousand snapshots at once, faster than its disk
+ * writes them. While the node holds too many chunks, Raft is told that this group's queue is full,
+ * so it drops further chunks until those that wait are written. The leader sends them again. */
+static void tell_raft(struct zn_group *group)
+{
+    const struct zn_snapshot_transfer *transfer = &group->snapshot_transfer;
+    uint32_t n = transfer->unwritten_n;
+    if (n > 0 && group->actor.runtime->unwritten_bytes >= ZN_UNWRITTEN_BYTES_MAX)
+        n = ZN_RAFT_UNWRITTEN_CHUNKS_MAX;
+    zn_raft_set_unwritten_chunks(group->raft, n, transfer->unwritten_bytes);
+}
+
 void zn_snapshot_transfer_store_chunk(struct zn_group *group,
                                       const struct zn_raft_install_snapshot *m, const void *data)
 {
@@ -66,7 +79,8 @@ void zn_snapshot_transfer_store_chunk(struct zn_group *group,
         return;
     transfer->unwritten_n++;
     transfer->unwritten_bytes += bytes;
-    zn_raft_set_unwritten_chunks(group->raft, transfer->unwritten_n, transfer->unwritten_bytes);
+    group->actor.runtime->unwritten_bytes += bytes;
+    tell_raft(group);
 }
 
 void zn_snapshot_transfer_chunk_written(struct zn_group *group, size_t bytes)
@@ -74,7 +88,8 @@ void zn_snapshot_transfer_chunk_written(struct zn_group *group, size_t bytes)
     struct zn_snapshot_transfer *transfer = &group->snapshot_transfer;
     transfer->unwritten_n--;
     transfer->unwritten_bytes -= bytes;
-    zn_raft_set_unwritten_chunks(group->raft, transfer->unwritten_n, transfer->unwritten_bytes);
+    group->actor.runtime->unwritten_bytes -= bytes;
+    tell_raft(group);
 }
 
 void zn_snapshot_transfer_install(struct zn_group *group, const struct zn_raft_snapshot *snapshot)

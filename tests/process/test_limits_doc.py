@@ -23,6 +23,7 @@ ROWS = {
     "`size` of a struct that a program passes": "ZN_STRUCT_BYTES_MAX B",
     "open channels of a node, beside channel 0": "ZN_CHANNELS_MAX",
     "chunks of a leader's snapshot that wait for the disk": "ZN_RAFT_UNWRITTEN_CHUNKS_MAX",
+    "the same for all logs and shards of a node": "ZN_UNWRITTEN_BYTES_MAX B",
     "logs of a node": "ZN_RAFT_LOGS_MAX",
     "events of a log that wait for `on_event`": "ZN_RAFT_EVENTS_MAX",
     "replicas that keep a log": "ZN_RAFT_MEMBERS_MAX",
@@ -69,7 +70,9 @@ ROWS = {
         "ZN_SHARD_SNAPSHOTS_MAX, ZN_SHARD_LOADS_MAX",
     "shards that wait for a `fork()`, or are being saved by a child process": "ZN_FORK_SHARDS_MAX",
     "replies in the client sessions of a shard; their bytes": "ZN_SHARD_ANSWERS_MAX, ZN_SHARD_ANSWER_BYTES_MAX B",
-    "blocking queries that a shard holds": "ZN_SHARD_HELD_QUERIES_MAX",
+    "the same for all shards of a log": "ZN_SHARDS_ANSWERS_MAX, ZN_SHARDS_ANSWER_BYTES_MAX B",
+    "blocking queries that a shard holds; that all shards of a log have room for":
+        "ZN_SHARD_HELD_QUERIES_MAX, ZN_SHARDS_HELD_QUERIES_MAX",
     "dropped machines that a sharded log still needs": "ZN_SHARD_UNLISTED_MAX",
     "threads for the files of shards": "ZN_FILE_THREADS_MAX",
     "request table: open calls, and receipts kept for retries": "ZN_CALLS_MAX",
@@ -160,6 +163,25 @@ def test_the_page_states_the_memory_of_all_tables():
     for_each_other = ("QUEUE", "UNSENT", "QUEUE")  # messages, written bytes, messages of the log
     total = sum(number(f"ZN_{table}_BYTES_MAX") for table in once + 2 * for_each_other)
     assert f"all tables full would take {round(total / (1 << 30))} GiB" in PAGE
+
+
+def test_the_page_states_the_totals_for_many_shards():
+    section = PAGE.partition("\n## Totals for many shards")[2].partition("\n## ")[0]
+    totals = dict(re.findall(r"^\| (.+?) \|.*?\| [^|]*?(\d+) MiB", section, re.M))
+    shards, chunk = number("ZN_SHARDS_MAX"), number("ZN_RAFT_MESSAGE_BYTES_MAX")
+    table_mib = int(re.search(r"Beside the replies, the table takes at most (\d+) MiB", PAGE)[1])
+    assert {table: int(mib) << 20 for table, mib in totals.items()} == {
+        "results in client sessions": (table_mib << 20) * number("ZN_SHARDS_ANSWERS_MAX") // number("ZN_RAFT_ANSWERS_MAX"),
+        "their replies": number("ZN_SHARDS_ANSWER_BYTES_MAX"),
+        "replies that are longer than a shard's part": shards * number("ZMQNET_ENTRY_MAX"),
+        "blocking queries": number("ZN_HELD_BYTES_MAX"),
+        "open appends and reads of clients": number("ZN_RAFT_CLIENT_BYTES_MAX") * 5 // 4,
+        "all open appends and reads": (number("ZN_RAFT_APPEND_BYTES_MAX") + number("ZN_RAFT_CLIENT_BYTES_MAX")) * 5 // 4,
+        "entries in memory": 3 * number("ZN_RAFT_LOG_BYTES_MAX"),
+        "checksums of recent entries": shards * 8 * number("ZN_SHARD_CHECKSUMS_KEPT"),
+        "chunks of snapshots that wait for the disk": number("ZN_UNWRITTEN_BYTES_MAX") + shards * chunk,
+        "chunks of snapshots that a leader reads": shards * chunk,
+    }
 
 
 def test_the_limits_of_services_are_those_of_both_packages():

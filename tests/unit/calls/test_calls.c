@@ -288,6 +288,32 @@ CALLS_TEST(a_group_keeps_its_share_when_others_have_used_up_the_limit)
     owner.shared.call_bytes -= ZN_RAFT_APPEND_BYTES_MAX;
 }
 
+CALLS_TEST(the_shares_of_many_shards_have_a_common_limit)
+{
+    const uint64_t others_bytes = ZN_RAFT_APPEND_BYTES_MAX + ZN_RAFT_APPEND_BYTES_MAX / 4;
+    owner.runtime.groups_max = ZN_SHARDS_MAX;
+    owner.shared.call_bytes = others_bytes;
+    assert_int_equal(zn_calls_admit(&owner.calls, ZMQNET_ENTRY_MAX, ZN_NO_CHARGE), ZMQNET_EFULL);
+    assert_int_equal(zn_calls_admit(&owner.calls, 0, ZN_NO_CHARGE), ZMQNET_EFULL);
+    owner.shared.call_bytes -= others_bytes;
+}
+
+/* The client sends one long append to each shard, which is within the share of any of them. */
+CALLS_TEST(a_client_that_floods_all_shards_leaves_room_for_another)
+{
+    enum { GREEDY = ZN_REPLICAS_MAX, OTHER };
+    struct zn_quotas *quotas = &owner.shared.client_quotas;
+    owner.runtime.groups_max = ZN_SHARDS_MAX;
+    for (int shard = 0; shard < ZN_SHARDS_MAX && zn_calls_has_quota(&owner.calls, GREEDY); shard++)
+        zn_quota_charge(quotas, GREEDY, ZMQNET_ENTRY_MAX);
+    assert_in_range(quotas->total, ZN_RAFT_CLIENT_BYTES_MAX / 2 + 1, ZN_RAFT_CLIENT_BYTES_MAX);
+
+    owner.calls.client_bytes = ZMQNET_ENTRY_MAX; /* it has this shard's share, too */
+    assert_true(zn_calls_has_quota(&owner.calls, OTHER));
+    owner.calls.client_bytes = 0;
+    zn_quota_release(quotas, GREEDY, quotas->total);
+}
+
 /* ---- reads ---- */
 
 static void run_reads(uint64_t applied_index, bool is_state_whole)
@@ -342,9 +368,10 @@ static int answer_query(const struct zmqnet_query *query, const void **reply, si
     return 0;
 }
 
-static int watch(uint64_t seq)
+static int watch_as(uint64_t client, uint64_t seq)
 {
     const struct zn_log_request request = {
+        .caller.owner = client,
         .operation = ZN_LOG_QUERY,
         .timeout_ms = 1000,
         .body = "q",
@@ -352,6 +379,15 @@ static int watch(uint64_t seq)
         .response_max = 1000,
     };
     return zn_watches_add(&owner.calls, (struct zn_poller){1, seq}, &request);
+}
+
+static int watch(uint64_t seq) { return watch_as(0, seq); }
+
+CALLS_TEST(a_client_gets_half_of_the_queries_that_a_group_holds)
+{
+    assert_int_equal(watch_as(ZN_REPLICAS_MAX, 1), 0);
+    assert_int_equal(watch_as(ZN_REPLICAS_MAX, 2), ZMQNET_EFULL);
+    assert_int_equal(watch_as(ZN_REPLICAS_MAX + 1, 3), 0);
 }
 
 CALLS_TEST(equal_queries_share_a_watch_once_their_read_index_is_applied)
