@@ -9,6 +9,7 @@
 #include "base/errors.h"
 #include "base/names.h"
 #include "cluster/survivors.h"
+#include "config/placement.h"
 #include "node/module.h"
 #include "os/clock.h"
 #include "os/entropy.h"
@@ -412,11 +413,77 @@ static bool is_unconfirmed(const struct zn_backup *b)
            status != ZMQNET_ESECURITY;
 }
 
+/* After `via` has been chosen. */
+static int settle_on_source(struct zn_backup *b)
+{
+    int rc = ask_position(b, b->via, SURVIVOR_MS);
+    list_sources(b, b->via);
+    b->is_disputed = rc == 0 && b->response.holds == ZN_LOG_HOLDS_DISPUTED_STATE;
+    return rc;
+}
+
+/* Returns the replica that is to prepare the backup; or -1. */
+static int choose_preparer(const struct zn_backup *b)
+{
+    const struct zn_placement placement = zn_placement_of(b->sources.peers, b->options.log);
+    for (int k = 0; k < placement.n; k++) {
+        int i = placement.replicas[k];
+        const char *name = zmqnet_peers_get(b->sources.peers, (size_t)i)->name;
+        if ((!b->options.from || strcmp(name, b->options.from) == 0) &&
+            !zn_set_has(&b->options.series->unprepared, i) && is_reachable(b, (size_t)i))
+            return i;
+    }
+    return -1;
+}
+
+/* The request for the first chunk is what makes a replica take the snapshot. */
+static struct zn_backup_prepared prepare_at(struct zn_backup *b, size_t i)
+{
+    if (ask_once(b, i, ZN_LOG_READ_INDEX, SURVIVOR_MS) != 0 || b->response.status != 0)
+        return (struct zn_backup_prepared){0};
+    const struct zn_log_request request = {
+        .operation = ZN_LOG_BACKUP_CHUNK,
+        .index = b->response.index,
+        .backup_id = zn_rand_incarnation(),
+    };
+    b->target = zmqnet_peers_get(b->sources.peers, i)->name;
+    bool has_begun = ask(b, request, SURVIVOR_MS) == 0 && b->response.status == 0;
+    return (struct zn_backup_prepared){has_begun ? request.index : 0, i, request.backup_id};
+}
+
+struct zn_backup_prepared zn_backup_prepare(const struct zn_backup_options *options)
+{
+    struct zn_backup b = {.options = *options, .sources.peers = zmqnet_node_peers(options->node)};
+    struct zn_backup_prepared prepared = {0};
+    int i = open_series(&b) == 0 ? choose_preparer(&b) : -1;
+    uint64_t asked_us = zn_clock_us();
+    if (i >= 0)
+        prepared = prepare_at(&b, (size_t)i);
+    /* The series must not wait for the same replica again for each shard. */
+    if (i >= 0 && prepared.index == 0 && zn_clock_us() >= asked_us + SURVIVOR_MS / 2 * ZN_MS)
+        zn_set_add(&options->series->unprepared, i);
+    zn_backup_close(&b);
+    return prepared;
+}
+
+/* The read index was confirmed after the series had begun, so it is recent enough. */
+static int choose_prepared(struct zn_backup *b)
+{
+    const struct zn_backup_prepared *prepared = &b->options.prepared;
+    b->id = prepared->id;
+    b->is_confirmed = true;
+    b->index = prepared->index;
+    stpcpy(b->via, zmqnet_peers_get(b->sources.peers, prepared->replica)->name);
+    return settle_on_source(b);
+}
+
 int zn_backup_choose(struct zn_backup *b)
 {
     const struct zn_log_response *response = &b->response;
     b->id = zn_rand_incarnation();
     b->sources.peers = zmqnet_node_peers(b->options.node);
+    if (b->options.prepared.index != 0 && is_reachable(b, b->options.prepared.replica))
+        return choose_prepared(b);
     int rc = open_series(b);
     if (rc == 0)
         rc = connect_to(b, b->options.from);
@@ -443,12 +510,7 @@ int zn_backup_choose(struct zn_backup *b)
     } else {
         rc = fail_by_response(b);
     }
-    if (rc != 0)
-        return rc;
-    list_sources(b, b->via);
-    rc = ask_position(b, b->via, SURVIVOR_MS);
-    b->is_disputed = rc == 0 && response->holds == ZN_LOG_HOLDS_DISPUTED_STATE;
-    return rc;
+    return rc != 0 ? rc : settle_on_source(b);
 }
 
 /* ---- the transfer ---- */

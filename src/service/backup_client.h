@@ -38,11 +38,19 @@
 struct zn_backup_series {
     zmqnet_node *client;
     uint64_t opened_us;
+    struct zn_set unprepared; /* the replicas that have failed to answer zn_backup_prepare() */
     bool has_waited;
     struct zn_set waited_with; /* the replicas that were reachable after that wait */
 };
 
 void zn_backup_series_close(struct zn_backup_series *series);
+
+/* The source and the read index that zn_backup_prepare() has found. */
+struct zn_backup_prepared {
+    uint64_t index; /* 0: the backup is not prepared */
+    size_t replica; /* in the peers file */
+    uint64_t id;    /* of the backup */
+};
 
 struct zn_backup_options {
     /* A replica asks itself. A client only lends its peers file, its key and its `via`, and need
@@ -52,7 +60,8 @@ struct zn_backup_options {
     const char *from; /* of a client: this replica, even without a leader; may be NULL */
     bool survivors;   /* of a client, without `from` */
     bool force;       /* replaces the file even if that is further ahead */
-    struct zn_backup_series *series;     /* of a client without a `via`; may be NULL */
+    struct zn_backup_series *series; /* of a client without a `via`; may be NULL */
+    struct zn_backup_prepared prepared;
     bool shares_logger;                  /* that of the client may be called outside of its loop */
     uint64_t deadline_us;                /* 0: none */
     void (*on_progress)(void);           /* before each chunk; may be NULL */
@@ -117,6 +126,12 @@ struct zn_backup {
     struct zmqnet_diag diag; /* the reason, without the name of the replica or file */
     int error;               /* an errno, or 0 */
 };
+
+/* Asks a replica to begin the snapshot for a later backup of a shard, and does not wait for it. A
+ * series prepares many shards before it fetches them, so that they share a fork() at their replica.
+ * Passing the result to that backup keeps it from asking for a newer snapshot. Failures are left
+ * for the backup to find. `options.series` must be set. */
+struct zn_backup_prepared zn_backup_prepare(const struct zn_backup_options *options);
 
 int zn_backup_choose(struct zn_backup *b);
 /* `to` is open. */

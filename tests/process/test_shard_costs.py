@@ -56,6 +56,15 @@ def test_a_stop_shares_its_forks_and_a_startup_syncs_no_shard():
         assert int(lines(mesh.procs["alpha"], "syncs")[0].split()[1]) < 32
 
 
+@pytest.mark.slow
+def test_the_backups_of_all_shards_share_their_forks():
+    with one_replica(64) as (mesh, replica):
+        done = mesh.zmqnet("backup", "--all", mesh.dir / "backups", seconds=120)
+        assert done.code == 0, done
+        assert len(list((mesh.dir / "backups").iterdir())) == 64
+        assert len(lines(replica, "fork")) <= 48  # a few, unless the machine is slow
+
+
 def test_a_callback_that_fails_or_hangs_costs_only_its_own_shard_the_snapshot():
     with one_replica(32) as (mesh, replica):
         for number, body in (3, "crash"), (9, "fail"), (14, "hang"):

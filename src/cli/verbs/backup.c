@@ -34,6 +34,7 @@ static struct backup {
     const char *path;
     struct zn_backup job;
     struct zn_backup_series series;
+    struct zn_backup_prepared prepared; /* for the next backup */
     struct zn_set told_silent; /* the replicas of which a warning has said that they are silent */
     struct zn_destination to;
     bool is_stdout, is_stderr; /* the backup goes there, so nothing else may */
@@ -313,6 +314,7 @@ static int take(struct backup *b, const char *log, const char *path)
                                     .survivors = b->o.survivors,
                                     .force = b->o.force,
                                     .series = &b->series,
+                                    .prepared = b->prepared,
                                     .shares_logger = true,
                                     .on_progress = show_progress,
                                     .on_failover = show_failover,
@@ -455,6 +457,25 @@ static int report_outcomes(const struct backup *b, const struct outcomes *of, co
         of->failed_n + of->kept_n, of->all_n, directory, of->failed, kept);
 }
 
+/* Prepares as many shards from `first` on as can share a fork() at a replica. */
+static void prepare_shards(struct backup *b, const char *log, uint32_t first, uint32_t shards,
+                           struct zn_backup_prepared prepared[ZN_FORK_SHARDS_MAX])
+{
+    char name[ZN_NAME_MAX + 1];
+    struct zn_backup_options options = {
+        .node = zn_command_client(&b->o, b->peers, NULL, false),
+        .log = name,
+        .from = b->o.name,
+        .series = &b->series,
+        .shares_logger = true,
+    };
+    for (uint32_t i = 0; i < ZN_FORK_SHARDS_MAX && first + i < shards; i++) {
+        zn_shard_name_write(name, log, first + i, shards);
+        prepared[i] = zn_backup_prepare(&options);
+    }
+    zmqnet_close(&options.node);
+}
+
 static int take_all(struct backup *b, const char *directory)
 {
     static struct logs logs;
@@ -465,11 +486,15 @@ static int take_all(struct backup *b, const char *directory)
         file_failed(b);
     for (size_t i = 0; i < logs.n; i++) {
         uint32_t shards = logs.at[i].shards;
+        struct zn_backup_prepared prepared[ZN_FORK_SHARDS_MAX] = {0};
         for (uint32_t number = 0; number < (shards > 0 ? shards : 1); number++) {
             char name[ZN_NAME_MAX + 1];
             stpcpy(name, logs.at[i].name);
             if (shards > 0)
                 zn_shard_name_write(name, logs.at[i].name, number, shards);
+            if (shards > 0 && number % ZN_FORK_SHARDS_MAX == 0)
+                prepare_shards(b, logs.at[i].name, number, shards, prepared);
+            b->prepared = prepared[number % ZN_FORK_SHARDS_MAX];
             count_outcome(&outcomes, &b->job, name, take_into(b, name, directory));
         }
     }
