@@ -11,6 +11,7 @@
 #define USER_FAULTS_MS 5000
 #define MANY_SHARDS_ONE_IN 20 /* of the plans that have shards, and few steps */
 #define MANY_SHARDS_STEPS_MAX 16
+#define MANY_SHARDS_RECIPES_MAX 2
 #define RESTART_MS 1500 /* about what one replica takes in a rolling restart */
 
 static uint32_t below(struct zn_rand *r, size_t n) { return (uint32_t)zn_rand_below(r, n); }
@@ -460,8 +461,11 @@ static void make_sharded(struct sim_plan *plan, uint32_t shards_n)
  * costs several times as much CPU time, so it is rare, and only a plan with few steps gets them. */
 static void perhaps_draw_many_shards(struct sim_plan *plan, struct zn_rand *r)
 {
+    unsigned recipes_n = 0;
+    for (size_t i = 0; i < plan->steps_n; i++)
+        recipes_n += sim_actions[plan->steps[i].action].actor == SIM_OPERATOR;
     if (plan->shard_replicas == 0 || plan->steps_n > MANY_SHARDS_STEPS_MAX ||
-        !one_in(r, MANY_SHARDS_ONE_IN))
+        recipes_n > MANY_SHARDS_RECIPES_MAX || !one_in(r, MANY_SHARDS_ONE_IN))
         return;
     struct sim_plan candidate = *plan;
     candidate.logs = PICK(r, 64, 64, 64, 64, 67, SIM_SHARDS_MAX);
