@@ -107,6 +107,22 @@ groups:
         annotations:
           summary: "The disk of {{ $labels.instance }} is full, fails or hangs"
 
+      - alert: ZmqnetDiskNearlyFull
+        expr: zmqnet_log_short_of_space == 1
+        for: 30s
+        labels:
+          severity: critical
+        annotations:
+          summary: "The disk of {{ $labels.instance }} has no room for entries, so appends may be refused"
+
+      - alert: ZmqnetMoveWaitsForSpace
+        expr: zmqnet_log_shards_awaiting_space > 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $value }} shards cannot move because a disk is too small, says {{ $labels.instance }}"
+
       - alert: ZmqnetStateDiverged
         expr: zmqnet_log_diverged_index > 0
         labels:

@@ -995,7 +995,7 @@ struct zmqnet_raft_status {
     uint32_t shards_unavailable;
     uint32_t shards_working; /* of `shards_held`: those in which this replica is ready */
     /* One letter for each shard, by its number. It is the first of these that applies: u for
-     * unavailable, i for impaired, d for degraded, m for moving, o for in order. The letter is a
+     * unavailable, i for impaired, d for degraded, s for waiting for space, m for moving, o for in order. The letter is a
      * capital if this replica holds the shard. Always "" in zmqnet_raft_status_get(). */
     const char *shard_map;
     /* For each kind of fault: how many shards have it at this replica, and the name of the worst
@@ -1008,6 +1008,14 @@ struct zmqnet_raft_status {
     const char *stuck_shard; /* `stuck`, `stuck_s`; "" if the log's own `on_event` is stuck */
     uint32_t shards_unsaved;
     const char *unsaved_shard; /* `snapshot_failures`, `snapshot_error`, `snapshot_signal` */
+
+    /* The disk has no room for entries, beside what compaction needs. Appends fail with EFULL while
+     * this is true of so many members that the others are no majority. */
+    bool short_of_space;
+    /* Shards that wait to move, because a disk has no room for them. `without_room` names the
+     * replicas with those disks, with commas. It is always "" in zmqnet_raft_status_get(). */
+    uint32_t shards_awaiting_space;
+    const char *without_room;
 };
 
 /* The i-th member of a log, owned by the status; NULL from members_n on. Any thread. Does not

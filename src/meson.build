@@ -160,6 +160,7 @@ foreach layer : [
   )],
   ['store', ['storage'], [threads_dep], files(
     'store/append.c',
+    'store/budget.c',
     'store/damaged_files.c',
     'store/compaction.c',
     'store/directory.c',
@@ -170,6 +171,7 @@ foreach layer : [
     'store/wal_recovery.c',
     'store/scrubber.c',
     'store/snapshots.c',
+    'store/space.c',
     'store/store.c',
     'store/wal_ring.c',
   )],
@@ -276,6 +278,7 @@ foreach layer : [
     'group/quiescence.c',
     'group/repair.c',
     'group/replayer.c',
+    'group/room.c',
     'group/round_driver.c',
     'group/shutdown.c',
     'group/snapshot_take.c',

@@ -300,6 +300,12 @@ export interface LogStatus {
     shardsUnsaved: number;
     /** The shard that `snapshotFailures` is about. */
     unsavedShard: string;
+    /** The disk has no room for entries, beside what compaction needs. */
+    shortOfSpace: boolean;
+    /** Shards that cannot move, because a disk has no room. */
+    shardsAwaitingSpace: number;
+    /** The replicas with those disks, with commas. */
+    withoutRoom: string;
 }
 
 export interface Step extends Reason {

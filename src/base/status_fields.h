@@ -105,7 +105,12 @@
     X(NAME, 59, stuck_shard, NULL, NULL)                                                           \
     X(NUMBER, 60, shards_unsaved, "log_shards_unsaved",                                            \
       "Shards at this replica whose snapshots fail.")                                              \
-    X(NAME, 61, unsaved_shard, NULL, NULL)
+    X(NAME, 61, unsaved_shard, NULL, NULL)                                                         \
+    X(BOOL, 62, short_of_space, "log_short_of_space",                                              \
+      "Whether the disk has no room for entries beside the reserve for compaction.")               \
+    X(NUMBER, 63, shards_awaiting_space, "log_shards_awaiting_space",                              \
+      "Shards that cannot move to a replica, because its disk has no room.")                       \
+    X(NAMES, 64, without_room, NULL, NULL)
 
 /* struct zmqnet_raft_member */
 #define ZN_MEMBER_FIELDS(X)                                                                        \

@@ -64,6 +64,7 @@ static size_t fixed_bytes(enum zn_cluster_message_type type)
     case ZN_CLUSTER_MSG_QUORUM_RESPONSE: return 3 * WORD_BYTES;
     case ZN_CLUSTER_MSG_HEALTH_REPORT: return 2 * WORD_BYTES;
     case ZN_CLUSTER_MSG_QUIESCE: return 2 * WORD_BYTES;
+    case ZN_CLUSTER_MSG_ROOM: return 1 * WORD_BYTES;
     case ZN_CLUSTER_MSG_SHARD_REPORT:
         return (3 + ZN_SHARD_SETS * SET_WORDS) * WORD_BYTES + REPORT_BYTES;
     case ZN_CLUSTER_MSG_HEARTBEAT:
@@ -83,7 +84,7 @@ size_t zn_cluster_message_bytes(const struct zn_cluster_message *m)
         bytes += m->progress.matches_n * 2 * WORD_BYTES;
     if (m->type == ZN_CLUSTER_MSG_SHARD_REPORT)
         bytes += zn_reader_left(&m->shard_report.generations) +
-                 zn_reader_left(&m->shard_report.unlisted);
+                 zn_reader_left(&m->shard_report.sizes) + zn_reader_left(&m->shard_report.unlisted);
     return bytes;
 }
 
@@ -211,6 +212,7 @@ static void put_shard_report(uint8_t **at, const struct zn_shard_report *report)
     put(at, report->generations_hash);
     put(at, zn_reader_left(&report->generations) / WORD_BYTES);
     put_bytes(at, &report->generations);
+    put_bytes(at, &report->sizes);
     put_bytes(at, &report->unlisted);
 }
 
@@ -236,6 +238,11 @@ static bool get_shard_report(struct zn_reader *in, struct zn_shard_report *repor
         if (get(in) > ZN_GENERATION_MAX)
             return false;
     report->generations.end = in->at;
+    size_t sizes_bytes = zn_bitmap_count(&report->sets[ZN_SHARDS_LED]) * (size_t)WORD_BYTES;
+    if (zn_reader_left(in) < sizes_bytes)
+        return false;
+    report->sizes = (struct zn_reader){in->at, in->at + sizes_bytes};
+    in->at += sizes_bytes;
     report->unlisted = *in;
     return true;
 }
@@ -313,6 +320,7 @@ void zn_cluster_message_encode(uint8_t *at, const struct zn_cluster_message *m)
         put(&at, m->quiesce.term);
         put(&at, m->quiesce.last_index);
         break;
+    case ZN_CLUSTER_MSG_ROOM: put(&at, m->room_bytes); break;
     case ZN_CLUSTER_MSG_SHARD_REPORT: put_shard_report(&at, &m->shard_report); break;
     case ZN_CLUSTER_MSG_HEARTBEAT:
         put(&at, m->heartbeat.unix_us);
@@ -438,6 +446,7 @@ bool zn_cluster_message_decode(struct zn_reader in, enum zn_cluster_message_type
         m->quorum_response.has_majority = get(&in) != 0;
         m->quorum_response.has_copies = get(&in) != 0;
         return true;
+    case ZN_CLUSTER_MSG_ROOM: m->room_bytes = get(&in); return true;
     case ZN_CLUSTER_MSG_HEALTH_REPORT:
         m->health_report.is_impaired = get(&in) != 0;
         m->health_report.backlog_us = get(&in);

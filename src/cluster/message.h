@@ -39,6 +39,7 @@ enum zn_cluster_message_type {
     ZN_CLUSTER_MSG_PROPOSE_REFUSED,
     ZN_CLUSTER_MSG_SNAPSHOTTING, /* no body: the sender is taking a snapshot (snapshot_policy.h) */
     ZN_CLUSTER_MSG_QUIESCE,
+    ZN_CLUSTER_MSG_ROOM, /* on the disk of a follower (group/room.h) */
     /* These have the name of a sharded log, and no group id. */
     ZN_CLUSTER_MSG_SHARD_REPORT,
     ZN_CLUSTER_MSG_HEARTBEAT,
@@ -209,7 +210,8 @@ enum zn_shard_set {
      * led by a member that it has removed too early. */
     ZN_SHARDS_UNCONFIRMED,
     ZN_SHARDS_IMPAIRED,
-    ZN_SHARDS_WORKING, /* a voter that is ready and serving, as in cluster/health.h */
+    ZN_SHARDS_WORKING,        /* a voter that is ready and serving, as in cluster/health.h */
+    ZN_SHARDS_AWAITING_SPACE, /* its peers file places the shard here, but its disk has no room */
     ZN_SHARDS_LED,
     ZN_SHARDS_MOVING,
     ZN_SHARDS_DEGRADED,
@@ -224,6 +226,8 @@ struct zn_shard_report {
     uint64_t generations_hash; /* log/generations.h */
     /* One word for each shard. It is empty if the receiver has reported the same hash. */
     struct zn_reader generations;
+    /* One word for each shard that the sender leads: the disk space that a copy needs. */
+    struct zn_reader sizes;
     /* The rest of the message: contacts (contact.h), each behind a word with its length. */
     struct zn_reader unlisted;
 };
@@ -250,6 +254,7 @@ struct zn_cluster_message {
         struct zn_quorum_request quorum;
         struct zn_quorum_response quorum_response;
         struct zn_quiesce quiesce;
+        uint64_t room_bytes;
         struct zn_heartbeat heartbeat;
         struct zn_heartbeat_response heartbeat_response;
         struct zn_shard_report shard_report;

@@ -288,6 +288,7 @@ bool zn_roster_may_send(const struct zn_roster *roster, int slot, enum zn_cluste
     case ZN_CLUSTER_MSG_DISCOVER: /* with its new member id */
     case ZN_CLUSTER_MSG_PROGRESS:
     case ZN_CLUSTER_MSG_HEALTH_REPORT:
+    case ZN_CLUSTER_MSG_ROOM:
     case ZN_CLUSTER_MSG_QUORUM:
     case ZN_CLUSTER_MSG_QUORUM_RESPONSE: return true;
     default: return false;

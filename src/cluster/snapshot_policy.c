@@ -42,15 +42,6 @@ static bool pays(const struct zn_snapshot_policy *policy, const struct zn_snapsh
     return saving >= threshold;
 }
 
-/* Rule 4. */
-static bool is_short_of_room(const struct zn_snapshot_facts *facts)
-{
-    if (facts->is_wal_full && facts->segments_bytes > 0)
-        return true;
-    uint64_t left_bytes = facts->free_bytes - smaller(facts->snapshot_bytes, facts->free_bytes);
-    return facts->segments_bytes > left_bytes / 2 || facts->segments_n >= ZN_WAL_SEGMENTS_MAX / 2;
-}
-
 enum zn_snapshot_cause zn_snapshot_policy_due(const struct zn_snapshot_policy *policy,
                                               const struct zn_snapshot_facts *facts)
 {
@@ -64,7 +55,7 @@ enum zn_snapshot_cause zn_snapshot_policy_due(const struct zn_snapshot_policy *p
         return ZN_SNAPSHOT_CAUSE_PROGRAM;
     if (policy->failures_n > 0 && !policy->was_copy)
         return facts->now_us < policy->retry_us ? ZN_SNAPSHOT_CAUSE_NONE : ZN_SNAPSHOT_CAUSE_RETRY;
-    if (is_short_of_room(facts))
+    if (facts->is_short_of_room || facts->segments_n >= ZN_WAL_SEGMENTS_MAX / 2)
         return ZN_SNAPSHOT_CAUSE_DISK;
     uint64_t bytes_min = facts->wal_bytes_min != 0 ? facts->wal_bytes_min : ZN_SNAPSHOT_WAL_BYTES;
     uint64_t wal_bytes = larger(facts->wal_bytes, facts->segments_n * (bytes_min / SEGMENTS_MAX));

@@ -10,9 +10,8 @@
  *      grow with the rank, by less than a quarter. That alone would let replicas drift into each
  *      other, so they grow by another half while a peer announces a snapshot. A peer that hangs or
  *      lies can do no more than that.
- *   4. A small disk comes first: the WAL takes at most half as much as the next snapshot would
- *      leave free. If the WAL cannot grow at all, every log that keeps a segment takes a snapshot,
- *      however small its share of the WAL is.
+ *   4. A small disk comes first. The data directory judges that for all its logs, and chooses which
+ *      of them take a snapshot (store/budget.h).
  *   5. A failed snapshot is retried, after ZN_SNAPSHOT_PAUSE_FACTOR times as long as the try took.
  *      Whoever needs one (the program, a follower, a backup, a repair) waits only as long as the
  *      try took.
@@ -57,14 +56,12 @@ struct zn_snapshot_policy {
 struct zn_snapshot_facts {
     uint64_t now_us;
     uint64_t applied_index;
-    uint64_t snapshot_index; /* the last entry of the latest snapshot */
-    uint64_t snapshot_bytes; /* the expected size of the next snapshot */
-    uint64_t wal_bytes;      /* between the two indexes */
-    uint64_t wal_bytes_min;  /* in place of ZN_SNAPSHOT_WAL_BYTES; or 0 */
-    /* The segments that a snapshot would make obsolete, and the length of their files. */
-    uint64_t segments_n, segments_bytes;
-    uint64_t free_bytes;      /* of the disk; UINT64_MAX: unknown */
-    bool is_wal_full;         /* the disk has no room for the next segment */
+    uint64_t snapshot_index;  /* the last entry of the latest snapshot */
+    uint64_t snapshot_bytes;  /* the expected size of the next snapshot */
+    uint64_t wal_bytes;       /* between the two indexes */
+    uint64_t wal_bytes_min;   /* in place of ZN_SNAPSHOT_WAL_BYTES; or 0 */
+    uint64_t segments_n;      /* that a snapshot would make obsolete */
+    bool is_short_of_room;    /* rule 4 */
     unsigned rank, members_n; /* rank < members_n */
 };
 

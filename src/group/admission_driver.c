@@ -4,6 +4,7 @@
 #include "calls/proposals.h"
 #include "group/internal.h"
 #include "group/outbox.h"
+#include "group/room.h"
 
 static uint64_t leading_term(const struct zn_raft_status *raft)
 {
@@ -191,6 +192,7 @@ static void append_waiting(struct zn_group *group, uint64_t applied, uint64_t la
 {
     struct zn_admission_driver *driver = &group->admission_driver;
     struct zn_admission_queue *queue = &driver->queue;
+    uint64_t room_bytes = zn_admission_has_waiting(queue) ? zn_room_of_majority(group) : 0;
     for (;;) {
         uint64_t unapplied_n = last_index > applied ? last_index - applied : 0;
         enum zn_admission_verdict verdict =
@@ -201,6 +203,7 @@ static void append_waiting(struct zn_group *group, uint64_t applied, uint64_t la
         if (verdict == ZN_ADMISSION_APPEND) {
             /* Raft has no room until more is committed, or is transferring leadership. */
             if (group->actor.now_us < zn_throttle_next_us(&driver->throttle) ||
+                !zn_room_admit(group, room_bytes, head->command->bytes) ||
                 zn_raft_propose(group->raft, head->command) != 0)
                 break;
             zn_throttle_appended(&driver->throttle, group->actor.now_us);

@@ -18,6 +18,7 @@
 #include "group/quiescence.h"
 #include "group/repair.h"
 #include "group/replayer.h"
+#include "group/room.h"
 #include "group/round_driver.h"
 #include "group/shutdown.h"
 #include "group/snapshot_take.h"
@@ -72,6 +73,8 @@ static void receive_raft(struct zn_group *group, int from, struct zn_reader body
         zn_group_resume(group);
     if (rc == 0 && !group->quiescence.is_quiesced &&
         zn_roster_announce(&group->roster, from, m.from, group->actor.now_us)) {
+        if (m.type == ZN_RAFT_MSG_INSTALL_SNAPSHOT)
+            zn_snapshot_transfer_drop_chunk_unless_room(group, &m.install_snapshot);
         bool must_store_chunk = zn_raft_receive(group->raft, group->actor.now_us, &m);
         if (must_store_chunk)
             zn_snapshot_transfer_store_chunk(group, &m.install_snapshot, chunk);
@@ -118,6 +121,7 @@ static void receive_other(struct zn_group *group, int from, const struct zn_clus
         zn_startup_receive_response(group, &m.quorum_response);
         break;
     case ZN_CLUSTER_MSG_SNAPSHOTTING: group->snapshot_policy.peer_us = group->actor.now_us; break;
+    case ZN_CLUSTER_MSG_ROOM: zn_room_receive(group, from, m.room_bytes); break;
     case ZN_CLUSTER_MSG_REMOVED: zn_node_request_reload(group->actor.node); break;
     case ZN_CLUSTER_MSG_QUIESCE: zn_quiescence_receive(group, from, &m.quiesce); break;
     /* The sender has this log sharded, and reports the mismatch. */
@@ -180,6 +184,8 @@ void zn_group_peer_changed(struct zn_group *group, const struct zmqnet_event *ev
 static void send_raft(struct zn_group *group, const struct zn_raft_message *m)
 {
     const struct zn_raft_install_snapshot *install = &m->install_snapshot;
+    if (m->type == ZN_RAFT_MSG_APPEND_ENTRIES_RESPONSE && group->leader != ZN_NO_SLOT)
+        zn_room_report_if_due(group, group->leader);
     if (m->type != ZN_RAFT_MSG_INSTALL_SNAPSHOT || install->chunk_bytes == 0)
         zn_outbox_send_raft(group, m, NULL);
     else if (!zn_divergence_may_share(&group->divergence, &group->roster, install->last_index))
@@ -262,6 +268,7 @@ static void complete(struct zn_group *group, const struct zn_store_completion *c
 
     case ZN_STORE_DAMAGED_FILE: zn_repair_begin(group, c); break;
     case ZN_STORE_UNREADABLE: zn_startup_ask_for_quorum(group); break;
+    case ZN_STORE_SNAPSHOT_WANTED: break; /* it has resumed the group, whose tick takes one */
     case ZN_STORE_FAILING:
     case ZN_STORE_WORKING:
     case ZN_STORE_SLOW:
@@ -302,8 +309,7 @@ static void compact_at_witness(struct zn_group *group)
     if (status.role != ZMQNET_ROLE_WITNESS || status.last_index != status.snapshot_index)
         return;
     const struct zn_wal_saving saving = zn_store_saving(group->store, status.snapshot_index);
-    if (saving.segments_n >= WITNESS_SEGMENTS_MAX ||
-        saving.segments_bytes > zn_store_status(group->store).free_bytes / 2)
+    if (saving.segments_n >= WITNESS_SEGMENTS_MAX)
         zn_snapshots_compact(group);
 }
 
@@ -430,6 +436,7 @@ static void end_turn(struct zn_group *group, bool has_more)
         zn_schedule_leave(&group->actor, ZN_GATE_LOAD);
     zn_snapshot_take_tell_forker(group);
     share_memory(group);
+    zn_room_end_turn(group);
     if (!has_more && zn_quiescence_try(group)) {
         (void)zn_driver_shrink(group, 0);
         share_memory(group);
@@ -438,7 +445,10 @@ static void end_turn(struct zn_group *group, bool has_more)
     }
     zn_store_ask_to_append(group->store);
     /* The exit of a snapshot's child wakes the loop, but only a forker schedules the group. */
-    bool is_polled = take->state == ZN_TAKE_WRITING && !group->applier.options.forker;
+    bool awaits_child = take->state == ZN_TAKE_WRITING && !group->applier.options.forker;
+    /* Nor does a commit in another group, which may let a command in that waits for room. */
+    bool is_polled = awaits_child || group->room.is_waiting;
+    group->room.is_waiting = false;
     zn_schedule_end_turn(&group->actor, has_more ? group->actor.now_us : next_turn_us(group),
                          is_polled);
 }

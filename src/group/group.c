@@ -73,6 +73,16 @@ enum zn_group_phase zn_group_phase_of(const struct zn_group *group)
     return group->lifecycle.phase;
 }
 
+/* A state on disk is written twice: into the snapshot that brings it, and by `load`. */
+uint64_t zn_group_copy_bytes(const struct zn_group *group)
+{
+    const struct zn_store_status disk = zn_store_status(group->store);
+    uint64_t bytes = 2 * ZN_METADATA_SLOT_BYTES + disk.uncovered_bytes;
+    if (group->options.sync)
+        return bytes + 2 * group->snapshots.full.bytes;
+    return bytes + disk.snapshot_bytes;
+}
+
 struct zn_identity zn_group_identity(const struct zn_group *group)
 {
     return group->bootstrap.durable.identity;

@@ -237,6 +237,8 @@ struct zn_group_summary {
 };
 
 struct zn_group_summary zn_group_summarize(const struct zn_group *group);
+/* Estimates the disk space that another copy of the group would need. */
+uint64_t zn_group_copy_bytes(const struct zn_group *group);
 /* All zero until the group belongs to a log. */
 struct zn_identity zn_group_identity(const struct zn_group *group);
 /* Whether clients should use this replica. */

@@ -23,6 +23,7 @@
  *   calls_driver.c       runs calls/calls.h: what the calls are told, and where their commands go
  *   round_driver.c       runs apply/round.h: the leader's rounds of transactions
  *   admission_driver.c   runs cluster/admission.h and cluster/throttle.h
+ *   room.c               how much the disks of a majority can still take
  *   snapshot_take.c      runs cluster/snapshot_policy.h and apply/capture.h
  *   snapshot_transfer.c  InstallSnapshot: chunks from and to the disk
  *   snapshots.c          who needs which snapshot; when to compact
@@ -160,6 +161,11 @@ struct zn_admission_driver {
     struct zn_throttle throttle;
     uint64_t scan_us;           /* no command that waits has an earlier deadline */
     uint64_t one_disk_since_us; /* acknowledged entries are on this disk alone; 0: they are not */
+};
+
+struct zn_room {
+    uint64_t uncommitted_bytes; /* this group's part of the sum in the ledger */
+    bool is_waiting;            /* the last command of this turn was not admitted */
 };
 
 struct zn_round_driver {
@@ -356,6 +362,7 @@ struct zn_group {
     struct zn_membership_driver membership_driver;
     struct zn_divergence_driver divergence_driver;
     struct zn_admission_driver admission_driver;
+    struct zn_room room;
     struct zn_round_driver round_driver;
     struct zn_progress_reports reports;
     struct zn_outbox outbox;

@@ -73,6 +73,9 @@ bool zn_quiescence_is_echo(const struct zn_group *group, const struct zn_raft_me
 static bool has_snapshot_work(const struct zn_group *group)
 {
     const struct zn_snapshots *snapshots = &group->snapshots;
+    if (zn_store_status(group->store).needs_snapshot &&
+        zn_group_applied_index(group) > zn_store_snapshot_index(group->store))
+        return true;
     return group->snapshot_take.state != ZN_TAKE_IDLE || group->snapshot_policy.failures_n > 0 ||
            atomic_load(&group->wants_snapshot) ||
            zn_schedule_is_waiting(&group->actor, zn_group_snapshot_gate(group)) ||

@@ -5,6 +5,7 @@
 
 #include "group/admission_driver.h"
 #include "group/internal.h"
+#include "group/room.h"
 
 static uint64_t larger(uint64_t a, uint64_t b) { return a > b ? a : b; }
 
@@ -42,6 +43,9 @@ struct zn_round *zn_round_driver_begin(struct zn_group *group)
         return NULL; /* admission control has yet to follow the election */
     if (zn_group_applied_index(group) != raft.last_index)
         return NULL; /* rule 2 */
+    /* A request can still be refused now, but not once it has been executed. */
+    if (!zn_room_admit(group, zn_room_of_majority(group), zn_admission_head(queue)->command->bytes))
+        return NULL;
 
     struct zn_round *round = &driver->round;
     round->slice_us = slice_us(driver);
@@ -120,10 +124,11 @@ void zn_round_driver_append(struct zn_group *group)
         end_round(group);
         return;
     }
+    uint64_t room_bytes = zn_room_of_majority(group);
     for (; driver->appended_n < round->entries_n; driver->appended_n++) {
         struct zn_raft_command **entry = &round->entries[driver->appended_n];
         /* Raft has no room until more is committed, or is transferring leadership. */
-        if (!has_room(group, *entry) ||
+        if (!has_room(group, *entry) || !zn_room_admit(group, room_bytes, (*entry)->bytes) ||
             zn_raft_propose_at(group->raft, *entry, round->time_us) != 0)
             return;
         zn_throttle_appended(&group->admission_driver.throttle, group->actor.now_us);

@@ -99,6 +99,7 @@ static void copy_log_tail(struct zn_group *group)
         take->state = ZN_TAKE_IDLE;
         zn_bytes_free(&capture->log_tail);
         zn_snapshot_writer_close(&capture->writer);
+        zn_store_cancel_snapshot(group->store);
         struct zn_fault fault;
         zn_fault_io(&fault, zn_datafile_snapshot(ZN_LEADERLESS_BACKUP_INDEX).name, error);
         take_failed(group, fault);
@@ -225,9 +226,7 @@ static struct zn_snapshot_facts gather_facts(const struct zn_group *group)
         .snapshot_bytes = group->options.sync ? 0 : disk.snapshot_bytes,
         .wal_bytes = saving.bytes,
         .segments_n = saving.segments_n,
-        .segments_bytes = saving.segments_bytes,
-        .free_bytes = disk.is_compacting ? UINT64_MAX : disk.free_bytes,
-        .is_wal_full = disk.is_wal_full && !disk.is_compacting,
+        .is_short_of_room = disk.needs_snapshot,
         .members_n = 1,
     };
     if (group->limits.shared_wal_bytes != 0)

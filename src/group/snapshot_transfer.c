@@ -83,6 +83,19 @@ void zn_snapshot_transfer_store_chunk(struct zn_group *group,
     tell_raft(group);
 }
 
+void zn_snapshot_transfer_drop_chunk_unless_room(struct zn_group *group,
+                                                 struct zn_raft_install_snapshot *m)
+{
+    bool is_wanted = m->chunk_bytes > 0 && m->offset < m->total_bytes &&
+                     m->last_index > zn_raft_commit_index(group->raft);
+    if (!is_wanted || zn_store_reserve_incoming(group->store, m->total_bytes - m->offset))
+        return;
+    m->chunk_bytes = 0;
+    /* An empty first chunk empties the file, which an abandoned transfer may have filled. */
+    if (m->offset == 0 && group->snapshot_transfer.unwritten_n == 0)
+        zn_snapshot_transfer_store_chunk(group, m, NULL);
+}
+
 void zn_snapshot_transfer_chunk_written(struct zn_group *group, size_t bytes)
 {
     struct zn_snapshot_transfer *transfer = &group->snapshot_transfer;

@@ -11,6 +11,10 @@ struct zn_group;
 /* At the leader: reads the chunk that the message names, then sends both. */
 void zn_snapshot_transfer_send_chunk(struct zn_group *group, const struct zn_raft_message *m);
 
+/* At the follower, before Raft gets the message. If the disk has no room for the snapshot, turns
+ * the message into a heartbeat. The leader then sends the chunk again after a timeout. */
+void zn_snapshot_transfer_drop_chunk_unless_room(struct zn_group *group,
+                                                 struct zn_raft_install_snapshot *m);
 /* At the follower. A chunk that cannot be stored shows when the snapshot is installed. */
 void zn_snapshot_transfer_store_chunk(struct zn_group *group,
                                       const struct zn_raft_install_snapshot *m, const void *chunk);

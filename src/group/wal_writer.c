@@ -20,7 +20,8 @@ static void append(struct zn_group *group, struct zn_raft_record *record)
 {
     struct zn_divergence *divergence = &group->divergence;
     uint8_t words[8 * ZN_RECORD_CHECKSUMS_MAX];
-    if (zn_wal_writer_has_unrecorded(group))
+    /* A record that leaves out entries may end before the checksums. */
+    if (zn_wal_writer_has_unrecorded(group) && divergence->chain.last_index <= record->commit_index)
         record->checksums = zn_replay_check_record(&divergence->replay, &divergence->chain, words);
     group->wal_writer.has_checksums = record->checksums.n > 0;
     group->wal_writer.checksums_due_us = 0;
@@ -44,7 +45,8 @@ void zn_group_gather_record(struct zn_group *group)
     assert(zn_actor_is_in_loop(&group->actor));
     struct zn_raft_record record;
     record_checksums_if_idle(group);
-    if (zn_group_is_running(group) && zn_raft_next_record(group->raft, &record))
+    uint64_t bytes_max = ZN_BUGGIFY(SMALLEST_BATCH) ? 0 : zn_store_record_bytes_max(group->store);
+    if (zn_group_is_running(group) && zn_raft_next_record(group->raft, bytes_max, &record))
         append(group, &record);
 }
 

@@ -119,6 +119,7 @@ struct zn_shard_map {
 
     /* The last status points into these. */
     char lists[3][ZN_NAME_LIST_MAX + 1];
+    char without_room[ZN_NAME_LIST_MAX + 1];
     char letters[ZN_SHARDS_MAX + 1];
 };
 
@@ -151,6 +152,7 @@ struct zn_moves {
     struct zn_bitmap placed; /* the shards that the peers file places here */
     uint64_t placed_hash;    /* the hash of that file */
     uint64_t next_removal_us;
+    uint64_t copy_bytes[ZN_SHARDS_MAX]; /* of each shard, as last reported by a leader */
     /* Replicas that the file has dropped, and that may still hold shards. */
     struct zn_unlisted_holder {
         struct zn_contact contact;

@@ -16,6 +16,8 @@
 #define REMOVAL_US (5 * ZN_RAFT_HEARTBEAT_US)
 /* Longer than it takes an unlisted member to learn of its last removal. */
 #define UNLISTED_US (10 * ZN_SECOND)
+/* Larger sizes from a faulty peer are cut to this, so that their sums do not overflow. */
+#define COPY_BYTES_MAX (UINT64_C(1) << 50)
 
 /* ---- the peers file ---- */
 
@@ -79,39 +81,99 @@ int zn_moves_check_file(const struct zn_shards *shards, const zmqnet_peers *file
 
 /* ---- joining: rule 1 ---- */
 
-static int count_joins(const struct zn_shards *shards)
+struct zn_reader zn_moves_encode_sizes(const struct zn_shards *shards, uint8_t *buffer)
+{
+    uint8_t *end = buffer;
+    ZN_BITMAP_EACH (number, &shards->map.own.of[ZN_SHARDS_LED]) {
+        zn_le64_put(end, zn_group_copy_bytes(shards->log->groups[number]->group));
+        end += 8;
+    }
+    return (struct zn_reader){buffer, end};
+}
+
+void zn_moves_hear_of_sizes(struct zn_shards *shards, const struct zn_shard_report *report)
+{
+    const uint8_t *at = report->sizes.at;
+    ZN_BITMAP_EACH (number, &report->sets[ZN_SHARDS_LED]) {
+        uint64_t bytes = zn_le64_get(at);
+        shards->moves.copy_bytes[number] = bytes < COPY_BYTES_MAX ? bytes : COPY_BYTES_MAX;
+        at += 8;
+    }
+}
+
+/* The shards that this replica is receiving. Each counts with its whole size until it is here. */
+struct joins {
+    int n;
+    uint64_t bytes, largest_bytes;
+};
+
+static struct joins with_join(struct joins joins, uint64_t bytes)
+{
+    return (struct joins){joins.n + 1, joins.bytes + bytes,
+                          bytes > joins.largest_bytes ? bytes : joins.largest_bytes};
+}
+
+/* Adds a shard to `awaiting` if its snapshot has turned out larger than its reported size. */
+static struct joins find_joins(const struct zn_shards *shards, struct zn_bitmap *awaiting)
 {
     const struct zn_shard_map *map = &shards->map;
     struct zn_bitmap joining = zn_bitmap_minus(&shards->log->hosted, &map->own.of[ZN_SHARDS_HELD]);
     joining = zn_bitmap_minus(&joining, &map->own.of[ZN_SHARDS_IMPAIRED]);
-    int n = 0;
-    ZN_BITMAP_EACH (number, &joining)
-        n += zn_bitmap_has(&shards->moves.placed, number) &&
-             zn_bitmap_has(&map->all.of[ZN_SHARDS_LED], number);
-    return n;
+    struct joins joins = {0};
+    ZN_BITMAP_EACH (number, &joining) {
+        if (!zn_bitmap_has(&shards->moves.placed, number) ||
+            !zn_bitmap_has(&map->all.of[ZN_SHARDS_LED], number))
+            continue;
+        if (zn_store_status(shards->log->groups[number]->actor->store).is_incoming_too_large)
+            zn_bitmap_put(awaiting, number, true);
+        else
+            joins = with_join(joins, shards->moves.copy_bytes[number]);
+    }
+    return joins;
+}
+
+static void set_awaiting_space(struct zn_shards *shards, const struct zn_bitmap *awaiting)
+{
+    struct zn_bitmap *own = &shards->map.own.of[ZN_SHARDS_AWAITING_SPACE];
+    ZN_SOMETIMES(!zn_bitmap_is_empty(awaiting), "a move waits for space");
+    shards->map.has_changed |= memcmp(own, awaiting, sizeof *own) != 0;
+    *own = *awaiting;
 }
 
 static void join_shards(struct zn_shards *shards)
 {
     const struct zn_bitmap *degraded = &shards->map.all.of[ZN_SHARDS_DEGRADED];
     const struct zn_bitmap missing = zn_bitmap_minus(&shards->moves.placed, &shards->log->hosted);
-    if (zn_bitmap_is_empty(&missing))
-        return;
     const struct zn_bitmap moves = zn_bitmap_minus(&missing, degraded);
     const struct zn_bitmap repairs = zn_bitmap_minus(&missing, &moves);
     const struct zn_bitmap later = zn_bitmap_minus(&repairs, &shards->map.without_listed_voter);
     const struct zn_bitmap in_order[] = {zn_bitmap_minus(&repairs, &later), later, moves};
-    int joins_n = count_joins(shards);
+    struct zn_bitmap awaiting = {0};
+    struct joins joins = find_joins(shards, &awaiting);
+    uint64_t wanted_bytes = UINT64_MAX;
+    bool may_begin = true; /* until one shard has to wait for the joins in progress */
     for (size_t i = 0; i < sizeof in_order / sizeof *in_order; i++) {
         ZN_BITMAP_EACH (number, &in_order[i]) {
-            if (joins_n >= ZN_SHARD_JOINS_MAX)
-                return;
             if (zn_shard_map_leader(shards, (uint32_t)number) == ZN_NO_SLOT)
                 continue;
-            zn_shard_join(shards, (uint32_t)number);
-            joins_n++;
+            uint64_t bytes = shards->moves.copy_bytes[number];
+            if (!zn_store_has_room_for(shards->store, bytes, bytes)) {
+                zn_bitmap_put(&awaiting, number, true);
+                wanted_bytes = bytes < wanted_bytes ? bytes : wanted_bytes;
+                continue;
+            }
+            const struct joins next = with_join(joins, bytes);
+            may_begin = may_begin && next.n <= ZN_SHARD_JOINS_MAX &&
+                        zn_store_has_room_for(shards->store, next.bytes, next.largest_bytes);
+            if (may_begin) {
+                zn_shard_join(shards, (uint32_t)number);
+                joins = next;
+            }
         }
     }
+    if (wanted_bytes != UINT64_MAX)
+        zn_store_want_room(shards->store, wanted_bytes);
+    set_awaiting_space(shards, &awaiting);
 }
 
 /* ---- leaving: rule 2 ---- */

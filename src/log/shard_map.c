@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/names.h"
 #include "config/placement.h"
 #include "log/internal.h"
 
@@ -145,12 +146,16 @@ struct zn_bitmap zn_shard_map_restoring(const struct zn_shards *shards)
 }
 
 /* The shards that this replica has or should have, and that do not work here. The restore of a
- * single shard needs all replicas to restart, so none of them may wait for that shard. */
+ * single shard needs all replicas to restart, so none of them may wait for that shard. Nor does a
+ * replica wait for a shard that has no room here, as long as that shard has enough members. */
 static struct zn_bitmap find_missing(const struct zn_shards *shards)
 {
     const struct zn_shard_sets *own = &shards->map.own;
     const struct zn_bitmap restoring = zn_shard_map_restoring(shards);
     struct zn_bitmap expected = zn_bitmap_minus(&shards->moves.placed, &restoring);
+    const struct zn_bitmap postponed = zn_bitmap_minus(&own->of[ZN_SHARDS_AWAITING_SPACE],
+                                                       &shards->map.all.of[ZN_SHARDS_DEGRADED]);
+    expected = zn_bitmap_minus(&expected, &postponed);
     zn_bitmap_add_all(&expected, &own->of[ZN_SHARDS_HELD]);
     zn_bitmap_add_all(&expected, &own->of[ZN_SHARDS_IMPAIRED]);
     return zn_bitmap_minus(&expected, &own->of[ZN_SHARDS_WORKING]);
@@ -325,6 +330,7 @@ void zn_shard_map_count(const struct zn_shards *shards, struct zmqnet_raft_statu
     status->shards_moving = zn_bitmap_count(&map->all.of[ZN_SHARDS_MOVING]);
     status->shards_leaderless = zn_bitmap_count(&leaderless);
     status->shards_degraded = zn_bitmap_count(&map->all.of[ZN_SHARDS_DEGRADED]);
+    status->shards_awaiting_space = zn_bitmap_count(&map->all.of[ZN_SHARDS_AWAITING_SPACE]);
     status->shards_impaired = zn_bitmap_count(&map->all.of[ZN_SHARDS_IMPAIRED]);
 }
 
@@ -348,6 +354,20 @@ static const char *list(char text[ZN_NAME_LIST_MAX + 1], const struct zn_bitmap 
     return text;
 }
 
+static const char *list_without_room(struct zn_shards *shards)
+{
+    struct zn_shard_map *map = &shards->map;
+    map->without_room[0] = '\0';
+    for (int slot = 0; slot < shards->roster.n; slot++) {
+        bool is_self = slot == shards->roster.self;
+        const struct zn_shard_sets *sets = is_self ? &map->own : &map->peers[slot].sets;
+        if ((is_self || map->peers[slot].is_current) &&
+            !zn_bitmap_is_empty(&sets->of[ZN_SHARDS_AWAITING_SPACE]))
+            zn_names_add(map->without_room, shards->roster.replicas[slot].name);
+    }
+    return map->without_room;
+}
+
 /* As zmqnet.h describes `shard_map`. A later set overwrites an earlier one. */
 static const char *draw(struct zn_shards *shards)
 {
@@ -359,6 +379,7 @@ static const char *draw(struct zn_shards *shards)
     } layers[] = {
         {&shards->numbers, 'o', 'O'},
         {&map->all.of[ZN_SHARDS_MOVING], 'm', 'M'},
+        {&map->all.of[ZN_SHARDS_AWAITING_SPACE], 's', 'S'},
         {&map->all.of[ZN_SHARDS_DEGRADED], 'd', 'D'},
         {&map->all.of[ZN_SHARDS_IMPAIRED], 'i', 'I'},
         {&unavailable, 'u', 'U'},
@@ -383,6 +404,7 @@ void zn_shard_map_list(struct zn_shards *shards, struct zmqnet_raft_status *stat
 
     const struct zn_bitmap leaderless = find_leaderless(shards);
     status->shard_map = draw(shards);
+    status->without_room = list_without_room(shards);
     status->leaderless = list(map->lists[0], &leaderless);
     status->degraded = list(map->lists[1], &map->all.of[ZN_SHARDS_DEGRADED]);
     status->impaired = list(map->lists[2], &map->all.of[ZN_SHARDS_IMPAIRED]);

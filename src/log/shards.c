@@ -222,6 +222,7 @@ static void send_reports(struct zn_shards *shards, const struct zn_set *to)
 {
     uint8_t unlisted[ZN_SHARD_UNLISTED_MAX * (8 + ZN_CONTACT_BYTES_MAX)];
     uint8_t generations[ZN_SHARDS_MAX * 8];
+    uint8_t sizes[ZN_SHARDS_MAX * 8];
     uint8_t *end = unlisted;
     for (int i = 0; i < shards->moves.unlisted_n; i++) {
         if (shards->actor.now_us >= shards->moves.unlisted[i].advertised_until_us)
@@ -233,6 +234,7 @@ static void send_reports(struct zn_shards *shards, const struct zn_set *to)
     struct zn_cluster_message m = {.type = ZN_CLUSTER_MSG_SHARD_REPORT};
     m.shard_report.shards_n = shards->log->groups_n;
     m.shard_report.generations_hash = shards->generations.hash;
+    m.shard_report.sizes = zn_moves_encode_sizes(shards, sizes);
     m.shard_report.unlisted = (struct zn_reader){unlisted, end};
     memcpy(m.shard_report.sets, shards->map.own.of, sizeof m.shard_report.sets);
     ZN_SET_EACH (slot, to) {
@@ -315,6 +317,7 @@ static void receive_report(struct zn_shards *shards, int from, const struct zn_s
     if (is_listed && own_id != 0 && own_id == their_id)
         zn_generations_merge(shards, report->generations);
     store_sets(shards, from, report);
+    zn_moves_hear_of_sizes(shards, report);
     if (is_listed)
         zn_moves_hear_of_unlisted(shards, report->unlisted);
 }
@@ -393,6 +396,7 @@ static void publish_status(struct zn_shards *shards)
         .ready = readiness == ZN_READY,
         .disk_bytes = zn_store_status(shards->store).used_bytes,
         .disk_error = (uint32_t)error,
+        .short_of_space = zn_store_status(shards->store).is_short_of_space,
         .yielded = zn_identity_has_yielded(&shards->bootstrap.rules),
     };
     zn_status_default_strings(&status);

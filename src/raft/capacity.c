@@ -79,6 +79,11 @@ uint64_t zn_raft_memory_bytes(const struct zn_raft *r)
     return zn_raft_log_bytes(&r->log, r->log.base, r->log.last);
 }
 
+uint64_t zn_raft_uncommitted_bytes(const struct zn_raft *r)
+{
+    return zn_raft_log_bytes(&r->log, r->commit_index, r->log.last);
+}
+
 void zn_raft_limit_backlog(struct zn_raft *r, uint64_t bytes_max)
 {
     r->backlog_bytes_max = bytes_max;

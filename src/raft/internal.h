@@ -165,7 +165,8 @@ struct zn_raft_wal {
     bool state_writing;   /* such a change is in flight */
     bool witnessed_dirty; /* the same for state.witnessed_index */
     bool witnessed_writing;
-    uint64_t flush_us; /* a record is due by then even without a change of these; 0: none */
+    bool is_rewrite_due; /* the next record replaces entries that may have been acknowledged */
+    uint64_t flush_us;   /* a record is due by then even without a change of these; 0: none */
 };
 
 /* A snapshot from the leader. */

@@ -24,14 +24,28 @@ static void store_witness_configuration(struct zn_raft *r, struct zn_raft_record
     record->entries_n = 1;
 }
 
-bool zn_raft_next_record(struct zn_raft *r, struct zn_raft_record *record)
+/* A record truncates the WAL at its first entry, so one that rewrites entries must have them all. */
+static uint64_t count_entries(const struct zn_raft *r, uint64_t bytes_max)
+{
+    const struct zn_raft_log *l = &r->log;
+    uint64_t before = l->unstable - 1;
+    if (r->wal.is_rewrite_due || zn_raft_log_bytes(l, before, l->last) <= bytes_max)
+        return l->last - before;
+    uint64_t n = 1;
+    while (before + n < l->last && zn_raft_log_bytes(l, before, before + n + 1) <= bytes_max)
+        n++;
+    ZN_SOMETIMES(before + n < l->last, "entries are too long for one record");
+    return n;
+}
+
+bool zn_raft_next_record(struct zn_raft *r, uint64_t bytes_max, struct zn_raft_record *record)
 {
     struct zn_raft_log *l = &r->log;
     if (r->wal.writing || zn_raft_is_recovering(r) || !is_record_due(r))
         return false;
     assert(l->persisted < l->unstable);
     assert(l->unstable <= l->last + 1);
-    uint64_t n = l->last + 1 - l->unstable;
+    uint64_t n = count_entries(r, bytes_max);
     *record = (struct zn_raft_record){
         .state = r->state,
         .promises = r->tracker.promises,
@@ -40,7 +54,7 @@ bool zn_raft_next_record(struct zn_raft *r, struct zn_raft_record *record)
         .prev_term = zn_raft_log_term(l, l->unstable - 1),
         .entries = zn_raft_batch(r, l->unstable, n),
         .entries_n = (uint32_t)n,
-        .commit_index = r->commit_index,
+        .commit_index = zn_raft_min(r->commit_index, l->unstable - 1 + n),
     };
     if (zn_raft_is_empty_witness(r))
         store_witness_configuration(r, record);
@@ -76,6 +90,7 @@ void zn_raft_rewrite_uncommitted(struct zn_raft *r)
         return;
     l->persisted = zn_raft_min(l->persisted, r->commit_index);
     l->unstable = l->persisted + 1;
+    r->wal.is_rewrite_due = true;
 }
 
 /* ---- replay ---- */

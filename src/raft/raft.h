@@ -10,7 +10,7 @@
  *
  *     while (zn_raft_next(r, now_us, &action))
  *         see enum zn_raft_action_type
- *     if (the disk is idle && zn_raft_next_record(r, &record))
+ *     if (the disk is idle && zn_raft_next_record(r, bytes_max, &record))
  *         append it to the WAL and sync; then zn_raft_persisted()
  *
  * A vote or acknowledgement becomes due only after zn_raft_persisted() for what it promises (3.8).
@@ -166,9 +166,10 @@ struct zn_raft_action {
  * now_us must be read after all of them: a lease may have expired before a read arrived. */
 bool zn_raft_next(struct zn_raft *r, uint64_t now_us, struct zn_raft_action *action);
 
-/* Everything that the WAL lacks; false: nothing, or the previous record is still being written.
- * The later the driver asks, the larger the batch. */
-bool zn_raft_next_record(struct zn_raft *r, struct zn_raft_record *record);
+/* What the WAL lacks; false: nothing, or the previous record is still being written. The later the
+ * driver asks, the larger the batch. New entries beyond `bytes_max` are left for the next record,
+ * but the first one always fits. */
+bool zn_raft_next_record(struct zn_raft *r, uint64_t bytes_max, struct zn_raft_record *record);
 
 /* The entries up to this index are committed, but replay has left them in the WAL. zn_raft_next()
  * has no APPLY until the driver has fetched them. 0: none of them is left to apply. */
@@ -376,6 +377,8 @@ struct zn_raft_status {
 void zn_raft_status(const struct zn_raft *r, struct zn_raft_status *status);
 /* As in the status, but cheap enough for each command. */
 uint64_t zn_raft_commit_index(const struct zn_raft *r);
+/* The length of the entries behind the commit index. */
+uint64_t zn_raft_uncommitted_bytes(const struct zn_raft *r);
 /* At a leader: the time for a new entry, and a member's skew (clock.h). 0: unknown. */
 uint64_t zn_raft_time_us(const struct zn_raft *r);
 uint64_t zn_raft_skew_us(const struct zn_raft *r, uint64_t member_id);

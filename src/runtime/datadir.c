@@ -18,6 +18,7 @@ struct zn_store *zn_actor_open_store(struct zn_actor *actor, struct zn_pool *poo
         .wake = on_job_ended,
         .arg = actor,
         .pool = pool,
+        .has_state_on_disk = actor->options->sync != NULL,
     };
     struct zn_store *store = zn_store_open(&options);
     actor->store = store;

@@ -183,6 +183,9 @@ static void report_failing(struct zn_actor *actor, enum zn_store_work work,
     const char *remedy = NULL;
     if (work == ZN_WORK_RECOVERY && fault->is_unreadable)
         remedy = "check the disk; the replica tries again";
+    if (work == ZN_WORK_RESERVE)
+        remedy = "appends are refused while a majority of the members has no room. Enlarge the "
+                 "disk, or free space on it outside of the data directory";
     if (work == ZN_WORK_MOVE && !zn_fault_is_full_disk(fault))
         remedy = "fix that, or remove that log: until then the WAL grows";
     zn_events_report_fault(actor, ZN_CONTINUE, fault, remedy);
@@ -197,6 +200,7 @@ static void report_working(struct zn_actor *actor, enum zn_store_work work)
         [ZN_WORK_MOVE] = "records can be moved out of old segments again",
         [ZN_WORK_INSTALL] = "the snapshot from the leader is stored",
         [ZN_WORK_COMPACTION] = "old files can be deleted again",
+        [ZN_WORK_RESERVE] = "the disk has room for entries again",
         [ZN_WORK_RECOVERY] = "the disk works again",
     };
     assert(texts[work]);

@@ -257,6 +257,9 @@ static void put_unsettled_shards(const struct zn_survey_log *r, const char *name
     else if (own->shards_impaired > 0)
         add(why, "stopped, diverged or impaired at some replica: %u of the shards: %s",
             own->shards_impaired, own->impaired);
+    else if (own->shards_awaiting_space > 0)
+        add(why, "%u of %u shards wait for disk space at %s", own->shards_awaiting_space,
+            own->shards, own->without_room);
     else if (own->shards_moving > 0)
         add(why, "%u of %u shards yet to move", own->shards_moving, own->shards);
     else if (own->shards_degraded > 0)

@@ -62,8 +62,9 @@ static void predict_after(struct prediction *p, const struct sim_step *step)
     struct sim_cluster_host *host = &p->cluster.hosts[host_of(p, step)];
     switch (step->action) {
     case SIM_DO_ADD: list(p, step->role); return;
-    case SIM_DO_UPGRADE: p->cluster.release++; return;
+    case SIM_DO_SMALL_NEWCOMER:
     case SIM_DO_RESHUFFLE: p->are_names_unknown = true; return;
+    case SIM_DO_UPGRADE: p->cluster.release++; return;
     case SIM_DO_REMOVE: host->is_listed = false; break;
     case SIM_DO_SET_ROLE: host->role = step->role; break;
     case SIM_DO_RETIRE: host->role = ZMQNET_ROLE_NONE; break;

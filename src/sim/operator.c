@@ -69,6 +69,7 @@ static void follow_recipe(const struct sim_step *step, struct sim_host *host)
         break;
     case SIM_DO_NEWCOMERS: sim_recipe_start_newcomers_alone(host); break;
     case SIM_DO_BREAK_SHARDS: sim_recipe_break_shards(host); break;
+    case SIM_DO_SMALL_NEWCOMER: sim_recipe_add_small_machine(step->amount); break;
     case SIM_DO_IDLE_FAILOVER:
     case SIM_DO_HUNG_SHARDS:
         sim_wait_for_calm();

@@ -80,6 +80,7 @@
     X(short_io, 0, 0, 1)                                                                           \
     X(sync_us, 500, 1, 10000000)                                                                   \
     X(disk_mib, 16, 4, 1 << 20)                                                                    \
+    X(disk_fills, 0, 0, 1) /* 0: however much is written, a quarter of the disk stays free */      \
     X(direct_io, 0, 0, 1)                                                                          \
     X(direct_io_fails, 0, 0, 1)                                                                    \
     X(uring, 0, 0, 1)
@@ -137,6 +138,7 @@ enum sim_actor { SIM_NEMESIS, SIM_OPERATOR, SIM_BUGGIFY };
     /* 1: all others go, and a removal is undone; 2: it misses its removal, and comes back. */     \
     X(RESHUFFLE, "reshuffle", OPERATOR, 0)                                                         \
     X(NEWCOMERS, "newcomers", OPERATOR, 0)                                                         \
+    X(SMALL_NEWCOMER, "small-newcomer", OPERATOR, 0) /* MiB of its disk */                         \
     X(IDLE_FAILOVER, "idle-failover", OPERATOR, 0)                                                 \
     X(BREAK_SHARDS, "break-shards", OPERATOR, 0)                                                   \
     X(HUNG_SHARDS, "hung-shards", OPERATOR, 0)                                                     \

@@ -128,6 +128,9 @@ bool sim_rules_allow(const struct sim_cluster *cluster, const struct sim_step *s
     case SIM_DO_HUNG_SHARDS:
         return is_sharded && is_replica && !plan->apply_in_loop &&
                do_all_hosts_call_while_shards_hang(plan);
+    case SIM_DO_SMALL_NEWCOMER: /* the size of a state on disk is unknown until it is sent */
+        return is_sharded && has_spare_machine(cluster) && !plan->state_on_disk &&
+               plan->idle_recipes == 0;
     case SIM_DO_ADD:
         return has_spare_machine(cluster) && may_exchange(cluster, ZMQNET_ROLE_NONE, step->role);
     case SIM_DO_REMOVE: return is_removable;

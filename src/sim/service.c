@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 #include "sim/service.h"
 
+#include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
@@ -16,6 +17,7 @@
 #include "sim/program.h"
 #include "sim/verdict.h"
 #include "sim/workload.h"
+#include "store/budget.h"
 
 #define MANAGER_US (20 * ZN_MS)
 #define RESTART_US ZN_SECOND /* after a process has given up */
@@ -25,6 +27,7 @@
 #define WATCH_TABLES_BYTES (UINT64_C(13) << 20) /* for each log, with its first blocking query */
 #define COPIES_MAX 16 /* of a body: one for each peer, and for some retries */
 #define ABORT_REPLY_BYTES_MAX 256
+#define AMPLE_BYTES (UINT64_C(1) << 40)
 #define GRACE_MS 1000
 #define WAKE_US (30 * ZN_MS) /* for the threads of a blocking call */
 
@@ -68,6 +71,25 @@ enum zn_snapshot_cause __wrap_zn_snapshot_policy_due(const struct zn_snapshot_po
         longer.wal_bytes +=
             (facts->applied_index - facts->snapshot_index) * (ZN_SNAPSHOT_WAL_BYTES / interval);
     return __real_zn_snapshot_policy_due(policy, &longer);
+}
+
+struct zn_disk_budget __real_zn_disk_budget(const struct zn_disk_facts *facts);
+struct zn_disk_budget __wrap_zn_disk_budget(const struct zn_disk_facts *facts);
+
+/* A disk that never fills seems small, so that compaction has work. But it needs no reserve, and
+ * a state may be larger than it is. */
+struct zn_disk_budget __wrap_zn_disk_budget(const struct zn_disk_facts *facts)
+{
+    struct zn_disk_budget budget = __real_zn_disk_budget(facts);
+    const struct sim_machine *machine = sim_this_machine();
+    if (machine->hardware.disk_fills || sim_machine_has(machine, SIM_FAULT_FULL_DISK))
+        return budget;
+    return (struct zn_disk_budget){
+        .room_bytes = AMPLE_BYTES,
+        .new_logs_bytes = AMPLE_BYTES,
+        .snapshots_bytes_max = AMPLE_BYTES,
+        .garbage_bytes_max = budget.garbage_bytes_max,
+    };
 }
 
 int __real_zn_sessions_open(struct zn_sessions **sessions, uint32_t results_max,
@@ -184,6 +206,31 @@ static void on_log_line(enum zmqnet_level level, const char *id, const char *tex
     sim_note(level == ZMQNET_LEVEL_ERROR ? SIM_STORY : SIM_DETAIL, host->name, "%s %s", id, text);
 }
 
+static bool has_faults_of_space(const struct sim_plan *plan)
+{
+    for (const struct sim_step *step = plan->steps; step < plan->steps + plan->steps_n; step++)
+        if (step->action == SIM_DO_FULL_DISK || step->action == SIM_DO_SHORT_WRITES)
+            return true;
+    return false;
+}
+
+/* A minority may be left behind with a WAL that cannot grow. A majority must keep enough space to
+ * commit a membership change. */
+static void check_space(struct sim_host_log *log, const struct zmqnet_raft_status *status)
+{
+    log->now.is_wal_full = status->disk_error == ENOSPC;
+    log->now.is_short_of_space = status->short_of_space;
+    if (has_faults_of_space(sim_world.plan))
+        return;
+    if (log->host->machine->has_filled_disk)
+        SIM_FAIL(RESOURCES, log->host, "has filled its own disk");
+    unsigned full_n = 0;
+    SIM_EACH_REPLICA (host)
+        full_n += host->listing.listed && host->logs[log->number].now.is_wal_full;
+    if (full_n > sim_count_role(ZMQNET_ROLE_MEMBER) / 2)
+        SIM_FAIL(RESOURCES, log->host, "the WAL is full at a majority of the members");
+}
+
 static void poll_status(struct sim_host_log *log)
 {
     struct zmqnet_raft_status status;
@@ -210,6 +257,7 @@ static void poll_status(struct sim_host_log *log)
         (struct sim_alarm){status.diverged_index, status.replay_diverged_to, status.diverged};
     if (status.term != 0)
         log->now.polled_us = sim_now_us();
+    check_space(log, &status);
     log->last_index = status.last_index;
     log->version = status.version;
     if (leads && sim_world.subject->is_built_in)
@@ -222,6 +270,8 @@ static void poll_sharded_status(struct sim_host_log *sharded)
     struct zmqnet_raft_status status;
     zmqnet_raft_status_get(sharded->raft, &status, sizeof status);
     sharded->now.is_ready = status.ready;
+    sharded->now.awaiting_space_n = status.shards_awaiting_space;
+    check_space(sharded, &status);
 }
 
 /* ---- main() ---- */

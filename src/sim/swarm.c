@@ -464,7 +464,7 @@ static void perhaps_draw_many_shards(struct sim_plan *plan, struct zn_rand *r)
     unsigned recipes_n = 0;
     for (size_t i = 0; i < plan->steps_n; i++)
         recipes_n += sim_actions[plan->steps[i].action].actor == SIM_OPERATOR;
-    if (plan->shard_replicas == 0 || plan->steps_n > MANY_SHARDS_STEPS_MAX ||
+    if (plan->shard_replicas == 0 || plan->disk_fills || plan->steps_n > MANY_SHARDS_STEPS_MAX ||
         recipes_n > MANY_SHARDS_RECIPES_MAX || !one_in(r, MANY_SHARDS_ONE_IN))
         return;
     struct sim_plan candidate = *plan;
@@ -494,7 +494,9 @@ static void finish_plan(struct sim_plan *plan, struct zn_rand *r)
     if (one_in(r, 4) && plan->log_entries <= 64)
         plan->snapshot_entries = 3 * plan->log_entries;
     /* With a large log in memory, a run would end before its first snapshot. */
-    if (plan->log_entries == 0 || plan->log_entries > 256)
+    if (plan->disk_fills)
+        plan->snapshot_entries = 0; /* only the disk calls for snapshots */
+    else if (plan->log_entries == 0 || plan->log_entries > 256)
         plan->snapshot_entries = 16 + 3 * plan->calls_per_s;
     sim_fit_steps(plan, r);
 }
@@ -610,6 +612,29 @@ static void draw_slow_shard_move(struct sim_plan *plan, struct zn_rand *r)
     draw_slow_commits(plan, r, 2000);
 }
 
+/* The disks are real, and the load writes several times as much as they hold. */
+static void draw_small_disks(struct sim_plan *plan, struct zn_rand *r)
+{
+    if (one_in(r, 2)) {
+        plan->shard_replicas = 3;
+        plan->logs = PICK(r, 4, 16, 16, 64);
+    } else {
+        plan->shard_replicas = 0;
+        plan->logs = PICK(r, 1, 2, 3);
+        plan->sharing = plan->logs;
+    }
+    plan->disk_fills = 1;
+    plan->disk_mib = 8 + plan->logs / 4;
+    plan->state_bytes %= 20000;
+    plan->body_bytes = PICK(r, 20000, 60000);
+    plan->calls_per_s = 40;
+    plan->watchers = 0;
+    plan->log_entries = 0;
+    add_exact(plan, SIM_DO_BURST, SIM_TARGET_LEADER, 2000, 0, 200);
+    if (one_in(r, 2))
+        add_exact(plan, SIM_DO_HUNG_SAVES, one_in(r, 2) ? SIM_TARGET_ALL : 1, 1000, 15000, 0);
+}
+
 static void draw_sharded_recipe(struct sim_plan *plan, struct zn_rand *r)
 {
     draw_sharded_cluster(plan, r);
@@ -666,6 +691,7 @@ void sim_swarm_draw_scenario(struct sim_plan *plan, uint32_t seed, uint32_t turn
         draw_crashes_in_writes,
         draw_sharded_recipe,
         draw_retries,
+        draw_small_disks,
         draw_interrupted_transfer,
     };
     struct zn_rand r;

@@ -519,6 +519,9 @@ void sim_workload_probe(void)
 
 static bool is_unproved(const struct sim_host_log *at, enum kind kind)
 {
+    bool is_on_its_way = !at->raft && at->host->logs[sim_world.plan->logs].now.awaiting_space_n > 0;
+    if (is_on_its_way && (kind == APPEND || kind == READ))
+        return false;
     bool can_append = sim_is_sharded() ? at->is_placed : at->host->is_replica;
     if ((kind == APPEND && !can_append) || (kind == READ && !sim_log_is_kept(at)))
         return false;

@@ -127,6 +127,24 @@ size_t zn_history_count_before(const struct zn_history *history, uint64_t segmen
     return n;
 }
 
+uint64_t zn_run_bytes_up_to(const struct zn_run *run, uint64_t index)
+{
+    if (index < run->first)
+        return 0;
+    if (index + 1 >= run->end)
+        return run->bytes;
+    return run->bytes / (run->end - run->first) * (index + 1 - run->first);
+}
+
+uint64_t zn_history_bytes_after(const struct zn_history *history, uint64_t index)
+{
+    uint64_t bytes = 0;
+    for (size_t i = history->covered_n; i < history->n; i++)
+        if (history->runs[i].end > index + 1)
+            bytes += history->runs[i].bytes - zn_run_bytes_up_to(&history->runs[i], index);
+    return bytes;
+}
+
 size_t zn_history_count_covered(const struct zn_history *history, uint64_t snapshot_index)
 {
     for (size_t n = history->n; n > history->covered_n; n--)

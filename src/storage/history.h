@@ -52,6 +52,10 @@ void zn_history_free(struct zn_history *history);
 
 /* The runs of moved records, and those in the WAL before this segment. */
 size_t zn_history_count_before(const struct zn_history *history, uint64_t segment);
+/* The records of the entries up to this index, and of those behind it. Both are estimates, which
+ * assume that all entries of a run are equally long. */
+uint64_t zn_run_bytes_up_to(const struct zn_run *run, uint64_t index);
+uint64_t zn_history_bytes_after(const struct zn_history *history, uint64_t index);
 /* The runs that a snapshot with this index covers. */
 size_t zn_history_count_covered(const struct zn_history *history, uint64_t snapshot_index);
 /* The lowest index that the runs from this position on replace; UINT64_MAX: there is none. */

@@ -380,10 +380,13 @@ static uint64_t capacity_max(const struct zn_wal *wal)
     return max;
 }
 
+/* A batch just below its limit takes one more record, and both should fit into one segment. */
+size_t zn_wal_record_bytes_max(const struct zn_wal *wal) { return (size_t)capacity_max(wal) / 2; }
+
 size_t zn_wal_batch_bytes_max(const struct zn_wal *wal)
 {
-    uint64_t max = capacity_max(wal);
-    return max < ZN_WAL_BATCH_BYTES ? (size_t)max : ZN_WAL_BATCH_BYTES;
+    size_t max = zn_wal_record_bytes_max(wal);
+    return max < ZN_WAL_BATCH_BYTES ? max : ZN_WAL_BATCH_BYTES;
 }
 
 static uint64_t reserve_bytes(const struct zn_wal *wal)
@@ -397,6 +400,13 @@ static uint64_t reserve_bytes(const struct zn_wal *wal)
 static bool keeps_reserve(const struct zn_wal *wal)
 {
     return wal->current.fd >= 0 && wal->closed_n > 0;
+}
+
+static bool exceeds_limit(const struct zn_wal *wal, uint64_t capacity)
+{
+    const struct zn_wal_usage usage = zn_wal_usage(wal);
+    return wal->used_bytes_max != 0 && usage.closed_bytes > 0 &&
+           usage.used_bytes + capacity > wal->used_bytes_max;
 }
 
 static uint64_t next_capacity(const struct zn_wal *wal, uint64_t batch_bytes)
@@ -456,6 +466,7 @@ bool zn_wal_plan_segment(struct zn_wal *wal, size_t batch_bytes, struct zn_preal
         .checkpoint = zn_wal_checkpoint(wal),
         .zeros_bytes = ZEROS_BYTES_MIN,
         .reserve_bytes = keeps_reserve(wal) ? reserve_bytes(wal) : 0,
+        .exceeds_limit = keeps_reserve(wal) && exceeds_limit(wal, capacity),
     };
     /* Long records may saturate the disk. To keep ahead, the zeros then need the longer writes. */
     while (plan->zeros_bytes < 2 * bytes && plan->zeros_bytes < ZEROS_BYTES_MAX)
@@ -463,7 +474,7 @@ bool zn_wal_plan_segment(struct zn_wal *wal, size_t batch_bytes, struct zn_preal
     wal->zeroed_bytes = 0; /* unless the step succeeds */
     ZN_SOMETIMES(wal->next.fd >= 0, "a record is too long for the next segment");
     zn_fs_close(&wal->next.fd); /* too short for this batch, and replaced under the same name */
-    if (recycles) {
+    if (recycles && !plan->exceeds_limit) {
         ZN_SOMETIMES(true, "a segment is recycled");
         plan->recycled = segment_at(wal, 0)->number;
         drop_oldest(wal, 1);
@@ -550,8 +561,9 @@ int zn_wal_preallocate(struct zn_datadir *dir, struct zn_preallocation *plan,
 {
     struct zn_open_segment *made = &plan->made;
     const struct zn_datafile file = zn_datafile_segment(made->segment.number);
-    if (would_take_reserve(dir, plan)) {
-        ZN_SOMETIMES(true, "the WAL leaves room for moves");
+    if (plan->exceeds_limit || would_take_reserve(dir, plan)) {
+        ZN_SOMETIMES(plan->exceeds_limit, "the WAL leaves room for snapshots");
+        ZN_SOMETIMES(!plan->exceeds_limit, "the WAL leaves room for moves");
         zn_fault_io(fault, file.name, ENOSPC);
         size_t n = strlen(fault->what);
         snprintf(fault->what + n, sizeof fault->what - n, ", except for what compaction needs");
@@ -596,17 +608,43 @@ void zn_wal_preallocated(struct zn_wal *wal, const struct zn_preallocation *plan
     wal->free_bytes = plan->free_bytes;
 }
 
-/* ---- compaction ---- */
+/* ---- the space that the WAL takes ---- */
 
-/* As if all entries of the run were equally long. */
-static uint64_t bytes_up_to(const struct zn_run *run, uint64_t index)
+struct zn_wal_usage zn_wal_usage(const struct zn_wal *wal)
 {
-    if (index < run->first)
-        return 0;
-    if (index + 1 >= run->end)
-        return run->bytes;
-    return run->bytes / (run->end - run->first) * (index + 1 - run->first);
+    uint64_t closed_bytes = capacity_from(wal, wal->recyclable_n);
+    return (struct zn_wal_usage){
+        .used_bytes = closed_bytes + wal->current.segment.capacity,
+        .closed_bytes = closed_bytes,
+        .recyclable_bytes = capacity_from(wal, 0) - closed_bytes,
+        .segment_bytes = capacity_max(wal),
+        .move_reserve_bytes = reserve_bytes(wal),
+        .is_full = wal->is_full,
+    };
 }
+
+int zn_wal_measure(const struct zn_datadir *dir, uint64_t *free_bytes, uint64_t *wal_bytes,
+                   struct zn_fault *fault)
+{
+    struct zn_listing listing;
+    struct stat attributes;
+    int rc = zn_listing_read(&listing, dir->fd, ZN_IN_DATADIR, fault);
+    *wal_bytes = 0;
+    for (size_t i = 0; rc == 0 && i < listing.n; i++) {
+        const struct zn_datafile *file = &listing.files[i];
+        if (file->kind != ZN_DATAFILE_SEGMENT && file->kind != ZN_DATAFILE_UNFINISHED)
+            continue;
+        if (zn_fs_lstat(dir->fd, file->name, &attributes) == 0)
+            *wal_bytes += (uint64_t)attributes.st_size;
+        else
+            rc = zn_fault_io(fault, file->name, errno);
+    }
+    zn_listing_free(&listing);
+    *free_bytes = zn_datadir_free_bytes(dir);
+    return rc;
+}
+
+/* ---- compaction ---- */
 
 struct zn_wal_saving zn_wal_saving(const struct zn_wal *wal, const struct zn_history *history,
                                    uint64_t latest_index, uint64_t index)
@@ -617,18 +655,15 @@ struct zn_wal_saving zn_wal_saving(const struct zn_wal *wal, const struct zn_his
     uint64_t shares = 0;
     for (size_t i = history->covered_n; i <= covered_n && i < history->n; i++) {
         const struct zn_run *run = &history->runs[i];
-        saving.bytes += bytes_up_to(run, index) - bytes_up_to(run, latest_index);
+        saving.bytes += zn_run_bytes_up_to(run, index) - zn_run_bytes_up_to(run, latest_index);
         if (i == covered_n)
             break;
         uint64_t share = SHARE_UNIT;
-        uint64_t capacity = ZN_SEGMENT_HEADER_BYTES + run->bytes;
         if (run->kind == ZN_DATAFILE_SEGMENT) {
             const struct zn_segment *segment = &find_closed(wal, run->number)->segment;
             share = SHARE_UNIT * run->bytes / (segment->bytes - ZN_SEGMENT_HEADER_BYTES);
-            capacity = segment->capacity;
         }
         shares += share;
-        saving.segments_bytes += capacity / SHARE_UNIT * share;
     }
     saving.segments_n = shares / SHARE_UNIT;
     return saving;
@@ -669,6 +704,8 @@ static size_t recyclable_max(const struct zn_wal *wal, uint64_t snapshot_bytes)
 {
     if (wal->free_bytes < reserve_bytes(wal)) /* or appends would take what a move has freed */
         return 0;
+    if (wal->free_bytes < wal->snapshots_reserve_bytes)
+        return 0;
     if (wal->is_full) /* the next segment has another length, and needs their room */
         return 0;
     uint64_t bytes = 2 * ZN_SNAPSHOT_FACTOR * snapshot_bytes;
@@ -699,14 +736,13 @@ uint64_t zn_wal_compact(struct zn_wal *wal, uint64_t snapshots_bytes)
 
 /* The longest beginning of the WAL for which it pays, or which the disk cannot afford. A log that
  * is alone never gets here by its appends: what it does not need lies before all that it does. */
-uint64_t zn_wal_plan_move(const struct zn_wal *wal)
+uint64_t zn_wal_plan_move(const struct zn_wal *wal, uint64_t garbage_bytes_max)
 {
     if (wal->recyclable_n < wal->closed_n && ZN_BUGGIFY(NEEDLESS_MOVE))
         return number_at(wal, wal->closed_n);
     if (wal->recyclable_n == wal->closed_n ||
         wal->closed[wal->recyclable_n].needed_bytes >= wal->free_bytes)
         return 0;
-    bool is_stuck = wal->is_full && wal->logs_n > 1;
     uint64_t wal_first = 0, running_bytes = 0, unneeded_bytes = 0;
     uint64_t sparse_bytes = 0; /* unneeded, in segments that have little else */
     for (size_t i = wal->recyclable_n; i < wal->closed_n; i++) {
@@ -719,7 +755,7 @@ uint64_t zn_wal_plan_move(const struct zn_wal *wal)
         sparse_bytes += bytes;
         bool pays = unneeded_bytes >= ZN_SNAPSHOT_WAL_BYTES &&
                     unneeded_bytes >= MOVE_FACTOR * running_bytes;
-        if (pays || is_stuck || sparse_bytes > wal->free_bytes / 2)
+        if (pays || sparse_bytes > garbage_bytes_max)
             wal_first = closed->segment.number + 1;
     }
     return wal_first;

@@ -48,11 +48,15 @@ struct zn_wal {
     uint64_t first_new;             /* the number of the first segment of this process */
     uint64_t zeroed_bytes;          /* of the unfinished file that will be `next` */
     uint64_t retired;               /* the segments up to this number: zn_wal_retire() */
-    uint64_t free_bytes;            /* of the disk, at the last preallocation, move or compaction */
+    uint64_t free_bytes;            /* of the disk, when it was last measured */
     bool is_full;                   /* the last preallocation found no room */
     size_t logs_n;                  /* in the last tally */
     uint64_t torn;                  /* recovery has left out a torn batch of this segment; or 0 */
     uint64_t last_offset;           /* of the last batch that recovery has read */
+
+    /* The owner sets these, to keep space for snapshots. */
+    uint64_t used_bytes_max;          /* of the segments that are not recyclable; 0: no limit */
+    uint64_t snapshots_reserve_bytes; /* with less free space, no segment is kept for recycling */
 };
 
 #define ZN_WAL_CLOSED ((struct zn_wal){.current.fd = -1, .next.fd = -1})
@@ -99,6 +103,8 @@ struct zn_wal_write {
 /* A batch that has reached this length takes no further record. The limit is lower on a small disk,
  * because a batch can be written only if the disk has room for all of it. */
 size_t zn_wal_batch_bytes_max(const struct zn_wal *wal);
+/* The same limit for the entries of one record. */
+size_t zn_wal_record_bytes_max(const struct zn_wal *wal);
 /* Completes the batch, and says where it goes. False: it has to wait for another segment. */
 bool zn_wal_place(struct zn_wal *wal, struct zn_batch *batch, struct zn_wal_write *write);
 /* The write has succeeded: as zn_batch_written(), with a visitor that cannot fail. After a failure,
@@ -118,6 +124,7 @@ struct zn_preallocation {
     struct zn_checkpoint checkpoint;
     size_t zeros_bytes;     /* in one write */
     uint64_t reserve_bytes; /* of the disk have to stay free */
+    bool exceeds_limit;     /* the segment would take the WAL beyond `used_bytes_max` */
     uint64_t free_bytes;    /* afterwards */
 };
 
@@ -128,14 +135,30 @@ int zn_wal_preallocate(struct zn_datadir *dir, struct zn_preallocation *plan,
                        struct zn_fault *fault);
 void zn_wal_preallocated(struct zn_wal *wal, const struct zn_preallocation *plan);
 
+/* ---- the space that the WAL takes ---- */
+
+struct zn_wal_usage {
+    uint64_t used_bytes;         /* the closed segments that are needed, and the current one */
+    uint64_t closed_bytes;       /* the same without the current one */
+    uint64_t recyclable_bytes;   /* the other closed segments */
+    uint64_t segment_bytes;      /* the length of a full-grown segment on this disk */
+    uint64_t move_reserve_bytes; /* what moving records out of the WAL needs */
+    bool is_full;                /* as in struct zn_wal */
+};
+
+struct zn_wal_usage zn_wal_usage(const struct zn_wal *wal);
+/* Measures the free space of the disk, and the files of the WAL with the unfinished segment. */
+int zn_wal_measure(const struct zn_datadir *dir, uint64_t *free_bytes, uint64_t *wal_bytes,
+                   struct zn_fault *fault);
+
 /* ---- compaction ---- */
 
 /* What a snapshot of one log at `index` would save, compared with its latest one. */
 struct zn_wal_saving {
     uint64_t bytes; /* of the records between the two; within a file, by the share of entries */
-    /* The files that it would no longer need, and their length. Of a segment that has records of
-     * other logs, only its share counts. */
-    uint64_t segments_n, segments_bytes;
+    /* The files that it would no longer need. Of a segment that has records of other logs, only its
+     * share counts. */
+    uint64_t segments_n;
 };
 struct zn_wal_saving zn_wal_saving(const struct zn_wal *wal, const struct zn_history *history,
                                    uint64_t latest_index, uint64_t index);
@@ -152,8 +175,9 @@ uint64_t zn_wal_compact(struct zn_wal *wal, uint64_t snapshots_bytes);
 /* The recyclable segments that another such call would drop, since the disk has less room now. */
 size_t zn_wal_count_surplus(const struct zn_wal *wal, uint64_t snapshots_bytes);
 /* After that: the records before this segment keep much more from being deleted than they are
- * long, and should move out of the WAL. 0: none should. */
-uint64_t zn_wal_plan_move(const struct zn_wal *wal);
+ * long, and should move out of the WAL. 0: none should. The disk can afford to waste at most
+ * `garbage_bytes_max` in segments that have few needed records. */
+uint64_t zn_wal_plan_move(const struct zn_wal *wal, uint64_t garbage_bytes_max);
 
 /* A segment is corrupt or unreadable. It takes no more records, and it and all before it are
  * dropped as soon as no log needs them. */

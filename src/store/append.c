@@ -80,6 +80,11 @@ int zn_store_append(struct zn_store *store, const struct zn_raft_record *record)
     return 0;
 }
 
+uint64_t zn_store_record_bytes_max(const struct zn_store *store)
+{
+    return zn_wal_record_bytes_max(&store->dir->wal);
+}
+
 void zn_store_ask_to_append(struct zn_store *store)
 {
     struct zn_log_slot *slot = store->slot;
@@ -264,6 +269,7 @@ static void finish_write(struct zn_directory *dir)
                           memory_order_relaxed);
     zn_wal_written(&dir->wal, &appender->batch,
                    &(struct zn_record_visitor){record_written, &batch});
+    zn_space_appended(dir, appender->write.write.bytes);
 }
 
 void zn_appender_poll(struct zn_directory *dir)

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 /*
  * A segment goes when no log needs it, nor any before it. A busy log lets go by its snapshots. What
- * is left of the others is moved out (storage/move.h), one log at a time.
+ * is left of the others is moved out (storage/move.h), one log at a time. When the disk is short of
+ * room (budget.h), the directory also asks logs for snapshots.
  *
  * If that cannot be done for a log that does not run, since its records or its subdirectory are
  * corrupt or missing, it loses its records in the WAL. They go into quarantine, and the others go
@@ -17,6 +18,11 @@
 #include "store/internal.h"
 
 #define STREAK_GAP_US (30 * ZN_SECOND) /* between two failed moves that count as in a row */
+/* What a snapshot costs beside its length: its syncs, and the update of the metadata. */
+#define SNAPSHOT_OVERHEAD_BYTES (64u << 10)
+/* A log is spared if its snapshot would cost this many times as much as the average, for each byte
+ * that it frees. The spared logs therefore hold at most this fraction of the records. */
+#define SPARING_FACTOR 4
 
 /* ---- readers ---- */
 
@@ -34,6 +40,77 @@ void zn_compactor_unpin(struct zn_directory *dir, struct zn_log_slot *slot,
         link = &(*link)->next;
     *link = pin->next;
     dir->compactor.is_due |= pin->was_tallied;
+}
+
+/* ---- when the disk is short of room ---- */
+
+static uint64_t snapshot_cost(const struct zn_store *store)
+{
+    return zn_store_next_snapshot_bytes(store) + SNAPSHOT_OVERHEAD_BYTES;
+}
+
+static bool may_be_asked(const struct zn_store *store)
+{
+    return store && !store->space.is_asked && store->space.uncovered_bytes > 0;
+}
+
+/* A segment of a shared WAL is free only when all its logs are done with it, so they are asked
+ * together. A request stands until the snapshot is taken. A log that cannot take one therefore no
+ * longer counts here, and does not make the others take snapshots in its place. */
+static void ask_for_snapshots(struct zn_directory *dir)
+{
+    uint64_t uncovered_bytes = 0, cost = 0;
+    for (const struct zn_log_slot *slot = dir->slots; slot; slot = slot->next) {
+        if (may_be_asked(zn_log_slot_running_store(slot))) {
+            uncovered_bytes += slot->store->space.uncovered_bytes;
+            cost += snapshot_cost(slot->store);
+        }
+    }
+    if (uncovered_bytes <= dir->space.budget.garbage_bytes_max)
+        return;
+    double average = (double)uncovered_bytes / (double)cost;
+    for (const struct zn_log_slot *slot = dir->slots; slot; slot = slot->next) {
+        struct zn_store *store = zn_log_slot_running_store(slot);
+        if (!may_be_asked(store))
+            continue;
+        double yield = (double)store->space.uncovered_bytes / (double)snapshot_cost(store);
+        if (yield * SPARING_FACTOR < average)
+            continue;
+        store->space.is_asked = true;
+        zn_jobs_notice(store, ZN_STORE_SNAPSHOT_WANTED, NULL);
+    }
+}
+
+static uint64_t kept_bytes(const struct zn_log_slot *slot)
+{
+    uint64_t bytes = 0;
+    for (size_t i = 0; i < slot->history.covered_n; i++)
+        bytes += slot->history.runs[i].bytes;
+    return bytes;
+}
+
+/* Records that a snapshot covers are kept for lagging followers, but only while the disk can afford
+ * them. Otherwise each log gives up the older half, and those followers get a snapshot. */
+static void trim_kept_records(struct zn_directory *dir)
+{
+    uint64_t bytes = 0;
+    for (const struct zn_log_slot *slot = dir->slots; slot; slot = slot->next)
+        bytes += zn_log_slot_running_store(slot) ? kept_bytes(slot) : 0;
+    if (bytes <= dir->space.budget.room_bytes)
+        return;
+    for (const struct zn_log_slot *slot = dir->slots; slot; slot = slot->next) {
+        if (!zn_log_slot_running_store(slot) || slot->history.covered_n == 0)
+            continue;
+        slot->store->snapshots.kept_bytes = kept_bytes(slot) / 2;
+        zn_snapshot_files_compact_records(slot->store);
+    }
+}
+
+static void start_waiting_snapshots(struct zn_directory *dir)
+{
+    for (const struct zn_log_slot *slot = dir->slots; slot; slot = slot->next)
+        if (zn_log_slot_running_store(slot) && slot->store->space.is_take_waiting)
+            zn_snapshot_files_create_if_reserved(slot->store);
 }
 
 /* ---- deleting ---- */
@@ -61,7 +138,6 @@ static int delete_segments(struct zn_datadir *files, struct zn_wal_job *wal_job)
     struct zn_deletion_job *job = (struct zn_deletion_job *)wal_job;
     int rc = zn_compact_wal(files, &job->checkpoint, job->oldest_segment, &wal_job->fault);
     zn_datadir_measure(files);
-    job->free_bytes = zn_datadir_free_bytes(files);
     return rc;
 }
 
@@ -69,7 +145,7 @@ static void segments_deleted(struct zn_directory *dir, struct zn_wal_job *job)
 {
     struct zn_compactor *compactor = &dir->compactor;
     compactor->is_deleting = false;
-    dir->wal.free_bytes = compactor->deletion.free_bytes;
+    zn_space_changed(dir);
     zn_jobs_track_wal(dir, ZN_WORK_COMPACTION, job->rc, &job->fault);
     if (job->rc == 0) {
         zn_damaged_files_wal_compacted(dir, compactor->deletion.oldest_segment);
@@ -93,7 +169,11 @@ static void compact_if_due(struct zn_directory *dir)
     size_t closed_n = wal->closed_n;
     uint64_t oldest_segment = zn_wal_compact(wal, compactor->snapshots_bytes);
     const struct zn_checkpoint checkpoint = zn_wal_checkpoint(wal);
-    compactor->wal_first = zn_wal_plan_move(wal);
+    zn_space_divide(dir);
+    compactor->wal_first = zn_wal_plan_move(wal, dir->space.budget.garbage_bytes_max);
+    trim_kept_records(dir);
+    ask_for_snapshots(dir);
+    start_waiting_snapshots(dir);
     /* The oldest also goes by recycling; that needs no job unless it was damaged. */
     bool has_dropped = wal->closed_n < closed_n || job->oldest_segment == 0 ||
                        (dir->damaged.segment != 0 && dir->damaged.segment < oldest_segment);
@@ -124,7 +204,6 @@ static int move_records(struct zn_logdir *files, struct zn_file_job *file_job)
     struct zn_move_job *job = (struct zn_move_job *)file_job;
     struct zn_fault *fault = &file_job->fault;
     int rc = file_job->rc != 0 ? file_job->rc : zn_move_run(files, &job->move, fault);
-    job->free_bytes = zn_datadir_free_bytes(files->parent);
     if (!job->log_job.is_unopened)
         zn_logdir_measure(files);
     if (rc == 0 || job->wal_end == 0 || !is_hopeless(fault, job->is_last_try))
@@ -167,9 +246,8 @@ static void records_moved(struct zn_directory *dir, struct zn_log_job *log_job)
     struct zn_log_slot *slot = log_job->slot;
     const struct zn_fault fault = zn_fault_located(&log_job->job.fault, slot);
     int rc = log_job->job.rc;
-    dir->wal.free_bytes = job->free_bytes;
     compactor->moving = NULL;
-    compactor->is_due = true;
+    zn_space_changed(dir);
     slot->failed_moves_n = rc != 0 && fault.error == 0 ? slot->failed_moves_n + 1 : 0;
     slot->failed_move_us = dir->now_us;
     zn_compactor_unpin(dir, slot, &job->pin);

@@ -192,6 +192,7 @@ static void tick(struct zn_directory *dir)
     }
     zn_damaged_files_check_directory(dir);
     zn_compactor_tick(dir);
+    zn_space_tick(dir);
     /* One of these at a time, since the next segment waits behind them. */
     if (scrubber->is_at_wal)
         return;

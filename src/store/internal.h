@@ -18,6 +18,8 @@
  *   read.c           reads entries from the WAL, and chunks of snapshots
  *   compaction.c     frees segments, after moving out the records that are still needed
  *   snapshots.c      takes, receives and loads snapshots, and compacts one log
+ *   space.c          measures the disk, and reserves space for snapshots
+ *   budget.c         the rules by which the space of the disk is divided
  *   scrubber.c       rereads all files, one step at a time
  *   metadata.c       writes the metadata of a log
  *   damaged_files.c  tracks which files are corrupt or unreadable
@@ -37,6 +39,7 @@
 
 #include "storage/move.h"
 #include "storage/scrub.h"
+#include "store/budget.h"
 #include "store/store.h"
 
 /* ---- jobs.c ---- */
@@ -217,6 +220,55 @@ struct zn_quick_checker {
 void zn_scrubber_tick(struct zn_directory *dir);
 void zn_scrubber_tick_log(struct zn_store *store);
 
+/* ---- space.c ---- */
+
+/* The space for one snapshot that is being written. */
+struct zn_reservation {
+    uint64_t bytes;
+    uint64_t until_us; /* from then on, the next compaction of its log ends the reservation */
+};
+
+/* The part of one log. */
+struct zn_log_space {
+    uint64_t uncovered_bytes; /* its records that no snapshot covers, at the last division */
+    struct zn_reservation own, incoming;
+    bool is_take_waiting; /* zn_store_create_snapshot() waits for a reservation */
+    bool is_asked;        /* for a snapshot, since its latest one */
+};
+
+struct zn_space {
+    struct zn_disk_budget budget;
+    uint64_t available_bytes, largest_snapshot_bytes; /* as in struct zn_disk_facts */
+    uint64_t divided_segment;                         /* the current segment at the last division */
+    uint64_t reserved_bytes;                          /* the sum of all reservations */
+    uint64_t reserved_us;                             /* when the last one was made */
+    uint64_t wanted_bytes, wanted_until_us;
+    uint64_t short_since_us; /* 0: there is room */
+    struct zn_room_ledger ledger;
+
+    bool is_measuring;
+    uint64_t next_measure_us;
+    struct zn_measure_job {
+        struct zn_wal_job job;
+        uint64_t reserved_bytes;        /* when the job was submitted */
+        uint64_t free_bytes, wal_bytes; /* the results */
+    } job;
+};
+
+/* Makes the first budget, once the directory has its WAL. */
+void zn_space_open(struct zn_directory *dir);
+void zn_space_tick(struct zn_directory *dir);
+/* Makes a new budget from what is known now. */
+void zn_space_divide(struct zn_directory *dir);
+/* Files have been written or deleted, so the disk must be measured again. */
+void zn_space_changed(struct zn_directory *dir);
+/* A batch of this length has been written. */
+void zn_space_appended(struct zn_directory *dir, uint64_t bytes);
+/* Reserves the space for the log's own next snapshot. Returns false if the snapshot must wait. */
+bool zn_space_reserve_own(struct zn_store *store);
+/* The snapshot has its final name, or has failed. */
+void zn_space_release(struct zn_store *store, struct zn_reservation *reservation);
+
 /* ---- snapshots.c ---- */
 
 struct zn_snapshot_files {
@@ -246,6 +298,8 @@ struct zn_snapshot_files {
     } open;
 };
 
+/* Creates the file of the log's own snapshot, unless that must go on waiting for space. */
+void zn_snapshot_files_create_if_reserved(struct zn_store *store);
 /* Compacts without a new snapshot. This is needed after startup, and after records have been
  * moved. */
 void zn_snapshot_files_compact_records(struct zn_store *store);
@@ -255,7 +309,7 @@ void zn_make_room(struct zn_directory *dir, const struct zn_fault *fault);
 /* ---- compaction.c ---- */
 
 struct zn_compactor {
-    bool is_due;              /* a history has shrunk, or a pin was released */
+    bool is_due;              /* a history has shrunk, a pin was released, or the budget is old */
     uint64_t tallied_segment; /* the current segment at the last tally */
     uint64_t snapshots_bytes; /* of the open logs, at the last tally */
     uint64_t wal_first;       /* records before this segment should be moved; or 0 */
@@ -265,7 +319,6 @@ struct zn_compactor {
         struct zn_wal_job job;
         struct zn_checkpoint checkpoint;
         uint64_t oldest_segment; /* 0: there was no successful deletion */
-        uint64_t free_bytes;     /* of the disk, afterwards */
     } deletion;
 
     struct zn_log_slot *moving; /* whose records are being moved; or NULL */
@@ -275,8 +328,7 @@ struct zn_compactor {
         struct zn_move move;
         uint64_t wal_end; /* after the log's last segment, if it may be abandoned; else 0 */
         bool is_last_try;
-        uint64_t free_bytes; /* of the disk, afterwards */
-        bool has_abandoned;  /* result; the job's fault has the reason */
+        bool has_abandoned; /* result; the job's fault has the reason */
     } move;
 };
 
@@ -410,6 +462,7 @@ struct zn_directory {
     struct zn_wal_recovery recovery;
     struct zn_appender appender;
     struct zn_compactor compactor;
+    struct zn_space space;
     struct zn_scrubber scrubber;
     struct zn_damaged_wal damaged;
     struct zn_checkpointer {
@@ -506,6 +559,7 @@ struct zn_store {
 
     struct zn_opener opener;
     struct zn_snapshot_files snapshots;
+    struct zn_log_space space;
     struct zn_metadata_writer metadata;
     struct zn_quick_checker scrubber;
     struct zn_damaged_log damaged;
@@ -515,6 +569,18 @@ struct zn_store {
 static inline bool zn_log_slot_runs(const struct zn_log_slot *slot)
 {
     return slot->store && !slot->store->is_stopped;
+}
+
+/* Returns NULL unless the log is running, and has been recovered. */
+static inline struct zn_store *zn_log_slot_running_store(const struct zn_log_slot *slot)
+{
+    return zn_log_slot_runs(slot) && slot->store->has_log ? slot->store : NULL;
+}
+
+/* An estimate. With a state on disk, the latest snapshot may be a full one, but the next is not. */
+static inline uint64_t zn_store_next_snapshot_bytes(const struct zn_store *store)
+{
+    return store->options.has_state_on_disk ? 0 : store->snapshots.latest_bytes;
 }
 
 static inline bool zn_store_is_waiting(const struct zn_store *store)

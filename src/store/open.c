@@ -466,6 +466,8 @@ static void created(struct zn_store *store, struct zn_file_job *job)
     store->opener.is_busy = false;
     if (job->rc == 0 && store->slot)
         store->slot->storage_id = store->opener.job.storage_id;
+    if (store->slot)
+        zn_space_changed(store->dir);
     zn_jobs_complete(store, ZN_STORE_CREATED, job);
 }
 
@@ -510,6 +512,7 @@ static void deleted(struct zn_store *store, struct zn_file_job *job)
         zn_history_free(&slot->history);
         slot->storage_id = 0;
         slot->is_deleting = false;
+        zn_space_changed(store->dir);
     }
     zn_jobs_complete(store, ZN_STORE_DELETED, job);
 }

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/simulation.h"
 #include "storage/compaction.h"
 #include "store/internal.h"
 
@@ -18,6 +19,7 @@ void zn_store_adopt_snapshot(struct zn_store *store, const struct zn_raft_snapsh
     zn_damaged_files_snapshot_replaced(store);
     store->snapshots.latest_index = snapshot->index;
     store->snapshots.latest_bytes = snapshot->bytes;
+    store->space.is_asked = false;
 }
 
 void zn_make_room(struct zn_directory *dir, const struct zn_fault *fault)
@@ -43,15 +45,30 @@ static int create(struct zn_logdir *files, struct zn_file_job *job)
 
 static void created(struct zn_store *store, struct zn_file_job *job)
 {
-    if (job->rc != 0)
+    if (job->rc != 0) {
         note_failed_take(store, &job->fault);
+        zn_space_release(store, &store->space.own);
+    }
     zn_jobs_complete(store, ZN_STORE_SNAPSHOT_CREATED, job);
+}
+
+void zn_snapshot_files_create_if_reserved(struct zn_store *store)
+{
+    store->space.is_take_waiting = !zn_space_reserve_own(store);
+    ZN_SOMETIMES(store->space.is_take_waiting, "a snapshot waits for the space of others");
+    if (!store->space.is_take_waiting)
+        zn_jobs_submit(store, &store->snapshots.take.job, create, created);
 }
 
 void zn_store_create_snapshot(struct zn_store *store, struct zn_snapshot_writer *writer)
 {
     store->snapshots.take.writer = writer;
-    zn_jobs_submit(store, &store->snapshots.take.job, create, created);
+    zn_snapshot_files_create_if_reserved(store);
+}
+
+void zn_store_cancel_snapshot(struct zn_store *store)
+{
+    zn_space_release(store, &store->space.own);
 }
 
 static int publish(struct zn_logdir *files, struct zn_file_job *job)
@@ -65,6 +82,7 @@ static void published(struct zn_store *store, struct zn_file_job *job)
 {
     if (job->rc != 0)
         note_failed_take(store, &job->fault);
+    zn_space_release(store, &store->space.own);
     zn_jobs_complete(store, ZN_STORE_SNAPSHOT_PUBLISHED, job)->published =
         store->snapshots.take.result;
 }
@@ -132,6 +150,7 @@ static void installed(struct zn_store *store, struct zn_file_job *job)
         zn_jobs_track(store, ZN_WORK_INSTALL, job);
     if (job->rc != 0 && store->slot)
         zn_make_room(store->dir, &job->fault);
+    zn_space_release(store, &store->space.incoming);
     zn_jobs_complete(store, ZN_STORE_SNAPSHOT_INSTALLED, job)->configuration =
         store->snapshots.install.configuration;
 }
@@ -181,7 +200,6 @@ void zn_store_open_snapshot(struct zn_store *store, uint64_t index,
 struct compaction_job {
     struct zn_file_job job;
     struct zn_compaction compaction;
-    uint64_t free_bytes; /* of the disk, afterwards */
 };
 
 static int compact_step(struct zn_logdir *files, struct zn_file_job *file_job)
@@ -189,7 +207,6 @@ static int compact_step(struct zn_logdir *files, struct zn_file_job *file_job)
     struct compaction_job *job = (struct compaction_job *)file_job;
     int rc = zn_compact(files, &job->compaction, &file_job->fault);
     zn_logdir_measure(files);
-    job->free_bytes = zn_datadir_free_bytes(files->parent);
     return rc;
 }
 
@@ -208,7 +225,7 @@ static void compact_step_done(struct zn_store *store, struct zn_file_job *file_j
         return;
     }
     if (store->slot)
-        store->dir->wal.free_bytes = job->free_bytes;
+        zn_space_changed(store->dir);
     assert(store->snapshots.compactions_n > 0);
     store->snapshots.compactions_n--;
     free(job);

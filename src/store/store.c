@@ -105,6 +105,10 @@ struct zn_store_status zn_store_status(const struct zn_store *store)
     struct zn_store_status status = {
         .snapshot_bytes = store->snapshots.latest_bytes,
         .used_bytes = atomic_load(&store->files.used_bytes),
+        .uncovered_bytes = store->space.uncovered_bytes,
+        .needs_snapshot = store->space.is_asked,
+        .is_incoming_too_large =
+            store->backoffs[ZN_WORK_INSTALL].error == ENOSPC && store->snapshots.latest_index == 0,
         .is_compacting = store->snapshots.compactions_n > 0,
         .has_quarantine = store->opener.has_quarantine,
     };
@@ -112,8 +116,7 @@ struct zn_store_status zn_store_status(const struct zn_store *store)
         return status;
     const struct zn_directory *dir = store->dir;
     status.used_bytes += atomic_load(&dir->files.used_bytes);
-    status.free_bytes = dir->wal.free_bytes;
-    status.is_wal_full = dir->wal.is_full;
+    status.is_short_of_space = dir->backoffs[ZN_WORK_RESERVE].is_failing;
     status.is_appending = store->slot->is_in_batch;
     status.is_compacting |=
         dir->compactor.is_deleting ||
@@ -178,7 +181,13 @@ void zn_store_assert_invariants(const struct zn_store *store)
 
 /* ---- the end ---- */
 
-void zn_store_stop(struct zn_store *store) { store->is_stopped = true; }
+void zn_store_stop(struct zn_store *store)
+{
+    store->is_stopped = true;
+    if (store->space.is_take_waiting)
+        zn_jobs_notice(store, ZN_STORE_SNAPSHOT_CREATED, NULL)->rc = ZMQNET_ECLOSED;
+    store->space.is_take_waiting = false;
+}
 
 bool zn_store_is_idle(const struct zn_store *store)
 {

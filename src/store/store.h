@@ -18,8 +18,9 @@
  *      the job has ended.
  *   3. The jobs of a store run in the order of their requests, and a read pins its segment. So a
  *      file that a request names still exists when the job runs, even if a compaction follows.
- *      There are two exceptions to the order. Later requests may overtake the remaining steps of a
- *      long compaction, and a metadata update that is waiting for an earlier update.
+ *      There are three exceptions to the order. Later requests may overtake the remaining steps of
+ *      a long compaction, a metadata update that is waiting for an earlier update, and the creation
+ *      of a snapshot that is waiting for space.
  *   4. Each request ends with one completion, unless its comment says otherwise. The store also
  *      works on its own: it preallocates, writes checkpoints, frees segments and scrubs. It reports
  *      the results as notices. A notice about the WAL goes to every store that shares the WAL.
@@ -29,6 +30,8 @@
  *   6. A file is damaged if it is corrupt or remains unreadable. A damaged file stays in place
  *      until all its contents are stored in other files.
  *   7. A log that is idle, stopped or not open keeps its records, but does not delay other logs.
+ *   8. The data directory manages the space of the disk for all its logs (budget.h). It asks for
+ *      snapshots, and says how much room is left for entries.
  *
  * Unless their comment says otherwise, functions never block and must be called in the loop. After
  * the loop has ended, one thread at a time may call them. store/internal.h lists the source files.
@@ -36,6 +39,7 @@
 #ifndef ZN_STORE_STORE_H
 #define ZN_STORE_STORE_H
 
+#include "base/room_ledger.h"
 #include "os/worker.h"
 #include "storage/snapshots.h"
 #include "storage/wal.h"
@@ -68,6 +72,7 @@ enum zn_store_work {
     ZN_WORK_MOVE,
     ZN_WORK_INSTALL,
     ZN_WORK_COMPACTION,
+    ZN_WORK_RESERVE,  /* keeping room for entries beside the reserve for compaction */
     ZN_WORK_RECOVERY, /* may also end with QUARANTINED instead of WORKING */
     ZN_WORK_RELEASE,  /* of the quarantine; ends with RELEASED, not WORKING */
     /* A failure of the following work is reported as a damaged file, and not as FAILING. */
@@ -96,20 +101,21 @@ enum zn_store_completion_type {
     ZN_STORE_SNAPSHOT_INSTALLED, /* configuration */
 
     /* Notices. The comment names the fields that are set. */
-    ZN_STORE_FAILING,        /* work, fault: it has started to fail, or has a new errno */
-    ZN_STORE_WORKING,        /* work: it has succeeded again */
-    ZN_STORE_SLOW,           /* a record has waited for ZN_SLOW_WRITE_US; WORKING follows */
-    ZN_STORE_READ_FAILING,   /* fault: a read has failed, and will be retried */
-    ZN_STORE_DAMAGED_FILE,   /* file, fault: the file needs a repair */
-    ZN_STORE_DAMAGED_BACKUP, /* fault: the copy of a backup, before the log has started */
-    ZN_STORE_REPAIRED,       /* file */
-    ZN_STORE_SCRUBBED,       /* scrubbed: a pass has ended */
-    ZN_STORE_DAMAGED_COPY,   /* fault: one copy of a mirror; the other copy replaces it */
-    ZN_STORE_TORN,           /* file: recovery has dropped its incomplete last batch */
-    ZN_STORE_QUARANTINED,    /* fault: the cause */
-    ZN_STORE_LOSS,           /* fault: the subdirectory and the WAL do not match */
-    ZN_STORE_UNREADABLE,     /* recovery keeps failing: see zn_store_give_up_file() */
-    ZN_STORE_RELEASED,       /* the files in quarantine are deleted */
+    ZN_STORE_FAILING,         /* work, fault: it has started to fail, or has a new errno */
+    ZN_STORE_WORKING,         /* work: it has succeeded again */
+    ZN_STORE_SLOW,            /* a record has waited for ZN_SLOW_WRITE_US; WORKING follows */
+    ZN_STORE_SNAPSHOT_WANTED, /* `needs_snapshot` of the status has become true */
+    ZN_STORE_READ_FAILING,    /* fault: a read has failed, and will be retried */
+    ZN_STORE_DAMAGED_FILE,    /* file, fault: the file needs a repair */
+    ZN_STORE_DAMAGED_BACKUP,  /* fault: the copy of a backup, before the log has started */
+    ZN_STORE_REPAIRED,        /* file */
+    ZN_STORE_SCRUBBED,        /* scrubbed: a pass has ended */
+    ZN_STORE_DAMAGED_COPY,    /* fault: one copy of a mirror; the other copy replaces it */
+    ZN_STORE_TORN,            /* file: recovery has dropped its incomplete last batch */
+    ZN_STORE_QUARANTINED,     /* fault: the cause */
+    ZN_STORE_LOSS,            /* fault: the subdirectory and the WAL do not match */
+    ZN_STORE_UNREADABLE,      /* recovery keeps failing: see zn_store_give_up_file() */
+    ZN_STORE_RELEASED,        /* the files in quarantine are deleted */
 
     /* Notices about another log in the same directory, which is not running. `fault` names its
      * subdirectory. */
@@ -207,6 +213,7 @@ struct zn_store_options {
     /* May be NULL. Otherwise the jobs run in this pool, and the store holds no descriptor between
      * them. That allows a node to have thousands of stores. */
     struct zn_pool *pool;
+    bool has_state_on_disk; /* so ordinary snapshots are small (group/snapshots.h) */
 };
 
 /* Touches no file, and starts no thread. Returns NULL if memory is short. */
@@ -305,6 +312,9 @@ void zn_store_release_quarantine(struct zn_store *store);
 void zn_stores_write(struct zn_stores *stores, void (*gather)(void *arg));
 /* Asks for one call of `gather`, because the log may have a record to append. */
 void zn_store_ask_to_append(struct zn_store *store);
+/* A record should be no longer than this, unless it has only one entry. A longer record could need
+ * a segment for which the disk will never have room. */
+uint64_t zn_store_record_bytes_max(const struct zn_store *store);
 /* Must be called from `gather`, at most once. Copies the record. Returns 0 or ZMQNET_ENOMEM. */
 int zn_store_append(struct zn_store *store, const struct zn_raft_record *record);
 /* Frees the buffers of empty batches, until at most `kept_bytes` remain in total. Returns the bytes
@@ -340,13 +350,19 @@ void zn_store_save_alarm(struct zn_store *store, const struct zn_alarm *alarm);
 
 /* ---- snapshots: at most one is being taken, one installed, and one opened at a time ---- */
 
-/* Opens the writer. The caller fills and closes it in a thread or process of its own. */
+/* Opens the writer, as soon as the snapshot fits on the disk beside the others that are being
+ * written. The caller fills and closes the writer in a thread or process of its own. */
 void zn_store_create_snapshot(struct zn_store *store, struct zn_snapshot_writer *writer);
+/* Tells the store that the caller has closed the writer, and will not publish the snapshot. */
+void zn_store_cancel_snapshot(struct zn_store *store);
 /* Gives the written snapshot its final name. If `error`, an errno from the writer, is not 0, the
  * file is deleted instead. */
 void zn_store_publish_snapshot(struct zn_store *store, const struct zn_raft_snapshot *snapshot,
                                bool is_backup, int error);
 
+/* Call this before each chunk of a snapshot, with the length that is still to come. Returns false
+ * if the disk has no room for that now, and then the chunk must be dropped. */
+bool zn_store_reserve_incoming(struct zn_store *store, uint64_t bytes);
 /* Copies a chunk from the leader, and writes it. If the write fails, the installation fails later.
  * If memory is short, returns false, and there is no completion. */
 bool zn_store_write_chunk(struct zn_store *store, uint64_t offset, const void *data, size_t bytes);
@@ -387,6 +403,19 @@ struct zn_wal_saving zn_store_saving(const struct zn_store *store, uint64_t inde
 bool zn_store_compact(struct zn_store *store, uint64_t kept_bytes, const uint64_t *in_use,
                       size_t in_use_n);
 
+/* ---- the space of the disk: all figures are for the whole data directory ---- */
+
+/* Returns the room for new entries, as in budget.h. */
+uint64_t zn_store_room_bytes(const struct zn_store *store);
+/* Whether the directory can take further logs with this total size, and would then still have room
+ * for entries. `largest_bytes` is the size of the largest of them. */
+bool zn_store_has_room_for(const struct zn_store *store, uint64_t bytes, uint64_t largest_bytes);
+/* Tells the directory that a new log of this size is waiting, so that it compacts early if that
+ * makes enough room. The caller must repeat this at least every ZN_RAFT_RETRY_US. */
+void zn_store_want_room(struct zn_store *store, uint64_t bytes);
+/* The directory keeps this for its logs, and never reads it. Valid until zn_store_finish(). */
+struct zn_room_ledger *zn_store_room_ledger(const struct zn_store *store);
+
 /* ---- damaged files ---- */
 
 /* The damaged files that the running replica must replace. */
@@ -415,11 +444,13 @@ bool zn_store_take_wal_repair(struct zn_store *store, uint64_t *index);
 /* ---- status ---- */
 
 struct zn_store_status {
-    uint64_t snapshot_bytes; /* of the latest snapshot */
-    uint64_t used_bytes;     /* by the subdirectory, and by the WAL that it may share */
-    uint64_t free_bytes;     /* of the disk, at the last preallocation or compaction */
-    bool is_appending;       /* a record is not durable yet */
-    bool is_wal_full;        /* the disk has no room for the next segment */
+    uint64_t snapshot_bytes;    /* of the latest snapshot */
+    uint64_t used_bytes;        /* by the subdirectory, and by the WAL that it may share */
+    uint64_t uncovered_bytes;   /* of the records that no snapshot covers; may be seconds old */
+    bool is_appending;          /* a record is not durable yet */
+    bool needs_snapshot;        /* the directory has chosen this log to make room on the disk */
+    bool is_short_of_space;     /* for some seconds, there has been no room for the longest entry */
+    bool is_incoming_too_large; /* the disk has no room for the log's first snapshot */
     bool is_compacting;
     bool has_quarantine;
 };

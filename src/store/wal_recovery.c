@@ -99,6 +99,7 @@ static void adopt_wal(struct zn_directory *dir)
     }
     zn_wal_index_free(&job->index);
     dir->compactor.is_due = true;
+    zn_space_open(dir);
     if (dir->wal.torn != 0)
         zn_jobs_broadcast(dir, &(struct zn_store_completion){
                                    ZN_STORE_TORN, .file = zn_datafile_segment(dir->wal.torn)});

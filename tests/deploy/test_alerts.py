@@ -35,6 +35,8 @@ CASES = {
                           "zmqnet_log_commit_index": "5 5 5 5 7 8 8 8"}, [2, 3, 5, 6], 7),
     "ZmqnetReplicaNotReady": ({"zmqnet_log_ready": "1 0x5"}, [5], 6),
     "ZmqnetDiskFailed": ({"zmqnet_log_disk_failed": "0 1 0 1 1"}, [1, 3], 4),
+    "ZmqnetDiskNearlyFull": ({"zmqnet_log_short_of_space": "0 1 0 1 1"}, [1, 3], 4),
+    "ZmqnetMoveWaitsForSpace": ({"zmqnet_log_shards_awaiting_space": "0 3 0 2 2"}, [1, 3], 4),
     "ZmqnetStateDiverged": ({"zmqnet_log_diverged_index": "0 17"}, [0], 1),
     "ZmqnetCannotApply": ({"zmqnet_log_stopped_index": "0 17"}, [0], 1),
     "ZmqnetCallbackStuck": ({"zmqnet_log_stuck_seconds": "0 25 85"}, [1], 2),

@@ -133,7 +133,7 @@ static void act(struct session *s)
             assert(m->chunk_bytes <= m->total_bytes - m->offset);
         }
     }
-    if (zn_raft_next_record(s->r, &record)) {
+    if (zn_raft_next_record(s->r, UINT64_MAX, &record)) {
         assert(record.state.term >= s->term);
         s->term = record.state.term;
         assert(zn_raft_record_encode(&s->disk, &record) == 0);

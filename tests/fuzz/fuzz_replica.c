@@ -212,9 +212,9 @@ static size_t forge_mirror(int dir, const struct zn_mirror_format *format, size_
 static void forge_mirrors(const struct zn_logdir *log)
 {
     static const struct zn_mirror_format manifest = {ZN_MANIFEST_NAME, NULL, ZN_MAGIC_MANIFEST,
-                                                     ZN_MANIFEST_SLOT_BYTES},
+                                                     ZN_MANIFEST_SLOT_BYTES, .has_mark = false},
                                          metadata = {ZN_METADATA_NAME, NULL, ZN_MAGIC_METADATA,
-                                                     ZN_METADATA_SLOT_BYTES};
+                                                     ZN_METADATA_SLOT_BYTES, .has_mark = true};
     forge_mirror(log->fd, &metadata, forge_mirror(log->parent->fd, &manifest, 0));
 }
 

@@ -58,8 +58,8 @@ def test_full_disk():
             wait_until(lambda: (status := log.zmqnet("status")).code == 3 and
                        "disk error: No space left on device" in status.out, 20, "status says why bravo is not ready")
             log.kill("charlie")
-            assert log.append("too much", "-t", "1s").code == 5
-            assert "nothing is appended: only 1 of 3 members can write" in log.zmqnet("status").out
+            wait_until(lambda: log.append("too much", "-t", "1s").code == 6, 20, "the leader refuses appends")
+            wait_until(lambda: "the disk is nearly full at bravo" in log.zmqnet("status").out, 20, "status says why")
             log.begin("charlie")
         wait_until(lambda: bravo.err.matching("info +log.recovered .*the disk works again"), 20, "good news is no error")
         wait_until(lambda: len(log.applied("bravo")) > len(entries), 20, "bravo applies all")

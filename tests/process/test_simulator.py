@@ -82,18 +82,6 @@ def test_a_plan_that_misses_its_goal_fails(tmp_path):
     assert done.returncode == 1 and "FAILED: 0 of 100 seeds reach: a segment is quarantined" in done.stdout
 
 
-@pytest.mark.limit(120)
-@pytest.mark.slow
-@pytest.mark.xfail(strict=True, raises=AssertionError,
-                   reason="known defect: logs that share a WAL fill a small disk, and never recover")
-def test_logs_that_share_a_wal_recover_from_a_full_disk():
-    """When this passes, move the plan up into tests/sim/system and delete this test."""
-    done = simulate("run", ROOT / "tests/sim/system/known_defects/shared_wal_fills_disk.txt", "--seeds", "6", "--first")
-    if done.returncode != 0 and not re.search("FAILED: liveness: .*No space left", done.stdout):
-        pytest.fail(f"the plan fails in another way:\n{done.stdout}{done.stderr}")
-    assert done.returncode == 0
-
-
 # ---- soaks ----
 
 @pytest.fixture(name="soak")

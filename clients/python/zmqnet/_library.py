@@ -406,6 +406,9 @@ class LogStatus(ctypes.Structure):
         ("stuck_shard", c_char_p),
         ("shards_unsaved", c_uint32),
         ("unsaved_shard", c_char_p),
+        ("short_of_space", c_bool),
+        ("shards_awaiting_space", c_uint32),
+        ("without_room", c_char_p),
     ]
 
 

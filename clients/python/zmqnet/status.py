@@ -136,6 +136,9 @@ class LogStatus:
     stuck_shard: str  # the shard that `stuck` is about
     shards_unsaved: int  # at this replica: their snapshots fail
     unsaved_shard: str  # the shard that `snapshot_failures` is about
+    short_of_space: bool  # its disk has no room for entries, beside what compaction needs
+    shards_awaiting_space: int  # they cannot move, because a disk has no room
+    without_room: str  # the replicas with those disks, with commas
 
 
 @dataclasses.dataclass

@@ -208,6 +208,22 @@ static void put_failing_snapshots(const struct zn_survey_log *r, struct zn_text 
     }
 }
 
+static void put_short_disks(const struct zn_survey_log *r, struct zn_text *out)
+{
+    char names[ZN_NAME_LIST_MAX + 1] = "";
+    for (size_t i = 0; i < r->survey->n; i++) {
+        const struct zmqnet_raft_status *own = zn_survey_log_at(r, r->survey->asked[i].name);
+        if (own != NULL && own->short_of_space)
+            zn_names_add(names, r->survey->asked[i].name);
+    }
+    if (names[0] != '\0')
+        zn_text_printf(out,
+                       "  the disk is nearly full at %s. Appends are refused while a majority of\n"
+                       "  the members has no room. Enlarge the disk, or free space outside of the "
+                       "data directory\n",
+                       names);
+}
+
 static void put_program_problems(const struct zn_survey_log *r, struct zn_text *out)
 {
     for (size_t i = 0; i < r->survey->n; i++) {
@@ -394,6 +410,7 @@ static void put_log(const struct zn_survey_log *r, struct zn_text *out)
     put_time_ahead(log->time_ahead_s, out);
     put_failing_snapshots(r, out);
     put_differences(r, out);
+    put_short_disks(r, out);
     put_program_problems(r, out);
     put_records(r, out);
     put_outdated(log, log->outdated, out);
@@ -573,6 +590,11 @@ static void put_shards(const struct zn_survey_log *r, struct zn_text *out)
     if (log->shards_moving > 0)
         zn_text_printf(out, "  %u yet to move; %u %% are in place\n", log->shards_moving,
                        (log->shards - log->shards_moving) * 100 / log->shards);
+    if (log->shards_awaiting_space > 0)
+        zn_text_printf(out,
+                       "  the move is waiting for space: %u of the shards do not fit on %s.\n"
+                       "  Enlarge those disks, add a machine, or reload the previous peers file\n",
+                       log->shards_awaiting_space, log->without_room);
     struct zn_survey_log blocked;
     if (all.other_files_n > 0)
         zn_text_printf(out,
@@ -583,6 +605,7 @@ static void put_shards(const struct zn_survey_log *r, struct zn_text *out)
     else if (zn_survey_find_blocked_shard(r, &blocked))
         zn_text_printf(out, "  %s %s\n", blocked.log->changing, zn_survey_change_text(&blocked));
     put_shard_warnings(r, &all, out);
+    put_short_disks(r, out);
     put_program_problems(r, out);
     put_records(r, out);
     size_t table = out->n;

@@ -372,6 +372,20 @@ static void interrupt_write(const struct open_file *file, const void *data, size
     sim_file_write(file->inode, data, some_sectors(bytes), offset);
 }
 
+static uint64_t free_bytes(const struct sim_machine *machine)
+{
+    uint64_t capacity = machine->hardware.disk_bytes;
+    uint64_t used_max = machine->hardware.disk_fills ? capacity : capacity / 4 * 3;
+    return capacity - sim_min(sim_directory_bytes(machine->disk->root), used_max);
+}
+
+static bool fits(const struct sim_inode *inode, uint64_t end)
+{
+    const struct sim_machine *machine = sim_this_machine();
+    return !machine->hardware.disk_fills || inode->is_reliable || end <= inode->bytes ||
+           end - inode->bytes <= free_bytes(machine);
+}
+
 ssize_t zn_fs_pwrite(int fd, const void *data, size_t bytes, uint64_t offset)
 {
     struct open_file *file = file_of(fd);
@@ -386,6 +400,10 @@ ssize_t zn_fs_pwrite(int fd, const void *data, size_t bytes, uint64_t offset)
             return -1;
     } else if (sim_inject(SIM_FAULT_SHORT_WRITES, ENOSPC)) {
         bytes = some_sectors(bytes);
+    }
+    if (!fits(file->inode, offset + bytes)) {
+        sim_this_machine()->has_filled_disk = true;
+        return sim_errno(ENOSPC);
     }
     sim_note(SIM_DETAIL, sim_this_machine()->name, "disk: write %s, %zu bytes at %" PRIu64,
              file->name, bytes, offset);
@@ -489,15 +507,13 @@ int zn_fs_lock(int fd)
     return 0;
 }
 
-/* Only the fault fills a disk: otherwise a quarter is always free. */
 int zn_fs_free_bytes(int dir, uint64_t *bytes)
 {
     if (is_missing(dir))
         return -1;
     const struct sim_machine *machine = sim_this_machine();
-    uint64_t capacity = machine->hardware.disk_bytes;
     (void)file_of(dir);
-    *bytes = capacity - sim_min(sim_directory_bytes(machine->disk->root), capacity / 4 * 3);
+    *bytes = free_bytes(machine);
     if (sim_machine_has(machine, SIM_FAULT_FULL_DISK))
         *bytes = 0;
     return 0;

@@ -62,6 +62,7 @@ struct sim_hardware {
     uint32_t socket_bytes;   /* that one direction of a connection buffers */
     uint32_t sync_us;
     uint64_t disk_bytes;
+    bool disk_fills;      /* otherwise it takes any amount, and always has a quarter free */
     bool short_io;        /* sockets may take and give fewer bytes than they could */
     bool direct_io;       /* the file system has O_DIRECT */
     bool direct_io_fails; /* but only in open(): reads and writes get EINVAL */
@@ -69,8 +70,9 @@ struct sim_hardware {
 };
 
 struct sim_machine {
-    const char *name; /* also in DNS */
-    unsigned number;  /* its address is 10.0.0.(number + 1) */
+    const char *name;     /* also in DNS */
+    bool has_filled_disk; /* a write has failed for lack of space, without a fault */
+    unsigned number;      /* its address is 10.0.0.(number + 1) */
     struct sim_hardware hardware;
     struct sim_faults faults;
     struct sim_disk *disk;

@@ -41,6 +41,7 @@ void sim_recipe_outlast_dns_outage(void);
 void sim_recipe_reshuffle(const struct sim_host *stays);
 void sim_recipe_drop_all_but_partitioned(struct sim_host *stays);
 void sim_recipe_return_after_missed_removal(struct sim_host *host);
+void sim_recipe_add_small_machine(uint32_t disk_mib);
 void sim_recipe_take_back_behind_leader(struct sim_host *host);
 void sim_recipe_start_newcomers_alone(const struct sim_host *stays);
 

@@ -5,6 +5,8 @@
 #include "sim/recipes/common.h"
 #include "sim/recipes/recipes.h"
 #include "sim/service.h"
+#include "sim/verdict.h"
+#include "sim/workload.h"
 
 #define FREEZE_US (8 * ZN_SECOND)      /* enough for an election and a promotion */
 #define MISSED_EDIT_US (8 * ZN_SECOND) /* enough to replace all members of a few shards */
@@ -154,6 +156,40 @@ void sim_recipe_take_back_behind_leader(struct sim_host *host)
     copy_and_hang_up(host);
     sim_sleep(SIM_MISTAKE_US);
     sim_publish_edit();
+}
+
+static void make_calls_at_every_shard(void)
+{
+    sim_workload_probe();
+    sim_workload_await_probes();
+    sim_workload_end_probes();
+}
+
+/* The plan must make the disk too small for the shards that the file places there. The move waits,
+ * calls go on, and the operator then either enlarges the disk or takes the edit back. */
+void sim_recipe_add_small_machine(uint32_t disk_mib)
+{
+    struct sim_host *host = sim_spare_machine();
+    const struct sim_host_log *sharded = &host->logs[sim_world.plan->logs];
+    sim_wait_for_calm();
+    make_calls_at_every_shard(); /* so that each has a snapshot, which shows its size */
+    sim_sleep(SIM_SETTLE_US);
+    host->machine->hardware.disk_fills = true;
+    host->machine->hardware.disk_bytes = (uint64_t)disk_mib << 20;
+    sim_recipe_add(ZMQNET_ROLE_MEMBER);
+    struct sim_wait wait = sim_wait_for(host);
+    while (sharded->now.awaiting_space_n == 0)
+        sim_keep_waiting(&wait, "does not report that the move waits for space");
+    make_calls_at_every_shard();
+    sim_sleep(SIM_MISTAKE_US);
+    if (sharded->now.is_short_of_space)
+        SIM_FAIL(RESOURCES, host, "has accepted so many shards that it has no room for entries");
+
+    sim_nemesis_resume();
+    if (sim_one_in(2))
+        host->machine->hardware.disk_fills = false;
+    else
+        sim_recipe_remove_replica(host, false);
 }
 
 /* New machines are all that runs, and may be all that the file wants for a shard. They have the

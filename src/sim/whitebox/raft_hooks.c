@@ -378,10 +378,11 @@ void __wrap_zn_raft_apply_from_wal(struct zn_raft *r, const struct zn_raft_entry
 }
 
 SIM_WRAP(zn_raft_next_record);
-bool __wrap_zn_raft_next_record(struct zn_raft *r, struct zn_raft_record *record)
+bool __wrap_zn_raft_next_record(struct zn_raft *r, uint64_t bytes_max,
+                                struct zn_raft_record *record)
 {
     struct watched *watched = watch(r);
-    if (!__real_zn_raft_next_record(r, record))
+    if (!__real_zn_raft_next_record(r, bytes_max, record))
         return false;
     sim_raft_check(&watched->replica, sim_now_us());
     sim_raft_check_record(&watched->replica, record);

@@ -536,7 +536,7 @@ void sim_act(struct sim *s, int node)
         sim_later(
             s, sim_jitter(s, 20 * ZN_MS),
             (struct sim_event){.what = SIM_TURN, .node = node, .incarnation = n->incarnation});
-    else if (zn_raft_next_record(n->raft, &due)) {
+    else if (zn_raft_next_record(n->raft, UINT64_MAX, &due)) {
         disk_write(n, &due);
         sim_check_record(s, node, &due);
     }

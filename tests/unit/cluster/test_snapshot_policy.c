@@ -12,7 +12,6 @@ static const struct zn_snapshot_facts quiet = {
     .now_us = ZN_SECOND,
     .applied_index = 100000000,
     .snapshot_index = 10,
-    .free_bytes = UINT64_MAX,
     .members_n = 3,
 };
 
@@ -67,33 +66,14 @@ TEST(a_replay_has_to_take_longer_than_snapshots)
     assert_due(NONE);
 }
 
-TEST(a_small_disk_keeps_room_for_the_snapshot_and_waits_for_no_peer)
+TEST(a_disk_that_is_short_of_room_waits_for_no_peer)
 {
     struct zn_snapshot_policy policy = {.peer_us = quiet.now_us};
     struct zn_snapshot_facts facts = quiet;
     facts.snapshot_bytes = 1000 * MIB;
-    facts.free_bytes = 1200 * MIB;
-    facts.segments_bytes = 100 * MIB;
     assert_due(NONE);
-    facts.segments_bytes++;
+    facts.is_short_of_room = true;
     assert_due(DISK);
-    facts.free_bytes = 0;
-    assert_due(DISK);
-    facts.segments_bytes = 0;
-    assert_due(NONE);
-}
-
-TEST(a_full_wal_needs_a_snapshot_of_every_log_that_keeps_a_segment)
-{
-    struct zn_snapshot_policy policy = {0};
-    struct zn_snapshot_facts facts = quiet;
-    facts.free_bytes = 2 * MIB;
-    facts.segments_bytes = 4096;
-    assert_due(NONE);
-    facts.is_wal_full = true;
-    assert_due(DISK);
-    facts.segments_bytes = 0;
-    assert_due(NONE);
 }
 
 /* A snapshot takes 4 s, and is due after 20 s: without announcements they would often overlap. */

@@ -27,7 +27,7 @@ TEST(a_rejected_heartbeat_does_not_hide_the_acknowledgement_of_a_retransmission)
     assert_int_equal(zn_raft_open(&r, &(struct zn_raft_options){.state.member_id = 1}), 0);
     zn_raft_recv_append_entries(r, &probe);
     struct zn_raft_record record;
-    assert_true(zn_raft_next_record(r, &record));
+    assert_true(zn_raft_next_record(r, UINT64_MAX, &record));
     zn_raft_persisted(r, 0);
     assert_int_equal(take_acknowledgement(r), 1);
 

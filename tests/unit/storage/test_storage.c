@@ -585,13 +585,11 @@ TEST(a_snapshot_saves_only_what_it_covers)
     struct zn_wal_saving saving = zn_wal_saving(&wal, &long_history, 512, 2048 + 256);
     assert_int_equal(saving.bytes, (SEGMENT_BYTES - RECORD) / 4 * 7);
     assert_int_equal(saving.segments_n, 2);
-    assert_int_equal(saving.segments_bytes, 32 << 20);
 
     for (size_t i = 0; i < long_history.n; i++) /* it shares the WAL with three others */
         long_history.runs[i].bytes /= 4;
     saving = zn_wal_saving(&wal, &long_history, 0, 8 * 1024);
     assert_int_equal(saving.segments_n, 2);
-    assert_int_equal(saving.segments_bytes, 32 << 20);
 }
 
 TEST(a_long_wal_is_recycled_if_the_disk_has_room)
@@ -622,19 +620,19 @@ TEST(records_move_only_if_that_frees_much_more_than_it_writes)
     for (uint64_t index = 0; index <= 40 * 1024; index += 1024) {
         struct zn_wal wal = long_wal(index % 2048 == 0 ? 1000 << 20 : 1 << 20);
         compact_long_wal(&wal, index, NULL);
-        assert_int_equal(zn_wal_plan_move(&wal), 0); /* a log that is alone */
+        assert_int_equal(zn_wal_plan_move(&wal, wal.free_bytes / 2), 0); /* a log that is alone */
     }
 
     struct zn_wal wal = long_wal(1000 << 20);
     compact_long_wal(&wal, 9 * 1024, &idle); /* three segments wait for it */
-    assert_true(wal.covered_n == 0 && zn_wal_plan_move(&wal) == 0);
+    assert_true(wal.covered_n == 0 && zn_wal_plan_move(&wal, wal.free_bytes / 2) == 0);
     wal.free_bytes = 50 << 20;
-    assert_int_equal(zn_wal_plan_move(&wal), 4);
+    assert_int_equal(zn_wal_plan_move(&wal, wal.free_bytes / 2), 4);
     wal.free_bytes = 100; /* not even for its record */
-    assert_int_equal(zn_wal_plan_move(&wal), 0);
+    assert_int_equal(zn_wal_plan_move(&wal, wal.free_bytes / 2), 0);
     wal.free_bytes = 1000 << 20;
     compact_long_wal(&wal, 11 * 1024, &idle);
-    assert_int_equal(zn_wal_plan_move(&wal), 6);
+    assert_int_equal(zn_wal_plan_move(&wal, wal.free_bytes / 2), 6);
 }
 
 /* Another log has filled the first ten segments, and the next five are of no use to anybody. */
@@ -647,13 +645,13 @@ TEST(many_records_move_if_their_log_does_not_run_or_the_disk_is_short)
     const struct zn_history dense = {runs, .n = 10};
     struct zn_wal wal = long_wal(1000 << 20);
     compact_long_wal(&wal, 21 * 1024, &dense);
-    assert_int_equal(zn_wal_plan_move(&wal), 0);
+    assert_int_equal(zn_wal_plan_move(&wal, wal.free_bytes / 2), 0);
     wal.free_bytes = 100 << 20; /* less than they take */
-    assert_int_equal(zn_wal_plan_move(&wal), 16);
+    assert_int_equal(zn_wal_plan_move(&wal, wal.free_bytes / 2), 16);
     wal.free_bytes = 1000 << 20;
     is_other_running = false;
     compact_long_wal(&wal, 21 * 1024, &dense);
-    assert_int_equal(zn_wal_plan_move(&wal), 16);
+    assert_int_equal(zn_wal_plan_move(&wal, wal.free_bytes / 2), 16);
 }
 
 TEST(a_shared_wal_leaves_room_for_moves)
@@ -678,15 +676,30 @@ TEST(a_full_wal_frees_all_that_it_can)
     const struct zn_history idle = {&run, .n = 1};
     struct zn_wal wal = long_wal(1000 << 20);
     compact_long_wal(&wal, 9 * 1024, &idle);
-    assert_int_equal(zn_wal_plan_move(&wal), 0);
-    wal.is_full = true;
-    assert_int_equal(zn_wal_plan_move(&wal), 4);
+    assert_int_equal(zn_wal_plan_move(&wal, wal.free_bytes / 2), 0);
+    assert_int_equal(zn_wal_plan_move(&wal, 0), 4);
 
     wal = long_wal(1000 << 20);
     compact_long_wal(&wal, 40 * 1024, NULL);
     wal.is_full = true;
     assert_int_equal(zn_wal_count_surplus(&wal, 100 << 20), wal.recyclable_n);
-    assert_int_equal(zn_wal_plan_move(&wal), 0); /* a log that is alone */
+    assert_int_equal(zn_wal_plan_move(&wal, 0), 0); /* a log that is alone */
+}
+
+TEST(the_wal_stops_at_its_limit_while_compaction_can_free_a_segment)
+{
+    struct zn_preallocation plan;
+    struct zn_wal wal = long_wal(1000 << 20);
+    wal.closed_max = 41;
+    wal.current.fd = STDIN_FILENO; /* any: it is not used */
+    wal.next.fd = -1;
+    wal.used_bytes_max = 42ull * SEGMENT_BYTES;
+    assert_true(zn_wal_plan_segment(&wal, 100, &plan) && !plan.exceeds_limit);
+    wal.used_bytes_max--;
+    assert_true(zn_wal_plan_segment(&wal, 100, &plan) && plan.exceeds_limit);
+    wal.closed_n = 0;
+    wal.used_bytes_max = 1;
+    assert_true(zn_wal_plan_segment(&wal, 100, &plan) && !plan.exceeds_limit);
 }
 
 TEST(a_shared_wal_takes_its_reserve_if_nothing_is_left_to_move)
@@ -705,7 +718,7 @@ TEST(a_shared_wal_takes_its_reserve_if_nothing_is_left_to_move)
 TEST(batches_are_shorter_on_a_small_disk)
 {
     assert_int_equal(zn_wal_batch_bytes_max(&(struct zn_wal){.free_bytes = 1000 << 20}), 4 << 20);
-    assert_int_equal(zn_wal_batch_bytes_max(&(struct zn_wal){.free_bytes = 16 << 20}), 1 << 20);
+    assert_int_equal(zn_wal_batch_bytes_max(&(struct zn_wal){.free_bytes = 16 << 20}), 512 << 10);
 }
 
 /* A long log goes on in other segments, and writes old ones again. */

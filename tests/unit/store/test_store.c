@@ -199,8 +199,8 @@ static int replay_record(const struct zn_raft_record *record, void *arg)
 static int try_lock(struct replica *replica, bool has_other_members)
 {
     const struct zn_claim claim = {"alpha", has_other_members, .keeps_log = true};
-    replica->store =
-        zn_store_open(&(struct zn_store_options){replica->path, replica->log, wake, replica, NULL});
+    replica->store = zn_store_open(
+        &(struct zn_store_options){replica->path, replica->log, wake, .arg = replica});
     assert_non_null(replica->store);
     memset(replica->seen_n, 0, sizeof replica->seen_n);
     replica->term = 0;
@@ -1154,7 +1154,7 @@ STORE(another_replica_is_told_whose_directory_it_is)
 {
     const struct zn_claim claim = {.replica = "bravo"};
     start_log(&alpha);
-    bravo.store = zn_store_open(&(struct zn_store_options){alpha.path, "", wake, &bravo, NULL});
+    bravo.store = zn_store_open(&(struct zn_store_options){alpha.path, "", wake, .arg = &bravo});
     assert_int_equal(zn_store_lock(bravo.store, NULL, &claim, &bravo.fault), ZMQNET_ECONFIG);
     assert_non_null(strstr(bravo.fault.what, "belongs to the replica alpha"));
 }

@@ -162,6 +162,7 @@ static void want_status(const Zmqnet__Wire__StatusView *v)
         want_text(v->logs[i]->stuck_shard, ZN_NAME_MAX);
         want_text(v->logs[i]->unsaved_shard, ZN_NAME_MAX);
         want_text(v->logs[i]->problem, ZN_NAME_LIST_MAX);
+        want_text(v->logs[i]->without_room, ZN_NAME_LIST_MAX);
     }
     for (size_t i = 0; i < v->n_peers; i++) {
         want_text(v->peers[i]->name, ZN_NAME_MAX);
@@ -313,6 +314,9 @@ static void fill_log(Zmqnet__Wire__LogView *to, const struct zmqnet_raft_status 
     to->records_bytes = s->records_bytes;
     to->records_bytes_max = s->records_bytes_max;
     to->problem = text(s->problem);
+    to->short_of_space = s->short_of_space;
+    to->shards_awaiting_space = s->shards_awaiting_space;
+    to->without_room = text(s->without_room);
     to->snapshot_failures = s->snapshot_failures;
     to->snapshot_error = s->snapshot_error;
     to->snapshot_signal = s->snapshot_signal;
@@ -694,6 +698,9 @@ static struct zmqnet_raft_status some_log(void)
         .records_bytes = number(),
         .records_bytes_max = number(),
         .problem = some_text(ZN_NAME_LIST_MAX),
+        .short_of_space = number() % 2 == 0,
+        .shards_awaiting_space = (uint32_t)number(),
+        .without_room = some_text(ZN_NAME_LIST_MAX),
         .snapshot_failures = (uint32_t)number(),
         .snapshot_error = (uint32_t)number(),
         .snapshot_signal = (uint32_t)number(),

@@ -1,0 +1,24 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * What the groups of one data directory know together about the disks of the other replicas.
+ * group/room.h has the rules. All zero: nothing is known, and nothing has been told.
+ */
+#ifndef ZN_BASE_ROOM_LEDGER_H
+#define ZN_BASE_ROOM_LEDGER_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "base/limits.h"
+
+struct zn_room_ledger {
+    uint64_t uncommitted_bytes; /* of the entries in all groups that this replica leads */
+    struct zn_peer_room {
+        bool has_reported;
+        uint64_t room_bytes;  /* of the peer's disk */
+        uint64_t told_bytes;  /* what this replica has last reported to the peer */
+        uint64_t repeat_us;   /* when it repeats that report */
+    } peers[ZN_REPLICAS_MAX]; /* by their indexes in the node */
+};
+
+#endif

@@ -1,0 +1,104 @@
+/* SPDX-License-Identifier: MIT */
+#include "group/room.h"
+
+#include "group/internal.h"
+#include "group/outbox.h"
+#include "raft/configuration.h"
+
+#define UNCOMMITTED_DIVISOR 4 /* rule 3 */
+#define NOTABLE_DIVISOR 8     /* a change by this fraction is reported at once */
+#define REPEAT_US ZN_SECOND
+
+/* NULL: the node has no connection to that replica. */
+static struct zn_peer_room *peer_room(const struct zn_group *group, int slot)
+{
+    int index = group->roster.replicas[slot].node_index;
+    return index < 0 ? NULL : &zn_store_room_ledger(group->store)->peers[index];
+}
+
+/* ---- reports ---- */
+
+void zn_room_report_if_due(struct zn_group *group, int leader)
+{
+    struct zn_peer_room *peer = peer_room(group, leader);
+    if (!peer)
+        return;
+    uint64_t room_bytes = zn_store_room_bytes(group->store);
+    uint64_t told_bytes = peer->told_bytes;
+    uint64_t change = room_bytes > told_bytes ? room_bytes - told_bytes : told_bytes - room_bytes;
+    if (change <= told_bytes / NOTABLE_DIVISOR && group->actor.now_us < peer->repeat_us)
+        return;
+    const struct zn_cluster_message m = {.type = ZN_CLUSTER_MSG_ROOM, .room_bytes = room_bytes};
+    if (!zn_outbox_send(group, leader, &m))
+        return;
+    peer->told_bytes = room_bytes;
+    peer->repeat_us = group->actor.now_us + REPEAT_US;
+}
+
+void zn_room_receive(struct zn_group *group, int from, uint64_t room_bytes)
+{
+    struct zn_peer_room *peer = peer_room(group, from);
+    if (!peer)
+        return;
+    peer->has_reported = true;
+    peer->room_bytes = room_bytes;
+}
+
+/* ---- at the leader ---- */
+
+/* A witness stores no entries. */
+static uint64_t room_of_voter(const struct zn_group *group, int slot)
+{
+    if (slot == group->roster.self)
+        return zn_store_room_bytes(group->store);
+    const struct zn_peer_room *peer = peer_room(group, slot);
+    bool is_witness = group->roster.replicas[slot].member.role == ZMQNET_ROLE_WITNESS;
+    return peer && peer->has_reported && !is_witness ? peer->room_bytes : UINT64_MAX;
+}
+
+uint64_t zn_room_of_majority(const struct zn_group *group)
+{
+    const struct zn_roster *roster = &group->roster;
+    uint64_t rooms[ZN_RAFT_MEMBERS_MAX]; /* of the voters that are up, in descending order */
+    int voters_n = 0, up_n = 0;
+    for (int slot = 0; slot < roster->n; slot++) {
+        const struct zn_replica *replica = &roster->replicas[slot];
+        if (!zn_raft_is_voter(replica->member.role))
+            continue;
+        voters_n++;
+        if (slot != roster->self && !replica->is_up)
+            continue;
+        uint64_t room_bytes = room_of_voter(group, slot);
+        int i = up_n++;
+        for (; i > 0 && rooms[i - 1] < room_bytes; i--)
+            rooms[i] = rooms[i - 1];
+        rooms[i] = room_bytes;
+    }
+    /* Without a majority nothing commits, and the leader is about to step down. */
+    return up_n > voters_n / 2 ? rooms[voters_n / 2] : zn_store_room_bytes(group->store);
+}
+
+static void set_uncommitted(struct zn_group *group, uint64_t bytes)
+{
+    if (bytes == group->room.uncommitted_bytes)
+        return;
+    struct zn_room_ledger *ledger = zn_store_room_ledger(group->store);
+    ledger->uncommitted_bytes = ledger->uncommitted_bytes - group->room.uncommitted_bytes + bytes;
+    group->room.uncommitted_bytes = bytes;
+}
+
+bool zn_room_admit(struct zn_group *group, uint64_t room_bytes, uint64_t command_bytes)
+{
+    set_uncommitted(group, zn_raft_uncommitted_bytes(group->raft));
+    uint64_t uncommitted_bytes = zn_store_room_ledger(group->store)->uncommitted_bytes;
+    ZN_SOMETIMES(room_bytes == 0, "a command waits, because a majority has no room");
+    group->room.is_waiting =
+        command_bytes >= room_bytes || uncommitted_bytes > room_bytes / UNCOMMITTED_DIVISOR;
+    return !group->room.is_waiting;
+}
+
+void zn_room_end_turn(struct zn_group *group)
+{
+    bool leads = zn_group_is_running(group) && group->leader == group->roster.self;
+    set_uncommitted(group, leads ? zn_raft_uncommitted_bytes(group->raft) : 0);
+}

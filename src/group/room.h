@@ -1,0 +1,36 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * Flow control by disk space. A leader must stop appending commands before a majority of the voters
+ * has used up its room (store/budget.h), or the group could neither compact nor change its members.
+ *
+ *   1. A follower reports its room to the leader ahead of an acknowledgement, if the room has
+ *      changed notably, and once a second in any case. So the leader knows the effect of all the
+ *      entries that it has committed.
+ *   2. The leader appends a command only if it fits into the room of a majority of the voters that
+ *      are up. Otherwise the command waits, and is refused at its deadline.
+ *   3. The effect of uncommitted entries is not known yet, and other leaders write to the same
+ *      disks. So uncommitted entries may take only a fraction of that room.
+ *
+ * The groups of a data directory share one disk. They therefore share the reports and the sum of
+ * their uncommitted entries, in a struct zn_room_ledger.
+ */
+#ifndef ZN_GROUP_ROOM_H
+#define ZN_GROUP_ROOM_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+struct zn_group;
+
+/* Rule 1: before each AppendEntries response, and when a report arrives. */
+void zn_room_report_if_due(struct zn_group *group, int leader);
+void zn_room_receive(struct zn_group *group, int from, uint64_t room_bytes);
+
+/* At the leader. Returns the room of rule 2. */
+uint64_t zn_room_of_majority(const struct zn_group *group);
+/* Rules 2 and 3, for a command of this length. */
+bool zn_room_admit(struct zn_group *group, uint64_t room_bytes, uint64_t command_bytes);
+/* At the end of each turn: updates the group's part of the uncommitted entries. */
+void zn_room_end_turn(struct zn_group *group);
+
+#endif

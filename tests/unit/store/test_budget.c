@@ -1,0 +1,63 @@
+/* SPDX-License-Identifier: MIT */
+#include "unit.h"
+
+#include "store/budget.h"
+
+#define MIB (UINT64_C(1) << 20)
+
+/* The slack is two segments and 1 MiB, so 9 MiB. */
+static const struct zn_disk_facts small_disk = {
+    .available_bytes = 100 * MIB,
+    .wal = {.used_bytes = 20 * MIB, .closed_bytes = 16 * MIB, .segment_bytes = 4 * MIB},
+    .largest_snapshot_bytes = 5 * MIB,
+    .all_snapshots_bytes = 60 * MIB,
+    .uncovered_bytes = 18 * MIB,
+};
+
+TEST(the_reserve_has_the_largest_snapshot_and_the_growth_of_all_states)
+{
+    const struct zn_disk_budget budget = zn_disk_budget(&small_disk);
+    assert_int_equal(budget.reserve_bytes, 23 * MIB);
+    assert_int_equal(budget.room_bytes, (100 - 20 - 23 - 9) * MIB);
+    assert_int_equal(budget.garbage_bytes_max, budget.room_bytes);
+    assert_int_equal(budget.new_logs_bytes, budget.room_bytes - 10 * MIB);
+}
+
+TEST(the_wal_can_still_grow_when_the_room_has_just_run_out)
+{
+    struct zn_disk_facts facts = small_disk;
+    facts.available_bytes -= zn_disk_budget(&facts).room_bytes;
+    const struct zn_disk_budget budget = zn_disk_budget(&facts);
+    assert_int_equal(budget.room_bytes, 0);
+    assert_true(budget.wal_bytes_max >= facts.wal.used_bytes + 2 * facts.wal.segment_bytes);
+    assert_true(budget.snapshots_bytes_max >= budget.reserve_bytes);
+}
+
+TEST(a_reserve_that_is_already_gone_does_not_stop_the_wal)
+{
+    struct zn_disk_facts facts = small_disk;
+    facts.available_bytes = facts.wal.used_bytes + facts.largest_snapshot_bytes;
+    assert_in_range(zn_disk_budget(&facts).wal_bytes_max, 1, facts.wal.used_bytes);
+    facts.available_bytes--;
+    assert_int_equal(zn_disk_budget(&facts).wal_bytes_max, 0);
+    assert_int_equal(zn_disk_budget(&facts).room_bytes, 0);
+}
+
+TEST(less_than_a_segment_is_worth_compacting_only_if_the_wal_is_full)
+{
+    struct zn_disk_facts facts = small_disk;
+    facts.available_bytes = 30 * MIB;
+    assert_int_equal(zn_disk_budget(&facts).garbage_bytes_max, facts.wal.segment_bytes);
+    facts.wal.is_full = true;
+    assert_int_equal(zn_disk_budget(&facts).garbage_bytes_max, 0);
+}
+
+TEST(a_waiting_log_causes_compaction_only_if_it_then_fits)
+{
+    struct zn_disk_facts facts = small_disk;
+    const struct zn_disk_budget idle = zn_disk_budget(&facts);
+    facts.wanted_bytes = idle.new_logs_bytes + facts.wal.closed_bytes + facts.uncovered_bytes;
+    assert_int_equal(zn_disk_budget(&facts).garbage_bytes_max, facts.wal.segment_bytes);
+    facts.wanted_bytes++;
+    assert_int_equal(zn_disk_budget(&facts).garbage_bytes_max, idle.garbage_bytes_max);
+}
