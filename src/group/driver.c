@@ -86,7 +86,9 @@ static void receive_raft(struct zn_group *group, int from, struct zn_reader body
 static void receive_other(struct zn_group *group, int from, const struct zn_cluster_header *header,
                           struct zn_reader body)
 {
-    zn_group_resume(group);
+    /* Room may accompany the last acknowledgement of a follower, after the leader has quiesced. */
+    if (header->type != ZN_CLUSTER_MSG_ROOM)
+        zn_group_resume(group);
     struct zn_cluster_message m;
     struct zn_match matches[ZN_RAFT_MEMBERS_MAX];
     if (!zn_cluster_message_decode(body, header->type, &m, matches)) {
