@@ -124,13 +124,30 @@ static bool are_members_current(const struct zn_group *group)
     return true;
 }
 
+/* Raft counts a member as active for an election timeout after its connection is lost. But no
+ * Heartbeat covers a member that is down, so nothing would resume a leader that quiesced in that
+ * time, and it would never step down. */
+static bool is_majority_up(const struct zn_roster *roster)
+{
+    int voters_n = 0;
+    int up_n = 0;
+    for (int slot = 0; slot < roster->n; slot++) {
+        const struct zn_replica *replica = &roster->replicas[slot];
+        if (replica->member.role != ZMQNET_ROLE_MEMBER)
+            continue;
+        voters_n++;
+        up_n += slot == roster->self || replica->is_up;
+    }
+    return up_n > voters_n / 2;
+}
+
 static bool try_as_leader(struct zn_group *group)
 {
     struct zn_quiescence *quiescence = &group->quiescence;
     if (group->actor.now_us < quiescence->next_try_us)
         return false;
     quiescence->next_try_us = group->actor.now_us + ZN_RESUME_US;
-    if (!is_at_rest(group) || !are_members_current(group) ||
+    if (!is_at_rest(group) || !is_majority_up(&group->roster) || !are_members_current(group) ||
         !zn_membership_driver_is_at_rest(group))
         return false;
     const struct zn_cluster_message m = {
