@@ -401,8 +401,8 @@ static void read_sharded_log(const struct reader *r, struct zn_peers_log *log)
     int members_n = zn_set_count(&log->members);
     if (get(r, "replicas") && members_n > 0 && members_n < (int)log->replicas_n)
         zn_diagnostics_add(r->diags, 0, 0, 0,
-                           "%sreplicas: %u, but only %d can keep shards; each shard has so many "
-                           "until you add more",
+                           "%sreplicas: each shard should have %u members, but will have only %d "
+                           "until more machines can hold shards",
                            r->path, log->replicas_n, members_n);
 }
 

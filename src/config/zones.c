@@ -92,6 +92,10 @@ static void warn_of_needed_zones(const struct zones *zones, struct zn_diagnostic
             worst = zone;
     if (worst->needed_n == 0)
         return;
+    char others[ZN_NAME_LIST_MAX + 1] = "";
+    for (const struct zone *zone = zones->at; zone < zones->at + zones->n; zone++)
+        if (zone != worst && zone->needed_n > 0)
+            zn_names_add(others, zone->name);
     const char *remedy = "use at least three zones of equal size";
     if (zones->log->replicas_n < 3)
         remedy = "set \"replicas\" to 3 or more, and use at least three zones";
@@ -99,9 +103,9 @@ static void warn_of_needed_zones(const struct zones *zones, struct zn_diagnostic
         remedy = "set \"replicas\" to an odd number, or use more zones";
     zn_diagnostics_add(out, 0, 0, 0,
                        "log %s: if zone %s fails, %u of %u shards lose their majority and are "
-                       "unavailable. To survive the loss of any one zone, %s",
+                       "unavailable%s%.60s. To survive the loss of any one zone, %s",
                        zones->log->name, worst->name, worst->needed_n, zones->log->shards_n,
-                       remedy);
+                       others[0] ? ". Shards also depend on zone " : "", others, remedy);
 }
 
 static bool is_much_more(uint32_t a, uint32_t b) { return 2 * a > 3 * b; }
@@ -112,7 +116,10 @@ static void warn_of_small_zones(const struct zones *zones, struct zn_diagnostics
 {
     const struct zone *small = zones->at;
     const struct zone *large = zones->at;
+    char singles[ZN_NAME_LIST_MAX + 1] = "";
     for (const struct zone *zone = zones->at; zone < zones->at + zones->n; zone++) {
+        if (zone->machines_n == 1)
+            zn_names_add(singles, zone->name);
         if (zone->machines_n < small->machines_n)
             small = zone;
         if (zone->machines_n > large->machines_n)
@@ -128,10 +135,11 @@ static void warn_of_small_zones(const struct zones *zones, struct zn_diagnostics
                            zones->log->name, small->name, shards_per_machine(small), large->name,
                            shards_per_machine(large), small->machines_n, large->machines_n);
     else if (small->machines_n == 1)
-        zn_diagnostics_add(out, 0, 0, 0,
-                           "log %s: zone %s has only one machine, and zone %s has %u. Check the "
-                           "spelling, because a misspelt zone counts as another zone",
-                           zones->log->name, small->name, large->name, large->machines_n);
+        zn_diagnostics_add(
+            out, 0, 0, 0,
+            "log %s: zone %s has %u machines, but these zones have only one: %.100s. "
+            "Check the spelling, because a misspelt zone counts as another zone",
+            zones->log->name, large->name, large->machines_n, singles);
 }
 
 size_t zn_zones_warn(const zmqnet_peers *file, const char *path, struct zmqnet_diag *warnings,

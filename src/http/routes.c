@@ -52,6 +52,8 @@ static enum MHD_Result handle_readyz(struct zn_http_exchange *x)
     else if (log && log->stuck[0] != '\0')
         zn_text_printf(&line, "`%s` has not returned for %u s%s\n", log->stuck, log->stuck_s,
                        ZN_SHARDS_PHRASE(log, stuck));
+    else if (log && log->shards > 0 && log->shards_unavailable == log->shards)
+        zn_text_printf(&line, "this replica reaches none of the %u shards\n", log->shards);
     else if (log && log->shards_unavailable > 0)
         zn_text_printf(&line, "%u of %u shards are unavailable\n", log->shards_unavailable,
                        log->shards);

@@ -201,19 +201,24 @@ void zn_summary_add_details(struct zn_shards *shards, struct zmqnet_raft_status 
 
 /* ---- the log line ---- */
 
+/* The counts are logged once they have differed from the last line for this long, because every
+ * change of leader makes a shard unavailable for a moment. */
+#define LINE_DELAY_US (3 * ZN_SECOND)
+
 void zn_summary_log(struct zn_shards *shards, const struct zmqnet_raft_status *status)
 {
     struct zn_log_summary *logged = &shards->summary;
     bool has_changed = status->shards_unavailable != logged->unavailable_n ||
                        status->shards_impaired != logged->impaired_n ||
                        status->shards_degraded != logged->degraded_n;
-    if (!has_changed || !shards->board.was_ever_ready ||
-        shards->actor.now_us < logged->next_line_us)
+    if (!has_changed || !shards->board.was_ever_ready)
+        logged->next_line_us = shards->actor.now_us + LINE_DELAY_US;
+    if (shards->actor.now_us < logged->next_line_us)
         return;
     logged->unavailable_n = status->shards_unavailable;
     logged->impaired_n = status->shards_impaired;
     logged->degraded_n = status->shards_degraded;
-    logged->next_line_us = shards->actor.now_us + ZN_SECOND;
+    logged->next_line_us = shards->actor.now_us + LINE_DELAY_US;
     bool needs_attention = logged->unavailable_n + logged->impaired_n + logged->degraded_n > 0;
     zn_actor_log(&shards->actor, needs_attention ? ZMQNET_LEVEL_WARN : ZMQNET_LEVEL_INFO,
                  "log.shards", "unavailable=%u impaired=%u degraded=%u of=%u",

@@ -77,10 +77,16 @@ static void report_peer(struct zn_actor *actor, const struct zn_bootstrap *boots
         break;
     default:
         assert(blocked.reason == ZN_BLOCKED_PEER_REFUSES);
-        REPORT_WAITING(actor,
-                       "%s may only join a log, but no replica has one. The messages of %s "
-                       "explain why",
-                       peer, peer);
+        if (bootstrap->options.restores)
+            REPORT_WAITING(actor,
+                           "the restore waits for %s, which may only join a log. Start it with "
+                           "the option `restore` and without `replace`",
+                           peer);
+        else
+            REPORT_WAITING(actor,
+                           "%s may only join a log, but no replica has one. The messages of %s "
+                           "explain why",
+                           peer, peer);
     }
 }
 
@@ -103,10 +109,16 @@ void zn_bootstrap_report_blocked(struct zn_actor *actor, struct zn_bootstrap *bo
                        "data directories");
         break;
     case ZN_BLOCKED_ONLY_JOINS:
-        REPORT_WAITING(actor,
-                       "no replica has a log, and this replica may only join one, because "
-                       "of the option `replace`. Start the replicas with their previous data "
-                       "directories. To bootstrap or restore a log, remove that option");
+        if (bootstrap->options.restores)
+            REPORT_WAITING(actor,
+                           "the backup is not restored. This replica cannot start a log, and may "
+                           "only join one, because the option `replace` is set. To restore the "
+                           "backup, remove that option and restart the replica");
+        else
+            REPORT_WAITING(actor,
+                           "no replica has a log, and this replica may only join one, because "
+                           "of the option `replace`. Start the replicas with their previous data "
+                           "directories. To bootstrap or restore a log, remove that option");
         break;
     case ZN_BLOCKED_LOG_EXISTS:
         REPORT_WAITING(

@@ -108,6 +108,9 @@ const char *zn_survey_change_text(const struct zn_survey_log *r)
         text = zmqnet_peers_role(r->survey->peers, log->name, log->changing) == ZMQNET_ROLE_NONE
                    ? "is leaving"
                    : "is joining";
+    if (log->change == ZMQNET_CHANGE_RESTORE)
+        text = "delays the restore of a shard, because it is down, has a different peers file, or "
+               "still has its copy of that shard";
     if (log->change == ZMQNET_CHANGE_AWAY && s != NULL)
         text = find_log(s, log->name) ? "runs, and has not joined yet"
                                       : "runs without a replicated log: start it with --data DIR";
@@ -261,7 +264,7 @@ static void put_unsettled_shards(const struct zn_survey_log *r, const char *name
         add(why, "%u of %u shards wait for disk space at %s", own->shards_awaiting_space,
             own->shards, own->without_room);
     else if (own->shards_moving > 0)
-        add(why, "%u of %u shards yet to move", own->shards_moving, own->shards);
+        add(why, "%u of %u shards have yet to move", own->shards_moving, own->shards);
     else if (own->shards_degraded > 0)
         add(why, "too few members in %u of the shards: %s", own->shards_degraded, own->degraded);
     else if (own->shards_held != placed_n)

@@ -82,7 +82,7 @@ def test_replace_forbids_a_restore():
         copy = back_up(mesh, "copy")
         wipe(mesh, "alpha")
         serve("--restore", copy, "--replace")
-        says(mesh, "alpha", "may only join one")
+        says(mesh, "alpha", "may only join one, because the option `replace` is set")
         mesh.kill("alpha")
         serve("--restore", copy)
         says(mesh, "alpha", "a new log begins with the state of the backup")

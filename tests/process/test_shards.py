@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 """A sharded log, with the processes of examples/kv: docs/guides/sharding.md."""
 
+import itertools
 import os
 import shutil
 
@@ -394,7 +395,9 @@ def test_a_shard_without_a_majority_waits_for_a_restore_and_the_others_go_on():
             wait_until(lambda: mesh.log(name)["shards_leaderless"] == len(lost), 30, "only those lack a leader")
         wait_until(lambda: "without a leader: 0" in mesh.zmqnet("status").out, 30, "the status names them")
         partial = mesh.zmqnet("backup", "--all", "partial", seconds=120)
-        assert partial.code == 3 and f"{len(lost)} of 4 logs and shards have no new backup" in partial.err, partial
+        assert partial.code == 3 and f"{4 - len(lost)} of 4 backups written" in partial.err, partial
+        assert f"raft-{mesh.shard_name(0)}.backup: " in partial.err, partial
+        wait_until(lambda: "shards without a leader: 0" in mesh.zmqnet("wait", "-t", "1s").err, 30, "wait names them")
 
         for number in lost:
             shard = mesh.shard_name(number)
@@ -443,11 +446,11 @@ def test_a_stale_survivor_replaces_only_the_backups_that_it_is_not_behind():
         mesh.run("charlie")
         # Waiting for each shard would take minutes.
         done = mesh.zmqnet("backup", "--all", "--survivors", backups, seconds=60)
-        assert done.code == 3 and f"{newer.name} is kept" in done.err and "files are further ahead" in done.err, done
+        assert done.code == 3 and f"{newer.name} is kept" in done.err and "further ahead: kv." in done.err, done
         assert done.err.count("alpha is skipped") == 1
         assert newer.read_bytes() == before and missing.exists()
         failed = mesh.zmqnet("backup", "--all", backups, seconds=60)
-        assert failed.code == 1 and "64 of 64 logs and shards have no new backup" in failed.err, failed
+        assert failed.code == 1 and "0 of 64 backups written. 64 failed" in failed.err, failed
         assert mesh.zmqnet("backup", "--all", "-n", "charlie", "--force", backups, seconds=60).code == 0
         assert newer.read_bytes() != before
 
@@ -456,9 +459,9 @@ def test_a_stale_survivor_replaces_only_the_backups_that_it_is_not_behind():
 
 @pytest.mark.parametrize("zones, warnings", [
     ("aabbcc", []), ("aaabbbcc", []), ("      ", []),
-    ("aaabbb", ["shards lose their majority"]),
+    ("aaabbb", ["also depend on zone"]),
     ("aaabbbc", ["zone c gets about 64 shards"]),
-    ("aabbcd", ["spelling"]),
+    ("aabbcd", ["only one: c,d"]),
     ("aabbcc ", ["these have none: golf"]),
 ])
 def test_check_shows_the_placement_and_judges_the_zones(zones, warnings):
@@ -507,7 +510,9 @@ def test_a_lost_shard_restarts_empty_once_and_its_old_copy_yields():
             assert mesh.end(name) == 0
             refused = mesh.zmqnet("remove", name, "--log-name", f"{LOG}.0-of-2", "--restart-empty")
             assert refused.code == 2 and "with 2 shards" in refused.err, refused
-            assert mesh.zmqnet("remove", name, "--log-name", shard, "--restart-empty").code == 0
+            assert mesh.zmqnet("remove", name, "--log-name", f"{LOG}.1-of-1").code == 2
+            done = mesh.zmqnet("remove", name, "--log-name", shard, "--restart-empty")
+            assert done.code == 0 and f"recorded that {shard} is to restart empty" in done.out, done
             mesh.run(name)
         write(mesh, "b", KEYS[:1])
         assert mesh.zmqnet("query", "--shard-key", "key1", "get key1").out.strip() == ""
@@ -524,6 +529,18 @@ def test_a_lost_shard_restarts_empty_once_and_its_old_copy_yields():
 
 
 # ---- idle shards ----
+
+@pytest.mark.slow
+def test_an_idle_leader_steps_down_when_its_followers_die():
+    with ShardedMesh(shards=64) as mesh:
+        begin(mesh)
+        keys = itertools.cycle(f"key{i}" for i in range(1000))
+        with kv.Client(mesh) as client:  # so that the shards try to quiesce at different times
+            holds_for(lambda: client.ask(f"put {next(keys)} b"), 3, "the writes are answered")
+        mesh.kill("bravo")
+        mesh.kill("charlie")
+        wait_until(lambda: mesh.log("alpha")["shards_led"] == 0, 20, "no shard has a leader")
+
 
 @pytest.mark.slow
 def test_the_status_of_idle_shards_follows_a_wrong_clock():

@@ -26,6 +26,7 @@
 
 #define PROGRESS_US (5 * ZN_SECOND)
 #define STATUS_MS 2000
+#define SUMMARY_NAMES_N 3 /* for each reason; the lines before the summary name all */
 
 /* Static, for the handlers of signals and of exit(). */
 static struct backup {
@@ -53,6 +54,15 @@ static _Noreturn void file_failed(const struct backup *b)
 
 /* ---- messages ---- */
 
+/* With --all, a message starts with the file, whose name says which log or shard is meant. */
+static int report_with_file(const struct backup *b, struct zn_problem *problem)
+{
+    if (!b->o.all)
+        return zn_command_report(&b->o, problem);
+    return zn_command_problem(&b->o, problem->kind, problem->hint, "%s: %s", b->path,
+                              problem->message);
+}
+
 static int report_answer(const struct backup *b, const struct zn_log_answer *answer)
 {
     struct zn_problem problem;
@@ -77,7 +87,7 @@ static int report_answer(const struct backup *b, const struct zn_log_answer *ans
                        "%s: no backup was made, since the replica did not answer in time", via);
     else
         zn_command_log_problem(answer, via, b->peers, &problem);
-    return zn_command_report(&b->o, &problem);
+    return report_with_file(b, &problem);
 }
 
 /* Returns the exit code. */
@@ -87,19 +97,23 @@ static int report_failure(const struct backup *b)
     const struct zn_backup *job = &b->job;
     const char *why = job->diag.text;
     const char *hint = "run the command again";
+    struct zn_problem problem;
     switch (job->failure) {
     case ZN_BACKUP_LOCAL:
-        return zn_command_problem(o, zn_problem_kind_of(job->diag.code), "", "%s", why);
+        zn_problem_set(&problem, zn_problem_kind_of(job->diag.code), "", "%s", why);
+        return report_with_file(b, &problem);
     case ZN_BACKUP_REQUEST:
         return report_answer(b, &(struct zn_log_answer){job->receipt, job->response});
     case ZN_BACKUP_NO_SURVIVOR:
-        return zn_command_problem(o, ZN_PROBLEM_NO_QUORUM,
-                                  "start the survivors with their data directories",
-                                  "no backup was made, since %s", why);
+        zn_problem_set(&problem, ZN_PROBLEM_NO_QUORUM,
+                       "start the survivors with their data directories",
+                       "no backup was made, since %s", why);
+        return report_with_file(b, &problem);
     case ZN_BACKUP_SURVIVORS_TIE:
-        return zn_command_problem(o, ZN_PROBLEM_FAILED,
-                                  "stop those with the wrong one, or name one with -n",
-                                  "no backup was made, since %s", why);
+        zn_problem_set(&problem, ZN_PROBLEM_FAILED,
+                       "stop those with the wrong one, or name one with -n",
+                       "no backup was made, since %s", why);
+        return report_with_file(b, &problem);
     case ZN_BACKUP_WRITE:
         return zn_command_problem(o, ZN_PROBLEM_FAILED, "", "%s: %s", b->path, why);
     case ZN_BACKUP_OTHER_BYTES:
@@ -121,8 +135,8 @@ static int report_failure(const struct backup *b)
     case ZN_BACKUP_STALLED:
     case ZN_BACKUP_BAD_CHUNK: break;
     }
-    return zn_command_problem(o, ZN_PROBLEM_FAILED, hint, "%s: no backup was made: %s", job->via,
-                              why);
+    zn_problem_set(&problem, ZN_PROBLEM_FAILED, hint, "%s: no backup was made: %s", job->via, why);
+    return report_with_file(b, &problem);
 }
 
 /* Not into a backup that goes to standard error. */
@@ -383,7 +397,7 @@ static void find_logs(const struct backup *b, struct logs *logs)
         zmqnet_status *status = NULL;
         bool is_dead = zn_clock_us() >= dialled_us && !is_connected(node, name);
         if (is_dead || zmqnet_status_get(node, name, STATUS_MS, &status, NULL) != 0)
-            WARN(b, "%s does not say which logs it has", name);
+            WARN(b, "%s does not answer", name);
         for (size_t k = 0; status != NULL && k < status->logs_n; k++)
             add_log(b, logs, status->logs[k].name, status->logs[k].shards);
         zmqnet_status_free(&status);
@@ -408,11 +422,17 @@ static int take_into(struct backup *b, const char *log, const char *directory)
     return code;
 }
 
+/* The logs and shards that got no new backup for one reason. */
+struct omissions {
+    uint32_t n;
+    char names[ZN_NAME_LIST_MAX + 1]; /* of the first SUMMARY_NAMES_N */
+};
+
 struct outcomes {
-    uint32_t all_n, unconfirmed_n;
-    uint32_t kept_n;   /* the existing file is further ahead */
-    uint32_t failed_n; /* for any other reason */
-    char failed[ZN_NAME_LIST_MAX + 1];
+    uint32_t all_n, written_n, unconfirmed_n;
+    struct omissions lost;   /* no survivor has a usable copy */
+    struct omissions kept;   /* the existing file is further ahead */
+    struct omissions failed; /* for any other reason */
 };
 
 static void count_outcome(struct outcomes *outcomes, const struct zn_backup *job, const char *name,
@@ -420,41 +440,61 @@ static void count_outcome(struct outcomes *outcomes, const struct zn_backup *job
 {
     outcomes->all_n++;
     if (code == 0) {
+        outcomes->written_n++;
         outcomes->unconfirmed_n += !job->is_confirmed;
-    } else if (job->failure == ZN_BACKUP_BEHIND) {
-        outcomes->kept_n++;
-    } else {
-        outcomes->failed_n++;
-        zn_names_add(outcomes->failed, *name ? name : "the one without a name");
+        return;
     }
+    struct omissions *omissions = &outcomes->failed;
+    if (job->failure == ZN_BACKUP_NO_SURVIVOR)
+        omissions = &outcomes->lost;
+    else if (job->failure == ZN_BACKUP_BEHIND)
+        omissions = &outcomes->kept;
+    if (omissions->n++ < SUMMARY_NAMES_N)
+        zn_names_add(omissions->names, *name ? name : "the log without a name");
+}
+
+static void put_omissions(const struct omissions *omissions, const char *one, const char *many,
+                          struct zn_text *out)
+{
+    if (omissions->n == 0)
+        return;
+    zn_text_printf(out, ". %u %s: %s", omissions->n, omissions->n == 1 ? one : many,
+                   omissions->names);
+    if (omissions->n > SUMMARY_NAMES_N)
+        zn_text_printf(out, " and %u more", omissions->n - SUMMARY_NAMES_N);
 }
 
 /* Returns the exit code. A file that is kept because it is ahead can be restored, so it makes the
  * result degraded and not failed. */
 static int report_outcomes(const struct backup *b, const struct outcomes *of, const char *directory)
 {
-    char kept[160] = "";
     if (of->unconfirmed_n > 0)
         WARN(b,
              "no leader has confirmed %u of the new backups (`zmqnet status` says why): each has "
              "what its replica has, except for quarantined files, and its last entries may never "
              "have been acknowledged",
              of->unconfirmed_n);
-    if (of->failed_n == 0 && of->kept_n == 0)
+    if (of->written_n == of->all_n)
         return 0;
-    if (of->failed_n == 0)
-        return zn_command_problem(
-            &b->o, ZN_PROBLEM_DEGRADED,
-            "restore the directory as it is; only --force replaces such files",
-            "%u of %u logs and shards have no new backup in %s, since their "
-            "existing files are further ahead",
-            of->kept_n, of->all_n, directory);
-    if (of->kept_n > 0)
-        snprintf(kept, sizeof kept, ", and %u whose existing files are further ahead", of->kept_n);
-    return zn_command_problem(
-        &b->o, of->failed_n < of->all_n ? ZN_PROBLEM_DEGRADED : ZN_PROBLEM_FAILED,
-        "--log-name takes one again", "%u of %u logs and shards have no new backup in %s: %s%s",
-        of->failed_n + of->kept_n, of->all_n, directory, of->failed, kept);
+
+    struct zn_text text = {0};
+    zn_text_printf(&text, "%s: %u of %u backups written", directory, of->written_n, of->all_n);
+    put_omissions(&of->lost, "has no usable member that answers, and keeps any earlier file",
+                  "have no usable member that answers, and keep any earlier files", &text);
+    put_omissions(&of->failed, "failed, and keeps any earlier file",
+                  "failed, and keep any earlier files", &text);
+    put_omissions(&of->kept, "keeps its file, which is further ahead",
+                  "keep their files, which are further ahead", &text);
+    const char *hint = "restore the directory as it is; only --force replaces such files";
+    if (of->failed.n > 0)
+        hint = "to retry one of them, use --log-name instead of --all";
+    else if (of->lost.n > 0)
+        hint = "if more members can be started, start them and run the command again";
+    bool has_any = of->written_n + of->kept.n > 0;
+    int code = zn_command_problem(&b->o, has_any ? ZN_PROBLEM_DEGRADED : ZN_PROBLEM_FAILED, hint,
+                                  "%s", zn_text_string(&text));
+    zn_text_free(&text);
+    return code;
 }
 
 /* Prepares as many shards from `first` on as can share a fork() at a replica. */

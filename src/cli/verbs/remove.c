@@ -4,6 +4,8 @@
  * replica. storage/removal.h does that; here are the messages. It needs no peers file.
  */
 #include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
 
 #include "base/names.h"
 #include "base/shard_name.h"
@@ -31,7 +33,10 @@ static int report_fault(const struct zn_options *o, const struct zn_fault *fault
 static void put_result(const struct zn_log_removal *removal, bool is_shard, struct zn_text *out)
 {
     const struct zn_name_phrase what = zn_name_phrase(is_shard ? "shard" : "log", removal->log);
-    if (!removal->was_found) {
+    if (!removal->was_found && removal->restarts_empty) {
+        zn_text_printf(out, "%s: recorded that %s is to restart empty; there was no copy here",
+                       removal->path, removal->log);
+    } else if (!removal->was_found) {
         zn_text_printf(out, "%s: nothing was removed, because it does not contain %s",
                        removal->path, what.text);
         if (!is_shard && removal->others[0] != '\0')
@@ -59,10 +64,12 @@ static void put_next_step(const struct zn_log_removal *removal, bool is_shard, s
                          "and all replicas run.\n");
     else if (is_shard)
         zn_text_add(out, "The shard's leader sends it again, if it belongs here. A shard that is "
-                         "lost everywhere needs the option `restore`, or --restart-empty.\n");
+                         "lost everywhere needs --restart-empty, or a start with the option "
+                         "`restore` and without `replace`.\n");
     else
         zn_text_add(out, "If the program still opens the log, the other replicas send it again. To "
-                         "start it empty, remove it at every replica before you start any.\n");
+                         "start it empty, remove it at every replica before you start any, and "
+                         "start them without the option `replace`.\n");
 }
 
 static void put_json(const struct zn_log_removal *removal, struct zn_text *out)
@@ -77,6 +84,23 @@ static void put_json(const struct zn_log_removal *removal, struct zn_text *out)
     zn_json_add(out, "}\n");
 }
 
+/* Whether the name ends like that of a shard, as "users.40-of-32" does. */
+static bool resembles_shard(const char *name)
+{
+    const char *dot = strrchr(name, '.');
+    int end = 0;
+    if (dot)
+        (void)sscanf(dot, ".%*[0-9]-of-%*[0-9]%n", &end);
+    return end > 0 && dot[end] == '\0';
+}
+
+static int refuse_impossible_shard(const struct zn_options *o)
+{
+    return zn_command_problem(o, ZN_PROBLEM_USAGE,
+                              "shards are numbered from 0, as in users.0-of-32 to users.31-of-32",
+                              "--log-name: no shard can have the name %s", o->log_name);
+}
+
 int zn_cmd_remove(const struct zn_options *o)
 {
     struct zn_log_removal removal = {
@@ -89,6 +113,9 @@ int zn_cmd_remove(const struct zn_options *o)
     struct zn_text out = {0};
     zn_command_check_log_name(o);
     bool is_shard = zn_shard_name_parse(removal.log, &shard);
+    bool is_impossible_shard = !is_shard && resembles_shard(removal.log);
+    if (removal.restarts_empty && is_impossible_shard)
+        return refuse_impossible_shard(o);
     if (removal.restarts_empty && !is_shard)
         return zn_command_problem(o, ZN_PROBLEM_USAGE,
                                   "name a shard, as in --log-name users.17-of-256",
@@ -96,6 +123,8 @@ int zn_cmd_remove(const struct zn_options *o)
                                   "empty by itself once it is removed at every replica");
     if (zn_remove_log(&removal, &fault) != 0)
         return report_fault(o, &fault);
+    if (!removal.was_found && is_impossible_shard) /* a plain log may have such a name */
+        return refuse_impossible_shard(o);
     if (!removal.was_found && o->log_name == NULL && removal.others[0] != '\0')
         return zn_command_problem(o, ZN_PROBLEM_USAGE, "choose one with --log-name",
                                   "%s: nothing was removed, because all its logs have names: %s",

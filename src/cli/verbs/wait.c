@@ -9,6 +9,8 @@
  * 4: no replica does; 7, at once: no replica answers, and one refuses our key; 130 or 143 after a
  * signal.
  */
+#include <string.h>
+
 #include "cli/output.h"
 #include "cli/verbs/verbs.h"
 #include "cli/views/views.h"
@@ -25,6 +27,7 @@ struct waiting {
     bool reached[ZN_REPLICAS_MAX]; /* per view: whether the line is printed */
     struct zn_fragile_log fragile;
     char log[ZN_SURVEY_TEXT_MAX]; /* with --log, what its members wait for */
+    struct zn_text shards;        /* which shards make a sharded log fragile */
 };
 
 static void print_view(const struct waiting *w, const struct zn_view *view, bool ok)
@@ -81,6 +84,9 @@ static void give_up(struct waiting *w)
             o, kind, hint,
             "after %s, the replicated log is not ready with the members of the peers file: %s",
             ZN_DURATION(o->timeout_us), w->log);
+    if (reached >= wanted(w) && w->shards.n > 0)
+        zn_command_fail(o, kind, hint, "after %s, the replicated log %s cannot spare a member: %s",
+                        ZN_DURATION(o->timeout_us), w->fragile.name, zn_text_string(&w->shards));
     if (reached >= wanted(w))
         zn_command_fail(
             o, kind, hint,
@@ -95,6 +101,30 @@ static void give_up(struct waiting *w)
                     ZN_DURATION(o->timeout_us), reached, wanted(w), w->need, w->of);
 }
 
+static void add_shards(struct zn_text *out, const char *state, const char *numbers)
+{
+    if (numbers[0] != '\0')
+        zn_text_printf(out, "%sshards %s: %s", out->n > 0 ? "; " : "", state, numbers);
+}
+
+/* A count of ready replicas does not explain a sharded log, because a replica stays ready while a
+ * few shards are unavailable. */
+static void describe_fragile_shards(struct waiting *w)
+{
+    struct zn_survey_log reports[ZN_RAFT_LOGS_MAX];
+    size_t n = zn_survey_logs(&w->views->survey, reports);
+    for (size_t i = 0; i < n; i++) {
+        const struct zmqnet_raft_status *log = reports[i].log;
+        if (log->shards == 0 || strcmp(log->name, w->fragile.name) != 0)
+            continue;
+        add_shards(&w->shards, "without a leader", log->leaderless);
+        add_shards(&w->shards, "with too few members", log->degraded);
+        add_shards(&w->shards, "with a fault at some replica", log->impaired);
+        if (w->shards.n == 0 && w->fragile.ready_n == w->of)
+            zn_text_add(&w->shards, "some shards do not work at all their members yet");
+    }
+}
+
 /* With -n, the other replicas are asked only about their log. */
 static bool log_is_healthy(struct waiting *w, uint64_t end_us)
 {
@@ -106,6 +136,9 @@ static bool log_is_healthy(struct waiting *w, uint64_t end_us)
     }
     bool is_healthy = (!v->o->log || zn_survey_is_complete(&v->survey, w->log)) &&
                       zn_survey_tolerates_failure(&v->survey, &w->fragile);
+    zn_text_free(&w->shards);
+    if (!is_healthy)
+        describe_fragile_shards(w);
     v->n = asked;
     return is_healthy;
 }

@@ -514,16 +514,23 @@ static void put_leaderless(const struct zn_survey_log *r, struct zn_text *out)
         const char *name = r->survey->asked[i].name;
         if (zn_survey_log_at(r, name) != NULL || zn_survey_placed_n(r, name) == 0)
             continue;
-        zn_text_printf(out, "  %s is to hold shards, and does not run the log: start it\n", name);
+        if (zn_survey_status(r->survey, name) == NULL)
+            zn_text_printf(out, "  %s does not answer, and shards are placed there: start it\n",
+                           name);
+        else
+            zn_text_printf(out, "  %s runs without this log: start it with the log\n", name);
         do_all_run = false;
     }
     struct zn_survey_log blocked;
     if (zn_survey_find_blocked_shard(r, &blocked) && blocked.log->change == ZMQNET_CHANGE_RESTORE)
         return; /* the operator is at it, and a later line has the next step */
     if (do_all_run)
-        zn_text_add(out,
-                    "  if this lasts, most of their members have stopped them, have lost them, "
-                    "or are cut off\n");
+        zn_text_add(
+            out,
+            "  all replicas run, so an election may be in progress. If this lasts, read their "
+            "messages.\n  If data directories were lost, bring them back. If that is impossible, "
+            "save what is left\n  with `zmqnet backup --all --survivors DIR`, and restore from "
+            "DIR\n");
     zn_text_add(out,
                 "  restore a shard only if most of its members have lost it for good: a restore "
                 "discards\n  all writes since the backup\n");
@@ -536,7 +543,7 @@ static void put_unavailable(const struct zn_survey_log *r, const struct findings
     if (!all->has_begun)
         zn_text_add(out, "  no replica that answers has a shard yet; their messages say what they "
                          "wait for.\n  A new log begins when all replicas run with the same peers "
-                         "file, and the same `restore`, if any\n");
+                         "file, with the same `restore` if any,\n  and without `replace`\n");
     else if (log->shards_leaderless > 0)
         put_leaderless(r, out);
     if (log->shards_unavailable > log->shards_leaderless)
@@ -570,6 +577,21 @@ static void put_shard_warnings(const struct zn_survey_log *r, const struct findi
     put_outdated(all->oldest, all->outdated, out);
 }
 
+static void put_blocked(const struct zn_survey_log *blocked, struct zn_text *out)
+{
+    const char *name = blocked->log->changing;
+    if (blocked->log->change != ZMQNET_CHANGE_RESTORE) {
+        zn_text_printf(out, "  %s %s\n", name, zn_survey_change_text(blocked));
+        return;
+    }
+    zn_text_printf(
+        out,
+        "  the restore of a shard waits for %s; the messages of %s name the shard.\n"
+        "  Stop %s, run the same `zmqnet remove` there, and start it with the same peers "
+        "file and options\n",
+        name, blocked->status->name, name);
+}
+
 static void put_shards(const struct zn_survey_log *r, struct zn_text *out)
 {
     const struct zmqnet_raft_status *log = r->log;
@@ -585,11 +607,13 @@ static void put_shards(const struct zn_survey_log *r, struct zn_text *out)
             out, "  %u stopped, diverged or impaired at some replica, whose log says why: %s\n",
             log->shards_impaired, log->impaired);
     if (log->shards_degraded > 0)
-        zn_text_printf(out, "  %u with too few members that are up and listed: %s\n",
-                       log->shards_degraded, log->degraded);
+        zn_text_printf(
+            out,
+            "  %u with too few members, since a member is down, dropped or still joining: %s\n",
+            log->shards_degraded, log->degraded);
     if (log->shards_moving > 0)
-        zn_text_printf(out, "  %u yet to move; %u %% are in place\n", log->shards_moving,
-                       (log->shards - log->shards_moving) * 100 / log->shards);
+        zn_text_printf(out, "  %u of %u shards %s yet to move\n", log->shards_moving, log->shards,
+                       log->shards_moving == 1 ? "has" : "have");
     if (log->shards_awaiting_space > 0)
         zn_text_printf(out,
                        "  the move is waiting for space: %u of the shards do not fit on %s.\n"
@@ -603,7 +627,7 @@ static void put_shards(const struct zn_survey_log *r, struct zn_text *out)
                        "machines, and run: zmqnet reload\n",
                        all.other_files_n);
     else if (zn_survey_find_blocked_shard(r, &blocked))
-        zn_text_printf(out, "  %s %s\n", blocked.log->changing, zn_survey_change_text(&blocked));
+        put_blocked(&blocked, out);
     put_shard_warnings(r, &all, out);
     put_short_disks(r, out);
     put_program_problems(r, out);

@@ -69,8 +69,8 @@ static const struct row rows[] = {
     {LOGS("{\"name\": \"a\", \"shards\": 1000}, {\"name\": \"b\", \"shards\": 25}"),
      {"logs[1].shards: 25 makes 1025 in all logs; write fewer, for at most 1024"}},
     {LOGS("{\"name\": \"a\", \"shards\": 2, \"replicas\": 3}"),
-     {"warning: logs[0].replicas: 3, but only 2 can keep shards; each shard has so many until you "
-      "add more"}},
+     {"warning: logs[0].replicas: each shard should have 3 members, but will have only 2 until "
+      "more machines can hold shards"}},
     {LOGS("{\"name\": \"a\", \"replicas\": 3}"),
      {"logs[0].replicas: 3 is for a sharded log; write \"shards\" too, or remove it"}},
     {LOGS(LOG("a.1-of-2", "\"alpha\"")),
