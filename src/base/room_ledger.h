@@ -11,14 +11,19 @@
 
 #include "base/limits.h"
 
+struct zn_room_report {
+    uint64_t bytes; /* that the disk can still take of entries */
+    bool is_short;  /* compaction has failed to make room for some seconds */
+};
+
 struct zn_room_ledger {
     uint64_t uncommitted_bytes; /* of the entries in all groups that this replica leads */
     struct zn_peer_room {
         bool has_reported;
-        uint64_t room_bytes;  /* of the peer's disk */
-        uint64_t told_bytes;  /* what this replica has last reported to the peer */
-        uint64_t repeat_us;   /* when it repeats that report */
-    } peers[ZN_REPLICAS_MAX]; /* by their indexes in the node */
+        struct zn_room_report report; /* of the peer's disk */
+        uint64_t told_bytes;          /* what this replica has last reported to the peer */
+        uint64_t repeat_us;           /* when it repeats that report */
+    } peers[ZN_REPLICAS_MAX];         /* by their indexes in the node */
 };
 
 #endif

@@ -329,7 +329,11 @@ void zn_proposals_refused(struct zn_calls *calls, const struct zn_propose_refuse
         schedule(&calls->proposals, timeout_us(proposal));
         return;
     }
-    proposal->tries.was_full = refusal->cause == ZN_REFUSAL_FULL;
+    if (refusal->cause == ZN_REFUSAL_NO_SPACE && !zn_tries_may_be_applied(&proposal->tries)) {
+        end_early(take(calls, slot), ZMQNET_EFULL);
+        return;
+    }
+    proposal->tries.was_full = refusal->cause != ZN_REFUSAL_NOT_NOW;
     pause_after_refusal(proposal);
 }
 

@@ -64,7 +64,7 @@ static size_t fixed_bytes(enum zn_cluster_message_type type)
     case ZN_CLUSTER_MSG_QUORUM_RESPONSE: return 3 * WORD_BYTES;
     case ZN_CLUSTER_MSG_HEALTH_REPORT: return 2 * WORD_BYTES;
     case ZN_CLUSTER_MSG_QUIESCE: return 2 * WORD_BYTES;
-    case ZN_CLUSTER_MSG_ROOM: return 1 * WORD_BYTES;
+    case ZN_CLUSTER_MSG_ROOM: return 2 * WORD_BYTES;
     case ZN_CLUSTER_MSG_SHARD_REPORT:
         return (3 + ZN_SHARD_SETS * SET_WORDS) * WORD_BYTES + REPORT_BYTES;
     case ZN_CLUSTER_MSG_HEARTBEAT:
@@ -320,7 +320,10 @@ void zn_cluster_message_encode(uint8_t *at, const struct zn_cluster_message *m)
         put(&at, m->quiesce.term);
         put(&at, m->quiesce.last_index);
         break;
-    case ZN_CLUSTER_MSG_ROOM: put(&at, m->room_bytes); break;
+    case ZN_CLUSTER_MSG_ROOM:
+        put(&at, m->room.bytes);
+        put(&at, m->room.is_short);
+        break;
     case ZN_CLUSTER_MSG_SHARD_REPORT: put_shard_report(&at, &m->shard_report); break;
     case ZN_CLUSTER_MSG_HEARTBEAT:
         put(&at, m->heartbeat.unix_us);
@@ -382,7 +385,7 @@ static bool decode_propose_refused(struct zn_reader *in, struct zn_propose_refus
     refusal->id.seq = get(in);
     uint64_t cause = get(in);
     refusal->tries_n = get(in);
-    if (cause > ZN_REFUSAL_OLD_TERM)
+    if (cause > ZN_REFUSAL_NO_SPACE)
         return false;
     refusal->cause = (enum zn_propose_refusal)cause;
     return true;
@@ -446,7 +449,10 @@ bool zn_cluster_message_decode(struct zn_reader in, enum zn_cluster_message_type
         m->quorum_response.has_majority = get(&in) != 0;
         m->quorum_response.has_copies = get(&in) != 0;
         return true;
-    case ZN_CLUSTER_MSG_ROOM: m->room_bytes = get(&in); return true;
+    case ZN_CLUSTER_MSG_ROOM:
+        m->room.bytes = get(&in);
+        m->room.is_short = get(&in) != 0;
+        return true;
     case ZN_CLUSTER_MSG_HEALTH_REPORT:
         m->health_report.is_impaired = get(&in) != 0;
         m->health_report.backlog_us = get(&in);

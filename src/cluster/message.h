@@ -19,6 +19,7 @@
 #include "base/limits.h"
 #include "base/program.h"
 #include "base/ranges.h"
+#include "base/room_ledger.h"
 #include "zmqnet.h"
 
 #define ZN_CLUSTER_HEADER_BYTES (8 + 1 + 8)
@@ -122,6 +123,7 @@ struct zn_propose_refused {
         ZN_REFUSAL_NOT_NOW,  /* the responder does not lead, or has revoked the key */
         ZN_REFUSAL_FULL,     /* the leader has no room */
         ZN_REFUSAL_OLD_TERM, /* the Propose was sent in an earlier term */
+        ZN_REFUSAL_NO_SPACE, /* the disks of a majority are full, so waiting will not help */
     } cause;
     uint64_t tries_n; /* how many Proposes it answers */
 };
@@ -254,7 +256,7 @@ struct zn_cluster_message {
         struct zn_quorum_request quorum;
         struct zn_quorum_response quorum_response;
         struct zn_quiesce quiesce;
-        uint64_t room_bytes;
+        struct zn_room_report room;
         struct zn_heartbeat heartbeat;
         struct zn_heartbeat_response heartbeat_response;
         struct zn_shard_report shard_report;

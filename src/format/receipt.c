@@ -190,6 +190,11 @@ void zn_append_problem(const char *via, int status, struct zn_problem *problem)
     else if (status == ZMQNET_EAPPLY)
         zn_problem_set(problem, ZN_PROBLEM_FAILED, "use another replica; its messages say why",
                        "%s: it cannot apply an entry, so it takes no messages", via);
+    else if (status == ZMQNET_EFULL)
+        zn_problem_set(problem, ZN_PROBLEM_FULL, "zmqnet status shows whether a disk is full",
+                       "%s: the message was not appended, because the log is overloaded or its "
+                       "disks are full",
+                       via);
     else if (status == ZMQNET_EUNKNOWN)
         zn_problem_set(problem, ZN_PROBLEM_UNKNOWN,
                        "zmqnet status shows whether the replicated log works",

@@ -123,12 +123,12 @@ void zn_admission_driver_receive(struct zn_group *group, int from, const struct 
     zn_raft_command_drop(&offer.command);
 }
 
-static void refuse(struct zn_group *group, struct zn_admission_item *item, bool is_full)
+static void refuse(struct zn_group *group, struct zn_admission_item *item,
+                   enum zn_propose_refusal cause)
 {
     for (int i = 0; i < ZN_ADMISSION_PROPOSERS_MAX && item->proposers[i].tries_n > 0; i++) {
         const struct zn_admission_proposer *proposer = &item->proposers[i];
-        const struct zn_propose_refused refusal = {item->command->id, cause_of(is_full),
-                                                   proposer->tries_n};
+        const struct zn_propose_refused refusal = {item->command->id, cause, proposer->tries_n};
         if (proposer->slot == group->roster.self)
             zn_proposals_refused(&group->calls, &refusal);
         else
@@ -145,7 +145,7 @@ void zn_admission_driver_drop_revoked(struct zn_group *group)
         struct zn_admission_item *item = next;
         next = zn_admission_next(item);
         if (zn_node_is_revoked(group->actor.node, item->caller))
-            refuse(group, item, false);
+            refuse(group, item, ZN_REFUSAL_NOT_NOW);
     }
 }
 
@@ -163,10 +163,21 @@ static void refuse_overdue(struct zn_group *group)
         struct zn_admission_item *item = next;
         next = zn_admission_next(item);
         if (item->deadline_us < group->actor.now_us + ZN_CALLS_SCAN_US)
-            refuse(group, item, true);
+            refuse(group, item, ZN_REFUSAL_FULL);
         else
             driver->scan_us = zn_earlier(driver->scan_us, item->deadline_us);
     }
+}
+
+static void refuse_for_full_disks(struct zn_group *group)
+{
+    struct zn_admission_queue *queue = &group->admission_driver.queue;
+    struct zn_admission_item *head;
+    /* The commands of a round stay in the queue while it runs, and may have begun. */
+    if (queue->term == 0 || group->round_driver.state == ZN_ROUND_EXECUTING)
+        return;
+    while ((head = zn_admission_head(queue)) && zn_room_refuses(group, head->command->bytes))
+        refuse(group, head, ZN_REFUSAL_NO_SPACE);
 }
 
 void zn_admission_driver_fill_round(struct zn_group *group)
@@ -182,7 +193,7 @@ void zn_admission_driver_fill_round(struct zn_group *group)
         const struct zn_round_request request = {item->command, item->deadline_us,
                                                  item->abandoned_us, item};
         if (zn_admission_is_too_late(queue, item, round->requests_n, group->actor.now_us))
-            refuse(group, item, true);
+            refuse(group, item, ZN_REFUSAL_FULL);
         else if (!zn_round_add(round, request))
             return;
     }
@@ -209,7 +220,7 @@ static void append_waiting(struct zn_group *group, uint64_t applied, uint64_t la
             zn_throttle_appended(&driver->throttle, group->actor.now_us);
             zn_admission_pop(queue, head, ++last_index);
         } else {
-            refuse(group, head, queue->term != 0);
+            refuse(group, head, cause_of(queue->term != 0));
         }
     }
 }
@@ -226,6 +237,7 @@ void zn_admission_driver_run(struct zn_group *group)
     /* Rule 1 of round_driver.h. Without a term, this only refuses the commands. */
     if (!group->options.execute || queue->term == 0)
         append_waiting(group, applied, raft.last_index);
+    refuse_for_full_disks(group);
     refuse_overdue(group);
     follow_term(group, &raft);
 }

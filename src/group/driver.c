@@ -123,7 +123,7 @@ static void receive_other(struct zn_group *group, int from, const struct zn_clus
         zn_startup_receive_response(group, &m.quorum_response);
         break;
     case ZN_CLUSTER_MSG_SNAPSHOTTING: group->snapshot_policy.peer_us = group->actor.now_us; break;
-    case ZN_CLUSTER_MSG_ROOM: zn_room_receive(group, from, m.room_bytes); break;
+    case ZN_CLUSTER_MSG_ROOM: zn_room_receive(group, from, m.room); break;
     case ZN_CLUSTER_MSG_REMOVED: zn_node_request_reload(group->actor.node); break;
     case ZN_CLUSTER_MSG_QUIESCE: zn_quiescence_receive(group, from, &m.quiesce); break;
     /* The sender has this log sharded, and reports the mismatch. */

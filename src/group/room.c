@@ -18,6 +18,12 @@ static struct zn_peer_room *peer_room(const struct zn_group *group, int slot)
 
 /* ---- reports ---- */
 
+static struct zn_room_report own_report(const struct zn_group *group)
+{
+    return (struct zn_room_report){zn_store_room_bytes(group->store),
+                                   zn_store_is_short_of_space(group->store)};
+}
+
 void zn_room_report_if_due(struct zn_group *group, int leader)
 {
     struct zn_peer_room *peer = peer_room(group, leader);
@@ -28,38 +34,41 @@ void zn_room_report_if_due(struct zn_group *group, int leader)
     uint64_t change = room_bytes > told_bytes ? room_bytes - told_bytes : told_bytes - room_bytes;
     if (change <= told_bytes / NOTABLE_DIVISOR && group->actor.now_us < peer->repeat_us)
         return;
-    const struct zn_cluster_message m = {.type = ZN_CLUSTER_MSG_ROOM, .room_bytes = room_bytes};
+    const struct zn_cluster_message m = {.type = ZN_CLUSTER_MSG_ROOM, .room = own_report(group)};
     if (!zn_outbox_send(group, leader, &m))
         return;
     peer->told_bytes = room_bytes;
     peer->repeat_us = group->actor.now_us + REPEAT_US;
 }
 
-void zn_room_receive(struct zn_group *group, int from, uint64_t room_bytes)
+void zn_room_receive(struct zn_group *group, int from, struct zn_room_report report)
 {
     struct zn_peer_room *peer = peer_room(group, from);
     if (!peer)
         return;
     peer->has_reported = true;
-    peer->room_bytes = room_bytes;
+    peer->report = report;
 }
 
 /* ---- at the leader ---- */
 
 /* A witness stores no entries. */
-static uint64_t room_of_voter(const struct zn_group *group, int slot)
+static struct zn_room_report report_of_voter(const struct zn_group *group, int slot)
 {
     if (slot == group->roster.self)
-        return zn_store_room_bytes(group->store);
+        return own_report(group);
     const struct zn_peer_room *peer = peer_room(group, slot);
     bool is_witness = group->roster.replicas[slot].member.role == ZMQNET_ROLE_WITNESS;
-    return peer && peer->has_reported && !is_witness ? peer->room_bytes : UINT64_MAX;
+    if (!peer || !peer->has_reported || is_witness)
+        return (struct zn_room_report){.bytes = UINT64_MAX};
+    return peer->report;
 }
 
-uint64_t zn_room_of_majority(const struct zn_group *group)
+/* Returns the report of the voter that completes the majority with the most room. */
+static struct zn_room_report report_of_majority(const struct zn_group *group)
 {
     const struct zn_roster *roster = &group->roster;
-    uint64_t rooms[ZN_RAFT_MEMBERS_MAX]; /* of the voters that are up, in descending order */
+    struct zn_room_report sorted[ZN_RAFT_MEMBERS_MAX]; /* of the voters that are up, descending */
     int voters_n = 0, up_n = 0;
     for (int slot = 0; slot < roster->n; slot++) {
         const struct zn_replica *replica = &roster->replicas[slot];
@@ -68,14 +77,25 @@ uint64_t zn_room_of_majority(const struct zn_group *group)
         voters_n++;
         if (slot != roster->self && !replica->is_up)
             continue;
-        uint64_t room_bytes = room_of_voter(group, slot);
+        const struct zn_room_report report = report_of_voter(group, slot);
         int i = up_n++;
-        for (; i > 0 && rooms[i - 1] < room_bytes; i--)
-            rooms[i] = rooms[i - 1];
-        rooms[i] = room_bytes;
+        for (; i > 0 && sorted[i - 1].bytes < report.bytes; i--)
+            sorted[i] = sorted[i - 1];
+        sorted[i] = report;
     }
     /* Without a majority nothing commits, and the leader is about to step down. */
-    return up_n > voters_n / 2 ? rooms[voters_n / 2] : zn_store_room_bytes(group->store);
+    return up_n > voters_n / 2 ? sorted[voters_n / 2] : own_report(group);
+}
+
+uint64_t zn_room_of_majority(const struct zn_group *group)
+{
+    return report_of_majority(group).bytes;
+}
+
+bool zn_room_refuses(const struct zn_group *group, uint64_t command_bytes)
+{
+    const struct zn_room_report report = report_of_majority(group);
+    return report.is_short && command_bytes >= report.bytes;
 }
 
 static void set_uncommitted(struct zn_group *group, uint64_t bytes)

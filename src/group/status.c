@@ -248,7 +248,7 @@ void zn_status_publish(struct zn_group *group)
         .diverged = has_state && alarm->is_diverged,
         .witness_index = raft.missing_index,
         .disk_error = (uint32_t)zn_store_error(group->store, group->actor.now_us),
-        .short_of_space = zn_store_status(group->store).is_short_of_space,
+        .short_of_space = zn_store_is_short_of_space(group->store),
         .snapshot_index = raft.snapshot_index,
         .time_ahead_s = time_ahead_s(group),
         .yielded = zn_identity_has_yielded(&group->bootstrap),

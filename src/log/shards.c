@@ -396,7 +396,7 @@ static void publish_status(struct zn_shards *shards)
         .ready = readiness == ZN_READY,
         .disk_bytes = zn_store_status(shards->store).used_bytes,
         .disk_error = (uint32_t)error,
-        .short_of_space = zn_store_status(shards->store).is_short_of_space,
+        .short_of_space = zn_store_is_short_of_space(shards->store),
         .yielded = zn_identity_has_yielded(&shards->bootstrap.rules),
     };
     zn_status_default_strings(&status);

@@ -184,8 +184,8 @@ static void report_failing(struct zn_actor *actor, enum zn_store_work work,
     if (work == ZN_WORK_RECOVERY && fault->is_unreadable)
         remedy = "check the disk; the replica tries again";
     if (work == ZN_WORK_RESERVE)
-        remedy = "appends are refused while a majority of the members has no room. Enlarge the "
-                 "disk, or free space on it outside of the data directory";
+        remedy = "enlarge the disk, or free space on it outside of the data directory. Appends "
+                 "fail if a majority of the members has no room";
     if (work == ZN_WORK_MOVE && !zn_fault_is_full_disk(fault))
         remedy = "fix that, or remove that log: until then the WAL grows";
     zn_events_report_fault(actor, ZN_CONTINUE, fault, remedy);

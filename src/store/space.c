@@ -198,6 +198,11 @@ uint64_t zn_store_room_bytes(const struct zn_store *store)
     return store->slot ? store->dir->space.budget.room_bytes : 0;
 }
 
+bool zn_store_is_short_of_space(const struct zn_store *store)
+{
+    return store->slot && store->dir->backoffs[ZN_WORK_RESERVE].is_failing;
+}
+
 /* A log that is larger than all others also raises the reserve. */
 static uint64_t cost_of_logs(const struct zn_space *space, uint64_t bytes, uint64_t largest_bytes)
 {
@@ -237,8 +242,9 @@ static void report_shortage(struct zn_directory *dir)
         struct zn_fault fault;
         zn_fault_io(&fault, "", ENOSPC);
         snprintf(fault.what, sizeof fault.what,
-                 "the disk is nearly full: it has %.1f MiB free, and compaction needs %.1f MiB",
-                 mib(dir->wal.free_bytes), mib(space->budget.reserve_bytes));
+                 "the disk is nearly full, because its last %.1f MiB are reserved for compaction "
+                 "and membership changes",
+                 mib(dir->wal.free_bytes));
         zn_jobs_track_wal(dir, ZN_WORK_RESERVE, fault.code, &fault);
     }
 }

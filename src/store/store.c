@@ -104,7 +104,7 @@ struct zn_store_status zn_store_status(const struct zn_store *store)
 {
     struct zn_store_status status = {
         .snapshot_bytes = store->snapshots.latest_bytes,
-        .used_bytes = atomic_load(&store->files.used_bytes),
+        .subdirectory_bytes = atomic_load(&store->files.used_bytes),
         .uncovered_bytes = store->space.uncovered_bytes,
         .needs_snapshot = store->space.is_asked,
         .is_incoming_too_large =
@@ -112,11 +112,11 @@ struct zn_store_status zn_store_status(const struct zn_store *store)
         .is_compacting = store->snapshots.compactions_n > 0,
         .has_quarantine = store->opener.has_quarantine,
     };
+    status.used_bytes = status.subdirectory_bytes;
     if (!store->slot)
         return status;
     const struct zn_directory *dir = store->dir;
     status.used_bytes += atomic_load(&dir->files.used_bytes);
-    status.is_short_of_space = dir->backoffs[ZN_WORK_RESERVE].is_failing;
     status.is_appending = store->slot->is_in_batch;
     status.is_compacting |=
         dir->compactor.is_deleting ||

@@ -407,6 +407,8 @@ bool zn_store_compact(struct zn_store *store, uint64_t kept_bytes, const uint64_
 
 /* Returns the room for new entries, as in budget.h. */
 uint64_t zn_store_room_bytes(const struct zn_store *store);
+/* Whether there has been no room for the longest entry for some seconds. */
+bool zn_store_is_short_of_space(const struct zn_store *store);
 /* Whether the directory can take further logs with this total size, and would then still have room
  * for entries. `largest_bytes` is the size of the largest of them. */
 bool zn_store_has_room_for(const struct zn_store *store, uint64_t bytes, uint64_t largest_bytes);
@@ -444,12 +446,12 @@ bool zn_store_take_wal_repair(struct zn_store *store, uint64_t *index);
 /* ---- status ---- */
 
 struct zn_store_status {
-    uint64_t snapshot_bytes;    /* of the latest snapshot */
+    uint64_t snapshot_bytes; /* of the latest snapshot */
+    uint64_t subdirectory_bytes;
     uint64_t used_bytes;        /* by the subdirectory, and by the WAL that it may share */
     uint64_t uncovered_bytes;   /* of the records that no snapshot covers; may be seconds old */
     bool is_appending;          /* a record is not durable yet */
     bool needs_snapshot;        /* the directory has chosen this log to make room on the disk */
-    bool is_short_of_space;     /* for some seconds, there has been no room for the longest entry */
     bool is_incoming_too_large; /* the disk has no room for the log's first snapshot */
     bool is_compacting;
     bool has_quarantine;

@@ -83,6 +83,9 @@ def test_full_disks_refuse_appends_and_still_let_shards_move_to_a_new_machine():
         wait_until(is_refused, 60, "the state has filled the disks")
         status = mesh.zmqnet("status")
         assert status.code == 3 and "the disk is nearly full at" in status.out, status
+        refused = mesh.zmqnet("send", "--ordered", "--shard-key", "a", "-", stdin=bytes(1 << 20))
+        assert refused.code == 6 and "disks are full" in refused.err, refused
+        assert mesh.log("alpha")["disk_bytes"] > 0.8 * shutil.disk_usage(mesh.dir / "alpha").used
         assert int(mesh.zmqnet("query", "--log-name", mesh.shard_name(0), "size").out) > 0
 
         resize(mesh, "delta", 64)
@@ -102,8 +105,8 @@ def test_a_move_waits_for_space_and_can_be_taken_back():
         mesh.reload()
         wait_until(lambda: (log := mesh.log("alpha"))["shards_awaiting_space"] == log["shards_moving"] > 0 and
                    mesh.log("delta")["shards_held"] > 0, 60, "delta has the shards that fit")
-        status = mesh.zmqnet("status").out
-        assert "the move is waiting for space" in status and "do not fit on delta" in status
+        status = mesh.zmqnet("status")
+        assert status.code == 3 and "the move is waiting for space" in status.out and "do not fit on delta" in status.out
         assert "s" in mesh.log("alpha")["shard_map"].lower()
         assert not write(mesh, "-", 16_000, total_mib=8)
         assert shutil.disk_usage(mesh.dir / "delta").free > 0

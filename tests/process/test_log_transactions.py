@@ -75,9 +75,9 @@ def test_only_the_leader_executes_and_a_refusal_changes_nothing(variables):
         mesh.begin()
         mesh.commit("put a 1")
         assert mesh.append("fail a").code == 9
-        assert mesh.runs("fail a") == 1
         mesh.commit("read a")
         wait_until(lambda: any(each.out.matching("^read 0 1$") for each in mesh.procs.values()), 30, "a local read")
+        assert wait_until(lambda: mesh.runs("fail a"), 30, "the leader's output") == 1
 
         for name in mesh.names:
             mesh.kill(name)

@@ -218,9 +218,8 @@ static void put_short_disks(const struct zn_survey_log *r, struct zn_text *out)
     }
     if (names[0] != '\0')
         zn_text_printf(out,
-                       "  the disk is nearly full at %s. Appends are refused while a majority of\n"
-                       "  the members has no room. Enlarge the disk, or free space outside of the "
-                       "data directory\n",
+                       "  the disk is nearly full at %s: enlarge it, or free space outside of the "
+                       "data directory.\n  Appends fail if a majority of the members has no room\n",
                        names);
 }
 
@@ -615,10 +614,12 @@ static void put_shards(const struct zn_survey_log *r, struct zn_text *out)
         zn_text_printf(out, "  %u of %u shards %s yet to move\n", log->shards_moving, log->shards,
                        log->shards_moving == 1 ? "has" : "have");
     if (log->shards_awaiting_space > 0)
-        zn_text_printf(out,
-                       "  the move is waiting for space: %u of the shards do not fit on %s.\n"
-                       "  Enlarge those disks, add a machine, or reload the previous peers file\n",
-                       log->shards_awaiting_space, log->without_room);
+        zn_text_printf(
+            out,
+            "  the move is waiting for space: %u of the shards do not fit on %s.\n"
+            "  Enlarge those disks, or place fewer shards there, for example by reloading "
+            "the previous peers file\n",
+            log->shards_awaiting_space, log->without_room);
     struct zn_survey_log blocked;
     if (all.other_files_n > 0)
         zn_text_printf(out,
