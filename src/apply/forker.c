@@ -38,12 +38,15 @@ void zn_forker_open(struct zn_forker *forker, zmqnet_node *node, struct zn_sched
 
 /* ---- the children ---- */
 
-/* A child that is stuck does not count, or a few of them would stop all snapshots for good. */
+/* A child that is stuck does not count, or a few of them would stop all snapshots for good. A clean
+ * stop has little time, and so loses patience sooner. Further children cost it no memory, because
+ * the states no longer change. */
 static bool has_room_for_child(const struct zn_forker *forker, uint64_t now_us)
 {
+    uint64_t stuck_us = now_us < forker->hurry_end_us ? ZN_CALLBACK_STUCK_US : ZN_SNAPSHOT_SLOW_US;
     unsigned n = 0;
     for (const struct zn_forked *forked = forker->children; forked; forked = forked->next)
-        n += now_us < forked->progress_us + ZN_SNAPSHOT_SLOW_US;
+        n += now_us < forked->progress_us + stuck_us;
     return n < ZN_SHARD_SNAPSHOTS_MAX;
 }
 
@@ -146,6 +149,12 @@ static void end_forking(struct zn_forker *forker, uint64_t now_us)
 void zn_forker_set_due(struct zn_forker *forker, const struct zn_actor *actor, bool is_due)
 {
     zn_bitmap_put(&forker->due, slot_of(actor), is_due);
+}
+
+void zn_forker_hurry(struct zn_forker *forker, uint64_t until_us)
+{
+    if (forker->hurry_end_us < until_us)
+        forker->hurry_end_us = until_us;
 }
 
 bool zn_forker_is_open(const struct zn_forker *forker)

@@ -36,6 +36,7 @@ struct zn_forker {
     struct zn_forked *new_child; /* allocated before the forker opens */
 
     struct zn_forked *children; /* a list of those that have not exited */
+    uint64_t hurry_end_us;
 };
 
 /* The threads of `pool` call fork(), so the pool must outlive the forker. Cannot fail. */
@@ -44,6 +45,8 @@ void zn_forker_open(struct zn_forker *forker, zmqnet_node *node, struct zn_sched
 
 /* Step 1. */
 void zn_forker_set_due(struct zn_forker *forker, const struct zn_actor *actor, bool is_due);
+/* A clean stop needs its snapshots by this time, so stuck children are given up on sooner. */
+void zn_forker_hurry(struct zn_forker *forker, uint64_t until_us);
 /* Step 3. A due actor gets a turn when the forker opens. After it has joined, it gets another turn
  * with capture->has_forked set. */
 bool zn_forker_is_open(const struct zn_forker *forker);

@@ -335,6 +335,7 @@ static void tick_running(struct zn_group *group)
     zn_membership_driver_follow_role(group);
     zn_membership_driver_reconcile(group);
     zn_admission_driver_tick(group);
+    zn_room_tick(group);
     zn_status_send_progress(group);
     zn_store_tick(group->store, group->actor.now_us);
     zn_repair_tick(group);

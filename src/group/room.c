@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 #include "group/room.h"
 
+#include <errno.h>
+
 #include "group/internal.h"
 #include "group/outbox.h"
 #include "raft/configuration.h"
@@ -115,6 +117,18 @@ bool zn_room_admit(struct zn_group *group, uint64_t room_bytes, uint64_t command
     group->room.is_waiting =
         command_bytes >= room_bytes || uncommitted_bytes > room_bytes / UNCOMMITTED_DIVISOR;
     return !group->room.is_waiting;
+}
+
+/* A replica that is merely left behind has only entries that are committed without it. */
+void zn_room_tick(struct zn_group *group)
+{
+    if (zn_store_error(group->store, group->actor.now_us) != ENOSPC)
+        return;
+    const struct zn_raft_status raft = zn_group_raft_status(group);
+    bool has_uncommitted =
+        raft.catch_up_index <= raft.last_index && raft.commit_index < raft.last_index;
+    if (raft.leader_id == 0 || has_uncommitted)
+        zn_store_spend_reserve(group->store);
 }
 
 void zn_room_end_turn(struct zn_group *group)

@@ -32,6 +32,8 @@ uint64_t zn_room_of_majority(const struct zn_group *group);
 bool zn_room_admit(struct zn_group *group, uint64_t room_bytes, uint64_t command_bytes);
 /* Rule 2: whether a command of this length should be refused instead of waiting. */
 bool zn_room_refuses(const struct zn_group *group, uint64_t command_bytes);
+/* In each tick of any replica: gives up the reserve if the group needs this disk to continue. */
+void zn_room_tick(struct zn_group *group);
 /* At the end of each turn: updates the group's part of the uncommitted entries. */
 void zn_room_end_turn(struct zn_group *group);
 

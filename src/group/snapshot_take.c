@@ -443,8 +443,11 @@ void zn_snapshot_take_tell_forker(struct zn_group *group)
     const struct zn_applier *applier = &group->applier;
     bool has_joined = applier->is_running && applier->run.plan.kind == ZN_RUN_TAKE_SNAPSHOT;
     bool is_due = group->snapshot_take.state == ZN_TAKE_DUE && !zn_group_is_stopped(group);
-    if (applier->options.forker)
-        zn_forker_set_due(applier->options.forker, &group->actor, is_due && !has_joined);
+    if (!applier->options.forker)
+        return;
+    zn_forker_set_due(applier->options.forker, &group->actor, is_due && !has_joined);
+    if (zn_group_is_frozen(group))
+        zn_forker_hurry(applier->options.forker, group->shutdown.limit_us);
 }
 
 /* Copies the checksums for the snapshot. If memory is short, it is taken without them. */

@@ -147,15 +147,13 @@ struct zn_bitmap zn_shard_map_restoring(const struct zn_shards *shards)
 
 /* The shards that this replica has or should have, and that do not work here. The restore of a
  * single shard needs all replicas to restart, so none of them may wait for that shard. Nor does a
- * replica wait for a shard that has no room here, as long as that shard has enough members. */
+ * replica wait for a shard that has no room here, because that may take until an operator acts. */
 static struct zn_bitmap find_missing(const struct zn_shards *shards)
 {
     const struct zn_shard_sets *own = &shards->map.own;
     const struct zn_bitmap restoring = zn_shard_map_restoring(shards);
     struct zn_bitmap expected = zn_bitmap_minus(&shards->moves.placed, &restoring);
-    const struct zn_bitmap postponed = zn_bitmap_minus(&own->of[ZN_SHARDS_AWAITING_SPACE],
-                                                       &shards->map.all.of[ZN_SHARDS_DEGRADED]);
-    expected = zn_bitmap_minus(&expected, &postponed);
+    expected = zn_bitmap_minus(&expected, &own->of[ZN_SHARDS_AWAITING_SPACE]);
     zn_bitmap_add_all(&expected, &own->of[ZN_SHARDS_HELD]);
     zn_bitmap_add_all(&expected, &own->of[ZN_SHARDS_IMPAIRED]);
     return zn_bitmap_minus(&expected, &own->of[ZN_SHARDS_WORKING]);

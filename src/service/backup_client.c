@@ -669,9 +669,8 @@ static int compare_with(struct zn_backup *b, const struct zn_snapshot_reader *ex
                             theirs.index, theirs.term, ours.index, ours.term);
     if (b->label.log_id == 0 || strcmp(label->log, b->label.log) != 0)
         return 0;
-    bool has_later_generation =
-        label->log_id == b->label.log_id && label->generation > b->label.generation;
-    if (has_later_generation || label->source_id == b->label.log_id)
+    /* Generations grow with each restore, even if it gives the log a new id. */
+    if (label->generation > b->label.generation || label->source_id == b->label.log_id)
         return zn_error_set(&b->diag, ZMQNET_ESTATE,
                             "the existing file is from after a restore, and the new backup is of "
                             "a copy from before that restore");

@@ -88,7 +88,8 @@ struct zn_disk_budget __wrap_zn_disk_budget(const struct zn_disk_facts *facts)
         .room_bytes = AMPLE_BYTES,
         .new_logs_bytes = AMPLE_BYTES,
         .snapshots_bytes_max = AMPLE_BYTES,
-        .garbage_bytes_max = budget.garbage_bytes_max,
+        .garbage_bytes_max =
+            facts->wal.is_full ? 0 : sim_max(budget.garbage_bytes_max, facts->wal.segment_bytes),
     };
 }
 

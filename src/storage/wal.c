@@ -617,6 +617,7 @@ struct zn_wal_usage zn_wal_usage(const struct zn_wal *wal)
         .used_bytes = closed_bytes + wal->current.segment.capacity,
         .closed_bytes = closed_bytes,
         .recyclable_bytes = capacity_from(wal, 0) - closed_bytes,
+        .next_bytes = wal->next.fd >= 0 ? wal->next.segment.capacity : wal->zeroed_bytes,
         .segment_bytes = capacity_max(wal),
         .move_reserve_bytes = reserve_bytes(wal),
         .is_full = wal->is_full,

@@ -141,6 +141,7 @@ struct zn_wal_usage {
     uint64_t used_bytes;         /* the closed segments that are needed, and the current one */
     uint64_t closed_bytes;       /* the same without the current one */
     uint64_t recyclable_bytes;   /* the other closed segments */
+    uint64_t next_bytes;         /* the next segment, as far as it is preallocated */
     uint64_t segment_bytes;      /* the length of a full-grown segment on this disk */
     uint64_t move_reserve_bytes; /* what moving records out of the WAL needs */
     bool is_full;                /* as in struct zn_wal */

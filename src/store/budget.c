@@ -1,12 +1,11 @@
 /* SPDX-License-Identifier: MIT */
 #include "store/budget.h"
 
-/* One segment is preallocated ahead of its use, and one takes the entries of rule 2. */
-#define SLACK_SEGMENTS 2
+/* Beside two segments: one is preallocated ahead of its use, and one takes the entries of rule 2. */
 #define SLACK_BYTES_MIN (1u << 20)
 /* A new log leaves this fraction of the directory's space as room, within these bounds. */
-#define MARGIN_DIVISOR 16
-#define MARGIN_BYTES_MIN (2 * ZN_RAFT_ENTRY_BYTES_MAX)
+#define MARGIN_DIVISOR 8
+#define MARGIN_BYTES_MIN (4 * ZN_RAFT_ENTRY_BYTES_MAX)
 #define MARGIN_BYTES_MAX ZN_SHARDS_WAL_BYTES
 
 static uint64_t larger(uint64_t a, uint64_t b) { return a > b ? a : b; }
@@ -23,15 +22,16 @@ static uint64_t garbage_bytes_max(const struct zn_disk_facts *facts,
     uint64_t compacted_room = budget->room_bytes + facts->wal.closed_bytes + facts->uncovered_bytes;
     bool lets_new_log_in = budget->new_logs_bytes < facts->wanted_bytes &&
                            facts->wanted_bytes <= less(compacted_room, margin_bytes);
-    /* Freeing less than a segment is not worth a snapshot, which may be huge. */
-    return larger(facts->wal.segment_bytes, lets_new_log_in ? 0 : budget->room_bytes);
+    /* A few records, such as the no-ops of new leaders, are not worth a huge snapshot. */
+    return larger(facts->wal.segment_bytes / 4, lets_new_log_in ? 0 : budget->room_bytes);
 }
 
 struct zn_disk_budget zn_disk_budget(const struct zn_disk_facts *facts)
 {
     const struct zn_wal_usage *wal = &facts->wal;
     uint64_t unused_bytes = less(facts->available_bytes, wal->used_bytes);
-    uint64_t slack_bytes = SLACK_SEGMENTS * wal->segment_bytes + SLACK_BYTES_MIN;
+    uint64_t slack_bytes =
+        larger(wal->next_bytes, wal->segment_bytes) + wal->segment_bytes + SLACK_BYTES_MIN;
     uint64_t margin_bytes = (facts->available_bytes + facts->all_snapshots_bytes) / MARGIN_DIVISOR;
     margin_bytes = smaller(larger(margin_bytes, MARGIN_BYTES_MIN), MARGIN_BYTES_MAX);
 
@@ -42,9 +42,7 @@ struct zn_disk_budget zn_disk_budget(const struct zn_disk_facts *facts)
     budget.new_logs_bytes = less(budget.room_bytes, margin_bytes);
     budget.snapshots_bytes_max = less(unused_bytes, wal->recyclable_bytes + slack_bytes);
     budget.garbage_bytes_max = garbage_bytes_max(facts, &budget, margin_bytes);
-    /* If something else has already taken the space for the largest snapshot, there is no reserve
-     * to protect. The WAL may then use what is left, so that the members can still be changed. */
-    if (unused_bytes >= facts->largest_snapshot_bytes)
+    if (!facts->may_spend_reserve)
         budget.wal_bytes_max = larger(less(facts->available_bytes, budget.reserve_bytes), 1);
     return budget;
 }

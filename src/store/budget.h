@@ -16,6 +16,9 @@
  *      that are appended without room: membership changes, votes and the no-ops of new leaders.
  *   3. Compaction starts when it could free more than the room that is left. So the fuller a disk
  *      is, the more snapshots it takes.
+ *   4. The reserve is given up for entries that cannot commit without this replica, because the
+ *      log could otherwise neither elect a leader nor change its members. That happens only if
+ *      something else has filled the disk, or a state has grown faster than its entries.
  *
  * All figures are for the whole directory, because its logs share one WAL and one disk.
  */
@@ -34,6 +37,7 @@ struct zn_disk_facts {
     uint64_t all_snapshots_bytes;
     uint64_t uncovered_bytes; /* their records that no snapshot covers */
     uint64_t wanted_bytes;    /* the room that a new log is waiting for; or 0 */
+    bool may_spend_reserve;   /* rule 4 */
 };
 
 struct zn_disk_budget {

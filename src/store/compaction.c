@@ -247,7 +247,7 @@ static void records_moved(struct zn_directory *dir, struct zn_log_job *log_job)
     const struct zn_fault fault = zn_fault_located(&log_job->job.fault, slot);
     int rc = log_job->job.rc;
     compactor->moving = NULL;
-    zn_space_changed(dir);
+    zn_space_grown(dir, rc == 0 && job->move.moved.n > 0 ? job->move.moved.runs[0].bytes : 0);
     slot->failed_moves_n = rc != 0 && fault.error == 0 ? slot->failed_moves_n + 1 : 0;
     slot->failed_move_us = dir->now_us;
     zn_compactor_unpin(dir, slot, &job->pin);

@@ -243,14 +243,17 @@ struct zn_space {
     uint64_t reserved_bytes;                          /* the sum of all reservations */
     uint64_t reserved_us;                             /* when the last one was made */
     uint64_t wanted_bytes, wanted_until_us;
-    uint64_t short_since_us; /* 0: there is room */
+    uint64_t needed_until_us; /* since zn_store_spend_reserve() */
+    bool is_exact;            /* no snapshot has been written since the last measurement began */
+    uint64_t short_since_us;  /* 0: there is room */
     struct zn_room_ledger ledger;
 
     bool is_measuring;
     uint64_t next_measure_us;
     struct zn_measure_job {
         struct zn_wal_job job;
-        uint64_t reserved_bytes;        /* when the job was submitted */
+        uint64_t reserved_bytes; /* when the job was submitted */
+        uint64_t begun_us;
         uint64_t free_bytes, wal_bytes; /* the results */
     } job;
 };
@@ -262,6 +265,8 @@ void zn_space_tick(struct zn_directory *dir);
 void zn_space_divide(struct zn_directory *dir);
 /* Files have been written or deleted, so the disk must be measured again. */
 void zn_space_changed(struct zn_directory *dir);
+/* Snapshots or moved records take this much more space than before, for good. */
+void zn_space_grown(struct zn_directory *dir, uint64_t bytes);
 /* A batch of this length has been written. */
 void zn_space_appended(struct zn_directory *dir, uint64_t bytes);
 /* Reserves the space for the log's own next snapshot. Returns false if the snapshot must wait. */

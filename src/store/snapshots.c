@@ -38,6 +38,13 @@ static void note_failed_take(struct zn_store *store, const struct zn_fault *faul
         zn_make_room(store->dir, fault);
 }
 
+/* `replaced_bytes` are freed by the next compaction. */
+static void note_growth(struct zn_store *store, uint64_t bytes, uint64_t replaced_bytes)
+{
+    if (store->slot && bytes > replaced_bytes)
+        zn_space_grown(store->dir, bytes - replaced_bytes);
+}
+
 static int create(struct zn_logdir *files, struct zn_file_job *job)
 {
     return zn_snapshot_writer_open(((struct zn_take_job *)job)->writer, files->fd, &job->fault);
@@ -80,11 +87,14 @@ static int publish(struct zn_logdir *files, struct zn_file_job *job)
 
 static void published(struct zn_store *store, struct zn_file_job *job)
 {
+    const struct zn_published *result = &store->snapshots.take.result;
+    bool replaces = result->purpose != ZN_SNAPSHOT_FOR_BACKUP;
     if (job->rc != 0)
         note_failed_take(store, &job->fault);
+    else
+        note_growth(store, result->snapshot.bytes, replaces ? store->snapshots.latest_bytes : 0);
     zn_space_release(store, &store->space.own);
-    zn_jobs_complete(store, ZN_STORE_SNAPSHOT_PUBLISHED, job)->published =
-        store->snapshots.take.result;
+    zn_jobs_complete(store, ZN_STORE_SNAPSHOT_PUBLISHED, job)->published = *result;
 }
 
 void zn_store_publish_snapshot(struct zn_store *store, const struct zn_raft_snapshot *snapshot,
@@ -150,6 +160,8 @@ static void installed(struct zn_store *store, struct zn_file_job *job)
         zn_jobs_track(store, ZN_WORK_INSTALL, job);
     if (job->rc != 0 && store->slot)
         zn_make_room(store->dir, &job->fault);
+    if (job->rc == 0)
+        note_growth(store, store->snapshots.install.snapshot.bytes, store->snapshots.latest_bytes);
     zn_space_release(store, &store->space.incoming);
     zn_jobs_complete(store, ZN_STORE_SNAPSHOT_INSTALLED, job)->configuration =
         store->snapshots.install.configuration;

@@ -35,6 +35,7 @@ static void measured(struct zn_directory *dir, struct zn_wal_job *wal_job)
     const struct zn_measure_job *job = &space->job;
     space->is_measuring = false;
     dir->compactor.is_due = true;
+    space->is_exact = job->reserved_bytes == 0 && space->reserved_us < job->begun_us;
     if (wal_job->rc != 0) /* the other work on this disk reports its errors */
         return;
     dir->wal.free_bytes = job->free_bytes;
@@ -51,8 +52,16 @@ static void measure_if_due(struct zn_directory *dir)
     bool is_ample = space->budget.room_bytes >= ZN_RAFT_LOG_BYTES_MAX;
     space->next_measure_us = dir->now_us + (is_ample ? ZN_CHECKPOINT_US : ZN_RAFT_RETRY_US);
     space->is_measuring = true;
+    space->job.begun_us = dir->now_us;
     space->job.reserved_bytes = space->reserved_bytes;
     zn_jobs_submit_wal(dir, &space->job.job, measure, measured);
+}
+
+/* A measurement may attribute the growth to another snapshot, so it is subtracted at once. */
+void zn_space_grown(struct zn_directory *dir, uint64_t bytes)
+{
+    dir->space.available_bytes -= smaller(dir->space.available_bytes, bytes);
+    zn_space_changed(dir);
 }
 
 void zn_space_changed(struct zn_directory *dir)
@@ -64,13 +73,16 @@ void zn_space_changed(struct zn_directory *dir)
 /* ---- snapshots that are being written ---- */
 
 /* One snapshot may always be tried, so that its failure is reported. A `save` that hangs delays the
- * others only for a while. */
+ * others only for a while. On a tight disk, a measurement comes between two snapshots, because
+ * their reservations would otherwise hide for ever what else takes space. */
 static bool fits_beside_others(const struct zn_directory *dir, uint64_t bytes)
 {
     const struct zn_space *space = &dir->space;
-    return space->reserved_bytes == 0 ||
-           space->reserved_bytes + bytes <= space->budget.snapshots_bytes_max ||
-           dir->now_us >= space->reserved_us + ZN_SNAPSHOT_SLOW_US;
+    if (dir->now_us >= space->reserved_us + ZN_SNAPSHOT_SLOW_US)
+        return true;
+    if (space->reserved_bytes == 0)
+        return space->is_exact || bytes <= space->budget.room_bytes;
+    return space->reserved_bytes + bytes <= space->budget.snapshots_bytes_max;
 }
 
 static void reserve(struct zn_directory *dir, struct zn_reservation *reservation, uint64_t bytes)
@@ -78,6 +90,7 @@ static void reserve(struct zn_directory *dir, struct zn_reservation *reservation
     struct zn_space *space = &dir->space;
     space->reserved_bytes += bytes - smaller(reservation->bytes, bytes);
     space->reserved_us = dir->now_us;
+    space->is_exact = false;
     dir->compactor.is_due = true;
     *reservation = (struct zn_reservation){larger(reservation->bytes, bytes), UINT64_MAX};
 }
@@ -152,6 +165,7 @@ void zn_space_divide(struct zn_directory *dir)
         .wal = zn_wal_usage(&dir->wal),
         .wanted_bytes = dir->now_us < space->wanted_until_us ? space->wanted_bytes : 0,
     };
+    bool had_reservations = space->reserved_bytes > 0;
     space->reserved_bytes = 0;
     for (const struct zn_log_slot *slot = dir->slots; slot; slot = slot->next) {
         struct zn_store *store = zn_log_slot_running_store(slot);
@@ -166,11 +180,16 @@ void zn_space_divide(struct zn_directory *dir)
         space->reserved_bytes += still_reserved(store, &store->space.own) +
                                  still_reserved(store, &store->space.incoming);
     }
+    if (had_reservations && space->reserved_bytes == 0)
+        space->next_measure_us = 0;
+    /* A snapshot that is being written may yet make the room. */
+    facts.may_spend_reserve = dir->now_us < space->needed_until_us && space->reserved_bytes == 0;
     space->budget = zn_disk_budget(&facts);
     space->largest_snapshot_bytes = facts.largest_snapshot_bytes;
     space->divided_segment = dir->wal.current.segment.number;
     dir->wal.used_bytes_max = space->budget.wal_bytes_max;
-    dir->wal.snapshots_reserve_bytes = larger(space->budget.reserve_bytes, space->reserved_bytes);
+    dir->wal.snapshots_reserve_bytes =
+        larger(space->budget.reserve_bytes, space->reserved_bytes) + facts.wal.segment_bytes;
 }
 
 void zn_space_open(struct zn_directory *dir)
@@ -220,6 +239,11 @@ void zn_store_want_room(struct zn_store *store, uint64_t bytes)
     struct zn_directory *dir = store->dir;
     dir->space.wanted_bytes = cost_of_logs(&dir->space, bytes, bytes);
     dir->space.wanted_until_us = dir->now_us + ZN_RAFT_RETRY_US;
+}
+
+void zn_store_spend_reserve(struct zn_store *store)
+{
+    store->dir->space.needed_until_us = store->dir->now_us + 2 * ZN_RAFT_RETRY_US;
 }
 
 struct zn_room_ledger *zn_store_room_ledger(const struct zn_store *store)

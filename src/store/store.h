@@ -415,6 +415,9 @@ bool zn_store_has_room_for(const struct zn_store *store, uint64_t bytes, uint64_
 /* Tells the directory that a new log of this size is waiting, so that it compacts early if that
  * makes enough room. The caller must repeat this at least every ZN_RAFT_RETRY_US. */
 void zn_store_want_room(struct zn_store *store, uint64_t bytes);
+/* Tells the directory that the log cannot continue without the records that wait for the full WAL
+ * (rule 4 of budget.h). The caller must repeat this at least every ZN_RAFT_RETRY_US. */
+void zn_store_spend_reserve(struct zn_store *store);
 /* The directory keeps this for its logs, and never reads it. Valid until zn_store_finish(). */
 struct zn_room_ledger *zn_store_room_ledger(const struct zn_store *store);
 

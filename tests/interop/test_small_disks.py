@@ -32,11 +32,11 @@ with zmqnet.Replica("peers.json", sys.argv[1], log="{LOG}", data_dir=sys.argv[1]
 WRITER = f"""
 import asyncio, sys, zmqnet
 
-async def main(prefix, shards, size, rounds, timeout):
+async def main(prefix, shards, size, window, rounds, timeout):
     async with zmqnet.Client("peers.json") as client:
         for _ in range(rounds):
             calls = [client.append_async(prefix.ljust(size), log=f"{LOG}.{{i}}-of-{{shards}}", timeout=timeout)
-                     for i in range(shards)]
+                     for i in range(shards) for _ in range(window)]
             results = await asyncio.gather(*calls, return_exceptions=True)
             if failures := {{getattr(result, "name", repr(result)) for result in results if isinstance(result, Exception)}}:
                 return print(*failures)
@@ -61,10 +61,10 @@ def resize(mesh, name, mib):
     subprocess.run(["mount", "-o", f"remount,size={mib}m", mesh.dir / name], check=True)
 
 
-def write(mesh, prefix, size, total_mib, timeout=30):
+def write(mesh, prefix, size, total_mib, timeout=30, window=1):
     """Returns the codes of the failures in the first round that had any."""
-    rounds = max(1, int(total_mib * MIB) // (size * mesh.shards))
-    writer = python.start(mesh, WRITER, prefix, *map(str, (mesh.shards, size, rounds, timeout)))
+    rounds = max(1, int(total_mib * MIB) // (size * mesh.shards * window))
+    writer = python.start(mesh, WRITER, prefix, *map(str, (mesh.shards, size, window, rounds, timeout)))
     assert writer.wait(180) == 0, writer.err.text()
     return set(writer.out.text().split())
 
@@ -96,10 +96,19 @@ def test_full_disks_refuse_appends_and_still_let_shards_move_to_a_new_machine():
         assert not write(mesh, "-", 100, total_mib=0)
 
 
+def test_a_growing_state_leaves_room_for_its_own_snapshot():
+    """One large shard takes snapshots back to back, and each is larger than the one before."""
+    with on_small_disks(48, shards=1) as mesh:
+        wait_until(lambda: write(mesh, "+", 200_000, total_mib=64, window=16) == {"EFULL"} and
+                   sum(mesh.log(name)["short_of_space"] for name in mesh.listed) >= 2, 120, "the state has filled the disks")
+        assert mesh.zmqnet("backup", "--all", mesh.dir / "backups").code == 0
+        assert not any(mesh.log(name)["snapshot_failures"] for name in mesh.listed)
+
+
 def test_a_move_waits_for_space_and_can_be_taken_back():
     with on_small_disks(64, count=4, shards=16) as mesh:
         assert not write(mesh, "+", 250_000, total_mib=16)
-        resize(mesh, "delta", 10)
+        resize(mesh, "delta", 12)
         mesh.list(*mesh.names)
         python.start(mesh, REPLICA, "delta")
         mesh.reload()

@@ -86,6 +86,17 @@ def test_a_callback_that_fails_or_hangs_costs_only_its_own_shard_the_snapshot():
 
 
 @pytest.mark.slow
+def test_several_hanging_saves_do_not_cost_the_others_their_closing_snapshots():
+    hanging = {0, 1, 2, 3, 4}
+    with one_replica(16) as (mesh, replica):
+        for number in hanging:
+            append(mesh, number, "hang")
+        replica.signal(signal.SIGTERM)
+        replica.wait(60)
+        assert set(snapshots(mesh)) == set(range(16)) - hanging
+
+
+@pytest.mark.slow
 def test_the_confirmations_of_a_client_reach_each_shard():
     """The appends to 128 shards end in any order. Snapshots contain the client sessions, so they show what is kept."""
     reply_bytes = 8 << 10

@@ -20,7 +20,7 @@ TEST(the_reserve_has_the_largest_snapshot_and_the_growth_of_all_states)
     assert_int_equal(budget.reserve_bytes, 23 * MIB);
     assert_int_equal(budget.room_bytes, (100 - 20 - 23 - 9) * MIB);
     assert_int_equal(budget.garbage_bytes_max, budget.room_bytes);
-    assert_int_equal(budget.new_logs_bytes, budget.room_bytes - 10 * MIB);
+    assert_int_equal(budget.new_logs_bytes, budget.room_bytes - 20 * MIB);
 }
 
 TEST(the_wal_can_still_grow_when_the_room_has_just_run_out)
@@ -33,21 +33,21 @@ TEST(the_wal_can_still_grow_when_the_room_has_just_run_out)
     assert_true(budget.snapshots_bytes_max >= budget.reserve_bytes);
 }
 
-TEST(a_reserve_that_is_already_gone_does_not_stop_the_wal)
+TEST(the_wal_takes_the_reserve_only_if_the_log_cannot_continue_otherwise)
 {
     struct zn_disk_facts facts = small_disk;
-    facts.available_bytes = facts.wal.used_bytes + facts.largest_snapshot_bytes;
+    facts.available_bytes = facts.wal.used_bytes + MIB;
     assert_in_range(zn_disk_budget(&facts).wal_bytes_max, 1, facts.wal.used_bytes);
-    facts.available_bytes--;
+    facts.may_spend_reserve = true;
     assert_int_equal(zn_disk_budget(&facts).wal_bytes_max, 0);
     assert_int_equal(zn_disk_budget(&facts).room_bytes, 0);
 }
 
-TEST(less_than_a_segment_is_worth_compacting_only_if_the_wal_is_full)
+TEST(a_few_records_are_worth_compacting_only_if_the_wal_is_full)
 {
     struct zn_disk_facts facts = small_disk;
     facts.available_bytes = 30 * MIB;
-    assert_int_equal(zn_disk_budget(&facts).garbage_bytes_max, facts.wal.segment_bytes);
+    assert_int_equal(zn_disk_budget(&facts).garbage_bytes_max, MIB);
     facts.wal.is_full = true;
     assert_int_equal(zn_disk_budget(&facts).garbage_bytes_max, 0);
 }
@@ -57,7 +57,7 @@ TEST(a_waiting_log_causes_compaction_only_if_it_then_fits)
     struct zn_disk_facts facts = small_disk;
     const struct zn_disk_budget idle = zn_disk_budget(&facts);
     facts.wanted_bytes = idle.new_logs_bytes + facts.wal.closed_bytes + facts.uncovered_bytes;
-    assert_int_equal(zn_disk_budget(&facts).garbage_bytes_max, facts.wal.segment_bytes);
+    assert_int_equal(zn_disk_budget(&facts).garbage_bytes_max, MIB);
     facts.wanted_bytes++;
     assert_int_equal(zn_disk_budget(&facts).garbage_bytes_max, idle.garbage_bytes_max);
 }
