@@ -995,8 +995,9 @@ struct zmqnet_raft_status {
     uint32_t shards_unavailable;
     uint32_t shards_working; /* of `shards_held`: those in which this replica is ready */
     /* One letter for each shard, by its number. It is the first of these that applies: u for
-     * unavailable, i for impaired, d for degraded, s for waiting for space, m for moving, o for in order. The letter is a
-     * capital if this replica holds the shard. Always "" in zmqnet_raft_status_get(). */
+     * unavailable, i for impaired, d for degraded, s for waiting for space, m for moving, o for in
+     * order. The letter is a capital if this replica holds the shard. Always "" in
+     * zmqnet_raft_status_get(). */
     const char *shard_map;
     /* For each kind of fault: how many shards have it at this replica, and the name of the worst
      * one, or "". The fields named in each comment are those of that shard. */

@@ -151,6 +151,11 @@ void zn_forker_set_due(struct zn_forker *forker, const struct zn_actor *actor, b
     zn_bitmap_put(&forker->due, slot_of(actor), is_due);
 }
 
+void zn_forker_set_blocked(struct zn_forker *forker, const struct zn_actor *actor, bool is_blocked)
+{
+    zn_bitmap_put(&forker->blocked, slot_of(actor), is_blocked);
+}
+
 void zn_forker_hurry(struct zn_forker *forker, uint64_t until_us)
 {
     if (forker->hurry_end_us < until_us)
@@ -177,8 +182,9 @@ static void open_if_due(struct zn_forker *forker, uint64_t now_us)
 {
     if (forker->wait_end_us == UINT64_MAX)
         forker->wait_end_us = now_us + ZN_FORK_PATIENCE_US;
-    const struct zn_bitmap others =
+    struct zn_bitmap others =
         zn_bitmap_minus(&forker->schedule->gates[ZN_GATE_FORK].inside, &forker->due);
+    others = zn_bitmap_minus(&others, &forker->blocked);
     if (!zn_bitmap_is_empty(&others) && now_us < forker->wait_end_us)
         return;
     if (!forker->new_child)

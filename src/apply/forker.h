@@ -5,6 +5,7 @@
  *
  * 1. An actor whose snapshot file is ready says that it is *due*. Its callbacks continue to run.
  * 2. The forker opens when all actors inside ZN_GATE_FORK are due, or after ZN_FORK_PATIENCE_US.
+ *    It does not wait for actors that are *blocked*, because their files wait for disk space.
  * 3. Each due actor then *joins* between two runs of its applier. From then on, no callback of that
  *    actor runs until the process has forked.
  * 4. The forker forks when all due actors have joined, or 10 ms after the first one. An actor whose
@@ -28,6 +29,7 @@ struct zn_forker {
 
     enum { ZN_FORKER_CLOSED, ZN_FORKER_OPEN, ZN_FORKER_FORKING } state;
     struct zn_bitmap due; /* by the actors' slots; without those that have joined */
+    struct zn_bitmap blocked;
     uint64_t wait_end_us; /* of step 2 or 4; UINT64_MAX: nobody waits */
 
     /* While it is FORKING, these belong to the job. */
@@ -45,6 +47,7 @@ void zn_forker_open(struct zn_forker *forker, zmqnet_node *node, struct zn_sched
 
 /* Step 1. */
 void zn_forker_set_due(struct zn_forker *forker, const struct zn_actor *actor, bool is_due);
+void zn_forker_set_blocked(struct zn_forker *forker, const struct zn_actor *actor, bool is_blocked);
 /* A clean stop needs its snapshots by this time, so stuck children are given up on sooner. */
 void zn_forker_hurry(struct zn_forker *forker, uint64_t until_us);
 /* Step 3. A due actor gets a turn when the forker opens. After it has joined, it gets another turn

@@ -446,6 +446,8 @@ void zn_snapshot_take_tell_forker(struct zn_group *group)
     if (!applier->options.forker)
         return;
     zn_forker_set_due(applier->options.forker, &group->actor, is_due && !has_joined);
+    zn_forker_set_blocked(applier->options.forker, &group->actor,
+                          zn_store_status(group->store).is_snapshot_waiting);
     if (zn_group_is_frozen(group))
         zn_forker_hurry(applier->options.forker, group->shutdown.limit_us);
 }

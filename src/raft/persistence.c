@@ -24,7 +24,7 @@ static void store_witness_configuration(struct zn_raft *r, struct zn_raft_record
     record->entries_n = 1;
 }
 
-/* A record truncates the WAL at its first entry, so one that rewrites entries must have them all. */
+/* A record truncates the WAL at its first entry, so a rewrite must have all the entries. */
 static uint64_t count_entries(const struct zn_raft *r, uint64_t bytes_max)
 {
     const struct zn_raft_log *l = &r->log;

@@ -184,9 +184,13 @@ void zn_space_divide(struct zn_directory *dir)
         space->next_measure_us = 0;
     /* A snapshot that is being written may yet make the room. */
     facts.may_spend_reserve = dir->now_us < space->needed_until_us && space->reserved_bytes == 0;
+    uint64_t former_room_bytes = space->budget.room_bytes;
     space->budget = zn_disk_budget(&facts);
     space->largest_snapshot_bytes = facts.largest_snapshot_bytes;
     space->divided_segment = dir->wal.current.segment.number;
+    /* A full WAL need not wait for the end of its back-off when compaction has made room. */
+    if (dir->wal.is_full && space->budget.room_bytes > former_room_bytes)
+        dir->backoffs[ZN_WORK_PREALLOCATION].until_us = 0;
     dir->wal.used_bytes_max = space->budget.wal_bytes_max;
     dir->wal.snapshots_reserve_bytes =
         larger(space->budget.reserve_bytes, space->reserved_bytes) + facts.wal.segment_bytes;

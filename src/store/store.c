@@ -109,6 +109,7 @@ struct zn_store_status zn_store_status(const struct zn_store *store)
         .needs_snapshot = store->space.is_asked,
         .is_incoming_too_large =
             store->backoffs[ZN_WORK_INSTALL].error == ENOSPC && store->snapshots.latest_index == 0,
+        .is_snapshot_waiting = store->space.is_take_waiting,
         .is_compacting = store->snapshots.compactions_n > 0,
         .has_quarantine = store->opener.has_quarantine,
     };

@@ -456,6 +456,7 @@ struct zn_store_status {
     bool is_appending;          /* a record is not durable yet */
     bool needs_snapshot;        /* the directory has chosen this log to make room on the disk */
     bool is_incoming_too_large; /* the disk has no room for the log's first snapshot */
+    bool is_snapshot_waiting;   /* zn_store_create_snapshot() waits for space */
     bool is_compacting;
     bool has_quarantine;
 };
