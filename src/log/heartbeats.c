@@ -67,15 +67,20 @@ void zn_heartbeats_receive(struct zn_shards *shards, int from, const struct zn_h
     zn_replicas_send(&shards->actor, from, 0, &m);
 }
 
+/* Of a difference modulo 2^64. */
+static uint64_t magnitude(uint64_t difference) { return zn_earlier(difference, -difference); }
+
 /* A leader compares the clocks only in its turns. Without this rule, the status of an idle log
- * would show neither that a clock has gone wrong, nor that it has been corrected. */
+ * would show neither that a clock has gone wrong, nor that it has been corrected. The offset must
+ * change by half, or a clock that keeps drifting would resume the shards every few seconds. */
 static void resume_if_clock_has_moved(struct zn_shards *shards, struct zn_peer_heartbeats *peer)
 {
     if (peer->leading.unix_us == 0)
         return;
     int64_t offset_us = (int64_t)(peer->leading.unix_us - zn_clock_read_us(CLOCK_REALTIME));
     uint64_t moved_us = (uint64_t)offset_us - (uint64_t)peer->clock_offset_us;
-    if (zn_earlier(moved_us, -moved_us) <= ZN_RAFT_CLOCK_SKEW_US / 2)
+    if (magnitude(moved_us) <= ZN_RAFT_CLOCK_SKEW_US / 2 ||
+        magnitude(moved_us) <= magnitude((uint64_t)peer->clock_offset_us) / 2)
         return;
     peer->clock_offset_us = offset_us;
     resume_all(shards, peer->leading.groups);

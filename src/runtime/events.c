@@ -10,13 +10,28 @@
 #include <string.h>
 
 #include "base/shard_name.h"
+
 /* ---- the queue ---- */
 
-struct zn_queued_event {
-    struct zn_queued_event *next;
-    struct zn_raft_event event;
-    uint64_t dropped_n; /* left out after this one */
-};
+/* The first events need no memory, because they may be about the lack of it. NULL: there is none. */
+static struct zn_queued_event *new_node(struct zn_events *events)
+{
+    if (events->queued_n == ZN_RAFT_EVENTS_MAX)
+        return NULL;
+    for (size_t i = 0; i < ZN_EVENTS_EMBEDDED; i++)
+        if (events->embedded[i].event.kind == 0)
+            return &events->embedded[i];
+    return malloc(sizeof(struct zn_queued_event));
+}
+
+static void free_node(struct zn_events *events, struct zn_queued_event *node)
+{
+    node->event.kind = 0;
+    for (size_t i = 0; i < ZN_EVENTS_EMBEDDED; i++)
+        if (node == &events->embedded[i])
+            return;
+    free(node);
+}
 
 void zn_events_push(struct zn_events *events, const struct zn_raft_event *event)
 {
@@ -27,8 +42,7 @@ void zn_events_push(struct zn_events *events, const struct zn_raft_event *event)
         events->has_ended = true;
         return;
     }
-    struct zn_queued_event *queued =
-        events->queued_n < ZN_RAFT_EVENTS_MAX ? malloc(sizeof *queued) : NULL;
+    struct zn_queued_event *queued = new_node(events);
     if (!queued) {
         uint64_t *dropped_n = events->tail ? &events->tail->dropped_n : &events->dropped_n;
         *dropped_n += 1;
@@ -63,7 +77,7 @@ static void take_head(struct zn_events *events, struct zn_raft_event *event)
     if (!events->head)
         events->tail = NULL;
     events->queued_n--;
-    free(head);
+    free_node(events, head);
 }
 
 bool zn_events_take(struct zn_events *events, struct zn_raft_event *event)

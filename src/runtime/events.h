@@ -21,6 +21,14 @@ struct zn_raft_event {
 
 /* ---- the queue of a log ---- */
 
+#define ZN_EVENTS_EMBEDDED 8
+
+struct zn_queued_event {
+    struct zn_queued_event *next;
+    struct zn_raft_event event;
+    uint64_t dropped_n; /* left out after this one */
+};
+
 /* The caller sets the first three members, and zeroes the others. */
 struct zn_events {
     /* NULL: events are dropped when their turn comes. */
@@ -33,8 +41,9 @@ struct zn_events {
     struct zn_queued_event *head, *tail;
     struct zn_raft_event fatal; /* needs no memory, since it may be about the lack of memory */
 
-    size_t queued_n; /* from `head` to `tail` */
-    bool has_ended;  /* with a fatal event */
+    struct zn_queued_event embedded[ZN_EVENTS_EMBEDDED]; /* free if the kind is 0 */
+    size_t queued_n;                                     /* from `head` to `tail` */
+    bool has_ended;                                      /* with a fatal event */
 };
 
 /* Copies the event into the queue. If ZN_RAFT_EVENTS_MAX events are waiting, or memory is short, it
