@@ -13,7 +13,8 @@
 
 /* ---- the queue ---- */
 
-/* The first events need no memory, because they may be about the lack of it. NULL: there is none. */
+/* The first events need no memory, because they may be about the lack of it. Returns NULL if the
+ * event must be left out. */
 static struct zn_queued_event *new_node(struct zn_events *events)
 {
     if (events->queued_n == ZN_RAFT_EVENTS_MAX)

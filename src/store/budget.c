@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 #include "store/budget.h"
 
-/* Beside two segments: one is preallocated ahead of its use, and one takes the entries of rule 2. */
+/* The slack also has two segments. One is preallocated ahead of its use, and the other takes the
+ * entries of rule 2. */
 #define SLACK_BYTES_MIN (1u << 20)
 /* A new log leaves this fraction of the directory's space as room, within these bounds. */
 #define MARGIN_DIVISOR 8
