@@ -56,6 +56,14 @@ ZMQNET_API void zmqnet_http_ready(zmqnet_http *http, bool ready);
 ZMQNET_API int zmqnet_http_number(zmqnet_http *http, const char *name, const char *help,
                                   double value);
 
+/* Set a text that /metrics appends to its own. Use it for metrics that have labels. The page does
+ * not show them.
+ * text   whole lines in the text format of Prometheus, version 0.0.4, of at most 16 MiB. It is
+ *        copied, and replaces the previous text. Its syntax is not checked. NULL or "": none.
+ * Returns 0, ZMQNET_EINVAL (it does not end with a newline), ZMQNET_ETOOBIG or ZMQNET_ENOMEM. After
+ * an error the previous text stays. Any thread. Does not block. */
+ZMQNET_API int zmqnet_http_metrics(zmqnet_http *http, const char *text);
+
 /* Add a log line of the program to /events, which already has the node's log lines. Any thread.
  * Does not block. */
 ZMQNET_API void zmqnet_http_log(zmqnet_http *http, enum zmqnet_level level, const char *id,

@@ -513,6 +513,7 @@
 #define ZN_HTTP_EVENTS_MAX 100
 /* Metrics that the program adds. */
 #define ZN_HTTP_NUMBERS_MAX 64
+#define ZN_HTTP_METRICS_BYTES_MAX (16u << 20)
 
 /* ---- `zmqnet bench` ---- */
 

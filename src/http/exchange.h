@@ -47,6 +47,7 @@ struct zmqnet_http {
         double value;
     } numbers[ZN_HTTP_NUMBERS_MAX];
     size_t numbers_n;
+    char *metrics; /* the program's text for /metrics; NULL: none */
 };
 
 /* A request, in the thread of its connection. */

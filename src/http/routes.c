@@ -113,6 +113,8 @@ static enum MHD_Result handle_metrics(struct zn_http_exchange *x)
     pthread_mutex_lock(&h->lock);
     for (size_t i = 0; i < h->numbers_n; i++)
         zn_metrics_number(&h->numbers[i], &text);
+    if (h->metrics != NULL)
+        zn_text_add(&text, h->metrics);
     pthread_mutex_unlock(&h->lock);
     return zn_http_respond(x, MHD_HTTP_OK, "text/plain; version=0.0.4; charset=utf-8", &text);
 }

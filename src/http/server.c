@@ -414,6 +414,24 @@ int zmqnet_http_number(zmqnet_http *h, const char *name, const char *help, doubl
     return i < ZN_HTTP_NUMBERS_MAX ? 0 : ZMQNET_EFULL;
 }
 
+int zmqnet_http_metrics(zmqnet_http *h, const char *text)
+{
+    const size_t n = text != NULL ? strlen(text) : 0;
+    if (n > ZN_HTTP_METRICS_BYTES_MAX)
+        return ZMQNET_ETOOBIG;
+    if (n > 0 && text[n - 1] != '\n')
+        return ZMQNET_EINVAL;
+    char *copy = n > 0 ? strdup(text) : NULL;
+    if (n > 0 && copy == NULL)
+        return ZMQNET_ENOMEM;
+    pthread_mutex_lock(&h->lock);
+    char *previous = h->metrics;
+    h->metrics = copy;
+    pthread_mutex_unlock(&h->lock);
+    free(previous);
+    return 0;
+}
+
 /* ---- shutdown ---- */
 
 void zmqnet_http_close(zmqnet_http **http)
@@ -441,5 +459,6 @@ void zmqnet_http_close(zmqnet_http **http)
     pthread_rwlock_destroy(&h->node_lock);
     pthread_mutex_destroy(&h->lock);
     pthread_cond_destroy(&h->changed);
+    free(h->metrics);
     free(h);
 }

@@ -88,6 +88,7 @@ COUNTERPARTS = {
     "Replica.timings": "raft_timings_get",
     "Replica.set_ready": "http_ready",
     "Replica.number": "http_number",
+    "Replica.set_metrics": "http_metrics",
     "Replica.log_line": "http_log",
 
     "Log": "raft_open",

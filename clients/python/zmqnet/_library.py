@@ -638,6 +638,7 @@ HTTP: Prototypes = {
     "http_close": (None, OUT),
     "http_ready": (None, c_void_p, c_bool),
     "http_number": (c_int, c_void_p, c_char_p, c_char_p, c_double),
+    "http_metrics": (c_int, c_void_p, c_char_p),
     "http_log": (None, c_void_p, c_int, c_char_p, c_char_p),
 }
 

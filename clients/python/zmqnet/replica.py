@@ -430,6 +430,11 @@ class Replica(Node):
         "_total" at its end if the number only grows. Raises Error for a wrong name, or the 65th."""
         check(self._tell_http("http_number", name.encode(), help.encode(), value) or 0)
 
+    def set_metrics(self, text: str) -> None:
+        """Add metrics with labels to /metrics. `text` is in the format of Prometheus, has at most
+        16 MiB, and replaces the previous text. Raises Error unless it ends with a newline."""
+        check(self._tell_http("http_metrics", text.encode()) or 0)
+
     def set_ready(self, ready: bool) -> None:
         """Whether /readyz may say that the replica is ready; True at first. Raises Error if the
         replica does not run."""
