@@ -1,102 +1,176 @@
 # SPDX-License-Identifier: MIT
-"""`python -m zmqnet serve app:Shop`: the replica of a service, in a process of its own."""
+"""The command line of `python -m zmqnet`. The subcommands themselves are in tools/."""
 
 from __future__ import annotations
 
 import argparse
-import importlib
 import logging
 import os
-import signal
 import sys
+import traceback
 import typing
 
 from . import _library as lib
 from .results import Error
-from .service import handle
-from .service.host import POLL_SECONDS, Host, hosts
+from .tools import backlog, data, serve
 
 EXIT_FAILURE = 1
 EXIT_USAGE = 2
-SIGNALS = (signal.SIGTERM, signal.SIGINT)
+EXIT_INTERRUPTED = 130
+STATES = ("suspended", "pending", "running")
+EPILOG = (
+    "The options may also come from the environment variables of zmqnet.open(). If the module "
+    "opens the service on import, the arguments of that call are their defaults. The exit code is "
+    "0 for success, 2 for wrong usage or configuration, and 1 for any other failure."
+)
+
+Parser = argparse.ArgumentParser
+
+
+def make_parser() -> Parser:
+    parser = Parser("python -m zmqnet")
+    subcommands = parser.add_subparsers(metavar="SUBCOMMAND", required=True)
+
+    def add(run: typing.Callable[[argparse.Namespace], None], text: str, more: str) -> Parser:
+        description = f"{text[0].upper()}{text[1:]}. {more}"
+        name = run.__name__.rstrip("_")
+        subcommand = subcommands.add_parser(name, help=text, description=description, epilog=EPILOG)
+        subcommand.set_defaults(run=run)
+        return subcommand
+
+    p = add(
+        serve.serve,
+        "run the replica of a service until SIGTERM or SIGINT",
+        "Several services share one replica.",
+    )
+    p.add_argument("service", metavar="MODULE:CLASS", nargs="+")
+    add_place(p)
+    add_replica_options(p)
+
+    p = add(
+        backlog.work,
+        "show the timers and tasks of a running service",
+        "It counts them, and lists those that are suspended because they kept failing. Remove the "
+        "cause, and then use the subcommand retry. Or delete them with the subcommand discard.",
+    )
+    add_target(p)
+    p.add_argument("--call", metavar="NAME", help="only those of this command or task")
+    p.add_argument("--state", choices=STATES, default=STATES[0], help="which ones to list")
+    p.add_argument("--json", action="store_true", help="print only the list, as JSON Lines")
+
+    p = add(backlog.retry, "retry suspended timers and tasks", "They get all their attempts again.")
+    add_selection(p)
+
+    p = add(backlog.discard, "delete timers and tasks", "A running task is not interrupted.")
+    add_selection(p)
+    p.add_argument("--state", choices=STATES, default=STATES[0], help="for --all and --call")
+
+    p = add(
+        data.export,
+        "write a running service or a backup as JSON Lines",
+        "The file includes timers, tasks, idempotency keys, the version and removed fields.",
+    )
+    add_target(p)
+    p.add_argument("file", metavar="FILE", help="the file to write, or - for standard output")
+    add_backup(p)
+
+    p = add(
+        data.import_,
+        "load a file of JSON Lines into an empty service",
+        "The whole file is checked first. The service must be running, unless it is a new one "
+        "without a peers file.",
+    )
+    p.add_argument("service", metavar="MODULE:CLASS")
+    p.add_argument("file", metavar="FILE", help="the file to read, or - for standard input")
+    add_place(p)
+
+    p = add(
+        data.shell,
+        "open a Python prompt with a read-only copy of the state",
+        "The copy is the variable `state`. Piped input runs as a script.",
+    )
+    p.add_argument("service", metavar="MODULE:CLASS")
+    add_place(p)
+    add_backup(p)
+
+    p = add(
+        data.rehearse,
+        "try a release and its migrations on a backup",
+        "It works on a copy in memory, and exits with 1 if the release does not fit the data.",
+    )
+    p.add_argument("service", metavar="MODULE:CLASS")
+    p.add_argument("backup", metavar="BACKUP", help="a file from `zmqnet backup`")
+    add_program(p)
+    return parser
+
+
+def add_program(p: Parser) -> None:
+    p.add_argument("--program", metavar="NAME", help="the service's name, if not that of the class")
+
+
+def add_place(p: Parser) -> None:
+    p.add_argument("-p", "--peers", metavar="FILE", help="the peers file")
+    p.add_argument("-n", "--name", help="the name of this machine's replica")
+    p.add_argument("--data", dest="data_dir", metavar="DIR", help="the data directory")
+    p.add_argument("--key", dest="key_file", metavar="FILE", help="the file with the secret key")
+    add_program(p)
+
+
+def add_replica_options(p: Parser) -> None:
+    p.add_argument("--listen", metavar="ADDRESS[:PORT]")
+    p.add_argument("--http", metavar="ADDRESS:PORT")
+    p.add_argument("--http-token", metavar="FILE")
+    p.add_argument("--replace", action="store_true", default=None)
+    p.add_argument("--restore", metavar="FILE")
+    p.add_argument("--paused", action="store_true", default=None, help="run no timers or tasks")
+    p.add_argument("--records-bytes-max", type=int, metavar="BYTES")
+    p.add_argument("--stop-snapshot-timeout", type=float, metavar="SECONDS")
+
+
+def add_target(p: Parser) -> None:
+    p.add_argument("service", metavar="SERVICE", help="MODULE:CLASS, or the name of the service")
+    add_place(p)
+
+
+def add_backup(p: Parser) -> None:
+    p.add_argument("--backup", metavar="BACKUP", help="read this instead of the running service")
+
+
+def add_selection(p: Parser) -> None:
+    add_target(p)
+    p.add_argument("ids", metavar="ID", nargs="*", help="as the subcommand work shows it")
+    p.add_argument("--call", metavar="NAME", help="the suspended ones of this command or task")
+    p.add_argument("--all", action="store_true", help="all suspended ones")
 
 
 def parse_arguments() -> argparse.Namespace:
-    parser = argparse.ArgumentParser("python -m zmqnet")
-    serve = parser.add_subparsers(metavar="serve", required=True).add_parser(
-        "serve",
-        help="run the replica of a service until SIGTERM or SIGINT",
-        description="Runs the replica of a service until SIGTERM or SIGINT. The options are those "
-        "of zmqnet.open(), and may come from the same variables of the environment. If the module "
-        "opens the service on import, the arguments of that call are their defaults.",
-    )
-    serve.add_argument("service", metavar="MODULE:CLASS")
-    serve.add_argument("-p", "--peers", metavar="FILE")
-    serve.add_argument("-n", "--name")
-    serve.add_argument("--data", dest="data_dir", metavar="DIR")
-    serve.add_argument("--key", dest="key_file", metavar="FILE")
-    serve.add_argument("--program", metavar="NAME")
-    serve.add_argument("--listen", metavar="ADDRESS[:PORT]")
-    serve.add_argument("--http", metavar="ADDRESS:PORT")
-    serve.add_argument("--http-token", metavar="FILE")
-    serve.add_argument("--replace", action="store_true", default=None)
-    serve.add_argument("--restore", metavar="FILE")
-    serve.add_argument("--records-bytes-max", type=int, metavar="BYTES")
-    serve.add_argument("--stop-snapshot-timeout", type=float, metavar="SECONDS")
+    """Before Python 3.12, argparse does not find the ids if they follow an option."""
+    parser = make_parser()
+    arguments, rest = parser.parse_known_args()
+    if "ids" in arguments and not any(word.startswith("-") for word in rest):
+        arguments.ids += rest
+        return arguments
     return parser.parse_args()
 
 
-def find_class(module: str, name: str) -> typing.Any:
-    try:
-        found = getattr(importlib.import_module(module), name, None)
-    except ModuleNotFoundError as error:
-        if not f"{module}.".startswith(f"{error.name}."):  # the module's own mistake
-            raise
-        raise Error(f"{error}, in {os.getcwd()} or among the packages", lib.ECONFIG) from None
-    if not isinstance(found, type):
-        raise Error(f"the module {module} has no class {name}", lib.ECONFIG)
-    return found
-
-
-def start(service: str, options: dict[str, typing.Any]) -> Host:
-    """Blocks until the replica is ready."""
-    module, _, name = service.partition(":")
-    if not module or not name:
-        raise Error(f"{service!r} names no class: write MODULE:CLASS, as in app:Shop", lib.ECONFIG)
-    handle.served[name] = options
-    cls = find_class(module, name)
-    for host in list(hosts):
-        if host.settings.is_dedicated:
-            return host
-    handle.served[cls.__name__] = options
-    try:
-        return handle.open(cls)._host
-    except (TypeError, ValueError) as error:
-        raise Error(str(error), lib.ECONFIG) from None
-
-
-def exit_once(_number: int, _frame: object) -> None:
-    """The replica stops at exit, and a second signal must not cut that short."""
-    for number in SIGNALS:
-        signal.signal(number, signal.SIG_IGN)
-    sys.exit()
-
-
 def main() -> int:
-    options = {key: value for key, value in vars(parse_arguments()).items() if value is not None}
-    logging.basicConfig(level=logging.INFO, format="%(asctime)s %(levelname)s %(message)s")
-    for number in SIGNALS:
-        signal.signal(number, exit_once)
+    arguments = parse_arguments()
+    if arguments.run is serve.serve:
+        logging.basicConfig(level=logging.INFO, format="%(asctime)s %(levelname)s %(message)s")
     try:
-        host = start(options.pop("service"), options)
-        name = host.settings.name
-        print("ready", name, host.client.peers.replicas[name].endpoint, flush=True)
-        while not host.failure:
-            handle.pause(POLL_SECONDS)
-        raise host.failure
-    except Error as error:
+        arguments.run(arguments)
+        sys.stdout.flush()
+    except KeyboardInterrupt:
+        return EXIT_INTERRUPTED
+    except BrokenPipeError:  # as with `| head`
+        os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
+        return EXIT_FAILURE
+    except (Error, OSError) as error:
+        if cause := error.__cause__:  # the exception of a migration
+            traceback.print_exception(type(cause), cause, cause.__traceback__)
         print(f"zmqnet: {error}", file=sys.stderr)
-        return EXIT_USAGE if error.status == lib.ECONFIG else EXIT_FAILURE
+        return EXIT_USAGE if getattr(error, "status", 0) == lib.ECONFIG else EXIT_FAILURE
+    return 0
 
 
 if __name__ == "__main__":

@@ -212,6 +212,13 @@ class Calls:
             raise exception
         return result
 
+    def wait_for_all(self, calls: list[Call]) -> list[Outcome]:
+        """For a thread of the package. The calls are in flight together, and have no `progress`."""
+        for call in calls:
+            call.mailbox = Mailbox()
+            self._submit(call, None, True)
+        return [self._receive(call) for call in calls]
+
     def cancel(self, call: Call) -> None:
         """Makes the replica drop a blocking query for which nobody waits any more."""
         with locked():

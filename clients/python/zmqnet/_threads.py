@@ -27,6 +27,7 @@ def unpatched(module: str, name: str) -> typing.Any:
 
 start_new_thread = unpatched("_thread", "start_new_thread")
 get_ident = unpatched("_thread", "get_ident")
+new_lock = unpatched("_thread", "allocate_lock")
 sleep = unpatched("time", "sleep")
 SimpleQueue = unpatched("_queue", "SimpleQueue")
 

@@ -2,14 +2,21 @@
 """A replicated service as one class, on top of Client and Replica. A module uses only later ones:
 
     testing       Sandbox, which runs a class in a unit test
-    handle        open(), and calls with their retries
-    host          the thread that runs the replica while this worker is elected; the leader's tasks
+    opening       open() and open_all(), and their settings
+    handle        calls with their retries
+    host          the thread that runs the replica while this worker is elected
     election      which worker that is: the locks and files in the service's directory
     process       what kind of process this is
-    replica       the running replica: its transactional log, and the steps of its deploy
+    replica       the running replica: a transactional log for each service, and its deploy
+    scheduler     the leader's thread that starts timers and tasks
+    tasks         runs the attempts of tasks
 
     executor      runs each call as a transaction, and turns exceptions into outcomes
     deadline      interrupts a call that runs too long
+    metrics       the counters of calls, and the text for /metrics
+    admin         the requests of the operator's tools
+    exchange      export and import
+    deferred      set_timer(), cancel_timer() and enqueue()
     idempotency   idempotency keys
     deploy        how a release takes effect: new fields, indexes and migrations
     state         `self` of a call, its commit, and removed fields
@@ -18,6 +25,7 @@
     declarations  the types of tables and indexes
     transaction   what fields and tables share during a call
 
+    work          the stored timers and tasks, and their states
     catalog       the stored schema, and the entries of stored indexes
     annotations   builds the codec for a type annotation
     schema        the rules by which a release may extend the stored types
@@ -30,9 +38,11 @@
 docs/reference/service-protocol.md has the formats, which the package for Node.js shares."""
 
 from .declarations import descending
-from .handle import AsyncService, AsyncServiceWatch, Failed, Service, ServiceWatch, open
-from .methods import CommandMethod, Context, Method, QueryMethod, StoredAs
-from .methods import command, context, migration, query
+from .deferred import cancel_timer, enqueue, set_timer
+from .handle import AsyncService, AsyncServiceWatch, Failed, Service, ServiceWatch
+from .methods import CommandMethod, Context, Method, QueryMethod, StoredAs, Task, TaskFunction
+from .methods import command, context, migration, periodic, query, task
+from .opening import Services, open, open_all
 from .replica import Leadership
 from .state import delete_removed, removed
 from .tables import Index, Range, Table, View, index, table
@@ -50,17 +60,26 @@ __all__ = [
     "Range",
     "Service",
     "ServiceWatch",
+    "Services",
     "StoredAs",
     "Table",
+    "Task",
+    "TaskFunction",
     "View",
+    "cancel_timer",
     "command",
     "context",
     "delete_removed",
     "descending",
+    "enqueue",
     "index",
     "migration",
     "open",
+    "open_all",
+    "periodic",
     "query",
     "removed",
+    "set_timer",
     "table",
+    "task",
 ]

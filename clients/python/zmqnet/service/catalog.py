@@ -110,6 +110,13 @@ class StoredIndex:
             text = f"{self.columns} must be unique in {self.table}, but two rows have {shown}"
             raise Refused(DUPLICATE, text)
 
+    def add(self, store: Store, row_key: bytes, row: Json) -> None:
+        values = self.values_of(row)
+        self.check_size(entry := self.key_of(values), row_key)
+        store.put(entry + row_key, row_key)
+        if self.must_be_unique(values):
+            self.check_unique(store, entry, values)
+
     def build(self, store: Store, cursor: str) -> str | None:
         """Indexes the next rows from `cursor` on. Returns the new cursor, or None at the end.
         Commands maintain the index meanwhile, so a row behind the cursor is never missed."""
@@ -118,14 +125,10 @@ class StoredIndex:
             if record is None:
                 return key[len(prefix) :].hex()
             key_text, row = split_row(record)
-            values, row_key = self.values_of(from_json(row)), key[len(prefix) :]
             try:
-                self.check_size(entry := self.key_of(values), row_key)
+                self.add(store, key[len(prefix) :], from_json(row))
             except Mismatch as mismatch:
                 raise mismatch.at(f"{self.table}[{key_text.decode()}]")
-            store.put(entry + row_key, row_key)
-            if self.must_be_unique(values):
-                self.check_unique(store, entry, values)
         return None
 
 

@@ -11,9 +11,11 @@ import ctypes
 import queue
 import sys
 import time
+import types
 import typing
 
-from .._threads import Mailbox, Thread, get_ident, sleep
+from .._calls import Outcome
+from .._threads import Mailbox, Thread, get_ident, new_lock, sleep
 
 T = typing.TypeVar("T")
 
@@ -26,6 +28,13 @@ raise_in_thread = ctypes.pythonapi["PyThreadState_SetAsyncExc"]
 
 class DeadlineExceeded(BaseException):
     """Not an Exception, so that `except Exception` in a command does not catch it."""
+
+
+def is_in_logging(thread: int) -> bool:
+    """`logging` takes its locks just outside of `try`. An interruption there would leave a lock
+    held, and every thread that logs would hang."""
+    frame = sys._current_frames().get(thread)
+    return frame is not None and frame.f_globals.get("__name__") == "logging"
 
 
 class Watchdog:
@@ -78,11 +87,8 @@ class Watchdog:
             raise_in_thread(ctypes.c_ulong(self._target), None)
 
     def _is_due(self, deadline: float) -> bool:
-        """`logging` takes its locks just outside of `try`. An interruption there would leave a lock
-        held, and every thread that logs would hang."""
         late = time.monotonic() - deadline
-        if 0 < late < DEFERRAL_SECONDS and (frame := sys._current_frames().get(self._target)):
-            self._is_deferring = frame.f_globals.get("__name__") == "logging"
+        self._is_deferring = 0 < late < DEFERRAL_SECONDS and is_in_logging(self._target)
         return late > 0 and not self._is_deferring
 
     def _watch(self) -> None:
@@ -100,3 +106,55 @@ class Watchdog:
             if self._deadline is None and not self._is_closed:
                 self._wake.get()
             self._is_idle = False
+
+
+class Detached:
+    """A function in a thread of its own. Its caller can abandon it even while it is blocked in C.
+    `on_end` runs in that thread, after `outcome` has been set."""
+
+    def __init__(
+        self,
+        function: typing.Callable[[], object],
+        on_end: typing.Callable[[], object],
+        may_wait: bool,
+    ) -> None:
+        self.outcome: Outcome | None = None
+        self._lock = new_lock()  # keeps the thread alive, because its id may be reused
+        self._target = 0  # the thread, while the function runs
+        self._is_interrupted = False
+        Thread(lambda: self._run(function, on_end), may_wait)
+
+    def _run(
+        self, function: typing.Callable[[], object], on_end: typing.Callable[[], object]
+    ) -> None:
+        outcome: Outcome
+        try:
+            try:
+                self._target = get_ident()
+                if self._is_interrupted:
+                    raise DeadlineExceeded
+                outcome = function(), None
+            finally:
+                with self._lock:
+                    self._target = 0
+                    if self._is_interrupted:
+                        raise_in_thread(ctypes.c_ulong(get_ident()), None)
+        except BaseException as error:
+            outcome = None, error
+        self.outcome = outcome
+        on_end()
+
+    def interrupt(self) -> DeadlineExceeded:
+        """Call it at most once. Returns an exception that shows where the function was."""
+        give_up_at = time.monotonic() + DEFERRAL_SECONDS
+        while is_in_logging(self._target) and time.monotonic() < give_up_at:
+            sleep(DEFERRED_TICK_SECONDS)
+        with self._lock:
+            self._is_interrupted = True
+            frame, trace = sys._current_frames().get(self._target), None
+            if self._target:
+                raise_in_thread(ctypes.c_ulong(self._target), ctypes.py_object(DeadlineExceeded))
+        while frame and frame.f_globals is not globals():
+            trace = types.TracebackType(trace, frame, frame.f_lasti, frame.f_lineno or 0)
+            frame = frame.f_back
+        return DeadlineExceeded().with_traceback(trace)

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""The class of a service: its fields, tables, indexes, methods and migrations."""
+"""The class of a service: its fields, tables, indexes, methods, tasks and migrations."""
 
 from __future__ import annotations
 
@@ -12,10 +12,11 @@ import typing
 import pydantic
 from pydantic_core import from_json, to_json
 
+from . import work
 from .annotations import Compiler, Declared, Use, constant_default, fields_of, origin_of
 from .annotations import split_annotated, stored_name, type_hints, with_default
 from .declarations import IndexType, TableType
-from .methods import Code, CommandMethod, Method
+from .methods import Code, CommandMethod, Method, Task, TaskFunction
 from .records import Field, is_transient
 from .schema import Fields
 from .tables import Index, Table
@@ -28,13 +29,17 @@ SCHEMA_BYTES_MAX = 512 << 10  # leaves half of the record to removed fields and 
 class Signature:
     """A command or a query."""
 
-    def __init__(self, cls: type, name: str, method: Method[typing.Any, ..., typing.Any]) -> None:
+    def __init__(
+        self, cls: type, name: str, method: Method[typing.Any, ..., typing.Any] | TaskFunction[...]
+    ) -> None:
         self.name = name
         self.title = f"{cls.__name__}.{name}"
         self.head = b'{"call":%b,"args":' % to_json(name)  # of its calls
         self.function = method.function
         self.is_command = isinstance(method, CommandMethod)
         hints = type_hints(self.function, cls)
+        if isinstance(method, TaskFunction):
+            hints["return"] = None  # its result is ignored
         if "return" not in hints:
             raise TypeError(f"{self.title}: give its result a type, as in `-> int` or `-> None`")
         parameters = list(inspect.signature(self.function).parameters.values())[1:]
@@ -98,6 +103,26 @@ class Signature:
         json = self.args.encode(given, scope)
         return json, [name for name, is_default in defaulted.items() if is_default]
 
+    def stored_call(self, given: dict[str, object]) -> bytes:
+        """The call of a timer or a task. It names the fields that have their defaults, so that the
+        previous release can still run it after a rollback."""
+        args, optional = self.encode_args(given), self.without_defaults(given)[1]
+        return self.head + args + (b',"optional":%b}' % to_json(optional) if optional else b"}")
+
+
+class TaskSignature(Signature):
+    def __init__(self, cls: type, name: str, task: TaskFunction[...]) -> None:
+        first = next(iter(inspect.signature(task.function).parameters), "")
+        if type_hints(task.function, cls).get(first) is not Task:
+            raise TypeError(
+                f"{cls.__name__}.{name}: its first parameter must be `task: zmqnet.Task`. A task "
+                "has no `self`, because it runs outside of any transaction"
+            )
+        super().__init__(cls, name, task)
+        self.timeout = task.timeout
+        self.concurrency = task.concurrency
+        self.attempts = task.attempts
+
 
 class Definition:
     """Raises TypeError, with the place and the remedy, for a class that cannot be a service."""
@@ -122,12 +147,24 @@ class Definition:
                 for name, method in members.items()
                 if isinstance(method, Method)
             }
+            self.tasks = {
+                name: TaskSignature(cls, name, task)
+                for name in members
+                if isinstance(task := getattr(cls, name, None), TaskFunction)
+            }
         except pydantic.PydanticUserError as error:
             raise TypeError(f"{self.name}: {error.message}") from None
         self.commands = {s.name: s for s in self.signatures.values() if s.is_command}
         self.queries = {s.name: s for s in self.signatures.values() if not s.is_command}
         if not self.commands:
             raise TypeError(f"{self.name} has no command. Mark a method with @zmqnet.command")
+        self.intervals_us = self._find_intervals(members)
+        # The functions that this release can run as work, and how often each may fail.
+        self.attempts: dict[work.Function, int] = {
+            **{(work.TIMER, name): work.TIMER_ATTEMPTS for name in self.commands},
+            **{(work.PERIODIC, name): work.TIMER_ATTEMPTS for name in self.intervals_us},
+            **{(work.TASK, name): task.attempts for name, task in self.tasks.items()},
+        }
         self.migrations = self._find_migrations(members.values())
         self.version = max(self.migrations, default=1)
 
@@ -213,6 +250,16 @@ class Definition:
                     f"{self.name}.{name} is not a field, so it would not be stored. Give it a type "
                     "and a default_factory. Write a constant in capitals, or as a ClassVar"
                 )
+
+    def _find_intervals(self, members: dict[str, typing.Any]) -> dict[str, int]:
+        intervals_us = {n: members[n].interval_us for n in self.commands if members[n].interval_us}
+        for name in intervals_us:
+            for field in self.commands[name].args.fields.values():
+                if field.is_required:
+                    raise TypeError(
+                        f"{self.name}.{name} is periodic, so `{field.name}` needs a default"
+                    )
+        return intervals_us
 
     def _find_migrations(
         self, members: typing.Iterable[object]

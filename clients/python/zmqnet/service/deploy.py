@@ -27,6 +27,10 @@ from .store import Store
 from .values import Json
 
 REASON_CHARACTERS_MAX = 400
+IMPORTING = (
+    "an import has not finished, so the service takes no calls. If the import was interrupted, run "
+    "it again"
+)
 
 
 class Plan(typing.NamedTuple):
@@ -51,10 +55,25 @@ def merge(definition: Definition, schema: Json) -> tuple[Fields, Merger]:
     return merger.fields(schema["fields"], definition.described, name), merger
 
 
-class Release:
-    """One run of a class as the replica `member`."""
+def check_next_migration(definition: Definition, schema: Json) -> None:
+    version = schema["version"] + 1
+    if version <= definition.version and version not in definition.migrations:
+        raise Misfit(
+            f"the data of {definition.name} has version {version - 1}, but this release does "
+            f"not have @zmqnet.migration({version}). Deploy a release that has it first"
+        )
 
-    def __init__(self, definition: Definition, member: str) -> None:
+
+class Release:
+    """One run of a class as the replica `member`. That replica runs all of `services`."""
+
+    def __init__(
+        self,
+        definition: Definition,
+        member: str,
+        services: typing.Iterable[str] = (),
+        is_paused: bool = False,
+    ) -> None:
         self._definition = definition
         self._member = member
         self._warnings: set[str] = set()  # that were logged
@@ -65,6 +84,9 @@ class Release:
             "version": definition.version,
             "indexes": list(self._indexes),
             "queries": list(definition.queries),
+            "periodic": list(definition.intervals_us),
+            "services": list(services),
+            "paused": int(is_paused),  # a number, so that a full store can still change it
         }
 
     def plan(self, schema: Json, members: list[str]) -> Plan:
@@ -80,11 +102,7 @@ class Release:
         if not is_member:  # a witness, for example, which runs no calls
             return Plan()
         version = schema["version"] + 1
-        if version <= definition.version and version not in definition.migrations:
-            raise Misfit(
-                f"the data of {definition.name} has version {version - 1}, but this release does "
-                f"not have @zmqnet.migration({version}). Deploy a release that has it first"
-            )
+        check_next_migration(definition, schema)
 
         def step(kind: str, **more: Json) -> Json:
             return {"step": kind, "revision": schema["revision"], **more}
@@ -104,6 +122,8 @@ class Release:
                 build = step("build", index=stored[identity]["id"])
                 return Plan(build, f"the index {index.name} is being built")
 
+        if "import" in schema:
+            return Plan(problem=IMPORTING)
         sweep = step("sweep") if schema["dropped"] else None
         if version > definition.version:
             return Plan(sweep)

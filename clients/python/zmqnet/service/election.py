@@ -34,6 +34,10 @@ from .values import Json
 SOLO = "solo"  # the name of a replica without a peers file
 SOLO_PORTS = range(10000, 20000)  # in the ephemeral range, a client could connect to itself
 RESPAWN_SECONDS = 3.0  # rule 3: a server replaces a worker sooner
+SEVERAL = (
+    "To run several services with one peers file, open them in one call, as in "
+    "zmqnet.open_all(Jobs, Rota)"
+)
 
 # The bytes of the lock file.
 REPLICA = 0
@@ -93,8 +97,8 @@ class Election:
 
     log/           the data directory of the log
     workers.lock   the locks
-    claim.json     rule 2: the latest code, and the replica that the directory is open for
-    replica.json   the code of the replica when it was last ready, and a copy of the stored schema
+    claim.json     rule 2: the latest code, and the replica and services that it has opened
+    replica.json   the code of the replica when it was last ready, and copies of the stored schemas
     peers.json     without a peers file of the program: that of the one replica, beside keys/"""
 
     def __init__(self, directory: pathlib.Path, code: Code, is_dedicated: bool) -> None:
@@ -103,7 +107,7 @@ class Election:
         self.has_entered = False
         self._code = code
         self._is_dedicated = is_dedicated
-        self._announced = ""  # the revision of the schema in replica.json, while we hold READY
+        self._announced = ""  # the revisions in replica.json, while we hold READY
         directory.mkdir(0o700, parents=True, exist_ok=True)
         self._begin()
 
@@ -131,21 +135,29 @@ class Election:
 
     # ---- who is eligible ----
 
-    def enter(self, replica: str) -> None:
-        """Raises Error if the directory is open for another `replica`."""
+    def enter(self, replica: str, services: list[str]) -> None:
+        """Raises Error if the directory is open for another replica, or only for other services.
+        A new release may add a service, or leave one out."""
         with self._locks.holding(SET_UP):
             claim = self._read("claim.json") if self._locks.is_held_by_other(OPEN) else None
-            if claim and claim["replica"] != replica:
+            if claim and (
+                claim["replica"] != replica or set(services).isdisjoint(claim["services"])
+            ):
+                remedy = "Give each replica its own `data_dir`, or stop the other program"
+                remedy = SEVERAL if claim["replica"] == replica else remedy
                 raise Error(
-                    f"{self.directory} is in use for {claim['replica']}, so it cannot serve "
-                    f"{replica}: give each replica its own `data_dir`, or stop the other program",
+                    f"{self.directory} is in use for the replica {claim['replica']} of "
+                    f"{', '.join(claim.get('services', ()))}, so it cannot serve the replica "
+                    f"{replica} of {', '.join(services)}. {remedy}",
                     lib.ECONFIG,
                 )
             self._show_presence()
             if self._is_dedicated:
                 self._locks.share(DEDICATED)
             if not claim or claim["loaded_ns"] < self._code.loaded_ns:
-                self._write("claim.json", {"replica": replica, **self._code._asdict()})
+                self._write(
+                    "claim.json", {"replica": replica, "services": services, **self._code._asdict()}
+                )
 
     def is_eligible(self, is_superseded: bool) -> bool:
         """`is_superseded`: another handle of this process takes precedence."""
@@ -184,12 +196,13 @@ class Election:
     def win(self) -> bool:
         return self._locks.take(REPLICA)
 
-    def announce(self, schema: Json) -> None:
-        """The replica in this process is ready."""
-        if schema["revision"] != self._announced:
-            self._write("replica.json", {**self._code._asdict(), "schema": schema})
+    def announce(self, schemas: dict[str, Json]) -> None:
+        """The replica in this process is ready. `schemas` are by the name of the service."""
+        revisions = " ".join(schema["revision"] for schema in schemas.values())
+        if revisions != self._announced:
+            self._write("replica.json", {**self._code._asdict(), "schemas": schemas})
             self._locks.take(READY)
-            self._announced = schema["revision"]
+            self._announced = revisions
 
     def withdraw(self) -> None:
         """The replica is about to stop."""
@@ -205,11 +218,11 @@ class Election:
         record = self._read("replica.json")
         return bool(record) and (runs_any_code or record["hash"] == self._code.hash)
 
-    def last_schema(self) -> Json:
+    def last_schema(self, service: str) -> Json:
         """The stored schema when the replica was last ready. None if its log has been removed."""
         record = self._read("replica.json")
-        has_log = any(self.directory.glob("log/raft-*"))
-        return record["schema"] if record and has_log else None
+        has_log = service in services_in(self.directory)
+        return record.get("schemas", {}).get(service) if record and has_log else None
 
     # ---- a replica without a peers file ----
 
@@ -245,7 +258,11 @@ class Election:
         draft.replace(self.directory / name)
 
 
-def check_directory(directory: pathlib.Path, service: str) -> None:
+def services_in(directory: pathlib.Path) -> list[str]:
+    return sorted(path.name.removeprefix("raft-") for path in directory.glob("log/raft-*"))
+
+
+def check_directory(directory: pathlib.Path, services: list[str]) -> None:
     """Raises Error if the directory has the data of another service, or of an earlier zmqnet. The
     library would start a second, empty log beside that data."""
     if (directory / "log/raft").exists():
@@ -255,12 +272,15 @@ def check_directory(directory: pathlib.Path, service: str) -> None:
             "into a service with a new data directory",
             lib.ECONFIG,
         )
-    names = [path.name.removeprefix("raft-") for path in directory.glob("log/raft-*")]
-    if names and service not in names:
+    stored = services_in(directory)
+    unopened = [name for name in stored if name not in services]
+    new = [name for name in services if name not in stored]
+    if unopened and new:
+        program = repr(unopened[0]) if len(services) == 1 else f"{{{new[0]}: {unopened[0]!r}}}"
         raise Error(
-            f"{directory} has the data of the service {names[0]}, and not of {service}. If you "
-            f"have renamed the class, open it with program={names[0]!r}. Otherwise give it a "
-            "`data_dir` of its own",
+            f"{directory} has the data of the service {unopened[0]}, and not of {new[0]}. If you "
+            f"have renamed the class, open it with program={program}. {SEVERAL}. If {unopened[0]} "
+            f"is no longer needed, run `zmqnet remove {directory}/log --log-name {unopened[0]}`",
             lib.ECONFIG,
         )
 

@@ -3,10 +3,14 @@
 
 from __future__ import annotations
 
+import contextlib
 import contextvars
 import decimal
+import functools
 import hmac
+import queue
 import secrets
+import time
 import traceback
 import typing
 
@@ -14,16 +18,18 @@ from pydantic_core import from_json, to_json
 
 from .. import _library as lib
 from .._answers import logger
+from .._threads import Mailbox
 from ..results import CODE_MAX, Refused, refusal_of
-from . import deploy, idempotency, layout
+from . import admin, deploy, idempotency, layout, work
 from .catalog import Catalog, read_schema
-from .deadline import DeadlineExceeded, Watchdog
+from .deadline import DeadlineExceeded, Detached, Watchdog
 from .definition import Definition, Signature
 from .idempotency import KEY_MAX, Outcome
 from .methods import Stamp
+from .metrics import Counters
 from .schema import Misfit
 from .state import Call, StateClass
-from .store import Store, WriteFailed
+from .store import LentStore, LogStore, Store, WriteFailed
 from .transaction import NotYet, dump
 from .values import Json, Mismatch, Scope, UnknownField, show
 
@@ -31,12 +37,14 @@ MALFORMED = 400
 KEY_REUSED = 422
 NOT_YET = 501  # the caller tries again
 FAILED = CODE_MAX
+ABORTED = (lib.ENOSPACE, lib.EABORTED)  # the statuses of a command that the library has failed
 
 SCHEMA_QUERY = b'{"schema":null}'
 QUERY_MEMBERS = frozenset({"call", "args", "optional"})
 COMMAND_MEMBERS = QUERY_MEMBERS | {"key"}
 FORM = 'a call is JSON of the form {"call": "name", "args": {...}}'
 QUERY_SECONDS = 10.0
+TIMER_SECONDS = 5.0  # half of the default timeout of the calls that wait meanwhile
 RUN_SECONDS_MIN = 0.1  # a command that has waited for most of its timeout still gets this long
 ANSWER_SECONDS = 0.3  # at most this much of the timeout is reserved for reporting the interruption
 TEXT_CHARACTERS_MAX = 1000
@@ -59,7 +67,10 @@ class Executor:
         self.definition = definition
         self.revision: bytes | None = None  # of the schema, as the last call saw it
         self.last_error: BaseException | None = None  # only kept without a watchdog, for tests
-        # Only this process can have its leader run a step of a deploy. No client knows the secret.
+        self.counters = Counters(definition)
+        # Gets the seconds until new work is due. That work has not committed yet.
+        self.on_due: typing.Callable[[float], object] = lambda seconds: None
+        # Only this process can have its leader run a step. No client knows the secret.
         self._secret = secrets.token_hex(16)
         self._classes = StateClass(definition)
         self._context = context
@@ -73,25 +84,46 @@ class Executor:
     def execute(self, body: bytes, store: Store, stamp: Stamp, timeout: float) -> Reply:
         seconds = max(RUN_SECONDS_MIN, timeout - min(ANSWER_SECONDS, timeout / 4))
         message = parse(body)
-        if not is_call(message, COMMAND_MEMBERS):
-            secret = str(message.get("secret")).encode() if type(message) is dict else b""
-            if not hmac.compare_digest(secret, self._secret.encode()):
-                return MALFORMED, FORM.encode()
-            title = self._title_of(message, store)
-            return self._attempt(title, seconds, self._step, message, store, stamp)
-        run = self._run_once if "key" in message else self._command
-        return self._attempt(message["call"], seconds, run, message, store, stamp)
+        if is_call(message, COMMAND_MEMBERS):
+            run = self._run_once if "key" in message else self._command
+            name, since = message["call"], time.monotonic()
+            reply = self._attempt(name, seconds, run, message, store, stamp)
+            return self._count("command", name, since, reply)
+        if admin.is_request(message):
+            return self._attempt("the request", seconds, self._administer, message, store, stamp)
+        secret = str(message.get("secret")).encode() if type(message) is dict else b""
+        if not hmac.compare_digest(secret, self._secret.encode()):
+            return MALFORMED, FORM.encode()
+        if message["step"] == "fire":
+            return self._fire(message, store, stamp, seconds)
+        run = self._dispatch if message["step"] in ("dispatch", "settle") else self._step
+        return self._attempt(self._title_of(message, store), seconds, run, message, store, stamp)
 
     def query(self, body: bytes, store: Store) -> Reply:
         """Returns CANNOT_APPLY for a query that another replica can answer."""
         message = parse(body)
         if message == {"schema": None}:
             return 0, store.get(layout.SCHEMA) or b"null"
-        if not is_call(message, QUERY_MEMBERS):
+        if is_call(message, QUERY_MEMBERS):
+            name, since = message["call"], time.monotonic()
+            reply = self._attempt(name, QUERY_SECONDS, self._query, message, store, None)
+            return self._count("query", name, since, reply)
+        if not admin.is_request(message):
             return MALFORMED, FORM.encode()
-        return self._attempt(message["call"], QUERY_SECONDS, self._query, message, store, None)
+        return self._attempt("the request", QUERY_SECONDS, self._administer, message, store, None)
+
+    def begin_query(self, store: Store) -> Call:
+        """For a tool that reads the state directly."""
+        return Call(self._classes, store, self._current_catalog(store), None)
 
     # ---- outcomes ----
+
+    def _count(self, kind: str, name: str, since: float, reply: Reply) -> Reply:
+        code = reply[0]
+        if code not in (NOT_YET, lib.CANNOT_APPLY):
+            has_failed = code < 0 or code == FAILED
+            self.counters.add(kind, name, time.monotonic() - since, has_failed, 0 < code < FAILED)
+        return reply
 
     def _attempt(
         self,
@@ -107,22 +139,23 @@ class Executor:
             if self._watchdog:
                 return self._watchdog.run(seconds, in_context, run, message, store, stamp)
             return in_context(run, message, store, stamp)
-        except NotYet as reason:
-            return NOT_YET if stamp else lib.CANNOT_APPLY, str(reason).encode()
-        except WriteFailed as failure:
-            return failure.status, b""
         except BaseException as error:  # also sys.exit(), which could only end this thread
-            if isinstance(error, KeyboardInterrupt) and not self._watchdog:
-                raise
-            return refusal(error) or self._failure(name, error, seconds, stamp is not None)
+            return self._reply_to(name, error, seconds, stamp is not None)
+
+    def _reply_to(self, name: str, error: BaseException, seconds: float, is_command: bool) -> Reply:
+        if isinstance(error, NotYet):
+            return NOT_YET if is_command else lib.CANNOT_APPLY, str(error).encode()
+        if isinstance(error, WriteFailed):
+            return error.status, b""
+        if isinstance(error, KeyboardInterrupt) and not self._watchdog:
+            raise error
+        return refusal(error) or self._failure(name, error, seconds, is_command)
 
     def _failure(self, name: str, error: BaseException, seconds: float, is_command: bool) -> Reply:
         if isinstance(error, DeadlineExceeded):
             why = f"it was interrupted at its deadline, after {seconds:.1f} s"
-        elif isinstance(error, Mismatch):
-            why = str(error)
         else:
-            why = traceback.format_exception_only(type(error), error)[-1].strip()
+            why = text_of(error)
         if self._watchdog:
             logger.error("%s: %s has failed", self.definition.name, name, exc_info=error)
         else:
@@ -137,7 +170,13 @@ class Executor:
         catalog = self._current_catalog(store)
         signature = self._find(message["call"], self.definition.commands)
         call = Call(self._classes, store, catalog, stamp)
-        return 0, run(signature, call, decode_args(signature, message))
+        return 0, self._commit(signature, call, decode_args(signature, message))
+
+    def _commit(self, signature: Signature, call: Call, args: dict[str, object]) -> bytes:
+        reply = run(signature, call, args)
+        if call.first_due_us is not None and call.stamp:
+            self.on_due((call.first_due_us - call.stamp.time_us) / work.SECOND_US)
+        return reply
 
     def _query(self, message: Json, store: Store, _: None) -> Reply:
         catalog, name = self._current_catalog(store), message["call"]
@@ -171,7 +210,7 @@ class Executor:
             return first.code, first.reply
         savepoint = store.savepoint()
         try:
-            code, reply = 0, run(signature, call, args)
+            code, reply = 0, self._commit(signature, call, args)
         except Refused as error:
             if not (refused := refusal(error)) or refused[0] == NOT_YET:
                 raise
@@ -198,9 +237,96 @@ class Executor:
             "deploying it, try again when the leader has been restarted",
         )
 
+    def _administer(self, message: Json, store: Store, stamp: Stamp | None) -> Reply:
+        if not stamp:
+            return 0, to_json(admin.answer(message, store, self.definition))
+        catalog = self._stored_catalog(store)
+        result = admin.perform(message, store, self.definition, catalog, stamp.time_us)
+        if "import" not in self._stored_catalog(store).schema:
+            self.on_due(0)
+        return 0, to_json(result)
+
+    # ---- timers and tasks: the steps of the scheduler ----
+
+    def _dispatch(self, message: Json, store: Store, stamp: Stamp) -> Reply:
+        """With `is_full`, it does nothing that needs more space. Without `slots`, it claims no
+        items. The step `settle` has only the outcomes of a former leader."""
+        definition, now_us = self.definition, stamp.time_us
+        schema, is_full = self._stored_catalog(store).schema, message.get("is_full")
+        reply: Json = {"time_us": now_us, "next_us": None, "claims": [], "suspended": []}
+        if "import" in schema:
+            return 0, to_json(reply)
+        outcomes = [{**o, "error": ""} if is_full else o for o in message["outcomes"]]
+        suspended = [work.settle(store, o, definition.attempts, now_us) for o in outcomes]
+        if message["step"] == "dispatch":
+            suspended += work.recover(store, set(message["held"]), stamp.term, now_us)
+        reply["suspended"] = work.report_suspensions([item for item in suspended if item])
+        if message.get("slots") is None:
+            return 0, to_json(reply)
+
+        if not is_full:
+            announced = {name for m in schema["members"].values() for name in m.get("periodic", ())}
+            work.declare_periodic(store, definition.intervals_us, announced, now_us)
+        slots = dict.fromkeys(definition.attempts, work.BATCH_MAX)
+        slots.update({(work.TASK, name): free_n for name, free_n in message["slots"].items()})
+        takes_suspect = message["takes_suspect"]
+        reply["claims"] = work.claim_due(store, slots, takes_suspect, stamp.term, now_us)
+        reply["next_us"] = work.next_due_us(store, slots, takes_suspect)
+        return 0, to_json(reply)
+
+    def _fire(self, step: Json, store: Store, stamp: Stamp, seconds: float) -> Reply:
+        """The reply is whether the timer has ended. A command may have cancelled or replaced the
+        timer since it was claimed."""
+        item, since = work.find(store, step["id"]), time.monotonic()
+        if not item or (item.serial, item.state) != (step["serial"], work.RUNNING):
+            return 0, b"true"
+        if self._watchdog and seconds < TIMER_SECONDS:
+            return 0, b"false"
+        try:
+            catalog = self._current_catalog(store)
+            in_context: typing.Callable[..., Reply] = self._context.copy().run
+            run = functools.partial(in_context, self._run_timer, item, catalog, stamp)
+            reply = run_detached(run, store) if isinstance(store, LogStore) else run(store)
+        except BaseException as error:
+            reply = self._reply_to(item.name, error, TIMER_SECONDS, True)
+        return self._count("command", item.name, since, reply)
+
+    def _run_timer(self, item: work.Item, catalog: Catalog, stamp: Stamp, store: Store) -> Reply:
+        signature = self._find(item.name, self.definition.commands)
+        call, intervals_us = (
+            Call(self._classes, store, catalog, stamp),
+            self.definition.intervals_us,
+        )
+        try:
+            args = decode_args(signature, from_json(item.call))
+        except Refused as error:  # which is not a decision of the command, so the timer must stay
+            raise error if error.code == NOT_YET else ValueError(error.text) from None
+        savepoint = store.savepoint()
+        # First, so that the command can set a timer with the same key.
+        if next_us := work.finish_timer(store, item, intervals_us, stamp.time_us):
+            self.on_due((next_us - stamp.time_us) / work.SECOND_US)
+        try:
+            self._commit(signature, call, args)
+        except Refused as error:
+            if not (refused := refusal(error)) or refused[0] == NOT_YET:
+                raise
+            store.refuse_but_commit(savepoint)
+            work.finish_timer(store, item, intervals_us, stamp.time_us)
+            text = "%s: %s has refused its timer (%s) with the code %d: %s"
+            logger.warning(text, self.definition.name, item.name, item.id, error.code, error)
+            return refused
+        return 0, b"true"
+
     # ---- the stored schema ----
 
     def _current_catalog(self, store: Store) -> Catalog:
+        """Raises NotYet unless the program's code may run on this state."""
+        catalog = self._stored_catalog(store)
+        if "import" in catalog.schema:
+            raise NotYet(deploy.IMPORTING)
+        return catalog
+
+    def _stored_catalog(self, store: Store) -> Catalog:
         """Raises NotYet unless the stored schema has all the fields of this release."""
         revision = store.get(layout.REVISION)
         if revision != self.revision:
@@ -232,7 +358,7 @@ class Executor:
         function = self.definition.migrations.get(version)
         return f"migration {version}" + (f" ({function.__name__})" if function else "")
 
-    def _step(self, step: Json, store: Store, stamp: Stamp) -> Reply:
+    def _step(self, message: Json, store: Store, stamp: Stamp) -> Reply:
         def migrate(version: int) -> None:
             call = Call(self._classes, store, self._current_catalog(store), stamp)
             if version not in self.definition.migrations:
@@ -247,11 +373,13 @@ class Executor:
                 call.end()
 
         try:
-            deploy.perform(step, read_schema(store), store, migrate)
+            deploy.perform(message, read_schema(store), store, migrate)
         except (Refused, Mismatch) as error:
-            if step["step"] != "build":
+            if message["step"] != "build":
                 raise
             return FAILED, str(error).encode(errors="replace")
+        if message["step"] in ("announce", "migrate"):  # which may add or remove work
+            self.on_due(0)
         return 0, b"null"
 
 
@@ -297,6 +425,39 @@ def run(signature: Signature, call: Call, args: dict[str, object]) -> bytes:
         return reply
     finally:
         call.end()
+
+
+def run_detached(function: typing.Callable[[Store], Reply], store: LogStore) -> Reply:
+    """Runs the command of a timer in another thread, which can be abandoned. Each new leader tries
+    a timer again, so a timer that is blocked in C would otherwise stop one replica after another.
+    """
+    lent, ended = LentStore(store), Mailbox()
+    try:
+        thread = Detached(lambda: function(lent.borrow()), lambda: ended.put(None), may_wait=False)
+        with contextlib.suppress(queue.Empty):
+            ended.get(TIMER_SECONDS)
+        outcome = thread.outcome
+    finally:
+        lent.end()
+    reply, error = outcome or (None, thread.interrupt())
+    if error is not None:
+        raise error
+    return typing.cast(Reply, reply)
+
+
+def timer_outcome(claim: Json, reply: Reply) -> Json:
+    """What the next dispatch must store after the step `fire`. None if there is nothing."""
+    code, text = reply
+    if code not in (NOT_YET, FAILED, *ABORTED):
+        return None
+    result = work.POSTPONED if code == NOT_YET else work.FAILED
+    return work.outcome_of(claim, result, text.decode(errors="replace"))
+
+
+def text_of(error: BaseException) -> str:
+    if isinstance(error, Mismatch):
+        return str(error)
+    return traceback.format_exception_only(type(error), error)[-1].strip()
 
 
 def refusal(error: BaseException) -> Reply | None:

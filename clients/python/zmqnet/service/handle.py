@@ -1,15 +1,12 @@
 # SPDX-License-Identifier: MIT
-"""open(), and the calls of a service with their retries."""
+"""The handle of an open service, and its calls with their retries."""
 
 from __future__ import annotations
 
 import asyncio
 import contextlib
 import inspect
-import os
-import pathlib
 import queue
-import re
 import time
 import typing
 
@@ -21,176 +18,26 @@ from .._answers import logger
 from .._calls import schedule
 from .._threads import Mailbox, Thread
 from ..node import Client, to_ms
-from ..results import Error, NoLeader, Path, Refused, ReplyLost, Result, Unknown
+from ..results import Error, NoLeader, Refused, ReplyLost, Result, Unknown
 from ..watch import IMPAIRMENTS, OUTAGES, WRONG_KEYS, Watch
 from . import process
 from .definition import Definition, Signature
-from .election import SOLO
-from .executor import FAILED, NOT_YET
+from .executor import ABORTED, FAILED, NOT_YET
 from .host import OPENING_POLL_SECONDS, Host
-from .idempotency import KEY_MAX
+from .idempotency import check_key
 from .methods import Method, P, QueryMethod, R, S
-from .replica import ABORTED, Leadership, Settings
+from .replica import Hosted, Leadership
 from .values import Mismatch, Scope
 
-TIMEOUT_SECONDS = 10.0
 PAUSE_SECONDS = 0.05  # between two tries
 TASK_RETRY_SECONDS = 1.0
 TRANSIENT = (*OUTAGES, *IMPAIRMENTS, lib.ECLOSED)
-NAME_MAX = 64
-NO_NAME = (
-    "%s begins as a new service in %s, and ignores ./peers.json. To run a replica of that file, "
-    "give `name` or ZMQNET_NAME; to call those, replica=False"
-)
-
-# The options of `python -m zmqnet serve`, by the name of the class. The first open() of that class
-# takes them, and is the dedicated one. It may be that of the class's module, on import.
-served: dict[str, dict[str, typing.Any]] = {}
 
 
 class Failed(Error):
     """A command or a query has failed, and nothing was changed. It has raised an unexpected
     exception, has run past its deadline, has stored or returned a value that does not fit its type,
     or has exceeded a size limit. The text says which, and the replica logs the traceback."""
-
-
-def open(
-    service: type[S],
-    peers: Path | None = None,
-    name: str | None = None,
-    *,
-    data_dir: Path | None = None,
-    key_file: Path | None = None,
-    replica: bool = True,
-    timeout: float = TIMEOUT_SECONDS,
-    ready_timeout: float | None = None,
-    program: str | None = None,
-    listen: str | None = None,
-    http: str | None = None,
-    http_token: Path | None = None,
-    replace: bool | None = None,
-    restore: Path | None = None,
-    records_bytes_max: int | None = None,
-    stop_snapshot_timeout: float = 10,
-) -> Service[S]:
-    """Open the service that a class defines. All processes that open the same directory elect one
-    to run the replica; each can make calls. It stays open until close(), the end of `with`, or the
-    exit of the program. With `async with` or `await`, the result is an AsyncService.
-
-    service        a dataclass, with methods marked by @command and @query.
-    peers          the peers file. None: ./peers.json if there is a `name`; otherwise there is just
-                   one replica, with a port on the loopback and keys of its own.
-    name           of this replica in the peers file. None: with a file, this is only a client.
-    data_dir       for this replica alone; None: ./shop.data for the service Shop.
-    key_file       None: keys/NAME.key beside the peers file, if that exists.
-    replica        False: this process is only a client, beside `python -m zmqnet serve`.
-    timeout        seconds that a call may take with all its retries, at most 300.
-    ready_timeout  seconds to wait here; None: no limit.
-    program        the name of the service and of its log; None: the name of the class. When you
-                   rename the class, give its old name here.
-    records_bytes_max  the size limit of the state; None: a fifth of the memory.
-
-    The others are those of Replica. As for the command, what is None may come from the environment:
-    ZMQNET_PEERS, ZMQNET_NAME, ZMQNET_DATA, ZMQNET_KEY, ZMQNET_LISTEN, ZMQNET_HTTP,
-    ZMQNET_HTTP_TOKEN, ZMQNET_REPLACE and ZMQNET_RESTORE.
-
-    Blocks until the service is ready, and meanwhile tells the logger "zmqnet" what it waits for.
-    In a running event loop it returns at once, and `with`, `async with`, `await` or the first call
-    waits instead. A SIGINT or SIGTERM that the program handles ends the wait early, so that a
-    server can shut down. The process may be killed at any time without harm to the data.
-
-    Commands and queries see the context variables as they are now, including the `decimal` context.
-
-    Raises TypeError for a class that cannot be a service. Raises Error if the class would misread
-    the stored data, if the replica cannot start, or at `ready_timeout`."""
-    definition = Definition(service)
-    to_ms(timeout)
-    options: dict[str, typing.Any] = dict(
-        peers=peers,
-        name=name,
-        data_dir=data_dir,
-        key_file=key_file,
-        program=program,
-        listen=listen,
-        http=http,
-        http_token=http_token,
-        replace=replace,
-        restore=restore,
-        records_bytes_max=records_bytes_max,
-        stop_snapshot_timeout=stop_snapshot_timeout,
-    )
-    is_dedicated = definition.name in served
-    settings = settings_of(
-        definition, replica or is_dedicated, **options | served.pop(definition.name, {})
-    )
-    if is_dedicated and not settings.name:
-        raise Error(f"which replica of {settings.peers} is this? Give -n NAME", lib.ECONFIG)
-    settings.is_dedicated = is_dedicated
-    settings.is_candidate &= is_dedicated or not process.is_in_pool()
-    handle: Service[S] = Service(Host(definition, settings), None, timeout, ready_timeout)
-    if not (process.is_unborn() or process.is_uwsgi_master() or is_loop_running()):
-        handle.__enter__()
-    return handle
-
-
-def settings_of(
-    definition: Definition,
-    replica: bool,
-    peers: Path | None = None,
-    name: str | None = None,
-    data_dir: Path | None = None,
-    key_file: Path | None = None,
-    program: str | None = None,
-    **options: typing.Any,
-) -> Settings:
-    def path(given: Path | None, variable: str) -> pathlib.Path | None:
-        """Absolute: the replica may start here long after the program has changed its directory."""
-        found = given or os.environ.get(variable)
-        return pathlib.Path(found).absolute() if found else None
-
-    for option in "listen", "http":
-        options[option] = options.get(option) or os.environ.get(f"ZMQNET_{option.upper()}") or None
-    for option in "http_token", "restore":
-        options[option] = path(options.get(option), f"ZMQNET_{option.upper()}")
-    if options.get("replace") is None:
-        options["replace"] = os.environ.get("ZMQNET_REPLACE", "").lower() not in ("", "0", "false")
-
-    program = program or re.sub(r"[^\w.-]", "_", definition.name, flags=re.ASCII)[:NAME_MAX]
-    if not re.fullmatch(rf"[\w.-]{{1,{NAME_MAX}}}", program, flags=re.ASCII):
-        raise ValueError(f"`program` must be 1 to {NAME_MAX} of A-Za-z0-9._-, not {program!r}")
-    if (options.get("records_bytes_max") or 0) < 0:
-        raise ValueError("`records_bytes_max` must be a positive number of bytes")
-    name = name or os.environ.get("ZMQNET_NAME", "")
-    file = path(peers, "ZMQNET_PEERS") or path(None, "PEERS_PATH")
-    directory = path(data_dir, "ZMQNET_DATA") or pathlib.Path(f"{program.lower()}.data")
-    directory = directory.absolute()
-    key = path(key_file, "ZMQNET_KEY")
-    is_solo = not file and not name
-    if is_solo and os.path.exists("peers.json") and not (directory / "peers.json").exists():
-        is_solo = replica  # a client has no other service to mean
-        if is_solo:
-            logger.warning(NO_NAME, definition.name, directory)
-    if is_solo:
-        name, file, key = SOLO, directory / "peers.json", directory / "keys" / f"{SOLO}.key"
-    file = file or pathlib.Path("peers.json").absolute()
-    if name and not key and (beside := file.parent / "keys" / f"{name}.key").exists():
-        key = beside
-    is_candidate = replica and bool(name)
-    return Settings(file, name, key, directory, is_solo, is_candidate, False, program, options)
-
-
-def is_loop_running() -> bool:
-    try:
-        asyncio.get_running_loop()
-    except RuntimeError:
-        return False
-    return True
-
-
-def check_key(key: str) -> str:
-    if not (isinstance(key, str) and 1 <= len(key) <= KEY_MAX):
-        raise ValueError(f"`key` must be a str of 1 to {KEY_MAX} characters, not {key!r:.60}")
-    return key
 
 
 def signature_of(definition: Definition, method: typing.Any) -> Signature:
@@ -210,6 +57,15 @@ def body_of(signature: Signature, given: dict[str, object], key: str | None) -> 
 def pause(seconds: float) -> None:
     with contextlib.suppress(queue.Empty):
         Mailbox().get(seconds)  # lets other greenlets run
+
+
+def is_transient(error: Error, is_command: bool) -> bool:
+    """Whether another try is safe, and may succeed."""
+    if error.receipt and error.receipt.why in WRONG_KEYS:
+        return False
+    if isinstance(error, Unknown) and is_command:
+        return bool(getattr(error.receipt, "retry_token", None))
+    return error.status in TRANSIENT
 
 
 class Call:
@@ -247,7 +103,7 @@ class Call:
             raise Error(text, lib.ESTATE)
         self.seconds_left = self.deadline - time.monotonic() - OPENING_POLL_SECONDS
         if self.seconds_left < PAUSE_SECONDS:
-            raise NoLeader(f"{host.definition.name} is not ready: {host.waits_for}", lib.ENOLEADER)
+            raise NoLeader(f"{host.name} is not ready: {host.waits_for}", lib.ENOLEADER)
         return True
 
     def value_of(self, result: Result) -> typing.Any:
@@ -272,7 +128,7 @@ class Call:
             raise Failed(text, error.status, error.receipt) from None
         elif self.host.failure:
             raise self.host.failure
-        elif not self._is_transient(error):
+        elif self.host.is_closed or not is_transient(error, self.signature.is_command):
             raise error
         elif isinstance(error, Unknown) and self.signature.is_command:
             self.unknown = error
@@ -282,13 +138,6 @@ class Call:
                 error.args = (f"{error}. This process does not run the replica, since {why}",)
             raise error
         return PAUSE_SECONDS
-
-    def _is_transient(self, error: Error) -> bool:
-        if self.host.is_closed or (error.receipt and error.receipt.why in WRONG_KEYS):
-            return False
-        if isinstance(error, Unknown) and self.signature.is_command:
-            return bool(getattr(error.receipt, "retry_token", None))
-        return error.status in TRANSIENT
 
     def _mark_optional(self) -> bool:
         """An older release can run the call if its new fields only have their defaults. Returns
@@ -305,9 +154,15 @@ class Handle(typing.Generic[S]):
     of fork()."""
 
     def __init__(
-        self, host: Host, key: str | None, timeout: float, ready_timeout: float | None
+        self,
+        host: Host,
+        hosted: Hosted,
+        key: str | None,
+        timeout: float,
+        ready_timeout: float | None,
     ) -> None:
         self._host = host
+        self._hosted = hosted
         self._key = key
         self._timeout = timeout
         self._ready_timeout = ready_timeout
@@ -323,13 +178,15 @@ class Handle(typing.Generic[S]):
         timeout  seconds, at most 300."""
         key = self._key if key is None else check_key(key)
         to_ms(timeout)
-        return type(self)(self._host, key, timeout or self._timeout, self._ready_timeout)
+        return type(self)(
+            self._host, self._hosted, key, timeout or self._timeout, self._ready_timeout
+        )
 
     if not typing.TYPE_CHECKING:  # a type checker would accept every misspelt name
 
         def __getattr__(self, name):
             text = f"'{type(self).__name__}' object has no attribute {name!r}"
-            definition = vars(self).get("_host") and self._host.definition
+            definition = vars(self).get("_hosted") and self._hosted.definition
             if definition and name in {**definition.commands, **definition.queries}:
                 text += f": write .call({definition.name}.{name}, ...)"
             raise AttributeError(text)
@@ -342,13 +199,13 @@ class Handle(typing.Generic[S]):
     @property
     def client(self) -> Client:
         """The one that makes the calls: for backup() and status()."""
-        return self._host.client
+        return self._hosted.client
 
     def _call(
         self, method: typing.Any, args: tuple[object, ...], kwargs: dict[str, object]
     ) -> Call:
         self._host.notice_fork()
-        signature = signature_of(self._host.definition, method)
+        signature = signature_of(self._hosted.definition, method)
         return Call(self._host, signature, signature.bind(args, kwargs), self._key, self._timeout)
 
     def _query(
@@ -365,9 +222,9 @@ class Handle(typing.Generic[S]):
         if host.failure:
             raise host.failure
         if host.is_closed:
-            raise Error(f"{host.definition.name} is closed", lib.ECLOSED)
+            raise Error(f"{host.name} is closed", lib.ECLOSED)
         if not host.is_ready and limit is not None and time.monotonic() - since > limit:
-            raise Error(f"{host.definition.name} is not ready: {host.waits_for}", lib.ENOLEADER)
+            raise Error(f"{host.name} is not ready: {host.waits_for}", lib.ENOLEADER)
         return host.is_ready
 
 
@@ -386,7 +243,7 @@ class Service(Handle[S]):
         Raises Unknown if the command may have run. Only a call with the same key can safely repeat
         it. Raises ReplyLost if it has run, but this release cannot read the result. After any other
         Error, the command has not run."""
-        call, client = self._call(method, args, kwargs), self._host.client
+        call, client = self._call(method, args, kwargs), self._hosted.client
         while call.must_wait():
             pause(OPENING_POLL_SECONDS)
         while True:
@@ -407,7 +264,7 @@ class Service(Handle[S]):
         """For `for`: the present result of a query, and then each different one. It may skip
         results, but never goes back to an older one. The first one fails as call() does; after that
         a watch outlasts any outage, and ends when it or the service is closed."""
-        return ServiceWatch(self._query(query, args, kwargs))
+        return ServiceWatch(self.client, self._query(query, args, kwargs))
 
     def while_leading(self, task: typing.Callable[[Leadership], object]) -> None:
         """Run `task` in a thread of its own whenever the replica leads, in the process that runs
@@ -423,17 +280,20 @@ class Service(Handle[S]):
                     return
                 leadership.wait(TASK_RETRY_SECONDS)
 
-        self._host.tasks.append(lambda leadership: Thread(lambda: run(leadership), may_wait=True))
+        self._hosted.leader_jobs.append(
+            lambda leadership: Thread(lambda: run(leadership), may_wait=True)
+        )
 
     def close(self) -> None:
         """Open calls raise Unknown or NeverSent. If this process runs the replica, that stops with
-        a snapshot, and another process takes over. Blocks until it has stopped."""
+        a snapshot, and another process takes over. Blocks until it has stopped. Running tasks
+        first get 5 seconds to finish."""
         self._host.close()
 
     @property
     def aio(self) -> AsyncService[S]:
         """The same service, for asyncio."""
-        return AsyncService(self._host, self._key, self._timeout, self._ready_timeout)
+        return AsyncService(self._host, self._hosted, self._key, self._timeout, self._ready_timeout)
 
     def __enter__(self) -> Self:
         since = time.monotonic()
@@ -472,7 +332,7 @@ class AsyncService(Handle[S]):
 
     async def call(self, method: Method[S, P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
         """As Service.call(). A command whose caller is cancelled may still run."""
-        call, client = self._call(method, args, kwargs), self._host.client
+        call, client = self._call(method, args, kwargs), self._hosted.client
         while call.must_wait():
             await asyncio.sleep(OPENING_POLL_SECONDS)
         while True:
@@ -493,7 +353,7 @@ class AsyncService(Handle[S]):
         self, query: QueryMethod[S, P, R], /, *args: P.args, **kwargs: P.kwargs
     ) -> AsyncServiceWatch[R]:
         """As Service.watch(), for `async for`. It needs no thread."""
-        return AsyncServiceWatch(self._query(query, args, kwargs))
+        return AsyncServiceWatch(self.client, self._query(query, args, kwargs))
 
     def while_leading(self, task: typing.Callable[[Leadership], typing.Awaitable[object]]) -> None:
         """As Service.while_leading(), as a task of the running event loop. It is cancelled when the
@@ -514,7 +374,7 @@ class AsyncService(Handle[S]):
             running.add(started := loop.create_task(run(leadership)))
             started.add_done_callback(running.discard)
 
-        self._host.tasks.append(lambda leadership: schedule(loop, start, leadership))
+        self._hosted.leader_jobs.append(lambda leadership: schedule(loop, start, leadership))
 
     async def close(self) -> None:
         """As Service.close(). Also waits until the leader's tasks have ended."""
@@ -537,7 +397,8 @@ def surviving(leadership: Leadership) -> typing.Iterator[None]:
 class Answers:
     """What both kinds of watch share. One serves one thread or task at a time."""
 
-    def __init__(self, call: Call) -> None:
+    def __init__(self, client: Client, call: Call) -> None:
+        self._client = client
         self._call = call
         self._has_answered = False
         self._is_closed = False
@@ -549,7 +410,7 @@ class Answers:
         self._watch.close()
 
     def _begin(self) -> Watch:
-        return self._call.host.client.watch(self._call.body, timeout=self._call.seconds_left)
+        return self._client.watch(self._call.body, timeout=self._call.seconds_left)
 
     def _value_of(self, result: Result) -> typing.Any:
         self._has_answered = True

@@ -1,7 +1,8 @@
 # SPDX-License-Identifier: MIT
-"""A service in one process: its client, and a thread that runs its replica while it is elected.
+"""The services that a process has opened together: their clients, and a thread that runs their
+replica while this process is elected.
 
-All calls go through the client, also in the process that is the replica. So their retries, with
+All calls go through a client, also in the process that is the replica. So their retries, with
 the retry tokens that make them count once, outlast any number of takeovers."""
 
 from __future__ import annotations
@@ -9,6 +10,7 @@ from __future__ import annotations
 import asyncio
 import atexit
 import contextlib
+import hashlib
 import os
 import pathlib
 import queue
@@ -23,10 +25,10 @@ from ..node import Client
 from ..peers import Peers
 from ..results import Error
 from . import deploy, process
-from .definition import Definition
-from .election import Election, check_directory
+from .election import SEVERAL, Election, check_directory
 from .executor import SCHEMA_QUERY, capture_context
-from .replica import ASK_SECONDS, Leadership, RunningReplica, Settings
+from .methods import Code
+from .replica import ASK_SECONDS, Hosted, RunningReplica, Settings
 from .schema import Misfit
 
 POLL_SECONDS = 0.1
@@ -38,14 +40,11 @@ REPORT_SECONDS = 5.0
 
 hosts: set[Host] = set()  # the open ones
 
-Starter = typing.Callable[[Leadership], object]  # starts a task, and returns at once
-
 
 class Host:
-    """Raises Error for what is wrong at once. Later failures of the startup go to `failure`."""
-
-    def __init__(self, definition: Definition, settings: Settings) -> None:
-        self.definition = definition
+    def __init__(self, services: list[Hosted], settings: Settings) -> None:
+        self.services = services
+        self.name = ", ".join(service.definition.name for service in services)
         self.settings = settings
         self.pid = os.getpid()
         self.is_ready = False  # it has been, and then stays so
@@ -56,18 +55,20 @@ class Host:
         if not settings.is_candidate:
             self.waits_for = f"it is only a client of {settings.peers}, and no replica has answered"
         self.running: RunningReplica | None = None
-        self.tasks: list[Starter] = []
         self.running_tasks: set[asyncio.Task[None]] = set()  # a loop keeps only weak references
         self._context = capture_context()
+        self._loop = process.running_loop()
+        self._programs = [service.program for service in services]
         self._election: Election | None = None
         self._peers_stamp: object = None
         self._retry_at = 0.0
         self._report_at = time.monotonic() + FIRST_REPORT_SECONDS
-        self._started: tuple[Leadership | None, int] = (None, 0)  # for it, so many tasks
         self._opened_ns = time.monotonic_ns()
         self._thread: Thread | None = None
         self._closing = Mailbox()
 
+    def open(self) -> None:
+        """Raises Error for what is wrong at once. Later failures of the startup go to `failure`."""
         try:
             self._enter()
         except BaseException:
@@ -91,23 +92,42 @@ class Host:
                 raise Error(text, lib.ECONFIG)
         if settings.is_candidate:
             process.check_uwsgi_threads()
+            self._check_neighbours()
         if settings.is_solo or settings.is_candidate:
-            check_directory(settings.directory, settings.program)
-            code = self.definition.code
-            self._election = Election(settings.directory, code, settings.is_dedicated)
+            check_directory(settings.directory, self._programs)
+            self._election = Election(settings.directory, self._code(), settings.is_dedicated)
         if self._election and settings.is_candidate:
             self._check_fit(self._election)
         if self._election and settings.is_solo:
             self._election.make_peers(needs_port=False)
         self._peers_stamp = stamp_of(settings.peers)
-        self.client = Client(settings.peers, key=settings.key_file, log=settings.program)
+        for service in self.services:
+            service.client = Client(settings.peers, key=settings.key_file, log=service.program)
+
+    def _code(self) -> Code:
+        codes = [service.definition.code for service in self.services]
+        digest = hashlib.sha256("".join(sorted(code.hash for code in codes)).encode())
+        return Code(digest.hexdigest(), max(code.loaded_ns for code in codes))
+
+    def _check_neighbours(self) -> None:
+        """Otherwise the second service would only find that its port is taken."""
+        place = (self.settings.peers, self.settings.name)
+        for other in list(hosts):
+            is_same_replica = other._election and place == (
+                other.settings.peers,
+                other.settings.name,
+            )
+            if is_same_replica and set(self._programs).isdisjoint(other._programs):
+                text = f"this process has already opened {other.name} as the replica {place[1]}"
+                raise Error(f"{text} of {place[0]}. {SEVERAL}", lib.ECONFIG)
 
     def _check_fit(self, election: Election) -> None:
         """Refuses a class before it takes the replica away from a running release. The replica
         checks again, because this copy of the schema may be out of date."""
         try:
-            if schema := election.last_schema():
-                deploy.merge(self.definition, schema)
+            for service in self.services:
+                if schema := election.last_schema(service.program):
+                    deploy.merge(service.definition, schema)
         except Misfit as misfit:
             raise Error(str(misfit), lib.ECONFIG) from None
 
@@ -122,7 +142,8 @@ class Host:
             self._thread.join()
         elif self._election:
             self._election.leave()
-        self.client.close()
+        for service in self.services:
+            service.client.close()
         hosts.discard(self)
 
     def why_no_replica(self) -> str:
@@ -138,7 +159,7 @@ class Host:
 
     def after_fork(self) -> None:
         self.pid = os.getpid()
-        self.running = None
+        self.running = self._loop = None
         self._closing = Mailbox()
         if self._election:
             self._election.after_fork()
@@ -170,7 +191,7 @@ class Host:
                 is_final = not self.is_ready or self.settings.is_dedicated  # which is restarted
                 if not is_final or not self.is_awaited:
                     trace = None if isinstance(error, Error) else error
-                    logger.error("%s: %s", self.definition.name, error, exc_info=trace)
+                    logger.error("%s: %s", self.name, error, exc_info=trace)
                 if is_final:
                     self.failure = error
                     break
@@ -198,7 +219,7 @@ class Host:
         elif not self.is_ready:
             self._ask_service()
         if not self.is_ready and time.monotonic() > self._report_at:
-            logger.warning("%s is not ready: %s", self.definition.name, self.waits_for)
+            logger.warning("%s is not ready: %s", self.name, self.waits_for)
             self._report_at = time.monotonic() + REPORT_SECONDS
         return has_progressed
 
@@ -208,14 +229,18 @@ class Host:
         if stamp != self._peers_stamp:
             self._peers_stamp = stamp
             with contextlib.suppress(Error):  # half written; the replica reports a wrong one
-                self.client.update_peers(self.settings.peers, force=True)
+                for service in self.services:
+                    service.client.update_peers(self.settings.peers, force=True)
 
     def _ask_service(self) -> None:
         """By a client of its own: a blocking call would take ours from the program's event loop."""
         settings = self.settings
-        with Client(settings.peers, key=settings.key_file, log=settings.program) as client:
+        with Client(settings.peers, key=settings.key_file) as client:
             try:
-                self.is_ready = client.read(SCHEMA_QUERY, timeout=ASK_SECONDS).reply != b"null"
+                results = [
+                    client.read(SCHEMA_QUERY, log=p, timeout=ASK_SECONDS) for p in self._programs
+                ]
+                self.is_ready = all(result.reply != b"null" for result in results)
             except Error as error:
                 self.waits_for = f"it is only a client of {settings.peers}: {error}"
 
@@ -229,13 +254,14 @@ class Host:
     def _supersedes(self, other: Host) -> bool:
         """A notebook or a reloader defines the class again, and never closes the old handle. And
         uvicorn.run() imports a script a second time, whose handle then gets the leader's tasks."""
-        if self.definition.cls is other.definition.cls:
-            return bool(self.tasks and not other.tasks)
+        ours, theirs = self.services, other.services
+        if {s.definition.cls for s in ours} == {s.definition.cls for s in theirs}:
+            return any(s.leader_jobs for s in ours) and not any(s.leader_jobs for s in theirs)
         return self._opened_ns > other._opened_ns
 
     def _take_part(self, election: Election) -> bool:
         if not election.has_entered:
-            election.enter(f"the replica {self.settings.name} of {self.settings.program}")
+            election.enter(self.settings.name, self._programs)
         siblings = self._siblings()
         is_eligible = election.is_eligible(any(other._supersedes(self) for other in siblings))
         if self.running and not is_eligible:
@@ -261,7 +287,7 @@ class Host:
 
     def _start(self) -> RunningReplica:
         try:
-            return RunningReplica(self.definition, self.settings, self._context)
+            return RunningReplica(self.services, self.settings, self._context, self._loop)
         except Error as error:
             if self.settings.is_solo and error.status == lib.ECONFIG:
                 error.args = (f"{error}. Without `name` or ZMQNET_NAME, a replica is called solo",)
@@ -270,15 +296,9 @@ class Host:
     def _tend(self, running: RunningReplica, election: Election) -> bool:
         has_progressed = running.tend()
         self.waits_for = running.waits_for
-        if not running.is_ready:
-            return has_progressed
-        election.announce(running.schema)
-        self.is_ready = True
-        if leadership := running.leadership:
-            started = self._started[1] if self._started[0] is leadership else 0
-            for start in (tasks := list(self.tasks))[started:]:
-                start(leadership)
-            self._started = (leadership, len(tasks))
+        if running.is_ready:
+            election.announce(running.schemas())
+            self.is_ready = True
         return has_progressed
 
     def _resign(self) -> None:

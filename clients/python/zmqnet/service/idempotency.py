@@ -19,7 +19,7 @@ BYTES_MAX = 64 << 20  # of all outcomes together
 EXPIRED_MAX = 8  # deleted by one call, so that the first call after a quiet day is not slow
 HEADER_BYTES_MAX = 100
 
-BY_TIME = (layout.OUTCOME_BY_TIME, layout.end_of(layout.OUTCOME_BY_TIME))
+BY_TIME = layout.range_of(layout.OUTCOME_BY_TIME)
 
 
 class Outcome(typing.NamedTuple):
@@ -27,6 +27,12 @@ class Outcome(typing.NamedTuple):
     code: int
     hashes: list[str]  # of the call; a later call is the same if it has one of them
     reply: bytes
+
+
+def check_key(key: str) -> str:
+    if not (isinstance(key, str) and 1 <= len(key) <= KEY_MAX):
+        raise ValueError(f"`key` must be a str of 1 to {KEY_MAX} characters, not {key!r:.60}")
+    return key
 
 
 def hash_of(name: str, args: Json) -> str:
@@ -45,7 +51,7 @@ def find(store: Store, key: str, now_us: int) -> Outcome | None:
     return Outcome(int(time_us), int(code), hashes, reply)
 
 
-def add(store: Store, key: str, outcome: Outcome) -> None:
+def add(store: Store, key: str, outcome: Outcome, expired_max: int = EXPIRED_MAX) -> None:
     """Also deletes the oldest outcomes, if they have expired or if a limit is exceeded."""
     name = key.encode()
     header = f"{outcome.time_us} {outcome.code} {' '.join(outcome.hashes)}\n"
@@ -55,7 +61,7 @@ def add(store: Store, key: str, outcome: Outcome) -> None:
     for deleted_n, (entry, _) in enumerate(store.scan(*BY_TIME)):
         has_expired = int.from_bytes(entry[1:9], "big") + AGE_MAX_US < outcome.time_us
         is_needed = deleted_n < excess or total > BYTES_MAX
-        if not is_needed and not (has_expired and deleted_n < EXPIRED_MAX):
+        if not is_needed and not (has_expired and deleted_n < expired_max):
             break
         total -= delete(store, entry[9:])
     store.put(layout.OUTCOME + name, record)

@@ -18,6 +18,10 @@ INDEX = b"i"
 OUTCOME = b"k"  # by idempotency key
 OUTCOME_BY_TIME = b"e"
 OUTCOME_BYTES = b"b"
+WORK = b"w"  # a timer or a task, by its id
+QUEUE = b"q"
+LAST_SERIAL = b"n"
+PART = b"p"  # of a long line, during an import
 
 # The first byte of each part of a key.
 NULL, FALSE, TRUE = b"\x01", b"\x02", b"\x03"
@@ -52,6 +56,10 @@ def end_of(prefix: bytes) -> bytes:
     """The lowest key that is above all keys with this prefix."""
     prefix = prefix.rstrip(b"\xff")
     return prefix[:-1] + bytes([prefix[-1] + 1])
+
+
+def range_of(prefix: bytes) -> tuple[bytes, bytes]:
+    return prefix, end_of(prefix)
 
 
 def encode_part(json: Json, order: str = "", is_descending: bool = False) -> bytes:

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""What the class of a service is written with: three decorators, StoredAs, and context()."""
+"""What the class of a service is written with: the decorators, StoredAs, and context()."""
 
 from __future__ import annotations
 
@@ -9,6 +9,7 @@ import dataclasses
 import datetime
 import hashlib
 import inspect
+import math
 import pathlib
 import random
 import sys
@@ -24,6 +25,22 @@ P = ParamSpec("P")
 R = typing.TypeVar("R")
 
 EPOCH = datetime.datetime(1970, 1, 1, tzinfo=datetime.timezone.utc)
+INTERVAL_MIN = datetime.timedelta(milliseconds=10)
+INTERVAL_MAX = datetime.timedelta(days=3660)
+TASK_TIMEOUT_MAX = datetime.timedelta(days=1)
+CONCURRENCY_MAX = 1000
+ATTEMPTS_MAX = 1000
+
+Duration = typing.Union[datetime.timedelta, float]  # a number is in seconds
+
+
+def duration_us(duration: Duration, what: str) -> int:
+    """Rounds up, so that a timer is never early."""
+    if isinstance(duration, datetime.timedelta):
+        return duration // datetime.timedelta(microseconds=1)
+    if type(duration) not in (int, float) or not math.isfinite(duration):
+        raise TypeError(f"{what} must be a timedelta or a number of seconds, not {duration!r:.60}")
+    return math.ceil(round(duration * 1_000_000, 3))
 
 
 class Code(typing.NamedTuple):
@@ -61,7 +78,9 @@ class Method(typing.Generic[S, P, R]):
 
 
 class CommandMethod(Method[S, P, R]):
-    """What @command makes."""
+    """What @command and @periodic make."""
+
+    interval_us = 0  #: of a periodic command
 
 
 class QueryMethod(Method[S, P, R]):
@@ -76,7 +95,8 @@ def command(function: typing.Callable[Concatenate[S, P], R]) -> CommandMethod[S,
     changes, and the caller gets Failed. `raise Refused(code, text)` also changes nothing.
 
     A command may use clocks and random numbers. It may run again after a failover, but it commits
-    at most once. So it must not have other effects, such as sending an e-mail."""
+    at most once. So it must not have other effects, such as sending an e-mail. Use a @task for
+    those."""
     return CommandMethod(function)
 
 
@@ -84,6 +104,110 @@ def query(function: typing.Callable[Concatenate[S, P], R]) -> QueryMethod[S, P, 
     """Marks a method that only reads the state. It runs at any one replica, and sees every command
     that was acknowledged before the call. It is interrupted after 10 seconds."""
     return QueryMethod(function)
+
+
+def periodic(
+    interval: Duration,
+) -> typing.Callable[[typing.Callable[Concatenate[S, P], R]], CommandMethod[S, P, R]]:
+    """`@periodic(timedelta(hours=1))` marks a command that also runs by itself, as a timer that is
+    set again each time. All of its parameters need defaults.
+
+    interval  a timedelta or a number of seconds, from 10 ms to 10 years.
+
+    The first run is one interval after the deploy. Restarts and later deploys keep the schedule.
+    After an outage the command runs once, however many intervals have passed."""
+    interval_us = duration_us(interval, "the interval of @zmqnet.periodic(...)")
+    if not INTERVAL_MIN.total_seconds() <= interval_us / 1e6 <= INTERVAL_MAX.total_seconds():
+        raise ValueError(f"an interval must be from 10 ms to 10 years, not {interval}")
+
+    def mark(function: typing.Callable[Concatenate[S, P], R]) -> CommandMethod[S, P, R]:
+        if isinstance(function, Method):
+            raise TypeError(f"@zmqnet.periodic makes {function} a command. Remove its other mark")
+        method = CommandMethod(function)
+        method.interval_us = interval_us
+        return method
+
+    return mark
+
+
+class Task:
+    """One attempt of a task. It is the first argument of the task's function."""
+
+    def __init__(self, id: str, attempt: int, caller: typing.Any) -> None:
+        #: The same in all attempts, and never that of another task. Give it to the receiver of the
+        #: side effect, for example as an Idempotency-Key, so that it can detect repeats.
+        self.id = id
+        #: 1, plus the number of attempts that have failed. A repeat after a crash does not count.
+        self.attempt = attempt
+        self._caller = caller
+
+    def call(self, method: Method[typing.Any, P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
+        """Calls a command or a query of the task's own service, as Service.call() does. Another
+        attempt makes the call again, so the command must tolerate a repeat."""
+        return typing.cast(R, self._caller.call(method, *args, **kwargs))
+
+    async def call_async(
+        self, method: Method[typing.Any, P, R], /, *args: P.args, **kwargs: P.kwargs
+    ) -> R:
+        """As call(), for an async task."""
+        if service := getattr(self._caller, "aio", None):
+            return typing.cast(R, await service.call(method, *args, **kwargs))
+        return self.call(method, *args, **kwargs)  # in a Sandbox
+
+
+@dataclasses.dataclass(frozen=True, eq=False, repr=False)
+class TaskFunction(typing.Generic[P]):
+    """What @task makes. Give it to enqueue()."""
+
+    function: types.FunctionType
+    timeout: float
+    concurrency: int
+    attempts: int
+
+    def __repr__(self) -> str:
+        return self.function.__qualname__
+
+    if not typing.TYPE_CHECKING:
+
+        def __call__(self, *_args, **_kwargs):
+            raise TypeError(f"{self} is a task. In a command, write zmqnet.enqueue({self}, ...)")
+
+
+def task(
+    timeout: Duration = 60, *, concurrency: int = 10, attempts: int = 5
+) -> typing.Callable[[typing.Callable[Concatenate[Task, P], object]], TaskFunction[P]]:
+    """Marks a function in the class of a service that may have side effects. It may be async.
+
+        @zmqnet.task(timeout=10)
+        @staticmethod
+        def send_receipt(task: zmqnet.Task, email: str) -> None: ...
+
+    A command starts it with enqueue(). It then runs at least once, in the process of the leader. It
+    runs outside of any transaction, so it gets a Task instead of `self`.
+
+    timeout      of each attempt, as a timedelta or in seconds; at most a day. An attempt that takes
+                 longer is interrupted, and counts as failed.
+    concurrency  how many attempts of this function the leader runs at a time; 1 to 1,000.
+    attempts     after so many failures the task is suspended; 1 to 1,000. The pause after a failure
+                 starts at one second, and doubles up to one hour."""
+    if callable(timeout) or hasattr(timeout, "__func__"):
+        raise TypeError("write @zmqnet.task(), with parentheses")
+    seconds = duration_us(timeout, "`timeout`") / 1e6
+    if not 0 < seconds <= TASK_TIMEOUT_MAX.total_seconds():
+        raise ValueError(f"`timeout` must be positive and at most one day, not {timeout}")
+    limits = ("concurrency", concurrency, CONCURRENCY_MAX), ("attempts", attempts, ATTEMPTS_MAX)
+    for name, value, maximum in limits:
+        if type(value) is not int or not 1 <= value <= maximum:
+            raise ValueError(f"`{name}` must be an integer from 1 to {maximum}, not {value!r}")
+
+    def mark(given: typing.Callable[Concatenate[Task, P], object]) -> TaskFunction[P]:
+        function = given.__func__ if isinstance(given, staticmethod) else given
+        is_generator = inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function)
+        if not isinstance(function, types.FunctionType) or is_generator:
+            raise TypeError(f"a task must be a plain or an async function, not {function!r}")
+        return TaskFunction(function, seconds, concurrency, attempts)
+
+    return mark
 
 
 def migration(

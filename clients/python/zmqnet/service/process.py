@@ -3,6 +3,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import functools
 import pathlib
@@ -40,6 +41,13 @@ def multiprocessing_identity() -> object:
 def is_in_pool() -> bool:
     target = getattr(multiprocessing_identity(), "_target", None)
     return getattr(target, "__module__", "") in POOLS
+
+
+def running_loop() -> asyncio.AbstractEventLoop | None:
+    try:
+        return asyncio.get_running_loop()
+    except RuntimeError:
+        return None
 
 
 # ---- uWSGI ----

@@ -1,12 +1,15 @@
 # SPDX-License-Identifier: MIT
-"""The replica of a service, from its start in this process to its stop."""
+"""The replica of one or more services, from its start in this process to its stop."""
 
 from __future__ import annotations
 
+import asyncio
 import atexit
 import contextlib
 import contextvars
 import dataclasses
+import logging
+import math
 import pathlib
 import queue
 import time
@@ -16,28 +19,33 @@ from pydantic_core import from_json, to_json
 
 from .. import _library as lib
 from .._answers import logger
+from .._handle import Handle
 from .._inbox import Message
 from .._threads import Mailbox
 from ..log import Log
+from ..node import Client
 from ..replica import Replica
 from ..results import Error, Refused
 from ..status import LogEvent, Status
-from . import deploy
+from . import deploy, metrics
 from .deadline import Watchdog
 from .definition import Definition
-from .executor import FAILED, SCHEMA_QUERY, Executor
+from .executor import ABORTED, FAILED, SCHEMA_QUERY, Executor, Reply
 from .methods import Stamp
+from .scheduler import Scheduler
 from .schema import Misfit
 from .store import LogStore
+from .tasks import Runner
 from .values import Json
 
-# Only replicas may send on this channel. It carries the steps of a deploy to the leader.
+# Only replicas may send on this channel. It carries steps to the leader.
 STEPS_CHANNEL = 254
 STEP_SECONDS = lib.TIMEOUT_MAX_MS / 1000  # which limits a migration
 # The timeout of the replica's own calls. It is short, so that the host soon notices a close().
 ASK_SECONDS = 1.0
-REVIEW_SECONDS = 1.0  # while a migration is pending, or the replica is joining
-ABORTED = (lib.ENOSPACE, lib.EABORTED)
+REVIEW_SECONDS = 1.0  # while a migration or an import is pending, or the replica is joining
+METRICS_SECONDS = 1.0
+BACKLOG_QUERY = b'{"admin":"backlog"}'
 STATELESS_ROLES = ("witness", "none")
 
 
@@ -52,8 +60,25 @@ class Settings:
     is_solo: bool  # the peers file is ours, in the directory
     is_candidate: bool  # for running the replica
     is_dedicated: bool  # and this process does nothing else
+    options: dict[str, typing.Any]  # further options of the Replica
+
+
+@dataclasses.dataclass(eq=False)
+class Hosted:
+    """One of the services that a process has opened together. Each has a log of its own."""
+
+    definition: Definition
     program: str  # the name of the service, and of its log
-    options: dict[str, typing.Any]  # further options of the replica and its log
+    replace: bool
+    restore: pathlib.Path | None
+    records_bytes_max: int
+    is_paused: bool
+    client: Client = dataclasses.field(init=False)
+    caller: object = None  # the Service through which its tasks make calls
+    # Of while_leading(). Each starts a job, and returns at once.
+    leader_jobs: list[typing.Callable[[Leadership], object]] = dataclasses.field(
+        default_factory=list
+    )
 
 
 class Leadership:
@@ -96,6 +121,14 @@ class ServiceLog(Log):
     because ctypes would then return an arbitrary code, which might commit half a command."""
 
     _check_state = staticmethod(lambda state: None)
+    last_alarm: LogEvent | None = None  # the last event that needs an operator
+
+    def _open(self, handle: Handle, report: typing.Callable[[LogEvent], None]) -> None:
+        super()._open(handle, self._hear)
+
+    def _hear(self, event: LogEvent) -> None:
+        if event.fatal or event.kind in ("waiting", "mismatch", "diverged", "cannot_apply"):
+            self.last_alarm = event
 
     def _callbacks(self) -> dict[str, object]:
         return {
@@ -144,84 +177,206 @@ class ServiceLog(Log):
 
 
 class RunningReplica:
+    """`context` and `loop` are those in which the program has opened the services."""
+
     def __init__(
-        self, definition: Definition, settings: Settings, context: contextvars.Context
+        self,
+        hosted: list[Hosted],
+        settings: Settings,
+        context: contextvars.Context,
+        loop: asyncio.AbstractEventLoop | None,
+    ) -> None:
+        self.is_ready = False  # it has been, and then stays so
+        self.waits_for = "its replica is starting"
+        self.services: dict[str, RunningService] = {}
+        self._metrics_at = 0.0 if settings.options["http"] else math.inf
+        names = [one.program for one in hosted]
+        try:
+            for one in hosted:
+                release = deploy.Release(one.definition, settings.name, names, one.is_paused)
+                self.services[one.program] = RunningService(
+                    one, release, settings.directory, context
+                )
+            logs = [service.log for service in self.services.values()]
+            self.replica = Replica(
+                settings.peers, settings.name, key=settings.key_file, logs=logs, **settings.options
+            )
+            self.replica.channel(STEPS_CHANNEL)(self._relay)
+            for service in self.services.values():
+                service.replica = self.replica
+            self.replica.start()
+        except BaseException:
+            for service in self.services.values():
+                service.watchdog.close()
+            raise
+        atexit.unregister(self.replica.stop)  # close_all() does it, and keeps the lock until then
+        for service in self.services.values():
+            service.start_scheduler(context, loop)
+
+    def stop(self) -> None:
+        """The replica serves until the tasks have ended, because they may make calls."""
+        services = self.services.values()
+        schedulers = [service.scheduler for service in services if service.scheduler]
+        for scheduler in schedulers:
+            scheduler.begin_stop()
+        for service in services:
+            if leadership := service.leadership:
+                leadership._end()
+        for scheduler in schedulers:
+            scheduler.await_stop()
+        self.replica.stop()
+        for service in services:
+            service.watchdog.close()
+
+    def schemas(self) -> dict[str, Json]:
+        return {name: service.schema for name, service in self.services.items() if service.schema}
+
+    def tend(self) -> bool:
+        """Takes the steps that are due. Returns whether it has taken one. Raises Error if the
+        replica cannot continue."""
+        has_progressed = any([service.tend() for service in self.services.values()])
+        if not self.is_ready:
+            self._check_readiness()
+        if time.monotonic() > self._metrics_at:
+            samples = [sample for service in self.services.values() for sample in service.samples()]
+            self.replica.set_metrics(metrics.render(samples))
+            self._metrics_at = time.monotonic() + METRICS_SECONDS
+        return has_progressed
+
+    def _check_readiness(self) -> None:
+        """The log of a new service starts only when all replicas have opened it. The replica must
+        not wait for that, because a rolling deploy would then never reach the other replicas."""
+        members = [m for schema in self.schemas().values() for m in schema["members"].values()]
+        waiting = {name: service for name, service in self.services.items() if not service.is_ready}
+        for name, service in waiting.items():
+            if service.schema or all(name in member.get("services", ()) for member in members):
+                prefix = f"{name}: " if len(self.services) > 1 else ""
+                self.waits_for = prefix + service.waits_for
+                return
+        for name in waiting:
+            logger.warning("%s will take calls when all replicas run a release that opens it", name)
+        self.replica.set_ready(True)
+        self.is_ready = True
+
+    def _relay(self, message: Message) -> None:
+        """At the leader: runs a step for another replica, or for this one."""
+        step = from_json(message.body)
+        if step["service"] not in self.services:
+            names = ", ".join(self.services)
+            raise Refused(1, f"this replica runs {names}, and not {step['service']}")
+        self.services[step["service"]].run_step(step)
+
+
+class RunningService:
+    """One service at the running replica."""
+
+    replica: Replica
+
+    def __init__(
+        self,
+        hosted: Hosted,
+        release: deploy.Release,
+        directory: pathlib.Path,
+        context: contextvars.Context,
     ) -> None:
         self.leadership: Leadership | None = None
         self.is_ready = False  # it has been, and then stays so
         self.waits_for = "its replica is starting"
         self.schema: Json = None  # as last read
-        self._name = settings.program
-        self._release = deploy.Release(definition, settings.name)
+        self.scheduler: Scheduler | None = None
+        self._hosted = hosted
+        self._name = hosted.program
+        self._release = release
         self._plan = deploy.Plan()
         self._is_member = False  # it keeps the state. A replica that joins does so only later
-        self._event: LogEvent | None = None  # the last one that needs an operator
         self._reviewed: tuple[bytes | None, float] = (None, 0.0)  # the revision, and the time
-        self._watchdog = Watchdog()
+        self._started: tuple[Leadership | None, int] = (None, 0)  # for it, so many leader jobs
+        self._backlog: list[Json] = []  # as last read
+        self.watchdog = Watchdog()
         try:
-            self._executor = Executor(definition, context, self._watchdog)
-            self.replica = self._start(settings)
+            self._executor = Executor(hosted.definition, context, self.watchdog)
         except BaseException:
-            self._watchdog.close()
+            self.watchdog.close()
             raise
-
-    def _start(self, settings: Settings) -> Replica:
-        options = dict(settings.options)
-        log = ServiceLog(
+        self.log = ServiceLog(
             typing.cast(typing.Any, self._executor),
-            settings.directory / "log",
+            directory / "log",
             self._name,
             program=self._name,
-            replace=options.pop("replace"),
-            restore=options.pop("restore"),
-            on_leadership=self._lead,
+            replace=hosted.replace,
+            restore=hosted.restore,
+            on_leadership=self._on_leadership,
         )
-        log._options.records_bytes_max = options.pop("records_bytes_max") or 0
-        replica = Replica(
-            settings.peers,
-            settings.name,
-            key=settings.key_file,
-            logs=[log],
-            on_log_event=self._hear,
-            **options,
-        )
-        replica.channel(STEPS_CHANNEL)(lambda message: self._relay(replica, message))
-        replica.start()
-        atexit.unregister(replica.stop)  # close_all() does it, and keeps the lock until then
-        return replica
+        self.log._options.records_bytes_max = hosted.records_bytes_max
 
-    def stop(self) -> None:
-        if self.leadership:
-            self.leadership._end()
-        self.replica.stop()
-        self._watchdog.close()
+    def tend(self) -> bool:
+        """As RunningReplica.tend()."""
+        if (event := self.log.last_alarm) and event.fatal:
+            raise Error(event.text, lib.ECONFIG)
+        has_progressed = self._is_review_due() and self._take_step()
+        if self.is_ready and (leadership := self.leadership):
+            started_n = self._started[1] if self._started[0] is leadership else 0
+            for start in (jobs := list(self._hosted.leader_jobs))[started_n:]:
+                start(leadership)
+            self._started = (leadership, len(jobs))
+        return has_progressed
 
-    def _lead(self, term: int) -> None:
+    def samples(self) -> typing.Iterator[metrics.Sample]:
+        with contextlib.suppress(Error):
+            if self._is_member and self.replica.log_status(self._name).leader:
+                self._backlog = self._read(BACKLOG_QUERY)
+        counters = self._executor.counters
+        return metrics.samples_of(self._name, counters, self._backlog, self._hosted.is_paused)
+
+    def _read(self, query: bytes) -> Json:
+        return from_json(self.replica.read(query, log=self._name, timeout=ASK_SECONDS).reply)
+
+    def _on_leadership(self, term: int) -> None:
         ended, self.leadership = self.leadership, Leadership(term) if term else None
         if ended:
             ended._end()
+        self._executor.on_due(0)
 
-    def _hear(self, event: LogEvent) -> None:
-        if event.fatal or event.kind in ("waiting", "mismatch", "diverged", "cannot_apply"):
-            self._event = event
+    # ---- what the scheduler needs ----
+
+    def start_scheduler(
+        self, context: contextvars.Context, loop: asyncio.AbstractEventLoop | None
+    ) -> None:
+        hosted, executor = self._hosted, self._executor
+        if hosted.is_paused:
+            logger.warning("%s: this replica is paused, so it runs no timers or tasks", self._name)
+            return
+        runner = Runner(hosted.definition, hosted.caller, context, loop, executor.counters)
+        self.scheduler = Scheduler(self, executor, runner)
+
+    def is_leading(self) -> bool:
+        return self.is_ready and self.leadership is not None
+
+    def append_steps(self, steps: list[Json], seconds: float) -> list[Reply]:
+        entries = [self._executor.entry_of(step) for step in steps]
+        calls = [self.replica._append(entry, self._name, None, None, seconds) for entry in entries]
+        replies = []
+        for result, error in self.replica._calls.wait_for_all(calls):
+            code = error.code if isinstance(error, Refused) else getattr(error, "status", 0)
+            replies.append(
+                (code or lib.EUNKNOWN, str(error).encode()) if error else (0, result.reply)
+            )
+        return replies
+
+    def send_step(self, step: Json) -> None:
+        if not (leader := self.replica.log_status(self._name).leader):
+            raise Error("there is no leader", lib.ENOLEADER)
+        message = to_json({**step, "service": self._name})
+        self.replica.ask(leader, message, channel=STEPS_CHANNEL, timeout=ASK_SECONDS)
 
     # ---- the steps of a deploy ----
 
-    def tend(self) -> bool:
-        """Takes the next step, if one is due. Returns whether it has taken one. Raises Error if the
-        replica cannot continue."""
-        if self._event and self._event.fatal:
-            raise Error(self._event.text, lib.ECONFIG)
-        if not self._is_review_due():
-            return False
+    def _take_step(self) -> bool:
         try:
             self._review()
-            leader = self.replica.log_status().leader
-            if not self._plan.step or not leader:
-                return False
-            message = to_json({**self._plan.step, "service": self._name})
-            self.replica.ask(leader, message, channel=STEPS_CHANNEL, timeout=ASK_SECONDS)
-            return True
+            if self._plan.step:
+                self.send_step(self._plan.step)
+                return True
         except Misfit as misfit:
             raise Error(str(misfit), lib.ECONFIG) from None
         except Refused as refused:
@@ -235,15 +390,17 @@ class RunningReplica:
         if not self.is_ready or self._plan.step or self._executor.revision != revision:
             return True
         if not self._is_member:
-            return self.replica.log_status().records > 0 and time.monotonic() > at + REVIEW_SECONDS
-        is_pending = self.schema["version"] < self._executor.definition.version
+            is_pending = self.replica.log_status(self._name).records > 0
+        else:
+            is_behind = self.schema["version"] < self._executor.definition.version
+            is_pending = is_behind or "import" in self.schema
         return is_pending and time.monotonic() > at + REVIEW_SECONDS
 
     def _review(self) -> None:
         replica, revision = self.replica, self._executor.revision
         if not self.is_ready and not self._plan.waits_for:
             self.waits_for = self._why_not_ready(replica.status(timeout=ASK_SECONDS))
-        schema = from_json(replica.read(SCHEMA_QUERY, timeout=ASK_SECONDS).reply)
+        schema = self._read(SCHEMA_QUERY)
         # After the read, so that the configuration is at least as new as the schema.
         members = replica.status(timeout=ASK_SECONDS).logs[self._name].members.values()
         names = [member.name for member in members if member.role not in STATELESS_ROLES]
@@ -253,18 +410,19 @@ class RunningReplica:
         self._is_member = replica.name in names
 
         if plan.problem and plan.problem != before.problem:
-            logger.error("%s: %s", self._name, plan.problem)
+            level = logging.WARNING if plan.problem == deploy.IMPORTING else logging.ERROR
+            logger.log(level, "%s: %s", self._name, plan.problem)
         if plan.lagging and not before.lagging:
             text = "%s: migration %d will run when %s also run a release that has it"
             logger.info(text, self._name, schema["version"] + 1, ", ".join(plan.lagging))
-        replica.set_problem(plan.problem or plan.waits_for)
+        replica.set_problem(plan.problem or plan.waits_for, self._name)
         if not self.is_ready and not plan.waits_for:
-            replica.set_ready(True)
             self.is_ready = True
+            self._executor.on_due(0)
 
     def _why_not_ready(self, status: Status) -> str:
-        if self._event:
-            return self._event.text
+        if event := self.log.last_alarm:
+            return event.text
         if down := [f"{peer.name} ({peer.why})" for peer in status.peers.values() if peer.why]:
             return (
                 f"it does not reach {', '.join(down)}. "
@@ -272,13 +430,9 @@ class RunningReplica:
             )
         return "its replica is catching up; `zmqnet status` shows how far it is"
 
-    def _relay(self, replica: Replica, message: Message) -> None:
-        """At the leader: runs a step for another replica, or for this one."""
-        step = from_json(message.body)
-        if step["service"] != self._name:
-            raise Refused(1, f"this replica runs {self._name}, and not {step['service']}")
+    def run_step(self, step: Json) -> None:
         try:
-            replica.append(self._executor.entry_of(step), timeout=STEP_SECONDS)
+            self.replica.append(self._executor.entry_of(step), log=self._name, timeout=STEP_SECONDS)
         except Error as error:
             has_failed = getattr(error, "code", 0) == FAILED or error.status in ABORTED
             reason = str(error)
@@ -287,4 +441,4 @@ class RunningReplica:
             if not has_failed or not (failure := deploy.failure_of(step, reason)):
                 raise Refused(1, error) from None
             with contextlib.suppress(Error):  # then the step is tried again
-                replica.append(self._executor.entry_of(failure))
+                self.replica.append(self._executor.entry_of(failure), log=self._name)

@@ -92,6 +92,8 @@ class Call(Transaction):
         self, classes: StateClass, store: Store, catalog: Catalog, stamp: Stamp | None
     ) -> None:
         super().__init__(store, catalog, stamp is not None)
+        self.stamp = stamp
+        self.first_due_us: int | None = None  # of the timers and tasks that it has added
         self.classes = classes
         self.definition = classes.definition
         self.state: typing.Any = object.__new__(classes.writable if stamp else classes.read_only)

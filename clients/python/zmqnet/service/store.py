@@ -5,12 +5,15 @@ from __future__ import annotations
 
 import bisect
 import ctypes
+import functools
 import typing
 
 from .. import _library as lib
-from .._threads import get_ident
+from .._threads import get_ident, new_lock
 
 Records = typing.Iterator[tuple[bytes, bytes]]
+
+CHUNK_MAX = 2000
 
 ENDED = (
     "the state of a service can be used only while its command or query is running, and only in "
@@ -103,12 +106,90 @@ class LogStore:
         lib.quick.txn_commit_on_refusal(self._txn)
 
 
+class LentStore:
+    """Lets another thread use a LogStore while the callback waits for that thread. When end() has
+    returned, that thread is not inside of the library, and cannot enter it again."""
+
+    def __init__(self, store: LogStore) -> None:
+        self._store = LogStore(store._live())
+        self._lock = new_lock()
+        self._has_ended = False
+
+    def borrow(self) -> Store:
+        """Call it in the other thread."""
+        with self._lock:
+            if not self._has_ended:
+                self._store._thread = get_ident()
+        return typing.cast(Store, self)
+
+    def end(self) -> None:
+        self._has_ended = True
+        with self._lock:
+            self._store.end()
+
+    def scan(self, low: bytes, high: bytes, reverse: bool = False) -> Records:
+        records = self._store.scan(low, high, reverse)
+        while record := self._locked(next, records, None):
+            yield record
+
+    def __getattr__(self, name: str) -> typing.Any:
+        return functools.partial(self._locked, getattr(self._store, name))
+
+    def _locked(self, function: typing.Callable[..., object], *arguments: object) -> typing.Any:
+        if self._has_ended:  # a busy thread would otherwise keep the lock from end()
+            raise RuntimeError(ENDED)
+        with self._lock:
+            return function(*arguments)
+
+
+class SortedKeys:
+    """A sorted list in chunks. With a single list, inserting a million keys would take minutes."""
+
+    def __init__(self) -> None:
+        self._chunks: list[list[bytes]] = [[]]  # only the first one may be empty
+        self._lows = [b""]  # the lower bound of each chunk
+
+    def _find(self, key: bytes) -> tuple[int, int]:
+        chunk = bisect.bisect_right(self._lows, key) - 1
+        return chunk, bisect.bisect_left(self._chunks[chunk], key)
+
+    def add(self, key: bytes) -> None:
+        chunk, position = self._find(key)
+        keys, half = self._chunks[chunk], CHUNK_MAX // 2
+        keys.insert(position, key)
+        if len(keys) > CHUNK_MAX:
+            self._chunks[chunk : chunk + 1] = keys[:half], keys[half:]
+            self._lows.insert(chunk + 1, keys[half])
+
+    def remove(self, key: bytes) -> None:
+        chunk, position = self._find(key)
+        del self._chunks[chunk][position]
+        if chunk and not self._chunks[chunk]:
+            del self._chunks[chunk], self._lows[chunk]
+
+    def count(self, low: bytes, high: bytes) -> int:
+        (first, start), (last, end) = self._find(low), self._find(max(low, high))
+        return sum(map(len, self._chunks[first:last])) - start + end
+
+    def first_from(self, low: bytes) -> bytes | None:
+        chunk, position = self._find(low)
+        if position < len(self._chunks[chunk]):
+            return self._chunks[chunk][position]
+        return self._chunks[chunk + 1][0] if chunk + 1 < len(self._chunks) else None
+
+    def last_below(self, high: bytes) -> bytes | None:
+        chunk, position = self._find(high)
+        if position:
+            return self._chunks[chunk][position - 1]
+        return self._chunks[chunk - 1][-1] if chunk and self._chunks[chunk - 1] else None
+
+
 class MemoryStore:
-    """The store of a sandbox. A transaction lasts from one call of end() to the next."""
+    """The store of a sandbox or a tool. A transaction lasts from one call of end() to the next."""
 
     def __init__(self) -> None:
         self._values: dict[bytes, bytes] = {}
-        self._keys: list[bytes] = []  # sorted
+        self._keys = SortedKeys()
         self._undo: dict[bytes, bytes | None] = {}
         self._commits_refusal = False
 
@@ -122,27 +203,26 @@ class MemoryStore:
         return self._values.get(key)
 
     def scan(self, low: bytes, high: bytes, reverse: bool = False) -> Records:
-        while self.count(low, high):
-            if reverse:
-                key = high = self._keys[bisect.bisect_left(self._keys, high) - 1]
-            else:
-                key = self._keys[bisect.bisect_left(self._keys, low)]
-                low = key + b"\0"
+        while True:
+            key = self._keys.last_below(high) if reverse else self._keys.first_from(low)
+            if key is None or not low <= key < high:
+                return
+            low, high = (low, key) if reverse else (key + b"\0", high)
             yield key, self._values[key]
 
     def count(self, low: bytes, high: bytes) -> int:
-        return max(0, bisect.bisect_left(self._keys, high) - bisect.bisect_left(self._keys, low))
+        return self._keys.count(low, high)
 
     def put(self, key: bytes, value: bytes) -> None:
         self._undo.setdefault(key, self._values.get(key))
         if key not in self._values:
-            bisect.insort(self._keys, key)
+            self._keys.add(key)
         self._values[key] = value
 
     def delete(self, key: bytes) -> None:
         if key in self._values:
             self._undo.setdefault(key, self._values.pop(key))
-            del self._keys[bisect.bisect_left(self._keys, key)]
+            self._keys.remove(key)
 
     def savepoint(self) -> int:
         return 0

@@ -3,30 +3,37 @@
 
 from __future__ import annotations
 
+import asyncio
+import concurrent.futures
 import copy
 import dataclasses
 import datetime
+import inspect
+import math
 import typing
 
 from pydantic_core import from_json
 
 from .. import _library as lib
 from ..results import Error, Refused
-from . import deploy
+from . import deploy, work
 from .catalog import read_schema
 from .definition import Definition
-from .executor import FAILED, Executor, Reply, capture_context
-from .handle import Failed, body_of, check_key, signature_of
+from .executor import FAILED, Executor, Reply, capture_context, timer_outcome
+from .handle import Failed, body_of, signature_of
+from .idempotency import check_key
 from .layout import EPOCH, MICROSECOND
-from .methods import Method, P, R, S, Stamp
+from .methods import Duration, Method, P, R, S, Stamp, duration_us
 from .schema import Misfit
 from .store import MemoryStore
-from .values import Scope
+from .tasks import invoke, task_outcome
+from .values import Json, Scope
 
 N = typing.TypeVar("N")
 
 START = datetime.datetime(2030, 1, 1, tzinfo=datetime.timezone.utc)
 MEMBER = "sandbox"
+DISPATCHES_MAX = 10_000  # at one instant, after which advance() assumes an endless loop
 
 
 @dataclasses.dataclass
@@ -58,13 +65,26 @@ class Sandbox(typing.Generic[S]):
         """What context().time returns."""
         return self._world.time
 
-    def advance(self, duration: datetime.timedelta | float) -> None:
-        """Moves the clock forward by a timedelta, or by a number of seconds."""
-        if not isinstance(duration, datetime.timedelta):
-            duration = datetime.timedelta(seconds=duration)
-        if duration < datetime.timedelta(0):
+    def advance(self, duration: Duration = 0, *, ignore_failures: bool = False) -> None:
+        """Moves the clock forward by a timedelta, or by a number of seconds. On the way it runs
+        each timer and task at its due time, one after the other and without a timeout. Without a
+        duration, it runs those that are due now.
+
+        Raises Failed when a timer or a task fails, and leaves the clock at that time. With
+        `ignore_failures`, they are retried and suspended as in production."""
+        __tracebackhide__ = True
+        world = self._world
+        end_us = work.to_us(world.time) + duration_us(duration, "the duration")
+        if end_us < work.to_us(world.time):
             raise ValueError("the time of a log never goes back")
-        self._world.time += duration
+        while (next_us := self._run_due(ignore_failures)) <= end_us:
+            world.time = EPOCH + int(next_us) * MICROSECOND
+        world.time = EPOCH + end_us * MICROSECOND
+
+    def work(self) -> list[dict[str, typing.Any]]:
+        """The stored timers and tasks, the earliest first. Each is JSON with the members id, kind,
+        call, args, state, due, failures and error. The state is "pending" or "suspended"."""
+        return [work.describe(item) for item in work.items_in_order(self._world.store)]
 
     def call(self, method: Method[S, P, R], /, *args: P.args, **kwargs: P.kwargs) -> R:
         """As Service.call(). The __cause__ of Failed is the exception of the method."""
@@ -88,13 +108,17 @@ class Sandbox(typing.Generic[S]):
         Raises Error if the class would be refused at startup, and Failed if a migration fails. In
         both cases this sandbox keeps working."""
         __tracebackhide__ = True
-        successor: Sandbox[N] = Sandbox.__new__(Sandbox)
         try:
-            successor._start(service, self._world)
+            return Sandbox._on(self._world, service)
         except Error:
             self._deploy()  # as an operator would roll back
             raise
-        return successor
+
+    @staticmethod
+    def _on(world: World, service: type[N]) -> Sandbox[N]:
+        sandbox: Sandbox[N] = Sandbox.__new__(Sandbox)
+        sandbox._start(service, world)
+        return sandbox
 
     def _start(self, service: type[S], world: World) -> None:
         self._world = world
@@ -113,6 +137,45 @@ class Sandbox(typing.Generic[S]):
                     self._reply((code, reply))
         except Misfit as misfit:
             raise Error(str(misfit), lib.ECONFIG) from None
+
+    def _run_due(self, ignores_failures: bool) -> float:
+        """Plays the scheduler until nothing is due. Returns the next due time."""
+        __tracebackhide__ = True
+        slots = dict.fromkeys(self._executor.definition.tasks, work.BATCH_MAX)
+        for _ in range(DISPATCHES_MAX):
+            reply = self._step("dispatch", outcomes=[], held=[], slots=slots, takes_suspect=True)
+            if not reply["claims"]:
+                return math.inf if reply["next_us"] is None else int(reply["next_us"])
+            for claim in reply["claims"]:
+                outcome, cause = self._attempt(claim)
+                if not outcome:
+                    continue
+                self._step("settle", outcomes=[outcome])
+                if outcome["result"] == work.FAILED and not ignores_failures:
+                    self._step("dispatch", outcomes=[], held=[])  # requeues the other claims
+                    text = f"the {work.NOUNS[claim['kind']]} {claim['name']}: {outcome['error']}"
+                    raise Failed(text) from cause
+        raise Failed(f"{claim['name']} keeps adding work without a delay, so no time can pass")
+
+    def _attempt(self, claim: Json) -> tuple[Json, BaseException | None]:
+        executor = self._executor
+        if claim["kind"] != work.TASK:
+            step = {"step": "fire", "id": claim["id"], "serial": claim["serial"]}
+            return timer_outcome(claim, self._execute(executor.entry_of(step))), executor.last_error
+        caller = copy.copy(self)
+        caller._key = None
+        try:
+            result = invoke(executor.definition.tasks[claim["name"]], claim, caller)
+            if inspect.iscoroutine(result):  # in a thread, because the test may be async too
+                with concurrent.futures.ThreadPoolExecutor(1) as pool:
+                    pool.submit(asyncio.run, result).result()
+        except (Exception, SystemExit) as error:
+            return task_outcome(claim, error), error
+        return task_outcome(claim, None), None
+
+    def _step(self, kind: str, **members: Json) -> Json:
+        entry = self._executor.entry_of({"step": kind, **members})
+        return from_json(self._reply(self._execute(entry)))
 
     def _execute(self, body: bytes) -> Reply:
         if len(body) > lib.ENTRY_MAX:

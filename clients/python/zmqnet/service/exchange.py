@@ -1,0 +1,350 @@
+# SPDX-License-Identifier: MIT
+"""The state of a service as JSON Lines: docs/guides/service-data.md has the format.
+
+An import takes many transactions, so the stored schema marks it as unfinished until the last one.
+Meanwhile the service runs no calls and no work. The leader checks each line and computes the index
+entries itself, so a client never writes raw records."""
+
+from __future__ import annotations
+
+import re
+import typing
+import uuid
+
+from pydantic_core import from_json, to_json
+
+from ..results import CODE_MAX, Refused
+from . import deploy, idempotency, layout, work
+from .catalog import FORMAT, Catalog, identity_of, read_schema, split_row, timed, write_schema
+from .definition import Definition
+from .methods import ATTEMPTS_MAX
+from .store import Store
+from .tables import check_sizes
+from .transaction import dump
+from .values import TEXT_KINDS, Codec, Json, Mismatch, Scope, show
+
+DATA = (layout.FIELD, layout.TABLE, layout.OUTCOME, layout.WORK)
+DERIVED = (layout.INDEX, layout.OUTCOME_BY_TIME, layout.OUTCOME_BYTES, layout.QUEUE, layout.PART)
+PARTS_MAX = 128
+CONFLICT = 409
+
+# The members of each type of line, with their classes: the required ones, and the optional ones.
+OF_WORK = {"args": dict, "optional": list, "failures": int, "suspended": bool, "error": str}
+MEMBERS: dict[str, tuple[dict[str, type], dict[str, type]]] = {
+    "schema": ({"format": int, "version": int, "fields": dict}, {}),
+    "field": ({"name": str, "value": object}, {}),
+    "row": ({"table": str, "key": object, "value": object}, {}),
+    "timer": ({"call": str, "due": str}, {**OF_WORK, "id": str, "key": str}),
+    "periodic": ({"call": str, "due": str}, OF_WORK),
+    "task": ({"call": str}, {**OF_WORK, "id": str, "due": str}),
+    "idempotency_key": ({"key": str, "time": str, "code": int, "hashes": list, "reply": str}, {}),
+    "end": ({}, {}),
+}
+CLASS_NAMES = {
+    dict: "an object",
+    list: "an array",
+    int: "an integer",
+    bool: "true or false",
+    str: "a string",
+}
+
+
+# ---- export ----
+
+
+def count_lines(store: Store) -> int:
+    return 2 + sum(store.count(*layout.range_of(prefix)) for prefix in DATA)
+
+
+def export_lines(store: Store) -> typing.Iterator[bytes]:
+    """It copies the stored JSON without a class, so it includes fields that no release knows."""
+    schema = read_schema(store)
+    yield to_json({"type": "schema", **{key: schema[key] for key in MEMBERS["schema"][0]}})
+    for key, text in store.scan(*layout.range_of(layout.FIELD)):
+        yield b'{"type":"field","name":%b,"value":%b}' % (to_json(key[1:].decode()), text)
+    for name in sorted(schema["fields"]):
+        head = b'{"type":"row","table":%b' % to_json(name)
+        for _, record in store.scan(*layout.range_of(layout.table_prefix(name))):
+            yield b'%b,"key":%b,"value":%b}' % (head, *split_row(record))
+    for item in work.items_in_order(store):
+        yield to_json(line_of(item))
+    for entry, _ in store.scan(*idempotency.BY_TIME):
+        outcome = idempotency.find(store, name := entry[9:].decode(), 0)
+        assert outcome
+        line = {"type": "idempotency_key", "key": name, "time": work.time_text(outcome.time_us)}
+        reply = outcome.reply.decode(errors="replace")
+        yield to_json({**line, "code": outcome.code, "hashes": outcome.hashes, "reply": reply})
+    yield b'{"type":"end"}'
+
+
+def line_of(item: work.Item) -> Json:
+    line: Json = {"type": item.kind}
+    if item.id.startswith(f"{work.TIMER}:"):
+        line["key"] = item.id.partition(":")[2]
+    elif item.kind != work.PERIODIC:
+        line["id"] = item.id
+    line.update(from_json(item.call), due=work.time_text(item.due_us))
+    history = dict(failures=item.failures, suspended=item.state == work.SUSPENDED, error=item.why())
+    return {**line, **{name: value for name, value in history.items() if value}}
+
+
+# ---- import ----
+
+
+def parse_line(text: bytes) -> Json:
+    try:
+        return from_json(text, allow_inf_nan=False)
+    except ValueError as error:
+        why = str(error).replace("at line 1 column", "at column")
+        raise Mismatch(f"is not valid JSON: {why}", "it") from None
+
+
+def join_parts(store: Store, text: str) -> bytes:
+    """Returns whole lines. The line of a large record does not fit into one request. So a text that
+    does not end with a newline is stored, until the rest arrives."""
+    parts = list(store.scan(*layout.range_of(layout.PART)))
+    if not text.endswith("\n"):
+        if len(parts) == PARTS_MAX:
+            raise Mismatch("is much longer than a record may be, which is 1 MiB", "a line")
+        store.put(layout.PART + bytes([len(parts)]), text.encode())
+        return b""
+    for key, _ in parts:
+        store.delete(key)
+    return b"".join([part for _, part in parts]) + text.encode()
+
+
+def check_line(line: Json) -> str:
+    """Returns its type. Raises Mismatch."""
+    kind = line.get("type") if type(line) is dict else None
+    if type(kind) is not str or kind not in MEMBERS:
+        raise Mismatch(f'must be an object whose "type" is one of {", ".join(MEMBERS)}', "a line")
+    required, optional = MEMBERS[kind]
+    for name in required.keys() - line.keys():
+        raise Mismatch(f'needs the member "{name}"', f"a line of the type {kind}")
+    for name in line.keys() - {"type"}:
+        cls = required.get(name) or optional.get(name)
+        if not cls:
+            raise Mismatch(f"cannot have the member {show(name)}", f"a line of the type {kind}")
+        if cls not in (object, type(line[name])):
+            raise Mismatch(f"must be {CLASS_NAMES[cls]}, but it is {show(line[name])}", f'"{name}"')
+    return kind
+
+
+def check_empty(store: Store, name: str) -> None:
+    """Periodic commands do not count as data, and neither does an unfinished import."""
+    periodic_n = store.count(*layout.range_of(layout.WORK + f"{work.PERIODIC}:".encode()))
+    records_n = sum(store.count(*layout.range_of(prefix)) for prefix in DATA)
+    if records_n > periodic_n and "import" not in read_schema(store):
+        raise Refused(
+            CONFLICT,
+            f"{name} already has data, and an import needs an empty service. Nothing was changed. "
+            "Start the service with new data directories. If its periodic commands write data, "
+            "start it with ZMQNET_PAUSED=1",
+        )
+
+
+def begin_import(store: Store, definition: Definition, id: str, header: Json) -> bool:
+    """Returns False if it must be called again, to delete more of what an interrupted import has
+    left behind. `header` is the line of the type schema, or None. Raises Misfit or Mismatch."""
+    schema = read_schema(store)
+    check_empty(store, definition.name)
+    if header is None:
+        schema.update(format=FORMAT, version=definition.version, fields={})
+    elif check_line(header) == "schema":
+        schema.update({key: header[key] for key in MEMBERS["schema"][0]})
+    try:
+        schema["fields"] = deploy.merge(definition, schema)[0]
+        own = {index.identity for index in definition.indexes.values()}
+        schema["indexes"] = [index for index in schema["indexes"] if identity_of(index) in own]
+        Catalog(schema)
+    except (LookupError, TypeError, AttributeError):
+        raise Mismatch("are not as an export writes them", 'the "fields" of the schema') from None
+    deploy.check_next_migration(definition, schema)
+    write_schema(
+        store, {**schema, "failure": None, "import": {"id": id, "is_export": bool(header)}}
+    )
+
+    records = (pair for prefix in DATA + DERIVED for pair in store.scan(*layout.range_of(prefix)))
+    for key, record in timed(records):
+        store.delete(key)
+        if record is None:
+            return False
+    return True
+
+
+def finish_import(store: Store) -> None:
+    schema = read_schema(store)
+    del schema["import"]
+    write_schema(store, schema)
+
+
+class Loader:
+    """Stores the lines of an import. Its methods raise Mismatch, or Refused for a unique index.
+
+    An export may contain whatever a service can store: removed fields, rows from before a
+    constraint was added, and work for functions of another release. In any other file, those are
+    mistakes."""
+
+    def __init__(self, store: Store, definition: Definition, catalog: Catalog, now_us: int) -> None:
+        self._store = store
+        self._definition = definition
+        self._catalog = catalog
+        self._now_us = now_us
+        self._is_export = catalog.schema["import"]["is_export"]
+        self._fields = {field.key: field for field in definition.fields.values()}
+        self._tables = {table.stored_name: table for table in definition.tables.values()}
+
+    def load(self, line: Json) -> None:
+        kind = check_line(line)
+        if kind == "row":
+            self._load_row(line["table"], line["key"], line["value"])
+        elif kind == "field":
+            self._load_field(line["name"], line["value"])
+        elif kind in work.KINDS:
+            self._load_work(line)
+        elif kind == "idempotency_key":
+            self._load_outcome(line)
+        else:
+            place = "first" if kind == "schema" else "last"
+            raise Mismatch(f"must be the {place} line", f"the line of the type {kind}")
+
+    def _stored_type(self, name: str, is_table: bool) -> Json:
+        types = {key: field["type"][0] for key, field in self._catalog.schema["fields"].items()}
+        names = [key for key in types if (types[key]["kind"] == "table") == is_table]
+        if name not in names:
+            noun = "table" if is_table else "ordinary field"
+            known = f"Its {noun}s are stored as {', '.join(names)}" if names else "It has none"
+            raise Mismatch(f"has no {noun} {show(name)}. {known}", self._definition.name)
+        return types[name]
+
+    def _checked(self, codec: Codec, json: Json) -> Json:
+        """The JSON as a command would store it. An exported record stays as it is, if that is
+        equivalent."""
+        scope = Scope()
+        scope.checks_constraints = not self._is_export
+        encoded = codec.encode(codec.decode(json, scope), scope)
+        for extras in scope.extras.values():
+            for name in extras.fields.keys() - extras.removed.keys():
+                if not self._is_export:
+                    raise Mismatch(f"has the field {show(name)}, which its class does not have")
+        return json if self._is_export and is_part_of(json, encoded) else encoded
+
+    def _add(self, key: bytes, record: bytes) -> None:
+        check_sizes(len(key), len(record))
+        if self._store.get(key) is not None:
+            raise Mismatch("appears twice in the file")
+        self._store.put(key, record)
+
+    def _load_field(self, name: str, json: Json) -> None:
+        self._stored_type(name, is_table=False)
+        try:
+            if field := self._fields.get(name):
+                json = self._checked(field.codec, json)
+            self._add(layout.FIELD + name.encode(), dump(json))
+        except Mismatch as mismatch:
+            raise mismatch.at(name)
+
+    def _load_row(self, name: str, key: Json, row: Json) -> None:
+        table = self._tables.get(name)
+        stored_key: Json = None if table else self._stored_type(name, is_table=True)["key"]
+        try:
+            if table:
+                scope = Scope()
+                scope.checks_constraints = not self._is_export
+                row_key, key = table.encode_key(table.key.decode(key, scope), scope)
+            else:
+                row_key = encode_stored_key(key, stored_key)
+        except Mismatch as mismatch:
+            raise Mismatch(mismatch.problem, f"a key of {name}") from None
+        try:
+            row = self._checked(table.row, row) if table else row
+            self._add(layout.table_prefix(name) + row_key, b"%b\n%b" % (dump(key), dump(row)))
+            for index in self._catalog.indexes_of.get(name, ()):
+                index.add(self._store, row_key, row)
+        except Mismatch as mismatch:
+            raise mismatch.at(f"{name}[{show(key)}]")
+
+    def _load_work(self, line: Json) -> None:
+        kind, name = line["type"], line["call"]
+        call = {"call": name, "args": line.get("args", {})}
+        if not name.isidentifier() or len(name) > idempotency.KEY_MAX:
+            raise Mismatch("is not the name of a function", show(name))
+        if not self._is_export:
+            self._check_call(kind, name, call["args"])
+        if "optional" in line:
+            call["optional"] = line["optional"]
+
+        due_us = parse_time(line, "due") if "due" in line else self._now_us
+        item = work.Item(id_of(line), kind, name, dump(call), due_us)
+        item.state = work.SUSPENDED if line.get("suspended") else work.PENDING
+        item.failures = min(max(line.get("failures", 0), 0), ATTEMPTS_MAX)
+        item.error = line.get("error", "")[: work.ERROR_CHARACTERS_MAX]
+        if work.find(self._store, item.id):
+            raise Mismatch("appears twice in the file", f"the id {show(item.id)}")
+        work.add(self._store, item)
+
+    def _check_call(self, kind: str, name: str, args: Json) -> None:
+        definition = self._definition
+        signature = (definition.tasks if kind == work.TASK else definition.commands).get(name)
+        if not signature or (kind == work.PERIODIC and name not in definition.intervals_us):
+            noun = {work.TIMER: "command", work.PERIODIC: "periodic command", work.TASK: "task"}
+            raise Mismatch(f"has no {noun[kind]} {name}", definition.name)
+        try:
+            signature.args.decode(args, Scope())
+        except Mismatch as mismatch:
+            raise mismatch.at(name)
+
+    def _load_outcome(self, line: Json) -> None:
+        key, hashes, reply = parse_key(line), line["hashes"], line["reply"].encode()
+        is_valid = all(type(hash) is str and re.fullmatch("[0-9a-f]{24}", hash) for hash in hashes)
+        if not is_valid or len(hashes) not in (1, 2) or not 0 <= line["code"] < CODE_MAX:
+            raise Mismatch("is not as an export writes it", f"the idempotency key {show(key)}")
+        if idempotency.find(self._store, key, 0):
+            raise Mismatch("appears twice in the file", f"the idempotency key {show(key)}")
+        check_sizes(0, len(reply) + idempotency.HEADER_BYTES_MAX)
+        outcome = idempotency.Outcome(max(parse_time(line, "time"), 0), line["code"], hashes, reply)
+        idempotency.add(self._store, key, outcome, expired_max=0)
+
+
+def is_part_of(json: Json, whole: Json) -> bool:
+    """Whether `whole` differs only by further fields, which are the defaults of an old record."""
+    if type(json) is not type(whole):
+        return False
+    if type(json) is dict:
+        return all(key in whole and is_part_of(item, whole[key]) for key, item in json.items())
+    if type(json) is list:
+        return len(json) == len(whole) and all(map(is_part_of, json, whole))
+    return bool(json == whole)
+
+
+def encode_stored_key(key: Json, type_: Json) -> bytes:
+    """For a table that the class no longer has."""
+    parts = key if type(key) is list else [key]
+    types = type_[0].get("items") or [type_] * len(parts)
+    orders = [next((b["kind"] for b in t if b["kind"] in layout.ORDERS), "") for t in types]
+    return b"".join(map(layout.encode_part, parts, orders))
+
+
+def id_of(line: Json) -> str:
+    if line["type"] == work.PERIODIC:
+        return f"{work.PERIODIC}:{line['call']}"
+    if "key" in line:
+        return f"{work.TIMER}:{parse_key(line)}"
+    id: str = line.get("id", str(uuid.uuid4()))
+    if not re.fullmatch(r"[\w.-]{1,255}", id, re.ASCII):
+        raise Mismatch(f"must be 1 to 255 of A-Za-z0-9._-, but it is {show(id)}", '"id"')
+    return id
+
+
+def parse_key(line: Json) -> str:
+    if not 1 <= len(line["key"]) <= idempotency.KEY_MAX:
+        raise Mismatch(f"must have 1 to {idempotency.KEY_MAX} characters", '"key"')
+    return str(line["key"])
+
+
+def parse_time(line: Json, member: str) -> int:
+    try:
+        return work.to_us(TEXT_KINDS["date-time"].parse(line[member]))
+    except (ValueError, TypeError):
+        text = f"must be a time such as 2030-01-01T12:00:00Z, but it is {show(line[member])}"
+        raise Mismatch(text, f'"{member}"') from None

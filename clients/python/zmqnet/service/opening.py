@@ -1,0 +1,285 @@
+# SPDX-License-Identifier: MIT
+"""open() and open_all(), and how their options and the environment become settings."""
+
+from __future__ import annotations
+
+import dataclasses
+import inspect
+import os
+import pathlib
+import re
+import typing
+
+from .. import _library as lib
+from .._answers import logger
+from ..node import to_ms
+from ..results import Error, Path
+from . import process
+from .definition import Definition
+from .election import SOLO
+from .handle import AsyncService, Service
+from .host import Host
+from .methods import S
+from .replica import Hosted, Settings
+
+Options = dict[str, typing.Any]
+
+TIMEOUT_SECONDS = 10.0
+NAME_MAX = 64
+NO_NAME = (
+    "%s begins as a new service in %s, and ignores ./peers.json. To run a replica of that file, "
+    "give `name` or ZMQNET_NAME; to call those, replica=False"
+)
+
+
+@dataclasses.dataclass
+class Launcher:
+    """`python -m zmqnet` imports the program's module, which may open its services on import."""
+
+    # For `serve`: the first call that opens one of these classes runs the dedicated replica, and
+    # takes these options.
+    served: set[str] = dataclasses.field(default_factory=set)
+    options: Options = dataclasses.field(default_factory=dict)
+    # For the other tools: nothing is opened, and this collects the arguments of each call.
+    intercepted: list[tuple[tuple[type, ...], Options]] | None = None
+
+
+launcher = Launcher()
+
+
+def open(
+    service: type[S],
+    peers: Path | None = None,
+    name: str | None = None,
+    *,
+    data_dir: Path | None = None,
+    key_file: Path | None = None,
+    replica: bool = True,
+    timeout: float = TIMEOUT_SECONDS,
+    ready_timeout: float | None = None,
+    program: str | None = None,
+    listen: str | None = None,
+    http: str | None = None,
+    http_token: Path | None = None,
+    replace: bool | None = None,
+    restore: Path | None = None,
+    records_bytes_max: int | None = None,
+    paused: bool | None = None,
+    stop_snapshot_timeout: float = 10,
+) -> Service[S]:
+    """Open the service that a class defines. All processes that open the same directory elect one
+    to run the replica; each can make calls. It stays open until close(), the end of `with`, or the
+    exit of the program. With `async with` or `await`, the result is an AsyncService.
+
+    service        a dataclass, with methods marked by @command and @query.
+    peers          the peers file. None: ./peers.json if there is a `name`; otherwise there is just
+                   one replica, with a port on the loopback and keys of its own.
+    name           of this replica in the peers file. None: with a file, this is only a client.
+    data_dir       for this replica alone; None: ./shop.data for the service Shop.
+    key_file       None: keys/NAME.key beside the peers file, if that exists.
+    replica        False: this process is only a client, beside `python -m zmqnet serve`.
+    timeout        seconds that a call may take with all its retries, at most 300.
+    ready_timeout  seconds to wait here; None: no limit.
+    program        the name of the service and of its log; None: the name of the class. When you
+                   rename the class, give its old name here.
+    records_bytes_max  the size limit of the state; None: a fifth of the memory.
+    paused         True: this replica runs no timers and no tasks. Give it to every replica.
+
+    The others are those of Replica. As for the command, what is None may come from the environment:
+    ZMQNET_PEERS, ZMQNET_NAME, ZMQNET_DATA, ZMQNET_KEY, ZMQNET_LISTEN, ZMQNET_HTTP,
+    ZMQNET_HTTP_TOKEN, ZMQNET_REPLACE, ZMQNET_RESTORE and ZMQNET_PAUSED.
+
+    Blocks until the service is ready, and meanwhile tells the logger "zmqnet" what it waits for.
+    In a running event loop it returns at once, and `with`, `async with`, `await` or the first call
+    waits instead. A SIGINT or SIGTERM that the program handles ends the wait early, so that a
+    server can shut down. The process may be killed at any time without harm to the data.
+
+    Commands and queries see the context variables as they are now, including the `decimal` context.
+
+    Raises TypeError for a class that cannot be a service. Raises Error if the class would misread
+    the stored data, if the replica cannot start, or at `ready_timeout`."""
+    options = dict(locals())
+    return open_all(options.pop("service"), **options)[service]
+
+
+DEFAULTS = {name: p.default for name, p in list(inspect.signature(open).parameters.items())[1:]}
+
+
+def open_all(*services: type, **options: typing.Any) -> Services:
+    """Opens several services with one replica, so they share the peers file, the port, the keys and
+    the data directory. Each service has its own log, and no transaction spans two of them.
+
+        jobs, rota = zmqnet.open_all(Jobs, Rota)
+
+    The options, the waiting and the errors are those of open(). `program`, `replace`, `restore`,
+    `records_bytes_max` and `paused` may also be dicts with a value for some of the classes, as in
+    `restore={Rota: "rota.backup"}`. The default `data_dir` is named after the first service, unless
+    the directory of another one exists. Closing one of the services closes all of them."""
+    for name in options.keys() - DEFAULTS.keys():
+        raise TypeError(f"open_all() has no option {name!r}. Its options are those of open()")
+    if not services:
+        raise TypeError("open_all() needs at least one class")
+    definitions = [Definition(cls) for cls in services]
+    options = DEFAULTS | options
+    to_ms(options["timeout"])
+    if launcher.intercepted is not None:
+        launcher.intercepted.append((services, options))
+        return Services({cls: Unopened() for cls in services})
+    if is_dedicated := any(definition.name in launcher.served for definition in definitions):
+        options |= launcher.options | {"replica": True}
+        launcher.served = set()
+
+    hosted = [hosted_of(definition, services, options) for definition in definitions]
+    settings = settings_of([service.program for service in hosted], options)
+    if is_dedicated and not settings.name:
+        raise Error(f"which replica of {settings.peers} is this? Give -n NAME", lib.ECONFIG)
+    settings.is_dedicated = is_dedicated
+    settings.is_candidate &= is_dedicated or not process.is_in_pool()
+    host = Host(hosted, settings)
+    for service in hosted:
+        service.caller = Service(host, service, None, options["timeout"], options["ready_timeout"])
+    opened = Services({service.definition.cls: service.caller for service in hosted})
+    host.open()
+    if not (process.is_unborn() or process.is_uwsgi_master() or process.running_loop()):
+        opened.__enter__()
+    return opened
+
+
+class Services:
+    """The result of open_all(). Unpack it, or write `services[Jobs]`, which a type checker can
+    follow. `with` closes the services at its end. `async with` and `await` give a tuple with the
+    AsyncService of each class."""
+
+    def __init__(self, handles: dict[type, typing.Any]) -> None:
+        self._handles: dict[type, Service[typing.Any]] = handles
+        self._first = next(iter(self))  # which stands for the replica that all of them share
+
+    def __getitem__(self, service: type[S]) -> Service[S]:
+        return self._handles[service]
+
+    def __iter__(self) -> typing.Iterator[Service[typing.Any]]:
+        return iter(self._handles.values())
+
+    def close(self) -> None:
+        """As Service.close()."""
+        self._first.close()
+
+    def __enter__(self) -> Services:
+        self._first.__enter__()
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    def __await__(self) -> typing.Generator[typing.Any, None, tuple[AsyncService[typing.Any], ...]]:
+        return self.__aenter__().__await__()
+
+    async def __aenter__(self) -> tuple[AsyncService[typing.Any], ...]:
+        await self._first
+        return tuple(service.aio for service in self)
+
+    async def __aexit__(self, *_: object) -> None:
+        await self._first.aio.close()
+
+
+class Unopened:
+    """What a module gets from open() while a tool imports it. A tool must not start the replica,
+    because that would deploy the module's release and run its timers and tasks."""
+
+    is_replica = False
+
+    def _ignore(self, *_args: object, **_kwargs: object) -> Unopened:
+        return self
+
+    def _refuse(self, *_args: object, **_kwargs: object) -> typing.NoReturn:
+        raise Error(
+            "the module uses its service on import, but this tool does not open the service. Name "
+            'the module that defines the class, or move the use below `if __name__ == "__main__":`',
+            lib.ECONFIG,
+        )
+
+    using = while_leading = close = _ignore
+    call = watch = __enter__ = __exit__ = __aenter__ = __aexit__ = __await__ = _refuse
+    aio, client = property(_ignore), property(_refuse)
+
+
+# ---- settings ----
+
+
+def path_of(given: Path | None, variable: str) -> pathlib.Path | None:
+    """Absolute: the replica may start here long after the program has changed its directory."""
+    found = given or os.environ.get(variable)
+    return pathlib.Path(found).absolute() if found else None
+
+
+def flag_of(given: bool | None, variable: str) -> bool:
+    is_set = os.environ.get(variable, "").lower() not in ("", "0", "false")
+    return is_set if given is None else given
+
+
+def hosted_of(definition: Definition, services: tuple[type, ...], options: Options) -> Hosted:
+    def own(name: str) -> typing.Any:
+        if not isinstance(options[name], dict):
+            return options[name]
+        for key in options[name].keys() - set(services):
+            raise TypeError(f"`{name}` has the key {key!r}, which is not one of the classes")
+        return options[name].get(definition.cls)
+
+    program = own("program") or re.sub(r"[^\w.-]", "_", definition.name, flags=re.ASCII)[:NAME_MAX]
+    if (own("records_bytes_max") or 0) < 0:
+        raise ValueError("`records_bytes_max` must be a positive number of bytes")
+    return Hosted(
+        definition,
+        program,
+        replace=flag_of(own("replace"), "ZMQNET_REPLACE"),
+        restore=path_of(own("restore"), "ZMQNET_RESTORE"),
+        records_bytes_max=own("records_bytes_max") or 0,
+        is_paused=flag_of(own("paused"), "ZMQNET_PAUSED"),
+    )
+
+
+def default_directory(programs: list[str]) -> pathlib.Path:
+    """Reordering the services, or adding one, must not leave the data behind."""
+    candidates = [pathlib.Path(f"{program.lower()}.data").absolute() for program in programs]
+    existing = [directory for directory in candidates if (directory / "log").exists()]
+    if len(existing) > 1:
+        raise Error(
+            f"both {existing[0]} and {existing[1]} have data, but services opened together "
+            "share one directory. Choose it with `data_dir`, and move the other service there with "
+            "a backup and `restore`",
+            lib.ECONFIG,
+        )
+    return (existing or candidates)[0]
+
+
+def settings_of(programs: list[str], options: Options) -> Settings:
+    for program in programs:
+        if not re.fullmatch(rf"[\w.-]{{1,{NAME_MAX}}}", program, flags=re.ASCII):
+            raise ValueError(f"`program` must be 1 to {NAME_MAX} of A-Za-z0-9._-, not {program!r}")
+        if programs.count(program) > 1:
+            raise ValueError(
+                f"two services are both named {program}. Give one of them another name, as in "
+                "program={Jobs: 'OtherJobs'}"
+            )
+    name = options["name"] or os.environ.get("ZMQNET_NAME", "")
+    file = path_of(options["peers"], "ZMQNET_PEERS") or path_of(None, "PEERS_PATH")
+    directory = path_of(options["data_dir"], "ZMQNET_DATA") or default_directory(programs)
+    key = path_of(options["key_file"], "ZMQNET_KEY")
+    is_solo = not file and not name
+    if is_solo and os.path.exists("peers.json") and not (directory / "peers.json").exists():
+        is_solo = options["replica"]  # a client has no other service to mean
+        if is_solo:
+            logger.warning(NO_NAME, ", ".join(programs), directory)
+    if is_solo:
+        name, file, key = SOLO, directory / "peers.json", directory / "keys" / f"{SOLO}.key"
+    file = file or pathlib.Path("peers.json").absolute()
+    if name and not key and (beside := file.parent / "keys" / f"{name}.key").exists():
+        key = beside
+    of_replica = {
+        "listen": options["listen"] or os.environ.get("ZMQNET_LISTEN") or None,
+        "http": options["http"] or os.environ.get("ZMQNET_HTTP") or None,
+        "http_token": path_of(options["http_token"], "ZMQNET_HTTP_TOKEN"),
+        "stop_snapshot_timeout": options["stop_snapshot_timeout"],
+    }
+    is_candidate = options["replica"] and bool(name)
+    return Settings(file, name, key, directory, is_solo, is_candidate, False, of_replica)

@@ -1,0 +1,264 @@
+# SPDX-License-Identifier: MIT
+"""The subcommands export, import, shell and rehearse: docs/guides/service-data.md."""
+
+from __future__ import annotations
+
+import argparse
+import code
+import collections
+import contextlib
+import itertools
+import os
+import secrets
+import sys
+import tempfile
+import time
+import typing
+
+from pydantic_core import from_json, to_json
+
+from .. import _library as lib
+from ..results import Error, Refused
+from ..service import exchange, layout, opening, work
+from ..service.catalog import read_schema
+from ..service.election import services_in
+from ..service.executor import decode_args
+from ..service.replica import STEP_SECONDS
+from ..service.state import Call
+from ..service.store import MemoryStore, Store
+from ..service.testing import Sandbox
+from ..service.values import Json, Mismatch
+from .copies import copy_state, deploy_on, progress, read_backup, say
+from .target import Target
+
+# Of one request of an import. A character takes at most 6 bytes in JSON, so it fits into 1 MiB.
+BATCH_CHARACTERS = 128 << 10
+PROBLEMS_SHOWN = 10
+END = {"type": "end"}
+
+
+def summary_of(store: Store) -> str:
+    nouns = {
+        layout.TABLE: "rows",
+        layout.FIELD: "fields",
+        layout.WORK: "timers and tasks",
+        layout.OUTCOME: "idempotency keys",
+    }
+    counts = {noun: store.count(*layout.range_of(prefix)) for prefix, noun in nouns.items()}
+    return ", ".join(f"{noun}: {count:,}" for noun, count in counts.items())
+
+
+# ---- export ----
+
+
+@contextlib.contextmanager
+def replacing(path: str) -> typing.Iterator[typing.IO[bytes]]:
+    """A regular file is replaced only by a complete one, which only its owner can read."""
+    if path == "-" or (os.path.exists(path) and not os.path.isfile(path)):
+        with open(os.dup(sys.stdout.fileno()) if path == "-" else path, "wb") as stream:
+            yield stream
+        return
+    directory, name = os.path.split(os.path.realpath(path))
+    fd, draft = tempfile.mkstemp(".partial", f"{name}.", directory)
+    try:
+        with open(fd, "wb") as file:
+            yield file
+            file.flush()
+            os.fsync(fd)
+        os.replace(draft, os.path.join(directory, name))
+    except BaseException:
+        os.unlink(draft)
+        raise
+
+
+def export(arguments: argparse.Namespace) -> None:
+    target, backup, path = Target(arguments), arguments.backup, arguments.file
+    if backup and os.path.realpath(backup) == os.path.realpath(path):
+        raise Error(f"the export would replace the backup {backup}. Name another file", lib.ECONFIG)
+    with replacing(path) as file:
+        store = copy_state(target, backup)
+        lines = progress(
+            exchange.export_lines(store), "wrote {} lines", exchange.count_lines(store)
+        )
+        file.writelines(line + b"\n" for line in lines)
+    say(f"exported {target.name} ({summary_of(store)})")
+
+
+# ---- import ----
+
+
+def import_(arguments: argparse.Namespace) -> None:
+    """Loads the file into a copy first. So an invalid file, or a migration that fails on its data,
+    changes nothing in the service."""
+    target = Target(arguments, needs_class=True)
+    settings = target.settings
+    is_new = settings.is_solo and not services_in(settings.directory)
+    if not is_new:
+        target.query({"admin": "check_import"})
+    store = load_file(arguments.file, target.cls)
+    with contextlib.ExitStack() as stack:
+        if is_new:
+            say(f"creating a new service in {settings.directory}")
+            opening.launcher.intercepted = None
+            options = target.options | {"replica": True, "paused": True}
+            stack.enter_context(opening.open_all(*target.classes, **options))
+        total = exchange.count_lines(store)
+        load_lines(progress(exchange.export_lines(store), "sent {} lines", total), target.command)
+    say(f"imported {target.name} ({summary_of(store)})")
+
+
+def load_file(path: str, cls: type) -> MemoryStore:
+    store = MemoryStore()
+    sandbox: Sandbox[object] = deploy_on(store, cls)
+
+    def send(request: Json) -> Json:
+        return from_json(sandbox._reply(sandbox._execute(to_json(request))))
+
+    try:
+        with open(sys.stdin.fileno() if path == "-" else path, "rb") as file:
+            load_lines(progress(file, "checked {} lines"), send)
+        deploy_on(store, cls)
+    except Error as error:
+        raise Error(f"{path}: {error}. Nothing was imported") from error.__cause__
+    return store
+
+
+def load_lines(lines: typing.Iterator[bytes], send: typing.Callable[[Json], Json]) -> None:
+    id = secrets.token_hex(8)
+    first = next(lines, b"").removeprefix(b"\xef\xbb\xbf")  # a byte order mark
+    header = parse(first)
+    if header.get("type") != "schema":
+        header, lines = None, itertools.chain([first], lines)
+    while not send({"admin": "begin_import", "id": id, "header": header}):
+        pass
+    for number, text in batches(lines, is_export=bool(header)):
+        for start in range(0, len(text), BATCH_CHARACTERS):
+            part = text[start : start + BATCH_CHARACTERS]
+            send({"admin": "import", "id": id, "line": number, "text": part})
+    send({"admin": "finish_import", "id": id})
+
+
+def parse(line: bytes) -> Json:
+    """An invalid line gives an empty object here, and an error when it is loaded."""
+    with contextlib.suppress(Mismatch):
+        if type(json := exchange.parse_line(line)) is dict:
+            return json
+    return {}
+
+
+def batches(lines: typing.Iterator[bytes], is_export: bool) -> typing.Iterator[tuple[int, str]]:
+    """The number of the first line of each batch, and its text."""
+    first, text, has_ended = 1 + is_export, "", False
+    for number, line in enumerate(lines, first):
+        if has_ended and line.strip():
+            raise Error(f"line {number} follows the line of the type end")
+        if has_ended := has_ended or (b'"end"' in line and parse(line) == END):
+            continue
+        if text and len(text) + len(line) >= BATCH_CHARACTERS:
+            yield first, text
+            first, text = number, ""
+        try:
+            text += line.decode().rstrip("\n") + "\n"
+        except UnicodeDecodeError:
+            raise Error(f"line {number} is not valid UTF-8") from None
+    if is_export and not has_ended:
+        raise Error('the file is incomplete, because it does not end with {"type":"end"}')
+    yield first, text
+
+
+# ---- shell ----
+
+
+def shell(arguments: argparse.Namespace) -> None:
+    target = Target(arguments, needs_class=True)
+    store = copy_state(target, arguments.backup)
+    version = read_schema(store)["version"]
+    call = deploy_on(store, target.cls)._executor.begin_query(store)
+    definition = call.definition
+    if definition.version > version:
+        say(f"the copy has been migrated from version {version} to version {definition.version}")
+    names = {
+        **vars(sys.modules[target.cls.__module__]),
+        "__name__": "__main__",
+        "state": call.state,
+    }
+    names["work"] = [work.describe(item) for item in work.items_in_order(store)]
+    if not sys.stdin.isatty():
+        exec(compile(sys.stdin.read(), "<stdin>", "exec"), names)
+        return
+    with contextlib.suppress(ImportError):
+        import readline
+        import rlcompleter
+
+        readline.set_completer(rlcompleter.Completer(names).complete)
+        readline.parse_and_bind("tab: complete")
+    members = [*definition.fields, *definition.tables, *definition.indexes]
+    members += [f"{name}()" for name in definition.queries]
+    banner = (
+        f"`state` is a read-only copy of {target.name}. It has {', '.join(members)}.\n"
+        "`work` is a list of its timers and tasks. Press Ctrl-D to exit."
+    )
+    code.interact(banner, local=names, exitmsg="")
+
+
+# ---- rehearse ----
+
+
+def rehearse(arguments: argparse.Namespace) -> None:
+    target = Target(arguments, needs_class=True)
+    store = read_backup(arguments.backup, target.name)
+    version, since = read_schema(store)["version"], time.monotonic()
+    print(f"the backup has version {version} ({summary_of(store)})", flush=True)
+    try:
+        call = deploy_on(store, target.cls)._executor.begin_query(store)
+    except Error as error:
+        raise Error(f"the deploy would fail: {error}") from error.__cause__
+    seconds, migrations = time.monotonic() - since, call.definition.migrations
+    for number in range(version + 1, call.definition.version + 1):
+        print(f"migration {number} ({migrations[number].__name__}) has succeeded")
+    print(f"new indexes and migrations have taken {seconds:.1f} s", flush=True)
+    if seconds > STEP_SECONDS:
+        say(f"warning: a replica interrupts any single migration after {STEP_SECONDS:g} s")
+
+    problems = [*unreadable_records(call), *unrunnable_work(call)]
+    for problem in problems[:PROBLEMS_SHOWN]:
+        print(problem, flush=True)
+    if problems:
+        raise Error(f"this release does not fit the data (problems: {len(problems):,})")
+    print("this release can read all records, and has the functions of all timers and tasks")
+
+
+def unreadable_records(call: Call) -> typing.Iterator[str]:
+    for field in call.definition.fields.values():
+        try:
+            call.load(field)
+        except Mismatch as mismatch:
+            yield str(mismatch)
+    for table in call.definition.tables.values():
+        rows, keys = call.rows_of(table), layout.range_of(table.prefix)
+        what = f"checked {{}} rows of {table.name}"
+        for key, record in progress(call.store.scan(*keys), what, call.store.count(*keys)):
+            try:
+                rows.key_of(row := rows.at(key[len(table.prefix) :], record))
+                rows.value_of(row)
+            except Mismatch as mismatch:
+                yield str(mismatch)
+            call.extras.clear()
+
+
+def unrunnable_work(call: Call) -> typing.Iterator[str]:
+    definition = call.definition
+    missing: collections.Counter[work.Function] = collections.Counter()
+    for item in work.items_in_order(call.store):
+        if item.kind == work.PERIODIC:  # which a release may simply drop
+            continue
+        signatures = definition.tasks if item.kind == work.TASK else definition.commands
+        if item.name not in signatures:
+            missing[item.kind, item.name] += 1
+            continue
+        try:
+            decode_args(signatures[item.name], from_json(item.call))
+        except Refused as refused:
+            yield f"the {item.kind} {item.id} could not run: {refused}"
+    for (kind, name), count in missing.items():
+        yield f"this release does not have {name}, so its {kind}s would wait ({count:,} are stored)"

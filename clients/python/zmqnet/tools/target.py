@@ -1,0 +1,133 @@
+# SPDX-License-Identifier: MIT
+"""The service that a subcommand names: its class, and its running replicas."""
+
+from __future__ import annotations
+
+import argparse
+import contextlib
+import functools
+import importlib
+import os
+import sys
+import time
+import typing
+
+from pydantic_core import from_json, to_json
+
+from .. import _library as lib
+from ..node import Client
+from ..results import Error, Unknown
+from ..service import opening
+from ..service.definition import Definition
+from ..service.executor import NOT_YET
+from ..service.handle import PAUSE_SECONDS, is_transient, pause
+from ..service.replica import Settings
+from ..service.values import Json
+
+QUERY_SECONDS = 10.0
+COMMAND_SECONDS = 60.0  # an import should outlast a failover
+
+
+def split_name(service: str) -> tuple[str, str]:
+    module, _, name = service.partition(":")
+    if not module or not name:
+        raise Error(f"{service!r} names no class: write MODULE:CLASS, as in app:Shop", lib.ECONFIG)
+    return module, name
+
+
+def find_class(service: str) -> type:
+    module, name = split_name(service)
+    try:
+        found = getattr(importlib.import_module(module), name, None)
+    except ModuleNotFoundError as error:
+        if not f"{module}.".startswith(f"{error.name}."):  # the module's own mistake
+            raise
+        raise Error(f"{error}, in {os.getcwd()} or among the packages", lib.ECONFIG) from None
+    if not isinstance(found, type):
+        raise Error(f"the module {module} has no class {name}", lib.ECONFIG)
+    return found
+
+
+def options_of(arguments: argparse.Namespace) -> opening.Options:
+    """The options of open() that the command line has given."""
+    given = vars(arguments).items()
+    return {name: value for name, value in given if name in opening.DEFAULTS and value is not None}
+
+
+@contextlib.contextmanager
+def as_usage_errors() -> typing.Iterator[None]:
+    try:
+        yield
+    except (TypeError, ValueError) as error:
+        raise Error(str(error), lib.ECONFIG) from None
+
+
+class Target:
+    """`arguments.service` is MODULE:CLASS. Without `needs_class`, it may also be the name of the
+    service. If the module opens the service on import, that call supplies the default options."""
+
+    cls: type
+
+    def __init__(self, arguments: argparse.Namespace, needs_class: bool = False) -> None:
+        self.options = opening.DEFAULTS | options_of(arguments)
+        self.classes: tuple[type, ...] = ()  # that are opened together
+        self.name: str = self.options["program"] or arguments.service
+        self._names = [self.name]
+        if needs_class or ":" in arguments.service:
+            self._load(arguments)
+
+    def _load(self, arguments: argparse.Namespace) -> None:
+        opening.launcher.intercepted = []
+        with contextlib.redirect_stdout(sys.stderr):  # which may carry an export
+            self.cls = find_class(arguments.service)
+        calls = (call for call in opening.launcher.intercepted if self.cls in call[0])
+        self.classes, options = next(calls, ((self.cls,), opening.DEFAULTS))
+        self.options = options | options_of(arguments)
+        with as_usage_errors():
+            hosted = [
+                opening.hosted_of(Definition(c), self.classes, self.options) for c in self.classes
+            ]
+        self._names = [service.program for service in hosted]
+        self.name = self._names[self.classes.index(self.cls)]
+
+    @functools.cached_property
+    def settings(self) -> Settings:
+        with as_usage_errors():
+            return opening.settings_of(self._names, self.options | {"replica": False})
+
+    @functools.cached_property
+    def client(self) -> Client:
+        settings = self.settings
+        if settings.is_solo and not settings.peers.exists():
+            raise Error(
+                f"there is no service in {settings.directory}. Give the peers file of {self.name} "
+                "with -p, or the directory of its only replica with --data",
+                lib.ECONFIG,
+            )
+        return Client(settings.peers, key=settings.key_file, log=self.name)
+
+    def query(self, request: Json) -> Json:
+        return self._send(to_json(request), is_command=False)
+
+    def command(self, request: Json) -> Json:
+        return self._send(to_json(request), is_command=True)
+
+    def _send(self, body: bytes, is_command: bool) -> Json:
+        """Retries through elections and restarts. A command takes effect at most once."""
+        deadline = time.monotonic() + (COMMAND_SECONDS if is_command else QUERY_SECONDS)
+        client = self.client
+        unknown: Error | None = None
+        while True:
+            seconds = max(deadline - time.monotonic(), PAUSE_SECONDS)
+            try:
+                if is_command:
+                    return from_json(client.append(body, retry=unknown, timeout=seconds).reply)
+                return from_json(client.read(body, timeout=seconds).reply)
+            except Error as error:
+                if not is_transient(error, is_command) and getattr(error, "code", 0) != NOT_YET:
+                    raise
+                if time.monotonic() + 2 * PAUSE_SECONDS > deadline:
+                    text = f"{self.name} does not answer through {self.settings.peers}: {error}"
+                    raise Error(f"{text}. This needs a running service", error.status) from None
+                unknown = error if isinstance(error, Unknown) else None
+            pause(PAUSE_SECONDS)
