@@ -1,10 +1,12 @@
 # SPDX-License-Identifier: MIT
 """Unit tests for pytest. They need no replica, and they control the clock."""
 
+from unittest import mock
+
 import pytest
 
 import zmqnet
-from jobs import Job, Jobs
+from jobs import RETENTION, Job, Jobs
 from zmqnet.testing import Sandbox
 
 
@@ -12,11 +14,6 @@ def claim(jobs: Sandbox[Jobs]) -> Job:
     job = jobs.call(Jobs.claim, "mail")
     assert job
     return job
-
-
-def wait(jobs: Sandbox[Jobs], seconds: float) -> None:
-    jobs.advance(seconds)
-    jobs.call(Jobs.handle_overdue)
 
 
 def test_the_most_urgent_job_runs_first() -> None:
@@ -31,8 +28,7 @@ def test_a_worker_whose_lease_has_expired_cannot_complete_the_job() -> None:
     jobs = Sandbox(Jobs)
     id = jobs.call(Jobs.submit, "mail", "hello")
     slow = claim(jobs)
-    wait(jobs, 30)
-    wait(jobs, 1)
+    jobs.advance(31)
     quick = claim(jobs)
     assert slow.token and quick.token
     with pytest.raises(zmqnet.Refused):
@@ -49,6 +45,17 @@ def test_a_job_fails_after_its_last_attempt() -> None:
         assert token
         jobs.call(Jobs.fail, id, token, "no such address")
         assert not jobs.call(Jobs.has_work, "mail")
-        wait(jobs, 1)
+        jobs.advance(1)
     failed, _ = jobs.call(Jobs.browse, "failed")
     assert [job.outcome for job in failed] == ["no such address"]
+
+
+def test_a_job_that_has_ended_calls_its_webhook_and_is_forgotten() -> None:
+    jobs = Sandbox(Jobs)
+    id = jobs.call(Jobs.submit, "mail", "hello", attempts_max=1, webhook="https://example.org/")
+    claim(jobs)
+    with mock.patch("jobs.urlopen") as urlopen:
+        jobs.advance(30)
+    assert urlopen.call_args.args[0].data == b'{"id": 1, "state": "failed"}'
+    jobs.advance(RETENTION)
+    assert jobs.call(Jobs.get, id) is None

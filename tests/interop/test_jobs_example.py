@@ -23,7 +23,7 @@ pytestmark = [python.unsanitized, pytest.mark.slow]
 
 EXAMPLE = env.ROOT / "examples/jobs"
 LEASE_SECONDS = "2"
-COMPLETE = '''         job.state, job.token, job.due, job.outcome = "done", None, None, result\n'''
+COMPLETE = '''         end(self.leased(id, token), "done", result)\n'''
 
 # It raises after it has changed the job.
 BUG = COMPLETE + """\
@@ -33,7 +33,7 @@ NEW_FIELD = """\
      outcome: str = ""  # the result, or the last error
 +    origin: str = "unknown"
 @@
-     by_due = zmqnet.index(jobs, lambda job: job.due)
+     by_urgency = zmqnet.index(jobs, lambda job: (job.state, job.queue, -job.priority))
 +    by_origin = zmqnet.index(jobs, lambda job: job.origin)
 +
 +    @zmqnet.query
@@ -78,7 +78,7 @@ class Queue(Mesh):
     def launch(self, name, release):
         if name in self.servers:
             self.servers[name].kill()
-        self.servers[name] = self.python(release, "-m", "zmqnet", "serve", "server:Jobs", "-n", name, "--data", f"{name}.data")
+        self.servers[name] = self.python(release, "-m", "zmqnet", "serve", "jobs:Jobs", "-n", name, "--data", f"{name}.data")
         return self.servers[name]
 
     def replace(self, name, release):
