@@ -11,8 +11,9 @@
  *     from zmqnet_raft_txn()        may only read
  *
  * Threads. A transaction may be used only by the callback that got it, and only until that callback
- * returns. No function of this header blocks. Unless a function says otherwise, it takes O(log n)
- * steps in a store of n records.
+ * returns. The callback may lend it to one other thread, if it waits for that thread meanwhile. No
+ * function of this header blocks. Unless a function says otherwise, it takes O(log n) steps
+ * in a store of n records.
  *
  * Memory. The functions copy the keys and values that they are given. The keys and values that they
  * return belong to the store, are not aligned, and must not be changed. They stay valid until the

@@ -140,6 +140,7 @@ class Executor:
                 return self._watchdog.run(seconds, in_context, run, message, store, stamp)
             return in_context(run, message, store, stamp)
         except BaseException as error:  # also sys.exit(), which could only end this thread
+            store.fail()
             return self._reply_to(name, error, seconds, stamp is not None)
 
     def _reply_to(self, name: str, error: BaseException, seconds: float, is_command: bool) -> Reply:
@@ -288,6 +289,7 @@ class Executor:
             run = functools.partial(in_context, self._run_timer, item, catalog, stamp)
             reply = run_detached(run, store) if isinstance(store, LogStore) else run(store)
         except BaseException as error:
+            store.fail()
             reply = self._reply_to(item.name, error, TIMER_SECONDS, True)
         return self._count("command", item.name, since, reply)
 

@@ -4,6 +4,7 @@
 from __future__ import annotations
 
 import bisect
+import copy
 import ctypes
 import functools
 import typing
@@ -53,17 +54,22 @@ class Store(typing.Protocol):
     def refuse_but_commit(self, savepoint: int) -> None:
         """Takes back all writes so far. Later writes commit even though the call is refused."""
 
+    def fail(self) -> None:
+        """Takes back the writes that refuse_but_commit() would commit. To the library, a failure is
+        a refusal too, and a deadline may have interrupted those writes."""
+
 
 class LogStore:
     """The store of a replicated log. The library frees the transaction when its callback returns.
     So each method checks that the callback is still running, and in the calling thread."""
 
-    __slots__ = ("_txn", "_thread", "_record")
+    __slots__ = ("_txn", "_thread", "_record", "_refusals")
 
     def __init__(self, txn: int) -> None:
         self._txn = txn
         self._thread: int | None = get_ident()
         self._record = lib.Record()
+        self._refusals: list[int] = []  # the savepoint of refuse_but_commit(), if there is one
 
     def end(self) -> None:
         self._thread = None
@@ -103,7 +109,12 @@ class LogStore:
     def refuse_but_commit(self, savepoint: int) -> None:
         if status := lib.quick.txn_rollback(self._live(), savepoint):
             raise WriteFailed(status)
+        self._refusals.append(savepoint)
         lib.quick.txn_commit_on_refusal(self._txn)
+
+    def fail(self) -> None:
+        if self._refusals:
+            self.refuse_but_commit(self._refusals.pop())
 
 
 class LentStore:
@@ -111,7 +122,7 @@ class LentStore:
     returned, that thread is not inside of the library, and cannot enter it again."""
 
     def __init__(self, store: LogStore) -> None:
-        self._store = LogStore(store._live())
+        self._store = copy.copy(store)  # which shares the list of refusals
         self._lock = new_lock()
         self._has_ended = False
 
@@ -230,6 +241,9 @@ class MemoryStore:
     def refuse_but_commit(self, savepoint: int) -> None:
         self._roll_back()
         self._commits_refusal = True
+
+    def fail(self) -> None:
+        self._commits_refusal = False
 
     def _roll_back(self) -> None:
         for key, value in list(self._undo.items()):
