@@ -1,8 +1,9 @@
 # SPDX-License-Identifier: MIT
-"""examples/jobs: through five releases under load, and as its README says."""
+"""examples/jobs: through five releases under load, through failovers with its timers and tasks, and as its README says."""
 
 import collections
 import contextlib
+import http.server
 import itertools
 import json
 import os
@@ -16,6 +17,7 @@ import pytest
 from support import env, python
 from support.mesh import Mesh
 from support.pages import Reader, edited
+from support.services import ENVIRONMENT, Services
 from support.wait import wait_until
 
 zmqnet = python.import_package()
@@ -190,6 +192,142 @@ def test_no_job_is_lost_or_completed_twice_in_five_releases():
         assert all(int(job["outcome"]) == sum(map(int, job["payload"].split())) for job in jobs)
         assert max(collections.Counter(load.completions()).values()) == 1
         assert queue.is_healthy()
+
+
+# The example, with a ledger of the timers that have committed. Each process is a worker of one replica.
+AUDITED = """
+import os, sys, zmqnet, jobs
+from dataclasses import dataclass
+
+@dataclass
+class Jobs(jobs.Jobs):
+    ledger: zmqnet.Table[int, list[tuple[str, float, str]]] = zmqnet.table()
+
+    def record(self, id, event):
+        self.ledger.setdefault(id, []).append((event, zmqnet.context().time.timestamp(), "RELEASE"))
+
+    @zmqnet.command
+    def claim_all(self) -> None:
+        while job := self.claim("idle", 0.5):
+            self.record(job.id, "claim")
+
+    @zmqnet.command
+    def expire(self, id: int) -> None:
+        self.record(id, "expire")
+        super().expire(id)
+
+    @zmqnet.command
+    def release(self, id: int) -> None:
+        self.record(id, "release")
+        super().release(id)
+
+    @zmqnet.query
+    def audit(self) -> dict[int, list[tuple[str, float, str]]]:
+        return dict(self.ledger)
+
+service = zmqnet.open(Jobs, name=sys.argv[1], data_dir=sys.argv[1])
+service.while_leading(lambda leadership: print("leads", leadership.token))
+print("ready")
+sys.stdin.read()
+"""
+
+
+class Receiver(http.server.ThreadingHTTPServer):
+    """Of webhooks. It rejects the first call for every third job, and holds all calls while `is_open` is cleared."""
+
+    request_queue_size = 128
+
+    class Handler(http.server.BaseHTTPRequestHandler):
+        def do_POST(self):
+            server, id = self.server, json.loads(self.rfile.read(int(self.headers["Content-Length"])))["id"]
+            server.keys[id].append(self.headers["Idempotency-Key"])
+            is_accepted = server.is_open.is_set() and (id % 3 or len(server.keys[id]) > 1)
+            if is_accepted:
+                server.accepted.add(id)
+            elif not server.is_open.is_set():
+                server.is_holding.set()
+                server.is_open.wait()
+            self.send_response_only(204 if is_accepted else 503)
+            self.end_headers()
+
+    def __init__(self):
+        super().__init__(("127.0.0.1", 0), self.Handler)
+        self.keys, self.accepted = collections.defaultdict(list), set()
+        self.is_open, self.is_holding = threading.Event(), threading.Event()
+        threading.Thread(target=self.serve_forever, daemon=True).start()
+
+    def __exit__(self, *_):
+        self.is_open.set()
+        self.shutdown()
+        self.server_close()
+
+
+@pytest.mark.limit(600)
+def test_timers_commit_once_and_tasks_run_while_leaders_are_killed_and_a_release_is_rolled_out():
+    """Nobody completes a job. So both of its leases expire, and its webhook reports the failure."""
+    def start(name, release):
+        worker = mesh.spawn(sys.executable, f"{release}.py", name, extra_env=ENVIRONMENT | {"no_proxy": "*"})
+        workers[worker] = name, release
+
+    def call(name, key=None, **args):
+        def answered():
+            with contextlib.suppress(zmqnet.Error):
+                return [mesh.append({"call": name, "args": args, **({"key": key} if key else {})}, "Jobs")]
+        return wait_until(answered, 60, f"an answer to {name}")[0]
+
+    def load_until(condition, what, submits=True):
+        def turn():
+            if submits and len(ids) < len(receiver.accepted) + 200:
+                ids.append(call("submit", str(len(ids)), queue="idle", payload="", attempts_max=2, webhook=url))
+            call("claim_all")
+            return condition() or threading.Event().wait(Load.PAUSE_SECONDS)
+        wait_until(turn, 120, what)
+
+    def kill_the_leader():
+        """During a task, which must then succeed at a later leader."""
+        receiver.is_holding.clear()
+        receiver.is_open.clear()
+        load_until(lambda: receiver.is_holding.is_set() and any(w.out.matching("leads") for w in workers), "a webhook is being called")
+        leader = max(workers, key=lambda worker: [int(line.split()[1]) for line in worker.out.matching("leads")[-1:]])
+        leader.kill()
+        start(*workers.pop(leader))
+        receiver.is_open.set()
+        called = set(receiver.keys)
+        load_until(lambda: called <= receiver.accepted, "the webhooks are called again")
+
+    def are_ready():
+        return all(worker.out.matching("ready") for worker in workers)
+
+    with Services(3) as mesh, Receiver() as receiver:
+        workers, ids, url = {}, [], f"http://127.0.0.1:{receiver.server_port}/"
+        shutil.copy(EXAMPLE / "jobs.py", mesh.dir)
+        mesh.write("old", AUDITED.replace("RELEASE", "old"))
+        mesh.write("new", AUDITED.replace("RELEASE", "new").replace("    ledger:", "    added: int = 0\n    ledger:"))
+        for name in mesh.names * 3:
+            start(name, "old")
+        wait_until(are_ready, 120, "nine workers are ready")
+        kill_the_leader()
+        for name in mesh.names:
+            load_until(are_ready, "the restarted worker is ready")
+            for _ in range(3):
+                start(name, "new")
+            load_until(are_ready, f"the new workers of {name} are ready")
+            for worker in [worker for worker in workers if workers[worker] == (name, "old")]:
+                worker.close_stdin()
+                del workers[worker]
+            kill_the_leader()
+        load_until(lambda: receiver.accepted == set(ids), "every webhook has been accepted", submits=False)
+
+        ledger = mesh.read({"call": "audit"}, "Jobs")
+        assert list(map(int, ledger)) == ids
+        for events in ledger.values():
+            names, times, _ = zip(*events)
+            assert names == ("claim", "expire", "release", "claim", "expire")
+            assert all(round(later - earlier, 6) >= delay for earlier, later, delay in zip(times, times[1:], (0.5, 1, 0, 0.5)))
+        assert {release for events in ledger.values() for _, _, release in events} == {"old", "new"}
+        assert all(len(set(keys)) == 1 for keys in receiver.keys.values()) and len({keys[0] for keys in receiver.keys.values()}) == len(ids)
+        wait_until(lambda: [(row["call"], row["pending"]) for row in mesh.read({"admin": "backlog"}, "Jobs")] == [("forget", len(ids))],
+                   60, "only the timers for the retention remain")
 
 
 @pytest.mark.limit(120)

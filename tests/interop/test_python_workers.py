@@ -703,7 +703,7 @@ def test_three_replicas_whose_workers_have_only_their_own_key(project):
                 worker.call("order", f"{name} {number}")
 
         intruder = project.start_console(peers="bravo/peers.json", name="bravo", data_dir="alpha/data").process
-        assert intruder.wait(30) == 1 and "give each replica its own `data_dir`" in intruder.err.all()[-1]
+        assert intruder.wait(30) == 1 and "Give each replica its own `data_dir`" in intruder.err.all()[-1]
 
         first = wait_until(leader, 30, "the task runs in one process")
         assert first("shop.is_replica")

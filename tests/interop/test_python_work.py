@@ -1,0 +1,216 @@
+# SPDX-License-Identifier: MIT
+"""Timers, tasks, metrics and several services in Python, in real processes."""
+
+import re
+import signal
+
+import pytest
+
+from support import python
+from support.services import WORKSHOP, Services
+from support.wait import holds_for, wait_until
+from support.web import Web
+
+zmqnet = python.import_package()
+pytestmark = [pytest.mark.slow, pytest.mark.limit(180)]
+
+BLOCK = "threading.Event().wait()"
+ROTA = WORKSHOP + """
+@dataclass
+class Rota(Workshop):
+    pass
+"""
+
+
+def workshop(count=1, keyed=True):
+    mesh = Services(count, keyed)
+    mesh.write("app", ROTA)
+    return mesh
+
+
+def test_failing_and_hanging_tasks_are_suspended_and_delay_no_others():
+    with workshop(keyed=False) as mesh:
+        web = Web(mesh)
+        mesh.serve("app:Workshop", "--http", f"localhost:{web.port['alpha']}")
+        mesh.add(*[("patient", f"slow{n}", "until('go')") for n in range(3)], ("hasty", "blocks", BLOCK), ("hasty", "spins", "while True: pass"),
+                 ("patient_async", "exits", "sys.exit(3)"), ("hasty_async", "awaits", BLOCK))
+        wait_until(lambda: len(mesh.items("suspended")) == 4 and "awaits" in mesh.attempts(), 60, "four tasks are suspended")
+        mesh.add(("patient_async", "after-the-blocked-loop", ""), ("ring", "timer", ""))
+        wait_until(lambda: mesh.notes() == {"after-the-blocked-loop": 1, "timer": 1}, 30, "other work runs")
+        assert list(mesh.items("pending")) == ["slow2"] and "slow2" not in mesh.attempts()
+
+        for code in "1 / 0", "raise zmqnet.Refused(409)":
+            with pytest.raises(zmqnet.Refused):
+                mesh.append({"call": "ring", "args": {"name": "x", "code": code}})
+        expected = {f'zmqnet_service_{metric}{{log="Workshop",kind="{kind}",call="{call}"}} {value}' for metric, kind, call, value in [
+            ("calls_total", "command", "ring", 3), ("refusals_total", "command", "ring", 1), ("failures_total", "command", "ring", 1),
+            ("failures_total", "task", "hasty", 4), ("work_suspended", "task", "hasty", 2), ("work_running", "task", "patient", 2),
+            ("work_due", "task", "patient", 1)]}
+        wait_until(lambda: expected <= set(web.get("alpha", "/metrics").text.splitlines()), 30, "the metrics")
+        assert re.search(r'seconds_total\{.*"ring"\} [0.]*[1-9]', web.get("alpha", "/metrics").text)
+        shown = mesh.tool("work", "Workshop").out
+        assert "SystemExit: 3" in shown and "timeout of 0.5 s" in shown and mesh.servers["alpha"].err.matching("hasty .* is suspended")
+        assert mesh.zmqnet("wait", "--log", "-t", "15s").code == 0  # so that a fix can be deployed
+
+        assert mesh.tool("retry", "Workshop", mesh.items("pending")["slow2"]["id"]).code == mesh.tool("discard", "Workshop", "typo").code == 1
+        assert mesh.tool("discard", "Workshop").code == 2
+        assert mesh.tool("discard", "Workshop", "--call", "hasty").out == "2 discarded\n"
+        assert mesh.tool("discard", "Workshop", "-p", "peers.json", mesh.items("suspended")["awaits"]["id"]).out == "1 discarded\n"
+        for name in "fixed", "go":
+            (mesh.dir / name).touch()
+        assert mesh.tool("retry", "app:Workshop", "--all").out == "1 will be retried\n"
+        mesh.wait_drained()
+        assert {"exits", "slow0", "slow1", "slow2"} < set(mesh.notes())
+
+
+def test_a_timer_that_is_blocked_in_c_is_abandoned_and_changes_nothing():
+    with workshop() as mesh:
+        mesh.serve("app:Workshop")
+        late = "try: open('fifo').read()\nexcept BaseException: pass\nopen('woken', 'w')"  # it then tries to commit
+        mesh.add(("ring", "hangs", f"open('fixed', 'w'); os.mkfifo('fifo')\n{late}"), ("ring", "next", ""))
+        mesh.wait_drained()
+        assert mesh.servers["alpha"].err.matching("DeadlineExceeded")
+        (mesh.dir / "fifo").write_text("")
+        wait_until((mesh.dir / "woken").exists, 30, "the abandoned thread continues")
+        holds_for(lambda: mesh.notes() == {"hangs": 1, "next": 1}, 0.3, "each timer has committed once")
+
+
+@pytest.mark.parametrize("function", ["ring", "patient"])
+def test_work_that_kills_its_process_is_suspended(function):
+    def supervise():
+        if mesh.servers["alpha"].code is not None:
+            mesh.launch("alpha", "app:Workshop")
+        return mesh.servers["alpha"].err.matching("is suspended: its process has died")
+
+    with workshop() as mesh:
+        mesh.serve("app:Workshop", "--paused")
+        mesh.add(("ring", "before", ""), (function, "killer", "os._exit(1)"), ("ring", "after", ""))
+        mesh.launch("alpha", "app:Workshop")
+        wait_until(supervise, 150, "the killer is suspended")
+        wait_until(lambda: mesh.notes() == {"before": 1, "after": 1}, 30, "the other timers fire")
+        assert list(mesh.items("suspended")) == ["killer"] and mesh.attempts().count("killer") == 5
+
+
+def test_a_stop_lets_tasks_finish_and_does_not_blame_the_others():
+    with workshop() as mesh:
+        mesh.serve("app:Workshop")
+        mesh.add(("patient", "short", "until('go')"), ("patient", "long", "until('never')"))
+        wait_until(lambda: len(mesh.attempts()) == 2, 30, "both tasks run")
+        mesh.servers["alpha"].signal(signal.SIGTERM)
+        holds_for(lambda: mesh.servers["alpha"].code is None, 0.3, "the replica waits for its tasks")
+        (mesh.dir / "go").touch()
+        assert mesh.servers["alpha"].wait(60) == 0
+        mesh.serve("app:Workshop", "--paused")
+        assert mesh.notes() == {"short": 1} and {name: i["error"] for name, i in mesh.items("pending").items()} == {"long": ""}
+
+
+def test_a_restored_service_can_be_paused_and_reuses_no_id():
+    def new_id():
+        mesh.add(("patient", "new", ""))
+        return mesh.items("pending")["new"]["id"]
+
+    with workshop() as mesh:
+        mesh.serve("app:Workshop", "--paused")
+        mesh.add(("ring", "timer", ""), ("patient", "task", ""))
+        before = mesh.items("pending")
+        assert mesh.zmqnet("backup", "backup").code == 0
+        used = new_id()
+        mesh.serve("app:Workshop", "--paused", "--restore", "backup", data="2")
+        assert "paused at alpha" in mesh.tool("work", "Workshop").out
+        assert mesh.items("pending") == before and new_id() != used and not mesh.attempts()
+        mesh.serve("app:Workshop", data="2")
+        mesh.wait_drained()
+        assert mesh.notes() == {"timer": 1, "task": 1, "new": 1}
+
+
+def test_work_drains_from_a_store_that_is_above_its_limit():
+    with workshop() as mesh:
+        mesh.serve("app:Workshop", "--paused")
+        mesh.add(("hasty", "fails", "1 / 0"), *[("ring", str(n), "") for n in range(600)])
+        mesh.serve("app:Workshop", "--records-bytes-max", "1000")
+        wait_until(lambda: len(mesh.notes()) == 600 and mesh.items("suspended"), 60, "the timers fire, and the task is suspended")
+        assert "the store was full" in mesh.items("suspended")["fails"]["error"]
+        assert mesh.tool("discard", "Workshop", "--all").code == 0
+        mesh.wait_drained()
+
+
+def test_pending_timers_cause_no_entries_and_an_async_task_uses_the_loop_of_the_program():
+    program = WORKSHOP + """
+async def main():
+    global loop
+    loop = asyncio.get_running_loop()
+    async with zmqnet.open_all(Workshop, timeout=60) as (shop,):
+        await shop.call(Workshop.add, [("ring", "later", "")], 3600)
+        await shop.call(Workshop.add, [("patient_async", "task", "assert asyncio.get_running_loop() is loop")])
+        async for notes in shop.watch(Workshop.notes):
+            print(notes)
+asyncio.run(main())
+"""
+    with workshop() as mesh:
+        server = python.start(mesh, program, ZMQNET_NAME="alpha")
+        wait_until(lambda: server.out.matching("'task': 1") and not mesh.items("running"), 60, "the task is done")
+        with zmqnet.Client(mesh.path, timeout=60) as client:
+            index = client.status("alpha").logs["Workshop"].last_index
+            holds_for(lambda: client.status("alpha").logs["Workshop"].last_index <= index + 1, 3, "the log is idle")
+
+
+# ---- several services ----
+
+
+def test_two_services_share_one_replica_and_a_second_open_names_the_remedy():
+    program = ROTA + """
+def refusal(*classes, **options):
+    try:
+        zmqnet.open_all(*classes, **options)
+    except (zmqnet.Error, ValueError) as error:
+        return str(error)
+
+with zmqnet.open(Workshop):
+    for directory in "workshop.data", "other.data":
+        assert "one peers file, open them in one call" in refusal(Rota, data_dir=directory)
+for n, classes in enumerate([(Workshop, Rota), (Rota, Workshop)], 1):
+    with zmqnet.open_all(*classes, timeout=60) as services:
+        for cls in classes:
+            services[cls].call(cls.note, cls.__name__)
+            assert services[cls].call(cls.notes) == {cls.__name__: n}
+
+Renamed = type("Renamed", (Rota,), {})
+assert "program={Renamed: 'Rota'}" in refusal(Workshop, Renamed) and "both named" in refusal(Workshop, Rota, program="X")
+_, renamed = zmqnet.open_all(Workshop, Renamed, program={Renamed: "Rota"}, timeout=60)
+assert renamed.call(Renamed.notes) == {"Rota": 2}
+"""
+    with workshop() as mesh:
+        assert python.start(mesh, program, ZMQNET_NAME="alpha").wait(120) == 0
+
+
+def test_a_service_is_added_by_a_rolling_deploy_and_both_are_restored():
+    both = "app:Workshop", "app:Rota"
+    with workshop(3) as mesh:
+        mesh.serve("app:Workshop")
+        for name in mesh.names:
+            mesh.serve(*both, names=[name])
+            mesh.add(("ring", name, ""))
+        assert mesh.zmqnet("wait", "--log", "-t", "60s", seconds=70).code == 0
+        mesh.append({"call": "add", "args": {"work": [("ring", "rota", "")], "delay": 1}}, "Rota")
+        assert mesh.zmqnet("backup", "--all", "backups").code == 0
+        mesh.serve(*both, "--restore", "backups", data="2")
+        mesh.wait_drained()
+        wait_until(lambda: mesh.read({"call": "notes"}, "Rota") == {"rota": 1}, 60, "the timer of the second service")
+        assert mesh.notes() == dict.fromkeys(mesh.names, 1)
+
+
+def test_work_continues_with_a_witness_when_the_leader_freezes():
+    with workshop(3) as mesh:
+        mesh.edit_peers(lambda file: file["replicas"][2].update(log="witness"))
+        mesh.serve("app:Workshop")
+        assert mesh.zmqnet("wait", "--log", "-t", "60s", seconds=70).code == 0
+        mesh.add(("patient", "task", "until('go')"), ("ring", "timer", ""), delay=2)
+        wait_until(mesh.attempts, 30, "the task runs")
+        assert mesh.zmqnet("wait", "--log", "-t", "60s", seconds=70).code == 0
+        leader = mesh.servers[mesh.leader()]
+        leader.pause()
+        wait_until(lambda: mesh.attempts().count("task") >= 2 and "timer" in mesh.attempts(), 60, "the new leader runs the work")
+        leader.signal(signal.SIGCONT)
+        (mesh.dir / "go").touch()
+        mesh.wait_drained()
+        assert mesh.notes()["timer"] == 1
