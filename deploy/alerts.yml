@@ -166,6 +166,20 @@ groups:
         annotations:
           summary: "The program at {{ $labels.instance }} reports a problem"
 
+      - alert: ZmqnetWorkSuspended
+        expr: zmqnet_service_work_suspended > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.call }} of {{ $labels.log }} keeps failing, and is no longer retried"
+
+      - alert: ZmqnetWorkLate
+        expr: zmqnet_service_work_late_seconds > 300
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.call }} of {{ $labels.log }} has been due for more than five minutes"
+
       - alert: ZmqnetShardsDown
         expr: zmqnet_log_shards_unavailable > 0 or zmqnet_log_shards_impaired > 0
         for: 1m

@@ -10,6 +10,7 @@ from engines import DEPLOY
 
 from support import env, proc, python
 from support.log import Log, texts
+from support.services import WORKSHOP, Services
 from support.shards import LOG, ShardedMesh
 from support.wait import wait_until
 from support.web import Web
@@ -42,6 +43,8 @@ CASES = {
     "ZmqnetCallbackStuck": ({"zmqnet_log_stuck_seconds": "0 25 85"}, [1], 2),
     "ZmqnetSnapshotsFail": ({"zmqnet_log_snapshot_failures": "1 1 1 2 3"}, [2, 3], 4),
     "ZmqnetRecordStoreFull": ({"zmqnet_log_records_bytes": "0 79 80", "zmqnet_log_records_max_bytes": "0 100 100"}, [0, 1], 2),
+    "ZmqnetWorkSuspended": ({"zmqnet_service_work_suspended": "0 1"}, [0], 1),
+    "ZmqnetWorkLate": ({"zmqnet_service_work_late_seconds": "0 300 360"}, [0, 1], 2),
     "ZmqnetProgramReportsProblem": ({"zmqnet_log_problem": "0 1"}, [0], 1),
     "ZmqnetShardsDown": ({"zmqnet_log_shards_unavailable": "0 3 0 2 2"}, [1, 3], 4),
     "ZmqnetOneDisk": ({"zmqnet_log_one_disk": "0 1 0 1 1"}, [1, 3], 4),
@@ -87,7 +90,8 @@ def test_prometheus_accepts_the_guide_and_the_rules(tmp_path):
 
 @pytest.mark.limit(90)
 def test_real_replicas(tmp_path):
-    """Each metric of a rule exists. No role raises an alert while all is well; failures raise the right ones."""
+    """Each metric of a rule exists. No role raises an alert while all is well; failures raise the right ones.
+    test_real_service covers the metrics of services."""
     def scrape(name):
         lines = [line for line in web.get(name, "/metrics").text.splitlines() if not line.startswith("#")]
         return dict(line.rsplit(" ", 1) for line in lines)
@@ -113,7 +117,7 @@ def test_real_replicas(tmp_path):
 
         exported = {metric.partition("{")[0] for metric in scrape("alpha")}
         for rule in RULES.values():
-            assert set(re.findall(r"\bzmqnet_\w+", rule["expr"])) <= exported, rule
+            assert set(re.findall(r"\bzmqnet_(?!service_)\w+", rule["expr"])) <= exported, rule
 
         for name in log.names:
             expect_once(name, [], log_ready=1, log_one_disk=0, replicas_reached=5)
@@ -158,3 +162,20 @@ def test_real_shards(tmp_path):
         metrics, plain = wait_until(settled, 20, "no entry is in flight")
         assert set(re.findall(r"\bzmqnet_\w+", RULES["ZmqnetShardsDown"]["expr"])) <= plain.keys()
         expect(tmp_path, {metric: f"{value}x20" for metric, value in metrics.items()}, {20: []})
+
+
+@python.unsanitized
+@pytest.mark.limit(90)
+def test_real_service(tmp_path):
+    """Prometheus accepts the metrics of a service, and they raise both of its alerts."""
+    with Services(1, keyed=False) as mesh:
+        mesh.write("app", WORKSHOP)
+        web = Web(mesh)
+        mesh.serve("app:Workshop", "--paused", "--http", f"localhost:{web.port['alpha']}")
+        line = '{"type": "timer", "call": "ring", "args": {"name": "a"}, "due": "2001-01-01T00:00:00Z", "suspended": %s}\n'
+        assert mesh.tool("import", "app:Workshop", "-", stdin=line % "true" + line % "false").code == 0
+        wait_until(lambda: "zmqnet_service_work_due{" in web.get("alpha", "/metrics").text, 20, "the backlog is published")
+        text = "".join(line for line in web.get("alpha", "/metrics").text.splitlines(True) if "zmqnet_service_" in line)
+        promtool("check", "metrics", stdin=text.encode())
+        samples = (line.rsplit(" ", 1) for line in text.splitlines() if not line.startswith("#"))
+        expect(tmp_path, {metric: f"{value}x2" for metric, value in samples}, {2: ["ZmqnetWorkSuspended", "ZmqnetWorkLate"]})

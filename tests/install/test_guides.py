@@ -71,6 +71,14 @@ def test_services(reader):
 
 @pytest.mark.slow
 @pytest.mark.limit(120)
+@pytest.mark.parametrize("page", ["timers-and-tasks", "service-data"])
+def test_work_and_data_of_a_service(reader, page):
+    with reader:
+        reader.follow(f"guides/{page}.md")
+
+
+@pytest.mark.slow
+@pytest.mark.limit(120)
 def test_changing_a_service(reader):
     with reader:
         reader.follow("guides/changing-a-service.md")
