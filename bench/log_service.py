@@ -5,6 +5,7 @@
     log_service.py typed|raw PEERS DIR NAME OPEN SECONDS     also makes calls, through a client of its own; NAME "": only that
     log_service.py snapshot PEERS DIR NAME RECORDS           the longest call while a snapshot of so many records is taken; scans
     log_service.py examples DIR RECORDS                      the calls of both examples, with few records and with so many
+    log_service.py timers DIR TIMERS                         the CPU time that so many pending timers take; how late a timer fires
 """
 import asyncio
 import contextlib
@@ -23,6 +24,8 @@ FILL_RECORDS = 5000  # by one command
 TIMEOUT_SECONDS = 60
 FEW_RECORDS = 1000
 PAIRS = 1000
+IDLE_SECONDS = 10
+ALARMS = 100
 
 
 @dataclass
@@ -172,7 +175,51 @@ def examples(directory, records):
     print(json.dumps(ratios), flush=True)
 
 
-if sys.argv[1] == "snapshot":
+@dataclass
+class Alarms:
+    rung: int = 0
+
+    @zmqnet.command
+    def set(self, n: int, seconds: float) -> float:
+        for _ in range(n):
+            zmqnet.set_timer(None, seconds, Alarms.ring)
+        return zmqnet.context().time.timestamp() + seconds
+
+    @zmqnet.command
+    def ring(self) -> None:
+        self.rung += 1
+
+    @zmqnet.query
+    def count(self) -> int:
+        return self.rung
+
+
+def timers(directory, pending):
+    """A timer counts as fired when a watch has seen its commit."""
+    def idle_percent():
+        time.sleep(IDLE_SECONDS)  # for any snapshot
+        begin = time.process_time()
+        time.sleep(IDLE_SECONDS)
+        return 100 * (time.process_time() - begin) / IDLE_SECONDS
+
+    def late_ms(n, seconds):
+        rung, due = alarms.call(Alarms.count), alarms.call(Alarms.set, n, seconds)
+        any(count == rung + n for count in alarms.watch(Alarms.count))
+        return 1000 * (time.time() - due)
+
+    with zmqnet.open(Alarms, data_dir=directory, timeout=TIMEOUT_SECONDS) as alarms:
+        result = {"idle_percent": idle_percent()}
+        for _ in range(int(pending) // FILL_RECORDS):
+            alarms.call(Alarms.set, FILL_RECORDS, 3600)
+        result["pending_percent"] = idle_percent()
+        late = [late_ms(1, 0.1) for _ in range(ALARMS)]
+        rate = 1000 * FILL_RECORDS / late_ms(FILL_RECORDS, 2)
+        print(json.dumps(result | {"median_ms": statistics.median(late), "latest_ms": max(late), "rate": rate}), flush=True)
+
+
+if sys.argv[1] == "timers":
+    timers(*sys.argv[2:])
+elif sys.argv[1] == "snapshot":
     snapshot(*sys.argv[2:])
 elif sys.argv[1] == "examples":
     examples(*sys.argv[2:])

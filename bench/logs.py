@@ -49,6 +49,7 @@ SERVICES = {"Python": env.ROOT / "bench/log_service.py", "Node.js": env.ROOT / "
 NODE_ADDON = env.BUILD / "clients/node/zmqnet.node"
 SERVICE_LOADS = ((1, 1), (1, 64), (3, 1), (3, 64))  # replicas, open calls
 SERVICE_RECORDS = 200_000
+SERVICE_TIMERS = 100_000
 TRANSACTIONS_IN_FLIGHT = (1, 64, 4000)
 RECORDS = 1_000_000
 SEVERAL = (16, 1)  # logs on one mesh
@@ -319,9 +320,9 @@ def service_snapshot(language, directory):
         return _result(procs, LARGE_SECONDS)
 
 
-def service_examples(directory):
+def service_in_python(mode, size, directory):
     with _scratch(directory) as (procs, scratch):
-        procs.append(_service_starter("Python", scratch)("examples", scratch / "own", SERVICE_RECORDS))
+        procs.append(_service_starter("Python", scratch)(mode, scratch / "own", size))
         return _result(procs, LARGE_SECONDS)
 
 

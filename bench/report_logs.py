@@ -2,7 +2,7 @@
 """The reports of bench/run about the replicated log."""
 import plot
 from logs import BOTTLENECKS, CLIENT, CLIENTS, EMBEDDED, IN_LOOP, IN_THREAD, KEEPS_UP, OFFERED, OVERLOAD, WATCH_OPEN, WATCHERS, WAYS
-from logs import NATS, OURS, RECORDS, SERVICE_LOADS, SERVICE_RECORDS, SERVICES, TRANSACTIONS_IN_FLIGHT
+from logs import NATS, OURS, RECORDS, SERVICE_LOADS, SERVICE_RECORDS, SERVICE_TIMERS, SERVICES, TRANSACTIONS_IN_FLIGHT
 from report import MIB, Report, ahead, lead, median, number, ratios, spread, table
 
 # By open appends, against libraft.
@@ -209,6 +209,10 @@ def service(results):
         goals.append((f"{language}: the longest call during a snapshot of {records}", "under", 50, max(longest, default=None), "ms"))
     growth = {example: median([r[example] for r in results.of("examples")]) for example in ("jobs", "shop")}
     goals += [(f"examples/{example}: calls with {records}", "under", 1.5, ratio, "x the time with 1 000") for example, ratio in growth.items()]
+    timers = results.of("timers")
+    goals += [("Python: the longest delay of a timer on an idle service", "under", 50, median([r["latest_ms"] for r in timers]), "ms"),
+              (f"Python: {number(SERVICE_TIMERS)} pending timers", "under", 0.5,
+               median([max(0, r["pending_percent"] - r["idle_percent"]) for r in timers]), "% of a core")]
     return Report(table(["language", "route", "open calls", "typed calls a second", "raw appends a second", "ratio"], rows) + "\n"
                   + table(["language", f"a snapshot of {records}, s", "the longest call meanwhile, ms", "a full scan in a query, s",
                            "in a command, s"], snapshots) + "\n"
