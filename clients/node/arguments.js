@@ -125,6 +125,10 @@ export const SERVICE_RULES = {
     commands: FUNCTIONS,
     queries: FUNCTIONS,
     migrations: FUNCTIONS,
+    tasks: FUNCTIONS,
+    periodic: [FUNCTIONS[0], "an object with the interval of each periodic command"],
+    paused: FLAG,
+    ignoreFailures: FLAG,
     args: [FUNCTIONS[0], "an object with a schema for each method that has one"],
     schema: [Boolean, "a Standard Schema"],
     defaults: [FUNCTIONS[0], "an object with the default of each added field"],
@@ -139,6 +143,13 @@ export const SERVICE_RULES = {
     replica: FLAG,
     readyTimeout: whole(1, 2 ** 31 - 1, "milliseconds"),
     key: [isKey, "a string of 1 to 255 characters"],
+};
+
+export const TASK_RULES = {
+    run: [isFunction, "a function"],
+    timeout: whole(1, 86400000, "milliseconds"),
+    concurrency: whole(1, 1000),
+    attempts: whole(1, 1000),
 };
 
 function check(name, value, rules = RULES) {

@@ -743,6 +743,13 @@ export class Replica extends MeshNode<ReplicaEvents> implements AsyncIterable<Me
      * @throws {MeshError} EINVAL (the name), EFULL (more than 64 names)
      */
     number(name: string, value: number, help?: string): void;
+    /**
+     * Add metrics with labels to /metrics. The page does not show them.
+     * @param text whole lines in the text format of Prometheus. It replaces the previous text, and
+     * its syntax is not checked
+     * @throws {MeshError} EINVAL (it does not end with a newline), ETOOBIG (more than 16 MiB)
+     */
+    setMetrics(text: string): void;
     /** Add a log line of the program to /events. */
     logLine(level: Level, id: string, text?: string): void;
 }

@@ -17,4 +17,16 @@ export {
 } from "./errors.js";
 export { Shards } from "./arguments.js";
 export { Client, Replica, initKeys, newKey, readPeers, shardOf, version } from "./nodes.js";
-export { context, deleteRemoved, index, open, removed, service, table } from "./service/index.js";
+export {
+    cancelTimer,
+    context,
+    deleteRemoved,
+    enqueue,
+    index,
+    open,
+    openAll,
+    removed,
+    service,
+    setTimer,
+    table,
+} from "./service/index.js";

@@ -439,6 +439,12 @@ export class Replica extends MeshNode {
         addon.httpNumber(this.#handle.native, name, help, value);
     }
 
+    setMetrics(text) {
+        if (typeof text !== "string" || text.includes("\0"))
+            throw new TypeError("`text` must be a string without NUL");
+        addon.httpMetrics(this.#handle.native, Buffer.from(`${text}\0`));
+    }
+
     logLine(level, id, text = "") {
         checkRequired({ level, id, text });
         addon.httpLog(this.#handle.native, LEVELS.indexOf(level), id, text);

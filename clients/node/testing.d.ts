@@ -7,12 +7,41 @@ export type SyncCalls<M extends Methods> = {
     readonly [Name in keyof M]: (...args: Parameters<M[Name]>) => Returned<ReturnType<M[Name]>>;
 };
 
+/** A stored timer or task. */
+export interface WorkItem {
+    /** For a timer with a key, "timer:" and that key. */
+    id: string;
+    kind: "timer" | "periodic" | "task";
+    /** The name of the command or the task. */
+    call: string;
+    args: Record<string, unknown>;
+    state: "pending" | "running" | "suspended";
+    /** The time of its next attempt or of its suspension, such as "2030-01-01T12:00:00Z". */
+    due: string;
+    /** The number of attempts that have failed. */
+    failures: number;
+    /** Why the last attempt has failed, or "". */
+    error: string;
+}
+
 /** What a {@link Sandbox} has beside its commands and queries. */
 export interface SandboxBase<Commands extends Methods, Queries extends Methods> {
     /** What `context().time` returns. */
     readonly time: Date;
-    /** Moves the clock forward. */
-    advance(milliseconds: number): void;
+    /**
+     * Moves the clock forward. On the way it runs each timer and task at its due time, one after
+     * the other and without a timeout.
+     *
+     * @param milliseconds by default 0, which runs the timers and tasks that are due now
+     * @param options with `ignoreFailures`, work is retried and suspended as in production
+     * @returns a promise if it has reached an async task, and then you must await it. Otherwise it
+     * has finished when it returns
+     * @throws {Failed} a timer or a task has failed. The clock stays at that time. After an async
+     * task, the promise rejects instead
+     */
+    advance(milliseconds?: number, options?: { ignoreFailures?: boolean }): Promise<void> | void;
+    /** The stored timers and tasks, the earliest first. */
+    work(): WorkItem[];
     /** The same service, for commands with an idempotency key. */
     using(options: { key: string }): Sandbox<Commands, Queries>;
     /**

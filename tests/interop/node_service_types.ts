@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 /* Never runs: `tsc --strict` has to accept it, which needs an error at each marked line. */
 import { Failed, Refused, Service, context, index, open, removed, service, table } from "zmqnet";
+import { Task, cancelTimer, enqueue, openAll, setTimer } from "zmqnet";
 import { sandbox } from "zmqnet/testing";
 import { z } from "zod";
 
@@ -166,3 +167,47 @@ jobs.advance(1000);
 jobs.upgrade(Shop).sell({ item: "tea", n: 1 }).toFixed();
 // @ts-expect-error: the schema wants a number
 jobs.submit({ priority: "1" });
+
+const Mail = service({
+    name: "Mail",
+    state: () => ({ sent: 0 }),
+    args: { send: z.object({ to: z.string() }), resend: z.object({ to: z.string() }) },
+    periodic: { reset: 1000 },
+    commands: {
+        submit(order: Order) {
+            setTimer(null, new Date(), "reset");
+            setTimer("key", 1000, "submit", order);
+            // @ts-expect-error: JSON has no Date
+            enqueue("send", { at: new Date() });
+            return cancelTimer("key") ? enqueue("send", { to: "ada" }) : "";
+        },
+        reset() {
+            return (this.sent = 0);
+        },
+    },
+    tasks: {
+        async send({ to }, task) {
+            // @ts-expect-error: the schema gives a string
+            to.toFixed();
+            (await task.service.using({ key: task.id, signal: task.signal }).reset()).toFixed();
+            // @ts-expect-error: an argument is missing
+            await task.service.submit({ item: to });
+            // @ts-expect-error: a task has no state
+            this.sent++;
+        },
+        resend: { attempts: 3, run: ({ to }, { attempt }) => to.repeat(attempt) },
+        plain: { run: (order: Order, task) => task.service.submit(order) },
+        annotated: (_: {}, task: Task) => task.service.reset(),
+    },
+});
+// @ts-expect-error: no such command
+service({ ...base, commands: { add() {} }, periodic: { ad: 1000 } });
+
+await sandbox(Mail).advance(0, { ignoreFailures: true });
+sandbox(Mail).work()[0].failures.toFixed();
+const [mail, queue] = await openAll([Mail, Jobs], { paused: { Mail: true }, replace: false });
+(await mail.submit({ item: "tea", n: await queue.submit({}) })).toUpperCase();
+// @ts-expect-error: a task is not a call
+mail.send({ to: "ada" });
+// @ts-expect-error: the services share their directory
+openAll([Mail, Jobs], { dataDir: { Mail: "mail" } });

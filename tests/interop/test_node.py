@@ -77,7 +77,7 @@ CALLS = {
     "raft_snapshot": "snapshot", "raft_set_problem": "setProblem", "raft_cancel_query": "signal",
     "raft_status_get": "logStatus", "raft_timings_get": "timings", "raft_transfer_leadership": "transferLeadership",
     "http_open": "http", "http_close": "close", "http_ready": "setReady", "http_number": "number",
-    "http_log": "logLine", "raft_backup_until": "backup", "raft_save_version": "save",
+    "http_metrics": "setMetrics", "http_log": "logLine", "raft_backup_until": "backup", "raft_save_version": "save",
     "peers_shards": "shards", "shard_of": "shardOf",
 }
 # The counterparts of options and of members of results that are not simply the name in camel case.

@@ -75,8 +75,16 @@ vm.runInContext(`(async () => {
                                      commands: { add({ n }) { return structuredClone([this.seen.set(n, structuredClone({})).size + n]); } } });
     const counter = await zmqnet.open(Counter, { timeout: 60000 });
     console.log(...testing.sandbox(Counter).add(structuredClone({ n: 1 })), ...(await counter.add(structuredClone({ n: 2 }))));
+    await counter.client.backup("last.backup");
     await counter.close();
 })()`, realm);
+"""
+
+# It uses the CommonJS copy, as require("zmqnet") does before Node.js 20.19. Its migration works only with the tools of that copy.
+COMMONJS_APP = """
+const { open, service, setTimer } = require("./node_modules/zmqnet/cjs/index.js");
+exports.App = service({ name: "App", state: () => ({ n: 0 }), commands: { ring() {} }, migrations: { 2() { setTimer("k", 0, "ring"); } } });
+open(exports.App).then(() => process.exit(9));
 """
 
 
@@ -119,5 +127,13 @@ def test_package():
         assert succeed("npx", "--no-install", "zmqnet", "check", cwd=mesh.dir) == succeed(env.ZMQNET, "check", cwd=mesh.dir)
         (mesh.dir / "like_jest.cjs").write_text(LIKE_JEST)
         assert succeed("node", "like_jest.cjs", cwd=mesh.dir, seconds=60) == "2 3\n"
+
+        tool = "npx", "--no-install", "zmqnet-service"
+        (mesh.dir / "app.cjs").write_text(COMMONJS_APP)
+        (mesh.dir / "peers.json").unlink()
+        old = b'{"type": "schema", "format": 1, "version": 1, "fields": {}}\n{"type": "end"}'
+        done = proc.run(*tool, "import", "app.cjs:App", "-", stdin=old, cwd=mesh.dir)
+        assert done.code == 0 and "timers and tasks: 1" in done.err, done
+        assert '"name":"seen"' in succeed(package / "tools/main.mjs", "export", "Counter", "-", "--backup", "last.backup", cwd=mesh.dir)
         if PORTABLE:
             check_portable(package, loaded)

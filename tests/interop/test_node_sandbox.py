@@ -120,7 +120,7 @@ refuses({ state: () => ({ i: index(table(), ["a"]) }) }, /must be a field of the
 refuses({ state: () => ({ t: index(table(), "a") }) }, /needs the names of its fields/);
 refuses({ state: () => ({ a: { t: table() } }) }, /cannot be stored/);
 refuses({ state: () => ({ a: 1, b: 1 }), storedAs: { b: "a" } }, /both stored as a/);
-refuses({ args: { a: {} } }, /no such command or query/);
+refuses({ args: { a: {} } }, /no such command, query or task/);
 refuses({ commands: { a() {} }, args: { a: {} } }, /must be a Standard Schema/);
 """)
 

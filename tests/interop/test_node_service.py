@@ -324,7 +324,7 @@ await block(zmqnet.readPeers("peers.json").replicas[1].port);
 await assert.rejects(open(Shop, { name: "bravo", dataDir: "b" }), { kind: "EADDRINUSE" });
 
 let s = await open(Shop, { timeout: 60000 });
-await assert.rejects(open(Shop, { name: "alpha" }), /give each replica its own/);
+await assert.rejects(open(Shop, { name: "alpha" }), /Give each replica its own/);
 await s.add(oneTea);
 const caller = await open(Shop, { timeout: 60000, replica: false });
 await s.close();

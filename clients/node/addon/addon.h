@@ -23,6 +23,7 @@
     X(open_http, openHttp)       /* handle, log, address, tokenFile */                             \
     X(http_ready, httpReady)     /* handle, ready */                                               \
     X(http_number, httpNumber)   /* handle, name, help, value */                                   \
+    X(http_metrics, httpMetrics) /* handle, a Buffer that ends with NUL */                         \
     X(http_log, httpLog)         /* handle, level, id, text */                                     \
     /* log.c */                                                                                    \
     X(open_log, openLog)         /* handle, log, options */                                        \

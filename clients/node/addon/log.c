@@ -74,6 +74,7 @@ static napi_value request_to_js(napi_env env, const void *data)
     js_set(env, value, "term", js_count(env, request->term));
     js_set(env, value, "index", js_count(env, request->index));
     js_set(env, value, "timeUs", js_count(env, request->time_us));
+    js_set(env, value, "timeoutMs", js_count(env, request->timeout_ms));
     return value;
 }
 

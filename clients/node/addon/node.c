@@ -309,6 +309,16 @@ napi_value addon_http_number(napi_env env, napi_callback_info info)
     return js_check(env, zmqnet_http_number(handle->http, name, help, value), NULL);
 }
 
+napi_value addon_http_metrics(napi_env env, napi_callback_info info)
+{
+    struct js_arguments arguments = js_arguments(env, info);
+    struct handle *handle = handle_of(env, arguments.at[0]);
+    if (!handle || !handle->http)
+        return NULL;
+    struct js_span text = js_to_span(env, arguments.at[1]);
+    return js_check(env, zmqnet_http_metrics(handle->http, text.data), NULL);
+}
+
 napi_value addon_http_log(napi_env env, napi_callback_info info)
 {
     struct js_arguments arguments = js_arguments(env, info);

@@ -4,14 +4,13 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { SERVICE_RULES, checkOptions } from "../arguments.js";
 import { CODE_FAILED, Failed, Refused, Unknown } from "../errors.js";
 import { IMPAIRMENTS, isOutage } from "../watch.js";
-import { NOT_YET } from "./executor.js";
-import { ABORTED } from "./replica.js";
+import { ABORTED, NOT_YET } from "./executor.js";
 import { writeArguments } from "./values.js";
 
 const RETRY_MS = 50;
 
 /* ECLOSED may be that of a replica. */
-const isTransient = (error) =>
+export const isTransient = (error) =>
     isOutage(error) || [...IMPAIRMENTS, "ECLOSED"].includes(error.kind) || error.code === NOT_YET;
 
 /* Calls attempt(timeout) until it succeeds, fails for good, or the time is up. */
@@ -30,7 +29,7 @@ async function persist(host, { timeout, signal }, attempt, mayRetry = () => true
 }
 
 /* After Unknown, only its retry token keeps the next try from being applied too. */
-function append(host, body, options) {
+export function append(host, body, options) {
     let retry;
     const attempt = (timeout) =>
         host.client.append(body, { timeout, signal: options.signal, retry });
@@ -42,7 +41,7 @@ function append(host, body, options) {
     });
 }
 
-function read(host, body, options) {
+export function read(host, body, options) {
     return persist(host, options, (timeout) =>
         host.client.read(body, { timeout, signal: options.signal }),
     );
@@ -106,7 +105,7 @@ function watch(host, body, options) {
     };
 }
 
-/* `options` are those of using(), with a timeout. */
+/* `options` are those of using(), with a timeout. `host` has the `client`, and `isClosed`. */
 export function makeCaller(definition, host, options) {
     const caller = {
         watch: {},

@@ -15,7 +15,7 @@ import { Mismatch, at, isPlainObject, readStored } from "./values.js";
 
 export const FORMAT = 1;
 const DUPLICATE = 409; // the code of a refusal by a unique index
-const BATCH_MS = 20; // of work on an index, for which commands have to wait
+export const BATCH_MS = 20; // of work on an index, for which commands have to wait
 
 export const emptySchema = (version) => ({
     format: FORMAT,
@@ -137,6 +137,14 @@ class StoredIndex {
         );
     }
 
+    add(store, rowKey, row) {
+        const values = this.valuesOf(row);
+        const entry = this.keyOf(values);
+        this.checkSize(entry, rowKey);
+        store.put(entry + rowKey, rowKey, "latin1");
+        if (this.mustBeUnique(values)) this.checkUnique(store, entry, values);
+    }
+
     /* Indexes the next rows from `cursor` on. Returns the new cursor, or undefined at the end.
      * Commands maintain the index meanwhile, so a row behind the cursor is never missed. */
     build(store, cursor) {
@@ -147,13 +155,7 @@ class StoredIndex {
             const rowKey = key.slice(prefix.length);
             if (performance.now() > end) return Buffer.from(rowKey, "latin1").toString("hex");
             const [keyText, row] = splitRow(record);
-            at(`${this.table}[${keyText}]`, () => {
-                const values = this.valuesOf(readStored(row));
-                const entry = this.keyOf(values);
-                this.checkSize(entry, rowKey);
-                store.put(entry + rowKey, rowKey, "latin1");
-                if (this.mustBeUnique(values)) this.checkUnique(store, entry, values);
-            });
+            at(`${this.table}[${keyText}]`, () => this.add(store, rowKey, readStored(row)));
         }
         return undefined;
     }

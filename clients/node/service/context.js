@@ -2,7 +2,7 @@
 /* What a call can know besides its arguments. */
 import { randomUUID } from "node:crypto";
 
-let current;
+let current; // the running Call, and its stamp
 
 class Context {
     #stamp; // undefined in a query
@@ -49,17 +49,28 @@ class Context {
     }
 }
 
-export function context() {
+function running(caller) {
     if (current) return current;
     throw new Error(
-        "context() works only while a service runs a call. In a test, make the call through " +
+        `${caller}() works only while a service runs a call. In a test, make the call through ` +
             'sandbox() of "zmqnet/testing"',
     );
 }
 
-export function withContext(stamp, version, run) {
+export function context() {
+    const { call, stamp } = running("context");
+    return new Context(stamp, call.catalog.version);
+}
+
+/* Returns { call, stamp }. `caller` is the name of the public function that needs them. */
+export function runningCommand(caller) {
+    if (running(caller).stamp) return current;
+    throw new Error(`a query cannot call ${caller}(). Only a command can`);
+}
+
+export function withContext(call, stamp, run) {
     const outer = current;
-    current = new Context(stamp, version);
+    current = { call, stamp };
     try {
         return run();
     } finally {

@@ -3,13 +3,26 @@
 import { createHash } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { types } from "node:util";
-import { SERVICE_RULES, checkOptions } from "../arguments.js";
+import { SERVICE_RULES, TASK_RULES, checkOptions } from "../arguments.js";
 import { IndexDeclaration, IndexType, TableDeclaration, TableType } from "./declarations.js";
 import { describeField } from "./declarations.js";
-import { canonicalJson, isPlainObject, isSchema } from "./values.js";
+import { at, canonicalJson, isPlainObject, isSchema, show, validateStrictly } from "./values.js";
+import { PERIODIC, TASK, TIMER, TIMER_ATTEMPTS, functionOf } from "./work.js";
 
-const OPTIONS = ["name", "state", "commands", "queries", "args", "migrations", "storedAs"];
+const OPTIONS = [
+    "name",
+    "state",
+    "commands",
+    "queries",
+    "periodic",
+    "tasks",
+    "args",
+    "migrations",
+    "storedAs",
+];
 const SCHEMA_BYTES_MAX = 512 << 10; // leaves half of the record to removed fields and the members
+const INTERVAL_MS_MIN = 10;
+const INTERVAL_MS_MAX = 3660 * 86400000;
 /* Members of the handle. With `then`, it would pass for a promise. */
 const RESERVED = ["using", "watch", "isReplica", "client", "whileLeading", "close", "then"];
 
@@ -42,6 +55,47 @@ function methodsOf(given, noun, taken) {
     return methods;
 }
 
+function tasksOf(given = {}, taken) {
+    const entries = Object.entries(given).map(([name, task]) => {
+        checkName(name, "task");
+        if (taken.includes(name))
+            throw new TypeError(`${name} is already a command or a query. Rename the task`);
+        const options = typeof task === "function" ? { run: task } : task;
+        if (typeof options?.run !== "function" || types.isGeneratorFunction(options.run))
+            throw new TypeError(
+                `the task ${name} must be a plain or an async function, or an object that has ` +
+                    "such a function as `run`",
+            );
+        checkOptions(options, Object.keys(TASK_RULES), TASK_RULES);
+        const { run, timeout = 60000, concurrency = 10, attempts = 5 } = options;
+        return [name, { run, timeout, concurrency, attempts }];
+    });
+    return new Map(entries);
+}
+
+function intervalsOf(given = {}, definition) {
+    const entries = Object.entries(given).map(([name, ms]) => {
+        if (!definition.commands.has(name))
+            throw new TypeError(`\`periodic\` has ${name}, but there is no such command`);
+        if (!Number.isFinite(ms) || ms < INTERVAL_MS_MIN || ms > INTERVAL_MS_MAX)
+            throw new TypeError(
+                `the interval of ${name} must be a number of milliseconds, from 10 ms to 10 ` +
+                    `years, not ${show(ms)}`,
+            );
+        at("a periodic command gets no arguments, so ", () => definition.checkArguments(name, {}));
+        return [name, Math.ceil(1000 * ms)];
+    });
+    return new Map(entries);
+}
+
+function attemptsOf({ commands, intervalsUs, tasks }) {
+    const attempts = new Map();
+    for (const name of commands.keys()) attempts.set(functionOf(TIMER, name), TIMER_ATTEMPTS);
+    for (const name of intervalsUs.keys()) attempts.set(functionOf(PERIODIC, name), TIMER_ATTEMPTS);
+    for (const [name, task] of tasks) attempts.set(functionOf(TASK, name), task.attempts);
+    return attempts;
+}
+
 function migrationsOf(given) {
     const entries = Array.from(functionsOf(given, "migration"), ([to, run]) => {
         if (!/^[1-9]\d*$/.test(to) || to < 2)
@@ -59,7 +113,9 @@ function migrationsOf(given) {
 function schemasOf(given = {}, names) {
     for (const [name, schema] of Object.entries(given)) {
         if (!names.includes(name))
-            throw new TypeError(`\`args\` has ${name}, but there is no such command or query`);
+            throw new TypeError(
+                `\`args\` has ${name}, but there is no such command, query or task`,
+            );
         if (!isSchema(schema))
             throw new TypeError(
                 `args.${name} must be a Standard Schema, as zod and valibot make them`,
@@ -150,26 +206,47 @@ export class Definition {
     /* Maps by name. Migrations are by version. */
     commands;
     queries;
+    tasks;
+    intervalsUs;
     argumentSchemas;
     migrations;
+    /* The functions that this release can run as work, and how often each may fail. */
+    attempts;
     /* For the election: { hash, loadedNs }, by the monotonic clock that all processes share. */
     code;
 
-    constructor({ name, state, commands, queries, args, migrations, storedAs = {} }, source) {
+    constructor(options, source) {
+        const { name, state, commands, queries, args, migrations, storedAs = {} } = options;
         this.name = name;
         Object.assign(this, constantLayoutOf(state, storedAs));
         this.commands = methodsOf(commands, "command", RESERVED);
         this.queries = methodsOf(queries, "query", [...RESERVED, ...this.commands.keys()]);
-        this.argumentSchemas = schemasOf(args, [...this.commands.keys(), ...this.queries.keys()]);
+        const methods = [...this.commands.keys(), ...this.queries.keys()];
+        this.tasks = tasksOf(options.tasks, methods);
+        this.argumentSchemas = schemasOf(args, [...methods, ...this.tasks.keys()]);
+        this.intervalsUs = intervalsOf(options.periodic, this);
+        this.attempts = attemptsOf(this);
         this.migrations = migrationsOf(migrations);
         this.version = Math.max(1, ...this.migrations.keys());
 
         const functions = [state, ...this.commands, ...this.queries, ...this.migrations];
+        for (const [name, task] of this.tasks) functions.push(name, Object.values(task));
+        functions.push(...this.intervalsUs);
         const hash = createHash("sha256").update(source).update(functions.join());
         this.code = {
             hash: hash.update(JSON.stringify(this.described)).digest("hex"),
             loadedNs: Number(process.hrtime.bigint()),
         };
+    }
+
+    canRun(kind, name) {
+        return this.attempts.has(functionOf(kind, name));
+    }
+
+    /* Returns the arguments as the function `name` gets them. Throws Mismatch. */
+    checkArguments(name, args) {
+        const schema = this.argumentSchemas.get(name);
+        return schema ? at(name, () => validateStrictly(schema, args)) : args;
     }
 }
 

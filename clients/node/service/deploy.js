@@ -21,6 +21,9 @@ import { partWithNewDefault, writeSchema } from "./catalog.js";
 import { canonicalJson } from "./values.js";
 
 const REASON_CHARACTERS_MAX = 400;
+export const IMPORTING =
+    "an import has not finished, so the service takes no calls. If the import was interrupted, " +
+    "run it again";
 
 export const isSame = (one, other) => canonicalJson(one ?? null) === canonicalJson(other);
 const kindOf = ({ kind }) => (kind === "table" ? "a table" : "an ordinary field");
@@ -68,14 +71,23 @@ export function merge({ name, version, described }, schema) {
     return mergeFields(schema.fields, described, name);
 }
 
-/* One run of a definition as the replica `member`. */
+export function checkNextMigration(definition, schema) {
+    const version = schema.version + 1;
+    if (version <= definition.version && !definition.migrations.has(version))
+        throw misfit(
+            `the data of ${definition.name} has version ${schema.version}, but this release ` +
+                `does not have migration ${version}. Deploy a release that has it first`,
+        );
+}
+
+/* One run of a definition as the replica `member`. That replica runs all of `services`. */
 export class Release {
     #definition;
     #member;
     #indexes;
     #announcement;
 
-    constructor(definition, member) {
+    constructor(definition, member, services = [], isPaused = false) {
         this.#definition = definition;
         this.#member = member;
         this.#indexes = new Map(Array.from(definition.indexes.values(), (i) => [i.identity, i]));
@@ -85,6 +97,9 @@ export class Release {
             version: definition.version,
             indexes: [...this.#indexes.keys()],
             queries: [...definition.queries.keys()],
+            periodic: [...definition.intervalsUs.keys()],
+            services,
+            paused: Number(isPaused), // a number, so that a full store can still change it
         };
     }
 
@@ -98,11 +113,7 @@ export class Release {
         const fields = merge(definition, schema);
         if (!isMember) return {}; // a witness, for example, which runs no calls
         const version = schema.version + 1;
-        if (version <= definition.version && !definition.migrations.has(version))
-            throw misfit(
-                `the data of ${definition.name} has version ${schema.version}, but this release ` +
-                    `does not have migration ${version}. Deploy a release that has it first`,
-            );
+        checkNextMigration(definition, schema);
         const stepOf = (step, more) => ({ step, revision: schema.revision, ...more });
 
         const indexes = new Map(schema.indexes.map((index) => [identityOf(index), index]));
@@ -130,6 +141,7 @@ export class Release {
                 };
         }
 
+        if (schema.import) return { problem: IMPORTING };
         const step = schema.dropped.length > 0 ? stepOf("sweep") : undefined;
         const announced = members.map((name) => own(schema.members, name));
         if (!announced.every((member) => member?.version >= version)) return { step };

@@ -16,8 +16,8 @@
  *
  *     log/           the data directory of the log
  *     workers.lock   the locks
- *     claim.json     rule 2: the latest code, and the replica that the directory is open for
- *     replica.json   the code of the replica when it was last ready, and a copy of the schema
+ *     claim.json     rule 2: the latest code, and the replica and services that it has opened
+ *     replica.json   the code of the replica when it was last ready, and copies of the schemas
  *     peers.json     without a peers file of the program: that of the one replica, beside keys/
  */
 import cluster from "node:cluster";
@@ -36,6 +36,9 @@ const SOLO_PORTS = [10000, 20000]; // in the ephemeral range, a client could con
 const PORT_TRIES = 100;
 const RESPAWN_MS = 3000; // rule 3: a server replaces a worker sooner
 const SET_UP_POLL_MS = 5;
+export const SEVERAL =
+    "To run several services with one peers file, open them in one call, as in " +
+    "openAll([Jobs, Rota])";
 
 /* The bytes of the lock file. */
 const REPLICA = 0;
@@ -56,7 +59,7 @@ export class Election {
     #fd;
     #parent = PARENTS + process.ppid;
     #workerSeenAt = -Infinity;
-    #announced; // the revision of the schema in replica.json, while we hold READY
+    #announced; // the revisions in replica.json, while we hold READY
 
     constructor(directory, code) {
         this.#directory = directory;
@@ -71,25 +74,39 @@ export class Election {
 
     /* ---- who is eligible ---- */
 
-    /* Throws if the directory is open for another `replica`. */
-    enter(replica) {
+    /* Throws if the directory is open for another replica, or only for other services. A new
+     * release may add a service, or leave one out. */
+    enter(replica, services) {
         return this.#setUp(() => {
             const claim = addon.isLocked(this.#fd, OPEN) ? this.#read("claim.json") : undefined;
-            if (claim && claim.replica !== replica)
-                throw errorOf(
-                    STATUS.ECONFIG,
-                    `${this.#directory} is in use for ${claim.replica}, so it cannot serve ` +
-                        `${replica}: give each replica its own \`dataDir\`, or stop the other ` +
-                        "program",
-                );
+            if (claim) this.#checkClaim(claim, replica, services);
             addon.setLock(this.#fd, OPEN, "shared");
             const { hash, loadedNs } = this.#code;
             addon.setLock(this.#fd, byteOf(hash), "shared");
             if (isMainThread) addon.setLock(this.#fd, MAIN_THREADS, "shared");
             if (claim && !this.#mayReplace(claim)) return;
-            const ours = { replica, hash, loaded_ns: loadedNs, is_worker_thread: !isMainThread };
+            const ours = {
+                replica,
+                services,
+                hash,
+                loaded_ns: loadedNs,
+                is_worker_thread: !isMainThread,
+            };
             this.#write("claim.json", ours);
         });
+    }
+
+    #checkClaim({ replica: owner, services: opened = [] }, replica, services) {
+        if (owner === replica && services.some((name) => opened.includes(name))) return;
+        const remedy =
+            owner === replica
+                ? SEVERAL
+                : "Give each replica its own `dataDir`, or stop the other program";
+        throw errorOf(
+            STATUS.ECONFIG,
+            `${this.#directory} is in use for the replica ${owner} of ${opened.join(", ")}, so ` +
+                `it cannot serve the replica ${replica} of ${services.join(", ")}. ${remedy}`,
+        );
     }
 
     #mayReplace(claim) {
@@ -137,12 +154,15 @@ export class Election {
         return addon.setLock(this.#fd, REPLICA, "exclusive");
     }
 
-    /* The replica in this process is ready. */
-    announce(schema) {
-        if (schema.revision === this.#announced) return;
-        this.#announced = schema.revision;
+    /* The replica in this process is ready. `schemas` are by the name of the service. */
+    announce(schemas) {
+        const revisions = Object.values(schemas)
+            .map((schema) => schema.revision)
+            .join();
+        if (revisions === this.#announced) return;
+        this.#announced = revisions;
         const { hash, loadedNs } = this.#code;
-        this.#write("replica.json", { hash, loaded_ns: loadedNs, schema });
+        this.#write("replica.json", { hash, loaded_ns: loadedNs, schemas });
         addon.setLock(this.#fd, READY, "exclusive");
     }
 
@@ -162,9 +182,9 @@ export class Election {
     }
 
     /* The stored schema when the replica was last ready, unless its log has been removed. */
-    lastSchema() {
-        const hasLog = logsIn(this.#directory).length > 0;
-        return hasLog ? this.#read("replica.json")?.schema : undefined;
+    lastSchema(service) {
+        const hasLog = servicesIn(this.#directory).includes(service);
+        return hasLog ? this.#read("replica.json")?.schemas?.[service] : undefined;
     }
 
     /* ---- a replica without a peers file ---- */
@@ -219,7 +239,7 @@ export class Election {
     }
 }
 
-function logsIn(directory) {
+export function servicesIn(directory) {
     const log = join(directory, "log");
     const entries = fs.existsSync(log) ? fs.readdirSync(log) : [];
     return entries.filter((name) => name.startsWith("raft-")).map((name) => name.slice(5));
@@ -227,7 +247,7 @@ function logsIn(directory) {
 
 /* Throws if the directory has the data of another service, or of an earlier zmqnet. The library
  * would start a second, empty log beside that data. */
-export function checkDirectory(directory, service) {
+export function checkDirectory(directory, services) {
     if (fs.existsSync(join(directory, "log/raft")))
         throw errorOf(
             STATUS.ECONFIG,
@@ -235,14 +255,18 @@ export function checkDirectory(directory, service) {
                 "Nothing was changed. Read the data with the old release, and load it through " +
                 "commands into a service with a new data directory",
         );
-    const names = logsIn(directory);
-    if (names.length > 0 && !names.includes(service))
-        throw errorOf(
-            STATUS.ECONFIG,
-            `${directory} has the data of the service ${names[0]}, and not of ${service}. If you ` +
-                `have renamed the service, open it with \`program: "${names[0]}"\`. Otherwise ` +
-                "give it a `dataDir` of its own",
-        );
+    const stored = servicesIn(directory);
+    const unopened = stored.find((name) => !services.includes(name));
+    const added = services.find((name) => !stored.includes(name));
+    if (!unopened || !added) return;
+    const program = services.length === 1 ? `"${unopened}"` : `{ ${added}: "${unopened}" }`;
+    throw errorOf(
+        STATUS.ECONFIG,
+        `${directory} has the data of the service ${unopened}, and not of ${added}. If you have ` +
+            `renamed the service, open it with \`program: ${program}\`. ${SEVERAL}. If ` +
+            `${unopened} is no longer needed, run ` +
+            `\`zmqnet remove ${directory}/log --log-name ${unopened}\``,
+    );
 }
 
 function isFree(port) {

@@ -4,24 +4,30 @@
  * method returns { code, reply }, where the code of a result is 0.
  */
 import { randomBytes, timingSafeEqual } from "node:crypto";
-import { inspect, isDeepStrictEqual, types } from "node:util";
+import { inspect, types } from "node:util";
 import { isKey } from "../arguments.js";
-import { CODE_FAILED, MeshError, Refused } from "../errors.js";
+import { CODE_FAILED, MeshError, Refused, STATUS, printError } from "../errors.js";
 import { CANNOT_APPLY } from "../log.js";
+import * as admin from "./admin.js";
 import { Catalog, readSchema } from "./catalog.js";
 import { withContext } from "./context.js";
-import { isSame, merge, perform } from "./deploy.js";
+import { BLOCKING_MS_MAX, runWithin } from "./deadline.js";
+import { IMPORTING, isSame, merge, perform } from "./deploy.js";
 import { HEADER_BYTES_MAX, addOutcome, findOutcome, hashOf } from "./idempotency.js";
 import { REVISION, SCHEMA, VALUE_BYTES_MAX } from "./layout.js";
+import { Counters } from "./metrics.js";
 import { NotYet } from "./rows.js";
 import { Call } from "./state.js";
 import { WriteFailed } from "./store.js";
-import { Mismatch, findRoundedInteger, isPlainObject, stepOf, tryValidate } from "./values.js";
-import { validate, writeArguments, writeResult } from "./values.js";
+import { Mismatch, UnknownField, findRoundedInteger, isPlainObject } from "./values.js";
+import { writeArguments, writeResult } from "./values.js";
+import * as work from "./work.js";
 
 const MALFORMED = 400;
 const KEY_REUSED = 422;
 export const NOT_YET = 501; // the caller tries again
+/* The statuses of a command that the library has failed. */
+export const ABORTED = [STATUS.ENOSPACE, STATUS.EABORTED];
 
 export const SCHEMA_QUERY = '{"schema":null}';
 const QUERY_MEMBERS = ["call", "args", "optional"];
@@ -30,6 +36,7 @@ const FORM = {
     code: MALFORMED,
     reply: 'a call is JSON of the form {"call": "name", "args": {...}}',
 };
+const ANSWER_MS = 300; // of a step's timeout, reserved for reporting an interruption
 const NAME_CHARACTERS_MAX = 100;
 const TEXT_CHARACTERS_MAX = 1000;
 
@@ -50,8 +57,10 @@ const isCall = (message, members) =>
     typeof message.call === "string" &&
     Object.keys(message).every((name) => members.includes(name));
 
+const success = (json) => ({ code: 0, reply: JSON.stringify(json ?? null) });
+
 /* Anything can be thrown, and `instanceof` itself throws for a revoked proxy. */
-const isA = (error, type) => !types.isProxy(error) && error instanceof type;
+export const isA = (error, type) => !types.isProxy(error) && error instanceof type;
 
 /* Undefined if the error is a failure. That includes a Refused with a code that is reserved. */
 function refusalOf(error) {
@@ -60,38 +69,42 @@ function refusalOf(error) {
     return { code: error.code, reply: String(error.text) };
 }
 
-/* `given` without the keys that a schema has dropped from it. Their paths go to `dropped`. */
-function withoutDropped(given, parsed, path, dropped) {
-    const keep = (key) => withoutDropped(given[key], parsed[key], path + stepOf(key), dropped);
-    if (Array.isArray(given) && Array.isArray(parsed)) return given.map((_, i) => keep(i));
-    if (!isPlainObject(given) || !isPlainObject(parsed)) return given;
-    const keys = Object.keys(given);
-    dropped.push(
-        ...keys.filter((key) => !Object.hasOwn(parsed, key)).map((key) => path + stepOf(key)),
-    );
-    return Object.fromEntries(
-        keys.filter((key) => Object.hasOwn(parsed, key)).map((k) => [k, keep(k)]),
-    );
+export function textOf(error) {
+    try {
+        if (isA(error, Mismatch)) return error.message;
+        return types.isNativeError(error) ? `${error.name}: ${error.message}` : inspect(error);
+    } catch {
+        return "it has thrown something that cannot be printed";
+    }
 }
 
-/* Most schemas silently drop the keys that they do not know. But such a key may come from a newer
- * release, so the call must wait for that release. A transformation may drop keys too, but it does
- * not ignore them. */
-function checkArguments(name, schema, args) {
-    const parsed = validate(schema, args);
-    const dropped = [];
-    const known = withoutDropped(args, parsed, name, dropped);
-    if (dropped.length > 0 && isDeepStrictEqual(tryValidate(schema, known).value, parsed))
-        throw new Refused(NOT_YET, `${dropped[0]} does not exist in this release`);
-    return parsed;
+/* The arguments in the stored `call` of a timer or a task. Throws NotYet if they need a later
+ * release, and Mismatch if they do not fit. */
+export function storedArguments(definition, call) {
+    const { call: name, args } = JSON.parse(call);
+    const rounded = findRoundedInteger(call);
+    if (rounded) throw new Mismatch(`would get a rounded value for ${rounded}`).at(name);
+    try {
+        return definition.checkArguments(name, args);
+    } catch (error) {
+        throw isA(error, UnknownField) ? new NotYet(error.message) : error;
+    }
+}
+
+/* What the next dispatch must store after the step `fire`, if anything. */
+export function timerOutcome(claim, { code, reply }) {
+    if (![NOT_YET, CODE_FAILED, ...ABORTED].includes(code)) return undefined;
+    return work.outcomeOf(claim, code === NOT_YET ? work.POSTPONED : work.FAILED, reply);
 }
 
 /* Runs one call at a time. onFailure(name, error) gets each unexpected exception. */
 export class Executor {
     /* Of the schema, as the last call saw it. */
     revision;
+    /* Gets the milliseconds until new work is due. That work has not committed yet. */
+    onDue = () => {};
     #onFailure;
-    /* Only this process can have its leader run a step of a deploy. No client knows the secret. */
+    /* Only this process can have its leader run a step. No client knows the secret. */
     #secret = randomBytes(16).toString("hex");
     #catalog;
     #whyNotYet;
@@ -99,6 +112,7 @@ export class Executor {
 
     constructor(definition, onFailure) {
         this.definition = definition;
+        this.counters = new Counters(definition);
         this.#onFailure = onFailure;
         this.#whyNotYet = `${definition.name} is starting`;
     }
@@ -107,18 +121,28 @@ export class Executor {
         return JSON.stringify({ ...step, secret: this.#secret });
     }
 
-    /* `stamp` has the timeUs, term and index of the transaction. */
+    /* `stamp` has the timeUs, term and index of the transaction. In a replica it also has
+     * timeoutMs, the time for which the caller still waits. */
     execute(body, store, stamp) {
         const [message, rounded] = parse(body);
         if (isCall(message, COMMAND_MEMBERS))
-            return this.#attempt(message.call, true, () =>
+            return this.#counted(message.call, true, () =>
                 this.#command(message, rounded, store, stamp),
+            );
+        if (admin.isRequest(message))
+            return this.#attempt("the request", true, () =>
+                this.#administer(message, store, stamp),
             );
         const [given, secret] = [
             Buffer.from(typeof message?.secret === "string" ? message.secret : ""),
             Buffer.from(this.#secret),
         ];
         if (given.length !== secret.length || !timingSafeEqual(given, secret)) return FORM;
+        if (message.step === "fire") return this.#fire(message, store, stamp);
+        if (["dispatch", "settle"].includes(message.step))
+            return this.#attempt(`the step ${message.step}`, true, () =>
+                success(this.#dispatch(message, store, stamp)),
+            );
         const title =
             message.step === "migrate"
                 ? `migration ${readSchema(store).version + 1}`
@@ -131,8 +155,12 @@ export class Executor {
         const [message, rounded] = parse(body);
         if (message?.schema === null && Object.keys(message).length === 1)
             return { code: 0, reply: store.get(SCHEMA) ?? "null" };
+        if (admin.isRequest(message))
+            return this.#attempt("the request", false, () =>
+                success(admin.answer(message, store, this.definition)),
+            );
         if (!isCall(message, QUERY_MEMBERS)) return FORM;
-        return this.#attempt(message.call, false, () => {
+        return this.#counted(message.call, false, () => {
             const { call: name } = message;
             const catalog = this.#currentCatalog(store);
             const isElsewhere = () =>
@@ -145,6 +173,17 @@ export class Executor {
                 reply: this.#run(query, new Call(this.definition, store, catalog, false)),
             };
         });
+    }
+
+    #counted(name, isCommand, run) {
+        const startedAt = performance.now();
+        const outcome = this.#attempt(name, isCommand, run);
+        const { code } = outcome;
+        if (code === NOT_YET || code === CANNOT_APPLY) return outcome;
+        const hasFailed = code < 0 || code === CODE_FAILED;
+        const kind = isCommand ? "command" : "query";
+        this.counters.add(kind, name, startedAt, hasFailed, code > 0 && !hasFailed);
+        return outcome;
     }
 
     #attempt(name, isCommand, run) {
@@ -160,8 +199,7 @@ export class Executor {
 
     #failure(name, isCommand, error) {
         this.#onFailure(name, error);
-        let why = types.isNativeError(error) ? `${error.name}: ${error.message}` : inspect(error);
-        if (isA(error, Mismatch)) why = error.message;
+        const why = textOf(error);
         const text = `${name} has failed${isCommand ? ", and nothing was changed" : ""}: ${why}`;
         return { code: CODE_FAILED, reply: text.slice(0, TEXT_CHARACTERS_MAX) };
     }
@@ -219,7 +257,7 @@ export class Executor {
 
     /* Returns a function of the state that runs the method with its arguments. */
     #prepare({ call: name, args = {} }, rounded, methods) {
-        const { name: service, commands, queries, argumentSchemas } = this.definition;
+        const { name: service, commands, queries } = this.definition;
         const method = methods.get(name);
         if (!method) {
             const shown = JSON.stringify(name.slice(0, NAME_CHARACTERS_MAX));
@@ -243,18 +281,18 @@ export class Executor {
         }
         this.#checkValues(name, args, rounded);
         try {
-            const schema = argumentSchemas.get(name);
-            const checked = schema ? checkArguments(name, schema, args) : args;
+            const checked = this.definition.checkArguments(name, args);
             return (state) => method.call(state, checked);
         } catch (error) {
-            throw isA(error, Mismatch) ? new Refused(MALFORMED, error.at(name).message) : error;
+            if (!isA(error, Mismatch)) throw error;
+            throw new Refused(isA(error, UnknownField) ? NOT_YET : MALFORMED, error.message);
         }
     }
 
     /* A query has no `stamp`. */
     #run(method, call, stamp = undefined) {
         try {
-            const result = withContext(stamp, call.catalog.version, () => method(call.state));
+            const result = withContext(call, stamp, () => method(call.state));
             // A promise is refused below, and its rejection must not end the process.
             if (types.isPromise(result)) result.catch(() => {});
             const reply = writeResult(result);
@@ -267,7 +305,83 @@ export class Executor {
                     `has ${Buffer.byteLength(reply)} bytes, but the limit is 1 MiB`,
                 ).at("the result");
             if (stamp) call.commit(this.#warnedBytes);
+            this.#reportDue(call.firstDueUs, stamp);
             return reply;
+        } finally {
+            call.end();
+        }
+    }
+
+    #administer(request, store, stamp) {
+        const catalog = this.#storedCatalog(store);
+        const result = admin.perform(request, store, this.definition, catalog, stamp.timeUs);
+        if (!this.#storedCatalog(store).schema.import) this.onDue(0);
+        return success(result);
+    }
+
+    /* ---- timers and tasks: the steps of the scheduler ---- */
+
+    #reportDue(dueUs, stamp) {
+        if (dueUs < Infinity) this.onDue((dueUs - stamp.timeUs) / 1000);
+    }
+
+    /* With `is_full`, it does nothing that needs more space. Without `slots`, it claims no items.
+     * The step `settle` has only the outcomes of a former leader. */
+    #dispatch(step, store, { term, timeUs: nowUs }) {
+        const { attempts, intervalsUs } = this.definition;
+        const { schema } = this.#storedCatalog(store);
+        const reply = { time_us: nowUs, next_us: null, claims: [], suspended: [] };
+        if (schema.import) return reply;
+        const outcomes = step.outcomes.map((o) => (step.is_full ? { ...o, error: "" } : o));
+        const suspended = outcomes.map((outcome) => work.settle(store, outcome, attempts, nowUs));
+        if (step.step === "dispatch")
+            suspended.push(...work.recover(store, new Set(step.held), term, nowUs));
+        reply.suspended = work.reportSuspensions(suspended.filter(Boolean));
+        if (!step.slots) return reply;
+
+        const announced = Object.values(schema.members).flatMap((member) => member.periodic ?? []);
+        if (!step.is_full) work.declarePeriodic(store, intervalsUs, announced, nowUs);
+        const slots = new Map(Array.from(attempts.keys(), (fn) => [fn, work.BATCH_MAX]));
+        for (const [name, freeN] of Object.entries(step.slots))
+            slots.set(work.functionOf(work.TASK, name), freeN);
+        reply.claims = work.claimDue(store, slots, step.takes_suspect, term, nowUs);
+        reply.next_us = work.nextDueUs(store, slots, step.takes_suspect);
+        return reply;
+    }
+
+    /* The reply is whether the timer has ended. A command may have cancelled or replaced the timer
+     * since it was claimed. */
+    #fire({ id, serial }, store, stamp) {
+        const item = work.find(store, id);
+        if (item?.serial !== serial || item.state !== work.RUNNING) return success(true);
+        if (stamp.timeoutMs < BLOCKING_MS_MAX + ANSWER_MS) return success(false);
+        return this.#counted(item.name, true, () => this.#runTimer(item, store, stamp));
+    }
+
+    #runTimer(item, store, stamp) {
+        const { definition } = this;
+        const call = new Call(definition, store, this.#currentCatalog(store), true);
+        const command = (state) =>
+            definition.commands.get(item.name).call(state, storedArguments(definition, item.call));
+        const run = () => this.#run(command, call, stamp);
+        const finish = () => work.finishTimer(store, item, definition.intervalsUs, stamp.timeUs);
+        // First, so that the command can set a timer with the same key.
+        this.#reportDue(finish(), stamp);
+        try {
+            // An interruption skips the cleanup of #run(), so the context and the call end here.
+            if (stamp.timeoutMs) withContext(call, stamp, () => runWithin(BLOCKING_MS_MAX, run));
+            else run();
+            return success(true);
+        } catch (error) {
+            const refusal = refusalOf(error);
+            if (!refusal || refusal.code === NOT_YET) throw error;
+            store.refuseButCommit();
+            finish();
+            printError(
+                `${definition.name}: ${item.name} has refused its timer (${item.id}) with the ` +
+                    `code ${refusal.code}: ${refusal.reply}`,
+            );
+            return refusal;
         } finally {
             call.end();
         }
@@ -275,8 +389,15 @@ export class Executor {
 
     /* ---- the stored schema ---- */
 
-    /* Throws NotYet unless the stored schema has all the fields of this release. */
+    /* Throws NotYet unless the program's code may run on this state. */
     #currentCatalog(store) {
+        const catalog = this.#storedCatalog(store);
+        if (catalog.schema.import) throw new NotYet(IMPORTING);
+        return catalog;
+    }
+
+    /* Throws NotYet unless the stored schema has all the fields of this release. */
+    #storedCatalog(store) {
         const revision = store.get(REVISION);
         if (revision !== this.revision) {
             this.#catalog = undefined;
@@ -318,6 +439,8 @@ export class Executor {
                 cause: error,
             });
         }
-        return { code: 0, reply: "null" };
+        // These steps may add or remove work.
+        if (["announce", "migrate"].includes(step.step)) this.onDue(0);
+        return success(null);
     }
 }

@@ -1,16 +1,18 @@
 // SPDX-License-Identifier: MIT
 /*
- * A service in one process: its client, and a loop that runs its replica while it is elected.
+ * The services that a process has opened together: their clients, and a loop that runs their
+ * replica while this process is elected.
  *
- * All calls go through the client, also in the process that is the replica. So their retries, with
+ * All calls go through a client, also in the process that is the replica. So their retries, with
  * the retry tokens that make them count once, outlast any number of takeovers.
  */
+import { createHash } from "node:crypto";
 import { statSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { MeshError, STATUS, errorOf, printError } from "../errors.js";
 import { Client, readPeers } from "../nodes.js";
 import { merge } from "./deploy.js";
-import { Election, checkDirectory } from "./election.js";
+import { Election, SEVERAL, checkDirectory } from "./election.js";
 import { SCHEMA_QUERY } from "./executor.js";
 import { ASK_MS, RunningReplica } from "./replica.js";
 
@@ -27,30 +29,30 @@ const pause = (ms, options) => sleep(ms, undefined, options).catch(() => {});
 const candidates = new Set();
 
 export class Host {
-    client;
-    #definition;
+    #services;
+    #name;
+    #programs;
     #settings;
     #election; // undefined: only a client
     #replica; // undefined: the replica does not run here
     #isReady = false; // it has been, and then stays so
     #waitsFor = "its replica is starting";
     #peersStamp;
-    /* Of whileLeading(): { task, leadership, done }, the last two of its latest run. */
+    /* Of whileLeading(): { program, task, leadership, done }, the last two of its latest run. */
     #tasks = [];
     #closing = new AbortController();
     #running;
 
-    constructor(definition, settings) {
-        this.#definition = definition;
+    /* `services` are from hostedOf(). The host sets their `client` and `isClosed`. */
+    constructor(services, settings) {
+        this.#services = services;
+        this.#name = services.map(({ definition }) => definition.name).join(", ");
+        this.#programs = services.map(({ program }) => program);
         this.#settings = settings;
     }
 
     get isReplica() {
         return this.#replica !== undefined;
-    }
-
-    get isClosed() {
-        return this.#closing.signal.aborted;
     }
 
     async open() {
@@ -67,24 +69,27 @@ export class Host {
 
     close() {
         this.#closing.abort();
+        for (const service of this.#services) service.isClosed = true;
         return this.#running;
     }
 
-    whileLeading(task) {
+    whileLeading(program, task) {
         if (typeof task !== "function") throw new TypeError("the task has to be a function");
-        this.#tasks.push({ task, leadership: undefined, done: Promise.resolve() });
+        this.#tasks.push({ program, task, leadership: undefined, done: Promise.resolve() });
     }
 
     async #enter() {
-        const { peers, name, keyFile, directory, program, isSolo, isCandidate } = this.#settings;
+        const { peers, name, keyFile, directory, isSolo, isCandidate } = this.#settings;
         if (!isSolo) checkListed(peers, name); // before anything is created
+        if (isCandidate) this.#checkNeighbours();
         if (isSolo || isCandidate) {
-            checkDirectory(directory, program);
-            this.#election = new Election(directory, this.#definition.code);
+            checkDirectory(directory, this.#programs);
+            this.#election = new Election(directory, codeOf(this.#services));
         }
         if (isSolo) await this.#election.makePeers({ needsPort: false });
         this.#peersStamp = stampOf(peers);
-        this.client = new Client(peers, { key: keyFile, log: program });
+        for (const service of this.#services)
+            service.client = new Client(peers, { key: keyFile, log: service.program });
         if (!isCandidate) {
             this.#election?.leave();
             this.#election = undefined;
@@ -92,10 +97,24 @@ export class Host {
         }
         // Refuse a definition before it takes the replica away from a running release. The replica
         // checks again, because this copy of the schema may be out of date.
-        const last = this.#election.lastSchema();
-        if (last) merge(this.#definition, last);
-        await this.#election.enter(`the replica ${name} of ${program}`);
+        for (const { definition, program } of this.#services) {
+            const last = this.#election.lastSchema(program);
+            if (last) merge(definition, last);
+        }
+        await this.#election.enter(name, this.#programs);
+        this.#checkNeighbours(); // another open() may have entered meanwhile
         candidates.add(this);
+    }
+
+    /* Otherwise the second service would only find that its port is taken. */
+    #checkNeighbours() {
+        const { peers, name } = this.#settings;
+        for (const other of candidates) {
+            if (other.#settings.peers !== peers || other.#settings.name !== name) continue;
+            if (other.#programs.some((program) => this.#programs.includes(program))) continue;
+            const text = `this process has already opened ${other.#name} as the replica ${name}`;
+            throw errorOf(STATUS.ECONFIG, `${text} of ${peers}. ${SEVERAL}`);
+        }
     }
 
     async #becomeReady() {
@@ -104,7 +123,7 @@ export class Host {
         for (;;) {
             const hasProgressed = await this.#turn();
             if (this.#isReady) return;
-            const text = `${this.#definition.name} is not ready: ${this.#waitsFor}`;
+            const text = `${this.#name} is not ready: ${this.#waitsFor}`;
             if (performance.now() > deadline) throw errorOf(STATUS.ENOLEADER, text);
             if (performance.now() > reportAt) {
                 printError(text);
@@ -123,7 +142,7 @@ export class Host {
                 if (!(await this.#turn())) await pause(POLL_MS, { signal, ref });
             } catch (error) {
                 const shown = error instanceof MeshError ? error.message : error;
-                printError(`${this.#definition.name}:`, shown);
+                printError(`${this.#name}:`, shown);
                 await this.#resign();
                 await pause(RETRY_MS, { signal, ref });
             }
@@ -146,7 +165,8 @@ export class Host {
         if (stamp === this.#peersStamp) return;
         this.#peersStamp = stamp;
         try {
-            this.client.updatePeers(this.#settings.peers, { force: true });
+            for (const { client } of this.#services)
+                client.updatePeers(this.#settings.peers, { force: true });
         } catch (error) {
             // It may be half written. The replica reports a wrong one.
             if (!(error instanceof MeshError)) throw error;
@@ -155,8 +175,9 @@ export class Host {
 
     async #askService() {
         try {
-            const { reply } = await this.client.read(SCHEMA_QUERY, { timeout: ASK_MS });
-            this.#isReady = JSON.parse(reply) !== null;
+            const ask = ({ client }) => client.read(SCHEMA_QUERY, { timeout: ASK_MS });
+            const results = await Promise.all(this.#services.map(ask));
+            this.#isReady = results.every(({ reply }) => JSON.parse(reply) !== null);
         } catch (error) {
             this.#waitsFor = `it is only a client of ${this.#settings.peers}: ${error.message}`;
         }
@@ -165,9 +186,11 @@ export class Host {
     /* The handles of this thread that compete for the same replica with another definition. A hot
      * reloader defines the service again, and never closes the old handle. */
     #siblings() {
+        const isOurs = (one) =>
+            this.#services.some(({ definition }) => definition === one.definition);
         const isRival = (other) =>
             other.#settings.directory === this.#settings.directory &&
-            other.#definition !== this.#definition;
+            (other.#services.length !== this.#services.length || !other.#services.every(isOurs));
         const all = [...candidates];
         return { all: all.filter(isRival), newer: all.slice(all.indexOf(this)).filter(isRival) };
     }
@@ -194,20 +217,19 @@ export class Host {
             await this.#election.makePeers({ needsPort: true });
             this.#followPeers();
         }
-        this.#replica = new RunningReplica(this.#definition, this.#settings);
+        this.#replica = new RunningReplica(this.#services, this.#settings);
     }
 
     async #tend(replica) {
         const hasProgressed = await replica.tend();
         this.#waitsFor = replica.waitsFor;
         if (!replica.isReady) return hasProgressed;
-        this.#election.announce(replica.schema);
+        this.#election.announce(replica.schemas);
         this.#isReady = true;
 
-        const { leadership } = replica;
-        for (const run of this.#tasks.filter(
-            (run) => leadership && run.leadership !== leadership,
-        )) {
+        for (const run of this.#tasks) {
+            const { leadership, isLeading } = replica.service(run.program);
+            if (!isLeading || run.leadership === leadership) continue;
             run.leadership = leadership;
             run.done = run.done.then(() => lead(run.task, leadership));
         }
@@ -225,8 +247,17 @@ export class Host {
     async #leave() {
         candidates.delete(this);
         this.#election?.leave();
-        await this.client?.close();
+        await Promise.all(this.#services.map(({ client }) => client?.close()));
     }
+}
+
+function codeOf(services) {
+    const codes = services.map(({ definition }) => definition.code);
+    const hashes = codes.map(({ hash }) => hash).sort();
+    return {
+        hash: createHash("sha256").update(hashes.join("")).digest("hex"),
+        loadedNs: Math.max(...codes.map(({ loadedNs }) => loadedNs)),
+    };
 }
 
 async function lead(task, { term, signal }) {

@@ -33,7 +33,7 @@ export function findOutcome(store, key, nowUs) {
 }
 
 /* Also deletes the oldest outcomes, if they have expired or if a limit is exceeded. */
-export function addOutcome(store, key, { timeUs, code, hashes, reply }) {
+export function addOutcome(store, key, { timeUs, code, hashes, reply }, expiredMax = EXPIRED_MAX) {
     const name = bytesOf(key);
     const record = `${timeUs} ${code} ${hashes.join(" ")}\n${reply}`;
     let total = Number(store.get(OUTCOME_BYTES) ?? 0) - remove(store, name);
@@ -43,7 +43,7 @@ export function addOutcome(store, key, { timeUs, code, hashes, reply }) {
     let deletedN = 0;
     for (const [entry] of store.scan(...BY_TIME)) {
         const isNeeded = deletedN < excess || total > BYTES_MAX;
-        if (!isNeeded && !(entry < firstAlive && deletedN < EXPIRED_MAX)) break;
+        if (!isNeeded && !(entry < firstAlive && deletedN < expiredMax)) break;
         total -= remove(store, entry.slice(9));
         deletedN++;
     }

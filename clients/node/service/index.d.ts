@@ -66,8 +66,8 @@ export type Called<M extends Methods, Args> = {
         : M[Name];
 };
 
-/** The argument of {@link service}. In all of its functions but `state`, `this` is the state. */
-export interface ServiceOptions<State, Commands, Queries, Args> {
+/** The argument of {@link service}. In commands, queries and migrations, `this` is the state. */
+export interface ServiceOptions<State, Commands extends Methods, Queries extends Methods, Args> {
     /** The name of the service and of its log, such as "Shop": 1 to 64 of `A-Za-z0-9._-`. */
     name: string;
     /**
@@ -85,13 +85,30 @@ export interface ServiceOptions<State, Commands, Queries, Args> {
      * {@link Failed}.
      *
      * A command may use clocks and random numbers. It may run again after a failover, but it
-     * commits at most once. So it must not have other effects, such as sending an e-mail.
+     * commits at most once. So it must not have other effects, such as sending an e-mail. Use a
+     * task for those.
      */
     commands?: Commands & NoInfer<Checked<Args>> & ThisType<State>;
     /** They only read the state, and see every command that was acknowledged before the call. */
     queries?: Queries & NoInfer<Checked<Args>> & ThisType<ReadonlyState<State>>;
-    /** A schema for the arguments of a command or a query, by its name. The replica refuses a call
-     * that does not fit with the code 400. Without a schema, nothing checks the arguments. */
+    /**
+     * Commands that also run by themselves, without arguments: `{ purge: 3600000 }`. An interval is
+     * in milliseconds, from 10 ms to 10 years.
+     *
+     * The first run is one interval after the deploy. Restarts and later deploys keep the schedule.
+     * After an outage the command runs once, however many intervals have passed.
+     */
+    periodic?: { [Name in keyof NoInfer<Commands>]?: number };
+    /**
+     * Functions that may have side effects, and may be async. A command starts one with
+     * {@link enqueue}. It then runs at least once, in the process of the leader. It runs outside of
+     * any transaction, so it has no `this`.
+     *
+     * Write `tasks` after `commands` and `queries`, so that the compiler knows `task.service`.
+     */
+    tasks?: Tasks<Args, NoInfer<TaskService<Called<Commands, Args>, Called<Queries, Args>>>>;
+    /** A schema for the arguments of a command, a query or a task, by its name. The replica refuses
+     * a call that does not fit with the code 400. Without a schema, nothing checks arguments. */
     args?: Args & Record<string, Schema<any, any>>;
     /**
      * `2() { ... }` takes the data from version 1 to version 2, and so on. A migration is one
@@ -176,6 +193,103 @@ export function context(): Context;
  * has stored or returned a value that is not allowed, or has exceeded a size limit. The message
  * says which, and the replica logs the stack. */
 export class Failed extends MeshError {}
+
+/* ---- timers and tasks ---- */
+
+/**
+ * Schedules a command of the same service. Call it in a command or a migration.
+ *
+ * The timer exists only if the calling command commits. It never fires before its time, by the
+ * log's clock, and its command commits exactly once. That command is interrupted after 5 seconds.
+ * If it fails, it is retried, and is suspended after 5 attempts. A refusal ends the timer.
+ *
+ * @example
+ * ```ts
+ * setTimer(`order ${id}`, 15 * 60000, "expire", { id });
+ * ```
+ * @param key 1 to 255 characters. The timer replaces any timer of the service that has the same
+ * key. With null, the timer cannot be replaced or cancelled.
+ * @param when a time, or a delay in milliseconds
+ * @param command the name of the command
+ * @param args its arguments, with at most 256 KiB as JSON
+ * @throws {TypeError} there is no such command, or an argument is wrong
+ * @throws {Error} outside of a command or a migration
+ */
+export function setTimer<Args extends object>(
+    key: string | null,
+    when: Date | number,
+    command: string,
+    args?: Args & Json<Args>,
+): void;
+
+/**
+ * Deletes the timer with this key, and returns whether there was one. If the calling command
+ * commits, the timer never fires, even if it is already due.
+ * @throws {Error} outside of a command or a migration
+ */
+export function cancelTimer(key: string): boolean;
+
+/**
+ * Stores a task, which starts after the calling command has committed.
+ *
+ * @param task its name in `tasks`
+ * @param args its arguments, with at most 256 KiB as JSON
+ * @returns its {@link Task.id}
+ * @throws {TypeError} there is no such task, or the arguments are wrong
+ * @throws {Error} outside of a command or a migration
+ */
+export function enqueue<Args extends object>(task: string, args?: Args & Json<Args>): string;
+
+/** The calls that a task can make to its own service. */
+export type TaskService<Commands extends Methods, Queries extends Methods> = Calls<Commands> &
+    Calls<Queries> & {
+        /** As {@link Caller.using}. */
+        using(options: UsingOptions): TaskService<Commands, Queries>;
+    };
+
+/** One attempt of a task. It is the second argument of the task's function. */
+export interface Task<Own = any> {
+    /** The same in all attempts, and never that of another task. Give it to the receiver of the
+     * side effect, for example as an Idempotency-Key, so that it can detect repeats. */
+    readonly id: string;
+    /** 1, plus the number of attempts that have failed. A repeat after a crash does not count. */
+    readonly attempt: number;
+    /** Aborted at the timeout, or 5 seconds after the replica has begun to stop. Pass it to
+     * `fetch()` and similar functions, because nothing else can stop a task that is waiting. */
+    readonly signal: AbortSignal;
+    /** The task's own service, also in a sandbox. Another attempt makes its calls again, so each
+     * command must tolerate a repeat. */
+    readonly service: Own;
+}
+
+/** The attempt fails if the function throws or rejects. Its result is ignored. It is interrupted if
+ * it blocks the event loop for 5 seconds before its first `await`. */
+export type TaskFunction<Args, Own> = (this: void, args: Args, task: Task<Own>) => unknown;
+
+/** A task with other limits than the defaults. */
+export interface TaskOptions<Args, Own> {
+    run: TaskFunction<Args, Own>;
+    /** Whole milliseconds for each attempt: at most a day, by default 60000. An attempt that takes
+     * longer counts as failed. */
+    timeout?: number;
+    /** How many attempts of this task the leader runs at a time: 1 to 1000, by default 10. An
+     * attempt no longer counts after its timeout. */
+    concurrency?: number;
+    /** After so many failures the task is suspended: 1 to 1000, by default 5. The pause after a
+     * failure starts at one second, and doubles up to one hour. */
+    attempts?: number;
+}
+
+/** A member of `tasks`. */
+export type TaskOf<Args, Own> = TaskFunction<Args, Own> | TaskOptions<Args, Own>;
+
+/** Tasks by name. A task that has a schema gets its output. */
+export type Tasks<Args, Own> = {
+    [Name in (keyof Args & string) | (string & {})]?: TaskOf<
+        Name extends keyof Args ? (Args[Name] extends Schema<any, infer Out> ? Out : never) : any,
+        Own
+    >;
+};
 
 /* ---- tables ---- */
 
@@ -356,6 +470,9 @@ export interface OpenOptions {
     program?: string;
     /** The size limit of the state, in bytes; by default a fifth of the memory. */
     recordsBytesMax?: number;
+    /** With true this replica runs no timers and no tasks: `$ZMQNET_PAUSED`. Give it to every
+     * replica, because any of them may become the leader. */
+    paused?: boolean;
     /** What the replica prints on standard error; by default "info". "warn" suits tests. */
     logLevel?: "debug" | "info" | "warn" | "error";
     /** Milliseconds that the snapshot of a clean stop may take; by default 10000. */
@@ -433,8 +550,9 @@ export interface ServiceBase<Commands extends Methods, Queries extends Methods>
      * runs again after a second. No run begins before the previous one has ended.
      */
     whileLeading(task: (leading: Leading) => unknown): void;
-    /** Stop the replica cleanly, if it runs here, and let another worker take over. Open calls
-     * reject. It does not wait for the tasks that it aborts. May be repeated. */
+    /** Stop the replica cleanly, if it runs here, and let another worker take over. Running tasks
+     * get 5 seconds to finish, and then pending calls reject. It does not wait for the functions of
+     * `whileLeading()`. May be repeated. */
     close(): Promise<void>;
     /** `close()`, for `await using`. */
     [Symbol.asyncDispose](): Promise<void>;
@@ -469,5 +587,35 @@ export function open<Commands extends Methods, Queries extends Methods>(
     definition: Definition<Commands, Queries>,
     options?: OpenOptions,
 ): Promise<Service<Definition<Commands, Queries>>>;
+
+/** The options of {@link openAll}. Five of them may also be objects with a value for some of the
+ * services, by their `name`, as in `restore: { Rota: "rota.backup" }`. */
+export type OpenAllOptions = {
+    [Name in keyof OpenOptions]: Name extends
+        | "program"
+        | "replace"
+        | "restore"
+        | "recordsBytesMax"
+        | "paused"
+        ? OpenOptions[Name] | Record<string, OpenOptions[Name]>
+        : OpenOptions[Name];
+};
+
+/**
+ * Opens several services with one replica, so they share the peers file, the port, the keys and the
+ * data directory. Each service has its own log, and no transaction spans two of them.
+ *
+ * It waits and fails as {@link open} does. The default `dataDir` is named after the first service,
+ * unless the directory of another one exists. Closing one of the services closes all of them.
+ *
+ * @example
+ * ```ts
+ * const [jobs, rota] = await openAll([Jobs, Rota]);
+ * ```
+ */
+export function openAll<const Definitions extends readonly Definition<any, any>[]>(
+    definitions: Definitions,
+    options?: OpenAllOptions,
+): Promise<{ -readonly [I in keyof Definitions]: Service<Definitions[I]> }>;
 
 export {};

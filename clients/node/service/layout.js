@@ -5,7 +5,7 @@
  * docs/reference/service-protocol.md specifies them.
  */
 import { types } from "node:util";
-import { Mismatch, describe } from "./values.js";
+import { Mismatch, describe, isUnicode } from "./values.js";
 
 export const SCHEMA = "s";
 export const REVISION = "r"; // a hash of the schema, so that a call notices a change cheaply
@@ -13,8 +13,12 @@ export const FIELD = "f";
 export const OUTCOME = "k"; // by idempotency key
 export const OUTCOME_BY_TIME = "e";
 export const OUTCOME_BYTES = "b";
-const TABLE = "t";
-const INDEX = "i";
+export const TABLE = "t";
+export const INDEX = "i";
+export const WORK = "w"; // a timer or a task, by its id
+export const QUEUE = "q";
+export const LAST_SERIAL = "n";
+export const PART = "p"; // of a long line, during an import
 
 export const KEY_BYTES_MAX = 4096; // ZMQNET_RECORD_KEY_MAX
 export const VALUE_BYTES_MAX = 1 << 20; // ZMQNET_RECORD_VALUE_MAX
@@ -28,12 +32,17 @@ const INFINITE = "\xff\xff\0";
 export const bytesOf = (text) =>
     /^[\0-\x7f]*$/.test(text) ? text : Buffer.from(text).toString("latin1");
 
+export const fromBytes = (bytes) => Buffer.from(bytes, "latin1").toString();
+
 export function bigEndian(number, length) {
     let bytes = "";
     for (let rest = number; bytes.length < length; rest = Math.floor(rest / 256))
         bytes = String.fromCharCode(rest % 256) + bytes;
     return bytes;
 }
+
+export const fromBigEndian = (bytes) =>
+    Array.from(bytes).reduce((number, byte) => 256 * number + byte.charCodeAt(0), 0);
 
 export const tablePrefix = (storedName) => TABLE + encodePart(storedName);
 export const indexPrefix = (id) => INDEX + bigEndian(id, 4);
@@ -44,6 +53,8 @@ export function endOf(prefix) {
     while (prefix[last] === "\xff") last--;
     return prefix.slice(0, last) + String.fromCharCode(prefix.charCodeAt(last) + 1);
 }
+
+export const rangeOf = (prefix) => [prefix, endOf(prefix)];
 
 function invert(bytes) {
     let inverted = "";
@@ -76,7 +87,7 @@ function encodeNumber(number) {
 
 function encodeAscending(value) {
     if (typeof value === "string") {
-        if (/\p{Surrogate}/u.test(value)) throw new Mismatch("has half of a surrogate pair");
+        if (!isUnicode(value)) throw new Mismatch("has half of a surrogate pair");
         return STRING + encodeBytes(bytesOf(value));
     }
     const isNumber = typeof value === "number" && !Number.isNaN(value);

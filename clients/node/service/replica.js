@@ -1,20 +1,24 @@
 // SPDX-License-Identifier: MIT
-/* The replica of a service, from its start in this process to its stop. */
+/* The replica of one or more services, from its start in this process to its stop. */
 import { join } from "node:path";
 import { Transactions } from "../arguments.js";
 import { CODE_FAILED, MeshError, Refused, STATUS, errorOf, printError } from "../errors.js";
 import { Replica } from "../nodes.js";
 import { Release, failureOf } from "./deploy.js";
-import { Executor, SCHEMA_QUERY } from "./executor.js";
+import { ABORTED, Executor, SCHEMA_QUERY } from "./executor.js";
+import { render, samplesOf } from "./metrics.js";
+import { Scheduler } from "./scheduler.js";
 import { LogStore } from "./store.js";
+import { Runner } from "./tasks.js";
 
 /* The timeout of the replica's own calls. It is short, so that the host soon notices a close(). */
 export const ASK_MS = 1000;
-export const ABORTED = [STATUS.ENOSPACE, STATUS.EABORTED];
-/* Only replicas may send on this channel. It carries the steps of a deploy to the leader. */
+/* Only replicas may send on this channel. It carries steps to the leader. */
 const STEPS_CHANNEL = 254;
-const STEP_MS = 300000; // ZMQNET_TIMEOUT_MAX_MS
-const REVIEW_MS = 1000; // while a migration is pending, or the replica is joining
+export const STEP_MS = 300000; // ZMQNET_TIMEOUT_MAX_MS
+const REVIEW_MS = 1000; // while a migration or an import is pending, or the replica is joining
+const METRICS_MS = 1000;
+const BACKLOG_QUERY = '{"admin":"backlog"}';
 const NEEDS_OPERATOR = ["waiting", "mismatch", "diverged", "cannot_apply"];
 const ROUTINE = ["bootstrapped", "recovered"];
 const STATELESS_ROLES = ["witness", "none"];
@@ -40,64 +44,227 @@ function transactionsOf(executor, recordsBytesMax) {
 }
 
 export class RunningReplica {
-    /* The latest; its signal says whether it has ended. */
-    leadership;
     isReady = false; // it has been, and then stays so
     waitsFor = "its replica is starting";
-    schema; // as last read
-    #name;
-    #executor;
-    #release;
+    #services;
     #replica;
-    #plan = {};
-    #isMember = false; // it keeps the state. A replica that joins does so only later
-    #reviewed = {}; // the revision, and the time
-    #event; // the text of the last one that needs an operator
+    #metricsAt;
     #failure;
 
-    constructor(definition, settings) {
-        const { recordsBytesMax, ...options } = settings.ofReplica;
-        this.#name = settings.program;
-        this.#release = new Release(definition, settings.name);
-        this.#executor = new Executor(definition, (name, error) =>
-            printError(`${definition.name}: ${name} has failed:`, error),
+    /* `hosted` are the services of the Host. */
+    constructor(hosted, settings) {
+        const names = hosted.map(({ program }) => program);
+        this.#services = hosted.map(
+            (one) =>
+                new RunningService(
+                    one,
+                    new Release(one.definition, settings.name, names, one.isPaused),
+                ),
         );
+        const options = settings.ofReplica;
+        this.#metricsAt = options.http ? 0 : Infinity;
         this.#replica = new Replica(settings.peers, settings.name, {
             ...options,
             key: settings.keyFile,
-            state: transactionsOf(this.#executor, recordsBytesMax),
-            dataDir: join(settings.directory, "log"),
-            log: this.#name,
-            program: this.#name,
+            logs: this.#services.map((service) => service.logIn(join(settings.directory, "log"))),
             channels: [STEPS_CHANNEL],
         });
-        this.#replica.setProblem("the service is starting");
         this.#replica.setReady(false);
-        this.#replica.on("leadership", (leadership) => (this.leadership = leadership));
+        for (const service of this.#services) service.start(this.#replica);
+        this.#replica.on("leadership", (leadership) =>
+            this.service(leadership.log).lead(leadership),
+        );
         this.#replica.on("error", (error) => (this.#failure = error));
-        this.#replica.on("logEvent", ({ kind, fatal, text }) => {
-            if (NEEDS_OPERATOR.includes(kind)) this.#event = text;
+        this.#replica.on("logEvent", ({ log, kind, fatal, text }) => {
+            const service = this.service(log);
+            if (service && NEEDS_OPERATOR.includes(kind)) service.alarm = text;
             const isQuiet = ROUTINE.includes(kind) && ["warn", "error"].includes(options.logLevel);
             if (!fatal && !isQuiet) printError(text);
         });
         this.#serveMessages();
     }
 
-    stop() {
-        return this.#replica.close();
+    service(name) {
+        return this.#services.find((service) => service.name === name);
     }
 
-    /* Takes the next step, if one is due. Returns whether it has taken one. Throws if the replica
-     * cannot continue. */
+    get schemas() {
+        const known = this.#services.filter(({ schema }) => schema);
+        return Object.fromEntries(known.map(({ name, schema }) => [name, schema]));
+    }
+
+    /* The replica serves until the tasks have ended, because they may make calls. */
+    async stop() {
+        await Promise.all(this.#services.map(({ scheduler }) => scheduler?.stop()));
+        await this.#replica.close();
+    }
+
+    /* Takes the steps that are due. Returns whether it has taken one. Throws if the replica cannot
+     * continue. */
     async tend() {
         if (this.#failure) throw this.#failure;
+        const progress = await Promise.all(this.#services.map((service) => service.tend()));
+        if (performance.now() > this.#metricsAt) {
+            const samples = await Promise.all(this.#services.map((service) => service.samples()));
+            this.#replica.setMetrics(render(samples.flat()));
+            this.#metricsAt = performance.now() + METRICS_MS;
+        }
+        if (!this.isReady) this.#checkReadiness();
+        return progress.includes(true);
+    }
+
+    /* The log of a new service starts only when all replicas have opened it. The replica must not
+     * wait for that, because a rolling deploy would then never reach the other replicas. */
+    #checkReadiness() {
+        const members = Object.values(this.schemas).flatMap((s) => Object.values(s.members));
+        const waiting = this.#services.filter(({ isReady }) => !isReady);
+        const needed = waiting.find(
+            ({ name, schema }) =>
+                schema || members.every(({ services }) => services?.includes(name)),
+        );
+        if (needed) {
+            this.waitsFor = (this.#services.length > 1 ? `${needed.name}: ` : "") + needed.waitsFor;
+            return;
+        }
+        for (const { name } of waiting)
+            printError(`${name} will take calls when all replicas run a release that opens it`);
+        this.#replica.setReady(true);
+        this.isReady = true;
+    }
+
+    async #serveMessages() {
+        // Without waiting, so that the migration of one service does not delay the other services.
+        for await (const message of this.#replica) this.#serve(message);
+    }
+
+    async #serve(message) {
+        try {
+            if (message.channel === STEPS_CHANNEL) await this.#relay(JSON.parse(message.body));
+            message.answer();
+        } catch (error) {
+            message.refuse(1, error.message);
+        }
+    }
+
+    #relay(step) {
+        const service = this.service(step.service);
+        if (service) return service.runStep(step);
+        const names = this.#services.map(({ name }) => name).join(", ");
+        throw errorOf(STATUS.ENOLOG, `this replica runs ${names}, and not ${step.service}`);
+    }
+}
+
+/* One service at the running replica. */
+class RunningService {
+    name;
+    /* The latest; its signal says whether it has ended. */
+    leadership;
+    isReady = false; // it has been, and then stays so
+    waitsFor = "its replica is starting";
+    schema; // as last read
+    alarm; // the text of the last event that needs an operator
+    scheduler; // undefined if the service is paused
+    #hosted;
+    #executor;
+    #release;
+    #replica;
+    #plan = {};
+    #isMember = false; // it keeps the state. A replica that joins does so only later
+    #reviewed = {}; // the revision, and the time
+    #backlog = []; // as last read
+    #lastStep = Promise.resolve();
+
+    constructor(hosted, release) {
+        this.name = hosted.program;
+        this.#hosted = hosted;
+        this.#release = release;
+        this.#executor = new Executor(hosted.definition, (name, error) =>
+            printError(`${hosted.definition.name}: ${name} has failed:`, error),
+        );
+    }
+
+    /* The options of its log. */
+    logIn(dataDir) {
+        const { program, replace, restore, recordsBytesMax } = this.#hosted;
+        const state = transactionsOf(this.#executor, recordsBytesMax);
+        return { state, dataDir, log: program, program, replace, restore };
+    }
+
+    start(replica) {
+        const { definition, caller, isPaused } = this.#hosted;
+        this.#replica = replica;
+        replica.setProblem("the service is starting", this.name);
+        if (isPaused)
+            return printError(
+                `${this.name}: this replica is paused, so it runs no timers or tasks`,
+            );
+        const runner = new Runner(definition, caller, this.#executor.counters);
+        this.scheduler = new Scheduler(this, this.#executor, runner);
+    }
+
+    lead(leadership) {
+        this.leadership = leadership;
+        this.#executor.onDue(0);
+    }
+
+    async samples() {
+        try {
+            if (this.#isMember && this.#leader) this.#backlog = await this.#read(BACKLOG_QUERY);
+        } catch (error) {
+            if (!(error instanceof MeshError)) throw error;
+        }
+        const { counters } = this.#executor;
+        return [...samplesOf(this.name, counters, this.#backlog, this.#hosted.isPaused)];
+    }
+
+    get #leader() {
+        return this.#replica.logStatus(this.name).leader;
+    }
+
+    async #read(query) {
+        const { reply } = await this.#replica.read(query, { log: this.name, timeout: ASK_MS });
+        return JSON.parse(reply);
+    }
+
+    #append(step, timeout = undefined) {
+        return this.#replica.append(this.#executor.entryOf(step), { log: this.name, timeout });
+    }
+
+    /* ---- what the scheduler needs ---- */
+
+    /* Whether the replica leads, and its release has taken effect. */
+    get isLeading() {
+        return this.isReady && this.leadership?.signal.aborted === false;
+    }
+
+    /* Returns { code, reply }. Without an outcome, the code is the negative status of the error. */
+    async appendStep(step, timeout) {
+        try {
+            return { code: 0, reply: String((await this.#append(step, timeout)).reply) };
+        } catch (error) {
+            if (!(error instanceof MeshError)) throw error;
+            return { code: error.code ?? error.status, reply: error.message };
+        }
+    }
+
+    /* To the leader, wherever it is. */
+    async sendStep(step) {
+        const leader = this.#leader;
+        if (!leader) throw errorOf(STATUS.ENOLEADER);
+        const message = JSON.stringify({ ...step, service: this.name });
+        await this.#replica.ask(leader, message, { channel: STEPS_CHANNEL, timeout: ASK_MS });
+    }
+
+    /* ---- the steps of a deploy ---- */
+
+    /* As RunningReplica.tend(). */
+    async tend() {
+        this.scheduler?.checkClock();
         if (!this.#isReviewDue()) return false;
         try {
             await this.#review();
-            const { leader } = this.#replica.logStatus();
-            if (!this.#plan.step || !leader) return false;
-            const message = JSON.stringify({ ...this.#plan.step, service: this.#name });
-            await this.#replica.ask(leader, message, { channel: STEPS_CHANNEL, timeout: ASK_MS });
+            if (!this.#plan.step) return false;
+            await this.sendStep(this.#plan.step);
             return true;
         } catch (error) {
             if (!(error instanceof MeshError) || error.status === STATUS.ECONFIG) throw error;
@@ -110,8 +277,8 @@ export class RunningReplica {
         const { revision, at } = this.#reviewed;
         if (!this.isReady || this.#plan.step || this.#executor.revision !== revision) return true;
         const isPending = this.#isMember
-            ? this.schema.version < this.#executor.definition.version
-            : this.#replica.logStatus().records > 0;
+            ? this.schema.version < this.#executor.definition.version || this.schema.import
+            : this.#replica.logStatus(this.name).records > 0;
         return isPending && performance.now() > at + REVIEW_MS;
     }
 
@@ -119,47 +286,38 @@ export class RunningReplica {
         const [replica, { revision }] = [this.#replica, this.#executor];
         const status = () => replica.status(undefined, { timeout: ASK_MS });
         if (!this.isReady && !this.#plan.waitsFor)
-            this.waitsFor = this.#event ?? whyNotReady(await status());
-        const schema = JSON.parse((await replica.read(SCHEMA_QUERY, { timeout: ASK_MS })).reply);
+            this.waitsFor = this.alarm ?? whyNotReady(await status());
+        const schema = await this.#read(SCHEMA_QUERY);
         // After the read, so that the configuration is at least as new as the schema.
-        const { members } = (await status()).logs[0];
+        const { members } = (await status()).logs.find(({ name }) => name === this.name);
         const names = members
             .filter(({ role }) => !STATELESS_ROLES.includes(role))
             .map((m) => m.name);
         const plan = this.#release.plan(schema, names);
         if (plan.problem && plan.problem !== this.#plan.problem)
-            printError(`${this.#name}: ${plan.problem}`);
+            printError(`${this.name}: ${plan.problem}`);
         this.#plan = plan;
         this.#reviewed = { revision, at: performance.now() };
         this.schema = schema;
         this.#isMember = names.includes(replica.name);
         this.waitsFor = plan.waitsFor;
-        replica.setProblem((plan.problem ?? plan.waitsFor ?? "").replaceAll("\0", ""));
+        replica.setProblem((plan.problem ?? plan.waitsFor ?? "").replaceAll("\0", ""), this.name);
         if (this.isReady || plan.waitsFor) return;
-        replica.setReady(true);
         this.isReady = true;
+        this.#executor.onDue(0);
     }
 
-    async #serveMessages() {
-        for await (const message of this.#replica) {
-            try {
-                if (message.channel === STEPS_CHANNEL) await this.#relay(JSON.parse(message.body));
-                message.answer();
-            } catch (error) {
-                message.refuse(1, error.message);
-            }
-        }
+    /* At the leader: runs a step for another replica, or for this one. Steps run one at a time, so
+     * that the failure of a migration is stored before a repeated request could run it again. */
+    runStep(step) {
+        const done = this.#lastStep.then(() => this.#runStep(step));
+        this.#lastStep = done.catch(() => {});
+        return done;
     }
 
-    /* At the leader: runs a step for another replica, or for this one. */
-    async #relay(step) {
-        if (step.service !== this.#name)
-            throw errorOf(
-                STATUS.ENOLOG,
-                `this replica runs ${this.#name}, and not ${step.service}`,
-            );
+    async #runStep(step) {
         try {
-            await this.#replica.append(this.#executor.entryOf(step), { timeout: STEP_MS });
+            await this.#append(step, STEP_MS);
         } catch (error) {
             const isAborted = ABORTED.includes(error.status);
             const what = isAborted
@@ -167,7 +325,7 @@ export class RunningReplica {
                 : "";
             const failure = failureOf(step, what + error.message);
             if (!failure || !(isAborted || error.code === CODE_FAILED)) throw error;
-            await this.#replica.append(this.#executor.entryOf(failure));
+            await this.#append(failure);
         }
     }
 }

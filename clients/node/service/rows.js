@@ -27,6 +27,18 @@ export function checkValueSize(text) {
         );
 }
 
+export function checkKeySize(key) {
+    if (key.length > KEY_BYTES_MAX)
+        throw new Mismatch(`has a key of ${key.length} bytes, but the limit is ${KEY_BYTES_MAX}`);
+}
+
+export const encodeKey = (key, tableName) =>
+    at(`a key of ${tableName}`, () => {
+        if (!Array.isArray(key)) return encodePart(key);
+        if (key.length < 2) throw new Mismatch("is an array with fewer than two parts");
+        return key.map((part) => encodePart(part)).join("");
+    });
+
 /* A key of a table, during one call. */
 class Row {
     keyText = ""; // its JSON
@@ -94,13 +106,7 @@ export class Rows {
     }
 
     find(key) {
-        if (Array.isArray(key) && key.length < 2)
-            throw new Mismatch("is an array with fewer than two parts").at(
-                `a key of ${this.type.name}`,
-            );
-        const encode = () =>
-            Array.isArray(key) ? key.map((part) => encodePart(part)).join("") : encodePart(key);
-        const row = this.at(at(`a key of ${this.type.name}`, encode));
+        const row = this.at(encodeKey(key, this.type.name));
         if (row.value === MISSING) row.keyText = writeStored(key);
         return row;
     }
@@ -122,6 +128,11 @@ export class Rows {
             this.#poll(row);
         }
         return row.value;
+    }
+
+    /* Throws Mismatch if the schema of the table would not let a command write this stored row. */
+    checkStored(text, check = validate) {
+        if (this.type.schema) check(this.type.schema, this.#withoutUndeclared(this.#decode(text)));
     }
 
     /* MISSING deletes the row. */
@@ -236,10 +247,7 @@ export class Rows {
             if (text === row.stored) return;
             const record = `${row.keyText}\n${text}`;
             checkValueSize(record);
-            if (key.length > KEY_BYTES_MAX)
-                throw new Mismatch(
-                    `has a key of ${key.length} bytes, but the limit is ${KEY_BYTES_MAX}`,
-                );
+            checkKeySize(key);
             this.#updateIndexes(row, text);
             if (text === undefined) store.delete(key);
             else store.put(key, record);

@@ -31,6 +31,8 @@ const HANDLER = {
 /* One run of a command, a query or a migration. */
 export class Call {
     isMigration = false;
+    /* Of the timers and tasks that it has added. */
+    firstDueUs = Infinity;
     /* The objects that were read as rows. */
     decoded = new Set();
     /* Checked at the commit, so that a command can swap the values of two rows. */

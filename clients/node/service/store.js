@@ -11,6 +11,8 @@ import { errorOf } from "../errors.js";
 export const REVERSE = 1;
 export const BINARY = 2;
 
+const CHUNK_MAX = 1000;
+
 export const ENDED =
     "the state of a service can be used only while its command or query is running. Return the " +
     "values that you need, instead of keeping a table or `this`";
@@ -74,10 +76,67 @@ export class LogStore {
     }
 }
 
-/* The store of a sandbox. A transaction lasts from one call of end() to the next. */
+/* The number of lower keys in a sorted array. */
+function rank(keys, key) {
+    let [low, high] = [0, keys.length];
+    while (low < high) {
+        const middle = (low + high) >> 1;
+        if (keys[middle] < key) low = middle + 1;
+        else high = middle;
+    }
+    return low;
+}
+
+/* A sorted list in chunks. With a single array, inserting a million keys would take minutes. */
+class SortedKeys {
+    #chunks = [[]]; // only the first one may be empty
+    #lows = [""]; // the lower bound of each chunk
+
+    #find(key) {
+        const above = rank(this.#lows, key);
+        const chunk = this.#lows[above] === key ? above : above - 1;
+        return [chunk, rank(this.#chunks[chunk], key)];
+    }
+
+    add(key) {
+        const [chunk, position] = this.#find(key);
+        const keys = this.#chunks[chunk];
+        keys.splice(position, 0, key);
+        if (keys.length <= CHUNK_MAX) return;
+        const upper = keys.splice(CHUNK_MAX / 2);
+        this.#chunks.splice(chunk + 1, 0, upper);
+        this.#lows.splice(chunk + 1, 0, upper[0]);
+    }
+
+    delete(key) {
+        const [chunk, position] = this.#find(key);
+        this.#chunks[chunk].splice(position, 1);
+        if (chunk === 0 || this.#chunks[chunk].length > 0) return;
+        this.#chunks.splice(chunk, 1);
+        this.#lows.splice(chunk, 1);
+    }
+
+    count(low, high) {
+        if (high <= low) return 0;
+        const [[first, start], [last, end]] = [this.#find(low), this.#find(high)];
+        return this.#chunks.slice(first, last).reduce((n, keys) => n + keys.length, end - start);
+    }
+
+    firstFrom(low) {
+        const [chunk, position] = this.#find(low);
+        return this.#chunks[chunk][position] ?? this.#chunks[chunk + 1]?.[0];
+    }
+
+    lastBelow(high) {
+        const [chunk, position] = this.#find(high);
+        return this.#chunks[chunk][position - 1] ?? this.#chunks[chunk - 1]?.at(-1);
+    }
+}
+
+/* The store of a sandbox or a tool. A transaction lasts from one call of end() to the next. */
 export class MemoryStore {
     #values = new Map();
-    #keys = []; // sorted
+    #keys = new SortedKeys();
     #undo = new Map();
     #commitsRefusal = false;
 
@@ -92,8 +151,9 @@ export class MemoryStore {
     }
 
     *scan(low, high, mode = 0) {
-        while (this.count(low, high) > 0) {
-            const key = this.#keys[mode & REVERSE ? this.#rank(high) - 1 : this.#rank(low)];
+        for (;;) {
+            const key = mode & REVERSE ? this.#keys.lastBelow(high) : this.#keys.firstFrom(low);
+            if (key === undefined || key < low || key >= high) return;
             if (mode & REVERSE) high = key;
             else low = `${key}\0`;
             yield [key, this.#values.get(key)];
@@ -101,12 +161,12 @@ export class MemoryStore {
     }
 
     count(low, high) {
-        return Math.max(0, this.#rank(high) - this.#rank(low));
+        return this.#keys.count(low, high);
     }
 
     put(key, value) {
         if (!this.#undo.has(key)) this.#undo.set(key, this.#values.get(key));
-        if (!this.#values.has(key)) this.#keys.splice(this.#rank(key), 0, key);
+        if (!this.#values.has(key)) this.#keys.add(key);
         this.#values.set(key, value);
     }
 
@@ -114,7 +174,7 @@ export class MemoryStore {
         if (!this.#values.has(key)) return;
         if (!this.#undo.has(key)) this.#undo.set(key, this.#values.get(key));
         this.#values.delete(key);
-        this.#keys.splice(this.#rank(key), 1);
+        this.#keys.delete(key);
     }
 
     refuseButCommit() {
@@ -127,16 +187,5 @@ export class MemoryStore {
             if (value === undefined) this.delete(key);
             else this.put(key, value);
         }
-    }
-
-    /* The number of lower keys. */
-    #rank(key) {
-        let [low, high] = [0, this.#keys.length];
-        while (low < high) {
-            const middle = (low + high) >> 1;
-            if (this.#keys[middle] < key) low = middle + 1;
-            else high = middle;
-        }
-        return low;
     }
 }

@@ -7,12 +7,14 @@
  * JSON.stringify() alone would silently change or drop what is refused here. Classes are recognised
  * by their shape, because a test runner such as Jest makes its objects in another realm.
  */
-import { types } from "node:util";
+import { inspect, isDeepStrictEqual, types } from "node:util";
 
 const DEPTH_MAX = 190; // the parser of the package for Python accepts 200 levels
 const PATH_CHARACTERS_MAX = 200;
 const TAG = /^\$+(map|set|date|bytes|bigint|number|undefined)$/;
 const TOKENS = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
+const STRUCTURE = /"[^"\\]*(?:\\.[^"\\]*)*"|[[\]{},:]/g;
+const INSTANT = /^(\d{4}-\d\d-\d\d|[+-]\d{6}-\d\d-\d\d)[T ]([\d:]{5,8})\.?(\d*)(Z|[+-]\d\d:\d\d)$/;
 
 /* A value cannot be stored or sent. The message is a sentence whose subject is `path`. */
 export class Mismatch extends TypeError {
@@ -30,6 +32,16 @@ export class Mismatch extends TypeError {
         return this;
     }
 }
+
+/* A value has a field that its schema does not know. It may come from a later release. */
+export class UnknownField extends Mismatch {}
+
+/* A short form of any value, for a message. */
+export const show = (value) =>
+    inspect(value, { depth: 1, maxArrayLength: 6, maxStringLength: 80, breakLength: Infinity });
+
+/* UTF-8 cannot encode half of a surrogate pair. */
+export const isUnicode = (text) => !/\p{Surrogate}/u.test(text);
 
 /* Runs `run`, and puts `step` in front of the path of a Mismatch. */
 export function at(step, run) {
@@ -207,6 +219,79 @@ function revive(json) {
 export const readStored = (text) =>
     text.includes('"$') ? revive(JSON.parse(text)) : JSON.parse(text);
 
+/* Microseconds since 1970, or NaN. Date.parse() alone would accept February 30, and would take a
+ * time without an offset for local time. */
+export function parseInstant(text) {
+    const [, day, time, fraction, offset] = INSTANT.exec(text) ?? [];
+    if (!day || !new Date(`${day}T00:00Z`).toJSON()?.startsWith(day)) return NaN;
+    return (
+        1000 * Date.parse(`${day}T${time}${offset}`) + Number(fraction.padEnd(6, "0").slice(0, 6))
+    );
+}
+
+const matches = (pattern) => (json) => typeof json === "string" && pattern.test(json);
+const isPair = (json) => Array.isArray(json) && json.length === 2;
+/* For the contents of each tag: a test, and what it wants. */
+const TAG_RULES = new Map([
+    ["$map", [(json) => Array.isArray(json) && json.every(isPair), "an array of pairs"]],
+    ["$set", [Array.isArray, "an array"]],
+    [
+        "$date",
+        [
+            (json) => typeof json === "string" && !Number.isNaN(parseInstant(json)),
+            "a time such as 2030-01-01T12:00:00Z",
+        ],
+    ],
+    ["$bytes", [matches(/^[\w+/-]*={0,2}$/), "a string in Base64"]],
+    ["$number", [matches(/^(NaN|-?Infinity)$/), '"NaN", "Infinity" or "-Infinity"']],
+    ["$bigint", [matches(/^-?\d+$/), "a string of digits"]],
+    ["$undefined", [(json) => json === null, "null"]],
+]);
+
+function checkForeign(json, depth) {
+    if (json === Infinity || json === -Infinity) throw new Mismatch("is too large a number");
+    if (typeof json !== "object" || json === null) return;
+    // Only to protect the stack. writeStored() applies the exact limit.
+    if (depth > 2 * DEPTH_MAX) throw new Mismatch(`has more than ${DEPTH_MAX} levels`);
+    const entries = Array.isArray(json) ? [...json.entries()] : Object.entries(json);
+    for (const [key, value] of entries) {
+        const [isRight, what] = (entries.length === 1 && TAG_RULES.get(key)) || [];
+        if (isRight && !isRight(value))
+            throw new Mismatch(`has the ${key} ${show(value)}, which must be ${what}`);
+        at(stepOf(key), () => checkForeign(value, depth + 1));
+    }
+}
+
+/* As readStored(), for parsed JSON that another program may have written. Throws Mismatch. */
+export function readForeign(json) {
+    checkForeign(json, 0);
+    return revive(json);
+}
+
+/* The texts of the items of a valid JSON array. For an object, keys and values alternate. Unlike
+ * JSON.parse(), this preserves every number. */
+export function rawItems(text) {
+    const items = [];
+    let [depth, start] = [0, 1];
+    for (const { 0: token, index } of text.matchAll(STRUCTURE)) {
+        if (depth === 1 && ",:]}".includes(token) && index > start) {
+            items.push(text.slice(start, index));
+            start = index + 1;
+        }
+        if ("[{".includes(token)) depth++;
+        if ("]}".includes(token)) depth--;
+    }
+    return items;
+}
+
+/* The text of a member that this JSON object has. */
+export const rawMember = (text, name) =>
+    rawItems(text).find((_, i, items) => i % 2 === 1 && JSON.parse(items[i - 1]) === name);
+
+/* Puts a space after each comma and colon of a JSON text. */
+export const spaced = (text) =>
+    text.replace(STRUCTURE, (token) => (",:".includes(token) ? `${token} ` : token));
+
 /* Returns an integer in this JSON text that JSON.parse() would round, if there is one. */
 export function findRoundedInteger(text) {
     if (!/\d{16}/.test(text)) return undefined;
@@ -235,4 +320,29 @@ export function validate(schema, value) {
     const [{ message, path = [] }] = result.issues;
     const steps = Array.from(path, (part) => stepOf(typeof part === "object" ? part.key : part));
     throw new Mismatch(`is not valid: ${message}`).at(steps.join(""));
+}
+
+/* `given` without the keys that a schema has dropped from it. Their paths go to `dropped`. */
+function withoutDropped(given, parsed, path, dropped) {
+    const keep = (key) => withoutDropped(given[key], parsed[key], path + stepOf(key), dropped);
+    if (Array.isArray(given) && Array.isArray(parsed)) return given.map((_, i) => keep(i));
+    if (!isPlainObject(given) || !isPlainObject(parsed)) return given;
+    const keys = Object.keys(given);
+    dropped.push(
+        ...keys.filter((key) => !Object.hasOwn(parsed, key)).map((key) => path + stepOf(key)),
+    );
+    return Object.fromEntries(
+        keys.filter((key) => Object.hasOwn(parsed, key)).map((k) => [k, keep(k)]),
+    );
+}
+
+/* Most schemas silently drop the keys that they do not know, whereas this throws UnknownField. A
+ * transformation may drop keys too, but it does not ignore them. */
+export function validateStrictly(schema, value) {
+    const parsed = validate(schema, value);
+    const dropped = [];
+    const known = withoutDropped(value, parsed, "", dropped);
+    if (dropped.length > 0 && isDeepStrictEqual(tryValidate(schema, known).value, parsed))
+        throw new UnknownField("does not exist in this release").at(dropped[0]);
+    return parsed;
 }

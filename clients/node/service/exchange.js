@@ -1,0 +1,337 @@
+// SPDX-License-Identifier: MIT
+/*
+ * The state of a service as JSON Lines: docs/guides/service-data.md has the format.
+ *
+ * An import takes many transactions, so the stored schema marks it as unfinished until the last
+ * one. Meanwhile the service runs no calls and no work. The leader checks each line and computes
+ * the index entries itself, so a client never writes raw records.
+ */
+import { randomUUID } from "node:crypto";
+import { isKey } from "../arguments.js";
+import { CODE_FAILED, MeshError, Refused } from "../errors.js";
+import { BATCH_MS, Catalog, FORMAT, identityOf, own, readSchema } from "./catalog.js";
+import { splitRow, writeSchema } from "./catalog.js";
+import { checkNextMigration, merge } from "./deploy.js";
+import { HEADER_BYTES_MAX, addOutcome, findOutcome } from "./idempotency.js";
+import * as layout from "./layout.js";
+import { bytesOf, fromBytes, rangeOf, tablePrefix } from "./layout.js";
+import { Rows, checkKeySize, checkValueSize, encodeKey } from "./rows.js";
+import { Mismatch, at, findRoundedInteger, isPlainObject, isUnicode } from "./values.js";
+import { parseInstant, rawMember, readForeign, show, validateStrictly } from "./values.js";
+import { writeArguments, writeStored } from "./values.js";
+import * as work from "./work.js";
+
+export const CONFLICT = 409;
+export const END = '{"type":"end"}';
+const DATA = [layout.FIELD, layout.TABLE, layout.OUTCOME, layout.WORK];
+const DERIVED = [
+    layout.INDEX,
+    layout.OUTCOME_BY_TIME,
+    layout.OUTCOME_BYTES,
+    layout.QUEUE,
+    layout.PART,
+];
+const PARTS_MAX = 128;
+const TWICE = "appears twice in the file";
+
+/* A rule is a test, and what it wants. */
+export const OBJECT = [isPlainObject, "an object"];
+export const ARRAY = [Array.isArray, "an array"];
+export const INTEGER = [Number.isInteger, "an integer"];
+export const STRING = [(value) => typeof value === "string", "a string"];
+const FLAG = [(value) => typeof value === "boolean", "true or false"];
+const ANY = [() => true];
+
+/* The required and the optional members of each type of line. */
+const OF_WORK = {
+    args: OBJECT,
+    optional: ARRAY,
+    failures: INTEGER,
+    suspended: FLAG,
+    error: STRING,
+};
+const MEMBERS = {
+    schema: [{ format: INTEGER, version: INTEGER, fields: OBJECT }],
+    field: [{ name: STRING, value: ANY }],
+    row: [{ table: STRING, key: ANY, value: ANY }],
+    timer: [
+        { call: STRING, due: STRING },
+        { ...OF_WORK, id: STRING, key: STRING },
+    ],
+    periodic: [{ call: STRING, due: STRING }, OF_WORK],
+    task: [{ call: STRING }, { ...OF_WORK, id: STRING, due: STRING }],
+    idempotency_key: [{ key: STRING, time: STRING, code: INTEGER, hashes: ARRAY, reply: STRING }],
+    end: [{}],
+};
+
+const countRecords = (store) => DATA.reduce((n, prefix) => n + store.count(...rangeOf(prefix)), 0);
+
+/* ---- export ---- */
+
+export const countLines = (store) => 2 + countRecords(store);
+
+/* It copies the stored JSON as text. So it includes fields that no release knows, and does not
+ * round the large integers of a service in Python. */
+export function* exportLines(store) {
+    const { format, version, fields } = readSchema(store);
+    const fieldsText = rawMember(store.get(layout.SCHEMA), "fields");
+    yield `{"type":"schema","format":${format},"version":${version},"fields":${fieldsText}}`;
+    for (const [key, text] of store.scan(...rangeOf(layout.FIELD)))
+        yield `{"type":"field","name":${JSON.stringify(fromBytes(key.slice(1)))},"value":${text}}`;
+    for (const name of Object.keys(fields).sort()) {
+        for (const [, record] of store.scan(...rangeOf(tablePrefix(name)))) {
+            const [key, row] = splitRow(record);
+            yield `{"type":"row","table":${JSON.stringify(name)},"key":${key},"value":${row}}`;
+        }
+    }
+    for (const item of work.itemsInOrder(store)) yield lineOf(item);
+    for (const [entry] of store.scan(...rangeOf(layout.OUTCOME_BY_TIME))) {
+        const key = fromBytes(entry.slice(9));
+        const time = work.timeText(layout.fromBigEndian(entry.slice(1, 9)));
+        const { code, hashes, reply } = findOutcome(store, key, 0);
+        yield JSON.stringify({ type: "idempotency_key", key, time, code, hashes, reply });
+    }
+    yield END;
+}
+
+function lineOf(item) {
+    const head = { type: item.kind };
+    if (item.id.startsWith(`${work.TIMER}:`)) head.key = item.id.slice(work.TIMER.length + 1);
+    else if (item.kind !== work.PERIODIC) head.id = item.id;
+    const tail = {
+        due: work.timeText(item.dueUs),
+        failures: item.failures || undefined,
+        suspended: item.state === work.SUSPENDED || undefined,
+        error: item.why || undefined,
+    };
+    const objects = [JSON.stringify(head), item.call, JSON.stringify(tail)];
+    return `{${objects.map((text) => text.slice(1, -1))}}`;
+}
+
+/* ---- import ---- */
+
+export function parseLine(text) {
+    let line;
+    try {
+        line = JSON.parse(text);
+    } catch (error) {
+        throw new Mismatch(`is not valid JSON: ${error.message}`).at("it");
+    }
+    const rounded = findRoundedInteger(text);
+    if (!rounded) return line;
+    const remedy = 'Write it as a string, or as {"$bigint": "DIGITS"}';
+    throw new Mismatch(`would be rounded. ${remedy}`).at(`the integer ${rounded}`);
+}
+
+/* Returns whole lines. The line of a large record does not fit into one request. So a text that
+ * does not end with a newline is stored, until the rest arrives. */
+export function joinParts(store, text) {
+    const parts = [...store.scan(...rangeOf(layout.PART))];
+    if (!text.endsWith("\n")) {
+        if (parts.length === PARTS_MAX)
+            throw new Mismatch("is much longer than a record may be, which is 1 MiB").at("a line");
+        store.put(layout.PART + String.fromCharCode(parts.length), text);
+        return "";
+    }
+    for (const [key] of parts) store.delete(key);
+    return parts.map(([, part]) => part).join("") + text;
+}
+
+/* Returns its type. Throws Mismatch. */
+function checkLine(line) {
+    const type = line?.type;
+    if (typeof type !== "string" || !own(MEMBERS, type)) {
+        const types = Object.keys(MEMBERS).join(", ");
+        throw new Mismatch(`must be an object whose "type" is one of ${types}`).at("a line");
+    }
+    const [required, optional = {}] = MEMBERS[type];
+    const subject = `a line of the type ${type}`;
+    for (const name of Object.keys(required))
+        if (!Object.hasOwn(line, name))
+            throw new Mismatch(`needs the member "${name}"`).at(subject);
+    for (const [name, value] of Object.entries(line)) {
+        if (name === "type") continue;
+        const [isRight, what] = own(required, name) ?? own(optional, name) ?? [];
+        if (!isRight) throw new Mismatch(`cannot have the member ${show(name)}`).at(subject);
+        if (!isRight(value))
+            throw new Mismatch(`must be ${what}, but it is ${show(value)}`).at(`"${name}"`);
+    }
+    return type;
+}
+
+/* Periodic commands do not count as data, and neither does an unfinished import. */
+export function checkEmpty(store, name) {
+    if (countRecords(store) > store.count(...work.PERIODIC_RANGE) && !readSchema(store).import)
+        throw new Refused(
+            CONFLICT,
+            `${name} already has data, and an import needs an empty service. Nothing was ` +
+                "changed. Start the service with new data directories. If its periodic commands " +
+                "write data, start it with ZMQNET_PAUSED=1",
+        );
+}
+
+/* Returns false if it must be called again, to delete more of what an interrupted import has left
+ * behind. `header` is the line of the type schema, if the file has one. */
+export function beginImport(store, definition, id, header) {
+    checkEmpty(store, definition.name);
+    if (header && checkLine(header) !== "schema")
+        throw new Mismatch("must be a line of the type schema").at('"header"');
+    const { format = FORMAT, version = definition.version, fields = {} } = header ?? {};
+    const schema = { ...readSchema(store), format, version, fields, failure: null };
+    try {
+        schema.fields = merge(definition, schema);
+        const declared = Array.from(definition.indexes.values(), (index) => index.identity);
+        schema.indexes = schema.indexes.filter((index) => declared.includes(identityOf(index)));
+        new Catalog(schema);
+    } catch (error) {
+        if (error instanceof MeshError) throw error;
+        throw new Mismatch("are not as an export writes them").at('the "fields" of the schema');
+    }
+    checkNextMigration(definition, schema);
+    writeSchema(store, { ...schema, import: { id, is_export: Boolean(header) } });
+
+    const end = performance.now() + BATCH_MS;
+    for (const prefix of [...DATA, ...DERIVED]) {
+        for (const [key] of store.scan(...rangeOf(prefix))) {
+            store.delete(key);
+            if (performance.now() > end) return false;
+        }
+    }
+    return true;
+}
+
+export function finishImport(store) {
+    writeSchema(store, { ...readSchema(store), import: undefined });
+}
+
+/* Stores the lines of an import. It throws Mismatch, or Refused for a unique index.
+ *
+ * An export may contain whatever a service can store: removed fields, rows from before a schema
+ * became stricter, and work for functions of another release. In any other file, those are
+ * mistakes. */
+export class Loader {
+    #store;
+    #definition;
+    #catalog;
+    #nowUs;
+    #isExport;
+    #tables = new Map(); // Rows, by the stored name
+
+    constructor(store, definition, catalog, nowUs) {
+        this.#store = store;
+        this.#definition = definition;
+        this.#catalog = catalog;
+        this.#nowUs = nowUs;
+        this.#isExport = catalog.schema.import.is_export;
+        for (const type of definition.tables.values())
+            this.#tables.set(type.storedName, new Rows(type, { catalog }, false));
+    }
+
+    load(line) {
+        const type = checkLine(line);
+        if (type === "row") return this.#loadRow(line);
+        if (type === "field") return this.#loadField(line);
+        if (type === "idempotency_key") return this.#loadOutcome(line);
+        if (type in work.NOUNS) return this.#loadWork(line);
+        const place = type === "schema" ? "first" : "last";
+        throw new Mismatch(`must be the ${place} line`).at(`the line of the type ${type}`);
+    }
+
+    #checkName(name, isTable) {
+        const { fields } = this.#catalog.schema;
+        const fits = (n) => own(fields, n) && (fields[n].type[0].kind === "table") === isTable;
+        if (fits(name)) return;
+        const names = Object.keys(fields).filter(fits).join(", ");
+        const noun = isTable ? "table" : "ordinary field";
+        const known = names ? `Its ${noun}s are stored as ${names}` : "It has none";
+        throw new Mismatch(`has no ${noun} ${show(name)}. ${known}`).at(this.#definition.name);
+    }
+
+    #add(key, record) {
+        checkKeySize(key);
+        checkValueSize(record);
+        if (this.#store.get(key) !== undefined) throw new Mismatch(TWICE);
+        this.#store.put(key, record);
+    }
+
+    #loadField({ name, value }) {
+        this.#checkName(name, false);
+        at(name, () => this.#add(layout.FIELD + bytesOf(name), writeStored(readForeign(value))));
+    }
+
+    #loadRow({ table, key: keyJson, value }) {
+        this.#checkName(table, true);
+        const key = at(`a key of ${table}`, () => readForeign(keyJson));
+        const rowKey = encodeKey(key, table);
+        const keyText = writeStored(key);
+        at(`${table}[${keyText.slice(0, 100)}]`, () => {
+            const row = readForeign(value);
+            if (row === undefined) throw new Mismatch("is undefined");
+            const text = writeStored(row);
+            if (!this.#isExport) this.#tables.get(table)?.checkStored(text, validateStrictly);
+            this.#add(tablePrefix(table) + rowKey, `${keyText}\n${text}`);
+            for (const index of this.#catalog.indexesOf.get(table) ?? [])
+                index.add(this.#store, rowKey, row);
+        });
+    }
+
+    #loadWork(line) {
+        const { type: kind, call: name, args = {}, optional } = line;
+        if (!/^[\p{XID_Start}_]\p{XID_Continue}{0,254}$/u.test(name))
+            throw new Mismatch("is not the name of a function").at(show(name));
+        const tail = optional ? `,"optional":${JSON.stringify(optional)}` : "";
+        const call = `{"call":"${name}","args":${writeArguments(args)}${tail}}`;
+        if (!this.#isExport) this.#checkCall(kind, name, args);
+
+        const dueUs = "due" in line ? parseTime(line, "due") : this.#nowUs;
+        const item = new work.Item(idOf(line), kind, name, call, dueUs);
+        item.state = line.suspended ? work.SUSPENDED : work.PENDING;
+        item.failures = Math.min(Math.max(line.failures ?? 0, 0), work.ATTEMPTS_MAX);
+        item.error = work.errorText(line.error ?? "");
+        if (work.find(this.#store, item.id))
+            throw new Mismatch(TWICE).at(`the id ${show(item.id)}`);
+        work.add(this.#store, item);
+    }
+
+    #checkCall(kind, name, args) {
+        const noun = kind === work.TIMER ? "command" : work.NOUNS[kind];
+        if (!this.#definition.canRun(kind, name))
+            throw new Mismatch(`has no ${noun} ${name}`).at(this.#definition.name);
+        this.#definition.checkArguments(name, args);
+    }
+
+    #loadOutcome(line) {
+        const { code, hashes, reply } = line;
+        const [key, timeUs] = [parseKey(line), Math.max(parseTime(line, "time"), 0)];
+        at(`the idempotency key ${show(key)}`, () => {
+            const isHash = (hash) => typeof hash === "string" && /^[0-9a-f]{24}$/.test(hash);
+            const hasHashes = [1, 2].includes(hashes.length) && hashes.every(isHash);
+            const fits = Buffer.byteLength(reply) + HEADER_BYTES_MAX <= layout.VALUE_BYTES_MAX;
+            if (!hasHashes || !fits || code < 0 || code >= CODE_FAILED)
+                throw new Mismatch("is not as an export writes it");
+            if (findOutcome(this.#store, key, 0)) throw new Mismatch(TWICE);
+        });
+        addOutcome(this.#store, key, { timeUs, code, hashes, reply }, 0);
+    }
+}
+
+function idOf(line) {
+    if (line.type === work.PERIODIC) return `${work.PERIODIC}:${line.call}`;
+    if ("key" in line) return `${work.TIMER}:${parseKey(line)}`;
+    const { id = randomUUID() } = line;
+    if (/^[\w.-]{1,255}$/.test(id)) return id;
+    throw new Mismatch(`must be 1 to 255 of A-Za-z0-9._-, but it is ${show(id)}`).at('"id"');
+}
+
+function parseKey({ key }) {
+    if (!isKey(key)) throw new Mismatch("must have 1 to 255 characters").at('"key"');
+    if (!isUnicode(key)) throw new Mismatch("has half of a surrogate pair").at('"key"');
+    return key;
+}
+
+function parseTime(line, member) {
+    const timeUs = parseInstant(line[member]);
+    if (!Number.isNaN(timeUs)) return timeUs;
+    const problem = `must be a time such as 2030-01-01T12:00:00Z, but it is ${show(line[member])}`;
+    throw new Mismatch(problem).at(`"${member}"`);
+}

@@ -1,0 +1,165 @@
+// SPDX-License-Identifier: MIT
+/* open() and openAll(), and how their options and the environment become settings. */
+import { existsSync } from "node:fs";
+import { dirname, join, resolve } from "node:path";
+import { getEnvironmentData } from "node:worker_threads";
+import { SERVICE_RULES, checkOptions } from "../arguments.js";
+import { STATUS, errorOf } from "../errors.js";
+import { makeCaller } from "./calls.js";
+import { own } from "./catalog.js";
+import { Definition } from "./definition.js";
+import { SOLO } from "./election.js";
+import { Host } from "./host.js";
+import { isPlainObject } from "./values.js";
+
+const OPTIONS = [
+    "peers",
+    "name",
+    "dataDir",
+    "keyFile",
+    "replica",
+    "timeout",
+    "readyTimeout",
+    "listen",
+    "http",
+    "httpToken",
+    "replace",
+    "restore",
+    "program",
+    "recordsBytesMax",
+    "paused",
+    "logLevel",
+    "stopSnapshotTimeout",
+];
+/* These may also be objects, with a value for some of the services. */
+const OF_EACH = ["program", "replace", "restore", "recordsBytesMax", "paused"];
+/* While zmqnet-service has loaded the program, this key of the environment data is set in all
+ * threads. In the main thread, the global symbol with this name has a replacement for openAll().
+ * A variable would not do, because the program may use the CommonJS copy of this module. */
+export const TOOL = "zmqnet.tool";
+const TIMEOUT_MS = 10000;
+/* Before 18.18 and 20.4, Node.js has no name for it. */
+const ASYNC_DISPOSE = Symbol.asyncDispose ?? Symbol.for("nodejs.asyncDispose");
+
+const variable = (name) => process.env[name] || undefined;
+const flag = (name) => !/^(0|false)$/i.test(variable(name) ?? "0");
+/* The replica may start here long after the program has changed its directory. */
+const absolute = (path) => path && resolve(path);
+
+function placeOf(options, directory) {
+    const name = options.name ?? variable("ZMQNET_NAME");
+    const named = options.peers ?? variable("ZMQNET_PEERS") ?? variable("PEERS_PATH");
+    if (name === undefined && named === undefined) {
+        const keyFile = join(directory, "keys", `${SOLO}.key`);
+        return { isSolo: true, name: SOLO, peers: join(directory, "peers.json"), keyFile };
+    }
+    const peers = resolve(named ?? "peers.json");
+    let keyFile = absolute(options.keyFile ?? variable("ZMQNET_KEY"));
+    const beside = join(dirname(peers), "keys", `${name}.key`);
+    if (name !== undefined && existsSync(beside)) keyFile ??= beside;
+    return { isSolo: false, name, peers, keyFile };
+}
+
+/* Checks the options, and returns what is particular to each service. */
+export function hostedOf(definitions, given = {}) {
+    const byName = OF_EACH.filter((option) => isPlainObject(given?.[option]));
+    for (const option of byName)
+        for (const key of Object.keys(given[option]))
+            if (!definitions.some(({ name }) => name === key))
+                throw new TypeError(`\`${option}\` has ${key}, which is not one of the services`);
+    const programs = new Set();
+    return definitions.map((definition) => {
+        const chosen = byName.map((option) => [option, own(given[option], definition.name)]);
+        const merged = chosen.length > 0 ? { ...given, ...Object.fromEntries(chosen) } : given;
+        const options = checkOptions(merged, OPTIONS, SERVICE_RULES);
+        const program = options.program ?? definition.name;
+        if (!/^[\w.-]{1,64}$/.test(program))
+            throw new TypeError(
+                `the name of a service must be 1 to 64 of A-Za-z0-9._-, not "${program}"`,
+            );
+        if (programs.has(program))
+            throw new TypeError(
+                `two services are both named ${program}. Give one of them another name`,
+            );
+        programs.add(program);
+        return {
+            definition,
+            program,
+            replace: options.replace ?? flag("ZMQNET_REPLACE"),
+            restore: absolute(options.restore ?? variable("ZMQNET_RESTORE")),
+            recordsBytesMax: options.recordsBytesMax,
+            isPaused: options.paused ?? flag("ZMQNET_PAUSED"),
+        };
+    });
+}
+
+/* Reordering the services, or adding one, must not leave the data behind. */
+function defaultDirectory(hosted) {
+    const candidates = hosted.map(({ program }) => resolve(`${program.toLowerCase()}.data`));
+    const [first, second] = [...new Set(candidates)].filter((path) =>
+        existsSync(join(path, "log")),
+    );
+    if (second)
+        throw errorOf(
+            STATUS.ECONFIG,
+            `both ${first} and ${second} have data, but services opened together share one ` +
+                "directory. Choose it with `dataDir`, and move the other service there with a " +
+                "backup and `restore`",
+        );
+    return first ?? candidates[0];
+}
+
+/* What the services share. */
+export function settingsOf(hosted, options) {
+    const directory = resolve(
+        options.dataDir ?? variable("ZMQNET_DATA") ?? defaultDirectory(hosted),
+    );
+    const place = placeOf(options, directory);
+    return {
+        ...place,
+        directory,
+        isCandidate: place.name !== undefined && options.replica !== false,
+        readyTimeout: options.readyTimeout,
+        ofReplica: {
+            listen: options.listen ?? variable("ZMQNET_LISTEN"),
+            http: options.http ?? variable("ZMQNET_HTTP"),
+            httpToken: absolute(options.httpToken ?? variable("ZMQNET_HTTP_TOKEN")),
+            logLevel: options.logLevel,
+            stopSnapshotTimeout: options.stopSnapshotTimeout,
+        },
+    };
+}
+
+/* As openAll(), but also in a tool. */
+export async function start(definitions, options) {
+    const hosted = hostedOf(definitions, options);
+    const host = new Host(hosted, settingsOf(hosted, options));
+    const { timeout = TIMEOUT_MS } = options;
+    for (const service of hosted)
+        service.caller = makeCaller(service.definition, service, { timeout });
+    await host.open();
+    return hosted.map(({ caller, client, program }) => ({
+        ...caller,
+        client,
+        get isReplica() {
+            return host.isReplica;
+        },
+        whileLeading: (task) => host.whileLeading(program, task),
+        close: () => host.close(),
+        [ASYNC_DISPOSE]: () => host.close(),
+    }));
+}
+
+export async function openAll(definitions, options = {}) {
+    const isList = Array.isArray(definitions) && definitions.length > 0;
+    if (!isList || !definitions.every((definition) => definition instanceof Definition))
+        throw new TypeError("openAll() takes an array of what service() has returned");
+    if (!getEnvironmentData(TOOL)) return start(definitions, options);
+    return globalThis[Symbol.for(TOOL)]?.(definitions, options) ?? new Promise(() => {});
+}
+
+export async function open(definition, options) {
+    if (!(definition instanceof Definition))
+        throw new TypeError("open() takes what service() has returned");
+    return (await openAll([definition], options))[0];
+}

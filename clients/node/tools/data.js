@@ -1,0 +1,243 @@
+// SPDX-License-Identifier: MIT
+/* The subcommands export, import and rehearse: docs/guides/service-data.md. */
+import { randomBytes } from "node:crypto";
+import * as fs from "node:fs";
+import { resolve } from "node:path";
+import { MeshError } from "../errors.js";
+import { Catalog, readSchema, splitRow } from "../service/catalog.js";
+import { servicesIn } from "../service/election.js";
+import { END, countLines, exportLines } from "../service/exchange.js";
+import { storedArguments, textOf } from "../service/executor.js";
+import { FIELD, OUTCOME, TABLE, WORK, rangeOf } from "../service/layout.js";
+import { start } from "../service/opening.js";
+import { STEP_MS } from "../service/replica.js";
+import { Rows } from "../service/rows.js";
+import { MemoryStore } from "../service/store.js";
+import { at } from "../service/values.js";
+import { PERIODIC, itemsInOrder } from "../service/work.js";
+import { copyState, deployOn, linesOf, withTemporary } from "./copies.js";
+import { print, progress, say, withCommas, write } from "./output.js";
+import { usageError } from "./target.js";
+
+/* Of one request of an import. A character takes at most 6 bytes in JSON, so it fits into 1 MiB. */
+const BATCH_CHARACTERS = 128 << 10;
+const PROBLEMS_SHOWN = 10;
+const NOUNS = {
+    [TABLE]: "rows",
+    [FIELD]: "fields",
+    [WORK]: "timers and tasks",
+    [OUTCOME]: "idempotency keys",
+};
+
+const summaryOf = (store) =>
+    Object.entries(NOUNS)
+        .map(([prefix, noun]) => `${noun}: ${withCommas(store.count(...rangeOf(prefix)))}`)
+        .join(", ");
+
+/* Keeps the `cause`, which is the exception of a migration. */
+function reworded(error, text) {
+    if (!(error instanceof MeshError)) return error;
+    return Object.assign(new MeshError(text), { cause: error.cause });
+}
+
+/* ---- export ---- */
+
+const realPath = (path) => (fs.existsSync(path) ? fs.realpathSync(path) : resolve(path));
+
+/* Calls fill(write). A regular file is replaced only by a complete one, which only its owner can
+ * read. */
+async function replace(path, fill) {
+    if (path === "-") return fill(write);
+    const writeTo = async (name, isDraft) => {
+        const file = await fs.promises.open(name, isDraft ? "wx" : "w", 0o600);
+        try {
+            await fill((text) => file.writeFile(text));
+            if (isDraft) await file.sync();
+        } finally {
+            await file.close();
+        }
+    };
+    if (fs.existsSync(path) && !fs.statSync(path).isFile()) return writeTo(path, false);
+    const draft = `${realPath(path)}.${randomBytes(4).toString("hex")}.partial`;
+    await withTemporary(draft, async () => {
+        await writeTo(draft, true);
+        fs.renameSync(draft, realPath(path));
+    });
+}
+
+export async function exportData(target, args) {
+    if (args.backup && realPath(args.backup) === realPath(args.file))
+        throw usageError(`the export would replace the backup ${args.backup}. Name another file`);
+    let store;
+    await replace(args.file, async (write) => {
+        store = await copyState(target, args);
+        let text = "";
+        for await (const line of progress(
+            exportLines(store),
+            "wrote {} lines",
+            countLines(store),
+        )) {
+            text += `${line}\n`;
+            if (text.length < BATCH_CHARACTERS) continue;
+            await write(text);
+            text = "";
+        }
+        await write(text);
+    });
+    say(`exported ${target.name} (${summaryOf(store)})`);
+}
+
+/* ---- import ---- */
+
+/* Loads the file into a copy first. So an invalid file, or a migration that fails on its data,
+ * changes nothing in the service. */
+export async function importData(target, { file }) {
+    const { isSolo, directory } = target.settings;
+    const isNew = isSolo && servicesIn(directory).length === 0;
+    if (!isNew) await target.query({ admin: "check_import" });
+    const store = await loadFile(file, target.definition);
+    if (isNew) say(`creating a new service in ${directory}`);
+    const options = { ...target.options, replica: true, paused: true, logLevel: "warn" };
+    const [opened] = isNew ? await start(target.definitions, options) : [];
+    try {
+        const lines = progress(exportLines(store), "sent {} lines", countLines(store));
+        await loadLines(lines, (request) => target.command(request));
+    } finally {
+        await opened?.close();
+    }
+    say(`imported ${target.name} (${summaryOf(store)})`);
+}
+
+async function loadFile(path, definition) {
+    const store = new MemoryStore();
+    const sandbox = deployOn(store, definition);
+    try {
+        const lines = linesOf(path === "-" ? process.stdin : fs.createReadStream(path));
+        await loadLines(progress(lines, "checked {} lines"), (request) =>
+            sandbox.administer(request),
+        );
+        deployOn(store, definition);
+    } catch (error) {
+        throw reworded(error, `${path}: ${error.message}. Nothing was imported`);
+    }
+    return store;
+}
+
+async function loadLines(lines, send) {
+    const id = randomBytes(8).toString("hex");
+    const { value: first = "" } = await lines.next();
+    const header = parse(first)?.type === "schema" ? parse(first) : null;
+    async function* records() {
+        yield header ? "" : first; // an empty line keeps the numbers of the others
+        yield* lines;
+    }
+    while (!(await send({ admin: "begin_import", id, header })));
+    for await (const [line, batch] of batches(records(), header !== null))
+        for (const text of partsOf(batch)) await send({ admin: "import", id, line, text });
+    await send({ admin: "finish_import", id });
+}
+
+/* An invalid line gives undefined here, and an error when it is loaded. */
+function parse(line) {
+    try {
+        return JSON.parse(line);
+    } catch {
+        return undefined;
+    }
+}
+
+/* The number of the first line of each batch, and its text. */
+async function* batches(lines, isExport) {
+    let [first, number, text, hasEnded] = [1, 0, "", false];
+    for await (const line of lines) {
+        number++;
+        if (hasEnded && line.trim())
+            throw new MeshError(`line ${number} follows the line of the type end`);
+        hasEnded ||= /^\s*\{\s*"type"\s*:\s*"end"\s*\}\s*$/.test(line);
+        if (hasEnded) continue;
+        if (text && text.length + line.length >= BATCH_CHARACTERS) {
+            yield [first, text];
+            [first, text] = [number, ""];
+        }
+        text += `${line}\n`;
+    }
+    if (isExport && !hasEnded)
+        throw new MeshError(`the file is incomplete, because it does not end with ${END}`);
+    yield [first, text];
+}
+
+/* A part is stored as UTF-8, so it must not end inside of a surrogate pair. */
+function* partsOf(text) {
+    for (let start = 0, end; start < text.length; start = end) {
+        end = start + BATCH_CHARACTERS;
+        if (text.codePointAt(end - 1) > 0xffff) end++;
+        yield text.slice(start, end);
+    }
+}
+
+/* ---- rehearse ---- */
+
+export async function rehearse(target, args) {
+    const { definition } = target;
+    const store = await copyState(target, args);
+    const { version } = readSchema(store);
+    await print(`the backup has version ${version} (${summaryOf(store)})`);
+    const startedAt = performance.now();
+    try {
+        deployOn(store, definition);
+    } catch (error) {
+        throw reworded(error, `the deploy would fail: ${error.message}`);
+    }
+    const ms = performance.now() - startedAt;
+    for (let number = version + 1; number <= definition.version; number++)
+        await print(`migration ${number} has succeeded`);
+    await print(`new indexes and migrations have taken ${(ms / 1000).toFixed(1)} s`);
+    if (ms > STEP_MS) say(`warning: a single migration may take at most ${STEP_MS / 1000} s`);
+
+    let problemsN = 0;
+    for (const find of [invalidRows, unrunnableWork])
+        for await (const problem of find(store, definition))
+            if (problemsN++ < PROBLEMS_SHOWN) await print(problem);
+    if (problemsN > 0)
+        throw new MeshError(
+            `this release does not fit the data (problems: ${withCommas(problemsN)})`,
+        );
+    await print("this release can read all records, and has the functions of all timers and tasks");
+}
+
+/* A command that changed such a row would fail. */
+async function* invalidRows(store, definition) {
+    const catalog = new Catalog(readSchema(store));
+    for (const type of definition.tables.values()) {
+        const [rows, range] = [new Rows(type, { catalog }, false), rangeOf(type.prefix)];
+        const what = `checked {} rows of ${type.name}`;
+        for await (const [, record] of progress(
+            store.scan(...range),
+            what,
+            store.count(...range),
+        )) {
+            const [key, row] = splitRow(record);
+            try {
+                at(`${type.name}[${key.slice(0, 100)}]`, () => rows.checkStored(row));
+            } catch (error) {
+                yield textOf(error);
+            }
+        }
+    }
+}
+
+function* unrunnableWork(store, definition) {
+    const missing = new Map();
+    for (const { id, kind, name, fn, call } of itemsInOrder(store)) {
+        if (kind === PERIODIC) continue; // which a release may simply drop
+        try {
+            if (definition.canRun(kind, name)) storedArguments(definition, call);
+            else missing.set(fn, { kind, name, n: (missing.get(fn)?.n ?? 0) + 1 });
+        } catch (error) {
+            yield `the ${kind} ${id} could not run: ${error.message}`;
+        }
+    }
+    for (const { kind, name, n } of missing.values())
+        yield `this release does not have ${name}, so its ${kind}s would wait ` +
+            `(${withCommas(n)} are stored)`;
+}

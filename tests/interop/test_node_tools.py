@@ -1,0 +1,183 @@
+# SPDX-License-Identifier: MIT
+"""zmqnet-service, and that it agrees with `python -m zmqnet`."""
+
+import json
+import os
+import sys
+
+import built
+import pytest
+from test_node import pytestmark  # noqa: F401 - the skip is ours too
+
+from support import env, ports, proc, python
+from support.mesh import Mesh
+from support.wait import wait_until
+
+# A program that prints, listens and opens its service on import. Its arguments are the data directory, and whether to fill it.
+APP = r"""
+import { existsSync } from "node:fs";
+import { createServer } from "node:http";
+import { enqueue, index, open, service, setTimer, table } from "zmqnet";
+import { z } from "ZOD";
+console.log("loading");
+createServer().on("error", (error) => { if (process.argv[1].endsWith("main.mjs")) throw error; }).listen(PORT, "127.0.0.1");
+const User = z.object({ name: z.string(), born: z.date().optional() });
+const define = (more, schema = User) => service({
+    name: "App",
+    state() {
+        const users = table({ schema });
+        return { note: null, any: table(), users, byName: index(users, ["name"], { unique: true }) };
+    },
+    commands: {
+        fill() {
+            this.note = [new Map([[1n, new Set([NaN])]]), -0, 1e20, undefined, { $date: 1 }, "\ud800\u2028", JSON.parse('{"__proto__": 1}')];
+            for (const key of ["__proto__", "é\0\n", 2n ** 70n, -Infinity, new Date(-1e14), Buffer.from([255]), null, [true, 0.5]])
+                this.any.set(key, key);
+            for (const pad of ["", "x"]) this.any.set(`long${pad}`, pad + pad + "😀".repeat(100000));
+            this.users.set("é", { name: "ada", born: new Date(0) });
+            setTimer("é\x1b\0", 1e9, "tick", { text: 'a,"b":😀\u200b', list: [1, {}] });
+            return [enqueue("send", { n: 1 }), enqueue("send", { n: 2 })];
+        },
+        tick() {},
+    },
+    periodic: { tick: 1e9 },
+    tasks: { send: { attempts: 1, run() { if (!existsSync("fixed")) throw new Error("down\n\ud800"); } } },
+    ...more,
+});
+export const Next = define({ migrations: { 2() { this.byName.first("ada").name = "Ada"; } } });
+export const Broken = define({ migrations: { 2() { null.x; } } });
+export const Unfit = define({ tasks: {} }, User.extend({ age: z.number() }));
+const isTool = process.argv[1].endsWith("main.mjs");
+const app = await open(define(), { dataDir: isTool ? "first" : process.argv[2], timeout: 60000 });
+if (process.argv[3] === "fill") {
+    await app.using({ key: "k\0" }).fill();
+    await app.client.backup("last.backup");
+}
+console.log("ready");
+"""
+
+IN_PYTHON = """
+import dataclasses, sys, zmqnet
+
+@dataclasses.dataclass
+class App:
+    n: int = 2**70 + 1
+    x: float = 1.0
+
+    @zmqnet.command
+    def fill(self, n: int, x: float) -> None:
+        self.n = n
+        zmqnet.set_timer("é", 1e6, App.fill, n, x)
+        zmqnet.enqueue(App.send, 1)
+        zmqnet.enqueue(App.send, n)
+
+    @zmqnet.task(attempts=1)
+    @staticmethod
+    def send(task: zmqnet.Task, n: int) -> None:
+        open("fixed").close()
+
+zmqnet.open(App, data_dir="first", timeout=60).using(key="k").call(App.fill, 2**64 + 1, 2.0)
+print("ready")
+sys.stdin.read()
+"""
+
+
+@pytest.fixture
+def mesh():
+    with Mesh(1, run=0) as mesh:
+        (mesh.dir / "peers.json").unlink()
+        (mesh.dir / "node_modules").symlink_to(built.package_node().parent)
+        (mesh.dir / "app.mjs").write_text(APP.replace("ZOD", str(built.node_types() / "zod/index.js")).replace("PORT", str(ports.take(1)[0])))
+        yield mesh
+
+
+def tool(mesh, *args, language="node", code=0, **more):
+    command = [built.package_node() / "tools/main.mjs"] if language == "node" else [sys.executable, "-m", "zmqnet"]
+    environment = python.ENVIRONMENT | {"PATH": f"{env.BUILD}:{os.environ['PATH']}"}
+    done = proc.run(*command, *args, cwd=mesh.dir, extra_env=environment, seconds=60, **more)
+    assert done.code == code, done
+    return done
+
+
+def ready(program):
+    wait_until(lambda: program.out.matching("ready"), 30, "the service is open")
+
+
+def fill(mesh, language="node"):
+    """Returns the two suspended tasks."""
+    ready(mesh.spawn("node", "app.mjs", "first", "fill") if language == "node" else python.start(mesh, IN_PYTHON))
+
+    def suspended():
+        items = tool(mesh, "work", "App", "--data", "first", "--json").jsons
+        return len(items) == 2 and items
+    return wait_until(suspended, 30, "both tasks are suspended")
+
+
+@pytest.mark.slow
+@pytest.mark.limit(120)
+@pytest.mark.parametrize("language, other", [("node", "python"), ("python", "node")])
+def test_the_tools_of_both_languages_agree(mesh, language, other):
+    def run(subcommand, *args, language=other, **more):
+        return tool(mesh, subcommand, "App", *args, "--data", "first", language=language, **more).out
+    first, _ = fill(mesh, language)
+    for args in ["work"], ["work", "--state", "pending"], ["work", "--state", "pending", "--json"], ["export", "-"]:
+        assert run(*args) == run(*args, language=language) != ""
+    run("retry", code=2)
+    run("retry", "no-such-id", code=1)
+    assert run("discard", first["id"]) == "1 discarded\n"
+    (mesh.dir / "fixed").touch()
+    assert run("retry", "--all") == "1 will be retried\n"
+    wait_until(lambda: run("work", "--call", "send") == "send has no timers or tasks\n", 30, "the task has run")
+
+
+@pytest.mark.slow
+@pytest.mark.limit(120)
+def test_an_import_restores_what_was_exported(mesh):
+    fill(mesh)
+    tool(mesh, "export", "./app.mjs:App", "all.jsonl")
+    exported = (mesh.dir / "all.jsonl").read_text()
+    assert (mesh.dir / "all.jsonl").stat().st_mode & 0o777 == 0o600
+    assert "already has data" in tool(mesh, "import", "app.mjs:App", "all.jsonl", code=1).err
+
+    tool(mesh, "import", "app.mjs:App", "all.jsonl", "--data", "new")
+    for directory in "new", "running":
+        ready(mesh.spawn("node", "app.mjs", directory))
+    load = "import", "app.mjs:App", "-", "--data", "running"
+    assert "is incomplete" in tool(mesh, *load, stdin=exported.removesuffix('{"type":"end"}\n').encode(), code=1).err
+    tool(mesh, *load, stdin=exported.encode())
+    for directory in "new", "running":
+        assert tool(mesh, "export", "app.mjs:App", "-", "--data", directory).out == exported
+
+
+@pytest.mark.slow
+@pytest.mark.limit(120)
+def test_an_invalid_file_changes_nothing(mesh):
+    def row(key, value, table="users"):
+        return json.dumps({"type": "row", "table": table, "key": key, "value": value}).encode()
+    first = b"\xef\xbb\xbf" + row(1, {"name": "ada", "born": {"$date": "1815-12-10T12:00:00+01:00"}}) + b"\r\n\n"
+    for line, problem in (
+        (b"{", "not valid JSON"), (b'"\xff"', "not valid UTF-8"), (b'{"type": "task", "call": "sned"}', "has no task sned"),
+        (b'{"type": "timer", "call": "tick", "due": "2030-01-01T12:00:00"}', "must be a time"),
+        (row(2, {"name": 1}), "users[2].name is not valid"), (row(2, {"name": "", "nmae": ""}), "users[2].nmae does not exist"),
+        (row(1, {"name": "bob"}), "appears twice"), (row(2, {"name": "ada"}), "must be unique"),
+        (row(2**53 + 1, 0, "any"), "would be rounded"), (row("\ud800", 0, "any"), "surrogate"), (row(1, 0, "__proto__"), "has no table"),
+        (row(1, {"$date": "2030-02-30T00:00:00Z"}, "any"), "must be a time"), (row(1, {"$bigint": 1.5}, "any"), "string of digits"),
+    ):
+        done = tool(mesh, "import", "app.mjs:App", "-", stdin=first + line, code=1)
+        assert "line 3" in done.err and problem in done.err, done
+    assert not (mesh.dir / "first").exists()
+    done = tool(mesh, "import", "app.mjs:App", "-", stdin=first + b'{"type": "task", "call": "send"}')
+    assert "rows: 1, fields: 0, timers and tasks: 1" in done.err and "has failed" not in done.err
+
+
+@pytest.mark.slow
+def test_rehearse(mesh):
+    fill(mesh)
+    assert "migration 2 has succeeded" in tool(mesh, "rehearse", "app.mjs:Next", "last.backup").out
+    done = tool(mesh, "rehearse", "app.mjs:Broken", "last.backup", code=1)
+    assert "the deploy would fail: migration 2 has failed" in done.err and "app.mjs:" in done.err
+    done = tool(mesh, "rehearse", "app.mjs:Unfit", "last.backup", code=1)
+    assert 'users["é"].age is not valid' in done.out and "its tasks would wait (2 are stored)" in done.out
+    assert "cannot be read" in tool(mesh, "rehearse", "app.mjs:Next", "app.mjs", code=1).err
+    for wrong in ["App"], ["app.mjs:Missing"], ["app.mjs:Next", "--program", "Other"], ["app.mjs:Next", "--all"]:
+        tool(mesh, "rehearse", *wrong, "last.backup", code=2)
