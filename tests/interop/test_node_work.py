@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 """Timers, tasks, metrics and several services in Node.js."""
 
+import os
 import re
 
 import pytest
@@ -213,6 +214,29 @@ await s.close();
     with Mesh(1, run=0) as mesh:
         codes = (start(mesh, program).wait(60) for _ in range(11))
         assert next(code for code in codes if code != 7) == 0
+
+
+@pytest.mark.slow
+@pytest.mark.limit(180)
+def test_work_that_freezes_the_event_loop_kills_its_process_but_a_slow_command_does_not():
+    program = PREAMBLE + BELLS + """
+const block = (ms) => void Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
+let hasStarted;
+const s = await open(bells({
+    commands: { read() { fs.readFileSync("fifo"); } },
+    tasks: { frozen: { timeout: 3000, async run() { await null; block(Infinity); } },
+             wait: { timeout: 3000, attempts: 1, run: () => new Promise(() => (hasStarted = true)) } },
+}), { timeout: 120000, dataDir: process.argv[2] });
+await within(s, () => void (process.argv[2] === "read" ? setTimer(null, 0, "read") : enqueue(process.argv[2])));
+await until(() => hasStarted);
+await within(s, () => block(23000));
+await s.close();
+"""
+    with Mesh(1, run=0) as mesh:
+        os.mkfifo(mesh.dir / "fifo")
+        *frozen, slow = [start(mesh, program, name) for name in ("frozen", "read", "wait")]
+        assert all(proc.wait(90) == -9 and proc.err.matching("the event loop is still blocked") for proc in frozen)
+        assert slow.wait(90) == 0
 
 
 CHAINS = """service({ name: "Chains", state: () => ({ fired: 0, early: 0, sent: table(), isOn: true, set: 0 }),

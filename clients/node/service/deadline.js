@@ -2,6 +2,7 @@
 /* Interrupts synchronous code. Each new leader tries a timer or a task again, so an endless loop
  * would otherwise stop one replica after another. */
 import { Script, createContext } from "node:vm";
+import { watchAttempt, withExcuse } from "./watchdog.js";
 
 /* For a timer, and for a task until it first waits. It is half of the default timeout of the calls
  * that wait meanwhile. */
@@ -33,12 +34,14 @@ export function runWithin(ms, run) {
             };
         }
     };
+    const unwatch = watchAttempt(ms);
     try {
-        script.runInContext(globals, { timeout: ms });
+        withExcuse(false, () => script.runInContext(globals, { timeout: ms }));
     } catch (error) {
         if (error?.code !== "ERR_SCRIPT_EXECUTION_TIMEOUT") throw error;
     } finally {
         globals.run = undefined;
+        unwatch();
     }
     return report();
 }

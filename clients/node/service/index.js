@@ -6,7 +6,7 @@
  *     testing       sandbox(), which runs a service in a unit test
  *     opening       open() and openAll(), and their options
  *     calls         commands, queries and watches, with their retries
- *     host          runs the replica while this worker is elected; the leader's tasks
+ *     host          runs the replica while this worker is elected; the leader's jobs
  *     election      which worker that is: the locks and files in the service's directory
  *     replica       the running replica: its transactional logs, and the steps of their deploys
  *     scheduler     decides when the leader runs timers and tasks
@@ -31,6 +31,7 @@
  *     values        values to JSON and back
  *     store         the record store, in a log or in memory
  *     deadline      interrupts code that blocks the event loop
+ *     watchdog      kills the process if a timer or a task has frozen it
  *     context       context()
  */
 export { context } from "./context.js";

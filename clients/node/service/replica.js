@@ -10,6 +10,7 @@ import { render, samplesOf } from "./metrics.js";
 import { Scheduler } from "./scheduler.js";
 import { LogStore } from "./store.js";
 import { Runner } from "./tasks.js";
+import { withExcuse } from "./watchdog.js";
 
 /* The timeout of the replica's own calls. It is short, so that the host soon notices a close(). */
 export const ASK_MS = 1000;
@@ -27,7 +28,7 @@ function transactionsOf(executor, recordsBytesMax) {
     const inStore = (run) => (request, native, log) => {
         const store = new LogStore(native, log);
         try {
-            const { code, reply } = run(request, store);
+            const { code, reply } = withExcuse(true, () => run(request, store));
             return { code, reply: Buffer.from(reply) };
         } catch {
             const reply = Buffer.from("the call has thrown something that cannot even be printed");

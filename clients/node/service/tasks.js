@@ -4,6 +4,7 @@ import { printError } from "../errors.js";
 import { BLOCKING_MS_MAX, TimeoutError, runWithin } from "./deadline.js";
 import { isA, storedArguments, textOf } from "./executor.js";
 import { NotYet } from "./rows.js";
+import { watchAttempt } from "./watchdog.js";
 import { DONE, FAILED, POSTPONED, TASK, outcomeOf } from "./work.js";
 
 /* Calls the function of a task. Throws NotYet if the task has arguments of a later release. */
@@ -59,6 +60,7 @@ export class Runner {
         attempt.timer = setTimeout(() => fail(new TimeoutError(late)), timeout);
         this.#running.add(attempt);
         try {
+            attempt.unwatch = watchAttempt(timeout);
             await runWithin(Math.min(timeout, BLOCKING_MS_MAX), () =>
                 invoke(this.#definition, claim, this.#caller, controller.signal),
             );
@@ -71,6 +73,7 @@ export class Runner {
     #end(attempt, outcome, error = undefined) {
         if (!this.#running.delete(attempt)) return;
         clearTimeout(attempt.timer);
+        attempt.unwatch?.();
         this.onEnd(outcome);
         if (outcome.result === POSTPONED) return;
         const { name, id, attempt: number } = attempt.claim;
@@ -86,8 +89,9 @@ export class Runner {
 
     /* Aborts the attempts that are still running. They get no outcome. */
     close() {
-        for (const { controller, timer } of this.#running) {
+        for (const { controller, timer, unwatch } of this.#running) {
             clearTimeout(timer);
+            unwatch();
             controller.abort();
         }
         this.#running.clear();

@@ -1,0 +1,71 @@
+// SPDX-License-Identifier: MIT
+/*
+ * Kills the process if a timer or a task has frozen its event loop. Nothing can interrupt an
+ * endless loop after an `await`, or a blocking system call. Each new leader would try that work and
+ * freeze too, until no replica is left to suspend it. A dead process, however, is replaced by
+ * another worker or by its supervisor, and its attempt counts as lost.
+ */
+import { createRequire } from "node:module";
+import { Worker } from "node:worker_threads";
+import { printError } from "../errors.js";
+
+const OVERDUE_SECONDS = 15;
+const [DEADLINE, IS_EXCUSED] = [0, 1];
+const LAST_WORDS =
+    `zmqnet: the event loop is still blocked ${OVERDUE_SECONDS} s after the timeout of a timer ` +
+    "or a task, so this process is killed. Look for an endless loop or a blocking call in the " +
+    "work that `npx zmqnet-service work SERVICE --state running` lists\n";
+
+/* As text, so that no bundler or coverage tool changes it. It counts its own ticks, because time
+ * also passes while the whole process is stopped. */
+const THREAD = `
+    const shared = require("node:worker_threads").workerData;
+    let [last, overdueN] = [0, 0];
+    setInterval(() => {
+        const deadline = Atomics.load(shared, ${DEADLINE});
+        const isOverdue = deadline > 0 && deadline === last && deadline <= process.hrtime()[0];
+        overdueN = isOverdue && !Atomics.load(shared, ${IS_EXCUSED}) ? overdueN + 1 : 0;
+        last = deadline;
+        if (overdueN < ${OVERDUE_SECONDS}) return;
+        try {
+            require("node:fs").writeSync(2, ${JSON.stringify(LAST_WORDS)});
+        } finally {
+            process.kill(process.pid, "SIGKILL");
+        }
+    }, 1000);`;
+
+/* DEADLINE is the earliest of `deadlines`, in seconds of the monotonic clock, or 0. */
+const shared = new Int32Array(new SharedArrayBuffer(8));
+const deadlines = [];
+let thread;
+
+const publish = () => Atomics.store(shared, DEADLINE, deadlines.length && Math.min(...deadlines));
+
+/* A breakpoint also stops the event loop. Node.js may be built without the module. */
+const inspector = process.features.inspector && createRequire("/")("node:inspector");
+
+/* Watches an attempt that has a timeout of `ms`. Call the result once, when the attempt ends. */
+export function watchAttempt(ms) {
+    if (inspector && inspector.url()) return () => {};
+    if (!thread) {
+        thread = new Worker(THREAD, { eval: true, workerData: shared, execArgv: [], env: {} });
+        thread.on("error", (error) => printError("the watchdog has failed:", error)).unref();
+    }
+    const deadline = process.hrtime()[0] + Math.ceil(ms / 1000) + 1;
+    deadlines.push(deadline);
+    publish();
+    return () => {
+        deadlines.splice(deadlines.indexOf(deadline), 1);
+        publish();
+    };
+}
+
+/* A migration or a client's call may block the event loop for long, while a task only waits. */
+export function withExcuse(isExcused, run) {
+    const before = Atomics.exchange(shared, IS_EXCUSED, Number(isExcused));
+    try {
+        return run();
+    } finally {
+        Atomics.store(shared, IS_EXCUSED, before);
+    }
+}
