@@ -205,11 +205,11 @@ class Project(contextlib.ExitStack):
         return wait_until(found, 30, f"edition {edition} runs, and not in {but}")
 
     def wait_for_leader(self, is_wanted):
-        """The process that has last begun the leader's task."""
+        """The process that has last begun the leader's job."""
         def found():
             leaders = self.notes("leaders")
             return leaders and is_wanted(leaders[-1][0]) and leaders[-1][0]
-        return wait_until(found, 30, "the leader's task runs in the right process")
+        return wait_until(found, 30, "the leader's job runs in the right process")
 
     def replica_port(self):
         return int(json.loads((self.dir / "shop.data/peers.json").read_text())["replicas"][0]["address"].split(":")[1])
@@ -720,7 +720,7 @@ def test_three_replicas_whose_workers_have_only_their_own_key(project):
         assert second("shop.is_replica")
 
 
-# ---- the leader's task ----
+# ---- the leader's job ----
 
 SYNC_TASK = """
 import queue, zmqnet

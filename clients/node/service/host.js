@@ -19,7 +19,7 @@ import { ASK_MS, RunningReplica } from "./replica.js";
 const POLL_MS = 100;
 const OPENING_POLL_MS = 10;
 const RETRY_MS = 2000; // after a failure of the replica
-const TASK_RETRY_MS = 1000;
+const JOB_RETRY_MS = 1000;
 const FIRST_REPORT_MS = 2000; // of what open() waits for
 const REPORT_MS = 5000;
 
@@ -38,8 +38,8 @@ export class Host {
     #isReady = false; // it has been, and then stays so
     #waitsFor = "its replica is starting";
     #peersStamp;
-    /* Of whileLeading(): { program, task, leadership, done }, the last two of its latest run. */
-    #tasks = [];
+    /* Of whileLeading(): { program, job, leadership, done }, the last two of its latest run. */
+    #jobs = [];
     #closing = new AbortController();
     #running;
 
@@ -73,9 +73,9 @@ export class Host {
         return this.#running;
     }
 
-    whileLeading(program, task) {
-        if (typeof task !== "function") throw new TypeError("the task has to be a function");
-        this.#tasks.push({ program, task, leadership: undefined, done: Promise.resolve() });
+    whileLeading(program, job) {
+        if (typeof job !== "function") throw new TypeError("the job has to be a function");
+        this.#jobs.push({ program, job, leadership: undefined, done: Promise.resolve() });
     }
 
     async #enter() {
@@ -227,11 +227,11 @@ export class Host {
         this.#election.announce(replica.schemas);
         this.#isReady = true;
 
-        for (const run of this.#tasks) {
+        for (const run of this.#jobs) {
             const { leadership, isLeading } = replica.service(run.program);
             if (!isLeading || run.leadership === leadership) continue;
             run.leadership = leadership;
-            run.done = run.done.then(() => lead(run.task, leadership));
+            run.done = run.done.then(() => lead(run.job, leadership));
         }
         return hasProgressed;
     }
@@ -260,16 +260,16 @@ function codeOf(services) {
     };
 }
 
-async function lead(task, { term, signal }) {
+async function lead(job, { term, signal }) {
     while (!signal.aborted) {
         try {
-            await task({ token: term, signal });
+            await job({ token: term, signal });
             return;
         } catch (error) {
             if (!signal.aborted)
-                printError("the leader's task has failed, and will run again:", error);
+                printError("the leader's job has failed, and will run again:", error);
         }
-        await pause(TASK_RETRY_MS, { signal });
+        await pause(JOB_RETRY_MS, { signal });
     }
 }
 

@@ -531,9 +531,9 @@ export interface Caller<Commands extends Methods, Queries extends Methods> {
     using(options: UsingOptions): Calls<Commands> & Calls<Queries> & Caller<Commands, Queries>;
 }
 
-/** What the task of {@link ServiceBase.whileLeading} gets. */
+/** What the job of {@link ServiceBase.whileLeading} gets. */
 export interface Leading extends Pick<Leadership, "signal"> {
-    /** The term, as a fencing token: have whatever the task writes to refuse lower ones. */
+    /** The term, as a fencing token: have whatever the job writes to refuse lower ones. */
     token: number;
 }
 
@@ -545,11 +545,11 @@ export interface ServiceBase<Commands extends Methods, Queries extends Methods>
     /** Makes all calls of this handle. For `backup()` and `status()`. */
     readonly client: Client;
     /**
-     * Run a task whenever this process is the replica and leads. Its `signal` is aborted when that
-     * ends, which the replica may learn late: so use the `token`. A task that throws is logged, and
+     * Run a job whenever this process is the replica and leads. Its `signal` is aborted when that
+     * ends, which the replica may learn late: so use the `token`. A job that throws is logged, and
      * runs again after a second. No run begins before the previous one has ended.
      */
-    whileLeading(task: (leading: Leading) => unknown): void;
+    whileLeading(job: (leading: Leading) => unknown): void;
     /** Stop the replica cleanly, if it runs here, and let another worker take over. Running tasks
      * get 5 seconds to finish, and then pending calls reject. It does not wait for the functions of
      * `whileLeading()`. May be repeated. */

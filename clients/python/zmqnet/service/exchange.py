@@ -152,6 +152,8 @@ def begin_import(store: Store, definition: Definition, id: str, header: Json) ->
         schema.update(format=FORMAT, version=definition.version, fields={})
     elif check_line(header) == "schema":
         schema.update({key: header[key] for key in MEMBERS["schema"][0]})
+    else:
+        raise Mismatch("must have the type schema", "the header")
     try:
         schema["fields"] = deploy.merge(definition, schema)[0]
         own = {index.identity for index in definition.indexes.values()}

@@ -30,7 +30,7 @@ from .replica import Hosted, Leadership
 from .values import Mismatch, Scope
 
 PAUSE_SECONDS = 0.05  # between two tries
-TASK_RETRY_SECONDS = 1.0
+JOB_RETRY_SECONDS = 1.0
 TRANSIENT = (*OUTAGES, *IMPAIRMENTS, lib.ECLOSED)
 
 
@@ -266,19 +266,19 @@ class Service(Handle[S]):
         a watch outlasts any outage, and ends when it or the service is closed."""
         return ServiceWatch(self.client, self._query(query, args, kwargs))
 
-    def while_leading(self, task: typing.Callable[[Leadership], object]) -> None:
-        """Run `task` in a thread of its own whenever the replica leads, in the process that runs
-        the replica: so call this in every worker. The task has to return once its Leadership has
+    def while_leading(self, job: typing.Callable[[Leadership], object]) -> None:
+        """Run `job` in a thread of its own whenever the replica leads, in the process that runs
+        the replica: so call this in every worker. The job must return once its Leadership has
         ended, as with `while not leadership.wait(60):`. After an exception it is run again."""
-        if inspect.iscoroutinefunction(task):
-            raise TypeError("the task is async: give it to the AsyncService, which is `.aio`")
+        if inspect.iscoroutinefunction(job):
+            raise TypeError("the job is async: give it to the AsyncService, which is `.aio`")
 
         def run(leadership: Leadership) -> None:
             while not leadership.has_ended:
                 with surviving(leadership):
-                    task(leadership)
+                    job(leadership)
                     return
-                leadership.wait(TASK_RETRY_SECONDS)
+                leadership.wait(JOB_RETRY_SECONDS)
 
         self._hosted.leader_jobs.append(
             lambda leadership: Thread(lambda: run(leadership), may_wait=True)
@@ -355,7 +355,7 @@ class AsyncService(Handle[S]):
         """As Service.watch(), for `async for`. It needs no thread."""
         return AsyncServiceWatch(self.client, self._query(query, args, kwargs))
 
-    def while_leading(self, task: typing.Callable[[Leadership], typing.Awaitable[object]]) -> None:
+    def while_leading(self, job: typing.Callable[[Leadership], typing.Awaitable[object]]) -> None:
         """As Service.while_leading(), as a task of the running event loop. It is cancelled when the
         leadership ends."""
         loop, running = asyncio.get_running_loop(), self._host.running_tasks
@@ -366,9 +366,9 @@ class AsyncService(Handle[S]):
             with leadership._on_end(lambda: schedule(loop, own.cancel)):
                 while not leadership.has_ended:
                     with surviving(leadership):
-                        await task(leadership)
+                        await job(leadership)
                         return
-                    await asyncio.sleep(TASK_RETRY_SECONDS)
+                    await asyncio.sleep(JOB_RETRY_SECONDS)
 
         def start(leadership: Leadership) -> None:
             running.add(started := loop.create_task(run(leadership)))
@@ -377,7 +377,7 @@ class AsyncService(Handle[S]):
         self._hosted.leader_jobs.append(lambda leadership: schedule(loop, start, leadership))
 
     async def close(self) -> None:
-        """As Service.close(). Also waits until the leader's tasks have ended."""
+        """As Service.close(). Also waits until the leader's jobs have ended."""
         await asyncio.to_thread(self._host.close)
         loop = asyncio.get_running_loop()
         tasks = {task for task in list(self._host.running_tasks) if task.get_loop() is loop}
@@ -391,7 +391,7 @@ def surviving(leadership: Leadership) -> typing.Iterator[None]:
         yield
     except Exception:
         if not leadership.has_ended:
-            logger.exception("the leader's task has failed, and will run again")
+            logger.exception("the leader's job has failed, and will run again")
 
 
 class Answers:

@@ -253,7 +253,7 @@ class Host:
 
     def _supersedes(self, other: Host) -> bool:
         """A notebook or a reloader defines the class again, and never closes the old handle. And
-        uvicorn.run() imports a script a second time, whose handle then gets the leader's tasks."""
+        uvicorn.run() imports a script a second time, whose handle then gets the leader's jobs."""
         ours, theirs = self.services, other.services
         if {s.definition.cls for s in ours} == {s.definition.cls for s in theirs}:
             return any(s.leader_jobs for s in ours) and not any(s.leader_jobs for s in theirs)

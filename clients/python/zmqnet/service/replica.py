@@ -84,7 +84,7 @@ class Hosted:
 class Leadership:
     """The time in which the replica in this process leads. This is not mutual exclusion, because a
     replica that is paused or partitioned learns late that another one leads. So pass `token` to any
-    system that the task writes to, and have that system refuse lower tokens than it has seen."""
+    system that the job writes to, and have that system refuse lower tokens than it has seen."""
 
     def __init__(self, token: int) -> None:
         self.token = token  #: The fencing token: Raft's term, which grows with each new leader.

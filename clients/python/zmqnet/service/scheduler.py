@@ -123,8 +123,8 @@ class Scheduler:
             if self._replica.is_leading():
                 self._dispatch(batch)
             elif batch:  # so that the new leader need not repeat a task that has succeeded
-                done = [outcome for outcome in batch if outcome["result"] == work.DONE]
-                self._replica.send_step({"step": "settle", "outcomes": done})
+                if done := [outcome for outcome in batch if outcome["result"] == work.DONE]:
+                    self._replica.send_step({"step": "settle", "outcomes": done})
                 del self._outcomes[: len(batch)]
         except Exception as error:
             if not isinstance(error, Error):  # a MemoryError, for example
@@ -154,6 +154,8 @@ class Scheduler:
         self._plan_next(reply["time_us"], reply["next_us"])
         for report in reply["suspended"]:
             logger.error("%s: %s. See `python -m zmqnet work --help`", self._name, report)
+        if self._stop_at is not None:  # the last dispatch requeues these claims
+            return
         for claim in reply["claims"]:
             if claim["kind"] == work.TASK:
                 self._runner.start(claim)

@@ -83,6 +83,9 @@ class Target:
         calls = (call for call in opening.launcher.intercepted if self.cls in call[0])
         self.classes, options = next(calls, ((self.cls,), opening.DEFAULTS))
         self.options = options | options_of(arguments)
+        if arguments.program:
+            others = options["program"] if isinstance(options["program"], dict) else {}
+            self.options["program"] = others | {self.cls: arguments.program}
         with as_usage_errors():
             hosted = [
                 opening.hosted_of(Definition(c), self.classes, self.options) for c in self.classes
