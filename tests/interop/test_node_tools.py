@@ -120,14 +120,16 @@ def test_the_tools_of_both_languages_agree(mesh, language, other):
     def run(subcommand, *args, language=other, **more):
         return tool(mesh, subcommand, "App", *args, "--data", "first", language=language, **more).out
     first, _ = fill(mesh, language)
-    for args in ["work"], ["work", "--state", "pending"], ["work", "--state", "pending", "--json"], ["export", "-"]:
+    for args in ["work"], ["work", "--state", "any"], ["work", "--state", "pending", "--json"], ["export", "-"]:
         assert run(*args) == run(*args, language=language) != ""
     run("retry", code=2)
+    run("retry", "--call", "typo", code=1)
     run("retry", "no-such-id", code=1)
     assert run("discard", first["id"]) == "1 discarded\n"
     (mesh.dir / "fixed").touch()
     assert run("retry", "--all") == "1 will be retried\n"
     wait_until(lambda: run("work", "--call", "send") == "send has no timers or tasks\n", 30, "the task has run")
+    assert run("discard", "--all") == "0 discarded\n" != run("discard", "--all", "--state", "any")
 
 
 @pytest.mark.slow
@@ -144,6 +146,7 @@ def test_an_import_restores_what_was_exported(mesh):
         ready(mesh.spawn("node", "app.mjs", directory))
     load = "import", "app.mjs:App", "-", "--data", "running"
     assert "is incomplete" in tool(mesh, *load, stdin=exported.removesuffix('{"type":"end"}\n').encode(), code=1).err
+    assert "the input is empty" in tool(mesh, *load, code=1).err
     tool(mesh, *load, stdin=exported.encode())
     for directory in "new", "running":
         assert tool(mesh, "export", "app.mjs:App", "-", "--data", directory).out == exported
@@ -168,6 +171,21 @@ def test_an_invalid_file_changes_nothing(mesh):
     assert not (mesh.dir / "first").exists()
     done = tool(mesh, "import", "app.mjs:App", "-", stdin=first + b'{"type": "task", "call": "send"}')
     assert "rows: 1, fields: 0, timers and tasks: 1" in done.err and "has failed" not in done.err
+
+
+@pytest.mark.slow
+@pytest.mark.limit(120)
+def test_an_import_fills_in_defaults_and_a_child_of_the_module_opens_nothing(mesh):
+    app = mesh.dir / "app.mjs"
+    app.write_text(app.read_text().replace("born:", 'plan: z.object({ days: z.number().default(7) }), role: z.string().default("guest"), born:', 1))
+    (mesh.dir / "child.mjs").write_text("""import { open, service } from "zmqnet";
+        await (await open(service({ name: "Child", state: () => ({ n: 0 }) }))).close();""")
+    (mesh.dir / "parent.mjs").write_text('(await import("node:child_process")).spawnSync("node", ["child.mjs"]); await import("./app.mjs");')
+    row = {"type": "row", "table": "users", "key": 1, "value": {"name": "ada", "plan": {}}}
+    assert "keep their defaults: note" in tool(mesh, "import", "parent.mjs:App", "-", stdin=json.dumps(row).encode()).err
+    assert not (mesh.dir / "child.data").exists()
+    ready(mesh.spawn("node", "app.mjs", "first"))
+    assert tool(mesh, "export", "app.mjs:App", "-").jsons[1]["value"] == {"name": "ada", "plan": {"days": 7}, "role": "guest"}
 
 
 @pytest.mark.slow

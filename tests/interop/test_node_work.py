@@ -60,9 +60,10 @@ assert.deepEqual([box.rung(), box.work()], [{ a: 1, b: 1, at: "2030-01-01T00:00:
 
 for (const [message, ...args] of [
     [/not the name of a command/, null, 0, "rung"], [/key of a timer/, undefined, 0, "ring"], [/key of a timer/, "\ud800", 0, "ring"],
-    [/a Date or a delay/, null, "5", "ring"], [/a Date or a delay/, null, new Date(NaN), "ring"], [/2255/, null, 1e15, "ring"],
+    [/a Date or a delay/, null, "5", "ring"], [/a Date or a delay/, null, new Date(NaN), "ring"], [/2255/, null, new Date(1e15), "ring"],
     [/JSON cannot carry/, null, 0, "ring", { id: 1n }], [/surrogate/, null, 0, "ring", { id: "\\\ud800" }],
     [/256 KiB/, null, 0, "ring", { id: "x".repeat(300000) }],
+    [[null, Date.now(), "ring"], /looks like a timestamp/],
 ]) fails(() => within(box, () => setTimer(...args)), message);
 fails(() => look(sandbox(withTable()), () => cancelTimer("k")), /a query cannot call cancelTimer/);
 assert.throws(() => enqueue("send"), /only while a service runs a call/);
@@ -298,6 +299,15 @@ await until(async () => {
 });
 await jobs.close();
 await assert.rejects(rota.rung(), { kind: "ECLOSED" });
+
+// A script finds the shared directory, and gives the replica back when it closes.
+const [again] = await openAll([Jobs, Rota], { ...options, paused: true });
+const script = await open(bells({ name: "Rota" }), options);
+assert.deepEqual(await script.rung(), { tick: 1 });
+await script.close();
+await until(() => again.isReplica);
+assert.deepEqual(await again.rung(), { old: 1 });
+await again.close();
 """, f"127.0.0.1:{ports.take(1)[0]}")
 
 

@@ -128,7 +128,8 @@ def test_an_invalid_line_is_named(tmp_path, line, text):
 def test_tools_run_no_work_even_if_the_module_opens_the_service():
     opens = "\nprint('noise')\nclub = zmqnet.open(Club, name='alpha', data_dir='alpha.data')\nclub.while_leading(print)\n"
     with Services(1) as mesh:
-        for module, source in dict(old=OLD, new=NEW + MIGRATION + opens, broken=NEW + MIGRATION.replace("[2]", "[3]"),
+        for module, source in dict(both=OLD + "zmqnet.open_all(Club, type('Bar', (Club,), {}))",
+                                   old=OLD, new=NEW + MIGRATION + opens, broken=NEW + MIGRATION.replace("[2]", "[3]"),
                                    misfit=OLD.replace("fee: int", "fee: str"), renamed=OLD.replace("def mail", "def post")).items():
             mesh.write(module, source)
         mesh.serve("old:Club", "--paused")
@@ -144,6 +145,7 @@ def test_tools_run_no_work_even_if_the_module_opens_the_service():
                                    ("misfit", 1, "is stored as integer"), ("renamed", 1, "does not have mail")]:
             done = mesh.tool("rehearse", f"{module}:Club", "backup")
             assert done.code == code and text in done.out + done.err, done
+        assert mesh.tool("export", "both:Club", "--program", "Club", "-").out == exported
         assert mesh.tool("export", "Other", "--backup", "backup", "-").code == 2
 
         assert mesh.tool("export", "Club", "file").code == 0
@@ -168,7 +170,9 @@ def test_an_interrupted_import_is_invisible_and_can_be_repeated():
         wait_until(lambda: "an import has not finished" in str(mesh.zmqnet("status")), 30, "the status reports it")
         assert "incomplete" in mesh.tool("export", "Club", "-").err and not (mesh.dir / "has-run").exists()
 
-        assert mesh.tool("import", "new:Club", "-", stdin=task + ADA.replace("1", "7")).code == 0
+        assert "the input is empty" in mesh.tool("import", "new:Club", "-").err
+        done = mesh.tool("import", "new:Club", "-", stdin=task + ADA.replace("1", "7"))
+        assert done.code == 0 and "keep their defaults: motto" in done.err
         with pytest.raises(zmqnet.Refused, match="another import"):
             mesh.append({"admin": "import", "id": "first", "text": task}, "Club")
         with pytest.raises(zmqnet.Refused, match="already has data"):

@@ -3,11 +3,12 @@
 
 import re
 import signal
+import sys
 
 import pytest
 
-from support import python
-from support.services import WORKSHOP, Services
+from support import ports, python
+from support.services import ENVIRONMENT, WORKSHOP, Services
 from support.wait import holds_for, wait_until
 from support.web import Web
 
@@ -139,7 +140,8 @@ def test_pending_timers_cause_no_entries_and_an_async_task_uses_the_loop_of_the_
 async def main():
     global loop
     loop = asyncio.get_running_loop()
-    async with zmqnet.open_all(Workshop, timeout=60) as (shop,):
+    async with zmqnet.open_all(Workshop, timeout=60) as services:
+        shop = services[Workshop]
         await shop.call(Workshop.add, [("ring", "later", "")], 3600)
         await shop.call(Workshop.add, [("patient_async", "task", "assert asyncio.get_running_loop() is loop")])
         async for notes in shop.watch(Workshop.notes):
@@ -154,11 +156,71 @@ asyncio.run(main())
             holds_for(lambda: client.status("alpha").logs["Workshop"].last_index <= index + 1, 3, "the log is idle")
 
 
+# ---- the start and the end of a process ----
+
+
+def test_the_exit_of_a_program_fails_no_task():
+    program = WORKSHOP.replace("timeout=3,", "timeout=600,") + """
+def closing():
+    while not shop._host.is_closed:
+        threading.Event().wait(0.01)
+
+async def main():
+    global shop
+    shop = await zmqnet.open(Workshop, timeout=60)
+    await shop.call(Workshop.add, [("hasty_async", "cancelled", ""), ("patient", "calls", "closing()"), ("patient", "fails", "closing(); 1 / 0")])
+    while len(asyncio.all_tasks()) < 2 or not os.path.exists("attempts") or len(open("attempts").readlines()) < 2:
+        await asyncio.sleep(0.01)
+asyncio.run(main())
+"""
+    with workshop() as mesh:
+        assert python.start(mesh, program, ZMQNET_NAME="alpha", ZMQNET_DATA="alpha.data").wait(60) == 0
+        mesh.serve("app:Workshop", "--paused")
+        assert mesh.notes() == {"calls": 1} and {name: i["failures"] for name, i in mesh.items("pending").items()} == {"cancelled": 0, "fails": 0}
+
+
+@pytest.mark.parametrize("options", [[], ["--preload"]])
+def test_no_work_runs_during_the_import_or_in_the_master_of_gunicorn(options):
+    with workshop() as mesh:
+        mesh.serve("app:Workshop", "--paused")
+        mesh.add(("patient", "task", "print('ran', os.getppid(), 'app' in globals())"))
+        mesh.servers["alpha"].kill()
+        mesh.write("web", WORKSHOP + "\nzmqnet.open(Workshop, name='alpha', data_dir='alpha.data')\nthreading.Event().wait(0.5)\napp = print\n")
+        master = mesh.spawn(sys.executable, "-m", "gunicorn", "web:app", "--bind", f"127.0.0.1:{ports.take(1)[0]}", *options,
+                            extra_env=ENVIRONMENT | {"XDG_RUNTIME_DIR": str(mesh.dir)})
+        assert wait_until(master.out.all, 60, "the task runs")[0] == f"ran {master.pid} True"
+
+
+def test_tasks_leak_no_descriptors_under_gevent():
+    program = "import gevent.monkey; gevent.monkey.patch_all()" + WORKSHOP + """
+with zmqnet.open(Workshop, timeout=60) as shop:
+    shop.call(Workshop.add, [("patient", "task", "threading.Event().wait(0.001)")] * 200)
+    any(notes.get("task", 0) >= 200 for notes in shop.watch(Workshop.notes))
+    assert len(os.listdir("/proc/self/fd")) < 200
+"""
+    with workshop() as mesh:
+        assert python.start(mesh, program, ZMQNET_NAME="alpha").wait(120) == 0
+
+
+def test_all_work_of_a_paused_service_can_be_discarded():
+    with workshop() as mesh:
+        mesh.serve("app:Workshop")
+        mesh.add(("patient", "task", BLOCK), ("ring", "timer", ""), delay=3600)
+        wait_until(mesh.attempts, 30, "the task runs")
+        mesh.serve("app:Workshop", "--paused")
+        assert "--state any" in mesh.tool("discard", "Workshop", "--all").err
+        assert mesh.tool("retry", "Workshop", "--call", "typo").code == 1
+        assert "no service named workshop" in mesh.tool("work", "workshop").err
+        assert mesh.tool("discard", "Workshop", "--all", "--state", "any").out == "2 discarded\n"
+
+
 # ---- several services ----
 
 
 def test_two_services_share_one_replica_and_a_second_open_names_the_remedy():
     program = ROTA + """
+import subprocess
+
 def refusal(*classes, **options):
     try:
         zmqnet.open_all(*classes, **options)
@@ -173,6 +235,11 @@ for n, classes in enumerate([(Workshop, Rota), (Rota, Workshop)], 1):
         for cls in classes:
             services[cls].call(cls.note, cls.__name__)
             assert services[cls].call(cls.notes) == {cls.__name__: n}
+with zmqnet.open_all(Workshop, Rota, timeout=60) as (workshop, _):
+    # A script finds the shared directory, and gives the replica back when it exits.
+    script = "from app import *; assert zmqnet.open(Rota, timeout=60).call(Rota.notes) == {'Rota': 2}"
+    subprocess.run([sys.executable, "-c", script], check=True)
+    assert workshop.call(Workshop.notes) == {"Workshop": 2}
 
 Renamed = type("Renamed", (Rota,), {})
 assert "program={Renamed: 'Rota'}" in refusal(Workshop, Renamed) and "both named" in refusal(Workshop, Rota, program="X")

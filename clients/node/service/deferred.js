@@ -7,6 +7,9 @@ import { runningCommand } from "./context.js";
 import { isUnicode, show, writeArguments } from "./values.js";
 import * as work from "./work.js";
 
+const TIMESTAMP_MS_MIN = 1.5e12; // as a delay, this would be 47 years
+const LATER = "To start a task later, set a timer for a command that enqueues it";
+
 function idOf(key) {
     if (isKey(key) && isUnicode(key)) return `${work.TIMER}:${key}`;
     throw new TypeError(
@@ -18,6 +21,8 @@ function idOf(key) {
 function add(call, id, kind, name, args, dueUs) {
     const { definition } = call;
     const noun = kind === work.TASK ? "task" : "command";
+    if (kind === work.TIMER && !definition.commands.has(name) && definition.tasks.has(name))
+        throw new TypeError(`${name} is a task. ${LATER}`);
     if (typeof name !== "string" || !definition.canRun(kind, name))
         throw new TypeError(`${show(name)} is not the name of a ${noun} of ${definition.name}`);
     const text = writeArguments(args);
@@ -33,6 +38,10 @@ export function setTimer(key, when, command, args = {}) {
         throw new TypeError(
             `the time of a timer must be a Date or a delay in milliseconds, not ${show(when)}`,
         );
+    if (!types.isDate(when) && when >= TIMESTAMP_MS_MIN)
+        throw new TypeError(
+            `${when} looks like a timestamp, but a number is a delay in milliseconds. Give a Date`,
+        );
     const id = key === null ? randomUUID() : idOf(key);
     add(call, id, work.TIMER, command, args, startUs + Math.ceil(1000 * ms));
 }
@@ -44,7 +53,8 @@ export function cancelTimer(key) {
     return item !== undefined;
 }
 
-export function enqueue(task, args = {}) {
+export function enqueue(task, args = {}, ...options) {
+    if (options.length > 0) throw new TypeError(`enqueue() takes no options. ${LATER}`);
     const { call, stamp } = runningCommand("enqueue");
     const id = randomUUID(); // a counter would start again from its old value after a restore
     add(call, id, work.TASK, task, args, stamp.timeUs);

@@ -6,7 +6,8 @@
  *  1. The replica is whoever holds REPLICA. The others try again and again.
  *  2. Only the latest code is eligible. Each process that opens claims that for its own code, if
  *     that was loaded later. The claim outlasts the process, so old code never takes the replica
- *     back, unless the new code is gone before it has been ready.
+ *     back, unless the new code is gone before it has been ready, or had opened only some of the
+ *     services.
  *  3. The primary of a cluster is not eligible while a worker of it is, nor for a while afterwards.
  *  4. A worker thread is not eligible while a main thread takes part, because pools start and end
  *     their threads at any time. This takes precedence over rule 2, because a bundler may give the
@@ -56,6 +57,7 @@ export class Election {
     whyNot = "";
     #directory;
     #code;
+    #services = [];
     #fd;
     #parent = PARENTS + process.ppid;
     #workerSeenAt = -Infinity;
@@ -77,6 +79,7 @@ export class Election {
     /* Throws if the directory is open for another replica, or only for other services. A new
      * release may add a service, or leave one out. */
     enter(replica, services) {
+        this.#services = services;
         return this.#setUp(() => {
             const claim = addon.isLocked(this.#fd, OPEN) ? this.#read("claim.json") : undefined;
             if (claim) this.#checkClaim(claim, replica, services);
@@ -143,6 +146,8 @@ export class Election {
         if (!claim || claim.hash === hash) return true;
         if (addon.isLocked(this.#fd, byteOf(claim.hash))) return false;
         if (claim.loaded_ns < loadedNs) return true; // only rule 4 has kept us from claiming
+        const isSubset = claim.services.every((name) => this.#services.includes(name));
+        if (isSubset && claim.services.length < this.#services.length) return true; // a script
         const ready = this.#read("replica.json") ?? { hash: "", loaded_ns: 0 };
         const isRecent = ready.hash === hash || ready.loaded_ns < loadedNs;
         return isRecent && ready.hash !== claim.hash;

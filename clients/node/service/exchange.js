@@ -267,9 +267,9 @@ export class Loader {
         at(`${table}[${keyText.slice(0, 100)}]`, () => {
             const row = readForeign(value);
             if (row === undefined) throw new Mismatch("is undefined");
-            const text = writeStored(row);
-            if (!this.#isExport) this.#tables.get(table)?.checkStored(text, validateStrictly);
-            this.#add(tablePrefix(table) + rowKey, `${keyText}\n${text}`);
+            const rows = this.#isExport ? undefined : this.#tables.get(table);
+            fillDefaults(row, rows?.checkStored(writeStored(row), validateStrictly));
+            this.#add(tablePrefix(table) + rowKey, `${keyText}\n${writeStored(row)}`);
             for (const index of this.#catalog.indexesOf.get(table) ?? [])
                 index.add(this.#store, rowKey, row);
         });
@@ -312,6 +312,17 @@ export class Loader {
             if (findOutcome(this.#store, key, 0)) throw new Mismatch(TWICE);
         });
         addOutcome(this.#store, key, { timeUs, code, hashes, reply }, 0);
+    }
+}
+
+/* Adds the fields that only the output of a schema has. No schema runs when the row is read. */
+function fillDefaults(given, parsed) {
+    if (Array.isArray(given) && Array.isArray(parsed))
+        given.forEach((item, i) => fillDefaults(item, parsed[i]));
+    if (!isPlainObject(given) || !isPlainObject(parsed)) return;
+    for (const [name, value] of Object.entries(parsed)) {
+        if (Object.hasOwn(given, name)) fillDefaults(given[name], value);
+        else if (value !== undefined) given[name] = value;
     }
 }
 

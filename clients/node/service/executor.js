@@ -72,7 +72,10 @@ function refusalOf(error) {
 export function textOf(error) {
     try {
         if (isA(error, Mismatch)) return error.message;
-        return types.isNativeError(error) ? `${error.name}: ${error.message}` : inspect(error);
+        if (!types.isNativeError(error)) return inspect(error);
+        // fetch() says only "fetch failed", and has the error of the network as its cause.
+        const code = typeof error.cause?.code === "string" ? ` (${error.cause.code})` : "";
+        return `${error.name}: ${error.message}${code}`;
     } catch {
         return "it has thrown something that cannot be printed";
     }

@@ -1,14 +1,13 @@
 // SPDX-License-Identifier: MIT
 /* open() and openAll(), and how their options and the environment become settings. */
-import { existsSync } from "node:fs";
+import { existsSync, readdirSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
-import { getEnvironmentData } from "node:worker_threads";
 import { SERVICE_RULES, checkOptions } from "../arguments.js";
 import { STATUS, errorOf } from "../errors.js";
 import { makeCaller } from "./calls.js";
 import { own } from "./catalog.js";
 import { Definition } from "./definition.js";
-import { SOLO } from "./election.js";
+import { SOLO, servicesIn } from "./election.js";
 import { Host } from "./host.js";
 import { isPlainObject } from "./values.js";
 
@@ -33,10 +32,10 @@ const OPTIONS = [
 ];
 /* These may also be objects, with a value for some of the services. */
 const OF_EACH = ["program", "replace", "restore", "recordsBytesMax", "paused"];
-/* While zmqnet-service has loaded the program, this key of the environment data is set in all
- * threads. In the main thread, the global symbol with this name has a replacement for openAll().
- * A variable would not do, because the program may use the CommonJS copy of this module. */
-export const TOOL = "zmqnet.tool";
+/* zmqnet-service sets this environment variable, so it also reaches the program's threads and child
+ * processes. In the main thread, the global symbol with this name has a replacement for openAll().
+ * A variable of this module would not do, because the program may use its CommonJS copy. */
+export const TOOL = "ZMQNET_IN_TOOL";
 const TIMEOUT_MS = 10000;
 /* Before 18.18 and 20.4, Node.js has no name for it. */
 const ASYNC_DISPOSE = Symbol.asyncDispose ?? Symbol.for("nodejs.asyncDispose");
@@ -93,11 +92,28 @@ export function hostedOf(definitions, given = {}) {
     });
 }
 
-/* Reordering the services, or adding one, must not leave the data behind. */
+/* The directories here that have one of these services, and are named after any of their own. */
+function sharedDirectories(hosted) {
+    const readable = (list, path) => {
+        try {
+            return list(path);
+        } catch {
+            return []; // it may belong to another user
+        }
+    };
+    const names = readable(readdirSync, ".").filter((name) => {
+        const stored = name.endsWith(".data") ? readable(servicesIn, name) : [];
+        const isDefault = stored.some((service) => name === `${service.toLowerCase()}.data`);
+        return isDefault && hosted.some(({ program }) => stored.includes(program));
+    });
+    return names.map((name) => resolve(name));
+}
+
+/* Reordering, adding or removing a service must not leave the data behind. */
 function defaultDirectory(hosted) {
     const candidates = hosted.map(({ program }) => resolve(`${program.toLowerCase()}.data`));
-    const [first, second] = [...new Set(candidates)].filter((path) =>
-        existsSync(join(path, "log")),
+    const [first, second] = [...new Set([...candidates, ...sharedDirectories(hosted)])].filter(
+        (path) => existsSync(join(path, "log")),
     );
     if (second)
         throw errorOf(
@@ -154,7 +170,7 @@ export async function openAll(definitions, options = {}) {
     const isList = Array.isArray(definitions) && definitions.length > 0;
     if (!isList || !definitions.every((definition) => definition instanceof Definition))
         throw new TypeError("openAll() takes an array of what service() has returned");
-    if (!getEnvironmentData(TOOL)) return start(definitions, options);
+    if (!process.env[TOOL]) return start(definitions, options);
     return globalThis[Symbol.for(TOOL)]?.(definitions, options) ?? new Promise(() => {});
 }
 

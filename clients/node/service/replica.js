@@ -196,9 +196,7 @@ class RunningService {
         this.#replica = replica;
         replica.setProblem("the service is starting", this.name);
         if (isPaused)
-            return printError(
-                `${this.name}: this replica is paused, so it runs no timers or tasks`,
-            );
+            return printError(`${this.name}: timers and tasks are paused in this process`);
         const runner = new Runner(definition, caller, this.#executor.counters);
         this.scheduler = new Scheduler(this, this.#executor, runner);
     }

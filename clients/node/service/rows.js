@@ -132,7 +132,8 @@ export class Rows {
 
     /* Throws Mismatch if the schema of the table would not let a command write this stored row. */
     checkStored(text, check = validate) {
-        if (this.type.schema) check(this.type.schema, this.#withoutUndeclared(this.#decode(text)));
+        const { schema } = this.type;
+        return schema && check(schema, this.#withoutUndeclared(this.#decode(text)));
     }
 
     /* MISSING deletes the row. */

@@ -4,7 +4,7 @@
 import { MeshError } from "../errors.js";
 import { rawItems, rawMember, spaced } from "../service/values.js";
 import { BATCH_MAX } from "../service/work.js";
-import { print, withCommas } from "./output.js";
+import { print, say, withCommas } from "./output.js";
 import { usageError } from "./target.js";
 
 const COLUMNS = ["kind", "call", "pending", "due", "running", "suspended"];
@@ -12,14 +12,25 @@ const ITEMS_SHOWN = 20;
 const ARGS_CHARACTERS_MAX = 200;
 const ESCAPES = { " ": " ", "\n": "\\n", "\r": "\\r", "\t": "\\t" };
 
+const statesOf = (state) => (state === "any" ? ["suspended", "pending", "running"] : [state]);
+const count = (rows, state) =>
+    rows.flatMap((row) => statesOf(state).map((each) => row[each])).reduce((a, b) => a + b, 0);
+
+async function backlogOf(target, name) {
+    const rows = await target.query({ admin: "backlog" });
+    return rows.filter((row) => name === undefined || row.call === name);
+}
+
 /* As JSON texts, because parsing would round the large integers of a service in Python. */
 async function* itemsOf(target, state, name) {
-    const request = { admin: "list", state, name };
-    do {
-        const page = await target.queryText(request);
-        yield* rawItems(rawMember(page, "items"));
-        request.after = JSON.parse(page).after;
-    } while (request.after);
+    for (const each of statesOf(state)) {
+        const request = { admin: "list", state: each, name };
+        do {
+            const page = await target.queryText(request);
+            yield* rawItems(rawMember(page, "items"));
+            request.after = JSON.parse(page).after;
+        } while (request.after);
+    }
 }
 
 const hexOf = (character, digits) => character.codePointAt(0).toString(16).padStart(digits, "0");
@@ -56,8 +67,7 @@ export async function work(target, { state, call, json }) {
         for await (const item of itemsOf(target, state, call)) await print(asAscii(spaced(item)));
         return;
     }
-    const backlog = await target.query({ admin: "backlog" });
-    const rows = backlog.filter((row) => call === undefined || row.call === call);
+    const rows = await backlogOf(target, call);
     if (rows.length > 0) await printTable(rows);
     else await print(`${call || target.name} has no timers or tasks`);
     const { members = {} } = (await target.query({ schema: null })) ?? {};
@@ -69,10 +79,10 @@ export async function work(target, { state, call, json }) {
         await printItem(item);
         if (++shownN === ITEMS_SHOWN) break;
     }
-    const moreN = rows.reduce((n, row) => n + row[state], 0) - ITEMS_SHOWN;
+    const moreN = count(rows, state) - ITEMS_SHOWN;
     if (moreN > 0)
         await print(
-            `\n${withCommas(moreN)} more are ${state}. The option --json lists all of them`,
+            `\n${withCommas(moreN)} more are not shown. The option --json lists all of them`,
         );
 }
 
@@ -87,6 +97,15 @@ async function chosenIds(target, { ids, all, call, state }, action) {
             );
     }
     if (ids.length > 0) return ids;
+    const rows = await backlogOf(target, call);
+    if (call && rows.length === 0)
+        throw new MeshError(`${target.name} has no timers or tasks for a function ${call}`);
+    const othersN = count(rows, "any") - count(rows, state);
+    if (action === "discard" && othersN > 0)
+        say(
+            `keeping ${withCommas(othersN)} in other states than ${state}. ` +
+                "--state any selects them too",
+        );
     const found = [];
     for await (const item of itemsOf(target, state, call)) found.push(JSON.parse(item).id);
     return found;
@@ -95,7 +114,7 @@ async function chosenIds(target, { ids, all, call, state }, action) {
 async function change(target, args, action) {
     const ids = await chosenIds(target, args, action);
     // A command may replace a timer meanwhile, and the new timer must not be discarded with it.
-    const state = args.ids.length > 0 ? null : args.state;
+    const state = args.ids.length > 0 || args.state === "any" ? null : args.state;
     let changedN = 0;
     for (let start = 0; start < ids.length; start += BATCH_MAX) {
         const batch = ids.slice(start, start + BATCH_MAX);

@@ -112,8 +112,12 @@ async function readBackup(path, name, command) {
     return store;
 }
 
-function checkSummary({ ok, error, logs }, path, name) {
-    if (!ok) throw new MeshError(`the backup cannot be read: ${error.message}`);
+function checkSummary({ ok, logs }, path, name) {
+    if (!ok)
+        throw new MeshError(
+            `${path} cannot be read. It is missing, is damaged, or was not written by ` +
+                `\`zmqnet backup\`. \`zmqnet inspect ${path}\` shows the details`,
+        );
     const { program } = logs[0];
     if (program !== name)
         throw usageError(

@@ -112,14 +112,21 @@ async function loadFile(path, definition) {
     const store = new MemoryStore();
     const sandbox = deployOn(store, definition);
     try {
-        const lines = linesOf(path === "-" ? process.stdin : fs.createReadStream(path));
+        const input = path === "-" ? process.stdin : fs.createReadStream(path);
+        const lines = linesOf(input);
         await loadLines(progress(lines, "checked {} lines"), (request) =>
             sandbox.administer(request),
         );
+        // The producer of an empty input has probably failed.
+        if (!input.readableDidRead && path !== "/dev/null")
+            throw new MeshError("the input is empty");
         deployOn(store, definition);
     } catch (error) {
         throw reworded(error, `${path}: ${error.message}. Nothing was imported`);
     }
+    const absent = [...definition.fields.values()].filter((name) => !store.get(FIELD + name));
+    if (absent.length > 0)
+        say(`these fields are not in the file, and keep their defaults: ${absent.join(", ")}`);
     return store;
 }
 

@@ -15,7 +15,6 @@ import cluster from "node:cluster";
 import { existsSync } from "node:fs";
 import { resolve } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
-import { setEnvironmentData } from "node:worker_threads";
 import { TOOL } from "../service/opening.js";
 import { divertOutput, print, say } from "./output.js";
 import { usageError } from "./target.js";
@@ -58,7 +57,7 @@ async function load(service) {
     if (!existsSync(path)) throw usageError(`there is no file ${resolve(path)}`);
     const calls = [];
     const findIn = (definitions) => definitions.find((definition) => definition.name === name);
-    setEnvironmentData(TOOL, true);
+    process.env[TOOL] = "1";
     const exported = await new Promise((done, fail) => {
         globalThis[Symbol.for(TOOL)] = (definitions, options) => {
             calls.push({ definitions, options });
@@ -66,7 +65,10 @@ async function load(service) {
             setImmediate(done, {}); // a module that does not wait for open() finishes before
             return undefined;
         };
-        import(pathToFileURL(path)).then(done, fail);
+        import(pathToFileURL(path)).then(done, (error) => {
+            const isTypeScript = error?.code === "ERR_UNKNOWN_FILE_EXTENSION";
+            fail(isTypeScript ? usageError(`${error.message}. Name the compiled file`) : error);
+        });
     });
     delete globalThis[Symbol.for(TOOL)];
     for (const signal of ["SIGINT", "SIGTERM"]) process.removeAllListeners(signal);

@@ -76,6 +76,11 @@ export class Target {
         try {
             return String((await call({ client }, JSON.stringify(request), { timeout })).reply);
         } catch (error) {
+            if (error.status === STATUS.ENOLOG)
+                throw usageError(
+                    `the replicas run no service named ${this.name}. ` +
+                        `\`zmqnet -p ${this.settings.peers} status\` lists the services`,
+                );
             if (!isTransient(error)) throw error;
             const text = `${this.name} does not answer through ${this.settings.peers}`;
             throw errorOf(error.status, `${text}: ${error.message}. This needs a running service`);

@@ -3,7 +3,7 @@
 import { parseArgs } from "node:util";
 import { usageError } from "./target.js";
 
-const STATES = ["suspended", "pending", "running"];
+const STATES = ["suspended", "pending", "running", "any"];
 
 const OPTIONS = {
     peers: { short: "p", value: "FILE", text: "the peers file" },
@@ -13,7 +13,7 @@ const OPTIONS = {
     program: { value: "NAME", text: "the name under which the service is stored" },
     call: { value: "NAME", text: "select the timers or tasks of this function" },
     all: { text: "select all suspended timers and tasks" },
-    state: { value: "STATE", text: "select pending or running ones instead of suspended ones" },
+    state: { value: "STATE", text: "select pending, running or any instead of suspended" },
     json: { text: "print only the list, as JSON Lines" },
     backup: { value: "BACKUP", text: "read this instead of the running service" },
     help: { short: "h", text: "show this text" },

@@ -54,6 +54,7 @@ if typing.TYPE_CHECKING:
     from .service import (
         AsyncService,
         AsyncServiceWatch,
+        AsyncServices,
         CommandMethod,
         Context,
         Failed,
@@ -102,6 +103,7 @@ __version__ = "0.4.0.dev0"
 __all__ = [
     "AsyncService",
     "AsyncServiceWatch",
+    "AsyncServices",
     "Client",
     "CommandMethod",
     "Connection",

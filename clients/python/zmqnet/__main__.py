@@ -17,7 +17,7 @@ from .tools import backlog, data, serve
 EXIT_FAILURE = 1
 EXIT_USAGE = 2
 EXIT_INTERRUPTED = 130
-STATES = ("suspended", "pending", "running")
+STATES = (*backlog.STATES, backlog.ANY)
 EPILOG = (
     "The options may also come from the environment variables of zmqnet.open(). If the module "
     "opens the service on import, the arguments of that call are their defaults. The exit code is "
@@ -60,6 +60,7 @@ def make_parser() -> Parser:
 
     p = add(backlog.retry, "retry suspended timers and tasks", "They get all their attempts again.")
     add_selection(p)
+    p.set_defaults(state=STATES[0])
 
     p = add(backlog.discard, "delete timers and tasks", "A running task is not interrupted.")
     add_selection(p)
@@ -117,14 +118,16 @@ def add_place(p: Parser) -> None:
 
 
 def add_replica_options(p: Parser) -> None:
-    p.add_argument("--listen", metavar="ADDRESS[:PORT]")
-    p.add_argument("--http", metavar="ADDRESS:PORT")
-    p.add_argument("--http-token", metavar="FILE")
-    p.add_argument("--replace", action="store_true", default=None)
-    p.add_argument("--restore", metavar="FILE")
+    p.add_argument("--listen", metavar="ADDRESS[:PORT]", help="if not as in the peers file")
+    p.add_argument("--http", metavar="ADDRESS:PORT", help="for the page, health and metrics")
+    p.add_argument("--http-token", metavar="FILE", help="the file with the token for HTTP")
+    p.add_argument("--replace", action="store_true", default=None, help="its data was lost")
+    p.add_argument("--restore", metavar="PATH", help="a backup, or a directory of backups")
     p.add_argument("--paused", action="store_true", default=None, help="run no timers or tasks")
-    p.add_argument("--records-bytes-max", type=int, metavar="BYTES")
-    p.add_argument("--stop-snapshot-timeout", type=float, metavar="SECONDS")
+    p.add_argument("--records-bytes-max", type=int, metavar="BYTES", help="limits the state")
+    p.add_argument(
+        "--stop-snapshot-timeout", type=float, metavar="SECONDS", help="for the snapshot at a stop"
+    )
 
 
 def add_target(p: Parser) -> None:

@@ -101,6 +101,13 @@ def gevent_hub() -> typing.Any:
     return None
 
 
+def destroy_own_hub() -> None:
+    """Patched I/O gives its thread a hub of gevent, whose descriptors would outlive the thread."""
+    hubs = sys.modules.get("gevent._hub_local")
+    if hubs and (hub := hubs.get_hub_if_exists()) is not None:
+        hub.destroy(destroy_loop=True)
+
+
 def why_not_wait() -> str:
     """Empty if this code may wait for a call."""
     if holds_lock():
@@ -173,6 +180,7 @@ class Thread(Role):
                 joiner.put(None)
             with locked():
                 running.pop(get_ident(), None)
+            destroy_own_hub()
 
     def join(self) -> None:
         ended = Mailbox()

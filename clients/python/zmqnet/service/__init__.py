@@ -42,7 +42,7 @@ from .deferred import cancel_timer, enqueue, set_timer
 from .handle import AsyncService, AsyncServiceWatch, Failed, Service, ServiceWatch
 from .methods import CommandMethod, Context, Method, QueryMethod, StoredAs, Task, TaskFunction
 from .methods import command, context, migration, periodic, query, task
-from .opening import Services, open, open_all
+from .opening import AsyncServices, Services, open, open_all
 from .replica import Leadership
 from .state import delete_removed, removed
 from .tables import Index, Range, Table, View, index, table
@@ -50,6 +50,7 @@ from .tables import Index, Range, Table, View, index, table
 __all__ = [
     "AsyncService",
     "AsyncServiceWatch",
+    "AsyncServices",
     "CommandMethod",
     "Context",
     "Failed",

@@ -13,8 +13,10 @@ from . import work
 from .definition import Signature
 from .idempotency import check_key
 from .methods import CommandMethod, Duration, P, TaskFunction, duration_us
-from .state import Call, running_call
+from .state import Call, running
 from .values import Mismatch, Scope
+
+TIMESTAMP_MIN = 1.5e9  # as a delay, this would be 47 years
 
 
 def set_timer(
@@ -39,6 +41,10 @@ def set_timer(
 
     Raises TypeError or ValueError for wrong arguments, and RuntimeError outside of a command."""
     call, now_us = running_command("set_timer")
+    if isinstance(when, (int, float)) and when >= TIMESTAMP_MIN:
+        raise ValueError(
+            f"{when} looks like a timestamp, but a number is a delay in seconds. Give a datetime"
+        )
     if not isinstance(when, datetime.datetime):
         due_us = now_us + duration_us(when, "the delay of a timer")
     elif when.utcoffset() is None:
@@ -73,7 +79,11 @@ def enqueue(task: TaskFunction[P], /, *args: P.args, **kwargs: P.kwargs) -> str:
 
 
 def running_command(function: str) -> tuple[Call, int]:
-    call = running_call(function)
+    if not (call := running.get(None)):
+        raise RuntimeError(
+            f"only a command can call zmqnet.{function}(). From a task or a view, call a command "
+            "that does it. In a test, make that call through zmqnet.testing.Sandbox"
+        )
     if not call.stamp:
         raise RuntimeError(f"a query cannot call zmqnet.{function}(). Only a command can")
     return call, call.stamp.time_us
@@ -89,7 +99,10 @@ def find(
             if function and name in signatures and getattr(member, "function", None) is function:
                 return signatures[name]
     shown = getattr(given, "__qualname__", None) or repr(given)
-    raise TypeError(f"{shown} is not a {noun} of {call.definition.name}")
+    text = f"{shown} is not a {noun} of {call.definition.name}"
+    if noun == "command" and isinstance(given, TaskFunction):
+        text += ". To start a task later, set a timer for a command that enqueues it"
+    raise TypeError(text)
 
 
 def encode(signature: Signature, args: tuple[object, ...], kwargs: dict[str, object]) -> bytes:

@@ -6,7 +6,7 @@ The kernel is the arbiter: each fact is a lock on one byte of a file, and ends w
   1. The replica is whoever holds REPLICA. The others try again and again.
   2. Only the latest code is eligible. Each process that opens claims that for its own code, if that
      was loaded later. The claim outlasts the process, so old code never takes the replica back,
-     unless the new code is gone before it has been ready.
+     unless the new code is gone before it has been ready, or had opened only some of the services.
   3. A process is not eligible while a child of it is, nor for a while afterwards. So the master of
      a server, and the parent of a reloader, leave the replica to their workers.
   4. While a dedicated process is there, only that is eligible."""
@@ -106,6 +106,7 @@ class Election:
         self.why_not = ""  # this process was not eligible, when it last looked
         self.has_entered = False
         self._code = code
+        self._services: set[str] = set()
         self._is_dedicated = is_dedicated
         self._announced = ""  # the revisions in replica.json, while we hold READY
         directory.mkdir(0o700, parents=True, exist_ok=True)
@@ -138,6 +139,7 @@ class Election:
     def enter(self, replica: str, services: list[str]) -> None:
         """Raises Error if the directory is open for another replica, or only for other services.
         A new release may add a service, or leave one out."""
+        self._services = set(services)
         with self._locks.holding(SET_UP):
             claim = self._read("claim.json") if self._locks.is_held_by_other(OPEN) else None
             if claim and (
@@ -187,6 +189,8 @@ class Election:
             return True
         if self._locks.is_held_by_other(byte_of(claim["hash"])):
             return False
+        if self._services > set(claim["services"]):  # that was probably a script
+            return True
         ready = self._read("replica.json") or {"hash": "", "loaded_ns": 0}
         is_recent = ready["hash"] == self._code.hash or ready["loaded_ns"] < self._code.loaded_ns
         return bool(is_recent and ready["hash"] != claim["hash"])

@@ -58,6 +58,7 @@ class Host:
         self.running_tasks: set[asyncio.Task[None]] = set()  # a loop keeps only weak references
         self._context = capture_context()
         self._loop = process.running_loop()
+        self._startup = process.Startup()
         self._programs = [service.program for service in services]
         self._election: Election | None = None
         self._peers_stamp: object = None
@@ -103,6 +104,8 @@ class Host:
         self._peers_stamp = stamp_of(settings.peers)
         for service in self.services:
             service.client = Client(settings.peers, key=settings.key_file, log=service.program)
+            # At exit, close_all() closes it after the last task has made its calls.
+            service.client._finalizer.atexit = False
 
     def _code(self) -> Code:
         codes = [service.definition.code for service in self.services]
@@ -287,7 +290,7 @@ class Host:
 
     def _start(self) -> RunningReplica:
         try:
-            return RunningReplica(self.services, self.settings, self._context, self._loop)
+            return RunningReplica(self.services, self.settings, self._context)
         except Error as error:
             if self.settings.is_solo and error.status == lib.ECONFIG:
                 error.args = (f"{error}. Without `name` or ZMQNET_NAME, a replica is called solo",)
@@ -299,6 +302,8 @@ class Host:
         if running.is_ready:
             election.announce(running.schemas())
             self.is_ready = True
+        if self.is_ready and self._startup.has_ended():
+            running.start_work(self._loop)
         return has_progressed
 
     def _resign(self) -> None:

@@ -121,8 +121,6 @@ def periodic(
         raise ValueError(f"an interval must be from 10 ms to 10 years, not {interval}")
 
     def mark(function: typing.Callable[Concatenate[S, P], R]) -> CommandMethod[S, P, R]:
-        if isinstance(function, Method):
-            raise TypeError(f"@zmqnet.periodic makes {function} a command. Remove its other mark")
         method = CommandMethod(function)
         method.interval_us = interval_us
         return method
@@ -241,6 +239,11 @@ class StoredAs:
 
 
 def plain(function: object) -> types.FunctionType:
+    if isinstance(function, (Method, TaskFunction)):
+        raise TypeError(
+            f"{function!r} can have only one decorator of zmqnet. @periodic replaces @command, and "
+            "a periodic command can enqueue a task"
+        )
     if not isinstance(function, types.FunctionType):
         raise TypeError(f"{function!r} is not a plain method")
     kinds = (inspect.iscoroutinefunction, inspect.isgeneratorfunction, inspect.isasyncgenfunction)

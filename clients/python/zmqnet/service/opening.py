@@ -3,6 +3,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import dataclasses
 import inspect
 import os
@@ -16,7 +17,7 @@ from ..node import to_ms
 from ..results import Error, Path
 from . import process
 from .definition import Definition
-from .election import SOLO
+from .election import SOLO, services_in
 from .handle import AsyncService, Service
 from .host import Host
 from .methods import S
@@ -147,8 +148,7 @@ def open_all(*services: type, **options: typing.Any) -> Services:
 
 class Services:
     """The result of open_all(). Unpack it, or write `services[Jobs]`, which a type checker can
-    follow. `with` closes the services at its end. `async with` and `await` give a tuple with the
-    AsyncService of each class."""
+    follow. `with` closes the services at its end. `async with` and `await` give AsyncServices."""
 
     def __init__(self, handles: dict[type, typing.Any]) -> None:
         self._handles: dict[type, Service[typing.Any]] = handles
@@ -171,15 +171,32 @@ class Services:
     def __exit__(self, *_: object) -> None:
         self.close()
 
-    def __await__(self) -> typing.Generator[typing.Any, None, tuple[AsyncService[typing.Any], ...]]:
+    def __await__(self) -> typing.Generator[typing.Any, None, AsyncServices]:
         return self.__aenter__().__await__()
 
-    async def __aenter__(self) -> tuple[AsyncService[typing.Any], ...]:
+    async def __aenter__(self) -> AsyncServices:
         await self._first
-        return tuple(service.aio for service in self)
+        return AsyncServices(self)
 
     async def __aexit__(self, *_: object) -> None:
         await self._first.aio.close()
+
+
+class AsyncServices:
+    """As Services, with an AsyncService for each class."""
+
+    def __init__(self, services: Services) -> None:
+        self._services = services
+
+    def __getitem__(self, service: type[S]) -> AsyncService[S]:
+        return self._services[service].aio
+
+    def __iter__(self) -> typing.Iterator[AsyncService[typing.Any]]:
+        return (service.aio for service in self._services)
+
+    async def close(self) -> None:
+        """As AsyncService.close()."""
+        await self._services.__aexit__()
 
 
 class Unopened:
@@ -239,9 +256,15 @@ def hosted_of(definition: Definition, services: tuple[type, ...], options: Optio
 
 
 def default_directory(programs: list[str]) -> pathlib.Path:
-    """Reordering the services, or adding one, must not leave the data behind."""
+    """Reordering, adding or removing a service must not leave the data behind. So this also finds
+    a directory that is named after another one of its services."""
     candidates = [pathlib.Path(f"{program.lower()}.data").absolute() for program in programs]
     existing = [directory for directory in candidates if (directory / "log").exists()]
+    for directory in sorted(set(pathlib.Path.cwd().glob("*.data")) - set(candidates)):
+        with contextlib.suppress(OSError):  # it may belong to another user
+            stored = services_in(directory)
+            if directory.stem in map(str.lower, stored) and set(stored) & set(programs):
+                existing.append(directory)
     if len(existing) > 1:
         raise Error(
             f"both {existing[0]} and {existing[1]} have data, but services opened together "

@@ -6,9 +6,12 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import functools
+import os
 import pathlib
 import signal
 import sys
+import time
+import traceback
 import types
 import typing
 
@@ -16,6 +19,7 @@ from .. import _library as lib
 from ..results import Error
 
 POOLS = ("multiprocessing.pool", "multiprocessing.managers", "concurrent.futures.process")
+IMPORT_SECONDS_MAX = 10.0  # because a module may run the whole program while it is being imported
 
 
 def is_unborn() -> bool:
@@ -48,6 +52,28 @@ def running_loop() -> asyncio.AbstractEventLoop | None:
         return asyncio.get_running_loop()
     except RuntimeError:
         return None
+
+
+class Startup:
+    """Tells when the program that is now calling open() can run timers and tasks.
+
+    They may need names that their module defines below that call. And the master of gunicorn must
+    not run them at all, because its workers would inherit the locks that the tasks hold."""
+
+    def __init__(self) -> None:
+        modules = [frame.f_globals for frame, _ in traceback.walk_stack(sys._getframe())]
+        names = {module.get("__name__") for module in modules}
+        is_master = "gunicorn.arbiter" in names and "gunicorn.workers.base" not in names
+        self._master = os.getpid() if is_master else 0
+        self._specs = [module.get("__spec__") for module in modules]
+        self._deadline = 0.0
+
+    def has_ended(self) -> bool:
+        self._deadline = self._deadline or time.monotonic() + IMPORT_SECONDS_MAX
+        is_importing = any(getattr(spec, "_initializing", False) for spec in self._specs)
+        if is_importing and time.monotonic() < self._deadline:
+            return False
+        return os.getpid() != self._master
 
 
 # ---- uWSGI ----

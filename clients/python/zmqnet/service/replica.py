@@ -177,15 +177,16 @@ class ServiceLog(Log):
 
 
 class RunningReplica:
-    """`context` and `loop` are those in which the program has opened the services."""
+    """`context` is the one in which the program has opened the services."""
 
     def __init__(
         self,
         hosted: list[Hosted],
         settings: Settings,
         context: contextvars.Context,
-        loop: asyncio.AbstractEventLoop | None,
     ) -> None:
+        self._context = context
+        self._has_started_work = False
         self.is_ready = False  # it has been, and then stays so
         self.waits_for = "its replica is starting"
         self.services: dict[str, RunningService] = {}
@@ -210,8 +211,13 @@ class RunningReplica:
                 service.watchdog.close()
             raise
         atexit.unregister(self.replica.stop)  # close_all() does it, and keeps the lock until then
-        for service in self.services.values():
-            service.start_scheduler(context, loop)
+
+    def start_work(self, loop: asyncio.AbstractEventLoop | None) -> None:
+        """May be repeated. `loop` is the program's event loop."""
+        if not self._has_started_work:
+            self._has_started_work = True
+            for service in self.services.values():
+                service.start_scheduler(self._context, loop)
 
     def stop(self) -> None:
         """The replica serves until the tasks have ended, because they may make calls."""
@@ -344,7 +350,7 @@ class RunningService:
     ) -> None:
         hosted, executor = self._hosted, self._executor
         if hosted.is_paused:
-            logger.warning("%s: this replica is paused, so it runs no timers or tasks", self._name)
+            logger.warning("%s: timers and tasks are paused in this process", self._name)
             return
         runner = Runner(hosted.definition, hosted.caller, context, loop, executor.counters)
         self.scheduler = Scheduler(self, executor, runner)

@@ -92,7 +92,7 @@ class Scheduler:
                 self._turn()
                 if self._runner.claims():
                     self._sleep()
-            self._outcomes += self._runner.close()
+            self._take(self._runner.close())
             self._retry_at = self._dispatch_at = 0
             if self._outcomes or self._may_have_claims:
                 self._turn()
@@ -112,9 +112,14 @@ class Scheduler:
         if time.time() - time.monotonic() > offset + TICK_SECONDS:
             self.wake()
 
+    def _take(self, outcomes: list[Json]) -> None:
+        """A failure during a stop does not count, because the program may already have closed what
+        the task needs. The last dispatch requeues such a task."""
+        self._outcomes += [o for o in outcomes if self._stop_at is None or o["result"] == work.DONE]
+
     def _turn(self) -> None:
         try:
-            self._outcomes += self._runner.collect()
+            self._take(self._runner.collect())
             now = time.monotonic()
             if now < self._retry_at or (now < self._dispatch_at and not self._outcomes):
                 return

@@ -474,6 +474,9 @@ class BoundIndex(Index[K, V]):
         self._type = type_
         self._rows = rows
 
+    def __repr__(self) -> str:
+        return f"<Index {self._type.name}>"
+
     def __getitem__(self, _key: object) -> typing.NoReturn:
         raise TypeError(
             f"an index is not a mapping. Use {self._type.name}.first(...) or range(...)"

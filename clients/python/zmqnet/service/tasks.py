@@ -18,7 +18,7 @@ from pydantic_core import from_json
 
 from .._answers import logger
 from .._calls import Outcome, schedule
-from .._threads import Mailbox, Thread, locked
+from .._threads import Mailbox, Thread, locked, sleep
 from ..results import Refused
 from . import work
 from .deadline import Detached
@@ -32,7 +32,7 @@ from .values import Json
 Loop = asyncio.AbstractEventLoop
 
 ABANDONED_MAX = 100  # threads of one function that are still blocked after their timeout
-BLOCKED_LOOP_SECONDS = 1.0
+LOOP_SECONDS = 1.0  # for an event loop to answer, or to shut down
 
 
 def invoke(signature: TaskSignature, claim: Json, caller: object) -> object:
@@ -92,7 +92,7 @@ class Loops:
             answers.put(loop)
             loop.run_forever()
             if cancelled := asyncio.all_tasks(loop):
-                loop.run_until_complete(asyncio.wait(cancelled, timeout=BLOCKED_LOOP_SECONDS))
+                loop.run_until_complete(asyncio.wait(cancelled, timeout=LOOP_SECONDS))
 
     def close(self) -> None:
         for loop in self._started:
@@ -113,14 +113,16 @@ class Attempt:
         result = invoke(self.signature, self.claim, caller)
         if not inspect.isawaitable(result):
             return
-        loop = loops.choose(min(BLOCKED_LOOP_SECONDS, self.signature.timeout / 2))
-        future, ended = (
-            asyncio.run_coroutine_threadsafe(outcome_of_awaiting(result), loop),
-            Mailbox(),
-        )
+        loop = loops.choose(min(LOOP_SECONDS, self.signature.timeout / 2))
+        future = asyncio.run_coroutine_threadsafe(outcome_of_awaiting(result), loop)
+        ended = Mailbox()
         self._cancel = future.cancel
         future.add_done_callback(ended.put)
-        if error := ended.get().result()[1]:
+        if ended.get().cancelled():  # which asyncio.run() does just before it closes its loop
+            sleep(LOOP_SECONDS)
+            if not loop.is_running():
+                raise NotYet("the event loop of the program has ended during the attempt")
+        if error := future.result()[1]:
             raise error
 
     def interrupt(self) -> BaseException:

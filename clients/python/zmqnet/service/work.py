@@ -33,7 +33,7 @@ from .values import Json, Mismatch, format_time
 TIMER, PERIODIC, TASK = KINDS = ("timer", "periodic", "task")
 NOUNS = {TIMER: "timer", PERIODIC: "periodic command", TASK: "task"}
 PENDING, SUSPECT, RUNNING, SUSPENDED = "p", "q", "r", "s"
-# The results of an attempt. POSTPONED means that the call needs another release.
+# The results of an attempt. POSTPONED does not count, as for a call that needs another release.
 DONE, FAILED, POSTPONED = "done", "failed", "postponed"
 
 SECOND_US = 1_000_000

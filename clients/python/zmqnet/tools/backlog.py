@@ -12,18 +12,34 @@ from .. import _library as lib
 from ..results import Error
 from ..service.values import Json
 from ..service.work import BATCH_MAX
+from .copies import say
 from .target import Target
 
 COLUMNS = ("kind", "call", "pending", "due", "running", "suspended")
+STATES = ("suspended", "pending", "running")
+ANY = "any"
 ITEMS_SHOWN = 20
 ARGS_CHARACTERS_MAX = 200
 
 
+def states_of(state: str) -> tuple[str, ...]:
+    return STATES if state == ANY else (state,)
+
+
+def backlog_of(target: Target, name: str | None) -> list[Json]:
+    return [row for row in target.query({"admin": "backlog"}) if name in (None, row["call"])]
+
+
+def count(rows: list[Json], state: str) -> int:
+    return sum(row[each] for row in rows for each in states_of(state))
+
+
 def items_of(target: Target, state: str, name: str | None) -> typing.Iterator[Json]:
-    request = {"admin": "list", "state": state, "name": name}
-    while (page := target.query(request))["items"]:
-        yield from page["items"]
-        request["after"] = page["after"]
+    for each in states_of(state):
+        request = {"admin": "list", "state": each, "name": name}
+        while (page := target.query(request))["items"]:
+            yield from page["items"]
+            request["after"] = page["after"]
 
 
 def printable(text: str) -> str:
@@ -59,7 +75,7 @@ def work(arguments: argparse.Namespace) -> None:
         for item in items_of(target, state, arguments.call):
             print(json.dumps(item))
         return
-    rows = [r for r in target.query({"admin": "backlog"}) if arguments.call in (None, r["call"])]
+    rows = backlog_of(target, arguments.call)
     if rows:
         print_table(rows)
     else:
@@ -69,15 +85,19 @@ def work(arguments: argparse.Namespace) -> None:
         print(f"timers and tasks are paused at {', '.join(paused)}")
     for item in itertools.islice(items_of(target, state, arguments.call), ITEMS_SHOWN):
         print_item(item)
-    if (more_n := sum(row[state] for row in rows) - ITEMS_SHOWN) > 0:
-        print(f"\n{more_n:,} more are {state}. The option --json lists all of them")
+    if (more_n := count(rows, state) - ITEMS_SHOWN) > 0:
+        print(f"\n{more_n:,} more are not shown. The option --json lists all of them")
 
 
 def chosen_ids(target: Target, arguments: argparse.Namespace, action: str) -> list[str]:
-    state = getattr(arguments, "state", "suspended")
     if [bool(arguments.ids), arguments.all, bool(arguments.call)].count(True) != 1:
         raise Error(f"say what to {action}: give ids, or --call NAME, or --all", lib.ECONFIG)
     if not arguments.ids:
+        rows, state = backlog_of(target, arguments.call), arguments.state
+        if arguments.call and not rows:
+            raise Error(f"{target.name} has no timers or tasks for a function {arguments.call}")
+        if action == "discard" and (others_n := count(rows, ANY) - count(rows, state)):
+            say(f"keeping {others_n:,} in other states than {state}. --state any selects them too")
         return [item["id"] for item in items_of(target, state, arguments.call)]
     for id in arguments.ids:
         [item] = target.query({"admin": "list", "id": id})["items"]
@@ -90,7 +110,7 @@ def change(arguments: argparse.Namespace, action: str) -> int:
     target = Target(arguments)
     ids = chosen_ids(target, arguments, action)
     # A command may replace a timer meanwhile, and the new timer must not be discarded with it.
-    state = None if arguments.ids else getattr(arguments, "state", None)
+    state = None if arguments.ids or arguments.state == ANY else arguments.state
     batches = (ids[start : start + BATCH_MAX] for start in range(0, len(ids), BATCH_MAX))
     return sum(target.command({"admin": action, "ids": batch, "state": state}) for batch in batches)
 

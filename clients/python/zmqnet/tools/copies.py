@@ -96,7 +96,10 @@ def read_backup(path: str, name: str) -> MemoryStore:
 
 def check_summary(summary: Json, path: str, name: str) -> None:
     if not summary["ok"]:
-        raise Error(f"the backup cannot be read: {summary['error']['message']}")
+        raise Error(
+            f"{path} cannot be read. It is missing, is damaged, or was not written by `zmqnet "
+            f"backup`. `zmqnet inspect {path}` shows the details"
+        )
     if (program := summary["logs"][0].get("program")) != name:
         raise Error(
             f"{path} is a backup of {program}, and not of {name}. If you have renamed the class, "

@@ -116,10 +116,17 @@ def load_file(path: str, cls: type) -> MemoryStore:
 
     try:
         with open(sys.stdin.fileno() if path == "-" else path, "rb") as file:
+            if not file.peek(1) and path != os.devnull:  # its producer has probably failed
+                raise Error("the input is empty")
             load_lines(progress(file, "checked {} lines"), send)
         deploy_on(store, cls)
     except Error as error:
         raise Error(f"{path}: {error}. Nothing was imported") from error.__cause__
+    fields = sandbox._executor.definition.fields.values()
+    if absent := [
+        field.key for field in fields if not store.get(layout.FIELD + field.key.encode())
+    ]:
+        say(f"these fields are not in the file, and keep their defaults: {', '.join(absent)}")
     return store
 
 

@@ -7,12 +7,13 @@ import argparse
 import contextlib
 import functools
 import importlib
+import json
 import os
 import sys
 import time
 import typing
 
-from pydantic_core import from_json, to_json
+from pydantic_core import to_json
 
 from .. import _library as lib
 from ..node import Client
@@ -124,9 +125,15 @@ class Target:
             seconds = max(deadline - time.monotonic(), PAUSE_SECONDS)
             try:
                 if is_command:
-                    return from_json(client.append(body, retry=unknown, timeout=seconds).reply)
-                return from_json(client.read(body, timeout=seconds).reply)
+                    return json.loads(client.append(body, retry=unknown, timeout=seconds).reply)
+                return json.loads(client.read(body, timeout=seconds).reply)
             except Error as error:
+                if error.status == lib.ENOLOG:
+                    raise Error(
+                        f"the replicas run no service named {self.name}. The name is that of the "
+                        f"class, and `zmqnet -p {self.settings.peers} status` lists the services",
+                        lib.ECONFIG,
+                    ) from None
                 if not is_transient(error, is_command) and getattr(error, "code", 0) != NOT_YET:
                     raise
                 if time.monotonic() + 2 * PAUSE_SECONDS > deadline:
