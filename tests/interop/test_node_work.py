@@ -63,7 +63,7 @@ for (const [message, ...args] of [
     [/a Date or a delay/, null, "5", "ring"], [/a Date or a delay/, null, new Date(NaN), "ring"], [/2255/, null, new Date(1e15), "ring"],
     [/JSON cannot carry/, null, 0, "ring", { id: 1n }], [/surrogate/, null, 0, "ring", { id: "\\\ud800" }],
     [/256 KiB/, null, 0, "ring", { id: "x".repeat(300000) }],
-    [[null, Date.now(), "ring"], /looks like a timestamp/],
+    [/looks like a timestamp/, null, Date.now(), "ring"],
 ]) fails(() => within(box, () => setTimer(...args)), message);
 fails(() => look(sandbox(withTable()), () => cancelTimer("k")), /a query cannot call cancelTimer/);
 assert.throws(() => enqueue("send"), /only while a service runs a call/);
@@ -302,9 +302,9 @@ await assert.rejects(rota.rung(), { kind: "ECLOSED" });
 
 // A script finds the shared directory, and gives the replica back when it closes.
 const [again] = await openAll([Jobs, Rota], { ...options, paused: true });
-const script = await open(bells({ name: "Rota" }), options);
-assert.deepEqual(await script.rung(), { tick: 1 });
-await script.close();
+const visitor = await open(bells({ name: "Rota" }), options);
+assert.deepEqual(await visitor.rung(), { tick: 1 });
+await visitor.close();
 await until(() => again.isReplica);
 assert.deepEqual(await again.rung(), { old: 1 });
 await again.close();

@@ -34,7 +34,9 @@ def test_failing_and_hanging_tasks_are_suspended_and_delay_no_others():
         web = Web(mesh)
         mesh.serve("app:Workshop", "--http", f"localhost:{web.port['alpha']}")
         mesh.add(*[("patient", f"slow{n}", "until('go')") for n in range(3)], ("hasty", "blocks", BLOCK), ("hasty", "spins", "while True: pass"),
-                 ("patient_async", "exits", "sys.exit(3)"), ("hasty_async", "awaits", BLOCK))
+                 ("patient_async", "exits", "sys.exit(3)"))
+        wait_until(lambda: "exits" in mesh.items("suspended"), 60, "no task needs the event loop any more")
+        mesh.add(("hasty_async", "awaits", BLOCK))
         wait_until(lambda: len(mesh.items("suspended")) == 4 and "awaits" in mesh.attempts(), 60, "four tasks are suspended")
         mesh.add(("patient_async", "after-the-blocked-loop", ""), ("ring", "timer", ""))
         wait_until(lambda: mesh.notes() == {"after-the-blocked-loop": 1, "timer": 1}, 30, "other work runs")
