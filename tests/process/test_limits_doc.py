@@ -2,6 +2,7 @@
 """docs/reference/limits.md lists every maximum of src/base/limits.h with the right value, and wire.md has the right bytes."""
 
 import re
+import time
 
 from support import env
 
@@ -104,6 +105,7 @@ ROWS = {
     "HTTP connections": "ZN_HTTP_CONNECTIONS_MAX",
     "bodies of all open HTTP requests": "ZN_HTTP_BODIES_MAX B",
     "metrics that the program adds": "ZN_HTTP_NUMBERS_MAX",
+    "the text of its metrics with labels": "ZN_HTTP_METRICS_BYTES_MAX B",
 }
 
 # Follow from other numbers, or bound no memory that others can make a replica use.
@@ -191,6 +193,10 @@ def test_the_limits_of_services_are_those_of_both_packages():
         value, = {eval(re.search(rf"\b{name} = ([\d_.< ]+)", source)[1]) for source in sources}  # noqa: S307
         return value
 
+    timer_seconds, = {constant("executor", "TIMER_SECONDS", ["python"]), constant("deadline", "BLOCKING_MS_MAX", ["node"]) / 1000}
+    attempts, = {constant("methods", "ATTEMPTS_MAX", ["python"]), constant("work", "ATTEMPTS_MAX", ["node"])}
+    concurrency = constant("methods", "CONCURRENCY_MAX", ["python"])
+    assert f"concurrency: whole(1, {concurrency})" in (env.ROOT / "clients/node/arguments.js").read_text()
     section = PAGE.partition("\n## A service in Python or Node.js")[2].partition("\n## ")[0]
     assert re.findall(r"^\| .+? \| (.*\d.*) \| .* \|$", section, re.M) == [
         as_documented("ZMQNET_RECORD_VALUE_MAX B"),
@@ -198,6 +204,13 @@ def test_the_limits_of_services_are_those_of_both_packages():
         f"about {constant('values', 'DEPTH_MAX', ['node'])}",
         f"{constant('executor', 'QUERY_SECONDS', ['python']):g} s",
         f"{number('ZMQNET_TIMEOUT_MAX_MS') // 1000} s",
+        f"{timer_seconds:g} s",
+        f"{constant('work', 'CALL_BYTES_MAX') >> 10} KiB; {constant('idempotency', 'KEY_MAX', ['python'])} characters; "
+        f"the year {time.gmtime(2**53 // 10**6).tm_year}",
+        f"{constant('work', 'TIMER_ATTEMPTS')}; its `attempts`, at most {attempts:,}",
+        f"{constant('work', 'LOSSES_MAX')}",
+        f"its `concurrency`, at most {concurrency:,}",
+        f"{constant('tasks', 'ABANDONED_MAX', ['python'])}",
         f"{constant('idempotency', 'KEYS_MAX'):,}; {constant('idempotency', 'BYTES_MAX') >> 20} MiB",
         f"{constant('definition', 'SCHEMA_BYTES_MAX') >> 10} KiB",
     ]
