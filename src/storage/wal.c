@@ -369,15 +369,19 @@ void zn_wal_written(struct zn_wal *wal, struct zn_batch *batch,
 
 /* ---- preallocation ---- */
 
-static uint64_t capacity_max(const struct zn_wal *wal)
+uint64_t zn_wal_segment_bytes(uint64_t disk_bytes)
 {
-    if (wal->free_bytes / SEGMENTS_PER_DISK >= CAPACITY_MAX)
-        return CAPACITY_MAX; /* spares most batches the sum below */
-    uint64_t disk_bytes = wal->free_bytes + capacity_from(wal, 0);
     uint64_t max = CAPACITY_MAX;
     while (max > CAPACITY_MIN && max > disk_bytes / SEGMENTS_PER_DISK)
         max /= 2;
     return max;
+}
+
+static uint64_t capacity_max(const struct zn_wal *wal)
+{
+    if (wal->free_bytes / SEGMENTS_PER_DISK >= CAPACITY_MAX)
+        return CAPACITY_MAX; /* spares most batches the sum below */
+    return zn_wal_segment_bytes(wal->free_bytes + capacity_from(wal, 0));
 }
 
 /* A batch just below its limit takes one more record, and both should fit into one segment. */

@@ -148,6 +148,8 @@ struct zn_wal_usage {
 };
 
 struct zn_wal_usage zn_wal_usage(const struct zn_wal *wal);
+/* The length of a full-grown segment, if the WAL and the free space have so many bytes. */
+uint64_t zn_wal_segment_bytes(uint64_t disk_bytes);
 /* Measures the free space of the disk, and the files of the WAL with the unfinished segment. */
 int zn_wal_measure(const struct zn_datadir *dir, uint64_t *free_bytes, uint64_t *wal_bytes,
                    struct zn_fault *fault);

@@ -31,8 +31,11 @@ struct zn_disk_budget zn_disk_budget(const struct zn_disk_facts *facts)
 {
     const struct zn_wal_usage *wal = &facts->wal;
     uint64_t unused_bytes = less(facts->available_bytes, wal->used_bytes);
-    uint64_t slack_bytes =
-        larger(wal->next_bytes, wal->segment_bytes) + wal->segment_bytes + SLACK_BYTES_MIN;
+    /* New segments are shorter while a snapshot that is being written fills the disk. The slack
+     * must not shrink with them, because they grow again when the old snapshot is deleted. */
+    uint64_t segment_bytes =
+        larger(wal->segment_bytes, zn_wal_segment_bytes(facts->available_bytes));
+    uint64_t slack_bytes = larger(wal->next_bytes, segment_bytes) + segment_bytes + SLACK_BYTES_MIN;
     uint64_t margin_bytes = (facts->available_bytes + facts->all_snapshots_bytes) / MARGIN_DIVISOR;
     margin_bytes = smaller(larger(margin_bytes, MARGIN_BYTES_MIN), MARGIN_BYTES_MAX);
 

@@ -61,3 +61,10 @@ TEST(a_waiting_log_causes_compaction_only_if_it_then_fits)
     facts.wanted_bytes++;
     assert_int_equal(zn_disk_budget(&facts).garbage_bytes_max, idle.garbage_bytes_max);
 }
+
+TEST(short_segments_during_a_snapshot_make_no_room)
+{
+    struct zn_disk_facts facts = small_disk;
+    facts.wal.segment_bytes = MIB / 4;
+    assert_int_equal(zn_disk_budget(&facts).room_bytes, zn_disk_budget(&small_disk).room_bytes);
+}
