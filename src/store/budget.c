@@ -2,8 +2,9 @@
 #include "store/budget.h"
 
 /* The slack also has two segments. One is preallocated ahead of its use, and the other takes the
- * entries of rule 2. */
-#define SLACK_BYTES_MIN (1u << 20)
+ * entries of rule 2. This part is for the growth of the state by those entries. Growth counts
+ * twice, because it is both in the latest snapshot and in the reserve for the next one. */
+#define SLACK_BYTES_MIN (2u << 20)
 /* A new log leaves this fraction of the directory's space as room, within these bounds. */
 #define MARGIN_DIVISOR 8
 #define MARGIN_BYTES_MIN (4 * ZN_RAFT_ENTRY_BYTES_MAX)

@@ -5,7 +5,7 @@
 
 #define MIB (UINT64_C(1) << 20)
 
-/* The slack is two segments and 1 MiB, so 9 MiB. */
+/* The slack is two segments and 2 MiB, so 10 MiB. */
 static const struct zn_disk_facts small_disk = {
     .available_bytes = 100 * MIB,
     .wal = {.used_bytes = 20 * MIB, .closed_bytes = 16 * MIB, .segment_bytes = 4 * MIB},
@@ -18,7 +18,7 @@ TEST(the_reserve_has_the_largest_snapshot_and_the_growth_of_all_states)
 {
     const struct zn_disk_budget budget = zn_disk_budget(&small_disk);
     assert_int_equal(budget.reserve_bytes, 23 * MIB);
-    assert_int_equal(budget.room_bytes, (100 - 20 - 23 - 9) * MIB);
+    assert_int_equal(budget.room_bytes, (100 - 20 - 23 - 10) * MIB);
     assert_int_equal(budget.garbage_bytes_max, budget.room_bytes);
     assert_int_equal(budget.new_logs_bytes, budget.room_bytes - 20 * MIB);
 }
