@@ -77,7 +77,7 @@ export function errorOf(status, text, receipt) {
     return new Class(text || textOf(status), status, receipt);
 }
 
-addon.setErrorFactory(errorOf);
+addon.setFactories({ error: errorOf });
 
 /* Of a broadcast or request that has failed. */
 export function errorOfReceipt(receipt) {

@@ -2,6 +2,7 @@
 /* A node of the library from open to close, and its calls as promises. */
 import { addon } from "./addon.cjs";
 import { STATUS, errorOf } from "./errors.js";
+import "./structs.js";
 import { Window } from "./window.js";
 
 /* Half of the library's send queue for a peer, which is its smallest. */
@@ -52,6 +53,7 @@ export class Handle {
     /* What keeps the event loop running: open calls, and a replica itself. */
     #holds = 1;
     #closed;
+    #hasGathered = false;
 
     constructor(peers, options) {
         this.native = addon.open(peers, options, this.handlers);
@@ -118,6 +120,21 @@ export class Handle {
         });
     }
 
+    /* Whether the append that is starting should wait in the addon until the next microtask, to
+     * share a message with the appends that follow. It does not wait if no other append is in
+     * flight. */
+    gathersAppend() {
+        if (this.#windows.append.inFlight === 1 || this.#closed) return false;
+        if (!this.#hasGathered) Promise.resolve().then(() => this.#submitGathered());
+        this.#hasGathered = true;
+        return true;
+    }
+
+    #submitGathered() {
+        if (this.#hasGathered && unclosed.has(this)) addon.submitAppends(this.native);
+        this.#hasGathered = false;
+    }
+
     /* A call without a value, that waits for its turn however long. */
     job(start) {
         return this.call("job", { timeout: Infinity }, start, checkStatus);
@@ -141,6 +158,7 @@ export class Handle {
 
     async #close(graceMs) {
         try {
+            this.#submitGathered();
             addon.httpReady(this.native, false);
             await this.job((native, number) => addon.stop(native, number, graceMs));
             await this.job(addon.close);

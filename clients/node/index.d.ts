@@ -507,6 +507,7 @@ declare class MeshNode<
     ask(name: string | null, message: Body, options?: AskOptions): Promise<Receipt>;
     /**
      * Append an entry of at most 1 MiB, and wait until a majority has it on disk and it is applied.
+     * If a client already has an append in flight, it sends this one in the next microtask.
      * @throws {Refused | Unknown | NoLeader | NeverSent | ReplyLost}
      */
     append(entry: Body, options?: AppendOptions): Promise<Result>;

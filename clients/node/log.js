@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: MIT
 /* A replicated log at a replica: runs the program's state for the callbacks of addon/log.c, each of
- * which waits for an answer with a `code`. */
+ * which waits for an answer: an object with a `code`, or a string as the reply with the code 0. */
 import { types } from "node:util";
 import { addon } from "./addon.cjs";
 import { Shards, Transactions, checkOptions, toBytes } from "./arguments.js";
@@ -23,7 +23,7 @@ export const LOG_OPTIONS = [
 
 const LATER = -1000; // ZMQNET_LATER
 export const CANNOT_APPLY = -1001; // ZMQNET_CANNOT_APPLY
-const REPLY_MAX = 1 << 20; // ZMQNET_ENTRY_MAX
+export const ENTRY_MAX = 1 << 20; // ZMQNET_ENTRY_MAX
 const SHARD_NUMBERS = 1024; // as in addon/handle.h
 const CAUSES_MAX = 16; // a chain of `cause` may be a circle
 const DONE = { code: 0 };
@@ -32,6 +32,10 @@ const FAILED = { code: -1 };
 const usedStates = new WeakSet();
 
 const isPromise = (value) => typeof value?.then === "function";
+
+/* Whether it is within the limit for certain: a character takes at most three bytes of UTF-8. */
+const isShortReply = (result) =>
+    result === undefined || (typeof result === "string" && 3 * result.length <= ENTRY_MAX);
 
 function isOutOfMemory(error) {
     if (error.code === "ERR_MEMORY_ALLOCATION_FAILED") return true;
@@ -178,12 +182,14 @@ export class Log {
     apply(entry) {
         let answer;
         try {
-            answer = answerOf("apply", this.#state.apply(entry));
+            const result = this.#state.apply(entry);
+            if (!this.#state.digest && isShortReply(result)) return result ?? "";
+            answer = answerOf("apply", result);
         } catch (error) {
             if (isLocalFailure(error)) return stopAt(entry, error);
             answer = refusalOf("apply", error);
         }
-        if (answer.reply?.length > REPLY_MAX)
+        if (answer.reply?.length > ENTRY_MAX)
             printError(
                 `the reply of \`apply\` has ${answer.reply.length} bytes, and is lost: ` +
                     "the limit is 1 MiB",

@@ -18,6 +18,7 @@ addon_deps = [jansson_dep, sodium_dep, threads_dep, uring_dep, microhttpd_dep]
 shared_module('zmqnet',
   'addon/addon.c',
   'addon/backup.c',
+  'addon/batches.c',
   'addon/calls.c',
   'addon/jobs.c',
   'addon/handle.c',
@@ -31,7 +32,7 @@ shared_module('zmqnet',
   objects: [zmqnet_objects, http_lib.extract_all_objects(recursive: true), format_lib.extract_all_objects(recursive: true)],
   name_prefix: '',
   name_suffix: 'node',
-  include_directories: inc,  # for the tables of base/status_fields.h
+  include_directories: inc,  # for base/status_fields.h and node/module.h
   c_args: ['-idirafter', node_include],
   dependencies: addon_deps,
   # Node.js unloads an addon with the last worker that uses it, while a look-up of a name may still run.

@@ -23,7 +23,7 @@ import {
     printError,
 } from "./errors.js";
 import { Handle, checkStatus } from "./handle.js";
-import { LOG_OPTIONS, Log } from "./log.js";
+import { ENTRY_MAX, LOG_OPTIONS, Log } from "./log.js";
 import { Inbox, Message } from "./messages.js";
 import { Watch } from "./watch.js";
 
@@ -196,13 +196,16 @@ class MeshNode extends EventEmitter {
         const options = this.#options(given, APPEND_OPTIONS);
         const body = toBytes(entry, "the entry");
         const shardKey = copyKey(options);
-        const hasShardKey = shardKey !== undefined;
-        const own = hasShardKey ? undefined : this.#logs.find(({ name }) => name === options.log);
+        const { log } = options;
+        const own = shardKey ? undefined : this.#logs.find(({ name }) => name === log);
         options.bytes = body.length;
         const retryToken = options.retry?.receipt?.retryToken;
+        // The library should refuse a wrong retry or a long entry at once, with the caller's stack.
+        const mayGather = this.#name === undefined && !retryToken && body.length <= ENTRY_MAX;
         const start = (native, call, left) => {
-            const forAddon = { timeout: left, retryToken, shardKey, hasShardKey };
-            addon.append(native, call, forAddon, body, options.log, own?.number);
+            if (mayGather && this.#handle.gathersAppend())
+                addon.gatherAppend(native, call, left, body, log, shardKey);
+            else addon.append(native, call, left, body, log, shardKey, retryToken, own?.number);
         };
         try {
             return await this.#handle.call("append", options, start, settleResult);
@@ -229,11 +232,8 @@ class MeshNode extends EventEmitter {
         const knownHash = options.knownHash && BigInt(`0x${options.knownHash}`);
         options.bytes = body.length;
         const shardKey = copyKey(options);
-        const hasShardKey = shardKey !== undefined;
-        const start = (native, call, left) => {
-            const forAddon = { timeout: left, knownHash, shardKey, hasShardKey };
-            addon.query(native, call, forAddon, body, options.log);
-        };
+        const start = (native, call, left) =>
+            addon.query(native, call, left, body, options.log, shardKey, knownHash);
         if (knownHash) options.cancel = addon.cancelQuery;
         const kind = knownHash ? "blockingQuery" : "read";
         return this.#handle.call(kind, options, start, settleResult);
@@ -399,7 +399,7 @@ export class Replica extends MeshNode {
         this.#ownLog(log);
         // Again at its turn: a shard may have left by then.
         const start = (native, call, left) =>
-            addon.barrier(native, call, { timeout: left }, this.#ownLog(log).number);
+            addon.barrier(native, call, left, this.#ownLog(log).number);
         return this.#handle.call("barrier", { signal, timeout }, start, checkStatus);
     }
 

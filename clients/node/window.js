@@ -36,6 +36,10 @@ export class Window {
         this.#bytesMax = bytesMax;
     }
 
+    get inFlight() {
+        return this.#inFlight;
+    }
+
     add(call) {
         call.deadline = performance.now() + (call.timeout ?? TIMEOUT_MS);
         if (this.#waiting.size === 0 && this.#hasRoom()) {

@@ -488,6 +488,81 @@ assert.ok((await calls).every(({ reason }) => reason instanceof zmqnet.MeshError
 assert.equal((await calls).at(-1).reason.kind, "ECLOSED");""")
 
 
+def test_appends_that_are_made_together_share_messages():
+    """The bound leaves room for retries on a busy machine."""
+    run_alone("""
+const replica = alpha({ state: state({ apply: ({ body }) => body }) }), outside = client();
+const sent = async () => (await outside.status()).peers[0].sent;
+await outside.append("first");
+const before = await sent(), bodies = Array.from({ length: 640 }, (_, i) => String(i));
+const results = await Promise.all(bodies.map((body) => outside.append(body)));
+assert.deepEqual(results.map(({ reply }) => String(reply)), bodies);
+assert.ok((await sent()) - before < bodies.length / 4);
+await replica.close();""")
+
+
+def test_each_append_of_a_batch_has_its_own_outcome():
+    run_alone("""
+const apply = ({ body }) => {
+    if (String(body) === "bad") throw new Refused(409);
+    return String(body.length);
+};
+const replica = alpha({ state: state({ apply }) }), outside = client(), controller = new AbortController();
+Error.stackTraceLimit = 50;
+async function appendTooMuch() { await outside.append(Buffer.alloc(2 ** 20 + 1)); }
+const calls = [
+    outside.append("first"), outside.append(""), outside.append("bad"), outside.append(Buffer.alloc(2 ** 20)),
+    outside.append("x", { shardKey: "" }), outside.append("x", { log: "no name" }), outside.append("x", { signal: controller.signal }),
+    appendTooMuch(), outside.append("last"),
+];
+controller.abort({ kind: "aborted" });
+const outcomes = await Promise.allSettled(calls);
+assert.deepEqual(outcomes.map(({ value, reason }) => reason?.kind ?? String(value.reply)),
+                 ["5", "0", "EREFUSED", "1048576", "ENOLOG", "EINVAL", "aborted", "ETOOBIG", "4"]);
+assert.match(outcomes[7].reason.stack, /appendTooMuch/);
+await replica.close();""")
+
+
+@pytest.mark.parametrize("pause", ["", "await null;"])
+def test_a_batch_gets_the_grace_of_a_close(pause):
+    run_alone("""
+const replica = alpha({ state: state() }), outside = client();
+await outside.append("first");
+const calls = Promise.all(Array.from({ length: 100 }, () => outside.append("x")));
+%s
+await outside.close({ grace: 60000 });
+await calls;
+await replica.close();""" % pause)
+
+
+def test_a_thread_may_end_while_it_gathers_appends():
+    gather = 'const outside = client(); for (let i = 0; i < 10; i++) outside.append("x");'
+    with Mesh(1, run=0) as mesh:
+        (mesh.dir / "worker.mjs").write_text(PREAMBLE + gather + """
+import { parentPort } from "node:worker_threads";
+for (parentPort.postMessage("now"); ; );""")
+        run(mesh, """
+import { Worker } from "node:worker_threads";
+const worker = new Worker("./worker.mjs");
+await once(worker, "message");
+await worker.terminate();""" + gather + "process.exit(7);", code=7)
+
+
+def test_a_string_is_the_same_reply_as_its_buffer():
+    run_alone("""
+const replies = ["", "a\\0b", "\u00e4\u20ac\U0001f600", "half \\ud800", "\u20ac".repeat(349525), "x".repeat(2 ** 20), "\u20ac".repeat(349526)];
+let entry;
+const replica = alpha({ state: state({ apply: (given) => replies[(entry = given).body] }) });
+for (let i = 0; i < replies.length - 1; i++) {
+    const { id, index, reply } = await replica.append(String(i));
+    assert.ok(reply.equals(Buffer.from(replies[i])));
+    assert.deepEqual([id, index], [entry.id, entry.index]);
+    assert.match(id, /^[0-9a-f]{16}-[1-9]\\d*$/);
+}
+await assert.rejects(replica.append(String(replies.length - 1)), { name: "ReplyLost" });
+await replica.close();""")
+
+
 @pytest.mark.slow
 def test_unread_messages_are_bounded():
     run_alone("""

@@ -243,6 +243,17 @@ await s.close();
 """)
 
 
+def test_text_of_any_length_is_stored_and_returned_unchanged():
+    """The addon takes short values as strings, and passes a request as a string if it is ASCII."""
+    run_alone(SHOP + """
+const swap = function ({ text }) { return ([text, this.text] = [this.text, text])[0]; };
+const s = await open(shop(1, { fields: { text: "" }, commands: { swap } }), { timeout: 60000 });
+const texts = ["", ...["a", "\\u20ac"].flatMap((c) => [1, 1363, 1364, 1365, 4094, 4095].map((n) => c.repeat(n))), ""];
+for (let i = 1; i < texts.length; i++) assert.equal(await s.swap({ text: texts[i] }), texts[i - 1]);
+await s.close();
+""")
+
+
 def test_a_backup_has_the_records_and_the_keys():
     run_alone(SHOP + """
 let s = await open(shop(), { timeout: 60000 });

@@ -41,12 +41,15 @@
     X(txn_delete, txnDelete) /* key */                                                             \
     X(txn_refuse_but_commit, txnRefuseButCommit)                                                   \
     /* calls.c */                                                                                  \
-    X(send, send)                /* handle, call, options, body, peer */                           \
-    X(append, append)            /* handle, call, options, body, logName, log */                   \
-    X(query, query)              /* handle, call, options, body, logName */                        \
-    X(cancel_query, cancelQuery) /* handle, call */                                                \
-    X(barrier, barrier)          /* handle, call, options, log */                                  \
-    X(status, status)            /* handle, call, options, peer, id */                             \
+    X(send, send)                  /* handle, call, options, body, peer */                         \
+    X(append, append)              /* handle, call, timeout, body, logName, key, retry, log */     \
+    X(gather_append, gatherAppend) /* handle, call, timeout, body, logName, key */                 \
+    X(query, query)                /* handle, call, timeout, body, logName, key, hash */           \
+    X(cancel_query, cancelQuery)   /* handle, call */                                              \
+    X(barrier, barrier)            /* handle, call, timeout, log */                                \
+    X(status, status)              /* handle, call, options, peer, id */                           \
+    /* batches.c */                                                                                \
+    X(submit_appends, submitAppends) /* handle */                                                  \
     /* backup.c */                                                                                 \
     X(cancel_backup, cancelBackup) /* handle */                                                    \
     X(backup, backup)              /* handle, call, timeout, path, logName */                      \

@@ -29,14 +29,13 @@ napi_value call_started(const struct call *call, int rc)
 }
 
 /* `data` is NULL if memory was short. Whatever the call has done is then unknown to its caller. */
-static void complete(struct event *completion, int status, const void *data,
-                     napi_value (*to_js)(napi_env, const void *), void (*free_data)(void *))
+static void set_outcome(struct event *completion, int status, const void *data,
+                        napi_value (*to_js)(napi_env, const void *), void (*free_data)(void *))
 {
     completion->status = data ? status : ZMQNET_EUNKNOWN;
     completion->data = data;
     completion->to_js = to_js;
     completion->free_data = free_data;
-    event_post(completion);
 }
 
 /* ---- broadcasts and requests ---- */
@@ -54,8 +53,9 @@ static void on_receipt(zmqnet_node *node, const zmqnet_receipt *receipt, void *c
     (void)node;
     if (receipt->follows)
         return;
-    complete(completion, receipt->status, zmqnet_receipt_copy(receipt), receipt_to_js,
-             free_receipt);
+    set_outcome(completion, receipt->status, zmqnet_receipt_copy(receipt), receipt_to_js,
+                free_receipt);
+    event_post(completion);
 }
 
 static napi_value delivery_to_js(napi_env env, const void *data) { return js_delivery(env, data); }
@@ -120,21 +120,25 @@ static void free_result(void *data)
     zmqnet_result_free(&result);
 }
 
-static void on_result(const zmqnet_result *result, void *completion)
+void call_set_result(struct event *completion, const zmqnet_result *result)
 {
-    complete(completion, result->status, zmqnet_result_copy(result), result_to_js, free_result);
+    set_outcome(completion, result->status, zmqnet_result_copy(result), result_to_js, free_result);
 }
 
-static struct zmqnet_raft_call log_options(napi_env env, napi_value given)
+/* In the thread of a log. */
+static void on_own_result(const zmqnet_result *result, void *completion)
 {
-    struct js_span key = js_to_span(env, js_get(env, given, "shardKey"));
-    if (!key.data && js_to_bool(env, js_get(env, given, "hasShardKey")))
-        key.data = ""; /* an empty Buffer has no address */
+    call_set_result(completion, result);
+    event_post(completion);
+}
+
+static struct zmqnet_raft_call log_options(napi_env env, const struct call *call)
+{
+    struct js_span key = js_to_span(env, call->arguments.at[5]);
     return (struct zmqnet_raft_call){
         .key = key.data,
         .key_bytes = key.bytes,
-        .timeout_ms = js_to_uint32(env, js_get(env, given, "timeout")),
-        .retry = js_to_retry_token(env, js_get(env, given, "retryToken")),
+        .timeout_ms = js_to_uint32(env, call->arguments.at[2]),
     };
 }
 
@@ -143,18 +147,31 @@ napi_value addon_append(napi_env env, napi_callback_info info)
     struct call call;
     if (!call_begin(env, info, &call))
         return NULL;
-    const struct zmqnet_raft_call options = log_options(env, call.arguments.at[2]);
+    struct zmqnet_raft_call options = log_options(env, &call);
+    options.retry = js_to_retry_token(env, call.arguments.at[6]);
     struct js_span body = js_to_span(env, call.arguments.at[3]);
     const char *name = JS_TO_TEXT(env, call.arguments.at[4]);
-    zmqnet_raft *raft = handle_find_log(call.handle, call.arguments.at[5]);
+    zmqnet_raft *raft = handle_find_log(call.handle, call.arguments.at[7]);
     int rc;
     if (raft)
-        rc = zmqnet_raft_append_async(raft, body.data, body.bytes, &options, on_result,
+        rc = zmqnet_raft_append_async(raft, body.data, body.bytes, &options, on_own_result,
                                       call.completion);
     else
         rc = zmqnet_raft_submit_async(call.handle->node, name, body.data, body.bytes, &options,
-                                      on_result, call.completion);
+                                      batches_add_result, call.completion);
     return call_started(&call, rc);
+}
+
+napi_value addon_gather_append(napi_env env, napi_callback_info info)
+{
+    struct call call;
+    if (!call_begin(env, info, &call))
+        return NULL;
+    const struct zmqnet_raft_call options = log_options(env, &call);
+    struct js_span body = js_to_span(env, call.arguments.at[3]);
+    const char *name = JS_TO_TEXT(env, call.arguments.at[4]);
+    return call_started(
+        &call, batches_add_append(&call.handle->batches, name, body, &options, call.completion));
 }
 
 napi_value addon_query(napi_env env, napi_callback_info info)
@@ -162,13 +179,13 @@ napi_value addon_query(napi_env env, napi_callback_info info)
     struct call call;
     if (!call_begin(env, info, &call))
         return NULL;
-    struct zmqnet_raft_call options = log_options(env, call.arguments.at[2]);
-    options.known_hash = js_to_uint64(env, js_get(env, call.arguments.at[2], "knownHash"));
+    struct zmqnet_raft_call options = log_options(env, &call);
+    options.known_hash = js_to_uint64(env, call.arguments.at[6]);
     options.cancel_id = call.completion->subject;
     struct js_span body = js_to_span(env, call.arguments.at[3]);
     const char *name = JS_TO_TEXT(env, call.arguments.at[4]);
     int rc = zmqnet_raft_query_async(call.handle->node, name, body.data, body.bytes, &options,
-                                     on_result, call.completion);
+                                     batches_add_result, call.completion);
     return call_started(&call, rc);
 }
 
@@ -196,7 +213,7 @@ napi_value addon_barrier(napi_env env, napi_callback_info info)
     struct call call;
     if (!call_begin(env, info, &call))
         return NULL;
-    const struct zmqnet_raft_call options = log_options(env, call.arguments.at[2]);
+    const struct zmqnet_raft_call options = {.timeout_ms = js_to_uint32(env, call.arguments.at[2])};
     zmqnet_raft *raft = handle_find_log(call.handle, call.arguments.at[3]);
     int rc = zmqnet_raft_read_async(raft, &options, on_readable, call.completion);
     return call_started(&call, rc);
@@ -230,7 +247,8 @@ void call_complete_status(struct event *completion, int rc, zmqnet_status *statu
                           enum zmqnet_cause cause, const char *text)
 {
     if (rc == 0) {
-        complete(completion, 0, status, status_to_js, free_status);
+        set_outcome(completion, 0, status, status_to_js, free_status);
+        event_post(completion);
         return;
     }
     size_t text_bytes = strlen(text) + 1;
@@ -239,7 +257,8 @@ void call_complete_status(struct event *completion, int rc, zmqnet_status *statu
         failure->cause = cause;
         memcpy(failure->text, text, text_bytes);
     }
-    complete(completion, rc, failure, failure_to_js, free);
+    set_outcome(completion, rc, failure, failure_to_js, free);
+    event_post(completion);
 }
 
 static void on_status(zmqnet_node *node, int rc, zmqnet_status *status, enum zmqnet_cause cause,

@@ -56,6 +56,7 @@ static void close_now(void *arg)
 {
     struct handle *handle = arg;
     handle->is_closed = true;
+    batches_submit_appends(&handle->batches); /* the loop frees them */
     mailbox_shut(&handle->mailbox);
     handle_join_job(handle);
     handle_close_library(handle);

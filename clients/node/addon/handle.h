@@ -7,6 +7,7 @@
 
 #include <zmqnet_http.h>
 
+#include "batches.h"
 #include "mailbox.h"
 
 /* Shard i of the log n has the number n * SHARD_NUMBERS + i, as in log.js. */
@@ -33,10 +34,11 @@ struct channel {
 };
 
 struct handle {
-    struct mailbox mailbox;
+    struct mailbox mailbox; /* first, so that an event leads to its handle */
     struct quota messages;
     struct quota notices; /* log lines, and changes of peers */
     zmqnet_node *node;
+    struct batches batches;
     zmqnet_http *http; /* may be NULL */
     struct log *logs;
     pthread_t backup; /* see backup.c */

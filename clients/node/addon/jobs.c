@@ -91,6 +91,7 @@ napi_value addon_transfer_leadership(napi_env env, napi_callback_info info)
 /* Meanwhile JavaScript still answers messages and queries. */
 static void stop(const struct job *job)
 {
+    batches_wait_for_appends(&job->handle->batches);
     for (const struct log *log = job->handle->logs; log; log = log->next)
         zmqnet_raft_transfer_leadership(log->raft);
     job->completion->status = zmqnet_stop(job->handle->node, job->ms);

@@ -66,16 +66,24 @@ static int on_query(const struct zmqnet_query *query, const void **reply, size_t
     return log->last.code;
 }
 
+/* A service would decode a Buffer at once, and a string is much cheaper to make. Only the service
+ * can refuse invalid UTF-8, so any body that is not ASCII stays a Buffer. */
+static napi_value text_or_bytes(napi_env env, const char *body, size_t bytes)
+{
+    for (size_t i = 0; i < bytes; i++)
+        if (body[i] & 0x80)
+            return js_bytes(env, body, bytes);
+    napi_value text = NULL;
+    napi_create_string_latin1(env, body ? body : "", bytes, &text);
+    return text;
+}
+
 static napi_value request_to_js(napi_env env, const void *data)
 {
     const struct zmqnet_request *request = data;
-    napi_value value = js_object(env);
-    js_set(env, value, "body", js_bytes(env, request->body, request->body_bytes));
-    js_set(env, value, "term", js_count(env, request->term));
-    js_set(env, value, "index", js_count(env, request->index));
-    js_set(env, value, "timeUs", js_count(env, request->time_us));
-    js_set(env, value, "timeoutMs", js_count(env, request->timeout_ms));
-    return value;
+    return JS_CREATE(env, JS_REQUEST, text_or_bytes(env, request->body, request->body_bytes),
+                     js_count(env, request->term), js_count(env, request->index),
+                     js_count(env, request->time_us), js_count(env, request->timeout_ms));
 }
 
 /* Without an answer, the caller is told to try again, as after any other loss of the leader. */

@@ -2,7 +2,6 @@
 #include "mailbox.h"
 
 #include <stdlib.h>
-#include <string.h>
 
 /* On the stack of the thread that asks, and so gone once the mailbox is shut. */
 struct question {
@@ -12,11 +11,15 @@ struct question {
 
 /* ---- in the JavaScript thread ---- */
 
-static void event_free(struct event *event)
+static void events_free(struct event *event)
 {
-    if (event->free_data && event->data)
-        event->free_data((void *)event->data);
-    free(event);
+    while (event) {
+        struct event *next = event->next;
+        if (event->free_data && event->data)
+            event->free_data((void *)event->data);
+        free(event);
+        event = next;
+    }
 }
 
 /* Returns what the handler returns; NULL if it has thrown, or could not run. */
@@ -46,7 +49,12 @@ static napi_value call_handler(const struct mailbox *mailbox, const struct event
 
 static bool read_answer(napi_env env, napi_value result, struct answer *answer)
 {
-    struct js_span reply = js_to_span(env, js_get(env, result, "reply"));
+    napi_valuetype type = napi_undefined;
+    napi_typeof(env, result, &type);
+    if (type == napi_string)
+        return js_copy_bytes(env, result, &answer->reply, &answer->reply_bytes);
+
+    napi_value reply = js_get(env, result, "reply");
     *answer = (struct answer){
         .digest = js_to_uint64(env, js_get(env, result, "digest")),
         .position.log_id = js_to_uint64(env, js_get(env, result, "logId")),
@@ -55,14 +63,7 @@ static bool read_answer(napi_env env, napi_value result, struct answer *answer)
     /* Last, and checked: if the thread is being terminated, any member above may be missing. */
     if (napi_get_value_int32(env, js_get(env, result, "code"), &answer->code) != napi_ok)
         return false;
-    if (reply.bytes == 0)
-        return true;
-    answer->reply = malloc(reply.bytes);
-    if (!answer->reply)
-        return false;
-    memcpy(answer->reply, reply.data, reply.bytes);
-    answer->reply_bytes = reply.bytes;
-    return true;
+    return js_copy_bytes(env, reply, &answer->reply, &answer->reply_bytes);
 }
 
 static void deliver(struct mailbox *mailbox, const struct event *event)
@@ -81,13 +82,13 @@ static void deliver(struct mailbox *mailbox, const struct event *event)
 }
 
 /* Without `env`, Node.js only empties the queue, and the mailbox may be freed already. */
-static void receive(napi_env env, napi_value function, void *context, void *event)
+static void receive(napi_env env, napi_value function, void *context, void *first)
 {
     struct mailbox *mailbox = context;
     (void)function;
-    if (env && !mailbox->is_shut)
+    for (const struct event *event = first; event && env && !mailbox->is_shut; event = event->next)
         deliver(mailbox, event);
-    event_free(event);
+    events_free(first);
 }
 
 bool mailbox_open(struct mailbox *mailbox, napi_env env, napi_value handlers,
@@ -160,7 +161,7 @@ void event_post(struct event *event)
 {
     napi_threadsafe_function queue = event->mailbox->queue;
     if (napi_call_threadsafe_function(queue, event, napi_tsfn_nonblocking) != napi_ok)
-        event_free(event);
+        events_free(event);
 }
 
 bool mailbox_is_shut(struct mailbox *mailbox)

@@ -21,7 +21,8 @@ struct quota {
     size_t max_bytes; /* the last event may exceed it, so that one of any size fits */
 };
 
-/* What a handler of a log returns. */
+/* What a handler of a log returns: an object with these members, or only the reply as a string. The
+ * string is faster to read, and means that the other members are 0. */
 struct answer {
     int code;
     void *reply; /* the asker frees it */
@@ -38,6 +39,8 @@ struct event {
     napi_value (*to_js)(napi_env env, const void *data);
     const void *data;
     void (*free_data)(void *data); /* NULL: `data` is borrowed, or lies in `extra` */
+    /* An event that is posted together with this one, or NULL. No microtask runs in between. */
+    struct event *next;
 
     /* Set by the mailbox. */
     struct mailbox *mailbox;
@@ -76,7 +79,7 @@ bool mailbox_is_shut(struct mailbox *mailbox);
  * used up, or memory is short. An event that is not posted, and has no quota, takes free(). */
 struct event *event_new(struct mailbox *mailbox, const char *handler, uint64_t subject,
                         struct quota *quota, size_t extra_bytes);
-/* Hands the event over. Does not block. */
+/* Hands the event over, with those that follow it by `next`. Does not block. */
 void event_post(struct event *event);
 
 /* Runs a handler, and waits for its answer. Returns false if there is none: the mailbox is shut, or

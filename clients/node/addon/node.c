@@ -203,6 +203,7 @@ napi_value addon_open(napi_env env, napi_callback_info info)
     if (rc == 0)
         rc = open_node(handle, peers, arguments.at[1], &diag);
     zmqnet_peers_free(&peers);
+    handle->batches.node = handle->node;
     if (rc == 0)
         return value;
     handle_destroy(handle);

@@ -11,9 +11,16 @@
 
 static napi_value js_id(napi_env env, struct zmqnet_id id)
 {
-    char text[ID_TEXT_MAX];
-    snprintf(text, sizeof text, "%016" PRIx64 "-%" PRIu64, id.origin, id.seq);
-    return js_text(env, text);
+    char text[ID_TEXT_MAX] = "";
+    char *start = text + sizeof text - 1; /* it is written backwards */
+    do {
+        *--start = (char)('0' + id.seq % 10);
+        id.seq /= 10;
+    } while (id.seq > 0);
+    *--start = '-';
+    start -= JS_HEX_DIGITS;
+    js_write_hex(start, id.origin);
+    return js_text(env, start);
 }
 
 static napi_value js_retry_token(napi_env env, struct zmqnet_retry_token retry_token)
@@ -175,13 +182,11 @@ napi_value js_receipt(napi_env env, const zmqnet_receipt *receipt)
 
 napi_value js_result(napi_env env, const zmqnet_result *result)
 {
-    napi_value o = js_object(env);
-    js_set(env, o, "status", js_number(env, result->status));
-    js_set_cause(env, o, result->cause);
-    js_set(env, o, "id", js_id(env, result->id));
-    js_set(env, o, "index", js_count(env, result->index));
-    js_set(env, o, "code", js_number(env, result->code));
-    js_set(env, o, "reply", js_bytes(env, result->reply, result->reply_bytes));
+    napi_value o = JS_CREATE(env, JS_RESULT, js_number(env, result->status),
+                             js_text(env, cause_name((int)result->cause)),
+                             js_text(env, zmqnet_cause_text(result->cause)), js_id(env, result->id),
+                             js_count(env, result->index), js_number(env, result->code),
+                             js_bytes(env, result->reply, result->reply_bytes));
     if (result->retry_token.id.origin != 0)
         js_set(env, o, "retryToken", js_retry_token(env, result->retry_token));
     if (result->hash != 0)
@@ -214,15 +219,10 @@ napi_value js_peer_event(napi_env env, const struct zmqnet_event *event)
 
 napi_value js_entry(napi_env env, const struct zmqnet_entry *entry)
 {
-    napi_value o = js_object(env);
-    js_set(env, o, "index", js_count(env, entry->index));
-    js_set(env, o, "id", js_id(env, entry->id));
-    js_set(env, o, "body", js_bytes(env, entry->body, entry->body_bytes));
-    js_set(env, o, "term", js_count(env, entry->term));
-    js_set(env, o, "logId", js_hex(env, entry->log_id));
-    js_set(env, o, "version", js_number(env, entry->version));
-    js_set(env, o, "timeUs", js_count(env, entry->time_us));
-    return o;
+    return JS_CREATE(env, JS_ENTRY, js_count(env, entry->index), js_id(env, entry->id),
+                     js_bytes(env, entry->body, entry->body_bytes), js_count(env, entry->term),
+                     js_hex(env, entry->log_id), js_number(env, entry->version),
+                     js_count(env, entry->time_us));
 }
 
 napi_value js_query(napi_env env, const struct zmqnet_query *query)

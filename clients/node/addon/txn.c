@@ -14,6 +14,9 @@
 #define REVERSE 1
 #define BINARY 2
 
+/* A value that may be longer reaches txnPut() as a Buffer. As in service/store.js. */
+#define TEXT_BYTES_MAX 4096
+
 /* Longer strings are cut to a length that no key has, which changes no comparison with a key. */
 struct key {
     size_t bytes;
@@ -113,6 +116,10 @@ napi_value addon_txn_put(napi_env env, napi_callback_info info)
     if (!log || !read_key(env, arguments.at[2], &key))
         return NULL;
     struct js_span value = js_to_span(env, arguments.at[3]);
+    char text[TEXT_BYTES_MAX + 1];
+    if (napi_get_value_string_utf8(env, arguments.at[3], text, sizeof text, &value.bytes) ==
+        napi_ok)
+        value.data = text;
     return js_number(env, zmqnet_txn_put(log->txn, key.data, key.bytes, value.data, value.bytes));
 }
 

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 #include "values.h"
 
-#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
 
 /* ---- to JavaScript ---- */
 
@@ -49,10 +50,18 @@ napi_value js_bigint(napi_env env, uint64_t value)
     return result;
 }
 
+void js_write_hex(char text[JS_HEX_DIGITS], uint64_t value)
+{
+    for (int i = JS_HEX_DIGITS - 1; i >= 0; i--) {
+        text[i] = "0123456789abcdef"[value % 16];
+        value /= 16;
+    }
+}
+
 napi_value js_hex(napi_env env, uint64_t value)
 {
-    char text[17];
-    snprintf(text, sizeof text, "%016" PRIx64, value);
+    char text[JS_HEX_DIGITS + 1] = "";
+    js_write_hex(text, value);
     return js_text(env, text);
 }
 
@@ -131,9 +140,30 @@ struct js_span js_to_span(napi_env env, napi_value buffer)
     void *data = NULL;
     size_t bytes = 0;
     napi_is_buffer(env, buffer, &is_buffer);
-    if (is_buffer)
-        napi_get_buffer_info(env, buffer, &data, &bytes);
-    return (struct js_span){data, bytes};
+    if (!is_buffer)
+        return (struct js_span){0};
+    napi_get_buffer_info(env, buffer, &data, &bytes);
+    return (struct js_span){data ? data : "", bytes}; /* an empty Buffer has no address */
+}
+
+bool js_copy_bytes(napi_env env, napi_value value, void **data, size_t *bytes)
+{
+    struct js_span span = js_to_span(env, value);
+    if (!span.data)
+        napi_get_value_string_utf8(env, value, NULL, 0, &span.bytes);
+    *data = NULL;
+    *bytes = 0;
+    if (span.bytes == 0)
+        return true;
+    *data = malloc(span.bytes + 1); /* Node-API ends a string with NUL */
+    if (!*data)
+        return false;
+    if (span.data)
+        memcpy(*data, span.data, span.bytes);
+    else
+        napi_get_value_string_utf8(env, value, *data, span.bytes + 1, &span.bytes);
+    *bytes = span.bytes;
+    return true;
 }
 
 const char *js_to_text(napi_env env, napi_value value, char text[PATH_MAX])
@@ -149,33 +179,68 @@ struct js_arguments js_arguments(napi_env env, napi_callback_info info)
     return arguments;
 }
 
-/* ---- errors ---- */
+/* ---- factories and errors ---- */
 
-static void forget_error_factory(napi_env env, void *factory, void *hint)
+#define FACTORY_NAME(name, js_name) #js_name,
+static const char *const factory_names[] = {JS_FACTORIES(FACTORY_NAME)};
+#define FACTORIES_N (sizeof factory_names / sizeof factory_names[0])
+
+static void forget_factories(napi_env env, void *data, void *hint)
 {
+    napi_ref *factories = data;
     (void)hint;
-    napi_delete_reference(env, factory);
+    for (size_t i = 0; i < FACTORIES_N; i++)
+        napi_delete_reference(env, factories[i]);
+    free(factories);
 }
 
-napi_value js_set_error_factory(napi_env env, napi_callback_info info)
+static napi_ref *factories_of(napi_env env)
 {
-    napi_ref factory = NULL;
-    if (napi_create_reference(env, js_arguments(env, info).at[0], 1, &factory) == napi_ok)
-        napi_set_instance_data(env, factory, forget_error_factory, NULL);
+    void *factories = NULL;
+    napi_get_instance_data(env, &factories);
+    return factories;
+}
+
+napi_value js_set_factories(napi_env env, napi_callback_info info)
+{
+    napi_ref *factories = factories_of(env);
+    if (!factories) {
+        factories = calloc(FACTORIES_N, sizeof(napi_ref));
+        if (!factories) {
+            napi_throw_error(env, NULL, zmqnet_error_text(ZMQNET_ENOMEM));
+            return NULL;
+        }
+        napi_set_instance_data(env, factories, forget_factories, NULL);
+    }
+    napi_value given = js_arguments(env, info).at[0];
+    for (size_t i = 0; i < FACTORIES_N; i++) {
+        napi_value factory = js_get(env, given, factory_names[i]);
+        napi_valuetype type = napi_undefined;
+        napi_typeof(env, factory, &type);
+        if (type != napi_function)
+            continue;
+        napi_delete_reference(env, factories[i]);
+        factories[i] = NULL;
+        napi_create_reference(env, factory, 1, &factories[i]);
+    }
     return NULL;
+}
+
+napi_value js_create(napi_env env, enum js_factory factory, const napi_value *arguments, size_t n)
+{
+    napi_value function = NULL;
+    napi_value result = NULL;
+    napi_get_reference_value(env, factories_of(env)[factory], &function);
+    napi_call_function(env, js_undefined(env), function, n, arguments, &result);
+    return result;
 }
 
 napi_value js_check(napi_env env, int status, const char *text)
 {
     if (status == 0)
         return NULL;
-    void *reference = NULL;
-    napi_value factory = NULL;
-    napi_value error = NULL;
-    napi_value arguments[] = {js_number(env, status), js_text(env, text)};
-    napi_get_instance_data(env, &reference);
-    napi_get_reference_value(env, reference, &factory);
-    if (napi_call_function(env, js_undefined(env), factory, 2, arguments, &error) == napi_ok)
+    napi_value error = JS_CREATE(env, JS_ERROR, js_number(env, status), js_text(env, text));
+    if (error)
         napi_throw(env, error);
     return NULL;
 }

@@ -24,6 +24,9 @@ napi_value js_count(napi_env env, uint64_t value);
 napi_value js_bigint(napi_env env, uint64_t value);
 /* For hashes and random ids: 16 digits, as the commands print them. */
 napi_value js_hex(napi_env env, uint64_t value);
+/* Writes those digits, without a NUL. snprintf() is too slow for a value of every entry. */
+#define JS_HEX_DIGITS 16
+void js_write_hex(char text[JS_HEX_DIGITS], uint64_t value);
 /* NULL gives "". */
 napi_value js_text(napi_env env, const char *text);
 /* A Buffer with a copy. */
@@ -44,8 +47,11 @@ int js_to_int(napi_env env, napi_value value);
 uint32_t js_to_uint32(napi_env env, napi_value value);
 uint64_t js_to_count(napi_env env, napi_value value);
 uint64_t js_to_uint64(napi_env env, napi_value bigint);
-/* Valid until we return to Node.js. */
+/* Valid until we return to Node.js. `data` is NULL only if the value is not a Buffer. */
 struct js_span js_to_span(napi_env env, napi_value buffer);
+/* Copies a Buffer, or a string as UTF-8. The caller frees *data, which is NULL if there are no
+ * bytes. Returns false if memory is short. */
+bool js_copy_bytes(napi_env env, napi_value value, void **data, size_t *bytes);
 const char *js_to_text(napi_env env, napi_value value, char text[PATH_MAX]);
 
 /* Valid until the end of the enclosing block. */
@@ -53,12 +59,27 @@ const char *js_to_text(napi_env env, napi_value value, char text[PATH_MAX]);
 
 /* The arguments of a function; missing ones are undefined. */
 struct js_arguments {
-    napi_value at[6];
+    napi_value at[8];
 };
 struct js_arguments js_arguments(napi_env env, napi_callback_info info);
 
-/* setErrorFactory((status, text) => error) */
-napi_value js_set_error_factory(napi_env env, napi_callback_info info);
+/* The JavaScript functions that create objects for the addon, in errors.js and structs.js. */
+#define JS_FACTORIES(X) X(ERROR, error) X(ENTRY, entry) X(REQUEST, request) X(RESULT, result)
+
+enum js_factory {
+#define JS_FACTORY_ENUM(name, js_name) JS_##name,
+    JS_FACTORIES(JS_FACTORY_ENUM)
+#undef JS_FACTORY_ENUM
+};
+
+/* setFactories({ name: factory, ... }) leaves the other factories as they are. */
+napi_value js_set_factories(napi_env env, napi_callback_info info);
+
+napi_value js_create(napi_env env, enum js_factory factory, const napi_value *arguments, size_t n);
+/* It evaluates each argument once. */
+#define JS_CREATE(env, factory, ...)                                                               \
+    js_create(env, factory, (napi_value[]){__VA_ARGS__},                                           \
+              sizeof(napi_value[]){__VA_ARGS__} / sizeof(napi_value))
 
 /* Throws the error of a ZMQNET_E... code, unless it is 0. `text` may be NULL or "". Returns NULL,
  * which a function of the addon returns for "undefined". */

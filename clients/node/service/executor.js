@@ -45,7 +45,7 @@ const utf8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 /* Returns the message, and an integer of it that is too long for a number, if there is one. */
 function parse(body) {
     try {
-        const text = utf8.decode(body);
+        const text = typeof body === "string" ? body : utf8.decode(body);
         return [JSON.parse(text), findRoundedInteger(text)];
     } catch {
         return [];
@@ -124,8 +124,8 @@ export class Executor {
         return JSON.stringify({ ...step, secret: this.#secret });
     }
 
-    /* `stamp` has the timeUs, term and index of the transaction. In a replica it also has
-     * timeoutMs, the time for which the caller still waits. */
+    /* `body` is a Buffer or a string. `stamp` has the timeUs, term and index of the transaction.
+     * In a replica it also has timeoutMs, the time for which the caller still waits. */
     execute(body, store, stamp) {
         const [message, rounded] = parse(body);
         if (isCall(message, COMMAND_MEMBERS))

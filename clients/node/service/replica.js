@@ -29,9 +29,9 @@ function transactionsOf(executor, recordsBytesMax) {
         const store = new LogStore(native, log);
         try {
             const { code, reply } = withExcuse(true, () => run(request, store));
-            return { code, reply: Buffer.from(reply) };
+            return code === 0 ? reply : { code, reply };
         } catch {
-            const reply = Buffer.from("the call has thrown something that cannot even be printed");
+            const reply = "the call has thrown something that cannot even be printed";
             return { code: CODE_FAILED, reply };
         } finally {
             store.end();

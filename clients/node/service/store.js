@@ -11,6 +11,7 @@ import { errorOf } from "../errors.js";
 export const REVERSE = 1;
 export const BINARY = 2;
 
+const TEXT_BYTES_MAX = 4096; // of a string for txnPut(), as in addon/txn.c
 const CHUNK_MAX = 1000;
 
 export const ENDED =
@@ -63,7 +64,9 @@ export class LogStore {
     }
 
     put(key, value, encoding = "utf8") {
-        check(addon.txnPut(this.#live, this.#log, key, Buffer.from(value, encoding)));
+        const isShortText = encoding === "utf8" && 3 * value.length <= TEXT_BYTES_MAX;
+        const given = isShortText ? value : Buffer.from(value, encoding);
+        check(addon.txnPut(this.#live, this.#log, key, given));
     }
 
     delete(key) {
