@@ -615,6 +615,75 @@ with replica():
     until(lambda: descriptors() <= before and len(zmqnet._threads.running) <= threads)""")
 
 
+# ---- the threads of the library ----
+
+
+REMEMBERS = """
+import dataclasses, weakref
+local, seen = threading.local(), []
+class Token:
+    pass
+def remember():
+    if not hasattr(local, "token"):
+        local.token = Token()
+        seen.append((threading.get_ident(), weakref.ref(local.token)))
+class Remembers(Sum):
+    def apply(self, entry):
+        remember()
+    query = apply
+@dataclasses.dataclass
+class Typed:
+    @zmqnet.command
+    def write(self) -> None:
+        remember()
+"""
+
+
+@pytest.mark.parametrize("node, call", [("replica(state=Remembers())", "node.append('')"), ("replica(state=Remembers())", "node.read('')"),
+                                        ("zmqnet.open(Typed, data_dir='typed', timeout=60)", "node.call(Typed.write)")])
+def test_a_thread_keeps_its_state_until_the_replica_stops(node, call):
+    """A new state for each callback took most of the time of an entry. threading.local shows the lifetime of a state."""
+    alone(REMEMBERS + """
+with eval(sys.argv[1]) as node:
+    for _ in range(20):
+        eval(sys.argv[2])
+    [(thread, token)] = seen
+    assert token()
+assert not token()
+until(lambda: thread not in sys._current_exceptions())""", node, call)
+
+
+def test_a_child_of_fork_leaves_the_thread_states_to_python():
+    alone(REMEMBERS + """
+with replica(state=Remembers()) as alpha:
+    alpha.append("")
+    if (child := os.fork()) == 0:
+        alpha.stop()
+        os._exit(0)
+    assert os.waitpid(child, 0)[1] == 0
+    alpha.append("")
+    assert len(seen) == 1""")
+
+
+def test_an_entry_does_not_inherit_context_variables():
+    """A replica that was restarted between the two entries would diverge."""
+    alone("""
+import decimal
+class Rounds(Sum):
+    def apply(self, entry):
+        before, decimal.getcontext().prec = decimal.getcontext().prec, 3
+        return str(before)
+with replica(state=Rounds()) as alpha:
+    assert [alpha.append("").reply for _ in range(2)] == [b"28", b"28"]""")
+
+
+def test_an_append_leaves_no_options_to_the_next():
+    alone("""
+with replica(state=Sum()) as alpha:
+    assert raised(client.append, "1", shard_key="key").name == "ENOLOG"
+    assert int(client.append("1").reply) == 1""")
+
+
 # ---- gevent ----
 
 PATCH = """

@@ -25,7 +25,6 @@ import functools
 import itertools
 import os
 import queue
-import struct
 import time
 import typing
 
@@ -63,7 +62,7 @@ NO_TURN = "never sent: the calls before it were not answered in time"
 READ_EXPIRED = "a callback of the log has not returned in time"
 
 ITEMS_MAX = 256
-ITEM = struct.Struct("iiPP")  # struct zmqnet_item, for speed
+ITEM = lib.layout_of(lib.Item)
 FOLLOWS = lib.Receipt.follows.offset
 
 Loop = asyncio.AbstractEventLoop

@@ -11,6 +11,7 @@ import os
 import typing
 
 from . import _library as lib
+from ._thread_states import ThreadStates
 from ._threads import Dispatcher, Thread, locked
 from .results import Error, check
 
@@ -25,6 +26,7 @@ class Handle:
         self.rafts: dict[str, ctypes.c_void_p] = {}  # by the name of the log
         self.http = ctypes.c_void_p()
         self.callbacks: list[object] = []  # what the library points to
+        self.thread_states = ThreadStates()
         self.why_closed = ""
         self.is_stopping = False  # from the beginning of the grace on
         self.is_threaded = False  # otherwise an event loop drives the node
@@ -80,3 +82,4 @@ class Handle:
         if self.http and self._process == os.getpid():
             lib.http().http_close(self.http)
         self.callbacks.clear()
+        self.thread_states.free()

@@ -241,4 +241,5 @@ class Inbox:
 
 def read_message(m: lib.Message) -> Message:
     body = lib.memory(m.body, m.body_bytes)
-    return Message(lib.text(m.from_), body, id_text(m.id), m.sender == lib.SENDER_CLIENT)
+    id = id_text(m.id.origin, m.id.seq)
+    return Message(lib.text(m.from_), body, id, m.sender == lib.SENDER_CLIENT)

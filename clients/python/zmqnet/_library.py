@@ -9,6 +9,8 @@ import functools
 import importlib
 import pathlib
 import re
+import struct
+import sys
 import typing
 from ctypes import (
     POINTER,
@@ -510,7 +512,7 @@ CHANNEL_MAX = 255
 NODE = RAFT = TXN = PEERS = FILE = ARG = c_void_p
 OUT = POINTER(c_void_p)
 DIAG = POINTER(Diag)
-REPLY = (OUT, POINTER(c_size_t))
+REPLY = (c_void_p, c_void_p)  # the addresses of a pointer and of a size_t
 
 # Callbacks.
 HANDLER = ctypes.CFUNCTYPE(c_int, NODE, POINTER(Message), ARG)
@@ -518,8 +520,8 @@ ON_EVENT = ctypes.CFUNCTYPE(None, NODE, POINTER(Event), ARG)
 ON_RELOAD = ctypes.CFUNCTYPE(c_int, NODE, c_bool, DIAG, ARG)
 PROGRESS = ctypes.CFUNCTYPE(None, NODE, Id, POINTER(Delivery), ARG)
 GOT_STATUS = ctypes.CFUNCTYPE(None, NODE, c_int, c_void_p, c_int, ARG)
-APPLY = ctypes.CFUNCTYPE(c_int, POINTER(Entry), *REPLY, ARG)
-EXECUTE = ctypes.CFUNCTYPE(c_int, POINTER(Request), TXN, *REPLY, ARG)
+APPLY = ctypes.CFUNCTYPE(c_int, c_void_p, *REPLY, ARG)  # the address of an Entry
+EXECUTE = ctypes.CFUNCTYPE(c_int, c_void_p, TXN, *REPLY, ARG)  # the address of a Request
 QUERY = ctypes.CFUNCTYPE(c_int, POINTER(Query), *REPLY, ARG)
 SAVE = ctypes.CFUNCTYPE(c_int, FILE, ARG)
 IS_CANCELLED = ctypes.CFUNCTYPE(c_bool, ARG)
@@ -706,8 +708,20 @@ def text(string: bytes | None) -> str:
     return string.decode(errors="replace") if string else ""
 
 
+# The memory from an address on. A slice of it takes a third of the time of ctypes.string_at().
+memory_at: typing.Callable[[int], typing.Any] = (c_char * sys.maxsize).from_address
+
+
 def memory(address: int, size: int) -> bytes:
-    return ctypes.string_at(address, size) if size else b""
+    return memory_at(address)[:size] if size else b""
+
+
+def layout_of(structure: typing.Any) -> struct.Struct:
+    """Reads all members of a structure in one step, which is faster than its attributes are. The
+    members of an inner structure take its place, and NULL is 0."""
+    members = (member for _, member in structure._fields_)
+    codes = (layout_of(m).format if hasattr(m, "_fields_") else m._type_ for m in members)
+    return struct.Struct("".join(codes))
 
 
 def elements(accessor: typing.Any, owner: object) -> list[typing.Any]:

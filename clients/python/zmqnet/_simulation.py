@@ -224,8 +224,8 @@ class SimulatedLog(Log):
     is_after_entry = False  # and not after a snapshot or a restart
     has_loaded = False
 
-    def _apply(self, entry: typing.Any, reply: typing.Any, reply_bytes: typing.Any, _: int) -> int:
-        self.index, self.is_after_entry = entry.contents.index, True
+    def _apply(self, entry: int, reply: int, reply_bytes: int, _: int) -> int:
+        self.index, self.is_after_entry = lib.Entry.from_address(entry).index, True
         return super()._apply(entry, reply, reply_bytes, _)
 
     def _load(self, file: int, snapshot: typing.Any, _arg: int) -> int:

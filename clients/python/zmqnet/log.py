@@ -23,6 +23,8 @@ from .status import LogEvent, convert
 
 VERSION_MAX = (1 << 32) - 1
 ROUTINE_EVENTS = ("bootstrapped", "recovered")
+ENTRY = lib.layout_of(lib.Entry)
+pointer_at, size_at = ctypes.c_char_p.from_address, ctypes.c_size_t.from_address
 
 # The states that a log has had, by id(): a dict has no hash.
 used: weakref.WeakValueDictionary[int, State] = weakref.WeakValueDictionary()
@@ -127,7 +129,7 @@ class Log:
 
     def _callbacks(self) -> dict[str, object]:
         """By their names in struct zmqnet_raft_options."""
-        wrap = self._handle.dispatcher.wrap
+        wrap, keeping = self._handle.dispatcher.wrap, self._handle.thread_states.keeping
         is_sharded = isinstance(self._state, Shards)
         methods = self._state.state_class if is_sharded else self._state
 
@@ -138,7 +140,7 @@ class Log:
 
         callbacks: dict[str, object] = {
             "apply": lib.APPLY(
-                self._apply_in_shard if is_sharded else wrap(self._apply, self._tear)
+                keeping(self._apply_in_shard if is_sharded else wrap(self._apply, self._tear))
             ),
             "save_begin": lib.SAVE_BEGIN(wrap(bind("_save_begin"))),
             "save": lib.SAVE(wrap(bind("_save"))),
@@ -146,7 +148,7 @@ class Log:
             "on_event": lib.ON_LOG_EVENT(wrap(self._on_event)),
         }
         if states.has_method(methods, "query"):
-            callbacks["query"] = lib.QUERY(wrap(bind("_query"), lambda: lib.CANNOT_APPLY))
+            callbacks["query"] = lib.QUERY(keeping(wrap(bind("_query"), lambda: lib.CANNOT_APPLY)))
         if states.has_method(methods, "sync"):
             callbacks["sync"] = lib.SYNC(wrap(bind("_sync")))
         if states.has_method(methods, "digest"):
@@ -186,18 +188,17 @@ class Log:
 
     # ---- callbacks: an exception that left one would make its result arbitrary ----
 
-    def _set_reply(self, data: bytes, reply: typing.Any, reply_bytes: typing.Any) -> None:
-        self._reply = data
-        reply[0] = ctypes.cast(ctypes.c_char_p(data), ctypes.c_void_p).value
-        reply_bytes[0] = len(data)
+    def _set_reply(self, data: bytes, reply: int, reply_bytes: int) -> None:
+        self._reply = pointer_at(reply).value = data
+        size_at(reply_bytes).value = len(data)
 
-    def _apply(self, entry: typing.Any, reply: typing.Any, reply_bytes: typing.Any, _: int) -> int:
+    def _apply(self, entry: int, reply: int, reply_bytes: int, _: int) -> int:
         try:
-            e = entry.contents
-            body = lib.memory(e.body, e.body_bytes)
+            members = ENTRY.unpack_from(lib.memory_at(entry))
+            index, origin, seq, address, size, term, log_id, version, time_us = members
+            id, body = id_text(origin, seq), lib.memory(address, size)
             code, data = states.apply(
-                self._state,
-                Entry(e.index, id_text(e.id), body, e.term, e.log_id, e.version, e.time_us),
+                self._state, Entry(index, id, body, term, log_id, version, time_us)
             )
             if len(data) > lib.ENTRY_MAX:
                 text = "the reply of `apply` has %d bytes, and is lost: the limit is 1 MiB"
@@ -216,9 +217,7 @@ class Log:
         self._is_torn = True
         return lib.CANNOT_APPLY
 
-    def _cannot_apply(
-        self, error: BaseException, reply: typing.Any, reply_bytes: typing.Any
-    ) -> int:
+    def _cannot_apply(self, error: BaseException, reply: int, reply_bytes: int) -> int:
         try:
             pass_on_exit(error)
             why = f"{type(error).__name__}: {error}".removesuffix(": ")
@@ -228,7 +227,7 @@ class Log:
             pass
         return self._tear()
 
-    def _query(self, query: typing.Any, reply: typing.Any, reply_bytes: typing.Any, _: int) -> int:
+    def _query(self, query: typing.Any, reply: int, reply_bytes: int, _: int) -> int:
         try:
             q = query.contents
             question = Query(lib.memory(q.body, q.body_bytes))

@@ -57,7 +57,7 @@ def to_ms(seconds: float | None, max_s: int = TIMEOUT_MAX_S) -> int:
         return 0
     if not isinstance(seconds, (int, float)) or not 0 < seconds <= max_s:
         raise ValueError(f"`timeout` is in seconds, above 0 and at most {max_s}, not {seconds!r}")
-    return max(1, int(1000 * seconds))
+    return int(1000 * seconds) or 1
 
 
 def in_range(name: str, value: int, low: int, high: int) -> int:
@@ -128,13 +128,14 @@ class Node:
         timeout: float | None,
         message_max: int | None,
     ) -> None:
-        to_ms(timeout)  # a wrong one fails here, and not in each call
+        self._default_timeout_ms = to_ms(timeout)
         self._source: str | Peers = peers if isinstance(peers, Peers) else os.fspath(peers)
         self._key = key
         self._timeout = timeout
         self._message_max = 0
         if message_max is not None:
             self._message_max = in_range("message_max", message_max, 1, MESSAGE_MAX_MAX)
+        self._plain_append = lib.LogCall()  # shared, because calls start with the lock held
         self._handle = Handle()
         self._calls = Calls(self._handle)
         nodes.add(self)
@@ -402,7 +403,7 @@ class Node:
         return self._timeout if timeout is None else timeout
 
     def _timeout_ms(self, timeout: float | None) -> int:
-        return to_ms(self._or_default(timeout))
+        return self._default_timeout_ms if timeout is None else to_ms(timeout)
 
     def _block(self, function: typing.Callable[..., int], *arguments: object) -> int:
         call = self._calls.in_thread(self, lambda _call: function(self._handle.node, *arguments))
@@ -473,25 +474,28 @@ class Node:
         timeout: float | None,
     ) -> Call:
         body = to_bytes(entry, "the entry")
-        options = log_options(shard_key)
-        options.timeout_ms = self._timeout_ms(timeout)
+        is_plain = shard_key is None and retry is None
+        options = self._plain_append if is_plain else log_options(shard_key)
+        timeout_ms = self._timeout_ms(timeout)
         if retry is not None:
             options.retry = retry_token_of(retry)
         try:
             name = self._log_name(log)
         except Error as error:
             raise error_of_retry(error, retry) from None
-        head: tuple[object, ...]
-        if name in self._handle.rafts and shard_key is None:
-            function, head = lib.quick.raft_append_async, (self._handle.rafts[name],)
-        else:
-            function, head = lib.quick.raft_submit_async, (self._handle.node, encode(name))
+        handle = self._handle
+        raft = handle.rafts.get(name) if name is not None and shard_key is None else None
+        target = None if name is None else name.encode()
 
         def start(timeout_ms: int, number: int) -> object:
             options.timeout_ms = timeout_ms
-            return function(*head, body, len(body), options, None, number)
+            if raft is not None:
+                return lib.quick.raft_append_async(raft, body, len(body), options, None, number)
+            return lib.quick.raft_submit_async(
+                handle.node, target, body, len(body), options, None, number
+            )
 
-        call = Call(self, Kind.APPEND, start, options.timeout_ms, len(body))
+        call = Call(self, Kind.APPEND, start, timeout_ms, len(body))
         call.retry = retry
         return call
 

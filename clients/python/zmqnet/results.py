@@ -6,6 +6,7 @@ from __future__ import annotations
 import copyreg
 import ctypes
 import dataclasses
+import functools
 import os
 import typing
 
@@ -16,6 +17,7 @@ Path = typing.Union[str, "os.PathLike[str]"]
 
 CODE_MAX = lib.CODE_MAYBE_DONE - 1  # of those that are free for programs
 OUTCOMES = [lib.text(lib.quick.outcome_name(number)) for number in range(6)]
+RESULT = lib.layout_of(lib.Result)
 
 
 class Delivery(typing.NamedTuple):
@@ -193,8 +195,11 @@ OF_LOG = {  # what an error means for an entry or a query
 }
 
 
-def id_text(id_: lib.Id) -> str:
-    return f"{id_.origin:016x}-{id_.seq}"
+origin_text = functools.lru_cache(1024)("{:016x}".format)
+
+
+def id_text(origin: int, seq: int) -> str:
+    return f"{origin_text(origin)}-{seq}"
 
 
 def cause_text(cause: int) -> str:
@@ -284,7 +289,7 @@ def read_receipt(address: int) -> dict[str, object]:
     numbers = "status need have of elapsed_us attempts peers_hash config_differs".split()
     return {
         **{name: getattr(r, name) for name in numbers},
-        "id": id_text(r.id),
+        "id": id_text(r.id.origin, r.id.seq),
         "via": lib.text(r.via),
         "why": cause_text(r.cause),
         "deliveries": {delivery.name: delivery for delivery in deliveries},
@@ -293,14 +298,14 @@ def read_receipt(address: int) -> dict[str, object]:
 
 def take_result(address: int) -> Result:
     """Of an entry or a query, whose memory is freed."""
-    r = lib.Result.from_address(address)
     try:
-        retry_token = (
-            bytes(r.retry_token) if r.status == lib.EUNKNOWN and r.retry_token.since else b""
-        )
-        reply = lib.memory(r.reply, r.reply_bytes)
-        why = cause_text(r.cause)
-        return Result(r.status, id_text(r.id), r.index, r.code, reply, why, retry_token, r.hash)
+        members = RESULT.unpack_from(lib.memory_at(address))
+        status, cause, origin, seq, index, code, reply_address, size, _, _, since, hash = members
+        retry_token = b""
+        if status == lib.EUNKNOWN and since:
+            retry_token = bytes(lib.Result.from_address(address).retry_token)
+        reply, why = lib.memory(reply_address, size), cause_text(cause)
+        return Result(status, id_text(origin, seq), index, code, reply, why, retry_token, hash)
     finally:
         lib.quick.result_free(ctypes.c_void_p(address))
 

@@ -12,8 +12,8 @@ from pydantic_core import from_json
 from . import work
 from .definition import Signature
 from .idempotency import check_key
-from .methods import CommandMethod, Duration, P, TaskFunction, duration_us
-from .state import Call, running
+from .methods import CommandMethod, Duration, P, TaskFunction, duration_us, running
+from .state import Call
 from .values import Mismatch, Scope
 
 TIMESTAMP_MIN = 1.5e9  # as a delay, this would be 47 years

@@ -336,15 +336,16 @@ class Context:
         return self._stamp
 
 
-current: contextvars.ContextVar[Context] = contextvars.ContextVar("context")
+running: contextvars.ContextVar[typing.Any] = contextvars.ContextVar("call")  # a state.Call
 
 
 def context() -> Context:
     """The context of the running command, query or migration. Raises RuntimeError elsewhere."""
     try:
-        return current.get()
+        call = running.get()
     except LookupError:
         raise RuntimeError(
             "zmqnet.context() works only while a service runs a call. In a test, make the call "
             "through zmqnet.testing.Sandbox"
         ) from None
+    return Context(call.stamp, call.catalog.version)

@@ -47,6 +47,7 @@ REVIEW_SECONDS = 1.0  # while a migration or an import is pending, or the replic
 METRICS_SECONDS = 1.0
 BACKLOG_QUERY = b'{"admin":"backlog"}'
 STATELESS_ROLES = ("witness", "none")
+REQUEST = lib.layout_of(lib.Request)
 
 
 @dataclasses.dataclass
@@ -131,9 +132,10 @@ class ServiceLog(Log):
             self.last_alarm = event
 
     def _callbacks(self) -> dict[str, object]:
+        keeping = self._handle.thread_states.keeping
         return {
-            "execute": lib.EXECUTE(self._execute),
-            "query": lib.QUERY(self._query),
+            "execute": lib.EXECUTE(keeping(self._execute)),
+            "query": lib.QUERY(keeping(self._query)),
             "on_leadership": lib.ON_LEADERSHIP(self._lead),
             "on_event": lib.ON_LOG_EVENT(self._on_event),
         }
@@ -145,14 +147,13 @@ class ServiceLog(Log):
         if self._handle.http:
             lib.http().http_ready(self._handle.http, False)
 
-    def _execute(
-        self, request: typing.Any, txn: int, reply: typing.Any, reply_bytes: typing.Any, _: int
-    ) -> int:
+    def _execute(self, request: int, txn: int, reply: int, reply_bytes: int, _: int) -> int:
         store = None
         try:
-            store, r = LogStore(txn), request.contents
-            body, stamp = lib.memory(r.body, r.body_bytes), Stamp(r.time_us, r.term, r.index)
-            code, data = self._state.execute(body, store, stamp, r.timeout_ms / 1000)
+            store, members = LogStore(txn), REQUEST.unpack_from(lib.memory_at(request))
+            _, _, address, size, term, index, _, time_us, _, timeout_ms = members
+            body, stamp = lib.memory(address, size), Stamp(time_us, term, index)
+            code, data = self._state.execute(body, store, stamp, timeout_ms / 1000)
             self._set_reply(data, reply, reply_bytes)
             return int(code)
         except BaseException:  # a MemoryError while a failure is being reported
@@ -161,7 +162,7 @@ class ServiceLog(Log):
             if store:
                 store.end()
 
-    def _query(self, query: typing.Any, reply: typing.Any, reply_bytes: typing.Any, _: int) -> int:
+    def _query(self, query: typing.Any, reply: int, reply_bytes: int, _: int) -> int:
         store = None
         try:
             q = query.contents

@@ -3,7 +3,6 @@
 
 from __future__ import annotations
 
-import contextvars
 import typing
 
 from pydantic_core import from_json, to_json
@@ -14,7 +13,7 @@ from .annotations import Compiler, Use
 from .catalog import Catalog
 from .declarations import TableType, observers
 from .definition import Definition, compile_table, is_table
-from .methods import Context, Stamp, current
+from .methods import Stamp, running
 from .records import Field, is_transient
 from .schema import MIGRATE, Merger, Misfit
 from .store import Store
@@ -100,9 +99,9 @@ class Call(Transaction):
         object.__setattr__(self.state, "_zmqnet_call", self)
         self._loaded: dict[str, tuple[bytes, object]] = {}  # by field: its JSON and its value
         self._tables: dict[str, Rows] = {}
-        current.set(Context(stamp, catalog.version))
         running.set(self)
-        observers.set({})
+        if self.definition.indexes:
+            observers.set({})
 
     def end(self) -> None:
         """Breaks the cycles, so that the decoded objects do not wait for the garbage collector."""
@@ -200,11 +199,9 @@ class Call(Transaction):
         return self.classes.removed_types[key][1]
 
 
-running: contextvars.ContextVar[Call] = contextvars.ContextVar("call")
-
-
 def running_call(function: str) -> Call:
-    if not (call := running.get(None)):
+    call: Call | None = running.get(None)
+    if not call:
         raise RuntimeError(f"zmqnet.{function}() works only while a service runs a call")
     return call
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 
 import bisect
 import copy
-import ctypes
 import functools
 import typing
 
@@ -83,11 +82,11 @@ class LogStore:
         record = self._record
         if not lib.quick.txn_get(self._live(), key, len(key), record):
             return None
-        return ctypes.string_at(record.value, record.value_bytes)
+        return lib.memory(record.value, record.value_bytes)
 
     def scan(self, low: bytes, high: bytes, reverse: bool = False) -> Records:
         keys, record = lib.KeyRange(None, 0, low, len(low), high, len(high), reverse), lib.Record()
-        step, read = lib.quick.txn_next, ctypes.string_at
+        step, read = lib.quick.txn_next, lib.memory
         while step(self._live(), keys, record):
             yield read(record.key, record.key_bytes), read(record.value, record.value_bytes)
 
