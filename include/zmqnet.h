@@ -689,7 +689,8 @@ ZMQNET_API ZMQNET_CHECKED int zmqnet_process(zmqnet_node *node);
  * If the node has its own thread, blocks until the loop has ended: at most grace_ms, 50 ms and one
  * turn. Otherwise returns at once, also from callbacks; zmqnet_process() returns ZMQNET_ECLOSED
  * when the node has stopped.
- * Replicated logs stop cleanly between the grace and the end, as in zmqnet_raft_close(). That adds
+ * Replicated logs start a leadership transfer when the grace begins, but the node does not wait for
+ * it. They stop cleanly between the grace and the end, as in zmqnet_raft_close(). That adds
  * at most options.stop_snapshot_ms and half a second. */
 ZMQNET_API int zmqnet_stop(zmqnet_node *node, uint32_t grace_ms);
 

@@ -684,8 +684,8 @@ ZMQNET_API ZMQNET_CHECKED int zmqnet_raft_timings_get(zmqnet_node *node, const c
                                                       size_t size);
 
 /* Leadership transfer (Raft dissertation, 3.10), if another replica can take over. For programs
- * that stop the node themselves before zmqnet_raft_close(). Not from a callback. Blocks for half a
- * second at most. */
+ * that stop the node themselves before zmqnet_raft_close(): zmqnet_stop() starts a transfer too,
+ * but does not wait for it. Not from a callback. Blocks for half a second at most. */
 ZMQNET_API void zmqnet_raft_transfer_leadership(zmqnet_raft *raft);
 
 /* Transfer leadership, stop the log, release its data directory, and set *raft to NULL; *raft may

@@ -145,8 +145,9 @@ struct zn_health_report zn_health_own_report(const struct zn_health *health,
                                              const struct zn_health_facts *facts)
 {
     struct zn_health_report health_report = {.backlog_us = health->backlog.estimate_us};
-    health_report.is_impaired = facts->is_stopped || facts->is_diverged || facts->cannot_apply ||
-                                facts->is_stuck || (facts->is_disk_failing && !facts->is_disk_slow);
+    health_report.is_impaired = facts->is_stopped || facts->is_stopping || facts->is_diverged ||
+                                facts->cannot_apply || facts->is_stuck ||
+                                (facts->is_disk_failing && !facts->is_disk_slow);
     if (health->state == ZN_HEALTH_STARTING && health_report.backlog_us < STARTING_BACKLOG_US)
         health_report.backlog_us = STARTING_BACKLOG_US;
     return health_report;

@@ -13,7 +13,7 @@
  *   serving  for clients, which otherwise try another replica. It is weaker: a replica that is only
  *            slow refuses nobody, since all may be slow.
  *   impaired it should not lead: its state has diverged, `apply` has stopped, a callback is stuck,
- *            or its disk is full or fails. It still votes and stores entries.
+ *            its disk is full or fails, or it is stopping. It still votes and stores entries.
  *
  * An election alone changes none of these: a leader counts as known for two election timeouts.
  *
@@ -60,6 +60,7 @@ struct zn_health_facts {
     uint64_t now_us;
     enum zmqnet_role role; /* in the configuration */
     bool is_stopped;       /* the log has stopped, or is about to */
+    bool is_stopping;      /* a clean stop is announced; the log may still serve */
     bool is_diverged;      /* from a majority, or from its own record */
     bool is_replaying;     /* and its results are not checked yet */
     bool cannot_apply;

@@ -267,6 +267,9 @@ int zn_group_serve_operator(struct zn_group *group, uint64_t token,
 
 /* ---- the end ---- */
 
+/* Announces a clean stop. From now on, the group transfers leadership whenever it leads and another
+ * member can take over. It still serves calls. */
+void zn_group_prepare_stop(struct zn_group *group);
 /* Begins a clean stop for the end of the node, unless it has begun. Returns whether it is done. */
 bool zn_group_stop_cleanly(struct zn_group *group);
 /* Begins a clean stop, after which the group goes on to ENDED. A group that is being deleted no

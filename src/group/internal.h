@@ -115,6 +115,7 @@ struct zn_shutdown {
     uint64_t phase_end_us; /* the phase times out then */
     uint64_t limit_us;     /* when the time for a snapshot is up */
     uint64_t catch_up_index;
+    bool is_announced; /* since zn_group_prepare_stop(), which may precede the first phase */
     bool wants_snapshot;
     bool has_requested; /* the snapshot, or the last `sync` */
 };

@@ -85,7 +85,7 @@ static bool has_snapshot_work(const struct zn_group *group)
 
 bool zn_quiescence_is_idle(const struct zn_group *group)
 {
-    if (!zn_group_is_running(group) || group->shutdown.phase != ZN_SHUTDOWN_NONE)
+    if (!zn_group_is_running(group) || group->shutdown.is_announced)
         return false;
     if (!zn_calls_is_idle(&group->calls) || group->round_driver.state != ZN_ROUND_IDLE)
         return false;

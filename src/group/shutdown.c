@@ -34,10 +34,30 @@ static void do_without_snapshot(struct zn_group *group, const char *cause)
     group->shutdown.wants_snapshot = false;
 }
 
+void zn_group_prepare_stop(struct zn_group *group)
+{
+    if (group->shutdown.is_announced)
+        return;
+    group->shutdown.is_announced = true;
+    zn_group_resume(group);
+    zn_schedule_turn(&group->actor);
+}
+
+/* The followers see no reason for an election while our connections are open. So a transfer is
+ * tried in every turn, until it succeeds: a member may catch up later, or this replica may be
+ * elected during its stop. Members that stop report as impaired, and are therefore no targets. */
+static void hand_over(struct zn_group *group)
+{
+    if (!zn_group_is_running(group) || !zn_raft_takes_proposals(group->raft))
+        return;
+    int rc = zn_raft_transfer_leadership(group->raft, group->actor.now_us, 0);
+    ZN_SOMETIMES(rc == 0, "a stopping leader transfers leadership");
+}
+
 bool zn_group_stop_cleanly(struct zn_group *group)
 {
     struct zn_shutdown *shutdown = &group->shutdown;
-    zn_group_resume(group);
+    zn_group_prepare_stop(group);
     if (!zn_group_is_running(group) || !zn_group_keeps_state(group) || !zn_group_is_driven(group))
         shutdown->phase = ZN_SHUTDOWN_DONE;
     if (shutdown->phase != ZN_SHUTDOWN_NONE)
@@ -168,6 +188,9 @@ static void save(struct zn_group *group, bool is_overdue)
 void zn_shutdown_advance(struct zn_group *group)
 {
     struct zn_shutdown *shutdown = &group->shutdown;
+    if (!shutdown->is_announced)
+        return;
+    hand_over(group);
     enum zn_shutdown_phase before = ZN_SHUTDOWN_NONE;
     while (shutdown->phase != before && zn_group_is_running(group)) {
         bool is_overdue = group->actor.now_us >= shutdown->phase_end_us;

@@ -2,7 +2,9 @@
 /*
  * A clean stop.
  *
- * It ends with a snapshot, so that the next program starts from the state, and not from its
+ * A leader first transfers leadership, without waiting for the result.
+ *
+ * A stop ends with a snapshot, so that the next program starts from the state, and not from its
  * history. But a snapshot also makes a divergence final, so checksums are compared first. Nothing
  * else depends on it: after a kill, or at the time limit, the next startup checks its replay.
  */

@@ -79,6 +79,7 @@ static struct zn_health_facts health_facts(const struct zn_group *group, enum zm
         .now_us = group->actor.now_us,
         .role = role,
         .is_stopped = zn_group_is_stopped(group) || zn_group_is_frozen(group),
+        .is_stopping = group->shutdown.is_announced,
         .is_replaying = zn_divergence_is_replaying(&group->divergence),
         .is_diverged = zn_group_is_diverged(group),
         .cannot_apply = group->apply_driver.stopped_index != 0,

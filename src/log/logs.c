@@ -262,6 +262,16 @@ static size_t on_status(void *arg, struct zmqnet_raft_status *statuses,
 
 /* ---- the end ---- */
 
+static void on_begin_stop(void *arg)
+{
+    struct zn_logs *logs = arg;
+    ZN_ACTORS_EACH(actor, &logs->runtime.schedule)
+    {
+        if (group_of(actor))
+            zn_group_prepare_stop(group_of(actor));
+    }
+}
+
 static bool on_stop(void *arg)
 {
     struct zn_logs *logs = arg;
@@ -390,6 +400,7 @@ static int open_module(zmqnet_node *node, struct zn_log_server server)
         .after_flush = on_flushed,
         .shrink = on_shrink,
         .status = on_status,
+        .begin_stop = on_begin_stop,
         .stop = on_stop,
         .end = on_end,
         .drain = on_drain,

@@ -147,6 +147,8 @@ static void drain_if_asked(zmqnet_node *node)
     transition(node, ZN_NODE_DRAINING);
     node->until_us = node->now_us + node->commands.grace_ms * ZN_MS;
     zn_node_step(node, &drain);
+    if (node->module)
+        node->module->begin_stop(node->module->arg);
 }
 
 /* ---- memory ---- */

@@ -56,6 +56,7 @@ struct zn_module {
     /* Returns how many logs there are. */
     size_t (*status)(void *arg, struct zmqnet_raft_status logs[ZN_RAFT_LOGS_MAX],
                      const struct zmqnet_peer_status *peers, size_t peers_n);
+    void (*begin_stop)(void *arg); /* once, when the grace of zmqnet_stop() begins */
     /* In each turn after the grace of zmqnet_stop(), until it returns true. */
     bool (*stop)(void *arg);
     void (*end)(void *arg); /* the loop's last call, before the final replies are sent */

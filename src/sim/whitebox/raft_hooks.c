@@ -22,6 +22,7 @@
 #include "store/internal.h"
 
 #define REPLAYING_LEADER_US (4 * ZN_SECOND) /* outlasts any stale report of health */
+#define STOPPING_LEADER_US (10 * ZN_MS)     /* between the first and the last turn in question */
 #define RECENT_US (ZN_SECOND / 2)
 #define TIME_AHEAD_US ZN_SECOND /* docs/guides/time.md: the most that a fast leader can add */
 #define CLOCK_REPORT_US (4 * ZN_SECOND) /* without faults, a leader knows each clock after this */
@@ -38,7 +39,8 @@ struct watched {
     const struct sim_process *process;
     uint64_t leads_term; /* 0: it does not */
     uint64_t checked_us;
-    uint64_t excused_us; /* when check_backlog() last had no objection */
+    uint64_t excused_us;  /* when check_backlog() last had no objection */
+    uint64_t clinging_us; /* the first of the turns to which check_stopping() objects; or 0 */
     struct sim_raft_replica replica;
 };
 
@@ -219,6 +221,33 @@ static void check_backlog(struct watched *watched)
                  "log %u: leads while it replays, beside a ready member", watched->at->number);
 }
 
+static bool should_hand_over(const struct watched *watched, const struct zn_group *group)
+{
+    const struct zn_raft *r = watched->replica.raft;
+    if (!zn_raft_takes_proposals(r) || !zn_raft_committed_in_term(r))
+        return false;
+    if (!group->lifecycle.is_closing && !zn_node_is_stopping(group->actor.node))
+        return false;
+    SIM_EACH_REPLICA (host)
+        if (could_take_over(watched, host))
+            return true;
+    return false;
+}
+
+/* A leader that stops must start a transfer in its next turn, because it keeps its connections
+ * until its snapshots are done. Until then, the others see no reason for an election. */
+static void check_stopping(struct watched *watched)
+{
+    const struct zn_group *group = group_of(watched->at);
+    if (!group || !should_hand_over(watched, group))
+        watched->clinging_us = 0;
+    else if (watched->clinging_us == 0)
+        watched->clinging_us = group->actor.now_us;
+    else if (group->actor.now_us > watched->clinging_us + STOPPING_LEADER_US)
+        SIM_FAIL(LEADERSHIP, watched->at->host,
+                 "log %u: leads while it stops, beside a ready member", watched->at->number);
+}
+
 /* ---- the time of entries ---- */
 
 static bool has_only_clock_faults(const struct sim_plan *plan)
@@ -348,6 +377,7 @@ bool __wrap_zn_raft_next(struct zn_raft *r, uint64_t now_us, struct zn_raft_acti
     if (!has_action) {
         check_storing(watched);
         check_backlog(watched);
+        check_stopping(watched);
     }
     return has_action;
 }
