@@ -121,7 +121,8 @@ static struct sim_machine *machine_new(const char *name)
 
 int main(int argc, char **argv)
 {
-    static struct sim_plan plan; /* the limits of production */
+    static struct sim_plan plan;             /* the limits of production */
+    static const struct sim_subject subject; /* the hooks of the simulator read it */
     if (argc != 3)
         return 2;
     replicas_n = log_number(argv[1]);
@@ -130,6 +131,7 @@ int main(int argc, char **argv)
         return 2;
     sim_plan_init(&plan);
     sim_world.plan = &plan;
+    sim_world.subject = &subject;
     sim_memory_open();
     sim_trace_open(SIM_SILENT);
     sim_events_open(plan.seed);
