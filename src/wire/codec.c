@@ -76,24 +76,38 @@ ZN_PROTO_INLINE void put_text(struct zn_out *o, unsigned field, const char *s, s
     zn_proto_put_bytes(o, field, s, n);
 }
 
+/* A status has hundreds of fields, and is rare. Inline code for each field would multiply the
+ * compile time of this file, so the functions for a status call these instead. */
+static __attribute__((noinline)) void put_status_number(struct zn_out *o, unsigned field,
+                                                        uint64_t value)
+{
+    zn_proto_put_number(o, field, value);
+}
+
+static __attribute__((noinline)) void put_status_text(struct zn_out *o, unsigned field,
+                                                      const char *s, size_t max)
+{
+    put_text(o, field, s, max);
+}
+
 /* Calls `macro` without the columns that a table may have after the member. */
 #define WITH_MEMBER(macro, number, member, ...) macro(number, member)
 
-/* Each writes a member of *m to *o. */
+/* Each writes a member of *m to *o. PUT_VARINT and PUT_TEXT are defined below. */
 #define PUT(type, ...) WITH_MEMBER(PUT_##type, __VA_ARGS__, );
-#define PUT_NUMBER(number, member) zn_proto_put_number(o, number, (uint64_t)m->member)
+#define PUT_NUMBER(number, member) PUT_VARINT(o, number, (uint64_t)m->member)
 #define PUT_BOOL PUT_NUMBER
 #define PUT_ERRNO PUT_NUMBER
 #define PUT_CHANGE PUT_NUMBER
 #define PUT_ROLE PUT_NUMBER
-#define PUT_ENUM(number, member) zn_proto_put_number(o, number, (uint64_t)(int32_t)m->member)
-#define PUT_PEER(number, member) zn_proto_put_number(o, number, (uint64_t)(m->member + 1))
+#define PUT_ENUM(number, member) PUT_VARINT(o, number, (uint64_t)(int32_t)m->member)
+#define PUT_PEER(number, member) PUT_VARINT(o, number, (uint64_t)(m->member + 1))
 #define PUT_SIGNED(number, member) zn_proto_put_sint32(o, number, m->member)
 #define PUT_FIXED64(number, member) zn_proto_put_fixed64(o, number, m->member)
-#define PUT_NAME(number, member) put_text(o, number, m->member, ZN_NAME_MAX)
-#define PUT_NAMES(number, member) put_text(o, number, m->member, ZN_NAME_LIST_MAX)
-#define PUT_MAP(number, member) put_text(o, number, m->member, ZN_SHARDS_MAX)
-#define PUT_ENDPOINT(number, member) put_text(o, number, m->member, ZN_ENDPOINT_MAX)
+#define PUT_NAME(number, member) PUT_TEXT(o, number, m->member, ZN_NAME_MAX)
+#define PUT_NAMES(number, member) PUT_TEXT(o, number, m->member, ZN_NAME_LIST_MAX)
+#define PUT_MAP(number, member) PUT_TEXT(o, number, m->member, ZN_SHARDS_MAX)
+#define PUT_ENDPOINT(number, member) PUT_TEXT(o, number, m->member, ZN_ENDPOINT_MAX)
 #define PUT_BODY(number, member)                                                                   \
     zn_proto_put_bytes(o, number, zn_blob_data(m->member), zn_blob_bytes(m->member))
 #define PUT_REPLY(number, member) zn_proto_put_bytes(o, number, m->member, m->member##_bytes)
@@ -112,7 +126,8 @@ ZN_PROTO_INLINE void put_text(struct zn_out *o, unsigned field, const char *s, s
     }
 
 #define WRITER(name, type, FIELDS)                                                                 \
-    static void put_##name(struct zn_out *o, unsigned number, const type *all, size_t n)           \
+    static __attribute__((cold)) void put_##name(struct zn_out *o, unsigned number,                \
+                                                 const type *all, size_t n)                        \
     {                                                                                              \
         for (size_t i = 0; i < n; i++) {                                                           \
             const type *m = &all[i];                                                               \
@@ -120,15 +135,8 @@ ZN_PROTO_INLINE void put_text(struct zn_out *o, unsigned field, const char *s, s
         }                                                                                          \
     }
 
-static void put_deliveries(struct zn_out *o, unsigned number, const struct zmqnet_delivery *all,
-                           size_t n)
-{
-    for (size_t i = 0; i < n; i++) {
-        const struct zmqnet_delivery *m = &all[i];
-        if (m->name)
-            PUT_INSIDE(number, ZN_DELIVERY_FIELDS)
-    }
-}
+#define PUT_VARINT put_status_number
+#define PUT_TEXT put_status_text
 
 static void put_heard(struct zn_out *o, unsigned number, const struct zmqnet_heard *all, size_t n,
                       size_t connections_n)
@@ -144,7 +152,33 @@ WRITER(counters, struct zmqnet_counter, ZN_COUNTER_FIELDS)
 WRITER(steps, struct zmqnet_step, ZN_STEP_FIELDS)
 WRITER(members, struct zmqnet_raft_member, ZN_MEMBER_FIELDS)
 WRITER(logs, struct zmqnet_raft_status, ZN_LOG_FIELDS)
-WRITER(status, zmqnet_status, ZN_STATUS_FIELDS)
+WRITER(status_fields, zmqnet_status, ZN_STATUS_FIELDS)
+
+#undef PUT_VARINT
+#undef PUT_TEXT
+#define PUT_VARINT zn_proto_put_number
+#define PUT_TEXT put_text
+
+/* Passes on a copy of *o, so that the caller can keep *o in a register. */
+ZN_PROTO_INLINE void put_status(struct zn_out *o, unsigned number, const zmqnet_status *status,
+                                size_t n)
+{
+    if (n == 0)
+        return;
+    struct zn_out copy = *o;
+    put_status_fields(&copy, number, status, n);
+    *o = copy;
+}
+
+static void put_deliveries(struct zn_out *o, unsigned number, const struct zmqnet_delivery *all,
+                           size_t n)
+{
+    for (size_t i = 0; i < n; i++) {
+        const struct zmqnet_delivery *m = &all[i];
+        if (m->name)
+            PUT_INSIDE(number, ZN_DELIVERY_FIELDS)
+    }
+}
 
 size_t zn_wire_write(const struct zn_msg *m, uint8_t *out)
 {
@@ -273,7 +307,18 @@ static struct zn_span skip_unknown(struct zn_span in, uint64_t tag, unsigned n)
     return tag >> 3 > n ? zn_proto_skip(in, tag) : (struct zn_span){0};
 }
 
-/* Each reads a member of *m from `in`. */
+/* Not inline, for the same reason as put_status_number(). */
+static __attribute__((noinline)) uint64_t take_status_number(struct zn_span *in)
+{
+    return zn_proto_take_number(in);
+}
+
+static __attribute__((noinline)) struct zn_span take_status_bytes(struct zn_span *in)
+{
+    return zn_proto_take_bytes(in);
+}
+
+/* Each reads a member of *m from `in`. TAKE_NUMBER and TAKE_BYTES are defined below. */
 #define READ(type, ...) WITH_MEMBER(READ_##type, __VA_ARGS__, );
 #define READ_VARINT(number, member, value)                                                         \
     case ZN_PROTO_TAG(number, ZN_PROTO_VARINT):                                                    \
@@ -283,26 +328,26 @@ static struct zn_span skip_unknown(struct zn_span in, uint64_t tag, unsigned n)
     case ZN_PROTO_TAG(number, ZN_PROTO_BYTES):                                                     \
         read;                                                                                      \
         break
-#define READ_NUMBER(number, member) READ_VARINT(number, member, zn_proto_take_number(&in))
+#define READ_NUMBER(number, member) READ_VARINT(number, member, TAKE_NUMBER(&in))
 #define READ_BOOL READ_NUMBER
 #define READ_ERRNO READ_NUMBER
 #define READ_CHANGE READ_NUMBER
 #define READ_ROLE READ_NUMBER
-#define READ_ENUM(number, member) READ_VARINT(number, member, zn_proto_take_number(&in))
-#define READ_PEER(number, member) READ_VARINT(number, member, zn_proto_take_number(&in) - 1)
+#define READ_ENUM(number, member) READ_VARINT(number, member, TAKE_NUMBER(&in))
+#define READ_PEER(number, member) READ_VARINT(number, member, TAKE_NUMBER(&in) - 1)
 #define READ_SIGNED(number, member) READ_VARINT(number, member, zn_proto_take_sint32(&in))
 #define READ_FIXED64(number, member)                                                               \
     case ZN_PROTO_TAG(number, ZN_PROTO_FIXED64):                                                   \
         m->member = zn_proto_take_fixed64(&in);                                                    \
         break
 #define READ_NAME(number, member)                                                                  \
-    READ_BYTES(number, m->member = take_text(d, zn_proto_take_bytes(&in), ZN_NAME_MAX))
+    READ_BYTES(number, m->member = take_text(d, TAKE_BYTES(&in), ZN_NAME_MAX))
 #define READ_NAMES(number, member)                                                                 \
-    READ_BYTES(number, m->member = take_text(d, zn_proto_take_bytes(&in), ZN_NAME_LIST_MAX))
+    READ_BYTES(number, m->member = take_text(d, TAKE_BYTES(&in), ZN_NAME_LIST_MAX))
 #define READ_MAP(number, member)                                                                   \
-    READ_BYTES(number, m->member = take_text(d, zn_proto_take_bytes(&in), ZN_SHARDS_MAX))
+    READ_BYTES(number, m->member = take_text(d, TAKE_BYTES(&in), ZN_SHARDS_MAX))
 #define READ_ENDPOINT(number, member)                                                              \
-    READ_BYTES(number, m->member = take_text(d, zn_proto_take_bytes(&in), ZN_ENDPOINT_MAX))
+    READ_BYTES(number, m->member = take_text(d, TAKE_BYTES(&in), ZN_ENDPOINT_MAX))
 #define READ_BODY(number, member) READ_BYTES(number, d->member = zn_proto_take_bytes(&in))
 #define READ_REPLY(number, member)                                                                 \
     READ_BYTES(number, m->member = take_reply(d, zn_proto_take_bytes(&in), &m->member##_bytes))
@@ -333,15 +378,8 @@ static_assert(ZN_MESSAGE_FIELDS_MAX >
         default: in = skip_unknown(in, tag, 0 FIELDS(ONE));                                        \
         }
 
-static void read_deliveries(struct zn_decoder *d, struct zn_span in)
-{
-    struct zmqnet_delivery *m =
-        &d->deliveries[next_index(d, &d->msg->deliveries_n, ZN_REPLICAS_MAX)];
-    *m = (struct zmqnet_delivery){.name = ""};
-    READ_ALL(ZN_DELIVERY_FIELDS)
-    check(d, m->outcome >= ZMQNET_OUTCOME_SELF && m->outcome <= ZMQNET_OUTCOME_NEVER_SENT,
-          ZN_REFUSED_over_limit);
-}
+#define TAKE_NUMBER take_status_number
+#define TAKE_BYTES take_status_bytes
 
 static void read_members(struct zn_decoder *d, struct zn_span in, struct zmqnet_raft_status *log)
 {
@@ -386,7 +424,7 @@ static void read_heard(struct zn_decoder *d, struct zn_span in)
 }
 
 /* The lists of a repeated status add up; of other fields the last counts. */
-static void read_status(struct zn_decoder *d, struct zn_span in)
+static __attribute__((cold, noinline)) void read_status(struct zn_decoder *d, struct zn_span in)
 {
     zmqnet_status *m = &d->status;
     if (!d->msg->status)
@@ -399,6 +437,21 @@ static void read_status(struct zn_decoder *d, struct zn_span in)
                              .logs = d->logs};
     d->msg->status = m;
     READ_ALL(ZN_STATUS_FIELDS)
+}
+
+#undef TAKE_NUMBER
+#undef TAKE_BYTES
+#define TAKE_NUMBER zn_proto_take_number
+#define TAKE_BYTES zn_proto_take_bytes
+
+static void read_deliveries(struct zn_decoder *d, struct zn_span in)
+{
+    struct zmqnet_delivery *m =
+        &d->deliveries[next_index(d, &d->msg->deliveries_n, ZN_REPLICAS_MAX)];
+    *m = (struct zmqnet_delivery){.name = ""};
+    READ_ALL(ZN_DELIVERY_FIELDS)
+    check(d, m->outcome >= ZMQNET_OUTCOME_SELF && m->outcome <= ZMQNET_OUTCOME_NEVER_SENT,
+          ZN_REFUSED_over_limit);
 }
 
 static void read_body(struct zn_decoder *d, struct zn_span in, struct zn_msg *m)
