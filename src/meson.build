@@ -13,7 +13,7 @@ zmqnet_objects = []
 zmqnet_sources = []
 
 # The layers of libzmqnet: the name, the layers and the libraries that it links with, its files.
-foreach layer : [
+layer_table = [
   ['base', [], [sodium_dep], files(
     'base/array.c', 'base/blob.c',
     'base/buffer.c',
@@ -317,18 +317,67 @@ foreach layer : [
     'service/survey.c',
   )],
 ]
+zmqnet_deps = [crypto_dep, jansson_dep, sodium_dep, threads_dep, uring_dep]
+
+# These files do no work per message, per entry or per byte, so they are compiled with `cold_options`.
+cold_sources = files(
+  'base/nearest.c',
+  'os/address.c', 'os/file.c', 'os/process.c', 'os/resolver.c', 'os/signals.c', 'os/volume.c',
+  'config/diagnostics.c', 'config/load.c', 'config/parse.c', 'config/zones.c',
+  'mesh/drain.c', 'mesh/handshake.c', 'mesh/reachability.c', 'mesh/reconfigure.c', 'mesh/status.c',
+  'cluster/contact.c', 'cluster/identity.c', 'cluster/join.c', 'cluster/membership.c',
+  'cluster/plan.c', 'cluster/redundancy.c', 'cluster/survivors.c',
+  'storage/compaction.c', 'storage/datadir.c', 'storage/fault.c', 'storage/inspect.c', 'storage/logdir.c',
+  'storage/manifest.c', 'storage/metadata.c', 'storage/mirror.c', 'storage/names.c', 'storage/quarantine.c',
+  'storage/removal.c', 'storage/snapshots.c',
+  'transport/dialer.c', 'transport/listener.c', 'transport/mtu_probe.c',
+  'node/update.c',
+  'api/keys.c', 'api/node.c', 'api/status.c', 'api/update.c',
+  'runtime/bootstrap_events.c', 'runtime/datadir.c', 'runtime/events.c',
+  'apply/child.c',
+  'group/backup.c', 'group/diff.c',
+  'log/bootstrap_driver.c', 'log/generations.c', 'log/moves.c', 'log/startup.c', 'log/summary.c',
+  'service/backup_client.c', 'service/destination.c', 'service/open.c', 'service/reload.c',
+  'service/survey.c',
+  'keys/pair.c',
+)
+hot_sources = []
+foreach layer : layer_table
+  zmqnet_sources += layer[3]
+  foreach source : layer[3]
+    if source not in cold_sources
+      hot_sources += source
+    endif
+  endforeach
+endforeach
+
+# Parsing headers takes a quarter of the compile time, so a subproject (such as the wheel for Python) uses
+# precompiled headers. Our own builds do not, because a change of any header would recompile every file.
+pch = {}
+foreach name : ['library', 'cli', 'simulator']
+  pch += {name: meson.is_subproject() ? [meson.current_source_dir() / 'pch' / name + '_pch.h'] : []}
+endforeach
+# With this path, a compiler that cannot load a precompiled header reads its source instead.
+hidden += {'include_directories': [inc, meson.is_subproject() ? include_directories('pch') : []]}
+
+# Each file is compiled once, in one of these two targets. All libraries are made of their objects.
+compiled = hidden + {'c_pch': pch['library'], 'dependencies': [zmqnet_deps, xxhash_dep], 'build_by_default': false}
+hot_lib = static_library('hot', hot_sources, kwargs: compiled)
+cold_lib = static_library('cold', cold_sources, override_options: cold_options, kwargs: compiled)
+
+foreach layer : layer_table
   below = []
   foreach name : layer[1]
     below += layers[name]
   endforeach
-  lib = static_library(layer[0], layer[3], link_with: below, dependencies: layer[2], kwargs: hidden)
-  layers += {layer[0]: lib}
+  objects = []
+  foreach source : layer[3]
+    objects += (source in cold_sources ? cold_lib : hot_lib).extract_objects(source)
+  endforeach
+  layers += {layer[0]: static_library(layer[0], objects: objects, link_with: below, dependencies: layer[2], pic: true)}
   layer_sources += {layer[0]: layer[3]}
-  zmqnet_sources += layer[3]
-  zmqnet_objects += lib.extract_all_objects(recursive: true)
+  zmqnet_objects += objects
 endforeach
-library_layers = layers.keys()
-zmqnet_deps = [crypto_dep, jansson_dep, sodium_dep, threads_dep, uring_dep]
 
 # Of all shared libraries. CONTRIBUTING.md, "What a release promises", says when these change.
 versioned = {'version': numeric_version, 'soversion': '3', 'link_depends': files('zmqnet.map')}
@@ -404,15 +453,21 @@ else
   http_lib = static_library('http', 'cli/http_absent.c', link_with: layers['base'], kwargs: hidden)
 endif
 
-cli_lib = static_library('cli',
+# The parts of the command that work for each message.
+cli_hot_lib = static_library('cli-hot',
   'cli/bench/bench.c',
   'cli/bench/result.c',
+  'cli/output.c',
+  'cli/spool.c',
+  'cli/verbs/serve.c',
+  build_by_default: false,
+  kwargs: hidden)
+
+cli_lib = static_library('cli',
   'cli/command.c',
   'cli/keys.c',
   'cli/notify.c',
   'cli/options.c',
-  'cli/output.c',
-  'cli/spool.c',
   'cli/verbs/backup.c',
   'cli/verbs/bench.c',
   'cli/verbs/check.c',
@@ -425,7 +480,6 @@ cli_lib = static_library('cli',
   'cli/verbs/reload.c',
   'cli/verbs/remove.c',
   'cli/verbs/send.c',
-  'cli/verbs/serve.c',
   'cli/verbs/status.c',
   'cli/verbs/top.c',
   'cli/verbs/trace.c',
@@ -435,9 +489,41 @@ cli_lib = static_library('cli',
   'cli/views/log.c',
   'cli/views/timeline.c',
   'cli/views/views.c',
+  objects: cli_hot_lib.extract_all_objects(recursive: false),
+  c_pch: pch['cli'],
+  override_options: cold_options,
   link_with: [http_lib, format_lib, zmqnet_a],
   kwargs: hidden)
 cli_main = files('cli/main.c')
 layers += {'format': format_lib, 'http': http_lib, 'cli': cli_lib}
+
+# The files that use the macros of base/simulation.h, as `make tidy` checks. zmqnet-system-sim compiles them a second
+# time, and takes all other objects from libzmqnet.
+marked_sources = files(
+  'apply/applier.c', 'apply/round.c', 'apply/state_machine.c',
+  'calls/forward.c', 'calls/proposals.c', 'calls/watches.c',
+  'cluster/admission.c', 'cluster/bootstrap.c', 'cluster/divergence.c', 'cluster/identity.c',
+  'cluster/join.c', 'cluster/membership.c', 'cluster/redundancy.c', 'cluster/replay_check.c',
+  'cluster/snapshot_policy.c', 'cluster/throttle.c', 'cluster/upgrade.c',
+  'group/admission_driver.c', 'group/apply_driver.c', 'group/bootstrap_driver.c', 'group/catchup.c',
+  'group/driver.c', 'group/logging.c', 'group/membership_driver.c', 'group/outbox.c', 'group/quiescence.c',
+  'group/replayer.c', 'group/room.c', 'group/round_driver.c', 'group/shutdown.c', 'group/snapshot_take.c',
+  'group/snapshot_transfer.c', 'group/snapshots.c', 'group/wal_writer.c',
+  'log/heartbeats.c', 'log/logs.c', 'log/moves.c', 'log/shard.c',
+  'mesh/delivery.c', 'mesh/peer.c', 'mesh/recv_reply.c', 'mesh/recv_request.c',
+  'raft/capacity.c', 'raft/compaction.c', 'raft/confchange.c', 'raft/election.c', 'raft/follower.c',
+  'raft/leader.c', 'raft/persistence.c', 'raft/raft.c', 'raft/read_index.c', 'raft/recovery.c',
+  'raft/replication.c', 'raft/sessions.c', 'raft/snapshot.c', 'raft/transfer.c', 'raft/witness.c',
+  'records/records.c', 'records/txn.c',
+  'runtime/schedule.c',
+  'service/client.c', 'service/server.c',
+  'storage/compaction.c', 'storage/history.c', 'storage/logdir.c', 'storage/mirror.c', 'storage/move.c',
+  'storage/quarantine.c', 'storage/removal.c', 'storage/snapshots.c', 'storage/wal.c',
+  'store/append.c', 'store/compaction.c', 'store/open.c', 'store/scrubber.c', 'store/snapshots.c',
+  'store/space.c', 'store/wal_recovery.c', 'store/wal_ring.c',
+)
+
+# These files are built on the rest of os/, so the simulator runs them as they are.
+on_top_of_os = files('os/address.c', 'os/file.c', 'os/volume.c', 'os/worker.c')
 
 subdir('sim')

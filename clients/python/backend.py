@@ -101,7 +101,8 @@ def _configure(scratch):
     (scratch / "subprojects").mkdir()
     (scratch / "subprojects/zmqnet").symlink_to(SOURCES)
     build = scratch / "build"
-    _run("meson", "setup", "--buildtype=release", build, scratch)
+    # -O3 takes much longer to compile, and saves about 1% of the instructions of an append.
+    _run("meson", "setup", "-Doptimization=2", "-Ddebug=false", build, scratch)
     # Meson has made the link to each library that it can build. These lead nowhere yet, so only a
     # pattern with a wildcard finds them.
     links = build.rglob("libzmqnet*.so.3")

@@ -187,7 +187,7 @@ static void close_slots(struct zn_tree_node *node, unsigned slot, unsigned n)
 
 /* Replaces a shared node by a copy, which may then be changed. The node that holds `link` must not
  * be shared. Returns false if memory is short. */
-static bool unshare(struct zn_tree_node **link)
+static bool unshare_node(struct zn_tree_node **link)
 {
     struct zn_tree_node *shared = *link;
     if (!is_shared(&shared->refs))
@@ -337,7 +337,7 @@ static void redistribute(struct zn_tree_node *left, struct zn_tree_node *right, 
 /* Splits a full child. Returns false if memory is short. */
 static bool split(struct zn_tree_node *parent, unsigned slot)
 {
-    if (!unshare(&parent->branches[slot].child))
+    if (!unshare_node(&parent->branches[slot].child))
         return false;
     struct zn_tree_node *left = parent->branches[slot].child;
     struct zn_tree_node *right = new_node(left->height);
@@ -356,7 +356,7 @@ static bool refill(struct zn_tree_node *parent, unsigned slot)
 {
     unsigned left_slot = slot > 0 ? slot - 1 : 0;
     struct branch *pair = &parent->branches[left_slot];
-    if (!unshare(&pair[0].child) || !unshare(&pair[1].child))
+    if (!unshare_node(&pair[0].child) || !unshare_node(&pair[1].child))
         return false;
     struct zn_tree_node *left = pair[0].child;
     struct zn_tree_node *right = pair[1].child;
@@ -380,7 +380,7 @@ static bool prepare_root_for_put(struct zn_tree *tree)
         return tree->root != NULL;
     }
     if (tree->root->n < ZN_TREE_SLOTS_MAX)
-        return unshare(&tree->root);
+        return unshare_node(&tree->root);
     struct zn_tree_node *root = new_node((uint16_t)(tree->root->height + 1));
     if (!root)
         return false;
@@ -422,7 +422,7 @@ static struct zn_tree_node *descend(struct zn_tree *tree, struct zn_bound after_
                 return NULL;
             slot = choose_branch(node, after_key);
         }
-        if (!unshare(&node->branches[slot].child))
+        if (!unshare_node(&node->branches[slot].child))
             return NULL;
         path->steps[path->n++] = (struct step){node, slot};
         node = node->branches[slot].child;
@@ -474,7 +474,7 @@ bool zn_tree_delete(struct zn_tree *tree, const void *key, size_t key_bytes, str
     *old = NULL;
     if (!tree->root)
         return true;
-    if (!unshare(&tree->root))
+    if (!unshare_node(&tree->root))
         return false;
     struct zn_tree_node *leaf = descend(tree, after_key, SLOTS_MIN, refill, &path);
     unsigned n = leaf ? count_before(leaf, after_key) : 0;
