@@ -5,7 +5,7 @@
 #include "zmqnet.h"
 
 struct zn_any_request {
-    int preferred;    /* the index of the replica to ask, unless another answers sooner; or -1 */
+    int preferred;    /* the index of the replica to ask, as long as it is working; or -1 */
     uint32_t batch_n; /* as in struct zn_call_spec; the replies go to the call's `progress` */
     /* Not 0 only in a task of the loop: when the user has asked. The call then begins at once, even
      * if the node is stopping, and may be done before the function returns. */

@@ -6,6 +6,10 @@
  * has the answers of the others. So the client keeps a moving average of its latency through each
  * replica. One that has not been used for many calls is rated by its round trip alone, which is a
  * lower bound. If that looks promising, one call probes the real latency.
+ *
+ * A call with a preferred replica is different. That replica is the leader of a log, and any other
+ * replica would only forward the call to it. The averages cannot show that, because they mix the
+ * calls for all logs and shards. So the preferred replica gets the call as long as it is working.
  */
 #include "mesh/coordinator.h"
 
@@ -80,7 +84,17 @@ static uint64_t expected_us(struct zn_mesh *m, const struct zn_call *c, int peer
     return w->took_us ? w->took_us : ASKED_US + p->rtt_us;
 }
 
-int zn_coordinator_choose(struct zn_mesh *m, const struct zn_call *c)
+/* A replica that a call had to leave is in doubt until it answers again. Until then it competes
+ * with the others, so that a replica which still hangs gets a single probe and not every call. */
+static bool is_working(struct zn_mesh *m, const struct zn_call *c, int peer)
+{
+    const struct zn_peer *p = &m->peers[peer];
+    bool is_in_doubt = p->answered_us + ZN_AVOID_US < p->avoid_until_us;
+    return !is_in_doubt && expected_us(m, c, peer) < AVOID_US;
+}
+
+/* Returns -1 if no replica can take the call. `preferred` may be -1. */
+static int find_soonest(struct zn_mesh *m, const struct zn_call *c, int preferred)
 {
     uint64_t us[ZN_REPLICAS_MAX];
     uint64_t soonest_us = NEVER_US;
@@ -90,21 +104,29 @@ int zn_coordinator_choose(struct zn_mesh *m, const struct zn_call *c)
             soonest_us = us[p];
     }
     if (soonest_us == NEVER_US)
-        return find_refusal(m, c);
+        return -1;
 
     /* Round-robin among those within 1/16 plus a millisecond of the best, unless the caller prefers
      * one of them. */
     uint64_t equal_us = soonest_us + soonest_us % ASKED_US / 16 + ZN_MS;
+    if (preferred >= 0 && us[preferred] <= equal_us)
+        return preferred;
     int candidates[ZN_REPLICAS_MAX];
     uint32_t candidates_n = 0;
     for (int p = 0; p < (int)m->n; p++)
         if (us[p] <= equal_us)
             candidates[candidates_n++] = p;
     assert(candidates_n > 0);
-    int chosen = candidates[c->id.seq % candidates_n];
-    uint32_t preferred = c->spec.preferred;
-    if (preferred != 0 && preferred <= m->n && us[preferred - 1] <= equal_us)
-        chosen = (int)preferred - 1;
+    return candidates[c->id.seq % candidates_n];
+}
+
+int zn_coordinator_choose(struct zn_mesh *m, const struct zn_call *c)
+{
+    int chosen = c->spec.preferred <= m->n ? (int)c->spec.preferred - 1 : -1;
+    if (chosen < 0 || !is_working(m, c, chosen))
+        chosen = find_soonest(m, c, chosen);
+    if (chosen < 0)
+        return find_refusal(m, c);
 
     struct zn_route *w = &m->peers[chosen].routes[c->spec.ask];
     if (is_forgotten(m, w))

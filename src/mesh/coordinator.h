@@ -12,8 +12,9 @@ struct zn_route {
     uint64_t took_us; /* smoothed; 0: unknown */
 };
 
-/* Returns the coordinator with the lowest expected latency, round-robin among equals. If none is
- * up, returns one that rejects us, so that the call fails; or -1: the call waits. */
+/* Returns the call's preferred replica if that replica is working. Otherwise returns the one with
+ * the lowest expected latency, round-robin among equals. If none is up, returns one that rejects
+ * us, so that the call fails; or -1: the call waits. */
 int zn_coordinator_choose(struct zn_mesh *m, const struct zn_call *c);
 /* The client has the receipt of its call from this replica, with this code. */
 void zn_coordinator_answered(struct zn_mesh *m, const struct zn_call *c, int peer, int code);

@@ -339,10 +339,11 @@ static int serve_call(const struct incoming *in)
         return append(in);
     if (request->operation != ZN_LOG_COMMIT_INDEX || !is_serving)
         return start_read(in);
-    const struct zn_log_response response = {
+    struct zn_log_response response = {
         .operation = ZN_LOG_COMMIT_INDEX,
         .index = raft->calls->view.committed_index,
     };
+    stpcpy(response.leader, zn_board_leader_name(raft->board));
     return zn_respond(raft->actor->node, in->token, &response);
 }
 

@@ -293,7 +293,7 @@ TEST(nonsense_is_no_receipt)
     drive_close(&d);
 }
 
-TEST(the_preferred_replica_is_asked_unless_another_answers_sooner)
+TEST(the_preferred_replica_is_asked_even_if_another_answers_sooner)
 {
     const struct zn_call_spec spec = {.ask = ZN_ASK_ONE, .target = -1, .preferred = 2};
     struct driver *d = client_open(3, (struct zn_mesh_config){.via = -1, .calls_max = 8});
@@ -307,9 +307,47 @@ TEST(the_preferred_replica_is_asked_unless_another_answers_sooner)
 
     d->m->peers[1].routes[ZN_ASK_ONE].took_us = 50 * ZN_MS;
     drive_call(d, spec);
+    d->m->peers[0].routes[ZN_ASK_ONE].seq = 0; /* it would be due for a probe */
+    drive_call(d, spec);
     drive_flush(d);
-    assert_int_equal(d->requests_to[1], 3);
-    assert_int_equal(d->requests_to[0] + d->requests_to[2], 1);
+    assert_int_equal(d->requests_to[1], 5);
+    assert_int_equal(d->requests_to[0] + d->requests_to[2], 0);
+    drive_close(&d);
+}
+
+/* A user would have seen: every second, all appends wait for a leader whose program hangs. */
+TEST(a_preferred_replica_that_hangs_is_left_and_then_gets_a_single_probe)
+{
+    struct zn_call_spec spec = {
+        .ask = ZN_ASK_ONE,
+        .target = -1,
+        .timeout_us = 300 * ZN_MS,
+        .attempts = 3,
+        .idempotent = true,
+        .preferred = 1,
+    };
+    struct driver *d = client_open(2, (struct zn_mesh_config){.via = -1, .calls_max = 16});
+    drive_call(d, spec);
+    drive_flush(d);
+    d->now_us += 100 * ZN_MS;
+    drive_tick(d);
+    drive_call(d, spec);
+    drive_flush(d);
+    assert_int_equal(d->requests_to[0], 1);
+    assert_int_equal(d->requests_to[1], 2);
+
+    d->m->peers[1].routes[ZN_ASK_ONE].took_us = 5 * ZN_MS;
+    d->now_us += ZN_AVOID_US;
+    for (int calls = 0; calls < 4; calls++)
+        drive_call(d, spec);
+    drive_flush(d);
+    assert_int_equal(d->requests_to[0], 2);
+
+    d->m->peers[0].answered_us = d->now_us;
+    for (int calls = 0; calls < 4; calls++)
+        drive_call(d, spec);
+    drive_flush(d);
+    assert_int_equal(d->requests_to[0], 6);
     drive_close(&d);
 }
 
