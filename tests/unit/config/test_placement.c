@@ -41,8 +41,9 @@ TEST(the_hash_is_that_of_the_wire_format)
 TEST(only_what_we_would_write_is_the_name_of_a_shard)
 {
     static const char *const others[] = {
-        "users",     ".0-of-1",   "a.1-of-1",    "a.01-of-2", "a.1-of-02",
-        "a.+1-of-2", "a.1-of-2x", "a.0-of-1025", "a.-of-2",   "a.0-of-",
+        "users",        ".0-of-1",      "a.1-of-1",  "a.01-of-2", "a.1-of-02", "a.+1-of-2",
+        "a.1-of-2x",    "a.0-of-1025",  "a.-of-2",   "a.0-of-",   "a.00-of-2", "a.0-of-0",
+        "a.0-of-10000", "a.10000-of-2", "a. 1-of-2", "a.1of2",
     };
     struct zn_shard_name shard;
     for (size_t i = 0; i < sizeof others / sizeof *others; i++)
