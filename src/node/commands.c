@@ -75,7 +75,10 @@ int zn_commands_push(struct zn_commands *c, const struct zn_command *command, bo
     } else if (c->n >= max || (c->n > 0 && bytes > 0 && c->bytes + bytes > ZN_COMMAND_BYTES_MAX)) {
         rc = ZMQNET_EFULL;
     } else {
-        c->ring[(c->head + c->n) % ZN_RING_MAX] = *command;
+        uint32_t slot = (c->head + c->n) % ZN_RING_MAX;
+        c->ring[slot] = *command;
+        if (command->type == ZN_CMD_TASK && command->task->join_key != 0)
+            c->keyed_slots[command->task->join_key % ZN_SHARDS_MAX] = slot;
         c->n++;
         c->bytes += bytes;
     }
@@ -86,14 +89,17 @@ int zn_commands_push(struct zn_commands *c, const struct zn_command *command, bo
     return rc;
 }
 
-bool zn_commands_join(struct zn_commands *c, bool (*join)(struct zn_task *, const void *),
-                      const void *arg)
+bool zn_commands_join(struct zn_commands *c, uint64_t join_key,
+                      bool (*join)(struct zn_task *, const void *), const void *arg)
 {
     if (!zn_commands_waiting(c))
         return false;
     bool has_joined = false;
     zn_mutex_lock(&c->lock);
     uint32_t n = c->closed || c->stopping ? 0 : c->n;
+    uint32_t slot = c->keyed_slots[join_key % ZN_SHARDS_MAX];
+    if (join_key != 0 && (slot + ZN_RING_MAX - c->head) % ZN_RING_MAX < n)
+        has_joined = c->ring[slot].type == ZN_CMD_TASK && join(c->ring[slot].task, arg);
     for (uint32_t age = 1; age <= n && age <= ZN_JOIN_SEARCH_MAX && !has_joined; age++) {
         const struct zn_command *command = &c->ring[(c->head + n - age) % ZN_RING_MAX];
         has_joined = command->type == ZN_CMD_TASK && join(command->task, arg);

@@ -49,7 +49,10 @@ struct zn_commands {
     atomic_bool stopping; /* takes only what finishes open work; read like n */
     bool closed;          /* takes no commands: the loop has ended */
     uint32_t grace_ms;    /* of the stop, constant from then on */
-    int wake_fd;          /* eventfd, closed by node.c with the loop; -1: no loop to wake */
+    /* By join_key modulo its length: where in the ring such a task was last put. That slot may have
+     * been taken or reused since. */
+    uint32_t keyed_slots[ZN_SHARDS_MAX];
+    int wake_fd; /* eventfd, closed by node.c with the loop; -1: no loop to wake */
 };
 
 /* Returns 0, ZMQNET_ENOMEM. */
@@ -64,8 +67,8 @@ void zn_commands_close(struct zn_commands *c);
 int zn_commands_push(struct zn_commands *c, const struct zn_command *command, bool quiet);
 
 /* As zn_node_join(). */
-bool zn_commands_join(struct zn_commands *c, bool (*join)(struct zn_task *, const void *),
-                      const void *arg);
+bool zn_commands_join(struct zn_commands *c, uint64_t join_key,
+                      bool (*join)(struct zn_task *, const void *), const void *arg);
 
 /* From the loop. Takes the oldest commands, at most `max`, and returns how many. */
 size_t zn_commands_take(struct zn_commands *c, struct zn_command *out, size_t max);

@@ -460,7 +460,7 @@ static int submit(zmqnet_node *node, struct command *command)
 {
     command->task.run = run_commands;
     command->node = node;
-    if (zn_commands_join(&node->commands, join, &command))
+    if (zn_commands_join(&node->commands, 0, join, &command))
         return 0;
     const struct zn_command slot = {.type = ZN_CMD_TASK, .task = &command->task};
     return zn_commands_push(&node->commands, &slot, zn_this_thread.node == node);

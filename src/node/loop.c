@@ -401,9 +401,10 @@ int zn_node_run(zmqnet_node *node, struct zn_task *task)
     return zn_commands_push(&node->commands, &command, zn_node_in_callback(node));
 }
 
-bool zn_node_join(zmqnet_node *node, bool (*join)(struct zn_task *, const void *), const void *arg)
+bool zn_node_join(zmqnet_node *node, uint64_t join_key,
+                  bool (*join)(struct zn_task *, const void *), const void *arg)
 {
-    return zn_commands_join(&node->commands, join, arg);
+    return zn_commands_join(&node->commands, join_key, join, arg);
 }
 
 void zn_node_send_interim(zmqnet_node *node, uint64_t token, const void *reply, size_t bytes)

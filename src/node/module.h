@@ -110,6 +110,8 @@ int zn_node_pin_peers(zmqnet_node *node, const struct zn_contact *contacts, size
  * backpressure: the message is then dropped. */
 uint8_t *zn_node_post(zmqnet_node *node, int peer, size_t n);
 uint64_t zn_node_post_end(zmqnet_node *node);
+/* The connection that zn_node_post() would use now; 0: it would drop the message. */
+uint64_t zn_node_post_connection(const zmqnet_node *node, int peer);
 /* The longest body that the node takes. Any thread. */
 size_t zn_node_message_max(const zmqnet_node *node);
 /* options.stop_snapshot_ms; 0: no snapshot. Any thread. */
@@ -250,13 +252,16 @@ struct zn_task {
     void (*run)(struct zn_task *task);
     /* A node that is stopping takes it, too. So it may run after the module's `end`. */
     bool is_cleanup;
+    uint64_t join_key; /* for zn_node_join(); 0: none */
 };
 /* Any thread; also in the loop, where the task runs later. Returns 0, ZMQNET_EFULL, ZMQNET_ECLOSED:
  * the task never runs. Likewise ZMQNET_ESTATE in a child of fork(). */
 int zn_node_run(zmqnet_node *node, struct zn_task *task);
-/* Adds work to a task that the loop has yet to take. Offers `join` the newest ones, under the lock
- * of the command ring, until it returns true. A node that is stopping offers none. Any thread. */
-bool zn_node_join(zmqnet_node *node, bool (*join)(struct zn_task *, const void *), const void *arg);
+/* Adds work to a task that the loop has yet to take. Offers tasks to `join`, under the lock of the
+ * command ring, until it returns true: first the newest task that probably has this `join_key`, and
+ * then the newest few of all. A node that is stopping offers none. Any thread. */
+bool zn_node_join(zmqnet_node *node, uint64_t join_key,
+                  bool (*join)(struct zn_task *, const void *), const void *arg);
 /* Outside of the loop: waits for a free slot in the command ring, and then until the task has
  * opened the latch. If the program drives the node itself, this function runs the turns. Returns 0
  * or ZMQNET_ECLOSED. */

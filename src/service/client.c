@@ -6,7 +6,7 @@
  * first one: only so can the log tell a new call from a retry whose session has expired. A client
  * takes it from a recent response, and otherwise asks for it first.
  *
- * Responses name the leader. The next append goes there, unless another replica answers sooner.
+ * Responses name the leader. The next append goes there, unless that replica has stopped working.
  *
  * Short appends that wait for the loop together become a batch, which is one call of the mesh. None
  * waits for another to come, and each ends as soon as a reply has its result (collector.h).
@@ -30,6 +30,7 @@
 #define SHORT_BYTES 1024 /* most requests need no allocation */
 #define ONLY_LOG_KEY 1   /* for zn_node_log_hint(), beside the hashes of names */
 
+#define BATCH_BYTES_MIN 2048
 #define TIMEOUT_SLACK 64 /* to join a batch, an append gives up at most 1/64 of its timeout */
 
 /* Grows under the lock of the command ring, until the loop takes its task. */
@@ -50,7 +51,7 @@ struct batch {
     uint64_t maybe_applied; /* of all responses together */
     uint64_t settled;       /* those that have ended with a known outcome */
 
-    size_t bytes;
+    size_t bytes, bytes_max;
     uint8_t bodies[]; /* encoded; until the call has them */
 };
 
@@ -281,6 +282,8 @@ static void on_commit_index(zmqnet_node *client, const zmqnet_receipt *receipt, 
         rc = ZMQNET_ENEVERSENT; /* of the append */
     if (rc == 0) {
         zn_node_set_log_hint(client, call->log_key, response.index, response.leader);
+        if (*response.leader)
+            call->leader = zn_node_index_of(client, response.leader);
         call->request.since = response.index;
         rc = send_request(call, call->request, left_ms, on_response);
     }
@@ -356,6 +359,7 @@ static int send_first_request(struct call *call, uint32_t timeout_ms)
 struct submission {
     zmqnet_node *client;
     const char *log;
+    uint64_t log_key;
     const void *body;
     size_t body_bytes;
     struct zmqnet_raft_call options;
@@ -417,12 +421,12 @@ static void send_batch(struct zn_task *task)
 static bool join_batch(struct zn_task *task, const void *arg)
 {
     const struct submission *sub = arg;
-    if (task->run != send_batch)
+    if (task->run != send_batch || task->join_key != sub->log_key)
         return false;
     struct batch *batch = (struct batch *)task;
     uint64_t deadline_min_us = sub->deadline_us - sub->options.timeout_ms * ZN_MS / TIMEOUT_SLACK;
     if (batch->appends_n == ZN_BATCH_APPENDS_MAX ||
-        batch->bytes + ZN_LOG_BODY_OVERHEAD + sub->body_bytes > ZN_BATCH_BYTES_MAX)
+        batch->bytes + ZN_LOG_BODY_OVERHEAD + sub->body_bytes > batch->bytes_max)
         return false;
     if (batch->deadline_us < deadline_min_us || sub->deadline_us < batch->deadline_min_us)
         return false;
@@ -440,15 +444,27 @@ static bool join_batch(struct zn_task *task, const void *arg)
     return true;
 }
 
+/* Room for a full batch of appends like the first one. A client of a sharded log starts a batch for
+ * nearly each append, and allocations of the largest size would make its heap grow and shrink. */
+static size_t batch_capacity(size_t first_body_bytes)
+{
+    size_t bytes = ZN_BATCH_APPENDS_MAX * (ZN_LOG_BODY_OVERHEAD + first_body_bytes);
+    if (bytes < BATCH_BYTES_MIN)
+        return BATCH_BYTES_MIN;
+    return bytes < ZN_BATCH_BYTES_MAX ? bytes : ZN_BATCH_BYTES_MAX;
+}
+
 static int send_in_batch(const struct submission *sub)
 {
-    if (zn_node_join(sub->client, join_batch, sub))
+    if (zn_node_join(sub->client, sub->log_key, join_batch, sub))
         return 0;
-    struct batch *batch = malloc(sizeof *batch + ZN_BATCH_BYTES_MAX);
+    size_t bytes_max = batch_capacity(sub->body_bytes);
+    struct batch *batch = malloc(sizeof *batch + bytes_max);
     if (!batch)
         return ZMQNET_ENOMEM;
     *batch = (struct batch){
-        .task.run = send_batch,
+        .task = {.run = send_batch, .join_key = sub->log_key},
+        .bytes_max = bytes_max,
         .client = sub->client,
         .has_name = sub->log != NULL,
         .deadline_us = UINT64_MAX,
@@ -552,6 +568,7 @@ static int start(enum zn_log_operation operation, zmqnet_node *client, const cha
     const struct submission sub = {
         .client = client,
         .log = log,
+        .log_key = log ? zn_node_log_key(log) : ONLY_LOG_KEY,
         .body = body,
         .body_bytes = body_bytes,
         .options = own,
