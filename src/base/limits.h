@@ -258,6 +258,12 @@
 /* The threads of a pool that are not blocked; one is, if its job has taken so long. */
 #define ZN_POOL_THREADS 4
 #define ZN_POOL_BLOCKED_US (10 * ZN_MS)
+/* How long a single thread of a pool works on a batch of jobs before the other threads help. */
+#define ZN_POOL_HELP_US ZN_MS
+/* While a group only replicates and applies entries, it does its housekeeping at this interval. */
+#define ZN_HOUSEKEEPING_US (50 * ZN_MS)
+/* The longest message of a group that shares a bundle with the messages of other groups. */
+#define ZN_BUNDLED_BYTES_MAX (4u << 10)
 /* Threads for the files of shards, blocked or not. */
 #define ZN_FILE_THREADS_MAX 16
 /* The heartbeat interval. */

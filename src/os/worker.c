@@ -112,6 +112,7 @@ void zn_pool_open(struct zn_pool *pool, const sigset_t *mask, unsigned threads_m
         .wanted_mask = mask,
         .threads_max = threads_max,
         .next_check_us = UINT64_MAX,
+        .next_help_us = UINT64_MAX,
     };
     pthread_mutex_init(&pool->lock, NULL);
     pthread_cond_init(&pool->has_work, NULL);
@@ -124,9 +125,35 @@ static void submit_to_pool(struct zn_pool *pool, struct zn_worker *worker)
     start_pool_threads(pool, ZN_POOL_THREADS);
     bool must_wait = pool->threads_n < pool->busy_n + pool->waiting_n;
     zn_mutex_unlock(&pool->lock);
-    zn_cond_signal(&pool->has_work);
+    if (pool->is_batching)
+        pool->batch_n++;
+    else
+        zn_cond_signal(&pool->has_work);
     if (must_wait && pool->next_check_us == UINT64_MAX)
         pool->next_check_us = 0;
+}
+
+void zn_pool_begin_batch(struct zn_pool *pool) { pool->is_batching = true; }
+
+static void end_batch(struct zn_pool *pool, uint64_t now_us)
+{
+    if (pool->batch_n > 0)
+        zn_cond_signal(&pool->has_work);
+    if (pool->batch_n > 1 && pool->next_help_us == UINT64_MAX)
+        pool->next_help_us = now_us + ZN_POOL_HELP_US;
+    pool->is_batching = false;
+    pool->batch_n = 0;
+}
+
+/* Wakes an idle thread for each worker that waits. */
+static void wake_helpers(struct zn_pool *pool)
+{
+    zn_mutex_lock(&pool->lock);
+    unsigned idle_n = pool->threads_n - pool->busy_n;
+    unsigned wanted_n = pool->waiting_n;
+    zn_mutex_unlock(&pool->lock);
+    for (unsigned i = 0; i < idle_n && i < wanted_n; i++)
+        zn_cond_signal(&pool->has_work);
 }
 
 /* No thread reads a clock: one is blocked if two checks find it at the same job. Returns whether a
@@ -148,9 +175,14 @@ static bool replace_blocked(struct zn_pool *pool)
 
 uint64_t zn_pool_turn(struct zn_pool *pool, uint64_t now_us)
 {
+    if (now_us >= pool->next_help_us) {
+        pool->next_help_us = UINT64_MAX;
+        wake_helpers(pool);
+    }
+    end_batch(pool, now_us);
     if (now_us >= pool->next_check_us)
         pool->next_check_us = replace_blocked(pool) ? now_us + ZN_POOL_BLOCKED_US : UINT64_MAX;
-    return pool->next_check_us;
+    return pool->next_help_us < pool->next_check_us ? pool->next_help_us : pool->next_check_us;
 }
 
 static void leave_pool(struct zn_worker *worker)
@@ -166,7 +198,8 @@ static void leave_pool(struct zn_worker *worker)
         if (!worker->is_in_pool)
             break;
         zn_mutex_unlock(&worker->lock);
-        (void)replace_blocked(pool); /* no loop does so any more */
+        wake_helpers(pool); /* no loop calls these two any more */
+        (void)replace_blocked(pool);
         zn_mutex_lock(&worker->lock);
     }
     zn_mutex_unlock(&worker->lock);

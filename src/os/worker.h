@@ -5,6 +5,10 @@
  *
  * Many workers can share the threads of a pool instead. They take turns, a job at a time. A pool
  * starts another thread for each one that a job holds up, so that one worker delays no other.
+ *
+ * Waking a thread costs more than most jobs do. So the jobs that one turn of the loop submits can
+ * form a batch, for which the pool wakes a single thread. If jobs still wait after ZN_POOL_HELP_US,
+ * the pool wakes a thread for each of them.
  */
 #ifndef ZN_OS_WORKER_H
 #define ZN_OS_WORKER_H
@@ -25,7 +29,10 @@ struct zn_pool {
     /* The loop's. */
     const sigset_t *wanted_mask;
     unsigned threads_max;
-    uint64_t next_check_us;
+    uint64_t next_check_us; /* for threads that are blocked */
+    uint64_t next_help_us;  /* for a batch that takes long */
+    bool is_batching;
+    unsigned batch_n; /* workers for which no thread was woken */
 
     pthread_mutex_t lock; /* for the rest */
     pthread_cond_t has_work;
@@ -85,8 +92,10 @@ bool zn_worker_is_this_thread(const struct zn_worker *worker);
 void zn_pool_open(struct zn_pool *pool, const sigset_t *mask, unsigned threads_max);
 /* After zn_worker_join() for all its workers. */
 void zn_pool_close(struct zn_pool *pool);
-/* In each turn of the loop, after any job was submitted: replaces the threads that are blocked.
- * Returns when it is due again; or UINT64_MAX. */
+/* From now until zn_pool_turn(), submitting a job wakes no thread. */
+void zn_pool_begin_batch(struct zn_pool *pool);
+/* In each turn of the loop, after any job was submitted: starts the batch, and replaces the threads
+ * that are blocked. Returns when it is due again; or UINT64_MAX. */
 uint64_t zn_pool_turn(struct zn_pool *pool, uint64_t now_us);
 
 #endif

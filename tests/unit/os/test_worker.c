@@ -131,3 +131,43 @@ CASE(a_pool_replaces_the_threads_that_are_blocked)
     }
     zn_pool_close(&pool);
 }
+
+static void post_begun(void *arg)
+{
+    (void)arg;
+    sem_post(&begun);
+}
+
+/* The batch wakes one of two idle threads. The test hangs unless the pool asks for a turn in time,
+ * and wakes the other thread in that turn. */
+CASE(a_job_that_blocks_holds_up_its_batch_only_until_the_other_threads_help)
+{
+    struct zn_pool pool;
+    struct zn_worker workers[2];
+    struct zn_job jobs[2];
+    sem_init(&begun, 0, 0);
+    sem_init(&released, 0, 0);
+    zn_pool_open(&pool, NULL, ZN_POOL_THREADS);
+    for (int i = 0; i < 2; i++)
+        zn_worker_open_in(&workers[i], &pool, wake, &woken);
+
+    /* In the first round the threads are new, and need not be woken. */
+    for (uint64_t round = 0, now_us = 0; round < 100; round++) {
+        zn_pool_begin_batch(&pool);
+        zn_worker_submit(&workers[0], &jobs[0], block, NULL);
+        zn_worker_submit(&workers[1], &jobs[1], post_begun, NULL);
+        if (zn_pool_turn(&pool, now_us) <= now_us + ZN_POOL_HELP_US)
+            zn_pool_turn(&pool, now_us += ZN_POOL_HELP_US);
+        sem_wait(&begun);
+        sem_wait(&begun);
+        sem_post(&released);
+        for (int i = 0; i < 2; i++)
+            while (!zn_worker_take(&workers[i]))
+                sem_wait(&woken);
+    }
+    for (int i = 0; i < 2; i++) {
+        zn_worker_join(&workers[i]);
+        zn_worker_close(&workers[i]);
+    }
+    zn_pool_close(&pool);
+}
