@@ -61,17 +61,24 @@ static inline uint32_t zn_bitmap_count(const struct zn_bitmap *bitmap)
 /* The first member from `i` on; -1: there is none. */
 static inline int zn_bitmap_next(const struct zn_bitmap *bitmap, int i)
 {
-    for (int w = i / 64; w < ZN_BITMAP_WORDS; w++, i = 0) {
-        uint64_t rest = bitmap->words[w] >> i % 64 << i % 64;
-        if (rest != 0)
-            return w * 64 + __builtin_ctzll(rest);
-    }
-    return -1;
+    int w = i / 64;
+    if (w >= ZN_BITMAP_WORDS)
+        return -1;
+    uint64_t rest = bitmap->words[w] >> i % 64 << i % 64;
+    while (rest == 0 && ++w < ZN_BITMAP_WORDS)
+        rest = bitmap->words[w];
+    return rest != 0 ? w * 64 + __builtin_ctzll(rest) : -1;
 }
 
+/* Each turn of the loop asks this of several sets, which are nearly always empty. So it has no
+ * branches. */
 static inline bool zn_bitmap_is_empty(const struct zn_bitmap *bitmap)
 {
-    return zn_bitmap_next(bitmap, 0) < 0;
+    uint64_t any = 0;
+#pragma GCC unroll 32
+    for (int w = 0; w < ZN_BITMAP_WORDS; w++)
+        any |= bitmap->words[w];
+    return any == 0;
 }
 
 /* Goes through the members in ascending order. The set may change meanwhile. */

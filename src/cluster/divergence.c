@@ -790,6 +790,15 @@ bool zn_divergence_is_at_rest(const struct zn_divergence *divergence,
            !zn_divergence_is_suspect(divergence, roster);
 }
 
+bool zn_divergence_owes_response(const struct zn_divergence *divergence,
+                                 const struct zn_roster *roster)
+{
+    for (int slot = 0; slot < roster->n; slot++)
+        if (divergence->peers[slot].is_response_due)
+            return true;
+    return false;
+}
+
 bool zn_divergence_is_suspect(const struct zn_divergence *divergence,
                               const struct zn_roster *roster)
 {

@@ -155,6 +155,9 @@ bool zn_divergence_is_unanimous(const struct zn_divergence *divergence,
 /* Whether all members that run agree up to the last entry, and no message is due. */
 bool zn_divergence_is_at_rest(const struct zn_divergence *divergence,
                               const struct zn_roster *roster);
+/* Whether a peer waits for a checksum of entries that are not applied yet. */
+bool zn_divergence_owes_response(const struct zn_divergence *divergence,
+                                 const struct zn_roster *roster);
 /* Starts the next round sooner, for a caller that waits for the comparisons to finish. */
 void zn_divergence_hurry(struct zn_divergence *divergence);
 /* Before a stop: each mismatch becomes a dispute at once, and so durable. */

@@ -48,6 +48,29 @@ bool zn_cluster_header_decode(struct zn_reader *in, struct zn_cluster_header *he
     return true;
 }
 
+/* ---- bundles ---- */
+
+uint8_t *zn_cluster_bundle_put_length(uint8_t *at, size_t bytes)
+{
+    assert(bytes <= UINT16_MAX);
+    at[0] = (uint8_t)bytes;
+    at[1] = (uint8_t)(bytes >> 8);
+    return at + ZN_BUNDLE_LENGTH_BYTES;
+}
+
+bool zn_cluster_bundle_take(struct zn_reader *in, struct zn_reader *message)
+{
+    if (zn_reader_left(in) < ZN_BUNDLE_LENGTH_BYTES)
+        return false;
+    size_t bytes = in->at[0] | (size_t)in->at[1] << 8;
+    if (zn_reader_left(in) - ZN_BUNDLE_LENGTH_BYTES < bytes)
+        return false;
+    message->at = in->at + ZN_BUNDLE_LENGTH_BYTES;
+    message->end = message->at + bytes;
+    in->at = message->end;
+    return true;
+}
+
 /* ---- body ---- */
 
 /* Of the fields that every message of this type has. */
@@ -340,6 +363,7 @@ void zn_cluster_message_encode(uint8_t *at, const struct zn_cluster_message *m)
         put(&at, m->removal.term);
         put(&at, m->removal.last_index);
         break;
+    case ZN_CLUSTER_MSG_BUNDLE:
     case ZN_CLUSTER_MSG_RAFT:
     case ZN_CLUSTER_MSG_SNAPSHOTTING:
     case ZN_CLUSTER_MSG_REMOVED: break;
@@ -479,6 +503,7 @@ bool zn_cluster_message_decode(struct zn_reader in, enum zn_cluster_message_type
         return m->removal.shard < ZN_SHARDS_MAX;
     case ZN_CLUSTER_MSG_SNAPSHOTTING:
     case ZN_CLUSTER_MSG_REMOVED: return true;
+    case ZN_CLUSTER_MSG_BUNDLE:
     case ZN_CLUSTER_MSG_RAFT: return false;
     }
     return false;

@@ -47,8 +47,10 @@ enum zn_cluster_message_type {
     ZN_CLUSTER_MSG_HEARTBEAT_RESPONSE,
     ZN_CLUSTER_MSG_REMOVAL,
     ZN_CLUSTER_MSG_REMOVAL_RESPONSE,
+    /* Contains other messages (runtime/bundles.h). It has neither a name nor a group id. */
+    ZN_CLUSTER_MSG_BUNDLE,
 };
-#define ZN_CLUSTER_MSG_LAST ZN_CLUSTER_MSG_REMOVAL_RESPONSE
+#define ZN_CLUSTER_MSG_LAST ZN_CLUSTER_MSG_BUNDLE
 
 struct zn_cluster_header {
     uint64_t name_hash; /* 0: the log has no name */
@@ -268,6 +270,16 @@ struct zn_cluster_message {
 uint8_t *zn_cluster_header_encode(uint8_t *at, const struct zn_cluster_header *header);
 /* Advances the reader to the body. Returns false if the message is too short. */
 bool zn_cluster_header_decode(struct zn_reader *in, struct zn_cluster_header *header);
+
+/* The body of a Bundle is a list of parts. A part is a little-endian length, and then a whole
+ * message with its header. */
+#define ZN_BUNDLE_LENGTH_BYTES 2
+
+/* Returns where the message goes. */
+uint8_t *zn_cluster_bundle_put_length(uint8_t *at, size_t bytes);
+/* Takes the next message from the body. Returns false, and leaves `in` as it is, if no whole part
+ * is left. */
+bool zn_cluster_bundle_take(struct zn_reader *in, struct zn_reader *message);
 
 /* The body. A decoded message points into the input and into `matches`. Decoding returns false if
  * the type is unknown or the body malformed; bytes behind the last field are ignored. */

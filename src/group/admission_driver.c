@@ -225,6 +225,12 @@ static void append_waiting(struct zn_group *group, uint64_t applied, uint64_t la
     }
 }
 
+bool zn_admission_driver_is_idle(const struct zn_group *group, const struct zn_raft_status *raft)
+{
+    const struct zn_admission_queue *queue = &group->admission_driver.queue;
+    return leading_term(raft) == 0 && queue->term == 0 && !zn_admission_has_waiting(queue);
+}
+
 void zn_admission_driver_run(struct zn_group *group)
 {
     struct zn_admission_queue *queue = &group->admission_driver.queue;

@@ -7,6 +7,7 @@
 #include "cluster/message.h"
 
 struct zn_group;
+struct zn_raft_status;
 
 /* Queues a command that this replica proposes. Returns false if it is refused. */
 bool zn_admission_driver_offer(struct zn_group *group, struct zn_raft_command *command,
@@ -18,6 +19,8 @@ void zn_admission_driver_receive(struct zn_group *group, int from,
 /* Appends as many queued commands as the log has room for, unless the log is transactional. Refuses
  * the overdue ones. */
 void zn_admission_driver_run(struct zn_group *group);
+/* Whether that would do nothing: the replica does not lead, and has no command left to refuse. */
+bool zn_admission_driver_is_idle(const struct zn_group *group, const struct zn_raft_status *raft);
 /* For round_driver.h. The first function offers the first commands of the queue to the idle round,
  * and refuses those that are too late. The commands stay in the queue until the second function
  * ends the offer: then those that have begun count as being in the log. It does nothing unless a

@@ -185,7 +185,7 @@ int zn_backup_serve_position(struct zn_group *group, uint64_t token)
         .operation = ZN_LOG_POSITION,
         .holds = holding(group, &raft),
         .log_id = zn_group_id(group),
-        .term = raft.last_term,
+        .term = group->raft ? zn_raft_last_term(group->raft) : 0,
         .index = raft.last_index,
     };
     if (position.holds == ZN_LOG_HOLDS_POSITION) {

@@ -104,7 +104,8 @@ void zn_calls_driver_turn(struct zn_group *group)
         .has_backlog = group->leader != ZN_NO_SLOT && zn_outbox_has_backlog(group, group->leader),
     };
     bool sends_all = zn_proposals_follow_leader(&group->calls, &facts);
-    zn_admission_driver_run(group);
+    if (!zn_admission_driver_is_idle(group, &raft))
+        zn_admission_driver_run(group);
     if (zn_proposals_turn(&group->calls, sends_all, facts.is_serving))
         zn_admission_driver_run(group);
     zn_round_driver_append(group);

@@ -11,6 +11,7 @@
 #include "group/calls_driver.h"
 #include "group/catchup.h"
 #include "group/divergence_driver.h"
+#include "group/housekeeping.h"
 #include "group/internal.h"
 #include "group/invariants.h"
 #include "group/membership_driver.h"
@@ -34,8 +35,7 @@
 
 /* How long callbacks may run in the loop in one turn; the rest waits for the next turn. */
 #define CALLBACKS_BUDGET_US (5 * ZN_MS)
-/* Obsolete WAL segments that call for compaction at a witness. */
-#define WITNESS_SEGMENTS_MAX 2
+#define TURN_ROUNDING_US (ZN_RAFT_HEARTBEAT_US / 10)
 
 /* ---- messages ---- */
 
@@ -58,6 +58,12 @@ static void report_refused(struct zn_group *group)
                      refused.count, name, reasons[refused.why], name);
 }
 
+static bool is_routine_raft_message(enum zn_raft_message_type type)
+{
+    return type == ZN_RAFT_MSG_APPEND_ENTRIES || type == ZN_RAFT_MSG_APPEND_ENTRIES_RESPONSE ||
+           type == ZN_RAFT_MSG_READ_INDEX || type == ZN_RAFT_MSG_READ_INDEX_RESPONSE;
+}
+
 static void receive_raft(struct zn_group *group, int from, struct zn_reader body)
 {
     if (!zn_group_is_running(group) ||
@@ -69,6 +75,8 @@ static void receive_raft(struct zn_group *group, int from, struct zn_reader body
     int rc = zn_raft_message_decode(&body, &m, &entries, &chunk);
     if (rc == ZMQNET_EPROTO)
         zn_replicas_report_malformed(&group->actor, from, ZN_CLUSTER_MSG_RAFT);
+    if (!is_routine_raft_message(m.type))
+        zn_group_request_housekeeping(group);
     if (rc == 0 && !zn_quiescence_is_echo(group, &m))
         zn_group_resume(group);
     if (rc == 0 && !group->quiescence.is_quiesced &&
@@ -89,6 +97,8 @@ static void receive_other(struct zn_group *group, int from, const struct zn_clus
     /* Room may accompany the last acknowledgement of a follower, after the leader has quiesced. */
     if (header->type != ZN_CLUSTER_MSG_ROOM)
         zn_group_resume(group);
+    if (header->type != ZN_CLUSTER_MSG_PROPOSE && header->type != ZN_CLUSTER_MSG_PROGRESS)
+        zn_group_request_housekeeping(group);
     struct zn_cluster_message m;
     struct zn_match matches[ZN_RAFT_MEMBERS_MAX];
     if (!zn_cluster_message_decode(body, header->type, &m, matches)) {
@@ -132,6 +142,7 @@ static void receive_other(struct zn_group *group, int from, const struct zn_clus
     case ZN_CLUSTER_MSG_HEARTBEAT_RESPONSE:
     case ZN_CLUSTER_MSG_REMOVAL:
     case ZN_CLUSTER_MSG_REMOVAL_RESPONSE:
+    case ZN_CLUSTER_MSG_BUNDLE:
     case ZN_CLUSTER_MSG_RAFT: break;
     }
 }
@@ -148,8 +159,10 @@ void zn_driver_receive(struct zn_group *group, int peer, uint64_t incarnation,
         return;
     if (!zn_roster_accept_incarnation(&group->roster, from, incarnation))
         return;
-    if (!zn_bootstrap_driver_admits(group, from, header))
+    if (!zn_bootstrap_driver_admits(group, from, header)) {
+        zn_group_request_housekeeping(group);
         return;
+    }
     if (header->type == ZN_CLUSTER_MSG_RAFT)
         receive_raft(group, from, body);
     else
@@ -163,6 +176,7 @@ void zn_group_peer_changed(struct zn_group *group, const struct zmqnet_event *ev
 {
     assert(zn_actor_is_in_loop(&group->actor));
     zn_schedule_turn(&group->actor);
+    zn_group_request_housekeeping(group);
     int slot = zn_roster_find_name(&group->roster, event->peer);
     if (slot == ZN_NO_SLOT || slot == group->roster.self || zn_group_is_stopped(group))
         return;
@@ -233,6 +247,8 @@ static void execute_all(struct zn_group *group)
 
 static void complete(struct zn_group *group, const struct zn_store_completion *c)
 {
+    if (c->type != ZN_STORE_APPENDED)
+        zn_group_request_housekeeping(group);
     if (c->is_shared && group->policy.ignores_shared_notices) {
         if (c->type == ZN_STORE_FAILING)
             zn_events_note_fault(&group->actor, &c->fault);
@@ -302,67 +318,17 @@ bool zn_driver_complete(struct zn_group *group)
     return has_any;
 }
 
-/* ---- timers ---- */
+/* ---- the turn ---- */
 
-/* Each record of a witness replaces all before it, so it needs no snapshot. */
-static void compact_at_witness(struct zn_group *group)
+/* Retries need no timers of their own, because a turn comes about once per heartbeat interval. The
+ * time is rounded up, so that most turns leave the timer as it is, and so that at a follower the
+ * next heartbeat arrives before the timer fires. */
+static uint64_t latest_turn_us(const struct zn_group *group)
 {
-    const struct zn_raft_status status = zn_group_raft_status(group);
-    if (status.role != ZMQNET_ROLE_WITNESS || status.last_index != status.snapshot_index)
-        return;
-    const struct zn_wal_saving saving = zn_store_saving(group->store, status.snapshot_index);
-    if (saving.segments_n >= WITNESS_SEGMENTS_MAX)
-        zn_snapshots_compact(group);
+    uint64_t due_us = group->actor.now_us + ZN_RAFT_HEARTBEAT_US;
+    return (due_us / TURN_ROUNDING_US + 1) * TURN_ROUNDING_US;
 }
 
-static void tick_running(struct zn_group *group)
-{
-    assert(group->raft);
-    for (int slot = 0; slot < group->roster.n; slot++) {
-        const struct zn_replica *replica = &group->roster.replicas[slot];
-        uint32_t rtt_us = zn_node_rtt_us(group->actor.node, replica->node_index);
-        zn_raft_set_rtt(group->raft, replica->member_id, rtt_us);
-    }
-    zn_status_share_health(group);
-    zn_snapshot_take_tick(group);
-    zn_snapshots_tick(group);
-    zn_snapshot_transfer_tick(group);
-    compact_at_witness(group);
-    if (zn_raft_next_us(group->raft) <= group->actor.now_us)
-        zn_raft_tick(group->raft, group->actor.now_us);
-    if (ZN_BUGGIFY(NEEDLESS_TRANSFER))
-        (void)!zn_raft_transfer_leadership(group->raft, group->actor.now_us, 0);
-    zn_membership_driver_follow_role(group);
-    zn_membership_driver_reconcile(group);
-    zn_admission_driver_tick(group);
-    zn_room_tick(group);
-    zn_status_send_progress(group);
-    zn_store_tick(group->store, group->actor.now_us);
-    zn_repair_tick(group);
-    zn_divergence_driver_tick(group);
-}
-
-static void tick(struct zn_group *group)
-{
-    zn_startup_tick(group);
-    if (!zn_store_awaits_file(group->store)) {
-        for (int slot = 0; slot < group->roster.n; slot++) {
-            /* Discover on each new connection exposes a wrong data directory at once. */
-            if (group->actor.peers[slot].has_new_connection)
-                zn_bootstrap_driver_send(group, slot);
-            zn_membership_driver_tick(group, slot);
-        }
-        zn_bootstrap_driver_tick(group);
-    }
-    if (zn_group_is_stopped(group))
-        return;
-    if (group->raft)
-        tick_running(group);
-    else
-        zn_store_tick(group->store, group->actor.now_us);
-}
-
-/* Retries need no timers of their own: a turn comes at least once per heartbeat interval. */
 static uint64_t next_turn_us(const struct zn_group *group)
 {
     uint64_t next_us = zn_applier_next_us(&group->applier);
@@ -374,10 +340,8 @@ static uint64_t next_turn_us(const struct zn_group *group)
     next_us = zn_earlier(next_us, zn_shutdown_next_us(group));
     if (group->raft)
         next_us = zn_earlier(next_us, zn_raft_next_us(group->raft));
-    return zn_earlier(next_us, group->actor.now_us + ZN_RAFT_HEARTBEAT_US);
+    return zn_earlier(next_us, latest_turn_us(group));
 }
-
-/* ---- the turn ---- */
 
 /* Whether to end the turn after a run of callbacks in the loop. Messages and the WAL record leave
  * only after the turn. So a full run ends it, and the peers and the disk work during the next
@@ -428,7 +392,7 @@ static void share_memory(struct zn_group *group)
     zn_raft_limit_backlog(group->raft, is_full ? share_bytes : 0);
 }
 
-static void end_turn(struct zn_group *group, bool has_more)
+static void release_gates(struct zn_group *group)
 {
     const struct zn_snapshot_take *take = &group->snapshot_take;
     if (take->state == ZN_TAKE_IDLE || zn_group_is_stopped(group) ||
@@ -437,16 +401,25 @@ static void end_turn(struct zn_group *group, bool has_more)
     if (group->snapshots.loading_index == 0 || zn_group_is_stopped(group) ||
         zn_applier_stuck_us(&group->applier) != 0)
         zn_schedule_leave(&group->actor, ZN_GATE_LOAD);
-    zn_snapshot_take_tell_forker(group);
+}
+
+static void end_turn(struct zn_group *group, enum zn_turn_kind kind, bool has_more)
+{
+    const struct zn_snapshot_take *take = &group->snapshot_take;
+    if (kind == ZN_TURN_FULL) {
+        release_gates(group);
+        zn_snapshot_take_tell_forker(group);
+        zn_housekeeping_plan_next(group);
+    }
     share_memory(group);
     zn_room_end_turn(group);
-    if (!has_more && zn_quiescence_try(group)) {
+    if (kind == ZN_TURN_FULL && !has_more && zn_quiescence_try(group)) {
         (void)zn_driver_shrink(group, 0);
         share_memory(group);
         zn_schedule_end_turn(&group->actor, zn_store_rests_until_us(group->store), false);
         return;
     }
-    zn_store_ask_to_append(group->store);
+    zn_wal_writer_end_turn(group, kind == ZN_TURN_ROUTINE);
     /* The exit of a snapshot's child wakes the loop, but only a forker schedules the group. */
     bool awaits_child = take->state == ZN_TAKE_WRITING && !group->applier.options.forker;
     /* Nor does a commit in another group, which may let a command in that waits for room. */
@@ -464,18 +437,44 @@ void zn_group_stop(struct zn_group *group)
     atomic_store(&group->applier.leader_term, 0);
 }
 
-void zn_driver_turn(struct zn_group *group)
+static enum zn_turn_kind tick(struct zn_group *group)
+{
+    const struct zn_raft_status raft = zn_group_raft_status(group);
+    if (!zn_housekeeping_is_due(group, &raft)) {
+        zn_housekeeping_tick_raft(group);
+        return ZN_TURN_ROUTINE;
+    }
+    if (!zn_group_is_stopped(group))
+        zn_housekeeping_run(group);
+    return ZN_TURN_FULL;
+}
+
+/* A turn that has begun as routine may change more than the indexes. Returns what it is now. */
+static enum zn_turn_kind publish(struct zn_group *group, enum zn_turn_kind kind)
+{
+    const struct zn_raft_status raft = zn_group_raft_status(group);
+    zn_status_follow_indexes(group, &raft);
+    if (kind == ZN_TURN_ROUTINE && !zn_housekeeping_is_due(group, &raft)) {
+        zn_board_publish_indexes(&group->board, raft.last_index, raft.commit_index);
+        return ZN_TURN_ROUTINE;
+    }
+    zn_bootstrap_driver_check_member_id(group);
+    zn_status_publish(group);
+    zn_apply_driver_publish_leadership(group);
+    return ZN_TURN_FULL;
+}
+
+enum zn_turn_kind zn_driver_turn(struct zn_group *group)
 {
     bool has_completions = zn_driver_complete(group);
     if (group->quiescence.is_quiesced && stays_quiesced(group, has_completions))
-        return;
+        return ZN_TURN_FULL;
     zn_applier_poll(&group->applier);
     zn_snapshot_take_poll(group);
     zn_shutdown_advance(group);
     if (group->lifecycle.is_closing && group->shutdown.phase == ZN_SHUTDOWN_DONE)
         zn_group_stop(group);
-    if (!zn_group_is_stopped(group))
-        tick(group);
+    enum zn_turn_kind kind = tick(group);
 
     bool has_called_back = false;
     do {
@@ -485,14 +484,13 @@ void zn_driver_turn(struct zn_group *group)
         zn_calls_driver_turn(group);
         execute_all(group);
         zn_calls_driver_tell(group);
-        zn_bootstrap_driver_check_member_id(group);
-        zn_status_publish(group);
-        zn_apply_driver_publish_leadership(group);
+        kind = publish(group, kind);
         if (has_called_back && has_run_enough(group))
             break;
         has_called_back = zn_applier_turn(&group->applier);
     } while (has_called_back);
 
-    end_turn(group, has_called_back);
+    end_turn(group, kind, has_called_back);
     zn_invariants_assert(group);
+    return kind;
 }

@@ -9,9 +9,7 @@
 #ifndef ZN_GROUP_DRIVER_H
 #define ZN_GROUP_DRIVER_H
 
-#include "cluster/message.h"
-
-struct zn_group;
+#include "group/group.h"
 
 /* `peer` is the sender's index in the node. */
 void zn_driver_receive(struct zn_group *group, int peer, uint64_t incarnation,
@@ -21,7 +19,7 @@ void zn_driver_receive(struct zn_group *group, int peer, uint64_t incarnation,
  * while the group is opened or closed, when it gets no turns. */
 bool zn_driver_complete(struct zn_group *group);
 
-void zn_driver_turn(struct zn_group *group);
+enum zn_turn_kind zn_driver_turn(struct zn_group *group);
 /* Frees the memory that a running group needs only while it is busy, but keeps `kept_bytes` of
  * cached entries. Returns the bytes of the entries that it has freed. */
 uint64_t zn_driver_shrink(struct zn_group *group, uint64_t kept_bytes);

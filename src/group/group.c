@@ -136,6 +136,7 @@ static int serve_entry(struct zn_group *group, uint64_t token, uint64_t index,
 int zn_group_serve_operator(struct zn_group *group, uint64_t token,
                             const struct zn_log_request *request, struct zn_charge charge)
 {
+    zn_group_request_housekeeping(group);
     switch (request->operation) {
     case ZN_LOG_BACKUP_CHUNK: return zn_backup_serve_chunk(group, token, request);
     case ZN_LOG_POSITION: return zn_backup_serve_position(group, token);

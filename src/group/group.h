@@ -212,8 +212,12 @@ void zn_group_file_changed(struct zn_group *group, bool is_new_file);
 /* After that: ends all that is done for callers whose key is revoked. */
 void zn_group_drop_revoked(struct zn_group *group);
 
+/* A routine turn only replicates and applies entries. It changes nothing in the status and in the
+ * summary but indexes. */
+enum zn_turn_kind { ZN_TURN_ROUTINE, ZN_TURN_FULL };
+
 /* Does all that is due, and schedules the next turn unless the group has ENDED. */
-void zn_group_turn(struct zn_group *group);
+enum zn_turn_kind zn_group_turn(struct zn_group *group);
 /* For zn_stores_write(): adds Raft's next record, if any, to the batch. */
 void zn_group_gather_record(struct zn_group *group);
 /* After the loop has flushed. Returns whether messages still wait for a connection. */

@@ -9,6 +9,7 @@
  *   group.c              the rest of group.h: what the log asks of a group
  *   lifecycle.c          the phases of a group, from its allocation to its end
  *   driver.c             a turn: messages, time and the store's completions in, Raft's actions out
+ *   housekeeping.c       the work that most turns skip, and when it is due
  *   invariants.c         what holds after each turn
  *   shutdown.c           a clean stop, with its snapshot
  *   quiescence.c         an idle group that gets no turns
@@ -84,7 +85,7 @@ struct zn_lifecycle {
 
 /* Builds a Raft instance from what the store recovers. The store owns it during a recovery. */
 struct zn_raft_loader {
-    bool leases;
+    bool leases, aligns_heartbeats;
     uint32_t replay_entries;                /* as in struct zn_raft_limits */
     uint64_t snapshot_index, cleared_index; /* checksums up to either index are ignored */
     struct zn_raft *raft;                   /* until zn_startup_start_raft() */
@@ -322,6 +323,12 @@ struct zn_logging {
     struct zn_raft_command *configuration; /* a reference */
 };
 
+struct zn_housekeeping {
+    uint64_t next_us; /* 0: the next turn does the housekeeping */
+    /* What the last housekeeping has seen. */
+    uint64_t member_id, term, leader_id, configuration_index, snapshot_index;
+};
+
 /* ---- the group ---- */
 
 struct zn_group {
@@ -340,44 +347,52 @@ struct zn_group {
     struct zn_heartbeats *heartbeats;
     uint32_t number;
 
-    /* The layers below. */
+    /* The parts that every turn reads. They are next to each other, because a node with hundreds of
+     * groups finds none of them in the cache, nor in the TLB. */
     struct zn_store *store;
-    struct zn_applier applier;
-    struct zn_calls calls;
-    struct zn_board board;
-
-    /* The state machines of src/cluster. */
     struct zn_roster roster;
     struct zn_bootstrap bootstrap;
-    struct zn_membership membership;
-    struct zn_divergence divergence;
-    struct zn_health health;
     struct zn_snapshot_policy snapshot_policy;
-
-    /* The modules of this layer. */
+    struct zn_housekeeping housekeeping;
     struct zn_lifecycle lifecycle;
     struct zn_startup startup;
     struct zn_shutdown shutdown;
     struct zn_quiescence quiescence;
     struct zn_bootstrap_driver bootstrap_driver;
-    struct zn_membership_driver membership_driver;
-    struct zn_divergence_driver divergence_driver;
-    struct zn_admission_driver admission_driver;
     struct zn_room room;
     struct zn_round_driver round_driver;
-    struct zn_progress_reports reports;
-    struct zn_outbox outbox;
     struct zn_wal_writer wal_writer;
+    struct zn_commit_probe commit_probe;
+    struct zn_snapshot_take snapshot_take;
+    struct zn_snapshots snapshots;
+    struct zn_apply_driver apply_driver;
+    struct zn_calls calls;
+    struct zn_applier applier;
+    struct zn_board board;
+
+    /* These are large, and most turns read only a small piece of each. */
+    struct zn_divergence divergence;
+    struct zn_health health;
+    struct zn_admission_driver admission_driver;
+    struct zn_outbox outbox;
+    struct zn_membership membership;
+
+    /* Few turns use these. */
+    struct zn_membership_driver membership_driver;
+    struct zn_divergence_driver divergence_driver;
+    struct zn_progress_reports reports;
     struct zn_catchup catchup;
     struct zn_replayer replayer;
-    struct zn_snapshots snapshots;
-    struct zn_snapshot_take snapshot_take;
     struct zn_snapshot_transfer snapshot_transfer;
-    struct zn_apply_driver apply_driver;
     struct zn_diff diff;
-    struct zn_commit_probe commit_probe;
     struct zn_logging logging;
 };
+
+/* Something has happened that a routine turn does not handle (housekeeping.h). */
+static inline void zn_group_request_housekeeping(struct zn_group *group)
+{
+    group->housekeeping.next_us = 0;
+}
 
 /* Whether the group gets messages and calls. */
 static inline bool zn_group_is_driven(const struct zn_group *group)
@@ -418,9 +433,10 @@ static inline uint64_t zn_group_applied_index(const struct zn_group *group)
  * appends nor reads. */
 static inline struct zn_raft_status zn_group_raft_status(const struct zn_group *group)
 {
-    struct zn_raft_status status = {0};
-    if (group->raft)
-        zn_raft_status(group->raft, &status);
+    if (!group->raft)
+        return (struct zn_raft_status){0};
+    struct zn_raft_status status;
+    zn_raft_status(group->raft, &status);
     if (zn_group_is_stopped(group) || status.role == ZMQNET_ROLE_WITNESS)
         status.leader_id = 0;
     return status;

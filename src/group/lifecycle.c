@@ -357,14 +357,15 @@ static void advance(struct zn_group *group)
     }
 }
 
-void zn_group_turn(struct zn_group *group)
+enum zn_turn_kind zn_group_turn(struct zn_group *group)
 {
     struct zn_lifecycle *life = &group->lifecycle;
     struct zn_actor *actor = &group->actor;
     enum zn_group_phase before = life->phase;
     bool was_driven = zn_group_is_driven(group);
+    enum zn_turn_kind kind = ZN_TURN_FULL;
     if (was_driven) {
-        zn_driver_turn(group);
+        kind = zn_driver_turn(group);
     } else {
         (void)zn_driver_complete(group);
         if (zn_worker_take(&group->applier.worker))
@@ -373,13 +374,14 @@ void zn_group_turn(struct zn_group *group)
     advance(group);
 
     if (was_driven && zn_group_is_driven(group))
-        return; /* the driver has scheduled the next turn */
+        return kind; /* the driver has scheduled the next turn */
     if (life->phase == ZN_GROUP_ENDED || (life->phase == before && before == ZN_GROUP_HELD))
         zn_schedule_end_turn(actor, UINT64_MAX, false);
     else if (life->phase != before)
         zn_schedule_end_turn(actor, actor->now_us, false);
     else
         zn_schedule_end_turn(actor, actor->now_us + ZN_RAFT_HEARTBEAT_US, false);
+    return ZN_TURN_FULL;
 }
 
 /* ---- the end ---- */

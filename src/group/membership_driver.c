@@ -54,6 +54,7 @@ static void reset_slot(struct zn_group *group, int slot)
 
 static void roster_changed(struct zn_group *group, const bool is_new[ZN_REPLICAS_MAX])
 {
+    zn_group_request_housekeeping(group);
     zn_replicas_roster_changed(&group->actor, is_new);
     for (int slot = 0; slot < group->roster.n; slot++)
         if (is_new[slot])

@@ -75,7 +75,7 @@ void zn_outbox_send_raft(struct zn_group *group, const struct zn_raft_message *m
     if (!body)
         return;
     zn_raft_message_encode(body, m, chunk);
-    uint64_t connection = zn_node_post_end(group->actor.node);
+    uint64_t connection = zn_replicas_end_message(&group->actor);
     if (group->outbox.links[to].state != ZN_OUTBOX_READING &&
         zn_node_has_backlog(group->actor.node, connection))
         set_link(group, to, ZN_OUTBOX_BACKLOG, connection);

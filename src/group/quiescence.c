@@ -4,6 +4,7 @@
 #include "group/internal.h"
 #include "group/membership_driver.h"
 #include "group/outbox.h"
+#include "group/snapshot_take.h"
 #include "group/wal_writer.h"
 
 /* NULL: the owner has not heard of this replica. */
@@ -43,6 +44,7 @@ void zn_group_resume(struct zn_group *group)
         return;
     const struct zn_roster *peers = group->heartbeats->roster;
     zn_schedule_turn(&group->actor);
+    zn_group_request_housekeeping(group);
     for (int slot = 0; slot < peers->n; slot++) {
         struct zn_peer_heartbeats *heartbeats = &group->heartbeats->peers[slot];
         uncover(&heartbeats->leading, group, peers->replicas[slot].name);
@@ -70,19 +72,6 @@ bool zn_quiescence_is_echo(const struct zn_group *group, const struct zn_raft_me
 
 /* ---- quiescing: rule 1 ---- */
 
-static bool has_snapshot_work(const struct zn_group *group)
-{
-    const struct zn_snapshots *snapshots = &group->snapshots;
-    if (zn_store_status(group->store).needs_snapshot &&
-        zn_group_applied_index(group) > zn_store_snapshot_index(group->store))
-        return true;
-    return group->snapshot_take.state != ZN_TAKE_IDLE || group->snapshot_policy.failures_n > 0 ||
-           atomic_load(&group->wants_snapshot) ||
-           zn_schedule_is_waiting(&group->actor, zn_group_snapshot_gate(group)) ||
-           group->snapshot_policy.wanted_index > zn_store_snapshot_index(group->store) ||
-           snapshots->is_load_due || snapshots->loading_index != 0 || snapshots->old_pins_n > 0;
-}
-
 bool zn_quiescence_is_idle(const struct zn_group *group)
 {
     if (!zn_group_is_running(group) || group->shutdown.is_announced)
@@ -92,7 +81,7 @@ bool zn_quiescence_is_idle(const struct zn_group *group)
     if (group->applier.is_running || group->apply_driver.stopped_index != 0 ||
         zn_applier_is_leadership_due(&group->applier))
         return false;
-    return !has_snapshot_work(group) && !zn_wal_writer_has_unrecorded(group) &&
+    return !zn_snapshot_take_has_work(group) && !zn_wal_writer_has_unrecorded(group) &&
            !group->divergence_driver.is_saving && !group->divergence_driver.is_unsaved &&
            zn_store_rests_until_us(group->store) != 0;
 }

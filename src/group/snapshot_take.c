@@ -294,6 +294,19 @@ void zn_snapshot_take_tick(struct zn_group *group)
         announce(group);
 }
 
+bool zn_snapshot_take_has_work(const struct zn_group *group)
+{
+    const struct zn_snapshots *snapshots = &group->snapshots;
+    if (zn_store_status(group->store).needs_snapshot &&
+        zn_group_applied_index(group) > zn_store_snapshot_index(group->store))
+        return true;
+    return group->snapshot_take.state != ZN_TAKE_IDLE || group->snapshot_policy.failures_n > 0 ||
+           atomic_load(&group->wants_snapshot) ||
+           zn_schedule_is_waiting(&group->actor, zn_group_snapshot_gate(group)) ||
+           group->snapshot_policy.wanted_index > zn_store_snapshot_index(group->store) ||
+           snapshots->is_load_due || snapshots->loading_index != 0 || snapshots->old_pins_n > 0;
+}
+
 /* ---- PUBLISHING ---- */
 
 static const char *cause_of(const struct zn_group *group, enum zn_snapshot_purpose purpose)

@@ -36,6 +36,8 @@ void zn_snapshot_take_published(struct zn_group *group,
 void zn_snapshot_take_poll(struct zn_group *group);
 /* Begins a snapshot if the policy says so, and announces one that is under way. */
 void zn_snapshot_take_tick(struct zn_group *group);
+/* Whether a snapshot is wanted, or is being taken, loaded or kept for a backup. */
+bool zn_snapshot_take_has_work(const struct zn_group *group);
 /* After zn_applier_join(), and before zn_store_drain(). */
 void zn_snapshot_take_close(struct zn_group *group);
 

@@ -41,6 +41,7 @@ static int begin_replay(const struct zn_metadata *metadata,
         .unix_us = zn_clock_read_us(CLOCK_REALTIME),
         .limits.replay_entries = loader->replay_entries,
         .leases = loader->leases,
+        .aligns_heartbeats = loader->aligns_heartbeats,
         .replaces_log = metadata->origin.backup_id == ZN_EMPTY_BACKUP_ID,
         .state = {.term = snapshot->header.of.term, .member_id = metadata->storage_id},
         .snapshot = snapshot->header.of,
@@ -240,6 +241,7 @@ static struct zn_recovery_reader reader_for(struct zn_group *group)
 {
     struct zn_raft_loader *loader = &group->startup.loader;
     loader->leases = group->options.leases;
+    loader->aligns_heartbeats = group->heartbeats != NULL;
     loader->replay_entries = group->limits.replay_entries;
     return (struct zn_recovery_reader){begin_replay, {replay_record, loader}};
 }

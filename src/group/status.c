@@ -16,7 +16,8 @@ void zn_status_send_progress(struct zn_group *group)
     const struct zn_roster *roster = &group->roster;
     if (group->leader != roster->self || group->actor.now_us < group->reports.next_us)
         return;
-    group->reports.next_us = group->actor.now_us + ZN_RAFT_REPORT_US;
+    /* Aligned like the heartbeats, so that the reports of all groups share their bundle. */
+    group->reports.next_us = (group->actor.now_us / ZN_RAFT_REPORT_US + 1) * ZN_RAFT_REPORT_US;
 
     struct zn_match matches[ZN_RAFT_MEMBERS_MAX];
     struct zn_cluster_message m = {.type = ZN_CLUSTER_MSG_PROGRESS, .progress.matches = matches};
@@ -93,7 +94,8 @@ static struct zn_health_facts health_facts(const struct zn_group *group, enum zm
 
 bool zn_group_is_serving(const struct zn_group *group)
 {
-    struct zn_health_facts facts = health_facts(group, zn_group_raft_status(group).role);
+    enum zmqnet_role role = group->raft ? zn_raft_own_role(group->raft) : ZMQNET_ROLE_NONE;
+    struct zn_health_facts facts = health_facts(group, role);
     if (group->quiescence.is_quiesced) /* the leader is alive, or the group would have resumed */
         facts.now_us = group->health.leader_seen_us;
     return zn_health_is_serving(&group->health, &facts);
@@ -219,17 +221,20 @@ static void describe_overload(struct zn_group *group, struct zmqnet_raft_status 
     status->one_disk = is_on_one_disk(&group->admission_driver);
 }
 
+void zn_status_follow_indexes(struct zn_group *group, const struct zn_raft_status *raft)
+{
+    zn_health_update(&group->health, &group->roster, raft, zn_group_applied_index(group),
+                     group->actor.now_us);
+    time_commit(group, raft);
+}
+
 void zn_status_publish(struct zn_group *group)
 {
     const struct zn_raft_status raft = zn_group_raft_status(group);
-    zn_health_update(&group->health, &group->roster, &raft, zn_group_applied_index(group),
-                     group->actor.now_us);
-
     const struct zn_health_facts facts = health_facts(group, raft.role);
     int leader = zn_roster_find_id(&group->roster, raft.leader_id);
     enum zn_unready readiness = zn_health_readiness(&group->health, &group->roster, &facts);
     zn_logging_update(group, &raft, readiness);
-    time_commit(group, &raft);
 
     const struct zn_alarm *alarm = &group->divergence.saved;
     bool has_state = zn_group_keeps_state(group);

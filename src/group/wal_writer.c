@@ -40,11 +40,19 @@ static void record_checksums_if_idle(struct zn_group *group)
         zn_raft_force_record(group->raft);
 }
 
+/* A routine turn asks only if there is a record, because the store would otherwise visit hundreds
+ * of groups for nothing. */
+void zn_wal_writer_end_turn(struct zn_group *group, bool is_routine)
+{
+    record_checksums_if_idle(group);
+    if (!is_routine || zn_raft_has_record(group->raft))
+        zn_store_ask_to_append(group->store);
+}
+
 void zn_group_gather_record(struct zn_group *group)
 {
     assert(zn_actor_is_in_loop(&group->actor));
     struct zn_raft_record record;
-    record_checksums_if_idle(group);
     uint64_t bytes_max = ZN_BUGGIFY(SMALLEST_BATCH) ? 0 : zn_store_record_bytes_max(group->store);
     if (zn_group_is_running(group) && zn_raft_next_record(group->raft, bytes_max, &record))
         append(group, &record);

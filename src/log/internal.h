@@ -35,6 +35,7 @@
 
 /* The logs of one node. They share its connections, its disks and its limits. */
 struct zn_logs {
+    zmqnet_node *node;
     struct zn_module module;
     struct zn_runtime runtime;
     struct zn_shared_calls calls;

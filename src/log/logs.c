@@ -26,25 +26,36 @@ static struct zn_shards *shards_of(const struct zn_actor *actor)
     return actor->handle->log->shards;
 }
 
-static zmqnet_node *node_of(const struct zn_logs *logs) { return logs->at[0]->handle.actor->node; }
-
 /* ---- messages and connections ---- */
 
-static void on_message(void *arg, int peer, uint64_t incarnation, const uint8_t *body, size_t bytes)
+static void dispatch(const struct zn_logs *logs, int peer, uint64_t incarnation,
+                     const struct zn_cluster_header *header, struct zn_reader body)
 {
-    const struct zn_logs *logs = arg;
-    struct zn_reader in = {body, body + bytes};
-    struct zn_cluster_header header;
-    if (!zn_cluster_header_decode(&in, &header))
-        return;
-    const struct zn_actor *actor = zn_schedule_find(&logs->runtime.schedule, header.name_hash);
+    const struct zn_actor *actor = zn_schedule_find(&logs->runtime.schedule, header->name_hash);
     if (!actor)
         return;
     struct zn_shards *shards = shards_of(actor);
     if (!group_of(actor))
-        zn_shards_receive(shards, peer, incarnation, &header, in);
+        zn_shards_receive(shards, peer, incarnation, header, body);
     else if (!shards || !zn_identity_is_suspended(&shards->bootstrap.rules))
-        zn_group_receive(group_of(actor), peer, incarnation, &header, in);
+        zn_group_receive(group_of(actor), peer, incarnation, header, body);
+}
+
+static void on_message(void *logs, int peer, uint64_t incarnation, const uint8_t *body,
+                       size_t bytes)
+{
+    struct zn_reader in = {body, body + bytes};
+    struct zn_cluster_header header;
+    if (!zn_cluster_header_decode(&in, &header))
+        return;
+    if (header.type != ZN_CLUSTER_MSG_BUNDLE) {
+        dispatch(logs, peer, incarnation, &header, in);
+        return;
+    }
+    /* A Bundle inside a Bundle reaches its actor, which reports it as malformed. */
+    for (struct zn_reader part; zn_cluster_bundle_take(&in, &part);)
+        if (zn_cluster_header_decode(&part, &header))
+            dispatch(logs, peer, incarnation, &header, part);
 }
 
 static void on_event(void *arg, const struct zmqnet_event *event)
@@ -74,7 +85,7 @@ static void add_holders(struct zn_contacts *all, const struct zn_shards *shards)
 /* Tells the node which peers the logs need connections to, besides those of its peers file. */
 static void pin_peers(struct zn_logs *logs)
 {
-    zmqnet_node *node = node_of(logs);
+    zmqnet_node *node = logs->node;
     struct zn_contacts *all = malloc(sizeof *all);
     if (!all)
         return;
@@ -121,7 +132,7 @@ static int on_check_file(void *arg, const zmqnet_peers *file, bool is_forced,
  * version of the program may open it. */
 static void warn_of_unknown_logs(const struct zn_logs *logs)
 {
-    zmqnet_node *node = node_of(logs);
+    zmqnet_node *node = logs->node;
     zmqnet_peers *file = zmqnet_node_peers(node);
     for (size_t i = 0; i < file->logs_n; i++)
         if (!zn_logs_find(logs, file->logs[i].name))
@@ -150,7 +161,7 @@ static void on_file(void *arg)
     if (logs->n == 0)
         return;
     warn_of_unknown_logs(logs);
-    zmqnet_peers *file = zmqnet_node_peers(node_of(logs));
+    zmqnet_peers *file = zmqnet_node_peers(logs->node);
     ZN_ACTORS_EACH(actor, &logs->runtime.schedule)
     {
         if (group_of(actor))
@@ -160,6 +171,8 @@ static void on_file(void *arg)
     }
     zmqnet_peers_free(&file);
     drop_revoked(logs);
+    /* This may happen after the turn, and before connections to removed replicas are closed. */
+    zn_bundles_send(&logs->runtime.bundles, logs->node);
 }
 
 /* ---- turns ---- */
@@ -167,12 +180,13 @@ static void on_file(void *arg)
 static void take_turn(zmqnet_raft *handle)
 {
     struct zn_shard *shard = zn_shard_of(handle);
+    bool is_routine = false;
     if (handle->group)
-        zn_group_turn(handle->group);
+        is_routine = zn_group_turn(handle->group) == ZN_TURN_ROUTINE;
     else
         zn_shards_turn(handle->log->shards);
     zn_waiters_turn(handle); /* from here on, another thread may close a log */
-    if (shard)
+    if (shard && !is_routine)
         zn_shard_follow_group(shard);
 }
 
@@ -185,6 +199,7 @@ static uint64_t on_turn(void *arg, uint64_t now_us)
         zn_schedule_turn(actor);
     zn_forwarder_turn(&logs->calls.forwarder, now_us);
     const struct zn_bitmap due = zn_schedule_take_due(&runtime->schedule, now_us);
+    zn_pool_begin_batch(&runtime->callback_pool);
     ZN_BITMAP_EACH (slot, &due) {
         struct zn_actor *actor = runtime->schedule.at[slot];
         if (!actor || actor->is_detached)
@@ -192,6 +207,8 @@ static uint64_t on_turn(void *arg, uint64_t now_us)
         actor->now_us = now_us;
         take_turn(actor->handle);
     }
+    if (runtime->groups_max > 1)
+        zn_bundles_send(&runtime->bundles, logs->node);
     if (runtime->must_pin)
         pin_peers(logs);
     next_us = zn_earlier(next_us, zn_forker_turn(&logs->forker, now_us));
@@ -211,6 +228,8 @@ static void on_flushed(void *arg)
     struct zn_logs *logs = arg;
     zn_stores_write(&logs->runtime.stores, gather);
     struct zn_schedule *schedule = &logs->runtime.schedule;
+    if (zn_bitmap_is_empty(&schedule->backlogged))
+        return;
     ZN_BITMAP_EACH (slot, &schedule->backlogged) {
         const struct zn_actor *actor = schedule->at[slot];
         zn_bitmap_put(&schedule->backlogged, slot,
@@ -224,6 +243,7 @@ static uint64_t on_shrink(void *arg)
     bool keeps_nothing = ZN_BUGGIFY(EARLY_EVICTION);
     uint64_t freed_bytes =
         zn_stores_shrink(&runtime->stores, keeps_nothing ? 0 : ZN_IDLE_WAL_BUFFER_BYTES);
+    freed_bytes += zn_bundles_shrink(&runtime->bundles);
     ZN_ACTORS_EACH(actor, &runtime->schedule)
     {
         size_t log_bytes = keeps_nothing ? 0 : ZN_IDLE_LOG_BYTES / runtime->groups_max;
@@ -300,6 +320,7 @@ void zn_logs_end_actor(zmqnet_raft *handle)
 static void on_end(void *arg)
 {
     struct zn_logs *logs = arg;
+    zn_bundles_send(&logs->runtime.bundles, logs->node);
     zn_forwarder_end(&logs->calls.forwarder);
     zn_forker_end(&logs->forker);
     ZN_ACTORS_EACH(actor, &logs->runtime.schedule)
@@ -328,6 +349,7 @@ static void free_module(struct zn_logs *logs)
     zn_forker_close(&logs->forker);
     zn_pool_close(&logs->runtime.callback_pool);
     zn_pool_close(&logs->runtime.file_pool);
+    zn_bundles_close(&logs->runtime.bundles);
     zn_schedule_close(&logs->runtime.schedule);
     zn_shared_calls_close(&logs->calls);
     free(logs);
@@ -373,6 +395,7 @@ static int open_module(zmqnet_node *node, struct zn_log_server server)
     struct zn_logs *logs = calloc(1, sizeof *logs);
     if (!logs)
         return ZMQNET_ENOMEM;
+    logs->node = node;
     zn_pool_open(&logs->runtime.callback_pool, zn_node_signal_mask(node), 2 * ZN_SHARDS_MAX);
     zn_pool_open(&logs->runtime.file_pool, NULL, ZN_FILE_THREADS_MAX);
     zn_forker_open(&logs->forker, node, &logs->runtime.schedule, &logs->runtime.callback_pool);

@@ -120,14 +120,21 @@ void zn_call_run(struct zn_mesh *m, struct zn_call *c)
     }
 }
 
-zn_connection zn_mesh_post_to(struct zn_mesh *m, int peer)
+zn_connection zn_mesh_post_connection(const struct zn_mesh *m, int peer)
 {
     const struct zn_peer *p = &m->peers[peer];
     if (m->phase >= ZN_PHASE_CLOSING || peer == m->self || p->link.state != ZN_LINK_OPEN ||
         p->link.legacy)
         return 0;
-    zn_count(m, ZN_COUNT_messages_out);
     return m->link_connections[peer];
+}
+
+zn_connection zn_mesh_post_to(struct zn_mesh *m, int peer)
+{
+    zn_connection connection = zn_mesh_post_connection(m, peer);
+    if (connection != 0)
+        zn_count(m, ZN_COUNT_messages_out);
+    return connection;
 }
 
 void zn_call_begin(struct zn_mesh *m, const struct zn_call_spec *spec)

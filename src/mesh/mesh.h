@@ -311,6 +311,8 @@ bool zn_mesh_awaits_config(const struct zn_mesh *m, int peer);
 /* Returns the connection for a one-way message (a REQUEST without a seq), which the driver sends
  * itself, and counts the message. Returns 0 if there is no connection: the message is lost. */
 zn_connection zn_mesh_post_to(struct zn_mesh *m, int peer);
+/* The same connection, without counting a message. */
+zn_connection zn_mesh_post_connection(const struct zn_mesh *m, int peer);
 /* The driver sends this peer a long poll: the failure detector has to be quick until then. */
 void zn_mesh_await_answer(struct zn_mesh *m, int peer, uint64_t until_us);
 /* Why it is of no use for this client to wait: all its replicas are down, and one rejects its key

@@ -11,6 +11,12 @@ static struct zn_msg message(const zmqnet_node *node, struct zn_blob *body)
                            .channel = ZMQNET_CHANNEL_MAX};
 }
 
+uint64_t zn_node_post_connection(const zmqnet_node *node, int peer)
+{
+    zn_connection to = peer < 0 ? 0 : zn_mesh_post_connection(node->mesh, peer);
+    return to != 0 && zn_transport_can_post(node->transport, to) ? to : 0;
+}
+
 /* A short message is written into the buffer of its connection. */
 uint8_t *zn_node_post(zmqnet_node *node, int peer, size_t n)
 {

@@ -100,6 +100,8 @@ void zn_raft_heartbeat(struct zn_raft *r)
     assert(r->role == ZN_RAFT_ROLE_LEADER);
     leader->round++;
     leader->heartbeat_us = r->now_us + ZN_RAFT_HEARTBEAT_US;
+    if (r->aligns_heartbeats)
+        leader->heartbeat_us -= leader->heartbeat_us % ZN_RAFT_HEARTBEAT_US;
     zn_raft_lease_on_heartbeat(r);
     if (r->now_us >= leader->transfer_deadline_us)
         leader->transferee = ZN_RAFT_NO_SLOT;

@@ -38,10 +38,15 @@ static uint64_t count_entries(const struct zn_raft *r, uint64_t bytes_max)
     return n;
 }
 
+bool zn_raft_has_record(const struct zn_raft *r)
+{
+    return !r->wal.writing && !zn_raft_is_recovering(r) && is_record_due(r);
+}
+
 bool zn_raft_next_record(struct zn_raft *r, uint64_t bytes_max, struct zn_raft_record *record)
 {
     struct zn_raft_log *l = &r->log;
-    if (r->wal.writing || zn_raft_is_recovering(r) || !is_record_due(r))
+    if (!zn_raft_has_record(r))
         return false;
     assert(l->persisted < l->unstable);
     assert(l->unstable <= l->last + 1);

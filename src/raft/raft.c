@@ -41,6 +41,7 @@ int zn_raft_open(struct zn_raft **out, const struct zn_raft_options *o)
     r->now_us = o->now_us;
     r->unix_offset_us = o->unix_us - o->now_us;
     r->replaces_log = o->replaces_log;
+    r->aligns_heartbeats = o->aligns_heartbeats;
     r->lease.enabled = o->leases;
     zn_rand_seed(&r->rand, o->seed);
     /* Random, so that responses to an earlier incarnation do not match. */
@@ -450,13 +451,12 @@ void zn_raft_status(const struct zn_raft *r, struct zn_raft_status *status)
         .leader_change = r->leader_change,
         .term = r->state.term,
         .last_index = r->log.last,
-        .last_term = zn_raft_log_last_term(&r->log),
         .witnessed_index = r->state.witnessed_index,
         .witnessed_term = r->state.witnessed_term,
         .commit_index = r->commit_index,
         .catch_up_index = catch_up_index(r),
         .snapshot_index = r->snapshot.index,
-        .role = ZMQNET_ROLE_NONE,
+        .role = zn_raft_own_role(r),
         .needs_witness =
             r->role == ZN_RAFT_ROLE_LEADER && r->leader.needs_witness && r->tracker.witnesses != 0,
         .is_recovering = zn_raft_is_recovering(r),
@@ -468,9 +468,15 @@ void zn_raft_status(const struct zn_raft *r, struct zn_raft_status *status)
         status->leader_id = zn_raft_member_id(r, r->leader_slot);
     if (r->candidate.missing_index > r->log.last)
         status->missing_index = r->candidate.missing_index;
-    if (zn_raft_has(r->tracker.members, ZN_RAFT_SELF))
-        status->role = r->tracker.peers[ZN_RAFT_SELF].role;
 }
+
+enum zmqnet_role zn_raft_own_role(const struct zn_raft *r)
+{
+    bool is_member = zn_raft_has(r->tracker.members, ZN_RAFT_SELF);
+    return is_member ? r->tracker.peers[ZN_RAFT_SELF].role : ZMQNET_ROLE_NONE;
+}
+
+uint64_t zn_raft_last_term(const struct zn_raft *r) { return zn_raft_log_last_term(&r->log); }
 
 uint64_t zn_raft_commit_index(const struct zn_raft *r) { return r->commit_index; }
 

@@ -104,6 +104,9 @@ struct zn_raft_options {
     struct zn_raft_limits limits;
     bool leases;       /* as a leader, serve reads under a lease (6.4.1) */
     bool replaces_log; /* though it has no snapshot: zn_raft_bootstrap() acts as for a restore */
+    /* Heartbeats are due at multiples of their interval, so that all groups of a process send them
+     * at the same moment. */
+    bool aligns_heartbeats;
 
     /* From the disk. `state` precedes the first record: the snapshot's term, and the member id. */
     struct zn_raft_hard_state state;
@@ -170,6 +173,8 @@ bool zn_raft_next(struct zn_raft *r, uint64_t now_us, struct zn_raft_action *act
  * driver asks, the larger the batch. New entries beyond `bytes_max` are left for the next record,
  * but the first one always fits. */
 bool zn_raft_next_record(struct zn_raft *r, uint64_t bytes_max, struct zn_raft_record *record);
+/* Whether zn_raft_next_record() would return true. */
+bool zn_raft_has_record(const struct zn_raft *r);
 
 /* The entries up to this index are committed, but replay has left them in the WAL. zn_raft_next()
  * has no APPLY until the driver has fetched them. 0: none of them is left to apply. */
@@ -356,7 +361,6 @@ struct zn_raft_status {
     enum zn_raft_leader_change leader_change;
     uint64_t term;
     uint64_t last_index;
-    uint64_t last_term;                       /* of that entry */
     uint64_t witnessed_index, witnessed_term; /* as in the hard state */
     uint64_t commit_index;
     /* This replica has caught up once it has applied this: the leader's commit index, plus one
@@ -377,6 +381,9 @@ struct zn_raft_status {
 void zn_raft_status(const struct zn_raft *r, struct zn_raft_status *status);
 /* As in the status, but cheap enough for each command. */
 uint64_t zn_raft_commit_index(const struct zn_raft *r);
+enum zmqnet_role zn_raft_own_role(const struct zn_raft *r);
+/* The term of the last entry. */
+uint64_t zn_raft_last_term(const struct zn_raft *r);
 /* The length of the entries behind the commit index. */
 uint64_t zn_raft_uncommitted_bytes(const struct zn_raft *r);
 /* At a leader: the time for a new entry, and a member's skew (clock.h). 0: unknown. */

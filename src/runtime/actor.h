@@ -10,6 +10,7 @@
  *   bootstrap_events.c  what the operator is told about the bootstrap and about other logs
  *   datadir.c           locks the data directory, and explains why a startup is refused
  *   replicas.c          keeps the roster in step with the node; sends messages to other replicas
+ *   bundles.c           joins the messages of several groups for one peer
  *   events.c            events for the operator
  *   board.c             the status and the timings that other threads may read
  *   schedule.c          which actors get a turn

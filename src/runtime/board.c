@@ -59,6 +59,16 @@ void zn_board_publish(struct zn_board *board, const struct zmqnet_raft_status *s
     zn_mutex_unlock(&board->lock);
 }
 
+void zn_board_publish_indexes(struct zn_board *board, uint64_t last_index, uint64_t commit_index)
+{
+    if (last_index == board->status.last_index && commit_index == board->status.commit_index)
+        return;
+    zn_mutex_lock(&board->lock);
+    board->status.last_index = last_index;
+    board->status.commit_index = commit_index;
+    zn_mutex_unlock(&board->lock);
+}
+
 const char *zn_board_leader_name(struct zn_board *board)
 {
     zn_mutex_lock(&board->lock);

@@ -50,6 +50,8 @@ void zn_board_close(struct zn_board *board);
 const char *zn_board_intern(struct zn_board *board, const char *name);
 /* Replaces the status. It takes the lock only if the status has changed. */
 void zn_board_publish(struct zn_board *board, const struct zmqnet_raft_status *status);
+/* Likewise, if nothing else has changed. */
+void zn_board_publish_indexes(struct zn_board *board, uint64_t last_index, uint64_t commit_index);
 /* Before zn_board_publish(): logs a callback that the new status is the first to show as stuck. */
 void zn_board_log_stuck(const struct zn_board *board, const struct zn_actor *actor,
                         const struct zmqnet_raft_status *status);

@@ -63,7 +63,14 @@ uint8_t *zn_replicas_begin_message(struct zn_actor *actor, int to, uint64_t grou
     assert(zn_actor_is_in_loop(actor));
     assert(0 <= to && to < actor->roster->n);
     int peer = actor->roster->replicas[to].node_index;
-    uint8_t *at = zn_node_post(actor->node, peer, ZN_CLUSTER_HEADER_BYTES + body_bytes);
+    struct zn_runtime *runtime = actor->runtime;
+    size_t bytes = ZN_CLUSTER_HEADER_BYTES + body_bytes;
+    uint8_t *at = NULL;
+    if (runtime->groups_max > 1)
+        at = zn_bundles_add(&runtime->bundles, actor->node, peer, bytes);
+    runtime->bundled_to = at ? runtime->bundles.to[peer].connection : 0;
+    if (!at)
+        at = zn_node_post(actor->node, peer, bytes);
     if (!at)
         return NULL;
     const struct zn_cluster_header header = {
@@ -74,6 +81,12 @@ uint8_t *zn_replicas_begin_message(struct zn_actor *actor, int to, uint64_t grou
     return zn_cluster_header_encode(at, &header);
 }
 
+uint64_t zn_replicas_end_message(struct zn_actor *actor)
+{
+    uint64_t connection = actor->runtime->bundled_to;
+    return connection != 0 ? connection : zn_node_post_end(actor->node);
+}
+
 bool zn_replicas_send(struct zn_actor *actor, int to, uint64_t group_id,
                       const struct zn_cluster_message *m)
 {
@@ -82,7 +95,7 @@ bool zn_replicas_send(struct zn_actor *actor, int to, uint64_t group_id,
     if (!body)
         return false;
     zn_cluster_message_encode(body, m);
-    zn_node_post_end(actor->node);
+    zn_replicas_end_message(actor);
     return true;
 }
 

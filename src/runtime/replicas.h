@@ -27,10 +27,12 @@ void zn_replicas_peer_changed(struct zn_actor *actor, int slot, enum zmqnet_stat
 
 /* ---- messages: any of them may be lost ---- */
 
-/* Writes the header into the connection's buffer, and returns where the body goes.
- * zn_node_post_end() must follow. Returns NULL if the message cannot be sent. */
+/* Writes the header into a bundle or into the connection's buffer, and returns where the body goes.
+ * zn_replicas_end_message() must follow. Returns NULL if the message cannot be sent. */
 uint8_t *zn_replicas_begin_message(struct zn_actor *actor, int to, uint64_t group_id,
                                    enum zn_cluster_message_type type, size_t body_bytes);
+/* Returns the connection on which the message leaves. */
+uint64_t zn_replicas_end_message(struct zn_actor *actor);
 /* Returns false if the message has certainly not left. */
 bool zn_replicas_send(struct zn_actor *actor, int to, uint64_t group_id,
                       const struct zn_cluster_message *m);

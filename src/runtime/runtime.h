@@ -3,12 +3,16 @@
 #ifndef ZN_RUNTIME_RUNTIME_H
 #define ZN_RUNTIME_RUNTIME_H
 
+#include "runtime/bundles.h"
 #include "runtime/schedule.h"
 #include "store/store.h"
 
 struct zn_runtime {
     struct zn_schedule schedule;
     struct zn_stores stores;
+    struct zn_bundles bundles;
+    uint64_t
+        bundled_to; /* the connection of the message that was last begun; 0: it is not bundled */
     /* The threads of groups that are too many to have threads of their own. */
     struct zn_pool callback_pool, file_pool;
     /* How many groups the node may have. They divide its limits among themselves. Constant while

@@ -142,7 +142,8 @@ struct zn_bitmap zn_schedule_take_due(struct zn_schedule *schedule, uint64_t now
 {
     struct zn_bitmap due = schedule->due;
     schedule->due = (struct zn_bitmap){0};
-    zn_bitmap_add_all(&due, &schedule->polled);
+    if (!zn_bitmap_is_empty(&schedule->polled))
+        zn_bitmap_add_all(&due, &schedule->polled);
     for (const struct zn_timer *timer; (timer = zn_heap_pop_due(&schedule->timers, now_us));)
         zn_bitmap_put(&due, (int)timer->tag, true);
     if (!atomic_load(&schedule->has_signals))
@@ -160,10 +161,10 @@ void zn_schedule_end_turn(struct zn_actor *actor, uint64_t next_us, bool is_poll
     /* The turn has already handled whatever it scheduled for its own actor. */
     zn_bitmap_put(&schedule->due, slot_of(actor), false);
     zn_bitmap_put(&schedule->polled, slot_of(actor), is_polled);
-    if (next_us != UINT64_MAX)
-        zn_timer_set(&schedule->timers, &actor->timer, next_us);
-    else if (zn_timer_is_set(&actor->timer))
+    if (next_us == UINT64_MAX)
         zn_timer_clear(&schedule->timers, &actor->timer);
+    else if (next_us != actor->timer.at_us || !zn_timer_is_set(&actor->timer))
+        zn_timer_set(&schedule->timers, &actor->timer, next_us);
 }
 
 void zn_schedule_poll(struct zn_actor *actor, uint64_t latest_us)

@@ -771,7 +771,9 @@ void sim_swarm_vary(struct sim_plan *plan, uint32_t seed)
     struct zn_rand r;
     zn_rand_seed(&r, ~(uint64_t)seed);
     plan->seed = seed;
-    plan->rerun_ms = 0; /* the check of reruns holds only without faults */
+    /* The checks of reruns and of costs hold only without faults. */
+    plan->rerun_ms = 0;
+    plan->checks_costs = 0;
     const struct sim_plan written = *plan;
     vary_logs(plan, &r);
     vary_settings(plan, &r);

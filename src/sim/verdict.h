@@ -33,7 +33,7 @@
     X(READINESS, "readiness")       /* the rules of log/shard_map.h */                             \
     X(DEADLINE, "deadline")                                                                        \
     X(RESOURCES, "resources")         /* bounds of memory; leaks */                                \
-    X(AMPLIFICATION, "amplification") /* an append is about one entry */                           \
+    X(AMPLIFICATION, "amplification") /* of entries, messages and turns */                         \
     X(LIVENESS, "liveness")                                                                        \
     X(REPLICAS_DIFFER, "replicas-differ") /* this and the next one: of a user's program */         \
     X(INVARIANT, "invariant")                                                                      \

@@ -27,6 +27,11 @@ static void read_message(const uint8_t *data, size_t n)
     struct zn_match matches[ZN_RAFT_MEMBERS_MAX];
     if (!zn_cluster_header_decode(&in, &header))
         return;
+    for (struct zn_reader part;
+         header.type == ZN_CLUSTER_MSG_BUNDLE && zn_cluster_bundle_take(&in, &part);) {
+        assert(data < part.at && part.at <= part.end && part.end <= data + n);
+        read_message(part.at, zn_reader_left(&part));
+    }
     if (!zn_cluster_message_decode(in, header.type, &m, matches))
         return;
     size_t bytes = zn_cluster_message_bytes(&m);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-/* A sharded log must not trust the shard numbers in a peer's messages. */
+/* A sharded log must not trust the shard numbers and the lengths in a peer's messages. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -99,6 +99,51 @@ static void receive_all_numbers(struct zn_task *task)
 TEST_WITH(messages_about_shards_that_the_log_does_not_have_do_no_harm, set_up, tear_down)
 {
     static struct zn_task task = {.run = receive_all_numbers};
+    assert_int_equal(zmqnet_start(seats[ALPHA].node), 0);
+    assert_int_equal(zn_node_run(seats[ALPHA].node, &task), 0);
+    AWAIT(has_received);
+}
+
+/* ---- bundles ---- */
+
+/* A Bundle with an empty part, a part without a whole header, a Bundle, and a Removal. */
+static size_t write_bundle(uint8_t *bundle)
+{
+    const struct zn_cluster_message removal = {.type = ZN_CLUSTER_MSG_REMOVAL};
+    struct zn_cluster_header header = {.type = ZN_CLUSTER_MSG_BUNDLE};
+    uint8_t *at = zn_cluster_header_encode(bundle, &header);
+    at = zn_cluster_bundle_put_length(at, 0);
+    at = zn_cluster_bundle_put_length(at, 3) + 3;
+    header.name_hash = zn_actor_name_hash(LOG_NAME);
+    at = zn_cluster_header_encode(zn_cluster_bundle_put_length(at, ZN_CLUSTER_HEADER_BYTES),
+                                  &header);
+    header.type = removal.type;
+    size_t body_bytes = zn_cluster_message_bytes(&removal);
+    at = zn_cluster_bundle_put_length(at, ZN_CLUSTER_HEADER_BYTES + body_bytes);
+    at = zn_cluster_header_encode(at, &header);
+    zn_cluster_message_encode(at, &removal);
+    return (size_t)(at - bundle) + body_bytes;
+}
+
+static void receive_truncated_bundles(struct zn_task *task)
+{
+    zmqnet_node *node = seats[ALPHA].node;
+    const struct zn_module *module = *zn_node_module(node);
+    uint8_t bundle[256] = {0};
+    for (size_t bytes = write_bundle(bundle); bytes > 0; bytes--) {
+        uint8_t *copy = memcpy(malloc(bytes), bundle, bytes); /* so that a read beyond it shows */
+        module->message(module->arg, zn_node_find(node, names[BRAVO]), 1, copy, bytes);
+        free(copy);
+    }
+    enter();
+    has_received = true;
+    leave();
+}
+
+/* This one fails in the same way. */
+TEST_WITH(bundles_that_are_malformed_or_truncated_do_no_harm, set_up, tear_down)
+{
+    static struct zn_task task = {.run = receive_truncated_bundles};
     assert_int_equal(zmqnet_start(seats[ALPHA].node), 0);
     assert_int_equal(zn_node_run(seats[ALPHA].node, &task), 0);
     AWAIT(has_received);
