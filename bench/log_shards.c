@@ -4,12 +4,18 @@
  *
  *     log_shards PEERS NAME DATA_DIR
  *     log_shards PEERS
+ *     log_shards PEERS load OPEN MS
  *
- * A replica; and a client. For each line of its input, that appends to every shard at once, and prints
- * a line of JSON with the time until all have committed. If the line is a process id, it first kills that.
+ * The first form is a replica. If the peers file has no shards, its log is a plain one.
+ *
+ * The second form is a client. For each line of its input, it appends to every shard at once, and prints a line of
+ * JSON with the time until all have committed. If the line is a process id, it first kills that process.
+ *
+ * The third form is a client that keeps OPEN appends in flight for MS, with evenly spread keys, and prints their rate.
  */
 #include <semaphore.h>
 #include <signal.h>
+#include <stdatomic.h>
 #include <unistd.h>
 
 #include "log_shards.h"
@@ -35,18 +41,71 @@ static void append(void *shard)
         log_fail("an append", zmqnet_error_text(rc));
 }
 
-static void append_to_all(uint32_t shards, pid_t victim)
+static void append_to_all(uint32_t shards)
 {
     static char names[ZN_SHARDS_MAX][32];
-    uint64_t begun_us = zn_clock_us();
-    if (victim > 0)
-        kill(victim, SIGKILL);
     for (uint32_t i = 0; i < shards; i++) {
         snprintf(names[i], sizeof names[i], SHARDED_LOG ".%u-of-%u", i, shards);
         append(names[i]);
     }
     for (uint32_t i = 0; i < shards; i++)
         sem_wait(&committed);
+}
+
+/* ---- a steady load ---- */
+
+static struct log_load load;
+static bool is_sharded;
+
+static void append_next(void);
+
+static void counted(const zmqnet_result *result, void *arg)
+{
+    (void)arg;
+    if (result->status != 0)
+        log_fail("an append", zmqnet_error_text(result->status));
+    log_committed(&load);
+    append_next();
+}
+
+static void append_next(void)
+{
+    static const char body[LOG_ENTRY_BYTES];
+    static atomic_uint next_key;
+    unsigned key = next_key++;
+    const struct zmqnet_raft_call call = {
+        .timeout_ms = 20000,
+        .key = is_sharded ? &key : NULL,
+        .key_bytes = is_sharded ? sizeof key : 0,
+    };
+    int rc = zmqnet_raft_submit_async(node, SHARDED_LOG, body, sizeof body, &call, counted, NULL);
+    if (rc != 0)
+        log_fail("an append", zmqnet_error_text(rc));
+}
+
+static _Noreturn void run_load(uint32_t shards, unsigned open, unsigned ms)
+{
+    is_sharded = shards > 0;
+    /* The client learns the leaders first. */
+    if (is_sharded) {
+        append_to_all(shards);
+    } else {
+        append(SHARDED_LOG);
+        sem_wait(&committed);
+    }
+    log_begin(&load, ms);
+    for (; open > 0; open--)
+        append_next();
+    for (;;)
+        pause();
+}
+
+static void time_append_to_all(uint32_t shards, pid_t victim)
+{
+    uint64_t begun_us = zn_clock_us();
+    if (victim > 0)
+        kill(victim, SIGKILL);
+    append_to_all(shards);
     printf("{\"seconds\":%.3f}\n", (double)(zn_clock_us() - begun_us) / 1e6);
     fflush(stdout);
 }
@@ -55,14 +114,17 @@ int main(int argc, char **argv)
 {
     static struct shard_counts counts;
     char line[32];
-    if (argc != 2 && argc != 4)
+    if (argc != 2 && argc != 4 && argc != 5)
         return 2;
-    node = shards_start(argv[1], argv[2], argc == 4 ? argv[3] : NULL, &counts);
-    while (argc == 4)
+    bool is_replica = argc == 4;
+    node = shards_start(argv[1], is_replica ? argv[2] : NULL, is_replica ? argv[3] : NULL, &counts);
+    while (is_replica)
         pause();
-    zmqnet_peers *peers = zmqnet_node_peers(node);
+    uint32_t shards = zmqnet_peers_shards(zmqnet_node_peers(node), SHARDED_LOG);
     sem_init(&committed, 0, 0);
+    if (argc == 5)
+        run_load(shards, log_number(argv[3]), log_number(argv[4]));
     while (fgets(line, sizeof line, stdin))
-        append_to_all(zmqnet_peers_shards(peers, SHARDED_LOG), (pid_t)strtol(line, NULL, 10));
+        time_append_to_all(shards, (pid_t)strtol(line, NULL, 10));
     _Exit(0);
 }

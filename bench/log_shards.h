@@ -56,6 +56,11 @@ static void shard_drop(const struct zmqnet_shard *shard, void *state, void *arg)
 static zmqnet_node *shards_start(const char *path, const char *name, const char *data_dir,
                                  struct shard_counts *counts)
 {
+    struct zmqnet_diag diag = {0};
+    zmqnet_peers *peers;
+    if (zmqnet_peers_load(path, &peers, &diag, 1, NULL) != 0)
+        log_fail(path, diag.text);
+    bool is_sharded = zmqnet_peers_shards(peers, SHARDED_LOG) > 0;
     const struct zmqnet_options options = {.name = name};
     const struct zmqnet_raft_options log = {
         .name = SHARDED_LOG,
@@ -64,17 +69,14 @@ static zmqnet_node *shards_start(const char *path, const char *name, const char 
         .save_begin = shard_save_begin,
         .save = shard_save,
         .load = shard_load,
-        .create_shard = shard_create,
-        .drop_shard = shard_drop,
-        .arg = counts,
+        .create_shard = is_sharded ? shard_create : NULL,
+        .drop_shard = is_sharded ? shard_drop : NULL,
+        .arg = is_sharded ? (void *)counts : counts->of[0],
         .clients = true,
     };
-    struct zmqnet_diag diag = {0};
-    zmqnet_peers *peers;
     zmqnet_node *node;
     zmqnet_raft *raft;
-    if (zmqnet_peers_load(path, &peers, &diag, 1, NULL) != 0 ||
-        zmqnet_open(&node, peers, &options, &diag) != 0 ||
+    if (zmqnet_open(&node, peers, &options, &diag) != 0 ||
         (name && zmqnet_raft_open(&raft, node, &log, &diag) != 0) || zmqnet_start(node) != 0)
         log_fail(path, diag.text);
     zmqnet_peers_free(&peers);

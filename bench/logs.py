@@ -52,6 +52,7 @@ SERVICE_RECORDS = 200_000
 SERVICE_TIMERS = 100_000
 TRANSACTIONS_IN_FLIGHT = (1, 64, 4000)
 RECORDS = 1_000_000
+SHARD_COUNTS, SHARDS_IN_FLIGHT = (0, 16, 256), (64, 4000)  # 0: a plain log
 SEVERAL = (16, 1)  # logs on one mesh
 NAMES = ("alpha", "bravo", "charlie")
 START_SECONDS = 20
@@ -215,11 +216,25 @@ def several(logs, seconds, directory):
         return _submit(procs, scratch, 64, round(1000 * seconds), logs)
 
 
+def _sharded_peers(scratch, count):
+    path = _peers(scratch)
+    if count > 0:
+        path.write_text(json.dumps({**json.loads(path.read_text()), "logs": [{"name": "bench", "shards": count}]}))
+    return path
+
+
+def sharded_rate(count, open_, seconds, directory):
+    """Commits per second from one client, with evenly spread keys, at three replicas with so many shards."""
+    with _scratch(directory) as (procs, scratch):
+        path, program = _sharded_peers(scratch, count), _program("log_shards")
+        procs += [Proc([program, path, name, scratch / name], extra_env=_library()) for name in NAMES]
+        return {"rate": _client(procs, seconds, program, path, "load", open_, round(1000 * seconds))["rate"]}
+
+
 def shards(count, idle_seconds, directory):
     """Three replicas with so many small shards: what they take while idle, after a kill, and for a start of all."""
     with _scratch(directory) as (procs, scratch):
-        path = _peers(scratch)
-        path.write_text(json.dumps({**json.loads(path.read_text()), "logs": [{"name": "bench", "shards": count}]}))
+        path = _sharded_peers(scratch, count)
 
         def start(*args):
             procs.append(Proc([_program("log_shards"), path, *args], extra_env=_library()))

@@ -3,11 +3,13 @@
 import plot
 from logs import BOTTLENECKS, CLIENT, CLIENTS, EMBEDDED, IN_LOOP, IN_THREAD, KEEPS_UP, OFFERED, OVERLOAD, WATCH_OPEN, WATCHERS, WAYS
 from logs import NATS, OURS, RECORDS, SERVICE_LOADS, SERVICE_RECORDS, SERVICE_TIMERS, SERVICES, TRANSACTIONS_IN_FLIGHT
+from logs import SHARD_COUNTS, SHARDS_IN_FLIGHT
 from report import MIB, Report, ahead, lead, median, number, ratios, spread, table
 
 # By open appends, against libraft.
 EMBEDDED_GOALS = {IN_LOOP: {1: 0.95, 64: 3.5, 4000: 15}, IN_THREAD: {1: 0.85, 64: 2.5}}
 TRANSACTION_GOALS = {1: 0.9, 4000: 0.4}  # by appends in flight, against plain appends
+SHARD_GOALS = {64: 0.35, 4000: 0.3}  # by appends in flight: the most shards against a plain log
 BESIDE_GOALS = {"loop": 2.2, "thread": 2.5}
 MEDIAN_GOALS_MS = {"kill -9": 150, "SIGTERM": 50}
 LONGEST_GOALS_MS = {"kill -9": 500, "SIGTERM": 500}
@@ -238,6 +240,25 @@ def growth(results):
                   {"bench-growth.svg": plot.curves(charts)})
 
 
+def _sharded_rates(results):
+    """Returns a table and its goals."""
+    def rates(count, open_):
+        return _rounds(results, "rate", "rate", shards=count, open=open_)
+
+    def share(count, open_):
+        return median(ratios(rates(count, open_), rates(0, open_)))
+
+    def cell(count, open_):
+        commits = spread(list(rates(count, open_).values()))
+        return f"{commits}, {number(share(count, open_), 2)} x one log" if count else commits
+
+    text = table(["commits a second from one client", *(f"{number(open_)} in flight" for open_ in SHARDS_IN_FLIGHT)],
+                 [[f"{count} shards" if count else "one log", *(cell(count, open_) for open_ in SHARDS_IN_FLIGHT)] for count in SHARD_COUNTS])
+    most = max(SHARD_COUNTS)
+    return text, [(f"{most} shards, {number(open_)} appends in flight", "at least", goal, share(most, open_), "x the rate of one log")
+                  for open_, goal in SHARD_GOALS.items()]
+
+
 def shards(results):
     def figures(key, scale=1):
         return [r[key] * scale for r in results.of("shards")]
@@ -247,9 +268,10 @@ def shards(results):
                 ("from kill -9 of a replica until all shards have committed", figures("failover"), 2, "s", 2),
                 ("from a start of all replicas until the same", figures("start"), 2, "s", 5),
                 ("from their very first start until the same", figures("founding"), 2, "s", None)]
-    text = table(["1 000 shards, at the busiest of three replicas", "median (lowest–highest)", "unit"],
-                 [[what, spread(values, digits), unit] for what, values, digits, unit, _ in measured])
-    goals = [(f"1 000 shards: {what}", "under", goal, median(values), unit) for what, values, _, unit, goal in measured if goal]
+    text, goals = _sharded_rates(results)
+    text += "\n" + table(["1 000 shards, at the busiest of three replicas", "median (lowest–highest)", "unit"],
+                         [[what, spread(values, digits), unit] for what, values, digits, unit, _ in measured])
+    goals += [(f"1 000 shards: {what}", "under", goal, median(values), unit) for what, values, _, unit, goal in measured if goal]
     runs = {r["replicas"]: r for r in results.of("simulated")}
     if len(runs) < 2:
         return Report(text, goals)
