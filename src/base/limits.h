@@ -315,6 +315,8 @@
 #define ZN_BATCH_RESULT_BYTES (64u << 10)
 /* The newest commands for the loop, among which an append looks for a batch to join. */
 #define ZN_JOIN_SEARCH_MAX 16
+/* How long zn_node_run_later() waits. So long may a result of a batch wait for the next ones. */
+#define ZN_TASK_DELAY_US (2 * ZN_MS)
 /* Owners that take turns in one queue. Further ones share the turn of another. */
 #define ZN_FAIR_OWNERS_MAX 1024
 /* Calls that a replica without a state has open at the members, and their bodies: so many queries,

@@ -137,6 +137,15 @@ static void commands_run_for(zmqnet_node *node, uint64_t budget_us)
     }
 }
 
+static void run_delayed_tasks(zmqnet_node *node, uint64_t due_us)
+{
+    while (node->first_delayed && node->first_delayed->due_us <= due_us) {
+        struct zn_task *task = &node->first_delayed->task;
+        node->first_delayed = node->first_delayed->next;
+        task->run(task);
+    }
+}
+
 /* The user has stopped the node. Commands queued before the stop still run. */
 static void drain_if_asked(zmqnet_node *node)
 {
@@ -178,6 +187,8 @@ static void timer_arm(zmqnet_node *node)
     uint64_t polls_us = zn_heap_next_us(&node->long_polls.timers);
     if (polls_us < next_us)
         next_us = polls_us;
+    if (node->first_delayed && node->first_delayed->due_us < next_us)
+        next_us = node->first_delayed->due_us;
     if (node->module_us < next_us)
         next_us = node->module_us;
     if (node->state != ZN_NODE_RUNNING && node->until_us < next_us)
@@ -210,6 +221,7 @@ static void begin_linger(zmqnet_node *node)
     node->module_us = UINT64_MAX;
     zn_commands_shut(&node->commands);
     commands_run_for(node, UINT64_MAX);
+    run_delayed_tasks(node, UINT64_MAX);
     zn_long_polls_turn(node);
     zn_node_step(node, &settle);
     flush(node);
@@ -239,6 +251,7 @@ static void turn(zmqnet_node *node, const struct epoll_event *events, int events
 {
     const struct zn_event tick = {.type = ZN_EV_TICK};
     zn_transport_turn(node->transport, node->now_us, events, events_n);
+    run_delayed_tasks(node, node->now_us);
     commands_run_for(node, ZN_TURN_COMMANDS_US);
     drain_if_asked(node);
     if (zn_mesh_next_us(node->mesh) <= node->now_us)
@@ -399,6 +412,18 @@ int zn_node_run(zmqnet_node *node, struct zn_task *task)
     if (zn_node_is_inherited(node))
         return ZMQNET_ESTATE; /* the number of the eventfd may be that of another file */
     return zn_commands_push(&node->commands, &command, zn_node_in_callback(node));
+}
+
+void zn_node_run_later(zmqnet_node *node, struct zn_delayed_task *task)
+{
+    assert(zn_this_thread.node == node && node->state < ZN_NODE_LINGERING);
+    task->due_us = node->now_us + ZN_TASK_DELAY_US;
+    task->next = NULL;
+    if (node->first_delayed)
+        node->last_delayed->next = task;
+    else
+        node->first_delayed = task;
+    node->last_delayed = task;
 }
 
 bool zn_node_join(zmqnet_node *node, uint64_t join_key,

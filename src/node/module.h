@@ -257,6 +257,14 @@ struct zn_task {
 /* Any thread; also in the loop, where the task runs later. Returns 0, ZMQNET_EFULL, ZMQNET_ECLOSED:
  * the task never runs. Likewise ZMQNET_ESTATE in a child of fork(). */
 int zn_node_run(zmqnet_node *node, struct zn_task *task);
+/* A task that runs after ZN_TASK_DELAY_US, or earlier if the loop ends. */
+struct zn_delayed_task {
+    struct zn_task task;
+    struct zn_delayed_task *next;
+    uint64_t due_us;
+};
+/* Only from the `run` of a task that zn_node_run() has taken. */
+void zn_node_run_later(zmqnet_node *node, struct zn_delayed_task *task);
 /* Adds work to a task that the loop has yet to take. Offers tasks to `join`, under the lock of the
  * command ring, until it returns true: first the newest task that probably has this `join_key`, and
  * then the newest few of all. A node that is stopping offers none. Any thread. */

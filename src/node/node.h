@@ -151,8 +151,10 @@ struct zmqnet_node {
     bool flush_due;                 /* a step of the mesh may have left messages to send */
     const struct zn_module *module; /* NULL: none */
     uint64_t module_us;             /* when it wants a turn */
-    const zmqnet_peers *pinned;     /* the replicas of zn_node_pin_peers(); NULL: none */
-    bool pinned_due;                /* the mesh does not know them yet */
+    /* The tasks of zn_node_run_later(). All have the same delay, so the first one is due first. */
+    struct zn_delayed_task *first_delayed, *last_delayed;
+    const zmqnet_peers *pinned; /* the replicas of zn_node_pin_peers(); NULL: none */
+    bool pinned_due;            /* the mesh does not know them yet */
     struct zn_post post;
     struct zn_long_polls long_polls;
     struct zn_burst burst;

@@ -2,6 +2,7 @@
 #include "service/collector.h"
 
 #include <assert.h>
+#include <stddef.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -11,7 +12,8 @@
 #include "log/log.h"
 
 struct zn_collector {
-    struct zn_task task; /* first; runs flush() */
+    struct zn_task task;             /* first; runs flush_in_loop() */
+    struct zn_delayed_task reminder; /* runs stop_holding() */
     zmqnet_node *node;
     struct zn_board *board; /* only while an append is open: a shard may be freed */
     uint64_t token;
@@ -20,6 +22,8 @@ struct zn_collector {
     pthread_mutex_t lock; /* for these: the applier completes appends, and the loop fails them */
     uint32_t open_n;
     bool is_flush_due;
+    bool is_holding;         /* the reminder has yet to run */
+    bool is_answered;        /* the collector is freed when, besides, it is not holding */
     struct zn_bytes results; /* encoded, and not sent yet */
     /* As in the response. */
     uint64_t maybe_applied;
@@ -46,23 +50,47 @@ static void send_results(struct zn_collector *collector, bool is_answer)
     } else if (collector->results.n > 0) {
         zn_respond_interim(node, collector->token, &response);
     }
-    collector->results.n = 0;
+    zn_bytes_free(&collector->results);
 }
 
-static void flush(struct zn_task *task)
+static void unlock_and_free_if_done(struct zn_collector *collector)
 {
-    struct zn_collector *collector = (struct zn_collector *)task;
-    zn_mutex_lock(&collector->lock);
-    bool is_complete = collector->open_n == 0;
-    collector->is_flush_due = false;
-    send_results(collector, is_complete);
-    zn_bytes_free(&collector->results);
+    bool is_done = collector->is_answered && !collector->is_holding;
     zn_mutex_unlock(&collector->lock);
-    if (is_complete) {
-        pthread_mutex_destroy(&collector->lock);
-        free(collector);
-    }
+    if (!is_done)
+        return;
+    pthread_mutex_destroy(&collector->lock);
+    free(collector);
 }
+
+static void stop_holding(struct zn_task *task)
+{
+    struct zn_collector *collector =
+        (struct zn_collector *)((char *)task - offsetof(struct zn_collector, reminder));
+    zn_mutex_lock(&collector->lock);
+    collector->is_holding = false;
+    if (collector->open_n > 0) /* otherwise the answer has left, or is about to */
+        send_results(collector, false);
+    unlock_and_free_if_done(collector);
+}
+
+static void flush(struct zn_collector *collector, bool may_hold)
+{
+    zn_mutex_lock(&collector->lock);
+    collector->is_flush_due = false;
+    if (collector->open_n == 0) {
+        send_results(collector, true);
+        collector->is_answered = true;
+    } else if (!may_hold) {
+        send_results(collector, false);
+    } else if (!collector->is_holding) {
+        collector->is_holding = true;
+        zn_node_run_later(collector->node, &collector->reminder);
+    }
+    unlock_and_free_if_done(collector);
+}
+
+static void flush_in_loop(struct zn_task *task) { flush((struct zn_collector *)task, true); }
 
 struct zn_collector *zn_collector_new(zmqnet_raft *raft, uint64_t token,
                                       const struct zn_log_request *request)
@@ -72,7 +100,8 @@ struct zn_collector *zn_collector_new(zmqnet_raft *raft, uint64_t token,
     if (!collector)
         return NULL;
     *collector = (struct zn_collector){
-        .task.run = flush,
+        .task.run = flush_in_loop,
+        .reminder.task.run = stop_holding,
         .node = raft->actor->node,
         .board = raft->board,
         .token = token,
@@ -130,11 +159,12 @@ void zn_collector_add(struct zn_collector *collector, uint64_t seq,
         keep_failure(collector, response);
     assert(collector->open_n > 0);
     collector->open_n--;
-    bool was_flush_due = collector->is_flush_due;
-    collector->is_flush_due = true;
+    bool needs_flush =
+        !collector->is_flush_due && (!collector->is_holding || collector->open_n == 0);
+    collector->is_flush_due |= needs_flush;
     zn_mutex_unlock(&collector->lock);
 
     /* A node that is full or stopping takes no task, but still an answer. */
-    if (!was_flush_due && zn_node_run(collector->node, &collector->task) != 0)
-        flush(&collector->task);
+    if (needs_flush && zn_node_run(collector->node, &collector->task) != 0)
+        flush(collector, false);
 }
