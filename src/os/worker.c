@@ -141,6 +141,9 @@ static void end_batch(struct zn_pool *pool, uint64_t now_us)
         zn_cond_signal(&pool->has_work);
     if (pool->batch_n > 1 && pool->next_help_us == UINT64_MAX)
         pool->next_help_us = now_us + ZN_POOL_HELP_US;
+    /* A check finds only threads that have begun a job, so it waits until the helpers have. */
+    if (pool->batch_n > 0 && pool->next_check_us == 0)
+        pool->next_check_us = now_us + 2 * ZN_POOL_HELP_US;
     pool->is_batching = false;
     pool->batch_n = 0;
 }
