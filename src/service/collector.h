@@ -2,10 +2,10 @@
 /*
  * Collects the results of a batch of appends at a replica (docs/reference/log-protocol.md).
  *
- * The answer leaves as soon as the last result is there. An earlier result waits for it, but at most
- * ZN_TASK_DELAY_US, and then leaves in an interim reply. So a slow `apply` hardly delays the results
- * before it. Without that wait, an `apply` in Python or Node.js would cause a message for each
- * result, and the client's next appends would no longer form batches.
+ * The answer leaves as soon as the last result is there. An earlier result waits for it, but at
+ * most ZN_TASK_DELAY_US, and then leaves in an interim reply. So a slow `apply` hardly delays the
+ * results before it. Without that wait, an `apply` in Python or Node.js would cause a message for
+ * each result, and the client's next appends would no longer form batches.
  */
 #ifndef ZN_SERVICE_COLLECTOR_H
 #define ZN_SERVICE_COLLECTOR_H

@@ -498,10 +498,15 @@ static void make_random_call(struct sim_host *host)
     static const uint32_t timeouts_ms[] = {20, 300, 1500, 1500, 5000};
     enum kind kind = host->is_replica ? of_replica[sim_random_below(SIM_COUNT(of_replica))]
                                       : of_client[sim_random_below(SIM_COUNT(of_client))];
+    if (sim_world.plan->checks_costs && !host->is_replica)
+        kind = SUBMIT; /* so that the client has no other reason to ask a follower */
     bool is_append = kind == APPEND || kind == SUBMIT;
     if (sim_world.load == SIM_LOAD_NO_CALLS || (sim_world.load == SIM_LOAD_NO_APPENDS && is_append))
         return;
     uint32_t timeout_ms = timeouts_ms[sim_random_below(SIM_COUNT(timeouts_ms))];
+    if (sim_world.plan
+            ->checks_costs) /* a call that is about to time out rightly tries a follower */
+        timeout_ms = ZMQNET_TIMEOUT_MS;
     bool blocking = timeout_ms <= 300 && sim_one_in(4);
     struct sim_host_log *at = &host->logs[sim_random_below(host->now.logs_n)];
     bool is_batch = kind == SUBMIT && !host->is_replica && !blocking && sim_one_in(8);

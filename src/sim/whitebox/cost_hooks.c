@@ -17,7 +17,7 @@
 #include "sim/world.h"
 
 /* Leadership has moved to the preferred members by then, and the clients have noticed. */
-#define SETTLED_US (10 * ZN_SECOND)
+#define SETTLED_US (15 * ZN_SECOND)
 #define MEASURED_US (5 * ZN_SECOND)
 
 #define MESSAGES_PER_POST_MIN 3
