@@ -322,6 +322,7 @@ layer_table = [
 zmqnet_deps = [crypto_dep, jansson_dep, sodium_dep, threads_dep, uring_dep]
 
 # These files do no work per message, per entry or per byte, so they are compiled with `cold_options`.
+# None of them may include xxhash.h, whose inline functions do not compile with -Og and a recent gcc.
 cold_sources = files(
   'base/nearest.c',
   'os/address.c', 'os/file.c', 'os/process.c', 'os/resolver.c', 'os/signals.c', 'os/volume.c',
@@ -337,7 +338,7 @@ cold_sources = files(
   'api/keys.c', 'api/node.c', 'api/status.c', 'api/update.c',
   'runtime/bootstrap_events.c', 'runtime/datadir.c', 'runtime/events.c',
   'apply/child.c',
-  'group/backup.c', 'group/diff.c',
+  'group/backup.c',
   'log/bootstrap_driver.c', 'log/generations.c', 'log/moves.c', 'log/startup.c', 'log/summary.c',
   'service/backup_client.c', 'service/destination.c', 'service/open.c', 'service/reload.c',
   'service/survey.c',
