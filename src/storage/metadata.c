@@ -270,6 +270,11 @@ int zn_metadata_write(int dir, struct zn_mirror *mirror, const struct zn_metadat
     return rc;
 }
 
+int zn_metadata_erase_mark(int dir, struct zn_fault *fault)
+{
+    return zn_mirror_erase_mark(dir, &format, fault);
+}
+
 int zn_metadata_verify(int dir, struct zn_mirror *mirror, const struct zn_metadata *metadata,
                        struct zn_fault *fault)
 {

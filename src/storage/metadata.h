@@ -64,6 +64,7 @@ int zn_metadata_read(int dir, struct zn_mirror *mirror, struct zn_metadata *meta
                      struct zn_fault *fault);
 int zn_metadata_write(int dir, struct zn_mirror *mirror, const struct zn_metadata *metadata,
                       struct zn_fault *fault);
+int zn_metadata_erase_mark(int dir, struct zn_fault *fault);
 int zn_metadata_verify(int dir, struct zn_mirror *mirror, const struct zn_metadata *metadata,
                        struct zn_fault *fault);
 

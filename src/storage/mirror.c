@@ -190,6 +190,20 @@ static void write_mark(int fd, const struct zn_mirror_format *format, const uint
     (void)zn_io_write(fd, block, sizeof block, mark_offset(format));
 }
 
+int zn_mirror_erase_mark(int dir, const struct zn_mirror_format *format, struct zn_fault *fault)
+{
+    static const uint8_t zeros[ZN_BLOCK_BYTES];
+    assert(format->has_mark);
+    int fd = zn_fs_open(dir, format->name, O_WRONLY | O_NOFOLLOW | O_NONBLOCK);
+    if (fd < 0 && errno == ENOENT)
+        return 0;
+    int rc = 0;
+    if (fd < 0 || zn_io_write(fd, zeros, sizeof zeros, mark_offset(format)) != 0)
+        rc = zn_fault_io(fault, format->name, errno);
+    zn_fs_close(&fd);
+    return rc;
+}
+
 int zn_mirror_write(int dir, const struct zn_mirror_format *format, struct zn_mirror *mirror,
                     const struct zn_bytes *fields, struct zn_fault *fault)
 {

@@ -46,6 +46,9 @@ int zn_mirror_read(int dir, const struct zn_mirror_format *format, struct zn_mir
  * fields or the new ones. */
 int zn_mirror_write(int dir, const struct zn_mirror_format *format, struct zn_mirror *mirror,
                     const struct zn_bytes *fields, struct zn_fault *fault);
+/* Makes the next startup sync the directory, unless an update completes first. This needs no sync,
+ * because whatever survives a power loss is durable. */
+int zn_mirror_erase_mark(int dir, const struct zn_mirror_format *format, struct zn_fault *fault);
 /* For scrubbing: both copies are valid, and are those of the last update. */
 int zn_mirror_verify(int dir, const struct zn_mirror_format *format, struct zn_mirror *mirror,
                      const struct zn_bytes *fields, struct zn_fault *fault);

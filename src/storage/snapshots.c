@@ -108,7 +108,12 @@ static int commit(struct zn_logdir *log, const struct zn_datafile *file,
                   const struct zn_snapshot_header *header, struct zn_metadata next,
                   struct zn_fault *fault)
 {
-    int rc = rename_to(log, file, header->of.index, fault);
+    /* The metadata may name this file already. If the process is killed before the rename is
+     * synced, the next startup must not take the new file for durable. */
+    bool is_replacement = header->of.index == log->metadata.snapshot_index;
+    int rc = is_replacement ? zn_metadata_erase_mark(log->fd, fault) : 0;
+    if (rc == 0)
+        rc = rename_to(log, file, header->of.index, fault);
     ZN_SOMETIMES(header->of.index < next.snapshot_index,
                  "a leader's snapshot overtakes the replica's own");
     /* A later snapshot of the leader may have overtaken the replica's own. */

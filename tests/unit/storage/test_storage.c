@@ -405,6 +405,14 @@ CASE(a_startup_relies_only_on_metadata_with_its_completion_mark)
     assert_false(is_metadata_unsure());
     zn_bytes_free(&after);
     zn_bytes_free(&before);
+
+    /* A process is killed while it replaces the snapshot that the metadata names. */
+    store_open(&s);
+    OK(zn_metadata_erase_mark(s.log.files.fd, &s.fault));
+    store_crash(&s);
+    assert_true(is_metadata_unsure());
+    assert_last_entry(3);
+    assert_false(is_metadata_unsure());
 }
 
 TEST(each_name_of_a_log_has_a_subdirectory_of_its_own)
