@@ -67,9 +67,9 @@ enum zn_snapshot_cause __wrap_zn_snapshot_policy_due(const struct zn_snapshot_po
     const struct sim_plan *plan = sim_world.plan;
     uint64_t interval = plan->snapshot_entries ? plan->snapshot_entries : plan->log_entries / 4;
     struct zn_snapshot_facts longer = *facts;
+    uint64_t due_bytes = facts->wal_bytes_min != 0 ? facts->wal_bytes_min : ZN_SNAPSHOT_WAL_BYTES;
     if (interval > 0)
-        longer.wal_bytes +=
-            (facts->applied_index - facts->snapshot_index) * (ZN_SNAPSHOT_WAL_BYTES / interval);
+        longer.wal_bytes += (facts->applied_index - facts->snapshot_index) * (due_bytes / interval);
     return __real_zn_snapshot_policy_due(policy, &longer);
 }
 
@@ -576,8 +576,10 @@ void sim_service_stop(struct sim_host *host)
     struct sim_wait wait = sim_wait_for(host);
     host->enabled = false;
     sim_service_terminate(host);
-    while (sim_process_runs(host->now.process))
+    while (sim_process_runs(host->now.process)) {
         sim_keep_waiting(&wait, "does not exit");
+        sim_world.disturbed_us = sim_now_us(); /* a process that is stopping serves nobody */
+    }
 }
 
 void sim_service_kill(struct sim_host *host)

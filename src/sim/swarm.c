@@ -9,6 +9,7 @@
 
 #define FAULTS_MS 30000 /* steps begin within this time */
 #define USER_FAULTS_MS 5000
+#define SYNC_US_MAX 8000      /* that a seed draws; a hand-written plan may have slower disks */
 #define MANY_SHARDS_ONE_IN 20 /* of the plans that have shards, and few steps */
 #define MANY_SHARDS_STEPS_MAX 16
 #define MANY_SHARDS_RECIPES_MAX 2
@@ -74,7 +75,7 @@ static void draw_hardware(struct sim_plan *plan, struct zn_rand *r)
     if (plan->latency_us <= 2000)
         plan->socket_bytes = PICK(r, 4096, 65536, 1 << 20);
     plan->short_io = one_in(r, 2);
-    plan->sync_us = PICK(r, 50, 500, 500, 8000);
+    plan->sync_us = PICK(r, 50, 500, 500, SYNC_US_MAX);
     plan->disk_mib = PICK(r, 4, 4, 16, 16, 64);
     plan->direct_io = one_in(r, 2);
     plan->uring = plan->direct_io && one_in(r, 2);
@@ -462,11 +463,16 @@ static void make_sharded(struct sim_plan *plan, uint32_t shards_n)
 static void perhaps_draw_many_shards(struct sim_plan *plan, struct zn_rand *r)
 {
     unsigned recipes_n = 0;
-    for (size_t i = 0; i < plan->steps_n; i++)
+    for (size_t i = 0; i < plan->steps_n; i++) {
+        if (plan->steps[i].action == SIM_DO_SMALL_NEWCOMER)
+            return; /* that recipe needs the large states of its plan, or all shards would fit */
         recipes_n += sim_actions[plan->steps[i].action].actor == SIM_OPERATOR;
+    }
     if (plan->shard_replicas == 0 || plan->disk_fills || plan->steps_n > MANY_SHARDS_STEPS_MAX ||
         recipes_n > MANY_SHARDS_RECIPES_MAX || !one_in(r, MANY_SHARDS_ONE_IN))
         return;
+    if (plan->sync_us > SYNC_US_MAX)
+        return; /* their bootstrap alone would outlast the check of liveness */
     struct sim_plan candidate = *plan;
     candidate.logs = PICK(r, 64, 64, 64, 64, 67, SIM_SHARDS_MAX);
     candidate.state_bytes %= 10000;
@@ -783,6 +789,10 @@ void sim_swarm_vary(struct sim_plan *plan, uint32_t seed)
         if (plan->steps[i].action == SIM_DO_BURST &&
             plan->steps[i].amount > sim_actions[SIM_DO_BURST].amount_max)
             plan->log_entries = written.log_entries;
+    /* With a shrunk log, such a disk takes fewer entries than the load, so no follower catches
+     * up. */
+    if (plan->sync_us > SYNC_US_MAX)
+        plan->log_entries = written.log_entries;
     perhaps_draw_many_shards(plan, &r);
     limit_cost(plan);
 

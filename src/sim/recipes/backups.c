@@ -168,6 +168,7 @@ void sim_recipe_restore_last_log(const struct sim_host *source)
 static void start_last_shard_empty(struct sim_host *host)
 {
     unsigned log = sim_world.plan->logs - 1;
+    host->restore = false; /* left over from a restore of all shards, it would veto the restart */
     sim_deploy_restart_empty(host, log);
     sim_history_state(&host->logs[log], &(struct sim_state){0}); /* as if it had loaded a backup */
     sim_service_start(host);
