@@ -66,7 +66,7 @@ struct zn_membership_actions {
     struct zn_raft_command *configuration;
 };
 
-/* At any replica, in each turn: whether to take a step now. */
+/* At any replica, several times a second: whether to take a step now. */
 bool zn_membership_is_due(struct zn_membership *membership, bool is_leader, uint64_t now_us);
 struct zn_membership_actions zn_membership_step(struct zn_membership *membership,
                                                 const struct zn_membership_facts *facts);
@@ -78,7 +78,7 @@ void zn_membership_file_changed(struct zn_membership *membership);
 /* Rule 5, at any replica. */
 bool zn_membership_is_restart_due(const struct zn_roster *roster,
                                   const struct zn_raft_status *raft);
-/* Rule 7, at any replica. Call zn_membership_watch_leader() in each turn, with the leader's slot or
+/* Rule 7, at any replica. Call zn_membership_watch_leader() as often, with the leader's slot or
  * ZN_NO_SLOT, and zn_membership_ignores() for each Raft message. */
 void zn_membership_watch_leader(struct zn_membership *membership,
                                 const struct zn_membership_facts *facts, int leader);

@@ -29,7 +29,7 @@ void zn_admission_driver_fill_round(struct zn_group *group);
 void zn_admission_driver_cut_round(struct zn_group *group);
 /* After a reload of the peers file: refuses the queued commands whose caller's key is revoked. */
 void zn_admission_driver_drop_revoked(struct zn_group *group);
-/* In each turn: samples the followers' progress for the throttle, if a sample is due. */
+/* Housekeeping: samples the followers' progress for the throttle, if a sample is due. */
 void zn_admission_driver_tick(struct zn_group *group);
 /* When the throttle lets the next command in, or one is overdue; UINT64_MAX: nothing waits. */
 uint64_t zn_admission_driver_next_us(const struct zn_group *group);

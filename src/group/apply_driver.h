@@ -24,7 +24,7 @@ void zn_apply_driver_open(struct zn_group *group, const struct zn_group_options 
 /* For ZN_STORE_SNAPSHOT_OPENED. */
 void zn_apply_driver_snapshot_opened(struct zn_group *group,
                                      const struct zn_store_completion *opened);
-/* In each turn, before zn_applier_turn(): tells the applier the term in which this replica
+/* In a full turn, before zn_applier_turn(): tells the applier the term in which this replica
  * leads. */
 void zn_apply_driver_publish_leadership(struct zn_group *group);
 

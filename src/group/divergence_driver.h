@@ -9,7 +9,7 @@ struct zn_group;
 
 /* After zn_startup_open(), when the state on disk is known. */
 void zn_divergence_driver_init(struct zn_group *group);
-/* In each turn: sends the checksum messages that are due, and saves and reports the alarm. */
+/* Housekeeping: sends the checksum messages that are due, and saves and reports the alarm. */
 void zn_divergence_driver_tick(struct zn_group *group);
 /* For ZN_STORE_ALARM_SAVED. */
 void zn_divergence_driver_saved(struct zn_group *group, const struct zn_store_completion *saved);

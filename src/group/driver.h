@@ -4,7 +4,8 @@
  *
  * Messages and calls only change state. Then comes the group's turn: the store's completions,
  * timers, Raft's actions, and the program's callbacks, which may append more. The WAL write
- * follows when the loop has flushed the messages (log/logs.c).
+ * follows when the loop has flushed the messages (log/logs.c). Most turns skip the housekeeping
+ * (housekeeping.h).
  */
 #ifndef ZN_GROUP_DRIVER_H
 #define ZN_GROUP_DRIVER_H

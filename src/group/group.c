@@ -107,7 +107,7 @@ struct zn_group_summary zn_group_summarize(const struct zn_group *group)
 void zn_group_request_snapshot(struct zn_group *group)
 {
     atomic_store(&group->wants_snapshot, true);
-    /* A group that never quiesces sees the request within a heartbeat interval. */
+    /* A group that never quiesces sees the request in its next turn. */
     if (group->heartbeats && !atomic_load(&group->calls.is_closed))
         zn_schedule_signal(&group->actor);
 }

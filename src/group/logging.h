@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /*
  * What happened to a log, as log lines of the node (docs/reference/events.md): one for each change,
- * with its cause. Most are found by comparing each turn with the last, so no path can forget one.
+ * with its cause. Most are found by comparing the group with the last log line, so none is lost.
  */
 #ifndef ZN_GROUP_LOGGING_H
 #define ZN_GROUP_LOGGING_H
@@ -12,7 +12,7 @@
 
 struct zn_group;
 
-/* In each turn: logs any change of the configuration, the role, the leader or the readiness. */
+/* Housekeeping: logs any change of the configuration, the role, the leader or the readiness. */
 void zn_logging_update(struct zn_group *group, const struct zn_raft_status *raft,
                        enum zn_unready readiness);
 /* Before a new status is published: logs a stuck callback, throttling, and entries that are on one

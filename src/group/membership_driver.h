@@ -19,7 +19,7 @@ void zn_membership_driver_file_changed(struct zn_group *group);
 /* Updates the roster if Raft has a new configuration, or a new id for this replica. */
 void zn_membership_driver_follow_raft(struct zn_group *group);
 
-/* In each turn, for each replica: handles a new connection, and reminds a removed replica to reload
+/* Housekeeping, for each replica: handles a new connection, and reminds a removed replica to reload
  * its peers file. */
 void zn_membership_driver_tick(struct zn_group *group, int slot);
 /* A replica that is to keep the state has to run the log's program. Checks that at startup, and
@@ -27,9 +27,9 @@ void zn_membership_driver_tick(struct zn_group *group, int slot);
 int zn_membership_driver_check_program(const struct zn_group *group, struct zmqnet_diag *diag);
 /* Repeats the check before entries are applied, and stops the group if it fails. */
 void zn_membership_driver_stop_other_program(struct zn_group *group);
-/* In each turn: restarts Raft if a replica that had stopped keeping the log has a new role. */
+/* Housekeeping: restarts Raft if a replica that had stopped keeping the log has a new role. */
 void zn_membership_driver_follow_role(struct zn_group *group);
-/* In each turn: moves the configuration towards the peers file. A leader may propose a
+/* Housekeeping: moves the configuration towards the peers file. A leader may propose a
  * configuration, or transfer leadership. */
 void zn_membership_driver_reconcile(struct zn_group *group);
 /* At the leader: as zn_membership_is_at_rest(). */

@@ -21,7 +21,7 @@ bool zn_snapshot_take_ensure_full(struct zn_group *group, uint64_t index);
 
 /* For the applier: whether the state should be captured now. */
 bool zn_snapshot_take_is_due(const struct zn_group *group);
-/* At the end of each turn: says whether the group waits for a shared fork(). */
+/* At the end of a full turn: says whether the group waits for a shared fork(). */
 void zn_snapshot_take_tell_forker(struct zn_group *group);
 /* Before and after the applier's run that captures the state. */
 void zn_snapshot_take_prepare(struct zn_group *group);

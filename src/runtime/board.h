@@ -55,7 +55,7 @@ void zn_board_publish_indexes(struct zn_board *board, uint64_t last_index, uint6
 /* Before zn_board_publish(): logs a callback that the new status is the first to show as stuck. */
 void zn_board_log_stuck(const struct zn_board *board, const struct zn_actor *actor,
                         const struct zmqnet_raft_status *status);
-/* In each turn: logs the beginning and the end of any time in which the actor is not ready. */
+/* With each status: logs the beginning and the end of any time in which the actor is not ready. */
 void zn_board_log_readiness(struct zn_board *board, const struct zn_actor *actor,
                             enum zn_unready readiness);
 
