@@ -71,7 +71,7 @@
     X(calls_per_s, 20, 1, 100000)                                                                  \
     X(idle_recipes, 0, 0, 2)      /* the enum sim_load while the operator is at work */            \
     X(body_bytes, 64, 8, 1 << 20) /* at most */                                                    \
-    X(checks_costs, 0, 0, 2)      /* whitebox/cost_hooks.c; no seed sets it */                     \
+    X(checks_costs, 0, 0, 3)      /* whitebox/cost_hooks.c; no seed sets it */                     \
     /* The machines: struct sim_hardware. */                                                       \
     X(drift_percent, 0, 0, 50)                                                                     \
     X(preempt_one_in, 0, 0, 1000)                                                                  \

@@ -504,8 +504,8 @@ static void make_random_call(struct sim_host *host)
     if (sim_world.load == SIM_LOAD_NO_CALLS || (sim_world.load == SIM_LOAD_NO_APPENDS && is_append))
         return;
     uint32_t timeout_ms = timeouts_ms[sim_random_below(SIM_COUNT(timeouts_ms))];
-    if (sim_world.plan
-            ->checks_costs) /* a call that is about to time out rightly tries a follower */
+    /* A call that is about to time out rightly tries a follower. */
+    if (sim_world.plan->checks_costs)
         timeout_ms = ZMQNET_TIMEOUT_MS;
     bool blocking = timeout_ms <= 300 && sim_one_in(4);
     struct sim_host_log *at = &host->logs[sim_random_below(host->now.logs_n)];

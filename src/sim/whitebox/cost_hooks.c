@@ -5,13 +5,17 @@
  *
  *   1  A busy log: each append of a client goes to the leader, and most turns are routine.
  *   2  Shards under a light load: their heartbeats share the messages of the mesh.
+ *   3  Changes of leader: a follower proposes a command once in each term. It repeats a proposal
+ *      only after a refusal, and a refusal because of an old term does not count.
  */
 #include <inttypes.h>
 
 #include "base/simulation.h"
 #include "calls/proposals.h"
 #include "group/driver.h"
+#include "group/outbox.h"
 #include "runtime/actor.h"
+#include "sim/kernel/memory.h"
 #include "sim/verdict.h"
 #include "sim/whitebox/wrap.h"
 #include "sim/world.h"
@@ -22,6 +26,10 @@
 
 #define MESSAGES_PER_POST_MIN 3
 #define TURNS_PER_FULL_TURN_MIN 5
+
+enum { BUSY_LOG = 1, QUIET_SHARDS, LEADER_CHANGES }; /* the values of `checks_costs` */
+
+/* ---- a steady load ---- */
 
 static struct {
     uint64_t appends_n, forwarded_n; /* of clients */
@@ -34,7 +42,7 @@ static void check(void)
 {
     costs.are_checked = true;
     ZN_SOMETIMES(costs.appends_n > 0, "the costs of a steady load are checked");
-    bool is_busy = sim_world.plan->checks_costs == 1;
+    bool is_busy = sim_world.plan->checks_costs == BUSY_LOG;
     if (is_busy && costs.forwarded_n > 0)
         SIM_FAIL(AMPLIFICATION, NULL, "%" PRIu64 " of %" PRIu64 " appends have gone to a follower",
                  costs.forwarded_n, costs.appends_n);
@@ -49,7 +57,8 @@ static void check(void)
 static bool is_counting(void)
 {
     uint64_t start_us = sim_world.disturbed_us + SETTLED_US;
-    if (!sim_world.plan->checks_costs || costs.are_checked || sim_now_us() < start_us)
+    uint64_t mode = sim_world.plan->checks_costs;
+    if ((mode != BUSY_LOG && mode != QUIET_SHARDS) || costs.are_checked || sim_now_us() < start_us)
         return false;
     if (sim_now_us() >= start_us + MEASURED_US)
         check();
@@ -98,4 +107,51 @@ enum zn_turn_kind __wrap_zn_driver_turn(struct zn_group *group)
         costs.full_turns_n += kind == ZN_TURN_FULL;
     }
     return kind;
+}
+
+/* ---- changes of leader ---- */
+
+/* A leader drops most duplicates of a proposal, so counting its entries would rarely show them. */
+static struct proposed {
+    struct proposed *next;
+    struct zmqnet_id id;
+    uint64_t term;      /* of the latest try */
+    unsigned repeats_n; /* tries in the same term as the previous try */
+    unsigned refusals_n;
+} * all_proposed;
+
+static struct proposed *find_or_add(struct zmqnet_id id)
+{
+    for (struct proposed *known = all_proposed; known; known = known->next)
+        if (known->id.origin == id.origin && known->id.seq == id.seq)
+            return known;
+    struct proposed *added = sim_alloc(sizeof *added);
+    *added = (struct proposed){.next = all_proposed, .id = id};
+    all_proposed = added;
+    return added;
+}
+
+static void count_try(const struct zn_propose *propose)
+{
+    struct proposed *command = find_or_add(propose->id);
+    command->repeats_n += propose->term == command->term;
+    command->term = propose->term;
+    if (command->repeats_n > command->refusals_n)
+        SIM_FAIL(AMPLIFICATION, sim_this_host(),
+                 "proposes command %" PRIu64 " again in term %" PRIu64 " without a reason",
+                 propose->id.seq, propose->term);
+}
+
+SIM_WRAP(zn_outbox_send);
+bool __wrap_zn_outbox_send(struct zn_group *group, int to, const struct zn_cluster_message *m)
+{
+    bool is_sent = __real_zn_outbox_send(group, to, m);
+    if (!is_sent || sim_world.plan->checks_costs != LEADER_CHANGES)
+        return is_sent;
+    if (m->type == ZN_CLUSTER_MSG_PROPOSE)
+        count_try(&m->propose);
+    else if (m->type == ZN_CLUSTER_MSG_PROPOSE_REFUSED &&
+             m->propose_refused.cause != ZN_REFUSAL_OLD_TERM)
+        find_or_add(m->propose_refused.id)->refusals_n++;
+    return true;
 }

@@ -4,7 +4,7 @@
  * the first one.
  *
  *   record_hooks.c   shows the subject each state of a record store
- *   cost_hooks.c     counts forwarded appends, messages and turns
+ *   cost_hooks.c     counts forwarded appends, messages, turns and proposals
  *   old_messages.c   repeats messages that have arrived before
  *   session_hooks.c  checks the client sessions against a model
  *   storage_hooks.c  what storage takes for durable is on the device

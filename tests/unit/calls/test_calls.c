@@ -85,6 +85,17 @@ CALLS_TEST(a_new_leader_gets_the_same_id_and_since)
     assert_int_equal(owner.proposed->since, 1);
 }
 
+CALLS_TEST(the_refusal_of_an_old_term_is_no_reason_to_resend)
+{
+    append("a", DIRECT, &first);
+    elect(CHARLIE);
+    const struct zn_propose_refused refusal = {owner.proposed->id, ZN_REFUSAL_OLD_TERM, 1};
+    zn_proposals_refused(&owner.calls, &refusal);
+    pass_time(ZN_PROPOSE_SILENCE_US / 2);
+    take_turn();
+    assert_int_equal(owner.proposed_n, 2);
+}
+
 CALLS_TEST(only_a_new_connection_to_the_leader_is_a_reason_to_resend)
 {
     append("a", DIRECT, &first);
