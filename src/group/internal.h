@@ -85,7 +85,7 @@ struct zn_lifecycle {
 
 /* Builds a Raft instance from what the store recovers. The store owns it during a recovery. */
 struct zn_raft_loader {
-    bool leases, aligns_heartbeats;
+    bool leases, aligns_heartbeats, has_state_on_disk;
     uint32_t replay_entries;                /* as in struct zn_raft_limits */
     uint64_t snapshot_index, cleared_index; /* checksums up to either index are ignored */
     struct zn_raft *raft;                   /* until zn_startup_start_raft() */

@@ -42,6 +42,7 @@ static int begin_replay(const struct zn_metadata *metadata,
         .limits.replay_entries = loader->replay_entries,
         .leases = loader->leases,
         .aligns_heartbeats = loader->aligns_heartbeats,
+        .has_state_on_disk = loader->has_state_on_disk,
         .replaces_log = metadata->origin.backup_id == ZN_EMPTY_BACKUP_ID,
         .state = {.term = snapshot->header.of.term, .member_id = metadata->storage_id},
         .snapshot = snapshot->header.of,
@@ -248,6 +249,7 @@ static struct zn_recovery_reader reader_for(struct zn_group *group)
     struct zn_raft_loader *loader = &group->startup.loader;
     loader->leases = group->options.leases;
     loader->aligns_heartbeats = group->heartbeats != NULL;
+    loader->has_state_on_disk = group->options.sync != NULL;
     loader->replay_entries = group->limits.replay_entries;
     return (struct zn_recovery_reader){begin_replay, {replay_record, loader}};
 }

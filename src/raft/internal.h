@@ -231,6 +231,7 @@ struct zn_raft {
     uint64_t unix_offset_us; /* wall-clock time minus now_us, at startup */
     bool replaces_log;       /* as in struct zn_raft_options */
     bool aligns_heartbeats;  /* likewise */
+    bool has_state_on_disk;  /* likewise */
 
     /* Persistent state (figure 3.1). */
     struct zn_raft_hard_state state;

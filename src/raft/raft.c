@@ -42,6 +42,7 @@ int zn_raft_open(struct zn_raft **out, const struct zn_raft_options *o)
     r->unix_offset_us = o->unix_us - o->now_us;
     r->replaces_log = o->replaces_log;
     r->aligns_heartbeats = o->aligns_heartbeats;
+    r->has_state_on_disk = o->has_state_on_disk;
     r->lease.enabled = o->leases;
     zn_rand_seed(&r->rand, o->seed);
     /* Random, so that responses to an earlier incarnation do not match. */
@@ -322,13 +323,24 @@ static void start_apply(struct zn_raft *r, uint64_t last_index, struct zn_raft_a
     a->entries_n = (uint32_t)r->applying;
 }
 
+/* Ours: a state on disk may get ahead of the WAL only after an entry of the current term is durable.
+ * Until then, the WAL may still contain entries that the leader has overwritten. After a crash, a
+ * backup without a leader would append those entries to a state that has a different history. */
+static uint64_t last_to_apply(const struct zn_raft *r)
+{
+    if (r->has_state_on_disk && zn_raft_log_term(&r->log, r->log.persisted) < r->state.term)
+        return zn_raft_min(r->commit_index, r->log.persisted);
+    return r->commit_index;
+}
+
 /* Committed entries are applied in log order (3.5). */
 static bool next_apply(struct zn_raft *r, struct zn_raft_action *a)
 {
     uint64_t index = zn_raft_next_to_apply(r);
-    if (index <= r->log.base || index > r->commit_index)
+    uint64_t last_index = last_to_apply(r);
+    if (index <= r->log.base || index > last_index)
         return false;
-    start_apply(r, r->commit_index, a);
+    start_apply(r, last_index, a);
     a->entries = zn_raft_batch(r, a->index, r->applying);
     return true;
 }

@@ -107,6 +107,7 @@ struct zn_raft_options {
     /* Heartbeats are due at multiples of their interval, so that all groups of a process send them
      * at the same moment. */
     bool aligns_heartbeats;
+    bool has_state_on_disk; /* applied entries may survive a crash without a snapshot */
 
     /* From the disk. `state` precedes the first record: the snapshot's term, and the member id. */
     struct zn_raft_hard_state state;

@@ -224,6 +224,8 @@ static void check_log(struct sim_raft_replica *replica)
     if (unchanged < replica->last_index && replica->leads && r->role == ZN_RAFT_ROLE_LEADER)
         fail(replica, "drops entry %" PRIu64 " while it leads", unchanged + 1);
     if (replica->was_seen) {
+        replica->durable.has_truncated_entries |= unchanged < replica->durable.index;
+        replica->writing.has_truncated_entries |= unchanged < replica->writing.index;
         replica->durable.index = zn_raft_min(replica->durable.index, unchanged);
         replica->writing.index = zn_raft_min(replica->writing.index, unchanged);
     }
@@ -317,6 +319,19 @@ static void check_acknowledgement(const struct sim_raft_replica *replica, uint64
         fail(replica, "acknowledges entry %" PRIu64 ", which is not the leader's", index);
 }
 
+/* Invariant 8. A snapshot of the current term supersedes the older contents of the WAL. */
+static void check_state_on_disk(const struct sim_raft_replica *replica, uint64_t index)
+{
+    const struct zn_raft *r = replica->raft;
+    const struct sim_raft_disk *durable = &replica->durable;
+    if (index <= durable_index(replica) || r->snapshot.term == r->state.term)
+        return;
+    if (durable->has_truncated_entries)
+        fail(replica, "applies entry %" PRIu64 ", but its WAL has conflicting entries", index);
+    else if (durable->state.term != 0 && durable->state.term < r->state.term)
+        fail(replica, "applies entry %" PRIu64 ", but its WAL has an older term", index);
+}
+
 void sim_raft_check_action(struct sim_raft_replica *replica, const struct zn_raft_action *action)
 {
     const struct zn_raft_message *m = &action->message;
@@ -324,6 +339,8 @@ void sim_raft_check_action(struct sim_raft_replica *replica, const struct zn_raf
     if (action->type == ZN_RAFT_ACT_APPLY)
         for (uint32_t i = 0; i < action->entries_n; i++)
             check_is_committed(replica, "applies", action->index + i, action->entries[i].term);
+    if (action->type == ZN_RAFT_ACT_APPLY && replica->has_state_on_disk)
+        check_state_on_disk(replica, action->index + action->entries_n - 1);
     if (action->type != ZN_RAFT_ACT_SEND)
         return;
 

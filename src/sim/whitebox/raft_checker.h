@@ -19,6 +19,8 @@
  *   6. Leases. One runs from the start of such a round, and ends before a later leader may commit.
  *   7. Configurations. The latest one in the log is in effect. The next one differs in one voter at
  *      most, and waits until that one and an entry of the leader's term are committed (4.1).
+ *   8. A state on disk gets ahead of the WAL only if the WAL has the current term, and no entries
+ *      that have been truncated in memory.
  */
 #ifndef ZN_SIM_WHITEBOX_RAFT_CHECKER_H
 #define ZN_SIM_WHITEBOX_RAFT_CHECKER_H
@@ -55,6 +57,7 @@ struct sim_raft_replica {
     const struct zn_raft *raft;
     uint64_t clock_offset_us; /* its clock shows this, plus the true time at its speed */
     uint64_t clock_permille;
+    bool has_state_on_disk;
     bool may_be_stale; /* its data directory, and in a way that the others need not notice */
 
     /* As of the last step. */
@@ -69,6 +72,7 @@ struct sim_raft_replica {
     struct sim_raft_disk {
         struct zn_raft_hard_state state;
         uint64_t index; /* the log in memory, up to here */
+        bool has_truncated_entries;
     } durable, writing;
 
     /* What it has received in this term, as candidate and leader. */

@@ -356,6 +356,7 @@ static struct watched *watch(const struct zn_raft *r)
         .process = host->now.process,
         .replica.checker = checker_of(group_of(at)->startup.origin.group_id),
         .replica.raft = r,
+        .replica.has_state_on_disk = group_of(at)->options.sync != NULL,
         .replica.clock_offset_us = host->machine->monotonic_offset_us,
         .replica.clock_permille = host->machine->hardware.clock_permille,
     };
