@@ -82,7 +82,7 @@ const struct zn_option zn_option_rows[] = {
     {"force", 0, FLAG, ON(reload), AT(force), NULL, NULL,
      "reload even if the last edit is unfinished, or no member remains", 0, 0},
     {"force", 0, FLAG, ON(backup), AT(force), NULL, NULL,
-     "replace FILE even if it is further ahead than the new backup", 0, 0},
+     "replace FILE even if it is further ahead, or of another log", 0, 0},
     {"replace", 0, FLAG, ON(serve), AT(replace), NULL, NULL,
      "join an existing log, and never bootstrap a new log", 0, 0},
     {"restore", 0, TEXT, ON(serve), AT(restore), "FILE", NULL,

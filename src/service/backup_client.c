@@ -657,6 +657,11 @@ int zn_backup_fetch(struct zn_backup *b, struct zn_destination *to)
 
 /* ---- the file that is to be replaced ---- */
 
+static bool are_related(const struct zn_snapshot_label *a, const struct zn_snapshot_label *b)
+{
+    return a->log_id == b->log_id || a->source_id == b->log_id || b->source_id == a->log_id;
+}
+
 /* Fails if the existing file may have entries that the new backup lacks. Within one Raft group that
  * is Raft's rule (cluster/survivors.h), by which a longer tail of uncommitted entries from an older
  * term is behind. A restore supersedes all that came before it (cluster/identity.h). */
@@ -673,7 +678,18 @@ static int compare_with(struct zn_backup *b, const struct zn_snapshot_reader *ex
                             "the existing file ends with entry %" PRIu64 " in term %" PRIu64
                             ", but the new backup ends with entry %" PRIu64 " in term %" PRIu64,
                             theirs.index, theirs.term, ours.index, ours.term);
-    if (b->label.log_id == 0 || strcmp(label->log, b->label.log) != 0)
+    if (label->log_id == 0 || b->label.log_id == 0) /* a backup of 0.3.0 has no log id */
+        return 0;
+    /* For example, the replicas have bootstrapped an empty log because no disk was mounted. */
+    if (!are_related(label, &b->label)) {
+        b->failure = ZN_BACKUP_UNRELATED;
+        return zn_error_set(&b->diag, ZMQNET_ESTATE,
+                            "the existing file is the backup of an unrelated log (id %016" PRIx64
+                            ", not %016" PRIx64 "), and may be its only copy. Check that the "
+                            "replicas have the data that you expect",
+                            label->log_id, b->label.log_id);
+    }
+    if (strcmp(label->log, b->label.log) != 0)
         return 0;
     /* Generations grow with each restore, even if it gives the log a new id. */
     if (label->generation > b->label.generation || label->source_id == b->label.log_id)

@@ -4,7 +4,7 @@
  *
  *     zn_backup_choose()         the replica, and the entry that the backup has to reach
  *     zn_backup_fetch()          verifies each chunk, writes it; syncs the file, and reads it back
- *     zn_backup_publish()        only now is the last backup replaced, unless it is further ahead
+ *     zn_backup_publish()        only now is the last backup replaced, unless data would be lost
  *
  * A confirmed backup has every entry that was acknowledged before it began. A replica that is named
  * also serves one while there is no leader: after a permanent loss of quorum, that is the best that
@@ -59,7 +59,7 @@ struct zn_backup_options {
     const char *log;  /* a valid name; NULL: the only one */
     const char *from; /* of a client: this replica, even without a leader; may be NULL */
     bool survivors;   /* of a client, without `from` */
-    bool force;       /* replaces the file even if that is further ahead */
+    bool force;       /* replaces the file even if it is further ahead, or unrelated */
     struct zn_backup_series *series; /* of a client without a `via`; may be NULL */
     struct zn_backup_prepared prepared;
     bool shares_logger;                  /* that of the client may be called outside of its loop */
@@ -82,6 +82,7 @@ enum zn_backup_failure {
     ZN_BACKUP_OTHER_BYTES, /* a stream has led to a file that was not empty */
     ZN_BACKUP_READ_BACK,   /* see `error` */
     ZN_BACKUP_BEHIND,      /* the existing file is further ahead, and is kept */
+    ZN_BACKUP_UNRELATED,   /* the existing file is from an unrelated log, and is kept */
     ZN_BACKUP_UNCOMPARED,  /* the existing file cannot be read, and is kept */
 };
 

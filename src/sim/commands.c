@@ -394,7 +394,8 @@ static zmqnet_receipt *ask_log(const struct client *client, unsigned log,
 }
 
 /* `zmqnet backup -n`. Returns the last entry of the backup, or 0. The recipes want the state of
- * this very replica, so a file that is further ahead makes the next try use --force. */
+ * this very replica, so a file that is further ahead makes the next try use --force. All logs
+ * share one file, so the file of an unrelated log is overwritten with --force too. */
 static uint64_t back_up_by_name(const struct client *client, const struct sim_host *replica,
                                 unsigned log, bool has_leader, bool *force, struct zmqnet_diag *why)
 {
@@ -410,8 +411,15 @@ static uint64_t back_up_by_name(const struct client *client, const struct sim_ho
     bool is_made = zn_destination_find(&to, BACKUP_PATH) == 0 && zn_destination_open(&to) == 0 &&
                    zn_backup_choose(&b) == 0 && (b.is_confirmed || !has_leader) &&
                    zn_backup_fetch(&b, &to) == 0 && zn_backup_publish(&b, &to) == 0;
-    *force |= !is_made && b.failure == ZN_BACKUP_BEHIND;
-    ZN_SOMETIMES(*force, "a backup keeps a file that is further ahead");
+    if (!is_made && b.failure == ZN_BACKUP_UNRELATED) {
+        ZN_SOMETIMES(true, "a backup keeps the file of an unrelated log");
+        *force = b.options.force = true;
+        b.diag.code = 0;
+        is_made = zn_backup_publish(&b, &to) == 0;
+    }
+    bool is_behind = !is_made && b.failure == ZN_BACKUP_BEHIND;
+    *force |= is_behind;
+    ZN_SOMETIMES(is_behind, "a backup keeps a file that is further ahead");
     zn_backup_close(&b);
     zn_destination_close(&to);
     *why = b.diag;
@@ -419,16 +427,17 @@ static uint64_t back_up_by_name(const struct client *client, const struct sim_ho
 }
 
 /* The header of the backup at the console, which has to be whole; all zero: there is none. */
-static struct zn_snapshot_header inspect_backup(void)
+static struct zn_snapshot_header inspect_backup(struct zn_snapshot_label *label)
 {
     struct zn_snapshot_reader reader;
     struct zn_fault fault;
     if (!sim_disk_find(sim_world.console->disk, BACKUP_PATH))
         return (struct zn_snapshot_header){0};
     if (zn_snapshot_open_backup(&reader, BACKUP_PATH, &fault) != 0 ||
-        zn_snapshot_verify(&reader, &fault) != 0)
+        zn_snapshot_begin_payload(&reader, &fault) != 0 || zn_snapshot_verify(&reader, &fault) != 0)
         SIM_FAIL(INTEGRITY, NULL, "the backup cannot be restored: %s", fault.what);
     const struct zn_snapshot_header header = reader.header;
+    *label = reader.label;
     zn_snapshot_close(&reader);
     return header;
 }
@@ -449,7 +458,10 @@ static uint64_t try_backup(const struct client *client, const struct sim_host *r
                            unsigned log, bool has_leader, bool *force, struct zmqnet_diag *why)
 {
     struct sim_machine *console = sim_world.console;
-    const struct zn_snapshot_header before = inspect_backup();
+    struct zn_snapshot_label old = {0};
+    struct zn_snapshot_label new = {0};
+    const struct zn_snapshot_header before = inspect_backup(&old);
+    bool may_need_force = before.group_id != 0 && before.group_id != sim_world.log_ids[log];
     bool is_forced = *force;
     if (sim_one_in(4)) {
         console->faults.until_us[SIM_FAULT_WRITE_ERRORS] = sim_world.faults_until_us;
@@ -457,7 +469,7 @@ static uint64_t try_backup(const struct client *client, const struct sim_host *r
     }
     uint64_t last = 0;
     uint64_t begun_us = sim_now_us();
-    if (has_leader && sim_one_in(2))
+    if (has_leader && sim_one_in(2) && !may_need_force)
         (void)!zmqnet_raft_backup(client->node, sim_log_name(log), BACKUP_PATH, BACKUP_MS, &last,
                                   why);
     else
@@ -470,13 +482,15 @@ static uint64_t try_backup(const struct client *client, const struct sim_host *r
     if (last == 0 && is_calm && is_refused)
         SIM_FAIL(LIVENESS, replica, "log %u: a backup fails without a fault: %s", log, why->text);
     sim_disk_lose_power(console->disk);
-    const struct zn_snapshot_header after = inspect_backup();
+    const struct zn_snapshot_header after = inspect_backup(&new);
     if (last != 0 && after.of.index != last)
         SIM_FAIL(INTEGRITY, NULL, "log %u: a backup that was reported is not on the disk", log);
     if (before.of.index != 0 && after.of.index == 0)
         SIM_FAIL(INTEGRITY, NULL, "log %u: a failed backup has destroyed the last one", log);
     if (!is_forced)
         check_not_behind(&before, &after, log);
+    if (!*force && old.log_id != 0 && old.log_id != new.log_id &&old.log_id != new.source_id)
+        SIM_FAIL(DURABILITY, NULL, "log %u: a backup has replaced that of an unrelated log", log);
     return last;
 }
 

@@ -127,6 +127,29 @@ def test_a_backup_from_before_a_restore_does_not_replace_a_later_one():
         assert log.zmqnet("backup", "copy").code == 0, "a corrupt file is replaced"
 
 
+def test_only_a_restored_log_replaces_the_backup_of_another_log():
+    """Regression: a replica booted without its data disk, and the nightly backup of its empty log destroyed the last copy."""
+    with Log(1) as log:
+        def start_without_data(*args):
+            log.kill("alpha")
+            shutil.rmtree(log.dir / "alpha")
+            log.begin("alpha", args=args)
+            assert log.append("two").code == 0
+
+        nightly = log.dir / "nightly"
+        log.begin("alpha")
+        assert log.append("one").code == 0 and log.zmqnet("backup", nightly).code == 0
+        start_without_data("--restore", nightly)
+        assert log.zmqnet("backup", nightly).code == 0
+        before = nightly.read_bytes()
+
+        start_without_data()
+        kept = log.zmqnet("backup", nightly)
+        assert kept.code == 1 and "an unrelated log" in kept.err and "--force" in kept.err, kept
+        assert nightly.read_bytes() == before
+        assert log.zmqnet("backup", "--force", nightly).code == 0 and nightly.read_bytes() != before
+
+
 def test_several_at_once(log):
     backups = [log.spawn_zmqnet("backup", log.dir / "nightly") for _ in range(4)]
     assert [backup.wait(20) for backup in backups] == [0] * 4

@@ -338,6 +338,7 @@ def test_all_shards_are_restored_from_a_directory():
         mesh.run("alpha", restore=[backups])  # an option that is left over does no harm
         write(mesh, "b")
         assert read(mesh, "alpha") == {"b"}
+        back_up_all(mesh)  # the restored log may replace the files of its source
 
 
 @pytest.mark.slow

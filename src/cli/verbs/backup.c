@@ -133,6 +133,7 @@ static int report_failure(const struct backup *b)
                                   "overwrite the file, add --force",
                                   "%s was not replaced, because it is further ahead than %s: %s",
                                   b->path, job->via, why);
+    case ZN_BACKUP_UNRELATED:
     case ZN_BACKUP_UNCOMPARED:
         return zn_command_problem(o, ZN_PROBLEM_FAILED,
                                   "back up to another file, or add --force to overwrite this file",
