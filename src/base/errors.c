@@ -20,8 +20,15 @@ int zn_error_set(struct zmqnet_diag *diag, int code, const char *format, ...)
     return code;
 }
 
-int zn_error_set_for_path(struct zmqnet_diag *diag, int code, const char *path, const char *rest)
+int zn_error_set_for_path(struct zmqnet_diag *diag, int code, const char *path, const char *format,
+                          ...)
 {
+    char rest[sizeof diag->text];
+    va_list args;
+    va_start(args, format);
+    vsnprintf(rest, sizeof rest, format, args);
+    va_end(args);
+
     const char *shown = path;
     while (*shown != '\0' && sizeof "..." + strlen(shown) + strlen(rest) > sizeof diag->text)
         shown += 1 + strcspn(shown + 1, "/");

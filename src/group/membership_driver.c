@@ -201,9 +201,9 @@ int zn_membership_driver_check_program(const struct zn_group *group, struct zmqn
         zn_raft_configuration_program(zn_group_raft_status(group).configuration);
     if (!is_other_program(group, &program))
         return 0;
-    return zn_error_set(diag, ZMQNET_ECONFIG, "%.200s: " ZN_OTHER_PROGRAM_TEXT,
-                        group->options.data_dir, zn_program_phrase(&program).text,
-                        zn_program_phrase(own_program(group)).text);
+    return zn_error_set_for_path(diag, ZMQNET_ECONFIG, group->options.data_dir,
+                                 ": " ZN_OTHER_PROGRAM_TEXT, zn_program_phrase(&program).text,
+                                 zn_program_phrase(own_program(group)).text);
 }
 
 void zn_membership_driver_stop_other_program(struct zn_group *group)

@@ -92,7 +92,7 @@ static int open_only_group(struct zn_log *log, zmqnet_node *node, const char *re
         return rc;
     const char *problem = zn_group_check_state(group);
     if (problem)
-        return zn_error_set(diag, ZMQNET_ECONFIG, "%.200s: %s", program.data_dir, problem);
+        return zn_error_set_for_path(diag, ZMQNET_ECONFIG, program.data_dir, ": %s", problem);
     rc = zn_group_rename(group, diag);
     if (rc == 0)
         zn_group_finish_opening(group);
@@ -107,15 +107,16 @@ static int add_to_node(struct zn_log *log, struct zn_log_server server, struct z
         return 0;
     const char *path = log->options.data_dir;
     if (rc == ZMQNET_ESTATE)
-        return zn_error_set(diag, rc,
-                            "%.200s: the log cannot be added to this replica. Each log must have a "
-                            "unique name, and must be opened before the replica starts. The "
-                            "program must not use channel %d, which is reserved for logs",
-                            path, ZMQNET_CHANNEL_LOG);
+        return zn_error_set_for_path(
+            diag, rc, path,
+            ": the log cannot be added to this replica. Each log must have a "
+            "unique name, and must be opened before the replica starts. The "
+            "program must not use channel %d, which is reserved for logs",
+            ZMQNET_CHANNEL_LOG);
     if (rc == ZMQNET_EFULL)
-        return zn_error_set(diag, rc, "%.200s: a replica can open at most %d logs", path,
-                            ZN_RAFT_LOGS_MAX);
-    return zn_error_set(diag, rc, "%.200s: %s", path, zmqnet_error_text(rc));
+        return zn_error_set_for_path(diag, rc, path, ": a replica can open at most %d logs",
+                                     ZN_RAFT_LOGS_MAX);
+    return zn_error_set_for_path(diag, rc, path, ": %s", zmqnet_error_text(rc));
 }
 
 int zn_log_open(zmqnet_raft **raft, zmqnet_node *node, const struct zmqnet_raft_options *options,

@@ -192,12 +192,12 @@ static int open_state(struct zn_shard *shard, struct zmqnet_diag *diag)
 {
     const char *path = shard->handle.log->options.data_dir;
     if (!zn_group_make_state(shard->handle.group))
-        return zn_error_set(diag, ZMQNET_ESYSTEM,
-                            "%.200s: the program failed to create the state of the shard %s", path,
-                            shard->name);
+        return zn_error_set_for_path(diag, ZMQNET_ESYSTEM, path,
+                                     ": the program failed to create the state of the shard %s",
+                                     shard->name);
     const char *problem = zn_group_check_state(shard->handle.group);
     return problem
-               ? zn_error_set(diag, ZMQNET_ECONFIG, "%.200s: %s: %s", path, shard->name, problem)
+               ? zn_error_set_for_path(diag, ZMQNET_ECONFIG, path, ": %s: %s", shard->name, problem)
                : 0;
 }
 

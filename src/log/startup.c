@@ -25,17 +25,18 @@ int zn_shards_check_metadata(const struct zn_log *log, const struct zn_store *st
     const char *name = log->options.name;
     uint32_t n = count_shards(log);
     if (metadata->shards_n != 0 && metadata->shards_n != n)
-        return zn_error_set(diag, ZMQNET_ECONFIG,
-                            "%.200s: the log %s has %" PRIu64
-                            " shards, but the peers file specifies %u. " ZN_SHARDS_FIXED_TEXT
-                            ". In the peers file, set \"shards\": %" PRIu64,
-                            path, name, metadata->shards_n, n, metadata->shards_n);
+        return zn_error_set_for_path(
+            diag, ZMQNET_ECONFIG, path,
+            ": the log %s has %" PRIu64
+            " shards, but the peers file specifies %u. " ZN_SHARDS_FIXED_TEXT
+            ". In the peers file, set \"shards\": %" PRIu64,
+            name, metadata->shards_n, n, metadata->shards_n);
     if (n != 0 && (metadata->origin.group_id != 0 || metadata->snapshot_index != 0))
-        return zn_error_set(
-            diag, ZMQNET_ECONFIG,
-            "%.200s: the log %s was created without shards. " ZN_SHARDS_FIXED_TEXT
+        return zn_error_set_for_path(
+            diag, ZMQNET_ECONFIG, path,
+            ": the log %s was created without shards. " ZN_SHARDS_FIXED_TEXT
             ". Remove \"shards\" from the peers file, or use a log with a different name",
-            path, name);
+            name);
     return 0;
 }
 
@@ -129,11 +130,10 @@ static int name_backup(const char *restore, char log[ZN_NAME_MAX + 1], struct zm
     zn_inspection_free(&found);
     if (is_backup)
         return 0;
-    return zn_error_set(
-        diag, ZMQNET_ECONFIG,
-        "%.200s is not a valid backup, or this user cannot read it. Restore a file that `zmqnet "
-        "inspect` reports as valid, or a directory from `zmqnet backup --all`",
-        restore);
+    return zn_error_set_for_path(
+        diag, ZMQNET_ECONFIG, restore,
+        " is not a valid backup, or this user cannot read it. Restore a file that `zmqnet "
+        "inspect` reports as valid, or a directory from `zmqnet backup --all`");
 }
 
 /* The shards that `restore` has a backup for. */
@@ -150,12 +150,11 @@ static int find_backups(struct found_shards *found, const char *restore, struct 
     if (rc == 0)
         note_log(log, found);
     if (rc == 0 && zn_bitmap_is_empty(&found->numbers))
-        rc = zn_error_set(
-            diag, ZMQNET_ECONFIG,
-            "%.200s is a backup of the log %s, which is not one of the %u shards of %s. Restore "
+        rc = zn_error_set_for_path(
+            diag, ZMQNET_ECONFIG, restore,
+            " is a backup of the log %s, which is not one of the %u shards of %s. Restore "
             "the backup of one of those shards, or a directory from `zmqnet backup --all`",
-            restore, *log ? log : "without a name", shards->log->groups_n,
-            shards->log->options.name);
+            *log ? log : "without a name", shards->log->groups_n, shards->log->options.name);
     return rc;
 }
 
@@ -181,10 +180,10 @@ static int summarize_backups(const struct found_shards *backups, const char *res
         zn_shard_name_write(name, log->options.name, (uint32_t)number, log->groups_n);
         zn_restore_path(restore, name, path);
         if (zn_inspect_label(path, &backup_id, &label, &fault) != 0)
-            return zn_error_set(diag, ZMQNET_ECONFIG,
-                                "%.200s cannot be restored: %s. Every replica needs a complete "
-                                "copy of the directory from `zmqnet backup --all`",
-                                path, fault.what);
+            return zn_error_set_for_path(diag, ZMQNET_ECONFIG, path,
+                                         " cannot be restored: %s. Every replica needs a complete "
+                                         "copy of the directory from `zmqnet backup --all`",
+                                         fault.what);
         summary->backup_id = zn_name_hash(name, summary->backup_id ^ backup_id) | 1;
         if (label.time_us >= latest_us) {
             latest_us = label.time_us;
@@ -202,12 +201,13 @@ int zn_shards_open_groups(struct zn_shards *shards, const char *restore, struct 
     if (zn_store_list_logs(shards->store, note_log, &stored, &fault) != 0)
         return zn_store_explain(shards->store, &fault, NULL, diag);
     if (stored.other_count != 0)
-        return zn_error_set(diag, ZMQNET_ECONFIG,
-                            "%.200s: the stored shards of the log %s belong to a log with %u "
-                            "shards, but the peers file specifies %u. " ZN_SHARDS_FIXED_TEXT
-                            ". In the peers file, set \"shards\": %u",
-                            shards->log->options.data_dir, shards->log->options.name,
-                            stored.other_count, shards->log->groups_n, stored.other_count);
+        return zn_error_set_for_path(
+            diag, ZMQNET_ECONFIG, shards->log->options.data_dir,
+            ": the stored shards of the log %s belong to a log with %u "
+            "shards, but the peers file specifies %u. " ZN_SHARDS_FIXED_TEXT
+            ". In the peers file, set \"shards\": %u",
+            shards->log->options.name, stored.other_count, shards->log->groups_n,
+            stored.other_count);
     int rc = restore ? find_backups(&backups, restore, diag) : 0;
     for (int number = 0; rc == 0 && number < (int)shards->log->groups_n; number++) {
         bool restores =

@@ -128,7 +128,7 @@ __attribute__((format(printf, 4, 0))) static void report(struct zn_actor *actor,
     char rest[sizeof diag.text - sizeof "..."];
     int n = snprintf(rest, sizeof rest, "%s%s: ", place.name[0] ? "/" : "", place.name);
     vsnprintf(rest + n, sizeof rest - (size_t)n, format, args);
-    zn_error_set_for_path(&diag, 0, actor->options->data_dir, rest);
+    zn_error_set_for_path(&diag, 0, actor->options->data_dir, "%s", rest);
     snprintf(event->text, sizeof event->text, "%s", diag.text);
     event->prefix_bytes = (uint32_t)(strlen(diag.text) - strlen(rest + n));
     pass_to_owner(actor, consequence, event);

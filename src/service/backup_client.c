@@ -805,8 +805,8 @@ int zmqnet_raft_backup_until(zmqnet_node *node, const char *log, const char *pat
     if (rc == 0 && index)
         *index = b.check.header.of.index;
     if (rc != 0)
-        zn_error_set(diag, rc, "%.200s: the backup%s%s failed: %s", path, b.via[0] ? " from " : "",
-                     b.via, b.diag.text);
+        zn_error_set_for_path(diag, rc, path, ": the backup%s%s failed: %s",
+                              b.via[0] ? " from " : "", b.via, b.diag.text);
     zn_backup_close(&b);
     zn_destination_close(&to);
     zn_node_release(node);

@@ -130,10 +130,9 @@ int zmqnet_raft_open(zmqnet_raft **raft, zmqnet_node *node,
         return ZMQNET_EINVAL;
     /* Before anything is read: the loop of a running node may replace its peers at any moment. */
     if (zn_node_runs(node))
-        return zn_error_set(
-            diag, ZMQNET_ESTATE,
-            "%.200s: the node is already running. Open each log before zmqnet_start()",
-            own.data_dir);
+        return zn_error_set_for_path(
+            diag, ZMQNET_ESTATE, own.data_dir,
+            ": the node is already running. Open each log before zmqnet_start()");
 
     zmqnet_peers *file = zmqnet_node_peers(node);
     uint32_t shards_n = zmqnet_peers_shards(file, own.name);

@@ -488,8 +488,7 @@ int zn_fault_explain(const struct zn_fault *fault, const char *path, const char 
     if (then && *then)
         snprintf(next_sentence, sizeof next_sentence, ". %c%s",
                  *then >= 'a' && *then <= 'z' ? *then - 'a' + 'A' : *then, then + 1);
-    struct zmqnet_diag rest;
-    zn_error_set(&rest, code, ": %s%s%s%s%s%s", is_inside ? zn_datafile_subdirectory(log).name : "",
-                 is_inside ? "/" : "", fault->file, verdict, fault->what, next_sentence);
-    return zn_error_set_for_path(diag, code, path, rest.text);
+    return zn_error_set_for_path(
+        diag, code, path, ": %s%s%s%s%s%s", is_inside ? zn_datafile_subdirectory(log).name : "",
+        is_inside ? "/" : "", fault->file, verdict, fault->what, next_sentence);
 }

@@ -333,6 +333,7 @@ def test_call_that_fails_keeps_the_last_backup(log):
     assert result_of(start_call(log, "pipe")).startswith("EINVAL")
     assert "Is a directory" in result_of(start_call(log, "alpha"))
     assert "no/copy: the backup failed: No such file" in result_of(start_call(log, "no/copy"))
+    assert "no/last: the backup failed: No such file" in result_of(start_call(log, 200 * "no/" + "last"))
 
     log.pause("alpha")
     assert result_of(start_call(log, "copy", timeout_ms=100)).startswith(("ENEVERSENT", "EUNKNOWN"))

@@ -31,11 +31,11 @@ static size_t warn_ephemeral_ports(const struct zn_options *o, const zmqnet_peer
         const struct zmqnet_replica *r = zmqnet_peers_get(peers, i);
         if (r->port < low || r->port > high)
             continue;
-        zn_error_set(
-            &diags[n++], 0,
-            "%.200s: warning: replica %s: port %u is in the ephemeral range (%u..%u), so an "
+        zn_error_set_for_path(
+            &diags[n++], 0, o->peers,
+            ": warning: replica %s: port %u is in the ephemeral range (%u..%u), so an "
             "outgoing connection may take it before the replica starts. Choose a lower port",
-            o->peers, r->name, r->port, low, high);
+            r->name, r->port, low, high);
     }
     return n;
 }
