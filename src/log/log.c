@@ -127,7 +127,7 @@ int zn_log_open(zmqnet_raft **raft, zmqnet_node *node, const struct zmqnet_raft_
         return zn_error_set(diag, ZMQNET_ENOMEM, "out of memory");
     const struct zn_logs *logs = zn_logs_of(node);
     const struct zn_stores *others = logs ? &logs->runtime.stores : NULL;
-    int rc = shards_n > 0 ? zn_shards_open(log, node, others, diag)
+    int rc = shards_n > 0 ? zn_shards_open(log, node, options->restore != NULL, others, diag)
                           : open_only_group(log, node, options->restore, others, diag);
     if (rc == 0)
         rc = add_to_node(log, server, diag);

@@ -188,8 +188,8 @@ static struct zn_shards *new_shards(struct zn_log *log, zmqnet_node *node)
     return shards;
 }
 
-int zn_shards_open(struct zn_log *log, zmqnet_node *node, const struct zn_stores *others,
-                   struct zmqnet_diag *diag)
+int zn_shards_open(struct zn_log *log, zmqnet_node *node, bool restores,
+                   const struct zn_stores *others, struct zmqnet_diag *diag)
 {
     struct zn_shards *shards = new_shards(log, node);
     if (!shards)
@@ -208,7 +208,7 @@ int zn_shards_open(struct zn_log *log, zmqnet_node *node, const struct zn_stores
     if (shards->calls.view.is_stopped ||
         zn_calls_open(&shards->calls, &shards->actor, &options) != 0)
         return zn_error_set(diag, ZMQNET_ENOMEM, "out of memory");
-    int rc = zn_shards_open_files(shards, others, diag);
+    int rc = zn_shards_open_files(shards, restores, others, diag);
     complete(shards);
     if (rc != 0)
         return rc;

@@ -19,8 +19,8 @@ struct zn_stores;
 
 /* Allocates log->shards, and locks the data directory. `others` are the stores of the node, or
  * NULL. Blocks. Returns 0, or the code of `diag`; then release and free the log. */
-int zn_shards_open(struct zn_log *log, zmqnet_node *node, const struct zn_stores *others,
-                   struct zmqnet_diag *diag);
+int zn_shards_open(struct zn_log *log, zmqnet_node *node, bool restores,
+                   const struct zn_stores *others, struct zmqnet_diag *diag);
 
 void zn_shards_receive(struct zn_shards *shards, int peer, uint64_t incarnation,
                        const struct zn_cluster_header *header, struct zn_reader body);

@@ -76,7 +76,7 @@ static int ignore_record(const struct zn_raft_record *record, void *arg)
 
 /* This store is the first to open the WAL of all shards. So it decides for them whether a corrupt
  * segment may be quarantined. */
-int zn_shards_open_files(struct zn_shards *shards, const struct zn_stores *others,
+int zn_shards_open_files(struct zn_shards *shards, bool restores, const struct zn_stores *others,
                          struct zmqnet_diag *diag)
 {
     char first[ZN_NAME_MAX + 1];
@@ -94,6 +94,10 @@ int zn_shards_open_files(struct zn_shards *shards, const struct zn_stores *other
     struct zn_recovered recovered;
     if (zn_store_recover(shards->store, &reader, has_other_members, &recovered, &fault) != 0)
         return zn_actor_refuse_corrupt(&shards->actor, &fault, has_other_members, diag);
+    /* This comes before any shard is copied, so that an interrupted restore does not look like a
+     * new directory. It also keeps the backup of a single shard from starting an empty log. */
+    if (restores && zn_store_note_log(shards->store, &fault) != 0)
+        return zn_store_explain(shards->store, &fault, NULL, diag);
     return 0;
 }
 
@@ -222,7 +226,5 @@ int zn_shards_open_groups(struct zn_shards *shards, const char *restore, struct 
     if (rc != 0)
         return rc;
     zn_log_bootstrap_init(shards, summary.backup_id, summary.source_id);
-    if (restore) /* the backup of a single shard needs an existing log */
-        zn_bootstrap_note_log(&shards->bootstrap.rules);
     return 0;
 }

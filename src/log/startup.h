@@ -20,7 +20,7 @@ int zn_shards_check_count(const struct zn_log *log, const zmqnet_peers *file,
                           struct zmqnet_diag *diag);
 
 /* Locks the data directory, and recovers its WAL. Blocks. Returns 0, or the code of `diag`. */
-int zn_shards_open_files(struct zn_shards *shards, const struct zn_stores *others,
+int zn_shards_open_files(struct zn_shards *shards, bool restores, const struct zn_stores *others,
                          struct zmqnet_diag *diag);
 /* Once the log is among those of its node: opens the shards that the directory has, and those that
  * `restore` has a backup for. Blocks. Returns 0, or the code of `diag`; then close the log. */

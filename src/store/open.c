@@ -100,6 +100,16 @@ bool zn_store_has_data(const struct zn_store *store)
            zn_store_is_waiting(store);
 }
 
+int zn_store_note_log(struct zn_store *store, struct zn_fault *fault)
+{
+    assert(!store->stores);
+    struct zn_metadata next = store->files.metadata;
+    if (next.bootstrap.log_exists || next.bootstrap.identity.log_id != 0)
+        return 0;
+    next.bootstrap.log_exists = true;
+    return zn_logdir_update(&store->files, next, fault);
+}
+
 int zn_store_rename(struct zn_store *store, const char *replica, struct zn_fault *fault)
 {
     assert(!store->stores);

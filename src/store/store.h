@@ -233,6 +233,9 @@ int zn_store_list_logs(const struct zn_store *store, void (*visit)(const char *l
 /* Records that the subdirectory now belongs to a replica with another name. */
 int zn_store_rename(struct zn_store *store, const char *replica, struct zn_fault *fault);
 
+/* Records that the log exists, so that no later startup bootstraps an empty log. */
+int zn_store_note_log(struct zn_store *store, struct zn_fault *fault);
+
 /* As zn_snapshot_restore(). */
 int zn_store_restore(struct zn_store *store, const char *path, const struct zn_restorer *restorer,
                      struct zn_fault *fault);
