@@ -323,9 +323,9 @@ static void start_apply(struct zn_raft *r, uint64_t last_index, struct zn_raft_a
     a->entries_n = (uint32_t)r->applying;
 }
 
-/* Ours: a state on disk may get ahead of the WAL only after an entry of the current term is durable.
- * Until then, the WAL may still contain entries that the leader has overwritten. After a crash, a
- * backup without a leader would append those entries to a state that has a different history. */
+/* Ours: a state on disk may get ahead of the WAL only after an entry of the current term is
+ * durable. Until then, the WAL may still contain entries that the leader has overwritten. After a
+ * crash, a backup without a leader would append those entries to a state with another history. */
 static uint64_t last_to_apply(const struct zn_raft *r)
 {
     if (r->has_state_on_disk && zn_raft_log_term(&r->log, r->log.persisted) < r->state.term)
