@@ -684,15 +684,19 @@ static int compare_with(struct zn_backup *b, const struct zn_snapshot_reader *ex
     if (!are_related(label, &b->label)) {
         b->failure = ZN_BACKUP_UNRELATED;
         return zn_error_set(&b->diag, ZMQNET_ESTATE,
-                            "the existing file is the backup of an unrelated log (id %016" PRIx64
-                            ", not %016" PRIx64 "), and may be its only copy. Check that the "
-                            "replicas have the data that you expect",
+                            "the existing file may be the only copy of an unrelated log. Its log "
+                            "id is %016" PRIx64 ", but the replica's log id is %016" PRIx64,
                             label->log_id, b->label.log_id);
     }
-    if (strcmp(label->log, b->label.log) != 0)
-        return 0;
+    bool has_same_name = strcmp(label->log, b->label.log) == 0;
+    if (label->log_id == b->label.log_id && !has_same_name) {
+        b->failure = ZN_BACKUP_UNRELATED;
+        return zn_error_set(&b->diag, ZMQNET_ESTATE,
+                            "the existing file is the backup of another shard, %s", label->log);
+    }
     /* Generations grow with each restore, even if it gives the log a new id. */
-    if (label->generation > b->label.generation || label->source_id == b->label.log_id)
+    if ((has_same_name && label->generation > b->label.generation) ||
+        label->source_id == b->label.log_id)
         return zn_error_set(&b->diag, ZMQNET_ESTATE,
                             "the existing file is from after a restore, but the new backup comes "
                             "from a copy of the log that predates the restore");
@@ -804,9 +808,11 @@ int zmqnet_raft_backup_until(zmqnet_node *node, const char *log, const char *pat
     rc = back_up_to_file(&b, &to, path);
     if (rc == 0 && index)
         *index = b.check.header.of.index;
+    bool is_kept = b.failure == ZN_BACKUP_BEHIND || b.failure == ZN_BACKUP_UNRELATED;
     if (rc != 0)
-        zn_error_set_for_path(diag, rc, path, ": the backup%s%s failed: %s",
-                              b.via[0] ? " from " : "", b.via, b.diag.text);
+        zn_error_set_for_path(diag, rc, path, ": the backup%s%s failed: %s%s",
+                              b.via[0] ? " from " : "", b.via, b.diag.text,
+                              is_kept ? ". Back up to another file, or move this file aside" : "");
     zn_backup_close(&b);
     zn_destination_close(&to);
     zn_node_release(node);

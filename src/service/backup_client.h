@@ -82,7 +82,7 @@ enum zn_backup_failure {
     ZN_BACKUP_OTHER_BYTES, /* a stream has led to a file that was not empty */
     ZN_BACKUP_READ_BACK,   /* see `error` */
     ZN_BACKUP_BEHIND,      /* the existing file is further ahead, and is kept */
-    ZN_BACKUP_UNRELATED,   /* the existing file is from an unrelated log, and is kept */
+    ZN_BACKUP_UNRELATED,   /* the existing file is from an unrelated log or shard, and is kept */
     ZN_BACKUP_UNCOMPARED,  /* the existing file cannot be read, and is kept */
 };
 

@@ -1091,6 +1091,7 @@ restore(data_dir="a", restore="copy", restore_other_log=True)
 assert loaded == [(b"2 2", 2)] and zmqnet.save_version() == 0
 assert "of the unnamed log" in str(raised(restore, data_dir="b", restore="again", log="jobs"))
 assert "of the unnamed program" in str(raised(restore, data_dir="b", restore="again", program="shop"))
+assert "from after a restore" in str(raised(restore, data_dir="data", log="jobs")), "the old log must not replace the file"
 """)
 
 

@@ -147,6 +147,7 @@ def test_only_a_restored_log_replaces_the_backup_of_another_log():
         kept = log.zmqnet("backup", nightly)
         assert kept.code == 1 and "an unrelated log" in kept.err and "--force" in kept.err, kept
         assert nightly.read_bytes() == before
+        assert "move this file aside" in result_of(start_call(log, nightly))
         assert log.zmqnet("backup", "--force", nightly).code == 0 and nightly.read_bytes() != before
 
 

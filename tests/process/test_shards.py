@@ -339,6 +339,8 @@ def test_all_shards_are_restored_from_a_directory():
         write(mesh, "b")
         assert read(mesh, "alpha") == {"b"}
         back_up_all(mesh)  # the restored log may replace the files of its source
+        mistaken = mesh.zmqnet("backup", "--log-name", mesh.shard_name(1), backups / f"raft-{mesh.shard_name(0)}.backup")
+        assert mistaken.code == 1 and f"another shard, {mesh.shard_name(0)}" in mistaken.err, mistaken
 
 
 @pytest.mark.slow

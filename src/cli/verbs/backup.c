@@ -27,6 +27,9 @@
 #define PROGRESS_US (5 * ZN_SECOND)
 #define STATUS_MS 2000
 #define SUMMARY_NAMES_N 3 /* for each reason; the lines before the summary name all */
+#define UNRELATED_HINT                                                                             \
+    "check that the replicas have the data that you expect. Then back up to another path, or "     \
+    "add --force to overwrite"
 
 /* Static, for the handlers of signals and of exit(). */
 static struct backup {
@@ -134,6 +137,8 @@ static int report_failure(const struct backup *b)
                                   "%s was not replaced, because it is further ahead than %s: %s",
                                   b->path, job->via, why);
     case ZN_BACKUP_UNRELATED:
+        return zn_command_problem(o, ZN_PROBLEM_FAILED, o->all ? "" : UNRELATED_HINT,
+                                  "%s was not replaced, because %s", b->path, why);
     case ZN_BACKUP_UNCOMPARED:
         return zn_command_problem(o, ZN_PROBLEM_FAILED,
                                   "back up to another file, or add --force to overwrite this file",
@@ -451,6 +456,7 @@ struct outcomes {
     struct omissions lost;   /* no survivor has a usable copy */
     struct omissions kept;   /* the existing file is further ahead */
     struct omissions failed; /* for any other reason */
+    bool has_unrelated;      /* a backup failed with ZN_BACKUP_UNRELATED */
 };
 
 static void count_outcome(struct outcomes *outcomes, const struct zn_backup *job, const char *name,
@@ -462,6 +468,7 @@ static void count_outcome(struct outcomes *outcomes, const struct zn_backup *job
         outcomes->unconfirmed_n += !job->is_confirmed;
         return;
     }
+    outcomes->has_unrelated |= job->failure == ZN_BACKUP_UNRELATED;
     struct omissions *omissions = &outcomes->failed;
     if (job->failure == ZN_BACKUP_NO_SURVIVOR)
         omissions = &outcomes->lost;
@@ -505,7 +512,9 @@ static int report_outcomes(const struct backup *b, const struct outcomes *of, co
                   "were not replaced, because the existing files are further ahead", &text);
     const char *hint = "you can restore the directory as it is. To overwrite files that are "
                        "further ahead, add --force";
-    if (of->failed.n > 0)
+    if (of->has_unrelated)
+        hint = UNRELATED_HINT;
+    else if (of->failed.n > 0)
         hint = "to retry a single backup, use --log-name instead of --all";
     else if (of->lost.n > 0)
         hint = "if more members can be started, start them and run the command again";
