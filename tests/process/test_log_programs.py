@@ -25,10 +25,12 @@ def test_several_logs_need_a_name():
 
         assert log.append("bonjour", "--log-name", "paris").code == 0
         for name, count in ("users", 0), ("paris", 1):
-            assert log.zmqnet("backup", "--log-name", name, "copy").code == 0
-            assert f"{count} entries of <{name}>".encode() in (log.dir / "copy").read_bytes()
+            assert log.zmqnet("backup", "--log-name", name, f"{name}.backup").code == 0
+            assert f"{count} entries of <{name}>".encode() in (log.dir / f"{name}.backup").read_bytes()
             done = log.zmqnet("diff", "--log-name", name, "1..9")
             assert ("bonjour" in done.out) == (name == "paris"), done
+        mistaken = log.zmqnet("backup", "--log-name", "paris", "users.backup")
+        assert mistaken.code == 1 and "an unrelated log" in mistaken.err, mistaken
 
 
 def test_a_log_without_clients_serves_its_operator():
