@@ -458,9 +458,9 @@ static uint64_t try_backup(const struct client *client, const struct sim_host *r
                            unsigned log, bool has_leader, bool *force, struct zmqnet_diag *why)
 {
     struct sim_machine *console = sim_world.console;
-    struct zn_snapshot_label old = {0};
-    struct zn_snapshot_label new = {0};
-    const struct zn_snapshot_header before = inspect_backup(&old);
+    struct zn_snapshot_label old_label = {0};
+    struct zn_snapshot_label new_label = {0};
+    const struct zn_snapshot_header before = inspect_backup(&old_label);
     bool may_need_force = before.group_id != 0 && before.group_id != sim_world.log_ids[log];
     bool is_forced = *force;
     if (sim_one_in(4)) {
@@ -482,14 +482,16 @@ static uint64_t try_backup(const struct client *client, const struct sim_host *r
     if (last == 0 && is_calm && is_refused)
         SIM_FAIL(LIVENESS, replica, "log %u: a backup fails without a fault: %s", log, why->text);
     sim_disk_lose_power(console->disk);
-    const struct zn_snapshot_header after = inspect_backup(&new);
+    const struct zn_snapshot_header after = inspect_backup(&new_label);
     if (last != 0 && after.of.index != last)
         SIM_FAIL(INTEGRITY, NULL, "log %u: a backup that was reported is not on the disk", log);
     if (before.of.index != 0 && after.of.index == 0)
         SIM_FAIL(INTEGRITY, NULL, "log %u: a failed backup has destroyed the last one", log);
     if (!is_forced)
         check_not_behind(&before, &after, log);
-    if (!*force && old.log_id != 0 && old.log_id != new.log_id &&old.log_id != new.source_id)
+    uint64_t old_id = old_label.log_id;
+    bool continues_old_log = old_id == new_label.log_id || old_id == new_label.source_id;
+    if (!*force && old_id != 0 && !continues_old_log)
         SIM_FAIL(DURABILITY, NULL, "log %u: a backup has replaced that of an unrelated log", log);
     return last;
 }
