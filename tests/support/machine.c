@@ -15,6 +15,7 @@
 #include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/time.h>
 #include <sys/timerfd.h>
 #include <unistd.h>
 
@@ -56,6 +57,13 @@ int clock_gettime(clockid_t clock, struct timespec *t)
         t->tv_sec += SUSPENDED_S;
     if (clock == CLOCK_REALTIME)
         t->tv_sec += clock_error_s();
+    return rc;
+}
+
+int gettimeofday(struct timeval *restrict t, void *restrict zone)
+{
+    int rc = REAL(gettimeofday)(t, zone);
+    t->tv_sec += clock_error_s();
     return rc;
 }
 
