@@ -103,7 +103,7 @@ else:
         return value
 
 
-__version__ = "0.4.0"
+__version__ = "0.5.0.dev0"
 
 __all__ = [
     "AsyncService",

@@ -2,7 +2,7 @@
 cmake_minimum_required(VERSION 3.13)
 project(consumer C)
 
-find_package(zmqnet 0.4 REQUIRED COMPONENTS static http test)
+find_package(zmqnet 0.5 REQUIRED COMPONENTS static http test)
 
 add_executable(shared main.c)
 target_link_libraries(shared zmqnet::zmqnet)
