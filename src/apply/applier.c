@@ -30,7 +30,6 @@ void zn_applier_open(struct zn_applier *applier, struct zn_actor *actor,
     applier->options = *options;
     applier->actor = actor;
     applier->capture.machine = &applier->machine;
-    applier->capture.forker = options->forker;
     open_worker(&applier->worker, actor, options->pool);
     open_worker(&applier->capture.worker, actor, options->pool);
     actor->worker = &applier->worker;
@@ -490,8 +489,8 @@ bool zn_applier_turn(struct zn_applier *applier)
         return true;
     }
     applier->is_running = true;
-    if (applier->run.plan.kind == ZN_RUN_TAKE_SNAPSHOT && applier->options.forker)
-        zn_forker_join(applier->options.forker, &applier->capture);
+    if (applier->run.plan.kind == ZN_RUN_TAKE_SNAPSHOT && applier->capture.forker)
+        zn_forker_join(applier->capture.forker, &applier->capture);
     else
         zn_worker_submit(&applier->worker, &applier->job, work, applier);
     return false;

@@ -116,8 +116,6 @@ struct zn_applier_options {
     struct zn_calls *calls;   /* their actor is the applier's, too */
     struct zn_events *events; /* to pass to the program; NULL: another applier does that */
     struct zn_pool *pool;     /* has the applier's threads; NULL: it has its own */
-    /* Takes the snapshots, so `plan` may ask for one only while it is open; or NULL. */
-    struct zn_forker *forker;
     /* Both run in the loop, and after zn_applier_end() perhaps in the applier's thread. `plan`
      * fills in a zeroed plan. `ended` finds the applied entries at the front of the queue. They
      * are NULL for an owner that has no state, whose applier only passes on events. */

@@ -229,12 +229,9 @@ struct zn_child *zn_capture_by_fork(struct zn_capture *const *captures, uint32_t
 void zn_capture_state(struct zn_capture *capture)
 {
     assert(zn_actor_is_in_worker(capture->machine->actor));
-    if (zn_capture_forks(capture->machine->options)) {
-        struct zn_child *child = zn_capture_by_fork(&capture, 1);
-        zn_child_drop(&child); /* the capture has a reference of its own */
-    } else if (describe_state(capture)) {
+    assert(!zn_capture_forks(capture->machine->options));
+    if (describe_state(capture))
         capture->error = capture_for_thread(capture);
-    }
 }
 
 /* ---- in the loop ---- */
@@ -243,18 +240,14 @@ bool zn_capture_begin_writing(struct zn_capture *capture)
 {
     if (capture->is_held)
         zn_worker_submit(&capture->worker, &capture->job, write_in_thread, capture);
-    else if (capture->child && !capture->forker) /* if this fails, the next heartbeat polls */
-        (void)!zn_node_watch(capture->machine->actor->node, zn_child_fd(capture->child));
     return capture->is_held || capture->child;
 }
 
 /* Without an exit status, the file alone tells whether the snapshot is complete. */
 enum zn_child_task_state zn_capture_poll_child(struct zn_capture *capture)
 {
-    /* The last reference waits for the child, which the loop must not do. A forker keeps its own
+    /* The last reference waits for the child, which the loop must not do. The forker keeps its own
      * reference until the child has exited. */
-    if (!capture->forker && !zn_child_has_exited(capture->child))
-        return ZN_TASK_RUNNING;
     const struct zn_child_task_status status = zn_child_status(capture->child, capture->task);
     if (status.state == ZN_TASK_DONE || status.state == ZN_TASK_WITHDRAWN) {
         capture->error = status.error;

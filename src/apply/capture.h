@@ -23,8 +23,9 @@ struct zn_capture {
     struct zn_worker worker; /* runs `save` for programs that have `save_begin` */
     struct zn_job job;
     atomic_bool is_cancelled; /* any further write of that thread fails */
-    struct zn_forker *forker; /* NULL: this state shares no fork() with others */
-    bool has_forked;          /* the forker has captured the state, and the run can end */
+    /* The owner sets this if zn_capture_forks(), and plans a snapshot only while it is open. */
+    struct zn_forker *forker;
+    bool has_forked; /* the forker has captured the state, and the run can end */
 
     /* The owner sets these before the capture. */
     struct zn_snapshot_writer writer; /* an open file, which the capture closes */
@@ -64,7 +65,7 @@ static inline bool zn_capture_forks(const struct zmqnet_raft_options *program)
     return !program->save_begin && !program->execute;
 }
 
-/* In a run of the applier, in its thread: captures the state. */
+/* In a run of the applier, in its thread: captures a state that needs no fork(). */
 void zn_capture_state(struct zn_capture *capture);
 /* Captures at most ZN_FORK_SHARDS_MAX states with one fork(). None of their callbacks may be
  * running. The child's tasks are the captures that then have a `child`, in their order. Returns a

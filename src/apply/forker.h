@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /*
  * Lets one fork() save many states. A fork() takes time in proportion to the memory of the whole
- * process, so a node with a thousand shards cannot afford one for each.
+ * process, so a node with many logs or shards cannot afford one for each.
  *
  * 1. An actor whose snapshot file is ready says that it is *due*. Its callbacks continue to run.
  * 2. The forker opens when all actors inside ZN_GATE_FORK are due, or after ZN_FORK_PATIENCE_US.

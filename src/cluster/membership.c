@@ -153,10 +153,8 @@ static uint64_t leader_priority(const struct zn_membership_facts *facts, int slo
     if (index >= 0)
         wish = (uint64_t)(2 + zmqnet_peers_get(roster->file, (size_t)index)->lead);
     uint64_t tie_break = 0;
-    if (roster->leads_by_placement) /* clients can compute this score, and so find the leader */
+    if (roster->log_name[0] != '\0') /* clients can compute this score, and so find the leader */
         tie_break = zn_placement_score(roster->log_name, roster->replicas[slot].name);
-    else if (facts->name_hash != 0)
-        tie_break = zn_name_hash(roster->replicas[slot].name, facts->name_hash);
     return wish << 62 | tie_break >> 2;
 }
 

@@ -49,7 +49,6 @@ struct zn_membership {
 struct zn_membership_facts {
     const struct zn_roster *roster;
     uint64_t now_us;
-    uint64_t name_hash; /* of the log; 0: it has no name */
     uint64_t last_index;
     /* The entry that has to be committed before the configuration is final; 0: it is final
      * already. */

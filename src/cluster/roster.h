@@ -72,10 +72,8 @@ struct zn_roster {
     struct zn_program program;             /* of that configuration */
     /* This sole member was renamed, and the configuration still has its old name. */
     bool has_former_name;
-    const char *log_name; /* "": the log has no name */
-    /* These are constant. */
-    bool may_replace_all_members; /* as in zn_plan_next() */
-    bool leads_by_placement;      /* the preferred leader has the highest zn_placement_score() */
+    const char *log_name;         /* "": the log has no name */
+    bool may_replace_all_members; /* constant; as in zn_plan_next() */
 };
 
 void zn_roster_close(struct zn_roster *roster);

@@ -225,7 +225,7 @@ static void open_due_snapshot(struct zn_group *group)
     if (!group->snapshots.is_load_due || !zn_group_is_running(group))
         return;
     skip_covered_entries(group);
-    if (is_loading(group) || !may_load(group) || !zn_group_enter_gate(group, ZN_GATE_LOAD))
+    if (is_loading(group) || !may_load(group) || !zn_schedule_enter(&group->actor, ZN_GATE_LOAD))
         return;
     driver->snapshot = zn_snapshots_take_due_load(&group->snapshots);
     driver->load_state = ZN_LOAD_OPENING;
@@ -304,7 +304,6 @@ void zn_apply_driver_open(struct zn_group *group, const struct zn_group_options 
         .calls = &group->calls,
         .events = given->events,
         .pool = given->callback_pool,
-        .forker = zn_capture_forks(&group->options) ? given->forker : NULL,
         .plan = plan_run,
         .ended = run_ended,
         .arg = group,

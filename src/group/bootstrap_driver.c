@@ -99,7 +99,8 @@ static void report_start(struct zn_group *group)
     }
     if (!is_initial_member && group->bootstrap.options.restores && !restarts_empty)
         zn_startup_report_leftover_restore(group);
-    if (group->policy.begins_silently)
+    bool is_own_restore = group->policy.restores_alone && group->bootstrap.options.restores;
+    if (group->policy.is_quiet && !is_own_restore)
         return;
     if (!is_initial_member)
         zn_events_report(
@@ -239,7 +240,7 @@ static void discover_if_due(struct zn_group *group)
         send_to_unknown_members(group);
     driver->has_heard_foreign = false;
     /* The owner reports the reason for its veto. */
-    bool is_silent = group->policy.waits_silently && !bootstrap->options.restores;
+    bool is_silent = group->policy.is_quiet && !bootstrap->options.restores;
     if (!has_log && !is_silent && !bootstrap->is_vetoed)
         zn_bootstrap_report_blocked(&group->actor, &group->bootstrap);
 }
@@ -418,7 +419,7 @@ void zn_bootstrap_driver_receive_response(struct zn_group *group, int from, uint
     bool is_participant =
         zn_bootstrap_is_participant(bootstrap, &group->roster, group->roster.self);
     if (zn_bootstrap_stops_restore(bootstrap, &group->roster, from) && is_participant &&
-        !group->policy.restore_awaits_removal)
+        !group->policy.restores_alone)
         zn_bootstrap_report_conflict(&group->actor, from);
     if (!zn_join_group(bootstrap, &group->roster, from, response->join, group->actor.now_us))
         return;

@@ -250,7 +250,7 @@ static void complete(struct zn_group *group, const struct zn_store_completion *c
 {
     if (c->type != ZN_STORE_APPENDED)
         zn_group_request_housekeeping(group);
-    if (c->is_shared && group->policy.ignores_shared_notices) {
+    if (c->is_shared && group->policy.is_quiet) {
         if (c->type == ZN_STORE_FAILING)
             zn_events_note_fault(&group->actor, &c->fault);
         return;
@@ -406,7 +406,6 @@ static void release_gates(struct zn_group *group)
 
 static void end_turn(struct zn_group *group, enum zn_turn_kind kind, bool has_more)
 {
-    const struct zn_snapshot_take *take = &group->snapshot_take;
     if (kind == ZN_TURN_FULL) {
         release_gates(group);
         zn_snapshot_take_tell_forker(group);
@@ -421,10 +420,8 @@ static void end_turn(struct zn_group *group, enum zn_turn_kind kind, bool has_mo
         return;
     }
     zn_wal_writer_end_turn(group, kind == ZN_TURN_ROUTINE);
-    /* The exit of a snapshot's child wakes the loop, but only a forker schedules the group. */
-    bool awaits_child = take->state == ZN_TAKE_WRITING && !group->applier.options.forker;
-    /* Nor does a commit in another group, which may let a command in that waits for room. */
-    bool is_polled = awaits_child || group->room.is_waiting;
+    /* A commit in another group may let a command in that waits for room. */
+    bool is_polled = group->room.is_waiting;
     group->room.is_waiting = false;
     zn_schedule_end_turn(&group->actor, has_more ? group->actor.now_us : next_turn_us(group),
                          is_polled);

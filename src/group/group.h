@@ -79,27 +79,20 @@ struct zn_group_limits {
     /* The WAL that all groups of the node may fill together before its size calls for snapshots,
      * and the least that this group gets of it. */
     uint64_t shared_wal_bytes, wal_share_bytes_min;
-    bool is_gated; /* it takes and loads snapshots only when the schedule's gates let it */
 };
 
-/* Each of these is false by default. */
+/* Where no single behaviour serves all logs. Each of these is false by default. */
 struct zn_group_policy {
-    /* The state stays in use when the peers file gives this replica no role any more, until the
-     * owner deletes the group. The file may have dropped all members of the group. */
-    bool keeps_state_until_deleted;
-    bool may_replace_all_members; /* as in struct zn_roster, like the next one */
-    bool leads_by_placement;
-    bool sends_progress_to_members_only;
-
-    /* The owner has taken over these duties. */
-    bool ignores_shared_notices;   /* of the data directory, which each of its stores gets */
-    bool ignores_removed_replicas; /* it does not ask them to reload the peers file */
-    bool waits_silently;           /* it reports only what a restore waits for, not a join */
-    bool begins_silently;          /* it does not report that it has bootstrapped or joined */
-    bool logs_quietly;             /* as in struct zn_actor */
-
-    /* A restore waits while a peer still has another log, instead of stopping the group. */
-    bool restore_awaits_removal;
+    /* The owner creates and deletes the group as its placement changes. So the state stays in use
+     * until the group is deleted, whatever the peers file says. All members may be replaced at
+     * once, because the new members never bootstrap a log of their own. */
+    bool is_placed;
+    /* The owner says once what a thousand groups would repeat: notices of the data directory,
+     * reminders to removed replicas, the progress of a bootstrap, and routine log lines. */
+    bool is_quiet;
+    /* A restore replaces only this group, while the owner's other groups serve. So the restore
+     * waits while a peer still has the old group, and the group reports the outcome itself. */
+    bool restores_alone;
 };
 
 /*
@@ -131,7 +124,6 @@ struct zn_group_options {
 
     /* Any of these may be NULL. */
     struct zn_pool *callback_pool, *file_pool; /* otherwise the group has threads of its own */
-    struct zn_forker *forker;                  /* otherwise the group forks for itself */
     struct zn_events *events;                  /* a queue that the group passes on to the program */
     struct zn_board *timings;         /* gets the group's timings, instead of its own board */
     struct zn_heartbeats *heartbeats; /* otherwise the group never quiesces */
@@ -178,7 +170,7 @@ void zn_group_create(struct zn_group *group, const struct zn_store *neighbour,
 
 /* Gives the group a slot in the schedule. From now on it belongs to the loop. */
 void zn_group_attach(struct zn_group *group, struct zn_runtime *runtime,
-                     struct zn_shared_calls *shared);
+                     struct zn_shared_calls *shared, struct zn_forker *forker);
 /* Lets the group leave HELD. If it has no state to make, it is OPEN at once. Idempotent. */
 void zn_group_let_run(struct zn_group *group);
 

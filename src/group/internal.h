@@ -472,8 +472,7 @@ static inline void zn_group_progress(const struct zn_group *group,
 static inline bool zn_group_keeps_state(const struct zn_group *group)
 {
     enum zmqnet_role role = zn_roster_self(&group->roster)->wanted;
-    return group->policy.keeps_state_until_deleted ||
-           (role != ZMQNET_ROLE_NONE && role != ZMQNET_ROLE_WITNESS);
+    return group->policy.is_placed || (role != ZMQNET_ROLE_NONE && role != ZMQNET_ROLE_WITNESS);
 }
 
 /* Whether this replica is out of the log, both by the peers file and by its role in Raft. What it
@@ -520,14 +519,7 @@ static inline int zn_group_state_error(const struct zn_group *group)
 
 static inline enum zn_gate zn_group_snapshot_gate(const struct zn_group *group)
 {
-    return group->applier.options.forker ? ZN_GATE_FORK : ZN_GATE_SNAPSHOT;
-}
-
-/* Whether the group may take or load a snapshot now. If not, it gets a turn when it may try
- * again. */
-static inline bool zn_group_enter_gate(struct zn_group *group, enum zn_gate gate)
-{
-    return !group->limits.is_gated || zn_schedule_enter(&group->actor, gate);
+    return group->applier.capture.forker ? ZN_GATE_FORK : ZN_GATE_SNAPSHOT;
 }
 
 #endif

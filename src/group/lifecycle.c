@@ -92,11 +92,10 @@ static void copy_options(struct zn_group *group, zmqnet_node *node,
         .handle = options->handle,
         .roster = &group->roster,
         .report = report,
-        .logs_quietly = options->policy.logs_quietly,
+        .logs_quietly = options->policy.is_quiet,
     };
     group->roster.log_name = program->name;
-    group->roster.may_replace_all_members = options->policy.may_replace_all_members;
-    group->roster.leads_by_placement = options->policy.leads_by_placement;
+    group->roster.may_replace_all_members = options->policy.is_placed;
     group->divergence.chain.length_max = options->limits.checksums_kept;
 }
 
@@ -210,8 +209,10 @@ void zn_group_create(struct zn_group *group, const struct zn_store *neighbour,
 }
 
 void zn_group_attach(struct zn_group *group, struct zn_runtime *runtime,
-                     struct zn_shared_calls *shared)
+                     struct zn_shared_calls *shared, struct zn_forker *forker)
 {
+    if (zn_capture_forks(&group->options))
+        group->applier.capture.forker = forker;
     group->calls.shared = shared;
     zn_schedule_add(&group->actor, runtime);
     if (group->lifecycle.phase == ZN_GROUP_HELD) /* zn_store_create() attaches any other store */

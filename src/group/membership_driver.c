@@ -85,7 +85,7 @@ void zn_group_accept_leader(struct zn_group *group, const char *name)
 /* A removed replica is reminded for as long as it is a member. */
 static void remind_if_removed(struct zn_group *group, int slot)
 {
-    if (!group->policy.ignores_removed_replicas)
+    if (!group->policy.is_quiet)
         zn_replicas_remind_if_removed(&group->actor, slot, zn_group_id(group),
                                       group->roster.replicas[slot].member.id != 0);
 }
@@ -173,8 +173,7 @@ void zn_membership_driver_follow_role(struct zn_group *group)
     bool is_unwanted = zn_roster_self(&group->roster)->wanted == ZMQNET_ROLE_NONE;
     if (is_unwanted && status.role == ZMQNET_ROLE_WITNESS)
         zn_raft_expect_removal(group->raft);
-    if (group->policy.keeps_state_until_deleted ||
-        !zn_membership_is_restart_due(&group->roster, &status))
+    if (group->policy.is_placed || !zn_membership_is_restart_due(&group->roster, &status))
         return;
     if (zn_raft_is_at_snapshot(group->raft))
         /* Retried in a later turn if it fails. */
@@ -222,7 +221,6 @@ static void gather_facts(const struct zn_group *group, struct zn_membership_fact
     assert(group->raft);
     facts->roster = &group->roster;
     facts->now_us = group->actor.now_us;
-    facts->name_hash = group->actor.name_hash;
     const struct zn_raft_status status = zn_group_raft_status(group);
     facts->last_index = status.last_index;
     /* Until a leader has committed an entry, the configuration of an earlier one may come back. */

@@ -180,7 +180,7 @@ static void save(struct zn_group *group, bool is_overdue)
     } else if (is_free && group->options.sync) {
         shutdown->has_requested = true;
         driver->last_sync = ZN_LAST_SYNC_DUE;
-    } else if (is_free && zn_group_enter_gate(group, zn_group_snapshot_gate(group))) {
+    } else if (is_free && zn_schedule_enter(&group->actor, zn_group_snapshot_gate(group))) {
         shutdown->has_requested = true;
         zn_snapshot_take_request(group, zn_group_applied_index(group));
         group->snapshot_take.cause = ZN_SNAPSHOT_CAUSE_STOP;

@@ -138,6 +138,12 @@ void zn_snapshot_take_created(struct zn_group *group, const struct zn_store_comp
     }
 }
 
+/* Whether the group may take a snapshot now. If not, it gets a turn when it may try again. */
+static bool enter_gate(struct zn_group *group)
+{
+    return zn_schedule_enter(&group->actor, zn_group_snapshot_gate(group));
+}
+
 /* Amid a replay, a snapshot would leave the WAL long, and a backup would copy it into memory. */
 static bool awaits_replay(const struct zn_group *group)
 {
@@ -154,7 +160,7 @@ void zn_snapshot_take_request(struct zn_group *group, uint64_t index)
         return;
     if (group->apply_driver.stopped_index != 0 && index >= group->apply_driver.stopped_index)
         return; /* it would wait for ever */
-    if (!zn_group_enter_gate(group, zn_group_snapshot_gate(group)))
+    if (!enter_gate(group))
         return;
     take->state = ZN_TAKE_CREATING;
     take->was_too_slow = false;
@@ -175,8 +181,7 @@ static bool can_start(const struct zn_group *group)
 
 void zn_snapshot_take_for_repair(struct zn_group *group, uint64_t index)
 {
-    if (!can_start(group) || zn_group_applied_index(group) < index ||
-        !zn_group_enter_gate(group, zn_group_snapshot_gate(group)))
+    if (!can_start(group) || zn_group_applied_index(group) < index || !enter_gate(group))
         return;
     if (index == group->snapshots.full.index)
         group->applier.capture.is_full = true; /* a follower may be waiting for it */
@@ -208,7 +213,7 @@ bool zn_snapshot_take_ensure_full(struct zn_group *group, uint64_t index)
     if (index == ZN_LEADERLESS_BACKUP_INDEX &&
         zn_pins_has(&group->snapshots.pins, index, group->actor.now_us))
         return false; /* a new one would replace the file under its readers */
-    if (can_start(group) && zn_group_enter_gate(group, zn_group_snapshot_gate(group))) {
+    if (can_start(group) && enter_gate(group)) {
         capture->is_full = true;
         capture->is_leaderless_backup = index == ZN_LEADERLESS_BACKUP_INDEX;
         zn_snapshot_take_request(group, index);
@@ -465,13 +470,13 @@ void zn_snapshot_take_tell_forker(struct zn_group *group)
     const struct zn_applier *applier = &group->applier;
     bool has_joined = applier->is_running && applier->run.plan.kind == ZN_RUN_TAKE_SNAPSHOT;
     bool is_due = group->snapshot_take.state == ZN_TAKE_DUE && !zn_group_is_stopped(group);
-    if (!applier->options.forker)
+    if (!applier->capture.forker)
         return;
-    zn_forker_set_due(applier->options.forker, &group->actor, is_due && !has_joined);
-    zn_forker_set_blocked(applier->options.forker, &group->actor,
+    zn_forker_set_due(applier->capture.forker, &group->actor, is_due && !has_joined);
+    zn_forker_set_blocked(applier->capture.forker, &group->actor,
                           zn_store_status(group->store).is_snapshot_waiting);
     if (zn_group_is_frozen(group))
-        zn_forker_hurry(applier->options.forker, group->shutdown.limit_us);
+        zn_forker_hurry(applier->capture.forker, group->shutdown.limit_us);
 }
 
 /* Copies the checksums for the snapshot. If memory is short, it is taken without them. */

@@ -33,8 +33,7 @@ void zn_status_send_progress(struct zn_group *group)
     }
     for (int slot = 0; slot < roster->n; slot++)
         if (slot != roster->self && roster->replicas[slot].wanted != ZMQNET_ROLE_WITNESS &&
-            (!group->policy.sends_progress_to_members_only ||
-             roster->replicas[slot].member.id != 0))
+            roster->replicas[slot].member.id != 0)
             zn_outbox_send(group, slot, &m);
 }
 

@@ -39,7 +39,7 @@ struct zn_logs {
     struct zn_module module;
     struct zn_runtime runtime;
     struct zn_shared_calls calls;
-    struct zn_forker forker; /* for the snapshots of all shards */
+    struct zn_forker forker; /* for the snapshots of all groups */
     /* All that the program has opened. A closed log is detached: it gets no more turns, and has no
      * threads or files. Its memory stays until the node is closed, because answers to its forwarded
      * requests may still come. */

@@ -477,7 +477,7 @@ int zn_logs_add(struct zn_log *log, struct zn_log_server server)
         zn_schedule_add(&log->shards->actor, &logs->runtime);
         zn_store_attach(log->shards->store, &logs->runtime.stores);
     } else {
-        zn_group_attach(log->handle.group, &logs->runtime, &logs->calls);
+        zn_group_attach(log->handle.group, &logs->runtime, &logs->calls, &logs->forker);
         zn_group_let_run(log->handle.group);
     }
     zn_store_set_clofork(log->handle.actor->store, false); /* the program may yet become a daemon */

@@ -118,29 +118,12 @@ static struct zn_group *new_group(struct zn_shards *shards, struct zn_shard *sha
         .limits.replay_entries = ZN_SHARD_REPLAY_ENTRIES,
         .limits.shared_wal_bytes = ZN_SHARDS_WAL_BYTES,
         .limits.wal_share_bytes_min = ZN_SHARD_WAL_BYTES_MIN,
-        .limits.is_gated = true,
         .limits.records_quota = &shards->log->records_quota,
-
-        /* The members of a shard are a few of many replicas, and change with the placement. */
-        .policy.keeps_state_until_deleted = true,
-        .policy.may_replace_all_members = true,
-        .policy.leads_by_placement = true,
-        .policy.sends_progress_to_members_only = true,
-
-        /* The log does these things once, and its status lists the shards without a leader. */
-        .policy.ignores_shared_notices = true,
-        .policy.ignores_removed_replicas = true,
-        .policy.waits_silently = true,
-        .policy.begins_silently = !backup || shards->bootstrap.restores_all,
-        .policy.logs_quietly = true,
-
-        /* To restore a single shard, the replicas remove it one after another, so that the other
-         * shards stay available. The log reports for which replica the restore waits. */
-        .policy.restore_awaits_removal = !shards->bootstrap.restores_all,
-
+        .policy.is_placed = true,
+        .policy.is_quiet = true,
+        .policy.restores_alone = !shards->bootstrap.restores_all,
         .callback_pool = &runtime->callback_pool,
         .file_pool = &runtime->file_pool,
-        .forker = &shards->log->logs->forker,
         .timings = &shards->board,
         .heartbeats = &shards->heartbeats,
         .number = shard->shown.number,
@@ -183,7 +166,8 @@ static void add(struct zn_shard *shard)
     assert(!log->groups[number]);
     log->groups[number] = &shard->handle;
     zn_bitmap_put(&log->hosted, (int)number, true);
-    zn_group_attach(shard->handle.group, &log->logs->runtime, &log->logs->calls);
+    zn_group_attach(shard->handle.group, &log->logs->runtime, &log->logs->calls,
+                    &log->logs->forker);
     if (log->shards->bootstrap.may_run)
         zn_group_let_run(shard->handle.group);
 }

@@ -65,6 +65,14 @@ def test_the_backups_of_all_shards_share_their_forks():
         assert len(lines(replica, "fork")) <= 48  # a few, unless the machine is slow
 
 
+def test_plain_logs_share_their_forks():
+    with one_replica(2, PLAIN_LOGS=32) as (mesh, replica):
+        replica.signal(signal.SIGUSR1)
+        wait_until(lambda: len(list(mesh.dir.glob("alpha/raft-plain*/snapshot-*"))) == 32, 60, "all logs are saved")
+        assert len(lines(replica, "fork")) <= 24  # a few, unless the machine is slow
+        stop(replica)
+
+
 def test_a_callback_that_fails_or_hangs_costs_only_its_own_shard_the_snapshot():
     with one_replica(32) as (mesh, replica):
         for number, body in (3, "crash"), (9, "fail"), (14, "hang"):

@@ -7,6 +7,7 @@
  * Prints "syncs N" when the log is open, "ready NAME", "fork" for each fork(), and a line for each
  * event. SIGUSR1 asks for a snapshot of all shards. SIGTERM stops the replica. SIGUSR2 appends
  * $ROUNDS entries to each shard, with $REPLY_BYTES in each reply, and then prints "appended".
+ * With $PLAIN_LOGS, the replica also opens so many plain logs, and SIGUSR1 saves those too.
  *
  * After the entry "fail", "crash" or "hang", the shard's `save` does that. The `apply` of the entry
  * "block" asks for the shard's snapshot, prints "blocked" and never returns.
@@ -24,6 +25,7 @@
 #include "zmqnet_raft.h"
 
 #define IN_FLIGHT 64
+#define PLAIN_LOGS_MAX 32
 
 struct state {
     char last[8];     /* the beginning of the last entry */
@@ -172,17 +174,35 @@ int main(int argc, char **argv)
         zmqnet_open(&node, peers, &options, &diag) != 0 ||
         zmqnet_raft_open(&raft, node, &log, &diag) != 0)
         return fprintf(stderr, "%s\n", diag.text), 1;
+    static struct state states[PLAIN_LOGS_MAX];
+    zmqnet_raft *plain[PLAIN_LOGS_MAX];
+    int plain_n = (int)setting("PLAIN_LOGS", 0);
+    for (int i = 0; i < plain_n; i++) {
+        char name[32];
+        snprintf(name, sizeof name, "plain%d", i);
+        struct zmqnet_raft_options each = log;
+        each.name = name;
+        each.arg = &states[i];
+        each.create_shard = NULL;
+        each.drop_shard = NULL;
+        if (zmqnet_raft_open(&plain[i], node, &each, &diag) != 0)
+            return fprintf(stderr, "%s\n", diag.text), 1;
+    }
     printf("syncs %ld\n", (long)syncs_n);
     if (zmqnet_start(node) != 0)
         return 1;
     printf("ready %s\n", argv[2]);
     for (int got; sigwait(&signals, &got) == 0 && got != SIGTERM;) {
+        for (int i = 0; i < plain_n && got == SIGUSR1; i++)
+            zmqnet_raft_snapshot(plain[i]);
         if (got == SIGUSR1)
             zmqnet_raft_snapshot(raft);
         else
             append_to_all(node, zmqnet_peers_shards(peers, "kv"));
     }
     zmqnet_raft_close(&raft);
+    for (int i = 0; i < plain_n; i++)
+        zmqnet_raft_close(&plain[i]);
     zmqnet_close(&node);
     zmqnet_peers_free(&peers);
     return 0;

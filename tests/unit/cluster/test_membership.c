@@ -39,7 +39,7 @@ static struct zn_membership_facts begin(const char *roles)
     uint8_t contacts[N][ZN_CONTACT_BYTES_MAX];
     bool is_new[ZN_REPLICAS_MAX];
     static struct zn_replica replicas[2 * N];
-    roster = (struct zn_roster){.replicas = replicas, .slots_max = 2 * N};
+    roster = (struct zn_roster){.replicas = replicas, .slots_max = 2 * N, .log_name = ""};
     zn_roster_set_file(&roster, file_of(roles), is_new);
     for (int slot = 0; slot < roster.n; slot++) {
         roster.replicas[slot].is_up = true;
