@@ -54,7 +54,6 @@ executable('log_shards', 'log_shards.c',
 executable('log_shards_sim', 'log_shards_sim.c',
   objects: [system_sim_objects, plain_objects],
   include_directories: inc,
-  link_args: system_sim_link_args,
   dependencies: system_sim_deps)
 
 raft_dep = dependency('raft', required: false)

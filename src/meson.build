@@ -501,8 +501,8 @@ cli_lib = static_library('cli',
 cli_main = files('cli/main.c')
 layers += {'format': format_lib, 'http': http_lib, 'cli': cli_lib}
 
-# The files that use the macros of base/simulation.h, as `make tidy` checks. zmqnet-system-sim compiles them a second
-# time, and takes all other objects from libzmqnet.
+# The files that use the macros of base/simulation.h or base/hook.h, as `make tidy` checks. zmqnet-system-sim compiles them
+# a second time, and takes all other objects from libzmqnet.
 marked_sources = files(
   'apply/applier.c', 'apply/round.c', 'apply/state_machine.c',
   'calls/forward.c', 'calls/proposals.c', 'calls/watches.c',
@@ -523,9 +523,13 @@ marked_sources = files(
   'service/client.c', 'service/server.c',
   'storage/compaction.c', 'storage/history.c', 'storage/logdir.c', 'storage/mirror.c', 'storage/move.c',
   'storage/quarantine.c', 'storage/removal.c', 'storage/snapshot_file.c', 'storage/snapshots.c', 'storage/wal.c',
-  'store/append.c', 'store/compaction.c', 'store/open.c', 'store/scrubber.c', 'store/snapshots.c',
+  'store/append.c', 'store/budget.c', 'store/compaction.c', 'store/open.c', 'store/scrubber.c', 'store/snapshots.c',
   'store/space.c', 'store/wal_recovery.c', 'store/wal_ring.c',
 )
+
+# The marked files that use base/hook.h. libzmqnet-test also compiles these a second time.
+hooked_sources = files('apply/state_machine.c', 'cluster/snapshot_policy.c', 'raft/raft.c', 'raft/sessions.c',
+                       'records/records.c', 'store/budget.c')
 
 # These files are built on the rest of os/, so the simulator runs them as they are.
 on_top_of_os = files('os/address.c', 'os/file.c', 'os/volume.c', 'os/worker.c')

@@ -10,10 +10,15 @@
 #include <xxhash.h>
 
 #include "apply/advice.h"
+#include "base/hook.h"
 #include "base/simulation.h"
 #include "calls/result.h"
 #include "os/entropy.h"
 #include "raft/codec.h"
+
+ZN_HOOKED(zn_state_machine_apply);
+ZN_HOOKED(zn_state_machine_apply_tail);
+ZN_HOOKED(zn_state_machine_load);
 
 /* Hashing more of a long entry would cost a percent of an append. */
 #define HASHED_BYTES_MAX (16u << 10)

@@ -3,8 +3,12 @@
 
 #include <assert.h>
 
+#include "base/hook.h"
 #include "base/limits.h"
 #include "base/simulation.h"
+
+ZN_HOOKED(zn_snapshot_policy_due);
+ZN_HOOKED(zn_snapshot_policy_failed);
 
 /* This many segments count as the minimum size of rule 1, however few entries they hold. Each
  * startup begins a new segment, so restarts would otherwise pile them up. */

@@ -5,7 +5,10 @@
 #include <stdlib.h>
 
 #include "base/array.h"
+#include "base/hook.h"
 #include "raft/internal.h"
+
+ZN_HOOKED(zn_raft_open);
 
 /* ---- startup and shutdown ---- */
 

@@ -20,11 +20,14 @@
 
 #include "base/array.h"
 #include "base/errors.h"
+#include "base/hook.h"
 #include "base/index.h"
 #include "base/le64.h"
 #include "base/list.h"
 #include "base/simulation.h"
 #include "zmqnet_raft.h"
+
+ZN_HOOKED(zn_sessions_open);
 
 #define SHORT_REPLY_BYTES 16 /* need no allocation */
 

@@ -3,9 +3,12 @@
 
 #include <stdlib.h>
 
+#include "base/hook.h"
 #include "base/le64.h"
 #include "base/limits.h"
 #include "base/simulation.h"
+
+ZN_HOOKED(zn_records_open);
 
 /* A saved tree has the number of its records and the sum of their hashes, and then a put for each
  * record (effects.h). */

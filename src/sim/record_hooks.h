@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /*
  * The library changes a record store without calling the program. So that a subject can still check
- * every state of a transactional log, the linker sends the applier's calls through
+ * every state of a transactional log, base/hook.h sends the applier's calls through
  * whitebox/record_hooks.c, which tells the subject. Both kinds of subject use these hooks.
  */
 #ifndef ZN_SIM_RECORD_HOOKS_H

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/hook.h"
 #include "cluster/snapshot_policy.h"
 #include "node/module.h"
 #include "os/thread.h"
@@ -33,12 +34,11 @@
 
 /* ---- small limits ---- */
 
-int __real_zn_raft_open(struct zn_raft **raft, const struct zn_raft_options *options);
-int __wrap_zn_raft_open(struct zn_raft **raft, const struct zn_raft_options *options);
+ZN_DECLARE_REAL(zn_raft_open);
 
 /* Here the simulator reaches into the library: with the limits of production, a run would need
  * 64 MiB of WAL for each snapshot, and 65 536 clients for a session to expire. */
-int __wrap_zn_raft_open(struct zn_raft **raft, const struct zn_raft_options *options)
+int zn_raft_open(struct zn_raft **raft, const struct zn_raft_options *options)
 {
     const struct sim_plan *plan = sim_world.plan;
     struct zn_raft_options small = *options;
@@ -52,39 +52,33 @@ int __wrap_zn_raft_open(struct zn_raft **raft, const struct zn_raft_options *opt
             plan->message_entries ? plan->message_entries : ZN_RAFT_MESSAGE_ENTRIES_MAX;
         small.limits.message_entries = (uint32_t)sim_min(wanted, plan->log_entries);
     }
-    return __real_zn_raft_open(raft, &small);
+    return real_zn_raft_open(raft, &small);
 }
 
 static uint64_t snapshot_retry_us;
 
 uint64_t sim_service_snapshot_retry_us(void) { return snapshot_retry_us; }
 
-void __real_zn_snapshot_policy_failed(struct zn_snapshot_policy *policy, bool is_copy,
-                                      uint64_t cost_us, uint64_t now_us);
-void __wrap_zn_snapshot_policy_failed(struct zn_snapshot_policy *policy, bool is_copy,
-                                      uint64_t cost_us, uint64_t now_us);
+ZN_DECLARE_REAL(zn_snapshot_policy_failed);
 
 /* Computes the documented back-off without trusting the policy. An attempt that began after the
  * faults does not count, or endless failures would be excused for ever. */
-void __wrap_zn_snapshot_policy_failed(struct zn_snapshot_policy *policy, bool is_copy,
-                                      uint64_t cost_us, uint64_t now_us)
+void zn_snapshot_policy_failed(struct zn_snapshot_policy *policy, bool is_copy, uint64_t cost_us,
+                               uint64_t now_us)
 {
     const struct sim_machine *machine = sim_this_machine();
     uint64_t pause_us = sim_min(ZN_SNAPSHOT_PAUSE_FACTOR * cost_us, ZN_SNAPSHOT_PAUSE_MAX_US);
     uint64_t retry_us = sim_now_us() + sim_machine_to_virtual_us(machine, pause_us);
     if (sim_now_us() <= sim_world.faults_until_us + sim_machine_to_virtual_us(machine, cost_us))
         snapshot_retry_us = sim_max(snapshot_retry_us, retry_us);
-    __real_zn_snapshot_policy_failed(policy, is_copy, cost_us, now_us);
+    real_zn_snapshot_policy_failed(policy, is_copy, cost_us, now_us);
 }
 
-enum zn_snapshot_cause __real_zn_snapshot_policy_due(const struct zn_snapshot_policy *policy,
-                                                     const struct zn_snapshot_facts *facts);
-enum zn_snapshot_cause __wrap_zn_snapshot_policy_due(const struct zn_snapshot_policy *policy,
-                                                     const struct zn_snapshot_facts *facts);
+ZN_DECLARE_REAL(zn_snapshot_policy_due);
 
 /* The policy stays as it is, and hears of a longer WAL: one that is due after so many entries. */
-enum zn_snapshot_cause __wrap_zn_snapshot_policy_due(const struct zn_snapshot_policy *policy,
-                                                     const struct zn_snapshot_facts *facts)
+enum zn_snapshot_cause zn_snapshot_policy_due(const struct zn_snapshot_policy *policy,
+                                              const struct zn_snapshot_facts *facts)
 {
     const struct sim_plan *plan = sim_world.plan;
     uint64_t interval = plan->snapshot_entries ? plan->snapshot_entries : plan->log_entries / 4;
@@ -92,17 +86,16 @@ enum zn_snapshot_cause __wrap_zn_snapshot_policy_due(const struct zn_snapshot_po
     uint64_t due_bytes = facts->wal_bytes_min != 0 ? facts->wal_bytes_min : ZN_SNAPSHOT_WAL_BYTES;
     if (interval > 0)
         longer.wal_bytes += (facts->applied_index - facts->snapshot_index) * (due_bytes / interval);
-    return __real_zn_snapshot_policy_due(policy, &longer);
+    return real_zn_snapshot_policy_due(policy, &longer);
 }
 
-struct zn_disk_budget __real_zn_disk_budget(const struct zn_disk_facts *facts);
-struct zn_disk_budget __wrap_zn_disk_budget(const struct zn_disk_facts *facts);
+ZN_DECLARE_REAL(zn_disk_budget);
 
 /* A disk that never fills seems small, so that compaction has work. But it needs no reserve, and
  * a state may be larger than it is. */
-struct zn_disk_budget __wrap_zn_disk_budget(const struct zn_disk_facts *facts)
+struct zn_disk_budget zn_disk_budget(const struct zn_disk_facts *facts)
 {
-    struct zn_disk_budget budget = __real_zn_disk_budget(facts);
+    struct zn_disk_budget budget = real_zn_disk_budget(facts);
     const struct sim_machine *machine = sim_this_machine();
     if (machine->hardware.disk_fills || sim_machine_has(machine, SIM_FAULT_FULL_DISK))
         return budget;
@@ -115,13 +108,10 @@ struct zn_disk_budget __wrap_zn_disk_budget(const struct zn_disk_facts *facts)
     };
 }
 
-int __real_zn_sessions_open(struct zn_sessions **sessions, uint32_t results_max,
-                            uint64_t reply_bytes_max, uint64_t seed);
-int __wrap_zn_sessions_open(struct zn_sessions **sessions, uint32_t results_max,
-                            uint64_t reply_bytes_max, uint64_t seed);
+ZN_DECLARE_REAL(zn_sessions_open);
 
-int __wrap_zn_sessions_open(struct zn_sessions **sessions, uint32_t results_max,
-                            uint64_t reply_bytes_max, uint64_t seed)
+int zn_sessions_open(struct zn_sessions **sessions, uint32_t results_max, uint64_t reply_bytes_max,
+                     uint64_t seed)
 {
     const struct sim_plan *plan = sim_world.plan;
     if (plan->sessions > 0)
@@ -130,7 +120,7 @@ int __wrap_zn_sessions_open(struct zn_sessions **sessions, uint32_t results_max,
         reply_bytes_max = plan->session_reply_bytes;
     if (sim_is_transactional()) /* as in production, the table has room for any one reply */
         reply_bytes_max = sim_max(reply_bytes_max, ABORT_REPLY_BYTES_MAX);
-    return __real_zn_sessions_open(sessions, results_max, reply_bytes_max, seed);
+    return real_zn_sessions_open(sessions, results_max, reply_bytes_max, seed);
 }
 
 /* ---- what the library reports ---- */
@@ -454,6 +444,9 @@ static void stop(struct sim_host *host, uint32_t grace_ms)
 static void serve(struct sim_host *host)
 {
     uint64_t opened_bytes = host->now.process->heap_peak_bytes;
+    if (opened_bytes == 0)
+        SIM_FAIL(PROGRESS, host,
+                 "this build of the simulator does not see the library's calls of malloc()");
     uintptr_t workload = sim_thread_start(sim_world.subject->work, host);
     while (!host->now.terminate) {
         struct zmqnet_diag diag;

@@ -1,6 +1,10 @@
 /* SPDX-License-Identifier: MIT */
 #include "store/budget.h"
 
+#include "base/hook.h"
+
+ZN_HOOKED(zn_disk_budget);
+
 /* The slack also has two segments. One is preallocated ahead of its use, and the other takes the
  * entries of rule 2. This part is for the growth of the state by those entries. Growth counts
  * twice, because it is both in the latest snapshot and in the reserve for the next one. */

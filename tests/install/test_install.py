@@ -17,6 +17,7 @@ from support.smoke import smoke
 # tally.c is a test: test_guides.py shows that those build.
 EXAMPLES = sorted(p.name for p in (env.ROOT / "examples").glob("*.c") if p.name != "tally.c")
 CONSUMER = env.ROOT / "tests" / "install" / "consumer"
+BROKEN_SERVICE = env.ROOT / "tests/programs/planted/service.c"
 
 pytestmark = pytest.mark.skipif(env.option("b_coverage") or env.sanitizers() != "",
                                 reason="this build is not for installing")
@@ -25,8 +26,8 @@ pytestmark = pytest.mark.skipif(env.option("b_coverage") or env.sanitizers() != 
 class Installed:
     """A copy of the built tree below a DESTDIR."""
 
-    def __init__(self, destdir):
-        subprocess.run(["meson", "install", "-C", env.BUILD, "--no-rebuild", "--quiet"], check=True,
+    def __init__(self, destdir, build=env.BUILD):
+        subprocess.run(["meson", "install", "-C", build, "--no-rebuild", "--quiet"], check=True,
                        env={**os.environ, "DESTDIR": str(destdir)})
         self.files = [p for p in destdir.rglob("*") if not p.is_dir()]
         self.pc = self.only("zmqnet.pc")
@@ -242,8 +243,10 @@ def test_meson_subproject(tmp_path):
         "-Db_ndebug=true", "-Dauto_features=disabled", cwd=tmp_path)
     build = tmp_path / "build"
     command, archive = "subprojects/zmqnet/zmqnet", "subprojects/zmqnet/src/libzmqnet.a"
-    run("ninja", "-j2", "shared", "static", command, archive, cwd=build)
+    run("ninja", "-j2", cwd=build)
     check_consumers(build)
+    # `make install` also uses LTO, which once bypassed the hooks of the test library.
+    check_rejects_broken_service(Installed(tmp_path / "root", build), tmp_path)
 
     assert ".gnu.lto_" not in run("readelf", "--wide", "--sections", build / archive)
     assert "__assert_fail" in run("nm", build / archive)
@@ -289,6 +292,18 @@ def test_the_test_library_takes_the_place_of_the_real_one(installed, tmp_path):
     done = subprocess.run(["./test"], cwd=tmp_path, env={"LD_LIBRARY_PATH": installed.lib},
                           stderr=subprocess.PIPE, text=True, check=False)
     assert done.returncode == 2 and "instead of zmqnet" in done.stderr, done
+
+
+def check_rejects_broken_service(installed, directory):
+    run("cc", *env.warnings(), BROKEN_SERVICE, "-o", "broken", *installed.pkg_config("--cflags", "--libs", package="zmqnet-test"),
+        cwd=directory)
+    done = subprocess.run(["./broken", "random", "--seeds", "2"], cwd=directory, env={"LD_LIBRARY_PATH": installed.lib},
+                          stdout=subprocess.PIPE, text=True, check=False)
+    assert done.returncode == 1 and done.stdout.count("the seat is sold twice") == 2, done
+
+
+def test_the_test_library_rejects_a_broken_service(installed, tmp_path):
+    check_rejects_broken_service(installed, tmp_path)
 
 
 def test_bootstrap_installs_nothing_twice(tmp_path):

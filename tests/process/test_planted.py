@@ -6,7 +6,7 @@ import subprocess
 
 import pytest
 
-from support import env
+from support import env, proc
 
 OF_THE_MACHINE = "Likely cause: the program uses a clock"
 BUGS = {
@@ -48,3 +48,13 @@ def test_shrunk_plan_fails_again(tmp_path):
     assert not re.search(r"(?m)^\d+ ", plan.read_text()), "this bug needs no fault"
     assert run("clock", "run", plan).returncode == 1
     assert run("none", "run", plan).returncode == 0
+
+
+@pytest.mark.limit(120)
+def test_a_run_fails_if_a_check_never_ran(tmp_path):
+    def run_plan(steps):
+        (tmp_path / "plan").write_text("members=3 calls_per_s=2\n" + steps)
+        return proc.run(env.BUILD / "planted-test", "run", tmp_path / "plan", extra_env={"ONLY_NEW_INVARIANT": "1"}, seconds=100)
+    done = run_plan("")
+    assert done.code == 1 and "progress: `invariant` never ran" in done.out, done
+    assert run_plan(re.search("add the step `(.*)`", done.out)[1] + "\n").code == 0

@@ -4,6 +4,7 @@
 #include <assert.h>
 #include <errno.h>
 #include <malloc.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "os/memory.h"
@@ -13,16 +14,8 @@
 #define JUNK 0xa5
 #define JUNK_BYTES_MAX 4096
 
-void *__real_malloc(size_t bytes);
-void *__real_calloc(size_t n, size_t bytes);
-void *__real_realloc(void *address, size_t bytes);
-void *__real_aligned_alloc(size_t alignment, size_t bytes);
-void __real_free(void *address);
-void *__wrap_malloc(size_t bytes);
-void *__wrap_calloc(size_t n, size_t bytes);
-void *__wrap_realloc(void *address, size_t bytes);
-void *__wrap_aligned_alloc(size_t alignment, size_t bytes);
-void __wrap_free(void *address);
+/* A hidden definition receives the calls of our own objects, and of no other library or program. */
+#define HIDDEN __attribute__((visibility("hidden")))
 
 /* In a table rather than in front of the block: free() also gets blocks that libc has made. */
 struct block {
@@ -101,39 +94,39 @@ static void *fill_with_junk(void *address, size_t bytes)
     return address ? memset(address, JUNK, (size_t)sim_min(bytes, JUNK_BYTES_MAX)) : NULL;
 }
 
-void *__wrap_malloc(size_t bytes)
+HIDDEN void *malloc(size_t bytes)
 {
     if (is_refused())
         return NULL;
-    return charge(fill_with_junk(__real_malloc(bytes), bytes), bytes);
+    return charge(fill_with_junk(sim_real_heap()->malloc(bytes), bytes), bytes);
 }
 
-void *__wrap_aligned_alloc(size_t alignment, size_t bytes)
+HIDDEN void *aligned_alloc(size_t alignment, size_t bytes)
 {
     if (is_refused())
         return NULL;
-    return charge(fill_with_junk(__real_aligned_alloc(alignment, bytes), bytes), bytes);
+    return charge(fill_with_junk(sim_real_heap()->aligned_alloc(alignment, bytes), bytes), bytes);
 }
 
-void *__wrap_calloc(size_t n, size_t bytes)
+HIDDEN void *calloc(size_t n, size_t bytes)
 {
     if (is_refused())
         return NULL;
-    return charge(__real_calloc(n, bytes), n * bytes);
+    return charge(sim_real_heap()->calloc(n, bytes), n * bytes);
 }
 
-void *__wrap_realloc(void *address, size_t bytes)
+HIDDEN void *realloc(void *address, size_t bytes)
 {
     if (is_refused())
         return NULL;
     discharge(address);
-    return charge(__real_realloc(address, bytes), bytes);
+    return charge(sim_real_heap()->realloc(address, bytes), bytes);
 }
 
-void __wrap_free(void *address)
+HIDDEN void free(void *address)
 {
     discharge(address);
-    __real_free(address);
+    sim_real_heap()->free(address);
 }
 
 void sim_memory_release(struct sim_process *process)
@@ -142,7 +135,7 @@ void sim_memory_release(struct sim_process *process)
         struct block **link = &buckets[i];
         while (*link) {
             if ((*link)->owner == process) {
-                __real_free((*link)->address);
+                sim_real_heap()->free((*link)->address);
                 remove_block(link);
             } else {
                 link = &(*link)->next;

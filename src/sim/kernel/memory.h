@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * The heap. The linker sends malloc() and its kin here (--wrap), so that each block belongs to a
+ * The heap. memory.c defines malloc() and its kin for the library, so that each block belongs to a
  * simulated process: it counts for that process, may be refused, and is gone when the process is.
  * What libc, jansson and the ciphers allocate for themselves is not seen.
  */
@@ -24,5 +24,16 @@ void sim_memory_end_own(void);
 
 void sim_memory_open(void);
 void sim_memory_release(struct sim_process *process);
+
+/* The allocator of the real process. */
+struct sim_heap {
+    void *(*malloc)(size_t bytes);
+    void *(*calloc)(size_t n, size_t bytes);
+    void *(*realloc)(void *address, size_t bytes);
+    void *(*aligned_alloc)(size_t alignment, size_t bytes);
+    void (*free)(void *address);
+};
+
+const struct sim_heap *sim_real_heap(void);
 
 #endif

@@ -23,6 +23,7 @@ static void on_result(const zmqnet_result *result, void *arg)
     struct call *call = arg;
     const char *wrong = NULL;
     sim_verdict_blame("`check_result` was running");
+    sim_user.has_run.check_result = true;
     if (sim_user.test->check_result)
         wrong = sim_user.test->check_result(call->body.data, call->body.n, result);
     if (wrong)

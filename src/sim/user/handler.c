@@ -30,6 +30,7 @@ static void check(struct sim_replica *replica, const char *after)
     if (!test->check)
         return;
     sim_replica_enter(replica, "was running `check` after %s", after);
+    sim_user.has_run.check = true;
     const char *wrong = test->check(replica->state, inbox->messages, inbox->n);
     if (wrong)
         SIM_FAIL(INVARIANT, replica->host, "after %s: %s", after, wrong);
@@ -75,6 +76,7 @@ int sim_user_handle(zmqnet_node *node, const struct zmqnet_message *message, voi
              number, sim_quote(body, 0).text);
 
     sim_replica_enter(replica, "was handling %s", name);
+    sim_user.has_run.handler = true;
     int code = replica->release->test.handler(node, &given, replica->state);
     sim_replica_leave(&body);
     sim_bytes_free(&body);

@@ -161,6 +161,7 @@ static void probe(struct sim_replica *replica, struct sim_record *record)
 /* The replica has just got to the state after this entry. */
 static void check_state(struct sim_replica *replica, struct sim_record *record, const char *after)
 {
+    sim_user.has_run.comparison = true;
     struct sim_observation state = observe_state(replica);
     if (state.bytes.data)
         sim_compare(replica, record, SIM_ASPECT_STATE, state);
@@ -269,11 +270,13 @@ static void check_records(struct sim_replica *replica, struct sim_record *record
                           zmqnet_txn *txn)
 {
     replica->index = record->index;
-    sim_replica_enter(replica, "was running `check_records` after %s", after);
-    const char *wrong =
-        replica->release->test.check_records ? replica->release->test.check_records(txn) : NULL;
-    if (wrong)
-        SIM_FAIL(INVARIANT, replica->host, "after %s: %s", after, wrong);
+    if (replica->release->test.check_records) {
+        sim_replica_enter(replica, "was running `check_records` after %s", after);
+        sim_user.has_run.check_records = true;
+        const char *wrong = replica->release->test.check_records(txn);
+        if (wrong)
+            SIM_FAIL(INVARIANT, replica->host, "after %s: %s", after, wrong);
+    }
     replica->txn = txn;
     check_state(replica, record, after);
     replica->txn = NULL;

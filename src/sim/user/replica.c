@@ -123,6 +123,7 @@ void sim_replica_check_invariant(struct sim_replica *replica, const char *after)
     if (!replica->release->test.invariant)
         return;
     sim_replica_enter(replica, "was running `invariant` after %s", after);
+    sim_user.has_run.invariant = true;
     const char *wrong = replica->release->test.invariant(replica->state);
     if (wrong)
         SIM_FAIL(INVARIANT, replica->host, "after %s: %s", after, wrong);

@@ -31,6 +31,10 @@ struct sim_user {
     const struct zmqnet_test *test; /* of the newest one */
     const char *home;               /* of the data directories of all runs */
     bool uses_data_dir;
+    /* In this run, at any replica and in either release. */
+    struct {
+        bool comparison, invariant, check_result, handler, check, check_records;
+    } has_run;
 };
 
 extern struct sim_user sim_user;

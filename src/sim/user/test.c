@@ -17,6 +17,7 @@
 #define STACK_BYTES (8u << 20) /* as a thread of glibc has */
 #define TEST_SIZE_0_4 ZN_SIZE_THROUGH(struct zmqnet_test, check_records)
 #define CALM_US ZN_SECOND
+#define CHECKS_TIMEOUT_US (60 * ZN_SECOND)
 
 static const char usage[] =
     "usage: TEST                        run 30 seeds, and shrink the first failure\n"
@@ -73,8 +74,41 @@ static void closed(struct sim_host *host)
         sim_replica_close(sim_replica_of(host));
 }
 
-/* What the last fault has done to a state may show only with later entries. */
-static void check_recovery(void) { sim_sleep(CALM_US); }
+/* Returns a part of the test that has not run yet, or NULL. */
+static const char *find_unused_check(void)
+{
+    const struct zmqnet_test *test = sim_user.test;
+    if (test->check_records && !sim_user.has_run.check_records)
+        return "`check_records`";
+    if (test->invariant && !sim_user.has_run.invariant)
+        return "`invariant`";
+    if (test->check_result && !sim_user.has_run.check_result)
+        return "`check_result`";
+    if (test->handler && !sim_user.has_run.handler)
+        return "`handler`";
+    if (test->check && !sim_user.has_run.check)
+        return "`check`";
+    if (test->log && !sim_user.has_run.comparison)
+        return "the comparison of the replicas";
+    return NULL;
+}
+
+/* What the last fault has done to a state may show only with later entries. The calls continue
+ * until every check has run, because a check that never runs would pass any program. */
+static void check_recovery(void)
+{
+    uint64_t deadline_us = sim_now_us() + CHECKS_TIMEOUT_US;
+    const char *unused;
+    do {
+        sim_sleep(CALM_US);
+        unused = find_unused_check();
+    } while (unused && sim_now_us() < deadline_us);
+    if (unused)
+        SIM_FAIL(PROGRESS, NULL, "%s never ran, so this run has not tested the program. %s", unused,
+                 sim_user.releases_n > 1
+                     ? "If only the new release sets it, add the step `0 upgrade all` to the plan"
+                     : "Run the seed with --verbose to see whether any call reaches a replica");
+}
 
 /* ---- the test ---- */
 
@@ -112,6 +146,9 @@ static const char *add_release(const struct zmqnet_test *given)
     if (test->check_records && !is_transactional)
         return "`check_records` requires a `log` that sets `execute`, because only a service "
                "stores records";
+    if (test->check_result && !test->log)
+        return "`check_result` requires `log`, because it checks the results of appends and "
+               "queries";
     if (!test->log && !test->handler)
         return "there is nothing to test. Set `log`, `handler` or both";
     if (test->log && !is_transactional &&

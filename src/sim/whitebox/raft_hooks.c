@@ -47,8 +47,6 @@ struct watched {
 static struct known_log *known_logs;
 static struct watched all_watched[SIM_REPLICAS_MAX][SIM_LOGS_MAX];
 
-void *__real_realloc(void *block, size_t bytes);
-
 static struct sim_raft_checker *checker_of(uint64_t log_id)
 {
     assert(log_id != 0);
@@ -56,7 +54,7 @@ static struct sim_raft_checker *checker_of(uint64_t log_id)
         if (log->log_id == log_id)
             return &log->checker;
     struct known_log *log = sim_alloc(sizeof *log);
-    *log = (struct known_log){known_logs, log_id, {.reallocate = __real_realloc}};
+    *log = (struct known_log){known_logs, log_id, {.reallocate = sim_real_heap()->realloc}};
     known_logs = log;
     return &log->checker;
 }

@@ -4,19 +4,19 @@
 #include <assert.h>
 
 #include "apply/state_machine.h"
-#include "sim/whitebox/wrap.h"
+#include "base/hook.h"
 
-SIM_WRAP(zn_records_open);
-SIM_WRAP(zn_state_machine_apply);
-SIM_WRAP(zn_state_machine_apply_tail);
-SIM_WRAP(zn_state_machine_load);
+ZN_DECLARE_REAL(zn_records_open);
+ZN_DECLARE_REAL(zn_state_machine_apply);
+ZN_DECLARE_REAL(zn_state_machine_apply_tail);
+ZN_DECLARE_REAL(zn_state_machine_load);
 
 /* With the limit of production, only transactions of several MiB would be staged. */
-void __wrap_zn_records_open(struct zn_records *records, struct zn_records_quota *quota,
-                            size_t entry_bytes_max)
+void zn_records_open(struct zn_records *records, struct zn_records_quota *quota,
+                     size_t entry_bytes_max)
 {
     uint32_t staged_bytes = sim_world.plan->staged_bytes;
-    __real_zn_records_open(records, quota, staged_bytes > 0 ? staged_bytes : entry_bytes_max);
+    real_zn_records_open(records, quota, staged_bytes > 0 ? staged_bytes : entry_bytes_max);
 }
 
 static struct sim_effects describe(const struct zn_state_machine *machine, uint64_t index,
@@ -39,42 +39,41 @@ static struct sim_effects describe(const struct zn_state_machine *machine, uint6
     };
 }
 
-int __wrap_zn_state_machine_apply(struct zn_state_machine *machine, uint64_t index,
-                                  const struct zn_raft_entry *entry, zmqnet_result *result)
+int zn_state_machine_apply(struct zn_state_machine *machine, uint64_t index,
+                           const struct zn_raft_entry *entry, zmqnet_result *result)
 {
     const struct sim_record_observer *observer = sim_world.subject->records;
     zmqnet_txn *txn = zn_state_machine_txn(machine);
     if (!txn || !entry->command || zn_raft_is_configuration(entry->command))
-        return __real_zn_state_machine_apply(machine, index, entry, result);
+        return real_zn_state_machine_apply(machine, index, entry, result);
     const struct sim_effects effects = describe(machine, index, entry);
     if (!observer->before_entry(machine->options->arg, &effects, txn))
         return ZMQNET_EAPPLY;
-    int rc = __real_zn_state_machine_apply(machine, index, entry, result);
+    int rc = real_zn_state_machine_apply(machine, index, entry, result);
     if (rc == 0)
         observer->after_entry(machine->options->arg, &effects, txn);
     return rc;
 }
 
-int __wrap_zn_state_machine_apply_tail(struct zn_state_machine *machine, struct zn_fault *fault)
+int zn_state_machine_apply_tail(struct zn_state_machine *machine, struct zn_fault *fault)
 {
     zmqnet_txn *txn = zn_state_machine_txn(machine);
-    int rc = __real_zn_state_machine_apply_tail(machine, fault);
+    int rc = real_zn_state_machine_apply_tail(machine, fault);
     if (rc == 0 && txn)
         sim_world.subject->records->after_entry(machine->options->arg, &(struct sim_effects){0},
                                                 txn);
     return rc;
 }
 
-int __wrap_zn_state_machine_load(struct zn_state_machine *machine,
-                                 const struct zn_raft_snapshot *snapshot, bool must_replace,
-                                 struct zn_fault *fault)
+int zn_state_machine_load(struct zn_state_machine *machine, const struct zn_raft_snapshot *snapshot,
+                          bool must_replace, struct zn_fault *fault)
 {
     const struct sim_record_observer *observer = sim_world.subject->records;
     zmqnet_txn *txn = zn_state_machine_txn(machine);
     const struct zmqnet_snapshot shown = {snapshot->index, machine->group_id, machine->version};
     if (txn && observer->before_load)
         observer->before_load(machine->options->arg, &shown);
-    int rc = __real_zn_state_machine_load(machine, snapshot, must_replace, fault);
+    int rc = real_zn_state_machine_load(machine, snapshot, must_replace, fault);
     if (txn)
         observer->after_load(machine->options->arg, &shown, rc == 0 ? txn : NULL);
     return rc;

@@ -15,7 +15,8 @@
 #define ZN_SIM_WHITEBOX_WRAP_H
 
 /* __wrap_name() gets the calls of `name` from other files of the library, and passes them on to
- * __real_name(). ../meson.build has to list it. A changed signature does not compile. */
+ * __real_name(). ../meson.build has to list it. A changed signature does not compile.
+ * Link-time optimisation bypasses these wrappers, so code that ships must use base/hook.h. */
 #define SIM_WRAP(name) __typeof__(name) __real_##name, __wrap_##name
 
 #endif

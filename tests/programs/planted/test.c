@@ -141,7 +141,7 @@ int main(int argc, char **argv)
     new_log.version = 2;
     new_log.apply = apply_new;
 
-    const struct zmqnet_test old_test = {
+    struct zmqnet_test old_test = {
         .open = open_state,
         .close = free,
         .invariant = invariant,
@@ -151,6 +151,8 @@ int main(int argc, char **argv)
     struct zmqnet_test new_test = old_test;
     new_test.log = &new_log;
     new_test.previous = &old_test;
+    if (getenv("ONLY_NEW_INVARIANT"))
+        old_test.invariant = NULL;
     return zmqnet_test_main(argc, argv,
                             getenv("BUG") && !has_bug("version") ? &old_test : &new_test);
 }
