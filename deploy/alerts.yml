@@ -138,6 +138,14 @@ groups:
           summary: >-
             The state of {{ $labels.instance }} diverged at entry {{ printf "%.0f" $value }}
 
+      - alert: ZmqnetUnrelatedLogs
+        expr: zmqnet_log_unrelated == 1
+        labels:
+          severity: critical
+        annotations:
+          summary: >-
+            The log of {{ $labels.instance }} is unrelated to the log of another replica
+
       - alert: ZmqnetCannotApply
         expr: zmqnet_log_stopped_index > 0
         labels:

@@ -113,7 +113,8 @@ extern "C" {
     X(EREPLY, -28, "the call completed, but its reply is too large or could not be produced")      \
     X(EUNCHANGED, -29, "the answer to a blocking query has not changed")                           \
     X(ENOSPACE, -30, "the record store is at its size limit, so nothing was changed")              \
-    X(EABORTED, -31, "the transaction failed, so nothing was changed")
+    X(EABORTED, -31, "the transaction failed, so nothing was changed")                             \
+    X(ECONFLICT, -32, "the log refuses calls, because another replica has an unrelated log")
 
 enum zmqnet_error {
     ZMQNET_OK = 0,
@@ -1196,6 +1197,13 @@ struct zmqnet_raft_status {
      * lists the replicas that lack the space, and is always "" in zmqnet_raft_status_get(). */
     uint32_t shards_awaiting_space;
     const char *without_room;
+
+    /* The peers that have an unrelated log of the same name. Two logs are unrelated unless one
+     * descends from the other by restores. Always "" in zmqnet_raft_status_get(). */
+    const char *unrelated;
+    /* Calls fail with ECONFLICT, because an unrelated log might also be serving. The conflict ends
+     * when the replicas of one of the two logs stop. */
+    bool conflict;
 };
 
 /* Get the i-th member from the status of a log.

@@ -148,7 +148,7 @@ struct zmqnet_position {
  * MISMATCH       a data directory, a backup, a state or a peer belongs to another log or program
  * CORRUPTION     a file is corrupt or torn
  * DISK_ERROR     the log cannot read or write a file, and is retrying
- * RECOVERED      a disk error has cleared, or a file has been repaired
+ * RECOVERED      a disk error has cleared, a file has been repaired, or a conflict has ended
  * BAD_MESSAGE    a peer sent a message that no correct replica would send
  * DIVERGED       the replicas' states differ from entry `index` onwards, or replaying that entry
  *                did not reproduce its result from before the restart
@@ -398,7 +398,7 @@ struct zmqnet_raft_options {
      * - A non-zero `term` means that this replica leads in that term, and has applied all entries
      *   of earlier terms.
      * - A `term` of 0 means that the replica no longer leads, has diverged, or has stopped applying
-     *   entries, or that the log is closing.
+     *   entries, or that the log is closing or in conflict with an unrelated log.
      *
      * The two kinds of call alternate, starting with a non-zero term, and run in sequence with the
      * applying of entries. The call with 0 waits only for the callback that is currently running. A
@@ -441,6 +441,10 @@ struct zmqnet_raft_options {
     /* Allow `restore` to be the backup of a log with a different name. By default, such a backup is
      * refused, to guard against restoring the wrong file. */
     bool restore_other_log;
+    /* Make the log from `restore` unrelated to the log of the backup, as for a staging system. By
+     * default, a restored log supersedes that log, whose replicas stop if the two logs ever meet.
+     * All replicas of the restore must use the same value. Has no effect without `restore`. */
+    bool restore_as_copy;
 
     /* ---- only for sharded logs ---- */
 
@@ -601,6 +605,7 @@ typedef struct zmqnet_result {
      * ENOLOG      the replicas have no such log, or the log does not accept clients or queries
      * EDIVERGED   the replica's state has diverged, or its replay did not reproduce the results
      *             that it had recorded
+     * ECONFLICT   another replica has an unrelated log of the same name
      * EAPPLY      the replica has stopped at an entry that it cannot apply, or its `query` returned
      *             ZMQNET_CANNOT_APPLY
      * ENEVERSENT  no replica was reached
@@ -756,8 +761,8 @@ typedef void zmqnet_raft_reader(int status, void *arg);
  * call       the options of the call, or NULL for the defaults.
  * reader     runs only if the read succeeds, and never after this function has returned. May be
  *            NULL if any thread can safely read the state.
- * Returns 0, ZMQNET_EDIVERGED, ZMQNET_EAPPLY, ZMQNET_EINVAL, ZMQNET_ECLOSED, ZMQNET_EDEADLK,
- * ZMQNET_ESTATE, ZMQNET_ENOMEM, or:
+ * Returns 0, ZMQNET_EDIVERGED, ZMQNET_EAPPLY, ZMQNET_ECONFLICT, ZMQNET_EINVAL, ZMQNET_ECLOSED,
+ * ZMQNET_EDEADLK, ZMQNET_ESTATE, ZMQNET_ENOMEM, or:
  * ZMQNET_ENOLEADER  no leader confirmed the read in time
  * ZMQNET_EFULL      too many calls are pending, or other callbacks kept the read from running in
  *                   time
@@ -831,6 +836,7 @@ ZMQNET_API void zmqnet_raft_snapshot(zmqnet_raft *raft);
  * ZMQNET_ENEVERSENT  the replica cannot be reached
  * ZMQNET_EUNKNOWN    the backup timed out
  * ZMQNET_EDIVERGED   the state has diverged or is disputed
+ * ZMQNET_ECONFLICT   another replica has an unrelated log of the same name
  * ZMQNET_EPROTO      the snapshot was corrupt or had disappeared in each of three attempts
  * ZMQNET_ESTATE      the replica cannot take a snapshot or has not been started, or the existing
  *                    file is further ahead or from an unrelated log

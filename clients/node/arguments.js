@@ -81,6 +81,7 @@ const RULES = {
     announcedVersion: whole(1, 2 ** 32 - 1),
     replace: FLAG,
     restore: TEXT,
+    restoreAsCopy: FLAG,
     restoreOtherLog: FLAG,
     clients: FLAG,
     leases: FLAG,

@@ -96,8 +96,7 @@ export function errorOf(status, text, receipt) {
 }
 
 /* The library quotes options by their names in C. Some messages also give our spelling. */
-const C_OPTIONS =
-    /`(message_max|data_dir|announced_version|restore_other_log|stop_on_divergence)`/g;
+const C_OPTIONS = /`(message_max|data_dir|announced_version|restore_\w+|stop_on_divergence)`/g;
 function respell(text) {
     return text?.replace(C_OPTIONS, (name) => {
         const ours = name.replace(/_(.)/g, (_, letter) => letter.toUpperCase());

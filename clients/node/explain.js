@@ -121,6 +121,9 @@ function outcomeText({ kind, status, receipt }, facts, why) {
             `calls at a time, or try again later. ${SEE_STATUS}`,
         ECLOSED: `the ${noun} was not run, because the client or the replica is closing`,
         ESECURITY: `the ${noun} was refused for security reasons${detail}. ${KEY_ADVICE}`,
+        ECONFLICT:
+            `the ${noun} was not run, because the replicas have unrelated copies of ${log}. ` +
+            `Choose one copy, and stop the replicas that have the other. ${SEE_STATUS}`,
         EDIVERGED:
             `the ${noun} was not run, because the replica's state of ${log} has diverged. ` +
             SEE_STATUS,

@@ -319,6 +319,10 @@ export interface LogStatus {
     shardsAwaitingSpace: number;
     /** The replicas that lack the space for those shards, separated by commas. */
     withoutRoom: string;
+    /** The peers that have an unrelated log of the same name. */
+    unrelated: string;
+    /** Calls fail with ECONFLICT until the replicas of one of two unrelated logs stop. */
+    conflict: boolean;
 }
 
 export interface Step extends Reason {
@@ -723,6 +727,8 @@ export interface LogOptions {
     replace?: boolean;
     /** A file or directory written by `zmqnet backup`, from which a new log is bootstrapped. */
     restore?: string;
+    /** Make the restored log a copy that never supersedes the original, as for staging. */
+    restoreAsCopy?: boolean;
     /** Allow `restore` to be the backup of a log with a different name. */
     restoreOtherLog?: boolean;
     /** Whether clients may append and read. The default is true. */
@@ -763,7 +769,7 @@ export class Replica extends MeshNode<ReplicaEvents> implements AsyncIterable<Me
      * Wait until this replica has applied every entry that was acknowledged before this call.
      * Reading the state directly is then linearizable. A replica that stores no entries, such as a
      * witness, must use read() instead.
-     * @throws {NoLeader | MeshError} EDIVERGED, EAPPLY
+     * @throws {NoLeader | MeshError} EDIVERGED, EAPPLY, ECONFLICT
      */
     barrier(options?: ReadOptions): Promise<void>;
     /** Get the status of a log synchronously. Unlike status(), this method does not fill `members`,

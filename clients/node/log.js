@@ -15,6 +15,7 @@ export const LOG_OPTIONS = [
     "announcedVersion",
     "replace",
     "restore",
+    "restoreAsCopy",
     "restoreOtherLog",
     "clients",
     "leases",

@@ -111,7 +111,9 @@
       "Whether the disk is full, apart from the space reserved for compaction.")                   \
     X(NUMBER, 63, shards_awaiting_space, "log_shards_awaiting_space",                              \
       "Shards that cannot move to a replica, because its disk has no room.")                       \
-    X(NAMES, 64, without_room, NULL, NULL)
+    X(NAMES, 64, without_room, NULL, NULL)                                                         \
+    X(NAMES, 65, unrelated, "log_unrelated", "Whether a peer has an unrelated log of this name.")  \
+    X(BOOL, 66, conflict, "log_conflict", "Whether calls are refused because of an unrelated log.")
 
 /* struct zmqnet_raft_member */
 #define ZN_MEMBER_FIELDS(X)                                                                        \

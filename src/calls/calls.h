@@ -95,7 +95,8 @@ struct zn_calls_view {
     bool is_stopped;   /* set by zn_calls_stop() */
     bool keeps_state;  /* if not, calls are forwarded to a member */
     bool is_replaying; /* no proposal is sent until the results of a replay are checked */
-    /* Why the state serves no caller: ZMQNET_EDIVERGED, ZMQNET_EAPPLY or ZMQNET_ECLOSED; or 0. */
+    /* Why the state serves no caller: ZMQNET_EDIVERGED, ZMQNET_EAPPLY, ZMQNET_ECONFLICT or
+     * ZMQNET_ECLOSED; or 0. */
     int state_error;
     uint64_t committed_index; /* for the `since` of a command; never 0 */
 };
@@ -195,6 +196,14 @@ static inline void zn_calls_stop(struct zn_calls *calls)
 {
     calls->view.is_stopped = true;
     atomic_store(&calls->is_closed, true);
+}
+
+/* Returns the error with which all calls fail at this replica, or 0. A replica without a state can
+ * forward calls in spite of any `state_error`, except that a conflict concerns the whole log. */
+static inline int zn_calls_refusal(const struct zn_calls *calls)
+{
+    int error = calls->view.state_error;
+    return calls->view.keeps_state || error == ZMQNET_ECONFLICT ? error : 0;
 }
 
 /* Whether no call of any kind is in flight. */

@@ -352,16 +352,10 @@ static uint64_t budget_us(const struct zn_calls *calls, const struct zn_proposal
     return zn_earlier(left_us, ZMQNET_TIMEOUT_MAX_MS * ZN_MS);
 }
 
-/* The error with which proposals fail if their result would come from a wrong state, or never. */
-static int state_error(const struct zn_calls *calls)
-{
-    return calls->view.keeps_state ? calls->view.state_error : 0;
-}
-
 static void send_proposal(struct zn_calls *calls, struct zn_proposal *proposal)
 {
     proposal->resend_us = UINT64_MAX;
-    if (calls->view.is_stopped || state_error(calls) != 0)
+    if (calls->view.is_stopped || zn_calls_refusal(calls) != 0)
         return;
     if (goes_to_member(calls, proposal)) {
         send_to_member(calls, proposal);
@@ -641,8 +635,8 @@ static int failure_cause(const struct zn_calls *calls, const struct zn_proposal 
 {
     if (calls->view.is_stopped)
         return ZMQNET_ECLOSED;
-    if (state_error(calls) != 0)
-        return state_error(calls);
+    if (zn_calls_refusal(calls) != 0)
+        return zn_calls_refusal(calls);
     return zn_tries_timeout_cause(&proposal->tries);
 }
 
@@ -699,7 +693,7 @@ bool zn_proposals_follow_leader(struct zn_calls *calls, const struct zn_leader_f
 bool zn_proposals_turn(struct zn_calls *calls, bool sends_all, bool is_serving)
 {
     struct zn_proposals *proposals = &calls->proposals;
-    bool ends_all = calls->view.is_stopped || state_error(calls) != 0;
+    bool ends_all = calls->view.is_stopped || zn_calls_refusal(calls) != 0;
     bool has_ceased_serving = proposals->was_serving && !is_serving;
     proposals->was_serving = is_serving;
     if (!sends_all && !ends_all && !has_ceased_serving && calls->actor->now_us < proposals->next_us)

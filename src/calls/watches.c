@@ -334,10 +334,10 @@ static int refusal(const struct zn_calls *calls)
 {
     if (atomic_load(&calls->is_closed) || zn_node_is_stopping(calls->actor->node))
         return ZMQNET_ENOLEADER;
+    if (zn_calls_refusal(calls) != 0)
+        return zn_calls_refusal(calls);
     if (!calls->view.keeps_state) /* the members would refuse an unlisted replica */
         return zn_roster_self(calls->actor->roster)->is_listed ? 0 : ZMQNET_ENOLEADER;
-    if (calls->view.state_error != 0)
-        return calls->view.state_error;
     return calls->options.is_current(calls->options.arg) ? 0 : ZMQNET_ENOLEADER;
 }
 

@@ -87,6 +87,8 @@ const struct zn_option zn_option_rows[] = {
      "join an existing log, and never bootstrap a new log", 0, 0},
     {"restore", 0, TEXT, ON(serve), AT(restore), "FILE", NULL,
      "bootstrap a new log from this backup, in an empty data directory", 0, 0},
+    {"restore-as-copy", 0, FLAG, ON(serve), AT(restore_as_copy), NULL, NULL,
+     "let --restore make a copy that never supersedes the original", 0, 0},
     {"restore-other-log", 0, FLAG, ON(serve), AT(restore_other_log), NULL, NULL,
      "let --restore use the backup of a log with another name", 0, 0},
     {"log-name", 0, TEXT, ON(send) | ON(backup) | ON(diff) | ON(query), AT(log_name), "NAME", NULL,

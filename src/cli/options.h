@@ -100,7 +100,8 @@ struct zn_options {
     const char *log_name; /* NULL: the only log */
     const char *shard_key;
     const char *data, *restore; /* the data directory; a backup to bootstrap from */
-    bool replace, restore_other_log, ordered, force, log, survivors, all, accept, watch, records;
+    bool replace, restore_as_copy, restore_other_log;
+    bool ordered, force, log, survivors, all, accept, watch, records;
     bool json, quiet, no_color, help, version, restart, restart_empty;
     bool quorum_given;  /* on the command line */
     uint64_t verbose;   /* how often -v was given; already subtracted from verbosity */

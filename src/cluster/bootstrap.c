@@ -80,6 +80,7 @@ void zn_bootstrap_init(struct zn_bootstrap *bootstrap, const struct zn_roster *r
 {
     assert(options->storage_id != 0);
     assert(options->backup_id != 0 || !options->restores);
+    assert(options->restores || !options->restores_as_copy);
     *bootstrap = (struct zn_bootstrap){
         .options = *options,
         .peers = bootstrap->peers,
@@ -186,6 +187,9 @@ static enum zn_blocked_reason blocked_by(const struct zn_bootstrap *bootstrap,
         return ZN_BLOCKED_PEER_OTHER_FILE;
     if (report->backup_id != bootstrap->options.backup_id)
         return ZN_BLOCKED_PEER_OTHER_BACKUP;
+    if (report->consents && consents(bootstrap) &&
+        report->restores_as_copy != bootstrap->options.restores_as_copy)
+        return ZN_BLOCKED_PEER_OTHER_ANCESTORS;
     if (keeps_state(bootstrap, roster, slot) && keeps_state(bootstrap, roster, roster->self) &&
         !zn_program_is_same(&report->program, &bootstrap->options.program))
         return ZN_BLOCKED_PEER_OTHER_PROGRAM;
@@ -298,10 +302,9 @@ bool zn_bootstrap_step(struct zn_bootstrap *bootstrap, const struct zn_roster *r
         abort_attempt(bootstrap);
     if (!bootstrap->is_coordinating || !have_all_voted(bootstrap, roster))
         return false;
-    const struct zn_identity identity = {
-        .log_id = bootstrap->wanted.vote.attempt,
-        .source_id = bootstrap->options.source_id,
-    };
+    struct zn_identity identity = {.log_id = bootstrap->wanted.vote.attempt};
+    if (!bootstrap->options.restores_as_copy)
+        identity.ancestors = zn_ancestors_after_restore(&bootstrap->options.source);
     zn_bootstrap_adopt(bootstrap, identity, bootstrap->options.backup_id);
     return true;
 }
@@ -352,6 +355,7 @@ struct zn_bootstrap_report zn_bootstrap_report_for(const struct zn_bootstrap *bo
         .peers_hash = bootstrap->peers_hash,
         .consents = consents(bootstrap) && !has_log,
         .is_rival = is_rival_of(bootstrap, roster, to),
+        .restores_as_copy = bootstrap->options.restores_as_copy,
         .program = bootstrap->options.program,
     };
     if (bootstrap->is_coordinating && is_other_participant(bootstrap, roster, to)) {
@@ -471,13 +475,18 @@ static struct zn_blocked find_absent_coordinator(const struct zn_bootstrap *boot
     return (struct zn_blocked){ZN_BLOCKED_IN_DOUBT, ZN_NO_SLOT};
 }
 
-static bool is_any_log_other_than(const struct zn_bootstrap *bootstrap,
-                                  const struct zn_roster *roster, uint64_t log_id)
+static bool are_there_several_logs(const struct zn_bootstrap *bootstrap,
+                                   const struct zn_roster *roster)
 {
+    uint64_t last_id = 0;
     for (int slot = 0; slot < roster->n; slot++) {
-        uint64_t other_id = zn_bootstrap_log_of(bootstrap, roster, slot);
-        if (is_other_participant(bootstrap, roster, slot) && other_id != 0 && other_id != log_id)
+        const struct zn_bootstrap_peer *peer = &bootstrap->peers[slot];
+        uint64_t log_id = zn_bootstrap_log_of(bootstrap, roster, slot);
+        if (!is_other_participant(bootstrap, roster, slot) || !peer->has_reported || log_id == 0)
+            continue;
+        if (peer->report.standing.sees_unrelated || (last_id != 0 && log_id != last_id))
             return true;
+        last_id = log_id;
     }
     return false;
 }
@@ -494,6 +503,8 @@ struct zn_blocked zn_bootstrap_find_blocked(const struct zn_bootstrap *bootstrap
     found = find_peer(bootstrap, roster, ZN_BLOCKED_PEER_OTHER_FILE);
     if (found.reason != ZN_BLOCKED_NONE && consents(bootstrap))
         return found;
+    if (!restores && are_there_several_logs(bootstrap, roster))
+        return (struct zn_blocked){ZN_BLOCKED_SEVERAL_LOGS, ZN_NO_SLOT};
     /* A silent peer may have the log. So until it has reported, the operator gets no advice that
      * would abandon that log. The members of a plain log routinely start one after another, and
      * the status shows which of them are missing. */
@@ -503,20 +514,16 @@ struct zn_blocked zn_bootstrap_find_blocked(const struct zn_bootstrap *bootstrap
                                                                                   : not_blocked;
 
     found = find_peer(bootstrap, roster, ZN_BLOCKED_PEER_HAS_LOG);
-    if (found.reason != ZN_BLOCKED_NONE && restores)
-        return found;
-    if (found.reason != ZN_BLOCKED_NONE) {
-        uint64_t log_id = zn_bootstrap_log_of(bootstrap, roster, found.slot);
-        bool are_several = is_any_log_other_than(bootstrap, roster, log_id);
-        return (struct zn_blocked){are_several ? ZN_BLOCKED_SEVERAL_LOGS : ZN_BLOCKED_LOST_MAJORITY,
-                                   ZN_NO_SLOT};
-    }
+    if (found.reason != ZN_BLOCKED_NONE)
+        return restores ? found : (struct zn_blocked){ZN_BLOCKED_LOST_MAJORITY, ZN_NO_SLOT};
     if (bootstrap->options.only_joins)
         return (struct zn_blocked){ZN_BLOCKED_ONLY_JOINS, ZN_NO_SLOT};
     if (!consents(bootstrap))
         return (struct zn_blocked){ZN_BLOCKED_LOG_EXISTS, ZN_NO_SLOT};
 
     found = find_peer(bootstrap, roster, ZN_BLOCKED_PEER_OTHER_BACKUP);
+    if (found.reason == ZN_BLOCKED_NONE)
+        found = find_peer(bootstrap, roster, ZN_BLOCKED_PEER_OTHER_ANCESTORS);
     if (found.reason == ZN_BLOCKED_NONE)
         found = find_peer(bootstrap, roster, ZN_BLOCKED_PEER_OTHER_PROGRAM);
     if (found.reason == ZN_BLOCKED_NONE)

@@ -14,7 +14,7 @@
  *      are connected, consent, and have no log. A majority is not enough, because the others might
  *      have a log. All participants must have the same members in their peers files, the same
  *      backup or none, and different storage ids. Those that keep a state must run the same
- *      program.
+ *      program. Either all participants restore their backup as a copy, or none does.
  *   2. A replica that is not a participant might also have a log, or a peers file by which it would
  *      start a log without the coordinator. Either blocks the bootstrap. Such a replica need not
  *      run, but it gets one election timeout to report.
@@ -54,7 +54,8 @@ struct zn_bootstrap_options {
     bool only_joins;           /* the option `replace` */
     bool restores;             /* the option `restore` */
     uint64_t backup_id;        /* of the backup that this replica has; 0: it has none */
-    uint64_t source_id;        /* of the log from which that backup was taken */
+    struct zn_identity source; /* the log from which that backup was taken */
+    bool restores_as_copy;     /* the new log gets no ancestors */
     uint64_t seed;             /* for attempts; must differ between restarts */
 };
 
@@ -70,7 +71,8 @@ enum zn_blocked_reason {
     ZN_BLOCKED_PEER_SILENT,
     ZN_BLOCKED_PEER_HAS_LOG,
     ZN_BLOCKED_PEER_OTHER_FILE,
-    ZN_BLOCKED_PEER_OTHER_BACKUP, /* also if only one side has a backup */
+    ZN_BLOCKED_PEER_OTHER_BACKUP,    /* also if only one side has a backup */
+    ZN_BLOCKED_PEER_OTHER_ANCESTORS, /* only one side restores as a copy */
     ZN_BLOCKED_PEER_OTHER_PROGRAM,
     ZN_BLOCKED_PEER_REFUSES,
 };
@@ -80,15 +82,12 @@ struct zn_blocked {
     int slot;
 };
 
-/* Why a copy yields, with the strongest reason first. The rules are those of identity.h. */
+/* Why a copy yields. The rules are those of identity.h. */
 struct zn_yield {
     enum zn_yield_reason {
         ZN_YIELD_NONE,
-        ZN_YIELD_SUPERSEDED,   /* rule 1 */
-        ZN_YIELD_OTHER_SERVES, /* rule 2 */
-        ZN_YIELD_TIE,          /* rule 2, for logs that started serving together */
-        ZN_YIELD_OUTVOTED,     /* rule 3 */
-        ZN_YIELD_GENERATION,   /* of a shard; the other fields are unused */
+        ZN_YIELD_SUPERSEDED, /* rule 1 */
+        ZN_YIELD_GENERATION, /* of a shard; the other fields are unused */
     } reason;
     int slot;        /* of a peer that has the other log */
     uint64_t log_id; /* of that log */
@@ -122,9 +121,9 @@ struct zn_bootstrap {
     /* identity.h maintains these. */
     struct zn_standing standing;
     struct zn_yield yield;
-    uint64_t served_at_us;    /* when the log was last seen serving */
-    uint64_t sole_index;      /* the last entry when a stray sole voter started to lead; or 0 */
-    uint64_t losing_since_us; /* since when another log has looked stronger; or 0 */
+    uint64_t leader_until_us; /* when standing.has_leader ends, unless a leader is seen again */
+    bool is_in_conflict;      /* this replica must refuse calls */
+    int conflict_slot;        /* during a conflict: the peer whose report causes it */
 
     uint64_t asking_since_us; /* for the present peers file; 0: there was no step yet */
     uint64_t news_us;         /* when a report last contained anything new */

@@ -62,6 +62,7 @@ struct zn_health_facts {
     bool is_stopped;       /* the log has stopped, or is about to */
     bool is_stopping;      /* a clean stop is announced; the log may still serve */
     bool is_diverged;      /* from a majority, or from its own record */
+    bool is_in_conflict;   /* with an unrelated log (identity.h) */
     bool is_replaying;     /* and its results are not checked yet */
     bool cannot_apply;
     bool is_stuck;        /* in a callback */
@@ -82,6 +83,7 @@ void zn_health_update(struct zn_health *health, const struct zn_roster *roster,
 /* Why a replica is not ready: name, text. */
 #define ZN_UNREADY(X)                                                                              \
     X(STOPPED, "the log has stopped")                                                              \
+    X(CONFLICT, "another replica has an unrelated log")                                            \
     X(DISK, "its disk is full, failing or hanging")                                                \
     X(NO_MAJORITY, "it cannot reach a majority of the members")                                    \
     X(NO_ROLE, "it has not joined the log")                                                        \

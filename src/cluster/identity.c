@@ -3,16 +3,14 @@
 
 #include <assert.h>
 
+#include "base/names.h"
 #include "base/simulation.h"
 
-/* A log that has no leader for longer than this has stopped serving. */
-#define SERVING_GAP_US (5 * ZN_RAFT_ELECTION_US)
-/* While two logs are in contact, their reports are never older than this. */
-#define REPORT_AGE_MAX_US (2 * ZN_RAFT_ELECTION_US)
-/* A lead in serving time up to this may be an error of measurement. */
-#define TIE_US ZN_RAFT_ELECTION_US
-/* Long enough for the other log to yield and say so, if it thinks that it has lost the race. */
-#define TIE_WAIT_US (3 * ZN_RAFT_ELECTION_US)
+/* A leader counts for this long after it was last seen, so that an election ends no conflict. */
+#define LEADER_LASTS_US (5 * ZN_RAFT_ELECTION_US)
+/* Replicas that have met another log keep repeating their reports. A report must expire, because a
+ * peer can close its log and stay connected. The largest sharded log reports every five seconds. */
+#define REPORT_LASTS_US (10 * ZN_SECOND)
 
 bool zn_identity_is_foreign(const struct zn_bootstrap *bootstrap, int slot)
 {
@@ -22,76 +20,22 @@ bool zn_identity_is_foreign(const struct zn_bootstrap *bootstrap, int slot)
     return peer->has_reported && own_id != 0 && their_id != 0 && own_id != their_id;
 }
 
-/* ---- how long a log has been serving ---- */
-
-/* Brings a serving time up to date that was measured at `then_us`. */
-static uint64_t extrapolate_us(uint64_t serving_us, uint64_t then_us, uint64_t now_us)
+/* Returns the peer's report of its log, or NULL if rules 1 to 5 must ignore the peer. */
+static const struct zn_bootstrap_report *current_report(const struct zn_bootstrap *bootstrap,
+                                                        const struct zn_roster *roster, int slot,
+                                                        uint64_t now_us)
 {
-    if (serving_us == 0 || now_us <= then_us)
-        return serving_us;
-    uint64_t age_us = now_us - then_us;
-    return serving_us + (age_us < REPORT_AGE_MAX_US ? age_us : REPORT_AGE_MAX_US);
-}
-
-/* The longest time that this replica or any peer reports for the log. */
-static uint64_t serving_us(const struct zn_bootstrap *bootstrap, const struct zn_roster *roster,
-                           uint64_t log_id, uint64_t now_us)
-{
-    uint64_t longest_us = 0;
-    if (log_id == bootstrap->durable.identity.log_id)
-        longest_us =
-            extrapolate_us(bootstrap->standing.serving_us, bootstrap->served_at_us, now_us);
-    for (int slot = 0; slot < roster->n; slot++) {
-        const struct zn_bootstrap_peer *peer = &bootstrap->peers[slot];
-        if (!peer->has_reported || peer->report.identity.log_id != log_id)
-            continue;
-        uint64_t us = extrapolate_us(peer->report.standing.serving_us, peer->reported_us, now_us);
-        longest_us = us > longest_us ? us : longest_us;
-    }
-    return longest_us;
-}
-
-/* Whether this replica is the only voter, although its peers file wants others. */
-static bool is_stray_sole_voter(const struct zn_roster *roster)
-{
-    bool are_others_wanted = false;
-    for (int slot = 0; slot < roster->n; slot++) {
-        const struct zn_replica *replica = &roster->replicas[slot];
-        if (slot == roster->self)
-            continue;
-        if (zn_raft_is_voter(replica->member.role))
-            return false;
-        are_others_wanted = are_others_wanted || zn_raft_is_voter(replica->wanted);
-    }
-    return are_others_wanted && zn_raft_is_voter(zn_roster_self(roster)->member.role);
-}
-
-/* A stray sole voter is typically a machine that once ran alone. It leads at once, and must not
- * take over from a log that is still starting. So it serves only from its first new entry on. */
-static bool has_only_elected_itself(struct zn_bootstrap *bootstrap, const struct zn_roster *roster,
-                                    uint64_t last_index)
-{
-    if (!is_stray_sole_voter(roster))
-        return false;
-    if (bootstrap->sole_index == 0)
-        bootstrap->sole_index = last_index;
-    return last_index == bootstrap->sole_index;
-}
-
-void zn_identity_track_serving(struct zn_bootstrap *bootstrap, const struct zn_roster *roster,
-                               bool is_serving, uint64_t last_index, uint64_t now_us)
-{
-    struct zn_standing *standing = &bootstrap->standing;
-    if (now_us > bootstrap->served_at_us + SERVING_GAP_US)
-        standing->serving_us = 0;
-    if (!is_serving ||
-        (standing->serving_us == 0 && has_only_elected_itself(bootstrap, roster, last_index)))
-        return;
-    standing->serving_us += standing->serving_us == 0 ? 1 : now_us - bootstrap->served_at_us;
-    bootstrap->served_at_us = now_us;
-    /* Taking over the peers' time keeps it growing through a rolling restart. */
-    standing->serving_us =
-        serving_us(bootstrap, roster, bootstrap->durable.identity.log_id, now_us);
+    const struct zn_bootstrap_peer *peer = &bootstrap->peers[slot];
+    const struct zn_bootstrap_report *report = &peer->report;
+    if (!peer->has_reported || now_us >= peer->reported_us + REPORT_LASTS_US)
+        return NULL;
+    if (report->identity.log_id == 0 || report->standing.is_held)
+        return NULL;
+    if (zn_bootstrap_is_participant(bootstrap, roster, slot))
+        return report;
+    /* A replica without a role may keep the files of any earlier log. They matter only while that
+     * log is running. */
+    return roster->replicas[slot].is_listed && report->standing.has_leader ? report : NULL;
 }
 
 /* ---- copies that are held back: rules 7 and 8 ---- */
@@ -127,47 +71,52 @@ struct zn_blocked zn_identity_update_hold(struct zn_bootstrap *bootstrap,
     return found;
 }
 
-/* ---- yielding: rules 1 to 6 ---- */
+/* ---- unrelated logs: rules 2 to 5 ---- */
 
-static bool is_contender(const struct zn_bootstrap *bootstrap, const struct zn_roster *roster,
-                         int slot)
+bool zn_identity_is_stray(const struct zn_roster *roster)
 {
-    return zn_identity_is_foreign(bootstrap, slot) &&
-           zn_bootstrap_is_participant(bootstrap, roster, slot) &&
-           !bootstrap->peers[slot].report.standing.is_held;
+    for (int slot = 0; slot < roster->n; slot++) {
+        const struct zn_replica *replica = &roster->replicas[slot];
+        if (zn_raft_is_voter(replica->wanted) && !zn_raft_is_voter(replica->member.role))
+            return zn_roster_voters_n(roster) == 1;
+    }
+    return false;
 }
 
-/* Rules 1 to 3. */
-static struct zn_yield compare(const struct zn_bootstrap *bootstrap, const struct zn_roster *roster,
-                               uint64_t now_us)
+static void find_conflict(struct zn_bootstrap *bootstrap, const struct zn_roster *roster,
+                          bool is_stray, uint64_t now_us)
 {
     const struct zn_identity *own = &bootstrap->durable.identity;
-    uint64_t own_serving_us = serving_us(bootstrap, roster, own->log_id, now_us);
-    struct zn_yield found = {ZN_YIELD_NONE, ZN_NO_SLOT, 0};
-    int participants_n = 0;
-    int unrelated_n = 0;
-    for (int slot = 0; slot < roster->n; slot++) {
-        const struct zn_identity *theirs = &bootstrap->peers[slot].report.identity;
-        participants_n += zn_bootstrap_is_participant(bootstrap, roster, slot);
-        if (!is_contender(bootstrap, roster, slot) || own->source_id == theirs->log_id)
+    struct zn_standing *standing = &bootstrap->standing;
+    for (int slot = 0; slot < roster->n && !standing->sees_conflict; slot++) {
+        const struct zn_bootstrap_report *report = current_report(bootstrap, roster, slot, now_us);
+        if (!report)
             continue;
-        if (theirs->source_id == own->log_id)
-            return (struct zn_yield){ZN_YIELD_SUPERSEDED, slot, theirs->log_id};
-        unrelated_n++;
-        uint64_t their_serving_us = serving_us(bootstrap, roster, theirs->log_id, now_us);
-        enum zn_yield_reason reason = ZN_YIELD_OUTVOTED;
-        if (their_serving_us > own_serving_us)
-            reason = ZN_YIELD_OTHER_SERVES;
-        else if (their_serving_us != 0 && their_serving_us + TIE_US > own_serving_us &&
-                 theirs->log_id < own->log_id)
-            reason = ZN_YIELD_TIE;
-        if (found.reason == ZN_YIELD_NONE || reason < found.reason)
-            found = (struct zn_yield){reason, slot, theirs->log_id};
+        bool is_unrelated = !zn_identity_is_related(own, &report->identity);
+        standing->sees_unrelated |= is_unrelated;
+        standing->sees_conflict = is_unrelated && (report->standing.has_leader || is_stray);
+        /* A conflict by rule 4 is not reported further, or two replicas would keep it alive. */
+        bool is_relayed = report->identity.log_id == own->log_id && report->standing.sees_conflict;
+        if (standing->sees_conflict || is_relayed) {
+            bootstrap->is_in_conflict = true;
+            bootstrap->conflict_slot = slot;
+        }
     }
-    bool is_outvoted = own_serving_us == 0 && unrelated_n > participants_n / 2;
-    if (found.reason == ZN_YIELD_OUTVOTED && !is_outvoted)
-        found.reason = ZN_YIELD_NONE;
-    return found;
+    ZN_SOMETIMES(standing->sees_conflict && standing->has_leader,
+                 "two unrelated logs both have a leader");
+    ZN_SOMETIMES(standing->sees_conflict && is_stray, "a stray sole voter meets an unrelated log");
+}
+
+void zn_identity_list_unrelated(const struct zn_bootstrap *bootstrap,
+                                const struct zn_roster *roster, uint64_t now_us,
+                                char names[ZN_NAME_LIST_MAX + 1])
+{
+    names[0] = '\0';
+    for (int slot = 0; slot < roster->n && bootstrap->standing.sees_unrelated; slot++) {
+        const struct zn_bootstrap_report *report = current_report(bootstrap, roster, slot, now_us);
+        if (report && !zn_identity_is_related(&bootstrap->durable.identity, &report->identity))
+            zn_names_add(names, roster->replicas[slot].name);
+    }
 }
 
 static bool have_all_reported(const struct zn_bootstrap *bootstrap, const struct zn_roster *roster)
@@ -179,32 +128,67 @@ static bool have_all_reported(const struct zn_bootstrap *bootstrap, const struct
     return true;
 }
 
-void zn_identity_judge(struct zn_bootstrap *bootstrap, const struct zn_roster *roster,
-                       uint64_t now_us)
+bool zn_identity_may_join(const struct zn_bootstrap *bootstrap, const struct zn_roster *roster,
+                          int slot, uint64_t now_us)
 {
-    bool is_exempt =
-        bootstrap->standing.is_removed || (roster->has_former_name && bootstrap->standing.is_held);
-    const struct zn_yield found = compare(bootstrap, roster, now_us);
-    if (is_exempt || found.reason == ZN_YIELD_NONE) {
-        bootstrap->losing_since_us = 0;
+    const struct zn_identity *offered = &bootstrap->peers[slot].report.identity;
+    for (int other = 0; other < roster->n; other++) {
+        const struct zn_bootstrap_report *report = current_report(bootstrap, roster, other, now_us);
+        if (!report || zn_identity_descends_from(offered, &report->identity))
+            continue;
+        if (report->identity.log_id != offered->log_id || report->standing.sees_unrelated)
+            return false;
+    }
+    /* Without this wait, the order in which the first reports arrive would choose the log. */
+    bool has_waited = bootstrap->asking_since_us != 0 &&
+                      now_us >= bootstrap->asking_since_us + ZN_RAFT_ELECTION_US;
+    return has_waited || have_all_reported(bootstrap, roster);
+}
+
+/* ---- the verdict ---- */
+
+static void yield_to_descendant(struct zn_bootstrap *bootstrap, const struct zn_roster *roster,
+                                uint64_t now_us)
+{
+    for (int slot = 0; slot < roster->n; slot++) {
+        const struct zn_bootstrap_report *report = current_report(bootstrap, roster, slot, now_us);
+        if (!report || !zn_bootstrap_is_participant(bootstrap, roster, slot) ||
+            !zn_identity_descends_from(&report->identity, &bootstrap->durable.identity))
+            continue;
+        ZN_SOMETIMES(bootstrap->standing.has_leader, "a restored log meets its running source");
+        zn_identity_yield(bootstrap,
+                          (struct zn_yield){ZN_YIELD_SUPERSEDED, slot, report->identity.log_id});
         return;
     }
-    if (bootstrap->losing_since_us == 0)
-        bootstrap->losing_since_us = now_us;
-    uint64_t wait_us = ZN_RAFT_ELECTION_US;
-    if (found.reason == ZN_YIELD_TIE)
-        wait_us = TIE_WAIT_US;
-    else if (found.reason == ZN_YIELD_SUPERSEDED || have_all_reported(bootstrap, roster))
-        wait_us = 0;
-    if (now_us >= bootstrap->losing_since_us + wait_us)
-        zn_identity_yield(bootstrap, found);
+}
+
+bool zn_identity_judge(struct zn_bootstrap *bootstrap, const struct zn_roster *roster,
+                       enum zn_leadership leadership, uint64_t now_us)
+{
+    struct zn_standing *standing = &bootstrap->standing;
+    const struct zn_standing before = *standing;
+    bool is_stray = leadership == ZN_LEADERSHIP_STRAY;
+    if (leadership == ZN_LEADERSHIP_ELECTED)
+        bootstrap->leader_until_us = now_us + LEADER_LASTS_US;
+    standing->has_leader =
+        now_us < bootstrap->leader_until_us && !is_stray && !standing->is_removed;
+
+    bool is_exempt = standing->is_removed || (roster->has_former_name && standing->is_held);
+    if (!is_exempt)
+        yield_to_descendant(bootstrap, roster, now_us);
+    standing->sees_unrelated = standing->sees_conflict = bootstrap->is_in_conflict = false;
+    if (!is_exempt && !standing->is_held)
+        find_conflict(bootstrap, roster, is_stray, now_us);
+
+    return standing->sees_unrelated != before.sees_unrelated ||
+           standing->sees_conflict != before.sees_conflict ||
+           (standing->sees_unrelated && standing->has_leader != before.has_leader);
 }
 
 void zn_identity_yield(struct zn_bootstrap *bootstrap, struct zn_yield yield)
 {
     assert(yield.reason != ZN_YIELD_NONE && bootstrap->durable.identity.log_id != 0);
     ZN_SOMETIMES(yield.reason == ZN_YIELD_SUPERSEDED, "a replica yields to a restored log");
-    ZN_SOMETIMES(yield.reason == ZN_YIELD_OTHER_SERVES, "a replica yields to a serving log");
     ZN_SOMETIMES(yield.reason == ZN_YIELD_GENERATION, "a shard yields to a higher generation");
     bootstrap->yield = yield;
     bootstrap->wanted.has_yielded = true;

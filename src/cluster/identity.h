@@ -3,22 +3,31 @@
  * What happens when replicas with different logs of the same name meet, as when repaired machines
  * return after a restore. Their entries never mix, because each Raft group ignores the messages of
  * any other group. These rules decide which log continues. They compare whole logs, so all shards
- * of a log get the same verdict. Only the reports of participants (bootstrap.h) count.
+ * of a log get the same verdict.
  *
- *   1. A restored log supersedes the log from which its backup was taken.
- *   2. Between unrelated logs, the log that has been serving for longer wins. So machines that
- *      return yield to the log that is serving, even if they outnumber it. Each side underestimates
- *      the other by the delay of its reports, so in a close race both may think that they have won.
- *      If both logs are still there after a while, the log with the higher id yields.
- *   3. If neither log is serving, a replica yields when most participants have other logs.
- *   4. Rules 2 and 3 apply only when all participants have reported, or after an election timeout.
- *      A replica that has just restarted first needs to hear how long its own log has been serving.
- *      Its groups ignore their peers in the meantime, so that they neither vote nor commit.
- *   5. A replica that yields records that it has yielded, and stops. It deletes nothing.
- *   6. A former member never yields, because it neither serves nor votes.
+ *   1. A restored log supersedes its ancestors. A replica yields when a participant (bootstrap.h)
+ *      reports a descendant of the replica's log. The replica then records that it has yielded, and
+ *      stops. It deletes nothing.
  *
- * Two kinds of copies are held back. They do not campaign, nobody joins them, and nobody yields to
- * them. A copy is released when all participants have reported that they have its log, or no log.
+ * Two logs are unrelated unless one is an ancestor of the other. Only a person knows which of two
+ * unrelated logs has the right data, so neither yields.
+ *
+ *   2. A replica is in conflict while a listed peer reports an unrelated log that has a leader. It
+ *      then refuses calls. It still votes and replicates, so two logs that each have a majority
+ *      both refuse calls, whichever started first. Nothing is recorded, so the conflict ends when
+ *      the replicas of the other log stop.
+ *   3. A log is stray if it has a sole voter, although the peers file lists other voters. That is
+ *      typically a machine that once ran alone. Its leader proves nothing, because a sole voter
+ *      always elects itself. So a stray log causes no conflict for other logs, and is itself in
+ *      conflict with any unrelated log.
+ *   4. A replica is also in conflict while a listed peer with the same log reports a conflict by
+ *      rule 2 or 3, because the unrelated log may be connected to only some of the replicas.
+ *   5. A replica without a log joins neither of two unrelated logs, nor a superseded log.
+ *   6. A former member never yields and is never in conflict, because it neither serves nor votes.
+ *
+ * Two kinds of copies are held back. They do not campaign, nobody joins them, and rules 1 to 5
+ * ignore their reports. A copy is released when all participants have reported that they have its
+ * log, or no log.
  *
  *   7. A copy that has yielded is held back after a restart, and also neither serves nor votes. Its
  *      release lets an operator return to the old log, by starting all replicas without the new
@@ -26,7 +35,7 @@
  *   8. A renamed sole member is held back while its configuration has its former name, because it
  *      brings a log to which the others have never agreed. Two such members cannot both be
  *      released, because each has its log before it asks. It does not yield while it is held back,
- *      because any of the logs may be the stray one.
+ *      because any of the logs may be the wrong one.
  *
  * Within one log, each restore of a shard raises that shard's generation. log/generations.h spreads
  * the generations, and a copy with a lower generation yields for good.
@@ -36,22 +45,37 @@
 
 #include "cluster/bootstrap.h"
 
-/* Notes whether the log is serving now, as far as this replica can see. Call it about once per
- * heartbeat interval. Gaps as short as an election do not count. `last_index` is that of a plain
- * log, and 0 for a sharded one. */
-void zn_identity_track_serving(struct zn_bootstrap *bootstrap, const struct zn_roster *roster,
-                               bool is_serving, uint64_t last_index, uint64_t now_us);
+/* What a replica knows about the leader of its own log. */
+enum zn_leadership {
+    ZN_LEADERSHIP_NONE,
+    ZN_LEADERSHIP_ELECTED, /* for a sharded log: this replica leads at least one shard */
+    ZN_LEADERSHIP_STRAY,   /* rule 3, whether or not the sole voter leads at present */
+};
+
+/* Whether rule 3 applies to the Raft group with this roster. */
+bool zn_identity_is_stray(const struct zn_roster *roster);
 
 /* Applies rules 7 and 8, and sets standing.is_held. Returns for which peer the copy waits. */
 struct zn_blocked zn_identity_update_hold(struct zn_bootstrap *bootstrap,
                                           const struct zn_roster *roster);
 
-/* Applies rules 1 to 4 and 6, and calls zn_identity_yield() if they say so. */
-void zn_identity_judge(struct zn_bootstrap *bootstrap, const struct zn_roster *roster,
-                       uint64_t now_us);
+/* Applies rules 1 to 4 and 6. It may call zn_identity_yield(), and it sets `is_in_conflict`. Call
+ * it after each report, and about once per heartbeat interval. Returns whether the standing has
+ * changed in a way that the peers should hear of at once. */
+bool zn_identity_judge(struct zn_bootstrap *bootstrap, const struct zn_roster *roster,
+                       enum zn_leadership leadership, uint64_t now_us);
 
-/* Starts rule 5. The driver stops serving and voting at once, and writes the record. It reports the
- * fatal event only when zn_identity_may_stop(), because the program may exit on that event. */
+/* Whether rule 5 lets this replica join the log that the peer has reported. */
+bool zn_identity_may_join(const struct zn_bootstrap *bootstrap, const struct zn_roster *roster,
+                          int slot, uint64_t now_us);
+
+/* Lists the peers that report a log that is unrelated to this replica's log, for the status. */
+void zn_identity_list_unrelated(const struct zn_bootstrap *bootstrap,
+                                const struct zn_roster *roster, uint64_t now_us,
+                                char names[ZN_NAME_LIST_MAX + 1]);
+
+/* After this call, the driver stops serving and voting at once, and writes the record. It reports
+ * the fatal event only when zn_identity_may_stop(), because the program may exit on that event. */
 void zn_identity_yield(struct zn_bootstrap *bootstrap, struct zn_yield yield);
 bool zn_identity_may_stop(const struct zn_bootstrap *bootstrap);
 
@@ -60,16 +84,10 @@ static inline bool zn_identity_is_yielding(const struct zn_bootstrap *bootstrap)
     return bootstrap->yield.reason != ZN_YIELD_NONE;
 }
 
-/* Whether this copy must neither serve nor vote, by rule 5 or 7. */
+/* Whether this copy must neither serve nor vote, by rule 1 or 7. */
 static inline bool zn_identity_has_yielded(const struct zn_bootstrap *bootstrap)
 {
     return bootstrap->wanted.has_yielded || bootstrap->durable.has_yielded;
-}
-
-/* Whether the groups of this copy must ignore their peers, by rule 4, 5 or 7. */
-static inline bool zn_identity_is_suspended(const struct zn_bootstrap *bootstrap)
-{
-    return bootstrap->losing_since_us != 0 || zn_identity_has_yielded(bootstrap);
 }
 
 /* Whether this replica and the peer both have a log, and not the same one. */

@@ -6,6 +6,7 @@
 
 #include "base/simulation.h"
 #include "cluster/contact.h"
+#include "cluster/identity.h"
 #include "config/placement.h"
 
 #define CHECK_QUORUM_US (2 * ZN_RAFT_ELECTION_US)
@@ -83,10 +84,13 @@ bool zn_join_group(struct zn_bootstrap *bootstrap, const struct zn_roster *roste
     if (zn_bootstrap_is_decided(bootstrap) || joinable_log_of(bootstrap, roster, from) == 0 ||
         zn_bootstrap_stops_restore(bootstrap, roster, from))
         return false;
+    bool is_participant = zn_bootstrap_is_participant(bootstrap, roster, roster->self);
+    if (offer != ZN_JOIN_AS_INITIAL_MEMBER && is_participant &&
+        !zn_identity_may_join(bootstrap, roster, from, now_us))
+        return false;
     if (offer != ZN_JOIN_NONE)
         bootstrap->news_us = now_us; /* a replica that can join is not blocked */
 
-    bool is_participant = zn_bootstrap_is_participant(bootstrap, roster, roster->self);
     /* The vote is no longer needed: a log exists, so this replica consents to no other. */
     if (!is_participant && offer == ZN_JOIN_BY_LEADER)
         bootstrap->wanted.vote = (struct zn_prepare_vote){0};
@@ -105,27 +109,28 @@ bool zn_join_group(struct zn_bootstrap *bootstrap, const struct zn_roster *roste
 /* ---- a sharded log ---- */
 
 /* Returns the peer whose identity this replica should adopt, or ZN_NO_SLOT. */
-static int choose_log(const struct zn_bootstrap *bootstrap, const struct zn_roster *roster)
+static int choose_log(const struct zn_bootstrap *bootstrap, const struct zn_roster *roster,
+                      uint64_t now_us)
 {
     int chosen = ZN_NO_SLOT;
-    bool do_peers_disagree = false;
     for (int slot = 0; slot < roster->n; slot++) {
         uint64_t log_id = joinable_log_of(bootstrap, roster, slot);
         if (log_id == 0 || !zn_bootstrap_is_participant(bootstrap, roster, slot))
             continue;
         if (log_id == bootstrap->wanted.vote.attempt)
             return slot;
-        if (chosen != ZN_NO_SLOT && log_id != joinable_log_of(bootstrap, roster, chosen))
-            do_peers_disagree = true;
-        chosen = slot;
+        if (chosen == ZN_NO_SLOT && zn_identity_may_join(bootstrap, roster, slot, now_us))
+            chosen = slot;
     }
-    return do_peers_disagree ? ZN_NO_SLOT : chosen;
+    return chosen;
 }
 
-void zn_join_sharded_log(struct zn_bootstrap *bootstrap, const struct zn_roster *roster)
+void zn_join_sharded_log(struct zn_bootstrap *bootstrap, const struct zn_roster *roster,
+                         uint64_t now_us)
 {
     struct zn_bootstrap_record *wanted = &bootstrap->wanted;
-    int chosen = zn_bootstrap_is_decided(bootstrap) ? ZN_NO_SLOT : choose_log(bootstrap, roster);
+    int chosen =
+        zn_bootstrap_is_decided(bootstrap) ? ZN_NO_SLOT : choose_log(bootstrap, roster, now_us);
     if (chosen != ZN_NO_SLOT) {
         const struct zn_bootstrap_report *report = &bootstrap->peers[chosen].report;
         ZN_SOMETIMES(wanted->vote.attempt != 0 && wanted->vote.attempt != report->identity.log_id,

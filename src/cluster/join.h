@@ -14,10 +14,11 @@
  *
  * A replica joins a sharded log as a whole by this rule:
  *
- *   4. It adopts the identity that a peer reports, unless the peers disagree. Its shards then join
- *      only groups that carry this identity.
+ *   4. It adopts the identity that a peer reports. Its shards then join only groups that carry this
+ *      identity.
  *
- * No replica joins a copy that is held back (identity.h).
+ * No replica joins a copy that is held back. If the peers have different logs, rule 5 of identity.h
+ * also applies, except to a replica that has taken part in the bootstrap of the log.
  */
 #ifndef ZN_CLUSTER_JOIN_H
 #define ZN_CLUSTER_JOIN_H
@@ -46,7 +47,8 @@ bool zn_join_group(struct zn_bootstrap *bootstrap, const struct zn_roster *roste
 /* ---- a sharded log ---- */
 
 /* Applies rule 4, and takes over what the peers know about the log. Call after each report. */
-void zn_join_sharded_log(struct zn_bootstrap *bootstrap, const struct zn_roster *roster);
+void zn_join_sharded_log(struct zn_bootstrap *bootstrap, const struct zn_roster *roster,
+                         uint64_t now_us);
 
 /* The ids in a new shard derive from the attempt, so all participants compute the same ids. Such a
  * member id is lower than any id that a replica takes later. */

@@ -11,7 +11,7 @@
 #define WORD_BYTES 8u
 #define TRANSACTIONAL_BIT (UINT64_C(1) << 32) /* above the version of a program */
 #define SET_WORDS (ZN_SHARDS_MAX / 64)
-#define REPORT_BYTES (20 * WORD_BYTES + ZN_NAME_MAX)
+#define REPORT_BYTES ((22 + ZN_ANCESTORS_MAX) * WORD_BYTES + ZN_NAME_MAX)
 
 static void put(uint8_t **at, uint64_t word)
 {
@@ -171,20 +171,24 @@ static struct zn_bitmap get_set(struct zn_reader *in)
 static void put_report(uint8_t **at, const struct zn_bootstrap_report *report)
 {
     put(at, report->identity.log_id);
-    put(at, report->identity.source_id);
+    for (int i = 0; i < ZN_ANCESTORS_MAX; i++)
+        put(at, report->identity.ancestors.ids[i]);
     put(at, report->identity.generation);
     put(at, report->backup_id);
     put(at, report->vote.coordinator);
     put(at, report->vote.attempt);
     put(at, report->log_exists);
     put(at, report->has_run);
-    put(at, report->standing.serving_us);
+    put(at, report->standing.has_leader);
+    put(at, report->standing.sees_unrelated);
+    put(at, report->standing.sees_conflict);
     put(at, report->standing.is_held);
     put(at, report->standing.is_removed);
     put(at, report->storage_id);
     put(at, report->peers_hash);
     put(at, report->consents);
     put(at, report->is_rival);
+    put(at, report->restores_as_copy);
     put(at, report->asked_attempt);
     put(at, report->asked_storage_id);
     put(at, report->asked_version);
@@ -195,27 +199,30 @@ static void put_report(uint8_t **at, const struct zn_bootstrap_report *report)
 static bool get_report(struct zn_reader *in, struct zn_bootstrap_report *report)
 {
     report->identity.log_id = get(in);
-    report->identity.source_id = get(in);
+    for (int i = 0; i < ZN_ANCESTORS_MAX; i++)
+        report->identity.ancestors.ids[i] = get(in);
     report->identity.generation = get(in);
     report->backup_id = get(in);
     report->vote.coordinator = get(in);
     report->vote.attempt = get(in);
     report->log_exists = get(in) != 0;
     report->has_run = get(in) != 0;
-    report->standing.serving_us = get(in);
+    report->standing.has_leader = get(in) != 0;
+    report->standing.sees_unrelated = get(in) != 0;
+    report->standing.sees_conflict = get(in) != 0;
     report->standing.is_held = get(in) != 0;
     report->standing.is_removed = get(in) != 0;
     report->storage_id = get(in);
     report->peers_hash = get(in);
     report->consents = get(in) != 0;
     report->is_rival = get(in) != 0;
+    report->restores_as_copy = get(in) != 0;
     report->asked_attempt = get(in);
     report->asked_storage_id = get(in);
     report->asked_version = (uint32_t)get(in);
     report->aborted_attempt = get(in);
-    /* The numbers that grow must have room to grow. */
-    return get_program(in, &report->program) && report->identity.generation <= ZN_GENERATION_MAX &&
-           report->standing.serving_us <= UINT64_MAX / 2;
+    /* The generation must have room to grow. */
+    return get_program(in, &report->program) && report->identity.generation <= ZN_GENERATION_MAX;
 }
 
 static void put_bytes(uint8_t **at, const struct zn_reader *bytes)

@@ -60,7 +60,9 @@ struct zn_cluster_header {
 
 /* What identity.h needs to know about a copy of a log. */
 struct zn_standing {
-    uint64_t serving_us; /* for how long the log has been serving; 0: it is not serving */
+    bool has_leader;     /* the log has a leader that counts for unrelated logs (rules 2 and 3) */
+    bool sees_unrelated; /* a peer reports an unrelated log to this replica */
+    bool sees_conflict;  /* such a report makes this replica refuse calls */
     bool is_held;        /* the copy is held back */
     bool is_removed;     /* the replica has no role, and knows that its removal is committed */
 };
@@ -75,8 +77,9 @@ struct zn_bootstrap_report {
 
     uint64_t storage_id;
     uint64_t peers_hash;
-    bool consents; /* a log may be bootstrapped with the sender */
-    bool is_rival; /* the sender might bootstrap a log without the receiver */
+    bool consents;         /* a log may be bootstrapped with the sender */
+    bool is_rival;         /* the sender might bootstrap a log without the receiver */
+    bool restores_as_copy; /* as in struct zn_bootstrap_options */
 
     /* The coordinator asks this data directory of the receiver to vote. Otherwise all are 0. */
     uint64_t asked_attempt, asked_storage_id;

@@ -56,6 +56,14 @@ int zn_roster_file_index(const struct zn_roster *roster, int slot)
     return zmqnet_peers_find(roster->file, roster->replicas[slot].name);
 }
 
+int zn_roster_voters_n(const struct zn_roster *roster)
+{
+    int n = 0;
+    for (int slot = 0; slot < roster->n; slot++)
+        n += zn_raft_is_voter(roster->replicas[slot].member.role);
+    return n;
+}
+
 bool zn_roster_is_wanted_majority(const struct zn_roster *roster, const struct zn_set *slots)
 {
     int voters_n = 0;

@@ -16,8 +16,8 @@
  * and src/log carry them out. Each file calls only files further down; `make tidy` checks the
  * order.
  *
- *   identity.c         which of two logs of the same name continues
  *   join.c             the initial configurations, and how a replica joins a log
+ *   identity.c         which of two logs of the same name continues
  *   bootstrap.c        the two-phase commit that starts a log
  *   membership.c       makes the configuration follow the peers file
  *   upgrade.c          which version of the program is in effect
@@ -95,6 +95,9 @@ int zn_roster_file_index(const struct zn_roster *roster, int slot);
  * that a sole member finds itself by its member id: it may have been renamed. */
 int zn_roster_position(const struct zn_roster *roster, const struct zn_raft_configuration *conf,
                        int slot);
+
+/* The number of voters in the configuration. */
+int zn_roster_voters_n(const struct zn_roster *roster);
 
 /* Whether these slots are a majority of the voters that the peers file wants. */
 bool zn_roster_is_wanted_majority(const struct zn_roster *roster, const struct zn_set *slots);

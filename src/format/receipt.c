@@ -201,6 +201,10 @@ void zn_append_problem(const char *via, int status, struct zn_problem *problem)
         zn_problem_set(
             problem, ZN_PROBLEM_NO_QUORUM, "to see which replicas are up, run: zmqnet status",
             "%s: the message was not appended, because no leader was elected in time", via);
+    else if (status == ZMQNET_ECONFLICT)
+        zn_problem_set(problem, ZN_PROBLEM_FAILED,
+                       "to see which replicas have which log, run: zmqnet status",
+                       "%s refuses requests, because another replica has an unrelated log", via);
     else if (status == ZMQNET_EDIVERGED)
         zn_problem_set(
             problem, ZN_PROBLEM_FAILED,

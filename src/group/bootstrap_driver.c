@@ -29,7 +29,8 @@ void zn_bootstrap_driver_init(struct zn_group *group)
         .only_joins = group->options.replace && !restarts_empty,
         .restores = group->options.restore != NULL || restarts_empty,
         .backup_id = group->startup.origin.backup_id,
-        .source_id = found->snapshot_identity.log_id,
+        .source = found->snapshot_identity,
+        .restores_as_copy = group->options.restore && group->options.restore_as_copy,
         .seed = zn_rand_incarnation(),
     };
     zn_bootstrap_init(&group->bootstrap, &group->roster, &options, &metadata->bootstrap);
@@ -234,7 +235,8 @@ static void discover_if_due(struct zn_group *group)
     driver->next_discover_us =
         group->actor.now_us + (has_log ? ZN_RAFT_ELECTION_US : DISCOVER_INTERVAL_US);
     bool is_unlisted = group->raft && zn_group_raft_status(group).role == ZMQNET_ROLE_NONE;
-    if (!has_log || is_unlisted || bootstrap->standing.is_held || driver->has_heard_foreign)
+    bool knows_other_log = driver->has_heard_foreign || bootstrap->standing.sees_unrelated;
+    if (!has_log || is_unlisted || bootstrap->standing.is_held || knows_other_log)
         send_to_all(group);
     else if (group->raft && zn_group_raft_status(group).leader_id == 0)
         send_to_unknown_members(group);
@@ -279,6 +281,7 @@ static void check_against_owner(struct zn_group *group)
     struct zn_bootstrap *bootstrap = &group->bootstrap;
     const struct zn_identity *own = &bootstrap->durable.identity;
     const struct zn_identity required = group->owner.identity(group->actor.handle);
+    bootstrap->is_in_conflict = group->owner.is_in_conflict(group->actor.handle);
     if (own->log_id != required.log_id)
         zn_events_report(&group->actor, ZN_STOP, ZMQNET_RAFT_EVENT_MISMATCH,
                          "these files belong to a different log (%016" PRIx64 ") than the data "
@@ -290,6 +293,13 @@ static void check_against_owner(struct zn_group *group)
         zn_identity_yield(bootstrap, (struct zn_yield){.reason = ZN_YIELD_GENERATION});
 }
 
+static enum zn_leadership leadership_of(const struct zn_group *group)
+{
+    if (zn_identity_is_stray(&group->roster))
+        return ZN_LEADERSHIP_STRAY;
+    return zn_group_raft_status(group).leader_id != 0 ? ZN_LEADERSHIP_ELECTED : ZN_LEADERSHIP_NONE;
+}
+
 static void check_against_peers(struct zn_group *group)
 {
     struct zn_bootstrap *bootstrap = &group->bootstrap;
@@ -299,10 +309,11 @@ static void check_against_peers(struct zn_group *group)
     group->bootstrap_driver.next_check_us = group->actor.now_us + ZN_RAFT_HEARTBEAT_US;
     step(group); /* forgets the reports of peers that are down */
     bootstrap->standing.is_removed = is_removed(group);
-    const struct zn_raft_status raft = zn_group_raft_status(group);
-    zn_identity_track_serving(bootstrap, &group->roster, raft.leader_id != 0, raft.last_index,
-                              group->actor.now_us);
-    zn_identity_judge(bootstrap, &group->roster, group->actor.now_us);
+    bool was_in_conflict = bootstrap->is_in_conflict;
+    if (zn_identity_judge(bootstrap, &group->roster, leadership_of(group), group->actor.now_us))
+        send_to_all(group);
+    if (bootstrap->is_in_conflict != was_in_conflict)
+        zn_bootstrap_report_conflict(&group->actor, bootstrap);
     if (!zn_identity_is_yielding(bootstrap))
         zn_bootstrap_report_hold(&group->actor, bootstrap, hold);
     zn_bootstrap_report_foreign(&group->actor, bootstrap);
@@ -311,8 +322,13 @@ static void check_against_peers(struct zn_group *group)
 static void check_identity(struct zn_group *group)
 {
     const struct zn_bootstrap *bootstrap = &group->bootstrap;
+    bool was_in_conflict = bootstrap->is_in_conflict;
     if (!zn_identity_is_yielding(bootstrap))
         (group->owner.identity ? check_against_owner : check_against_peers)(group);
+    /* The program is told that its leadership has ended. Its next leadership needs a new term,
+     * because programs use the term as a fencing token. */
+    if (bootstrap->is_in_conflict && !was_in_conflict && zn_group_is_running(group))
+        zn_raft_step_down(group->raft, group->actor.now_us);
     if (!zn_identity_is_yielding(bootstrap))
         return;
     atomic_store(&group->calls.is_closed, true);
@@ -353,7 +369,7 @@ bool zn_bootstrap_driver_admits(struct zn_group *group, int from,
     if (is_foreign && group->owner.identity)
         return false; /* the owner compares the logs */
     group->bootstrap_driver.has_heard_foreign |= is_foreign;
-    if (!is_foreign && !zn_identity_is_suspended(&group->bootstrap))
+    if (!is_foreign && !zn_identity_has_yielded(&group->bootstrap))
         return true;
     return header->type == ZN_CLUSTER_MSG_DISCOVER ||
            header->type == ZN_CLUSTER_MSG_DISCOVER_RESPONSE;
@@ -420,7 +436,7 @@ void zn_bootstrap_driver_receive_response(struct zn_group *group, int from, uint
         zn_bootstrap_is_participant(bootstrap, &group->roster, group->roster.self);
     if (zn_bootstrap_stops_restore(bootstrap, &group->roster, from) && is_participant &&
         !group->policy.restores_alone)
-        zn_bootstrap_report_conflict(&group->actor, from);
+        zn_bootstrap_report_stopped_restore(&group->actor, from);
     if (!zn_join_group(bootstrap, &group->roster, from, response->join, group->actor.now_us))
         return;
     group->bootstrap_driver.is_initial_member = response->join == ZN_JOIN_AS_INITIAL_MEMBER;

@@ -28,7 +28,7 @@ void zn_bootstrap_driver_persisted(struct zn_group *group, const struct zn_store
 void zn_bootstrap_driver_check_member_id(struct zn_group *group);
 
 /* Whether the group may handle a message with this header. It handles only Discover and its
- * response if the sender belongs to another group, or if this copy is suspended. */
+ * response if the sender belongs to another group, or if this copy has yielded. */
 bool zn_bootstrap_driver_admits(struct zn_group *group, int from,
                                 const struct zn_cluster_header *header);
 /* `group_id` is from the header. */

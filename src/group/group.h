@@ -55,6 +55,8 @@ struct zn_group_owner {
     /* The identity that the group must carry, with the highest generation that is known. Without
      * this function, the group is the whole log, and applies cluster/identity.h by itself. */
     struct zn_identity (*identity)(zmqnet_raft *handle);
+    /* Whether the whole log is in conflict with an unrelated log. It is set if `identity` is. */
+    bool (*is_in_conflict)(zmqnet_raft *handle);
     /* Whether the named replica is known to hold the group. If the function is set, Discover goes
      * only to such replicas and to those that the group's roster gives a role. */
     bool (*is_holder)(zmqnet_raft *handle, const char *replica);

@@ -142,7 +142,8 @@ struct zn_bootstrap_driver {
 };
 
 struct zn_membership_driver {
-    char absent[ZN_NAME_LIST_MAX + 1]; /* the last status points into these three */
+    char absent[ZN_NAME_LIST_MAX + 1]; /* the last status points into these arrays */
+    char unrelated[ZN_NAME_LIST_MAX + 1];
     char outdated[ZN_NAME_LIST_MAX + 1];
     struct zmqnet_raft_member members[ZN_RAFT_MEMBERS_MAX];
 };
@@ -507,13 +508,15 @@ static inline bool zn_group_is_frozen(const struct zn_group *group)
     return group->shutdown.phase > ZN_SHUTDOWN_CATCHING_UP;
 }
 
-/* Why the state serves no caller: ZMQNET_EDIVERGED, ZMQNET_EAPPLY or ZMQNET_ECLOSED; or 0. */
+/* As `state_error` in struct zn_calls_view. */
 static inline int zn_group_state_error(const struct zn_group *group)
 {
     if (zn_group_is_diverged(group))
         return ZMQNET_EDIVERGED;
     if (group->apply_driver.stopped_index != 0)
         return ZMQNET_EAPPLY;
+    if (group->bootstrap.is_in_conflict)
+        return ZMQNET_ECONFLICT;
     return zn_group_is_frozen(group) ? ZMQNET_ECLOSED : 0;
 }
 

@@ -288,6 +288,9 @@ void zn_group_describe_members(struct zn_group *group, struct zmqnet_raft_status
     struct zn_membership_facts facts;
     zn_roster_list_absent(roster, group->membership_driver.absent);
     log->absent = zn_group_has_left(group) ? "" : group->membership_driver.absent;
+    zn_identity_list_unrelated(&group->bootstrap, roster, group->actor.now_us,
+                               group->membership_driver.unrelated);
+    log->unrelated = group->membership_driver.unrelated;
     bool is_leader = zn_group_is_leader(group);
     if (is_leader) {
         gather_facts(group, &facts);

@@ -82,6 +82,7 @@ static struct zn_health_facts health_facts(const struct zn_group *group, enum zm
         .is_stopping = group->shutdown.is_announced,
         .is_replaying = zn_divergence_is_replaying(&group->divergence),
         .is_diverged = zn_group_is_diverged(group),
+        .is_in_conflict = group->bootstrap.is_in_conflict,
         .cannot_apply = group->apply_driver.stopped_index != 0,
         .is_stuck = zn_applier_stuck_us(&group->applier) != 0,
         .is_disk_failing = is_disk_failing,
@@ -257,6 +258,7 @@ void zn_status_publish(struct zn_group *group)
         .snapshot_index = raft.snapshot_index,
         .time_ahead_s = time_ahead_s(group),
         .yielded = zn_identity_has_yielded(&group->bootstrap),
+        .conflict = group->bootstrap.is_in_conflict,
     };
     zn_status_default_strings(&status);
     if (has_state && alarm->replay.member_id != 0) {

@@ -61,7 +61,8 @@ static void learn_from_shards(struct zn_shards *shards)
     }
 }
 
-void zn_log_bootstrap_init(struct zn_shards *shards, uint64_t backup_id, uint64_t source_id)
+void zn_log_bootstrap_init(struct zn_shards *shards, uint64_t backup_id,
+                           const struct zn_identity *source)
 {
     struct zn_log_bootstrap *driver = &shards->bootstrap;
     const struct zn_metadata *metadata = zn_store_metadata(shards->store);
@@ -72,7 +73,8 @@ void zn_log_bootstrap_init(struct zn_shards *shards, uint64_t backup_id, uint64_
         .only_joins = shards->log->options.replace,
         .restores = backup_id != 0,
         .backup_id = backup_id,
-        .source_id = source_id,
+        .source = *source,
+        .restores_as_copy = backup_id != 0 && shards->log->options.restore_as_copy,
         .seed = zn_rand_incarnation(),
     };
     struct zn_bootstrap_record record = metadata->bootstrap;
@@ -207,12 +209,51 @@ static void follow_file_and_shards(struct zn_shards *shards)
     rules->has_leftovers = !zn_bootstrap_is_decided(rules) && has_prepared(shards);
 }
 
+/* A machine that once ran alone has every shard, and the peers file wants other voters for them. */
+static bool is_stray(const struct zn_log *log)
+{
+    if (zn_bitmap_count(&log->hosted) < log->groups_n)
+        return false;
+    bool has_stray_shard = false;
+    ZN_BITMAP_EACH (number, &log->hosted) {
+        const struct zn_roster *roster = log->groups[number]->actor->roster;
+        if (zn_roster_voters_n(roster) > 1)
+            return false;
+        has_stray_shard |= zn_identity_is_stray(roster);
+    }
+    return has_stray_shard;
+}
+
+static enum zn_leadership leadership_of(const struct zn_shards *shards)
+{
+    if (is_stray(shards->log))
+        return ZN_LEADERSHIP_STRAY;
+    return zn_bitmap_is_empty(&shards->map.own.of[ZN_SHARDS_LED]) ? ZN_LEADERSHIP_NONE
+                                                                  : ZN_LEADERSHIP_ELECTED;
+}
+
+static void judge(struct zn_shards *shards)
+{
+    struct zn_bootstrap *rules = &shards->bootstrap.rules;
+    bool was_in_conflict = rules->is_in_conflict;
+    if (zn_identity_judge(rules, &shards->roster, leadership_of(shards), shards->actor.now_us))
+        shards->map.has_changed = true;
+    if (rules->is_in_conflict == was_in_conflict)
+        return;
+    zn_bootstrap_report_conflict(&shards->actor, rules);
+    shards->calls.view.state_error = rules->is_in_conflict ? ZMQNET_ECONFLICT : 0;
+    ZN_BITMAP_EACH (number, &shards->log->hosted) {
+        zn_group_resume(shards->log->groups[number]->group);
+        zn_schedule_turn(shards->log->groups[number]->actor);
+    }
+}
+
 static void check_identity(struct zn_shards *shards)
 {
     struct zn_bootstrap *rules = &shards->bootstrap.rules;
     const struct zn_blocked hold = zn_identity_update_hold(rules, &shards->roster);
     if (!zn_identity_is_yielding(rules))
-        zn_identity_judge(rules, &shards->roster, shards->actor.now_us);
+        judge(shards);
     if (zn_identity_is_yielding(rules)) {
         stop_shards(shards);
         return;
@@ -244,10 +285,10 @@ void zn_log_bootstrap_receive(struct zn_shards *shards, int from,
     /* The restore of a single shard is meant for an existing log. */
     if (shards->bootstrap.restores_all &&
         zn_bootstrap_stops_restore(rules, &shards->roster, from)) {
-        zn_bootstrap_report_conflict(&shards->actor, from);
+        zn_bootstrap_report_stopped_restore(&shards->actor, from);
         return;
     }
-    zn_join_sharded_log(rules, &shards->roster);
+    zn_join_sharded_log(rules, &shards->roster, shards->actor.now_us);
     (void)make_shards_fit(shards);
 }
 
@@ -310,8 +351,6 @@ void zn_log_bootstrap_tick(struct zn_shards *shards)
     if (!shards->bootstrap.may_run)
         return;
     uint32_t led_n = zn_bitmap_count(&shards->map.all.of[ZN_SHARDS_LED]);
-    zn_identity_track_serving(rules, &shards->roster, led_n > shards->log->groups_n / 2, 0,
-                              shards->actor.now_us);
     rules->wanted.has_run |= led_n == shards->log->groups_n;
     if (shards->is_stopping)
         return;

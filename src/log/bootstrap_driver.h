@@ -18,9 +18,10 @@
 
 struct zn_shards;
 
-/* Call when the shards of the data directory are open. Both ids are as in struct
- * zn_bootstrap_options, and are 0 unless the option `restore` has a backup of every shard. */
-void zn_log_bootstrap_init(struct zn_shards *shards, uint64_t backup_id, uint64_t source_id);
+/* Call when the shards of the data directory are open. `backup_id` and `source` are as in struct
+ * zn_bootstrap_options, and are zero unless the option `restore` has a backup of every shard. */
+void zn_log_bootstrap_init(struct zn_shards *shards, uint64_t backup_id,
+                           const struct zn_identity *source);
 /* In each turn. */
 void zn_log_bootstrap_turn(struct zn_shards *shards);
 /* Every ZN_RAFT_HEARTBEAT_US. */

@@ -121,6 +121,7 @@ struct zn_shard_map {
     /* The last status points into these. */
     char lists[3][ZN_NAME_LIST_MAX + 1];
     char without_room[ZN_NAME_LIST_MAX + 1];
+    char unrelated[ZN_NAME_LIST_MAX + 1];
     char letters[ZN_SHARDS_MAX + 1];
 };
 

@@ -37,7 +37,7 @@ static void dispatch(const struct zn_logs *logs, int peer, uint64_t incarnation,
     struct zn_shards *shards = shards_of(actor);
     if (!group_of(actor))
         zn_shards_receive(shards, peer, incarnation, header, body);
-    else if (!shards || !zn_identity_is_suspended(&shards->bootstrap.rules))
+    else if (!shards || !zn_identity_has_yielded(&shards->bootstrap.rules))
         zn_group_receive(group_of(actor), peer, incarnation, header, body);
 }
 

@@ -66,6 +66,11 @@ static struct zn_identity identity(zmqnet_raft *handle)
     return required;
 }
 
+static bool is_in_conflict(zmqnet_raft *handle)
+{
+    return handle->log->shards->bootstrap.rules.is_in_conflict;
+}
+
 static bool is_holder(zmqnet_raft *handle, const char *replica)
 {
     return zn_shard_map_is_holder(zn_shard_of(handle), replica);
@@ -104,11 +109,13 @@ static struct zn_group *new_group(struct zn_shards *shards, struct zn_shard *sha
     struct zmqnet_raft_options program = shards->log->options;
     program.name = shard->name;
     program.restore = backup;
+    program.restore_as_copy = false;              /* the shard gets its ancestors from its log */
     program.replace = program.replace || !backup; /* it only ever joins its group */
     program.arg = NULL;
     const struct zn_group_options options = {
         .handle = &shard->handle,
-        .owner = {report, may_bootstrap, identity, is_holder, make_state, drop_state},
+        .owner = {report, may_bootstrap, identity, is_in_conflict, is_holder, make_state,
+                  drop_state},
         .limits.answers_max = part_of(shard, ZN_SHARDS_ANSWERS_MAX, ZN_SHARD_ANSWERS_MAX),
         .limits.answer_bytes_max =
             part_of(shard, ZN_SHARDS_ANSWER_BYTES_MAX, ZN_SHARD_ANSWER_BYTES_MAX),

@@ -173,6 +173,8 @@ static enum zn_unready judge_readiness(struct zn_shards *shards)
 
     if (!shards->bootstrap.may_run)
         return ZN_UNREADY_NO_ROLE;
+    if (shards->bootstrap.rules.is_in_conflict)
+        return ZN_UNREADY_CONFLICT;
     if (!are_most_usable)
         return ZN_UNREADY_SHARDS_UNAVAILABLE;
     bool do_all_work = usable_n == shards->log->groups_n && zn_bitmap_is_empty(&missing);
@@ -403,6 +405,9 @@ void zn_shard_map_list(struct zn_shards *shards, struct zmqnet_raft_status *stat
     const struct zn_bitmap leaderless = find_leaderless(shards);
     status->shard_map = draw(shards);
     status->without_room = list_without_room(shards);
+    zn_identity_list_unrelated(&shards->bootstrap.rules, &shards->roster, shards->actor.now_us,
+                               map->unrelated);
+    status->unrelated = map->unrelated;
     status->leaderless = list(map->lists[0], &leaderless);
     status->degraded = list(map->lists[1], &map->all.of[ZN_SHARDS_DEGRADED]);
     status->impaired = list(map->lists[2], &map->all.of[ZN_SHARDS_IMPAIRED]);

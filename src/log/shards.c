@@ -398,6 +398,7 @@ static void publish_status(struct zn_shards *shards)
         .disk_error = (uint32_t)error,
         .short_of_space = zn_store_is_short_of_space(shards->store),
         .yielded = zn_identity_has_yielded(&shards->bootstrap.rules),
+        .conflict = shards->bootstrap.rules.is_in_conflict,
     };
     zn_status_default_strings(&status);
     uint64_t stuck_us = zn_applier_stuck_us(&shards->applier);

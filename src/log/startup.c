@@ -150,6 +150,11 @@ static int find_backups(struct found_shards *found, const char *restore, struct 
         shards->bootstrap.restores_all = true;
         return 0;
     }
+    if (shards->log->options.restore_as_copy)
+        return zn_error_set_for_path(
+            diag, ZMQNET_ECONFIG, restore,
+            " is not a directory, but the option `restore_as_copy` needs a backup of all shards. "
+            "Restore a directory from `zmqnet backup --all`, or remove that option");
     int rc = name_backup(restore, log, diag);
     if (rc == 0)
         note_log(log, found);
@@ -165,11 +170,12 @@ static int find_backups(struct found_shards *found, const char *restore, struct 
 /* What the replicas of a restore must agree on. */
 struct backup_summary {
     uint64_t backup_id; /* a hash of the ids of all files */
-    uint64_t source_id;
+    struct zn_identity source;
 };
 
 /* A directory may contain backups of several logs, because a shard that could not be backed up
- * keeps its previous file. The source is then the log of the file with the latest entry. */
+ * keeps its previous file. The source is then the log that descends from the other logs. Between
+ * unrelated logs, it is the log of the file with the latest entry. */
 static int summarize_backups(const struct found_shards *backups, const char *restore,
                              struct backup_summary *summary, struct zmqnet_diag *diag)
 {
@@ -189,9 +195,12 @@ static int summarize_backups(const struct found_shards *backups, const char *res
                                          "copy of the directory from `zmqnet backup --all`",
                                          fault.what);
         summary->backup_id = zn_name_hash(name, summary->backup_id ^ backup_id) | 1;
-        if (label.time_us >= latest_us) {
+        if (zn_identity_descends_from(&summary->source, &label.identity))
+            continue;
+        if (zn_identity_descends_from(&label.identity, &summary->source) ||
+            label.time_us >= latest_us) {
             latest_us = label.time_us;
-            summary->source_id = label.log_id;
+            summary->source = label.identity;
         }
     }
     return 0;
@@ -225,6 +234,6 @@ int zn_shards_open_groups(struct zn_shards *shards, const char *restore, struct 
         rc = summarize_backups(&backups, restore, &summary, diag);
     if (rc != 0)
         return rc;
-    zn_log_bootstrap_init(shards, summary.backup_id, summary.source_id);
+    zn_log_bootstrap_init(shards, summary.backup_id, &summary.source);
     return 0;
 }

@@ -330,6 +330,9 @@ void zn_raft_expect_removal(struct zn_raft *r);
 /* Starts a linearizable read, at any replica (6.4). Returns its read id; ids ascend. */
 uint64_t zn_raft_read_index(struct zn_raft *r, uint64_t now_us);
 
+/* If this replica leads, it becomes a follower, so that an election starts a new term. */
+void zn_raft_step_down(struct zn_raft *r, uint64_t now_us);
+
 /* Transfers leadership to a voter (3.10); 0: to the most up-to-date one of the fittest. Aborted
  * after an election timeout. Returns 0, ZMQNET_ESTATE (not the leader) or ZMQNET_ENOPEER (no
  * eligible target). */

@@ -35,6 +35,13 @@ static bool has_fitter(const struct zn_raft *r, int than)
     return false;
 }
 
+void zn_raft_step_down(struct zn_raft *r, uint64_t now_us)
+{
+    r->now_us = now_us;
+    if (r->role == ZN_RAFT_ROLE_LEADER)
+        zn_raft_become_follower(r, r->state.term, ZN_RAFT_NO_SLOT);
+}
+
 int zn_raft_transfer_leadership(struct zn_raft *r, uint64_t now_us, uint64_t member_id)
 {
     r->now_us = now_us;

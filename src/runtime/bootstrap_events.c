@@ -68,6 +68,13 @@ static void report_peer(struct zn_actor *actor, const struct zn_bootstrap *boots
                        "backup",
                        peer, backup_mismatch(bootstrap, blocked.slot));
         break;
+    case ZN_BLOCKED_PEER_OTHER_ANCESTORS:
+        REPORT_WAITING(
+            actor,
+            "the restore is waiting, because the option `restore_as_copy` differs between "
+            "this replica and %s. Set that option at all replicas, or at none",
+            peer);
+        break;
     case ZN_BLOCKED_PEER_OTHER_PROGRAM:
         REPORT_WAITING(actor,
                        "%s runs the program %s, but this replica runs %s. Start the same "
@@ -138,7 +145,7 @@ void zn_bootstrap_report_blocked(struct zn_actor *actor, struct zn_bootstrap *bo
     }
 }
 
-void zn_bootstrap_report_conflict(struct zn_actor *actor, int slot)
+void zn_bootstrap_report_stopped_restore(struct zn_actor *actor, int slot)
 {
     const char *peer = actor->roster->replicas[slot].name;
     zn_events_report(actor, ZN_STOP, ZMQNET_RAFT_EVENT_MISMATCH,
@@ -184,9 +191,9 @@ void zn_bootstrap_report_foreign(struct zn_actor *actor, struct zn_bootstrap *bo
 {
     for (int slot = 0; slot < actor->roster->n; slot++) {
         struct zn_bootstrap_peer *peer = &bootstrap->peers[slot];
-        /* A copy that is held back has its own message. A peer that keeps restarting with the same
+        /* A hold and a conflict have their own messages. A peer that keeps restarting with the same
          * data directory is named only once. */
-        if (!peer->has_reported || bootstrap->standing.is_held)
+        if (!peer->has_reported || bootstrap->standing.is_held || bootstrap->is_in_conflict)
             continue;
         bool is_foreign = zn_identity_is_foreign(bootstrap, slot);
         if (is_foreign && !peer->was_named_as_foreign)
@@ -198,14 +205,25 @@ void zn_bootstrap_report_foreign(struct zn_actor *actor, struct zn_bootstrap *bo
     }
 }
 
+void zn_bootstrap_report_conflict(struct zn_actor *actor, const struct zn_bootstrap *bootstrap)
+{
+    if (!bootstrap->is_in_conflict) {
+        zn_events_report(actor, ZN_CONTINUE, ZMQNET_RAFT_EVENT_RECOVERED,
+                         "the conflict with an unrelated log has ended");
+        return;
+    }
+    zn_events_report(actor, ZN_CONTINUE, ZMQNET_RAFT_EVENT_MISMATCH,
+                     "this log (%016" PRIx64 ") refuses all calls, because %s %s an unrelated log "
+                     "of the same name. Nothing is deleted. Choose the log to keep. Stop the "
+                     "replicas of the other log, move their data directories aside, and start them "
+                     "with the option `replace`",
+                     bootstrap->durable.identity.log_id,
+                     actor->roster->replicas[bootstrap->conflict_slot].name,
+                     bootstrap->standing.sees_conflict ? "has" : "is connected to a replica with");
+}
+
 void zn_bootstrap_report_yield(struct zn_actor *actor, const struct zn_bootstrap *bootstrap)
 {
-    static const char *const reasons[] = {
-        [ZN_YIELD_SUPERSEDED] = "was restored from a backup of this replica's log",
-        [ZN_YIELD_OTHER_SERVES] = "was already serving when this replica returned",
-        [ZN_YIELD_TIE] = "started serving at the same time, and has the lower id",
-        [ZN_YIELD_OUTVOTED] = "is the log of most replicas",
-    };
     const struct zn_yield *yield = &bootstrap->yield;
     if (yield->reason == ZN_YIELD_GENERATION) {
         zn_events_report(
@@ -219,8 +237,9 @@ void zn_bootstrap_report_yield(struct zn_actor *actor, const struct zn_bootstrap
         actor, ZN_STOP, ZMQNET_RAFT_EVENT_MISMATCH,
         "the data directory belongs to a different log (%016" PRIx64
         ") than the log at %s (%016" PRIx64
-        "). The other log %s, so this replica stops. Nothing is deleted. To join the other log, "
-        "move the data directory aside and start the replica with the option `replace`",
+        "). The other log was restored from a backup of this replica's log or of a later log, so "
+        "this replica stops. Nothing is deleted. To join the other log, move the data directory "
+        "aside and start the replica with the option `replace`",
         bootstrap->durable.identity.log_id, actor->roster->replicas[yield->slot].name,
-        yield->log_id, reasons[yield->reason]);
+        yield->log_id);
 }

@@ -657,11 +657,6 @@ int zn_backup_fetch(struct zn_backup *b, struct zn_destination *to)
 
 /* ---- the file that is to be replaced ---- */
 
-static bool are_related(const struct zn_snapshot_label *a, const struct zn_snapshot_label *b)
-{
-    return a->log_id == b->log_id || a->source_id == b->log_id || b->source_id == a->log_id;
-}
-
 /* Fails if the existing file may have entries that the new backup lacks. Within one Raft group that
  * is Raft's rule (cluster/survivors.h), by which a longer tail of uncommitted entries from an older
  * term is behind. A restore supersedes all that came before it (cluster/identity.h). */
@@ -669,6 +664,8 @@ static int compare_with(struct zn_backup *b, const struct zn_snapshot_reader *ex
 {
     const struct zn_snapshot_header *header = &b->check.header;
     const struct zn_snapshot_label *label = &existing->label;
+    const struct zn_identity *old_log = &label->identity;
+    const struct zn_identity *new_log = &b->label.identity;
     const struct zn_log_position theirs = {.term = existing->header.of.term,
                                            .index = existing->header.of.index};
     const struct zn_log_position ours = {.term = header->of.term, .index = header->of.index};
@@ -678,25 +675,25 @@ static int compare_with(struct zn_backup *b, const struct zn_snapshot_reader *ex
                             "the existing file ends with entry %" PRIu64 " in term %" PRIu64
                             ", but the new backup ends with entry %" PRIu64 " in term %" PRIu64,
                             theirs.index, theirs.term, ours.index, ours.term);
-    if (label->log_id == 0 || b->label.log_id == 0) /* a backup of 0.3.0 has no log id */
+    if (old_log->log_id == 0 || new_log->log_id == 0) /* a backup of 0.3.0 has no log id */
         return 0;
     /* For example, the replicas have bootstrapped an empty log because no disk was mounted. */
-    if (!are_related(label, &b->label)) {
+    if (!zn_identity_is_related(old_log, new_log)) {
         b->failure = ZN_BACKUP_UNRELATED;
         return zn_error_set(&b->diag, ZMQNET_ESTATE,
                             "the existing file may be the only copy of an unrelated log. Its log "
                             "id is %016" PRIx64 ", but the replica's log id is %016" PRIx64,
-                            label->log_id, b->label.log_id);
+                            old_log->log_id, new_log->log_id);
     }
     bool has_same_name = strcmp(label->log, b->label.log) == 0;
-    if (label->log_id == b->label.log_id && !has_same_name) {
+    if (old_log->log_id == new_log->log_id && !has_same_name) {
         b->failure = ZN_BACKUP_UNRELATED;
         return zn_error_set(&b->diag, ZMQNET_ESTATE,
                             "the existing file is the backup of another shard, %s", label->log);
     }
     /* Generations grow with each restore, even if it gives the log a new id. */
-    if ((has_same_name && label->generation > b->label.generation) ||
-        label->source_id == b->label.log_id)
+    if ((has_same_name && old_log->generation > new_log->generation) ||
+        zn_identity_descends_from(old_log, new_log))
         return zn_error_set(&b->diag, ZMQNET_ESTATE,
                             "the existing file is from after a restore, but the new backup comes "
                             "from a copy of the log that predates the restore");

@@ -330,10 +330,10 @@ static int serve_call(const struct incoming *in)
         return refuse(in, ZMQNET_ETOOBIG, NULL);
     if (request->operation == ZN_LOG_QUERY && !zn_node_admit_query(raft->actor->node, in->token))
         return refuse(in, ZMQNET_EFULL, NULL);
+    if (zn_calls_refusal(raft->calls) != 0)
+        return refuse(in, status_for_client(zn_calls_refusal(raft->calls)), NULL);
     if (!raft->calls->view.keeps_state)
         return forward(in);
-    if (raft->calls->view.state_error != 0)
-        return refuse(in, status_for_client(raft->calls->view.state_error), NULL);
     bool is_serving = zn_group_is_serving(raft->group);
     if (request->leader_wait_ms == 0 && !is_serving)
         return refuse(in, ZMQNET_ENOLEADER, NULL);

@@ -344,6 +344,16 @@ static void put_program_problem(const struct zn_survey_log *r, char why[ZN_SURVE
     }
 }
 
+static void put_unrelated(const struct zn_survey_log *r, char why[ZN_SURVEY_TEXT_MAX])
+{
+    for (size_t i = 0; why[0] == '\0' && i < r->survey->n; i++) {
+        const char *name = r->survey->asked[i].name;
+        const struct zmqnet_raft_status *own = zn_survey_log_at(r, name);
+        if (own != NULL && own->unrelated[0] != '\0')
+            add(why, "the log at %s is unrelated to the log at %s", name, own->unrelated);
+    }
+}
+
 static bool is_reached_by_another(const struct zn_survey *survey, const char *name)
 {
     for (size_t i = 0; i < survey->n; i++) {
@@ -389,6 +399,7 @@ bool zn_survey_is_complete(const struct zn_survey *survey, char why[ZN_SURVEY_TE
         add(why, "no reachable replica has opened a log");
     for (size_t i = 0; why[0] == '\0' && i < n; i++) {
         char reason[ZN_SURVEY_TEXT_MAX] = "";
+        put_unrelated(&reports[i], reason);
         put_program_problem(&reports[i], reason);
         if (reason[0] == '\0' && reports[i].log->shards > 0)
             put_incomplete_shards(&reports[i], reason);

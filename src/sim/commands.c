@@ -489,9 +489,10 @@ static uint64_t try_backup(const struct client *client, const struct sim_host *r
         SIM_FAIL(INTEGRITY, NULL, "log %u: a failed backup has destroyed the last one", log);
     if (!is_forced)
         check_not_behind(&before, &after, log);
-    uint64_t old_id = old_label.log_id;
-    bool continues_old_log = old_id == new_label.log_id || old_id == new_label.source_id;
-    if (!*force && old_id != 0 && !continues_old_log)
+    const struct zn_identity *old_log = &old_label.identity;
+    bool continues_old_log = old_log->log_id == new_label.identity.log_id ||
+                             zn_identity_descends_from(&new_label.identity, old_log);
+    if (!*force && old_log->log_id != 0 && !continues_old_log)
         SIM_FAIL(DURABILITY, NULL, "log %u: a backup has replaced that of an unrelated log", log);
     return last;
 }

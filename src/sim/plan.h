@@ -165,7 +165,7 @@ enum sim_actor { SIM_NEMESIS, SIM_OPERATOR, SIM_BUGGIFY };
     X(RESTORE_SURVIVOR, "restore-survivor", OPERATOR, 0) /* 1: it is behind the last backup */     \
     X(RESTORE_SURVIVORS, "restore-survivors", OPERATOR, 0)                                         \
     X(RESTORE_MISTYPED, "restore-mistyped", OPERATOR, 0)                                           \
-    X(OLD_MACHINES, "old-machines", OPERATOR, 2) /* 1: after two restores; 2: of one shard */      \
+    X(OLD_MACHINES, "old-machines", OPERATOR, 4) /* the variant in recipes/backups.c */            \
     X(SOLE_MEMBER, "sole-member", OPERATOR, 0)                                                     \
     X(DIVERGE, "diverge", OPERATOR, 0)                                                             \
     X(OUTVOTE, "outvote", OPERATOR, 0) /* 1: while it leads, and has compacted */                  \

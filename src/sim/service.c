@@ -244,6 +244,15 @@ static void check_space(struct sim_host_log *log, const struct zmqnet_raft_statu
         SIM_FAIL(RESOURCES, log->host, "the WAL is full at a majority of the members");
 }
 
+static void note_conflict(struct sim_host_log *log, const struct zmqnet_raft_status *status)
+{
+    log->now.is_in_conflict = status->conflict;
+    if (status->conflict && !sim_world.has_unrelated_logs)
+        SIM_FAIL(FALSE_ALARM, log->host, "log %u: reports an unrelated log", log->number);
+    if (status->conflict && status->ready)
+        SIM_FAIL(READINESS, log->host, "log %u: is ready, but refuses calls", log->number);
+}
+
 static void poll_status(struct sim_host_log *log)
 {
     struct zmqnet_raft_status status;
@@ -266,6 +275,7 @@ static void poll_status(struct sim_host_log *log)
     log->leads_term = leads ? status.term : 0;
     sim_log_let_go(log);
     log->now.is_ready = status.ready;
+    note_conflict(log, &status);
     log->now.alarm =
         (struct sim_alarm){status.diverged_index, status.replay_diverged_to, status.diverged};
     if (status.term != 0)
@@ -283,6 +293,7 @@ static void poll_sharded_status(struct sim_host_log *sharded)
     struct zmqnet_raft_status status;
     zmqnet_raft_status_get(sharded->raft, &status, sizeof status);
     sharded->now.is_ready = status.ready;
+    note_conflict(sharded, &status);
     sharded->now.awaiting_space_n = status.shards_awaiting_space;
     check_space(sharded, &status);
 }
@@ -380,6 +391,7 @@ static int open_log(struct sim_host_log *log, struct zmqnet_diag *diag)
     options.data_dir = data.text;
     options.replace = log->host->replace && !restored->restores;
     options.restore = log->host->restore || restored->restores ? backup.text : NULL;
+    options.restore_as_copy = log->host->restore_as_copy;
     options.on_event = on_log_event;
     if (sim_is_sharded()) {
         options.create_shard = create_shard;

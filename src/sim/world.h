@@ -119,6 +119,7 @@ struct sim_host_log {
         unsigned users_n;                    /* of `raft`, outside of its callbacks */
         bool is_held;                        /* `save` has yet to follow `save_begin` */
         bool is_ready;                       /* as of the last poll of its status */
+        bool is_in_conflict;                 /* likewise */
         struct sim_alarm alarm;              /* likewise */
         uint64_t polled_us;                  /* the last poll that has found a Raft instance */
         bool has_loaded;                     /* `load` has been called */
@@ -154,9 +155,9 @@ struct sim_host {
     struct sim_listing listing;
     unsigned disks_lost;
 
-    bool enabled;                        /* the service manager keeps it running */
-    bool replace, restore;               /* its options */
-    uint32_t version, announced_version; /* of the program that is installed */
+    bool enabled;                           /* the service manager keeps it running */
+    bool replace, restore, restore_as_copy; /* its options */
+    uint32_t version, announced_version;    /* of the program that is installed */
     bool has_other_program;
     bool omits_log;            /* its program does not open the last one */
     bool was_given_state;      /* by any peers file so far */
@@ -183,6 +184,7 @@ struct sim_world {
     uint64_t faults_until_us;    /* when the last fault so far ends */
     uint64_t disturbed_us;       /* when a process last started or stopped, or a recipe ended */
     bool may_differ;             /* a state was spoiled, and is not cured yet */
+    bool has_unrelated_logs;     /* the operator has brought two such logs together */
     uint64_t banned_index;       /* no replica may get a state that was spoiled there; or 0 */
     uint32_t version_max;        /* the highest that all full members have been set to announce */
     uint64_t buggified_n[ZN_BUGGIFY_KINDS_N];

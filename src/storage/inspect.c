@@ -342,8 +342,9 @@ static void inspect_backup(struct zn_inspection *x, const char *path)
     } else {
         judge_fault(x, log, &fault);
     }
-    log->log_id = reader.label.log_id != 0 ? reader.label.log_id : reader.header.group_id;
-    log->generation = reader.label.generation;
+    log->identity = reader.label.identity;
+    if (log->identity.log_id == 0)
+        log->identity.log_id = reader.header.group_id;
     zn_snapshot_close(&reader);
 }
 
@@ -473,8 +474,7 @@ static void inspect_subdirectory(struct zn_inspection *x, struct zn_inspected_lo
         if (strcmp(metadata->log, log->name) != 0)
             judge(x, log, zn_datafile_subdirectory(log->name).name, ZN_INTEGRITY_REFUSED,
                   "it belongs to %s", zn_name_phrase("log", metadata->log).text);
-        log->log_id = metadata->bootstrap.identity.log_id;
-        log->generation = metadata->bootstrap.identity.generation;
+        log->identity = metadata->bootstrap.identity;
         log->member_id = log->storage_id = metadata->storage_id;
         log->wal_first = metadata->wal_first;
         set_configuration(log, metadata->origin.members);

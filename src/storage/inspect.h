@@ -44,9 +44,9 @@ struct zn_inspected_log {
     char name[ZN_NAME_MAX + 1];
     struct zn_metadata metadata; /* all zero: there is none */
     uint64_t storage_id;         /* of its records; 0: not known */
-    uint64_t log_id, generation; /* as in struct zn_identity */
-    uint64_t term;               /* 0: not known */
-    uint64_t member_id;          /* of the replica, by its last record; 0: not known */
+    struct zn_identity identity;
+    uint64_t term;      /* 0: not known */
+    uint64_t member_id; /* of the replica, by its last record; 0: not known */
     struct zn_raft_snapshot snapshot;
     struct zn_raft_command *members;    /* the last configuration; NULL: not known */
     struct zn_inspected_entry *entries; /* by index; there may be gaps unless it is whole */

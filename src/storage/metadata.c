@@ -10,7 +10,11 @@
 #include "storage/names.h"
 
 #define ALARM_BYTES ((3 + 6 * (ZN_RAFT_MEMBERS_MAX + 1)) * 8)
-#define FIELDS_BYTES (22 * 8 + 2 * ZN_NAME_MAX + ALARM_BYTES) /* the tail follows */
+#define FIELDS_BYTES (22 * 8 + 2 * ZN_NAME_MAX + ALARM_BYTES)
+/* The fields contain the first ancestor. If there are older ancestors, they follow the fields
+ * behind this mark, with which no tail can begin. The tail comes last. */
+#define OLDER_ANCESTORS_MARK UINT64_MAX
+#define OLDER_ANCESTORS_BYTES (8 + (ZN_ANCESTORS_MAX - 1) * 8)
 
 static const struct zn_mirror_format format = {
     .name = ZN_METADATA_NAME,
@@ -47,7 +51,7 @@ static struct zn_mismatch get_mismatch(const uint8_t **at)
 static void put_bootstrap(uint8_t **at, const struct zn_bootstrap_record *record)
 {
     zn_field_put(at, record->identity.log_id);
-    zn_field_put(at, record->identity.source_id);
+    zn_field_put(at, record->identity.ancestors.ids[0]);
     zn_field_put(at, record->identity.generation);
     zn_field_put(at, record->backup_id);
     zn_field_put(at, record->vote.coordinator);
@@ -60,7 +64,7 @@ static void put_bootstrap(uint8_t **at, const struct zn_bootstrap_record *record
 static void get_bootstrap(const uint8_t **at, struct zn_bootstrap_record *record)
 {
     record->identity.log_id = zn_field_get(at);
-    record->identity.source_id = zn_field_get(at);
+    record->identity.ancestors.ids[0] = zn_field_get(at);
     record->identity.generation = zn_field_get(at);
     record->backup_id = zn_field_get(at);
     record->vote.coordinator = zn_field_get(at);
@@ -68,6 +72,22 @@ static void get_bootstrap(const uint8_t **at, struct zn_bootstrap_record *record
     record->log_exists = zn_field_get(at) != 0;
     record->has_run = zn_field_get(at) != 0;
     record->has_yielded = zn_field_get(at) != 0;
+}
+
+static void put_older_ancestors(uint8_t **at, const struct zn_ancestors *ancestors)
+{
+    zn_field_put(at, OLDER_ANCESTORS_MARK);
+    for (int i = 1; i < ZN_ANCESTORS_MAX; i++)
+        zn_field_put(at, ancestors->ids[i]);
+}
+
+static void get_older_ancestors(struct zn_reader *in, struct zn_ancestors *ancestors)
+{
+    if (zn_reader_left(in) < OLDER_ANCESTORS_BYTES || zn_le64_get(in->at) != OLDER_ANCESTORS_MARK)
+        return;
+    in->at += 8;
+    for (int i = 1; i < ZN_ANCESTORS_MAX; i++)
+        ancestors->ids[i] = zn_field_get(&in->at);
 }
 
 /* No member id is 0, so that fills the list of disagreeing peers. */
@@ -133,7 +153,9 @@ static bool encode(const struct zn_metadata *m, struct zn_bytes *fields)
     assert(is_consistent(m));
     const struct zn_reader tail = tail_of(m);
     size_t tail_bytes = tail.at ? zn_reader_left(&tail) : 0;
-    uint8_t *at = zn_bytes_add(fields, FIELDS_BYTES + tail_bytes);
+    const struct zn_ancestors *ancestors = &m->bootstrap.identity.ancestors;
+    size_t ancestors_bytes = zn_ancestors_count(ancestors) > 1 ? OLDER_ANCESTORS_BYTES : 0;
+    uint8_t *at = zn_bytes_add(fields, FIELDS_BYTES + ancestors_bytes + tail_bytes);
     if (!at)
         return false;
     zn_field_put(&at, m->storage_id);
@@ -154,6 +176,8 @@ static bool encode(const struct zn_metadata *m, struct zn_bytes *fields)
     zn_field_put_name(&at, m->log);
     put_alarm(&at, &m->alarm);
     assert(at == fields->data + FIELDS_BYTES);
+    if (ancestors_bytes > 0)
+        put_older_ancestors(&at, ancestors);
     if (tail_bytes > 0)
         memcpy(at, tail.at, tail_bytes);
     return true;
@@ -220,14 +244,17 @@ static int decode(const struct zn_bytes *fields, struct zn_metadata *m, struct z
         return refuse_contradiction(fault);
     if (!is_in_range(m) || !zn_name_is_valid(m->replica) || !zn_name_is_valid(m->log))
         return zn_fault_invalid(fault, ZN_METADATA_NAME, "fields");
-    if (fields->n == FIELDS_BYTES)
+    struct zn_reader tail = {at, fields->data + fields->n};
+    get_older_ancestors(&tail, &m->bootstrap.identity.ancestors);
+    size_t tail_bytes = zn_reader_left(&tail);
+    if (tail_bytes == 0)
         return 0;
     if (m->shards_n != 0)
-        return decode_generations(at, fields->n - FIELDS_BYTES, m, fault);
+        return decode_generations(tail.at, tail_bytes, m, fault);
 
     struct zn_raft_configuration members;
     m->origin.members =
-        zn_raft_command_new((struct zmqnet_id){0}, 0, at, (uint32_t)(fields->n - FIELDS_BYTES));
+        zn_raft_command_new((struct zmqnet_id){0}, 0, tail.at, (uint32_t)tail_bytes);
     if (!m->origin.members)
         return zn_fault_io(fault, ZN_METADATA_NAME, ENOMEM);
     if (!zn_raft_configuration_decode(m->origin.members, &members))

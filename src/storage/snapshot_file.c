@@ -7,7 +7,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/bootstrap_record.h"
 #include "base/names.h"
 #include "base/simulation.h"
 #include "os/clock.h"
@@ -28,6 +27,8 @@
 #define LABEL_MARK (UINT64_C(1) << 62)
 #define UNAPPLIED_MARK (UINT64_C(1) << 63)
 #define LABEL_NUMBERS_BYTES 24u /* before the name */
+#define IDENTITY_BYTES_MIN 16u  /* before the ancestors */
+#define IDENTITY_BYTES_MAX (IDENTITY_BYTES_MIN + 8 * ZN_ANCESTORS_MAX)
 #define RESULTS_HEADER_BYTES (16 + ZN_CHECKSUM_LIST_HEADER_BYTES)
 
 static size_t at_most(uint64_t n, size_t max) { return n < max ? (size_t)n : max; }
@@ -183,15 +184,15 @@ static void write_label(struct zn_snapshot_writer *w, const struct zn_snapshot_l
     write_section(w, LABEL_MARK, data, LABEL_NUMBERS_BYTES + name_bytes);
 }
 
-static void write_identity(struct zn_snapshot_writer *w, const struct zn_snapshot_label *label)
+static void write_identity(struct zn_snapshot_writer *w, const struct zn_identity *identity)
 {
-    uint8_t data[3 * 8];
+    uint8_t data[IDENTITY_BYTES_MAX];
     uint8_t *at = data;
-    zn_field_put(&at, label->log_id);
-    zn_field_put(&at, label->generation);
-    if (label->source_id != 0)
-        zn_field_put(&at, label->source_id);
-    if (label->log_id != 0)
+    zn_field_put(&at, identity->log_id);
+    zn_field_put(&at, identity->generation);
+    for (int i = 0; i < zn_ancestors_count(&identity->ancestors); i++)
+        zn_field_put(&at, identity->ancestors.ids[i]);
+    if (identity->log_id != 0)
         write_section(w, IDENTITY_MARK, data, (size_t)(at - data));
 }
 
@@ -215,7 +216,7 @@ int zn_snapshot_write(struct zn_snapshot_writer *w, const struct zn_snapshot_con
     w->is_cancelled = contents->is_cancelled;
     write_section(w, 0, contents->members->body, contents->members->bytes);
     write_label(w, &contents->label);
-    write_identity(w, &contents->label);
+    write_identity(w, &contents->label.identity);
     write_results(w, &contents->results);
     if (contents->unapplied && contents->unapplied->n > 0)
         write_section(w, UNAPPLIED_MARK, contents->unapplied->data, contents->unapplied->n);
@@ -508,16 +509,19 @@ static int read_label(struct zn_snapshot_reader *r)
 static int read_identity(struct zn_snapshot_reader *r)
 {
     uint64_t bytes;
-    uint8_t data[3 * 8] = {0}; /* only a restored log has the third word */
+    uint8_t data[IDENTITY_BYTES_MAX] = {0};
     if (!begin_section(r, IDENTITY_MARK, &bytes))
         return 0;
-    if ((bytes != sizeof data && bytes != sizeof data - 8) || !read_exactly(r, data, (size_t)bytes))
+    if (bytes < IDENTITY_BYTES_MIN || bytes > sizeof data || bytes % 8 != 0 ||
+        !read_exactly(r, data, (size_t)bytes))
         return ZMQNET_EPROTO;
     const uint8_t *at = data;
-    r->label.log_id = zn_field_get(&at);
-    r->label.generation = zn_field_get(&at);
-    r->label.source_id = zn_field_get(&at);
-    return r->label.generation <= ZN_GENERATION_MAX ? 0 : ZMQNET_EPROTO;
+    struct zn_identity *identity = &r->label.identity;
+    identity->log_id = zn_field_get(&at);
+    identity->generation = zn_field_get(&at);
+    for (int i = 0; i < ZN_ANCESTORS_MAX; i++)
+        identity->ancestors.ids[i] = zn_field_get(&at);
+    return identity->generation <= ZN_GENERATION_MAX ? 0 : ZMQNET_EPROTO;
 }
 
 static int read_results(struct zn_snapshot_reader *r)

@@ -17,6 +17,7 @@
 #include <stdatomic.h>
 #include <stdio.h>
 
+#include "base/bootstrap_record.h"
 #include "raft/codec.h"
 #include "raft/sessions.h"
 #include "storage/io.h"
@@ -51,9 +52,8 @@ struct zn_snapshot_label {
     /* Of the program's state, if that is above version 1. A state on disk may be ahead of the
      * snapshot, and so of its configuration. */
     struct zn_version_at state;
-    uint64_t time_us; /* of the log, before any unapplied entries */
-    /* As in struct zn_identity. All are 0 in a backup of 0.3.0. */
-    uint64_t log_id, generation, source_id;
+    uint64_t time_us;            /* of the log, before any unapplied entries */
+    struct zn_identity identity; /* all zero in a backup of 0.3.0 */
 };
 
 /* How the replica that took a snapshot has applied its last entries (cluster/chain.h). */

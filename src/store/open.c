@@ -176,7 +176,7 @@ static int load(struct zn_logdir *files, struct zn_recovery_job *job)
         job->recovered = (struct zn_recovered){
             .snapshot = snapshot.header.of,
             .snapshot_program = zn_raft_configuration_program(snapshot.members),
-            .snapshot_identity = {snapshot.label.log_id, 0, snapshot.label.generation},
+            .snapshot_identity = snapshot.label.identity,
             .is_snapshot_full = snapshot.has_program_state,
             .loss_epoch = metadata->loss_epoch,
         };

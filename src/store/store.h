@@ -128,9 +128,9 @@ enum zn_store_completion_type {
 struct zn_recovered {
     struct zn_raft_snapshot snapshot; /* index 0: none */
     struct zn_program snapshot_program;
-    struct zn_identity snapshot_identity; /* without its source_id */
-    bool is_snapshot_full;                /* the snapshot contains the program's state */
-    uint64_t loss_epoch;                  /* as in the metadata */
+    struct zn_identity snapshot_identity;
+    bool is_snapshot_full; /* the snapshot contains the program's state */
+    uint64_t loss_epoch;   /* as in the metadata */
 };
 
 struct zn_store_completion {

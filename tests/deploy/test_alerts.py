@@ -39,6 +39,7 @@ CASES = {
     "ZmqnetDiskNearlyFull": ({"zmqnet_log_short_of_space": "0 1 0 1 1"}, [1, 3], 4),
     "ZmqnetMoveWaitsForSpace": ({"zmqnet_log_shards_awaiting_space": "0 3 0 2 2"}, [1, 3], 4),
     "ZmqnetStateDiverged": ({"zmqnet_log_diverged_index": "0 17"}, [0], 1),
+    "ZmqnetUnrelatedLogs": ({"zmqnet_log_unrelated": "0 1"}, [0], 1),
     "ZmqnetCannotApply": ({"zmqnet_log_stopped_index": "0 17"}, [0], 1),
     "ZmqnetCallbackStuck": ({"zmqnet_log_stuck_seconds": "0 25 85"}, [1], 2),
     "ZmqnetSnapshotsFail": ({"zmqnet_log_snapshot_failures": "1 1 1 2 3"}, [2, 3], 4),

@@ -63,6 +63,7 @@ static void make_plain(Zmqnet__Wire__Body *b)
         v->logs[i]->one_disk = v->logs[i]->one_disk != 0;
         v->logs[i]->yielded = v->logs[i]->yielded != 0;
         v->logs[i]->short_of_space = v->logs[i]->short_of_space != 0;
+        v->logs[i]->conflict = v->logs[i]->conflict != 0;
     }
     for (size_t i = 0; i < v->n_counters; i++)
         forget_unknown(&v->counters[i]->base);

@@ -93,7 +93,7 @@ COUNTERPARTS = {
 
     "Log": "raft_open",
     **{f"Log({name})": f"raft_options.{name}" for name in """data_dir name program version announced_version replace
-       restore restore_other_log clients leases stop_on_divergence on_leadership""".split()},
+       restore restore_as_copy restore_other_log clients leases stop_on_divergence on_leadership""".split()},
     "State": "raft_options.sync raft_options.digest",
     "Shards": "raft_options.create_shard raft_options.drop_shard",
     "State.apply": "raft_options.apply",

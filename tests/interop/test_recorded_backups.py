@@ -318,3 +318,10 @@ def test_a_service_keeps_its_timers_and_tasks(jobs):
     jobs.restart(hours_later=24.5)
     jobs.wait_finished(finished | suspended | {"delayed timer", "absolute timer", "daily"})
     assert [(name, item["due"][:13]) for name, item in jobs.work().items()] == [("daily", "2026-01-03T00")]
+
+
+@pytest.mark.parametrize("as_copy", [False, True])
+def test_a_service_has_ancestors_unless_it_is_restored_as_a_copy(jobs, as_copy):
+    jobs.restore(ZMQNET_PAUSED="1", ZMQNET_RESTORE_AS_COPY=str(int(as_copy)))
+    assert jobs.zmqnet("backup", "new.backup").code == 0
+    assert len(jobs.zmqnet("inspect", "--json", "new.backup").json["logs"][0]["ancestors"]) == (0 if as_copy else 1)

@@ -267,6 +267,10 @@ def test_corrupt_file():
         assert log.procs["bravo"].err.matching("wal-1 is corrupt: .* quarantined. .* will send the missing data")
 
 
+def wait_for_conflict(log, name):
+    wait_until(lambda: log.procs[name].err.matching("refuses all calls, because .* unrelated log"), 30, "a conflict")
+
+
 def test_all_volumes_are_missing():
     """Regression: an empty log after a power cut, without a word, and then the advice to remove the volumes."""
     with log_with("one") as log:
@@ -280,8 +284,39 @@ def test_all_volumes_are_missing():
         (log.dir / "alpha").rename(log.dir / "empty")
         (log.dir / "alpha.volume").rename(log.dir / "alpha")
         log.adopt("alpha", log.spawn_zmqnet("serve", "-n", "alpha", "--data", log.dir / "alpha"))
-        assert log.procs["alpha"].wait() == 2
-        assert log.procs["alpha"].err.matching(r"a different log \([0-9a-f]{16}\) than the log at \w+ \([0-9a-f]{16}\)")
+        wait_for_conflict(log, "alpha")
+        for name in "bravo", "charlie":
+            log.end(name)
+            shutil.rmtree(log.dir / name)
+            (log.dir / f"{name}.volume").rename(log.dir / name)
+        log.begin("bravo", "charlie")
+        log.wait_ready("alpha")
+        log.wait_complete()
+
+
+@pytest.mark.slow
+def test_a_copy_for_staging_never_supersedes_its_original():
+    with log_with("one") as log:
+        def serve(name, *options):
+            log.adopt(name, log.spawn_zmqnet("serve", "-n", name, "--data", f"{name}.copy", "--restore", "backup", *options))
+
+        assert log.zmqnet("backup", "backup").code == 0
+        for name in log.names:
+            log.end(name)
+        serve("alpha")
+        serve("bravo", "--restore-as-copy")
+        serve("charlie", "--restore-as-copy")
+        wait_until(lambda: log.procs["alpha"].err.matching("`restore_as_copy` differs"), 30, "the restore waits")
+        log.end("alpha")
+        serve("alpha", "--restore-as-copy")
+        log.wait_complete()
+        assert "unrelated log" in log.zmqnet("backup", "backup").err
+        log.end("bravo")
+        log.end("charlie")
+        for name in "bravo", "charlie":
+            log.adopt(name, log.spawn_zmqnet("serve", "-n", name, "--data", log.dir / name))
+        wait_for_conflict(log, "alpha")
+        wait_until(lambda: log.append("two", via="bravo").code == 0, 30, "the original serves")
 
 
 @pytest.mark.slow
@@ -295,10 +330,10 @@ def test_data_dir_of_another_log(tmp_path):
         (log.dir / "alpha").rename(log.dir / "own")
         shutil.copytree(tmp_path / "alpha", log.dir / "alpha")
         log.adopt("alpha", log.spawn_zmqnet("serve", "-n", "alpha", "--data", log.dir / "alpha"))
-        assert log.procs["alpha"].wait() == 2
-        assert log.procs["alpha"].err.matching("the data directory belongs to a different log")
-        assert log.procs["alpha"].out.all() == []
+        wait_for_conflict(log, "alpha")
         assert log.append("two", via="bravo").code == 0
+        log.end("alpha")
+        assert log.procs["alpha"].out.all() == []
         shutil.rmtree(log.dir / "alpha")
         (log.dir / "own").rename(log.dir / "alpha")
         log.begin("alpha")

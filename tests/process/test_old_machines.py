@@ -37,18 +37,21 @@ def list_replicas(mesh, *names):
 
 
 def replace_log(mesh, kept, restores):
-    """Lose the machines `kept`, and start a new log on them. The other machines stay down."""
+    """Lose the machines `kept`, and restore the log on them this often. With 0 restores, they start an unrelated log.
+    The other machines stay down."""
     list_replicas(mesh, *mesh.names)
     mesh.run()
     write(mesh, "old")
     mesh.settle()
-    assert mesh.zmqnet("backup", "--all", "backups", seconds=60).code == 0
-    for name in mesh.names:
-        mesh.kill(name)
-    for name in kept:
-        shutil.rmtree(mesh.dir / name)
-    list_replicas(mesh, *kept)
-    mesh.run(restore=[mesh.dir / "backups"] if restores else [])
+    for _ in range(max(restores, 1)):
+        assert mesh.zmqnet("backup", "--all", "backups", seconds=60).code == 0
+        for name in mesh.listed:
+            mesh.kill(name)
+        for name in kept:
+            shutil.rmtree(mesh.dir / name)
+        list_replicas(mesh, *kept)
+        mesh.run(restore=[mesh.dir / "backups"] if restores else [])
+        mesh.settle()
     write(mesh, "new")
     mesh.settle()
 
@@ -64,16 +67,20 @@ def inspect(mesh, name):
     return mesh.zmqnet("inspect", "--json", mesh.dir / name).json["logs"]
 
 
-@pytest.mark.parametrize("restores", [True, False], ids=["restored", "unrelated"])
+@pytest.mark.parametrize("restores", [1, 3])
 @pytest.mark.parametrize("shards", [0, 8], ids=["plain", "sharded"])
 def test_a_returning_majority_yields(shards, restores):
     with ShardedMesh(5, shards=shards) as mesh:
         kept, gone = mesh.names[:2], mesh.names[2:]
         replace_log(mesh, kept, restores)
+        for name in kept:  # the ancestors must come from the disk
+            mesh.kill(name)
+            assert {len(log["ancestors"]) for log in inspect(mesh, name)} == {restores}
+            mesh.run(name)
         before = {name: [log["name"] for log in inspect(mesh, name)] for name in gone}
         for old in bring_back(mesh, kept, gone):
             assert old.wait() == 1
-            assert ("was restored from a backup of this replica" if restores else "was already serving") in old.err.text()
+            assert "was restored from a backup of this replica" in old.err.text()
         assert read(mesh) == {"new"}
         for name in gone:
             logs = inspect(mesh, name)
@@ -88,11 +95,63 @@ def test_a_returning_majority_yields(shards, restores):
         assert read(mesh, gone[0]) == {"new"}
 
 
+def meet_unrelated_log(mesh, kept, returning, refusing):
+    replace_log(mesh, kept, restores=0)
+    for name, old in zip(returning, bring_back(mesh, kept, returning)):
+        mesh.adopt(name, old)
+        mesh.wait_ready(name)
+    for name in refusing:
+        says(mesh, name, "refuses all calls, because .* an unrelated log")
+    for name in returning:
+        wait_until(lambda: mesh.log(name)["unrelated"] == ",".join(kept), 30, f"{name} knows of the other log")
+
+
+@pytest.mark.parametrize("choice", ["old", "new"])
+@pytest.mark.parametrize("shards", [0, 1], ids=["plain", "sharded"])
+def test_unrelated_logs_refuse_calls_until_the_operator_chooses_one(shards, choice):
+    with ShardedMesh(5, shards=shards, replicas=5) as mesh:
+        kept, gone = mesh.names[:2], mesh.names[2:]
+        meet_unrelated_log(mesh, kept, gone, refusing=mesh.names)
+        log = ["--log-name", mesh.shard_name(0)] if shards else []
+        for name in mesh.names:
+            assert mesh.log(name)["conflict"] and not mesh.log(name)["ready"]
+            for call in ["send", "--ordered", "put key0 refused"], ["query", "get key0"]:
+                refused = mesh.zmqnet(*call, "-n", name, *log)
+                assert refused.code == 1 and "unrelated log" in refused.err, refused
+        status = mesh.zmqnet("status")
+        assert status.code != 0 and status.out.count("refuses calls") == 5, status
+        assert mesh.zmqnet("backup", *log, "either.backup").code == 1
+        assert mesh.zmqnet("backup", *log, "-n", "alpha", "new.backup", seconds=60).code == 0
+
+        losers = kept if choice == "old" else gone
+        for name in losers:
+            assert mesh.end(name) == 0
+            shutil.rmtree(mesh.dir / name)
+        assert read(mesh) == {choice}
+        mesh.run(*losers)
+        mesh.settle()
+        assert read(mesh, losers[0]) == {choice}
+
+
+@pytest.mark.parametrize("shards", [0, 8], ids=["plain", "sharded"])
+def test_a_stray_sole_voter_pauses_only_itself_and_gets_no_recruits(shards):
+    with ShardedMesh(5, shards=shards, replicas=5) as mesh:
+        meet_unrelated_log(mesh, ["alpha"], mesh.names[1:4], refusing=["alpha"])
+        assert read(mesh) == {"old"}
+        shutil.rmtree(mesh.dir / "echo")
+        mesh.run("echo")
+        says(mesh, "echo", "the other replicas have different logs")
+        assert [name for name in mesh.names if mesh.log(name)["conflict"]] == ["alpha"]
+        mesh.kill("alpha")
+        wait_until(lambda: mesh.log("echo")["ready"], 60, "echo joins the remaining log")
+        assert read(mesh, "echo") == {"old"}
+
+
 @pytest.mark.parametrize("shards", [0, 8], ids=["plain", "sharded"])
 def test_a_copy_that_has_yielded_serves_again_only_when_the_other_log_is_gone(shards):
     with ShardedMesh(4, shards=shards) as mesh:
         kept, gone = mesh.names[:1], mesh.names[1:]
-        replace_log(mesh, kept, restores=True)
+        replace_log(mesh, kept, restores=1)
         assert [old.wait() for old in bring_back(mesh, kept, gone)] == [1, 1, 1]
         mesh.kill("alpha")
         mesh.run(*gone)

@@ -290,6 +290,7 @@ napi_value addon_open_log(napi_env env, napi_callback_info info)
         .announced_version = js_to_uint32(env, js_get(env, given, "announcedVersion")),
         .replace = js_to_bool(env, js_get(env, given, "replace")),
         .restore = JS_TO_TEXT(env, js_get(env, given, "restore")),
+        .restore_as_copy = js_to_bool(env, js_get(env, given, "restoreAsCopy")),
         .restore_other_log = js_to_bool(env, js_get(env, given, "restoreOtherLog")),
         .query = js_to_bool(env, js_get(env, given, "hasQuery")) ? on_query : NULL,
         .sync = js_to_bool(env, js_get(env, given, "hasSync")) ? on_sync : NULL,

@@ -472,6 +472,9 @@ export interface OpenOptions {
     /** A file written by `zmqnet backup`, from which a new log is bootstrapped. The default is
      * `$ZMQNET_RESTORE`. */
     restore?: string;
+    /** Make the restored log a copy that never supersedes the original, as for staging. The default
+     * is `$ZMQNET_RESTORE_AS_COPY`. */
+    restoreAsCopy?: boolean;
     /** The name under which the data is stored, by default the service's `name`. If you rename the
      * service, give its old name here. */
     program?: string;

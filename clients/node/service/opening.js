@@ -24,6 +24,7 @@ const OPTIONS = [
     "httpToken",
     "replace",
     "restore",
+    "restoreAsCopy",
     "program",
     "recordsBytesMax",
     "paused",
@@ -86,6 +87,7 @@ export function hostedOf(definitions, given = {}) {
             program,
             replace: options.replace ?? flag("ZMQNET_REPLACE"),
             restore: absolute(options.restore ?? variable("ZMQNET_RESTORE")),
+            restoreAsCopy: options.restoreAsCopy ?? flag("ZMQNET_RESTORE_AS_COPY"),
             recordsBytesMax: options.recordsBytesMax,
             isPaused: options.paused ?? flag("ZMQNET_PAUSED"),
         };

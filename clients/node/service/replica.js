@@ -186,9 +186,9 @@ class RunningService {
 
     /* The options of its log. */
     logIn(dataDir) {
-        const { program, replace, restore, recordsBytesMax } = this.#hosted;
+        const { program, replace, restore, restoreAsCopy, recordsBytesMax } = this.#hosted;
         const state = transactionsOf(this.#executor, recordsBytesMax);
-        return { state, dataDir, log: program, program, replace, restore };
+        return { state, dataDir, log: program, program, replace, restore, restoreAsCopy };
     }
 
     start(replica) {

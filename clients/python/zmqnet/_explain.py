@@ -137,6 +137,10 @@ def outcome_text(error: Error, facts: Facts, why: str) -> str:
         ),
         lib.ECLOSED: f"the {noun} was not run, because the client or the replica is closing",
         lib.ESECURITY: f"the {noun} was refused for security reasons{detail}. {KEY_ADVICE}",
+        lib.ECONFLICT: (
+            f"the {noun} was not run, because the replicas have unrelated copies of {log}. Choose "
+            f"one copy, and stop the replicas that have the other. {SEE_STATUS}"
+        ),
         lib.EDIVERGED: (
             f"the {noun} was not run, because the replica's state of {log} has diverged. "
             f"{SEE_STATUS}"

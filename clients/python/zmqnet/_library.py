@@ -30,7 +30,7 @@ from ctypes import (
     c_void_p,
 )
 
-VERSION = "0.4.0"  # the oldest library that has all of this file
+VERSION = "0.5.0"  # the oldest library that has all of this file
 
 
 class Sized(ctypes.Structure):
@@ -263,6 +263,7 @@ class LogOptions(Sized):
         ("leases", c_bool),
         ("stop_on_divergence", c_bool),
         ("restore_other_log", c_bool),
+        ("restore_as_copy", c_bool),
         ("create_shard", c_void_p),
         ("drop_shard", c_void_p),
         ("execute", c_void_p),
@@ -411,6 +412,8 @@ class LogStatus(ctypes.Structure):
         ("short_of_space", c_bool),
         ("shards_awaiting_space", c_uint32),
         ("without_room", c_char_p),
+        ("unrelated", c_char_p),
+        ("conflict", c_bool),
     ]
 
 
@@ -492,6 +495,7 @@ EREPLY = -28
 EUNCHANGED = -29
 ENOSPACE = -30
 EABORTED = -31
+ECONFLICT = -32
 LATER = -1000
 CANNOT_APPLY = -1001
 CODE_MAYBE_DONE = 65533

@@ -48,6 +48,7 @@ class Log:
                         log.
     restore             A file or directory from `zmqnet backup`, from which a new log is
                         bootstrapped.
+    restore_as_copy     Makes the restored log a copy that never supersedes the original.
     restore_other_log   Allows `restore` to be the backup of a log with a different name.
     clients             Allows clients of the mesh to append and read.
     leases              Makes reads faster with leader leases. Reads may be stale if one replica's
@@ -72,6 +73,7 @@ class Log:
         announced_version: int | None = None,
         replace: bool = False,
         restore: Path | None = None,
+        restore_as_copy: bool = False,
         restore_other_log: bool = False,
         clients: bool = True,
         leases: bool = False,
@@ -104,6 +106,7 @@ class Log:
             announced_version=announced_version,
             replace=replace,
             restore=os.fsencode(restore) if restore else None,
+            restore_as_copy=restore_as_copy,
             restore_other_log=restore_other_log,
             clients=clients,
             leases=leases,

@@ -125,6 +125,7 @@ class Replica(Node):
         announced_version: int | None = None,
         replace: bool = False,
         restore: Path | None = None,
+        restore_as_copy: bool = False,
         restore_other_log: bool = False,
         clients: bool = True,
         leases: bool = False,
@@ -154,6 +155,7 @@ class Replica(Node):
                 announced_version=announced_version,
                 replace=replace,
                 restore=restore,
+                restore_as_copy=restore_as_copy,
                 restore_other_log=restore_other_log,
                 clients=clients,
                 leases=leases,
@@ -392,9 +394,9 @@ class Replica(Node):
     def log_status(self, log: str | None = None) -> LogStatus:
         """Return the status of a log at this replica. It does not block, so callbacks may call it.
 
-        The fields `members`, `change`, `changing`, `absent`, `outdated`, `problem`, `shard_map` and
-        `without_room` are filled in only by status(). Raises Error if the replica is not
-        running."""
+        The fields `members`, `change`, `changing`, `absent`, `outdated`, `problem`, `shard_map`,
+        `without_room` and `unrelated` are filled in only by status(). Raises Error if the replica
+        is not running."""
         status = lib.LogStatus()
         with locked():
             self._handle.check()

@@ -140,6 +140,8 @@ class LogStatus:
     short_of_space: bool  # the disk has no room for entries beyond what compaction needs
     shards_awaiting_space: int  # shards that cannot move, because a disk has no room
     without_room: str  # the replicas whose disks have no room for those shards
+    unrelated: str  # the peers that have an unrelated log of the same name
+    conflict: bool  # calls fail with ECONFLICT until the replicas of one of those logs stop
 
 
 @dataclasses.dataclass

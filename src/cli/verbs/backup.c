@@ -84,6 +84,10 @@ static int report_answer(const struct backup *b, const struct zn_log_answer *ans
                        "%s: no backup was made, because its state differs from that of most "
                        "members or from its own earlier results",
                        via);
+    else if (result == ZMQNET_ECONFLICT)
+        zn_problem_set(&problem, ZN_PROBLEM_FAILED,
+                       "to back up one of the logs, select one of its replicas with -n",
+                       "%s: no backup was made, because the replicas have unrelated logs", via);
     else if (result == ZMQNET_EAPPLY)
         zn_problem_set(&problem, ZN_PROBLEM_FAILED,
                        "start the other members. To back up this replica anyway, select it with -n",

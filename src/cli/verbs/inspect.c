@@ -78,14 +78,17 @@ static void put_log(const struct zn_inspection *x, const struct zn_inspected_log
         zn_text_add(out, "log\twithout a name\n");
     if (x->logs_n > 1)
         zn_text_printf(out, "storage id\t%016" PRIx64 "\n", log->storage_id);
-    if (log->log_id != 0)
-        zn_text_printf(out, "log id\t%016" PRIx64 "\n", log->log_id);
+    if (log->identity.log_id != 0)
+        zn_text_printf(out, "log id\t%016" PRIx64 "\n", log->identity.log_id);
     else if (log->metadata.storage_id != 0)
         zn_text_add(out, "log id\tnone yet\n");
+    const struct zn_ancestors *ancestors = &log->identity.ancestors;
+    for (int i = 0; i < zn_ancestors_count(ancestors); i++)
+        zn_text_printf(out, "ancestor\t%016" PRIx64 "\n", ancestors->ids[i]);
     if (log->metadata.shards_n != 0)
         zn_text_printf(out, "shards\t%ju\n", log->metadata.shards_n);
-    if (log->generation != 0)
-        zn_text_printf(out, "generation\t%ju\n", log->generation);
+    if (log->identity.generation != 0)
+        zn_text_printf(out, "generation\t%ju\n", log->identity.generation);
     if (log->metadata.bootstrap.has_yielded)
         zn_text_add(out, "yielded\tyes: another copy has replaced this one\n");
     const struct zn_program program = zn_raft_configuration_program(log->members);
@@ -143,11 +146,16 @@ static struct id_text id_text(uint64_t id)
 
 static void put_log_json(const struct zn_inspected_log *log, struct zn_text *out)
 {
-    zn_json_add(out, "'replica':%s,'log_id':%s", log->metadata.replica, id_text(log->log_id).text);
+    zn_json_add(out, "'replica':%s,'log_id':%s", log->metadata.replica,
+                id_text(log->identity.log_id).text);
     if (log->names_log)
         zn_json_add(out, "'name':%s", log->name);
-    if (log->generation != 0)
-        zn_json_add(out, "'generation':%ju", log->generation);
+    if (log->identity.generation != 0)
+        zn_json_add(out, "'generation':%ju", log->identity.generation);
+    zn_json_add(out, "'ancestors':[");
+    for (int i = 0; i < zn_ancestors_count(&log->identity.ancestors); i++)
+        zn_json_add(out, "%s", id_text(log->identity.ancestors.ids[i]).text);
+    zn_json_add(out, "]");
     if (log->metadata.bootstrap.has_yielded)
         zn_json_add(out, "'yielded':%hhd", log->metadata.bootstrap.has_yielded);
     put_members(log->members, true, out);

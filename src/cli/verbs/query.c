@@ -147,6 +147,7 @@ static bool is_transient(const zmqnet_result *r)
     case ZMQNET_ENOLEADER:
     case ZMQNET_EUNKNOWN:
     case ZMQNET_EFULL:
+    case ZMQNET_ECONFLICT:
     case ZMQNET_EDIVERGED:
     case ZMQNET_EAPPLY: return true;
     default: return false;

@@ -49,6 +49,7 @@ struct server {
     zmqnet_raft *raft; /* NULL: no --data */
     zmqnet_http *http; /* NULL: no --http */
     struct zn_spool out, err;
+    bool started_in_conflict; /* belongs to the log's callbacks */
 
     /* Shared by all threads. */
     atomic_bool stopping; /* shutdown is requested; out.wake_fd wakes the main thread */
@@ -207,6 +208,8 @@ static void log_raft_event(struct server *s, const struct zmqnet_raft_event *eve
 static void on_raft_event(const struct zmqnet_raft_event *event, void *arg)
 {
     struct server *s = arg;
+    if (event->kind == ZMQNET_RAFT_EVENT_RECOVERED && s->started_in_conflict)
+        put_ready(s);
     if (!event->fatal) {
         log_raft_event(s, event);
         return;
@@ -219,12 +222,15 @@ static void on_raft_event(const struct zmqnet_raft_event *event, void *arg)
     request_stop(s, &problem);
 }
 
-/* The log works, or no majority has answered in time. A log that the other replicas refuse is
- * closed. */
+/* The replica is ready if the log works, or if no majority has answered in time. It is not ready if
+ * its log has yielded, nor until a conflict with an unrelated log has ended. */
 static void on_first_read(int status, void *arg)
 {
-    if (status != ZMQNET_ECLOSED)
-        put_ready(arg);
+    struct server *s = arg;
+    if (status == ZMQNET_ECONFLICT)
+        s->started_in_conflict = true;
+    else if (status != ZMQNET_ECLOSED)
+        put_ready(s);
 }
 
 /* Only the other replicas know whether the data directory belongs to their log, so they are asked
@@ -236,6 +242,7 @@ static int open_log(struct server *s, struct zmqnet_diag *diag)
         .program = "zmqnet-serve",
         .replace = s->o->replace,
         .restore = s->o->restore,
+        .restore_as_copy = s->o->restore_as_copy,
         .restore_other_log = s->o->restore_other_log,
         .apply = on_apply,
         .save = save_nothing,

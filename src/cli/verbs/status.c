@@ -37,7 +37,8 @@ static bool check_keys(const struct zn_views *v, struct zn_text *lines)
 }
 
 /* A replica that is disputed, whose `save` hangs, whose program reports a problem, whose disk is
- * nearly full, or that knows of a shard in trouble is ready; but somebody has to look. */
+ * nearly full, or that knows of a shard in trouble or of an unrelated log is ready; but somebody
+ * has to look. */
 static bool has_alarm(const struct zn_views *v)
 {
     for (size_t i = 0; i < v->n; i++) {
@@ -45,7 +46,7 @@ static bool has_alarm(const struct zn_views *v)
         for (size_t k = 0; s != NULL && k < s->logs_n; k++)
             if (s->logs[k].diverged_index != 0 || s->logs[k].stuck[0] != '\0' ||
                 s->logs[k].problem[0] != '\0' || s->logs[k].short_of_space ||
-                s->logs[k].shards_awaiting_space > 0 ||
+                s->logs[k].shards_awaiting_space > 0 || s->logs[k].unrelated[0] != '\0' ||
                 s->logs[k].shards_unavailable + s->logs[k].shards_impaired > 0)
                 return true;
     }

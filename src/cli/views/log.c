@@ -670,11 +670,50 @@ static void put_shards(const struct zn_survey_log *r, struct zn_text *out)
     zn_text_columns(out, table);
 }
 
+/* If the replicas have unrelated logs, this replaces the usual report, whose leader, indexes and
+ * advice would mix up the logs. Returns whether they have. */
+static bool put_unrelated(const struct zn_survey_log *r, struct zn_text *out)
+{
+    bool has_any = false;
+    for (size_t i = 0; i < r->survey->n; i++) {
+        const struct zmqnet_raft_status *own = zn_survey_log_at(r, r->survey->asked[i].name);
+        has_any |= own != NULL && (own->conflict || own->unrelated[0] != '\0');
+    }
+    if (!has_any)
+        return false;
+    zn_text_printf(
+        out,
+        "replicated log%s%s: the replicas have unrelated logs, and only one can be kept.\n"
+        "  Choose the log to keep. Stop the replicas of the other log, move their data\n"
+        "  directories aside, and start them with the option `replace`\n",
+        r->log->name[0] ? " " : "", r->log->name);
+    size_t table = out->n;
+    zn_text_add(out, "  name\tentries\tunrelated to\tstate\n");
+    for (size_t i = 0; i < r->survey->n; i++) {
+        const char *name = r->survey->asked[i].name;
+        const struct zmqnet_raft_status *own = zn_survey_log_at(r, name);
+        if (own == NULL)
+            continue;
+        zn_text_printf(out, "  %s", name);
+        put_index(own->last_index, out);
+        zn_text_printf(out, "\t%s\t", own->unrelated[0] ? own->unrelated : "-");
+        if (own->conflict)
+            zn_text_add(out, "refuses calls");
+        else if (!put_fault(own, out))
+            zn_text_add(out, own->ready ? "ready" : "not ready");
+        zn_text_add(out, "\n");
+    }
+    zn_text_columns(out, table);
+    return true;
+}
+
 void zn_log_text(const struct zn_survey *survey, struct zn_text *out)
 {
     struct zn_survey_log reports[ZN_RAFT_LOGS_MAX];
     size_t n = zn_survey_logs(survey, reports);
     for (size_t i = 0; i < n; i++) {
+        if (put_unrelated(&reports[i], out))
+            continue;
         if (reports[i].log->shards > 0)
             put_shards(&reports[i], out);
         else

@@ -223,7 +223,13 @@ void sim_recipe_restore_survivors(struct sim_host *first)
 
 /* ---- machines that return after a restore ---- */
 
-enum { AFTER_ONE_RESTORE, AFTER_TWO_RESTORES, AFTER_RESTORE_OF_SHARD };
+enum {
+    AFTER_ONE_RESTORE,
+    AFTER_SEVERAL_RESTORES,
+    AFTER_RESTORE_OF_SHARD,
+    ALREADY_RUNNING,       /* they can elect a leader before they meet the restored log */
+    AFTER_RESTORE_AS_COPY, /* their log is unrelated to the restored log */
+};
 
 /* The backup is taken while nobody appends. So all that the old machines replay at startup is also
  * in the history of the restored log, and only what they do afterwards can be wrong. */
@@ -252,13 +258,25 @@ static void restore_without_old_machines(const struct sim_host *stays, bool is_o
     sim_command_wait();
 }
 
-static void start_old_machines(void)
+/* The restart ends all open calls, and makes the replicas read their ancestors from the disk. */
+static void restart_without_calls(void)
+{
+    sim_world.load = SIM_LOAD_NO_CALLS;
+    sim_wait_for_calm();
+    SIM_EACH_HOST (host)
+        if (host->listing.listed)
+            sim_restart(host);
+}
+
+/* Until the other replicas get the new peers file, the old machines run by themselves. */
+static void start_old_machines(bool starts_early)
 {
     SIM_EACH_REPLICA (host) {
         host->listing.listed |= host->has_old_log;
         host->may_give_up |= host->has_old_log;
     }
-    sim_publish_edit();
+    if (!starts_early)
+        sim_publish_edit();
     SIM_EACH_REPLICA (host) {
         if (!host->has_old_log)
             continue;
@@ -266,6 +284,19 @@ static void start_old_machines(void)
         host->gave_up = 0;
         sim_service_start(host);
     }
+    if (starts_early) {
+        sim_sleep(SIM_MISTAKE_US);
+        sim_publish_edit();
+    }
+}
+
+static void empty_old_machine(struct sim_host *host)
+{
+    sim_service_kill(host);
+    sim_deploy_empty_disk(host);
+    host->has_old_log = false;
+    host->may_give_up = false;
+    host->replace = true;
 }
 
 static void check_old_machines(void)
@@ -283,40 +314,123 @@ static void check_old_machines(void)
     }
 }
 
-/* Some members are down for long, so the operator restores the log without them. Later they are
- * repaired and listed again, with the data directories that they had. They may be the majority.
- * After two restores, their log is unrelated to the one that is serving. */
-void sim_recipe_bring_back_old_machines(const struct sim_host *stays, uint32_t variant)
+static void check_superseded(void)
 {
-    /* Any other shard would lose its majority with the old machines. */
-    bool is_of_shard =
-        variant == AFTER_RESTORE_OF_SHARD && sim_is_sharded() && sim_world.plan->logs == 1;
-    restore_without_old_machines(stays, is_of_shard);
-    if (variant == AFTER_TWO_RESTORES)
-        sim_recipe_restore(stays, SIM_DO_RESTORE);
-
-    /* Machines that are cut off may serve the old log, so the faults must pause. */
-    sim_wait_for_calm();
-    start_old_machines();
-    sim_sleep(SIM_MISTAKE_US);
     check_old_machines();
-
+    sim_world.load = SIM_LOAD_FULL;
     sim_note(SIM_STORY, "OPERATOR", "leaves the old machines alone with the clients");
     SIM_EACH_REPLICA (host)
         if (!host->has_old_log)
             sim_service_kill(host);
     sim_sleep(2 * SIM_MISTAKE_US);
     check_old_machines();
+}
 
+/* Shards are in conflict together, so for a sharded log the leader of any shard counts. */
+static bool has_old_leader(unsigned log)
+{
+    SIM_EACH_REPLICA (host)
+        for (unsigned other = 0; host->has_old_log && other < sim_world.plan->logs; other++)
+            if (host->logs[other].leads_term != 0 && (other == log || sim_is_sharded()))
+                return true;
+    return false;
+}
+
+/* Waits until exactly those members refuse calls that cluster/identity.h names. */
+static void await_conflicts(bool is_restored_log_stray)
+{
     SIM_EACH_REPLICA (host) {
-        if (!host->has_old_log)
+        if (!host->listing.listed || host->listing.role != ZMQNET_ROLE_MEMBER)
             continue;
-        sim_service_kill(host);
-        sim_deploy_empty_disk(host);
-        host->has_old_log = false;
-        host->may_give_up = false;
-        host->replace = true;
+        struct sim_wait wait = sim_wait_for(host);
+        for (unsigned log = 0; log < sim_world.plan->logs;) {
+            const struct sim_host_log *at =
+                &host->logs[sim_is_sharded() ? sim_world.plan->logs : log];
+            bool is_due = host->has_old_log ? !is_restored_log_stray
+                                            : is_restored_log_stray || has_old_leader(log);
+            if (at->now.is_in_conflict == is_due)
+                log++;
+            else if (is_due)
+                sim_keep_waiting(&wait, "accepts calls beside an unrelated log");
+            else
+                sim_keep_waiting(&wait, "refuses calls because of a log that cannot serve");
+        }
     }
+}
+
+static void check_that_newcomer_waits(void)
+{
+    struct sim_host *newcomer = NULL;
+    unsigned old_n = 0;
+    SIM_EACH_REPLICA (host) {
+        old_n += host->has_old_log;
+        newcomer = host->has_old_log ? host : newcomer;
+    }
+    if (old_n < 2)
+        return;
+    empty_old_machine(newcomer);
+    sim_service_start(newcomer);
+    sim_sleep(SIM_MISTAKE_US);
+    for (unsigned log = 0; log < sim_world.plan->logs; log++)
+        if (newcomer->logs[log].now.polled_us != 0)
+            SIM_FAIL(ONE_LOG, newcomer, "log %u: has joined one of two unrelated logs", log);
+}
+
+static void check_unrelated(bool is_restored_log_stray)
+{
+    await_conflicts(is_restored_log_stray);
+    /* Any call that the old log now serves violates the history. But beside a stray log, the old
+     * log is right to serve. */
+    if (!is_restored_log_stray)
+        sim_world.load = SIM_LOAD_FULL;
+    sim_sleep(3 * SIM_MISTAKE_US); /* longer than a report lasts */
+    await_conflicts(is_restored_log_stray);
+    check_that_newcomer_waits();
+}
+
+/* Some members are down for long, so the operator restores the log without them. Later they are
+ * repaired and listed again, with the data directories that they had. They may be the majority. */
+void sim_recipe_bring_back_old_machines(const struct sim_host *stays, uint32_t variant)
+{
+    /* Any other shard would lose its majority with the old machines. */
+    bool is_of_shard =
+        variant == AFTER_RESTORE_OF_SHARD && sim_is_sharded() && sim_world.plan->logs == 1;
+    bool is_copy = variant == AFTER_RESTORE_AS_COPY;
+    SIM_EACH_REPLICA (host)
+        host->restore_as_copy = is_copy;
+    restore_without_old_machines(stays, is_of_shard);
+    SIM_EACH_REPLICA (host)
+        host->restore_as_copy = false;
+    if (variant == AFTER_SEVERAL_RESTORES)
+        sim_recipe_restore(stays, SIM_DO_RESTORE);
+    if (variant != AFTER_ONE_RESTORE && !is_of_shard && sim_one_in(3)) {
+        sim_command_wait();
+        sim_recipe_restore(stays, SIM_DO_RESTORE);
+    }
+
+    /* Machines that are cut off may serve the old log, so the faults must pause. The calls must
+     * pause too, if the old log can get a leader. */
+    bool starts_early = variant == ALREADY_RUNNING || (is_copy && sim_one_in(2));
+    if (starts_early || is_copy || sim_one_in(2))
+        restart_without_calls();
+    sim_wait_for_calm();
+    if (!starts_early && !is_copy)
+        sim_world.load = SIM_LOAD_FULL;
+    bool has_sole_voter = sim_count_role(ZMQNET_ROLE_MEMBER) == 1;
+    sim_world.has_unrelated_logs = is_copy;
+    start_old_machines(starts_early);
+    sim_sleep(SIM_MISTAKE_US);
+    if (is_copy)
+        check_unrelated(has_sole_voter);
+    else
+        check_superseded();
+
+    SIM_EACH_REPLICA (host)
+        if (host->has_old_log)
+            empty_old_machine(host);
+    sim_world.load = SIM_LOAD_FULL;
     sim_nemesis_resume();
     sim_for_each_replica(sim_service_start);
+    sim_command_wait();
+    sim_world.has_unrelated_logs = false;
 }

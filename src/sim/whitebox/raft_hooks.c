@@ -74,6 +74,8 @@ static const struct zn_group *group_of(const struct sim_host_log *at)
 
 static void note_voters(const struct watched *watched)
 {
+    if (watched->at->host->has_old_log)
+        return;
     struct zn_raft_status raft;
     zn_raft_status(watched->replica.raft, &raft);
     struct sim_voters *voters = &sim_world.voters[watched->at->number];

@@ -62,7 +62,7 @@ static void restart(int i) { start_as(i, all[i].b.durable, all[i].b.options); }
 static void start_restore(int i, uint64_t backup_id)
 {
     start_with(i, (struct zn_bootstrap_options){
-                      .restores = true, .backup_id = backup_id, .source_id = SOURCE});
+                      .restores = true, .backup_id = backup_id, .source.log_id = SOURCE});
 }
 
 static void start_with_log(int i, uint64_t log_id, uint64_t backup_id)
@@ -91,7 +91,7 @@ static void send_report(int from, int to)
     zn_bootstrap_receive(&r->b, &r->roster, from, &report, now_us);
     bool has_voted = report.identity.log_id == r->b.durable.vote.attempt;
     if (participants == ZN_PARTICIPANTS_ALL)
-        zn_join_sharded_log(&r->b, &r->roster);
+        zn_join_sharded_log(&r->b, &r->roster, now_us);
     else
         zn_join_group(&r->b, &r->roster, from,
                       has_voted ? ZN_JOIN_AS_INITIAL_MEMBER : all[from].offer, now_us);
@@ -427,7 +427,7 @@ BOTH(a_restored_log_names_its_source)
     start_restore(DELTA, BACKUP);
     run();
     assert_true(is_bootstrapped());
-    assert_int_equal(all[BRAVO].b.durable.identity.source_id, SOURCE);
+    assert_int_equal(all[BRAVO].b.durable.identity.ancestors.ids[0], SOURCE);
     assert_int_equal(all[BRAVO].b.durable.backup_id, BACKUP);
 }
 
@@ -554,10 +554,10 @@ SHARDED(hearsay_of_a_sharded_log_prevents_another_bootstrap)
 SHARDED(no_identity_is_adopted_while_the_peers_disagree)
 {
     struct replica *alpha = &all[ALPHA];
-    for (int i = BRAVO; i <= CHARLIE; i++) {
+    for (int i = BRAVO; i < N; i++) {
         const struct zn_bootstrap_report report = {.identity.log_id = (uint64_t)(LOG + i)};
         zn_bootstrap_receive(&alpha->b, &alpha->roster, i, &report, now_us);
     }
-    zn_join_sharded_log(&alpha->b, &alpha->roster);
+    zn_join_sharded_log(&alpha->b, &alpha->roster, now_us);
     assert_false(zn_bootstrap_is_decided(&alpha->b));
 }

@@ -56,20 +56,25 @@ static void check(const char *name, struct zn_cluster_message m)
 #define CHECK(name, ...)                                                                           \
     check(#name, (struct zn_cluster_message){.type = ZN_CLUSTER_MSG_##name, __VA_ARGS__})
 
-/* Each flag is set in a different subset of the variants 0 to 2, so a swap changes the bytes. */
+/* Nearby flags are set in different subsets of the variants 0 to 2, so a swap changes the bytes. */
 static struct zn_bootstrap_report report(int variant)
 {
     return (struct zn_bootstrap_report){
-        .identity = {21, 22, 23},
+        .identity = {21, {{22, 27, [ZN_ANCESTORS_MAX - 1] = 35}}, 23},
         .backup_id = 24,
         .vote = {25, 26},
         .log_exists = variant == 0,
         .has_run = variant == 1,
-        .standing = {.serving_us = 27, .is_held = variant == 2, .is_removed = variant != 0},
+        .standing = {.has_leader = variant != 2,
+                     .sees_unrelated = variant == 0,
+                     .sees_conflict = variant == 1,
+                     .is_held = variant == 2,
+                     .is_removed = variant != 0},
         .storage_id = 28,
         .peers_hash = 29,
         .consents = variant != 1,
         .is_rival = variant != 2,
+        .restores_as_copy = variant == 2,
         .asked_attempt = 30,
         .asked_storage_id = 31,
         .asked_version = 32,

@@ -8,16 +8,18 @@
 
 enum { ALPHA, BRAVO, CHARLIE, DELTA, ECHO, FOXTROT, N };
 enum { SOURCE = 30, LOG, OTHER_LOG };
+enum { LEADERLESS, LED };
 
 static struct zn_replica slots[N];
 static struct zn_bootstrap_peer peers[N];
 static struct zn_roster roster;
 static struct zn_bootstrap b;
-static uint64_t now_us, last_index = 7;
+static uint64_t now_us;
+static enum zn_leadership leadership;
 
-static const struct zn_identity own = {.log_id = LOG, .source_id = SOURCE};
-static const struct zn_identity unrelated = {.log_id = OTHER_LOG};
-static const struct zn_identity restored = {.log_id = OTHER_LOG, .source_id = LOG};
+static const struct zn_identity own = {.log_id = LOG, .ancestors = {{SOURCE}}};
+static const struct zn_identity unrelated = {.log_id = OTHER_LOG, .ancestors = {{SOURCE}}};
+static const struct zn_identity restored = {.log_id = OTHER_LOG, .ancestors = {{LOG, SOURCE}}};
 
 static void start(bool has_yielded)
 {
@@ -30,41 +32,35 @@ static void start(bool has_yielded)
     roster = (struct zn_roster){.self = ALPHA, .n = N, .replicas = slots};
     now_us = 100 * ZN_SECOND;
     b.peers = peers;
+    leadership = ZN_LEADERSHIP_ELECTED;
     zn_bootstrap_init(&b, &roster, &(struct zn_bootstrap_options){.storage_id = 1},
                       &(struct zn_bootstrap_record){.identity = own, .has_yielded = has_yielded});
 }
 
-static void hear(int from, struct zn_identity identity, uint64_t serving_us)
+static void hear(int from, struct zn_identity identity, bool has_leader)
 {
     const struct zn_bootstrap_report report = {
-        .identity = identity, .log_exists = true, .standing.serving_us = serving_us};
+        .identity = identity, .log_exists = true, .standing.has_leader = has_leader};
     zn_bootstrap_receive(&b, &roster, from, &report, now_us);
 }
 
-static void hear_from(int first, int last, struct zn_identity identity, uint64_t serving_us)
+static void hear_from(int first, int last, struct zn_identity identity, bool has_leader)
 {
     for (int from = first; from <= last; from++)
-        hear(from, identity, serving_us);
-}
-
-static void pass_time(uint64_t us, bool is_serving)
-{
-    for (uint64_t end_us = now_us + us; now_us < end_us; now_us += ZN_RAFT_HEARTBEAT_US)
-        zn_identity_track_serving(&b, &roster, is_serving, last_index, now_us);
+        hear(from, identity, has_leader);
 }
 
 static enum zn_yield_reason judge(void)
 {
     zn_identity_update_hold(&b, &roster);
-    zn_identity_judge(&b, &roster, now_us);
+    zn_identity_judge(&b, &roster, leadership, now_us);
     return b.yield.reason;
 }
 
-static enum zn_yield_reason judge_after_waiting(void)
+static bool is_in_conflict(void)
 {
-    judge();
-    now_us += ZN_RAFT_ELECTION_US;
-    return judge();
+    assert_int_equal(judge(), ZN_YIELD_NONE);
+    return b.is_in_conflict;
 }
 
 static void write_record(bool succeeds)
@@ -86,118 +82,137 @@ static void assert_held(enum zn_blocked_reason reason, int slot)
 TEST(one_replica_of_a_restored_log_supersedes_its_serving_source)
 {
     start(false);
-    pass_time(ZN_SECOND, true);
-    hear(ECHO, restored, 0);
+    hear(ECHO, restored, LEADERLESS);
     assert_int_equal(judge(), ZN_YIELD_SUPERSEDED);
     assert_true(b.yield.slot == ECHO && zn_identity_has_yielded(&b));
 }
 
-TEST(a_restored_log_never_yields_to_its_source)
+TEST(a_restored_log_ignores_its_source)
 {
     start(false);
-    hear_from(BRAVO, ECHO, (struct zn_identity){.log_id = SOURCE}, 60 * ZN_SECOND);
-    assert_int_equal(judge_after_waiting(), ZN_YIELD_NONE);
+    hear_from(BRAVO, ECHO, (struct zn_identity){.log_id = SOURCE}, LED);
+    assert_false(is_in_conflict());
 }
 
-TEST(a_serving_log_does_not_yield_to_a_returning_majority)
+TEST(a_log_is_superseded_for_sixteen_restores_and_then_unrelated)
 {
-    start(false);
-    pass_time(ZN_SECOND, true);
-    hear(BRAVO, own, 0);
-    hear_from(CHARLIE, ECHO, unrelated, ZN_SECOND / 2); /* which has the higher id */
-    assert_int_equal(judge_after_waiting(), ZN_YIELD_NONE);
-}
-
-TEST(a_returning_majority_yields_to_a_serving_log)
-{
-    start(false);
-    hear_from(BRAVO, DELTA, own, 0);
-    hear(ECHO, unrelated, ZN_SECOND);
-    assert_int_equal(judge(), ZN_YIELD_OTHER_SERVES);
-}
-
-/* Regression: the own time overtook that of the last report, so both logs kept serving. */
-TEST(a_small_lead_wins_although_the_reports_age)
-{
-    start(false);
-    pass_time(ZN_SECOND, true);
-    hear(ECHO, unrelated, ZN_SECOND + 150 * ZN_MS);
-    for (int i = 0; i <= 10; i++) {
-        judge();
-        pass_time(ZN_RAFT_HEARTBEAT_US, true);
-    }
-    assert_int_equal(b.yield.reason, ZN_YIELD_OTHER_SERVES);
-}
-
-TEST(the_higher_id_yields_if_both_logs_think_that_they_are_ahead)
-{
-    const uint64_t other_ids[] = {1, 2 * LOG}; /* one lower and one higher than the own id */
-    for (int i = 0; i < 2; i++) {
-        uint64_t log_id = other_ids[i];
+    struct zn_identity latest = own;
+    for (uint64_t restores_n = 1; restores_n <= 17; restores_n++) {
+        latest = (struct zn_identity){.log_id = 100 + restores_n,
+                                      .ancestors = zn_ancestors_after_restore(&latest)};
         start(false);
-        pass_time(ZN_SECOND, true);
-        for (int second = 0; second <= 3; second++) {
-            assert_int_equal(b.yield.reason, ZN_YIELD_NONE);
-            hear(ECHO, (struct zn_identity){.log_id = log_id}, b.standing.serving_us);
-            judge();
-            pass_time(ZN_SECOND, true);
-        }
-        assert_int_equal(b.yield.reason, log_id < LOG ? ZN_YIELD_TIE : ZN_YIELD_NONE);
+        hear(ECHO, latest, LED);
+        assert_int_equal(judge(), restores_n <= 16 ? ZN_YIELD_SUPERSEDED : ZN_YIELD_NONE);
+        assert_int_equal(b.is_in_conflict, restores_n > 16);
     }
 }
 
-TEST(a_restarted_replica_first_hears_how_long_its_own_log_has_served)
+TEST(an_unrelated_log_causes_a_conflict_only_while_it_has_a_leader)
 {
     start(false);
-    hear_from(CHARLIE, ECHO, unrelated, ZN_SECOND);
-    assert_int_equal(judge(), ZN_YIELD_NONE);
-    assert_true(zn_identity_is_suspended(&b));
-    hear(BRAVO, own, 60 * ZN_SECOND);
-    assert_int_equal(judge_after_waiting(), ZN_YIELD_NONE);
-    assert_false(zn_identity_is_suspended(&b));
-    pass_time(ZN_SECOND, true);
-    assert_true(b.standing.serving_us > 60 * ZN_SECOND);
+    hear_from(CHARLIE, ECHO, unrelated, LEADERLESS);
+    assert_false(is_in_conflict());
+    assert_true(b.standing.sees_unrelated);
+    hear(ECHO, unrelated, LED);
+    assert_true(is_in_conflict());
+    assert_true(b.standing.has_leader && !zn_bootstrap_must_write(&b));
+    hear(ECHO, unrelated, LEADERLESS);
+    assert_false(is_in_conflict());
 }
 
-TEST(the_majority_decides_if_no_log_is_serving)
+TEST(a_peer_without_a_role_causes_a_conflict_only_if_it_is_listed)
 {
     start(false);
-    hear_from(DELTA, FOXTROT, unrelated, 0);
-    assert_int_equal(judge_after_waiting(), ZN_YIELD_NONE);
-    hear(CHARLIE, unrelated, 0);
-    assert_int_equal(judge_after_waiting(), ZN_YIELD_OUTVOTED);
+    hear(FOXTROT, unrelated, LED);
+    assert_true(is_in_conflict());
+    slots[FOXTROT].is_listed = false;
+    assert_false(is_in_conflict());
 }
 
-TEST(an_election_does_not_end_the_serving_time_but_an_outage_does)
+TEST(a_conflict_ends_if_a_connected_peer_stops_reporting)
 {
     start(false);
-    pass_time(10 * ZN_SECOND, true);
-    pass_time(3 * ZN_SECOND, false);
-    assert_true(b.standing.serving_us > 9 * ZN_SECOND);
-    pass_time(3 * ZN_SECOND, false);
-    assert_int_equal(b.standing.serving_us, 0);
+    hear(ECHO, unrelated, LED);
+    now_us += 6 * ZN_SECOND;
+    assert_true(is_in_conflict());
+    now_us += 6 * ZN_SECOND;
+    assert_false(is_in_conflict());
 }
 
-TEST(a_sole_voter_that_once_ran_alone_serves_only_from_its_first_new_entry)
+TEST(a_conflict_spreads_by_one_hop_within_its_log)
 {
     start(false);
-    for (int slot = BRAVO; slot < N; slot++)
+    hear(BRAVO, own, LED);
+    peers[BRAVO].report.standing.sees_conflict = true;
+    assert_true(is_in_conflict());
+    assert_false(b.standing.sees_conflict);
+    peers[BRAVO].report.identity = (struct zn_identity){.log_id = SOURCE};
+    assert_false(is_in_conflict());
+}
+
+TEST(a_leader_is_reported_during_an_election_but_not_during_an_outage)
+{
+    start(false);
+    judge();
+    leadership = ZN_LEADERSHIP_NONE;
+    now_us += 3 * ZN_SECOND;
+    judge();
+    assert_true(b.standing.has_leader);
+    now_us += 3 * ZN_SECOND;
+    judge();
+    assert_false(b.standing.has_leader);
+}
+
+TEST(a_stray_sole_voter_pauses_only_itself)
+{
+    start(false);
+    for (int slot = BRAVO; slot <= ECHO; slot++) {
+        assert_false(zn_identity_is_stray(&roster));
         slots[slot].member.role = ZMQNET_ROLE_NONE;
-    pass_time(ZN_SECOND, true);
-    assert_int_equal(b.standing.serving_us, 0);
-    last_index++;
-    pass_time(ZN_SECOND, true);
-    assert_int_not_equal(b.standing.serving_us, 0);
+    }
+    assert_true(zn_identity_is_stray(&roster));
+    leadership = ZN_LEADERSHIP_STRAY;
+    assert_false(is_in_conflict());
+    hear(BRAVO, unrelated, LEADERLESS);
+    assert_true(is_in_conflict());
+    assert_false(b.standing.has_leader);
+    for (int slot = BRAVO; slot <= ECHO; slot++)
+        slots[slot].wanted = ZMQNET_ROLE_OBSERVER;
+    assert_false(zn_identity_is_stray(&roster));
+}
+
+static bool may_join(int slot) { return zn_identity_may_join(&b, &roster, slot, now_us); }
+
+TEST(a_newcomer_joins_a_descendant_but_neither_of_two_unrelated_logs)
+{
+    start(false);
+    hear_from(BRAVO, DELTA, own, LED);
+    hear(ECHO, restored, LED);
+    assert_true(may_join(ECHO) && !may_join(BRAVO));
+    hear(ECHO, unrelated, LEADERLESS);
+    assert_true(!may_join(ECHO) && !may_join(BRAVO));
+}
+
+TEST(a_newcomer_waits_for_a_silent_peer_and_believes_reports_of_a_second_log)
+{
+    start(false);
+    zn_bootstrap_step(&b, &roster, now_us);
+    hear_from(BRAVO, DELTA, own, LED);
+    assert_false(may_join(BRAVO));
+    now_us += ZN_RAFT_ELECTION_US;
+    assert_true(may_join(BRAVO));
+    peers[DELTA].report.standing.sees_unrelated = true;
+    assert_false(may_join(BRAVO));
 }
 
 TEST(former_members_neither_prevail_nor_yield)
 {
     start(false);
-    hear(FOXTROT, restored, ZN_SECOND);
-    assert_int_equal(judge_after_waiting(), ZN_YIELD_NONE);
+    hear(FOXTROT, restored, LED);
+    assert_false(is_in_conflict());
     b.standing.is_removed = true;
-    hear_from(BRAVO, ECHO, restored, ZN_SECOND);
-    assert_int_equal(judge_after_waiting(), ZN_YIELD_NONE);
+    hear_from(BRAVO, ECHO, restored, LED);
+    assert_false(is_in_conflict());
     b.standing.is_removed = false;
     assert_int_equal(judge(), ZN_YIELD_SUPERSEDED);
 }
@@ -205,17 +220,17 @@ TEST(former_members_neither_prevail_nor_yield)
 TEST(nobody_yields_to_a_copy_that_is_held_back)
 {
     start(false);
-    hear_from(BRAVO, ECHO, restored, ZN_SECOND);
+    hear_from(BRAVO, ECHO, restored, LED);
     for (int slot = BRAVO; slot <= ECHO; slot++)
         peers[slot].report.standing.is_held = true;
-    assert_int_equal(judge_after_waiting(), ZN_YIELD_NONE);
+    assert_false(is_in_conflict());
 }
 
 TEST(a_replica_stops_only_after_it_has_tried_to_record_that_it_yields)
 {
     for (int succeeds = 0; succeeds <= 1; succeeds++) {
         start(false);
-        hear(ECHO, restored, 0);
+        hear(ECHO, restored, LEADERLESS);
         judge();
         assert_false(zn_identity_may_stop(&b));
         write_record(succeeds);
@@ -228,11 +243,11 @@ TEST(a_replica_stops_only_after_it_has_tried_to_record_that_it_yields)
 TEST(a_copy_that_has_yielded_is_released_only_when_the_other_log_is_gone)
 {
     start(true);
-    hear_from(BRAVO, DELTA, own, 0);
+    hear_from(BRAVO, DELTA, own, LEADERLESS);
     assert_held(ZN_BLOCKED_PEER_SILENT, ECHO);
-    hear(ECHO, unrelated, 0);
+    hear(ECHO, unrelated, LEADERLESS);
     assert_held(ZN_BLOCKED_PEER_HAS_LOG, ECHO);
-    hear(ECHO, (struct zn_identity){0}, 0);
+    hear(ECHO, (struct zn_identity){0}, LEADERLESS);
     zn_identity_update_hold(&b, &roster);
     assert_true(zn_identity_has_yielded(&b));
     write_record(true);
@@ -245,10 +260,10 @@ TEST(a_renamed_member_waits_for_all_participants)
     start(false);
     roster.has_former_name = true;
     assert_held(ZN_BLOCKED_PEER_SILENT, BRAVO);
-    hear_from(BRAVO, DELTA, own, 0);
+    hear_from(BRAVO, DELTA, own, LEADERLESS);
     zn_bootstrap_receive(&b, &roster, ECHO, &(struct zn_bootstrap_report){0}, now_us);
     assert_held(ZN_BLOCKED_PEER_SILENT, ECHO); /* which has not heard of the log yet */
-    hear(ECHO, (struct zn_identity){0}, 0);
+    hear(ECHO, (struct zn_identity){0}, LEADERLESS);
     zn_identity_update_hold(&b, &roster);
     assert_false(b.standing.is_held);
 }
@@ -257,11 +272,11 @@ TEST(a_renamed_member_outlasts_other_logs)
 {
     start(false);
     roster.has_former_name = true;
-    hear_from(BRAVO, ECHO, unrelated, ZN_SECOND);
-    assert_int_equal(judge_after_waiting(), ZN_YIELD_NONE);
+    hear_from(BRAVO, ECHO, unrelated, LED);
+    assert_false(is_in_conflict());
     for (int slot = BRAVO; slot <= ECHO; slot++) {
         assert_held(ZN_BLOCKED_PEER_HAS_LOG, slot);
-        hear(slot, (struct zn_identity){0}, 0);
+        hear(slot, (struct zn_identity){0}, LEADERLESS);
     }
     zn_identity_update_hold(&b, &roster);
     assert_false(b.standing.is_held);

@@ -163,6 +163,7 @@ static void want_status(const Zmqnet__Wire__StatusView *v)
         want_text(v->logs[i]->unsaved_shard, ZN_NAME_MAX);
         want_text(v->logs[i]->problem, ZN_NAME_LIST_MAX);
         want_text(v->logs[i]->without_room, ZN_NAME_LIST_MAX);
+        want_text(v->logs[i]->unrelated, ZN_NAME_LIST_MAX);
     }
     for (size_t i = 0; i < v->n_peers; i++) {
         want_text(v->peers[i]->name, ZN_NAME_MAX);
@@ -317,6 +318,8 @@ static void fill_log(Zmqnet__Wire__LogView *to, const struct zmqnet_raft_status 
     to->short_of_space = s->short_of_space;
     to->shards_awaiting_space = s->shards_awaiting_space;
     to->without_room = text(s->without_room);
+    to->unrelated = text(s->unrelated);
+    to->conflict = s->conflict;
     to->snapshot_failures = s->snapshot_failures;
     to->snapshot_error = s->snapshot_error;
     to->snapshot_signal = s->snapshot_signal;
@@ -524,6 +527,7 @@ static void make_bools(Body *b)
         log->throttled = log->throttled != 0;
         log->one_disk = log->one_disk != 0;
         log->yielded = log->yielded != 0;
+        log->conflict = log->conflict != 0;
     }
 }
 
@@ -701,6 +705,8 @@ static struct zmqnet_raft_status some_log(void)
         .short_of_space = number() % 2 == 0,
         .shards_awaiting_space = (uint32_t)number(),
         .without_room = some_text(ZN_NAME_LIST_MAX),
+        .unrelated = some_text(ZN_NAME_LIST_MAX),
+        .conflict = number() % 2 == 0,
         .snapshot_failures = (uint32_t)number(),
         .snapshot_error = (uint32_t)number(),
         .snapshot_signal = (uint32_t)number(),

@@ -509,6 +509,8 @@ void widest(struct zn_msg *msg, enum zn_type type, enum zn_kind kind, struct zn_
             .shards_awaiting_space = 52,
             .without_room = "alpha,bravo",
             .term = UINT64_MAX,
+            .unrelated = "charlie",
+            .conflict = true,
             .last_index = UINT64_MAX,
             .commit_index = UINT64_MAX,
             .applied_index = UINT64_MAX,

@@ -64,6 +64,7 @@ def open(
     http_token: Path | None = None,
     replace: bool | None = None,
     restore: Path | None = None,
+    restore_as_copy: bool | None = None,
     records_bytes_max: int | None = None,
     paused: bool | None = None,
     stop_snapshot_timeout: float = 10,
@@ -97,7 +98,8 @@ def open(
 
     See Replica for the other options. An option that is None is taken from its environment
     variable, if that is set: ZMQNET_PEERS, ZMQNET_NAME, ZMQNET_DATA, ZMQNET_KEY, ZMQNET_LISTEN,
-    ZMQNET_HTTP, ZMQNET_HTTP_TOKEN, ZMQNET_REPLACE, ZMQNET_RESTORE or ZMQNET_PAUSED.
+    ZMQNET_HTTP, ZMQNET_HTTP_TOKEN, ZMQNET_REPLACE, ZMQNET_RESTORE, ZMQNET_RESTORE_AS_COPY or
+    ZMQNET_PAUSED.
 
     open() blocks until the service is ready, and reports what it is waiting for to the logger
     "zmqnet". Inside a running event loop it returns immediately, and `with`, `async with`, `await`
@@ -265,6 +267,7 @@ def hosted_of(definition: Definition, services: tuple[type, ...], options: Optio
         program,
         replace=flag_of(own("replace"), "ZMQNET_REPLACE"),
         restore=path_of(own("restore"), "ZMQNET_RESTORE"),
+        restore_as_copy=flag_of(options["restore_as_copy"], "ZMQNET_RESTORE_AS_COPY"),
         records_bytes_max=own("records_bytes_max") or 0,
         is_paused=flag_of(own("paused"), "ZMQNET_PAUSED"),
     )

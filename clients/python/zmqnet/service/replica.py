@@ -72,6 +72,7 @@ class Hosted:
     program: str  # the name of the service, and of its log
     replace: bool
     restore: pathlib.Path | None
+    restore_as_copy: bool
     records_bytes_max: int
     is_paused: bool
     client: Client = dataclasses.field(init=False)
@@ -314,6 +315,7 @@ class RunningService:
             program=self._name,
             replace=hosted.replace,
             restore=hosted.restore,
+            restore_as_copy=hosted.restore_as_copy,
             on_leadership=self._on_leadership,
         )
         self.log._options.records_bytes_max = hosted.records_bytes_max
