@@ -7,6 +7,7 @@
 #define PERIOD_US (500 * ZN_MS)    /* the highest rate of two periods counts */
 #define SPARE_BYTES (16u << 10)    /* in flight beyond the window */
 #define COMPETING_US (100 * ZN_MS) /* so much extra delay indicates a competing flow */
+#define CONGESTED_US ZN_SECOND     /* how long overdue bytes count as a sign of congestion */
 #define UNPACED_US (10 * ZN_SECOND)
 #define WAIT_MAX_US (10 * ZN_MS)
 
@@ -37,6 +38,22 @@ static void measure(struct zn_flow *f, uint64_t now_us)
     f->span_acked_bytes = f->sample.acked_bytes;
 }
 
+static bool may_delay_ack(const struct zn_flow *f, uint64_t unacked_bytes)
+{
+    return unacked_bytes <= 2 * f->sample.segment_bytes;
+}
+
+static void detect_congestion(struct zn_flow *f, uint64_t now_us)
+{
+    uint64_t acked_bytes = f->sample.acked_bytes;
+    if (acked_bytes >= f->timed_bytes || may_delay_ack(f, f->timed_bytes - acked_bytes)) {
+        f->timed_bytes = acked_bytes + f->sample.queued_bytes;
+        f->timed_us = now_us;
+    } else if (now_us - f->timed_us >= limit_us(f)) {
+        f->congested_until_us = now_us + CONGESTED_US;
+    }
+}
+
 /* If the round trip stays long despite pacing, another flow fills the link, and would starve us. */
 static void detect_competing_flow(struct zn_flow *f, uint64_t now_us)
 {
@@ -61,6 +78,7 @@ void zn_flow_update(struct zn_flow *f, uint64_t now_us, const struct zn_flow_sam
     f->sampled_us = now_us;
     f->sample = *sample;
     measure(f, now_us);
+    detect_congestion(f, now_us);
     detect_competing_flow(f, now_us);
     /* About a millisecond's worth, as a power of two so that it rarely changes. */
     f->chunk_bytes = ZN_CHUNK_BYTES_MIN;
@@ -74,8 +92,10 @@ uint64_t zn_flow_wait_us(struct zn_flow *f, uint64_t now_us)
     uint64_t rate = rate_of(f);
     uint64_t queued = f->sample.queued_bytes + f->chunk_bytes;
     uint64_t window = rate * limit_us(f) / ZN_SECOND + SPARE_BYTES;
-    if (rate == 0 || f->sample.rtt_us < limit_us(f) || queued <= window ||
-        f->sample.queued_bytes == 0 || now_us < f->unpaced_until_us)
+    bool is_congested = now_us < f->congested_until_us && f->sample.rtt_us >= limit_us(f);
+    if (!is_congested || rate == 0 || now_us < f->unpaced_until_us)
+        return 0;
+    if (queued <= window || may_delay_ack(f, f->sample.queued_bytes))
         return 0;
     f->waited = true;
     uint64_t wait_us = max((queued - window) * ZN_SECOND / rate, ZN_MS);

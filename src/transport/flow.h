@@ -8,6 +8,13 @@
  * drain. Because of jitter, a long round trip alone does not indicate a full buffer. So a chunk is
  * delayed only if the round trip is long and the bytes in flight exceed the recent bandwidth-delay
  * product, as in BBR.
+ *
+ * A receiver may delay its acknowledgement of less than two full segments (RFC 9293, 3.8.6.3), on
+ * Linux by 40 ms. Two rules keep that delay out of the latency of a message:
+ *
+ *   - A chunk never waits for so few bytes, because only the chunk would trigger their ACK.
+ *   - Pacing starts only after more bytes than that were seen to be overdue. TCP's estimate of the
+ *     round trip includes the delays, so a link with little traffic looks both full and slow.
  */
 #ifndef ZN_TRANSPORT_FLOW_H
 #define ZN_TRANSPORT_FLOW_H
@@ -21,6 +28,7 @@ struct zn_flow_sample {
     uint64_t acked_bytes;  /* since the connection began */
     uint64_t queued_bytes; /* not acknowledged yet; the unsent bytes too */
     uint64_t rtt_us, min_rtt_us;
+    uint64_t segment_bytes; /* the MSS */
 };
 
 /* All zero: nothing is known. */
@@ -32,6 +40,10 @@ struct zn_flow {
     uint64_t span_us, span_acked_bytes; /* the beginning of the current measurement */
     uint64_t rate, last_rate; /* the maxima of this period and the previous one, bytes per second */
     uint64_t period_us;       /* when this period began */
+
+    /* One position of the stream is timed until it is acknowledged. */
+    uint64_t timed_bytes, timed_us;
+    uint64_t congested_until_us;
 
     /* Pacing is suspended while it does not help. */
     bool waited;

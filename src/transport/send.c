@@ -134,9 +134,10 @@ static void sample_flow(struct zn_transport *t, struct zn_conn *c, struct zn_chu
     const struct zn_tcp_info info = zn_socket_info(c->fd);
     const struct zn_flow_sample sample = {
         .acked_bytes = info.acked_bytes,
-        .queued_bytes = (uint64_t)info.unacked_segments * info.segment_bytes + info.unsent_bytes,
+        .queued_bytes = zn_socket_unacked_bytes(c->fd),
         .rtt_us = info.rtt_us,
         .min_rtt_us = info.min_rtt_us,
+        .segment_bytes = info.segment_bytes,
     };
     bool progressed = sample.acked_bytes > p->flow.sample.acked_bytes;
     size_t unsent_max = p->flow.chunk_bytes;
