@@ -226,7 +226,7 @@ static void emit_progress(struct zn_transport *t, const struct zn_conn *c)
  * progress until we have read it all. */
 void zn_conn_report_progress(struct zn_transport *t, struct zn_conn *c)
 {
-    if (c->state == ZN_CONN_OPEN && t->now_us - c->pinged_us >= ZN_PING_US) {
+    if (c->state == ZN_CONN_OPEN && c->zmtp.knows_ping && t->now_us - c->pinged_us >= ZN_PING_US) {
         c->pinged_us = t->now_us;
         zn_zmtp_ping(&c->zmtp, &t->input);
         zn_conn_answer(t, c);

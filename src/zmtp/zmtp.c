@@ -32,15 +32,16 @@ static enum zn_zmtp_event answer(struct zn_zmtp_input *in, size_t from, size_t b
 
 /* A greeting: signature, version, mechanism, an unused byte, and filler. Nobody reads the filler,
  * so our dialers set its first byte, WANTS_ERROR, to 1. */
-enum { SIGNATURE_END = 9, MAJOR = 10, START_BYTES = 11, MECHANISM = 12, WANTS_ERROR = 33 };
+enum { SIGNATURE_END = 9, MAJOR = 10, MINOR = 11, MECHANISM = 12, WANTS_ERROR = 33 };
+enum { START_BYTES = MAJOR + 1 }; /* a listener sends these before it reads the dialer's greeting */
 
-/* The minor version is 0: nothing of 3.1 is used, and a PING is answered in any case. */
 static void greeting_write(uint8_t *out, const struct zn_mechanism *mechanism)
 {
     memset(out, 0, ZN_GREETING_BYTES);
     out[0] = 0xff;
     out[SIGNATURE_END] = 0x7f;
     out[MAJOR] = 3;
+    out[MINOR] = 1;
     memcpy(out + MECHANISM, mechanism->name, ZN_MECHANISM_NAME_BYTES);
 }
 
@@ -98,6 +99,7 @@ static enum zn_zmtp_event greeting_next(struct zn_zmtp *z, struct zn_zmtp_input 
     if (n < ZN_GREETING_BYTES)
         return more(in, ZN_GREETING_BYTES);
 
+    z->knows_ping = in->at[MAJOR] > 3 || in->at[MINOR] >= 1;
     z->wants_error = !z->dialer && in->at[WANTS_ERROR] == 1;
     z->is_mtu_probe = memcmp(mtu_probe.name, in->at + MECHANISM, ZN_MECHANISM_NAME_BYTES) == 0;
     for (int i = 0; i < 2 && z->accepted[i]; i++)
@@ -175,12 +177,13 @@ static enum zn_zmtp_event command_write(struct zn_zmtp *z, struct zn_zmtp_input 
 
 void zn_zmtp_ping(struct zn_zmtp *z, struct zn_zmtp_input *in)
 {
-    assert(z->open);
+    assert(z->open && z->knows_ping);
     static const uint8_t no_ttl[PING_TTL_BYTES];
     command_write(z, in, "PING", no_ttl, sizeof no_ttl);
 }
 
-/* Answers a PING. */
+/* Answers a PING, whatever the sender's version. JeroMQ announces 3.0, but sends PINGs if it has
+ * heartbeats enabled, and closes the connection if they get no answer. */
 static enum zn_zmtp_event pong(struct zn_zmtp *z, struct zn_zmtp_input *in,
                                const struct zn_zmtp_command *ping)
 {

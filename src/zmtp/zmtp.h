@@ -79,6 +79,7 @@ struct zn_zmtp {
     const struct zn_mechanism *mechanism; /* NULL until the greetings agree */
     bool open;                            /* the handshake is done */
     bool clear;                           /* open, and without encryption */
+    bool knows_ping;                      /* the other side has announced ZMTP 3.1 or later */
     bool is_mtu_probe;                    /* the greeting fails, but is no bad input */
     bool wants_error;                     /* the dialer wants an ERROR command if it is refused */
     enum zn_refusal error;
@@ -134,7 +135,8 @@ static inline void zn_zmtp_frame_write(struct zn_zmtp *z, uint8_t *out, size_t n
 /* A padded greeting, after which the other side discards all input without a complaint. */
 void zn_zmtp_write_mtu_probe(uint8_t *out, size_t bytes);
 
-/* Makes a PING, which has to be sent as after ZN_ZMTP_SEND. The other side answers. */
+/* Makes a PING, to be sent as after ZN_ZMTP_SEND. Requires z->knows_ping, because a peer with
+ * ZMTP 3.0 may take the command for a message. */
 void zn_zmtp_ping(struct zn_zmtp *z, struct zn_zmtp_input *in);
 
 #endif

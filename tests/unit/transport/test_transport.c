@@ -205,12 +205,10 @@ CASE(test_expect)
     assert_false(zn_transport_expect(client->t, &event)); /* no answer had come */
 }
 
-/* While a long frame comes, its sender hears so; and who hears this knows that its bytes move. */
-CASE(test_ping)
+static const char ping[] = "\4\7\4PING\0";
+
+CASE(test_a_ping_is_progress)
 {
-    static const char head[] = "\2\0\0\0\0\0\x10\0\0", ping[] = "\4\7\4PING\0";
-    char heard[4096] = {0};
-    size_t n = 0;
     peers_make(1);
     struct host *h = host_open(0);
     int fd = plain_dealer(0);
@@ -219,15 +217,48 @@ CASE(test_ping)
     int moved = h->moved;
     plain_write(fd, ping, sizeof ping);
     UNTIL(h->moved > moved);
+    close(fd);
+}
+
+/* Announces a version of ZMTP, and sends an incomplete frame until the host has seen progress. */
+static bool gets_ping(struct host *h, char major, char minor)
+{
+    enum { VERSION_AT = 10, VERSION_END = 12 };
+    static const char head[] = "\2\0\0\0\0\0\x10\0\0";
+    int fd = plain(0);
+    int messages = h->messages;
+    plain_write(fd, dealer_greets, VERSION_AT);
+    plain_write(fd, (char[]){major, minor}, 2);
+    plain_write(fd, dealer_greets + VERSION_END, dealer_greets_bytes - VERSION_END);
+    plain_write(fd, "\0\7replica", 9);
+    UNTIL(h->messages > messages);
+
+    int moved = h->moved;
     plain_write(fd, head, sizeof head - 1);
-    plain_write(fd, "part", 4);
-    for (uint64_t until_us = deadline(); !memmem(heard, n, ping, sizeof ping);) {
+    for (uint64_t until_us = deadline(); h->moved == moved;) {
+        plain_write(fd, "x", 1);
+        turn_or_fail(until_us, "the host sees progress");
+    }
+
+    char heard[4096] = {0};
+    size_t n = 0;
+    say(h, h->from, "the end");
+    for (uint64_t until_us = deadline(); !memmem(heard, n, "the end", 7);) {
+        turn_or_fail(until_us, "the last message arrives");
         ssize_t got = recv(fd, heard + n, sizeof heard - n, 0);
         n += got > 0 ? (size_t)got : 0;
-        plain_write(fd, "x", 1);
-        turn_or_fail(until_us, "a PING comes");
     }
     close(fd);
+    return memmem(heard, n, ping, sizeof ping) != NULL;
+}
+
+CASE(test_only_a_version_with_ping_is_told_of_progress)
+{
+    peers_make(1);
+    struct host *h = host_open(0);
+    assert_false(gets_ping(h, 3, 0));
+    assert_true(gets_ping(h, 3, 1));
+    assert_true(gets_ping(h, 4, 0));
 }
 
 CASE(test_ends)

@@ -18,7 +18,7 @@
 #define OPEN GREETING "\004\034\005READY" TYPE("\006", "DEALER")
 
 #define GREETED "send \\xff\\0*8\\x7f\\x03\n"
-#define ANSWERED GREETED "send \\0*1NULL\\0*48\n"
+#define ANSWERED GREETED "send \\x01NULL\\0*48\n"
 #define OPENED                                                                                     \
     ANSWERED "send \\x04)\\x05READY\\x0bSocket-Type\\0*3\\x06ROUTER\\x08Identity\\0*4\nopen\n"
 
@@ -60,7 +60,7 @@ TEST(test_greeting)
     };
     CHECK_ALL(talks);
     check(true, STREAM(START "\0PLAIN" ZEROS_16 ZEROS_16 ZEROS_16),
-          "send \\xff\\0*8\\x7f\\x03\\0*1NULL\\0*17\\x01\\0*30\nfailed other_mechanism\n");
+          "send \\xff\\0*8\\x7f\\x03\\x01NULL\\0*17\\x01\\0*30\nfailed other_mechanism\n");
 }
 
 /* After a whole greeting comes one READY. */
