@@ -9,6 +9,7 @@
  * `serve` is a replica whose `apply` waits for APPLY_US. `rate` is an open loop: appends begin on a
  * fixed schedule, whatever has become of earlier ones, and latency counts from the scheduled time,
  * which avoids coordinated omission. `open` is a closed loop, which keeps OPEN appends open.
+ * In a mesh with keys, the variable KEY_FILE names the key of the process.
  *
  * A client prints "loading" when the load begins, and after MS a line of JSON: appends a second that
  * have succeeded, were refused, and have ended otherwise; and the latency of the first kind.
@@ -107,7 +108,7 @@ static void done(const zmqnet_result *result, void *due_us)
 
 static void append(uint64_t due_us)
 {
-    static const char body[LOG_LARGE_BYTES];
+    static char body[ZMQNET_ENTRY_MAX];
     void *arg = (void *)(uintptr_t)due_us;
     int rc = zmqnet_raft_submit_async(node, NULL, body, entry_bytes, &call, done, arg);
     if (rc != 0)
@@ -161,7 +162,8 @@ int main(int argc, char **argv)
     if (argc != 6)
         return 2;
     bool serves = strcmp(argv[1], "serve") == 0;
-    const struct zmqnet_options options = {.name = serves ? argv[3] : NULL};
+    const struct zmqnet_options options = {.name = serves ? argv[3] : NULL,
+                                           .key = getenv("KEY_FILE")};
     setvbuf(stdout, NULL, _IOLBF, 0);
     if (zmqnet_peers_load(argv[2], &peers, &diag, 1, NULL) != 0 ||
         zmqnet_open(&node, peers, &options, &diag) != 0)
@@ -178,7 +180,7 @@ int main(int argc, char **argv)
     is_closed_loop = strcmp(argv[1], "open") == 0;
     entry_bytes = log_number(argv[5]);
     unsigned load = log_number(argv[3]);
-    if (load == 0 || entry_bytes > LOG_LARGE_BYTES)
+    if (load == 0 || entry_bytes > ZMQNET_ENTRY_MAX)
         return 2;
     run_client(load, log_number(argv[4]));
     _Exit(0);

@@ -38,6 +38,8 @@ CLIENTS = {1: (CLIENT, "etcd", NATS, NATS_UNSYNCED),
 OFFERED = (200, 500, 1000, 2000, 5000, 10_000, 20_000, 50_000, 100_000, 200_000, 500_000, 1_000_000)  # appends a second
 KEEPS_UP = 0.9  # the share of an offered load that a log completes, unless it is saturated
 ENTRY_BYTES = 32  # bench/log.h
+ENTRY_SIZES = (ENTRY_BYTES, 1000, 12_000, 20_000, 40_000, 100_000, 300_000, 1_000_000)  # around the sizes of chunks
+SPARSE_RATE = 10  # appends a second: each finds an idle connection, on which TCP delays acknowledgements
 
 Bottleneck = collections.namedtuple("Bottleneck", "apply_us disk_bytes_per_s entry_bytes")
 BOTTLENECKS = {"slow `apply`": Bottleneck(1000, None, ENTRY_BYTES), "slow disk": Bottleneck(0, 16 << 20, 8192)}
@@ -117,6 +119,26 @@ def latencies(log, seconds, directory):
             if steps[-1]["rate"] < KEEPS_UP * offered:
                 break
         return {"steps": steps}
+
+
+def sparse_latency(entry_bytes, keyed, seconds, directory):
+    """The latency of a client's appends of this size at an otherwise idle log."""
+    with _scratch(directory) as (procs, scratch):
+        path, program = _peers(scratch), _program("log_offered")
+
+        def start(name, *arguments):
+            key = {"KEY_FILE": str(scratch / "keys" / f"{name}.key")} if keyed else {}
+            procs.append(Proc([program, *arguments], extra_env=_library() | key))
+
+        if keyed:
+            subprocess.run([env.ZMQNET, "-p", path, "keys", "init"], check=True, capture_output=True)
+        for name in NAMES:
+            start(name, "serve", path, name, scratch / name, 0)
+        start("client", "rate", path, SPARSE_RATE, round(1000 * seconds), entry_bytes)
+        result = _result(procs, seconds)
+    if result["refused"] or result["failed"] or not result["rate"]:
+        raise Failed(f"not all appends of {entry_bytes} bytes succeeded: {result}")
+    return result
 
 
 def overload(bottleneck, seconds, directory):

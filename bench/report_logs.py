@@ -3,7 +3,7 @@
 import plot
 from logs import BOTTLENECKS, CLIENT, CLIENTS, EMBEDDED, IN_LOOP, IN_THREAD, KEEPS_UP, OFFERED, OVERLOAD, WATCH_OPEN, WATCHERS, WAYS
 from logs import NATS, OURS, RECORDS, SERVICE_LOADS, SERVICE_RECORDS, SERVICE_TIMERS, SERVICES, TRANSACTIONS_IN_FLIGHT
-from logs import JOB_QUEUES, JOB_WORKERS, SHARD_COUNTS, SHARDS_IN_FLIGHT
+from logs import ENTRY_SIZES, JOB_QUEUES, JOB_WORKERS, SHARD_COUNTS, SHARDS_IN_FLIGHT
 from report import MIB, Report, ahead, lead, median, number, ratios, spread, table
 
 # By appends in flight, against libraft.
@@ -107,6 +107,22 @@ def latency(results):
     return Report("![Median and 99th percentile of latency against offered load](bench-latency.svg)\n\n" + table(head, rows)
                   + ahead(_latency_leads(results, logs, keys)) + _left_out(results),
                   plots={"bench-latency.svg": plot.curves(charts)})
+
+
+# ---- latency against the size of an entry ----
+
+def entries(results):
+    def times(size, keyed, key="p50_us"):
+        return _rounds(results, "entries", key, bytes=size, keyed=keyed)
+
+    meshes = {False: "without keys", True: "with keys"}
+    keys = {"p50_us": "median", "p99_us": "99th percentile"}
+    head = ["bytes", *(f"{mesh}: {title}, ms" for mesh in meshes.values() for title in keys.values())]
+    rows = [[number(size), *(spread([us / 1000 for us in times(size, keyed, key).values()], 2) for keyed in meshes for key in keys)]
+            for size in ENTRY_SIZES]
+    return Report(table(head, rows),
+                  [(f"median latency of an append of 40 KB, which travels in chunks; {mesh}", "under", 2,
+                    median(ratios(times(40_000, keyed), times(12_000, keyed))), "x that of 12 KB") for keyed, mesh in meshes.items()])
 
 
 # ---- overload ----

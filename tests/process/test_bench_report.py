@@ -60,6 +60,13 @@ def test_a_lower_latency_is_ahead(write):
                            "- etcd, at 500 a second: keeps up, and zmqnet does not"]
 
 
+def test_a_slow_size_of_entries_misses_its_goal(write):
+    page = write(report_logs.entries, [{"section": "entries", "round": 0, "bytes": size, "keyed": False, "p50_us": us, "p99_us": us}
+                                       for size, us in ((12_000, 4000), (40_000, 60_000))])
+    assert "60.00 (60.00–60.00)" in page
+    assert "**no**" in report.GOALS_PAGE.read_text(encoding="utf-8")
+
+
 def test_a_baseline_of_broadcasts_is_ahead(write):
     page = write(report_mesh.broadcasts, [{"section": "load", "system": system, "round": 0, "load": "1 client", "dead": False, "failed": 0,
                                            report_mesh.RATE: rate, "p50_us": p50_us, "p99_us": 9}
