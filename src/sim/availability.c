@@ -35,6 +35,11 @@ static bool is_load_moderate(void)
     return sim_world.load == SIM_LOAD_NO_CALLS || !sim_plan_strains_link(sim_world.plan);
 }
 
+bool sim_availability_is_calm_since(uint64_t time_us)
+{
+    return was_calm_before(time_us) && is_load_moderate();
+}
+
 bool sim_availability_is_due(uint64_t begun_us, uint32_t timeout_ms)
 {
     const struct sim_plan *plan = sim_world.plan;

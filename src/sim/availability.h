@@ -23,6 +23,8 @@
 
 /* When a call begins: returns whether the second condition is true. */
 bool sim_availability_is_ready(const struct sim_host_log *at);
+/* Returns whether the cluster has been calm since before this time, under a moderate load. */
+bool sim_availability_is_calm_since(uint64_t time_us);
 /* When the call ends: returns whether the first and the third condition are true. */
 bool sim_availability_is_due(uint64_t begun_us, uint32_t timeout_ms);
 /* At the console, after the last fault: returns when the cluster has been calm for long enough.

@@ -71,13 +71,14 @@
     X(calls_per_s, 20, 1, 100000)                                                                  \
     X(idle_recipes, 0, 0, 2)      /* the enum sim_load while the operator is at work */            \
     X(body_bytes, 64, 8, 1 << 20) /* at most */                                                    \
-    X(checks_costs, 0, 0, 3)      /* whitebox/cost_hooks.c; no seed sets it */                     \
+    X(checks_costs, 0, 0, 4)      /* whitebox/cost_hooks.c; no seed sets it */                     \
     /* The machines: struct sim_hardware. */                                                       \
     X(drift_percent, 0, 0, 50)                                                                     \
     X(preempt_one_in, 0, 0, 1000)                                                                  \
     X(latency_us, 200, 1, 1000000)                                                                 \
     X(link_kib_s, 100000, 1, 10000000)                                                             \
     X(socket_bytes, 1 << 20, 1024, 64 << 20)                                                       \
+    X(ack_delay_ms, 0, 0, 200)                                                                     \
     X(short_io, 0, 0, 1)                                                                           \
     X(sync_us, 500, 1, 10000000)                                                                   \
     X(disk_mib, 16, 4, 1 << 20)                                                                    \

@@ -656,6 +656,20 @@ static void draw_sharded_recipe(struct sim_plan *plan, struct zn_rand *r)
     }
 }
 
+/* Bursts at a follower and at the leader overfill bundles, or queue several long messages. */
+static void draw_crowded_links(struct sim_plan *plan, struct zn_rand *r)
+{
+    plan->logs = 2;
+    plan->body_bytes = PICK(r, 4000, 60000);
+    plan->ack_delay_ms = PICK(r, 0, 40);
+    plan->disk_mib = 64;
+    plan->log_entries = 0;
+    plan->preempt_one_in = 0; /* so that a whole burst reaches one turn of the loop */
+    add_exact(plan, SIM_DO_BURST, 0, 2000, 0, 100);
+    add_exact(plan, SIM_DO_SLOW_LINK, SIM_TARGET_ALL, 3000, 1000, 1000);
+    add_exact(plan, SIM_DO_BURST, 1, 3000, 0, 100);
+}
+
 /* Several logs share a WAL, and one of its files is damaged. */
 static void draw_damaged_shared_wal(struct sim_plan *plan, struct zn_rand *r)
 {
@@ -689,16 +703,10 @@ static void draw_retries(struct sim_plan *plan, struct zn_rand *r)
 void sim_swarm_draw_scenario(struct sim_plan *plan, uint32_t seed, uint32_t turn)
 {
     static void (*const scenarios[])(struct sim_plan *, struct zn_rand *) = {
-        draw_idle_shard_move,
-        draw_overtaken_snapshot,
-        draw_churn,
-        draw_slow_shard_move,
-        draw_damaged_shared_wal,
-        draw_crashes_in_writes,
-        draw_sharded_recipe,
-        draw_retries,
-        draw_small_disks,
-        draw_interrupted_transfer,
+        draw_idle_shard_move, draw_overtaken_snapshot,   draw_churn,
+        draw_slow_shard_move, draw_damaged_shared_wal,   draw_crashes_in_writes,
+        draw_sharded_recipe,  draw_crowded_links,        draw_retries,
+        draw_small_disks,     draw_interrupted_transfer,
     };
     struct zn_rand r;
     zn_rand_seed(&r, ~(uint64_t)seed);

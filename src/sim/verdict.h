@@ -16,6 +16,7 @@
     X(AT_MOST_ONCE, "at-most-once") /* entries, handlers and completions */                        \
     X(NEVER, "never")               /* "never applied" and "never sent" are true */                \
     X(INTEGRITY, "integrity")       /* bodies, replies and snapshots arrive as they were */        \
+    X(DELIVERY, "delivery")         /* whitebox/delivery_hooks.c */                                \
     X(TRANSACTION, "transaction")   /* transactions.h */                                           \
     X(SESSION, "session")           /* only its client speaks for one, and truly */                \
     X(TIME, "time")                 /* of entries: monotonic, and that of a majority */            \

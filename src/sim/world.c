@@ -26,6 +26,7 @@ static struct sim_machine *machine_new(const char *name, const struct sim_plan *
         .sync_us = plan->sync_us,
         .disk_bytes = (uint64_t)plan->disk_mib << 20,
         .disk_fills = plan->disk_fills,
+        .ack_delay_ms = plan->ack_delay_ms,
         .short_io = plan->short_io,
         .direct_io = plan->direct_io,
         .direct_io_fails = plan->direct_io_fails,

@@ -60,6 +60,7 @@ struct sim_hardware {
     uint32_t latency_us;     /* of a packet from here */
     uint32_t link_kib_s;     /* for all that it sends */
     uint32_t socket_bytes;   /* that one direction of a connection buffers */
+    uint32_t ack_delay_ms;   /* of TCP's delayed acknowledgements; 0: none is delayed */
     uint32_t sync_us;
     uint64_t disk_bytes;
     bool disk_fills;      /* otherwise it takes any amount, and always has a quarter free */

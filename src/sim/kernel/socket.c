@@ -11,7 +11,6 @@
 
 #define FIRST_ADDRESS 0x0a000001u
 #define FIRST_EPHEMERAL_PORT 32768
-#define MSS_BYTES 1448
 #define DNS_US (2 * ZN_MS)
 #define SHORT_IO_ONE_IN 8
 
@@ -210,11 +209,12 @@ struct zn_tcp_info zn_socket_info(int fd)
 {
     const struct sim_socket *s = socket_of(fd);
     uint32_t silent_ms = (uint32_t)((sim_now_us() - s->stats.heard_us) / ZN_MS);
+    size_t unacked_bytes = s->in_flight.bytes + s->delayed_ack.bytes;
     return (struct zn_tcp_info){
-        .rtt_us = s->stats.rtt_us,
+        .rtt_us = s->stats.rtt_us + s->delayed_ack.smoothed_us,
         .min_rtt_us = s->machine->hardware.latency_us + s->remote->hardware.latency_us,
-        .segment_bytes = MSS_BYTES,
-        .unacked_segments = (uint32_t)((s->in_flight.bytes + MSS_BYTES - 1) / MSS_BYTES),
+        .segment_bytes = SIM_MSS_BYTES,
+        .unacked_segments = (uint32_t)((unacked_bytes + SIM_MSS_BYTES - 1) / SIM_MSS_BYTES),
         .retransmits = s->stats.retransmits,
         .unsent_bytes = (uint32_t)s->unsent.bytes,
         .acked_bytes = s->stats.acked_bytes,
@@ -226,5 +226,5 @@ struct zn_tcp_info zn_socket_info(int fd)
 size_t zn_socket_unacked_bytes(int fd)
 {
     const struct sim_socket *s = socket_of(fd);
-    return s->unsent.bytes + s->in_flight.bytes;
+    return s->unsent.bytes + s->in_flight.bytes + s->delayed_ack.bytes;
 }

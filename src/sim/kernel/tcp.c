@@ -173,6 +173,39 @@ size_t sim_tcp_read(struct sim_socket *s, uint8_t *data, size_t bytes)
     return done;
 }
 
+/* ---- acknowledgements ---- */
+
+/* The sender smooths its samples of the round trip as in RFC 6298. */
+static void acknowledge(struct sim_socket *s, size_t bytes)
+{
+    if (bytes == 0)
+        return;
+    uint32_t delay_us = (uint32_t)(sim_now_us() - s->delayed_ack.since_us);
+    s->delayed_ack.smoothed_us = (7 * s->delayed_ack.smoothed_us + delay_us) / 8;
+    s->delayed_ack.since_us = sim_now_us();
+    s->delayed_ack.bytes -= bytes;
+    s->stats.acked_bytes += bytes;
+    sim_event_set(&s->delayed_ack.timeout, SIM_NEVER);
+}
+
+static void acknowledge_all(void *socket)
+{
+    struct sim_socket *s = socket;
+    acknowledge(s, s->delayed_ack.bytes);
+}
+
+static void acknowledge_or_delay(struct sim_socket *s, size_t arrived_bytes)
+{
+    uint64_t delay_us = s->remote->hardware.ack_delay_ms * ZN_MS;
+    if (s->delayed_ack.bytes == 0)
+        s->delayed_ack.since_us = sim_now_us();
+    s->delayed_ack.bytes += arrived_bytes;
+    size_t delayed_bytes = delay_us > 0 ? s->delayed_ack.bytes % (2 * SIM_MSS_BYTES) : 0;
+    acknowledge(s, s->delayed_ack.bytes - delayed_bytes);
+    if (delayed_bytes > 0)
+        sim_event_set(&s->delayed_ack.timeout, s->delayed_ack.since_us + delay_us);
+}
+
 /* ---- the way ---- */
 
 static bool reaches(const struct sim_machine *from, const struct sim_machine *to)
@@ -194,7 +227,9 @@ static void arrive(void *socket)
     }
     struct sim_segment *segment = pop(&s->in_flight);
     s->stats.retransmits = 0;
-    s->stats.acked_bytes += segment->bytes;
+    acknowledge_or_delay(s, segment->bytes);
+    if (s->peer)
+        acknowledge_all(s->peer);
     if (s->in_flight.first)
         sim_event_set(&s->arrive, s->in_flight.first->arrives_us);
     receive(s, segment);
@@ -277,6 +312,7 @@ struct sim_socket *sim_tcp_new(struct sim_machine *machine)
     s->unsent_max = SIZE_MAX;
     sim_event_init(&s->transmit, transmit, s);
     sim_event_init(&s->arrive, arrive, s);
+    sim_event_init(&s->delayed_ack.timeout, acknowledge_all, s);
     s->next = sockets;
     sockets = s;
     return s;

@@ -7,7 +7,9 @@
  * The connections of a machine share its link, segment by segment. A segment that meets a partition
  * or a machine without power is retransmitted with backoff, and holds up those behind it, until the
  * connection times out. The three queues together are bounded, so a reader that stops fills the
- * sender's buffer. Acknowledgements take no time and are never lost.
+ * sender's buffer. Acknowledgements take no time and are never lost. With `ack_delay_ms`, a machine
+ * acknowledges only every second full packet at once. It acknowledges the rest with its own next
+ * segment, or after that delay.
  */
 #ifndef ZN_SIM_KERNEL_TCP_H
 #define ZN_SIM_KERNEL_TCP_H
@@ -15,6 +17,7 @@
 #include "sim/kernel/descriptor.h"
 
 #define SIM_SEGMENT_BYTES_MAX (16u << 10)
+#define SIM_MSS_BYTES 1448u /* a segment here stands for several packets of this size */
 
 enum sim_segment_kind { SIM_SYN, SIM_SYN_ACK, SIM_DATA, SIM_FIN, SIM_RST };
 
@@ -46,6 +49,12 @@ struct sim_socket {
     struct sim_event transmit, arrive;
     bool fin_sent, fin_received, reset_on_close;
     size_t unsent_max; /* TCP_NOTSENT_LOWAT */
+    struct {
+        size_t bytes; /* that have arrived at the peer, which has yet to acknowledge them */
+        uint64_t since_us;
+        uint32_t smoothed_us; /* what the delays add to the estimate of the round trip */
+        struct sim_event timeout;
+    } delayed_ack;
     struct {
         uint32_t retransmits, rtt_us;
         uint64_t acked_bytes, heard_us;

@@ -7,13 +7,15 @@
  *   2  Shards under a light load: their heartbeats share the messages of the mesh.
  *   3  Changes of leader: a follower proposes a command once in each term. It repeats a proposal
  *      only after a refusal, and a refusal because of an old term does not count.
+ *   4  A fast and idle link: no message takes a noticeable part of TCP's `ack_delay_ms`.
  */
+#include "sim/whitebox/cost_hooks.h"
+
 #include <inttypes.h>
 
 #include "base/simulation.h"
 #include "calls/proposals.h"
 #include "group/driver.h"
-#include "group/outbox.h"
 #include "runtime/actor.h"
 #include "sim/kernel/memory.h"
 #include "sim/verdict.h"
@@ -27,7 +29,7 @@
 #define MESSAGES_PER_POST_MIN 3
 #define TURNS_PER_FULL_TURN_MIN 5
 
-enum { BUSY_LOG = 1, QUIET_SHARDS, LEADER_CHANGES }; /* the values of `checks_costs` */
+enum { BUSY_LOG = 1, QUIET_SHARDS, LEADER_CHANGES, IDLE_LINK }; /* the values of `checks_costs` */
 
 /* ---- a steady load ---- */
 
@@ -142,16 +144,26 @@ static void count_try(const struct zn_propose *propose)
                  propose->id.seq, propose->term);
 }
 
-SIM_WRAP(zn_outbox_send);
-bool __wrap_zn_outbox_send(struct zn_group *group, int to, const struct zn_cluster_message *m)
+void sim_costs_sent(const struct zn_cluster_message *m)
 {
-    bool is_sent = __real_zn_outbox_send(group, to, m);
-    if (!is_sent || sim_world.plan->checks_costs != LEADER_CHANGES)
-        return is_sent;
+    if (sim_world.plan->checks_costs != LEADER_CHANGES)
+        return;
     if (m->type == ZN_CLUSTER_MSG_PROPOSE)
         count_try(&m->propose);
     else if (m->type == ZN_CLUSTER_MSG_PROPOSE_REFUSED &&
              m->propose_refused.cause != ZN_REFUSAL_OLD_TERM)
         find_or_add(m->propose_refused.id)->refusals_n++;
-    return true;
+}
+
+/* ---- an idle link ---- */
+
+void sim_costs_arrived(size_t bytes, uint64_t sent_us)
+{
+    if (sim_world.plan->checks_costs != IDLE_LINK)
+        return;
+    ZN_SOMETIMES(bytes > ZN_LONG_BYTES, "the transit time of a long message is checked");
+    uint64_t took_ms = (sim_now_us() - sent_us) / ZN_MS;
+    if (took_ms >= sim_world.plan->ack_delay_ms / 4)
+        SIM_FAIL(DELIVERY, sim_this_host(),
+                 "a message of %zu bytes took %" PRIu64 " ms on an idle link", bytes, took_ms);
 }

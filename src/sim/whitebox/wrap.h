@@ -4,6 +4,7 @@
  * the first one.
  *
  *   record_hooks.c   shows the subject each state of a record store
+ *   delivery_hooks.c no message between replicas is lost without a fault
  *   cost_hooks.c     counts forwarded appends, messages, turns and proposals
  *   old_messages.c   repeats messages that have arrived before
  *   session_hooks.c  checks the client sessions against a model

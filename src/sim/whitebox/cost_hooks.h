@@ -1,0 +1,13 @@
+/* SPDX-License-Identifier: MIT */
+/* What delivery_hooks.c tells the checks of the setting `checks_costs`. */
+#ifndef ZN_SIM_WHITEBOX_COST_HOOKS_H
+#define ZN_SIM_WHITEBOX_COST_HOOKS_H
+
+#include "cluster/message.h"
+
+/* A group of this host has sent the message. */
+void sim_costs_sent(const struct zn_cluster_message *m);
+/* A message from another replica has arrived at this host. */
+void sim_costs_arrived(size_t bytes, uint64_t sent_us);
+
+#endif
