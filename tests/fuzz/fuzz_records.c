@@ -160,6 +160,7 @@ static void save_and_load(void)
     char *data;
     size_t bytes;
     uint64_t digest = zn_records_digest(&run.records);
+    uint64_t staged_n = run.records.now.staged_entries.summary.n;
     struct zn_records_image image = zn_records_capture(&run.records);
     FILE *to = open_memstream(&data, &bytes);
     assert(to && zn_records_save(&image, to) == 0 && fclose(to) == 0);
@@ -169,6 +170,7 @@ static void save_and_load(void)
     fclose(from);
     free(data);
     assert(zn_records_digest(&run.records) == digest);
+    assert(run.records.now.staged_entries.summary.n == staged_n);
 }
 
 static void renew_clone(void)
@@ -267,10 +269,12 @@ static void run_round(unsigned n)
         struct model written = model;
         zn_txn_begin(&txn, &run.records.share);
         int code = execute(&txn, &written);
-        if (code == 0 || txn.commits_on_refusal)
-            model = written;
-        const struct zn_effects effects = zn_txn_end(&txn, code, "reply", 5);
+        struct zn_effects effects = zn_txn_end(&txn, code, "reply", 5);
         assert(effects.outcome.code == code);
+        if (fuzz_left(&run.in) % 16 == 15)
+            effects = zn_txn_abort_for_memory(&txn);
+        else if (code == 0 || txn.commits_on_refusal)
+            model = written;
         round[i] = (struct executed){malloc(zn_effects_bytes(&effects)), zn_effects_bytes(&effects),
                                      model};
         assert(round[i].body);

@@ -6,12 +6,18 @@
  * A line is one input: printable ASCII as it is, but \\ \n \t \xNN for every other byte. Empty lines
  * and lines that begin with '#' are none. scripts/check/fuzz reads and writes the same form.
  * Each line's number is printed before it runs: after a crash the last one is that of the culprit.
+ *
+ * `--generate N` runs N random inputs instead, which are the same in every run. That suits a target
+ * for which any bytes are a valid list of operations.
  */
 #include "fuzz.h"
 
 #include <stdio.h>
 
+#include "base/rand.h"
+
 #define LINE_MAX_BYTES (1u << 20)
+#define GENERATED_BYTES_MAX 8192
 
 static int digit(char c)
 {
@@ -86,10 +92,29 @@ static int file_run(const char *path)
     return inputs;
 }
 
+/* The number of an input is its seed. */
+static void generated_run(uint64_t number)
+{
+    struct zn_rand rand;
+    zn_rand_seed(&rand, number);
+    size_t n = 1 + (size_t)zn_rand_below(&rand, GENERATED_BYTES_MAX);
+    uint8_t *input = malloc(n);
+    assert(input);
+    for (size_t i = 0; i < n; i++)
+        input[i] = (uint8_t)zn_rand_u64(&rand);
+    LLVMFuzzerTestOneInput(input, n);
+    free(input);
+}
+
 int main(int argc, char **argv)
 {
     int inputs = 0;
-    for (int i = 1; i < argc; i++) {
+    bool generates = argc == 3 && strcmp(argv[1], "--generate") == 0;
+    for (; generates && inputs < atoi(argv[2]); inputs++) {
+        fprintf(stderr, "generated input %d\n", inputs);
+        generated_run((uint64_t)inputs);
+    }
+    for (int i = 1; !generates && i < argc; i++) {
         int n = file_run(argv[i]);
         if (n <= 0) {
             fprintf(stderr, "%s: cannot be read, or a line is no input\n", argv[i]);
