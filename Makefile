@@ -156,7 +156,7 @@ install: $(RELEASE)/build.ninja  ## prefix (default /usr/local) and DESTDIR are 
 	@[ -n "$(DESTDIR)" ] || scripts/package/install-hint "$(call absolute,$(prefix))"
 
 clean:  ## remove everything that was built
-	@rm -rf $(BUILD) $(RELEASE) build-asan build-tsan build-cov build-fuzz build-platforms
+	@rm -rf $(BUILD) $(RELEASE) build-asan build-tsan build-cov build-cov-sim build-fuzz build-platforms
 
 help:  ## this list
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "make %-11s %s\n", $$1, $$2 }' $(firstword $(MAKEFILE_LIST))
