@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 #include "sim/history.h"
 
+#include <assert.h>
 #include <inttypes.h>
 
 #include "sim/kernel/memory.h"
@@ -25,6 +26,14 @@ struct history {
 static struct history histories[SIM_LOGS_MAX];
 
 uint64_t sim_history_floor(unsigned log) { return histories[log].floor; }
+
+uint64_t sim_history_length(unsigned log) { return histories[log].length; }
+
+uint64_t sim_history_model(unsigned log, uint64_t length)
+{
+    assert(length <= histories[log].length);
+    return length > 0 ? histories[log].list[length - 1].after.model : 0;
+}
 
 void sim_history_rewind(unsigned log, uint64_t floor)
 {

@@ -24,6 +24,10 @@ struct sim_append {
 };
 
 uint64_t sim_history_floor(unsigned log);
+/* The longest list that any replica has applied. */
+uint64_t sim_history_length(unsigned log);
+/* The model of the records after so many appends, which must have been applied. */
+uint64_t sim_history_model(unsigned log, uint64_t length);
 
 /* A replica has this state, and has told no client. */
 void sim_history_state(const struct sim_host_log *at, const struct sim_state *state);

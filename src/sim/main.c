@@ -102,6 +102,7 @@ static void check_recovery(void)
     for (unsigned log = 0; log < sim_world.plan->logs; log++)
         check_that_states_converge(log);
     sim_watchers_await_last_value();
+    sim_transactions_check_status();
     sim_command_await_no_quarantine();
 }
 

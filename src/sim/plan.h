@@ -29,6 +29,7 @@
 #define SIM_SHARDS_MAX 128
 #define SIM_LOGS_MAX (SIM_SHARDS_MAX + 1) /* the shards, and the sharded log itself */
 #define SIM_WATCHERS_MAX 4
+#define SIM_RECORD_KEYS_MAX 1024 /* enough for a tree with three levels */
 #define SIM_STEPS_MAX 128
 #define SIM_GOALS_MAX 8
 
@@ -54,7 +55,9 @@
     X(leases, 0, 0, 1)                                                                             \
     X(apply_in_loop, 0, 0, 1)                                                                      \
     X(state_on_disk, 0, 0, 1)                                                                      \
-    X(transactions, 0, 0, 1)       /* the program has `execute`, unless its state is on disk */    \
+    X(transactions, 0, 0, 1) /* the program has `execute`, unless its state is on disk */          \
+    X(record_keys, 48, 2, SIM_RECORD_KEYS_MAX) /* that transactions write at random */             \
+    X(fills_records, 0, 0, 1) /* some transactions fill a plain log's store to the last byte */    \
     X(staged_bytes, 0, 0, 1 << 20) /* in one entry of a transaction; 0: as in production */        \
     X(state_bytes, 0, 0, 64 << 20)                                                                 \
     X(snapshot_entries, 0, 0, 1 << 20) /* between two snapshots; 0: a quarter of log_entries */    \
@@ -107,6 +110,7 @@ enum sim_actor { SIM_NEMESIS, SIM_OPERATOR, SIM_BUGGIFY };
     X(CLOCK_YEAR, "clock-year", NEMESIS, 130)         /* years after 1970 */                       \
     X(CLOCK_RACE, "clock-race", NEMESIS, 100)         /* seconds that all its clocks gain */       \
     X(NO_MEMORY, "no-memory", NEMESIS, 200)           /* one in so many calls fails */             \
+    X(SCARCE_MEMORY, "scarce-memory", NEMESIS, 16)    /* likewise, but only in transactions */     \
     X(NO_DESCRIPTORS, "no-descriptors", NEMESIS, 8)   /* one in so many calls fails */             \
     X(SLOW_CALLBACKS, "slow-callbacks", NEMESIS, 400) /* ms */                                     \
     X(HUNG_CALLBACKS, "hung-callbacks", NEMESIS, 0)                                                \

@@ -26,9 +26,10 @@ struct sim_body {
     bool is_answered_later;
     bool is_constant; /* `query` takes `rerun_ms`, and replies nothing */
     /* In a transactional log. */
-    bool has_any_ending; /* `execute` may refuse it; otherwise it always appends */
-    bool may_be_aborted; /* one of its executions has exceeded a limit, or lacked memory */
-    bool was_refused;    /* its caller has got a refusal or an abort */
+    const struct sim_view *view; /* `query` answers with this view of the records; or NULL */
+    bool has_any_ending;         /* `execute` may refuse it; otherwise it always appends */
+    bool may_be_aborted;         /* one of its executions has exceeded a limit, or lacked memory */
+    bool was_refused;            /* its caller has got a refusal or an abort */
     struct sim_append append;
     struct sim_message message;
 };

@@ -276,6 +276,7 @@ static void poll_status(struct sim_host_log *log)
     sim_log_let_go(log);
     log->now.is_ready = status.ready;
     note_conflict(log, &status);
+    log->now.reported_records_n = status.records;
     log->now.alarm =
         (struct sim_alarm){status.diverged_index, status.replay_diverged_to, status.diverged};
     if (status.term != 0)
@@ -294,6 +295,7 @@ static void poll_sharded_status(struct sim_host_log *sharded)
     zmqnet_raft_status_get(sharded->raft, &status, sizeof status);
     sharded->now.is_ready = status.ready;
     note_conflict(sharded, &status);
+    sharded->now.reported_records_n = status.records;
     sharded->now.awaiting_space_n = status.shards_awaiting_space;
     check_space(sharded, &status);
 }

@@ -700,13 +700,111 @@ static void draw_retries(struct sim_plan *plan, struct zn_rand *r)
     }
 }
 
+/* Bursts make rounds of many transactions, of which some run out of memory. */
+static void draw_scarce_memory(struct sim_plan *plan, struct zn_rand *r)
+{
+    uint32_t at_ms = 2000 + below(r, 2000);
+    add_step(plan, r, SIM_DO_SCARCE_MEMORY, SIM_TARGET_ALL, at_ms, 2000);
+    for (uint32_t ms = 0; ms < 2000; ms += 1000)
+        add_exact(plan, SIM_DO_BURST, SIM_TARGET_LEADER, at_ms + ms, 0, 5 + below(r, 20));
+}
+
+static void make_transactional(struct sim_plan *plan)
+{
+    plan->transactions = 1;
+    plan->state_on_disk = 0;
+    plan->state_bytes %= 10000;
+}
+
+/* A tall tree grows and shrinks, while queries watch it and slow snapshots hold clones of it. */
+static void draw_many_records(struct sim_plan *plan, struct zn_rand *r)
+{
+    make_transactional(plan);
+    plan->record_keys = PICK(r, 200, SIM_RECORD_KEYS_MAX);
+    plan->fills_records = 1;
+    plan->staged_bytes = PICK(r, 0, 2000, 20000);
+    plan->log_entries = PICK(r, 0, 256);
+    plan->watchers = 2;
+    draw_scarce_memory(plan, r);
+    add_step(plan, r, SIM_DO_BUGGIFY_KIND(NEEDLESS_SNAPSHOT), SIM_TARGET_ALL, 1000, 6000);
+    add_exact(plan, SIM_DO_SLOW_DISK, SIM_TARGET_ALL, 2000, 4000, 20);
+    enum sim_action fault = PICK(r, SIM_DO_KILL, SIM_DO_PARTITION, SIM_DO_NO_MEMORY);
+    add_step(plan, r, fault, SIM_TARGET_LEADER, 5000, 2000);
+}
+
+/* Commits are slow and the leader is never idle, so most snapshots end in the middle of a
+ * transaction. Replicas are cut off in the middle of one too, until they need such a snapshot. */
+static void draw_snapshots_in_transactions(struct sim_plan *plan, struct zn_rand *r)
+{
+    const uint32_t begin_ms = 2000;
+    const uint32_t end_ms = 12000;
+    make_transactional(plan);
+    plan->staged_bytes = PICK(r, 1, 1, 100);
+    plan->log_entries = 32;
+    plan->calls_per_s = 2;
+    plan->logs = 1; /* an idle log would keep the old segments of a shared WAL */
+    add_exact(plan, SIM_DO_BUGGIFY_KIND(SHORT_SEGMENT), SIM_TARGET_ALL, 0, end_ms, 1);
+    add_exact(plan, SIM_DO_BUGGIFY_KIND(EARLY_EVICTION), SIM_TARGET_ALL, 0, end_ms, 1);
+    add_exact(plan, SIM_DO_DELAY, SIM_TARGET_ALL, begin_ms, end_ms - begin_ms, 40);
+    for (uint32_t ms = begin_ms; ms < end_ms; ms += 1000)
+        add_exact(plan, SIM_DO_BURST, SIM_TARGET_LEADER, ms, 0, 20);
+    for (uint32_t ms = begin_ms + 300; ms + 3000 < end_ms; ms += 3000) {
+        unsigned host = 1 + below(r, 2); /* the first member usually leads */
+        add_exact(plan, SIM_DO_PARTITION, host, ms + below(r, 300), 2000, 0);
+    }
+}
+
+/* Files of every kind are damaged in turn: segments, moved records, snapshots and metadata. */
+static void draw_damaged_files(struct sim_plan *plan, struct zn_rand *r)
+{
+    unsigned host = below(r, plan->members);
+    plan->calls_per_s = 5;
+    plan->watchers = 0;
+    plan->log_entries = PICK(r, 32, 128);
+    add_exact(plan, SIM_DO_BUGGIFY_KIND(SHORT_SEGMENT), host, 0, 4000, 1);
+    add_exact(plan, SIM_DO_BUGGIFY_KIND(NEEDLESS_MOVE), host, 0, 4000, 1);
+    add_exact(plan, SIM_DO_FLIP_BIT, host, 4000 + below(r, 100), 0, 6);
+    add_exact(plan, SIM_DO_LOSE_FILE, host, 4000 + below(r, 100), 0, 6);
+}
+
+/* A backup or the cure of a divergence needs snapshots, while the disks fail to write or read them.
+ * A replica that has been away needs one too. */
+static void draw_failing_snapshots(struct sim_plan *plan, struct zn_rand *r)
+{
+    unsigned host = below(r, plan->members);
+    plan->log_entries = 32;
+    plan->state_bytes = 9000;
+    add_exact(plan, SIM_DO_BUGGIFY_KIND(SHORT_SEGMENT), SIM_TARGET_ALL, 0, 6000, 1);
+    add_exact(plan, SIM_DO_BUGGIFY_KIND(EARLY_EVICTION), SIM_TARGET_ALL, 0, 6000, 1);
+    add_exact(plan, SIM_DO_PARTITION, host, 2000, 4000, 0);
+    add_exact(plan, SIM_DO_BURST, (host + 1) % plan->members, 4000, 0, 40);
+    add_exact(plan, SIM_DO_WRITE_ERRORS, host, 6000, 5000, PICK(r, 3, 6));
+    enum sim_action fault = PICK(r, SIM_DO_READ_ERRORS, SIM_DO_WRITE_ERRORS, SIM_DO_CANNOT_APPLY);
+    add_exact(plan, fault, SIM_TARGET_LEADER, 7000, 4000, 3);
+    add_step(plan, r, SIM_DO_BACKUP, SIM_TARGET_LEADER, 7500, 0);
+    enum sim_action recipe = PICK(r, SIM_DO_DIVERGE, SIM_DO_OUTVOTE, SIM_DO_RESTORE_SURVIVOR);
+    add_step(plan, r, recipe, below(r, plan->members), 9000, 0);
+}
+
 void sim_swarm_draw_scenario(struct sim_plan *plan, uint32_t seed, uint32_t turn)
 {
     static void (*const scenarios[])(struct sim_plan *, struct zn_rand *) = {
-        draw_idle_shard_move, draw_overtaken_snapshot,   draw_churn,
-        draw_slow_shard_move, draw_damaged_shared_wal,   draw_crashes_in_writes,
-        draw_sharded_recipe,  draw_crowded_links,        draw_retries,
-        draw_small_disks,     draw_interrupted_transfer,
+        draw_idle_shard_move,
+        draw_overtaken_snapshot,
+        draw_churn,
+        draw_snapshots_in_transactions,
+        draw_slow_shard_move,
+        draw_damaged_shared_wal,
+        draw_crashes_in_writes,
+        draw_many_records,
+        draw_sharded_recipe,
+        draw_crowded_links,
+        draw_retries,
+        draw_damaged_files,
+        draw_snapshots_in_transactions, /* twice, because other seeds rarely get there */
+        draw_small_disks,
+        draw_failing_snapshots,
+        draw_interrupted_transfer,
     };
     struct zn_rand r;
     zn_rand_seed(&r, ~(uint64_t)seed);
@@ -823,6 +921,11 @@ void sim_swarm_draw_program_kind(struct sim_plan *plan)
     struct sim_plan candidate = *plan;
     candidate.transactions = 1;
     candidate.staged_bytes = PICK(&r, 0, 300, 300, 2000);
+    if (one_in(&r, 2))
+        draw_scarce_memory(&candidate, &r);
+    /* Watchers would keep idle shards awake. */
+    if (plan->watchers == 0 && plan->shard_replicas == 0 && one_in(&r, 3))
+        candidate.watchers = 1;
     take_if_steps_fit(plan, &candidate);
 }
 

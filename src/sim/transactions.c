@@ -6,28 +6,30 @@
 
 #include "sim/kernel/memory.h"
 #include "sim/leadership.h"
+#include "sim/model.h"
 #include "sim/program.h"
 #include "sim/verdict.h"
 
 #define STATE_KEY "state"
 #define SPOILED_KEY "spoiled" /* only a replica that has diverged has it */
 #define BODY_KEY "body"       /* exists only inside a transaction */
-#define SMALL_PREFIX 'a'
+#define PADDING_KEY "zeros"   /* fills the store, until the next transaction deletes it */
 #define BALLAST_PREFIX 'b'
 
-#define SMALL_KEYS 48
-#define SMALL_BYTES_MAX 120
 #define BALLAST_BYTES 4000
-#define SPARE_BYTES (32u << 10) /* of the size limit, for the small records of one log */
+#define SPARE_BYTES (16u << 10) /* of the size limit, for each log */
 #define OUTGROWN_BYTES_MAX (256u << 10)
 
 /* The value of STATE_KEY. */
 struct stored {
     struct sim_state state;
     uint64_t body_id, term, time_us;
-    uint64_t before_hash;           /* of the list before this append */
-    uint64_t before_sum, after_sum; /* sum_records() */
+    uint64_t before_hash; /* of the list before this append */
+    uint64_t records_n;   /* count_records() */
 };
+
+static struct sim_query_run last_query;
+static uint8_t zeros[ZMQNET_ENTRY_MAX + 1];
 
 /* ---- reading ---- */
 
@@ -46,21 +48,23 @@ static struct stored read_stored(zmqnet_txn *txn)
     return stored;
 }
 
-static uint64_t mix(uint64_t sum, const void *data, size_t bytes)
+/* Those of the model, and the ballast. */
+static uint64_t count_records(zmqnet_txn *txn)
 {
-    for (size_t i = 0; i < bytes; i++)
-        sum = (sum + ((const uint8_t *)data)[i]) * SIM_ODD;
-    return sum + bytes;
+    return zmqnet_txn_count(txn, &(struct zmqnet_key_range){.to = "s", .to_bytes = 1});
 }
 
-/* Of the keys and values of the small records, and of the number of all others but two. */
-static uint64_t sum_records(zmqnet_txn *txn)
+/* Compares the other records with STATE_KEY, and returns its value. */
+static struct stored check_records(const struct sim_host_log *log, zmqnet_txn *txn,
+                                   const char *when)
 {
-    const struct zmqnet_key_range small = {.prefix = &(char){SMALL_PREFIX}, .prefix_bytes = 1};
-    uint64_t sum = zmqnet_txn_count(txn, &(struct zmqnet_key_range){.to = "s", .to_bytes = 1});
-    for (struct zmqnet_record record = {0}; zmqnet_txn_next(txn, &small, &record);)
-        sum = mix(mix(sum, record.key, record.key_bytes), record.value, record.value_bytes);
-    return sum;
+    const struct stored stored = read_stored(txn);
+    if (count_records(txn) != stored.records_n)
+        SIM_FAIL(TRANSACTION, log->host,
+                 "log %u: %s, the store has %" PRIu64 " records instead of %" PRIu64, log->number,
+                 when, count_records(txn), stored.records_n);
+    sim_model_check_some(txn, stored.state.model, when);
+    return stored;
 }
 
 static bool is_same_list(const struct sim_state *a, const struct sim_state *b)
@@ -68,20 +72,7 @@ static bool is_same_list(const struct sim_state *a, const struct sim_state *b)
     return a->length == b->length && a->hash == b->hash;
 }
 
-/* ---- execute: no result of a write is checked, because the library has to notice failures ---- */
-
-static void write_at_random(zmqnet_txn *txn)
-{
-    uint8_t value[SMALL_BYTES_MAX];
-    for (uint32_t n = sim_random_below(sim_one_in(8) ? 24 : 3); n > 0; n--) {
-        const uint8_t key[] = {SMALL_PREFIX, (uint8_t)sim_random_below(SMALL_KEYS)};
-        memset(value, (int)sim_random_below(256), sizeof value);
-        if (sim_one_in(3))
-            zmqnet_txn_delete(txn, key, sizeof key);
-        else
-            zmqnet_txn_put(txn, key, sizeof key, value, sim_random_below(sizeof value));
-    }
-}
+/* ---- execute: it ignores failed writes, because the library has to notice them ---- */
 
 /* The first transaction writes all of it, and so must fit into the WAL of a small disk. */
 static uint32_t ballast_bytes(void)
@@ -102,16 +93,54 @@ static void write_ballast(zmqnet_txn *txn, uint64_t bytes)
 static uint64_t size_limit(void)
 {
     uint64_t groups_n = sim_is_sharded() ? sim_world.plan->logs : 1;
-    return groups_n * (2 * (uint64_t)ballast_bytes() + SPARE_BYTES) + sim_world.plan->body_bytes;
+    return groups_n * (2 * (uint64_t)ballast_bytes() + sim_model_bytes_max() + SPARE_BYTES) +
+           sim_world.plan->body_bytes;
 }
 
 static void exceed_limit(zmqnet_txn *txn)
 {
-    static const char long_key[ZMQNET_RECORD_KEY_MAX + 1];
     if (size_limit() <= OUTGROWN_BYTES_MAX && sim_one_in(2))
         write_ballast(txn, size_limit() + (sim_one_in(2) ? 0 : size_limit()));
     else
-        zmqnet_txn_put(txn, long_key, sizeof long_key, NULL, 0);
+        sim_model_fail_write(txn);
+}
+
+/* Shards share their limit, so a shard cannot know how much of it is free. */
+static bool may_fill(void)
+{
+    return sim_world.plan->fills_records && !sim_is_sharded() && size_limit() <= OUTGROWN_BYTES_MAX;
+}
+
+/* Makes the store exactly this large. */
+static void fill_to(zmqnet_txn *txn, uint64_t bytes)
+{
+    uint64_t used_bytes = strlen(PADDING_KEY) + ZN_RECORD_OVERHEAD_BYTES;
+    const struct zmqnet_key_range all = {0};
+    for (struct zmqnet_record record = {0}; zmqnet_txn_next(txn, &all, &record);)
+        used_bytes += record.key_bytes + record.value_bytes + ZN_RECORD_OVERHEAD_BYTES;
+    if (used_bytes <= bytes) /* a failed delete may have left more */
+        zmqnet_txn_put(txn, PADDING_KEY, strlen(PADDING_KEY), zeros, (size_t)(bytes - used_bytes));
+}
+
+/* Does something for which the library must abort the transaction. Returns the code. */
+static int provoke_abort(zmqnet_txn *txn, bool was_full, const void **reply, size_t *reply_bytes)
+{
+    if (sim_one_in(4))
+        zmqnet_txn_commit_on_refusal(txn);
+    switch (sim_random_below(6)) {
+    case 0: *reply_bytes = 0; return ZMQNET_EINVAL;
+    case 1: return ZMQNET_EINVAL;
+    case 2:
+        *reply = zeros;
+        *reply_bytes = sizeof zeros;
+        return 0;
+    default:
+        if (may_fill() && !was_full && sim_one_in(2))
+            fill_to(txn, size_limit() + 1);
+        else
+            exceed_limit(txn);
+        return 0;
+    }
 }
 
 static struct sim_state append_to_list(zmqnet_txn *txn, const struct zmqnet_request *request,
@@ -126,15 +155,48 @@ static struct sim_state append_to_list(zmqnet_txn *txn, const struct zmqnet_requ
     stored.term = request->term;
     stored.time_us = request->time_us;
     stored.before_hash = stored.state.hash;
-    stored.after_sum = sum_records(txn);
+    stored.records_n = count_records(txn);
     stored.state = (struct sim_state){
         .length = stored.state.length + 1,
         .hash = (stored.state.hash + body->id + sim_random_below(UINT32_MAX)) * SIM_ODD,
         .index = request->index,
         .version = request->version,
+        .model = stored.state.model,
     };
     zmqnet_txn_put(txn, STATE_KEY, strlen(STATE_KEY), &stored, sizeof stored);
     return stored.state;
+}
+
+static int transact(struct sim_host_log *log, const struct zmqnet_request *request,
+                    struct sim_body *body, zmqnet_txn *txn, const void **reply, size_t *reply_bytes)
+{
+    struct stored stored = check_records(log, txn, "before an execution");
+    log->reply = stored.state;
+    *reply = &log->reply;
+    *reply_bytes = SIM_REPLY_BYTES;
+    bool was_full = zmqnet_txn_get(txn, PADDING_KEY, strlen(PADDING_KEY), NULL);
+    zmqnet_txn_delete(txn, PADDING_KEY, strlen(PADDING_KEY));
+    stored.state.model = sim_model_write(txn, stored.state.model);
+    int code = 0;
+    switch (body->has_any_ending ? sim_random_below(16) : UINT32_MAX) {
+    case 0: return SIM_REFUSED_CODE;
+    case 1: exceed_limit(txn); return SIM_REFUSED_CODE;
+    case 2: body->may_be_aborted = true; return provoke_abort(txn, was_full, reply, reply_bytes);
+    case 3: {
+        uint64_t savepoint = zmqnet_txn_savepoint(txn);
+        exceed_limit(txn);
+        zmqnet_txn_rollback(txn, savepoint);
+        zmqnet_txn_commit_on_refusal(txn);
+        body->was_changed = true;
+        code = SIM_CHANGED_CODE;
+        break;
+    }
+    default: break;
+    }
+    log->reply = append_to_list(txn, request, body, stored);
+    if (may_fill() && sim_one_in(32))
+        fill_to(txn, size_limit());
+    return code;
 }
 
 static int execute(const struct zmqnet_request *request, zmqnet_txn *txn, const void **reply,
@@ -153,48 +215,76 @@ static int execute(const struct zmqnet_request *request, zmqnet_txn *txn, const 
         sim_program_take_time(log);
     sim_program_work_on(body);
 
-    struct stored stored = read_stored(txn);
-    stored.before_sum = sum_records(txn);
-    log->reply = stored.state;
-    *reply = &log->reply;
-    *reply_bytes = SIM_REPLY_BYTES;
-    body->may_be_aborted |= sim_machine_has(log->host->machine, SIM_FAULT_NO_MEMORY);
-    write_at_random(txn);
-    int code = 0;
-    switch (body->has_any_ending ? sim_random_below(16) : UINT32_MAX) {
-    case 0:
-    case 1: return SIM_REFUSED_CODE;
-    case 2:
-        body->may_be_aborted = true;
-        exceed_limit(txn);
-        return 0;
-    case 3: {
-        uint64_t savepoint = zmqnet_txn_savepoint(txn);
-        write_at_random(txn);
-        if (sim_one_in(2))
-            exceed_limit(txn);
-        zmqnet_txn_rollback(txn, savepoint);
-        zmqnet_txn_commit_on_refusal(txn);
-        body->was_changed = true;
-        code = SIM_CHANGED_CODE;
-        break;
-    }
-    default: break;
-    }
-    log->reply = append_to_list(txn, request, body, stored);
+    /* Memory runs out either from the first write on, or only when the library encodes the entries.
+     * whitebox/transaction_hooks.c ends the shortage. */
+    body->may_be_aborted |= sim_model_is_memory_short();
+    bool is_scarce_early = sim_one_in(3);
+    sim_memory_set_scarce(is_scarce_early);
+    int code = transact(log, request, body, txn, reply, reply_bytes);
+    if (!is_scarce_early)
+        sim_memory_set_scarce(true);
     return code;
 }
 
-/* The answer comes from the store as well, so that a blocking query depends on that record. */
+/* ---- queries and reads ---- */
+
+void sim_transactions_check_reader(const struct sim_host_log *log, zmqnet_txn *txn)
+{
+    if (!txn)
+        SIM_FAIL(CALLBACK, log->host, "log %u: a reader cannot read the records", log->number);
+    if (zmqnet_txn_put(txn, NULL, 0, NULL, 0) != ZMQNET_ESTATE ||
+        zmqnet_txn_delete(txn, NULL, 0) != ZMQNET_ESTATE ||
+        zmqnet_txn_rollback(txn, zmqnet_txn_savepoint(txn)) != ZMQNET_ESTATE)
+        SIM_FAIL(TRANSACTION, log->host, "log %u: a reader can write", log->number);
+    const struct stored stored = check_records(log, txn, "in a read");
+    if (!is_same_list(&stored.state, &log->state))
+        SIM_FAIL(LINEARIZABLE, log->host, "log %u: a reader sees records that are not applied",
+                 log->number);
+}
+
+/* A view must not read STATE_KEY, because every append would then wake its watchers. */
 static int query(const struct zmqnet_query *asked, const void **reply, size_t *reply_bytes,
                  void *arg)
 {
     struct sim_host_log *log = arg;
-    const struct stored stored = read_stored(asked->txn);
-    if (!is_same_list(&stored.state, &log->state))
-        SIM_FAIL(LINEARIZABLE, log->host, "log %u: a query sees records that are not applied",
-                 log->number);
-    return sim_program_answer(asked, reply, reply_bytes, log);
+    const struct sim_body *body = sim_program_receive(log->host, asked->body, asked->body_bytes);
+    int code = sim_program_answer(asked, reply, reply_bytes, log);
+    if (body->view) {
+        sim_history_state(log, &log->state);
+        sim_view_check(body->view, asked->txn, log->state.model);
+        log->reply = (struct sim_state){.hash = sim_view_answer(body->view, log->state.model)};
+    } else {
+        sim_transactions_check_reader(log, asked->txn);
+    }
+    last_query = (struct sim_query_run){log, body->view, log->reply.hash};
+    return code;
+}
+
+struct sim_query_run sim_transactions_last_query(void) { return last_query; }
+
+/* ---- the status ---- */
+
+/* The status of a sharded log counts the records of all its shards at this replica. */
+static bool has_right_status(const struct sim_host_log *at)
+{
+    uint64_t records_n = at->now.records_n;
+    for (unsigned shard = 0; sim_is_sharded() && shard < sim_world.plan->logs; shard++)
+        if (at->host->logs[shard].raft)
+            records_n += at->host->logs[shard].now.records_n;
+    return at->now.reported_records_n == records_n;
+}
+
+void sim_transactions_check_status(void)
+{
+    if (!sim_is_transactional())
+        return;
+    sim_world.load = SIM_LOAD_NO_APPENDS;
+    SIM_EACH_REPLICA (host) {
+        struct sim_wait wait = sim_wait_for(host);
+        struct sim_host_log *at = &host->logs[sim_is_sharded() ? sim_world.plan->logs : 0];
+        while (sim_host_has_state(host) && !has_right_status(at))
+            sim_keep_waiting(&wait, "its status has the wrong number of records");
+    }
 }
 
 /* ---- what the library does to the store ---- */
@@ -223,12 +313,8 @@ static bool before_entry(struct sim_host_log *log, const struct sim_effects *eff
     return true;
 }
 
-static void check_unchanged(struct sim_host_log *log, const struct sim_effects *effects,
-                            zmqnet_txn *txn)
+static void check_unchanged(struct sim_host_log *log, const struct sim_effects *effects)
 {
-    if (sum_records(txn) != log->now.records_sum)
-        SIM_FAIL(TRANSACTION, log->host, "log %u: entry %" PRIu64 " shows a part of a transaction",
-                 log->number, effects->entry.index);
     if (!effects->is_last || effects->code < 0)
         return;
     if (effects->code != SIM_REFUSED_CODE)
@@ -243,16 +329,12 @@ static void check_unchanged(struct sim_host_log *log, const struct sim_effects *
 }
 
 static void check_effects(const struct sim_host_log *log, const struct zmqnet_entry *entry,
-                          const struct stored *stored, zmqnet_txn *txn)
+                          const struct stored *stored)
 {
-    if (stored->before_hash != log->state.hash || stored->before_sum != log->now.records_sum)
+    if (stored->before_hash != log->state.hash)
         SIM_FAIL(TRANSACTION, log->host,
                  "log %u: applies entry %" PRIu64 " to another state than it was executed on",
                  log->number, entry->index);
-    if (stored->after_sum != sum_records(txn))
-        SIM_FAIL(TRANSACTION, log->host,
-                 "log %u: entry %" PRIu64 " has other effects than its execution had", log->number,
-                 entry->index);
     if (entry->index == 0)
         return;
     bool has_token = stored->term == entry->term && log->state.index < stored->state.index &&
@@ -269,16 +351,20 @@ static void after_entry(struct sim_host_log *log, const struct sim_effects *effe
                         zmqnet_txn *txn)
 {
     const struct zmqnet_entry *entry = &effects->entry;
-    const struct stored stored = read_stored(txn);
+    const struct stored stored = check_records(log, txn, "after an entry");
+    log->now.records_n = zmqnet_txn_count(txn, &(struct zmqnet_key_range){0});
     if (is_same_list(&stored.state, &log->state)) {
-        check_unchanged(log, effects, txn);
+        check_unchanged(log, effects);
         return;
     }
     bool is_of_backup = entry->index == 0;
     struct sim_body *body = sim_body_of(stored.body_id);
     sim_note(SIM_DETAIL, log->host->name, "log %u: applies entry %" PRIu64 ", call %" PRIu64,
              log->number, entry->index, body->id);
-    check_effects(log, entry, &stored, txn);
+    check_effects(log, entry, &stored);
+    if (!is_of_backup && (!effects->is_last || effects->code < 0))
+        SIM_FAIL(TRANSACTION, log->host, "log %u: entry %" PRIu64 " shows uncommitted writes",
+                 log->number, entry->index);
     /* A survivor's backup may have an entry that never committed, and whose request ran again. */
     if (body->was_refused && !is_of_backup)
         SIM_FAIL(NEVER, log->host, "applies call %" PRIu64 " after its refusal", body->id);
@@ -287,7 +373,6 @@ static void after_entry(struct sim_host_log *log, const struct sim_effects *effe
     log->state = stored.state;
     log->state.spoiled_index = spoiled_index;
     log->state.log_id = entry->log_id;
-    log->now.records_sum = stored.after_sum;
     sim_history_applied(log, &body->append);
     if (is_of_backup)
         return;
@@ -303,11 +388,10 @@ static void after_load(struct sim_host_log *log, const struct zmqnet_snapshot *s
     log->host->now.loaded_us = sim_now_us();
     if (!txn)
         return;
-    struct stored stored = read_stored(txn);
-    if (stored.after_sum != sum_records(txn))
-        SIM_FAIL(TRANSACTION, log->host, "log %u: loads a part of a transaction", log->number);
+    struct stored stored = check_records(log, txn, "after a load");
+    sim_model_check_all(txn, stored.state.model, "after a load");
     read_value(txn, SPOILED_KEY, &stored.state.spoiled_index, sizeof stored.state.spoiled_index);
-    log->now.records_sum = stored.after_sum;
+    log->now.records_n = zmqnet_txn_count(txn, &(struct zmqnet_key_range){0});
     sim_program_end_load(log, snapshot, stored.state);
 }
 

@@ -1,17 +1,18 @@
 /* SPDX-License-Identifier: MIT */
 /*
  * The program of program.h as a transactional one, for plans with `transactions`. Its `execute` is
- * not deterministic. For each request it draws random writes, and one of these endings:
+ * not deterministic. For each request it draws random writes (model.h), and one of these endings:
  *
  *   - It appends the request to the list, and commits.
  *   - It rolls back to a savepoint, appends the request, and commits together with a refusal.
  *   - It refuses, and replies with the state that it has read. The caller checks that as a read.
- *   - It exceeds a limit, so that the library aborts the transaction.
+ *   - It exceeds a limit or fails, so that the library aborts the transaction.
  *
- * The record "state" has the list's summary, and a sum over all other records before and after the
- * transaction that wrote it. After each entry, every replica compares those with its store. So each
- * entry must be applied to exactly the state on which it was executed, must have exactly the
- * effects that it had there, and must not show anything before its transaction is published.
+ * The record "state" contains the list's summary, the summary before it, and the number of the
+ * model of the other records. The store is compared with that model before each execution, after
+ * each entry, and in each read. So each entry must be applied to exactly the state on which it was
+ * executed, must have exactly the effects that it had there, and must not show anything before its
+ * transaction is published.
  */
 #ifndef ZN_SIM_TRANSACTIONS_H
 #define ZN_SIM_TRANSACTIONS_H
@@ -20,6 +21,20 @@
 
 /* As sim_program_open(), for plans of either kind. */
 struct zmqnet_raft_options sim_transactions_open(struct sim_host_log *log);
+
+/* Checks the transaction that a query or a read has received. */
+void sim_transactions_check_reader(const struct sim_host_log *log, zmqnet_txn *txn);
+/* Ends the appends, and returns when each replica's status has the right number of records. */
+void sim_transactions_check_status(void);
+
+struct sim_query_run {
+    const struct sim_host_log *at;
+    const struct sim_view *view; /* NULL: the query has asked for the list */
+    uint64_t answer;
+};
+
+/* The run of `query` that has returned last, at any replica. */
+struct sim_query_run sim_transactions_last_query(void);
 
 extern const struct sim_record_observer sim_transactions_observer;
 

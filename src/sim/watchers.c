@@ -4,7 +4,9 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "sim/availability.h"
 #include "sim/kernel/memory.h"
+#include "sim/model.h"
 #include "sim/program.h"
 #include "sim/verdict.h"
 
@@ -13,6 +15,8 @@
 /* Enough for a replica, and a forwarder, to see that they are cut off. */
 #define MISSED_US (12 * ZN_SECOND)
 #define CONSTANTS 20
+#define VIEWS 24 /* few enough that watchers often share one */
+#define LAST_TRANSACTIONS 3
 #define CANCELLED_ONE_IN 16
 #define HASH_OF_NOTHING UINT64_C(0x2d06800538d394c2)
 
@@ -21,6 +25,9 @@ struct watcher {
     const struct sim_process *process;
     const struct sim_body *body;
     uint64_t hash, length; /* of the answer that it has */
+    /* A view gives the same answer for many lists, so `length` is that of the longest one. */
+    uint64_t view_answer;
+    uint64_t next_length; /* of the first list that has not been compared with that answer */
 
     /* The last call. */
     bool is_open;
@@ -32,10 +39,31 @@ struct watcher {
     uint64_t outdated_us; /* when somebody was seen to know a later state; or SIM_NEVER */
 };
 
-static struct watcher watchers[SIM_HOSTS_MAX][SIM_LOGS_MAX * SIM_WATCHERS_MAX];
+static struct watcher watchers[SIM_HOSTS_MAX][2 * SIM_LOGS_MAX * SIM_WATCHERS_MAX];
 static uint64_t last_cancel_id;
 
-static unsigned watchers_n(void) { return sim_world.plan->logs * sim_world.plan->watchers; }
+static unsigned list_watchers_n(void) { return sim_world.plan->logs * sim_world.plan->watchers; }
+
+static unsigned watchers_n(void) { return (sim_is_transactional() ? 2 : 1) * list_watchers_n(); }
+
+/* Compares the answer of a view with the lists that have been applied since the last comparison.
+ * Returns whether one of them gives that answer. */
+static bool follow_history(struct watcher *watcher)
+{
+    unsigned log = watcher->at->number;
+    if (!watcher->body->view || watcher->hash == 0)
+        return false;
+    bool is_found = false;
+    for (; watcher->next_length <= sim_history_length(log); watcher->next_length++) {
+        uint64_t model = sim_history_model(log, watcher->next_length);
+        if (sim_view_answer(watcher->body->view, model) != watcher->view_answer)
+            continue;
+        is_found = true;
+        watcher->length = watcher->next_length;
+        watcher->outdated_us = SIM_NEVER;
+    }
+    return is_found;
+}
 
 static uint64_t awake_since_us(const struct watcher *watcher, uint64_t from_us)
 {
@@ -59,10 +87,30 @@ static void check_unchanged(const struct watcher *watcher)
                  "log %u: %" PRIu64 " appends are \"unchanged\", but %" PRIu64
                  " were acknowledged before the call began",
                  at->number, watcher->length, watcher->floor);
-    if (watcher->outdated_us != SIM_NEVER &&
-        sim_now_us() > awake_since_us(watcher, watcher->outdated_us) + MISSED_US)
+    if (watcher->outdated_us == SIM_NEVER)
+        return;
+    /* Any append wakes a watcher of the list. The change of a view may be far back in the backlog
+     * of a slow replica. */
+    if (watcher->body->view && !sim_availability_is_due(watcher->outdated_us, MISSED_US / ZN_MS))
+        return;
+    if (sim_now_us() > awake_since_us(watcher, watcher->outdated_us) + MISSED_US)
         SIM_FAIL(WATCH, at->host, "log %u: is told \"unchanged\" %llu ms after a change",
                  at->number, (sim_now_us() - watcher->outdated_us) / ZN_MS);
+}
+
+static void take_view_answer(struct watcher *watcher, uint64_t hash, uint64_t answer)
+{
+    const struct sim_host_log *at = watcher->at;
+    ZN_SOMETIMES(watcher->hash != 0, "a change in a range of records wakes its watcher");
+    if (watcher->hash != 0 && answer == watcher->view_answer)
+        SIM_FAIL(WATCH, at->host, "log %u: a watcher gets the answer that it knows", at->number);
+    watcher->hash = hash;
+    watcher->view_answer = answer;
+    watcher->next_length = watcher->floor;
+    if (!follow_history(watcher))
+        SIM_FAIL(LINEARIZABLE, at->host,
+                 "log %u: the answer of a range query was not true at any time during the call",
+                 at->number);
 }
 
 static void take_answer(struct watcher *watcher, const zmqnet_result *result)
@@ -72,6 +120,10 @@ static void take_answer(struct watcher *watcher, const zmqnet_result *result)
     if (result->code != 0 || result->reply_bytes != SIM_REPLY_BYTES || result->hash == 0)
         SIM_FAIL(INTEGRITY, at->host, "a watcher gets an answer that no replica has given");
     memcpy(&state, result->reply, SIM_REPLY_BYTES);
+    if (watcher->body->view) {
+        take_view_answer(watcher, result->hash, state.hash);
+        return;
+    }
     sim_history_read(at, watcher->floor, &state);
     if (watcher->hash != 0 && state.length <= watcher->length)
         SIM_FAIL(WATCH, at->host, "log %u: a watcher sees %" PRIu64 " appends after %" PRIu64,
@@ -92,6 +144,7 @@ static void on_result(const zmqnet_result *result, void *arg)
         SIM_FAIL(AT_MOST_ONCE, host, "a blocking query ends twice");
     watcher->is_open = false;
     check_deadline(watcher);
+    (void)follow_history(watcher);
     if (result->status == ZMQNET_EUNCHANGED)
         check_unchanged(watcher);
     if (result->status == 0)
@@ -137,6 +190,17 @@ static const struct sim_body *shared_body(bool is_answered_later)
     return bodies[is_answered_later];
 }
 
+static const struct sim_body *draw_view_body(void)
+{
+    static struct sim_body *bodies[VIEWS];
+    struct sim_body **body = &bodies[sim_random_below(VIEWS)];
+    if (!*body) {
+        *body = sim_body_new(0);
+        (*body)->view = sim_view_draw();
+    }
+    return *body;
+}
+
 /* A cancelled query must end as if its timeout had passed at this moment. */
 static void cancel(struct watcher *watcher)
 {
@@ -157,12 +221,17 @@ static void tick(struct sim_host *host)
         sim_program_answer_later(&host->logs[log]);
     for (unsigned i = 0; i < watchers_n(); i++) {
         struct watcher *watcher = &watchers[host->number][i];
-        if (watcher->process != host->now.process)
-            *watcher = (struct watcher){.at = &host->logs[i % logs_n],
-                                        .process = host->now.process,
-                                        .body = shared_body(i / logs_n % 2 == 1)};
+        bool has_view = i >= list_watchers_n();
+        bool changes_view = has_view && !watcher->is_open && sim_one_in(4);
+        if (watcher->process != host->now.process || changes_view)
+            *watcher = (struct watcher){
+                .at = &host->logs[i % logs_n],
+                .process = host->now.process,
+                .body = has_view ? draw_view_body() : shared_body(i / logs_n % 2 == 1),
+            };
         if (watcher->at->number >= host->now.logs_n)
             continue;
+        (void)follow_history(watcher);
         if (!watcher->is_open)
             ask(watcher);
         else if (watcher->is_to_be_cancelled)
@@ -211,13 +280,9 @@ void sim_watchers_run(struct sim_host *host, uint64_t until_us)
     sim_wait(host, until_us);
 }
 
-void sim_watchers_await_last_value(void)
+/* A held query can miss a single entry most easily. */
+static void append_and_await_watchers(void)
 {
-    if (watchers_n() == 0)
-        return;
-    sim_world.load = SIM_LOAD_NO_APPENDS;
-    sim_sleep(ZN_SECOND);
-    /* The last change is a single entry, because a held query can miss that most easily. */
     struct sim_host *writer = sim_host_of_target(SIM_TARGET_ALL);
     writer->now.burst = 1;
     sim_wake(writer->now.process, writer);
@@ -228,6 +293,17 @@ void sim_watchers_await_last_value(void)
             while (watchers[host->number][i].length < sim_history_floor(i % sim_world.plan->logs))
                 sim_keep_waiting(&wait, "watcher %u misses the last value", i);
     }
+}
+
+void sim_watchers_await_last_value(void)
+{
+    if (watchers_n() == 0)
+        return;
+    sim_world.load = SIM_LOAD_NO_APPENDS;
+    sim_sleep(ZN_SECOND);
+    /* One transaction changes only a few of the views. */
+    for (int n = sim_is_transactional() ? LAST_TRANSACTIONS : 1; n > 0; n--)
+        append_and_await_watchers();
 }
 
 void sim_watchers_check_closed(const struct sim_host *host)

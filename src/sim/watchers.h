@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 /*
  * Each host watches each log with `watchers` blocking queries. Every second one has a query that
- * the program answers later.
+ * the program answers later. A transactional log has as many watchers again, which watch views of
+ * its records (model.h).
  *
  *   - An answer is linearizable (history.h), so no older one follows a newer one. It is news.
  *   - "Unchanged" was true after the call began, and has not been false for long.

@@ -9,6 +9,7 @@
 #include "sim/availability.h"
 #include "sim/kernel/memory.h"
 #include "sim/program.h"
+#include "sim/transactions.h"
 #include "sim/verdict.h"
 #include "sim/watchers.h"
 
@@ -336,6 +337,8 @@ static void on_read(int status, void *arg)
     if (call->at->is_diverged)
         SIM_FAIL(DIVERGENCE, call->at->host, "reads from a state that has diverged");
     sim_program_check_state(call->at, "reads");
+    if (sim_is_transactional())
+        sim_transactions_check_reader(call->at, zmqnet_raft_txn(call->raft));
     sim_history_read(call->at, call->floor, &call->at->state);
     sim_verdict_count(SIM_PROGRESS_READS);
 }

@@ -18,9 +18,10 @@
  *   service.c     main() of replicas and clients, and the service manager that restarts them
  *   deployment.c  the peers file and the keys, at the operator and on each machine
  *   workload.c    the calls of programs, and their deadlines
- *   availability.c says which calls must succeed
  *   watchers.c    their blocking queries
+ *   availability.c says which calls must succeed
  *   transactions.c the same program as a transactional one
+ *   model.c       random reads and writes of records, and what they must return
  *   program.c     the replicated state machine, and the handler of messages
  *   leadership.c  checks on_leadership
  *   history.c     checks that each log is linearizable
@@ -62,6 +63,7 @@ struct sim_state {
     uint64_t changed_index; /* the entry to which a changed program has given another result */
     uint64_t log_id;
     uint64_t version; /* of the last entry; in a snapshot, what `save` was told */
+    uint64_t model;   /* of a transactional log's records (model.h) */
 };
 
 #define SIM_REPLY_BYTES offsetof(struct sim_state, spoiled_index)
@@ -114,12 +116,13 @@ struct sim_host_log {
         unsigned deposed_n;                  /* how often it has since */
         uint64_t refused_index;              /* `apply` has said that it cannot; or 0 */
         struct sim_open_query *open_queries; /* that it will answer later */
-        uint64_t records_sum;                /* of the applied records; see transactions.c */
+        uint64_t records_n;                  /* that a transactional log has applied */
         uint64_t reruns_us;                  /* spent on constant queries that had run before */
         unsigned users_n;                    /* of `raft`, outside of its callbacks */
         bool is_held;                        /* `save` has yet to follow `save_begin` */
         bool is_ready;                       /* as of the last poll of its status */
         bool is_in_conflict;                 /* likewise */
+        uint64_t reported_records_n;         /* likewise */
         struct sim_alarm alarm;              /* likewise */
         uint64_t polled_us;                  /* the last poll that has found a Raft instance */
         bool has_loaded;                     /* `load` has been called */

@@ -15,6 +15,7 @@ enum sim_fault {
     SIM_FAULT_PAUSED,
     SIM_FAULT_SUSPENDED,      /* CLOCK_MONOTONIC stands still */
     SIM_FAULT_NO_MEMORY,      /* one in so many allocations, and new threads, fail */
+    SIM_FAULT_SCARCE_MEMORY,  /* one in so many allocations after sim_memory_set_scarce() */
     SIM_FAULT_NO_DESCRIPTORS, /* one in so many fail with EMFILE */
     SIM_FAULT_SLOW_CALLBACKS, /* milliseconds for each */
     SIM_FAULT_HUNG_CALLBACKS,

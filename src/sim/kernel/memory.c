@@ -26,7 +26,7 @@ struct block {
 };
 
 static struct block *buckets[1 << BUCKET_BITS];
-static bool is_own;
+static bool is_own, is_scarce;
 
 /* Each node has many MiB of tables that it hardly touches. Once glibc has seen one freed, it would
  * take them from its heap, and have to clear them. */
@@ -41,6 +41,8 @@ void sim_memory_open(void)
 void sim_memory_begin_own(void) { is_own = true; }
 
 void sim_memory_end_own(void) { is_own = false; }
+
+void sim_memory_set_scarce(bool scarce) { is_scarce = scarce; }
 
 /* A simulated process is not charged for free pages. */
 void zn_memory_trim(void) {}
@@ -74,21 +76,31 @@ static void remove_block(struct block **link)
     sim_free(block);
 }
 
-static void discharge(const void *address)
+/* Returns the size of the block, or 0 if it belongs to no process. */
+static size_t discharge(const void *address)
 {
     struct block **link = bucket_of((uintptr_t)address);
     while (*link && (*link)->address != address)
         link = &(*link)->next;
-    if (*link)
-        remove_block(link);
+    if (!*link)
+        return 0;
+    size_t bytes = (*link)->bytes;
+    remove_block(link);
+    return bytes;
 }
 
 static bool is_refused(void)
 {
-    return sim_this_process() && !is_own && sim_inject(SIM_FAULT_NO_MEMORY, ENOMEM);
+    if (!sim_this_process() || is_own)
+        return false;
+    if (is_scarce && sim_inject(SIM_FAULT_SCARCE_MEMORY, ENOMEM)) {
+        is_scarce = false;
+        return true;
+    }
+    return sim_inject(SIM_FAULT_NO_MEMORY, ENOMEM);
 }
 
-/* Whoever reads a field that nobody wrote gets the same nonsense in every run. */
+/* Whoever reads uninitialised or freed memory gets the same nonsense in every run. */
 static void *fill_with_junk(void *address, size_t bytes)
 {
     return address ? memset(address, JUNK, (size_t)sim_min(bytes, JUNK_BYTES_MAX)) : NULL;
@@ -125,8 +137,8 @@ HIDDEN void *realloc(void *address, size_t bytes)
 
 HIDDEN void free(void *address)
 {
-    discharge(address);
-    sim_real_heap()->free(address);
+    size_t bytes = discharge(address);
+    sim_real_heap()->free(fill_with_junk(address, bytes));
 }
 
 void sim_memory_release(struct sim_process *process)

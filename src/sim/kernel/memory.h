@@ -7,6 +7,7 @@
 #ifndef ZN_SIM_KERNEL_MEMORY_H
 #define ZN_SIM_KERNEL_MEMORY_H
 
+#include <stdbool.h>
 #include <stddef.h>
 
 struct sim_process;
@@ -21,6 +22,10 @@ void *sim_grow(void *array, size_t *capacity, size_t n, size_t element_bytes);
  * a data structure of the library without changing the run. The thread must not wait meanwhile. */
 void sim_memory_begin_own(void);
 void sim_memory_end_own(void);
+
+/* Exposes the following allocations to SIM_FAULT_SCARCE_MEMORY, until one of them has failed. The
+ * thread must not wait before it has turned this off again. */
+void sim_memory_set_scarce(bool scarce);
 
 void sim_memory_open(void);
 void sim_memory_release(struct sim_process *process);

@@ -117,12 +117,14 @@ void sim_recipe_corrupt(struct sim_host *host, bool is_one_bit)
 {
     sim_wait_for_calm();
     host->has_lost_files = true;
-    bool while_it_runs = sim_one_in(3);
+    bool while_it_runs = sim_one_in(2);
     if (while_it_runs) {
         host->may_give_up = true; /* if it was about to load that snapshot */
         corrupt_any_file(host, is_one_bit);
         request_scrub(host);
         sim_sleep(sim_random_below(ROT_MS) * ZN_MS);
+        if (sim_one_in(2)) /* a restart would hide a repair that never ends */
+            sim_command_wait();
     }
     if (sim_one_in(2))
         sim_service_kill(host);

@@ -8,6 +8,7 @@
  *   cost_hooks.c     counts forwarded appends, messages, turns and proposals
  *   old_messages.c   repeats messages that have arrived before
  *   session_hooks.c  checks the client sessions against a model
+ *   transaction_hooks.c checks aborts for lack of memory, and the read sets of blocking queries
  *   storage_hooks.c  what storage takes for durable is on the device
  *   raft_hooks.c     shows the checker each step of each Raft instance
  *   raft_checker.c   the invariants of Raft

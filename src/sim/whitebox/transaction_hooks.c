@@ -1,0 +1,83 @@
+/* SPDX-License-Identifier: MIT */
+#include "apply/round.h"
+#include "sim/kernel/memory.h"
+#include "sim/model.h"
+#include "sim/transactions.h"
+#include "sim/verdict.h"
+#include "sim/whitebox/wrap.h"
+
+SIM_WRAP(zn_round_execute);
+SIM_WRAP(zn_txn_abort_for_memory);
+SIM_WRAP(zn_records_load);
+SIM_WRAP(zn_read_set_seal);
+SIM_WRAP(zn_read_set_is_current);
+
+/* ---- lack of memory ---- */
+
+/* `execute` makes memory scarce, and that lasts until the library has encoded its entries. A single
+ * failed allocation must only abort the transaction, unless it was needed to undo a write. */
+int __wrap_zn_round_execute(struct zn_round *round, struct zn_state_machine *machine,
+                            const struct zn_round_request *request, uint64_t now_us)
+{
+    int rc = __real_zn_round_execute(round, machine, request, now_us);
+    sim_memory_set_scarce(false);
+    if (rc != 0 && !round->txn.is_damaged &&
+        !sim_machine_has(sim_this_machine(), SIM_FAULT_NO_MEMORY))
+        SIM_FAIL(GIVES_UP, sim_this_host(), "stops instead of aborting a transaction");
+    return rc;
+}
+
+struct zn_effects __wrap_zn_txn_abort_for_memory(struct zmqnet_txn *txn)
+{
+    ZN_SOMETIMES(txn->commits, "a transaction is aborted for lack of memory for its entries");
+    return __real_zn_txn_abort_for_memory(txn);
+}
+
+/* ---- snapshots ---- */
+
+int __wrap_zn_records_load(struct zn_records *records, FILE *from)
+{
+    bool was_staging = records->now.staged_entries.summary.n > 0;
+    int rc = __real_zn_records_load(records, from);
+    ZN_SOMETIMES(was_staging && records->now.staged_entries.summary.n > 0,
+                 "a snapshot replaces one staged transaction by another");
+    zn_tree_assert_invariants(&records->now.published);
+    return rc;
+}
+
+/* ---- read sets ---- */
+
+/* A watcher rarely notices a missed change, because the next change wakes it after all. So each
+ * decision to skip a rerun is compared with the model. */
+static struct sealed {
+    const struct zn_read_set *set;
+    struct sim_query_run run;
+} * sealed;
+static size_t sealed_n, sealed_capacity;
+
+static struct sim_query_run *run_of(const struct zn_read_set *set)
+{
+    for (size_t i = sealed_n; i-- > 0;)
+        if (sealed[i].set == set)
+            return &sealed[i].run;
+    sealed = sim_grow(sealed, &sealed_capacity, sealed_n + 1, sizeof *sealed);
+    sealed[sealed_n].set = set;
+    return &sealed[sealed_n++].run;
+}
+
+void __wrap_zn_read_set_seal(struct zn_read_set *set, const struct zn_tree *tree)
+{
+    *run_of(set) = sim_transactions_last_query();
+    __real_zn_read_set_seal(set, tree);
+}
+
+bool __wrap_zn_read_set_is_current(const struct zn_read_set *set, const struct zn_tree *tree)
+{
+    if (!__real_zn_read_set_is_current(set, tree))
+        return false;
+    const struct sim_query_run *run = run_of(set);
+    if (run->view && sim_view_answer(run->view, run->at->state.model) != run->answer)
+        SIM_FAIL(WATCH, run->at->host, "log %u: does not rerun a query whose answer has changed",
+                 run->at->number);
+    return true;
+}
