@@ -10,18 +10,25 @@ Of the fenced blocks of a page, the reader takes these, in order:
 
 A command has to exit with 0, or as its comment "# exit code N" says. If the page shows output, the real one has to be the
 same, except for what VARYING lists; "..." stands for any text, and on a line of its own for any lines.
+
+The commands run without a pause, as if the page had been pasted. So a page must show every wait that it needs.
 """
 
 import contextlib
 import dataclasses
 import re
+import signal
 
 from support import env, ports
 from support.proc import Proc
 from support.wait import wait_until
 
-# Commands that only look. A reader repeats them until the system has got there.
-OBSERVERS = re.compile(r"(zmqnet (status|trace)|cat|curl|grep|tail)\b")
+# Reports whose details settle with time, as when a peer is first "connecting" and then "down". Only these commands are repeated until
+# they match the page. If a later command depends on the state that a report shows, the page must wait for that state itself.
+REPORTS = re.compile(r"zmqnet (status|trace \S+)( +#.*)?")
+# `wait` passes on the exit code of the process.
+KILLS = re.compile(r"kill .* && wait .*")
+KILLED = (0, 128 + signal.SIGKILL, 128 + signal.SIGTERM)
 
 VARYING = [
     (r"[ \t]+", " "),
@@ -133,23 +140,19 @@ class Reader(contextlib.AbstractContextManager):
         """The exit code and the output."""
         output = self.dir.parent / f"output-{len(self._outputs)}"
         self._outputs.append((command, output))
-        # A process is gone before a person has typed the next command.
-        killed = re.fullmatch(r"kill (?:-9 )?(\$[^#]*)(#.*)?", command)
-        first, then = "", f"wait {killed[1]}" if killed else ""
-        if killed and killed[1].startswith("$("):  # a process that is not a child of this shell
-            first, then = f"victim={killed[1]}\n", "while kill -0 $victim 2> /dev/null; do sleep 0.01; done"
-        self._shell.write(f"{first}{{ {command}\n}} < /dev/null > {output} 2>&1; code=$?; {then}\necho $code\n")
+        self._shell.write(f"{{ {command}\n}} < /dev/null > {output} 2>&1\necho $?\n")
         wait_until(lambda: len(self._shell.out.all()) == len(self._outputs), 60, f"the end of `{command}`")
         return int(self._shell.out.all()[-1]), output.read_text(errors="replace")
 
     def _check(self, command, shown):
         code = int(said[1]) if (said := re.search(r"# exit code (\d+)", command)) else 0
+        codes = KILLED if KILLS.fullmatch(command) else (code,)
 
         def passes():
             real_code, output = self.run(command)
-            return real_code == code and _is_as_shown(output, shown)
+            return real_code in codes and _is_as_shown(output, shown)
         what = f"`{command}` exits with {code}, and prints\n{shown}"
-        if OBSERVERS.match(command):
+        if REPORTS.fullmatch(command):
             wait_until(passes, 10, what)
         else:
             assert passes(), what
@@ -159,7 +162,7 @@ class Reader(contextlib.AbstractContextManager):
         if kind:
             following = [command for command, _ in self._outputs[1:]]
             for (command, output), next_command in zip(self._outputs, [*following, None]):
-                if command != next_command:  # the last of an observer's tries
+                if command != next_command:  # the last of a report's tries
                     print(f"$ {command}\n{output.read_text(errors='replace')}", end="")
             for path in sorted(self.dir.glob("*.log")):
                 print(f"---- {path.name}\n{path.read_text(errors='replace')}")
