@@ -139,6 +139,12 @@ static bool leads(const char *name)
     return strcmp(status.leader, name) == 0 && status.commit_index > 0;
 }
 
+static int acknowledge(zmqnet_node *node, const struct zmqnet_message *message, void *arg)
+{
+    (void)node, (void)message, (void)arg;
+    return 0;
+}
+
 int main(int argc, char **argv)
 {
     struct zmqnet_diag diag = {0};
@@ -150,7 +156,7 @@ int main(int argc, char **argv)
     bool broadcasts = strcmp(argv[7], "broadcasts") == 0, reads = strcmp(argv[7], "reads") == 0;
     if (strcmp(argv[7], "large") == 0)
         entry_bytes = LOG_LARGE_BYTES;
-    const struct zmqnet_options options = {.name = argv[2]};
+    const struct zmqnet_options options = {.name = argv[2], .handler = acknowledge};
     struct zmqnet_raft_options log = {.data_dir = argv[3],
                                       .apply = apply,
                                       .save = save,

@@ -640,7 +640,7 @@ struct zmqnet_options {
     /* The size limit of a body that is sent or received. It may be up to 1 GiB for a replica, and
      * up to 64 MiB for a client. 0 selects ZMQNET_MESSAGE_MAX. */
     size_t message_max;
-    zmqnet_handler handler; /* if NULL, every message is acknowledged (but see `queued`) */
+    zmqnet_handler handler; /* NULL acks messages; with a log, refuses them (see `queued`) */
     void *handler_arg;
     zmqnet_logger logger; /* if NULL, nothing is logged (but see `queued`) */
     void *logger_arg;

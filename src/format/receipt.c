@@ -244,6 +244,26 @@ void zn_abort_problem(const char *via, const void *reply, size_t reply_bytes,
     zn_text_free(&why);
 }
 
+void zn_refusal_problem(const struct zn_appended *append, struct zn_problem *problem)
+{
+    struct zn_text why = {0};
+    zn_text_escaped(&why, append->reply, append->reply_bytes);
+    zn_problem_set(problem, ZN_PROBLEM_REFUSED, "", "%s refused entry %ju with code %d%s%s",
+                   append->via, (uintmax_t)append->index, append->code, why.n > 0 ? ": " : "",
+                   zn_text_string(&why));
+    zn_text_free(&why);
+}
+
+void zn_append_text(const struct zn_appended *append, struct zn_text *out)
+{
+    zn_text_printf(out, "%s  %s  entry %ju in %s\n", append->via, ZN_ID(append->id),
+                   (uintmax_t)append->index, ZN_DURATION(append->elapsed_us));
+    if (append->reply_bytes > 0) {
+        zn_text_escaped(out, append->reply, append->reply_bytes);
+        zn_text_add(out, "\n");
+    }
+}
+
 void zn_append_json(const struct zn_appended *append, const struct zn_problem *problem,
                     struct zn_text *out)
 {
@@ -254,5 +274,9 @@ void zn_append_json(const struct zn_appended *append, const struct zn_problem *p
     zn_json_add(out, "'elapsed_us':%ju", append->elapsed_us);
     if (append->reply_bytes > 0)
         zn_json_body(out, "reply", append->reply, append->reply_bytes);
+    if (append->is_reply_lost)
+        zn_json_add(out, "'reply_lost':true");
+    if (append->code > 0)
+        zn_json_add(out, "'code':%d", append->code);
     zn_problem_json_end(problem, out);
 }

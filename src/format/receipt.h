@@ -23,14 +23,20 @@ struct zn_appended {
     const char *via;    /* the replica that was asked */
     const char *leader; /* on success only, like `index` */
     uint64_t index, elapsed_us;
-    const void *reply; /* of `apply`; shown unless it is empty */
+    int code;          /* of the program's refusal; or 0 */
+    const void *reply; /* of `execute` or `apply`; shown unless it is empty */
     size_t reply_bytes;
+    bool is_reply_lost; /* ZMQNET_EREPLY */
 };
 /* The problem of an append with this status of a zmqnet_result. */
 void zn_append_problem(const char *via, int status, struct zn_problem *problem);
 /* For a transaction that the library has aborted, with the reply that explains it. */
 void zn_abort_problem(const char *via, const void *reply, size_t reply_bytes,
                       struct zn_problem *problem);
+/* For an append whose `code` is not 0. */
+void zn_refusal_problem(const struct zn_appended *append, struct zn_problem *problem);
+/* A successful append as lines for people. */
+void zn_append_text(const struct zn_appended *append, struct zn_text *out);
 /* The append as a line of JSON; `problem` NULL: a success. */
 void zn_append_json(const struct zn_appended *append, const struct zn_problem *problem,
                     struct zn_text *out);

@@ -168,8 +168,21 @@ static enum MHD_Result append(struct zn_http_exchange *x)
         rc = zmqnet_raft_append(h->raft, x->body.bytes, x->body.n, NULL, &applied);
         zmqnet_raft_status_get(h->raft, &log, sizeof log);
     }
-    if (rc == ZMQNET_EREPLY)
-        rc = 0; /* the reply is not shown anyway */
+    struct zn_appended result = {
+        .via = h->name,
+        .leader = log.leader,
+        .elapsed_us = zn_clock_us() - begun_us,
+        .is_reply_lost = rc == ZMQNET_EREPLY,
+    };
+    if (applied != NULL) {
+        result.id = applied->id;
+        result.index = applied->index;
+        result.code = applied->code;
+        result.reply = applied->reply;
+        result.reply_bytes = applied->reply_bytes;
+    }
+    if (result.is_reply_lost)
+        rc = 0; /* the entry has taken effect */
     unsigned status = rc == ZMQNET_ENOLOG ? MHD_HTTP_BAD_REQUEST : zn_http_status_of(rc);
     if (zn_error_is_abort(rc)) {
         status = zn_http_status_of(ZMQNET_EREFUSED);
@@ -181,21 +194,12 @@ static enum MHD_Result append(struct zn_http_exchange *x)
     } else if (applied->code != 0) {
         rc = ZMQNET_EREFUSED;
         status = zn_http_status_of(rc);
-        zn_problem_set(&problem, zn_problem_kind_of(rc), "", "%s refused the entry with code %d",
-                       h->name, applied->code);
+        zn_refusal_problem(&result, &problem);
     }
-    if (applied != NULL) {
-        const struct zn_appended result = {
-            .id = applied->id,
-            .via = h->name,
-            .leader = log.leader,
-            .index = applied->index,
-            .elapsed_us = zn_clock_us() - begun_us,
-        };
+    if (applied != NULL)
         zn_append_json(&result, rc != 0 ? &problem : NULL, &text);
-    } else {
+    else
         zn_problem_object(&problem, &text);
-    }
     zn_http_unlock_node(h);
     zmqnet_result_free(&applied);
     return zn_http_respond(x, status, "application/json", &text);

@@ -427,7 +427,10 @@ mesh = zmqnet.Client("peers.json")
 async def main():
     print((await mesh.append_async("put sea green")).reply, (await mesh.read_async("get sea")).reply.decode())
 asyncio.run(main())
-print(mesh.read("get sea").reply.decode(), mesh.ask("alpha", "hello").deliveries["alpha"].outcome)
+try:
+    mesh.ask("alpha", "put sea red")
+except zmqnet.Refused as error:
+    print(mesh.read("get sea").reply.decode(), error.receipt.deliveries["alpha"].outcome)
 try:
     mesh.append("nonsense")
 except zmqnet.Refused as error:
@@ -437,7 +440,8 @@ except zmqnet.Refused as error:
 import { Client, Refused } from "zmqnet";
 const mesh = new Client("peers.json");
 console.log(`b'${(await mesh.append("put sea green")).reply}'`, String((await mesh.read("get sea")).reply));
-console.log(String((await mesh.read("get sea")).reply), (await mesh.ask("alpha", "hello")).deliveries.alpha.outcome);
+const { receipt } = await mesh.ask("alpha", "put sea red").catch(error => error);
+console.log(String((await mesh.read("get sea")).reply), receipt.deliveries.alpha.outcome);
 await mesh.append("nonsense").catch(error => console.log(error.code, error instanceof Refused && error.receipt.index > 0 && "True"));
 """,
 }
@@ -480,7 +484,7 @@ def test_client_of_a_log(start):
         assert proc.wait() == 0, proc.err.text()
         proc.out.finish()
         lines = proc.out.all()
-        assert lines == ["b'' green", lines[1], "1 True"] and lines[1] in ("green self", "green acked")
+        assert lines == ["b'' green", "green refused", "1 True"]
 
 
 @pytest.mark.slow
@@ -539,7 +543,8 @@ with zmqnet.Replica("peers.json", sys.argv[1], state=Lines(), data_dir=sys.argv[
 
 
 @pytest.mark.parametrize("start, program", [(python, """
-with alpha(state=state(apply=lambda s, e: "done"), log="jobs"):
+with alpha(state=state(apply=lambda s, e: "done"), log="jobs") as replica:
+    replica.handler(lambda message: None)
     for log in "jobs", None, "other":
         say(lambda: zmqnet.Client("peers.json", timeout=20, log=log).append("x").reply.decode())
     print(pickle.loads(pickle.dumps(client.ask("alpha", "x"))).deliveries["alpha"].outcome)"""), (node, """

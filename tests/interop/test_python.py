@@ -241,6 +241,7 @@ def test_calls_wait_their_turn(calls, n):
     alone("""
 async def main():
     async with replica(state=Sum()) as alpha:
+        alpha.handler(lambda message: None)
         await alpha.read_async("")
         threads = len(zmqnet._threads.running)
         futures = list(map(eval(sys.argv[1]), ["1"] * int(sys.argv[2])))
@@ -453,6 +454,7 @@ def interrupt(frame, *_):
 async def read():
     await client.read_async("")
 with replica(state=Sum()) as alpha:
+    alpha.handler(lambda message: None)
     sys.settrace(interrupt)
     client.append("1"), asyncio.run(read()), alpha.log_status(), alpha.reload()
     sys.settrace(None)
@@ -530,6 +532,7 @@ def finalize(*_):
     if threading.get_ident() != main:
         outcomes[threading.get_ident()] = raised(alpha.send, "", timeout=300).name
 with replica(state=Sum()) as alpha:
+    alpha.handler(lambda message: None)
     gc.callbacks.append(finalize), gc.set_threshold(1)
     while len(outcomes) < 4:  # the node's loop, `apply`, the handler, the results
         alpha.status(), alpha.append("1"), alpha.send("")

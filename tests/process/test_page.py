@@ -8,6 +8,7 @@ import pytest
 from support.browser import Browser
 from support.mesh import Mesh
 from support.log import Log
+from support.services import WORKSHOP, Services
 from support.wait import wait_until
 from support.web import Web
 
@@ -105,3 +106,24 @@ def test_a_witness_misses_no_leader():
             wait_until(lambda: page.run("return byId('problem').textContent").startswith("No problem"), 20, "all is well")
             assert "no leader" not in page.run("return document.querySelector('header').innerText")
             assert page.complaints() == []
+
+
+@pytest.mark.slow
+def test_a_service_refuses_a_message_and_answers_an_append():
+    with Services(1, keyed=False) as mesh:
+        address = f"localhost:{Web(mesh).port['alpha']}"
+        mesh.write("workshop", WORKSHOP)
+        mesh.serve("workshop:Workshop", "--http", address)
+        with Browser(f"http://{address}/") as page:
+            def send(message, expected):
+                page.run("document.querySelector('[name=message]').value = ''")
+                page.type("[name=message]", message + "\n")
+                wait_until(lambda: re.search(expected, page.run("return document.querySelector('.receipt').innerText"), re.S), 20, expected)
+
+            call = '{"call": "note", "args": {"name": "a"}}'
+            send(call, "0/1 in .*alpha refused.*--ordered")
+            wait_until(lambda: page.run("const to = document.querySelector('[name=to]'); to.value = ORDERED; return to.value"),
+                       10, "the form offers the log")
+            send(call, r"entry \d+ in .*: null")
+            send("nonsense", r"nonsense alpha refused entry \d+ with code 400: ")
+        assert mesh.notes() == {"a": 1}

@@ -37,6 +37,12 @@ static int load(FILE *from, const struct zmqnet_snapshot *snapshot, void *arg)
     return 0;
 }
 
+static int acknowledge(zmqnet_node *node, const struct zmqnet_message *message, void *arg)
+{
+    (void)node, (void)message, (void)arg;
+    return 0;
+}
+
 int main(int argc, char **argv)
 {
     struct zmqnet_diag diag = {.text = ""};
@@ -45,7 +51,7 @@ int main(int argc, char **argv)
     zmqnet_raft *raft;
     if (argc != 4)
         return 2;
-    const struct zmqnet_options options = {.name = argv[2]};
+    const struct zmqnet_options options = {.name = argv[2], .handler = acknowledge};
     const struct zmqnet_raft_options log = {
         .data_dir = argv[3], .apply = apply, .save = save, .load = load, .clients = true};
     sigset_t end;

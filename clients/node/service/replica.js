@@ -23,6 +23,9 @@ const BACKLOG_QUERY = '{"admin":"backlog"}';
 const NEEDS_OPERATOR = ["waiting", "mismatch", "diverged", "cannot_apply"];
 const ROUTINE = ["bootstrapped", "recovered"];
 const STATELESS_ROLES = ["witness", "none"];
+const NO_HANDLER =
+    "this replica has no message handler. To call its replicated log, " +
+    "use `zmqnet send --ordered`, or ordered=1 over HTTP";
 
 function transactionsOf(executor, recordsBytesMax) {
     const inStore = (run) => (request, native, log) => {
@@ -140,7 +143,8 @@ export class RunningReplica {
 
     async #serve(message) {
         try {
-            if (message.channel === STEPS_CHANNEL) await this.#relay(JSON.parse(message.body));
+            if (message.channel !== STEPS_CHANNEL) return message.refuse(1, NO_HANDLER);
+            await this.#relay(JSON.parse(message.body));
             message.answer();
         } catch (error) {
             message.refuse(1, error.message);

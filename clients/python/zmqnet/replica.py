@@ -22,7 +22,7 @@ from ._threads import Dispatcher, Mailbox, Thread, locked
 from .log import Log
 from .node import Node, encode, in_range
 from .peers import Peers
-from .results import Error, Path, check, failure
+from .results import Error, Path, Refused, check, failure
 from .state import Shards, State
 from .status import LogEvent, LogStatus, PeerEvent, Timings, convert, read_log_status, read_timings
 
@@ -58,6 +58,15 @@ class Stopper:
     def ask(self, grace_ms: int) -> None:
         self.is_asked = True
         self._graces_ms.put(grace_ms)
+
+
+def refuse(_message: object) -> None:
+    """The default handler of a replica with a log, as in the C library."""
+    raise Refused(
+        1,
+        "this replica has no message handler. To call its replicated log, "
+        "use `zmqnet send --ordered`, or ordered=1 over HTTP",
+    )
 
 
 class Replica(Node):
@@ -174,7 +183,7 @@ class Replica(Node):
         self._on_event = on_event
         self._on_log_event = on_log_event
         self._on_reload = on_reload
-        self._handlers: dict[int, Handler] = {0: lambda message: None}
+        self._handlers: dict[int, Handler] = {0: refuse if self._logs else lambda message: None}
         self._inbox: Inbox | None = None
         self._stopper: Stopper | None = None
         super().__init__(peers, key, timeout, message_max)
@@ -186,6 +195,9 @@ class Replica(Node):
         The function returns the reply as bytes, str or None. To reply later, it can return a
         concurrent.futures.Future. To refuse the message, it raises Refused. Any other exception
         refuses the message with code 1.
+
+        Without a handler, a replica that has a log refuses every message, and a replica that has
+        no log acknowledges every message.
 
         A plain function runs in a dedicated thread, handles one message at a time, and may block.
         An `async` function runs in the event loop that started the replica."""

@@ -172,16 +172,6 @@ static int report_not_sent(const struct sender *s, int number, int rc)
 
 /* ---- --ordered: as service/client.c, but with the options and the receipts of the command ---- */
 
-static void set_refusal(struct zn_problem *problem, const struct zn_appended *appended, int code)
-{
-    struct zn_text why = {0};
-    zn_text_escaped(&why, appended->reply, appended->reply_bytes);
-    zn_problem_set(problem, ZN_PROBLEM_REFUSED, "", "%s refused entry %ju with code %d%s%s",
-                   appended->via, (uintmax_t)appended->index, code, why.n > 0 ? ": " : "",
-                   zn_text_string(&why));
-    zn_text_free(&why);
-}
-
 static int report_append(struct sender *s, const struct zn_log_response *response,
                          uint64_t elapsed_us)
 {
@@ -192,8 +182,10 @@ static int report_append(struct sender *s, const struct zn_log_response *respons
         .leader = response->leader,
         .index = response->index,
         .elapsed_us = elapsed_us,
+        .code = response->code,
         .reply = response->reply,
         .reply_bytes = zn_log_is_done(response->status) ? response->reply_bytes : 0,
+        .is_reply_lost = response->status == ZMQNET_EREPLY,
     };
     struct zn_problem problem = {.exit = 0};
     struct zn_text out = {0};
@@ -206,14 +198,16 @@ static int report_append(struct sender *s, const struct zn_log_response *respons
     else if (zn_error_is_abort(response->status))
         zn_abort_problem(appended.via, appended.reply, appended.reply_bytes, &problem);
     else if (response->code != 0)
-        set_refusal(&problem, &appended, response->code);
+        zn_refusal_problem(&appended, &problem);
     note_signal(&problem);
     if (s->o->json)
         zn_append_json(&appended, problem.exit == 0 ? NULL : &problem, &out);
     else if (problem.exit == 0)
-        zn_text_printf(&out, "%s  %s  entry %ju in %s\n", appended.via, ZN_ID(appended.id),
-                       (uintmax_t)appended.index, ZN_DURATION(elapsed_us));
+        zn_append_text(&appended, &out);
     zn_output_text(&out);
+    if (appended.is_reply_lost)
+        zn_output_warn("entry %ju was applied, but its reply was too long or could not be produced",
+                       (uintmax_t)appended.index);
     return finish_report(s, &problem);
 }
 
