@@ -36,6 +36,8 @@ static void on_chunk_read(struct zn_group *group, struct zn_snapshot_chunk *done
         .reply = chunk->data,
         .reply_bytes = read->bytes,
     };
+    if (group->divergence.saved.index != 0 && !zn_group_is_diverged(group))
+        response.holds = ZN_LOG_HOLDS_DISPUTED_STATE;
     if (fault && has_to_exist(group, read->index) && !zn_group_is_stopped(group)) {
         zn_store_judge_read(group->store, fault);
         zn_store_explain(group->store, fault, NULL, &diag);

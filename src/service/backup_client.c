@@ -366,7 +366,6 @@ static int probe_source(struct zn_backup *probe, const struct zn_backup *b, cons
     if (rc != 0 || response->status != 0)
         return rc != 0 ? rc : response->status;
     bool has_state = response->holds == ZN_LOG_HOLDS_STATE ||
-                     (response->holds == ZN_LOG_HOLDS_DISPUTED_STATE && b->is_disputed) ||
                      (response->holds == ZN_LOG_HOLDS_STOPPED_STATE && !b->is_confirmed);
     if (!has_state)
         return ZMQNET_ESTATE;
@@ -417,13 +416,25 @@ static bool is_unconfirmed(const struct zn_backup *b)
            status != ZMQNET_ESECURITY;
 }
 
+/* Only the operator can tell which side of a dispute is right, and does so by naming the source.
+ * Otherwise a wrong state could replace a good backup. */
+static int check_dispute(struct zn_backup *b)
+{
+    b->is_disputed |= b->response.holds == ZN_LOG_HOLDS_DISPUTED_STATE;
+    if (!b->is_disputed || b->options.from)
+        return 0;
+    return fail(b, ZN_BACKUP_DISPUTED, ZMQNET_EDIVERGED,
+                "the replica's state is disputed, because it differs from the state of another "
+                "member. Choose the "
+                "replica that you trust, and run: zmqnet backup -n NAME FILE");
+}
+
 /* After `via` has been chosen. */
 static int settle_on_source(struct zn_backup *b)
 {
     int rc = ask_position(b, b->via, SURVIVOR_MS);
     list_sources(b, b->via);
-    b->is_disputed = rc == 0 && b->response.holds == ZN_LOG_HOLDS_DISPUTED_STATE;
-    return rc;
+    return rc != 0 ? rc : check_dispute(b);
 }
 
 /* Returns the replica that is to prepare the backup; or -1. */
@@ -546,7 +557,7 @@ static int ask_chunk(struct zn_backup *b, const struct zn_destination *to, uint6
         if (response->status != 0)
             return fail_by_response(b);
         if (response->reply_bytes > 0)
-            return 0;
+            return check_dispute(b); /* which may have begun since the source was chosen */
         if (zn_clock_us() >= stalled_us)
             return fail(b, ZN_BACKUP_STALLED, ZMQNET_EUNKNOWN,
                         "the replica did not finish its snapshot in time");
@@ -600,7 +611,8 @@ static int transfer_from_any(struct zn_backup *b, struct zn_destination *to)
     struct zn_backup_sources *sources = &b->sources;
     for (;;) {
         int rc = transfer(b, to);
-        if (rc == 0 || b->failure == ZN_BACKUP_LOCAL || b->failure == ZN_BACKUP_WRITE)
+        if (rc == 0 || b->failure == ZN_BACKUP_LOCAL || b->failure == ZN_BACKUP_WRITE ||
+            b->failure == ZN_BACKUP_DISPUTED)
             return rc;
         if (rc == ZMQNET_EPROTO && ++b->restarts_n < TRIES)
             continue;
@@ -754,14 +766,8 @@ static int back_up_to_file(struct zn_backup *b, struct zn_destination *to, const
     if (rc != 0 || zn_destination_open(to) != 0)
         return fail_to_write(b);
     rc = zn_backup_choose(b);
-    if (rc != 0)
-        return rc;
-    /* The command warns. Here nobody would read that, and a good backup would be replaced. */
-    if (b->is_disputed)
-        return fail(b, ZN_BACKUP_REQUEST, ZMQNET_EDIVERGED,
-                    "the replica's state differs from the state of another member. Choose the "
-                    "replica that you trust, and run: zmqnet backup -n NAME FILE");
-    rc = zn_backup_fetch(b, to);
+    if (rc == 0)
+        rc = zn_backup_fetch(b, to);
     if (rc == 0 && is_called_off(b))
         rc = fail_locally(b, ZMQNET_ECLOSED);
     return rc != 0 ? rc : zn_backup_publish(b, to);

@@ -76,6 +76,7 @@ enum zn_backup_failure {
     ZN_BACKUP_STALLED, /* the replica answers, but has no chunk */
     ZN_BACKUP_NO_SURVIVOR,
     ZN_BACKUP_SURVIVORS_TIE,
+    ZN_BACKUP_DISPUTED,     /* and the caller has not named the source */
     ZN_BACKUP_BAD_SNAPSHOT, /* the replica has lost it, or cannot read it */
     ZN_BACKUP_BAD_CHUNK,
     ZN_BACKUP_WRITE,       /* see `error` */

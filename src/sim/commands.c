@@ -563,6 +563,21 @@ static void disturb_if_due(void)
     disturb();
 }
 
+bool sim_command_gets_backup(const struct sim_host *replica)
+{
+    struct client client = client_open(replica);
+    struct zn_backup b = {.options = {.node = client.node,
+                                      .log = sim_log_name(0),
+                                      .deadline_us = zn_clock_us() + BACKUP_MS * ZN_MS}};
+    struct zn_destination to;
+    bool is_made = zn_destination_find(&to, BACKUP_PATH) == 0 && zn_destination_open(&to) == 0 &&
+                   zn_backup_choose(&b) == 0 && zn_backup_fetch(&b, &to) == 0;
+    zn_backup_close(&b);
+    zn_destination_close(&to);
+    zmqnet_close(&client.node);
+    return is_made;
+}
+
 /* Once it has a source, the backup has to succeed. */
 static void back_up_once(struct zn_backup *b, uint32_t timeout_ms, bool has_leader)
 {

@@ -25,6 +25,8 @@ uint64_t sim_command_backup(const struct sim_host *replica, unsigned log, bool h
  * one from this replica; and the source of one fails, while a majority is left. */
 void sim_command_overlapping_backups(const struct sim_host *replica);
 void sim_command_backup_failover(void);
+/* One try of a backup of the first log that happens to reach this replica, without -n. */
+bool sim_command_gets_backup(const struct sim_host *replica);
 /* `zmqnet diff`, once: of the entry that the replica has applied last. */
 void sim_command_diff(const struct sim_host *replica, unsigned log);
 /* `zmqnet backup --survivors`, up to its choice. Waits until these replicas answer. */

@@ -3,6 +3,7 @@
 
 import contextlib
 import json
+import os
 import re
 import shlex
 import signal
@@ -658,7 +659,7 @@ with zmqnet.Replica("peers.json", sys.argv[1], state=Jobs(), data_dir=sys.argv[1
 
 
 @pytest.mark.slow
-def test_a_dispute_fails_the_status():
+def test_a_dispute_fails_the_status_and_the_backup():
     """Of two members, both stay ready and serve."""
     program = """
 import sys, zmqnet
@@ -666,7 +667,7 @@ class Named:
     def apply(self, entry):
         return sys.argv[1]
     def save(self):
-        return b""
+        return bytes(4 << 20)
     def load(self, file):
         pass
 with zmqnet.Replica("peers.json", sys.argv[1], state=Named(), data_dir=sys.argv[1]):
@@ -676,10 +677,26 @@ with zmqnet.Replica("peers.json", sys.argv[1], state=Named(), data_dir=sys.argv[
     with Mesh(2, run=0) as mesh:
         for name in mesh.names:
             mesh.adopt(name, python(mesh, program, name))
-        assert mesh.zmqnet("send", "--ordered", "-t", "20s", "who?").code == 0
-        wait_until(lambda: mesh.zmqnet("status").out.count(", disputed") == 2, 30, "both have an alarm")
+        assert mesh.zmqnet("wait", "--log", "-t", "20s").code == 0
+        os.mkfifo(mesh.dir / "pipe")
+        under_way = mesh.spawn_zmqnet("backup", "pipe")
+        with open(mesh.dir / "pipe", "rb") as pipe:
+            assert pipe.read(1)
+            assert mesh.zmqnet("send", "--ordered", "-t", "20s", "who?").code == 0
+            wait_until(lambda: mesh.zmqnet("status").out.count(", disputed") == 2, 30, "both have an alarm")
+            pipe.read()
+        assert under_way.wait() == 1 and "is disputed" in under_way.err.text()
         assert mesh.zmqnet("status").code == 3
         assert mesh.zmqnet("send", "--ordered", "-t", "20s", "still there?").code == 0
+
+        (mesh.dir / "copy").write_text("the last backup")
+        for args in ["copy"], ["--force", "copy"], ["--survivors", "copy"], ["-"], ["--all", "copies"]:
+            done = mesh.zmqnet("backup", *args)
+            assert (done.code, done.out) == (1, "") and "backup -n NAME" in done.err, done
+        assert (mesh.dir / "copy").read_text() == "the last backup"
+        done = mesh.zmqnet("backup", "-n", "bravo", "copy")
+        assert done.code == 0 and "only if you trust bravo" in done.err, done
+
         mesh.kill("bravo")
         assert "no alarm was cleared" in mesh.zmqnet("diff", "--accept", "1..100").err
         assert ", disputed" in mesh.zmqnet("status").out

@@ -150,6 +150,7 @@ static int report_failure(const struct backup *b)
     case ZN_BACKUP_BAD_SNAPSHOT:
         hint = "run the command again, or ask another replica with -n";
         break;
+    case ZN_BACKUP_DISPUTED: hint = ""; break;
     case ZN_BACKUP_STALLED:
     case ZN_BACKUP_BAD_CHUNK: break;
     }
@@ -269,12 +270,6 @@ static void explain_choice(struct backup *b)
                  zmqnet_peers_get(b->peers, (size_t)i)->name);
         }
     }
-    if (b->job.is_disputed)
-        WARN(b,
-             "the state of %s differs from that of another member, and no majority decides which "
-             "state is right. Use this backup only if you trust %s. To back up another replica, "
-             "use -n NAME",
-             b->job.via, b->job.via);
 }
 
 static void report_done(const struct backup *b, uint64_t elapsed_us)
@@ -295,6 +290,12 @@ static void report_done(const struct backup *b, uint64_t elapsed_us)
                        b->o.all && !b->job.is_confirmed ? ", unconfirmed" : "");
     }
     zn_output_text(&out);
+    if (b->job.is_disputed)
+        WARN(b,
+             "the state of %s differs from that of another member, and no majority decides which "
+             "state is right. Use this backup only if you trust %s. To back up another replica, "
+             "use -n NAME",
+             b->job.via, b->job.via);
     if (b->job.is_diverged)
         WARN(b,
              "the state of %s differs from that of most members. This backup contains the diverged "

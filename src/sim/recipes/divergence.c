@@ -100,6 +100,8 @@ void sim_recipe_diverge(struct sim_host *host)
     }
     if (!is_marked && sim_command_is_complete())
         SIM_FAIL(DIVERGENCE, host, "is disputed, and `wait --log` returns");
+    if (!is_marked && sim_command_gets_backup(host))
+        SIM_FAIL(DIVERGENCE, host, "is disputed, and gives a backup without being named");
     check_that_alarm_lasts(host);
     if (is_marked)
         tempt_to_spread(host);
