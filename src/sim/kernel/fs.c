@@ -168,12 +168,14 @@ void zn_fs_close(int *fd)
     *fd = -1;
 }
 
-/* Only needed for a directory that is removed while it is open. */
+/* Only needed for a subdirectory that is removed while it is open. The two descriptors can be
+ * independent, because a directory has no lock or position that they would share. */
 int zn_fs_dup(int fd, int to)
 {
-    (void)file_of(fd);
-    (void)file_of(to);
-    return sim_errno(ENOSYS);
+    if (!file_of(fd)->inode->is_directory)
+        return sim_errno(ENOSYS);
+    file_of(to)->inode = file_of(fd)->inode;
+    return to;
 }
 
 int zn_fs_mkdir(int dir, const char *name)
