@@ -8,15 +8,14 @@
 #include "base/simulation.h"
 
 ZN_HOOKED(zn_snapshot_policy_due);
-ZN_HOOKED(zn_snapshot_policy_failed);
 
 /* This many segments count as the minimum size of rule 1, however few entries they hold. Each
  * startup begins a new segment, so restarts would otherwise pile them up. */
 #define SEGMENTS_MAX 32
 /* Without an announcement for so many heartbeat intervals, a peer's snapshot has ended. */
 #define SILENT_HEARTBEATS 3
-/* How many times the minimum back-off doubles after consecutive failures. */
-#define DOUBLINGS_MAX 4
+/* The pause before a retry may grow to this length, however quickly the tries fail. */
+#define QUICK_RETRY_US (16 * ZN_SECOND)
 /* Whoever still needs a snapshot asks again within this time. */
 #define DEMAND_US (10 * ZN_SECOND)
 
@@ -57,10 +56,11 @@ enum zn_snapshot_cause zn_snapshot_policy_due(const struct zn_snapshot_policy *p
     uint64_t wanted_index = policy->wanted_index;
     if (facts->snapshot_index < wanted_index && wanted_index <= facts->applied_index)
         return ZN_SNAPSHOT_CAUSE_PROGRAM;
-    if (policy->failures_n > 0 && !policy->was_copy)
-        return facts->now_us < policy->retry_us ? ZN_SNAPSHOT_CAUSE_NONE : ZN_SNAPSHOT_CAUSE_RETRY;
     if (facts->is_short_of_room || facts->segments_n >= ZN_WAL_SEGMENTS_MAX / 2)
         return ZN_SNAPSHOT_CAUSE_DISK;
+    if (policy->failures_n > 0 && !policy->was_copy)
+        return facts->now_us < policy->retry_pause.end_us ? ZN_SNAPSHOT_CAUSE_NONE
+                                                          : ZN_SNAPSHOT_CAUSE_RETRY;
     uint64_t bytes_min = facts->wal_bytes_min != 0 ? facts->wal_bytes_min : ZN_SNAPSHOT_WAL_BYTES;
     uint64_t wal_bytes = larger(facts->wal_bytes, facts->segments_n * (bytes_min / SEGMENTS_MAX));
     if (pays(policy, facts, wal_bytes, bytes_min, facts->snapshot_bytes))
@@ -85,17 +85,23 @@ void zn_snapshot_policy_succeeded(struct zn_snapshot_policy *policy, uint64_t co
         policy->cost_us = cost_us;
 }
 
-static uint64_t pause_us(uint64_t wanted_us, uint64_t least_us)
+static void double_pause(struct zn_snapshot_pause *pause, uint64_t limit_us, uint64_t now_us)
 {
-    return smaller(larger(wanted_us, least_us), ZN_SNAPSHOT_PAUSE_MAX_US);
+    limit_us = smaller(limit_us, ZN_SNAPSHOT_PAUSE_MAX_US);
+    pause->length_us = larger(smaller(2 * pause->length_us, limit_us), ZN_RAFT_RETRY_US);
+    pause->end_us = now_us + pause->length_us;
 }
 
 void zn_snapshot_policy_failed(struct zn_snapshot_policy *policy, bool is_copy, uint64_t cost_us,
                                uint64_t now_us)
 {
-    uint64_t least_us = ZN_RAFT_RETRY_US << smaller(policy->failures_n, DOUBLINGS_MAX);
-    policy->pause_end_us = now_us + pause_us(cost_us, ZN_RAFT_RETRY_US);
-    policy->retry_us = now_us + pause_us(ZN_SNAPSHOT_PAUSE_FACTOR * cost_us, least_us);
+    if (policy->failures_n == 0) {
+        policy->pause.length_us = 0;
+        policy->retry_pause.length_us = 0;
+    }
+    double_pause(&policy->pause, cost_us, now_us);
+    double_pause(&policy->retry_pause, larger(ZN_SNAPSHOT_PAUSE_FACTOR * cost_us, QUICK_RETRY_US),
+                 now_us);
     policy->failures_n++;
     policy->captured_us = 0;
     policy->was_copy = is_copy;
@@ -106,7 +112,7 @@ void zn_snapshot_policy_failed(struct zn_snapshot_policy *policy, bool is_copy, 
 void zn_snapshot_policy_tick(struct zn_snapshot_policy *policy, bool is_all_covered,
                              uint64_t now_us)
 {
-    if ((policy->was_copy || is_all_covered) && now_us >= policy->retry_us + DEMAND_US)
+    if ((policy->was_copy || is_all_covered) && now_us >= policy->retry_pause.end_us + DEMAND_US)
         policy->failures_n = 0;
 }
 

@@ -12,9 +12,10 @@
  *      lies can do no more than that.
  *   4. A small disk comes first. The data directory judges that for all its logs, and chooses which
  *      of them take a snapshot (store/budget.h).
- *   5. A failed snapshot is retried, after ZN_SNAPSHOT_PAUSE_FACTOR times as long as the try took.
- *      Whoever needs one (the program, a follower, a backup, a repair) waits only as long as the
- *      try took.
+ *   5. A failed snapshot is retried after a second, because the cause may have passed. The pause
+ *      doubles with each further failure, up to ZN_SNAPSHOT_PAUSE_FACTOR times as long as the try
+ *      took. If a snapshot is needed (by the disk, the program, a follower, a backup or a repair),
+ *      the pause grows only until it is as long as the try.
  *   6. But a copy for somebody else (a full snapshot, group/snapshots.h) is retried only on demand.
  *      It may fail where the ordinary ones would not, so ordinary snapshots continue.
  */
@@ -40,17 +41,21 @@ enum zn_snapshot_cause {
 #undef ZN_SNAPSHOT_CAUSE_ENUM
 };
 
+struct zn_snapshot_pause {
+    uint64_t length_us, end_us;
+};
+
 /* Begins as all zero. */
 struct zn_snapshot_policy {
-    uint64_t replay_us;    /* what `apply` has taken since the latest snapshot */
-    uint64_t captured_us;  /* the part of replay_us that the snapshot under way covers */
-    uint64_t cost_us;      /* of the last snapshot; 0: not measured yet */
-    uint64_t wanted_index; /* the program has asked for a snapshot that covers it */
-    uint64_t peer_us;      /* when a peer last announced a snapshot; 0: never */
-    uint32_t failures_n;   /* in a row */
-    bool was_copy;         /* the last failure was that of a copy (rule 6) */
-    uint64_t pause_end_us; /* no try before this time */
-    uint64_t retry_us;     /* before this time, tries are made only on demand (rule 5) */
+    uint64_t replay_us;             /* what `apply` has taken since the latest snapshot */
+    uint64_t captured_us;           /* the part of replay_us that the snapshot under way covers */
+    uint64_t cost_us;               /* of the last snapshot; 0: not measured yet */
+    uint64_t wanted_index;          /* the program has asked for a snapshot that covers it */
+    uint64_t peer_us;               /* when a peer last announced a snapshot; 0: never */
+    uint32_t failures_n;            /* in a row */
+    bool was_copy;                  /* the last failure was that of a copy (rule 6) */
+    struct zn_snapshot_pause pause; /* no try is made during it */
+    struct zn_snapshot_pause retry_pause; /* during it, tries are made only on demand (rule 5) */
 };
 
 struct zn_snapshot_facts {
@@ -91,7 +96,7 @@ static inline void zn_snapshot_policy_time_apply(struct zn_snapshot_policy *poli
 static inline bool zn_snapshot_policy_is_paused(const struct zn_snapshot_policy *policy,
                                                 uint64_t now_us)
 {
-    return now_us < policy->pause_end_us;
+    return now_us < policy->pause.end_us;
 }
 
 #endif

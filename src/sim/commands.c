@@ -15,7 +15,6 @@
 #include "sim/history.h"
 #include "sim/kernel/disk.h"
 #include "sim/nemesis.h"
-#include "sim/service.h"
 #include "sim/verdict.h"
 #include "storage/snapshot_file.h"
 
@@ -79,7 +78,6 @@ struct survey {
     struct zn_survey_log leaders[ZN_RAFT_LOGS_MAX];
     struct sim_wait wait;
     char problem[SIM_TEXT_MAX];
-    bool awaits_snapshot_retry;
     /* The last entry of each leader when it first called the change complete; term 0: not yet. */
     struct {
         uint64_t term, index;
@@ -252,25 +250,9 @@ static bool shard_is_healthy(struct survey *survey, unsigned log)
     return true;
 }
 
-/* A shard is impaired until its failed snapshot is retried. After a slow attempt, that back-off is
- * longer than the liveness timeout (rule 5 of cluster/snapshot_policy.h). */
-static bool awaits_snapshot_retry(const struct survey *survey)
-{
-    uint64_t retry_us = sim_service_snapshot_retry_us();
-    if (retry_us == 0 || sim_now_us() > retry_us + AFTERMATH_US)
-        return false;
-    SIM_EACH_REPLICA (host) {
-        const zmqnet_status *status = survey->of[host->number];
-        if (status && status->logs_n > 0 && status->logs[0].shards_impaired > 0)
-            return true;
-    }
-    return false;
-}
-
 static bool cluster_is_healthy(struct survey *survey, const struct client *client)
 {
     ask_all(survey, client);
-    survey->awaits_snapshot_retry = awaits_snapshot_retry(survey);
     bool has_log = sim_world.plan->logs > 0; /* a user's program may have only a handler */
     bool is_healthy = (!has_log || is_complete(survey)) && mesh_is_healthy(survey, client);
     for (unsigned log = 0; log < sim_world.plan->logs; log++)
@@ -290,12 +272,8 @@ void sim_command_wait(void)
     struct client client = client_open(NULL);
     zmqnet_peers *peers = zmqnet_node_peers(client.node);
     struct survey survey = {.answers.peers = peers, .wait = sim_wait_for(NULL)};
-    while (!cluster_is_healthy(&survey, &client)) {
-        if (survey.awaits_snapshot_retry)
-            sim_sleep(ZN_SECOND / 2);
-        else
-            sim_keep_waiting(&survey.wait, "%s", survey.problem);
-    }
+    while (!cluster_is_healthy(&survey, &client))
+        sim_keep_waiting(&survey.wait, "%s", survey.problem);
     sim_note(SIM_STORY, "OPERATOR", "sees that all is well");
     zmqnet_peers_free(&peers);
     zmqnet_close(&client.node);

@@ -55,25 +55,6 @@ int zn_raft_open(struct zn_raft **raft, const struct zn_raft_options *options)
     return real_zn_raft_open(raft, &small);
 }
 
-static uint64_t snapshot_retry_us;
-
-uint64_t sim_service_snapshot_retry_us(void) { return snapshot_retry_us; }
-
-ZN_DECLARE_REAL(zn_snapshot_policy_failed);
-
-/* Computes the documented back-off without trusting the policy. An attempt that began after the
- * faults does not count, or endless failures would be excused for ever. */
-void zn_snapshot_policy_failed(struct zn_snapshot_policy *policy, bool is_copy, uint64_t cost_us,
-                               uint64_t now_us)
-{
-    const struct sim_machine *machine = sim_this_machine();
-    uint64_t pause_us = sim_min(ZN_SNAPSHOT_PAUSE_FACTOR * cost_us, ZN_SNAPSHOT_PAUSE_MAX_US);
-    uint64_t retry_us = sim_now_us() + sim_machine_to_virtual_us(machine, pause_us);
-    if (sim_now_us() <= sim_world.faults_until_us + sim_machine_to_virtual_us(machine, cost_us))
-        snapshot_retry_us = sim_max(snapshot_retry_us, retry_us);
-    real_zn_snapshot_policy_failed(policy, is_copy, cost_us, now_us);
-}
-
 ZN_DECLARE_REAL(zn_snapshot_policy_due);
 
 /* The policy stays as it is, and hears of a longer WAL: one that is due after so many entries. */

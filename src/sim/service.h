@@ -18,7 +18,4 @@ void sim_service_hang_up(struct sim_host *host);
 void sim_service_stop(struct sim_host *host);
 void sim_service_kill(struct sim_host *host);
 
-/* Returns when the last retry is due of the snapshots that failed during faults, or 0. */
-uint64_t sim_service_snapshot_retry_us(void);
-
 #endif

@@ -119,7 +119,8 @@ TEST(tries_back_off_by_their_cost)
 {
     static const struct {
         uint64_t cost_s, pause_s;
-    } tries[] = {{0, 1}, {0, 2}, {3, 30}, {0, 8}, {0, 16}, {0, 16}, {20, 200}, {7200, 600}};
+    } tries[] = {{60, 1},  {0, 2},    {3, 4},    {0, 8},    {0, 16},   {0, 16}, {3, 30},
+                 {90, 60}, {90, 120}, {90, 240}, {90, 480}, {90, 600}, {0, 16}};
     struct zn_snapshot_policy policy = {.wanted_index = 11};
     struct zn_snapshot_facts facts = quiet;
     facts.wal_bytes = 900 * MIB;
@@ -134,13 +135,32 @@ TEST(tries_back_off_by_their_cost)
     assert_due(SIZE);
 }
 
+TEST(a_tight_disk_waits_a_second_and_at_most_as_long_as_the_try)
+{
+    static const uint64_t pauses_s[] = {1, 2, 4, 5, 5};
+    struct zn_snapshot_policy policy = {0};
+    struct zn_snapshot_facts facts = quiet;
+    facts.is_short_of_room = true;
+    for (int streak = 0; streak < 2; streak++) {
+        for (size_t i = 0; i < sizeof pauses_s / sizeof *pauses_s; i++) {
+            zn_snapshot_policy_failed(&policy, false, 5 * ZN_SECOND, facts.now_us);
+            facts.now_us += pauses_s[i] * ZN_SECOND - 1;
+            assert_due(NONE);
+            facts.now_us++;
+            assert_due(DISK);
+        }
+        zn_snapshot_policy_succeeded(&policy, 1);
+    }
+}
+
 TEST(the_program_waits_for_its_entry_and_for_the_short_pause)
 {
     struct zn_snapshot_policy policy = {0};
     struct zn_snapshot_facts facts = quiet;
     zn_snapshot_policy_failed(&policy, false, 5 * ZN_SECOND, facts.now_us);
+    zn_snapshot_policy_failed(&policy, false, 0, facts.now_us);
     policy.wanted_index = facts.applied_index;
-    facts.now_us += 5 * ZN_SECOND - 1;
+    facts.now_us += ZN_SECOND - 1;
     assert_due(NONE);
     facts.now_us++;
     assert_due(PROGRAM);
@@ -157,7 +177,7 @@ TEST(a_failed_copy_is_not_retried_and_holds_up_no_compaction)
     facts.wal_bytes = 64 * MIB;
     assert_due(SIZE);
     facts.wal_bytes = 0;
-    facts.now_us = policy.retry_us;
+    facts.now_us = policy.retry_pause.end_us;
     assert_due(NONE);
 }
 
@@ -167,7 +187,7 @@ TEST(a_failure_lapses_only_if_nothing_is_left_to_retry)
         bool is_copy = i & 1, is_all_covered = i & 2;
         struct zn_snapshot_policy policy = {0};
         zn_snapshot_policy_failed(&policy, is_copy, 0, 0);
-        zn_snapshot_policy_tick(&policy, is_all_covered, policy.retry_us);
+        zn_snapshot_policy_tick(&policy, is_all_covered, policy.retry_pause.end_us);
         assert_int_equal(policy.failures_n, 1);
         zn_snapshot_policy_tick(&policy, is_all_covered, 60 * ZN_SECOND);
         assert_int_equal(policy.failures_n, !is_copy && !is_all_covered);
