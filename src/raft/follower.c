@@ -3,20 +3,20 @@
  * AppendEntries at the follower (3.5, figure 3.1).
  *
  * Responses are cumulative rather than one per request. One is due when more of the log has been
- * persisted, when a new heartbeat round arrives, or when the consistency check fails.
+ * persisted, when a new heartbeat round arrives, when the consistency check fails, or when a full
+ * log has room again.
  */
 #include "raft/internal.h"
 
 #include <assert.h>
 
 /* The hint lets the leader skip whole terms instead of single entries (a variant of 3.5's). */
-static void reject(struct zn_raft *r, const struct zn_raft_append_entries *request)
+static void reject(struct zn_raft *r, uint64_t prev_log_index, uint64_t prev_log_term)
 {
-    uint64_t hint =
-        zn_raft_log_find_conflict(&r->log, request->prev_log_index, request->prev_log_term);
+    uint64_t hint = zn_raft_log_find_conflict(&r->log, prev_log_index, prev_log_term);
     r->follower.rejection_due = true;
     r->follower.rejection = (struct zn_raft_rejection){
-        .prev_log_index = request->prev_log_index,
+        .prev_log_index = prev_log_index,
         .hint_index = hint,
         .hint_term = zn_raft_log_term(&r->log, hint),
     };
@@ -57,8 +57,10 @@ static uint64_t append_entries(struct zn_raft *r, const struct zn_raft_append_en
         }
         bool is_full = is_log_full(r);
         ZN_SOMETIMES(is_full, "a follower has no room for an entry");
-        if (is_full)
+        if (is_full) {
+            r->follower.dropped_index = index;
             return index - 1;
+        }
         assert(index == r->log.last + 1);
         zn_raft_log_append(&r->log, request->entries[i]);
     }
@@ -78,7 +80,7 @@ void zn_raft_recv_append_entries(struct zn_raft *r, const struct zn_raft_append_
         return;
     /* The consistency check (3.5). */
     if (!matches(r, request->prev_log_index, request->prev_log_term)) {
-        reject(r, request);
+        reject(r, request->prev_log_index, request->prev_log_term);
         return;
     }
 
@@ -98,12 +100,27 @@ void zn_raft_recv_append_entries(struct zn_raft *r, const struct zn_raft_append_
     r->commit_index = zn_raft_max(r->commit_index, committed);
 }
 
+/* The leader takes dropped entries to be in flight, and would resend them only after its timeout.
+ * A rejection makes it back up at once. */
+static void ask_for_dropped_entries(struct zn_raft *r)
+{
+    struct zn_raft_follower *f = &r->follower;
+    if (f->dropped_index <= r->log.last)
+        return;
+    zn_raft_evict(r);
+    if (is_log_full(r))
+        return;
+    reject(r, f->dropped_index, r->state.term);
+    f->dropped_index = 0;
+}
+
 static bool next_append_entries_response(struct zn_raft *r, struct zn_raft_message *m)
 {
     struct zn_raft_follower *f = &r->follower;
     struct zn_raft_append_entries_response response = {.round = f->round};
     /* Entries are acknowledged only once they are on disk (3.8). */
     uint64_t durable = zn_raft_min(f->match_index, r->log.persisted);
+    ask_for_dropped_entries(r);
     if (f->rejection_due) {
         response.rejection = f->rejection;
         response.rejection.commit_index = r->commit_index;

@@ -119,6 +119,7 @@ struct zn_raft_follower {
     uint64_t match_index;   /* the log matches the leader's up to here, persisted or not */
     uint64_t acked_index;   /* as last reported to the leader */
     uint64_t round;         /* the leader's latest heartbeat round */
+    uint64_t dropped_index; /* the entry for which the log last had no room; or 0 */
     bool ack_due;           /* even if acked_index has not advanced */
     bool rejection_due;
     bool snapshot_response_due;

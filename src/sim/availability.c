@@ -5,9 +5,7 @@
 
 #define CALM_US (5 * ZN_SECOND)
 #define ELECTION_MS 1000 /* a planned leadership transfer may take this long */
-#define RETRANSMIT_MS 2000
-#define TINY_LOG_ENTRIES 64
-#define DELAYS_MAX 30 /* syncs and packets for one call; one in their tail counts tenfold */
+#define DELAYS_MAX 30    /* syncs and packets for one call; one in their tail counts tenfold */
 
 static bool reports_ready(const struct sim_host *replica, unsigned log)
 {
@@ -44,10 +42,6 @@ bool sim_availability_is_due(uint64_t begun_us, uint32_t timeout_ms)
 {
     const struct sim_plan *plan = sim_world.plan;
     uint64_t needed_ms = ELECTION_MS + DELAYS_MAX * (plan->sync_us + plan->latency_us) / ZN_MS;
-    /* A small burst fills a log that was shrunk to a few entries. A follower then drops entries,
-     * and gets them again only when the leader's timer for retransmission expires. */
-    if (plan->log_entries != 0 && plan->log_entries <= TINY_LOG_ENTRIES)
-        needed_ms += RETRANSMIT_MS;
     return was_calm_before(begun_us) && is_load_moderate() && timeout_ms >= needed_ms;
 }
 

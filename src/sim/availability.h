@@ -7,7 +7,7 @@
  *     ended. Calm means that no fault is active, no recipe runs, and no process starts or stops.
  *   - The caller's replica reported ready when the call began. For a client, all replicas did.
  *   - The load is moderate, and the timeout is long enough for the hardware of the plan. That is
- *     at least one second, or three seconds if the plan shrinks the log to 64 entries or fewer.
+ *     at least one second.
  *
  * workload.c exempts three kinds of calls:
  *
