@@ -25,12 +25,14 @@ struct zn_group;
  * A group only moves down this list, and may skip phases. Any phase before STOPPING may go on to
  * STOPPING once its job has ended.
  *
- *     CREATING -> BEGINNING -> HELD -> MAKING -> OPEN -> STOPPING -> DROPPING -> DELETING -> ENDED
- *                               ^
- *                               '-- a group that is opened from the disk begins here
+ *     CREATING -> BEGINNING -> HELD -> MAKING -> OPEN
+ *              -> STOPPING -> DELETING -> DROPPING -> CLEARING -> ENDED
  *
- * The group gets messages only in OPEN and STOPPING, and admits new calls only in OPEN. The program
- * drops the state before the files are deleted, so that a crash leaves no state without its files.
+ * A group that is opened from the disk begins in HELD.
+ *
+ * The group gets messages only in OPEN and STOPPING, and admits new calls only in OPEN. The files
+ * are deleted before the program drops the state, because files without their state could not run.
+ * After a crash in between, the files' tombstone makes the next startup drop the state.
  */
 enum zn_group_phase {
     ZN_GROUP_CREATING,  /* its subdirectory */
@@ -39,8 +41,9 @@ enum zn_group_phase {
     ZN_GROUP_MAKING,    /* the program's state */
     ZN_GROUP_OPEN,      /* also while it has no Raft instance yet, and after it has failed */
     ZN_GROUP_STOPPING,  /* until the clean stop, all calls and all jobs have ended */
-    ZN_GROUP_DROPPING,  /* the program's state */
     ZN_GROUP_DELETING,  /* its files, after zn_group_delete() */
+    ZN_GROUP_DROPPING,  /* the program's state */
+    ZN_GROUP_CLEARING,  /* the tombstone of its files */
     ZN_GROUP_ENDED,
 };
 
@@ -275,6 +278,8 @@ bool zn_group_stop_cleanly(struct zn_group *group);
 void zn_group_close(struct zn_group *group);
 /* Stops the group at once. It then deletes its files on its way to ENDED. */
 void zn_group_delete(struct zn_group *group);
+/* Whether the group's files are gone for good. The owner's `drop_state` may call this. */
+bool zn_group_has_deleted_files(const struct zn_group *group);
 /* Whether the group has ENDED with a log that it has deleted. */
 bool zn_group_has_deleted_log(const struct zn_group *group);
 /* For a group that has ENDED, and is released by another thread: the loop lets go of its store. */

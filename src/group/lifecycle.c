@@ -67,7 +67,8 @@ static void report(struct zn_actor *actor, const struct zn_raft_event *event)
 {
     struct zn_group *group = (struct zn_group *)actor;
     /* A stopped group reports nothing more, except for files that it cannot delete. */
-    if (zn_group_is_stopped(group) && group->lifecycle.phase != ZN_GROUP_DELETING)
+    enum zn_group_phase phase = group->lifecycle.phase;
+    if (zn_group_is_stopped(group) && phase != ZN_GROUP_DELETING && phase != ZN_GROUP_CLEARING)
         return;
     group->owner.report(actor->handle, event);
     if (event->is_fatal)
@@ -299,6 +300,13 @@ static void make(struct zn_group *group)
     enter_open(group);
 }
 
+static void enter_dropping(struct zn_group *group)
+{
+    enter(group, ZN_GROUP_DROPPING);
+    (void)start_job(group);
+    zn_worker_submit(&group->applier.worker, &group->lifecycle.job, drop_state, group);
+}
+
 /* All jobs end in the loop, so that a thread which releases the group shares nothing with it. */
 static void stop(struct zn_group *group)
 {
@@ -309,13 +317,12 @@ static void stop(struct zn_group *group)
         !zn_store_is_idle(group->store) || must_wait)
         return;
     life->are_calls_ended = true;
-    if (!group->owner.drop_state) {
-        enter(group, life->is_deleting ? ZN_GROUP_DELETING : ZN_GROUP_ENDED);
-        return;
-    }
-    enter(group, ZN_GROUP_DROPPING);
-    (void)start_job(group);
-    zn_worker_submit(&group->applier.worker, &life->job, drop_state, group);
+    if (life->is_deleting)
+        enter(group, ZN_GROUP_DELETING);
+    else if (group->owner.drop_state)
+        enter_dropping(group);
+    else
+        enter(group, ZN_GROUP_ENDED);
 }
 
 /* A close does not wait for a disk that fails. */
@@ -326,9 +333,20 @@ static void delete_files(struct zn_group *group)
         return;
     life->has_deleted_files = has_succeeded(life);
     if (life->has_deleted_files || life->is_closing)
-        enter(group, ZN_GROUP_ENDED);
+        enter_dropping(group);
     else if (start_job(group))
         zn_store_delete(group->store);
+}
+
+static void remove_tombstone(struct zn_group *group)
+{
+    struct zn_lifecycle *life = &group->lifecycle;
+    if (life->is_busy || !zn_store_is_idle(group->store))
+        return;
+    if (has_succeeded(life) || life->is_closing)
+        enter(group, ZN_GROUP_ENDED);
+    else if (start_job(group))
+        zn_store_remove_tombstone(group->store);
 }
 
 /* Takes the next step of the current phase. */
@@ -349,11 +367,12 @@ static void advance(struct zn_group *group)
         break;
     case ZN_GROUP_MAKING: make(group); break;
     case ZN_GROUP_STOPPING: stop(group); break;
+    case ZN_GROUP_DELETING: delete_files(group); break;
     case ZN_GROUP_DROPPING:
         if (!life->is_busy)
-            enter(group, ZN_GROUP_DELETING);
+            enter(group, ZN_GROUP_CLEARING);
         break;
-    case ZN_GROUP_DELETING: delete_files(group); break;
+    case ZN_GROUP_CLEARING: remove_tombstone(group); break;
     case ZN_GROUP_OPEN:
     case ZN_GROUP_ENDED: break;
     }
@@ -406,6 +425,11 @@ void zn_group_delete(struct zn_group *group)
     zn_group_resume(group);
     zn_group_stop(group);
     zn_schedule_turn(&group->actor);
+}
+
+bool zn_group_has_deleted_files(const struct zn_group *group)
+{
+    return group->lifecycle.has_deleted_files;
 }
 
 bool zn_group_has_deleted_log(const struct zn_group *group)

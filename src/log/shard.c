@@ -89,6 +89,7 @@ static bool make_state(zmqnet_raft *handle, void **state)
 static void drop_state(zmqnet_raft *handle, void *state)
 {
     const struct zmqnet_raft_options *options = &handle->log->options;
+    zn_shard_of(handle)->shown.has_left |= zn_group_has_deleted_files(handle->group);
     if (options->drop_shard)
         options->drop_shard(&zn_shard_of(handle)->shown, state, options->arg);
 }
@@ -179,13 +180,22 @@ static void add(struct zn_shard *shard)
         zn_group_let_run(shard->handle.group);
 }
 
-static int open_state(struct zn_shard *shard, struct zmqnet_diag *diag)
+static int create_state(struct zn_shard *shard, struct zmqnet_diag *diag)
 {
     const char *path = shard->handle.log->options.data_dir;
     if (!zn_group_make_state(shard->handle.group))
         return zn_error_set_for_path(diag, ZMQNET_ESYSTEM, path,
                                      ": the program failed to create the state of the shard %s",
                                      shard->name);
+    return 0;
+}
+
+static int open_state(struct zn_shard *shard, struct zmqnet_diag *diag)
+{
+    const char *path = shard->handle.log->options.data_dir;
+    int rc = create_state(shard, diag);
+    if (rc != 0)
+        return rc;
     const char *problem = zn_group_check_state(shard->handle.group);
     return problem
                ? zn_error_set_for_path(diag, ZMQNET_ECONFIG, path, ": %s: %s", shard->name, problem)
@@ -272,8 +282,20 @@ void zn_shard_delete(struct zn_shard *shard)
 {
     if (zn_group_summarize(shard->handle.group).is_ending)
         return;
-    shard->shown.has_left = true;
     zn_group_delete(shard->handle.group);
+}
+
+int zn_shard_drop_leftover_state(struct zn_shards *shards, uint32_t number,
+                                 struct zmqnet_diag *diag)
+{
+    ZN_SOMETIMES(true, "a start drops the state of a deleted shard");
+    struct zn_shard *shard = new_shard(shards, number, NULL);
+    if (!shard)
+        return zn_error_set(diag, ZMQNET_ENOMEM, "out of memory");
+    int rc = create_state(shard, diag);
+    shard->shown.has_left = true;
+    discard(shard);
+    return rc;
 }
 
 void zn_shard_release(struct zn_shard *shard)

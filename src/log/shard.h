@@ -23,6 +23,10 @@ void zn_shard_prepare(struct zn_shards *shards, uint32_t number);
 
 /* Stops the shard at once, unless it is ending already. Later turns delete its files. */
 void zn_shard_delete(struct zn_shard *shard);
+/* At startup, for a shard whose deletion was interrupted: makes the program open the state and
+ * delete it. Blocks. Returns 0, or the code of `diag`. */
+int zn_shard_drop_leftover_state(struct zn_shards *shards, uint32_t number,
+                                 struct zmqnet_diag *diag);
 
 /* Tells log/generations.h the generation of this copy. */
 void zn_shard_share_generation(const struct zn_shard *shard);

@@ -206,6 +206,31 @@ static int summarize_backups(const struct found_shards *backups, const char *res
     return 0;
 }
 
+/* A state is kept if its shard has files again. It is also kept if the log has no id yet, because
+ * the deleted shard was then only prepared, and never owned that state. */
+static int finish_deletions(const struct found_shards *stored, struct zmqnet_diag *diag)
+{
+    struct zn_shards *shards = stored->shards;
+    struct found_shards deleted = {.shards = shards};
+    struct zn_fault fault;
+    bool has_id = zn_store_metadata(shards->store)->bootstrap.identity.log_id != 0;
+    if (zn_store_list_tombstones(shards->store, note_log, &deleted, &fault) != 0)
+        return zn_store_explain(shards->store, &fault, NULL, diag);
+    ZN_BITMAP_EACH (number, &deleted.numbers) {
+        if (has_id && !zn_bitmap_has(&stored->numbers, number)) {
+            int rc = zn_shard_drop_leftover_state(shards, (uint32_t)number, diag);
+            if (rc != 0)
+                return rc;
+        }
+        char name[ZN_NAME_MAX + 1];
+        zn_shard_name_write(name, shards->log->options.name, (uint32_t)number,
+                            shards->log->groups_n);
+        if (zn_store_remove_tombstone_of(shards->store, name, &fault) != 0)
+            return zn_store_explain(shards->store, &fault, NULL, diag);
+    }
+    return 0;
+}
+
 int zn_shards_open_groups(struct zn_shards *shards, const char *restore, struct zmqnet_diag *diag)
 {
     struct found_shards stored = {.shards = shards};
@@ -222,6 +247,8 @@ int zn_shards_open_groups(struct zn_shards *shards, const char *restore, struct 
             shards->log->options.name, stored.other_count, shards->log->groups_n,
             stored.other_count);
     int rc = restore ? find_backups(&backups, restore, diag) : 0;
+    if (rc == 0)
+        rc = finish_deletions(&stored, diag);
     for (int number = 0; rc == 0 && number < (int)shards->log->groups_n; number++) {
         bool restores =
             zn_bitmap_has(&backups.numbers, number) && zn_bitmap_has(&shards->moves.placed, number);

@@ -132,23 +132,6 @@ static void note_stop(struct sim_host_log *log, const struct zmqnet_raft_event *
     sim_leadership_must_be_over(log);
 }
 
-static const struct sim_inode *find_files(const struct sim_host_log *log)
-{
-    return sim_disk_find(log->host->machine->disk, sim_path_of_subdirectory(log->number).text);
-}
-
-/* A shard that leaves deletes its state on disk before its files (log/shard.h). After a crash in
- * between, the shard stops because its state is missing. It must then leave without any help. */
-static bool is_half_deleted(const struct sim_host *host, const struct zmqnet_raft_event *event)
-{
-    if (!sim_is_sharded() || !sim_world.plan->state_on_disk || event->fatal)
-        return false;
-    const struct sim_host_log *shard = &host->logs[sim_log_named(event->log)];
-    bool has_old_files = shard->dropped_files && shard->dropped_files == find_files(shard);
-    ZN_SOMETIMES(has_old_files, "a shard stops because a crash has interrupted its deletion");
-    return has_old_files;
-}
-
 static void on_log_event(const struct zmqnet_raft_event *event, void *arg)
 {
     struct sim_host_log *log = arg;
@@ -161,7 +144,7 @@ static void on_log_event(const struct zmqnet_raft_event *event, void *arg)
     if (event->kind == ZMQNET_RAFT_EVENT_CANNOT_APPLY)
         note_stop(log, event);
     bool needs_restart = event->fatal || strstr(event->text, "this shard has stopped");
-    if (needs_restart && !host->now.terminate && !is_half_deleted(host, event))
+    if (needs_restart && !host->now.terminate)
         give_up(host, ZMQNET_ECLOSED, event->text);
 }
 
@@ -348,10 +331,8 @@ static void drop_shard(const struct zmqnet_shard *shard, void *state, void *arg)
     while (log->now.users_n > 0)
         sim_sleep(ZN_MS);
     check_dropped(log);
-    if (!shard->has_left)
-        return;
-    sim_deploy_forget_state(log);
-    log->dropped_files = find_files(log);
+    if (shard->has_left)
+        sim_deploy_forget_state(log);
 }
 
 /* What the program opens and closes: logs[first_opened(), end_of_opened()). */

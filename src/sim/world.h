@@ -104,11 +104,9 @@ struct sim_host_log {
     bool spoils_next;      /* the next entry is applied wrongly */
     uint64_t spoils_index; /* and so it is in each replay, until the disk is emptied */
     struct sim_change change;
-    bool restores;    /* it alone has the option `restore` */
-    bool is_diverged; /* the library has said so, and nothing has cured it */
-    bool is_foreign;  /* the state on disk is that of another log */
-    /* The subdirectory that the shard had when the program last deleted its state; or NULL. */
-    const struct sim_inode *dropped_files;
+    bool restores;         /* it alone has the option `restore` */
+    bool is_diverged;      /* the library has said so, and nothing has cured it */
+    bool is_foreign;       /* the state on disk is that of another log */
     uint64_t loaded_index; /* of the last snapshot; a state on disk is not given it again */
     struct sim_log_run {
         uint64_t told_term;                  /* by on_leadership */

@@ -113,9 +113,7 @@ void zn_logdir_close(struct zn_logdir *log)
 
 /* ---- a log that goes ---- */
 
-/* Files that are not ours stay, under a name that is not ours either. */
-static int empty_and_remove(struct zn_datadir *dir, const struct zn_datafile *deleted,
-                            struct zn_fault *fault)
+static int empty(struct zn_datadir *dir, const struct zn_datafile *deleted, struct zn_fault *fault)
 {
     struct zn_listing listing = {0};
     int fd = zn_fs_open(dir->fd, deleted->name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW);
@@ -127,14 +125,20 @@ static int empty_and_remove(struct zn_datadir *dir, const struct zn_datafile *de
             error = errno;
     zn_listing_free(&listing);
     zn_fs_close(&fd);
-    if (error == 0 && zn_fs_rmdir(dir->fd, deleted->name) != 0)
-        error = errno;
-    if (error == ENOTEMPTY || error == ENOTDIR || error == ELOOP) {
-        const struct zn_aside_name aside =
-            zn_aside_name(zn_datafile_log(deleted), zn_datadir_new_id(0));
-        error = zn_fs_rename(dir->fd, deleted->name, aside.text) == 0 ? 0 : errno;
+    bool is_no_directory = error == ENOENT || error == ENOTDIR || error == ELOOP;
+    return error == 0 || is_no_directory ? 0 : zn_fault_io(fault, deleted->name, error);
+}
+
+/* Files that are not ours stay, under a name that is not ours either. */
+int zn_logdir_remove_tombstone(struct zn_datadir *dir, const char *log, struct zn_fault *fault)
+{
+    const struct zn_datafile deleted = zn_datafile_deleted(log);
+    int error = zn_fs_rmdir(dir->fd, deleted.name) == 0 ? 0 : errno;
+    if (error == ENOTEMPTY || error == ENOTDIR) {
+        const struct zn_aside_name aside = zn_aside_name(log, zn_datadir_new_id(0));
+        error = zn_fs_rename(dir->fd, deleted.name, aside.text) == 0 ? 0 : errno;
     }
-    return error == 0 || error == ENOENT ? 0 : zn_fault_io(fault, deleted->name, error);
+    return error == 0 || error == ENOENT ? 0 : zn_fault_io(fault, deleted.name, error);
 }
 
 /* The subdirectory has been renamed. If there is one again, the shard has come back since. */
@@ -162,7 +166,7 @@ int zn_logdir_delete(struct zn_logdir *log, struct zn_fault *fault)
     zn_mutex_lock(&dir->mutex);
     int rc = forget_deleted(dir, name, fault);
     zn_mutex_unlock(&dir->mutex);
-    return rc != 0 ? rc : empty_and_remove(dir, &deleted, fault);
+    return rc != 0 ? rc : empty(dir, &deleted, fault);
 }
 
 static int finish_deletion(struct zn_datadir *dir, const struct zn_datafile *deleted,
@@ -170,7 +174,7 @@ static int finish_deletion(struct zn_datadir *dir, const struct zn_datafile *del
 {
     ZN_SOMETIMES(true, "a start finishes the deletion of a shard");
     int rc = forget_deleted(dir, zn_datafile_log(deleted), fault);
-    return rc != 0 ? rc : empty_and_remove(dir, deleted, fault);
+    return rc != 0 ? rc : empty(dir, deleted, fault);
 }
 
 int zn_logdir_finish_deletions(struct zn_datadir *dir, struct zn_fault *fault)

@@ -68,11 +68,14 @@ struct zn_claim {
  * none. On success, `fault` says that they replace lost ones, or has code 0. */
 int zn_logdir_claim(struct zn_logdir *log, const struct zn_claim *claim, struct zn_fault *fault);
 /* Before the first zn_logdir_read() that counts: finishes the deletions that a crash has
- * interrupted. */
+ * interrupted. Their tombstones stay. */
 int zn_logdir_finish_deletions(struct zn_datadir *dir, struct zn_fault *fault);
 /* Deletes the subdirectory for good, and the manifest forgets the log. It can be repeated after a
  * failure; and after a crash, the next startup finishes it. */
 int zn_logdir_delete(struct zn_logdir *log, struct zn_fault *fault);
+/* A deletion leaves the emptied subdirectory under another name. This tombstone tells the next
+ * startup that the program may still have the log's state. */
+int zn_logdir_remove_tombstone(struct zn_datadir *dir, const char *log, struct zn_fault *fault);
 void zn_logdir_close(struct zn_logdir *log);
 
 /* Starts a data-loss epoch for each log whose metadata is newer than the WAL, open or not. It has

@@ -36,7 +36,7 @@ enum zn_datafile_kind {
     ZN_DATAFILE_SNAPSHOT,     /* snapshot-INDEX */
     ZN_DATAFILE_MOVED,        /* moved-NUMBER: records that were moved out of the WAL */
     ZN_DATAFILE_SUBDIRECTORY, /* raft-NAME; raft, for the log without a name */
-    ZN_DATAFILE_DELETED,      /* deleted-SUBDIRECTORY: of a shard that has left; being emptied */
+    ZN_DATAFILE_DELETED,      /* deleted-SUBDIRECTORY: the tombstone of a shard that has left */
     ZN_DATAFILE_UNFINISHED,
     ZN_DATAFILE_QUARANTINED, /* quarantine-LOSS-NAME, of a file with a number */
     ZN_DATAFILE_FORMER,      /* owner, log-NUMBER and snapshot-INDEX, where 0.2.0 had them */

@@ -79,19 +79,38 @@ const struct zn_metadata *zn_store_metadata(const struct zn_store *store)
     return &store->files.metadata;
 }
 
-int zn_store_list_logs(const struct zn_store *store, void (*visit)(const char *log, void *arg),
-                       void *arg, struct zn_fault *fault)
+static int list(const struct zn_store *store, enum zn_datafile_kind kind,
+                void (*visit)(const char *log, void *arg), void *arg, struct zn_fault *fault)
 {
     struct zn_listing listing;
     int rc = zn_listing_read(&listing, store->dir->files.fd, ZN_IN_DATADIR, fault);
     for (size_t i = 0; i < listing.n; i++)
-        if (listing.files[i].kind == ZN_DATAFILE_SUBDIRECTORY)
+        if (listing.files[i].kind == kind)
             visit(zn_datafile_log(&listing.files[i]), arg);
     zn_listing_free(&listing);
+    return rc;
+}
+
+int zn_store_list_logs(const struct zn_store *store, void (*visit)(const char *log, void *arg),
+                       void *arg, struct zn_fault *fault)
+{
+    int rc = list(store, ZN_DATAFILE_SUBDIRECTORY, visit, arg, fault);
     for (const struct zn_log_slot *r = store->dir->slots; r; r = r->next)
         if (r->storage_id != 0)
             visit(r->name, arg);
     return rc;
+}
+
+int zn_store_list_tombstones(const struct zn_store *store,
+                             void (*visit)(const char *log, void *arg), void *arg,
+                             struct zn_fault *fault)
+{
+    return list(store, ZN_DATAFILE_DELETED, visit, arg, fault);
+}
+
+int zn_store_remove_tombstone_of(struct zn_store *store, const char *log, struct zn_fault *fault)
+{
+    return zn_logdir_remove_tombstone(&store->dir->files, log, fault);
 }
 
 bool zn_store_has_data(const struct zn_store *store)
@@ -541,6 +560,19 @@ void zn_store_delete(struct zn_store *store)
     assert(!store->slot->is_in_batch);
     store->slot->is_deleting = true;
     zn_jobs_submit(store, &store->opener.job.job, delete, deleted);
+}
+
+static int remove_tombstone(struct zn_logdir *files, struct zn_file_job *job)
+{
+    return zn_logdir_remove_tombstone(files->parent, zn_datafile_log(&files->file), &job->fault);
+}
+
+void zn_store_remove_tombstone(struct zn_store *store)
+{
+    if (store->slot)
+        zn_jobs_submit(store, &store->opener.job.job, remove_tombstone, deleted);
+    else
+        zn_jobs_notice(store, ZN_STORE_DELETED, NULL);
 }
 
 /* ---- a new log ---- */

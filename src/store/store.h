@@ -230,6 +230,11 @@ const struct zn_metadata *zn_store_metadata(const struct zn_store *store);
  * be passed twice. */
 int zn_store_list_logs(const struct zn_store *store, void (*visit)(const char *log, void *arg),
                        void *arg, struct zn_fault *fault);
+/* The same for each log that has a tombstone (storage/logdir.h). */
+int zn_store_list_tombstones(const struct zn_store *store,
+                             void (*visit)(const char *log, void *arg), void *arg,
+                             struct zn_fault *fault);
+int zn_store_remove_tombstone_of(struct zn_store *store, const char *log, struct zn_fault *fault);
 /* Records that the subdirectory now belongs to a replica with another name. */
 int zn_store_rename(struct zn_store *store, const char *replica, struct zn_fault *fault);
 
@@ -288,6 +293,8 @@ void zn_store_create(struct zn_store *store, const struct zn_store *neighbour,
 /* Deletes all files of the log. The store must be stopped and idle, and must not be appending. Ends
  * in ZN_STORE_DELETED, and may be retried after a failure. */
 void zn_store_delete(struct zn_store *store);
+/* Removes the tombstone that zn_store_delete() has left. Ends in the same way. */
+void zn_store_remove_tombstone(struct zn_store *store);
 
 /* ---- recovery, while the loop runs ---- */
 
