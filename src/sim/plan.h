@@ -60,6 +60,7 @@
     X(fills_records, 0, 0, 1) /* some transactions fill a plain log's store to the last byte */    \
     X(staged_bytes, 0, 0, 1 << 20) /* in one entry of a transaction; 0: as in production */        \
     X(state_bytes, 0, 0, 64 << 20)                                                                 \
+    X(growth_bytes, 0, 0, 64 << 20)    /* the states keep appends, until all have grown by this */ \
     X(snapshot_entries, 0, 0, 1 << 20) /* between two snapshots; 0: a quarter of log_entries */    \
     X(log_entries, 0, 0, 1 << 18)      /* limits of the Raft core; 0: as in production */          \
     X(replay_entries, 0, 0, 4)                                                                     \

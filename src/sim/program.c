@@ -143,6 +143,12 @@ void sim_program_check_version(const struct sim_host_log *log, uint32_t version)
         SIM_FAIL(UNFIT, log->host, "gets version %u before all members announce it", version);
 }
 
+size_t sim_program_growth(const struct sim_state *state, const struct sim_body *body)
+{
+    const struct sim_plan *plan = sim_world.plan;
+    return (size_t)sim_min(body->bytes, plan->growth_bytes / plan->logs - state->grown_bytes);
+}
+
 /* One that no caller may get is not linearizable. */
 static struct sim_state reply_of(const struct sim_host_log *log)
 {
@@ -177,6 +183,7 @@ static int apply(const struct zmqnet_entry *entry, const void **reply, size_t *r
     }
     sim_history_state(log, &log->state);
     log->state.length++;
+    log->state.grown_bytes += sim_program_growth(&log->state, body);
     /* So all replicas have to agree on the term, the version and the time, also on replay. */
     log->state.hash += entry->time_us * SIM_ODD;
     log->state.hash = (log->state.hash + body->id + (entry->term << 32) + entry->version) * SIM_ODD;
@@ -286,11 +293,16 @@ static void on_leadership(uint64_t term, void *log)
     sim_leadership_told(log, term);
 }
 
-/* ---- snapshots: the state, and `state_bytes` that follow from it ---- */
+/* ---- snapshots: the state, and ballast that follows from it ---- */
+
+static uint64_t ballast_bytes(const struct sim_state *state)
+{
+    return sim_world.plan->state_bytes + state->grown_bytes;
+}
 
 static size_t ballast(const struct sim_state *state, size_t offset, uint8_t chunk[CHUNK_BYTES])
 {
-    size_t bytes = (size_t)sim_min(sim_world.plan->state_bytes - offset, CHUNK_BYTES);
+    size_t bytes = (size_t)sim_min(ballast_bytes(state) - offset, CHUNK_BYTES);
     fill(chunk, bytes, state->hash + offset);
     return bytes;
 }
@@ -322,7 +334,7 @@ static int save(FILE *to, void *arg)
     if (zmqnet_raft_save_version() != log->held.version)
         SIM_FAIL(INTEGRITY, log->host, "`save` is told another version than `save_begin`");
     bool written = fwrite(&log->held, sizeof log->held, 1, to) == 1;
-    for (size_t at = 0; written && at < sim_world.plan->state_bytes; at += CHUNK_BYTES)
+    for (size_t at = 0; written && at < ballast_bytes(&log->held); at += CHUNK_BYTES)
         written = fwrite(chunk, ballast(&log->held, at, chunk), 1, to) == 1;
     log->now.is_held = false;
     return written ? 0 : -1;
@@ -369,7 +381,7 @@ static int load(FILE *from, const struct zmqnet_snapshot *snapshot, void *arg)
         SIM_FAIL(CALLBACK, log->host, "the stream of `load` does not begin with the state");
     sim_program_begin_load(log, snapshot);
     bool read = fread(&state, sizeof state, 1, from) == 1;
-    for (size_t at = 0; read && at < sim_world.plan->state_bytes; at += CHUNK_BYTES) {
+    for (size_t at = 0; read && at < ballast_bytes(&state); at += CHUNK_BYTES) {
         size_t bytes = ballast(&state, at, saved);
         read = fread(chunk, bytes, 1, from) == 1;
         if (read && memcmp(chunk, saved, bytes) != 0)

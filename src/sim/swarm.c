@@ -491,6 +491,19 @@ static void limit_cost(struct sim_plan *plan)
         plan->sessions = 512;
 }
 
+/* Any plan may have states that grow, and the real budget on a disk that is just large enough for
+ * a newcomer. Each data directory counts on all free space, so that needs a single directory. */
+static void perhaps_draw_real_disks(struct sim_plan *plan, struct zn_rand *r)
+{
+    if (plan->disk_fills || plan->logs > SIM_PLAIN_LOGS_MAX || one_in(r, 2))
+        return;
+    plan->growth_bytes = PICK(r, 10000, 10000, 100000);
+    if (plan->shard_replicas == 0 && plan->logs > 1 && plan->sharing < plan->logs)
+        return;
+    plan->disk_fills = 1;
+    plan->disk_mib = 14 + (4 * plan->logs * plan->state_bytes >> 20);
+}
+
 /* Sets what depends on all other settings, and fits the steps to the final cluster. */
 static void finish_plan(struct sim_plan *plan, struct zn_rand *r)
 {
@@ -504,6 +517,7 @@ static void finish_plan(struct sim_plan *plan, struct zn_rand *r)
         plan->snapshot_entries = 0; /* only the disk calls for snapshots */
     else if (plan->log_entries == 0 || plan->log_entries > 256)
         plan->snapshot_entries = 16 + 3 * plan->calls_per_s;
+    perhaps_draw_real_disks(plan, r);
     sim_fit_steps(plan, r);
 }
 
@@ -639,6 +653,33 @@ static void draw_small_disks(struct sim_plan *plan, struct zn_rand *r)
     add_exact(plan, SIM_DO_BURST, SIM_TARGET_LEADER, 2000, 0, 200);
     if (one_in(r, 2))
         add_exact(plan, SIM_DO_HUNG_SAVES, one_in(r, 2) ? SIM_TARGET_ALL : 1, 1000, 15000, 0);
+}
+
+/* The states grow to nearly the size that their disks allow, often while no snapshot can end. */
+static void draw_growing_state(struct sim_plan *plan, struct zn_rand *r)
+{
+    plan->sharing = plan->logs;
+    plan->disk_fills = 1;
+    plan->disk_mib = 16;
+    plan->growth_bytes = (plan->logs == 1 ? 4500 : 6000) << 10;
+    plan->state_bytes %= 20000;
+    plan->body_bytes = 400000;
+    plan->calls_per_s = 2;
+    plan->clients = 0;
+    plan->watchers = 0;
+    plan->log_entries = 0;
+    plan->message_bytes = 0;
+    plan->socket_bytes = 1 << 20;
+    plan->link_kib_s = 100000;
+    for (uint32_t at_ms = 2000; at_ms <= 8000; at_ms += 2000)
+        add_exact(plan, SIM_DO_BURST, SIM_TARGET_LEADER, at_ms, 0, 150);
+    unsigned host = below(r, plan->members);
+    uint32_t at_ms = PICK(r, 1000, 1000, 1000, 5000);
+    uint32_t hung_n = PICK(r, 0, 1, 1, 2, 2, 3, 3);
+    if (hung_n == 0)
+        add_exact(plan, SIM_DO_KILL, host, at_ms, 6000, 0);
+    for (uint32_t i = 0; i < hung_n; i++)
+        add_exact(plan, SIM_DO_HUNG_SAVES, (host + i) % plan->members, at_ms, 12000 - at_ms, 0);
 }
 
 static void draw_sharded_recipe(struct sim_plan *plan, struct zn_rand *r)
@@ -792,6 +833,7 @@ void sim_swarm_draw_scenario(struct sim_plan *plan, uint32_t seed, uint32_t turn
         draw_idle_shard_move,
         draw_overtaken_snapshot,
         draw_churn,
+        draw_growing_state,
         draw_snapshots_in_transactions,
         draw_slow_shard_move,
         draw_damaged_shared_wal,
@@ -800,6 +842,7 @@ void sim_swarm_draw_scenario(struct sim_plan *plan, uint32_t seed, uint32_t turn
         draw_sharded_recipe,
         draw_crowded_links,
         draw_retries,
+        draw_growing_state,
         draw_damaged_files,
         draw_snapshots_in_transactions, /* twice, because other seeds rarely get there */
         draw_small_disks,

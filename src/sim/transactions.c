@@ -15,8 +15,10 @@
 #define BODY_KEY "body"       /* exists only inside a transaction */
 #define PADDING_KEY "zeros"   /* fills the store, until the next transaction deletes it */
 #define BALLAST_PREFIX 'b'
+#define GROWTH_PREFIX 'g'
 
 #define BALLAST_BYTES 4000
+#define GROWTH_BYTES_MIN 256    /* of a record, so that its overhead at most doubles its size */
 #define SPARE_BYTES (16u << 10) /* of the size limit, for each log */
 #define OUTGROWN_BYTES_MAX (256u << 10)
 
@@ -94,7 +96,7 @@ static uint64_t size_limit(void)
 {
     uint64_t groups_n = sim_is_sharded() ? sim_world.plan->logs : 1;
     return groups_n * (2 * (uint64_t)ballast_bytes() + sim_model_bytes_max() + SPARE_BYTES) +
-           sim_world.plan->body_bytes;
+           sim_world.plan->body_bytes + 2 * (uint64_t)sim_world.plan->growth_bytes;
 }
 
 static void exceed_limit(zmqnet_txn *txn)
@@ -143,14 +145,28 @@ static int provoke_abort(zmqnet_txn *txn, bool was_full, const void **reply, siz
     }
 }
 
+/* Makes the entry about as long as the request. Returns how many bytes stay in the store. */
+static size_t write_body(zmqnet_txn *txn, const struct zmqnet_request *request,
+                         const struct sim_state *state, const struct sim_body *body)
+{
+    size_t kept_bytes = sim_program_growth(state, body);
+    if (kept_bytes < GROWTH_BYTES_MIN) {
+        zmqnet_txn_put(txn, BODY_KEY, strlen(BODY_KEY), request->body, request->body_bytes);
+        zmqnet_txn_delete(txn, BODY_KEY, strlen(BODY_KEY));
+        return 0;
+    }
+    uint8_t key[1 + sizeof state->length] = {GROWTH_PREFIX};
+    memcpy(key + 1, &state->length, sizeof state->length);
+    zmqnet_txn_put(txn, key, sizeof key, request->body, kept_bytes);
+    return kept_bytes;
+}
+
 static struct sim_state append_to_list(zmqnet_txn *txn, const struct zmqnet_request *request,
                                        const struct sim_body *body, struct stored stored)
 {
     if (stored.state.length == 0)
         write_ballast(txn, ballast_bytes());
-    /* So that the entry is about as long as the request, without a store that grows. */
-    zmqnet_txn_put(txn, BODY_KEY, strlen(BODY_KEY), request->body, request->body_bytes);
-    zmqnet_txn_delete(txn, BODY_KEY, strlen(BODY_KEY));
+    size_t kept_bytes = write_body(txn, request, &stored.state, body);
     stored.body_id = body->id;
     stored.term = request->term;
     stored.time_us = request->time_us;
@@ -162,6 +178,7 @@ static struct sim_state append_to_list(zmqnet_txn *txn, const struct zmqnet_requ
         .index = request->index,
         .version = request->version,
         .model = stored.state.model,
+        .grown_bytes = stored.state.grown_bytes + kept_bytes,
     };
     zmqnet_txn_put(txn, STATE_KEY, strlen(STATE_KEY), &stored, sizeof stored);
     return stored.state;

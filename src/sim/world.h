@@ -62,8 +62,9 @@ struct sim_state {
     uint64_t spoiled_index;
     uint64_t changed_index; /* the entry to which a changed program has given another result */
     uint64_t log_id;
-    uint64_t version; /* of the last entry; in a snapshot, what `save` was told */
-    uint64_t model;   /* of a transactional log's records (model.h) */
+    uint64_t version;     /* of the last entry; in a snapshot, what `save` was told */
+    uint64_t model;       /* of a transactional log's records (model.h) */
+    uint64_t grown_bytes; /* see sim_program_growth() */
 };
 
 #define SIM_REPLY_BYTES offsetof(struct sim_state, spoiled_index)
