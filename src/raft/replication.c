@@ -130,8 +130,13 @@ void zn_raft_sent_from_wal(struct zn_raft *r, uint64_t now_us, uint64_t member_i
     if (slot == ZN_RAFT_NO_SLOT || r->role != ZN_RAFT_ROLE_LEADER)
         return;
     struct zn_raft_progress *p = &r->tracker.peers[slot].progress;
-    if (p->state == ZN_RAFT_PROGRESS_SNAPSHOT || p->next_index != prev_log_index + 1)
-        return; /* the follower has moved on while the driver was reading */
+    if (p->state == ZN_RAFT_PROGRESS_SNAPSHOT)
+        return;
+    /* The follower has moved on while the driver was reading. No response would end the pause. */
+    if (p->next_index != prev_log_index + 1) {
+        p->paused = false;
+        return;
+    }
     p->advanced_us = now_us;
     if (entries_n == 0 && r->snapshot.index > prev_log_index) {
         zn_raft_progress_to_snapshot(p, &r->snapshot, r->now_us);

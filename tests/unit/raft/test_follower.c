@@ -36,3 +36,30 @@ TEST(a_rejected_heartbeat_does_not_hide_the_acknowledgement_of_a_retransmission)
     assert_int_equal(take_acknowledgement(r), 1);
     zn_raft_close(&r);
 }
+
+TEST(a_full_follower_asks_for_dropped_entries_as_soon_as_it_has_room)
+{
+    const struct zn_raft_options options = {.state = {.member_id = 1, .term = 1},
+                                            .limits = {.log_entries = 16, .message_entries = 16}};
+    struct zn_raft_append_entries request = {
+        .entries = &no_op, .entries_n = 1, .leader_commit = 99};
+    struct zn_raft *r;
+    assert_int_equal(zn_raft_open(&r, &options), 0);
+    for (; request.prev_log_index == r->log.last; request.prev_log_index++) {
+        zn_raft_recv_append_entries(r, &request);
+        request.prev_log_term = 1;
+    }
+    struct zn_raft_record record;
+    assert_true(zn_raft_next_record(r, UINT64_MAX, &record));
+    zn_raft_persisted(r, 0);
+    assert_int_equal(take_acknowledgement(r), r->log.last);
+
+    r->last_applied = r->log.last;
+    struct zn_raft_message m;
+    assert_true(zn_raft_next_follower_response(r, &m));
+    assert_false(m.append_entries_response.success);
+    assert_int_equal(m.append_entries_response.rejection.prev_log_index, r->log.last + 1);
+    assert_int_equal(m.append_entries_response.rejection.hint_index, r->log.last);
+    assert_false(zn_raft_next_follower_response(r, &m));
+    zn_raft_close(&r);
+}
