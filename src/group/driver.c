@@ -76,6 +76,10 @@ static void receive_raft(struct zn_group *group, int from, struct zn_reader body
     int rc = zn_raft_message_decode(&body, &m, &entries, &chunk);
     if (rc == ZMQNET_EPROTO)
         zn_replicas_report_malformed(&group->actor, from, ZN_CLUSTER_MSG_RAFT);
+    bool extends_log =
+        m.type == ZN_RAFT_MSG_APPEND_ENTRIES || m.type == ZN_RAFT_MSG_INSTALL_SNAPSHOT;
+    if (extends_log && zn_repair_is_discarding(group))
+        rc = ZMQNET_ESTATE; /* the leader repeats the message */
     if (!is_routine_raft_message(m.type))
         zn_group_request_housekeeping(group);
     if (rc == 0 && !zn_quiescence_is_echo(group, &m))

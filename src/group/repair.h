@@ -6,7 +6,8 @@
  * member id: it writes the contents anew, and the damaged file stays until they are durable.
  *
  *   manifest   the store writes it again by itself.
- *   snapshot   is replaced by another one of the state.
+ *   snapshot   is replaced by another one of the state. A witness that has not loaded the snapshot
+ *              of its earlier role has no state, and discards the snapshot instead.
  *   segment    takes no more records. A record in a later one has term and vote, and a snapshot
  *              has the entries before that record, once they are committed. A replica that has
  *              left the log hears of no further commit, and writes those entries again instead.
@@ -23,5 +24,9 @@ void zn_repair_begin(struct zn_group *group, const struct zn_store_completion *n
 
 /* After zn_store_tick(): takes the next step of each repair. */
 void zn_repair_tick(struct zn_group *group);
+
+/* While this is true, the replica must accept no entries and no snapshot, because its metadata
+ * names a snapshot that Raft has forgotten. */
+bool zn_repair_is_discarding(const struct zn_group *group);
 
 #endif

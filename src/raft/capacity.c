@@ -140,6 +140,14 @@ bool zn_raft_is_at_snapshot(const struct zn_raft *r)
            r->commit_index == zn_raft_max(r->snapshot.index, r->log.base);
 }
 
+bool zn_raft_is_all_on_disk(const struct zn_raft *r)
+{
+    if (r->wal.writing || r->wal.state_dirty || r->wal.witnessed_dirty)
+        return false;
+    return r->log.persisted == r->log.last && zn_raft_is_at_snapshot(r) &&
+           r->incoming.phase == ZN_RAFT_INCOMING_RECEIVING;
+}
+
 void zn_raft_discard_log(struct zn_raft *r, struct zn_raft_command *configuration)
 {
     assert(zn_raft_is_at_snapshot(r));

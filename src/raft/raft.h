@@ -322,6 +322,12 @@ int zn_raft_propose_configuration(struct zn_raft *r, uint64_t now_us,
 int zn_raft_restart(struct zn_raft *r, uint64_t now_us);
 /* Whether the state machine has got no entry behind the snapshot, and zn_raft_next() has none. */
 bool zn_raft_is_at_snapshot(const struct zn_raft *r);
+/* Makes a witness forget the snapshot of an earlier role, so that its log starts at index 0. The
+ * state machine must be empty. Returns false if this is no witness, or if it is busy. A replay
+ * needs the snapshot's file until zn_raft_is_all_on_disk() is true again. */
+bool zn_raft_forget_snapshot(struct zn_raft *r);
+/* Whether a restart would find all as it is. */
+bool zn_raft_is_all_on_disk(const struct zn_raft *r);
 
 /* A witness takes its leader's silence for normal. After this call, it asks at its next election
  * timeout whether it was removed, as other replicas always do. */

@@ -134,18 +134,10 @@ void zn_raft_data_lost(struct zn_raft *r, uint64_t loss)
     take_new_member_id(r, loss); /* not `loss` itself: a copy of this directory would reuse it */
 }
 
-static bool is_all_on_disk(const struct zn_raft *r)
-{
-    if (r->wal.writing || r->wal.state_dirty || r->wal.witnessed_dirty)
-        return false;
-    return r->log.persisted == r->log.last && zn_raft_is_at_snapshot(r) &&
-           r->incoming.phase == ZN_RAFT_INCOMING_RECEIVING;
-}
-
 int zn_raft_restart(struct zn_raft *r, uint64_t now_us)
 {
     r->now_us = now_us;
-    if (r->role == ZN_RAFT_ROLE_LEADER || zn_raft_is_recovering(r) || !is_all_on_disk(r))
+    if (r->role == ZN_RAFT_ROLE_LEADER || zn_raft_is_recovering(r) || !zn_raft_is_all_on_disk(r))
         return ZMQNET_ESTATE;
     zn_raft_become_follower(r, r->state.term, ZN_RAFT_NO_SLOT);
     r->follower = (struct zn_raft_follower){0};

@@ -102,6 +102,23 @@ void zn_raft_become_witness(struct zn_raft *r, struct zn_raft_command *configura
     r->recovery.demoted = false;
 }
 
+/* The witnessed position takes the snapshot's place in elections. */
+bool zn_raft_forget_snapshot(struct zn_raft *r)
+{
+    if (!zn_raft_is_empty_witness(r) || zn_raft_is_recovering(r) || !zn_raft_is_all_on_disk(r) ||
+        r->follower.match_index > 0)
+        return false;
+    ZN_SOMETIMES(true, "a witness forgets a damaged snapshot");
+    zn_raft_become_witness(r, r->log.configuration);
+    r->snapshot = (struct zn_raft_snapshot){0};
+    r->commit_index = 0;
+    r->last_applied = 0;
+    zn_raft_log_reset(&r->log, 0, 0, r->log.configuration);
+    zn_raft_set_configuration(r, r->log.configuration, r->log.configuration_index);
+    r->wal.state_dirty = true;
+    return true;
+}
+
 static uint64_t witnessed_in_term(const struct zn_raft *r)
 {
     return r->state.witnessed_term == r->state.term ? r->state.witnessed_index : 0;

@@ -231,7 +231,9 @@ static void report_repaired(struct zn_actor *actor, const struct zn_datafile *fi
 {
     bool is_shared = file->kind == ZN_DATAFILE_MANIFEST || file->kind == ZN_DATAFILE_SEGMENT;
     const char *how = "";
-    if (file->kind == ZN_DATAFILE_SNAPSHOT)
+    if (file->kind == ZN_DATAFILE_SNAPSHOT && zn_store_snapshot_index(actor->store) == 0)
+        how = ". It was deleted, because a witness needs no snapshot";
+    else if (file->kind == ZN_DATAFILE_SNAPSHOT)
         how = ". A new snapshot has replaced it";
     else if (file->kind == ZN_DATAFILE_SEGMENT || file->kind == ZN_DATAFILE_MOVED)
         how = ". Its contents are now stored in other files";

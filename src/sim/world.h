@@ -126,6 +126,7 @@ struct sim_host_log {
         uint64_t polled_us;                  /* the last poll that has found a Raft instance */
         bool has_loaded;                     /* `load` has been called */
         bool is_wal_full, is_short_of_space; /* likewise */
+        bool has_damaged_snapshot;           /* as whitebox/ last saw */
         uint32_t awaiting_space_n;           /* likewise, for a sharded log as a whole */
         bool has_stopped; /* the library has reported that, or a version that is too high */
     } now;                /* of the running process */

@@ -160,6 +160,17 @@ int zn_snapshot_publish(struct zn_logdir *log, enum zn_snapshot_purpose purpose,
     return rc;
 }
 
+int zn_snapshot_discard(struct zn_logdir *log, struct zn_fault *fault)
+{
+    struct zn_metadata next = log->metadata;
+    const struct zn_datafile file = zn_datafile_snapshot(next.snapshot_index);
+    next.snapshot_index = 0;
+    int rc = zn_logdir_update(log, next, fault);
+    if (rc == 0)
+        zn_fs_unlink(log->fd, file.name);
+    return rc;
+}
+
 /* ---- from the leader ---- */
 
 void zn_snapshot_receive(struct zn_logdir *log, uint64_t offset, const void *chunk, size_t bytes)

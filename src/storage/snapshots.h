@@ -30,6 +30,8 @@ enum zn_snapshot_purpose {
  * snapshot->bytes. */
 int zn_snapshot_publish(struct zn_logdir *log, enum zn_snapshot_purpose purpose, int error,
                         struct zn_raft_snapshot *snapshot, struct zn_fault *fault);
+/* Deletes the latest snapshot, which the log must no longer need. */
+int zn_snapshot_discard(struct zn_logdir *log, struct zn_fault *fault);
 
 /* ---- from the leader (InstallSnapshot) ---- */
 

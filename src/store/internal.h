@@ -283,6 +283,8 @@ struct zn_snapshot_files {
     uint64_t oldest_moved;  /* the oldest file of moved records that it kept */
     unsigned compactions_n; /* jobs that have not ended */
 
+    bool is_discarding;
+    struct zn_file_job discard;
     struct zn_take_job { /* creates the file, and later publishes it */
         struct zn_file_job job;
         struct zn_snapshot_writer *writer;

@@ -110,6 +110,40 @@ void zn_store_publish_snapshot(struct zn_store *store, const struct zn_raft_snap
     zn_jobs_submit(store, &take->job, publish, published);
 }
 
+/* ---- a damaged snapshot that nobody needs ---- */
+
+void zn_store_forget_snapshot(struct zn_store *store)
+{
+    assert(store->damaged.snapshot_index == store->snapshots.latest_index);
+    store->snapshots.latest_index = 0;
+    store->snapshots.latest_bytes = 0;
+}
+
+static int discard(struct zn_logdir *files, struct zn_file_job *job)
+{
+    int rc = zn_snapshot_discard(files, &job->fault);
+    zn_logdir_measure(files);
+    return rc;
+}
+
+static void discarded(struct zn_store *store, struct zn_file_job *job)
+{
+    store->snapshots.is_discarding = false;
+    zn_jobs_track(store, ZN_WORK_METADATA, job);
+    if (job->rc == 0)
+        zn_damaged_files_snapshot_replaced(store);
+}
+
+void zn_store_discard_snapshot(struct zn_store *store)
+{
+    assert(store->snapshots.latest_index == 0);
+    if (store->snapshots.is_discarding ||
+        zn_store_backs_off(store, ZN_WORK_METADATA, store->now_us))
+        return;
+    store->snapshots.is_discarding = true;
+    zn_jobs_submit(store, &store->snapshots.discard, discard, discarded);
+}
+
 /* ---- from the leader ---- */
 
 struct chunk_job {

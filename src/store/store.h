@@ -382,6 +382,11 @@ void zn_store_install_snapshot(struct zn_store *store, const struct zn_raft_snap
 /* Tells the store that Raft now relies on this published or installed snapshot, so compaction may
  * rely on it too. */
 void zn_store_adopt_snapshot(struct zn_store *store, const struct zn_raft_snapshot *snapshot);
+/* For a damaged snapshot that nobody needs. The first function makes the snapshot index 0. The
+ * second one deletes the file, and must be repeated until the snapshot no longer counts as damaged.
+ * No snapshot may be taken or installed meanwhile. */
+void zn_store_forget_snapshot(struct zn_store *store);
+void zn_store_discard_snapshot(struct zn_store *store);
 
 /* Opens `reader` at the start of its payload. Then calls `read` in the file worker, and the result
  * of `read` becomes the result of the request. On success, the caller must close the reader. */

@@ -110,6 +110,18 @@ static void request_scrub(struct sim_host *host)
     }
 }
 
+/* A restart would hide a repair that never ends. A replica that has left the log is exempt, because
+ * it cannot rewrite a snapshot that it has not loaded, and asks for a restart. */
+static void await_repair(const struct sim_host *host)
+{
+    struct sim_wait wait = sim_wait_for(host);
+    for (unsigned log = 0; log < sim_world.plan->logs; log++)
+        while (host->listing.role != ZMQNET_ROLE_NONE && host->logs[log].raft &&
+               host->logs[log].now.has_damaged_snapshot)
+            sim_keep_waiting(&wait, "log %u: does not repair its snapshot", log);
+    sim_command_wait();
+}
+
 /* The replica has to repair itself, also if it crashes while it does. But corruption at the end of
  * the WAL looks like a torn write, which the others notice for certain "only if they are all
  * running": so they have no faults meanwhile. */
@@ -123,8 +135,8 @@ void sim_recipe_corrupt(struct sim_host *host, bool is_one_bit)
         corrupt_any_file(host, is_one_bit);
         request_scrub(host);
         sim_sleep(sim_random_below(ROT_MS) * ZN_MS);
-        if (sim_one_in(2)) /* a restart would hide a repair that never ends */
-            sim_command_wait();
+        if (sim_one_in(2))
+            await_repair(host);
     }
     if (sim_one_in(2))
         sim_service_kill(host);

@@ -738,8 +738,10 @@ void sim_raft_check(struct sim_raft_replica *replica, uint64_t now_us)
         return; /* the books may contradict each other */
     if (!replica->was_seen)
         see_first(replica);
-    /* A new witness discards what only its WAL had shown to be committed. */
-    if (replica->may_discard && r->state.witnessed_index >= replica->commit_index)
+    /* A new witness discards what only its WAL had shown to be committed. Any witness may forget
+     * its snapshot. */
+    bool has_nothing = zn_raft_is_empty_witness(r) && r->snapshot.index == 0;
+    if ((replica->may_discard || has_nothing) && r->state.witnessed_index >= replica->commit_index)
         replica->commit_index = zn_raft_min(replica->commit_index, r->commit_index);
     replica->may_discard = zn_raft_replay_index(r) != 0 && r->last_applied == r->snapshot.index;
     check_hard_state(replica);

@@ -364,6 +364,13 @@ static struct watched *watch(const struct zn_raft *r)
     return &of_host[at->number];
 }
 
+static void note_damage(const struct sim_host_log *at)
+{
+    const struct zn_group *group = group_of(at);
+    at->host->logs[at->number].now.has_damaged_snapshot =
+        group && zn_store_damaged_files(group->store).snapshot_index != 0;
+}
+
 SIM_WRAP(zn_raft_next);
 bool __wrap_zn_raft_next(struct zn_raft *r, uint64_t now_us, struct zn_raft_action *action)
 {
@@ -376,6 +383,7 @@ bool __wrap_zn_raft_next(struct zn_raft *r, uint64_t now_us, struct zn_raft_acti
     }
     conclude(watched);
     if (!has_action) {
+        note_damage(watched->at);
         check_storing(watched);
         check_backlog(watched);
         check_stopping(watched);
