@@ -9,6 +9,7 @@
  *   old_messages.c   repeats messages that have arrived before
  *   session_hooks.c  checks the client sessions against a model
  *   transaction_hooks.c checks aborts for lack of memory, and the read sets of blocking queries
+ *   space_hooks.c    the disk budget leaves space for a snapshot of each state
  *   storage_hooks.c  what storage takes for durable is on the device
  *   raft_hooks.c     shows the checker each step of each Raft instance
  *   raft_checker.c   the invariants of Raft
