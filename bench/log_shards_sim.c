@@ -106,6 +106,7 @@ static struct sim_machine *machine_new(const char *name)
         .link_kib_s = 1000000,
         .socket_bytes = 1 << 20,
         .sync_us = 500,
+        .memory_bytes = UINT64_C(8) << 30,
         .disk_bytes = UINT64_C(256) << 20,
     };
     char text[64 * REPLICAS_MAX + 128] = "{\"replicas\":[";

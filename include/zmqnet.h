@@ -540,7 +540,7 @@ typedef int (*zmqnet_handler)(zmqnet_node *node, const struct zmqnet_message *me
  * code       0 for success, or 1..ZMQNET_CODE_MAX to refuse the message.
  * reply      reply_bytes bytes for the caller, which are copied. The reply of a refusal is UTF-8
  *            text. May be NULL if reply_bytes is 0.
- * Returns 0, ZMQNET_EINVAL, ZMQNET_ETOOBIG, ZMQNET_EFULL (256 MiB of calls and answers are waiting
+ * Returns 0, ZMQNET_EINVAL, ZMQNET_ETOOBIG, ZMQNET_EFULL (too many calls and answers are waiting
  * for the loop), ZMQNET_ECLOSED or ZMQNET_ENOMEM. After an error, the message remains unanswered,
  * and retries of it continue to wait. Either answer again later or answer without a reply, because
  * an answer without a reply is exempt from backpressure.
@@ -942,8 +942,8 @@ ZMQNET_API ZMQNET_CHECKED int zmqnet_request_async(zmqnet_node *node, const char
 /* Queues are an alternative to callbacks for event loops and language bindings, and are enabled by
  * options.queued. The node runs in its own thread and never waits for the program, which takes
  * items whenever it is ready. Messages and results are in separate queues, so that slow message
- * handling does not delay results. While 256 MiB of messages are queued, the node refuses further
- * messages with ZMQNET_CODE_TRY_ANOTHER. */
+ * handling does not delay results. While 256 MiB of messages are queued, or less on a small
+ * machine, the node refuses further messages with ZMQNET_CODE_TRY_ANOTHER. */
 enum zmqnet_queue { ZMQNET_QUEUE_MESSAGES, ZMQNET_QUEUE_RESULTS };
 
 enum zmqnet_item_kind {

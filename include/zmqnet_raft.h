@@ -503,7 +503,7 @@ struct zmqnet_raft_options {
      * it both grows the store and leaves the store above the leader's limit.
      *
      * 0 selects a fifth of the memory that the process may use. That amount is divided among the
-     * node's logs that use this default. */
+     * node's logs that use this default. If all logs of a node set a limit, the node sizes its buffers for five times their sum. */
     uint64_t records_bytes_max;
 };
 
@@ -569,7 +569,7 @@ struct zmqnet_raft_call {
      *
      * Once the client session has expired (Raft dissertation, section 6.3), every retry ends with
      * ZMQNET_EUNKNOWN. A session expires only after at least 32768 later appends or 32 MiB of
-     * replies. It usually lasts far longer, because the log first discards the results that callers
+     * replies (fewer bytes on a small machine: docs/reference/limits.md). It usually lasts far longer, because the log first discards the results that callers
      * have already received. */
     struct zmqnet_retry_token retry;
     /* To make a blocking query, set this to the `hash` of the previous result (see
@@ -651,7 +651,8 @@ typedef void zmqnet_raft_done(const zmqnet_result *result, void *arg);
  * Returns the result's status if the call was accepted. Otherwise this call has had no effect,
  * *result is NULL, and the function returns ZMQNET_EINVAL, ZMQNET_ETOOBIG, ZMQNET_ECLOSED,
  * ZMQNET_ENOMEM, or:
- * ZMQNET_EFULL    the pending appends and reads have reached 24576 calls or 256 MiB
+ * ZMQNET_EFULL    the pending appends and reads have reached 24576 calls or 256 MiB, or fewer
+ *                 bytes on a small machine
  * ZMQNET_EDEADLK  the function was called from a callback
  * ZMQNET_ESTATE   zmqnet_start() has not been called
  * A retry ends with ZMQNET_EUNKNOWN instead of EFULL, ECLOSED or ENOMEM, because an earlier attempt

@@ -7,9 +7,9 @@ import { ENTRY_MAX } from "./log.js";
 import "./structs.js";
 import { TIMEOUT_MS, Window } from "./window.js";
 
-/* Half of the library's send queue for a peer, which is its smallest. */
+/* What fits into the send queue for a peer, also on a small machine. */
 const WINDOW_CALLS = 1024;
-const WINDOW_BYTES = 32 << 20;
+const WINDOW_BYTES = 16 << 20;
 const MESSAGE_MAX = 16 << 20; // ZMQNET_MESSAGE_MAX
 const NOUNS = {
     mesh: "message",

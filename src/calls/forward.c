@@ -7,6 +7,7 @@
 
 #include "base/simulation.h"
 #include "base/tries.h"
+#include "calls/quotas.h"
 
 /* A forwarded call. It is freed when it has ended, and all its tries have their receipts. */
 struct forward {
@@ -47,9 +48,11 @@ static void schedule(struct zn_forwarder *forwarder, uint64_t at_us, uint64_t no
 /* ---- quotas and times ---- */
 
 /* The calls of our own program are limited where they begin. */
-static uint64_t held_bytes(const struct zn_log_request *request)
+static uint64_t held_bytes(const struct zn_calls *calls, const struct zn_log_request *request)
 {
-    return request->caller.owner == 0 ? 0 : ZN_RAFT_CLIENT_APPEND_BYTES + request->body_bytes;
+    if (request->caller.owner == 0)
+        return 0;
+    return zn_calls_scaled_bytes(calls, ZN_SIZE_CLIENT_CALL_CHARGE) + request->body_bytes;
 }
 
 static bool is_query(const struct forward *forward)
@@ -73,7 +76,8 @@ static uint32_t under_way_bucket(const struct forward *forward)
 
 static uint64_t under_way_bytes(const struct forward *forward)
 {
-    return ZN_FORWARDED_BYTES_MAX / ZN_FORWARDED_MAX + forward->request.body_bytes;
+    return zn_calls_scaled_bytes(forward->calls, ZN_SIZE_FORWARDED) / ZN_FORWARDED_MAX +
+           forward->request.body_bytes;
 }
 
 static uint64_t timeout_us(const struct forward *forward)
@@ -108,7 +112,8 @@ static void end(struct forward *forward, struct zn_log_response response)
     struct zn_forwarder *forwarder = forwarder_of(forward->calls);
     assert(forward->state != ENDED);
     zn_fair_queue_remove(&forwarder->calls, &forward->in_queue);
-    zn_quota_release(&forwarder->held, forward->bucket, held_bytes(&forward->request));
+    zn_quota_release(&forwarder->held, forward->bucket,
+                     held_bytes(forward->calls, &forward->request));
     if (forward->state == UNDER_WAY)
         zn_quota_release(under_way_quotas(forward), under_way_bucket(forward),
                          under_way_bytes(forward));
@@ -230,7 +235,7 @@ static void start_if_allowed(struct forward *forward, uint64_t now_us)
 {
     struct zn_forwarder *forwarder = forwarder_of(forward->calls);
     if (!zn_quota_allows(under_way_quotas(forward), under_way_bucket(forward),
-                         ZN_FORWARDED_BYTES_MAX))
+                         zn_calls_scaled_bytes(forward->calls, ZN_SIZE_FORWARDED)))
         return;
     zn_quota_charge(under_way_quotas(forward), under_way_bucket(forward), under_way_bytes(forward));
     forwarder->waiting_n--;
@@ -304,8 +309,9 @@ static void on_receipt(zmqnet_node *node, const zmqnet_receipt *receipt, void *a
 bool zn_forward_has_room(const struct zn_calls *calls, const struct zn_log_request *request)
 {
     uint32_t bucket = zn_node_owner_bucket(calls->actor->node, request->caller.owner);
-    return held_bytes(request) == 0 ||
-           zn_quota_allows(&forwarder_of(calls)->held, bucket, ZN_RAFT_CLIENT_BYTES_MAX);
+    return held_bytes(calls, request) == 0 ||
+           zn_quota_allows(&forwarder_of(calls)->held, bucket,
+                           zn_calls_scaled_bytes(calls, ZN_SIZE_CLIENT_CALLS));
 }
 
 int zn_forward(struct zn_calls *calls, const struct zn_log_request *request, uint64_t token,
@@ -338,7 +344,7 @@ int zn_forward(struct zn_calls *calls, const struct zn_log_request *request, uin
         zn_log_request_set_name(&forward->request, calls->actor->options->name);
     forward->name_hash = zn_actor_name_hash(forward->request.name);
     zn_fair_queue_push(&forwarder->calls, &forward->in_queue, request->caller.owner, 0);
-    zn_quota_charge(&forwarder->held, bucket, held_bytes(request));
+    zn_quota_charge(&forwarder->held, bucket, held_bytes(calls, request));
 
     forwarder->waiting_n++;
     if (forwarder->waiting_n == 1) /* no earlier call is waiting */

@@ -5,6 +5,11 @@
 
 #include "runtime/runtime.h"
 
+uint32_t zn_calls_scaled_bytes(const struct zn_calls *calls, enum zn_scaled_size size)
+{
+    return zn_scaled_bytes(calls->actor->runtime->scale, size);
+}
+
 /* Calls that wait for one stuck group must not keep their owner from the other groups. So each
  * group has a small share, which may be used beyond the node's limit. */
 static bool is_within_share(const struct zn_calls *calls, uint64_t bytes, uint64_t bytes_max)
@@ -21,12 +26,13 @@ static uint64_t with_shares(uint64_t bytes_max) { return bytes_max + bytes_max /
 bool zn_calls_has_quota(const struct zn_calls *calls, uint32_t bucket)
 {
     const struct zn_quotas *quotas = &calls->shared->client_quotas;
-    if (zn_quota_allows(quotas, bucket, ZN_RAFT_CLIENT_BYTES_MAX))
+    uint64_t bytes_max = zn_calls_scaled_bytes(calls, ZN_SIZE_CLIENT_CALLS);
+    if (zn_quota_allows(quotas, bucket, bytes_max))
         return true;
     uint64_t held =
         bucket < ZN_REPLICAS_MAX ? 0 : quotas->held[bucket]; /* a replica may take all */
-    return is_within_share(calls, calls->client_bytes, ZN_RAFT_CLIENT_BYTES_MAX) &&
-           quotas->total + held / 2 < with_shares(ZN_RAFT_CLIENT_BYTES_MAX);
+    return is_within_share(calls, calls->client_bytes, bytes_max) &&
+           quotas->total + held / 2 < with_shares(bytes_max);
 }
 
 void zn_calls_charge(struct zn_calls *calls, struct zn_charge charge)
@@ -53,7 +59,6 @@ int zn_calls_admit(struct zn_calls *calls, uint32_t body_bytes, struct zn_charge
     /* Clients have higher limits, so that the program's own calls cannot crowd them out. */
     bool is_of_client = charge.bytes > 0;
     unsigned calls_max = is_of_client ? ZN_RAFT_CALLS_MAX : ZN_RAFT_APPENDS_MAX;
-    uint64_t bytes_max = ZN_RAFT_APPEND_BYTES_MAX + (is_of_client ? ZN_RAFT_CLIENT_BYTES_MAX : 0);
 
     /* Count the call before checking is_closed: a thread that closes the group and then finds no
      * open call can be sure that none will be admitted. */
@@ -62,6 +67,9 @@ int zn_calls_admit(struct zn_calls *calls, uint32_t body_bytes, struct zn_charge
         atomic_fetch_sub(&calls->calls_n, 1);
         return ZMQNET_ECLOSED;
     }
+    uint64_t bytes_max = zn_calls_scaled_bytes(calls, ZN_SIZE_APPENDS);
+    if (is_of_client)
+        bytes_max += zn_calls_scaled_bytes(calls, ZN_SIZE_CLIENT_CALLS);
     uint32_t cost = cost_of(body_bytes);
     uint64_t own_bytes = atomic_fetch_add(&calls->call_bytes, cost);
     uint64_t bytes = atomic_fetch_add(&calls->shared->call_bytes, cost) + cost;

@@ -8,6 +8,9 @@
 
 #include "calls/calls.h"
 
+/* Any thread: a size of base/scale.h at this node. */
+uint32_t zn_calls_scaled_bytes(const struct zn_calls *calls, enum zn_scaled_size size);
+
 /* In the loop: whether the quota of this bucket admits another call. */
 bool zn_calls_has_quota(const struct zn_calls *calls, uint32_t bucket);
 /* In the loop: add a call's bytes to its caller's quota, and take them off again. */

@@ -18,6 +18,7 @@
 #include "os/clock.h"
 #include "os/entropy.h"
 #include "records/txn.h"
+#include "runtime/runtime.h"
 #include "runtime/schedule.h"
 
 #define NONE ZN_LIST_NONE
@@ -792,7 +793,9 @@ int zn_watches_add(struct zn_calls *calls, struct zn_poller from,
         return ZMQNET_EFULL;
     struct zn_watches *all = calls->watches;
     uint32_t bucket = zn_node_owner_bucket(calls->actor->node, request->caller.owner);
-    if (!zn_quota_allows(&calls->shared->held_quotas, bucket, ZN_HELD_BYTES_MAX) ||
+    const struct zn_scale scale = calls->actor->runtime->scale;
+    if (!zn_quota_allows(&calls->shared->held_quotas, bucket,
+                         zn_scaled_bytes(scale, ZN_SIZE_HELD_QUERIES)) ||
         !zn_quota_allows(&all->quotas, bucket, all->watchers_max))
         return ZMQNET_EFULL;
 
@@ -812,7 +815,7 @@ int zn_watches_add(struct zn_calls *calls, struct zn_poller from,
         .among_pollers = pollers->n++,
         .calls = calls,
         .from = from,
-        .charge = {bucket, zn_log_held_bytes(request), request->caller},
+        .charge = {bucket, zn_log_held_bytes(request, scale), request->caller},
         .response_max = request->response_max,
         .known_hash = request->known_hash,
         .read_index = UNCONFIRMED,

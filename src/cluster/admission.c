@@ -23,6 +23,7 @@
 int zn_admission_open(struct zn_admission_queue *queue, uint64_t seed)
 {
     queue->window.entries_n = ZN_ADMISSION_WINDOW_MIN;
+    queue->waiting_bytes_max = ZN_ADMISSION_BYTES_MAX;
     queue->capacity = ZN_ARRAY_FIRST_N;
     queue->items = calloc(queue->capacity, sizeof *queue->items);
     queue->entries = calloc(queue->capacity, sizeof *queue->entries);
@@ -222,9 +223,11 @@ static bool may_wait(const struct zn_admission_queue *queue, const struct zn_adm
 {
     if (!zn_admission_has_waiting(queue))
         return true;
+    if (queue->waiting.bytes >= queue->waiting_bytes_max)
+        return false;
     const struct zn_fair_flow own = zn_fair_queue_flow(&queue->waiting, offer->caller.owner);
     uint64_t free_n = ZN_ADMISSION_ITEMS_MAX - queue->waiting.items_n;
-    uint64_t free_bytes = ZN_ADMISSION_BYTES_MAX - queue->waiting.bytes;
+    uint64_t free_bytes = queue->waiting_bytes_max - queue->waiting.bytes;
     if (own.items_n >= HELD_PER_FREE * free_n || own.bytes >= HELD_PER_FREE * free_bytes)
         return false;
     return offer->command->bytes <= free_bytes &&

@@ -69,6 +69,7 @@ struct zn_admission_queue {
     struct zn_admission_entry *entries; /* number i is at i % capacity */
     uint64_t first, end;                /* the ring holds the numbers [first, end) */
     uint64_t unapplied_bytes;
+    uint64_t waiting_bytes_max; /* the driver may change it at any time */
 
     struct zn_index by_id; /* command id -> slot: even for items, odd for entries */
 

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "group/internal.h"
+#include "group/memory.h"
 #include "group/outbox.h"
 
 struct zn_catchup_read {
@@ -121,7 +122,9 @@ void zn_catchup_send(struct zn_group *group, const struct zn_raft_message *m)
         *read = (struct zn_catchup_read){
             .to = to,
             .message = *m,
-            .entries = {.wal.first = first_index, .wal.cursor = cursor},
+            .entries.wal.first = first_index,
+            .entries.wal.cursor = cursor,
+            .entries.wal.bytes_max = zn_group_read_bytes_max(group),
         };
     if (!read || !zn_store_read_entries(group->store, &read->entries, commit_index)) {
         free(read);

@@ -15,6 +15,7 @@
 #include "group/internal.h"
 #include "group/invariants.h"
 #include "group/membership_driver.h"
+#include "group/memory.h"
 #include "group/outbox.h"
 #include "group/quiescence.h"
 #include "group/repair.h"
@@ -380,23 +381,6 @@ static bool stays_quiesced(struct zn_group *group, bool has_completions)
     return true;
 }
 
-/* Divides the node's memory for entries among its groups. Each keeps its share of applied entries.
- * Those that wait for `apply` may take more while the node has room. */
-static void share_memory(struct zn_group *group)
-{
-    struct zn_runtime *runtime = group->actor.runtime;
-    uint64_t share_bytes = ZN_RAFT_LOG_BYTES_MAX / runtime->groups_max;
-    runtime->entry_bytes -= group->entry_bytes;
-    group->entry_bytes = 0;
-    if (runtime->groups_max == 1 || !zn_group_is_running(group))
-        return;
-    (void)zn_raft_shrink(group->raft, share_bytes);
-    group->entry_bytes = zn_raft_memory_bytes(group->raft);
-    runtime->entry_bytes += group->entry_bytes;
-    bool is_full = runtime->entry_bytes >= 2 * (uint64_t)ZN_RAFT_LOG_BYTES_MAX;
-    zn_raft_limit_backlog(group->raft, is_full ? share_bytes : 0);
-}
-
 static void release_gates(struct zn_group *group)
 {
     const struct zn_snapshot_take *take = &group->snapshot_take;
@@ -415,11 +399,11 @@ static void end_turn(struct zn_group *group, enum zn_turn_kind kind, bool has_mo
         zn_snapshot_take_tell_forker(group);
         zn_housekeeping_plan_next(group);
     }
-    share_memory(group);
+    zn_group_share_memory(group);
     zn_room_end_turn(group);
     if (kind == ZN_TURN_FULL && !has_more && zn_quiescence_try(group)) {
         (void)zn_driver_shrink(group, 0);
-        share_memory(group);
+        zn_group_share_memory(group);
         zn_schedule_end_turn(&group->actor, zn_store_rests_until_us(group->store), false);
         return;
     }

@@ -79,8 +79,8 @@ struct zn_group_limits {
     uint32_t held_queries_max;
     struct zn_records_quota *records_quota; /* which other groups may share */
     /* For these, 0 selects the default of the module. */
-    uint32_t checksums_kept; /* cluster/chain.h */
-    uint32_t replay_entries; /* as in struct zn_raft_limits */
+    uint32_t checksums_kept;               /* cluster/chain.h */
+    uint32_t replay_entries, replay_bytes; /* as in struct zn_raft_limits */
     /* The WAL that all groups of the node may fill together before its size calls for snapshots,
      * and the least that this group gets of it. */
     uint64_t shared_wal_bytes, wal_share_bytes_min;

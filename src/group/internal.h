@@ -34,6 +34,7 @@
  *   wal_writer.c         gives Raft's records to the store
  *   status.c             runs cluster/health.h, and publishes the status
  *   logging.c            what has happened, as log lines
+ *   memory.c             its part of the buffers of the node
  *   outbox.c             messages to other replicas; backpressure
  *
  * Threads. Everything belongs to the loop and needs no lock, with three exceptions. Any thread may
@@ -86,7 +87,7 @@ struct zn_lifecycle {
 /* Builds a Raft instance from what the store recovers. The store owns it during a recovery. */
 struct zn_raft_loader {
     bool leases, aligns_heartbeats, has_state_on_disk;
-    uint32_t replay_entries;                /* as in struct zn_raft_limits */
+    uint32_t replay_entries, replay_bytes;  /* as in struct zn_raft_limits */
     uint64_t snapshot_index, cleared_index; /* checksums up to either index are ignored */
     struct zn_raft *raft;                   /* until zn_startup_start_raft() */
     struct zn_recorded recorded;            /* the WAL's checksums; handed over with `raft` */
@@ -334,11 +335,16 @@ struct zn_housekeeping {
 
 /* ---- the group ---- */
 
+struct zn_group_memory {
+    uint64_t entry_bytes, waiting_bytes; /* this group's parts of the sums in struct zn_runtime */
+    bool are_sessions_limited;
+};
+
 struct zn_group {
-    struct zn_actor actor;      /* first */
-    struct zn_raft *raft;       /* NULL until bootstrap is done, and while a file cannot be read */
-    int leader;                 /* its slot, as of zn_calls_driver_turn(); or ZN_NO_SLOT */
-    uint64_t entry_bytes;       /* this group's part of runtime->entry_bytes */
+    struct zn_actor actor; /* first */
+    struct zn_raft *raft;  /* NULL until bootstrap is done, and while a file cannot be read */
+    int leader;            /* its slot, as of zn_calls_driver_turn(); or ZN_NO_SLOT */
+    struct zn_group_memory memory;
     atomic_bool wants_snapshot; /* the program has asked for one */
 
     /* Constant, except that options.arg is set when the state is made. */

@@ -12,6 +12,7 @@
 #include "group/driver.h"
 #include "group/internal.h"
 #include "group/membership_driver.h"
+#include "group/memory.h"
 #include "group/quiescence.h"
 #include "group/replayer.h"
 #include "group/round_driver.h"
@@ -386,6 +387,7 @@ enum zn_turn_kind zn_group_turn(struct zn_group *group)
     bool was_driven = zn_group_is_driven(group);
     enum zn_turn_kind kind = ZN_TURN_FULL;
     if (was_driven) {
+        zn_group_limit_sessions(group);
         kind = zn_driver_turn(group);
     } else {
         (void)zn_driver_complete(group);

@@ -4,6 +4,7 @@
 #include <assert.h>
 
 #include "group/internal.h"
+#include "group/memory.h"
 
 void zn_replayer_release(struct zn_replayer *replayer)
 {
@@ -43,6 +44,7 @@ uint32_t zn_replayer_read(struct zn_group *group, uint64_t index,
     /* The WAL must have the entry: recovery has seen it, and no snapshot covers it. */
     assert(zn_store_has_entry(group->store, index, last_index));
     wal->first = index;
+    wal->bytes_max = zn_group_read_bytes_max(group);
     replayer->read.is_replay = true;
     replayer->is_reading = zn_store_read_entries(group->store, &replayer->read, last_index);
     return 0;

@@ -73,6 +73,9 @@ static int copy_entries(struct zn_group *group, uint64_t last_index)
 {
     struct zn_snapshot_take *take = &group->snapshot_take;
     struct zn_capture *capture = &group->applier.capture;
+    /* The tail is copied once more. A backup is worth more memory than the node's scale allows. */
+    uint64_t bytes_max =
+        zn_earlier(ZN_RAFT_BACKUP_TAIL_BYTES_MAX, zn_node_memory_bytes(group->actor.node) / 4);
     for (; take->copied_index < last_index; take->copied_index++) {
         uint64_t index = take->copied_index + 1;
         const struct zn_raft_entry *read = NULL;
@@ -84,7 +87,7 @@ static int copy_entries(struct zn_group *group, uint64_t last_index)
             read ? *read : zn_raft_unapplied_entry(group->raft, index);
         if (entry.command && zn_capture_add_to_tail(&capture->log_tail, index, &entry) != 0)
             return ENOMEM;
-        if (capture->log_tail.n > ZN_RAFT_BACKUP_TAIL_BYTES_MAX)
+        if (capture->log_tail.n > bytes_max)
             return EFBIG;
     }
     return 0;

@@ -65,7 +65,9 @@ static void tell_raft(struct zn_group *group)
 {
     const struct zn_snapshot_transfer *transfer = &group->snapshot_transfer;
     uint32_t n = transfer->unwritten_n;
-    if (n > 0 && group->actor.runtime->unwritten_bytes >= ZN_UNWRITTEN_BYTES_MAX)
+    const struct zn_runtime *runtime = group->actor.runtime;
+    if (n > 0 &&
+        runtime->unwritten_bytes >= zn_scaled_bytes(runtime->scale, ZN_SIZE_UNWRITTEN_CHUNKS))
         n = ZN_RAFT_UNWRITTEN_CHUNKS_MAX;
     zn_raft_set_unwritten_chunks(group->raft, n, transfer->unwritten_bytes);
 }

@@ -40,6 +40,7 @@ static int begin_replay(const struct zn_metadata *metadata,
         .now_us = zn_clock_us(),
         .unix_us = zn_clock_read_us(CLOCK_REALTIME),
         .limits.replay_entries = loader->replay_entries,
+        .limits.replay_bytes = loader->replay_bytes,
         .leases = loader->leases,
         .aligns_heartbeats = loader->aligns_heartbeats,
         .has_state_on_disk = loader->has_state_on_disk,
@@ -251,6 +252,7 @@ static struct zn_recovery_reader reader_for(struct zn_group *group)
     loader->aligns_heartbeats = group->heartbeats != NULL;
     loader->has_state_on_disk = group->options.sync != NULL;
     loader->replay_entries = group->limits.replay_entries;
+    loader->replay_bytes = group->limits.replay_bytes;
     return (struct zn_recovery_reader){begin_replay, {replay_record, loader}};
 }
 

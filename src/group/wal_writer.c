@@ -4,6 +4,7 @@
 #include <assert.h>
 
 #include "group/internal.h"
+#include "runtime/runtime.h"
 
 /* How long checksums wait for a WAL record to carry them, before they get one of their own. With a
  * heartbeat interval and the write, the total stays below a second. */
@@ -54,6 +55,8 @@ void zn_group_gather_record(struct zn_group *group)
     assert(zn_actor_is_in_loop(&group->actor));
     struct zn_raft_record record;
     uint64_t bytes_max = ZN_BUGGIFY(SMALLEST_BATCH) ? 0 : zn_store_record_bytes_max(group->store);
+    bytes_max =
+        zn_earlier(bytes_max, zn_scaled_bytes(group->actor.runtime->scale, ZN_SIZE_WAL_RECORD));
     if (zn_group_is_running(group) && zn_raft_next_record(group->raft, bytes_max, &record))
         append(group, &record);
 }

@@ -39,7 +39,8 @@ struct zmqnet_http {
 
     pthread_mutex_t lock; /* guards the fields below */
     struct zn_http_slots slots;
-    size_t body_bytes;      /* of all open requests */
+    size_t body_bytes; /* of all open requests */
+    size_t body_bytes_max;
     size_t open;            /* requests */
     pthread_cond_t changed; /* no request is open any more */
     struct zn_http_number {

@@ -22,12 +22,14 @@
 #include "base/errors.h"
 #include "base/limits.h"
 #include "base/parse.h"
+#include "base/scale.h"
 #include "format/problem.h"
 #include "http/exchange.h"
 #include "http/guard.h"
 #include "os/address.h"
 #include "os/clock.h"
 #include "os/file.h"
+#include "os/memory.h"
 #include "os/poller.h"
 #include "os/signals.h"
 #include "os/thread.h"
@@ -108,7 +110,7 @@ static enum MHD_Result on_body(struct zmqnet_http *h, struct zn_http_exchange *x
     pthread_mutex_lock(&h->lock);
     if (x->refused == 0 && x->body.n + n > ZMQNET_MESSAGE_MAX)
         x->refused = MHD_HTTP_CONTENT_TOO_LARGE;
-    if (x->refused == 0 && h->body_bytes + n > ZN_HTTP_BODIES_MAX)
+    if (x->refused == 0 && h->body_bytes + n > h->body_bytes_max)
         x->refused = MHD_HTTP_SERVICE_UNAVAILABLE;
     if (x->refused == 0) {
         zn_text_bytes(&x->body, bytes, n);
@@ -356,6 +358,7 @@ int zmqnet_http_open(zmqnet_http **out, zmqnet_node *node, zmqnet_raft *log, con
         return zn_error_set(diag, ZMQNET_ENOMEM, "out of memory");
     pthread_rwlock_init(&h->node_lock, NULL);
     pthread_mutex_init(&h->turnstile, NULL);
+    h->body_bytes_max = zn_scaled_bytes(zn_scale_for(zn_memory_limit_bytes()), ZN_SIZE_HTTP_BODIES);
     pthread_mutex_init(&h->lock, NULL);
     zn_cond_init(&h->changed);
     zn_http_events_open(&h->events);

@@ -33,6 +33,11 @@
 #include "log/log.h"
 #include "runtime/runtime.h"
 
+/* The entries that a startup keeps in memory for each log. The amount must not vary between starts
+ * (zn_raft_evict_replayed()), so it suits the smallest machine. */
+#define ZN_LOG_REPLAY_ENTRIES 8192
+#define ZN_LOG_REPLAY_BYTES (2u << 20)
+
 /* The logs of one node. They share its connections, its disks and its limits. */
 struct zn_logs {
     zmqnet_node *node;

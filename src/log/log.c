@@ -75,6 +75,8 @@ static int open_only_group(struct zn_log *log, zmqnet_node *node, const char *re
         .limits.answers_max = ZN_RAFT_ANSWERS_MAX,
         .limits.answer_bytes_max = ZN_RAFT_ANSWER_BYTES_MAX,
         .limits.held_queries_max = ZN_HELD_QUERIES_MAX,
+        .limits.replay_entries = ZN_LOG_REPLAY_ENTRIES,
+        .limits.replay_bytes = ZN_LOG_REPLAY_BYTES,
         .limits.records_quota = &log->records_quota,
         .events = &log->events,
     };

@@ -16,7 +16,6 @@
 #include "log/startup.h"
 #include "log/summary.h"
 #include "log/waiters.h"
-#include "os/memory.h"
 
 /* An actor is that of a group, or that of a sharded log. */
 static struct zn_group *group_of(const struct zn_actor *actor) { return actor->handle->group; }
@@ -447,10 +446,39 @@ static void divide_memory_for_records(struct zn_logs *logs)
     unsigned n = 0;
     for (int i = 0; i < logs->n; i++)
         n += has_default_records_limit(logs->at[i]);
-    uint64_t bytes = n > 0 ? zn_memory_limit_bytes() / ZN_RECORDS_MEMORY_DIVISOR / n : 0;
+    uint64_t bytes = n > 0 ? zn_node_memory_bytes(logs->node) / ZN_RECORDS_MEMORY_DIVISOR / n : 0;
     for (int i = 0; i < logs->n; i++)
         if (has_default_records_limit(logs->at[i]))
             logs->at[i]->records_quota.bytes_max = bytes;
+}
+
+/* By default, the records get one part of the memory, and everything else gets four parts. Smaller
+ * record limits keep that ratio. Larger ones leave less for everything else. The state of a
+ * hand-written state machine has no known size, and so says nothing about the memory. */
+static void scale_buffers(struct zn_logs *logs)
+{
+    const uint64_t parts_n = ZN_RECORDS_MEMORY_DIVISOR;
+    uint64_t memory_bytes = zn_node_memory_bytes(logs->node);
+    uint64_t records_bytes = 0;
+    bool are_all_limited = true;
+    unsigned logs_n = 0;
+    for (int i = 0; i < logs->n; i++) {
+        const struct zn_log *log = logs->at[i];
+        if (log->handle.actor->is_detached)
+            continue;
+        logs_n++;
+        records_bytes += zn_earlier(log->records_quota.bytes_max, memory_bytes - records_bytes);
+        are_all_limited = are_all_limited && log->options.records_bytes_max != 0;
+    }
+    uint64_t bytes =
+        zn_earlier(memory_bytes, (memory_bytes - records_bytes) * parts_n / (parts_n - 1));
+    if (are_all_limited) /* a limit that was computed as a fifth may have been rounded down */
+        bytes = zn_earlier(bytes, (records_bytes + 1) * parts_n);
+    if (bytes < ZN_SMALLEST_SCALE_BYTES)
+        bytes = ZN_SMALLEST_SCALE_BYTES;
+    logs->runtime.scale = zn_scale_for(bytes);
+    logs->runtime.log_scale = zn_scale_for(bytes / logs_n);
+    zn_node_set_scale(logs->node, logs->runtime.scale);
 }
 
 int zn_logs_add(struct zn_log *log, struct zn_log_server server)
@@ -470,6 +498,7 @@ int zn_logs_add(struct zn_log *log, struct zn_log_server server)
     log->logs = logs;
     logs->at[logs->n++] = log;
     divide_memory_for_records(logs);
+    scale_buffers(logs);
     logs->runtime.groups_max += log->groups_n;
     logs->runtime.must_pin = true;
     if (log->shards) {

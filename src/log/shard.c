@@ -124,6 +124,7 @@ static struct zn_group *new_group(struct zn_shards *shards, struct zn_shard *sha
             part_of(shard, ZN_SHARDS_HELD_QUERIES_MAX, ZN_SHARD_HELD_QUERIES_MAX),
         .limits.checksums_kept = ZN_SHARD_CHECKSUMS_KEPT,
         .limits.replay_entries = ZN_SHARD_REPLAY_ENTRIES,
+        .limits.replay_bytes = ZN_LOG_REPLAY_BYTES / shard->shown.count,
         .limits.shared_wal_bytes = ZN_SHARDS_WAL_BYTES,
         .limits.wal_share_bytes_min = ZN_SHARD_WAL_BYTES_MIN,
         .limits.records_quota = &shards->log->records_quota,

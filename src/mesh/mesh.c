@@ -47,11 +47,21 @@ static void limits_fill(struct zn_mesh_config *c)
     if (c->inflight_messages_max == 0)
         c->inflight_messages_max = ZN_INFLIGHT_MESSAGES_MAX;
     if (c->call_bytes_max == 0)
-        c->call_bytes_max = max(ZN_CALL_BYTES_MAX, 2 * c->message_max);
+        c->call_bytes_max =
+            max(zn_scaled_bytes(c->scale, ZN_SIZE_REQUEST_TABLE), 2 * c->message_max);
     if (c->served_bytes_max == 0)
-        c->served_bytes_max = ZN_SERVED_BYTES_MAX;
+        c->served_bytes_max = zn_scaled_bytes(c->scale, ZN_SIZE_DEDUP_TABLE);
     if (c->queue_bytes_max == 0)
-        c->queue_bytes_max = max(ZN_QUEUE_BYTES_MAX, c->message_max);
+        c->queue_bytes_max = max(zn_scaled_bytes(c->scale, ZN_SIZE_PEER_QUEUE), c->message_max);
+}
+
+void zn_mesh_set_scale(struct zn_mesh *m, struct zn_scale scale)
+{
+    m->limits.scale = scale;
+    m->limits.call_bytes_max = 0;
+    m->limits.served_bytes_max = 0;
+    m->limits.queue_bytes_max = 0;
+    limits_fill(&m->limits);
 }
 
 static int tables_open(struct zn_mesh *m, uint64_t seed)

@@ -29,6 +29,7 @@
 #include <stdint.h>
 
 #include "base/caller.h"
+#include "base/scale.h"
 #include "config/peers.h"
 #include "config/revoked.h"
 #include "mesh/counters.h"
@@ -263,11 +264,14 @@ struct zn_mesh_config {
     uint32_t queue_messages_max;
     uint32_t inflight_messages_max;
     size_t call_bytes_max, served_bytes_max, queue_bytes_max;
+    struct zn_scale scale; /* of the defaults of these three, and of the limit on queries */
 };
 
 /* Returns 0, ZMQNET_ENOMEM. All memory of the mesh is allocated here. A replica DIALs its peers in
  * the first step. */
 int zn_mesh_open(const struct zn_mesh_config *config, uint64_t now_us, struct zn_mesh **out);
+/* Before the first step: gives all limits in bytes their defaults for this scale. */
+void zn_mesh_set_scale(struct zn_mesh *m, struct zn_scale scale);
 /* Frees everything; *m may be NULL. Open calls are forgotten: CLOSE first. */
 void zn_mesh_close(struct zn_mesh **m);
 

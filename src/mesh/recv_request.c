@@ -81,9 +81,11 @@ bool zn_mesh_admit_query(struct zn_mesh *m, uint64_t token)
     if (!c || c->state != ZN_CALL_SELF)
         return true;
     assert(c->query_bytes == 0);
-    if (!zn_quota_allows(&m->calls.queries, c->bucket, ZN_QUERY_BYTES_MAX))
+    uint32_t bytes_max = zn_scaled_bytes(m->limits.scale, ZN_SIZE_CLIENT_QUERIES);
+    if (!zn_quota_allows(&m->calls.queries, c->bucket, bytes_max))
         return false;
-    c->query_bytes = ZN_RAFT_CLIENT_APPEND_BYTES + (uint32_t)zn_blob_bytes(c->spec.body);
+    c->query_bytes = zn_scaled_bytes(m->limits.scale, ZN_SIZE_CLIENT_CALL_CHARGE) +
+                     (uint32_t)zn_blob_bytes(c->spec.body);
     zn_quota_charge(&m->calls.queries, c->bucket, c->query_bytes);
     return true;
 }

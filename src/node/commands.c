@@ -25,7 +25,7 @@
 
 int zn_commands_open(struct zn_commands *c)
 {
-    *c = (struct zn_commands){.wake_fd = -1};
+    *c = (struct zn_commands){.wake_fd = -1, .bytes_max = ZN_COMMAND_BYTES_MAX};
     c->ring = calloc(ZN_RING_MAX, sizeof *c->ring);
     if (!c->ring)
         return ZMQNET_ENOMEM;
@@ -72,7 +72,7 @@ int zn_commands_push(struct zn_commands *c, const struct zn_command *command, bo
     bool first = c->n == 0;
     if (c->closed || (c->stopping && is_new_work)) {
         rc = ZMQNET_ECLOSED;
-    } else if (c->n >= max || (c->n > 0 && bytes > 0 && c->bytes + bytes > ZN_COMMAND_BYTES_MAX)) {
+    } else if (c->n >= max || (c->n > 0 && bytes > 0 && c->bytes + bytes > c->bytes_max)) {
         rc = ZMQNET_EFULL;
     } else {
         uint32_t slot = (c->head + c->n) % ZN_RING_MAX;

@@ -45,7 +45,7 @@ struct zn_commands {
     struct zn_command *ring; /* ZN_RING_MAX */
     uint32_t head;
     atomic_uint n; /* changed under the lock; the loop reads it without the lock */
-    size_t bytes;
+    size_t bytes, bytes_max;
     atomic_bool stopping; /* takes only what finishes open work; read like n */
     bool closed;          /* takes no commands: the loop has ended */
     uint32_t grace_ms;    /* of the stop, constant from then on */

@@ -31,6 +31,7 @@ struct zn_long_poll {
     zmqnet_node *node;
     struct zn_long_poll_spec spec;
     uint64_t deadline_us;
+    uint32_t charged_bytes;
 
     /* The present try. */
     int replica;              /* or NOWHERE */
@@ -70,7 +71,7 @@ static void free_poll(struct zn_long_poll *poll)
         poll->next_in_chain->link = poll->link;
     if (zn_timer_is_set(&poll->timer))
         zn_timer_clear(&polls->timers, &poll->timer);
-    atomic_fetch_sub(&polls->charged_bytes, zn_log_held_bytes(&poll->spec.request));
+    atomic_fetch_sub(&polls->charged_bytes, poll->charged_bytes);
     free(poll);
 }
 
@@ -236,8 +237,8 @@ static void ask(struct zn_long_poll *poll, int replica)
     zn_set_add(&poll->asked, replica);
     poll->connection = polls->connections[replica];
     bool has_room =
-        replica == node->self ||
-        zn_transport_unsent_bytes(node->transport, poll->connection) <= ZN_QUEUE_BYTES_MAX;
+        replica == node->self || zn_transport_unsent_bytes(node->transport, poll->connection) <=
+                                     zn_scaled_bytes(node->scale, ZN_SIZE_PEER_QUEUE);
     struct zn_blob *body;
     if (!has_room || zn_blob_make(zn_log_request_bytes_max(&request), &body) != 0) {
         move_on(poll, ZMQNET_EFULL);
@@ -368,12 +369,13 @@ static int new_poll(zmqnet_node *node, const struct zn_long_poll_spec *spec,
         .replica = NOWHERE,
         .backoff_us = ZN_BACKOFF_FIRST_US,
         .failure = ZMQNET_ENEVERSENT,
+        .charged_bytes = zn_log_held_bytes(request, node->scale),
     };
     zn_timer_init(&poll->timer, 0);
     if (request->body_bytes > 0)
         poll->spec.request.body = memcpy(poll->body, request->body, request->body_bytes);
-    if (atomic_fetch_add(&node->long_polls.charged_bytes, zn_log_held_bytes(request)) >=
-        ZN_HELD_BYTES_MAX) {
+    if (atomic_fetch_add(&node->long_polls.charged_bytes, poll->charged_bytes) >=
+        zn_scaled_bytes(node->scale, ZN_SIZE_HELD_QUERIES)) {
         free_poll(poll);
         return ZMQNET_EFULL;
     }

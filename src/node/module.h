@@ -14,6 +14,7 @@
 #include "base/limits.h"
 #include "base/logger.h"
 #include "base/ranges.h"
+#include "base/scale.h"
 #include "base/set.h"
 #include "config/contact.h"
 #include "os/latch.h"
@@ -114,6 +115,10 @@ uint64_t zn_node_post_end(zmqnet_node *node);
 uint64_t zn_node_post_connection(const zmqnet_node *node, int peer);
 /* The longest body that the node takes. Any thread. */
 size_t zn_node_message_max(const zmqnet_node *node);
+/* The memory that the process could use when the node was opened. */
+uint64_t zn_node_memory_bytes(const zmqnet_node *node);
+/* Before the node runs: replaces the scale that follows from that memory. */
+void zn_node_set_scale(zmqnet_node *node, struct zn_scale scale);
 /* options.stop_snapshot_ms; 0: no snapshot. Any thread. */
 uint64_t zn_node_stop_snapshot_us(const zmqnet_node *node);
 /* The round trip to a peer, smoothed; 0: not known. */

@@ -23,6 +23,7 @@
 #include "os/clock.h"
 #include "os/entropy.h"
 #include "os/fork.h"
+#include "os/memory.h"
 #include "os/poller.h"
 #include "os/thread.h"
 
@@ -136,6 +137,16 @@ static int mesh_open(zmqnet_node *node)
     return node->out.at ? 0 : ZMQNET_ENOMEM;
 }
 
+uint64_t zn_node_memory_bytes(const zmqnet_node *node) { return node->memory_bytes; }
+
+void zn_node_set_scale(zmqnet_node *node, struct zn_scale scale)
+{
+    node->scale = scale;
+    node->commands.bytes_max = zn_scaled_bytes(scale, ZN_SIZE_COMMANDS);
+    zn_transport_set_scale(node->transport, scale, node->message_max);
+    zn_mesh_set_scale(node->mesh, scale);
+}
+
 static int components_open(zmqnet_node *node, const char *listen, struct zmqnet_diag *diag)
 {
     int rc = check_fd_limit(node, diag);
@@ -147,6 +158,8 @@ static int components_open(zmqnet_node *node, const char *listen, struct zmqnet_
         rc = transport_open(node, listen, diag);
     if (rc == 0)
         rc = mesh_open(node);
+    if (rc == 0)
+        zn_node_set_scale(node, zn_scale_for(node->memory_bytes));
     if (rc != 0 && diag->code == 0)
         zn_error_set(diag, rc, "cannot open the node: %s", zmqnet_error_text(rc));
     return rc;
@@ -254,6 +267,7 @@ static int open_node(zmqnet_node **out, const zmqnet_peers *peers, const struct 
         return zn_error_set(diag, ZMQNET_ENOMEM, "cannot open the node: out of memory");
     }
     node->keys = keys;
+    node->memory_bytes = zn_memory_limit_bytes();
     node->epoll_fd = -1;
     node->timer_fd = -1;
     node->commands.wake_fd = -1;

@@ -97,6 +97,8 @@ struct zmqnet_node {
     uint64_t incarnation;
     int via;
     char via_name[ZN_NAME_MAX + 1]; /* "": any */
+    uint64_t memory_bytes;
+    struct zn_scale scale;
     size_t message_max;
     uint64_t stop_snapshot_us;
     struct zmqnet_options options; /* the functions and their arguments; its texts may be gone */

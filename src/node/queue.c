@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "base/limits.h"
+#include "node/node.h"
 #include "os/poller.h"
 #include "os/thread.h"
 
@@ -112,8 +113,7 @@ int zn_queue_message(zmqnet_node *node, const struct zmqnet_message *m, void *qu
 {
     struct zn_queue *q = queue;
     size_t from_bytes = strlen(m->from) + 1;
-    (void)node;
-    if (q->bytes >= ZN_QUEUED_BYTES_MAX)
+    if (q->bytes >= zn_scaled_bytes(node->scale, ZN_SIZE_QUEUED_MESSAGES))
         return ZMQNET_CODE_TRY_ANOTHER;
     struct zn_completion *p = zn_completion_new(q, NULL);
     if (!p)

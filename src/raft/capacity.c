@@ -17,6 +17,18 @@ static_assert(ZN_RAFT_LOG_ENTRIES_MAX / ZN_RAFT_LOG_QUARTERS == 65536 &&
                   ZN_RAFT_LOG_BYTES_MAX == 256u << 20,
               "each version has to hold the uncommitted entries of any other: keep these");
 
+/* The smallest follower must hold what the largest leader has not committed, so this limit does not
+ * depend on the memory. A longer pipeline would only wait for the followers' windows. */
+#define PIPELINE_BYTES_MAX (2 * ZN_RAFT_WINDOW_MESSAGES * ZN_RAFT_MESSAGE_BYTES_MAX)
+/* The header of an entry's command, and its cells in arrays that may be half empty. */
+#define ENTRY_OVERHEAD_BYTES 192
+
+/* The memory that the entries in (after, last] take. */
+static uint64_t footprint(const struct zn_raft_log *l, uint64_t after, uint64_t last)
+{
+    return zn_raft_log_bytes(l, after, last) + (last - after) * ENTRY_OVERHEAD_BYTES;
+}
+
 static bool is_memory_full(const struct zn_raft *r)
 {
     const struct zn_raft_log *l = &r->log;
@@ -27,7 +39,8 @@ static bool is_memory_full(const struct zn_raft *r)
 static bool is_pipeline_full(const struct zn_raft *r)
 {
     return r->log.last - r->commit_index >= r->limits.log_entries / ZN_RAFT_LOG_QUARTERS ||
-           zn_raft_log_bytes(&r->log, r->commit_index, r->log.last) >= r->limits.log_bytes;
+           zn_raft_log_bytes(&r->log, r->commit_index, r->log.last) >=
+               zn_raft_min(r->limits.log_bytes, PIPELINE_BYTES_MAX);
 }
 
 void zn_raft_evict(struct zn_raft *r)
@@ -64,11 +77,11 @@ uint64_t zn_raft_shrink(struct zn_raft *r, uint64_t kept_bytes)
     struct zn_raft_log *l = &r->log;
     uint64_t last_evictable = zn_raft_min(r->last_applied, l->persisted);
     uint64_t base = l->base;
-    while (base < last_evictable && zn_raft_log_bytes(l, base, last_evictable) > kept_bytes)
+    while (base < last_evictable && footprint(l, base, last_evictable) > kept_bytes)
         base++;
     ZN_SOMETIMES(base > l->base, "an idle replica evicts entries");
 
-    uint64_t freed_bytes = zn_raft_log_bytes(l, l->base, base);
+    uint64_t freed_bytes = footprint(l, l->base, base);
     zn_raft_log_compact(l, base);
     free_cells(r);
     return freed_bytes;
@@ -76,7 +89,7 @@ uint64_t zn_raft_shrink(struct zn_raft *r, uint64_t kept_bytes)
 
 uint64_t zn_raft_memory_bytes(const struct zn_raft *r)
 {
-    return zn_raft_log_bytes(&r->log, r->log.base, r->log.last);
+    return footprint(&r->log, r->log.base, r->log.last);
 }
 
 uint64_t zn_raft_uncommitted_bytes(const struct zn_raft *r)
@@ -89,12 +102,12 @@ void zn_raft_limit_backlog(struct zn_raft *r, uint64_t bytes_max)
     r->backlog_bytes_max = bytes_max;
 }
 
-/* Only `apply` has to go on for room, and never a commit. */
+/* Room depends only on `apply` and on the disk, and never on a commit. */
 bool zn_raft_has_full_backlog(const struct zn_raft *r)
 {
-    uint64_t first = zn_raft_max(r->last_applied, r->log.base);
+    uint64_t first = zn_raft_max(zn_raft_min(r->last_applied, r->log.persisted), r->log.base);
     return r->backlog_bytes_max != 0 && first < r->commit_index &&
-           zn_raft_log_bytes(&r->log, first, r->commit_index) >= r->backlog_bytes_max;
+           footprint(&r->log, first, r->commit_index) >= r->backlog_bytes_max;
 }
 
 bool zn_raft_reserve_entry(struct zn_raft *r)
@@ -122,7 +135,7 @@ void zn_raft_evict_replayed(struct zn_raft *r, uint64_t commit_index)
 {
     struct zn_raft_log *l = &r->log;
     uint64_t kept_n = r->limits.replay_entries;
-    uint64_t kept_bytes = r->limits.log_bytes / ZN_RAFT_LOG_QUARTERS;
+    uint64_t kept_bytes = r->limits.replay_bytes;
     while (l->base < commit_index &&
            (l->last - l->base > kept_n || zn_raft_log_bytes(l, l->base, l->last) > kept_bytes))
         zn_raft_log_compact(l, l->base + 1);

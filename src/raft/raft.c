@@ -24,6 +24,8 @@ static struct zn_raft_limits with_defaults(struct zn_raft_limits limits)
         limits.message_bytes = ZN_RAFT_MESSAGE_BYTES_MAX;
     if (limits.replay_entries == 0)
         limits.replay_entries = limits.log_entries / ZN_RAFT_LOG_QUARTERS;
+    if (limits.replay_bytes == 0)
+        limits.replay_bytes = limits.log_bytes / ZN_RAFT_LOG_QUARTERS;
     assert(limits.log_entries >= ZN_RAFT_LOG_QUARTERS);
     return limits;
 }

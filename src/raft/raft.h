@@ -95,6 +95,7 @@ struct zn_raft_limits {
     uint32_t message_entries;
     uint64_t message_bytes;
     uint32_t replay_entries; /* that replay keeps in memory; 0: a quarter of log_entries */
+    uint64_t replay_bytes;   /* likewise; 0: a quarter of log_bytes */
 };
 
 struct zn_raft_options {
@@ -262,10 +263,10 @@ void zn_raft_snapshot_taken(struct zn_raft *r, const struct zn_raft_snapshot *ta
 /* Evicts the entries that are applied and durable from memory, except for the latest `kept_bytes`,
  * and frees the room that they leave in the log. Returns the bytes evicted. */
 uint64_t zn_raft_shrink(struct zn_raft *r, uint64_t kept_bytes);
-/* Of the entries in memory. */
+/* Of the entries in memory. These three functions include the overhead of each entry. */
 uint64_t zn_raft_memory_bytes(const struct zn_raft *r);
-/* For logs that share a limit: this one takes no further entry while so many bytes are committed
- * and not applied. 0, as at first: only its own limits hold. */
+/* The log takes no further entry while committed entries of so many bytes wait for `apply` or for
+ * the disk. 0, as at first: only struct zn_raft_limits holds. */
 void zn_raft_limit_backlog(struct zn_raft *r, uint64_t bytes_max);
 
 /* The driver has not sent the first chunk of a snapshot to this member, and takes one that it can

@@ -389,6 +389,18 @@ void zn_sessions_close(struct zn_sessions **sessions)
     *sessions = NULL;
 }
 
+void zn_sessions_limit_replies(struct zn_sessions *table, uint64_t reply_bytes_max)
+{
+    assert(table->results_n == 0);
+    uint64_t bytes = max(reply_bytes_max, (uint64_t)table->capacity[RESULTS] * SHORT_REPLY_BYTES);
+    table->capacity[REPLY_BYTES] = (uint32_t)min(table->capacity[REPLY_BYTES], bytes);
+}
+
+uint64_t zn_sessions_reply_bytes_max(const struct zn_sessions *table)
+{
+    return table->capacity[REPLY_BYTES];
+}
+
 /* ---- sessions ---- */
 
 /* NULL: there is none. A run of one client's commands needs no hash. */

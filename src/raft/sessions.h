@@ -54,6 +54,10 @@ enum zn_session_verdict {
 int zn_sessions_open(struct zn_sessions **sessions, uint32_t results_max, uint64_t reply_bytes_max,
                      uint64_t seed);
 void zn_sessions_close(struct zn_sessions **sessions);
+/* Lowers reply_bytes_max of an empty table, but leaves room for a short reply in every result.
+ * Replicas may differ in this limit. */
+void zn_sessions_limit_replies(struct zn_sessions *sessions, uint64_t reply_bytes_max);
+uint64_t zn_sessions_reply_bytes_max(const struct zn_sessions *sessions);
 
 /* since: as in struct zn_raft_command; 0: no session can have expired. */
 enum zn_session_verdict zn_sessions_find(struct zn_sessions *sessions, struct zmqnet_id id,

@@ -3,6 +3,7 @@
 #ifndef ZN_RUNTIME_RUNTIME_H
 #define ZN_RUNTIME_RUNTIME_H
 
+#include "base/scale.h"
 #include "runtime/bundles.h"
 #include "runtime/schedule.h"
 #include "store/store.h"
@@ -18,7 +19,10 @@ struct zn_runtime {
     /* How many groups the node may have. They divide its limits among themselves. Constant while
      * the node runs. */
     unsigned groups_max;
-    uint64_t entry_bytes;     /* of entries in memory, as of each group's last turn */
+    struct zn_scale scale;     /* likewise constant */
+    struct zn_scale log_scale; /* for what each log has of its own */
+    uint64_t waiting_bytes; /* of commands that wait for admission, as of each group's last turn */
+    uint64_t entry_bytes;   /* of entries in memory, as of each group's last turn */
     uint64_t unwritten_bytes; /* of received snapshot chunks that wait for the disk */
     uint64_t stop_left_us; /* of the time for snapshots at a clean stop, for all groups together */
     bool must_pin;         /* the set of replicas that the actors need connections to has changed */

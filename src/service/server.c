@@ -44,7 +44,8 @@ static struct zn_charge charge_for(const struct incoming *in)
 {
     return (struct zn_charge){
         .bucket = in->bucket,
-        .bytes = ZN_RAFT_CLIENT_APPEND_BYTES + (uint32_t)in->request.body_bytes,
+        .bytes = zn_calls_scaled_bytes(in->raft->calls, ZN_SIZE_CLIENT_CALL_CHARGE) +
+                 (uint32_t)in->request.body_bytes,
         .caller = in->request.caller,
     };
 }

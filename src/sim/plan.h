@@ -85,6 +85,7 @@
     X(ack_delay_ms, 0, 0, 200)                                                                     \
     X(short_io, 0, 0, 1)                                                                           \
     X(sync_us, 500, 1, 10000000)                                                                   \
+    X(small_machines, 0, 0, 4095) /* a bit for each host that has 256 MiB instead of 8 GiB */      \
     X(disk_mib, 16, 4, 1 << 20)                                                                    \
     X(disk_fills, 0, 0, 1) /* 0: however much is written, a quarter of the disk stays free */      \
     X(direct_io, 0, 0, 1)                                                                          \

@@ -371,6 +371,9 @@ static void check_heap(const struct sim_host *host, uint64_t opened_bytes)
     const struct sim_plan *plan = sim_world.plan;
     uint64_t data_bytes = sim_bodies_bytes() + (uint64_t)plan->logs * plan->state_bytes;
     uint64_t bound = opened_bytes + plan->logs * HEAP_SLACK_BYTES + COPIES_MAX * data_bytes;
+    /* However much data passes through, the library leaves half of the memory to the state. */
+    uint64_t states_bytes = (uint64_t)COPIES_MAX * plan->logs * plan->state_bytes;
+    bound = sim_min(bound, opened_bytes + host->machine->hardware.memory_bytes / 2 + states_bytes);
     if (plan->watchers > 0)
         bound += plan->logs * WATCH_TABLES_BYTES;
     uint64_t peak = host->now.process->heap_peak_bytes;

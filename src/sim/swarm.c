@@ -77,6 +77,7 @@ static void draw_hardware(struct sim_plan *plan, struct zn_rand *r)
     plan->short_io = one_in(r, 2);
     plan->sync_us = PICK(r, 50, 500, 500, SYNC_US_MAX);
     plan->disk_mib = PICK(r, 4, 4, 16, 16, 64);
+    plan->small_machines = one_in(r, 2) ? below(r, 1u << SIM_HOSTS_MAX) : 0;
     plan->direct_io = one_in(r, 2);
     plan->uring = plan->direct_io && one_in(r, 2);
     plan->direct_io_fails = plan->direct_io && one_in(r, 8);
@@ -878,7 +879,7 @@ static bool may_vary(const struct sim_setting *setting)
            IS(state_on_disk) || IS(log_entries) || IS(replay_entries) || IS(message_entries) ||
            IS(sessions) || IS(session_reply_bytes) || IS(watchers) || IS(idle_recipes) ||
            IS(drift_percent) || IS(preempt_one_in) || IS(short_io) || IS(sync_us) ||
-           IS(direct_io) || IS(uring);
+           IS(direct_io) || IS(uring) || IS(small_machines);
 #undef IS
 }
 

@@ -24,6 +24,7 @@ static struct sim_machine *machine_new(const char *name, const struct sim_plan *
         .link_kib_s = plan->link_kib_s,
         .socket_bytes = plan->socket_bytes,
         .sync_us = plan->sync_us,
+        .memory_bytes = UINT64_C(8) << 30,
         .disk_bytes = (uint64_t)plan->disk_mib << 20,
         .disk_fills = plan->disk_fills,
         .ack_delay_ms = plan->ack_delay_ms,
@@ -47,6 +48,8 @@ void sim_world_open(const struct sim_plan *plan)
         host->announced_version = 1;
         host->is_replica = i < SIM_REPLICAS_MAX;
         host->machine = machine_new(host->name, plan);
+        if (plan->small_machines >> i & 1)
+            host->machine->hardware.memory_bytes = UINT64_C(256) << 20;
         for (unsigned log = 0; log < SIM_LOGS_MAX; log++)
             host->logs[log] = (struct sim_host_log){.host = host, .number = log};
     }

@@ -336,6 +336,7 @@ static void truncate_entries(struct zn_wal_entries *read, uint64_t end)
 struct collection {
     struct zn_wal_entries *read;
     uint32_t wanted_n;
+    uint64_t bytes;         /* of all entries that were collected, also of replaced ones */
     uint32_t position;      /* of the record that is being read */
     uint32_t last_position; /* of the one that has the last entry */
     bool is_final;          /* all are there, and committed: no later record replaces one */
@@ -355,7 +356,10 @@ static int collect_entries(const struct zn_raft_record *record, void *arg)
         entries->at[entries->n++] = record->entries[i];
         zn_raft_command_ref(record->entries[i].command);
         c->last_position = c->position;
+        c->bytes += sizeof(struct zn_raft_command) + zn_raft_entry_bytes(&record->entries[i]);
     }
+    if (read->bytes_max != 0 && c->bytes >= read->bytes_max && entries->n > 0)
+        c->wanted_n = entries->n;
     c->is_final = entries->n == c->wanted_n && read->first + entries->n - 1 <= record->commit_index;
     return 0;
 }

@@ -98,6 +98,7 @@ struct zn_wal_cursor {
 /* Entries from the index `first` on. */
 struct zn_wal_entries {
     uint64_t first, before_term;
+    uint64_t bytes_max; /* the read ends with the record that reaches this size; 0: no limit */
     struct zn_entries entries;
     struct zn_wal_cursor cursor; /* which a read that ends amid its run leaves for the next */
 };

@@ -693,8 +693,8 @@ int zn_snapshot_validate(struct zn_snapshot_reader *r, struct zn_fault *fault)
     int rc = zn_snapshot_begin_payload(r, fault);
     if (rc != 0)
         return rc;
-    if (zn_sessions_open(&scratch, ZN_RAFT_ANSWERS_MAX, ZN_RAFT_ANSWER_BYTES_MAX,
-                         zn_rand_incarnation()) != 0)
+    if (zn_sessions_open(&scratch, ZN_RAFT_ANSWERS_MAX, ZMQNET_ENTRY_MAX, zn_rand_incarnation()) !=
+        0)
         return zn_fault_io(fault, r->input.name, ENOMEM);
     uint64_t position = r->position;
     rc = zn_snapshot_load_sessions(r, scratch, fault);

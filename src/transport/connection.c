@@ -253,7 +253,10 @@ bool zn_conn_charge(struct zn_transport *t, struct zn_conn *c)
     assert(t->client_bytes >= c->charged);
     t->client_bytes += bytes - c->charged;
     c->charged = bytes;
-    return t->client_bytes <= ZN_CLIENT_BYTES_MAX || bytes <= ZN_CLIENT_QUOTA_BYTES;
+    size_t bytes_max = t->client_bytes_max;
+    if (bytes <= ZN_CLIENT_QUOTA_BYTES)
+        bytes_max += zn_scaled_bytes(t->scale, ZN_SIZE_CLIENT_ALLOWANCES);
+    return bytes == 0 || t->client_bytes <= bytes_max;
 }
 
 struct zn_chunks *zn_conn_chunks(struct zn_conn *c)

@@ -45,6 +45,8 @@ struct zn_transport {
     uint32_t *dirty, dirty_n;             /* slots with something to send */
     uint64_t load_bytes;                  /* for zn_transport_take_load() */
     size_t client_bytes;                  /* memory of all connections but those of replicas */
+    size_t client_bytes_max;
+    struct zn_scale scale;
     struct zn_hash quota_hash;
     struct zn_quotas clients; /* connections of clients */
     struct zn_receiver readers[ZN_QUOTA_BUCKETS];

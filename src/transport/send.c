@@ -52,7 +52,9 @@ bool zn_transport_reserve(struct zn_transport *t, zn_return_address to, size_t b
     }
     size_t heads =
         (ZN_ENVELOPE_FRAMES_MAX + 1) * (ZN_FRAME_HEADER_MAX + c->zmtp.mechanism->overhead);
-    bool fits = c->role == ZN_ROLE_REPLICA || zn_conn_charge(t, c);
+    bool fits = c->role == ZN_ROLE_REPLICA
+                    ? c->output.memory <= zn_scaled_bytes(t->scale, ZN_SIZE_UNSENT)
+                    : zn_conn_charge(t, c);
     if (!fits || !zn_output_reserve(&c->output, heads + frames_bytes + bytes_max)) {
         zn_conn_abort(c);
         return false;
@@ -102,7 +104,8 @@ void zn_transport_commit(struct zn_transport *t, size_t bytes)
 static bool enqueue(struct zn_transport *t, struct zn_conn *c, const struct zn_msg *msg)
 {
     struct zn_chunks *p = zn_conn_chunks(c);
-    bool fits = p && c->output.memory + p->n * ZN_MESSAGE_HEAD_MAX <= ZN_UNSENT_BYTES_MAX;
+    bool fits = p && c->output.memory + p->n * ZN_MESSAGE_HEAD_MAX <=
+                         zn_scaled_bytes(t->scale, ZN_SIZE_UNSENT);
     if (!fits || !zn_chunks_enqueue(p, msg)) {
         zn_conn_abort(c);
         return false;
@@ -249,7 +252,7 @@ bool zn_transport_can_post(const struct zn_transport *t, zn_connection to)
     if (!c)
         return false;
     size_t posted_bytes = c->chunks ? c->chunks->posted_bytes : 0;
-    return c->output.waiting + posted_bytes <= ZN_QUEUE_BYTES_MAX;
+    return c->output.waiting + posted_bytes <= zn_scaled_bytes(t->scale, ZN_SIZE_PEER_QUEUE);
 }
 
 bool zn_transport_is_backlogged(const struct zn_transport *t, zn_connection to)

@@ -89,6 +89,15 @@ void zn_transport_close_on_fork(struct zn_transport *t)
         zn_fd_set_clofork(t->listeners.fds[i], true);
 }
 
+void zn_transport_set_scale(struct zn_transport *t, struct zn_scale scale, size_t message_max)
+{
+    size_t longest =
+        message_max < ZN_CLIENT_MESSAGE_MAX_MAX ? message_max : ZN_CLIENT_MESSAGE_MAX_MAX;
+    size_t bytes = zn_scaled_bytes(scale, ZN_SIZE_CLIENT_BUFFERS);
+    t->client_bytes_max = bytes > 2 * longest ? bytes : 2 * longest;
+    t->scale = scale;
+}
+
 int zn_transport_open(const struct zn_transport_config *config, struct zn_transport **out,
                       struct zmqnet_diag *diag)
 {
@@ -105,6 +114,8 @@ int zn_transport_open(const struct zn_transport_config *config, struct zn_transp
     }
     if (rc != 0)
         zn_transport_close(&t);
+    else
+        zn_transport_set_scale(t, (struct zn_scale){0}, 0);
     *out = t;
     return rc;
 }

@@ -23,6 +23,7 @@
 #include <stdint.h>
 #include <sys/epoll.h>
 
+#include "base/scale.h"
 #include "keys/pair.h"
 #include "mesh/mesh.h"
 
@@ -58,6 +59,8 @@ struct zn_transport;
  * in *diag, which is never NULL. */
 int zn_transport_open(const struct zn_transport_config *config, struct zn_transport **out,
                       struct zmqnet_diag *diag);
+/* Sizes the buffers. Those of clients still hold a message with a body of `message_max` bytes. */
+void zn_transport_set_scale(struct zn_transport *t, struct zn_scale scale, size_t message_max);
 /* Does it listen only at addresses that no other machine can reach? */
 bool zn_transport_is_local(const struct zn_transport *t);
 /* Begins to accept and to connect, in the process that runs the loop. Events of the transport have

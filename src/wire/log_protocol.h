@@ -12,6 +12,7 @@
 #include "base/errors.h"
 #include "base/limits.h"
 #include "base/ranges.h"
+#include "base/scale.h"
 #include "zmqnet.h"
 
 enum zn_log_operation {
@@ -161,10 +162,11 @@ struct zn_log_response zn_log_response_of(const zmqnet_receipt *receipt,
 /* Whether a replica says by this answer that it has shed an APPEND, which is not in the log. */
 bool zn_log_is_shed(const struct zmqnet_delivery *answer);
 
-/* What a blocking query takes of ZN_HELD_BYTES_MAX. */
-static inline uint32_t zn_log_held_bytes(const struct zn_log_request *request)
+/* What a blocking query takes of ZN_SIZE_HELD_QUERIES. */
+static inline uint32_t zn_log_held_bytes(const struct zn_log_request *request,
+                                         struct zn_scale scale)
 {
-    uint32_t least = ZN_HELD_BYTES_MAX / ZN_HELD_QUERIES_MAX;
+    uint32_t least = zn_scaled_bytes(scale, ZN_SIZE_HELD_QUERY_CHARGE);
     return request->body_bytes > least ? (uint32_t)request->body_bytes : least;
 }
 

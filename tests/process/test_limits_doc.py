@@ -228,3 +228,11 @@ def test_the_examples_of_the_wire_are_golden_bytes():
     told = re.findall(r"^[0-9a-f]{40,}$", (env.ROOT / "docs" / "reference" / "wire.md").read_text(), re.M)
     golden = (env.ROOT / "tests" / "unit" / "wire" / "wire_driver.c").read_text().replace('"\n     "', "")
     assert told and [line for line in told if f'"{line}"' not in golden] == []
+
+
+def test_the_page_states_the_sizes_for_small_machines():
+    rows = re.findall(r"^ +X\((\w+), (.+), (\d)\)", (env.ROOT / "src/base/scale.h").read_text(), re.M)
+    sizes = [(number("size", {"size": size}) >> 20, int(halvings)) for name, size, halvings in rows
+             if not name.endswith("_CHARGE")]
+    section = (env.ROOT / "docs/reference/limits.md").read_text().partition("### Small machines")[2]
+    assert re.findall(r"\| (\d+) MiB \| (\d+) MiB \|", section) == [(str(mib), str(mib >> n)) for mib, n in sizes]

@@ -14,6 +14,7 @@
  *     queries    count PREFIX          replies the number of records with this prefix
  *
  * It prints "runs LINE" whenever it runs one of these, or a query for a name that begins with "w".
+ * "get NAME" also works as an append. A long line is cut off, so a test can pad it.
  * $RECORDS_BYTES_MAX is the size limit, and $IN_LOOP sets apply_in_loop.
  */
 #include <inttypes.h>
@@ -40,8 +41,8 @@ struct line {
 static struct line parse(const void *body, size_t bytes)
 {
     struct line line = {"", "", "", "", ""};
-    if (bytes > 0 && bytes < sizeof line.text)
-        memcpy(line.text, body, bytes);
+    if (bytes > 0)
+        memcpy(line.text, body, bytes < sizeof line.text ? bytes : sizeof line.text - 1);
     sscanf(line.text, "%63s %63s %63s %63s", line.verb, line.name, line.a, line.b);
     return line;
 }
@@ -124,7 +125,7 @@ static int execute_for_tests(const struct line *line, zmqnet_txn *txn)
 static int execute(const struct zmqnet_request *request, zmqnet_txn *txn, const void **reply,
                    size_t *reply_bytes, void *arg)
 {
-    (void)reply, (void)reply_bytes, (void)arg;
+    (void)arg;
     const struct line line = parse(request->body, request->body_bytes);
     if (is(&line, "put")) {
         put(txn, line.name, line.a);
@@ -132,6 +133,11 @@ static int execute(const struct zmqnet_request *request, zmqnet_txn *txn, const 
         bool matches = has_value(txn, line.name, line.a);
         put(txn, line.name, line.b); /* a refusal has to take this back */
         return matches ? 0 : REFUSED;
+    } else if (is(&line, "get")) {
+        struct zmqnet_record record = {0};
+        zmqnet_txn_get(txn, line.name, strlen(line.name), &record);
+        *reply = record.value;
+        *reply_bytes = record.value_bytes;
     } else if (is(&line, "delete")) {
         zmqnet_txn_delete(txn, line.name, strlen(line.name));
     } else {

@@ -63,6 +63,7 @@ struct sim_hardware {
     uint32_t socket_bytes;   /* that one direction of a connection buffers */
     uint32_t ack_delay_ms;   /* of TCP's delayed acknowledgements; 0: none is delayed */
     uint32_t sync_us;
+    uint64_t memory_bytes;
     uint64_t disk_bytes;
     bool disk_fills;      /* otherwise it takes any amount, and always has a quarter free */
     bool short_io;        /* sockets may take and give fewer bytes than they could */

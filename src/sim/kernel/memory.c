@@ -47,7 +47,7 @@ void sim_memory_set_scarce(bool scarce) { is_scarce = scarce; }
 /* A simulated process is not charged for free pages. */
 void zn_memory_trim(void) {}
 
-uint64_t zn_memory_limit_bytes(void) { return UINT64_C(8) << 30; }
+uint64_t zn_memory_limit_bytes(void) { return sim_this_machine()->hardware.memory_bytes; }
 
 static struct block **bucket_of(uintptr_t address)
 {

@@ -522,3 +522,15 @@ int __wrap_zn_raft_propose_configuration(struct zn_raft *r, uint64_t now_us,
     check(watched);
     return rc;
 }
+
+/* Each turn of a group ends here. The check of the heap would need far more data to notice. */
+SIM_WRAP(zn_raft_limit_backlog);
+void __wrap_zn_raft_limit_backlog(struct zn_raft *r, uint64_t bytes_max)
+{
+    uint64_t evictable = sim_max(sim_min(r->last_applied, r->log.persisted), r->log.base);
+    uint64_t bytes = zn_raft_log_bytes(&r->log, r->log.base, evictable);
+    if (bytes > sim_this_host()->machine->hardware.memory_bytes / 16)
+        SIM_FAIL(RESOURCES, sim_this_host(), "keeps %" PRIu64 " KiB of applied entries in memory",
+                 bytes >> 10);
+    __real_zn_raft_limit_backlog(r, bytes_max);
+}

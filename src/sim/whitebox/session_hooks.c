@@ -161,13 +161,6 @@ static uint32_t results_max(void)
     return (uint32_t)sim_min(ZN_SHARDS_ANSWERS_MAX / sim_world.plan->logs, ZN_SHARD_ANSWERS_MAX);
 }
 
-static uint64_t reply_bytes_max(void)
-{
-    if (!sim_is_sharded())
-        return ZN_RAFT_ANSWER_BYTES_MAX;
-    return sim_min(ZN_SHARDS_ANSWER_BYTES_MAX / sim_world.plan->logs, ZN_SHARD_ANSWER_BYTES_MAX);
-}
-
 static void check_applied(const struct model *model, const struct applied *applied)
 {
     /* The call began before its entry was appended, and the latest such time is the hardest. */
@@ -207,7 +200,9 @@ static void renew_copy(struct model *model)
         SIM_FAIL(SESSION, sim_this_host(),
                  "its client sessions develop differently after they were saved and loaded");
     sim_memory_begin_own();
-    int rc = model->copy ? 0 : zn_sessions_open(&model->copy, results_max(), reply_bytes_max(), 0);
+    int rc = model->copy ? 0
+                         : zn_sessions_open(&model->copy, results_max(),
+                                            zn_sessions_reply_bytes_max(model->table), 0);
     assert(rc == 0);
     rc = __real_zn_sessions_load(model->copy, read_image, &image);
     sim_memory_end_own();
@@ -338,7 +333,10 @@ int __wrap_zn_sessions_load(struct zn_sessions *table, zn_sessions_read_fn *read
     struct tap tap = {.read = read, .arg = arg};
     remove_model(link_of(table));
     int rc = __real_zn_sessions_load(table, read_and_keep, &tap);
-    if (rc == 0 && !saves_as(table, &tap.image))
+    /* A table may have less room for replies than the saved one had, unless the plan sets both. */
+    bool must_fit = sim_world.plan->session_reply_bytes != 0 ||
+                    tap.image.bytes <= zn_sessions_reply_bytes_max(table);
+    if (rc == 0 && must_fit && !saves_as(table, &tap.image))
         SIM_FAIL(INTEGRITY, sim_this_host(), "loads other client sessions than its snapshot has");
     sim_free(tap.image.data);
 

@@ -40,7 +40,7 @@ TEST(only_entries_that_are_applied_and_durable_leave)
     zn_raft_close(&r);
 }
 
-TEST(a_shared_limit_counts_only_what_waits_for_apply)
+TEST(a_shared_limit_counts_no_uncommitted_entries)
 {
     struct zn_raft *r = open_raft();
     for (int i = 0; i < 10; i++)
@@ -53,5 +53,32 @@ TEST(a_shared_limit_counts_only_what_waits_for_apply)
     assert_true(zn_raft_has_full_backlog(r));
     r->last_applied = 3; /* the five that are not committed stay */
     assert_false(zn_raft_has_full_backlog(r));
+    zn_raft_close(&r);
+}
+
+TEST(entries_that_wait_for_the_disk_count_as_backlog)
+{
+    struct zn_raft *r = open_raft();
+    for (int i = 0; i < 10; i++)
+        apply_entry(r);
+    r->commit_index = 10;
+    zn_raft_limit_backlog(r, 3 * ENTRY_BYTES);
+    assert_false(zn_raft_has_full_backlog(r));
+    r->log.persisted = 7;
+    assert_true(zn_raft_has_full_backlog(r));
+    zn_raft_close(&r);
+}
+
+TEST(entries_without_a_body_take_memory_too)
+{
+    struct zn_raft *r = open_raft();
+    for (int i = 0; i < 1000; i++) {
+        assert_true(zn_raft_make_cell(r));
+        zn_raft_log_append(&r->log, (struct zn_raft_entry){.term = 1});
+    }
+    zn_raft_log_cover(&r->log, 1000);
+    r->last_applied = 1000;
+    zn_raft_shrink(r, 100 * sizeof(struct zn_raft_entry));
+    assert_in_range(r->log.base, 900, 999);
     zn_raft_close(&r);
 }
