@@ -36,6 +36,10 @@ static enum MHD_Result handle_readyz(struct zn_http_exchange *x)
     zn_text_add(&line, ready ? "ready: " : "not ready: ");
     if (!serves)
         zn_text_add(&line, "the replica is starting or stopping\n");
+    else if (log && log->conflict)
+        zn_text_add(&line, "another replica has an unrelated log\n");
+    else if (log && log->yielded)
+        zn_text_add(&line, "its copy of the log has yielded to another log\n");
     else if (log && log->disk_error != 0)
         zn_text_printf(&line, "disk error: %s\n", strerror((int)log->disk_error));
     else if (log && log->replay_diverged_to != 0)

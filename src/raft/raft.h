@@ -354,6 +354,7 @@ int zn_raft_transfer_leadership(struct zn_raft *r, uint64_t now_us, uint64_t mem
     X(DISCONNECTED, "the connection to the last leader was closed")                                \
     X(NO_QUORUM, "this replica was the leader, and lost contact with the majority")                \
     X(HIGHER_TERM, "another replica started an election")                                          \
+    X(STEP_DOWN, "this replica was the leader, and has stepped down")                              \
     X(TRANSFER, "leadership was transferred")                                                      \
     X(IMPAIRED, "this replica is impaired, and has transferred leadership")                        \
     X(BACKLOG, "this replica has a long apply backlog, and has transferred leadership")            \

@@ -38,8 +38,10 @@ static bool has_fitter(const struct zn_raft *r, int than)
 void zn_raft_step_down(struct zn_raft *r, uint64_t now_us)
 {
     r->now_us = now_us;
-    if (r->role == ZN_RAFT_ROLE_LEADER)
-        zn_raft_become_follower(r, r->state.term, ZN_RAFT_NO_SLOT);
+    if (r->role != ZN_RAFT_ROLE_LEADER)
+        return;
+    zn_raft_note_leader_change(r, ZN_RAFT_LEADER_CHANGE_STEP_DOWN);
+    zn_raft_become_follower(r, r->state.term, ZN_RAFT_NO_SLOT);
 }
 
 int zn_raft_transfer_leadership(struct zn_raft *r, uint64_t now_us, uint64_t member_id)

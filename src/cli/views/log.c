@@ -684,19 +684,18 @@ static bool put_unrelated(const struct zn_survey_log *r, struct zn_text *out)
     zn_text_printf(
         out,
         "replicated log%s%s: the replicas have unrelated logs, and only one can be kept.\n"
-        "  Choose the log to keep. Stop the replicas of the other log, move their data\n"
-        "  directories aside, and start them with the option `replace`\n",
+        "  Choose the log to keep, and stop the replicas of the other log. Remove them from the "
+        "peers\n"
+        "  file, or move their data directories aside and start them with the option `replace`\n",
         r->log->name[0] ? " " : "", r->log->name);
     size_t table = out->n;
-    zn_text_add(out, "  name\tentries\tunrelated to\tstate\n");
+    zn_text_add(out, "  name\tunrelated to\tstate\n");
     for (size_t i = 0; i < r->survey->n; i++) {
         const char *name = r->survey->asked[i].name;
         const struct zmqnet_raft_status *own = zn_survey_log_at(r, name);
         if (own == NULL)
             continue;
-        zn_text_printf(out, "  %s", name);
-        put_index(own->last_index, out);
-        zn_text_printf(out, "\t%s\t", own->unrelated[0] ? own->unrelated : "-");
+        zn_text_printf(out, "  %s\t%s\t", name, own->unrelated[0] ? own->unrelated : "-");
         if (own->conflict)
             zn_text_add(out, "refuses calls");
         else if (!put_fault(own, out))
