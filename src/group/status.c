@@ -74,8 +74,8 @@ static struct zn_health_facts health_facts(const struct zn_group *group, enum zm
 {
     /* A replica whose disk is full, fails or hangs neither votes nor counts. */
     int error = zn_store_error(group->store, group->actor.now_us);
-    /* A replica that has left the log only forwards calls, so it does not miss removed files. It may
-     * also have no state from which to write them again. */
+    /* A replica that has left the log only forwards calls, so it does not miss removed files. It
+     * may also have no state from which to write them again. */
     bool is_disk_failing = error != 0 && !(error == ENOENT && zn_group_has_left(group));
     return (struct zn_health_facts){
         .now_us = group->actor.now_us,
