@@ -111,7 +111,7 @@ static struct message *record(const struct zn_actor *actor, int to,
     m->sent_us = sim_now_us();
     m->may_overtake = !is_long(m) && unsent_bytes > 0;
     /* A full queue refuses messages, and it may fill up while this one waits in a bundle. */
-    m->may_be_lost = unsent_bytes > ZN_QUEUE_BYTES_MAX / 2;
+    m->may_be_lost = unsent_bytes > zn_scaled_bytes(node->scale, ZN_SIZE_PEER_QUEUE) / 2;
     *stream->end = m;
     stream->end = &m->next;
     return m;
