@@ -802,11 +802,14 @@ static void draw_damaged_files(struct sim_plan *plan, struct zn_rand *r)
     unsigned host = below(r, plan->members);
     plan->calls_per_s = 5;
     plan->watchers = 0;
-    plan->log_entries = PICK(r, 32, 128);
+    plan->log_entries = 32;
+    /* Under load, most files are replaced before anybody notices their damage. */
+    plan->idle_recipes = one_in(r, 4) ? SIM_LOAD_FULL : SIM_LOAD_NO_APPENDS;
+    add_exact(plan, SIM_DO_BURST, host, 2000, 0, 20);
     add_exact(plan, SIM_DO_BUGGIFY_KIND(SHORT_SEGMENT), host, 0, 4000, 1);
     add_exact(plan, SIM_DO_BUGGIFY_KIND(NEEDLESS_MOVE), host, 0, 4000, 1);
     add_exact(plan, SIM_DO_FLIP_BIT, host, 4000 + below(r, 100), 0, 6);
-    add_exact(plan, SIM_DO_LOSE_FILE, host, 4000 + below(r, 100), 0, 6);
+    add_exact(plan, SIM_DO_LOSE_FILE, host, 4000 + below(r, 100), 0, 16);
 }
 
 /* A backup or the cure of a divergence needs snapshots, while the disks fail to write or read them.
