@@ -9,6 +9,7 @@ from support import build, bursts, kv, python
 from support.bursts import MIB
 from support.log import Log
 from support.shards import ShardedMesh
+from support.wait import wait_until
 
 pytestmark = [pytest.mark.slow, pytest.mark.limit(300), python.unsanitized]
 
@@ -56,6 +57,8 @@ def check(mesh, *names):
     """The replicas agree, and these have never needed more than their memory."""
     done = mesh.zmqnet("wait", "--log", "-t", "120s", seconds=130)
     assert done.code == 0, done
+    wait_until(lambda: len({mesh.view(name)["logs"][0]["records_bytes"] for name in mesh.names}) == 1, 120,
+               "all replicas have the records")
     peaks = bursts.resident_mib(mesh, "VmHWM")
     print(peaks)
     assert all(peaks[name] < MEMORY_MIB for name in names or mesh.names), peaks
