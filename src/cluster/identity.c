@@ -119,13 +119,34 @@ void zn_identity_list_unrelated(const struct zn_bootstrap *bootstrap,
     }
 }
 
-static bool have_all_reported(const struct zn_bootstrap *bootstrap, const struct zn_roster *roster)
+/* Whether the participants that have not reported might have a log with a better claim than the log
+ * of this peer. */
+static bool must_await_reports(const struct zn_bootstrap *bootstrap, const struct zn_roster *roster,
+                               int slot, uint64_t now_us)
 {
-    for (int slot = 0; slot < roster->n; slot++)
-        if (slot != roster->self && zn_bootstrap_is_participant(bootstrap, roster, slot) &&
-            !bootstrap->peers[slot].has_reported)
-            return false;
-    return true;
+    const struct zn_bootstrap_report *offer = &bootstrap->peers[slot].report;
+    struct zn_set present = {0};
+    struct zn_set holders = {0};
+    bool is_any_silent = false;
+    for (int other = 0; other < roster->n; other++) {
+        const struct zn_bootstrap_peer *peer = &bootstrap->peers[other];
+        if (other == roster->self || peer->has_reported)
+            zn_set_add(&present, other);
+        else if (zn_bootstrap_is_participant(bootstrap, roster, other))
+            is_any_silent = true;
+        if (peer->has_reported && peer->report.identity.log_id == offer->identity.log_id)
+            zn_set_add(&holders, other);
+    }
+    if (!is_any_silent)
+        return false;
+    /* Without this wait, the order in which the first reports arrive would choose the log. */
+    if (bootstrap->asking_since_us == 0 ||
+        now_us < bootstrap->asking_since_us + ZN_RAFT_ELECTION_US)
+        return true;
+    /* A second voter would let a stray log pause the log of the silent majority. */
+    if (offer->standing.is_stray)
+        return !zn_roster_is_wanted_majority(roster, &present);
+    return !offer->standing.has_leader && !zn_roster_is_wanted_majority(roster, &holders);
 }
 
 bool zn_identity_may_join(const struct zn_bootstrap *bootstrap, const struct zn_roster *roster,
@@ -139,10 +160,7 @@ bool zn_identity_may_join(const struct zn_bootstrap *bootstrap, const struct zn_
         if (report->identity.log_id != offered->log_id || report->standing.sees_unrelated)
             return false;
     }
-    /* Without this wait, the order in which the first reports arrive would choose the log. */
-    bool has_waited = bootstrap->asking_since_us != 0 &&
-                      now_us >= bootstrap->asking_since_us + ZN_RAFT_ELECTION_US;
-    return has_waited || have_all_reported(bootstrap, roster);
+    return !must_await_reports(bootstrap, roster, slot, now_us);
 }
 
 /* ---- the verdict ---- */
@@ -168,6 +186,7 @@ bool zn_identity_judge(struct zn_bootstrap *bootstrap, const struct zn_roster *r
     struct zn_standing *standing = &bootstrap->standing;
     const struct zn_standing before = *standing;
     bool is_stray = leadership == ZN_LEADERSHIP_STRAY;
+    standing->is_stray = is_stray;
     if (leadership == ZN_LEADERSHIP_ELECTED)
         bootstrap->leader_until_us = now_us + LEADER_LASTS_US;
     standing->has_leader =

@@ -22,7 +22,9 @@
  *      conflict with any unrelated log.
  *   4. A replica is also in conflict while a listed peer with the same log reports a conflict by
  *      rule 2 or 3, because the unrelated log may be connected to only some of the replicas.
- *   5. A replica without a log joins neither of two unrelated logs, nor a superseded log.
+ *   5. A replica without a log joins neither of two unrelated logs, nor a superseded log. While
+ *      a participant is silent, the replica joins a log only if that log has a leader or is stored
+ *      at most voters, and joins a stray log only if most voters are running.
  *   6. A former member never yields and is never in conflict, because it neither serves nor votes.
  *
  * Two kinds of copies are held back. They do not campaign, nobody joins them, and rules 1 to 5
@@ -48,7 +50,7 @@
 /* What a replica knows about the leader of its own log. */
 enum zn_leadership {
     ZN_LEADERSHIP_NONE,
-    ZN_LEADERSHIP_ELECTED, /* for a sharded log: this replica leads at least one shard */
+    ZN_LEADERSHIP_ELECTED, /* for a sharded log: a shard at this replica has a leader */
     ZN_LEADERSHIP_STRAY,   /* rule 3, whether or not the sole voter leads at present */
 };
 

@@ -11,7 +11,7 @@
 #define WORD_BYTES 8u
 #define TRANSACTIONAL_BIT (UINT64_C(1) << 32) /* above the version of a program */
 #define SET_WORDS (ZN_SHARDS_MAX / 64)
-#define REPORT_BYTES ((22 + ZN_ANCESTORS_MAX) * WORD_BYTES + ZN_NAME_MAX)
+#define REPORT_BYTES ((23 + ZN_ANCESTORS_MAX) * WORD_BYTES + ZN_NAME_MAX)
 
 static void put(uint8_t **at, uint64_t word)
 {
@@ -180,6 +180,7 @@ static void put_report(uint8_t **at, const struct zn_bootstrap_report *report)
     put(at, report->log_exists);
     put(at, report->has_run);
     put(at, report->standing.has_leader);
+    put(at, report->standing.is_stray);
     put(at, report->standing.sees_unrelated);
     put(at, report->standing.sees_conflict);
     put(at, report->standing.is_held);
@@ -208,6 +209,7 @@ static bool get_report(struct zn_reader *in, struct zn_bootstrap_report *report)
     report->log_exists = get(in) != 0;
     report->has_run = get(in) != 0;
     report->standing.has_leader = get(in) != 0;
+    report->standing.is_stray = get(in) != 0;
     report->standing.sees_unrelated = get(in) != 0;
     report->standing.sees_conflict = get(in) != 0;
     report->standing.is_held = get(in) != 0;

@@ -60,7 +60,8 @@ struct zn_cluster_header {
 
 /* What identity.h needs to know about a copy of a log. */
 struct zn_standing {
-    bool has_leader;     /* the log has a leader that counts for unrelated logs (rules 2 and 3) */
+    bool has_leader;     /* the log has a leader, and is not stray */
+    bool is_stray;       /* the log has a sole voter, but the peers file lists other voters */
     bool sees_unrelated; /* a peer reports an unrelated log to this replica */
     bool sees_conflict;  /* such a report makes this replica refuse calls */
     bool is_held;        /* the copy is held back */

@@ -228,8 +228,9 @@ static enum zn_leadership leadership_of(const struct zn_shards *shards)
 {
     if (is_stray(shards->log))
         return ZN_LEADERSHIP_STRAY;
-    return zn_bitmap_is_empty(&shards->map.own.of[ZN_SHARDS_LED]) ? ZN_LEADERSHIP_NONE
-                                                                  : ZN_LEADERSHIP_ELECTED;
+    const struct zn_bitmap led =
+        zn_bitmap_both(&shards->map.own.of[ZN_SHARDS_HELD], &shards->map.all.of[ZN_SHARDS_LED]);
+    return zn_bitmap_is_empty(&led) ? ZN_LEADERSHIP_NONE : ZN_LEADERSHIP_ELECTED;
 }
 
 static void judge(struct zn_shards *shards)

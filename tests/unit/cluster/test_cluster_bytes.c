@@ -66,6 +66,7 @@ static struct zn_bootstrap_report report(int variant)
         .log_exists = variant == 0,
         .has_run = variant == 1,
         .standing = {.has_leader = variant != 2,
+                     .is_stray = variant != 1,
                      .sees_unrelated = variant == 0,
                      .sees_conflict = variant == 1,
                      .is_held = variant == 2,

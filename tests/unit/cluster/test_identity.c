@@ -205,6 +205,23 @@ TEST(a_newcomer_waits_for_a_silent_peer_and_believes_reports_of_a_second_log)
     assert_false(may_join(BRAVO));
 }
 
+TEST(a_newcomer_joins_no_stray_or_leaderless_log_while_most_voters_are_silent)
+{
+    start(false);
+    zn_bootstrap_step(&b, &roster, now_us);
+    now_us += ZN_RAFT_ELECTION_US;
+    hear(BRAVO, own, LEADERLESS);
+    peers[BRAVO].report.standing.is_stray = true;
+    assert_false(may_join(BRAVO));
+    hear(CHARLIE, (struct zn_identity){0}, LEADERLESS);
+    assert_true(may_join(BRAVO));
+
+    hear_from(BRAVO, CHARLIE, own, LEADERLESS);
+    assert_false(may_join(BRAVO));
+    hear(DELTA, own, LEADERLESS);
+    assert_true(may_join(BRAVO));
+}
+
 TEST(former_members_neither_prevail_nor_yield)
 {
     start(false);
