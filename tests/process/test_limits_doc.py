@@ -8,6 +8,7 @@ from support import env
 
 LIMITS = (env.ROOT / "src" / "base" / "limits.h").read_text()
 HEADER = "".join((env.ROOT / "include" / name).read_text() for name in ("zmqnet.h", "zmqnet_raft.h", "zmqnet_txn.h"))
+HEADER += (env.ROOT / "src" / "base" / "bootstrap_record.h").read_text()
 PAGE = (env.ROOT / "docs" / "reference" / "limits.md").read_text()
 PROSE = " ".join(PAGE.split())
 TABLES = PAGE.partition("\n## Quotas")[0]
@@ -48,6 +49,7 @@ ROWS = {
     "ranges of confirmed appends in a client session": "ZN_RANGES_MAX",
     "backups that a replica sends at a time": "ZN_RAFT_BACKUPS_MAX",
     "unapplied entries in a backup taken without a leader": "ZN_RAFT_BACKUP_TAIL_BYTES_MAX B",
+    "ancestors that a restored log records": "ZN_ANCESTORS_MAX",
     "chunks of backups waiting for the disk": "ZN_RAFT_BACKUP_CHUNKS_MAX",
     "entries in one AppendEntries message": "ZN_RAFT_MESSAGE_ENTRIES_MAX, ZN_RAFT_MESSAGE_BYTES_MAX B",
     "Raft messages queued for one replica": "ZN_QUEUE_BYTES_MAX B",
