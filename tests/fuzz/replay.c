@@ -110,7 +110,7 @@ int main(int argc, char **argv)
 {
     int inputs = 0;
     bool generates = argc == 3 && strcmp(argv[1], "--generate") == 0;
-    for (; generates && inputs < atoi(argv[2]); inputs++) {
+    for (; generates && inputs < strtol(argv[2], NULL, 10); inputs++) {
         fprintf(stderr, "generated input %d\n", inputs);
         generated_run((uint64_t)inputs);
     }
