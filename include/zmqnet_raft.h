@@ -503,7 +503,8 @@ struct zmqnet_raft_options {
      * it both grows the store and leaves the store above the leader's limit.
      *
      * 0 selects a fifth of the memory that the process may use. That amount is divided among the
-     * node's logs that use this default. If all logs of a node set a limit, the node sizes its buffers for five times their sum. */
+     * node's logs that use this default. If all logs of a node set a limit, the node sizes its
+     * buffers for five times their sum. */
     uint64_t records_bytes_max;
 };
 
@@ -569,8 +570,8 @@ struct zmqnet_raft_call {
      *
      * Once the client session has expired (Raft dissertation, section 6.3), every retry ends with
      * ZMQNET_EUNKNOWN. A session expires only after at least 32768 later appends or 32 MiB of
-     * replies (fewer bytes on a small machine: docs/reference/limits.md). It usually lasts far longer, because the log first discards the results that callers
-     * have already received. */
+     * replies (fewer bytes on a small machine: docs/reference/limits.md). It usually lasts far
+     * longer, because the log first discards the results that callers have already received. */
     struct zmqnet_retry_token retry;
     /* To make a blocking query, set this to the `hash` of the previous result (see
      * zmqnet_raft_query()). It is 0 for an ordinary query, and must be 0 for appends and reads. */

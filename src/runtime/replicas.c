@@ -121,11 +121,12 @@ void zn_replicas_report_malformed(struct zn_actor *actor, int from,
         return;
     actor->next_malformed_us = actor->now_us + ZN_SECOND;
     const char *name = actor->roster->replicas[from].name;
-    zn_events_report(actor, ZN_CONTINUE, ZMQNET_RAFT_EVENT_BAD_MESSAGE,
-                     "refused a malformed message of type %d from %s. Install this version of zmqnet "
-                     "there. If %s already runs this version, someone else is using its key, and "
-                     "you must replace the key",
-                     (int)type, name, name);
+    zn_events_report(
+        actor, ZN_CONTINUE, ZMQNET_RAFT_EVENT_BAD_MESSAGE,
+        "refused a malformed message of type %d from %s. Install this version of zmqnet "
+        "there. If %s already runs this version, someone else is using its key, and "
+        "you must replace the key",
+        (int)type, name, name);
 }
 
 void zn_replicas_remind_if_removed(struct zn_actor *actor, int slot, uint64_t group_id,

@@ -6,9 +6,8 @@ import time
 
 from support import env
 
-LIMITS = (env.ROOT / "src" / "base" / "limits.h").read_text()
+LIMITS = "".join((env.ROOT / "src" / "base" / name).read_text() for name in ("limits.h", "bootstrap_record.h"))
 HEADER = "".join((env.ROOT / "include" / name).read_text() for name in ("zmqnet.h", "zmqnet_raft.h", "zmqnet_txn.h"))
-HEADER += (env.ROOT / "src" / "base" / "bootstrap_record.h").read_text()
 PAGE = (env.ROOT / "docs" / "reference" / "limits.md").read_text()
 PROSE = " ".join(PAGE.split())
 TABLES = PAGE.partition("\n## Quotas")[0]
@@ -116,7 +115,7 @@ ROWS = {
 }
 
 # Follow from other numbers, or bound no memory that others can make a replica use.
-UNTOLD = {"ZN_RAFT_INDEX_MAX", "ZN_RAFT_START_INDEX_MAX", "ZN_RAFT_TERM_MAX", "ZN_RAFT_MEMBER_ID_MAX",
+UNTOLD = {"ZN_GENERATION_MAX", "ZN_RAFT_INDEX_MAX", "ZN_RAFT_START_INDEX_MAX", "ZN_RAFT_TERM_MAX", "ZN_RAFT_MEMBER_ID_MAX",
           "ZN_ENDPOINT_MAX", "ZN_MESSAGE_HEAD_MAX", "ZN_DELIVERY_HEAD_MAX", "ZN_STATUS_COUNTERS_MAX",
           "ZN_FDS_MAX", "ZN_SEARCH_MAX", "ZN_JOIN_SEARCH_MAX", "ZN_BUNDLED_BYTES_MAX", "ZN_RING_WRITES_MAX", "ZN_APPLIER_BATCH_ENTRY_NS_MAX",
           "ZN_EXPECTED_MAX", "ZN_FILES_MAX", "ZN_FLUSH_BYTES_MAX", "ZN_HTTP_EVENTS_MAX",
