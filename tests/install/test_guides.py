@@ -242,6 +242,7 @@ AROUND_FRAGMENTS = {
         #include <string.h>
         #include <zmqnet_test.h>
         enum { QUEUE_IS_EMPTY = 1 };
+        #include <stdlib.h>
         zmqnet_raft *raft;
         int pay(zmqnet_txn *txn);
         int execute(const struct zmqnet_request *request, zmqnet_txn *txn, const void **reply, size_t *reply_bytes, void *arg);

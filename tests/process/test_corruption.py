@@ -49,7 +49,7 @@ def test_inspect():
         assert done.code == 0 and contents(log.dir / "alpha") == before
         assert list(summary) == "v ok kind logs files".split()
         [summary] = summary["logs"]
-        assert list(summary) == "replica log_id name members program version term snapshot_index first_index last_index storage_id".split()
+        assert list(summary) == "replica log_id name ancestors members program version term snapshot_index first_index last_index storage_id".split()
         assert summary["members"] == entries[0]["members"] == [{"name": "alpha", "role": "member"}]
         assert (summary["first_index"], summary["last_index"], summary["term"]) == (1, entries[-1]["index"], entries[-1]["term"])
         entry = entries[last["index"] - 1]

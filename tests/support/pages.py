@@ -29,6 +29,8 @@ REPORTS = re.compile(r"zmqnet (status|trace \S+)( +#.*)?")
 # `wait` passes on the exit code of the process.
 KILLS = re.compile(r"kill .* && wait .*")
 KILLED = (0, 128 + signal.SIGKILL, 128 + signal.SIGTERM)
+# The shell reports the end of a job during whichever command happens to run.
+JOB_NOTICES = re.compile(r"^(\[\d+\][-+ ]|\w+: line \d+: +\d+) +(Killed|Terminated|Done) .*\n", re.M)
 
 VARYING = [
     (r"[ \t]+", " "),
@@ -150,7 +152,7 @@ class Reader(contextlib.AbstractContextManager):
 
         def passes():
             real_code, output = self.run(command)
-            return real_code in codes and _is_as_shown(output, shown)
+            return real_code in codes and _is_as_shown(JOB_NOTICES.sub("", output), shown)
         what = f"`{command}` exits with {code}, and prints\n{shown}"
         if REPORTS.fullmatch(command):
             wait_until(passes, 10, what)
