@@ -662,7 +662,7 @@ static void draw_growing_state(struct sim_plan *plan, struct zn_rand *r)
     plan->sharing = plan->logs;
     plan->disk_fills = 1;
     plan->disk_mib = 16;
-    plan->growth_bytes = (plan->logs == 1 ? 4500 : 6000) << 10;
+    plan->growth_bytes = (plan->logs == 1 ? 4500u : 6000u) << 10;
     plan->state_bytes %= 20000;
     plan->body_bytes = 400000;
     plan->calls_per_s = 2;
