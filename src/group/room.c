@@ -23,7 +23,7 @@ static struct zn_peer_room *peer_room(const struct zn_group *group, int slot)
 static struct zn_room_report own_report(const struct zn_group *group)
 {
     return (struct zn_room_report){zn_store_room_bytes(group->store),
-                                   zn_store_is_short_of_space(group->store)};
+                                   zn_store_is_out_of_room(group->store)};
 }
 
 void zn_room_report_if_due(struct zn_group *group, int leader)

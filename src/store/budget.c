@@ -28,8 +28,9 @@ static uint64_t garbage_bytes_max(const struct zn_disk_facts *facts,
     uint64_t compacted_room = budget->room_bytes + facts->wal.closed_bytes + facts->uncovered_bytes;
     bool lets_new_log_in = budget->new_logs_bytes < facts->wanted_bytes &&
                            facts->wanted_bytes <= less(compacted_room, margin_bytes);
+    bool is_urgent = lets_new_log_in || budget->room_bytes < ZN_RAFT_ENTRY_BYTES_MAX;
     /* A few records, such as the no-ops of new leaders, are not worth a huge snapshot. */
-    return larger(facts->wal.segment_bytes / 4, lets_new_log_in ? 0 : budget->room_bytes);
+    return larger(facts->wal.segment_bytes / 4, is_urgent ? 0 : budget->room_bytes);
 }
 
 struct zn_disk_budget zn_disk_budget(const struct zn_disk_facts *facts)

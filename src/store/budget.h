@@ -15,7 +15,8 @@
  *   2. The slack takes the entries that are still on their way when the room runs out, and those
  *      that are appended without room: membership changes, votes and the no-ops of new leaders.
  *   3. Compaction starts when it could free more than the room that is left. So the fuller a disk
- *      is, the more snapshots it takes.
+ *      is, the more snapshots it takes. Compaction also starts if the longest entry no longer fits,
+ *      because that would soon be reported as a shortage.
  *   4. The reserve is given up for entries that cannot commit without this replica, because the
  *      log could otherwise neither elect a leader nor change its members. That happens only if
  *      something else has filled the disk, or a state has grown faster than its entries.

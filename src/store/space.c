@@ -226,6 +226,16 @@ bool zn_store_is_short_of_space(const struct zn_store *store)
     return store->slot && store->dir->backoffs[ZN_WORK_RESERVE].is_failing;
 }
 
+static bool is_out_of_room(const struct zn_directory *dir)
+{
+    return dir->space.short_since_us != 0 && dir->now_us >= dir->space.short_since_us + SHORTAGE_US;
+}
+
+bool zn_store_is_out_of_room(const struct zn_store *store)
+{
+    return store->slot && is_out_of_room(store->dir);
+}
+
 /* A log that is larger than all others also raises the reserve. */
 static uint64_t cost_of_logs(const struct zn_space *space, uint64_t bytes, uint64_t largest_bytes)
 {
@@ -255,18 +265,20 @@ struct zn_room_ledger *zn_store_room_ledger(const struct zn_store *store)
     return &store->dir->space.ledger;
 }
 
-/* A shortage ends only with twice the room at which it begins, so that it is not reported again
- * after each entry. */
+/* The report of a shortage ends only with twice the room at which it begins, so that it is not
+ * repeated after each entry. */
 static void report_shortage(struct zn_directory *dir)
 {
     struct zn_space *space = &dir->space;
     bool is_reported = dir->backoffs[ZN_WORK_RESERVE].is_failing;
-    if (space->budget.room_bytes >= (is_reported ? 2 : 1) * (uint64_t)ZN_RAFT_ENTRY_BYTES_MAX) {
+    if (space->budget.room_bytes >= ZN_RAFT_ENTRY_BYTES_MAX)
         space->short_since_us = 0;
-        zn_jobs_track_wal(dir, ZN_WORK_RESERVE, 0, NULL);
-    } else if (space->short_since_us == 0) {
+    else if (space->short_since_us == 0)
         space->short_since_us = dir->now_us;
-    } else if (!is_reported && dir->now_us >= space->short_since_us + SHORTAGE_US) {
+
+    if (space->budget.room_bytes >= 2 * (uint64_t)ZN_RAFT_ENTRY_BYTES_MAX) {
+        zn_jobs_track_wal(dir, ZN_WORK_RESERVE, 0, NULL);
+    } else if (!is_reported && is_out_of_room(dir)) {
         struct zn_fault fault;
         zn_fault_io(&fault, "", ENOSPC);
         snprintf(fault.what, sizeof fault.what,

@@ -424,6 +424,9 @@ bool zn_store_compact(struct zn_store *store, uint64_t kept_bytes, const uint64_
 uint64_t zn_store_room_bytes(const struct zn_store *store);
 /* Whether there has been no room for the longest entry for some seconds. */
 bool zn_store_is_short_of_space(const struct zn_store *store);
+/* Whether compaction has failed for some seconds to make room for the longest entry. Unlike the
+ * reported shortage, this ends as soon as there is such room, because waiting then helps again. */
+bool zn_store_is_out_of_room(const struct zn_store *store);
 /* Whether the directory can take further logs with this total size, and would then still have room
  * for entries. `largest_bytes` is the size of the largest of them. */
 bool zn_store_has_room_for(const struct zn_store *store, uint64_t bytes, uint64_t largest_bytes);
