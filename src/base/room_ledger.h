@@ -19,7 +19,7 @@ struct zn_room_report {
 struct zn_room_ledger {
     uint64_t uncommitted_bytes; /* of the entries in all groups that this replica leads */
     struct zn_peer_room {
-        bool has_reported;
+        uint64_t reported_us;         /* 0: never */
         struct zn_room_report report; /* of the peer's disk */
         uint64_t told_bytes;          /* what this replica has last reported to the peer */
         uint64_t repeat_us;           /* when it repeats that report */

@@ -10,6 +10,8 @@
 #define UNCOMMITTED_DIVISOR 4 /* rule 3 */
 #define NOTABLE_DIVISOR 8     /* a change by this fraction is reported at once */
 #define REPEAT_US ZN_SECOND
+#define OUTDATED_US (2 * REPEAT_US)
+#define PRESUMED_BYTES_MAX (2 * (uint64_t)ZN_RAFT_ENTRY_BYTES_MAX) /* rule 4 */
 
 /* NULL: the node has no connection to that replica. */
 static struct zn_peer_room *peer_room(const struct zn_group *group, int slot)
@@ -48,7 +50,7 @@ void zn_room_receive(struct zn_group *group, int from, struct zn_room_report rep
     struct zn_peer_room *peer = peer_room(group, from);
     if (!peer)
         return;
-    peer->has_reported = true;
+    peer->reported_us = group->actor.now_us;
     peer->report = report;
 }
 
@@ -61,9 +63,17 @@ static struct zn_room_report report_of_voter(const struct zn_group *group, int s
         return own_report(group);
     const struct zn_peer_room *peer = peer_room(group, slot);
     bool is_witness = group->roster.replicas[slot].member.role == ZMQNET_ROLE_WITNESS;
-    if (!peer || !peer->has_reported || is_witness)
+    if (!peer || is_witness)
         return (struct zn_room_report){.bytes = UINT64_MAX};
-    return peer->report;
+    bool has_reported = peer->reported_us != 0;
+    if (has_reported && group->actor.now_us < peer->reported_us + OUTDATED_US)
+        return peer->report;
+    struct zn_room_report presumed = peer->report;
+    if (!has_reported)
+        presumed = (struct zn_room_report){.bytes = zn_store_room_bytes(group->store)};
+    if (presumed.bytes > PRESUMED_BYTES_MAX)
+        presumed.bytes = PRESUMED_BYTES_MAX;
+    return presumed;
 }
 
 /* Returns the report of the voter that completes the majority with the most room. */

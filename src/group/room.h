@@ -11,6 +11,9 @@
  *      for some seconds, the command is refused at once, so that its caller gets a definite answer.
  *   3. The effect of uncommitted entries is not known yet, and other leaders write to the same
  *      disks. So uncommitted entries may take only a fraction of that room.
+ *   4. A new leader has no recent reports, and its backlog of commands could fill the followers'
+ *      disks. Until a follower reports, the leader therefore presumes little room there, and no
+ *      more than in the follower's last report or, without a report, than on its own disk.
  *
  * The groups of a data directory share one disk. They therefore share the reports and the sum of
  * their uncommitted entries, in a struct zn_room_ledger.
