@@ -683,6 +683,14 @@ static void draw_growing_state(struct sim_plan *plan, struct zn_rand *r)
         add_exact(plan, SIM_DO_HUNG_SAVES, (host + i) % plan->members, at_ms, 12000 - at_ms, 0);
 }
 
+/* A restored log meets its running source, which is unrelated after a restore as a copy. */
+static void draw_running_source(struct sim_plan *plan, struct zn_rand *r)
+{
+    plan->calls_per_s = 5;
+    unsigned stays = below(r, plan->members);
+    add_exact(plan, SIM_DO_OLD_MACHINES, stays, 2000, 0, PICK(r, 3, 3, 4));
+}
+
 static void draw_sharded_recipe(struct sim_plan *plan, struct zn_rand *r)
 {
     draw_sharded_cluster(plan, r);
@@ -841,6 +849,7 @@ void sim_swarm_draw_scenario(struct sim_plan *plan, uint32_t seed, uint32_t turn
         draw_snapshots_in_transactions,
         draw_slow_shard_move,
         draw_damaged_shared_wal,
+        draw_running_source,
         draw_crashes_in_writes,
         draw_many_records,
         draw_sharded_recipe,
@@ -852,6 +861,7 @@ void sim_swarm_draw_scenario(struct sim_plan *plan, uint32_t seed, uint32_t turn
         draw_small_disks,
         draw_failing_snapshots,
         draw_interrupted_transfer,
+        draw_running_source,
     };
     struct zn_rand r;
     zn_rand_seed(&r, ~(uint64_t)seed);
