@@ -180,6 +180,9 @@ static bool is_concerned(const struct zn_group *group, int slot)
 static struct zn_bootstrap_report report_for(struct zn_group *group, int to)
 {
     group->bootstrap.standing.is_removed = is_removed(group);
+    /* A shard never calls zn_identity_judge(), but its newcomers must know of its leader. */
+    if (group->owner.identity)
+        group->bootstrap.standing.has_leader = zn_group_raft_status(group).leader_id != 0;
     return zn_bootstrap_report_for(&group->bootstrap, &group->roster, to);
 }
 

@@ -73,6 +73,13 @@ void *sim_recipe_start_without_prepared_member(void *unused)
     last->listing.listed = true;
     sim_for_each_replica(sim_copy_file);
     sim_service_start(last);
+    /* The coordinator would release the old vote before the member joins the log. */
+    if (sim_one_in(2)) {
+        sim_service_kill(&sim_world.hosts[0]);
+        sim_service_hang_up(&sim_world.hosts[1]);
+        sim_sleep(SIM_MISTAKE_US);
+        sim_service_start(&sim_world.hosts[0]);
+    }
     sim_reload_all();
     return sim_finish_recipe(unused);
 }
