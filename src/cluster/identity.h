@@ -24,7 +24,7 @@
  *      rule 2 or 3, because the unrelated log may be connected to only some of the replicas.
  *   5. A replica without a log joins neither of two unrelated logs, nor a superseded log. While
  *      a participant is silent, the replica joins a log only if that log has a leader or is stored
- *      at most voters, and joins a stray log only if most voters are running.
+ *      at a majority of the voters. It joins a stray log only if a majority of the voters runs.
  *   6. A former member never yields and is never in conflict, because it neither serves nor votes.
  *
  * Two kinds of copies are held back. They do not campaign, nobody joins them, and rules 1 to 5
