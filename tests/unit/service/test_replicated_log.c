@@ -62,7 +62,7 @@ static struct member {
     size_t n;
     uint64_t log_id, index;            /* of the last entry */
     enum zmqnet_raft_event_kind fatal; /* 0: the log runs */
-    int loads, syncs;
+    int loads;
     int applies;          /* begun ones */
     bool is_faulty;       /* its state becomes another one with the entry FAULT */
     uint64_t wrong;       /* how often it did */
@@ -197,7 +197,6 @@ static int sync_state(struct zmqnet_position *position, void *arg)
     enter();
     held[m - members] = *m;
     *position = (struct zmqnet_position){m->index > 0 ? m->log_id : 0, m->index};
-    m->syncs++;
     leave();
     return 0;
 }
@@ -297,7 +296,7 @@ static void open_log(int i)
                                           .clients = true,
                                           .query = answer};
     m->fatal = 0;
-    m->loads = m->syncs = m->applies = 0;
+    m->loads = m->applies = 0;
     if (!state_on_disk)
         *m = (struct member){.gate = PTHREAD_MUTEX_INITIALIZER, .is_faulty = m->is_faulty};
     if (!is_second)
@@ -624,7 +623,7 @@ LOG(a_leader_transfers_leadership)
     append(ALPHA, "one ");
     int leader = find_leader();
     zmqnet_raft_transfer_leadership(members[leader].raft);
-    AWAIT(follows_another(leader));
+    POLL(follows_another(leader));
     append(leader, "two");
     assert_true(has(leader, "one two"));
 }
@@ -1400,7 +1399,7 @@ LOG(many_starts_do_not_fill_the_disk)
         for (int i = 0; i < 40; i++)
             save_and_end(path);
         start(ALPHA);
-        AWAIT(status_of(ALPHA).disk_bytes < 20 * (256u << 10));
+        POLL(status_of(ALPHA).disk_bytes < 20 * (256u << 10));
         stop(ALPHA);
     }
 }
@@ -1598,7 +1597,7 @@ ON_DISK(a_state_on_disk_gets_each_entry_once)
     append(ALPHA, "one ");
     append_empty(SAVED_AFTER);
     for (int i = 0; i < SEATS; i++)
-        AWAIT(members[i].syncs > 1);
+        POLL(status_of(i).snapshot_index > 0);
     append(BRAVO, "two ");
     AWAIT(all_have("one two "));
     stop_all();
@@ -1619,7 +1618,8 @@ ON_DISK(a_lost_state_on_disk_is_noticed)
     start_all();
     append(ALPHA, "one ");
     append_empty(SAVED_AFTER);
-    AWAIT(bravo->syncs > 1);
+    /* A stop right after `sync` cancels the snapshot, and the log then replays every entry. */
+    POLL(status_of(BRAVO).snapshot_index > 0);
     stop(BRAVO);
     bravo->index = bravo->n = 0;
     start(BRAVO);
@@ -1782,7 +1782,7 @@ LOG(a_dead_replica_holds_back_one_snapshot)
         assert_int_equal(
             zmqnet_raft_append(members[ALPHA].raft, padding, sizeof padding, WITHIN(60000), NULL),
             0);
-    AWAIT(snapshots_n("alpha") <= 2 && snapshots_n("bravo") <= 2);
+    POLL(snapshots_n("alpha") <= 2 && snapshots_n("bravo") <= 2);
 }
 
 /* A user would have seen: no append, while the state is being saved; and then a snapshot for each late replica. */
@@ -1806,7 +1806,7 @@ LOG(a_lagging_follower_gets_a_snapshot)
     append(ALPHA, "one ");
     stop(CHARLIE);
     append_empty(ENTRIES);
-    AWAIT(snapshots_n("alpha") > 0 && snapshots_n("bravo") > 0);
+    POLL(status_of(ALPHA).snapshot_index > 0 && status_of(BRAVO).snapshot_index > 0);
     stop(ALPHA);
     stop(BRAVO);
     start_all();
@@ -1839,7 +1839,7 @@ ON_DISK(a_diverged_state_on_disk_is_replaced_whatever_its_index)
     await_difference(CHARLIE, append_fault(ALPHA));
     stop(CHARLIE);
     append_empty(ENTRIES);
-    AWAIT(snapshots_n("alpha") > 0 && snapshots_n("bravo") > 0);
+    POLL(status_of(ALPHA).snapshot_index > 0 && status_of(BRAVO).snapshot_index > 0);
     stop(ALPHA);
     stop(BRAVO);
     charlie->index = 2 * ENTRIES;
