@@ -245,6 +245,11 @@ static void start_if_allowed(struct forward *forward, uint64_t now_us)
 
 static void advance(struct forward *forward, uint64_t now_us)
 {
+    /* A conflict lasts until a person ends it, so waiting for the deadline would only hide it. */
+    if (zn_calls_refusal(forward->calls) == ZMQNET_ECONFLICT) {
+        end(forward, (struct zn_log_response){.status = ZMQNET_ECONFLICT});
+        return;
+    }
     bool has_lost_members = !zn_set_is_empty(&forward->open) && !is_at_member(forward, 0);
     if (forward->calls->view.is_stopped)
         forward->next_us = 0;

@@ -36,6 +36,7 @@ def start(mesh, language, text, *args):
 def run(mesh, language, text, *args):
     program = start(mesh, language, text, *args)
     assert program.wait(60) == 0, program.err.text()
+    program.out.finish()
     return program.out.all()
 
 
@@ -214,3 +215,45 @@ def test_keys_and_the_life_of_a_shard(language, program):
     with ShardedMesh(1, listed=1, shards=4, replicas=1) as mesh:
         numbers = [shard_of(key, 4) for key in ("", "a", "\0b", "c")]
         assert run(mesh, language, program) == [f"{number} {number}" for number in numbers]
+
+
+EAGER = """
+import concurrent.futures, sys, zmqnet
+class Part:
+    def __init__(self, shard): pass
+    def apply(self, entry): pass
+    def save(self): return b""
+    def load(self, file): pass
+
+def append(key):
+    try: replica.append(key, shard_key=key)
+    except zmqnet.Error as error: return str(error)
+    return "applied"
+
+name, directory, *keys = sys.argv[1:]
+with zmqnet.Replica("peers.json", name, state=zmqnet.Shards(Part), log="kv", data_dir=directory, timeout=60) as replica:
+    for outcome in concurrent.futures.ThreadPoolExecutor(32).map(append, keys):
+        print(outcome)
+    if not keys:
+        sys.stdin.read()
+"""
+
+
+@pytest.mark.slow
+def test_the_first_calls_of_a_returning_machine_do_not_reach_an_unrelated_log():
+    """The machine's connections come up before it learns of the conflict."""
+    with ShardedMesh(5, listed=5, shards=8) as mesh:
+        old = [start(mesh, "python", EAGER, name, f"{name}.old") for name in mesh.listed]
+        mesh.settle()
+        for replica in old:
+            replica.close_stdin()
+            assert replica.wait(60) == 0
+        new = {name: start(mesh, "python", EAGER, name, f"{name}.new") for name in mesh.listed}
+        mesh.settle()
+        new["delta"].close_stdin()
+        assert new["delta"].wait(60) == 0
+        keys = [key for key in KEYS if "delta" not in holders(mesh.shard_name(shard_of(key, 8)), mesh.names)]
+        for _ in range(10):  # the order of the connections and the reports varies
+            outcomes = run(mesh, "python", EAGER, "delta", "delta.old", *keys)
+            assert len(outcomes) == len(keys) > 0
+            assert [outcome for outcome in outcomes if "unrelated copies" not in outcome] == []
