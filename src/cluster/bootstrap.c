@@ -491,6 +491,17 @@ static bool are_there_several_logs(const struct zn_bootstrap *bootstrap,
     return false;
 }
 
+static bool is_there_stray_log(const struct zn_bootstrap *bootstrap, const struct zn_roster *roster)
+{
+    for (int slot = 0; slot < roster->n; slot++) {
+        const struct zn_bootstrap_peer *peer = &bootstrap->peers[slot];
+        if (is_other_participant(bootstrap, roster, slot) && peer->has_reported &&
+            peer->report.standing.is_stray)
+            return true;
+    }
+    return false;
+}
+
 struct zn_blocked zn_bootstrap_find_blocked(const struct zn_bootstrap *bootstrap,
                                             const struct zn_roster *roster)
 {
@@ -507,11 +518,13 @@ struct zn_blocked zn_bootstrap_find_blocked(const struct zn_bootstrap *bootstrap
         return (struct zn_blocked){ZN_BLOCKED_SEVERAL_LOGS, ZN_NO_SLOT};
     /* A silent peer may have the log. So until it has reported, the operator gets no advice that
      * would abandon that log. The members of a plain log routinely start one after another, and
-     * the status shows which of them are missing. */
+     * the status shows which of them are missing. But a stray log serves meanwhile, so the wait of
+     * a newcomer needs an explanation (identity.h, rule 5). */
+    bool reports_silence = restores || bootstrap->options.participants == ZN_PARTICIPANTS_ALL ||
+                           is_there_stray_log(bootstrap, roster);
     found = find_peer(bootstrap, roster, ZN_BLOCKED_PEER_SILENT);
     if (found.reason != ZN_BLOCKED_NONE)
-        return restores || bootstrap->options.participants == ZN_PARTICIPANTS_ALL ? found
-                                                                                  : not_blocked;
+        return reports_silence ? found : not_blocked;
 
     found = find_peer(bootstrap, roster, ZN_BLOCKED_PEER_HAS_LOG);
     if (found.reason != ZN_BLOCKED_NONE)

@@ -148,6 +148,22 @@ def test_a_stray_sole_voter_pauses_only_itself_and_gets_no_recruits(shards):
 
 
 @pytest.mark.parametrize("shards", [0, 8], ids=["plain", "sharded"])
+def test_a_newcomer_says_why_it_does_not_join_a_sole_voter_yet(shards):
+    with ShardedMesh(5, shards=shards, replicas=5) as mesh:
+        list_replicas(mesh, "alpha")
+        mesh.run()
+        write(mesh, "alone")
+        assert mesh.end("alpha") == 0
+        list_replicas(mesh, *mesh.names)
+        mesh.run("alpha", "bravo")
+        says(mesh, "bravo", "has no log yet, and charlie has not opened the log")
+        assert not mesh.log("bravo")["ready"]
+        mesh.run(*mesh.names[2:])
+        mesh.settle()
+        assert read(mesh, "bravo") == {"alone"}
+
+
+@pytest.mark.parametrize("shards", [0, 8], ids=["plain", "sharded"])
 def test_a_copy_that_has_yielded_serves_again_only_when_the_other_log_is_gone(shards):
     with ShardedMesh(4, shards=shards) as mesh:
         kept, gone = mesh.names[:1], mesh.names[1:]
