@@ -54,6 +54,8 @@ int zn_peers_text(const char *path, char **text, size_t *text_bytes, struct stat
                  "a peers file writes peers.json into its own directory";
     if (error == EACCES || error == EPERM)
         remedy = "Make the file readable by this user";
+    if (error == EMFILE || error == ENFILE)
+        remedy = "Raise the limit on open files (ulimit -n)";
     if (error == EISDIR || error == EFBIG)
         remedy = "Give the path of a peers file";
     zn_diagnostics_add(diags, ZMQNET_ECONFIG, 0, 0, "%s. %s", strerror(error), remedy);

@@ -61,7 +61,11 @@ int zn_key_file_read(const char *path, struct zn_key_pair *keys, struct zmqnet_d
     size_t n;
     int error = zn_file_read(path, O_NONBLOCK, text, sizeof text - 1, &n, &file);
     int rc = 0;
-    if (error != 0)
+    if (error == EMFILE || error == ENFILE)
+        rc = zn_error_set(diag, ZMQNET_ESECURITY,
+                          "%s: %s. Raise the limit on open files (ulimit -n)", path,
+                          strerror(error));
+    else if (error != 0)
         rc = zn_error_set(diag, ZMQNET_ESECURITY,
                           "%s: %s. Copy this key file from the machine where the keys were "
                           "created, or specify another key file",

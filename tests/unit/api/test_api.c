@@ -3,6 +3,7 @@
  * The public interface: opening and starting, arguments and states that it refuses, what must not
  * be called where, and limits of size. Calls, clients and ending have programs of their own.
  */
+#include "keys/pair.h"
 #include "unit.h"
 
 #include <poll.h>
@@ -132,6 +133,23 @@ ALONE(test_open_leaves_the_descriptor_limit)
     assert_int_equal(getrlimit(RLIMIT_NOFILE, &after), 0);
     assert_int_equal(setrlimit(RLIMIT_NOFILE, &before), 0);
     assert_int_equal(after.rlim_cur, 1000);
+}
+
+TEST(a_lack_of_descriptors_is_not_blamed_on_the_file)
+{
+    struct rlimit before;
+    struct zmqnet_diag of_peers, of_key;
+    struct zn_key_pair keys;
+    zmqnet_peers *loaded;
+    assert_int_equal(getrlimit(RLIMIT_NOFILE, &before), 0);
+    assert_int_equal(setrlimit(RLIMIT_NOFILE, &(struct rlimit){0, before.rlim_max}), 0);
+    int peers_rc = zmqnet_peers_load("/dev/null", &loaded, &of_peers, 1, NULL);
+    int key_rc = zn_key_file_read("/dev/null", &keys, &of_key);
+    assert_int_equal(setrlimit(RLIMIT_NOFILE, &before), 0);
+    assert_int_equal(peers_rc, ZMQNET_ECONFIG);
+    assert_int_equal(key_rc, ZMQNET_ESECURITY);
+    assert_non_null(strstr(of_peers.text, "ulimit -n"));
+    assert_non_null(strstr(of_key.text, "ulimit -n"));
 }
 
 ALONE(test_close_right_after_open)
