@@ -580,6 +580,56 @@ def test_a_member_starts_with_the_file_that_removes_it(start, program):
         assert proc.wait() == 0, proc.err.text()
 
 
+STAGING_COPIES = {python: """
+with alpha(state=state(), data_dir="copy", restore="backup", restore_as_copy=True, http=sys.argv[1]) as replica:
+    sys.stdin.read()
+    say(replica.append, "refused", timeout=20)""", node: """
+const replica = alpha({ state: state(), dataDir: "copy", restore: "backup", restoreAsCopy: true, http: process.argv[2] });
+for await (const _ of process.stdin);
+await say(() => replica.append("refused", { timeout: 20000 }));
+await replica.close();"""}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("language", [python, node])
+def test_a_staging_copy_that_meets_its_original_refuses_calls(language):
+    original = PREAMBLES[python] + """
+with zmqnet.Replica("peers.json", sys.argv[1], state=state(), data_dir=sys.argv[1]):
+    sys.stdin.read()"""
+    with Mesh(run=0) as mesh:
+        def start_original(names):
+            for name in names:
+                mesh.adopt(name, python(mesh, original, name))
+
+        def append_via(name):
+            wait_until(lambda: mesh.zmqnet("send", "--ordered", "-n", name, "x").code == 0, 30, f"{name} serves")
+
+        web, everybody = Web(mesh), mesh.path.read_text()
+        start_original(mesh.names)
+        for name in mesh.names:
+            append_via(name)
+        assert mesh.zmqnet("wait", "--log", "-t", "30s", seconds=40).code == 0
+        assert mesh.zmqnet("backup", "backup").code == 0
+        for name in mesh.names:
+            mesh.kill(name)
+
+        mesh.path.write_text(json.dumps({"replicas": json.loads(everybody)["replicas"][:1]}))
+        copy = language(mesh, PREAMBLES[language] + STAGING_COPIES[language], f"localhost:{web.port['alpha']}")
+        append_via("alpha")
+        mesh.path.write_text(everybody)
+        wait_until(lambda: mesh.zmqnet("reload", "-n", "alpha").code == 0, 30, "the copy lists the other replicas")
+        start_original(mesh.names[1:])
+        wait_until(lambda: web.get("alpha", "/readyz").text == "not ready: another replica has an unrelated log\n",
+                   30, "the copy is not ready")
+        append_via("bravo")
+        copy.close_stdin()
+        assert copy.wait() == 0, copy.err.text()
+        copy.out.finish()
+        assert re.search("was not run, because the replicas have unrelated copies.* Choose one", copy.out.text())
+        for name in mesh.names[1:]:
+            mesh.kill(name)
+
+
 def test_node_retries_with_the_retry_token():
     """A slow `apply` at alpha leaves the first try unknown."""
     with Mesh(1, run=0) as mesh:
