@@ -106,13 +106,31 @@ int zn_sessions_open(struct zn_sessions **sessions, uint32_t results_max, uint64
 
 /* ---- what the library reports ---- */
 
+#define GIVE_UP_US (5 * ZN_SECOND) /* from a failed call to the exit that it causes */
+
+/* A failed call excuses only a prompt exit. Any fault of the machine may delay that exit. */
+static bool has_recent_error(const struct sim_host *host)
+{
+    const struct sim_faults *faults = &host->machine->faults;
+    uint64_t since_us = host->now.process->injected_error_us;
+    if (since_us == 0)
+        return false;
+    for (size_t i = 0; i < SIM_FAULTS; i++)
+        since_us = sim_max(since_us, faults->until_us[i]);
+    since_us = sim_max(since_us, faults->earlier_slow_callbacks_until_us);
+    uint64_t last_calls_us = faults->amount[SIM_FAULT_SLOW_CALLBACKS] * ZN_MS +
+                             faults->amount[SIM_FAULT_SLOW_DISK] * ZN_MS;
+    return sim_now_us() < since_us + last_calls_us + GIVE_UP_US;
+}
+
 /* A process may give up when the system has failed it, or when its files tell it to. */
 static void give_up(struct sim_host *host, int code, const char *text)
 {
+    bool has_found_damage = host->may_load_damage && code == ZMQNET_EPROTO;
     bool is_removed = code == ZMQNET_ENOPEER && (!host->listing.listed || host->is_listed_again);
     if (host->gave_up != code)
         sim_note(SIM_STORY, host->name, "gives up: %s", *text ? text : zmqnet_error_text(code));
-    if (host->now.process->injected_errors == 0 && !host->may_give_up && !is_removed)
+    if (!has_recent_error(host) && !has_found_damage && !host->may_give_up && !is_removed)
         SIM_FAIL(GIVES_UP, host, "%s", text);
     host->gave_up = code;
     sim_service_terminate(host);
@@ -145,7 +163,8 @@ static void on_log_event(const struct zmqnet_raft_event *event, void *arg)
         note_stop(log, event);
     bool needs_restart = event->fatal || strstr(event->text, "this shard has stopped");
     if (needs_restart && !host->now.terminate)
-        give_up(host, ZMQNET_ECLOSED, event->text);
+        give_up(host, event->kind == ZMQNET_RAFT_EVENT_CORRUPTION ? ZMQNET_EPROTO : ZMQNET_ECLOSED,
+                event->text);
 }
 
 static void on_event(zmqnet_node *node, const struct zmqnet_event *event, void *host)
@@ -183,12 +202,10 @@ static void on_log_line(enum zmqnet_level level, const char *id, const char *tex
     sim_note(level == ZMQNET_LEVEL_ERROR ? SIM_STORY : SIM_DETAIL, host->name, "%s %s", id, text);
 }
 
-static bool has_faults_of_space(const struct sim_plan *plan)
+static bool has_had_fault_of_space(const struct sim_machine *machine)
 {
-    for (const struct sim_step *step = plan->steps; step < plan->steps + plan->steps_n; step++)
-        if (step->action == SIM_DO_FULL_DISK || step->action == SIM_DO_SHORT_WRITES)
-            return true;
-    return false;
+    return machine->faults.until_us[SIM_FAULT_FULL_DISK] != 0 ||
+           machine->faults.until_us[SIM_FAULT_SHORT_WRITES] != 0;
 }
 
 /* A minority may be left behind with a WAL that cannot grow. A majority must keep enough space to
@@ -197,13 +214,12 @@ static void check_space(struct sim_host_log *log, const struct zmqnet_raft_statu
 {
     log->now.is_wal_full = status->disk_error == ENOSPC;
     log->now.is_short_of_space = status->short_of_space;
-    if (has_faults_of_space(sim_world.plan))
-        return;
     if (log->host->machine->has_filled_disk)
         SIM_FAIL(RESOURCES, log->host, "has filled its own disk");
     unsigned full_n = 0;
     SIM_EACH_REPLICA (host)
-        full_n += host->listing.listed && host->logs[log->number].now.is_wal_full;
+        full_n += host->listing.listed && host->logs[log->number].now.is_wal_full &&
+                  !has_had_fault_of_space(host->machine);
     if (full_n > sim_count_role(ZMQNET_ROLE_MEMBER) / 2)
         SIM_FAIL(RESOURCES, log->host, "the WAL is full at a majority of the members");
 }

@@ -168,6 +168,7 @@ struct sim_host {
     bool misses_files;         /* the operator forgets to copy the peers file there */
     uint64_t refuses_until_us; /* its `apply` cannot apply entries */
     bool may_give_up;          /* the operator knows that its key or its data is bad */
+    bool may_load_damage;      /* a file was damaged while its process ran */
     bool has_old_log;          /* its data directory is from before a restore */
     bool has_lost_files;       /* to corruption that it has yet to repair */
     struct {

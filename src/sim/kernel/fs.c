@@ -312,7 +312,7 @@ static int sync_range(int fd, uint64_t from, uint64_t to)
     const struct open_file *file = file_of(fd);
     bool works = access_file(fd, SYNCS);
     if (works && trips(SIM_TRIP_SYNC, 4 * sim_this_machine()->hardware.sync_us)) {
-        sim_this_process()->injected_errors++;
+        sim_this_process()->injected_error_us = sim_max(sim_now_us(), 1);
         errno = EIO;
         works = false;
     }

@@ -22,7 +22,7 @@ struct sim_process {
     void (*on_exit)(struct sim_process *process); /* its main thread has returned */
     struct sim_descriptor *descriptors[SIM_DESCRIPTORS_MAX];
     uint64_t heap_bytes, heap_peak_bytes;
-    uint64_t injected_errors; /* calls that a fault has made fail */
+    uint64_t injected_error_us; /* when a fault last made a call fail; 0: never */
 };
 
 /* The process exits when `run` returns. */

@@ -158,7 +158,7 @@ bool sim_inject(enum sim_fault fault, int error)
     if (machine->faults.amount[fault] > 1 && !sim_one_in(machine->faults.amount[fault]))
         return false;
     sim_note(SIM_DETAIL, machine->name, "a call fails: %s", strerror(error));
-    current->process->injected_errors++;
+    current->process->injected_error_us = sim_max(sim_now_us(), 1);
     errno = error;
     return true;
 }

@@ -131,7 +131,7 @@ void sim_recipe_corrupt(struct sim_host *host, bool is_one_bit)
     host->has_lost_files = true;
     bool while_it_runs = sim_one_in(2);
     if (while_it_runs) {
-        host->may_give_up = true; /* if it was about to load that snapshot */
+        host->may_load_damage = true; /* if it was about to load that snapshot */
         corrupt_any_file(host, is_one_bit);
         request_scrub(host);
         sim_sleep(sim_random_below(ROT_MS) * ZN_MS);
@@ -142,7 +142,7 @@ void sim_recipe_corrupt(struct sim_host *host, bool is_one_bit)
         sim_service_kill(host);
     else
         sim_service_stop(host);
-    host->may_give_up = false;
+    host->may_load_damage = false;
     if (!while_it_runs)
         corrupt_any_file(host, is_one_bit);
     if (sim_one_in(2))
