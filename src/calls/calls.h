@@ -119,6 +119,9 @@ struct zn_calls_options {
     /* Whether the replica is serving and has caught up, as blocking queries need. This is not in
      * the view, because it changes with the mere passing of time. */
     bool (*is_current)(void *arg);
+    /* The id of the log that the calls are for, or 0 if this replica is bound to no log. It is not
+     * in the view, because a call may be forwarded before the parent's first turn. */
+    uint64_t (*log_id)(void *arg);
     /* For a parent that forwards the calls of other groups than its own: the slot of the replica
      * to ask next for the group of this name, among those not in `asked`; or ZN_NO_SLOT. If it is
      * NULL, calls go to the members in the actor's roster. */

@@ -130,8 +130,18 @@ static void end(struct forward *forward, struct zn_log_response response)
     free_if_unused(forward);
 }
 
+/* A conflict lasts until a person ends it, so further tries would only delay the error. */
+static bool is_in_conflict(const struct forward *forward)
+{
+    return zn_calls_refusal(forward->calls) == ZMQNET_ECONFLICT;
+}
+
 static void give_up(struct forward *forward)
 {
+    if (is_in_conflict(forward)) {
+        end(forward, (struct zn_log_response){.status = ZMQNET_ECONFLICT});
+        return;
+    }
     bool is_late = zn_node_now_us(forward->calls->actor->node) >= last_try_us(forward);
     bool is_shed = forward->is_shed || (forward->state == WAITING && is_late);
     int status = is_shed ? ZMQNET_EFULL : zn_tries_timeout_cause(&forward->tries);
@@ -148,6 +158,7 @@ static bool ask(struct forward *forward, int slot, uint64_t now_us)
     struct zn_log_request request = forward->request;
     request.timeout_ms -= (uint32_t)((now_us - forward->start_us) / ZN_MS);
     request.leader_wait_ms = 0;
+    request.log_id = calls->options.log_id(calls->options.arg);
     /* Not marked idempotent, so that the mesh ends the call if the member's process exits. */
     const struct zmqnet_call call = {
         .channel = ZMQNET_CHANNEL_LOG,
@@ -211,7 +222,7 @@ static bool is_at_member(const struct forward *forward, uint64_t since_us)
 static uint64_t try_further(struct forward *forward, uint64_t now_us)
 {
     bool is_held = is_at_member(forward, 0);
-    if (forward->is_shed || now_us >= last_try_us(forward))
+    if (forward->is_shed || is_in_conflict(forward) || now_us >= last_try_us(forward))
         return is_held ? UINT64_MAX : 0;
     /* A long body may need all the time there is. */
     if (is_held && forward->request.body_bytes > ZN_LONG_BYTES)
@@ -245,11 +256,6 @@ static void start_if_allowed(struct forward *forward, uint64_t now_us)
 
 static void advance(struct forward *forward, uint64_t now_us)
 {
-    /* A conflict lasts until a person ends it, so waiting for the deadline would only hide it. */
-    if (zn_calls_refusal(forward->calls) == ZMQNET_ECONFLICT) {
-        end(forward, (struct zn_log_response){.status = ZMQNET_ECONFLICT});
-        return;
-    }
     bool has_lost_members = !zn_set_is_empty(&forward->open) && !is_at_member(forward, 0);
     if (forward->calls->view.is_stopped)
         forward->next_us = 0;

@@ -713,6 +713,7 @@ static int forward(struct watcher *watcher, const struct zn_log_request *request
     struct zn_long_poll_spec spec = {
         .request = *request, .held = hold, .done = on_forwarded, .arg = watcher};
     spec.request.leader_wait_ms = 0; /* the caller asks again */
+    spec.request.log_id = calls->options.log_id(calls->options.arg);
     if (!request->has_name)
         zn_log_request_set_name(&spec.request, calls->actor->options->name);
     spec.replicas = zn_forward_candidates(calls, spec.request.name);

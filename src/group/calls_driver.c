@@ -57,10 +57,21 @@ static bool is_current(void *arg)
            zn_applier_busy_us(&group->applier) == 0;
 }
 
+/* A replica that has left a plain log uses that log as a client does. The replica's leftover files
+ * must not keep it from using a restored log. */
+static uint64_t log_id(void *arg)
+{
+    const struct zn_group *group = arg;
+    bool has_left =
+        zn_roster_self(&group->roster)->wanted == ZMQNET_ROLE_NONE && !zn_group_keeps_state(group);
+    return has_left && !group->owner.identity ? 0 : group->bootstrap.durable.identity.log_id;
+}
+
 int zn_calls_driver_open(struct zn_group *group)
 {
     const struct zn_calls_options options = {
         .held_queries_max = group->limits.held_queries_max,
+        .log_id = log_id,
         .propose = propose,
         .read_index = read_index,
         .is_current = is_current,

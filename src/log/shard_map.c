@@ -245,16 +245,6 @@ int zn_shard_map_leader(const struct zn_shards *shards, uint32_t number)
     return find(shards, ZN_SHARDS_LED, number, &(struct zn_set){0});
 }
 
-/* A forwarded call carries no log id, so a peer with another log would serve it from that log. */
-static bool may_forward_to(const struct zn_shards *shards, int slot)
-{
-    const struct zn_bootstrap *rules = &shards->bootstrap.rules;
-    if (!shards->roster.replicas[slot].is_up)
-        return false;
-    return slot == shards->roster.self ||
-           (rules->peers[slot].has_reported && !zn_identity_is_foreign(rules, slot));
-}
-
 int zn_shard_map_next_replica(const struct zn_shards *shards, const char *shard,
                               const struct zn_set *asked)
 {
@@ -273,7 +263,7 @@ int zn_shard_map_next_replica(const struct zn_shards *shards, const char *shard,
     for (int i = 0; i < placement.n; i++) {
         size_t index = (size_t)placement.replicas[i];
         slot = zn_roster_find_name(roster, zmqnet_peers_get(roster->file, index)->name);
-        if (slot != ZN_NO_SLOT && may_forward_to(shards, slot) && !zn_set_has(asked, slot))
+        if (slot != ZN_NO_SLOT && roster->replicas[slot].is_up && !zn_set_has(asked, slot))
             return slot;
     }
     return ZN_NO_SLOT;

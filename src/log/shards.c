@@ -152,6 +152,12 @@ static void report(struct zn_actor *actor, const struct zn_raft_event *event)
         zn_shards_stop(shards);
 }
 
+static uint64_t log_id(void *arg)
+{
+    const struct zn_shards *shards = arg;
+    return shards->bootstrap.rules.durable.identity.log_id;
+}
+
 static int next_replica(void *shards, const char *name, const struct zn_set *asked)
 {
     return zn_shard_map_next_replica(shards, name, asked);
@@ -202,6 +208,7 @@ int zn_shards_open(struct zn_log *log, zmqnet_node *node, bool restores,
     zn_shards_file_changed(shards);
     const struct zn_calls_options options = {
         .held_queries_max = ZN_HELD_QUERIES_MAX,
+        .log_id = log_id,
         .next_replica = next_replica,
         .arg = shards,
     };

@@ -94,6 +94,12 @@ static enum zn_propose_outcome propose(void *arg, const struct zn_proposal *prop
 
 static uint64_t read_index(void *arg) { return ++owner.read_id; }
 
+static uint64_t log_id(void *arg)
+{
+    (void)arg;
+    return 1;
+}
+
 static bool is_current(void *arg) { return owner.is_current; }
 
 void take_turn(void)
@@ -122,6 +128,7 @@ int open_owner(void **state)
     assert_int_equal(zn_shared_calls_open(&owner.shared), 0);
     const struct zn_calls_options options = {
         .held_queries_max = 2,
+        .log_id = log_id,
         .propose = propose,
         .read_index = read_index,
         .is_current = is_current,
