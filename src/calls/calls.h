@@ -107,6 +107,8 @@ enum zn_propose_outcome {
     ZN_PROPOSE_REFUSED, /* the leader cannot be reached, or is not ready to lead */
 };
 
+struct zn_log_request;
+
 struct zn_calls_options {
     uint32_t held_queries_max;
     /* Offers the command to the leader that the parent has named last. A leader on another replica
@@ -119,9 +121,8 @@ struct zn_calls_options {
     /* Whether the replica is serving and has caught up, as blocking queries need. This is not in
      * the view, because it changes with the mere passing of time. */
     bool (*is_current)(void *arg);
-    /* The id of the log that the calls are for, or 0 if this replica is bound to no log. It is not
-     * in the view, because a call may be forwarded before the parent's first turn. */
-    uint64_t (*log_id)(void *arg);
+    /* Sets `log_id` and `generation` in a request that is about to be forwarded (forward.h). */
+    void (*identify)(void *arg, struct zn_log_request *request);
     /* For a parent that forwards the calls of other groups than its own: the slot of the replica
      * to ask next for the group of this name, among those not in `asked`; or ZN_NO_SLOT. If it is
      * NULL, calls go to the members in the actor's roster. */

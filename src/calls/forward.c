@@ -158,7 +158,7 @@ static bool ask(struct forward *forward, int slot, uint64_t now_us)
     struct zn_log_request request = forward->request;
     request.timeout_ms -= (uint32_t)((now_us - forward->start_us) / ZN_MS);
     request.leader_wait_ms = 0;
-    request.log_id = calls->options.log_id(calls->options.arg);
+    calls->options.identify(calls->options.arg, &request);
     /* Not marked idempotent, so that the mesh ends the call if the member's process exits. */
     const struct zmqnet_call call = {
         .channel = ZMQNET_CHANNEL_LOG,

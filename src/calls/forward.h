@@ -11,9 +11,9 @@
  *      under way that none waits there, and each owner has a quota of them. The rest wait here.
  *   4. A query may wait for an append. So queries have quotas of their own, and are hedged only
  *      while their tries leave room in the mesh's table of calls.
- *   5. A request carries the id of this replica's log, and a member with another log refuses it.
- *      The rules of cluster/identity.h come too late for that, because a call can leave before the
- *      first report of the member has arrived.
+ *   5. A request carries the id of this replica's log, and the generation of its shard. A member
+ *      with another log or an older generation refuses it. The rules of cluster/identity.h come too
+ *      late for that, because a call can leave before the replicas have exchanged their reports.
  */
 #ifndef ZN_CALLS_FORWARD_H
 #define ZN_CALLS_FORWARD_H

@@ -713,9 +713,9 @@ static int forward(struct watcher *watcher, const struct zn_log_request *request
     struct zn_long_poll_spec spec = {
         .request = *request, .held = hold, .done = on_forwarded, .arg = watcher};
     spec.request.leader_wait_ms = 0; /* the caller asks again */
-    spec.request.log_id = calls->options.log_id(calls->options.arg);
     if (!request->has_name)
         zn_log_request_set_name(&spec.request, calls->actor->options->name);
+    calls->options.identify(calls->options.arg, &spec.request);
     spec.replicas = zn_forward_candidates(calls, spec.request.name);
     if (zn_set_is_empty(&spec.replicas))
         return ZMQNET_ENOLEADER;

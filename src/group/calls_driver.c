@@ -59,19 +59,23 @@ static bool is_current(void *arg)
 
 /* A replica that has left a plain log uses that log as a client does. The replica's leftover files
  * must not keep it from using a restored log. */
-static uint64_t log_id(void *arg)
+static void identify(void *arg, struct zn_log_request *request)
 {
     const struct zn_group *group = arg;
-    bool has_left =
-        zn_roster_self(&group->roster)->wanted == ZMQNET_ROLE_NONE && !zn_group_keeps_state(group);
-    return has_left && !group->owner.identity ? 0 : group->bootstrap.durable.identity.log_id;
+    struct zn_identity identity = {0};
+    if (group->owner.identity)
+        identity = group->owner.identity(group->actor.handle);
+    else if (zn_roster_self(&group->roster)->wanted != ZMQNET_ROLE_NONE)
+        identity = group->bootstrap.durable.identity;
+    request->log_id = identity.log_id;
+    request->generation = identity.generation;
 }
 
 int zn_calls_driver_open(struct zn_group *group)
 {
     const struct zn_calls_options options = {
         .held_queries_max = group->limits.held_queries_max,
-        .log_id = log_id,
+        .identify = identify,
         .propose = propose,
         .read_index = read_index,
         .is_current = is_current,

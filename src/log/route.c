@@ -39,8 +39,8 @@ static bool serves_here(const zmqnet_raft *shard, const struct zn_log_request *r
            (stays || was_forwarded || zn_group_summarize(shard->group).leader == roster->self);
 }
 
-zmqnet_raft *zn_route(const struct zn_logs *logs, const struct zn_log_request *request,
-                      bool was_forwarded)
+static zmqnet_raft *find_by_name(const struct zn_logs *logs, const struct zn_log_request *request,
+                                 bool was_forwarded)
 {
     zmqnet_raft *named = request->has_name ? zn_logs_find(logs, request->name) : only_log(logs);
     if (named && !zn_shard_of(named))
@@ -52,6 +52,22 @@ zmqnet_raft *zn_route(const struct zn_logs *logs, const struct zn_log_request *r
         return NULL;
     zmqnet_raft *sharded = zn_logs_find(logs, name.log);
     return sharded && !sharded->group && sharded->log->groups_n == name.count ? sharded : NULL;
+}
+
+/* Rule 5 of calls/forward.h. */
+static bool is_requested_copy(const struct zn_group *group, const struct zn_log_request *request)
+{
+    const struct zn_identity own = zn_group_identity(group);
+    return own.log_id == request->log_id && own.generation >= request->generation;
+}
+
+zmqnet_raft *zn_route(const struct zn_logs *logs, const struct zn_log_request *request,
+                      bool was_forwarded)
+{
+    zmqnet_raft *raft = find_by_name(logs, request, was_forwarded);
+    if (!raft || request->log_id == 0)
+        return raft;
+    return raft->group && is_requested_copy(raft->group, request) ? raft : NULL;
 }
 
 static bool explain_shards(const struct zn_logs *logs, const struct zn_log_request *request,
@@ -84,6 +100,8 @@ bool zn_route_explain(const struct zn_logs *logs, const struct zn_log_request *r
 {
     char names[ZN_NAME_LIST_MAX + 1] = "";
     struct zn_shard_name shard;
+    if (request->log_id != 0) /* the forwarder has this log, so the name is right */
+        return false;
     if (explain_shards(logs, request, why))
         return true;
     bool is_shard = request->has_name && zn_shard_name_parse(request->name, &shard);

@@ -10,6 +10,7 @@
 #include "base/le64.h"
 #include "base/status_fields.h"
 #include "calls/watches.h"
+#include "config/placement.h"
 #include "log/bootstrap_driver.h"
 #include "log/generations.h"
 #include "log/heartbeats.h"
@@ -152,10 +153,14 @@ static void report(struct zn_actor *actor, const struct zn_raft_event *event)
         zn_shards_stop(shards);
 }
 
-static uint64_t log_id(void *arg)
+static void identify(void *arg, struct zn_log_request *request)
 {
     const struct zn_shards *shards = arg;
-    return shards->bootstrap.rules.durable.identity.log_id;
+    struct zn_shard_name name;
+    bool is_shard = zn_shard_name_parse(request->name, &name);
+    assert(is_shard && name.count == shards->log->groups_n);
+    request->log_id = shards->bootstrap.rules.durable.identity.log_id;
+    request->generation = shards->generations.highest[name.number];
 }
 
 static int next_replica(void *shards, const char *name, const struct zn_set *asked)
@@ -208,7 +213,7 @@ int zn_shards_open(struct zn_log *log, zmqnet_node *node, bool restores,
     zn_shards_file_changed(shards);
     const struct zn_calls_options options = {
         .held_queries_max = ZN_HELD_QUERIES_MAX,
-        .log_id = log_id,
+        .identify = identify,
         .next_replica = next_replica,
         .arg = shards,
     };

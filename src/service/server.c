@@ -306,12 +306,6 @@ static int forward_in_batch(struct unpacking *batch)
     return status_for_client(rc);
 }
 
-/* Rule 5 of calls/forward.h. */
-static bool is_for_other_log(const struct zn_calls *calls, const struct zn_log_request *request)
-{
-    return request->log_id != 0 && request->log_id != calls->options.log_id(calls->options.arg);
-}
-
 static int forward(const struct incoming *in)
 {
     /* After a READ_INDEX, a backup would go on to ask this replica. */
@@ -337,8 +331,6 @@ static int serve_call(const struct incoming *in)
         return refuse(in, ZMQNET_ETOOBIG, NULL);
     if (request->operation == ZN_LOG_QUERY && !zn_node_admit_query(raft->actor->node, in->token))
         return refuse(in, ZMQNET_EFULL, NULL);
-    if (is_for_other_log(raft->calls, request))
-        return refuse(in, ZMQNET_ENOLEADER, NULL);
     if (zn_calls_refusal(raft->calls) != 0)
         return refuse(in, status_for_client(zn_calls_refusal(raft->calls)), NULL);
     if (!raft->calls->view.keeps_state)
@@ -499,8 +491,6 @@ static int watch(zmqnet_node *node, const struct zn_logs *logs,
             why, ZMQNET_ENOLOG,
             "the log does not accept queries, because its program does not define `query`");
     if (!raft->calls->view.keeps_state && is_forwarded)
-        return ZMQNET_ENOLEADER;
-    if (is_for_other_log(raft->calls, &request))
         return ZMQNET_ENOLEADER;
     return zn_watches_add(raft->calls, m->from, &request);
 }

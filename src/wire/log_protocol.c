@@ -160,7 +160,8 @@ enum {
     REQUEST_INTERIM,
     REQUEST_RESPONSE_MAX,
     REQUEST_LOG_ID,
-    REQUEST_FIELDS = REQUEST_LOG_ID,
+    REQUEST_GENERATION,
+    REQUEST_FIELDS = REQUEST_GENERATION,
 };
 
 static_assert(REQUEST_FIELDS * FIELD_BYTES_MAX + ZN_NAME_MAX <= ZN_LOG_REQUEST_HEAD_BYTES,
@@ -211,6 +212,7 @@ size_t zn_log_request_encode(const struct zn_log_request *request, uint8_t *to)
     zn_proto_put_number(&out, REQUEST_INTERIM, request->wants_interim);
     zn_proto_put_number(&out, REQUEST_RESPONSE_MAX, request->response_max);
     zn_proto_put_fixed64(&out, REQUEST_LOG_ID, request->log_id);
+    zn_proto_put_number(&out, REQUEST_GENERATION, request->generation);
     return (size_t)(out.at - to);
 }
 
@@ -243,6 +245,7 @@ static void take_request_field(struct zn_span *in, struct zn_log_request *r)
     case VARINT(REQUEST_INTERIM): r->wants_interim = zn_proto_take_number(in) != 0; break;
     case VARINT(REQUEST_RESPONSE_MAX): r->response_max = take_at_most(in, UINT32_MAX); break;
     case FIXED64(REQUEST_LOG_ID): r->log_id = zn_proto_take_fixed64(in); break;
+    case VARINT(REQUEST_GENERATION): r->generation = zn_proto_take_number(in); break;
     default: *in = zn_proto_skip(*in, tag);
     }
 }

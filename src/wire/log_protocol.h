@@ -53,7 +53,9 @@ struct zn_log_request {
     struct zmqnet_id id;
     bool is_for_client;      /* of a forwarded one */
     struct zn_caller caller; /* likewise */
-    uint64_t log_id;         /* only the log with this id may serve the call; 0: any log */
+    /* Only the log with this id may serve the call; 0: any log. A shard must also have at least
+     * this generation. */
+    uint64_t log_id, generation;
 
     uint64_t since;            /* APPEND: as in struct zn_raft_command */
     struct zn_range confirmed; /* likewise */

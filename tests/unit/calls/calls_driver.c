@@ -94,10 +94,10 @@ static enum zn_propose_outcome propose(void *arg, const struct zn_proposal *prop
 
 static uint64_t read_index(void *arg) { return ++owner.read_id; }
 
-static uint64_t log_id(void *arg)
+static void identify(void *arg, struct zn_log_request *request)
 {
     (void)arg;
-    return 1;
+    request->log_id = 1;
 }
 
 static bool is_current(void *arg) { return owner.is_current; }
@@ -128,7 +128,7 @@ int open_owner(void **state)
     assert_int_equal(zn_shared_calls_open(&owner.shared), 0);
     const struct zn_calls_options options = {
         .held_queries_max = 2,
-        .log_id = log_id,
+        .identify = identify,
         .propose = propose,
         .read_index = read_index,
         .is_current = is_current,

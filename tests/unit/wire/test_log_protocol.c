@@ -62,7 +62,7 @@ TEST(a_request_with_every_field)
     theirs.last_index = 10;
     theirs.offset = 11;
     theirs.body = BYTES("hi");
-    assert_int_equal(zmqnet__log__request__descriptor.n_fields, 22);
+    assert_int_equal(zmqnet__log__request__descriptor.n_fields, 23);
     assert_request(&ours, &theirs,
                    "080212026b7618d00f20642805300639010203040506070840014809500a580b62026869"
                    "690d00000000000000710e00000000000000");
@@ -70,12 +70,14 @@ TEST(a_request_with_every_field)
 
 TEST(a_forwarded_request_names_its_log)
 {
-    const struct zn_log_request ours = {.operation = ZN_LOG_QUERY, .timeout_ms = 1, .log_id = 2};
+    const struct zn_log_request ours = {
+        .operation = ZN_LOG_QUERY, .timeout_ms = 1, .log_id = 2, .generation = 3};
     Zmqnet__Log__Request theirs = ZMQNET__LOG__REQUEST__INIT;
     theirs.operation = ZMQNET__LOG__OPERATION__QUERY;
     theirs.timeout_ms = 1;
     theirs.log_id = 2;
-    assert_request(&ours, &theirs, "08031801b1010200000000000000");
+    theirs.generation = 3;
+    assert_request(&ours, &theirs, "08031801b1010200000000000000b80103");
 }
 
 TEST(what_an_append_confirms)
