@@ -99,7 +99,7 @@ analyse: all  ## gcc -fanalyzer, clang-tidy, cppcheck; no byte on the wire that 
 	@scripts/bootstrap test analyse
 	@scripts/check/analyse --build $(BUILD)
 
-cov:  ## lines that the simulator alone runs (ONLY=sim: no more), then all tests; src/mesh needs 95 %
+cov:  ## lines that the simulator alone runs (ONLY=sim: no more), then all tests; src/mesh/core needs 95 %
 	@scripts/bootstrap test tidy cov
 	@scripts/check/cov $(ONLY)
 
@@ -142,7 +142,7 @@ image: deb  ## a container image of the Debian package, in build/
 
 record: bootstrap built  ## wire, files and API as they are now become what a release promises: CONTRIBUTING.md
 	@ZMQNET_RECORD=1 $(BUILD)/tests/test_storage 'bytes_are*' > /dev/null
-	@ZMQNET_RECORD=1 $(BUILD)/tests/test_cluster_bytes > /dev/null
+	@ZMQNET_RECORD=1 $(BUILD)/tests/test_protocol_bytes > /dev/null
 	@ZMQNET_RECORD=1 .venv/bin/python -m pytest -q tests/interop/test_recorded.py
 	@ZMQNET_RECORD=1 .venv/bin/python -m pytest -q tests/install/test_install.py -k declarations
 

@@ -4,8 +4,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "cli/command.h"
-#include "cli/output.h"
+#include "tools/cli/command.h"
+#include "tools/cli/output.h"
 
 /* An open loop is refused: it begins messages outside process(), where libzmq may miss answers. */
 static int usage(const char *program)

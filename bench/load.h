@@ -8,8 +8,8 @@
 
 #include <string.h>
 
-#include "cli/bench/bench.h"
 #include "raw.h"
+#include "tools/cli/bench/bench.h"
 
 _Static_assert((uint8_t)ZMQNET_QUORUM_ALL == RAW_ALL &&
                    (uint8_t)ZMQNET_QUORUM_MAJORITY == RAW_MAJORITY,

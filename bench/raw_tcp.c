@@ -26,11 +26,11 @@
 #include <sys/uio.h>
 #include <unistd.h>
 
-#include "cli/command.h"
-#include "cli/output.h"
 #include "load.h"
 #include "raw.h"
 #include "tcp.h"
+#include "tools/cli/command.h"
+#include "tools/cli/output.h"
 
 #define CONNECTIONS_MAX 2048
 #define EVENTS_MAX 256

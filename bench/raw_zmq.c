@@ -16,10 +16,10 @@
 #include <string.h>
 #include <zmq.h>
 
-#include "cli/command.h"
-#include "cli/output.h"
 #include "load.h"
 #include "raw.h"
+#include "tools/cli/command.h"
+#include "tools/cli/output.h"
 
 #define QUEUE_MAX 16384 /* more than all clients of a load have open */
 #define TURN_MAX 256    /* messages from a socket in a turn */

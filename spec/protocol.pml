@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * Retry, dedup, incarnation, low watermark and quorum as src/mesh does them: one client, the
+ * Retry, dedup, incarnation, low watermark and quorum as src/mesh/core does them: one client, the
  * coordinator that it asks, the peers that this one asks, and a network that delays, reorders,
- * duplicates and loses what it likes. Each inline names the functions of src/mesh that it stands
+ * duplicates and loses what it likes. Each inline names the functions of src/mesh/core that it stands
  * for. Whoever waits may give up whenever it likes, so that no clock is needed; any replica may
  * restart, RESTARTS times in all.
  *

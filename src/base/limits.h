@@ -389,7 +389,7 @@
 #define ZN_CALLBACK_STUCK_US (2 * ZN_SECOND)
 /* The same for `save`, which holds up nobody, and is only reported. */
 #define ZN_SNAPSHOT_SLOW_US (20 * ZN_SECOND)
-/* A snapshot is due when it saves so many times what it costs (cluster/snapshot_policy.h). */
+/* A snapshot is due when it saves so many times what it costs (log/protocols/snapshot_policy.h). */
 #define ZN_SNAPSHOT_FACTOR 4
 /* The least that it has to save: of the WAL, or of the time of a replay. */
 #define ZN_SNAPSHOT_WAL_BYTES (64u << 20)

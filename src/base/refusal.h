@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /*
  * Every reason to refuse a connection, or the bytes of a message: name, unit, help. Each reason is
- * also a counter (mesh/counters.h).
+ * also a counter (mesh/core/counters.h).
  */
 #ifndef ZN_BASE_REFUSAL_H
 #define ZN_BASE_REFUSAL_H

@@ -32,7 +32,7 @@ void zn_cond_broadcast(pthread_cond_t *cond);
 /* All thread-local variables of the library, so that the simulator can switch them. */
 struct zn_thread_locals {
     const void *node;      /* whose turn this thread is running, callbacks included */
-    const void *log;       /* the innermost struct zn_callback_frame (runtime/actor.h) */
+    const void *log;       /* the innermost struct zn_callback_frame (log/actor/actor.h) */
     const void *worker;    /* whose jobs this thread is running */
     uint32_t save_version; /* of the state that this thread is saving; 0: none */
 };

@@ -8,6 +8,6 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "cli/command.h"
-#include "cli/output.h"
-#include "cli/verbs/verbs.h"
+#include "tools/cli/command.h"
+#include "tools/cli/output.h"
+#include "tools/cli/verbs/verbs.h"

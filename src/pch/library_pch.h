@@ -7,11 +7,11 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "group/internal.h"
-#include "log/internal.h"
-#include "mesh/internal.h"
-#include "node/node.h"
+#include "disk/driver/internal.h"
+#include "log/actor/runtime.h"
+#include "log/group/internal.h"
+#include "log/host/internal.h"
+#include "mesh/core/internal.h"
+#include "mesh/loop/node.h"
+#include "mesh/transport/internal.h"
 #include "raft/internal.h"
-#include "runtime/runtime.h"
-#include "store/internal.h"
-#include "transport/internal.h"

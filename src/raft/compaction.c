@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 /*
  * Log compaction (5.1): each replica takes snapshots on its own, and discards the entries that they
- * cover. This file does so in memory; storage/compaction.c deletes WAL segments.
- * cluster/snapshot_policy.h says when.
+ * cover. This file does so in memory; disk/files/compaction.c deletes WAL segments.
+ * log/protocols/snapshot_policy.h says when.
  */
 #include "raft/internal.h"
 

@@ -12,8 +12,8 @@
 #include <stdbool.h>
 
 #include "base/limits.h"
-#include "base/program.h"
 #include "raft/entry.h"
+#include "raft/program.h"
 
 struct zn_raft_member {
     uint64_t id;           /* not 0 */

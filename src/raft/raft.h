@@ -26,9 +26,9 @@
 
 #include <stdbool.h>
 
-#include "base/checksums.h"
-#include "base/health_report.h"
+#include "raft/checksums.h"
 #include "raft/configuration.h"
+#include "raft/health_report.h"
 #include "raft/message.h"
 
 struct zn_raft;

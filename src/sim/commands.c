@@ -7,16 +7,16 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "disk/files/snapshot_file.h"
+#include "log/admin/backup_client.h"
+#include "log/admin/reload.h"
+#include "log/admin/survey.h"
 #include "os/clock.h"
-#include "service/backup_client.h"
-#include "service/reload.h"
-#include "service/survey.h"
 #include "sim/deployment.h"
 #include "sim/history.h"
 #include "sim/kernel/disk.h"
 #include "sim/nemesis.h"
 #include "sim/verdict.h"
-#include "storage/snapshot_file.h"
 
 #define TIMEOUT_MS 3000
 #define BACKUP_MS 50000              /* then the check of liveness gets its turn */

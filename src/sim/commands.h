@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * The operator's commands, on the same code of src/service as the verbs of src/cli. Each is a new
+ * The operator's commands, on the same code of src/log/api as the verbs of src/tools/cli. Each is a new
  * client at the console, and is repeated until it succeeds: that it does, once faults have stopped,
  * is the check of liveness.
  */

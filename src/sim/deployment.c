@@ -5,10 +5,10 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "disk/files/removal.h"
 #include "sim/kernel/disk.h"
 #include "sim/kernel/memory.h"
 #include "sim/verdict.h"
-#include "storage/removal.h"
 
 #define FIRST_PORT 3264
 

@@ -4,13 +4,13 @@
 #include <assert.h>
 #include <inttypes.h>
 
-#include "node/node.h" /* to send what the library would not */
+#include "mesh/loop/node.h" /* to send what the library would not */
+#include "mesh/wire/log_protocol.h"
 #include "sim/deployment.h"
 #include "sim/kernel/memory.h"
 #include "sim/program.h"
 #include "sim/verdict.h"
 #include "sim/workload.h"
-#include "wire/log_protocol.h"
 
 #define PLAIN_MS 700 /* for a plain client to connect, and for each of its appends */
 #define SLOW_QUERY_MS 1200

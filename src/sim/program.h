@@ -70,7 +70,7 @@ void sim_program_end_load(struct sim_host_log *log, const struct zmqnet_snapshot
                           struct sim_state state);
 
 /* Returns by how many bytes this append makes the state grow. That is never more than its entry
- * takes, as store/budget.h assumes. */
+ * takes, as disk/driver/budget.h assumes. */
 size_t sim_program_growth(const struct sim_state *state, const struct sim_body *body);
 
 #endif

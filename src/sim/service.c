@@ -7,8 +7,9 @@
 #include <string.h>
 
 #include "base/hook.h"
-#include "cluster/snapshot_policy.h"
-#include "node/module.h"
+#include "disk/driver/budget.h"
+#include "log/protocols/snapshot_policy.h"
+#include "mesh/loop/module.h"
 #include "os/thread.h"
 #include "raft/raft.h"
 #include "raft/sessions.h"
@@ -18,7 +19,6 @@
 #include "sim/program.h"
 #include "sim/verdict.h"
 #include "sim/workload.h"
-#include "store/budget.h"
 
 #define MANAGER_US (20 * ZN_MS)
 #define RESTART_US ZN_SECOND /* after a process has given up */

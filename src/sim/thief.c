@@ -3,9 +3,9 @@
 
 #include <assert.h>
 
-#include "cluster/message.h"
-#include "cluster/roster.h"
-#include "node/module.h"
+#include "log/protocols/message.h"
+#include "log/protocols/roster.h"
+#include "mesh/loop/module.h"
 #include "sim/deployment.h"
 #include "sim/kernel/memory.h"
 #include "sim/program.h"

@@ -31,7 +31,7 @@
     X(WATCH, "watch")                                                                              \
     X(OVERLOAD, "overload") /* a flood keeps nobody out, and what is shed ends as "full" */        \
     X(AVAILABILITY, "availability") /* availability.h */                                           \
-    X(READINESS, "readiness")       /* the rules of log/shard_map.h */                             \
+    X(READINESS, "readiness")       /* the rules of log/host/shards/shard_map.h */                 \
     X(DEADLINE, "deadline")                                                                        \
     X(RESOURCES, "resources")         /* bounds of memory; leaks */                                \
     X(AMPLIFICATION, "amplification") /* of entries, messages and turns */                         \

@@ -4,7 +4,7 @@
 #include <assert.h>
 #include <string.h>
 
-#include "config/placement.h"
+#include "mesh/peers/placement.h"
 
 #define SHARDED_LOG "list"
 

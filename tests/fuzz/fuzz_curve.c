@@ -10,7 +10,7 @@
 
 #include <sodium.h>
 
-#include "unit/keys/curve_driver.h"
+#include "unit/mesh/curve/curve_driver.h"
 
 /* The same input has to do the same again. */
 static const char *name(void) { return "the same bytes each time"; }

@@ -5,7 +5,7 @@
  */
 #include "fuzz.h"
 
-#include "transport/envelope.h"
+#include "mesh/transport/envelope.h"
 
 #define FRAMES_MAX 14
 #define FRAME_MAX 600

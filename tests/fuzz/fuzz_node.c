@@ -23,7 +23,7 @@
 
 #include <stdio.h>
 
-#include "mesh/internal.h"
+#include "mesh/core/internal.h"
 #include "sim/mesh/tables.h"
 
 #define REPLICAS_MAX 4
@@ -434,7 +434,7 @@ static bool is_for_customer(const struct world *w, zn_connection from, const str
     return w->honest && claims && msg->id.origin == CUSTOMER_ORIGIN;
 }
 
-/* Bytes arrive, as node/inbound.c has it. */
+/* Bytes arrive, as mesh/loop/inbound.c has it. */
 static void bytes_arrive(struct world *w, zn_connection from, const uint8_t *bytes, size_t n)
 {
     struct zn_msg msg;

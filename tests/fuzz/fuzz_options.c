@@ -9,7 +9,7 @@
 #include "fuzz.h"
 
 #include "base/limits.h"
-#include "cli/options.h"
+#include "tools/cli/options.h"
 
 #define WORDS_MAX 64
 

@@ -9,7 +9,7 @@
 #include <stdio.h>
 
 #include "base/limits.h"
-#include "config/peers.h"
+#include "mesh/peers/peers.h"
 
 #define DIAGS_MAX 8
 

@@ -9,7 +9,7 @@
 #include <jansson.h>
 
 #include "base/parse.h"
-#include "format/receipt.h"
+#include "tools/text/receipt.h"
 
 #define REPLY_MAX 300u
 #define DELIVERIES 6

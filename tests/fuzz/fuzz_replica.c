@@ -12,13 +12,13 @@
 #include <poll.h>
 #include <unistd.h>
 
-#include "group/internal.h"
-#include "group/snapshot_take.h"
-#include "log/log.h"
+#include "disk/files/header.h"
+#include "disk/files/inspect.h"
+#include "disk/files/snapshots.h"
+#include "log/group/internal.h"
+#include "log/group/snapshot_take.h"
+#include "log/host/log.h"
 #include "os/clock.h"
-#include "storage/header.h"
-#include "storage/inspect.h"
-#include "storage/snapshots.h"
 #include "unit/ports.h"
 
 enum way {

@@ -13,10 +13,10 @@
 
 #include <unistd.h>
 
-#include "storage/header.h"
-#include "storage/inspect.h"
-#include "storage/segment.h"
-#include "storage/snapshot_file.h"
+#include "disk/files/header.h"
+#include "disk/files/inspect.h"
+#include "disk/files/segment.h"
+#include "disk/files/snapshot_file.h"
 
 #define FILE_BYTES (8 * ZN_BLOCK_BYTES)
 

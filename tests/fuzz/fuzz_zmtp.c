@@ -8,7 +8,7 @@
  */
 #include "fuzz.h"
 
-#include "unit/zmtp/zmtp_driver.h"
+#include "unit/mesh/zmtp/zmtp_driver.h"
 
 enum { DIALER = 1, MASK = 2, SHAKEN = 4 };
 #define PIECES_MAX 16

@@ -7,7 +7,7 @@
  */
 #include "messages.h"
 
-#include "base/status_fields.h"
+#include "mesh/wire/status_fields.h"
 
 #include "fuzz.h"
 

@@ -3,7 +3,7 @@
 #ifndef ZN_TESTS_FUZZ_MESSAGES_H
 #define ZN_TESTS_FUZZ_MESSAGES_H
 
-#include "wire/codec.h"
+#include "mesh/wire/codec.h"
 
 /* Field by field; a NULL text is an empty one. */
 void same_msg(const struct zn_msg *a, const struct zn_msg *b);

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""The declarations of a log's status that are written by hand agree with src/base/status_fields.h.
+"""The declarations of a log's status that are written by hand agree with src/mesh/wire/status_fields.h.
 
 scripts/check/tidy compares docs/reference/metrics.md with it, and test_python_parity.py the ctypes structures with the header."""
 

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: MIT
 """Attacks on a mesh with keys. After each one the mesh still serves, and no handler has run for it.
 
-What somebody in between can do to a single connection is in tests/unit/keys/test_curve.c: every byte
+What somebody in between can do to a single connection is in tests/unit/mesh/curve/test_curve.c: every byte
 changed, and whole sessions repeated.
 """
 

@@ -38,7 +38,7 @@ def without_address(i, **values):
     return json.dumps(file, indent=2)
 
 
-# name: (content of the file, parts of the error in this order); tests/unit/config/test_peers.c has all sentences
+# name: (content of the file, parts of the error in this order); tests/unit/mesh/peers/test_peers.c has all sentences
 BAD = {
     "port above the range": (without_address(1, ipaddr="127.0.0.1", port=70000),
                              ["replicas[1].port: 70000 is not a port (1..65535)"]),

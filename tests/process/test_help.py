@@ -86,7 +86,7 @@ def test_option_beats_a_bad_variable():
     (["completion", "csh"], ["csh", "bash"]),
 ], ids=lambda value: " ".join(value))
 def test_usage_error_names_the_thing(args, texts):
-    """In one line; tests/unit/cli/test_options.c has all sentences."""
+    """In one line; tests/unit/tools/cli/test_options.c has all sentences."""
     done = zmqnet(*args)
     assert done.code == 2 and done.out == "", done
     lines = done.err.splitlines()

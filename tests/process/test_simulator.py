@@ -72,7 +72,7 @@ def test_a_campaign_counts_rare_states(tmp_path):
     (tmp_path / "plan").write_text("members=2 witnesses=1\n3000 kill bravo for=4000\n")
     done = simulate("run", tmp_path / "plan", "--seeds", "2", "--verbose")
     assert re.search(r"(?m)^ +2  raft/witness.c +a witness stands in for a member$", done.stdout)
-    assert re.search(r"(?m)^ +NONE  storage/quarantine.c +a segment is quarantined$", done.stdout)
+    assert re.search(r"(?m)^ +NONE  disk/files/quarantine.c +a segment is quarantined$", done.stdout)
 
 
 @pytest.mark.limit(120)
@@ -107,7 +107,7 @@ def test_each_rare_state_is_reached_by_every_soak_or_by_a_plan(tmp_path, soak):
 def test_a_soak_fails_for_a_missed_state_or_a_failed_seed(tmp_path, monkeypatch, capsys, soak, seeds, code, verdict):
     soak.STATES = tmp_path / "states"
     soak.STATES.write_text("# a comment\na record is torn\n")
-    table = f"{seeds:>7}  storage/wal.c            a record is torn\n   NONE  raft/raft.c              something else\n"
+    table = f"{seeds:>7}  disk/files/wal.c            a record is torn\n   NONE  raft/raft.c              something else\n"
     soak.simulate = lambda _options: (code, table)
     monkeypatch.setattr(sys, "argv", ["soak", "--build", str(BUILD)])
     assert soak.main() == verdict

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""What an operator sees of snapshots. unit/cluster/test_snapshot_policy.c has when they are due."""
+"""What an operator sees of snapshots. unit/log/protocols/test_snapshot_policy.c has when they are due."""
 
 import sys
 

@@ -32,7 +32,7 @@ def test_interrupted_before_an_answer():
 
 
 def counter_names():
-    lists = [(ROOT / "src" / path).read_text() for path in ("base/refusal.h", "mesh/counters.h")]
+    lists = [(ROOT / "src" / path).read_text() for path in ("base/refusal.h", "mesh/core/counters.h")]
     return re.findall(r"^    X\((\w+),", "".join(lists), re.M)
 
 

@@ -30,7 +30,7 @@ def test_every_raft_message_is_there_with_its_fields():
 
 
 def test_every_cluster_message_is_there():
-    types = re.findall(r"^ +ZN_CLUSTER_MSG_(\w+)(?: = (\d+))?,", source("cluster/message.h"), re.M)
+    types = re.findall(r"^ +ZN_CLUSTER_MSG_(\w+)(?: = (\d+))?,", source("log/protocols/message.h"), re.M)
     expected = [(int(given or number), name) for number, (name, given) in enumerate(types, int(types[0][1]))]
     assert [row[:2] for row in rows(CLUSTER)] == expected
 
@@ -39,11 +39,11 @@ def test_cluster_messages_have_the_length_that_the_decoder_needs():
     sizes = {"": 8, "flag": 8, "name": 64, "set": 128, "ids": 128}
     report = re.findall(r"^\| `(\w+)`(?: \((\w+)\))? \|", CLUSTER.partition("\n### The bootstrap report\n")[2].partition("\n#")[0], re.M)
     sizes["report"] = sum(sizes[mark] for _, mark in report)
-    report_bytes = eval(re.search(r"#define REPORT_BYTES (.*)", source("cluster/message.c"))[1],
+    report_bytes = eval(re.search(r"#define REPORT_BYTES (.*)", source("log/protocols/message.c"))[1],
                         {"WORD_BYTES": 8, "ZN_NAME_MAX": 64, "ZN_ANCESTORS_MAX": 16})
     constants = {"WORD_BYTES": 8, "ZN_NAME_MAX": 64, "SET_WORDS": 16, "REPORT_BYTES": report_bytes,
-                 "ZN_SHARD_SETS": len(re.findall(r"^ +ZN_SHARDS_\w+,", source("cluster/message.h"), re.M))}
-    cases = re.search(r"size_t fixed_bytes\(.*?\n}", source("cluster/message.c"), re.S)[0]
+                 "ZN_SHARD_SETS": len(re.findall(r"^ +ZN_SHARDS_\w+,", source("log/protocols/message.h"), re.M))}
+    cases = re.search(r"size_t fixed_bytes\(.*?\n}", source("log/protocols/message.c"), re.S)[0]
     assert rows(CLUSTER)
     for _, name, fields in rows(CLUSTER):
         length = re.search(rf"(?:_MSG_{name}|default):.*?return (.*?);", cases, re.S)[1]

@@ -9,7 +9,7 @@ from support import env
 # The release before this commit. Until there is one, formats change freely: the last commit that
 # changed what is recorded of them, or the code that defines them. This file is in the list to rule
 # out the commits before it, which do not compile on every supported system.
-BASELINE = ("tests/recorded src/storage src/raft/codec.c src/cluster/message.c src/wire/log_protocol.c "
+BASELINE = ("tests/recorded src/disk/files src/raft/codec.c src/log/protocols/message.c src/mesh/wire/log_protocol.c "
             "src/raft/fields.c tests/support/earlier.py")
 COMMAND = f"""cd '{env.ROOT}'
 test -e .git

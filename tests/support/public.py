@@ -57,7 +57,7 @@ def events():
 
 
 def status_fields():
-    """The tables of src/base/status_fields.h: {"zmqnet_raft_status": {"leader": ("NAME", 1), ...}, ...}."""
-    text = (INCLUDE.parent / "src/base/status_fields.h").read_text().replace("\\\n", "")
+    """The tables of src/mesh/wire/status_fields.h: {"zmqnet_raft_status": {"leader": ("NAME", 1), ...}, ...}."""
+    text = (INCLUDE.parent / "src/mesh/wire/status_fields.h").read_text().replace("\\\n", "")
     return {struct: {member: (kind, int(number)) for kind, number, member in re.findall(r"X\((\w+), (\d+), (\w+),", rows)}
             for struct, rows in re.findall(r"/\* struct (\w+) \*/\n#define (.*)", text)}

@@ -2,7 +2,7 @@
 /* Takes the place of functions of the library, so that tests need fewer entries to fill a log. */
 #include "small_log.h"
 
-#include "cluster/snapshot_policy.h"
+#include "log/protocols/snapshot_policy.h"
 #include "raft/raft.h"
 
 int __wrap_zn_raft_open(struct zn_raft **r, const struct zn_raft_options *options);

@@ -6,7 +6,7 @@
 
 #include "addon.h"
 #include "calls.h"
-#include "node/module.h"
+#include "mesh/loop/module.h"
 
 /* ---- results ---- */
 

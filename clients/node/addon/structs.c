@@ -3,7 +3,7 @@
 
 #include <inttypes.h>
 
-#include "base/status_fields.h"
+#include "mesh/wire/status_fields.h"
 
 #define ID_TEXT_MAX 64 /* also of a retry token */
 

@@ -91,7 +91,7 @@ static struct open_file *file_of(int fd) { return sim_descriptor_get(fd, &file_t
 
 struct sim_inode *sim_fs_inode(int fd) { return file_of(fd)->inode; }
 
-/* A directory that could not be opened (storage/logdir.h). Any other bad descriptor is a bug. */
+/* A directory that could not be opened (disk/files/logdir.h). Any other bad descriptor is a bug. */
 static bool is_missing(int dir)
 {
     if (dir == -1)

@@ -336,7 +336,7 @@ static bool has_old_leader(unsigned log)
     return false;
 }
 
-/* Waits until exactly those members refuse calls that cluster/identity.h names. */
+/* Waits until exactly those members refuse calls that log/protocols/identity.h names. */
 static void await_conflicts(bool is_restored_log_stray)
 {
     SIM_EACH_REPLICA (host) {

@@ -2,7 +2,7 @@
 /* What docs/guides/sharding.md promises about idle shards, and about shards that hang. */
 #include <string.h>
 
-#include "node/module.h"
+#include "mesh/loop/module.h"
 #include "raft/raft.h"
 #include "sim/nemesis.h"
 #include "sim/recipes/recipes.h"

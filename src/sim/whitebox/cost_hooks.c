@@ -14,9 +14,9 @@
 #include <inttypes.h>
 
 #include "base/simulation.h"
-#include "calls/proposals.h"
-#include "group/driver.h"
-#include "runtime/actor.h"
+#include "log/actor/actor.h"
+#include "log/calls/proposals.h"
+#include "log/group/driver.h"
 #include "sim/kernel/memory.h"
 #include "sim/verdict.h"
 #include "sim/whitebox/wrap.h"

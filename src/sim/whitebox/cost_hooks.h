@@ -3,7 +3,7 @@
 #ifndef ZN_SIM_WHITEBOX_COST_HOOKS_H
 #define ZN_SIM_WHITEBOX_COST_HOOKS_H
 
-#include "cluster/message.h"
+#include "log/protocols/message.h"
 
 /* A group of this host has sent the message. */
 void sim_costs_sent(const struct zn_cluster_message *m);

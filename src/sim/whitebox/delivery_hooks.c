@@ -14,11 +14,12 @@
 #include <xxhash.h>
 
 #include "base/simulation.h"
-#include "group/internal.h"
-#include "group/outbox.h"
-#include "node/node.h"
+#include "log/actor/replicas.h"
+#include "log/group/internal.h"
+#include "log/group/outbox.h"
+#include "mesh/loop/node.h"
+#include "mesh/transport/internal.h"
 #include "raft/codec.h"
-#include "runtime/replicas.h"
 #include "sim/availability.h"
 #include "sim/kernel/memory.h"
 #include "sim/kernel/tcp.h"
@@ -26,7 +27,6 @@
 #include "sim/whitebox/cost_hooks.h"
 #include "sim/whitebox/wrap.h"
 #include "sim/world.h"
-#include "transport/internal.h"
 
 struct message {
     struct message *next;

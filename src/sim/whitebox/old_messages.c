@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "base/simulation.h"
-#include "group/driver.h"
+#include "log/group/driver.h"
 #include "sim/kernel/memory.h"
 #include "sim/whitebox/wrap.h"
 #include "sim/world.h"

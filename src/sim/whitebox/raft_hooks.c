@@ -7,19 +7,19 @@
 #include <assert.h>
 #include <inttypes.h>
 
-#include "cluster/contact.h"
-#include "group/admission_driver.h"
-#include "group/internal.h"
-#include "group/round_driver.h"
-#include "log/internal.h"
-#include "log/shard.h"
+#include "disk/driver/internal.h"
+#include "log/group/admission_driver.h"
+#include "log/group/internal.h"
+#include "log/group/round_driver.h"
+#include "log/host/internal.h"
+#include "log/host/shards/shard.h"
+#include "log/protocols/contact.h"
 #include "raft/internal.h"
 #include "sim/kernel/memory.h"
 #include "sim/verdict.h"
 #include "sim/whitebox/raft_checker.h"
 #include "sim/whitebox/wrap.h"
 #include "sim/workload.h"
-#include "store/internal.h"
 
 #define REPLAYING_LEADER_US (4 * ZN_SECOND) /* outlasts any stale report of health */
 #define STOPPING_LEADER_US (10 * ZN_MS)     /* between the first and the last turn in question */

@@ -3,8 +3,8 @@
 
 #include <assert.h>
 
-#include "apply/state_machine.h"
 #include "base/hook.h"
+#include "log/apply/state_machine.h"
 
 ZN_DECLARE_REAL(zn_records_open);
 ZN_DECLARE_REAL(zn_state_machine_apply);

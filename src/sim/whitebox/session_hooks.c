@@ -17,7 +17,7 @@
 #include <inttypes.h>
 #include <string.h>
 
-#include "apply/state_machine.h"
+#include "log/apply/state_machine.h"
 #include "raft/sessions.h"
 #include "sim/kernel/memory.h"
 #include "sim/verdict.h"

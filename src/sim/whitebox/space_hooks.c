@@ -5,12 +5,12 @@
  */
 #include <inttypes.h>
 
-#include "group/internal.h"
-#include "log/log.h"
+#include "disk/driver/internal.h"
+#include "log/group/internal.h"
+#include "log/host/log.h"
 #include "raft/internal.h"
 #include "sim/verdict.h"
 #include "sim/whitebox/wrap.h"
-#include "store/internal.h"
 
 /* Returns a lower bound of the next snapshot's size. It is 0 while the state is ahead of the WAL,
  * because the budget hears of an entry only when the entry is written. */

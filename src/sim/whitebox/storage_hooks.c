@@ -9,16 +9,16 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "disk/files/header.h"
+#include "disk/files/quarantine.h"
+#include "disk/files/scrub.h"
+#include "disk/files/wal.h"
 #include "sim/deployment.h"
 #include "sim/kernel/disk.h"
 #include "sim/kernel/fs.h"
 #include "sim/kernel/memory.h"
 #include "sim/verdict.h"
 #include "sim/whitebox/wrap.h"
-#include "storage/header.h"
-#include "storage/quarantine.h"
-#include "storage/scrub.h"
-#include "storage/wal.h"
 
 #define WHOLE UINT64_MAX
 #define UNSURE_MAX 16

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "apply/round.h"
+#include "log/apply/round.h"
 #include "sim/kernel/memory.h"
 #include "sim/model.h"
 #include "sim/transactions.h"

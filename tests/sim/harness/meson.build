@@ -33,7 +33,7 @@ simulators_lib = static_library('simulators',
   '../mesh/trace.c',
   '../mesh/turn.c',
   include_directories: [inc, include_directories('../..')],
-  link_with: [layers['mesh'], layers['raft']],
+  link_with: [layers['mesh/core'], layers['raft']],
   dependencies: xxhash_dep,
   gnu_symbol_visibility: 'hidden',
   pic: true)

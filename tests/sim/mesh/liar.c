@@ -12,7 +12,7 @@
  * The lies leave out the ids of clients: docs/reference/security.md says that replicas trust a coordinator
  * there.
  */
-#include "mesh/internal.h"
+#include "mesh/core/internal.h"
 #include "sim.h"
 
 #include <assert.h>

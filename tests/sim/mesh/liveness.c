@@ -2,7 +2,7 @@
 /*
  * Compares the states that processes report of each other with the truth in the simulation: the
  * rules of the failure detector (docs/internals/failure-detector.md), of the connection of each pair
- * (mesh/link.c), and of the rows in `status`.
+ * (mesh/core/link.c), and of the rows in `status`.
  *
  *   - a process that runs and answers is neither down nor suspect for a process with a way there,
  *     however long handlers take, and also after a stop of either
@@ -24,7 +24,7 @@
 #include <inttypes.h>
 #include <string.h>
 
-#include "mesh/internal.h"
+#include "mesh/core/internal.h"
 
 /* Messages on the way arrive within this time, and are read. */
 #define ON_THE_WAY_US ZN_SECOND

@@ -13,7 +13,7 @@
 #include <inttypes.h>
 #include <string.h>
 
-#include "mesh/internal.h"
+#include "mesh/core/internal.h"
 
 #define FILE_TEXT_MAX 8192
 #define SHUTDOWN_ACK_US (2 * ZN_SECOND) /* a process has told all connected peers of its new file */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * The virtual network: connections between processes, with the rules of src/transport/.
+ * The virtual network: connections between processes, with the rules of src/mesh/transport/.
  *
  * A connection keeps order, as TCP does, unless the simulation asks for worse. Messages sent before
  * the death of the sender still arrive, and then the end of the connection. A partition holds back
@@ -17,7 +17,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "mesh/internal.h"
+#include "mesh/core/internal.h"
 #include "sim.h"
 
 #define BACKOFF_FIRST_US (50 * ZN_MS)

@@ -33,9 +33,9 @@
 #include <stdio.h>
 
 #include "base/rand.h"
-#include "mesh/mesh.h"
+#include "mesh/core/mesh.h"
+#include "mesh/wire/codec.h"
 #include "sim/harness/play.h"
-#include "wire/codec.h"
 
 #define SIM_REPLICAS_MAX 60
 #define SIM_NODES_MAX 64 /* a set of nodes is a uint64_t */

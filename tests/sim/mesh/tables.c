@@ -5,7 +5,7 @@
  */
 #include "sim/mesh/tables.h"
 
-#include "mesh/internal.h"
+#include "mesh/core/internal.h"
 
 #include <assert.h>
 

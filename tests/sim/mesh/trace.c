@@ -14,7 +14,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "mesh/internal.h"
+#include "mesh/core/internal.h"
 #include "sim.h"
 
 const char *const sim_kind_names[ZN_KINDS] = {

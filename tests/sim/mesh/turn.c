@@ -14,7 +14,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-#include "mesh/internal.h"
+#include "mesh/core/internal.h"
 #include "sim/mesh/tables.h"
 
 /* ---- the inbox ---- */

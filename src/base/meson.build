@@ -1,0 +1,21 @@
+# SPDX-License-Identifier: MIT
+# src/meson.build explains the tags.
+sources = {
+  'array.c': [],
+  'blob.c': [],
+  'buffer.c': [],
+  'errors.c': [],
+  'fair_queue.c': [],
+  'heap.c': [],
+  'histogram.c': [],
+  'id.c': [],
+  'index.c': [],
+  'key.c': [],
+  'logger.c': [],
+  'nearest.c': ['cold'],
+  'parse.c': [],
+  'quota.c': [],
+  'rand.c': [],
+  'ranges.c': [],
+  'shard_name.c': [],
+}

@@ -1,0 +1,603 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * The data of the store. store.h has its rules. There are four levels:
+ *
+ *     struct zn_stores     one node. It has the io_uring, and a list of directories.
+ *     struct zn_directory  one data directory. It has the WAL, and a list of log slots.
+ *     struct zn_log_slot   one log in that directory, open or not. It knows where the log's records
+ *                          are, and points to the store if the log is open.
+ *     struct zn_store      one open log. It has the subdirectory, and the completions.
+ *
+ * Each file calls only files further down; `make tidy` checks the order.
+ *
+ *   store.c          opens and closes a store, and runs its turn
+ *   open.c           recovers a log from its subdirectory, and manages its quarantine
+ *   directory.c      opens and closes a data directory, runs its turn, and writes checkpoints
+ *   wal_recovery.c   recovers the WAL of a data directory
+ *   append.c         gathers and writes batches, and preallocates segments
+ *   read.c           reads entries from the WAL, and chunks of snapshots
+ *   compaction.c     frees segments, after moving out the records that are still needed
+ *   snapshots.c      takes, receives and loads snapshots, and compacts one log
+ *   space.c          measures the disk, and reserves space for snapshots
+ *   budget.c         the rules by which the space of the disk is divided
+ *   scrubber.c       rereads all files, one step at a time
+ *   metadata.c       writes the metadata of a log
+ *   damaged_files.c  tracks which files are corrupt or unreadable
+ *   jobs.c           submits jobs, queues completions, and backs off
+ *   wal_ring.c       writes the WALs of a node through one io_uring
+ *
+ * A job is a struct with two functions. `run` is called in a worker thread, and may access only the
+ * files and the job. `end` is called afterwards in the loop, and may also access the store or the
+ * directory. The first member of a job is one of these structs:
+ *
+ *   struct zn_file_job  accesses a subdirectory, in the worker of its store.
+ *   struct zn_wal_job   accesses the data directory, in its worker and while holding its mutex.
+ *   struct zn_log_job   accesses the subdirectory of any log, on behalf of the data directory.
+ */
+#ifndef ZN_DISK_DRIVER_INTERNAL_H
+#define ZN_DISK_DRIVER_INTERNAL_H
+
+#include "disk/driver/budget.h"
+#include "disk/driver/logstore.h"
+#include "disk/files/move.h"
+#include "disk/files/scrub.h"
+
+/* ---- jobs.c ---- */
+
+struct zn_backoff {
+    uint64_t until_us;
+    bool is_failing; /* and the failure was reported */
+    int error;       /* the errno in that report, or 0 */
+};
+
+/* The queue must hold the completions of one job or one tick, both of the store and of its
+ * directory. It must also hold those that the caller causes while it empties the queue. */
+struct zn_completions {
+    struct zn_store_completion at[ZN_STORE_COMPLETIONS_MAX];
+    size_t n, taken_n;
+};
+
+struct zn_wal_job {
+    struct zn_job job; /* first */
+    struct zn_datadir *files;
+    int (*run)(struct zn_datadir *files, struct zn_wal_job *job);
+    void (*end)(struct zn_directory *dir, struct zn_wal_job *job);
+    int rc;
+    struct zn_fault fault;
+};
+
+/* Runs in the worker of the log's store. If the log is not open, it runs in `unopened_worker`,
+ * which opens the log's files. */
+struct zn_log_job {
+    /* Must be first. Tells `run` whether an unopened log's metadata could be read. */
+    struct zn_file_job job;
+    struct zn_log_slot *slot;
+    void (*end)(struct zn_directory *dir, struct zn_log_job *log_job);
+    bool is_unopened;
+    struct zn_logdir unopened;
+    char name[ZN_NAME_MAX + 1];
+};
+
+void zn_jobs_submit(struct zn_store *store, struct zn_file_job *job,
+                    int (*run)(struct zn_logdir *files, struct zn_file_job *job),
+                    void (*end)(struct zn_store *store, struct zn_file_job *job));
+void zn_jobs_submit_wal(struct zn_directory *dir, struct zn_wal_job *job,
+                        int (*run)(struct zn_datadir *files, struct zn_wal_job *job),
+                        void (*end)(struct zn_directory *dir, struct zn_wal_job *job));
+void zn_jobs_submit_for_log(struct zn_directory *dir, struct zn_log_slot *slot,
+                            struct zn_log_job *log_job,
+                            int (*run)(struct zn_logdir *files, struct zn_file_job *job),
+                            void (*end)(struct zn_directory *dir, struct zn_log_job *log_job));
+/* Ends one job of the directory's workers. Returns false if no job has finished. */
+bool zn_jobs_end_one(struct zn_directory *dir);
+
+/* Both functions queue a completion and return it, so that the caller can set the member of the
+ * union. `fault` may be NULL. */
+struct zn_store_completion *zn_jobs_complete(struct zn_store *store,
+                                             enum zn_store_completion_type type,
+                                             const struct zn_file_job *job);
+struct zn_store_completion *zn_jobs_notice(struct zn_store *store,
+                                           enum zn_store_completion_type type,
+                                           const struct zn_fault *fault);
+/* Sends a notice to each store of the directory. */
+void zn_jobs_broadcast(struct zn_directory *dir, const struct zn_store_completion *notice);
+/* Sends a notice about a log that is not running to a store that can report it. */
+void zn_jobs_notice_of(struct zn_directory *dir, const struct zn_log_slot *slot,
+                       enum zn_store_completion_type type, const struct zn_fault *fault);
+/* Prefixes the file name in a fault with the log's subdirectory, so that the stores of other logs
+ * can report it. */
+struct zn_fault zn_fault_located(const struct zn_fault *fault, const struct zn_log_slot *slot);
+
+/* These implement rule 5 of store.h. The first starts a back-off. The second also reports the
+ * failure, unless it was already reported. The third handles both results of a job. */
+void zn_backoff_begin(struct zn_backoff *backoff, uint64_t now_us);
+void zn_jobs_failed(struct zn_store *store, enum zn_store_work work, const struct zn_fault *fault);
+void zn_jobs_track(struct zn_store *store, enum zn_store_work work, const struct zn_file_job *job);
+/* Like zn_jobs_track(), for the work of a directory. `fault` is used only if `rc` is not 0. */
+void zn_jobs_track_wal(struct zn_directory *dir, enum zn_store_work work, int rc,
+                       const struct zn_fault *fault);
+
+/* ---- damaged_files.c ---- */
+
+/* Counts the reads of one file that have failed with the same errno. */
+struct zn_read_failures {
+    int error; /* 0: there were none */
+    uint64_t file_number;
+    unsigned n; /* only failures that are at least a second apart count */
+    uint64_t last_us;
+};
+
+struct zn_damaged_wal {
+    bool directory; /* it was removed, and some files are still missing */
+    bool manifest;
+    uint64_t segment; /* the number of the last damaged one; or 0 */
+    struct zn_read_failures reads[ZN_DATAFILE_SEGMENT + 1]; /* by the kind of file */
+};
+
+struct zn_damaged_log {
+    bool subdirectory; /* it was removed, and some files are still missing */
+    bool metadata;
+    uint64_t snapshot_index, last_snapshot_index; /* as in struct zn_damaged_files */
+    uint64_t moved;                               /* the number of the last damaged one; or 0 */
+    struct zn_read_failures reads[ZN_DATAFILE_MOVED + 1];
+};
+
+/* Like zn_store_judge_read(), for the manifest or a segment. */
+bool zn_damaged_files_judge_wal(struct zn_directory *dir, const struct zn_fault *fault);
+/* If the directory was removed, both functions declare all its files damaged at once. */
+void zn_damaged_files_check_directory(struct zn_directory *dir);
+void zn_damaged_files_check_subdirectory(struct zn_store *store);
+/* Returns how many runs of the log's history there are, up to the last run in a damaged file. */
+size_t zn_damaged_files_count_runs(const struct zn_store *store);
+/* These functions report the events that complete a repair. */
+void zn_damaged_files_manifest_written(struct zn_directory *dir);
+void zn_damaged_files_wal_compacted(struct zn_directory *dir, uint64_t oldest_segment);
+void zn_damaged_files_metadata_written(struct zn_store *store);
+void zn_damaged_files_snapshot_replaced(struct zn_store *store);
+void zn_damaged_files_compacted(struct zn_store *store, uint64_t oldest_moved);
+
+/* ---- metadata.c ---- */
+
+enum zn_metadata_part {
+    ZN_METADATA_BOOTSTRAP = 1,
+    ZN_METADATA_ALARM = 2,
+    ZN_METADATA_REWRITE = 4, /* changes no field */
+};
+
+struct zn_metadata_change {
+    unsigned parts; /* only the fields of these parts are written */
+    struct zn_bootstrap_record bootstrap;
+    uint32_t shards_n;
+    struct zn_blob *generations; /* the job drops this reference in the worker */
+    struct zn_alarm alarm;
+};
+
+struct zn_metadata_writer {
+    struct zn_metadata_change wanted; /* changes that wait for the next job */
+    struct zn_metadata_job {
+        struct zn_file_job job;
+        struct zn_metadata_change change; /* has no parts while the job is idle */
+    } job;
+};
+
+/* Rewrites the metadata, unless a rewrite is already in progress or is backing off. */
+void zn_metadata_writer_rewrite(struct zn_store *store);
+
+/* ---- scrubber.c ---- */
+
+/* The scrubber of a directory. One pass covers the WAL and all logs. */
+struct zn_scrubber {
+    struct zn_wal_scrub_job {
+        struct zn_wal_job job;
+        struct zn_scrub scrub;
+        struct zn_quick_check check;
+    } wal;
+    struct zn_log_scrub_job {
+        struct zn_log_job log_job;
+        struct zn_scrub scrub;
+        uint64_t trusted_snapshot; /* of an unopened log, between the steps */
+    } log;
+    struct zn_log_slot *slot;  /* the log that is being scrubbed; NULL: the WAL */
+    bool is_at_wal, is_at_log; /* whether each of the two jobs is running */
+    bool has_scrubbed;         /* the first pass is over */
+    struct zn_scrub_schedule schedule;
+    uint64_t next_check_us;
+};
+
+/* The quick check of one store (disk/files/scrub.h). */
+struct zn_quick_checker {
+    struct zn_quick_check_job {
+        struct zn_file_job job;
+        uint64_t damaged_moved;
+        bool is_unsure; /* result: an update of the metadata has failed */
+    } job;
+    uint64_t next_us;        /* 0: there was no tick yet; UINT64_MAX: the job runs */
+    bool has_damaged_backup; /* and the damage was reported */
+};
+
+/* Both functions start a quick check if one is due. Otherwise the first function may start the next
+ * step of a pass. */
+void zn_scrubber_tick(struct zn_directory *dir);
+void zn_scrubber_tick_log(struct zn_store *store);
+
+/* ---- space.c ---- */
+
+/* The space for one snapshot that is being written. */
+struct zn_reservation {
+    uint64_t bytes;
+    uint64_t until_us; /* from then on, the next compaction of its log ends the reservation */
+};
+
+/* The part of one log. */
+struct zn_log_space {
+    uint64_t uncovered_bytes; /* its records that no snapshot covers, at the last division */
+    struct zn_reservation own, incoming;
+    bool is_take_waiting; /* zn_store_create_snapshot() waits for a reservation */
+    bool is_asked;        /* for a snapshot, since its latest one */
+};
+
+struct zn_space {
+    struct zn_disk_budget budget;
+    uint64_t available_bytes, largest_snapshot_bytes; /* as in struct zn_disk_facts */
+    uint64_t divided_segment;                         /* the current segment at the last division */
+    uint64_t reserved_bytes;                          /* the sum of all reservations */
+    uint64_t reserved_us;                             /* when the last one was made */
+    uint64_t wanted_bytes, wanted_until_us;
+    uint64_t needed_until_us; /* since zn_store_spend_reserve() */
+    bool is_exact;            /* no snapshot has been written since the last measurement began */
+    uint64_t short_since_us;  /* 0: there is room */
+    struct zn_room_ledger ledger;
+
+    bool is_measuring;
+    uint64_t next_measure_us;
+    struct zn_measure_job {
+        struct zn_wal_job job;
+        uint64_t reserved_bytes; /* when the job was submitted */
+        uint64_t begun_us;
+        uint64_t free_bytes, wal_bytes; /* the results */
+    } job;
+};
+
+/* Makes the first budget, once the directory has its WAL. */
+void zn_space_open(struct zn_directory *dir);
+void zn_space_tick(struct zn_directory *dir);
+/* Makes a new budget from what is known now. */
+void zn_space_divide(struct zn_directory *dir);
+/* Files have been written or deleted, so the disk must be measured again. */
+void zn_space_changed(struct zn_directory *dir);
+/* Snapshots or moved records take this much more space than before, for good. */
+void zn_space_grown(struct zn_directory *dir, uint64_t bytes);
+/* A batch of this length has been written. */
+void zn_space_appended(struct zn_directory *dir, uint64_t bytes);
+/* Reserves the space for the log's own next snapshot. Returns false if the snapshot must wait. */
+bool zn_space_reserve_own(struct zn_store *store);
+/* The snapshot has its final name, or has failed. */
+void zn_space_release(struct zn_store *store, struct zn_reservation *reservation);
+
+/* ---- snapshots.c ---- */
+
+struct zn_snapshot_files {
+    uint64_t latest_index;  /* 0: there is none */
+    uint64_t latest_bytes;  /* of its file */
+    uint64_t kept_bytes;    /* of obsolete records that the last compaction kept */
+    uint64_t oldest_moved;  /* the oldest file of moved records that it kept */
+    unsigned compactions_n; /* jobs that have not ended */
+
+    bool is_discarding;
+    struct zn_file_job discard;
+    struct zn_take_job { /* creates the file, and later publishes it */
+        struct zn_file_job job;
+        struct zn_snapshot_writer *writer;
+        struct zn_published result;
+        int error;
+    } take;
+    struct zn_install_job {
+        struct zn_file_job job;
+        struct zn_raft_snapshot snapshot;
+        struct zn_raft_command *configuration;
+    } install;
+    struct zn_open_job {
+        struct zn_file_job job;
+        uint64_t index;
+        struct zn_snapshot_reader *reader;
+        int (*read)(void *arg, struct zn_fault *fault);
+        void *arg;
+    } open;
+};
+
+/* Creates the file of the log's own snapshot, unless that must go on waiting for space. */
+void zn_snapshot_files_create_if_reserved(struct zn_store *store);
+/* Compacts without a new snapshot. This is needed after startup, and after records have been
+ * moved. */
+void zn_snapshot_files_compact_records(struct zn_store *store);
+/* If the fault is a full disk, deletes the segments that the WAL keeps for recycling. */
+void zn_make_room(struct zn_directory *dir, const struct zn_fault *fault);
+
+/* ---- compaction.c ---- */
+
+struct zn_compactor {
+    bool is_due;              /* a history has shrunk, a pin was released, or the budget is old */
+    uint64_t tallied_segment; /* the current segment at the last tally */
+    uint64_t snapshots_bytes; /* of the open logs, at the last tally */
+    uint64_t wal_first;       /* records before this segment should be moved; or 0 */
+
+    bool is_deleting;
+    struct zn_deletion_job {
+        struct zn_wal_job job;
+        struct zn_checkpoint checkpoint;
+        uint64_t oldest_segment; /* 0: there was no successful deletion */
+    } deletion;
+
+    struct zn_log_slot *moving; /* whose records are being moved; or NULL */
+    struct zn_move_job {
+        struct zn_log_job log_job;
+        struct zn_segment_pin pin;
+        struct zn_move move;
+        uint64_t wal_end; /* after the log's last segment, if it may be abandoned; else 0 */
+        bool is_last_try;
+        bool has_abandoned; /* result; the job's fault has the reason */
+    } move;
+};
+
+void zn_compactor_tick(struct zn_directory *dir);
+/* Pins the WAL from this segment on while a job reads it, and releases the pin. */
+void zn_compactor_pin(struct zn_log_slot *slot, struct zn_segment_pin *pin, uint64_t segment);
+void zn_compactor_unpin(struct zn_directory *dir, struct zn_log_slot *slot,
+                        struct zn_segment_pin *pin);
+
+/* ---- append.c ---- */
+
+struct zn_appender {
+    enum {
+        ZN_APPENDER_IDLE,
+        ZN_APPENDER_GATHERING,
+        ZN_APPENDER_WRITING,
+        ZN_APPENDER_COMPLETED
+    } state;
+    struct zn_batch batch;                          /* kept until it is durable */
+    struct zn_log_slot *first, *last;               /* the logs in the batch, in order */
+    struct zn_log_slot *first_asking, *last_asking; /* the logs that wait to append */
+    uint64_t batch_us; /* when the batch started to wait for the disk */
+    int last_error;    /* of a write or preallocation, until the disk works again; or 0 */
+    bool was_too_slow; /* and the delay was reported */
+
+    struct zn_worker worker; /* writes if io_uring or direct I/O is unavailable */
+    struct zn_write_job {    /* belongs to that worker or the ring while WRITING */
+        struct zn_job job;
+        struct zn_wal_write write;
+        int error; /* COMPLETED: 0, or an errno */
+    } write;
+
+    bool is_preallocating;
+    struct zn_preallocation_job {
+        struct zn_wal_job job;
+        struct zn_preallocation plan;
+    } preallocation;
+};
+
+/* Hands the writes that have ended in the ring to their directories. */
+void zn_appender_poll_ring(struct zn_wal_ring *ring);
+/* Ends a write that has completed, or reports one that is too slow. */
+void zn_appender_poll(struct zn_directory *dir);
+
+/* ---- wal_recovery.c ---- */
+
+/* The state of waiting for an unreadable file, which may still be valid. All zero: there is no
+ * wait. */
+struct zn_wait {
+    struct zn_fault unreadable;
+    unsigned failures_n;           /* consecutive failures of that file */
+    struct zn_fault quarantinable; /* the next job may quarantine this file; code 0: none */
+};
+
+struct zn_wal_recovery {
+    struct zn_scan_job {
+        struct zn_wal_job job;
+        bool may_lose; /* other members can resend what a quarantine removes */
+        struct zn_fault quarantinable;
+        /* The results. */
+        struct zn_wal wal;
+        struct zn_wal_index index;
+        struct zn_fault quarantine_cause; /* code 0: it has quarantined nothing */
+    } job;
+    bool is_busy;    /* the job is running */
+    bool is_settled; /* as of zn_wal_settle() */
+    struct zn_wait wait;
+};
+
+/* Call this after each failure. Returns whether it is time to ask if the log can survive without
+ * the file. */
+bool zn_wait_note_failure(struct zn_wait *wait, struct zn_backoff *backoff,
+                          const struct zn_fault *fault);
+/* Whether a recovery may quarantine the file in `fault`. `cause` is the fault that caused the first
+ * quarantine, or has the code 0. */
+bool zn_may_quarantine(const struct zn_fault *fault, bool may_lose,
+                       const struct zn_fault *quarantinable, const struct zn_fault *cause);
+/* Adds the cause of a quarantine to the text of a later fault. `when` is "while" or "after". */
+void zn_mention_quarantine(struct zn_fault *fault, const char *when, const struct zn_fault *cause);
+
+/* Call these at startup, before and after the recovery of each log. Both block, and do their work
+ * only once. They also return 0 if the directory must wait for an unreadable file, and so has no
+ * WAL yet. */
+int zn_wal_recovery_scan(struct zn_directory *dir, bool may_lose, struct zn_fault *fault);
+int zn_wal_recovery_settle(struct zn_directory *dir, struct zn_fault *fault);
+/* These are for a directory that has no WAL yet. Call the second function when a log has said that
+ * it can survive without the file. */
+void zn_wal_recovery_retry_if_due(struct zn_directory *dir);
+void zn_wal_recovery_give_up_if_agreed(struct zn_directory *dir);
+
+/* ---- directory.c ---- */
+
+/* What the loop knows about one log of the directory, whether the log is open or not. Its
+ * counterpart on disk is a struct zn_manifest_entry. */
+struct zn_log_slot {
+    struct zn_log_slot *next;
+    char name[ZN_NAME_MAX + 1];
+    uint64_t storage_id;       /* 0: the manifest does not name it */
+    struct zn_store *store;    /* NULL: it is not open */
+    bool was_opened;           /* by this process */
+    bool is_deleting;          /* no further zn_log_job may start */
+    struct zn_history history; /* includes moved records only while store->has_log */
+    struct zn_segment_pin *pins;
+    unsigned failed_moves_n; /* consecutive failures due to a damaged file */
+    uint64_t failed_move_us; /* when the last move failed */
+    bool is_asking, is_in_batch;
+    struct zn_log_slot *next_asking, *next_in_batch;
+};
+
+struct zn_directory {
+    struct zn_directory *next; /* of `stores` */
+    struct zn_stores *stores;  /* NULL until a store is attached, and when the last has left */
+    atomic_uint owners_n;      /* stores that are not finished; the last one closes it */
+    struct zn_ring_loop loop;  /* for the workers */
+    uint64_t now_us;           /* of the last turn */
+    bool has_ticked;
+    struct zn_log_slot *slots;
+    unsigned slots_n;
+
+    char *path;
+    bool is_locked;
+    struct zn_datadir files;
+    struct zn_worker worker; /* for the directory's own files, except the open segment */
+    /* Runs the jobs for logs that are not open. Those jobs may be slow, and must not delay the
+     * preallocation of the next segment in `worker`. */
+    struct zn_worker unopened_worker;
+    struct zn_wal wal; /* closed until has_wal */
+    bool has_wal;
+    struct zn_backoff backoffs[ZN_WORKS_N];
+
+    struct zn_wal_recovery recovery;
+    struct zn_appender appender;
+    struct zn_compactor compactor;
+    struct zn_space space;
+    struct zn_scrubber scrubber;
+    struct zn_damaged_wal damaged;
+    struct zn_checkpointer {
+        struct zn_checkpoint_job {
+            struct zn_wal_job job;
+            struct zn_checkpoint checkpoint;
+            bool rewrites; /* even if the checkpoint has not moved */
+            /* The results of zn_quarantine_release_wal(), if the job has succeeded. */
+            int release_rc;
+            size_t released_n;
+        } job;
+        bool is_busy, has_failed;
+        uint64_t next_us;
+    } checkpointer;
+};
+
+/* These functions block, and are called at startup. The first one sets *dir to an existing
+ * directory of `stores` if the path leads there, and to a new one otherwise. `stores` may be NULL.
+ * Unless *dir is NULL, the caller must call zn_directory_release(), even after an error. */
+int zn_directory_acquire(struct zn_directory **dir, const struct zn_stores *stores,
+                         const char *path, struct zn_fault *fault);
+/* Like zn_datadir_lock(). */
+int zn_directory_lock(struct zn_directory *dir, struct zn_fault *fault);
+/* Finds the slot of this log, or adds one. Returns NULL if memory is short. */
+struct zn_log_slot *zn_directory_slot(struct zn_directory *dir, const char *name);
+
+void zn_directory_attach(struct zn_directory *dir, struct zn_stores *stores);
+/* Whether the store may leave the loop: either other stores remain, or the directory has no work in
+ * progress. */
+bool zn_directory_can_spare(const struct zn_directory *dir, const struct zn_store *store);
+/* Any thread may call this once the caller's store has left the loop. The last call blocks, and
+ * closes the files. */
+void zn_directory_release(struct zn_directory **dir);
+void zn_directory_assert_invariants(const struct zn_directory *dir);
+
+/* ---- open.c ---- */
+
+struct zn_recovery_job {
+    struct zn_file_job job;
+    struct zn_recovery_reader reader;
+    bool may_lose;                 /* other members can resend lost data */
+    struct zn_fault quarantinable; /* as in struct zn_wait */
+    uint64_t first_new;            /* the first segment that can get new records; 0: no WAL yet */
+    struct zn_history in_wal;      /* a copy of the log's runs in the WAL */
+    struct zn_log_origin origin;   /* for zn_store_begin_log(), like the next field */
+    struct zn_bootstrap_record bootstrap;
+    struct zn_claim claim; /* for zn_store_create(), like the next field */
+    const char *log;       /* the name of the log */
+
+    /* The results. */
+    struct zn_history history;
+    uint64_t storage_id, moved_first, moved_end;
+    struct zn_recovered recovered;
+    struct zn_fault loss_cause;       /* code 0: the WAL has all the log's records */
+    struct zn_fault quarantine_cause; /* code 0: it has quarantined nothing */
+    bool has_quarantine;              /* including files from before this startup */
+    size_t released_n;                /* files that releases have deleted */
+};
+
+struct zn_opener {
+    struct zn_recovery_job job;
+    bool is_busy;        /* the job is running */
+    struct zn_wait wait; /* for a file that this log alone needs */
+    bool awaits_wal;     /* it waits for a file that all logs need */
+    bool can_do_without; /* the log can survive without that file */
+    /* The subdirectory belongs to no log, so the store did not wait for the WAL. The WAL has since
+     * been recovered, and the subdirectory has yet to be compared with it. */
+    bool must_check_wal;
+    bool has_told_loss;
+    bool has_quarantine;
+};
+
+/* Call this in each tick. Repeats a recovery that could not be completed at startup. */
+void zn_opener_retry_if_due(struct zn_store *store);
+
+/* ---- store.c ---- */
+
+struct zn_store {
+    struct zn_store_options options;
+    struct zn_directory *dir; /* from zn_store_lock() until zn_store_finish() */
+    struct zn_log_slot *slot; /* NULL after zn_store_leave(); then use only `dir->files` */
+    struct zn_stores *stores; /* NULL until zn_store_attach() */
+    uint64_t now_us;          /* of the last call that had a time */
+    bool is_stopped;
+
+    struct zn_worker worker;
+    struct zn_logdir files; /* belongs to the worker from attach until drain */
+    bool has_log;           /* the subdirectory belongs to a log, and has been recovered */
+    uint64_t moved_end;     /* as in the metadata, except during a move */
+    struct zn_completions completions;
+    bool is_listed_as_due;
+    struct zn_store *next_due;
+    struct zn_backoff backoffs[ZN_WORKS_N];
+
+    struct zn_opener opener;
+    struct zn_snapshot_files snapshots;
+    struct zn_log_space space;
+    struct zn_metadata_writer metadata;
+    struct zn_quick_checker scrubber;
+    struct zn_damaged_log damaged;
+};
+
+/* Whether the log is running. Only then may it append, and repair its records from memory. */
+static inline bool zn_log_slot_runs(const struct zn_log_slot *slot)
+{
+    return slot->store && !slot->store->is_stopped;
+}
+
+/* Returns NULL unless the log is running, and has been recovered. */
+static inline struct zn_store *zn_log_slot_running_store(const struct zn_log_slot *slot)
+{
+    return zn_log_slot_runs(slot) && slot->store->has_log ? slot->store : NULL;
+}
+
+/* An estimate. With a state on disk, the latest snapshot may be a full one, but the next is not. */
+static inline uint64_t zn_store_next_snapshot_bytes(const struct zn_store *store)
+{
+    return store->options.has_state_on_disk ? 0 : store->snapshots.latest_bytes;
+}
+
+static inline bool zn_store_is_waiting(const struct zn_store *store)
+{
+    return store->opener.awaits_wal || store->opener.wait.unreadable.code != 0;
+}
+
+static inline bool zn_directory_backs_off(const struct zn_directory *dir, enum zn_store_work work)
+{
+    return dir->now_us < dir->backoffs[work].until_us;
+}
+
+#endif

@@ -1,0 +1,84 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * What a replica stores about the bootstrap of a log. log/protocols/bootstrap.h and log/protocols/identity.h
+ * have the rules, and disk/files/metadata.h stores the record.
+ */
+#ifndef ZN_DISK_FILES_BOOTSTRAP_RECORD_H
+#define ZN_DISK_FILES_BOOTSTRAP_RECORD_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#define ZN_GENERATION_MAX (UINT64_C(1) << 62)
+
+/* The backup id of a shard that the operator restarts without a backup. That is a restore of an
+ * empty state, and follows the same rules. The id of a real backup is always odd. */
+#define ZN_EMPTY_BACKUP_ID 2
+
+#define ZN_ANCESTORS_MAX 16
+
+/* The logs from which a log descends by restores. ids[0] is the log whose backup was restored,
+ * ids[1] is the log from which that log was restored, and so on. Unused entries are 0. */
+struct zn_ancestors {
+    uint64_t ids[ZN_ANCESTORS_MAX];
+};
+
+/* All Raft groups of a log carry its identity. */
+struct zn_identity {
+    uint64_t log_id; /* random; 0: the replica belongs to no log yet */
+    struct zn_ancestors ancestors;
+    /* Of one shard. Each restore of the shard raises it. It is 0 for anything but a restored
+     * shard. */
+    uint64_t generation;
+};
+
+static inline int zn_ancestors_count(const struct zn_ancestors *ancestors)
+{
+    int n = 0;
+    while (n < ZN_ANCESTORS_MAX && ancestors->ids[n] != 0)
+        n++;
+    return n;
+}
+
+/* Returns the ancestors of a log that is restored from a backup of `source`. */
+static inline struct zn_ancestors zn_ancestors_after_restore(const struct zn_identity *source)
+{
+    struct zn_ancestors ancestors = {{source->log_id}};
+    for (int i = 1; i < ZN_ANCESTORS_MAX; i++)
+        ancestors.ids[i] = source->ancestors.ids[i - 1];
+    return ancestors;
+}
+
+static inline bool zn_identity_descends_from(const struct zn_identity *log,
+                                             const struct zn_identity *ancestor)
+{
+    for (int i = zn_ancestors_count(&log->ancestors); i-- > 0;)
+        if (log->ancestors.ids[i] == ancestor->log_id)
+            return true;
+    return false;
+}
+
+/* Whether the logs are the same, or one descends from the other. A common ancestor is not enough,
+ * because it does not tell which of the two logs has replaced the other. */
+static inline bool zn_identity_is_related(const struct zn_identity *a, const struct zn_identity *b)
+{
+    return a->log_id == b->log_id || zn_identity_descends_from(a, b) ||
+           zn_identity_descends_from(b, a);
+}
+
+/* A prepare vote in a two-phase commit. All zero: the replica has not voted. */
+struct zn_prepare_vote {
+    uint64_t coordinator; /* the hash of its name */
+    uint64_t attempt;     /* random; the coordinator draws a new one for each attempt */
+};
+
+struct zn_bootstrap_record {
+    struct zn_identity identity;
+    uint64_t backup_id;          /* of the backup from which the log started; 0: none */
+    struct zn_prepare_vote vote; /* all zero once the log id is known */
+    bool log_exists;             /* there is evidence of a log, even if its id is unknown */
+    bool has_run;                /* of a sharded log: each of its shards has had a leader */
+    bool has_yielded;            /* this copy has yielded to another log or generation */
+};
+
+#endif

@@ -1,0 +1,76 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * What all formats share (docs/internals/storage.md). Every file begins with a header:
+ *
+ *     | magic | version | checksum of both | fields ... | checksum of all before |
+ *
+ * The first three are the stamp, which no later version may change. Its own checksum is what tells
+ * a format of the future from a flipped bit in the version.
+ */
+#ifndef ZN_DISK_FILES_HEADER_H
+#define ZN_DISK_FILES_HEADER_H
+
+#include "base/le64.h"
+#include "base/limits.h"
+#include "disk/files/fault.h"
+
+#define ZN_FORMAT_VERSION 8
+/* The format of zmqnet 0.3.0. Only its snapshots are read, so that its backups can be restored. */
+#define ZN_FORMAT_OF_0_3 7
+
+#define ZN_MAGIC_BYTES 8u
+#define ZN_CHECKSUM_BYTES 8u
+#define ZN_STAMP_BYTES 24u
+#define ZN_FILE_NUMBER_MAX (UINT64_C(1) << 62)
+
+#define ZN_MAGIC_MANIFEST "zmqnetMF"
+#define ZN_MAGIC_METADATA "zmqnetMD"
+#define ZN_MAGIC_SEGMENT "zmqnetWL"
+#define ZN_MAGIC_SNAPSHOT "zmqnetSN"
+
+/* XXH3, 64 bits. */
+uint64_t zn_checksum(const void *data, size_t bytes, uint64_t seed);
+
+/* Adds the stamp and the last checksum to a header whose fields are in place. */
+void zn_header_seal(uint8_t *header, size_t bytes, const char *magic);
+/* Checks the first ZN_STAMP_BYTES only. Another version may have a header of another length. */
+int zn_stamp_check(const uint8_t *header, const char *magic, const char *file,
+                   struct zn_fault *fault);
+int zn_header_check(const uint8_t *header, size_t bytes, const char *magic, const char *file,
+                    struct zn_fault *fault);
+
+static inline uint64_t zn_stamp_format(const uint8_t *header)
+{
+    return zn_le64_get(header + ZN_MAGIC_BYTES);
+}
+
+/* One field after the other. */
+static inline void zn_field_put(uint8_t **at, uint64_t value)
+{
+    zn_le64_put(*at, value);
+    *at += sizeof value;
+}
+
+static inline uint64_t zn_field_get(const uint8_t **at)
+{
+    uint64_t value = zn_le64_get(*at);
+    *at += sizeof value;
+    return value;
+}
+
+/* Padded with zeros to ZN_NAME_MAX bytes. */
+static inline void zn_field_put_name(uint8_t **at, const char *name)
+{
+    memset(*at, 0, ZN_NAME_MAX);
+    memcpy(*at, name, strnlen(name, ZN_NAME_MAX));
+    *at += ZN_NAME_MAX;
+}
+
+static inline void zn_field_get_name(const uint8_t **at, char name[ZN_NAME_MAX + 1])
+{
+    memcpy(name, *at, ZN_NAME_MAX);
+    name[ZN_NAME_MAX] = '\0';
+    *at += ZN_NAME_MAX;
+}
+
+#endif

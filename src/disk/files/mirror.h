@@ -1,0 +1,56 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * A small file that is updated in place: the manifest, and the metadata of a log.
+ *
+ * It has two slots with a copy each, which are overwritten one after the other, each with a sync.
+ * So an update needs no free space, a crash tears one copy at most, and one corrupt copy costs
+ * nothing. Nobody acts on an update before both copies have it; so either is safe to go on with.
+ *
+ *     | stamp | length | sequence | fields ... | checksum | unused |
+ *
+ * A process that opens the file cannot see whether its predecessor was killed before a sync. It
+ * must therefore sync the file and write it again. A format can avoid that with a *completion
+ * mark*: after the last sync of an update, the checksum of the copy is written to the last block
+ * of the file. A mark that matches both copies proves that they and the file's name are durable.
+ * The mark itself is never synced, because a lost mark only makes the next startup slower.
+ */
+#ifndef ZN_DISK_FILES_MIRROR_H
+#define ZN_DISK_FILES_MIRROR_H
+
+#include "base/buffer.h"
+#include "disk/files/fault.h"
+
+#define ZN_MIRROR_OVERHEAD_BYTES 48u /* of a copy, beside its fields */
+
+struct zn_mirror_format {
+    const char *name, *new_name, *magic;
+    uint32_t slot_bytes; /* whole blocks */
+    bool has_mark;       /* then no copy may reach into the last block of its slot */
+};
+
+/* What a process knows of the file. */
+struct zn_mirror {
+    uint64_t sequence; /* counts updates, also those that have failed */
+    int other_copy;    /* the one that may be torn or old, and so is written first */
+    /* The disk may differ from memory: an update has failed, or it was made by an earlier process
+     * and has no completion mark. */
+    bool is_unsure;
+    bool has_durable_name; /* false if that is not known */
+};
+
+/* Reads the fields of the newest valid copy, bypassing the page cache; the caller frees them. On
+ * success `fault` is what is wrong with the other copy, or has code 0. */
+int zn_mirror_read(int dir, const struct zn_mirror_format *format, struct zn_mirror *mirror,
+                   struct zn_bytes *fields, struct zn_fault *fault);
+/* Overwrites both copies, or creates the file if it is missing. After an error the disk has the old
+ * fields or the new ones. */
+int zn_mirror_write(int dir, const struct zn_mirror_format *format, struct zn_mirror *mirror,
+                    const struct zn_bytes *fields, struct zn_fault *fault);
+/* Makes the next startup sync the directory, unless an update completes first. This needs no sync,
+ * because whatever survives a power loss is durable. */
+int zn_mirror_erase_mark(int dir, const struct zn_mirror_format *format, struct zn_fault *fault);
+/* For scrubbing: both copies are valid, and are those of the last update. */
+int zn_mirror_verify(int dir, const struct zn_mirror_format *format, struct zn_mirror *mirror,
+                     const struct zn_bytes *fields, struct zn_fault *fault);
+
+#endif

@@ -1,0 +1,64 @@
+/* SPDX-License-Identifier: MIT */
+#include "log/actor/actor.h"
+
+#include <stdarg.h>
+#include <stdio.h>
+#include <string.h>
+
+#define TEXT_MAX 512
+
+struct zn_program zn_actor_program(const struct zn_actor *actor)
+{
+    const struct zmqnet_raft_options *options = actor->options;
+    struct zn_program program = {
+        .version = options->version,
+        .is_transactional = options->execute != NULL,
+    };
+    stpcpy(program.name, options->program);
+    return program;
+}
+
+/* A line that ends a warning is not routine, and neither is a new version of the program. */
+static bool is_routine(enum zmqnet_level level, const char *id)
+{
+    if (level != ZMQNET_LEVEL_INFO)
+        return strcmp(id, "log.unready") == 0;
+    return strcmp(id, "log.converged") != 0 && strcmp(id, "log.unthrottled") != 0 &&
+           strcmp(id, "log.version") != 0;
+}
+
+void zn_actor_log(const struct zn_actor *actor, enum zmqnet_level level, const char *id,
+                  const char *format, ...)
+{
+    const struct zn_logger *log = zn_node_logger(actor->node);
+    char text[TEXT_MAX];
+    va_list args;
+    va_start(args, format);
+    vsnprintf(text, sizeof text, format, args);
+    va_end(args);
+    if (actor->logs_quietly && is_routine(level, id))
+        level = ZMQNET_LEVEL_DEBUG;
+    if (actor->options->name[0] == '\0')
+        zn_logger_write(log, level, id, "%s", text);
+    else
+        zn_logger_write(log, level, id, "log=%s %s", actor->options->name, text);
+}
+
+void zn_actor_enter_callback(const struct zn_actor *actor, struct zn_callback_frame *frame)
+{
+    *frame = (struct zn_callback_frame){.actor = actor, .outer = zn_this_thread.log};
+    zn_this_thread.log = frame;
+}
+
+void zn_actor_leave_callback(const struct zn_callback_frame *frame)
+{
+    zn_this_thread.log = frame->outer;
+}
+
+int zn_actor_may_block(const zmqnet_node *node, const char *log)
+{
+    for (const struct zn_callback_frame *frame = zn_this_thread.log; frame; frame = frame->outer)
+        if (frame->actor->node == node && (!log || strcmp(log, frame->actor->options->name) == 0))
+            return ZMQNET_EDEADLK;
+    return zn_node_may_block(node);
+}

@@ -1,0 +1,123 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * An actor has a name, gets the messages for that name, and takes turns in the node's loop. There
+ * are two kinds: a Raft group (src/log/group), and the part of a sharded log that manages its shards
+ * (log/host/shards/shards.h). This layer has what both kinds need. It knows nothing of Raft instances, calls or
+ * the program's state.
+ *
+ * Each file calls only files further down; `make tidy` checks the order.
+ *
+ *   bootstrap_events.c  what the operator is told about the bootstrap and about other logs
+ *   datadir.c           locks the data directory, and explains why a startup is refused
+ *   replicas.c          keeps the roster in step with the node; sends messages to other replicas
+ *   bundles.c           joins the messages of several groups for one peer
+ *   events.c            events for the operator
+ *   board.c             the status and the timings that other threads may read
+ *   schedule.c          which actors get a turn
+ *   actor.c             log lines; which thread is running whose callbacks
+ *
+ * Everything belongs to the loop, unless its comment says otherwise.
+ */
+#ifndef ZN_LOG_ACTOR_ACTOR_H
+#define ZN_LOG_ACTOR_ACTOR_H
+
+#include "base/heap.h"
+#include "log/protocols/roster.h"
+#include "mesh/loop/module.h"
+#include "os/thread.h"
+#include "os/worker.h"
+#include "zmqnet_raft.h"
+
+struct zn_raft_event;
+struct zn_runtime;
+struct zn_store;
+
+struct zn_actor {
+    /* The owner sets these before it uses the actor. Any thread may read them. */
+    zmqnet_node *node;
+    const struct zmqnet_raft_options *options;
+    uint64_t name_hash;  /* of options->name */
+    zmqnet_raft *handle; /* for src/log/host, which finds actors by their names */
+    struct zn_roster *roster;
+    const struct zn_store *store;
+    const struct zn_worker *worker; /* runs the program's callbacks */
+    /* Receives each event (events.h), and stops the owner if the event is fatal. */
+    void (*report)(struct zn_actor *actor, const struct zn_raft_event *event);
+    /* Routine log lines get the level DEBUG, because a thousand shards would all say the same. */
+    bool logs_quietly;
+
+    /* schedule.h */
+    struct zn_runtime *runtime; /* NULL until the actor is added to the schedule */
+    uint64_t now_us;            /* of this turn */
+    struct zn_timer timer;      /* for the next turn; its tag is the slot in the schedule */
+    bool is_detached;           /* it keeps its slot, but the loop no longer uses it */
+
+    /* replicas.h */
+    struct zn_actor_peer {
+        bool has_new_connection; /* since the last tick */
+        bool runs_old_version;   /* and the operator has been told */
+        uint64_t remind_us;      /* when it is told again that it is removed; 0: never */
+    } peers[ZN_REPLICAS_MAX];    /* by slot */
+    uint64_t next_malformed_us;  /* when another malformed message may be reported */
+
+    /* events.h */
+    bool was_disk_full; /* at any time since the actor was opened */
+};
+
+static inline uint64_t zn_earlier(uint64_t a_us, uint64_t b_us)
+{
+    return a_us < b_us ? a_us : b_us;
+}
+
+/* The hash that names a log in message headers; 0 for the log without a name. */
+static inline uint64_t zn_actor_name_hash(const char *name)
+{
+    return *name ? zn_name_hash(name, 0) : 0;
+}
+
+/* The program that this replica runs, with the highest version that it supports. Any thread. */
+struct zn_program zn_actor_program(const struct zn_actor *actor);
+
+/* Writes a log line of the node (docs/reference/events.md), with the actor's name in front. */
+void zn_actor_log(const struct zn_actor *actor, enum zmqnet_level level, const char *id,
+                  const char *format, ...) __attribute__((format(printf, 4, 5)));
+
+/* ---- threads: any thread may call these ---- */
+
+/* Lies on the stack of a thread that runs the program's callbacks. Frames nest if a callback drives
+ * another node. */
+struct zn_callback_frame {
+    const struct zn_actor *actor;
+    const struct zn_callback_frame *outer;
+    bool is_concurrent; /* the callback is `save`, which runs beside all others */
+};
+
+void zn_actor_enter_callback(const struct zn_actor *actor, struct zn_callback_frame *frame);
+void zn_actor_leave_callback(const struct zn_callback_frame *frame);
+
+/* Whether this thread may wait for a log of the node. `log` is its name, or NULL for any log.
+ * Returns 0, ZMQNET_EDEADLK (in a callback), ZMQNET_ESTATE (no other thread drives the node). */
+int zn_actor_may_block(const zmqnet_node *node, const char *log);
+
+static inline bool zn_actor_is_in_loop(const struct zn_actor *actor)
+{
+    return zn_this_thread.node == actor->node;
+}
+
+/* Whether the caller is in a callback that has the actor's state to itself. Such a callback runs
+ * in the loop or in the actor's worker. */
+static inline bool zn_actor_is_in_callback(const struct zn_actor *actor)
+{
+    const struct zn_callback_frame *frame = zn_this_thread.log;
+    return frame && frame->actor == actor && !frame->is_concurrent;
+}
+
+/* After the loop has ended, the worker runs the loop's code to finish the actor's calls. The
+ * workers of other actors do so at the same time, so that code must then leave alone whatever the
+ * actors share. */
+static inline bool zn_actor_is_in_worker(const struct zn_actor *actor)
+{
+    return zn_worker_is_this_thread(actor->worker);
+}
+
+#endif

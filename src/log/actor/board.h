@@ -1,0 +1,73 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * An actor publishes its status and its timings on a board, where any thread may read them. Only
+ * the loop writes to a board.
+ */
+#ifndef ZN_LOG_ACTOR_BOARD_H
+#define ZN_LOG_ACTOR_BOARD_H
+
+#include <pthread.h>
+#include <stdatomic.h>
+
+#include "log/actor/actor.h"
+#include "log/protocols/health.h"
+
+enum zn_timing_kind {
+    ZN_TIMING_COMMIT,
+    ZN_TIMING_FSYNC,
+    ZN_TIMING_APPLY,
+    ZN_TIMING_SNAPSHOT,
+    ZN_TIMINGS,
+};
+
+struct zn_board {
+    /* A struct zmqnet_timing for each kind. */
+    struct zn_timing {
+        atomic_ullong counts[ZMQNET_TIMING_BUCKETS];
+        atomic_ullong sum_us;
+    } timings[ZN_TIMINGS];
+
+    pthread_mutex_t lock; /* guards these three fields, except that the loop reads without it */
+    struct zmqnet_raft_status status;
+    uint32_t sync_us[ZN_RAFT_SYNCS_KEPT]; /* a ring: how long the last WAL writes took */
+    uint64_t syncs_n;
+
+    /* The rest belongs to the loop. */
+    struct zn_interned_name *names; /* the status points into these */
+    bool was_ever_ready;
+    enum zn_unready unready_cause; /* with which the present unreadiness began */
+    uint64_t unready_since_us;     /* 0: the actor is ready */
+};
+
+/* `board` must be zeroed. The status keeps the strings of `options`. */
+void zn_board_open(struct zn_board *board, const struct zmqnet_raft_options *options);
+void zn_board_close(struct zn_board *board);
+
+/* ---- in the loop ---- */
+
+/* A copy of the name that stays valid until the board is closed. Other threads may keep a status
+ * for that long, while the roster reuses its slots. Returns "" if memory is short. */
+const char *zn_board_intern(struct zn_board *board, const char *name);
+/* Replaces the status. It takes the lock only if the status has changed. */
+void zn_board_publish(struct zn_board *board, const struct zmqnet_raft_status *status);
+/* Likewise, if nothing else has changed. */
+void zn_board_publish_indexes(struct zn_board *board, uint64_t last_index, uint64_t commit_index);
+/* Before zn_board_publish(): logs a callback that the new status is the first to show as stuck. */
+void zn_board_log_stuck(const struct zn_board *board, const struct zn_actor *actor,
+                        const struct zmqnet_raft_status *status);
+/* With each status: logs the beginning and the end of any time in which the actor is not ready. */
+void zn_board_log_readiness(struct zn_board *board, const struct zn_actor *actor,
+                            enum zn_unready readiness);
+
+void zn_board_record_time(struct zn_board *board, enum zn_timing_kind kind, uint64_t duration_us);
+/* A WAL record has become durable after this time. */
+void zn_board_record_sync(struct zn_board *board, uint64_t duration_us);
+
+/* ---- any thread ---- */
+
+void zn_board_get_timings(const struct zn_board *board, struct zmqnet_raft_timings *timings);
+/* zn_board_leader_name() is cheaper if only the leader is needed. */
+void zn_board_get_status(struct zn_board *board, struct zmqnet_raft_status *status);
+const char *zn_board_leader_name(struct zn_board *board);
+
+#endif

@@ -1,0 +1,37 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * The steps of opening a data directory that all actors share. These functions block, and run
+ * before the loop does.
+ */
+#ifndef ZN_LOG_ACTOR_DATADIR_H
+#define ZN_LOG_ACTOR_DATADIR_H
+
+#include <limits.h>
+
+#include "disk/driver/logstore.h"
+#include "log/actor/actor.h"
+#include "log/protocols/contact.h"
+
+/* Allocates the actor's store, whose jobs then wake the actor. Touches no file. `pool` is as in
+ * struct zn_store_options. Returns NULL if memory is short. */
+struct zn_store *zn_actor_open_store(struct zn_actor *actor, struct zn_pool *pool);
+
+/* What this replica claims when it locks the directory. `has_other_members` says whether other
+ * replicas can send it what it has lost. */
+struct zn_claim zn_actor_claim(const struct zn_actor *actor, bool has_other_members);
+/* Whether the directory belongs to a replica of another name. */
+bool zn_actor_has_other_name(const struct zn_actor *actor);
+
+/* Both explain why the startup is refused, and return the code of `diag`. The second one is for
+ * corruption that a quarantine could not handle, and chooses the remedy itself. */
+int zn_actor_refuse_start(const struct zn_actor *actor, const struct zn_fault *fault,
+                          const char *remedy_if_corrupt, struct zmqnet_diag *diag);
+int zn_actor_refuse_corrupt(const struct zn_actor *actor, const struct zn_fault *fault,
+                            bool has_other_members, struct zmqnet_diag *diag);
+
+/* Whether options.restore names a directory of backups, rather than one backup. */
+bool zn_restore_is_directory(const char *restore);
+/* Writes the path of the backup file that options.restore means for this log or shard. */
+void zn_restore_path(const char *restore, const char *log, char path[PATH_MAX]);
+
+#endif

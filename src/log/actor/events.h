@@ -1,0 +1,89 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * Events for the operator. An actor reports an event to its owner. The event then waits in the
+ * queue of the log until an applier passes it to options.on_event.
+ */
+#ifndef ZN_LOG_ACTOR_EVENTS_H
+#define ZN_LOG_ACTOR_EVENTS_H
+
+#include "disk/driver/logstore.h"
+#include "log/actor/actor.h"
+
+struct zn_raft_event {
+    enum zmqnet_raft_event_kind kind; /* 0: there is none */
+    bool is_fatal;
+    bool is_about_log; /* every group of the log may report the same, so the owner may skip some */
+    uint64_t index;
+    char text[512];
+    uint32_t prefix_bytes; /* of `text`: the path with which it begins, if it is about the log */
+    char log[ZN_NAME_MAX + 1];
+};
+
+/* ---- the queue of a log ---- */
+
+#define ZN_EVENTS_EMBEDDED 8
+
+struct zn_queued_event {
+    struct zn_queued_event *next;
+    struct zn_raft_event event;
+    uint64_t dropped_n; /* left out after this one */
+};
+
+/* The caller sets the first three members, and zeroes the others. */
+struct zn_events {
+    /* NULL: events are dropped when their turn comes. */
+    void (*on_event)(const struct zmqnet_raft_event *event, void *arg);
+    void *arg;
+    const char *log; /* its name */
+
+    /* In the order in which they are taken. */
+    uint64_t dropped_n; /* left out before `head` */
+    struct zn_queued_event *head, *tail;
+    struct zn_raft_event fatal; /* needs no memory, since it may be about the lack of memory */
+
+    struct zn_queued_event embedded[ZN_EVENTS_EMBEDDED]; /* free if the kind is 0 */
+    size_t queued_n;                                     /* from `head` to `tail` */
+    bool has_ended;                                      /* with a fatal event */
+};
+
+/* Copies the event into the queue. If ZN_RAFT_EVENTS_MAX events are waiting, or memory is short, it
+ * is left out, and an event of the kind DROPPED at its place counts it. A fatal event is never left
+ * out, and ends the queue. */
+void zn_events_push(struct zn_events *events, const struct zn_raft_event *event);
+/* Takes the oldest event. Returns false, with a kind of 0, if there is none. */
+bool zn_events_take(struct zn_events *events, struct zn_raft_event *event);
+bool zn_events_is_empty(const struct zn_events *events);
+/* Frees the events that nobody has taken. */
+void zn_events_close(struct zn_events *events);
+
+/* ---- reporting ---- */
+
+enum zn_consequence {
+    ZN_CONTINUE,
+    ZN_STOP, /* the actor stops, and this is its last event */
+};
+
+/* Reports an event, whose text is prefixed with the path of the data directory. A stopped actor
+ * reports nothing. */
+void zn_events_report(struct zn_actor *actor, enum zn_consequence consequence,
+                      enum zmqnet_raft_event_kind kind, const char *format, ...)
+    __attribute__((format(printf, 4, 5)));
+/* The same for an event that is about an entry. */
+void zn_events_report_entry(struct zn_actor *actor, enum zn_consequence consequence,
+                            enum zmqnet_raft_event_kind kind, uint64_t index, const char *format,
+                            ...) __attribute__((format(printf, 5, 6)));
+/* The same for an event that is true of the whole log, and stops nothing. */
+void zn_events_report_about_log(struct zn_actor *actor, enum zmqnet_raft_event_kind kind,
+                                const char *format, ...) __attribute__((format(printf, 3, 4)));
+/* Reports that memory has run out, which stops the actor. */
+void zn_events_out_of_memory(struct zn_actor *actor);
+
+/* Reports a fault of the store. A NULL `remedy` selects the default for the fault's errno. */
+void zn_events_report_fault(struct zn_actor *actor, enum zn_consequence consequence,
+                            const struct zn_fault *fault, const char *remedy);
+/* Only updates actor->was_disk_full, for a fault that another actor reports. */
+void zn_events_note_fault(struct zn_actor *actor, const struct zn_fault *fault);
+/* Turns a notice of the store into an event or a log line. Any notice but ZN_STORE_UNREADABLE. */
+void zn_events_report_notice(struct zn_actor *actor, const struct zn_store_completion *notice);
+
+#endif

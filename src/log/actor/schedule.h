@@ -1,0 +1,80 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * Which actors of a node get a turn. A turn of the loop costs nothing for the actors that get none,
+ * so a node may have a thousand.
+ *
+ * An actor is due when something has happened to it, when one of its jobs has ended, or at the time
+ * that its last turn has asked for. Actors take their turns in the order of their slots.
+ */
+#ifndef ZN_LOG_ACTOR_SCHEDULE_H
+#define ZN_LOG_ACTOR_SCHEDULE_H
+
+#include <stdatomic.h>
+
+#include "base/heap.h"
+#include "base/index.h"
+#include "log/actor/actor.h"
+#include "mesh/peers/bitmap.h"
+
+/* A gate limits how many groups of a node take, or load, a snapshot at the same time. Groups that
+ * share a fork() for their snapshots pass ZN_GATE_FORK instead of ZN_GATE_SNAPSHOT. */
+enum zn_gate { ZN_GATE_SNAPSHOT, ZN_GATE_FORK, ZN_GATE_LOAD, ZN_GATES };
+
+struct zn_schedule {
+    struct zn_actor *at[ZN_GROUPS_MAX]; /* by slot; a detached one gets no turn */
+    struct zn_bitmap all;
+    struct zn_index by_name;
+    struct zn_heap timers;
+    struct zn_bitmap due;
+    struct zn_bitmap polled; /* get a turn whenever the loop has one */
+    struct zn_bitmap
+        backlogged; /* may have messages that wait for a connection (log/group/outbox.h) */
+    struct {
+        struct zn_bitmap inside, waiting;
+        uint32_t inside_max;
+    } gates[ZN_GATES];
+
+    /* For any thread. */
+    atomic_bool has_signals;
+    atomic_ullong signalled[ZN_BITMAP_WORDS];
+};
+
+/* `schedule` must be zeroed. Returns 0 or ZMQNET_ENOMEM; it may be closed in either case. */
+int zn_schedule_open(struct zn_schedule *schedule);
+void zn_schedule_close(struct zn_schedule *schedule);
+
+/* Gives the actor a slot in the schedule of this runtime, which must have a free one, and makes
+ * the actor due. */
+void zn_schedule_add(struct zn_actor *actor, struct zn_runtime *runtime);
+/* Frees the actor's slot. None of its workers may have a job. */
+void zn_schedule_remove(struct zn_actor *actor);
+
+/* Both skip detached actors, and return NULL if they find no actor. */
+struct zn_actor *zn_schedule_find(const struct zn_schedule *schedule, uint64_t name_hash);
+struct zn_actor *zn_schedule_next(const struct zn_schedule *schedule, int first_slot);
+#define ZN_ACTORS_EACH(actor, schedule)                                                            \
+    for (struct zn_actor *actor = zn_schedule_next(schedule, 0); actor;                            \
+         actor = zn_schedule_next(schedule, (int)actor->timer.tag + 1))
+
+/* In the loop: makes the actor due for a turn, and updates actor->now_us. */
+void zn_schedule_turn(struct zn_actor *actor);
+/* From any thread: makes the actor due for a turn, and wakes the loop. */
+void zn_schedule_signal(struct zn_actor *actor);
+
+/* Returns whether the actor may pass the gate. An actor that is refused gets a turn when another
+ * one leaves. Entering and leaving are idempotent. */
+bool zn_schedule_enter(struct zn_actor *actor, enum zn_gate gate);
+void zn_schedule_leave(struct zn_actor *actor, enum zn_gate gate);
+bool zn_schedule_is_waiting(const struct zn_actor *actor, enum zn_gate gate);
+
+/* The slots that have their turn now. */
+struct zn_bitmap zn_schedule_take_due(struct zn_schedule *schedule, uint64_t now_us);
+/* Ends an actor's turn. `next_us` is when it needs the next one; or UINT64_MAX. */
+void zn_schedule_end_turn(struct zn_actor *actor, uint64_t next_us, bool is_polled);
+/* After zn_schedule_end_turn(): the actor also gets a turn whenever the loop has one, and by
+ * `latest_us`. */
+void zn_schedule_poll(struct zn_actor *actor, uint64_t latest_us);
+/* After the turns of all actors: when the next actor is due. */
+uint64_t zn_schedule_next_us(const struct zn_schedule *schedule);
+
+#endif

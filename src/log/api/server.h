@@ -1,0 +1,33 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * The service that a replicated log gives to programs and to the clients of the mesh. The calls
+ * of zmqnet_raft.h are in this layer.
+ *
+ * Each file calls only files further down; `make tidy` checks the order.
+ *
+ *   open.c       opens and closes a log; its status
+ *   local.c      appends and reads of the replica's own program
+ *   client.c     appends and queries from a client of the mesh
+ *   server.c     a replica's handler for those (mesh/wire/log_protocol.h)
+ *   collector.c  the results of a batch of appends, on their way to its client
+ *   result.c     a call's arguments; how its result reaches a waiting thread, or zmqnet_take()
+ *
+ * The operator's protocols, which the command and the simulator share:
+ *
+ *   backup_client.c  takes a backup: from which replica, and the transfer
+ *   destination.c    the file or stream that gets it
+ *   reload.c         has a replica read its peers file again
+ *   survey.c         whether a change is complete, by the statuses of all replicas
+ */
+#ifndef ZN_LOG_API_SERVER_H
+#define ZN_LOG_API_SERVER_H
+
+#include "mesh/loop/module.h"
+#include "zmqnet_raft.h"
+
+/* The handler of ZMQNET_CHANNEL_LOG; `logs` is the node's struct zn_logs. */
+int zn_server_handle(zmqnet_node *node, const struct zmqnet_message *m, void *logs);
+/* The same for blocking queries. */
+zn_long_poll_handler zn_server_handle_long_poll;
+
+#endif

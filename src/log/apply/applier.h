@@ -1,0 +1,221 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * The applier runs the program's callbacks. Except for `save` (capture.h), they never overlap, and
+ * have the state to themselves. Committed entries go in. For each entry, a checksum of its result
+ * comes out, with which replicas detect divergence. The applier does not know its owner, which only
+ * says what the next run may do, and hears what the run has done (struct zn_applier_options).
+ *
+ * The loop gathers all that is due into one run. It does the run itself (apply_in_loop), or gives
+ * it to the applier's thread. Taking and loading a snapshot may always block, and so always go to
+ * the thread. What becomes due meanwhile waits for the next run. So a run in the thread ends after
+ * the callback with which it has used up its time slice, and leaves the rest to the next one.
+ *
+ * A run of many quick entries is batched: it reads no clock between its callbacks, and what they
+ * append is gathered (log/calls/proposals.h). The loop keeps the time instead. If such a run outlasts
+ * its slice after all, the loop ends the batch, and the run goes on like any other.
+ *
+ * At the leader of a transactional log, a run may execute a round of transactions (round.h) where
+ * it would otherwise apply entries.
+ *
+ * While a callback hangs, the loop fails the overdue calls whose completion is direct
+ * (log/calls/calls.h).
+ *
+ * The owner publishes the term in which this replica leads. Between any two callbacks, the applier
+ * compares that term with what it has told the program's on_leadership():
+ *
+ *   - A term is told once its first entry is applied. The state then has all that earlier leaders
+ *     have committed (Raft dissertation, 6.4).
+ *   - 0 is told as soon as that term is no longer the published one, or `apply` has stopped.
+ *
+ * Each file calls only files further down; `make tidy` checks the order.
+ *
+ *   applier.c        schedules the program's callbacks
+ *   round.c          executes transactions, and encodes their effects
+ *   forker.c         gathers the states that share a fork()
+ *   capture.c        saves the state beside `apply`
+ *   child.c          a child process that saves several states
+ *   state_machine.c  applies an entry once; loads a snapshot
+ *   advice.c         the parts of messages that depend on the kind of log
+ */
+#ifndef ZN_LOG_APPLY_APPLIER_H
+#define ZN_LOG_APPLY_APPLIER_H
+
+#include <stdatomic.h>
+
+#include "log/actor/events.h"
+#include "log/apply/capture.h"
+#include "log/apply/forker.h"
+#include "log/apply/round.h"
+#include "log/apply/state_machine.h"
+#include "log/calls/calls.h"
+#include "os/worker.h"
+
+struct zn_committed_entry {
+    uint64_t term;
+    struct zn_raft_command *command; /* a reference; NULL: a no-op */
+    uint64_t time_us;
+    /* The append that waits for the entry at this replica; or NULL. The thread that swaps the
+     * pointer out completes it. */
+    _Atomic(struct zn_proposal *) proposal;
+    uint64_t deadline_us; /* the proposal's, if its completion is direct; else UINT64_MAX */
+    bool needs_serving;   /* copied from a direct proposal */
+    bool is_answered;     /* the run has given the caller a definite outcome */
+    uint64_t checksum;    /* of the entry's result */
+};
+
+enum zn_run_kind {
+    ZN_RUN_CALLBACKS, /* an event, ended appends, reads, entries and watches, in this order */
+    ZN_RUN_TAKE_SNAPSHOT,
+    ZN_RUN_LOAD_SNAPSHOT,
+    ZN_RUN_APPLY_TAIL, /* of the loaded snapshot (struct zn_log_tail) */
+    ZN_RUN_LAST_SYNC,
+};
+
+/* What the owner wants of the next run. All zero is a run that leaves the state alone. */
+struct zn_run_plan {
+    enum zn_run_kind kind;
+    bool is_state_whole; /* no snapshot is partly loaded, so callbacks may read the state */
+
+    /* For ZN_RUN_CALLBACKS. */
+    bool may_apply;         /* the queued entries, and the watches */
+    bool may_answer;        /* the appends that wait for those entries */
+    bool is_quick;          /* recent entries were applied fast enough for a batch */
+    bool is_forced;         /* the run is due even if it has nothing to do */
+    struct zn_round *round; /* to execute in place of entries and watches; or NULL */
+
+    /* For ZN_RUN_LOAD_SNAPSHOT, which follows zn_state_machine_read_snapshot(). */
+    struct zn_raft_snapshot snapshot;
+    bool must_replace; /* load even if the state on disk is up to date */
+    int open_rc;       /* if opening the snapshot has failed, the run only reports this */
+};
+
+struct zn_applier_run {
+    struct zn_run_plan plan;
+    bool is_in_thread;
+    uint64_t slice_end_us;
+    /* The last run has used up its time on reads. A round counts as entries. */
+    bool are_entries_first;
+    bool were_watches_skipped; /* the last run had no time left for watches */
+
+    /* What ZN_RUN_CALLBACKS has to do. */
+    struct zn_raft_event event;
+    struct zn_proposal *ended; /* proposals that ended without an entry applied here */
+    struct zn_read *reads;
+    uint32_t entries_n; /* to apply: all that are queued, or none */
+    struct zn_watch *watches;
+
+    /* The outcome. */
+    uint32_t applied_n;    /* fewer than entries_n if rc is not 0, or time is up */
+    uint32_t executed_n;   /* requests of the round */
+    uint64_t apply_us;     /* how long the entries, or the requests, took */
+    int rc;                /* of the state machine's function, or of `sync` */
+    struct zn_fault fault; /* why loading has failed */
+};
+
+struct zn_applier_options {
+    struct zn_calls *calls;   /* their actor is the applier's, too */
+    struct zn_events *events; /* to pass to the program; NULL: another applier does that */
+    struct zn_pool *pool;     /* has the applier's threads; NULL: it has its own */
+    /* Both run in the loop, and after zn_applier_end() perhaps in the applier's thread. `plan`
+     * fills in a zeroed plan. `ended` finds the applied entries at the front of the queue. They
+     * are NULL for an owner that has no state, whose applier only passes on events. */
+    void (*plan)(void *arg, struct zn_run_plan *plan);
+    void (*ended)(void *arg, const struct zn_applier_run *run);
+    void *arg;
+};
+
+/* While `is_running`, the run, its entries and the state machine belong to the thread. */
+struct zn_applier {
+    struct zn_applier_options options;
+    struct zn_actor *actor;
+    struct zn_state_machine machine; /* the owner opens and closes it, if it has a state */
+    struct zn_capture capture;
+
+    struct zn_worker worker;
+    struct zn_job job;
+    struct zn_job last_job;
+    bool is_running;
+    struct zn_applier_run run;
+    /* When the loop ends the run's batch; 0: there is none. Only the loop writes it. */
+    atomic_ullong batch_end_us;
+    uint64_t next_deadline_us; /* of the running run's entries */
+    /* The name and start time of the callback that runs in the thread. That thread writes them; in
+     * a batched run the loop does, too. */
+    _Atomic(const char *) callback;
+    atomic_ullong callback_us; /* 0: no callback is running */
+    atomic_ullong patience_us; /* the caller of `execute` waits until then; 0 for other callbacks */
+
+    /* Committed entries. The owner adds no more until all of these are applied. */
+    struct zn_committed_entry *queue;
+    uint64_t first_index;
+    uint32_t queued_n, queued_max;
+
+    atomic_ullong leader_term; /* set by the owner; 0: this replica does not lead, or should not */
+    uint64_t told_term;        /* to on_leadership(); it belongs to the run */
+};
+
+/* `applier` must be zeroed. Starts no thread, and cannot fail. */
+void zn_applier_open(struct zn_applier *applier, struct zn_actor *actor,
+                     const struct zn_applier_options *options);
+
+/* ---- entries ---- */
+
+/* Queues the entries of a ZN_RAFT_ACT_APPLY. The queue must be empty. Returns false if memory is
+ * short. */
+bool zn_applier_enqueue(struct zn_applier *applier, uint64_t first_index,
+                        const struct zn_raft_entry *entries, uint32_t entries_n);
+/* Drops the queued entries. No run may be under way. */
+void zn_applier_clear_queue(struct zn_applier *applier);
+/* Frees the queue's memory if the queue is empty. */
+void zn_applier_shrink(struct zn_applier *applier);
+
+/* ---- turns ---- */
+
+/* At the start of a turn: ends a run that the thread has done, or a batch whose time is up. */
+void zn_applier_poll(struct zn_applier *applier);
+/* Fails the overdue calls, and starts a run if one is due. Returns true if the run was done in the
+ * loop: then its callbacks may have made new calls. */
+bool zn_applier_turn(struct zn_applier *applier);
+/* When the applier next needs a turn for a batch, a read or a direct call; or UINT64_MAX. */
+uint64_t zn_applier_next_us(const struct zn_applier *applier);
+
+/* How long the running callback has taken, if queries should no longer wait for it; else 0. */
+static inline uint64_t zn_applier_busy_us(const struct zn_applier *applier)
+{
+    uint64_t since_us = atomic_load(&applier->callback_us);
+    uint64_t now_us = applier->actor->now_us;
+    return since_us != 0 && now_us >= since_us + ZN_CALLBACK_STUCK_US ? now_us - since_us : 0;
+}
+
+/* The same, if the callback has taken so long that the replica is impaired. A slow transaction is
+ * not stuck while its caller waits. Otherwise each new leader would begin it again, and none would
+ * get to commit it. */
+static inline uint64_t zn_applier_stuck_us(const struct zn_applier *applier)
+{
+    if (applier->actor->now_us < atomic_load(&applier->patience_us))
+        return 0;
+    return zn_applier_busy_us(applier);
+}
+
+/* As zmqnet_raft_txn(). Any thread. */
+zmqnet_txn *zn_applier_txn(struct zn_applier *applier);
+
+/* Whether on_leadership() must be called. The loop may ask only while no run is under way. */
+bool zn_applier_is_leadership_due(const struct zn_applier *applier);
+/* Whether all calls and callbacks have ended, and no event waits. */
+bool zn_applier_is_idle(const struct zn_applier *applier);
+
+/* ---- the end, in this order, after zn_calls_stop() ---- */
+
+/* When the loop ends: fails the direct calls at once. The other calls are completed by the thread
+ * that normally runs the callbacks. */
+void zn_applier_end(struct zn_applier *applier);
+/* In the loop's thread. With apply_in_loop, a snapshot may have held up the last callbacks: waits
+ * for its run, and then runs them. */
+void zn_applier_drain(struct zn_applier *applier);
+/* After the end of the loop, or if the applier is idle. Waits for its thread. */
+void zn_applier_join(struct zn_applier *applier);
+/* Waits for the thread of `save`, if the owner has not, and frees the rest. */
+void zn_applier_close(struct zn_applier *applier);
+
+#endif

@@ -1,0 +1,136 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * The replicated state: the client sessions, and the program's part. That part is either behind the
+ * program's `apply` and `load`, or it is the record store of a transactional log.
+ * Only a run of the applier may use it; or, while no run does, the store while it opens a
+ * snapshot.
+ */
+#ifndef ZN_LOG_APPLY_STATE_MACHINE_H
+#define ZN_LOG_APPLY_STATE_MACHINE_H
+
+#include <stdatomic.h>
+
+#include "base/buffer.h"
+#include "disk/files/bootstrap_record.h"
+#include "disk/files/fault.h"
+#include "disk/files/snapshot_file.h"
+#include "log/actor/actor.h"
+#include "raft/raft.h"
+#include "raft/sessions.h"
+#include "records/records.h"
+
+/* A leaderless backup ends with the entries that were not applied yet. Its state is whole only once
+ * they are. All zero: no such snapshot is being loaded. */
+struct zn_log_tail {
+    struct zn_bytes records;               /* a WAL record for each entry */
+    size_t applied_bytes;                  /* how much of `records` is applied */
+    struct zn_raft_snapshot snapshot;      /* the backup that has the records */
+    struct zn_raft_command *configuration; /* of that backup */
+};
+
+struct zn_state_machine {
+    const struct zn_actor *actor;
+    const struct zmqnet_raft_options *options; /* the actor's */
+    struct zn_program program;                 /* that this replica runs; constant */
+    /* The owner sets these before anything is applied or loaded. */
+    uint64_t storage_id;
+    uint64_t group_id; /* the program sees it as `log_id` */
+    struct zn_identity identity;
+    uint64_t backup_index; /* the last entry of the backup with which the log began; or 0 */
+
+    struct zn_sessions *sessions;
+    struct zn_records records; /* of a transactional log */
+    bool is_executing;         /* the program is in `execute`, and the records have its writes */
+    struct zn_raft_command *configuration; /* as of the last applied entry, for snapshots */
+    atomic_ullong applied_index;           /* any thread may read it */
+    uint64_t applied_term;
+    /* The time of the log: the highest of its applied entries. The loop may read it, too. */
+    atomic_ullong time_us;
+    uint64_t checksum; /* of the last entry (raft/checksums.h); 0: the program was not given it */
+    /* A state on disk had the entries up to here when it was opened or loaded. */
+    uint64_t on_disk_index;
+    struct zn_version_at saved; /* from the label of the last snapshot that was opened */
+    bool is_foreign;  /* a state on disk that belongs to another log, until it is replaced */
+    uint32_t version; /* of the program, in effect as of the last applied entry */
+    atomic_uint published_version; /* the same, for any thread */
+    char refusal[256];             /* why the last result was ZMQNET_EAPPLY */
+    bool was_replaced; /* the last snapshot went to `load`; an up-to-date state on disk skips it */
+    struct zn_program other_program; /* the log's program, if it is not ours; else all zero */
+    bool has_open_snapshot;
+    struct zn_snapshot_reader reader; /* the open snapshot, positioned at the program's state */
+    /* The results stored in the last snapshot, without checksums unless this replica took it. They
+     * point into `results_section`. */
+    struct zn_snapshot_results results;
+    struct zn_bytes results_section;
+    struct zn_log_tail tail;
+};
+
+/* `machine` must be zeroed. The client sessions keep at most `answers_max` results, whose replies
+ * have at most `answer_bytes_max` in all. Only a transactional log uses the quota. Returns 0 or
+ * ZMQNET_ENOMEM; it may be closed in either case. */
+int zn_state_machine_open(struct zn_state_machine *machine, const struct zn_actor *actor,
+                          uint32_t answers_max, uint64_t answer_bytes_max,
+                          struct zn_records_quota *quota);
+void zn_state_machine_close(struct zn_state_machine *machine);
+
+/* Any thread. */
+static inline uint64_t zn_state_machine_applied_index(const struct zn_state_machine *machine)
+{
+    return atomic_load(&machine->applied_index);
+}
+
+/* Applies the next entry, unless it is a retry (Raft dissertation, 6.3). For a client's command,
+ * sets the result, whose reply is valid until the next call. Returns 0, or:
+ *   ZMQNET_EAPPLY   the program cannot apply it, and all is as before
+ *   ZMQNET_ECONFIG  the state is foreign
+ *   ZMQNET_ENOMEM   the replica has to stop */
+int zn_state_machine_apply(struct zn_state_machine *machine, uint64_t index,
+                           const struct zn_raft_entry *entry, zmqnet_result *result);
+
+/* The result of a command that the state has already, or whose session has expired. Returns false
+ * if the command is new. */
+bool zn_state_machine_find_result(const struct zn_state_machine *machine,
+                                  const struct zn_raft_command *command, zmqnet_result *result);
+
+/* Whether a command is neither a retry nor too old, if it became the entry at `index`. */
+bool zn_state_machine_is_new(const struct zn_state_machine *machine,
+                             const struct zn_raft_command *command, uint64_t index);
+
+/* Reads the applied records. NULL: the log is not transactional, or `execute` is running. */
+static inline zmqnet_txn *zn_state_machine_txn(struct zn_state_machine *machine)
+{
+    return machine->program.is_transactional && !machine->is_executing ? &machine->records.view
+                                                                       : NULL;
+}
+
+/* Reads the library's part of the snapshot that the store has opened as machine->reader. This is
+ * the `read` of zn_store_open_snapshot(), and runs no callback. Returns 0, ZMQNET_EAPPLY (the
+ * snapshot is of a later version or another program, and all is as before), or the code of `fault`:
+ * then the state is undefined. */
+int zn_state_machine_read_snapshot(void *machine, struct zn_fault *fault);
+
+/* Replaces the program's state with that of the opened snapshot. A state on disk that already has
+ * all of the snapshot is replaced only if `must_replace`. Blocks. Returns 0, or the code of
+ * `fault`: then the state is undefined. */
+int zn_state_machine_load(struct zn_state_machine *machine, const struct zn_raft_snapshot *snapshot,
+                          bool must_replace, struct zn_fault *fault);
+
+/* Whether the load has yet to be completed, by zn_state_machine_apply_tail(). */
+static inline bool zn_state_machine_has_tail(const struct zn_state_machine *machine)
+{
+    return machine->tail.applied_bytes < machine->tail.records.n;
+}
+
+/* Applies one entry of the tail. Returns 0, or the code of `fault`: then the state is undefined. */
+int zn_state_machine_apply_tail(struct zn_state_machine *machine, struct zn_fault *fault);
+
+#define ZN_OTHER_PROGRAM_TEXT                                                                      \
+    "the log belongs to the program %s, but this replica runs %s. Start the program that the log " \
+    "belongs to"
+
+#define ZN_FOREIGN_STATE_TEXT                                                                      \
+    "the program's state on disk belongs to another log. Put the correct state back. "             \
+    "Alternatively, if other members have the state, move both the state and the data directory "  \
+    "aside, and restart the replica"
+
+#endif

@@ -1,0 +1,47 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * A replica without a state forwards appends and queries, its own and those of its clients.
+ *
+ *   1. A request keeps its id and `since`, so an entry is applied once, however many members have
+ *      had it. It also keeps its caller, and all the time that is left.
+ *   2. It goes to the leader, or to the member that has last served one. The next member is asked
+ *      if that one refuses, is not up, or has served nothing for a while. The earlier try stays
+ *      open, and the first result counts (hedged requests, Dean and Barroso 2013).
+ *   3. The mesh's queue for a member is FIFO, and knows no owners. So only so many requests are
+ *      under way that none waits there, and each owner has a quota of them. The rest wait here.
+ *   4. A query may wait for an append. So queries have quotas of their own, and are hedged only
+ *      while their tries leave room in the mesh's table of calls.
+ *   5. A request carries the id of this replica's log, and the generation of its shard. A member
+ *      with another log or an older generation refuses it. The rules of log/protocols/identity.h come too
+ *      late for that, because a call can leave before the replicas have exchanged their reports.
+ */
+#ifndef ZN_LOG_CALLS_FORWARD_H
+#define ZN_LOG_CALLS_FORWARD_H
+
+#include "log/calls/calls.h"
+
+/* Receives a member's response, or a failure that says whether any member may have acted. After a
+ * failure, the callback must not call zn_forward(). */
+typedef void zn_forwarded_fn(struct zn_calls *calls, struct zmqnet_id id, uint64_t token,
+                             const struct zn_log_response *response);
+
+/* Whether the caller's quota admits a request. */
+bool zn_forward_has_room(const struct zn_calls *calls, const struct zn_log_request *request);
+
+/* Forwards a request that has the caller's whole id, until its timeout. `token` is for `done`,
+ * which runs later. Returns 0; or ZMQNET_ENOLEADER, ZMQNET_ENOMEM: then it never does. */
+int zn_forward(struct zn_calls *calls, const struct zn_log_request *request, uint64_t token,
+               zn_forwarded_fn *done);
+
+/* The replicas that may serve a blocking query for the group of this name, by their indexes in
+ * the node. */
+struct zn_set zn_forward_candidates(const struct zn_calls *calls, const char *name);
+
+/* Starts, retries or fails the calls that are due. Runs before the turns of the actors. */
+void zn_forwarder_turn(struct zn_forwarder *forwarder, uint64_t now_us);
+/* After a reload of the peers file: fails the calls whose key is revoked. */
+void zn_forwarder_drop_revoked(struct zn_forwarder *forwarder);
+/* Fails all calls, when the loop ends. */
+void zn_forwarder_end(struct zn_forwarder *forwarder);
+
+#endif

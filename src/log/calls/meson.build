@@ -1,0 +1,12 @@
+# SPDX-License-Identifier: MIT
+# src/meson.build explains the tags.
+sources = {
+  'calls.c': [],
+  'forward.c': ['marked'],
+  'proposals.c': ['marked'],
+  'quotas.c': [],
+  'reads.c': [],
+  'respond.c': [],
+  'result.c': [],
+  'watches.c': ['marked'],
+}

@@ -1,0 +1,129 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * Proposals: the pending appends of this replica's program and of its clients.
+ *
+ * A command is sent to the leader, and is open until this replica applies an entry with its id. It
+ * is sent again only for a reason: a new term, a new connection, a refusal, or a silence in which
+ * nothing makes progress. The log may still have it several times; the client sessions make sure
+ * that only the first entry counts.
+ *
+ * What the callbacks of a batched run (log/apply/applier.h) append is gathered, and opened together:
+ * with one reading of the clock, no wake-up of its own, and in one AppendEntries.
+ */
+#ifndef ZN_LOG_CALLS_PROPOSALS_H
+#define ZN_LOG_CALLS_PROPOSALS_H
+
+#include "log/calls/calls.h"
+#include "log/protocols/message.h"
+#include "mesh/core/tries.h"
+
+struct zn_proposal {
+    struct zn_task task; /* first */
+
+    /* From the caller. */
+    struct zn_calls *calls;
+    struct zn_raft_command *command; /* an own append gets its id and `since` later if they are 0 */
+    uint64_t deadline_us;            /* while it is gathered: its timeout */
+    uint64_t leader_deadline_us;     /* it fails unless it was sent by then; UINT64_MAX: no limit */
+    bool needs_serving;              /* it fails as soon as this replica is not serving */
+    uint64_t token;                  /* of a client's message */
+    struct zn_charge charge;
+    zmqnet_raft_done *done;
+    enum zn_completion_kind kind;
+    bool is_borrowed; /* the caller keeps its memory, and may free that in `done` */
+    void *arg;
+
+    struct zn_tries tries; /* `was_full` is about the latest refusal */
+    uint32_t pause_us;     /* after the last refusal */
+    uint64_t resend_us;    /* UINT64_MAX: not without a new reason */
+
+    /* For a proposal that has ended without an entry that is applied here. */
+    struct zn_proposal *next; /* also while it is gathered */
+    int status;
+    zmqnet_result *forwarded_result; /* overrides `status`; or NULL */
+};
+
+/* Returns 0 or ZMQNET_ENOMEM. */
+int zn_proposals_open(struct zn_proposals *proposals);
+void zn_proposals_close(struct zn_proposals *proposals);
+/* Shrinks the table to its initial size if no proposal is open. */
+void zn_proposals_shrink(struct zn_proposals *proposals);
+
+/* An append of this replica's program. */
+struct zn_own_append {
+    const void *body;
+    uint32_t body_bytes;
+    struct zmqnet_retry_token retry;
+    uint64_t timeout_us;
+    zmqnet_raft_done *done;
+    enum zn_completion_kind kind;
+    void *arg;
+};
+
+/* Any thread. Returns 0 (`done` will run), ZMQNET_ECLOSED, ZMQNET_EFULL, ZMQNET_ENOMEM. */
+int zn_proposal_start_own(struct zn_calls *calls, const struct zn_own_append *append);
+/* Opens a client's append. If this returns 0, `done` will run, and then the command is freed, as is
+ * the proposal unless it is borrowed. Otherwise: ZMQNET_ECLOSED, ZMQNET_EFULL, ZMQNET_ENOMEM, or
+ * ZMQNET_ESTATE (an earlier try is open, or no client may use the id). */
+int zn_proposal_start_client(struct zn_proposal *proposal); /* in the loop */
+
+/* What the parent knows of the leader and of the log. */
+struct zn_leader_facts {
+    int leader; /* its slot; or ZN_NO_SLOT */
+    uint64_t term;
+    uint64_t last_index, commit_index, catch_up_index; /* as in struct zn_raft_status */
+    uint64_t applied_index;
+    bool is_serving;  /* clients should use this replica */
+    bool has_backlog; /* messages are queued on the link to the leader */
+};
+
+/* A turn has these two steps. The first one notes the leader, and returns whether all proposals
+ * must be sent again. The second one ends the overdue proposals and sends those that are due. It
+ * returns false if it had nothing to look at. In between, a leader can append the commands that it
+ * has queued, which makes room for more. */
+bool zn_proposals_follow_leader(struct zn_calls *calls, const struct zn_leader_facts *facts);
+bool zn_proposals_turn(struct zn_calls *calls, bool sends_all, bool is_serving);
+
+/* The replica in `slot` has a new connection, so tries on its former connection may be lost. */
+static inline void zn_proposals_connected(struct zn_proposals *proposals, int slot)
+{
+    proposals->has_reconnected |= slot == proposals->leader;
+}
+
+/* Handles the leader's refusal: the proposal is sent again after a back-off. */
+void zn_proposals_refused(struct zn_calls *calls, const struct zn_propose_refused *refusal);
+/* After a reload of the peers file: ends the proposals whose key is revoked. */
+void zn_proposals_drop_revoked(struct zn_calls *calls);
+
+/* Sets the result of a command that the state has applied already. Returns false if there is
+ * none. */
+typedef bool zn_find_result_fn(const void *arg, const struct zn_raft_command *command,
+                               zmqnet_result *result);
+/* Ends the pending proposals that have such a result. Called between runs of the applier, after a
+ * snapshot from the leader was loaded. */
+void zn_proposals_find_results(struct zn_calls *calls, zn_find_result_fn *find_result,
+                               const void *arg);
+
+/* In the loop. What callbacks append during a batch is gathered, and opened when the batch ends. */
+void zn_proposals_begin_batch(struct zn_calls *calls);
+void zn_proposals_end_batch(struct zn_calls *calls);
+
+/* For the applier. Takes the pending proposal with this id; NULL: there is none. */
+struct zn_proposal *zn_proposals_take(struct zn_calls *calls, struct zmqnet_id id);
+/* Notes that an own append will never be retried, since its caller has an outcome other than
+ * ZMQNET_EUNKNOWN. Ignores the ids of clients, which confirm for themselves. */
+void zn_proposals_confirm(struct zn_proposals *proposals, struct zmqnet_id id);
+/* Undoes zn_proposals_take(), for a proposal whose entry the run has not applied. */
+void zn_proposals_put_back(struct zn_proposal *proposal);
+/* Ends all pending proposals after zn_calls_stop(). */
+void zn_proposals_end_all(struct zn_calls *calls);
+/* Takes the list of proposals that have ended without an entry. After zn_calls_stop(), it first
+ * ends all pending proposals. */
+struct zn_proposal *zn_proposals_take_ended(struct zn_calls *calls);
+
+/* Calls `done` and frees the proposal. Only in a run of the applier, unless it is direct. */
+void zn_proposal_complete(struct zn_proposal *proposal, const zmqnet_result *result);
+/* Removes the first proposal from a list of ended ones, and completes it. */
+void zn_proposals_complete_first(struct zn_proposal **ended);
+
+#endif

@@ -1,0 +1,37 @@
+/* SPDX-License-Identifier: MIT */
+/* Admission control at the leader: runs log/protocols/admission.h and log/protocols/throttle.h. */
+#ifndef ZN_LOG_GROUP_ADMISSION_DRIVER_H
+#define ZN_LOG_GROUP_ADMISSION_DRIVER_H
+
+#include "log/calls/calls.h"
+#include "log/protocols/message.h"
+
+struct zn_group;
+struct zn_raft_status;
+
+/* Queues a command that this replica proposes. Returns false if it is refused. */
+bool zn_admission_driver_offer(struct zn_group *group, struct zn_raft_command *command,
+                               struct zn_caller caller, uint64_t deadline_us);
+/* Queues a command that a follower proposes, or sends the follower a refusal. */
+void zn_admission_driver_receive(struct zn_group *group, int from,
+                                 const struct zn_propose *propose);
+
+/* Appends as many queued commands as the log has room for, unless the log is transactional. Refuses
+ * the overdue ones. */
+void zn_admission_driver_run(struct zn_group *group);
+/* Whether that would do nothing: the replica does not lead, and has no command left to refuse. */
+bool zn_admission_driver_is_idle(const struct zn_group *group, const struct zn_raft_status *raft);
+/* For round_driver.h. The first function offers the first commands of the queue to the idle round,
+ * and refuses those that are too late. The commands stay in the queue until the second function
+ * ends the offer: then those that have begun count as being in the log. It does nothing unless a
+ * round is executing and has not been cut. */
+void zn_admission_driver_fill_round(struct zn_group *group);
+void zn_admission_driver_cut_round(struct zn_group *group);
+/* After a reload of the peers file: refuses the queued commands whose caller's key is revoked. */
+void zn_admission_driver_drop_revoked(struct zn_group *group);
+/* Housekeeping: samples the followers' progress for the throttle, if a sample is due. */
+void zn_admission_driver_tick(struct zn_group *group);
+/* When the throttle lets the next command in, or one is overdue; UINT64_MAX: nothing waits. */
+uint64_t zn_admission_driver_next_us(const struct zn_group *group);
+
+#endif

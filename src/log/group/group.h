@@ -1,0 +1,305 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * One replica of one Raft group, run in the node's loop: a Raft instance, its store, its applier
+ * and its calls. src/raft and src/log/protocols decide, and src/disk/driver has the disk. A group connects them
+ * with each other and with the network.
+ *
+ * A group does not know the log that owns it, or how many other groups that log has. Whatever it
+ * must do differently for some logs arrives in its options.
+ *
+ * This header is all that the layers above may see. log/group/internal.h lists the files of this layer.
+ * Unless their comment says otherwise, functions belong to the loop and never block.
+ */
+#ifndef ZN_LOG_GROUP_GROUP_H
+#define ZN_LOG_GROUP_GROUP_H
+
+#include "log/actor/board.h"
+#include "log/actor/events.h"
+#include "log/calls/calls.h"
+#include "mesh/peers/bitmap.h"
+#include "raft/raft.h"
+
+struct zn_group;
+
+/*
+ * A group only moves down this list, and may skip phases. Any phase before STOPPING may go on to
+ * STOPPING once its job has ended.
+ *
+ *     CREATING -> BEGINNING -> HELD -> MAKING -> OPEN
+ *              -> STOPPING -> DELETING -> DROPPING -> CLEARING -> ENDED
+ *
+ * A group that is opened from the disk begins in HELD.
+ *
+ * The group gets messages only in OPEN and STOPPING, and admits new calls only in OPEN. The files
+ * are deleted before the program drops the state, because files without their state could not run.
+ * After a crash in between, the files' tombstone makes the next startup drop the state.
+ */
+enum zn_group_phase {
+    ZN_GROUP_CREATING,  /* its subdirectory */
+    ZN_GROUP_BEGINNING, /* its log, with a first configuration that the owner has provided */
+    ZN_GROUP_HELD,      /* until zn_group_let_run() */
+    ZN_GROUP_MAKING,    /* the program's state */
+    ZN_GROUP_OPEN,      /* also while it has no Raft instance yet, and after it has failed */
+    ZN_GROUP_STOPPING,  /* until the clean stop, all calls and all jobs have ended */
+    ZN_GROUP_DELETING,  /* its files, after zn_group_delete() */
+    ZN_GROUP_DROPPING,  /* the program's state */
+    ZN_GROUP_CLEARING,  /* the tombstone of its files */
+    ZN_GROUP_ENDED,
+};
+
+/* ---- options ---- */
+
+/* What a group asks of its owner. Each function gets options.handle. Only `report` is required. */
+struct zn_group_owner {
+    /* Receives the group's events. A fatal one stops the group afterwards. */
+    void (*report)(zmqnet_raft *handle, const struct zn_raft_event *event);
+    /* Whether the group may bootstrap now. Without this function, it always may. */
+    bool (*may_bootstrap)(zmqnet_raft *handle);
+    /* The identity that the group must carry, with the highest generation that is known. Without
+     * this function, the group is the whole log, and applies log/protocols/identity.h by itself. */
+    struct zn_identity (*identity)(zmqnet_raft *handle);
+    /* Whether the whole log is in conflict with an unrelated log. It is set if `identity` is. */
+    bool (*is_in_conflict)(zmqnet_raft *handle);
+    /* Whether the named replica is known to hold the group. If the function is set, Discover goes
+     * only to such replicas and to those that the group's roster gives a role. */
+    bool (*is_holder)(zmqnet_raft *handle, const char *replica);
+    /* Make and free the `arg` of the program's callbacks. They run like those callbacks, or where
+     * the group is opened or released. `make_state` returns whether it has succeeded. Without these
+     * functions, the program's options already have the `arg`. */
+    bool (*make_state)(zmqnet_raft *handle, void **state);
+    void (*drop_state)(zmqnet_raft *handle, void *state);
+};
+
+struct zn_forker;
+struct zn_records_quota;
+
+struct zn_group_limits {
+    uint32_t answers_max; /* results in the client sessions */
+    uint64_t answer_bytes_max;
+    uint32_t held_queries_max;
+    struct zn_records_quota *records_quota; /* which other groups may share */
+    /* For these, 0 selects the default of the module. */
+    uint32_t checksums_kept;               /* log/protocols/chain.h */
+    uint32_t replay_entries, replay_bytes; /* as in struct zn_raft_limits */
+    /* The WAL that all groups of the node may fill together before its size calls for snapshots,
+     * and the least that this group gets of it. */
+    uint64_t shared_wal_bytes, wal_share_bytes_min;
+};
+
+/* Where no single behaviour serves all logs. Each of these is false by default. */
+struct zn_group_policy {
+    /* The owner creates and deletes the group as its placement changes. So the state stays in use
+     * until the group is deleted, whatever the peers file says. All members may be replaced at
+     * once, because the new members never bootstrap a log of their own. */
+    bool is_placed;
+    /* The owner says once what a thousand groups would repeat: notices of the data directory,
+     * reminders to removed replicas, the progress of a bootstrap, and routine log lines. */
+    bool is_quiet;
+    /* A restore replaces only this group, while the owner's other groups serve. So the restore
+     * waits while a peer still has the old group, and the group reports the outcome itself. */
+    bool restores_alone;
+};
+
+/*
+ * The groups that are quiesced (quiescence.h), and share one Heartbeat message for each peer. The
+ * groups enter and remove themselves. Their owner exchanges the messages, notes when it has heard
+ * a peer, and resumes the groups that are no longer covered.
+ */
+struct zn_heartbeats {
+    const struct zn_roster *roster; /* the owner's, which gives `peers` its slots */
+    struct zn_peer_heartbeats {
+        /* The groups that this replica leads, and those in which it follows the peer. */
+        struct zn_cover {
+            struct zn_bitmap groups; /* by options.number */
+            uint64_t since_us;       /* when `groups` last became non-empty */
+            uint64_t heard_us;
+            uint64_t unix_us; /* the peer's wall clock at `heard_us`; 0: unknown */
+        } leading, following;
+        /* How far the peer's wall clock was ahead of ours when that last resumed the groups. */
+        int64_t clock_offset_us;
+    } peers[ZN_REPLICAS_MAX];
+};
+
+/* All pointers must stay valid until the group is freed. */
+struct zn_group_options {
+    zmqnet_raft *handle;
+    struct zn_group_owner owner;
+    struct zn_group_limits limits;
+    struct zn_group_policy policy;
+
+    /* Any of these may be NULL. */
+    struct zn_pool *callback_pool, *file_pool; /* otherwise the group has threads of its own */
+    struct zn_events *events;                  /* a queue that the group passes on to the program */
+    struct zn_board *timings;         /* gets the group's timings, instead of its own board */
+    struct zn_heartbeats *heartbeats; /* otherwise the group never quiesces */
+    uint32_t number;                  /* of the group in `heartbeats` */
+};
+
+/* ---- the beginning ---- */
+
+/* Allocates a group, without touching the disk. Both kinds of options are copied, but not their
+ * strings. Those of the program are valid, and have no defaults left to fill in. Returns NULL if
+ * memory is short. */
+struct zn_group *zn_group_new(zmqnet_node *node, const struct zmqnet_raft_options *program,
+                              const struct zn_group_options *options);
+
+/* These open a group from the disk, in this order, before the loop runs. They block. After a
+ * failure, release the group and free it. */
+
+/* `others` are the stores of the node, or NULL. Returns 0, or the code of `diag`. */
+int zn_group_open_files(struct zn_group *group, const struct zn_stores *others,
+                        struct zmqnet_diag *diag);
+/* Calls owner.make_state, and returns whether that has succeeded. A group that has no data can
+ * leave out this step and the next one, and makes its state in the phase MAKING. */
+bool zn_group_make_state(struct zn_group *group);
+/* Returns why the program's state on disk does not belong to these files; or NULL. */
+const char *zn_group_check_state(struct zn_group *group);
+/* Optional: gives the directory of a sole member this replica's name, if it has another. The leader
+ * then changes the configuration. This step must come after all that may refuse the startup.
+ * Returns 0, or the code of `diag`. */
+int zn_group_rename(struct zn_group *group, struct zmqnet_diag *diag);
+/* Enters HELD. */
+void zn_group_finish_opening(struct zn_group *group);
+
+/* What the replicas have agreed on for a new group. */
+struct zn_group_origin {
+    struct zn_identity identity;
+    uint64_t group_id, member_id;
+    struct zn_raft_command *first_configuration; /* a reference; NULL: the group joins the others */
+};
+
+/* In place of those steps: the group's first turns create its subdirectory, beside that of
+ * `neighbour`. Takes over the reference in `origin`. */
+void zn_group_create(struct zn_group *group, const struct zn_store *neighbour,
+                     struct zn_group_origin origin);
+
+/* Gives the group a slot in the schedule. From now on it belongs to the loop. */
+void zn_group_attach(struct zn_group *group, struct zn_runtime *runtime,
+                     struct zn_shared_calls *shared, struct zn_forker *forker);
+/* Lets the group leave HELD. If it has no state to make, it is OPEN at once. Idempotent. */
+void zn_group_let_run(struct zn_group *group);
+
+/* ---- the parts that the layers above use: any thread ---- */
+
+struct zn_actor *zn_group_actor(struct zn_group *group);
+struct zn_calls *zn_group_calls(struct zn_group *group);
+struct zn_board *zn_group_board(struct zn_group *group);
+
+/* How far the state is, and the version of the program that is in effect in it. */
+struct zn_applied {
+    uint64_t index;
+    uint32_t version;
+};
+
+struct zn_applied zn_group_applied(const struct zn_group *group);
+/* As zmqnet_raft_txn(). */
+zmqnet_txn *zn_group_txn(struct zn_group *group);
+
+/* ---- what happens in the node ---- */
+
+/* `peer` is the sender's index in the node. */
+void zn_group_receive(struct zn_group *group, int peer, uint64_t incarnation,
+                      const struct zn_cluster_header *header, struct zn_reader body);
+void zn_group_peer_changed(struct zn_group *group, const struct zmqnet_event *event);
+/* Returns 0, or ZMQNET_ECONFIG if the group cannot follow this peers file. */
+int zn_group_check_file(const struct zn_group *group, const zmqnet_peers *file,
+                        struct zmqnet_diag *diag);
+/* The node has a new peers file; or, unless `is_new_file`, only new indexes for the replicas. */
+void zn_group_file_changed(struct zn_group *group, bool is_new_file);
+/* After that: ends all that is done for callers whose key is revoked. */
+void zn_group_drop_revoked(struct zn_group *group);
+
+/* A routine turn only replicates and applies entries. It changes nothing in the status and in the
+ * summary but indexes. */
+enum zn_turn_kind { ZN_TURN_ROUTINE, ZN_TURN_FULL };
+
+/* Does all that is due, and schedules the next turn unless the group has ENDED. */
+enum zn_turn_kind zn_group_turn(struct zn_group *group);
+/* For zn_stores_write(): adds Raft's next record, if any, to the batch. */
+void zn_group_gather_record(struct zn_group *group);
+/* After the loop has flushed. Returns whether messages still wait for a connection. */
+bool zn_group_poll_backlogs(struct zn_group *group);
+/* Frees the memory that the group needs only while it is busy, but keeps `kept_bytes` of cached
+ * entries. Returns the bytes of the entries that it has freed. */
+uint64_t zn_group_shrink(struct zn_group *group, uint64_t kept_bytes);
+
+/* ---- how it stands ---- */
+
+enum zn_group_phase zn_group_phase_of(const struct zn_group *group);
+
+struct zn_group_summary {
+    struct zn_raft_status raft; /* all zero without a Raft instance */
+    int leader;                 /* its slot in the group's roster; or ZN_NO_SLOT */
+    uint64_t group_id;          /* 0: it belongs to no log yet */
+    bool is_joining_log;        /* the ids are on their way to the disk */
+    bool has_yielded;           /* it neither serves nor votes (log/protocols/identity.h) */
+    bool is_closing;            /* since zn_group_close() */
+    bool is_ending;             /* since zn_group_close() or zn_group_delete() */
+};
+
+struct zn_group_summary zn_group_summarize(const struct zn_group *group);
+/* Estimates the disk space that another copy of the group would need. */
+uint64_t zn_group_copy_bytes(const struct zn_group *group);
+/* All zero until the group belongs to a log. */
+struct zn_identity zn_group_identity(const struct zn_group *group);
+/* Whether clients should use this replica. */
+bool zn_group_is_serving(const struct zn_group *group);
+/* Adds the members' roles and progress, and a pending change, to the status. */
+void zn_group_describe_members(struct zn_group *group, struct zmqnet_raft_status *status,
+                               const struct zmqnet_peer_status *peers, size_t peers_n);
+
+/* ---- requests ---- */
+
+/* Resumes the group if it is quiesced. For a call, zn_group_touch() also keeps it from quiescing
+ * again for ZN_QUIESCE_US. */
+void zn_group_resume(struct zn_group *group);
+void zn_group_touch(struct zn_group *group);
+/* As zmqnet_raft_snapshot(). Any thread. */
+void zn_group_request_snapshot(struct zn_group *group);
+/* Leadership transfer (Raft dissertation, 3.10). Returns whether it has begun. */
+bool zn_group_transfer_leadership(struct zn_group *group);
+/* Accepts this unlisted replica, and no other, as the leader, until this replica is a member in a
+ * committed configuration. */
+void zn_group_accept_leader(struct zn_group *group, const char *name);
+/* Serves ZN_LOG_BACKUP_CHUNK, ZN_LOG_POSITION, ZN_LOG_ACCEPT or ZN_LOG_ENTRY. Returns what the
+ * handler of the message must return. */
+int zn_group_serve_operator(struct zn_group *group, uint64_t token,
+                            const struct zn_log_request *request, struct zn_charge charge);
+
+/* ---- the end ---- */
+
+/* Announces a clean stop. From now on, the group transfers leadership whenever it leads and another
+ * member can take over. It still serves calls. */
+void zn_group_prepare_stop(struct zn_group *group);
+/* Begins a clean stop for the end of the node, unless it has begun. Returns whether it is done. */
+bool zn_group_stop_cleanly(struct zn_group *group);
+/* Begins a clean stop, after which the group goes on to ENDED. A group that is being deleted no
+ * longer waits for a disk that fails. */
+void zn_group_close(struct zn_group *group);
+/* Stops the group at once. It then deletes its files on its way to ENDED. */
+void zn_group_delete(struct zn_group *group);
+/* Whether the group's files are gone for good. The owner's `drop_state` may call this. */
+bool zn_group_has_deleted_files(const struct zn_group *group);
+/* Whether the group has ENDED with a log that it has deleted. */
+bool zn_group_has_deleted_log(const struct zn_group *group);
+/* For a group that has ENDED, and is released by another thread: the loop lets go of its store. */
+void zn_group_detach(struct zn_group *group);
+
+/* Stops the group at once. Its calls fail with the applier's next run. */
+void zn_group_stop(struct zn_group *group);
+/* Stops a group whose loop has never run, and closes its files. Blocks. */
+void zn_group_close_files(struct zn_group *group);
+/* Stops the group and ends its calls, because no turn follows. */
+void zn_group_end(struct zn_group *group);
+/* The same without starting a thread, for a node that has never run, because its program may yet
+ * become a daemon. Blocks. Does nothing if the calls have been ended already. */
+void zn_group_end_in_this_thread(struct zn_group *group);
+/* After the loop has ended, as zn_applier_drain(). Blocks. */
+void zn_group_drain(struct zn_group *group);
+
+/* When the loop has let go of the group, or has ended: joins its threads, closes its files, and
+ * drops its state. Blocks. */
+void zn_group_release(struct zn_group *group);
+void zn_group_free(struct zn_group *group);
+
+#endif

@@ -1,0 +1,31 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * What happened to a log, as log lines of the node (docs/reference/events.md): one for each change,
+ * with its cause. Most are found by comparing the group with the last log line, so none is lost.
+ */
+#ifndef ZN_LOG_GROUP_LOGGING_H
+#define ZN_LOG_GROUP_LOGGING_H
+
+#include "log/protocols/divergence.h"
+#include "log/protocols/health.h"
+#include "raft/raft.h"
+
+struct zn_group;
+
+/* Housekeeping: logs any change of the configuration, the role, the leader or the readiness. */
+void zn_logging_update(struct zn_group *group, const struct zn_raft_status *raft,
+                       enum zn_unready readiness);
+/* Before a new status is published: logs a stuck callback, throttling, and entries that are on one
+ * disk only. */
+void zn_logging_overload(struct zn_group *group, const struct zmqnet_raft_status *before,
+                         const struct zmqnet_raft_status *now);
+
+void zn_logging_snapshot(struct zn_group *group, const struct zn_raft_snapshot *taken,
+                         uint64_t took_us, const char *cause);
+/* A clean stop leaves the entries from this index on to the next program. */
+void zn_logging_no_snapshot(struct zn_group *group, uint64_t index, const char *cause);
+void zn_logging_installed(struct zn_group *group, const struct zn_raft_snapshot *installed);
+/* The alarm about this entry has ended. */
+void zn_logging_converged(struct zn_group *group, uint64_t index, enum zn_alarm_end end);
+
+#endif

@@ -1,0 +1,29 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * Messages to other replicas, encoded straight into the connection's buffer. Any may be lost.
+ *
+ * Backpressure: Raft sends a peer no entries or chunks while its link is not IDLE.
+ */
+#ifndef ZN_LOG_GROUP_OUTBOX_H
+#define ZN_LOG_GROUP_OUTBOX_H
+
+#include "log/protocols/message.h"
+#include "raft/message.h"
+
+struct zn_group;
+
+/* Returns false if the message has certainly not left. */
+bool zn_outbox_send(struct zn_group *group, int to, const struct zn_cluster_message *m);
+/* `chunk` is the data of an InstallSnapshot. */
+void zn_outbox_send_raft(struct zn_group *group, const struct zn_raft_message *m,
+                         const void *chunk);
+
+/* Hold back entries and chunks for this peer while the store reads the next ones from the disk. */
+void zn_outbox_pause_for_disk(struct zn_group *group, int to);
+void zn_outbox_resume(struct zn_group *group, int to);
+
+bool zn_outbox_has_backlog(const struct zn_group *group, int slot);
+/* Whether messages to this peer have been queued since the last call. */
+bool zn_outbox_take_had_backlog(struct zn_group *group, int slot);
+
+#endif

@@ -1,0 +1,44 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * The snapshots that backups are reading, which must be neither deleted nor replaced. Each backup
+ * pins one, until it has the last chunk or has been idle for ZN_RAFT_BACKUP_IDLE_US. A pin may cost
+ * as much disk space as the state, so each owner has a quota, by the rule of base/quota.h.
+ */
+#ifndef ZN_LOG_GROUP_PINS_H
+#define ZN_LOG_GROUP_PINS_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "base/limits.h"
+#include "mesh/wire/caller.h"
+
+struct zn_pin_holder {
+    uint32_t bucket;    /* of its owner's quota */
+    uint64_t backup_id; /* which that owner has chosen */
+    struct zn_caller caller;
+};
+
+/* All zero: empty. */
+struct zn_pins {
+    struct zn_pin {
+        struct zn_pin_holder holder;
+        uint64_t index;
+        uint64_t until_us; /* from then on the slot is free */
+    } at[ZN_RAFT_BACKUPS_MAX];
+};
+
+/* Whether the holder has a pin, or may get one. */
+bool zn_pins_admit(const struct zn_pins *pins, struct zn_pin_holder holder, uint64_t now_us);
+/* Sets, moves or renews the holder's pin. zn_pins_admit() must have returned true. */
+void zn_pins_set(struct zn_pins *pins, struct zn_pin_holder holder, uint64_t index,
+                 uint64_t now_us);
+void zn_pins_release(struct zn_pins *pins, struct zn_pin_holder holder);
+
+bool zn_pins_has(const struct zn_pins *pins, uint64_t index, uint64_t now_us);
+/* Writes the snapshot index of each live pin, and returns their number. */
+size_t zn_pins_list(const struct zn_pins *pins, uint64_t now_us,
+                    uint64_t indexes[ZN_RAFT_BACKUPS_MAX]);
+
+#endif

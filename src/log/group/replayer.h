@@ -1,0 +1,32 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * Streams a long WAL to the state machine, after startup.
+ *
+ * Recovery reads all of the WAL, but Raft keeps only its tail (zn_raft_replay()). The entries
+ * between the snapshot and that tail are committed, so they need no leader. The store reads
+ * them once more, in parts, while the replica already votes and stores new ones.
+ *
+ * A failed read is retried. A damaged segment stops the log, since memory cannot repair it; the
+ * next startup quarantines it.
+ */
+#ifndef ZN_LOG_GROUP_REPLAYER_H
+#define ZN_LOG_GROUP_REPLAYER_H
+
+#include "disk/driver/logstore.h"
+#include "raft/raft.h"
+
+struct zn_group;
+struct zn_replayer;
+
+/* As zn_raft_next(), for the APPLY of entries that are only in the WAL. */
+bool zn_replayer_next(struct zn_group *group, struct zn_raft_action *action);
+/* Gets entries of the WAL from `index` on, valid until the next call. Returns their number; 0: they
+ * have to be read, so ask again in the next turn. */
+uint32_t zn_replayer_read(struct zn_group *group, uint64_t index,
+                          const struct zn_raft_entry **entries);
+/* For the ZN_STORE_ENTRIES_READ of a replay. */
+void zn_replayer_entries_read(struct zn_group *group, const struct zn_store_completion *read);
+/* Frees the entries that were read. */
+void zn_replayer_release(struct zn_replayer *replayer);
+
+#endif

@@ -1,0 +1,43 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * Flow control by disk space. A leader must stop appending commands before a majority of the voters
+ * has used up its room (disk/driver/budget.h), or the group could neither compact nor change its members.
+ *
+ *   1. A follower reports its room to the leader ahead of an acknowledgement, if the room has
+ *      changed notably, and once a second in any case. So the leader knows the effect of all the
+ *      entries that it has committed.
+ *   2. The leader appends a command only if it fits into the room of a majority of the voters that
+ *      are up. Otherwise the command waits for compaction. If a majority has been short of space
+ *      for some seconds, the command is refused at once, so that its caller gets a definite answer.
+ *   3. The effect of uncommitted entries is not known yet, and other leaders write to the same
+ *      disks. So uncommitted entries may take only a fraction of that room.
+ *   4. A new leader has no recent reports, and its backlog of commands could fill the followers'
+ *      disks. Until a follower reports, the leader therefore presumes little room there, and no
+ *      more than in the follower's last report or, without a report, than on its own disk.
+ *
+ * The groups of a data directory share one disk. They therefore share the reports and the sum of
+ * their uncommitted entries, in a struct zn_room_ledger.
+ */
+#ifndef ZN_LOG_GROUP_ROOM_H
+#define ZN_LOG_GROUP_ROOM_H
+
+#include "disk/driver/room_ledger.h"
+
+struct zn_group;
+
+/* Rule 1: before each AppendEntries response, and when a report arrives. */
+void zn_room_report_if_due(struct zn_group *group, int leader);
+void zn_room_receive(struct zn_group *group, int from, struct zn_room_report report);
+
+/* At the leader. Returns the room of rule 2. */
+uint64_t zn_room_of_majority(const struct zn_group *group);
+/* Rules 2 and 3, for a command of this length. */
+bool zn_room_admit(struct zn_group *group, uint64_t room_bytes, uint64_t command_bytes);
+/* Rule 2: whether a command of this length should be refused instead of waiting. */
+bool zn_room_refuses(const struct zn_group *group, uint64_t command_bytes);
+/* In each tick of any replica: gives up the reserve if the group needs this disk to continue. */
+void zn_room_tick(struct zn_group *group);
+/* At the end of each turn: updates the group's part of the uncommitted entries. */
+void zn_room_end_turn(struct zn_group *group);
+
+#endif

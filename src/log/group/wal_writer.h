@@ -1,0 +1,18 @@
+/* SPDX-License-Identifier: MIT */
+/* Gives Raft's records to the store, each with the checksums of the entries that were applied since
+ * the last one (log/protocols/replay_check.h). */
+#ifndef ZN_LOG_GROUP_WAL_WRITER_H
+#define ZN_LOG_GROUP_WAL_WRITER_H
+
+#include "disk/driver/logstore.h"
+
+struct zn_group;
+
+/* Asks the store to call zn_group_gather_record() when it gathers its next batch. */
+void zn_wal_writer_end_turn(struct zn_group *group, bool is_routine);
+/* Tells Raft that the record is durable. */
+void zn_wal_writer_appended(struct zn_group *group, const struct zn_appended *appended);
+/* Whether checksums wait for the next record. */
+bool zn_wal_writer_has_unrecorded(const struct zn_group *group);
+
+#endif

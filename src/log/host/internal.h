@@ -1,0 +1,227 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * The data of the logs of a node. Only the files of this directory include this header.
+ *
+ * Each file calls only files further down; `make tidy` checks the order.
+ *
+ *   log.c                      opens and closes a log; the rest of log.h
+ *   route.c                    which handle serves a request
+ *   logs.c                     the logs of a node, as a module of its loop
+ *   waiters.c                  the threads that wait for a leadership transfer, or for a close
+ *   groups.c                   what is done to all groups of a log
+ *   shards/shards.c            the actor of a sharded log: its roster, messages, turn and status
+ *   shards/summary.c           sums up the statuses of the shards in that of their log
+ *   shards/startup.c           the startup of a sharded log; its number of shards
+ *   shards/bootstrap_driver.c  runs the bootstrap and identity protocols for the whole log
+ *   shards/moves.c             which shards come to this replica, and which leave it
+ *   shards/heartbeats.c        one heartbeat for all quiesced shards
+ *   shards/shard.c             one shard: its group's options, and what the group asks of the log
+ *   shards/generations.c       the latest generation of each shard
+ *   shards/shard_map.c         which replicas hold and lead which shards
+ *
+ * The files in shards/ are for sharded logs. A plain log only has startup.c check that its
+ * directory and its peers file have no shards.
+ */
+#ifndef ZN_LOG_HOST_INTERNAL_H
+#define ZN_LOG_HOST_INTERNAL_H
+
+#include "log/actor/runtime.h"
+#include "log/apply/applier.h"
+#include "log/group/group.h"
+#include "log/host/log.h"
+#include "log/protocols/health.h"
+#include "log/protocols/identity.h"
+#include "mesh/peers/bitmap.h"
+
+/* The entries that a startup keeps in memory for each log. The amount must not vary between starts
+ * (zn_raft_evict_replayed()), so it suits the smallest machine. */
+#define ZN_LOG_REPLAY_ENTRIES 8192
+#define ZN_LOG_REPLAY_BYTES (2u << 20)
+
+/* The logs of one node. They share its connections, its disks and its limits. */
+struct zn_logs {
+    zmqnet_node *node;
+    struct zn_module module;
+    struct zn_runtime runtime;
+    struct zn_shared_calls calls;
+    struct zn_forker forker; /* for the snapshots of all groups */
+    /* All that the program has opened. A closed log is detached: it gets no more turns, and has no
+     * threads or files. Its memory stays until the node is closed, because answers to its forwarded
+     * requests may still come. */
+    struct zn_log *at[ZN_RAFT_LOGS_MAX];
+    int n;
+};
+
+struct zn_log {
+    struct zmqnet_raft handle;
+    struct zn_logs *logs; /* NULL until the log is added to its node */
+    struct zmqnet_raft_options options;
+    char *option_strings;
+    struct zn_events events;
+    struct zn_shards *shards; /* NULL for a plain log */
+    struct zn_records_quota records_quota;
+
+    /* What the program has reported. Any thread may write the first one, under the lock. The last
+     * status points to the second one, which belongs to the loop. */
+    pthread_mutex_t problem_lock;
+    char problem[ZN_NAME_LIST_MAX + 1], shown_problem[ZN_NAME_LIST_MAX + 1];
+
+    bool is_closing;              /* the program has closed the log while the loop runs */
+    bool is_released;             /* its threads are joined, and its files are closed */
+    atomic_int owners_n;          /* of its memory: the program's handle, and the node */
+    pthread_mutex_t release_lock; /* either owner may release the log */
+
+    uint32_t groups_n;       /* constant: 1, or the number of shards */
+    struct zn_bitmap hosted; /* the groups that this replica has */
+    zmqnet_raft *groups[];   /* by number; that of a plain log is `handle` */
+};
+
+/* ---- shards ---- */
+
+struct zn_shard {
+    struct zmqnet_raft handle; /* first */
+    struct zmqnet_shard shown;
+    char name[ZN_NAME_MAX + 1];
+    bool had_data;         /* at startup it had data, or showed signs of lost data */
+    bool restores;         /* it was opened with a backup, or to restart empty */
+    bool restarts_empty;   /* as zn_metadata_restarts_empty() said when it was opened */
+    enum zmqnet_role role; /* of this replica, as of the last turn */
+    /* The last value of that field in its status, and when the value was new. */
+    uint32_t time_ahead_s;
+    uint64_t time_ahead_since_us;
+};
+
+struct zn_shard_sets {
+    struct zn_bitmap of[ZN_SHARD_SETS];
+};
+
+struct zn_shard_map {
+    struct zn_shard_sets own;
+    struct zn_bitmap behind;  /* this replica serves their calls itself, but is not ready in them */
+    struct zn_bitmap notable; /* their status has a fault or a warning (summary.h) */
+    bool has_changed;         /* `own`, since the last report */
+
+    /* By the slots of the log's roster. */
+    struct zn_shard_view {
+        struct zn_shard_sets sets;
+        /* The shards that any peers file has placed at the peer since this replica has started.
+         * Until the peer reports, it may have any of them. */
+        struct zn_bitmap ever_placed;
+        uint64_t peers_hash, generations_hash; /* in its last report */
+        bool has_reported_on_connection;
+        bool was_named_as_mismatch; /* in an event, since its last valid report */
+        uint64_t reported_us;       /* when its last report came; 0: never */
+        bool is_current;            /* the peer is up, and its last report is recent */
+    } peers[ZN_REPLICAS_MAX];
+
+    /* As of zn_shard_map_sum_up(). */
+    struct zn_shard_sets all;              /* of this replica, and of the peers that are current */
+    struct zn_bitmap without_listed_voter; /* no replica of the peers file is a confirmed voter */
+    bool knows_all_holders;                /* every replica of the peers file has reported */
+    struct zn_bitmap working_at_listed;    /* at some replica of the peers file */
+    enum zn_unready readiness;
+    /* Until then, a starting replica does not believe that a shard works at no member. */
+    uint64_t grace_end_us;
+
+    /* The last status points into these. */
+    char lists[3][ZN_NAME_LIST_MAX + 1];
+    char without_room[ZN_NAME_LIST_MAX + 1];
+    char unrelated[ZN_NAME_LIST_MAX + 1];
+    char letters[ZN_SHARDS_MAX + 1];
+};
+
+struct zn_log_summary {
+    /* The last status points into these. */
+    char absent[ZN_NAME_LIST_MAX + 1], outdated[ZN_NAME_LIST_MAX + 1];
+    struct zmqnet_raft_member members[ZN_RAFT_MEMBERS_MAX];
+
+    /* The counts in the last line "log.shards", and when the next line may follow. */
+    uint32_t unavailable_n, impaired_n, degraded_n;
+    uint64_t next_line_us;
+};
+
+struct zn_log_bootstrap {
+    struct zn_bootstrap rules;
+    struct zn_bootstrap_peer peers[ZN_REPLICAS_MAX];
+    uint64_t prepared_attempt; /* for which all shards without data were made; 0: for none */
+    bool may_run;              /* the log id is durable, and this copy is not held back */
+    bool restores_all;         /* the option `restore` is a directory */
+    uint64_t next_restore_check_us;
+};
+
+struct zn_generations {
+    uint64_t highest[ZN_SHARDS_MAX]; /* that this replica knows of, for each shard */
+    uint64_t hash;                   /* of `highest` */
+    uint64_t saved_hash;             /* of the table that was last given to the store */
+};
+
+struct zn_moves {
+    struct zn_bitmap placed; /* the shards that the peers file places here */
+    uint64_t placed_hash;    /* the hash of that file */
+    uint64_t next_removal_us;
+    uint64_t copy_bytes[ZN_SHARDS_MAX]; /* of each shard, as last reported by a leader */
+    /* Replicas that the file has dropped, and that may still hold shards. */
+    struct zn_unlisted_holder {
+        struct zn_contact contact;
+        uint64_t advertised_until_us; /* until then this replica advertises it */
+        uint64_t until_us;            /* until then it is kept, whoever has advertised it */
+    } unlisted[ZN_SHARD_UNLISTED_MAX];
+    int unlisted_n;
+};
+
+/* What a sharded log has in addition to its groups (shards.h). */
+struct zn_shards {
+    struct zn_actor actor; /* first */
+    struct zn_log *log;
+    struct zn_bitmap numbers;  /* 0..log->groups_n-1 */
+    struct zn_roster roster;   /* all replicas, without roles */
+    struct zn_store *store;    /* locks the data directory, and has the bootstrap record */
+    struct zn_calls calls;     /* for shards that this replica cannot serve */
+    struct zn_applier applier; /* only passes on the log's events */
+    struct zn_board board;
+
+    struct zn_log_bootstrap bootstrap;
+    struct zn_generations generations;
+    struct zn_moves moves;
+    struct zn_shard_map map;
+    struct zn_log_summary summary;
+    struct zn_heartbeats heartbeats;
+
+    atomic_bool wants_snapshot; /* the program has asked for one of each shard */
+    bool is_stopping;           /* the log is being closed, or its node is being stopped */
+    struct {
+        uint64_t hash, until_us;
+    } repeated; /* the last event with `is_about_log` that a shard has passed on */
+    uint64_t next_tick_us, next_report_us;
+};
+
+/* NULL: this replica does not have the shard, or the log has none of this number, as in the message
+ * of a faulty peer. */
+static inline struct zn_shard *zn_shards_at(const struct zn_shards *shards, int number)
+{
+    if ((uint32_t)number >= shards->log->groups_n)
+        return NULL;
+    return (struct zn_shard *)shards->log->groups[number];
+}
+
+/* NULL: the handle is that of a log. */
+static inline struct zn_shard *zn_shard_of(zmqnet_raft *handle)
+{
+    return handle == &handle->log->handle ? NULL : (struct zn_shard *)handle;
+}
+
+static inline bool zn_handle_is_stopped(const zmqnet_raft *handle)
+{
+    return handle->calls->view.is_stopped;
+}
+
+/* Makes the handle stand for this group. */
+static inline void zn_handle_set_group(zmqnet_raft *handle, struct zn_group *group)
+{
+    handle->group = group;
+    handle->actor = zn_group_actor(group);
+    handle->calls = zn_group_calls(group);
+    handle->board = zn_group_board(group);
+}
+
+#endif

@@ -1,0 +1,35 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * Runs log/protocols/bootstrap.h, log/protocols/join.h and log/protocols/identity.h for a sharded log as a whole.
+ * Their reports travel in the ShardReport. No shard runs until the log id is durable here.
+ *
+ * For an empty log, a replica prepares its shards before it votes: it stores their initial
+ * configurations. So the shards start with the members on which all replicas have agreed, whatever
+ * happens to the peers file afterwards. If the attempt is aborted, the prepared shards are deleted.
+ *
+ * For a restore, the replicas agree only on the log id. Each shard then bootstraps its own group
+ * from its backup, when shard_map.h allows that.
+ */
+#ifndef ZN_LOG_HOST_SHARDS_BOOTSTRAP_DRIVER_H
+#define ZN_LOG_HOST_SHARDS_BOOTSTRAP_DRIVER_H
+
+#include "disk/driver/logstore.h"
+#include "log/protocols/message.h"
+
+struct zn_shards;
+
+/* Call when the shards of the data directory are open. `backup_id` and `source` are as in struct
+ * zn_bootstrap_options, and are zero unless the option `restore` has a backup of every shard. */
+void zn_log_bootstrap_init(struct zn_shards *shards, uint64_t backup_id,
+                           const struct zn_identity *source);
+/* In each turn. */
+void zn_log_bootstrap_turn(struct zn_shards *shards);
+/* Every ZN_RAFT_HEARTBEAT_US. */
+void zn_log_bootstrap_tick(struct zn_shards *shards);
+/* For the report of a replica in the peers file. */
+void zn_log_bootstrap_receive(struct zn_shards *shards, int from,
+                              const struct zn_bootstrap_report *report);
+/* For ZN_STORE_BOOTSTRAP_SAVED. */
+void zn_log_bootstrap_saved(struct zn_shards *shards, const struct zn_store_completion *saved);
+
+#endif

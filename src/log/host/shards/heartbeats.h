@@ -1,0 +1,17 @@
+/* SPDX-License-Identifier: MIT */
+/* One Heartbeat for each peer covers all quiesced shards: rules 2 to 4 of log/group/quiescence.h. */
+#ifndef ZN_LOG_HOST_SHARDS_HEARTBEATS_H
+#define ZN_LOG_HOST_SHARDS_HEARTBEATS_H
+
+#include "log/protocols/message.h"
+
+struct zn_shards;
+
+/* Every ZN_RAFT_HEARTBEAT_US. */
+void zn_heartbeats_tick(struct zn_shards *shards);
+void zn_heartbeats_receive(struct zn_shards *shards, int from,
+                           const struct zn_heartbeat *heartbeat);
+void zn_heartbeats_receive_response(struct zn_shards *shards, int from,
+                                    const struct zn_heartbeat_response *response);
+
+#endif

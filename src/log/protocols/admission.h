@@ -1,0 +1,148 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * Admission control at the leader: which command is appended when. The rules are ours.
+ *
+ *     offer --> waiting for room (a fair queue) --> in the log, unapplied (a ring)
+ *
+ *   1. A command that is already queued, or in the log and unapplied, is not added again. So a
+ *      retry costs no second entry.
+ *   2. Owners are served round-robin, whichever replicas forward their commands. The queue is
+ *      bounded in number and in bytes, and an owner that holds three times as much as is free is
+ *      refused.
+ *   3. There is room while `apply` and the disk can work off what is in the log within
+ *      ZN_ADMISSION_BACKLOG_US, at their recent pace. A longer backlog would only add latency. That
+ *      pace says nothing about a new burst, so a burst begins with a small window of entries, which
+ *      doubles as they are applied (slow start, RFC 5681).
+ *   4. A command whose caller would give up before all that is ahead of it is worked off is
+ *      refused: when it arrives, and again when it is first in the queue. So under overload, the
+ *      work goes to callers that still wait (load shedding).
+ *   5. A new term refuses all queued commands.
+ *   6. A refusal answers every try of the command, of every replica, while all of them still wait.
+ *      So each can tell its caller "never applied".
+ *
+ * In a transactional log, commands leave the queue in rounds (log/group/round_driver.h), and a command
+ * counts as being in the log once its execution has begun. Rounds take the place of rule 3, and the
+ * time for execution is a part of the pace.
+ */
+#ifndef ZN_LOG_PROTOCOLS_ADMISSION_H
+#define ZN_LOG_PROTOCOLS_ADMISSION_H
+
+#include "base/fair_queue.h"
+#include "base/index.h"
+#include "base/limits.h"
+#include "mesh/wire/caller.h"
+#include "raft/entry.h"
+
+struct zn_admission_offer {
+    struct zn_raft_command *command;
+    struct zn_caller caller;
+    int from; /* the slot of the replica that proposes it */
+    uint64_t deadline_us;
+};
+
+/* A command that waits. */
+struct zn_admission_item {
+    struct zn_fair_item in_queue;    /* must be first; `next` also links the free list */
+    struct zn_raft_command *command; /* a reference */
+    struct zn_caller caller;
+    uint32_t number;       /* in `items` */
+    uint64_t deadline_us;  /* the earliest deadline among its tries */
+    uint64_t abandoned_us; /* by then, the callers of all its tries have given up */
+    struct zn_admission_proposer {
+        int16_t slot;
+        uint16_t tries_n; /* 0: this element is unused */
+    } proposers[ZN_ADMISSION_PROPOSERS_MAX];
+};
+
+struct zn_admission_entry {
+    uint64_t index;
+    uint32_t bytes;
+};
+
+struct zn_admission_queue {
+    struct zn_fair_queue waiting;
+    uint32_t capacity; /* of `items` and of `entries`: a power of two, which grows with use */
+    struct zn_admission_item **items; /* each is allocated once, and then reused */
+    struct zn_fair_item *free;
+    uint32_t fresh; /* the first item never used */
+
+    struct zn_admission_entry *entries; /* number i is at i % capacity */
+    uint64_t first, end;                /* the ring holds the numbers [first, end) */
+    uint64_t unapplied_bytes;
+    uint64_t waiting_bytes_max; /* the driver may change it at any time */
+
+    struct zn_index by_id; /* command id -> slot: even for items, odd for entries */
+
+    uint64_t term; /* in which this replica leads; 0: it does not */
+    /* The recent pace; 0: not known. */
+    uint64_t apply_ns;   /* time to apply one entry: a moving average */
+    uint64_t execute_ns; /* likewise to execute one command; 0 unless the log is transactional */
+    uint64_t written_bytes, written_us; /* decaying sums, of long WAL records */
+    struct zn_admission_window {
+        uint64_t entries_n;
+        uint64_t needed_us; /* when the backlog last reached ZN_ADMISSION_WINDOW_MIN */
+        bool is_full;       /* only the window holds back the head of the queue */
+    } window;
+};
+
+/* Returns 0 or ZMQNET_ENOMEM. The seed is secret. An all-zero queue may be closed. */
+int zn_admission_open(struct zn_admission_queue *queue, uint64_t seed);
+void zn_admission_close(struct zn_admission_queue *queue);
+/* Shrinks the tables to their initial size, if the queue and the ring are empty. */
+void zn_admission_shrink(struct zn_admission_queue *queue);
+
+/* Rules 1, 2 and 4. Takes a reference. Returns false if the command is refused. */
+bool zn_admission_offer(struct zn_admission_queue *queue, const struct zn_admission_offer *offer,
+                        uint64_t now_us);
+
+enum zn_admission_verdict {
+    ZN_ADMISSION_WAIT, /* also if the queue is empty */
+    ZN_ADMISSION_APPEND,
+    ZN_ADMISSION_REFUSE,
+};
+
+/* Rules 3 to 5, for the first command that waits. `unapplied_n`: entries in the log. */
+enum zn_admission_verdict zn_admission_judge(struct zn_admission_queue *queue, uint64_t unapplied_n,
+                                             uint64_t now_us);
+/* How many commands to offer to a round: more than it can probably execute in its time slice. */
+uint32_t zn_admission_round_size(const struct zn_admission_queue *queue, uint64_t slice_us);
+/* Rule 4, for a command that has so many ahead of it in a round. */
+bool zn_admission_is_too_late(const struct zn_admission_queue *queue,
+                              const struct zn_admission_item *item, uint32_t ahead_n,
+                              uint64_t now_us);
+/* NULL: the queue is empty. */
+static inline struct zn_admission_item *zn_admission_head(const struct zn_admission_queue *queue)
+{
+    return (struct zn_admission_item *)queue->waiting.head;
+}
+
+static inline struct zn_admission_item *zn_admission_next(const struct zn_admission_item *item)
+{
+    return (struct zn_admission_item *)item->in_queue.next;
+}
+
+/* A command that has waited was appended at `index`: moves it to the ring. */
+void zn_admission_pop(struct zn_admission_queue *queue, struct zn_admission_item *item,
+                      uint64_t index);
+/* Removes a refused command, from any position in the queue. */
+void zn_admission_remove(struct zn_admission_queue *queue, struct zn_admission_item *item);
+
+static inline bool zn_admission_has_waiting(const struct zn_admission_queue *queue)
+{
+    return queue->waiting.head != NULL;
+}
+
+/* Drops the entries up to `index` from the ring. */
+void zn_admission_applied(struct zn_admission_queue *queue, uint64_t index);
+/* Adds an unapplied entry that a new leader finds in its log, so that rule 1 covers it. Call in log
+ * order, while the queue is empty. */
+void zn_admission_adopt(struct zn_admission_queue *queue, const struct zn_raft_command *command,
+                        uint64_t index);
+
+void zn_admission_time_apply(struct zn_admission_queue *queue, uint32_t entries_n,
+                             uint64_t took_us);
+void zn_admission_time_execute(struct zn_admission_queue *queue, uint32_t commands_n,
+                               uint64_t took_us);
+void zn_admission_time_write(struct zn_admission_queue *queue, uint64_t bytes, uint64_t took_us);
+
+#endif

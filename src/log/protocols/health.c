@@ -1,0 +1,189 @@
+/* SPDX-License-Identifier: MIT */
+#include "log/protocols/health.h"
+
+#define ROUND_US (2 * ZN_RAFT_ELECTION_US)
+#define REPORT_LASTS_US (2 * ZN_RAFT_ELECTION_US)
+#define PACE_WINDOW_US (4 * ZN_SECOND)
+/* A starting replica cannot know yet how much it has to replay. It reports at least this backlog,
+ * which is just enough to rank it below a replica that has caught up. */
+#define STARTING_BACKLOG_US ((ZN_BACKLOG_FACTOR + 1) * ZN_BACKLOG_NOISE_US)
+#define LEADERLESS_GRACE_US (2 * ZN_RAFT_ELECTION_US)
+
+void zn_health_init(struct zn_health *health)
+{
+    *health = (struct zn_health){.state = ZN_HEALTH_STARTING, .round_index = UINT64_MAX};
+}
+
+static void measure_backlog(struct zn_backlog *backlog, const struct zn_raft_status *raft,
+                            uint64_t applied_index, uint64_t now_us)
+{
+    if (applied_index >= raft->commit_index) {
+        *backlog = (struct zn_backlog){0};
+        return;
+    }
+    if (backlog->began_us == 0)
+        *backlog = (struct zn_backlog){
+            .began_us = now_us, .since_us = now_us, .since_index = applied_index};
+    if (applied_index < raft->snapshot_index) { /* loading the snapshot counts as one entry */
+        applied_index = raft->snapshot_index - 1;
+        backlog->since_index = applied_index;
+    }
+    uint64_t elapsed_us = now_us - backlog->since_us;
+    uint64_t done_n = applied_index - backlog->since_index;
+    uint64_t estimate_us = (raft->commit_index - applied_index) * elapsed_us / (done_n + 1);
+    /* Cap the estimate by the backlog's age, or one short stall before a large batch would inflate
+     * it. */
+    uint64_t credible_us = ZN_BACKLOG_FACTOR * (now_us - backlog->began_us);
+    backlog->estimate_us = estimate_us < credible_us ? estimate_us : credible_us;
+    if (elapsed_us > PACE_WINDOW_US) {
+        backlog->since_us += elapsed_us / 2;
+        backlog->since_index += done_n / 2;
+    }
+}
+
+static bool is_any_member_fitter(const struct zn_health *health, const struct zn_roster *roster,
+                                 uint64_t now_us)
+{
+    const struct zn_health_report own = {.backlog_us = health->backlog.estimate_us};
+    for (int slot = 0; slot < roster->n; slot++)
+        if (slot != roster->self && roster->replicas[slot].member.role == ZMQNET_ROLE_MEMBER &&
+            zn_health_report_is_worse(own, zn_health_peer_report(health, roster, slot, now_us)))
+            return true;
+    return false;
+}
+
+static bool has_kept_up(const struct zn_health *health, const struct zn_roster *roster,
+                        const struct zn_raft_status *raft, uint64_t applied_index, uint64_t now_us)
+{
+    /* The first round may have begun before any leader knew how much is committed. */
+    if (health->state == ZN_HEALTH_STARTING)
+        return applied_index >= health->round_index && health->backlog.estimate_us < ROUND_US;
+    if (applied_index >= health->round_index)
+        return true;
+    return raft->commit_index >= health->round_index &&
+           !is_any_member_fitter(health, roster, now_us);
+}
+
+void zn_health_update(struct zn_health *health, const struct zn_roster *roster,
+                      const struct zn_raft_status *raft, uint64_t applied_index, uint64_t now_us)
+{
+    measure_backlog(&health->backlog, raft, applied_index, now_us);
+    if (raft->leader_id == 0)
+        return;
+    health->leader_seen_us = now_us;
+    bool has_all = applied_index >= raft->catch_up_index;
+    if (!has_all && now_us < health->round_started_us + ROUND_US)
+        return;
+
+    if (has_all || has_kept_up(health, roster, raft, applied_index, now_us))
+        health->state = ZN_HEALTH_CAUGHT_UP;
+    else if (health->state == ZN_HEALTH_CAUGHT_UP)
+        health->state = ZN_HEALTH_LAGGING;
+    health->round_index = raft->catch_up_index;
+    health->round_started_us = now_us;
+}
+
+static bool knows_leader(const struct zn_health *health, uint64_t now_us)
+{
+    return now_us < health->leader_seen_us + LEADERLESS_GRACE_US;
+}
+
+static bool has_usable_state(const struct zn_health_facts *facts)
+{
+    bool has_state = facts->role == ZMQNET_ROLE_MEMBER || facts->role == ZMQNET_ROLE_OBSERVER;
+    return has_state && !facts->is_stopped && !facts->is_diverged && !facts->cannot_apply;
+}
+
+static bool reaches_majority(const struct zn_roster *roster)
+{
+    struct zn_set up = {0};
+    for (int slot = 0; slot < roster->n; slot++)
+        if (roster->replicas[slot].is_up)
+            zn_set_add(&up, slot);
+    return zn_roster_is_wanted_majority(roster, &up);
+}
+
+enum zn_unready zn_health_readiness(const struct zn_health *health, const struct zn_roster *roster,
+                                    const struct zn_health_facts *facts)
+{
+    if (facts->is_stopped)
+        return ZN_UNREADY_STOPPED;
+    if (facts->is_in_conflict)
+        return ZN_UNREADY_CONFLICT;
+    if (facts->is_disk_failing)
+        return ZN_UNREADY_DISK;
+    /* A replica without a log only forwards. A removed member may never hear of its removal, but
+     * then it hears no leader either. */
+    bool is_outside = facts->role == ZMQNET_ROLE_NONE || !knows_leader(health, facts->now_us);
+    if (is_outside && zn_roster_self(roster)->wanted == ZMQNET_ROLE_NONE)
+        return reaches_majority(roster) ? ZN_READY : ZN_UNREADY_NO_MAJORITY;
+    if (facts->role == ZMQNET_ROLE_WITNESS)
+        return ZN_READY;
+    if (facts->is_diverged)
+        return ZN_UNREADY_DIVERGED;
+    if (facts->cannot_apply)
+        return ZN_UNREADY_CANNOT_APPLY;
+    if (facts->is_stuck)
+        return ZN_UNREADY_STUCK;
+    if (!has_usable_state(facts))
+        return ZN_UNREADY_NO_ROLE;
+    if (!knows_leader(health, facts->now_us))
+        return ZN_UNREADY_NO_LEADER;
+    if (facts->is_replaying)
+        return ZN_UNREADY_BEHIND;
+    return health->state == ZN_HEALTH_CAUGHT_UP ? ZN_READY : ZN_UNREADY_BEHIND;
+}
+
+bool zn_health_is_serving(const struct zn_health *health, const struct zn_health_facts *facts)
+{
+    return has_usable_state(facts) && health->state != ZN_HEALTH_STARTING &&
+           knows_leader(health, facts->now_us) && !facts->is_left_behind && !facts->is_stuck &&
+           !facts->is_replaying && !facts->is_in_conflict;
+}
+
+/* ---- health reports ---- */
+
+struct zn_health_report zn_health_own_report(const struct zn_health *health,
+                                             const struct zn_health_facts *facts)
+{
+    struct zn_health_report health_report = {.backlog_us = health->backlog.estimate_us};
+    health_report.is_impaired = facts->is_stopped || facts->is_stopping || facts->is_diverged ||
+                                facts->cannot_apply || facts->is_stuck ||
+                                (facts->is_disk_failing && !facts->is_disk_slow);
+    if (health->state == ZN_HEALTH_STARTING && health_report.backlog_us < STARTING_BACKLOG_US)
+        health_report.backlog_us = STARTING_BACKLOG_US;
+    return health_report;
+}
+
+bool zn_health_is_report_due(struct zn_health *health, struct zn_health_report own, uint64_t now_us)
+{
+    bool is_unfit = own.is_impaired || own.backlog_us > ZN_BACKLOG_NOISE_US;
+    /* Report a recovery at once: the leader may be the next to restart, and needs a successor. */
+    bool is_due = is_unfit ? now_us >= health->next_report_us : health->was_unfit;
+    if (!is_due)
+        return false;
+    health->was_unfit = is_unfit;
+    health->next_report_us = now_us + ZN_RAFT_REPORT_US;
+    return true;
+}
+
+void zn_health_receive(struct zn_health *health, int from, struct zn_health_report health_report,
+                       uint64_t now_us)
+{
+    health->reports[from].health_report = health_report;
+    health->reports[from].until_us = now_us + REPORT_LASTS_US;
+}
+
+struct zn_health_report zn_health_peer_report(const struct zn_health *health,
+                                              const struct zn_roster *roster, int slot,
+                                              uint64_t now_us)
+{
+    struct zn_health_report health_report = {0};
+    if (now_us < health->reports[slot].until_us)
+        health_report = health->reports[slot].health_report;
+    if (!roster->replicas[slot].is_up)
+        health_report.backlog_us = UINT64_MAX;
+    return health_report;
+}
+
+void zn_health_forget(struct zn_health *health, int slot) { health->reports[slot].until_us = 0; }

@@ -1,0 +1,126 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * Health: whether a replica is ready, and whether clients should use it.
+ *
+ * Whether it keeps up is measured in rounds, as for a new member (Raft dissertation, 4.2.1). A
+ * round covers all that was committed when it began, and lasts two election timeouts at most.
+ *
+ *                 applies a whole round                 misses a round
+ *     STARTING --------------------------> CAUGHT_UP <------------------> LAGGING
+ *                                                      applies a whole one
+ *
+ *   ready    for probes and `status`: the replica does what its role is for.
+ *   serving  for clients, which otherwise try another replica. It is weaker: a replica that is only
+ *            slow refuses nobody, since all may be slow.
+ *   impaired it should not lead: its state has diverged, `apply` has stopped, a callback is stuck,
+ *            its disk is full or fails, or it is stopping. It still votes and stores entries.
+ *
+ * An election alone changes none of these: a leader counts as known for two election timeouts.
+ *
+ * A member that is impaired or has an apply backlog keeps reporting its health
+ * (raft/health_report.h), so that any leader or candidate knows; silence means that all is well. A
+ * round that is missed only because `apply` is slow counts only if some member is fitter.
+ */
+#ifndef ZN_LOG_PROTOCOLS_HEALTH_H
+#define ZN_LOG_PROTOCOLS_HEALTH_H
+
+#include "log/protocols/roster.h"
+#include "raft/raft.h"
+
+enum zn_health_state {
+    ZN_HEALTH_STARTING,
+    ZN_HEALTH_CAUGHT_UP,
+    ZN_HEALTH_LAGGING,
+};
+
+/* The pace of `apply` since it last had nothing to do. */
+struct zn_backlog {
+    uint64_t began_us;    /* 0: there is no backlog */
+    uint64_t since_us;    /* the start of a decaying window */
+    uint64_t since_index; /* the applied index at since_us */
+    uint64_t estimate_us;
+};
+
+struct zn_health {
+    enum zn_health_state state;
+    uint64_t round_index; /* the last entry of the round */
+    uint64_t round_started_us;
+    uint64_t leader_seen_us;
+    struct zn_backlog backlog;
+    uint64_t next_report_us;
+    bool was_unfit; /* by its last report */
+    struct {
+        struct zn_health_report health_report;
+        uint64_t until_us;
+    } reports[ZN_REPLICAS_MAX]; /* of the others */
+};
+
+/* What the driver knows of this replica now. */
+struct zn_health_facts {
+    uint64_t now_us;
+    enum zmqnet_role role; /* in the configuration */
+    bool is_stopped;       /* the log has stopped, or is about to */
+    bool is_stopping;      /* a clean stop is announced; the log may still serve */
+    bool is_diverged;      /* from a majority, or from its own record */
+    bool is_in_conflict;   /* with an unrelated log (identity.h) */
+    bool is_replaying;     /* and its results are not checked yet */
+    bool cannot_apply;
+    bool is_stuck;        /* in a callback */
+    bool is_disk_failing; /* it is full, fails or hangs */
+    /* The disk only hangs. That does not impair the replica, since all disks may be slow;
+     * raft/transfer.c compares them. */
+    bool is_disk_slow;
+    /* A follower's disk is failing, and another disk has entries that are not applied here. */
+    bool is_left_behind;
+};
+
+void zn_health_init(struct zn_health *health);
+
+/* In each turn. */
+void zn_health_update(struct zn_health *health, const struct zn_roster *roster,
+                      const struct zn_raft_status *raft, uint64_t applied_index, uint64_t now_us);
+
+/* Why a replica is not ready: name, text. */
+#define ZN_UNREADY(X)                                                                              \
+    X(STOPPED, "the log has stopped")                                                              \
+    X(CONFLICT, "another replica has an unrelated log")                                            \
+    X(DISK, "its disk is full, failing or hanging")                                                \
+    X(NO_MAJORITY, "it cannot reach a majority of the members")                                    \
+    X(NO_ROLE, "it has not joined the log")                                                        \
+    X(DIVERGED, "its state has diverged")                                                          \
+    X(CANNOT_APPLY, "it cannot apply an entry")                                                    \
+    X(STUCK, "a callback has not returned")                                                        \
+    X(NO_LEADER, "it does not know of a leader")                                                   \
+    X(BEHIND, "it has not caught up")                                                              \
+    X(SHARDS_STARTING, "some of its shards are not working yet")                                   \
+    X(SHARDS_UNAVAILABLE, "it can neither serve nor forward the calls for most shards")
+
+enum zn_unready {
+    ZN_READY,
+#define ZN_UNREADY_ENUM(name, text) ZN_UNREADY_##name,
+    ZN_UNREADY(ZN_UNREADY_ENUM)
+#undef ZN_UNREADY_ENUM
+};
+
+enum zn_unready zn_health_readiness(const struct zn_health *health, const struct zn_roster *roster,
+                                    const struct zn_health_facts *facts);
+bool zn_health_is_serving(const struct zn_health *health, const struct zn_health_facts *facts);
+
+struct zn_health_report zn_health_own_report(const struct zn_health *health,
+                                             const struct zn_health_facts *facts);
+/* Whether to send this replica's health to the others now. */
+bool zn_health_is_report_due(struct zn_health *health, struct zn_health_report own,
+                             uint64_t now_us);
+/* Call on a new connection. An unfit replica then reports at once, since the peer would take
+ * silence for good health. */
+static inline void zn_health_report_again(struct zn_health *health) { health->next_report_us = 0; }
+void zn_health_receive(struct zn_health *health, int from, struct zn_health_report health_report,
+                       uint64_t now_us);
+/* The health that a peer has recently reported. A peer that is down has an infinite backlog. */
+struct zn_health_report zn_health_peer_report(const struct zn_health *health,
+                                              const struct zn_roster *roster, int slot,
+                                              uint64_t now_us);
+/* Clears a slot that the roster has given to another replica. */
+void zn_health_forget(struct zn_health *health, int slot);
+
+#endif

@@ -1,0 +1,296 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * The messages between the drivers of two replicas. Any of them may be lost.
+ *
+ *     | hash of the log's name | type (1 byte) | the sender's group id | body |
+ *
+ * Every other number is a little-endian 64-bit word. docs/reference/wire.md, section 13, has the
+ * fields of each type in their order.
+ */
+#ifndef ZN_LOG_PROTOCOLS_MESSAGE_H
+#define ZN_LOG_PROTOCOLS_MESSAGE_H
+
+#include "base/buffer.h"
+#include "base/limits.h"
+#include "base/ranges.h"
+#include "disk/driver/room_ledger.h"
+#include "disk/files/alarm.h"
+#include "disk/files/bootstrap_record.h"
+#include "mesh/peers/bitmap.h"
+#include "mesh/wire/caller.h"
+#include "raft/health_report.h"
+#include "raft/program.h"
+#include "zmqnet.h"
+
+#define ZN_CLUSTER_HEADER_BYTES (8 + 1 + 8)
+
+/* Lower types are those of zmqnet 0.3.0 and earlier. Such messages are reported and ignored. */
+enum zn_cluster_message_type {
+    ZN_CLUSTER_MSG_RAFT = 64, /* the body is one of raft/codec.h */
+    ZN_CLUSTER_MSG_DISCOVER,
+    ZN_CLUSTER_MSG_DISCOVER_RESPONSE,
+    ZN_CLUSTER_MSG_PROPOSE,
+    ZN_CLUSTER_MSG_REMOVED, /* no body: the receiver is not in the sender's peers file */
+    ZN_CLUSTER_MSG_PROGRESS,
+    ZN_CLUSTER_MSG_CHECKSUM,
+    ZN_CLUSTER_MSG_CHECKSUM_RESPONSE,
+    ZN_CLUSTER_MSG_QUORUM,
+    ZN_CLUSTER_MSG_QUORUM_RESPONSE,
+    ZN_CLUSTER_MSG_HEALTH_REPORT, /* of the sender (health.h) */
+    ZN_CLUSTER_MSG_PROPOSE_REFUSED,
+    ZN_CLUSTER_MSG_SNAPSHOTTING, /* no body: the sender is taking a snapshot (snapshot_policy.h) */
+    ZN_CLUSTER_MSG_QUIESCE,
+    ZN_CLUSTER_MSG_ROOM, /* on the disk of a follower (log/group/room.h) */
+    /* These have the name of a sharded log, and no group id. */
+    ZN_CLUSTER_MSG_SHARD_REPORT,
+    ZN_CLUSTER_MSG_HEARTBEAT,
+    ZN_CLUSTER_MSG_HEARTBEAT_RESPONSE,
+    ZN_CLUSTER_MSG_REMOVAL,
+    ZN_CLUSTER_MSG_REMOVAL_RESPONSE,
+    /* Contains other messages (log/actor/bundles.h). It has neither a name nor a group id. */
+    ZN_CLUSTER_MSG_BUNDLE,
+};
+#define ZN_CLUSTER_MSG_LAST ZN_CLUSTER_MSG_BUNDLE
+
+struct zn_cluster_header {
+    uint64_t name_hash; /* 0: the log has no name */
+    enum zn_cluster_message_type type;
+    uint64_t group_id; /* as in struct zn_log_origin; 0: the sender belongs to no log yet */
+};
+
+/* What identity.h needs to know about a copy of a log. */
+struct zn_standing {
+    bool has_leader;     /* the log has a leader, and is not stray */
+    bool is_stray;       /* the log has a sole voter, but the peers file lists other voters */
+    bool sees_unrelated; /* a peer reports an unrelated log to this replica */
+    bool sees_conflict;  /* such a report makes this replica refuse calls */
+    bool is_held;        /* the copy is held back */
+    bool is_removed;     /* the replica has no role, and knows that its removal is committed */
+};
+
+/* The sender's whole state in the protocol of bootstrap.h. */
+struct zn_bootstrap_report {
+    struct zn_identity identity; /* durable */
+    uint64_t backup_id;          /* from which its log started, or which it wants to restore */
+    struct zn_prepare_vote vote; /* durable */
+    bool log_exists, has_run;    /* as in struct zn_bootstrap_record */
+    struct zn_standing standing;
+
+    uint64_t storage_id;
+    uint64_t peers_hash;
+    bool consents;         /* a log may be bootstrapped with the sender */
+    bool is_rival;         /* the sender might bootstrap a log without the receiver */
+    bool restores_as_copy; /* as in struct zn_bootstrap_options */
+
+    /* The coordinator asks this data directory of the receiver to vote. Otherwise all are 0. */
+    uint64_t asked_attempt, asked_storage_id;
+    uint32_t asked_version;   /* of the program, for the initial configuration */
+    uint64_t aborted_attempt; /* for which the receiver has voted, if the sender has aborted it */
+
+    struct zn_program program;
+};
+
+/* Discover asks whether there is a log. It also announces the sender's member id to the leader. */
+struct zn_discover {
+    uint64_t member_id; /* of a new data directory: its storage id */
+    struct zn_bootstrap_report report;
+};
+
+/* How the sender of a Discover could join the responder's group (join.h). */
+enum zn_join {
+    ZN_JOIN_NONE,              /* there is no log, or it has no leader */
+    ZN_JOIN_BY_LEADER,         /* a leader can add it */
+    ZN_JOIN_AS_INITIAL_MEMBER, /* the initial configuration contains its id */
+};
+
+struct zn_discover_response {
+    uint64_t asker_id;     /* the echoed member id */
+    uint64_t backup_index; /* the last entry of the backup from which the group started; or 0 */
+    enum zn_join join;
+    struct zn_bootstrap_report report;
+};
+
+/* Propose: a follower forwards a command to the leader. The follower sees the entry when it is
+ * committed. Whoever drops the command instead responds with ProposeRefused. */
+struct zn_propose {
+    uint64_t term; /* the sender's */
+    struct zmqnet_id id;
+    uint64_t since;
+    struct zn_range confirmed;
+    uint64_t budget_us; /* the rest of the caller's time, less what a refusal needs to reach it */
+    struct zn_caller caller;
+    const void *body; /* the rest of the message */
+    uint32_t body_bytes;
+};
+
+struct zn_propose_refused {
+    struct zmqnet_id id;
+    enum zn_propose_refusal {
+        ZN_REFUSAL_NOT_NOW,  /* the responder does not lead, or has revoked the key */
+        ZN_REFUSAL_FULL,     /* the leader has no room */
+        ZN_REFUSAL_OLD_TERM, /* the Propose was sent in an earlier term */
+        ZN_REFUSAL_NO_SPACE, /* the disks of a majority are full, so waiting will not help */
+    } cause;
+    uint64_t tries_n; /* how many Proposes it answers */
+};
+
+struct zn_match {
+    uint64_t member_id;
+    uint64_t match_index;
+};
+
+/* Progress: the leader tells the others how far each member's disk is. */
+struct zn_progress {
+    const struct zn_match *matches;
+    size_t matches_n; /* up to ZN_RAFT_MEMBERS_MAX */
+};
+
+/* What a replica's own record says of its replay. */
+enum zn_replay_verdict {
+    ZN_REPLAY_AGREES,
+    ZN_REPLAY_CONTRADICTED,
+    ZN_REPLAY_CORRECTING, /* contradicted, too, but where the record itself was under an alarm */
+};
+
+/* Checksum (divergence.h): any replica with a state asks a full member for its running sum. */
+struct zn_checksum_sender {
+    uint64_t chain_id;
+    bool is_diverged;
+    uint32_t version;       /* the highest that its program supports */
+    uint64_t cleared_index; /* as in struct zn_alarm */
+    uint64_t version_index; /* as in struct zn_checksum_chain */
+    bool has_difference;    /* of any kind, even one that is no alarm yet */
+    enum zn_replay_verdict replay;
+};
+
+struct zn_checksum_request {
+    struct zn_checksum_sender sender;
+    uint64_t index;
+    struct zn_mismatch question; /* one of the sender's, for a checksum report; or all zero */
+};
+
+/* The checksum with which a member has applied these entries. All zero: it does not know. */
+struct zn_checksum_report {
+    uint64_t first_index, last_index;
+    uint64_t sum;
+};
+
+struct zn_checksum_response {
+    struct zn_checksum_sender sender;
+    uint64_t first_index; /* the oldest sum that it has */
+    uint64_t index;       /* that of the request, or the nearest that it has */
+    uint64_t sum;
+    struct zn_checksum_report checksum_report;
+};
+
+/* Quorum (redundancy.h): can the log do without the sender's files? Only a leader responds. */
+struct zn_quorum_request {
+    uint64_t sent_us; /* on the sender's clock */
+};
+
+struct zn_quorum_response {
+    uint64_t sent_us;  /* echoed */
+    bool has_majority; /* the leader hears a majority that excludes the receiver */
+    bool has_copies;   /* such a majority, all full members, has every committed entry */
+};
+
+/* Quiesce (log/group/quiescence.h): the leader sends no more heartbeats for this shard alone. */
+struct zn_quiesce {
+    uint64_t term, last_index;
+};
+
+/* Heartbeat: the sender still leads these quiesced shards. */
+struct zn_heartbeat {
+    uint64_t unix_us;
+    struct zn_bitmap shards;
+};
+
+struct zn_heartbeat_response {
+    uint64_t unix_us;
+    struct zn_bitmap refused; /* those of them that the follower does not have quiesced under it */
+};
+
+/* What a replica is to each shard. The last two only of those that it leads. */
+enum zn_shard_set {
+    ZN_SHARDS_STORED, /* it has the files of a log that has begun, in any role or state */
+    ZN_SHARDS_HELD,   /* it is a voter */
+    /* A voter that knows no leader, nor that its configuration is committed. So the shard may be
+     * led by a member that it has removed too early. */
+    ZN_SHARDS_UNCONFIRMED,
+    ZN_SHARDS_IMPAIRED,
+    ZN_SHARDS_WORKING,        /* a voter that is ready and serving, as in log/protocols/health.h */
+    ZN_SHARDS_AWAITING_SPACE, /* its peers file places the shard here, but its disk has no room */
+    ZN_SHARDS_LED,
+    ZN_SHARDS_MOVING,
+    ZN_SHARDS_DEGRADED,
+    ZN_SHARD_SETS,
+};
+
+/* ShardReport (log/host/shards/shard_map.h): the whole state of the sender. */
+struct zn_shard_report {
+    uint64_t shards_n;
+    struct zn_bootstrap_report bootstrap;
+    struct zn_bitmap sets[ZN_SHARD_SETS];
+    uint64_t generations_hash; /* log/host/shards/generations.h */
+    /* One word for each shard. It is empty if the receiver has reported the same hash. */
+    struct zn_reader generations;
+    /* One word for each shard that the sender leads: the disk space that a copy needs. */
+    struct zn_reader sizes;
+    /* The rest of the message: contacts (contact.h), each behind a word with its length. */
+    struct zn_reader unlisted;
+};
+
+/* Removal: is the sender's removal from this shard committed? A leader that knows it is echoes the
+ * message as the response. All but the first are 0 while the sender has no log. */
+struct zn_removal {
+    uint64_t shard;
+    uint64_t group_id, term, last_index;
+};
+
+/* Any message but those of Raft. */
+struct zn_cluster_message {
+    enum zn_cluster_message_type type;
+    union {
+        struct zn_discover discover;
+        struct zn_discover_response discover_response;
+        struct zn_propose propose;
+        struct zn_propose_refused propose_refused;
+        struct zn_progress progress;
+        struct zn_health_report health_report;
+        struct zn_checksum_request checksum;
+        struct zn_checksum_response checksum_response;
+        struct zn_quorum_request quorum;
+        struct zn_quorum_response quorum_response;
+        struct zn_quiesce quiesce;
+        struct zn_room_report room;
+        struct zn_heartbeat heartbeat;
+        struct zn_heartbeat_response heartbeat_response;
+        struct zn_shard_report shard_report;
+        struct zn_removal removal;
+    };
+};
+
+/* Returns where the body begins. */
+uint8_t *zn_cluster_header_encode(uint8_t *at, const struct zn_cluster_header *header);
+/* Advances the reader to the body. Returns false if the message is too short. */
+bool zn_cluster_header_decode(struct zn_reader *in, struct zn_cluster_header *header);
+
+/* The body of a Bundle is a list of parts. A part is a little-endian length, and then a whole
+ * message with its header. */
+#define ZN_BUNDLE_LENGTH_BYTES 2
+
+/* Returns where the message goes. */
+uint8_t *zn_cluster_bundle_put_length(uint8_t *at, size_t bytes);
+/* Takes the next message from the body. Returns false, and leaves `in` as it is, if no whole part
+ * is left. */
+bool zn_cluster_bundle_take(struct zn_reader *in, struct zn_reader *message);
+
+/* The body. A decoded message points into the input and into `matches`. Decoding returns false if
+ * the type is unknown or the body malformed; bytes behind the last field are ignored. */
+size_t zn_cluster_message_bytes(const struct zn_cluster_message *m);
+void zn_cluster_message_encode(uint8_t *at, const struct zn_cluster_message *m);
+bool zn_cluster_message_decode(struct zn_reader in, enum zn_cluster_message_type type,
+                               struct zn_cluster_message *m,
+                               struct zn_match matches[ZN_RAFT_MEMBERS_MAX]);
+
+#endif

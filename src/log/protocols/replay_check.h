@@ -1,0 +1,85 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * A replay has to give the results that callers were told (as Temporal demands of a workflow).
+ *
+ *   1. Each WAL record carries the checksums of the entries that were applied since the previous
+ *      record. Like entries, they replace all earlier ones from their first index on.
+ *   2. At startup they are collected, and the replay is checked against them: whole checksums, or
+ *      only the codes if another version of the program has recorded them.
+ *   3. A state on disk is not given the entries that it has. Their checksums come from the record.
+ *
+ * divergence.h says what follows from a mismatch.
+ */
+#ifndef ZN_LOG_PROTOCOLS_REPLAY_CHECK_H
+#define ZN_LOG_PROTOCOLS_REPLAY_CHECK_H
+
+#include "disk/files/alarm.h"
+#include "log/protocols/chain.h"
+
+struct zn_recorded_range {
+    uint64_t first_index, last_index;
+    uint64_t sum;
+    uint32_t version; /* of the program that applied the entries; 0: several versions */
+};
+
+/* The checksums found in the WAL, in ascending order, perhaps with gaps. All zero is empty. */
+struct zn_recorded {
+    struct zn_recorded_range *ranges;
+    size_t n, capacity;
+    unsigned halvings_n; /* to bound memory, ranges are merged to 2^halvings_n entries */
+};
+
+/* For each WAL record. Leaves out what a snapshot covers, and what begins among the entries that
+ * were cleared (struct zn_alarm). Returns 0 or ZMQNET_ENOMEM. */
+int zn_recorded_add(struct zn_recorded *recorded, const struct zn_checksum_list *list,
+                    uint64_t snapshot_index, uint64_t cleared_index);
+void zn_recorded_free(struct zn_recorded *recorded);
+
+static inline uint64_t zn_recorded_last_index(const struct zn_recorded *recorded)
+{
+    return recorded->n > 0 ? recorded->ranges[recorded->n - 1].last_index : 0;
+}
+
+/* An entry, and the chain's sum after it, once the chain has got there. */
+struct zn_chain_point {
+    uint64_t index, sum;
+};
+
+struct zn_replay_check {
+    struct zn_recorded recorded;
+    size_t next; /* the range that is being replayed */
+    bool has_sum_before;
+    uint64_t sum_before;         /* the chain's sum before range `next` */
+    struct zn_chain_point start; /* this process applies the entries after this one */
+    struct zn_chain_point end;   /* the last entry whose checksum is recorded */
+};
+
+/* Call once the chain is set up. Entries up to start_index are not checked: they are not applied
+ * again, or their results were cleared. */
+void zn_replay_check_begin(struct zn_replay_check *check, struct zn_checksum_chain *chain,
+                           uint64_t start_index);
+/* Adds the next entry, up to end.index, to the chain. Returns how that contradicts the record; or
+ * all zero. */
+struct zn_mismatch zn_replay_check_step(struct zn_replay_check *check,
+                                        struct zn_checksum_chain *chain, uint64_t checksum);
+
+/* Whether the record lacks any result. Entries that the program is not given have none. */
+static inline bool zn_replay_check_has_unrecorded(const struct zn_replay_check *check,
+                                                  const struct zn_checksum_chain *chain)
+{
+    return chain->last_index > check->end.index && chain->sum != check->end.sum;
+}
+
+/* Rule 1: returns the unrecorded checksums for the next WAL record, and counts them as recorded.
+ * The list points into `words`. */
+struct zn_checksum_list zn_replay_check_record(struct zn_replay_check *check,
+                                               const struct zn_checksum_chain *chain,
+                                               uint8_t words[8 * ZN_RECORD_CHECKSUMS_MAX]);
+/* Accepts the replay: the next WAL record replaces the recorded checksums with the replayed
+ * ones. */
+static inline void zn_replay_check_give_way(struct zn_replay_check *check)
+{
+    check->end = check->start;
+}
+
+#endif

@@ -1,0 +1,20 @@
+/* SPDX-License-Identifier: MIT */
+/* Writes and validates HELLOs. */
+#ifndef ZN_MESH_CORE_HANDSHAKE_H
+#define ZN_MESH_CORE_HANDSHAKE_H
+
+#include "mesh/core/mesh.h"
+
+/* Sends our HELLO on the connection that we dialled. */
+void zn_handshake_begin(struct zn_mesh *m, int peer);
+/* peer -1: to a client. */
+void zn_handshake_accept(struct zn_mesh *m, zn_return_address to, int peer);
+void zn_handshake_refuse(struct zn_mesh *m, zn_return_address to, const char *name, int peer,
+                         enum zmqnet_cause cause);
+/* Validates a HELLO, or the answer to ours. Returns why it is refused, or NONE. */
+enum zmqnet_cause zn_handshake_check(const struct zn_mesh *m, int peer, const struct zn_msg *msg,
+                                     bool is_answer);
+/* Records what a HELLO, PING or PONG reports about the peer's configuration and links. */
+void zn_handshake_record(struct zn_mesh *m, int peer, const struct zn_msg *msg, bool proven);
+
+#endif

@@ -1,0 +1,14 @@
+/* SPDX-License-Identifier: MIT */
+/* A peer that is the legacy program. */
+#ifndef ZN_MESH_CORE_LEGACY_H
+#define ZN_MESH_CORE_LEGACY_H
+
+#include "mesh/core/call_table.h"
+#include "mesh/core/mesh.h"
+
+/* A message without a kind on the connection that we dialled. */
+void zn_legacy_answer(struct zn_mesh *m, int peer, struct zn_msg *msg);
+/* May this be sent to the legacy program? If not, the delivery is settled. */
+bool zn_legacy_accepts(struct zn_mesh *m, struct zn_call *c, int peer);
+
+#endif

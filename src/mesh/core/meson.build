@@ -1,0 +1,26 @@
+# SPDX-License-Identifier: MIT
+# src/meson.build explains the tags.
+sources = {
+  'actions.c': [],
+  'call.c': [],
+  'call_table.c': [],
+  'coordinator.c': [],
+  'deadline.c': [],
+  'dedup.c': [],
+  'delivery.c': ['marked'],
+  'drain.c': ['cold'],
+  'failure_detector.c': [],
+  'flush.c': [],
+  'handshake.c': ['cold'],
+  'legacy.c': [],
+  'link.c': [],
+  'mesh.c': [],
+  'peer.c': ['marked'],
+  'quorum.c': [],
+  'reachability.c': ['cold'],
+  'reconfigure.c': ['cold'],
+  'recv_reply.c': ['marked'],
+  'recv_request.c': ['marked'],
+  'status.c': ['cold'],
+  'trace.c': [],
+}

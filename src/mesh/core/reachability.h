@@ -1,0 +1,21 @@
+/* SPDX-License-Identifier: MIT */
+/* The link states that peers report. */
+#ifndef ZN_MESH_CORE_REACHABILITY_H
+#define ZN_MESH_CORE_REACHABILITY_H
+
+#include "mesh/core/mesh.h"
+
+/* The link states that a peer has reported, by slot. */
+struct zn_reachability {
+    uint64_t at_us; /* 0: nothing */
+    struct zmqnet_connection connections[ZN_REPLICAS_MAX];
+};
+
+/* Attaches our own link states to a message for a replica. */
+void zn_reachability_attach(struct zn_mesh *m, struct zn_msg *msg);
+/* Records the link states that a peer reports. */
+void zn_reachability_record(struct zn_mesh *m, int peer, const struct zn_msg *msg);
+/* Writes the rows of the peers into m->view.heard. Returns how many. */
+size_t zn_reachability_view(struct zn_mesh *m, uint64_t now_us);
+
+#endif

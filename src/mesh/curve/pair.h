@@ -1,0 +1,34 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * The key pair of a replica or client, and the file with the pair. Only the owner can read the
+ * file. The format is that of czmq's certificates, which other bindings of ZeroMQ read too.
+ */
+#ifndef ZN_MESH_CURVE_PAIR_H
+#define ZN_MESH_CURVE_PAIR_H
+
+#include <stddef.h>
+#include <stdint.h>
+
+#include "base/key.h"
+#include "zmqnet.h"
+
+struct zn_key_pair {
+    uint8_t public_key[ZN_KEY_BYTES], secret_key[ZN_KEY_BYTES];
+};
+
+/* Allocates a pair in memory that is excluded from core dumps and swap, and wiped when freed. NULL:
+ * out of memory. */
+struct zn_key_pair *zn_key_pair_new(void);
+void zn_key_pair_free(struct zn_key_pair **keys);
+/* What crypto_box_keypair() does, with the entropy of os/entropy.h. */
+void zn_key_pair_generate(uint8_t public_key[ZN_KEY_BYTES], uint8_t secret_key[ZN_KEY_BYTES]);
+/* Zeroes memory in a way that the compiler cannot optimize away. */
+void zn_secret_wipe(void *secret, size_t bytes);
+
+/* Returns 0 or ZMQNET_ESECURITY, and says more in *diag. */
+int zn_key_file_read(const char *path, struct zn_key_pair *keys, struct zmqnet_diag *diag);
+/* Makes a pair and the file for it. An existing file is never changed. Returns 0, ZMQNET_ESTATE
+ * (the file exists), ZMQNET_ESYSTEM, and says more in *diag. */
+int zn_key_file_make(const char *path, struct zn_key_pair *keys, struct zmqnet_diag *diag);
+
+#endif

@@ -1,0 +1,92 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * The sink of the transport, in the loop: messages become events of the mesh.
+ *
+ * The mesh counts malformed messages under the name of the error. The sender gets an answer,
+ * because a client would otherwise wait for ever.
+ */
+#include "mesh/loop/node.h"
+
+static void report_progress(zmqnet_node *node, struct zmqnet_id id, zn_connection c)
+{
+    const struct zn_event event = {.type = ZN_EV_BODY_PROGRESS, .id = id, .connection = c};
+    zn_node_step(node, &event);
+}
+
+static bool awaited(void *arg, zn_connection c, struct zmqnet_id id, bool moved)
+{
+    zmqnet_node *node = arg;
+    if (moved)
+        report_progress(node, id, c);
+    return zn_mesh_waits(node->mesh, id, c);
+}
+
+/* ---- messages ---- */
+
+/* Adds a chunk to its message. Returns whether the event is ready for the mesh. A reply that does
+ * not fit is delivered without its body. */
+static bool reassemble(zmqnet_node *node, struct zn_event *event)
+{
+    struct zn_msg *msg = event->msg;
+    int rc = zn_transport_reassemble(node->transport, zn_return_connection(event->from), msg,
+                                     node->message_max);
+    if (rc == 1)
+        report_progress(node, msg->id, zn_return_connection(event->from));
+    if (rc < 0)
+        zn_blob_drop(&msg->body);
+    if (rc < 0 && msg->kind != ZN_REPLY) {
+        event->type = ZN_EV_BAD;
+        event->code = rc;
+        if (rc == ZMQNET_ETOOBIG)
+            event->counter = ZN_COUNT_oversize;
+        else if (rc == ZMQNET_EPROTO)
+            event->counter = ZN_COUNT_bad_protobuf;
+        else
+            event->counter = ZN_COUNT_over_limit;
+    }
+    return rc != 1;
+}
+
+/* To the mesh, the reply to a long poll is only a sign of life. */
+static void dispatch(zmqnet_node *node, const struct zn_event *event)
+{
+    zn_connection from = zn_return_connection(event->from);
+    if (event->type == ZN_EV_BAD)
+        zn_long_polls_lose_message(node, from);
+    if (event->type == ZN_EV_MSG && zn_long_polls_receive(node, from, event->msg))
+        zn_node_step(node, &(struct zn_event){.type = ZN_EV_PROGRESS, .connection = from});
+    else
+        zn_node_step(node, event);
+}
+
+/* Returns whether the bytes are a valid message. */
+static bool message(void *arg, zn_return_address from, const uint8_t *bytes, size_t n)
+{
+    zmqnet_node *node = arg;
+    struct zn_msg msg;
+    enum zn_refusal error = zn_wire_read(node->decoder, bytes, n, &msg);
+    struct zn_event event = {
+        .type = ZN_EV_MSG,
+        .from = from,
+        .msg = &msg,
+        .principal = zn_transport_principal(node->transport, zn_return_connection(from))};
+    if (error != ZN_REFUSED_NOT) {
+        event = (struct zn_event){
+            .type = ZN_EV_BAD,
+            .from = from,
+            .counter = zn_counter_of(error),
+            .code = error == ZN_REFUSED_oversize ? ZMQNET_ETOOBIG : ZMQNET_EPROTO,
+        };
+    }
+    if ((msg.kind != ZN_PART && msg.body_bytes == 0) || reassemble(node, &event))
+        dispatch(node, &event);
+    zn_blob_drop(&msg.body);
+    return error == ZN_REFUSED_NOT;
+}
+
+static void event(void *arg, const struct zn_event *event) { zn_node_step(arg, event); }
+
+struct zn_transport_sink zn_node_sink(zmqnet_node *node)
+{
+    return (struct zn_transport_sink){node, event, awaited, message};
+}

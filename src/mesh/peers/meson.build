@@ -1,0 +1,12 @@
+# SPDX-License-Identifier: MIT
+# src/meson.build explains the tags.
+sources = {
+  'contact.c': [],
+  'diagnostics.c': ['cold'],
+  'load.c': ['cold'],
+  'parse.c': ['cold'],
+  'peers.c': [],
+  'placement.c': [],
+  'revoked.c': [],
+  'zones.c': ['cold'],
+}

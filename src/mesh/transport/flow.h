@@ -1,0 +1,58 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * Paces the chunks of long messages, so that short messages never wait long behind them. Samples of
+ * TCP_INFO go in, a chunk size and a delay come out.
+ *
+ * A short message waits in two places: in the kernel's send buffer, which TCP_NOTSENT_LOWAT keeps
+ * short, and in the buffers of the network (bufferbloat), which only fewer bytes in flight can
+ * drain. Because of jitter, a long round trip alone does not indicate a full buffer. So a chunk is
+ * delayed only if the round trip is long and the bytes in flight exceed the recent bandwidth-delay
+ * product, as in BBR.
+ *
+ * A receiver may delay its acknowledgement of less than two full segments (RFC 9293, 3.8.6.3), on
+ * Linux by 40 ms. Two rules keep that delay out of the latency of a message:
+ *
+ *   - A chunk never waits for so few bytes, because only the chunk would trigger their ACK.
+ *   - Pacing starts only after more bytes than that were seen to be overdue. TCP's estimate of the
+ *     round trip includes the delays, so a link with little traffic looks both full and slow.
+ */
+#ifndef ZN_MESH_TRANSPORT_FLOW_H
+#define ZN_MESH_TRANSPORT_FLOW_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+/* From TCP_INFO. */
+struct zn_flow_sample {
+    uint64_t acked_bytes;  /* since the connection began */
+    uint64_t queued_bytes; /* not acknowledged yet; the unsent bytes too */
+    uint64_t rtt_us, min_rtt_us;
+    uint64_t segment_bytes; /* the MSS */
+};
+
+/* All zero: nothing is known. */
+struct zn_flow {
+    size_t chunk_bytes; /* of the next chunk; also for TCP_NOTSENT_LOWAT */
+    uint64_t sampled_us;
+    struct zn_flow_sample sample;
+
+    uint64_t span_us, span_acked_bytes; /* the beginning of the current measurement */
+    uint64_t rate, last_rate; /* the maxima of this period and the previous one, bytes per second */
+    uint64_t period_us;       /* when this period began */
+
+    /* One position of the stream is timed until it is acknowledged. */
+    uint64_t timed_bytes, timed_us;
+    uint64_t congested_until_us;
+
+    /* Pacing is suspended while it does not help. */
+    bool waited;
+    uint64_t least_rtt_us, evaluate_us;
+    uint64_t unpaced_until_us;
+};
+
+void zn_flow_update(struct zn_flow *f, uint64_t now_us, const struct zn_flow_sample *sample);
+/* Returns 0 if the next chunk may be sent, or else how long to wait before asking again. */
+uint64_t zn_flow_wait_us(struct zn_flow *f, uint64_t now_us);
+
+#endif

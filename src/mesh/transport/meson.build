@@ -1,0 +1,16 @@
+# SPDX-License-Identifier: MIT
+# src/meson.build explains the tags.
+sources = {
+  'chunks.c': [],
+  'connection.c': [],
+  'dialer.c': ['cold'],
+  'envelope.c': [],
+  'flow.c': [],
+  'listener.c': ['cold'],
+  'mtu_probe.c': ['cold'],
+  'output.c': [],
+  'receive.c': [],
+  'security.c': [],
+  'send.c': [],
+  'transport.c': [],
+}

@@ -1,0 +1,30 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * Finds out when a path is no MTU black hole, or no longer one (after RFC 4821). A short partition
+ * looks like a black hole, and once only small segments are sent, nothing else would tell.
+ *
+ * A probe is one segment of the full size, which the other side's TCP acknowledges or not. It has a
+ * connection of its own, since its loss would block the link. Probes are rare, so a timer polls it.
+ */
+#ifndef ZN_MESH_TRANSPORT_MTU_PROBE_H
+#define ZN_MESH_TRANSPORT_MTU_PROBE_H
+
+#include "mesh/transport/connection.h"
+
+struct zn_mtu_probe {
+    struct zn_timer timer; /* set while the path is under suspicion; tag: that of the dialer */
+    union zn_address address;
+    bool has_moved;    /* the peer is no longer at this address */
+    int fd;            /* -1: between two probes */
+    size_t sent_bytes; /* 0: not connected yet */
+    uint64_t deadline_us;
+};
+
+/* Probes until a segment arrives. Then forgets the black hole, and emits ZN_EV_MTU_OK. */
+void zn_mtu_probe_start(struct zn_transport *t, int peer, const union zn_address *address);
+void zn_mtu_probe_stop(struct zn_transport *t, int peer);
+void zn_mtu_probe_timer(struct zn_transport *t, int peer);
+/* Closes the socket, and nothing else. */
+void zn_mtu_probe_close(struct zn_mtu_probe *probe);
+
+#endif

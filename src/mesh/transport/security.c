@@ -1,0 +1,105 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * Which connections use keys, and whose keys may connect.
+ *
+ * A peer that has keys is dialled with the first, and soon after with the second, in case it is
+ * rotating its key. While the mesh does not require keys, it is dialled without one when all
+ * attempts with keys have failed. An attacker on the network can force this downgrade, so only
+ * "required" protects.
+ */
+#include "mesh/transport/security.h"
+
+#include <assert.h>
+
+#include "mesh/transport/connection.h"
+#include "mesh/transport/internal.h"
+
+static bool is_keyed(const struct zn_conn *c) { return c->zmtp.mechanism == &zn_mechanism_curve; }
+
+bool zn_security_dial_key(const struct zn_transport *t, int peer, int option, const uint8_t **key)
+{
+    const struct zn_keys *keys = &t->config.peers->replicas[peer].owner.keys;
+    int keys_n = t->config.keys ? (int)keys->n : 0;
+    assert(option >= 0);
+    *key = option < keys_n ? keys->bytes[option] : NULL;
+    return *key || (option == keys_n && t->config.peers->security != ZMQNET_SECURITY_REQUIRED);
+}
+
+void zn_security_begin(struct zn_transport *t, struct zn_conn *c, const uint8_t *their_key)
+{
+    bool dialer = c->peer >= 0;
+    bool required = t->config.peers->security == ZMQNET_SECURITY_REQUIRED;
+    bool keyed = dialer ? their_key != NULL : t->config.keys != NULL;
+    c->zmtp = (struct zn_zmtp){
+        .dialer = dialer,
+        .accepted = {keyed ? &zn_mechanism_curve : &zn_mechanism_null},
+        .keys = &c->curve,
+        .frame_max = t->config.frame_max,
+    };
+    if (keyed && !dialer && !required)
+        c->zmtp.accepted[1] = &zn_mechanism_null;
+    zn_curve_begin(&c->curve, t->config.keys, their_key);
+    zn_zmtp_greet(&c->zmtp, &t->input);
+    zn_conn_answer(t, c);
+}
+
+static bool find_owner(const struct zn_transport *t, struct zn_conn *c)
+{
+    uint64_t origin = c->principal.origin;
+    const uint8_t *key = is_keyed(c) ? c->curve.their_key : NULL;
+    bool known = zn_peers_owner(t->config.peers, key, &c->principal);
+    if (!is_keyed(c))
+        c->principal.owner = zn_address_owner(&c->address);
+    c->principal.origin = origin;
+    return known;
+}
+
+enum zn_refusal zn_security_admit(struct zn_transport *t, struct zn_conn *c)
+{
+    const struct zn_principal *who = &c->principal;
+    bool known = find_owner(t, c);
+    if (!is_keyed(c))
+        return known ? ZN_REFUSED_NOT : ZN_REFUSED_other_mechanism;
+    /* After the dial began, another peers file may have given the key to somebody else. */
+    if (!known || (c->peer >= 0 && (who->proof != ZN_PROOF_REPLICA || who->index != c->peer)))
+        return ZN_REFUSED_unknown_key;
+    /* Beyond clients_max a client keeps its role, gets the answer to its first message, and is
+     * closed. */
+    c->bucket = zn_quota_bucket(&t->quota_hash, who->owner);
+    /* Half of the replica slots are reserved for links and dial attempts. Beyond that, a replica
+     * counts as a client until its HELLO. */
+    bool fits = c->peer >= 0 || t->roles[ZN_ROLE_REPLICA] < ZN_REPLICA_CONNS_MAX / 2;
+    if (who->proof == ZN_PROOF_REPLICA && fits)
+        zn_conn_set_role(t, c, ZN_ROLE_REPLICA);
+    else if (t->roles[ZN_ROLE_CLIENT] < t->config.clients_max)
+        zn_conn_set_role(t, c, ZN_ROLE_CLIENT);
+    return ZN_REFUSED_NOT;
+}
+
+/* The listener refuses the first command of the handshake if we have a wrong key for the listener,
+ * and the second if the listener does not know ours. */
+enum zmqnet_cause zn_security_cause(const struct zn_conn *c)
+{
+    if (c->zmtp.error == ZN_REFUSED_other_mechanism)
+        return ZMQNET_CAUSE_SECURITY;
+    if (c->zmtp.error == ZN_REFUSED_error_command && is_keyed(c))
+        return c->curve.commands == 0 ? ZMQNET_CAUSE_ITS_KEY : ZMQNET_CAUSE_OUR_KEY;
+    return ZMQNET_CAUSE_HANDSHAKE;
+}
+
+struct zn_principal zn_transport_principal(const struct zn_transport *t, zn_connection number)
+{
+    static const struct zn_principal nobody = {.proof = ZN_PROOF_CLIENT, .may = ZMQNET_RIGHT_NONE};
+    const struct zn_conn *c = zn_conn_find(t, number);
+    return c ? c->principal : nobody;
+}
+
+bool zn_security_reauthorize(const struct zn_transport *t, struct zn_conn *c)
+{
+    struct zn_principal before = c->principal;
+    bool known = find_owner(t, c);
+    if (!known || !is_keyed(c))
+        return known;
+    return c->principal.proof == before.proof &&
+           (before.proof == ZN_PROOF_CLIENT || c->principal.index == before.index);
+}

@@ -1,0 +1,140 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * ZMTP over TCP for a node: a listener, a dialer and their connections, in the node's epoll loop.
+ *
+ *     n = epoll_wait(epoll_fd, events, ...)    not beyond zn_transport_next_us(t)
+ *     zn_transport_turn(t, now_us, events, n)  reads, accepts, runs timers
+ *     ... zn_transport_reserve(), zn_transport_commit() ...
+ *     zn_transport_flush(t)                    one sendmsg() per connection
+ *
+ * A single thread calls all functions, and no function blocks. Only turn() and update() call the
+ * sink, and flush() calls its awaited(). The sink may call all functions except turn(), flush() and
+ * close().
+ *
+ * An accepted connection begins as unauthenticated. The first message that the sink accepts makes
+ * it a client's, and zn_transport_prove() a replica's. A dialled connection is a replica's from the
+ * start. Each role has its own limits, so that no role can crowd out a more trusted one.
+ */
+#ifndef ZN_MESH_TRANSPORT_TRANSPORT_H
+#define ZN_MESH_TRANSPORT_TRANSPORT_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <sys/epoll.h>
+
+#include "base/scale.h"
+#include "mesh/core/mesh.h"
+#include "mesh/curve/pair.h"
+
+struct zn_transport_sink {
+    void *arg;
+    /* REACHED, DIALLED, DIAL_FAILED, CLOSED or PROGRESS; COUNT if the transport has refused a
+     * connection or a message. */
+    void (*event)(void *arg, const struct zn_event *event);
+    /* The request `id` is queued on this connection, perhaps partly sent. `progressed`: the queue
+     * has become shorter. Returns false if nobody waits for the answer any more. */
+    bool (*awaited)(void *arg, zn_connection c, struct zmqnet_id id, bool progressed);
+    /* A message of at least one byte, valid until the function returns. Returns false if no client
+     * would send such a message; the sender then stays an unauthenticated connection. */
+    bool (*message)(void *arg, zn_return_address from, const uint8_t *bytes, size_t n);
+};
+
+struct zn_transport_config {
+    const zmqnet_peers *peers;      /* valid until the next update, as are the keys */
+    const struct zn_key_pair *keys; /* our own; NULL: none */
+    int self;                       /* -1: a client, which listens nowhere */
+    const char *listen;             /* "ADDRESS[:PORT]"; NULL: by the peers file */
+    size_t frame_max;               /* longest message that is read */
+    uint32_t clients_max;           /* 1..ZN_CLIENTS_MAX */
+    uint32_t unauthenticated_max;   /* 1..ZN_UNAUTHENTICATED_MAX */
+    uint64_t seed;                  /* of jitter */
+    struct zn_transport_sink sink;
+};
+
+struct zn_transport;
+
+/* Listens, but accepts nothing yet. Asks no name server. Returns 0, or ZMQNET_EINVAL (listen),
+ * ZMQNET_EADDRINUSE, ZMQNET_EADDR, ZMQNET_ENOFILE, ZMQNET_ESYSTEM or ZMQNET_ENOMEM with the details
+ * in *diag, which is never NULL. */
+int zn_transport_open(const struct zn_transport_config *config, struct zn_transport **out,
+                      struct zmqnet_diag *diag);
+/* Sizes the buffers. Those of clients still hold a message with a body of `message_max` bytes. */
+void zn_transport_set_scale(struct zn_transport *t, struct zn_scale scale, size_t message_max);
+/* Does it listen only at addresses that no other machine can reach? */
+bool zn_transport_is_local(const struct zn_transport *t);
+/* Begins to accept and to connect, in the process that runs the loop. Events of the transport have
+ * a data.u64 below 1 << 32. Returns 0, ZMQNET_ESYSTEM. */
+int zn_transport_begin(struct zn_transport *t, int epoll_fd);
+/* Sends as much as the kernel takes at once, closes all connections, and frees everything. */
+void zn_transport_close(struct zn_transport **t);
+/* Until this call, a child of fork() inherits the listeners. */
+void zn_transport_close_on_fork(struct zn_transport *t);
+
+/* Dial this peer, repeatedly until the event DIALLED. `at_once`: begin a new round now,
+ * unless the last round is less than 100 ms old. Otherwise the call has no effect during
+ * dialling. */
+void zn_transport_dial(struct zn_transport *t, int peer, bool at_once);
+/* Stop dialling. */
+void zn_transport_undial(struct zn_transport *t, int peer);
+
+/* The other side of a connection, as far as a key proves its name. Of a closed connection: a client
+ * without rights. */
+struct zn_principal zn_transport_principal(const struct zn_transport *t, zn_connection c);
+/* Use a different peers file, in which each replica has the same index as before, and perhaps
+ * another key of our own. Closes the connections of keys that are gone and tells the sink; all
+ * others stay, at an old address too. */
+void zn_transport_update(struct zn_transport *t, const zmqnet_peers *peers,
+                         const struct zn_key_pair *keys);
+/* Before an update that gives this replica the address of `self`: listens there too. update() then
+ * closes the old listeners, or cancel_rebind() the new ones. Returns what open() does; after an
+ * error nothing has changed. */
+int zn_transport_rebind(struct zn_transport *t, const struct zmqnet_replica *self,
+                        struct zmqnet_diag *diag);
+void zn_transport_cancel_rebind(struct zn_transport *t);
+
+/* Close the connection after the other side has read the output. The sink hears nothing. Ignores 0
+ * and closed connections. */
+void zn_transport_drop(struct zn_transport *t, zn_connection c);
+/* Marks the other side as this peer: the connection is always read and never evicted, and the next
+ * dial starts with the shortest back-off. peer -1: it is a client whose ids have this origin, which
+ * zn_transport_principal() reports from now on. It counts as a client whatever its key. */
+void zn_transport_prove(struct zn_transport *t, int peer, zn_connection c, uint64_t origin);
+
+/* Reserves space for a message of at most `bytes_max` bytes. The caller writes it at *out, and
+ * commits the real length before any other call. Returns false if the message is lost: the
+ * connection is closed or out of memory, or the envelope is gone. */
+bool zn_transport_reserve(struct zn_transport *t, zn_return_address to, size_t bytes_max,
+                          uint8_t **out);
+void zn_transport_commit(struct zn_transport *t, size_t bytes);
+
+/* Reserves, encodes and commits a message. Between two replicas a body above ZN_LONG_BYTES is
+ * referenced and sent in chunks, which short messages overtake. */
+bool zn_transport_send(struct zn_transport *t, zn_return_address to, const struct zn_msg *msg);
+/* Backpressure for one-way messages: may another be sent? The mesh limits all other kinds. */
+bool zn_transport_can_post(const struct zn_transport *t, zn_connection to);
+/* Is output backed up on this connection? A short message would then overtake long ones. */
+bool zn_transport_is_backlogged(const struct zn_transport *t, zn_connection to);
+bool zn_transport_is_open(const struct zn_transport *t, zn_connection c);
+/* What waits to be sent there, long bodies included. */
+size_t zn_transport_unsent_bytes(const struct zn_transport *t, zn_connection to);
+/* Are chunks still unsent or unacknowledged? If so, turn() will soon be due again. */
+bool zn_transport_is_sending(struct zn_transport *t);
+/* Bytes since the last call: those received, the bodies sent, and the buffers of closed clients. */
+uint64_t zn_transport_take_load(struct zn_transport *t);
+/* For a PART and a message with body_bytes. Returns 0: *msg is complete, with its whole body; 1:
+ * more has to come, and msg->id is known; ZMQNET_ETOOBIG, ZMQNET_EFULL: refuse the message, whose
+ * other chunks are skipped; ZMQNET_EPROTO. */
+int zn_transport_reassemble(struct zn_transport *t, zn_connection from, struct zn_msg *msg,
+                            size_t body_max);
+
+/* Predicts the next event of a client that drives its own loop: the connection that was read last
+ * is readable again. Saves an epoll_wait(). Returns false if epoll has to be asked. */
+bool zn_transport_expect(struct zn_transport *t, struct epoll_event *event);
+void zn_transport_turn(struct zn_transport *t, uint64_t now_us, const struct epoll_event *events,
+                       int events_n);
+void zn_transport_flush(struct zn_transport *t);
+/* The time at which turn() must run even without an event; UINT64_MAX: never. */
+uint64_t zn_transport_next_us(const struct zn_transport *t);
+
+#endif

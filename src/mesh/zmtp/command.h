@@ -1,0 +1,38 @@
+/* SPDX-License-Identifier: MIT */
+/* Bodies of commands, and the metadata with the type of a side's socket. */
+#ifndef ZN_MESH_ZMTP_COMMAND_H
+#define ZN_MESH_ZMTP_COMMAND_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "base/refusal.h"
+
+#define ZN_METADATA_BYTES_MAX 64      /* of one of our sides */
+#define ZN_PING_CONTEXT_BYTES_MAX 16u /* echoed in the PONG */
+
+struct zn_zmtp_command {
+    const char *name; /* not terminated */
+    size_t name_bytes;
+    const uint8_t *data;
+    size_t data_bytes;
+};
+
+/* Splits a command. False: the name is empty or longer than the command. */
+bool zn_zmtp_command_read(const uint8_t *in, size_t n, struct zn_zmtp_command *command);
+bool zn_zmtp_command_is(const struct zn_zmtp_command *command, const char *name);
+/* Writes the name; returns its length on the wire. The data follow it. */
+size_t zn_zmtp_command_write_name(uint8_t *out, const char *name);
+
+/* The dialer's socket is a DEALER, the listener's a ROUTER. Returns the length. A mechanism may add
+ * properties. */
+size_t zn_properties_write(uint8_t *out, bool dialer);
+size_t zn_property_write(uint8_t *out, const char *name, const char *value);
+/* Checks the other side's metadata: every length, and whether the two types of sockets fit.
+ * `dialer`: this side is the dialer. */
+enum zn_refusal zn_properties_check(const uint8_t *in, size_t n, bool dialer);
+/* Does the property have this value? */
+bool zn_properties_has(const uint8_t *in, size_t n, const char *name, const char *value);
+
+#endif

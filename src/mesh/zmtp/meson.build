@@ -1,0 +1,7 @@
+# SPDX-License-Identifier: MIT
+# src/meson.build explains the tags.
+sources = {
+  'command.c': [],
+  'null.c': [],
+  'zmtp.c': [],
+}

@@ -1,0 +1,142 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * ZMTP 3 for a connection, without sockets: received bytes in, events out. The owner of the
+ * connection calls zn_zmtp_next() whenever bytes have come, until the result is ZN_ZMTP_MORE. The
+ * functions allocate nothing and copy no frames.
+ *
+ * A listener is a ROUTER, a dialer a DEALER. The listener reads the dialer's greeting before
+ * sending the second part of its own, so that a port can serve several mechanisms. The listener's
+ * READY follows after a check of the dialer's. If the dialer fails before, the listener sends no
+ * answer. The owner should then stay silent for a second and close the connection: after any other
+ * refusal, a socket of libzmq never connects again. Our own dialers say in the greeting that they
+ * want to know at once; zn_zmtp_refuse() tells them.
+ */
+#ifndef ZN_MESH_ZMTP_ZMTP_H
+#define ZN_MESH_ZMTP_ZMTP_H
+
+#include "mesh/zmtp/command.h"
+#include "mesh/zmtp/frame.h"
+
+#define ZN_GREETING_BYTES 64
+#define ZN_MECHANISM_NAME_BYTES 20 /* padded with zeros, as in the greeting */
+#define ZN_ZMTP_ANSWER_MAX 512u    /* bytes of one ZN_ZMTP_SEND */
+#define ZN_ZMTP_COMMAND_MAX 1024u  /* longest command that is read */
+
+/* ---- a security mechanism: handshake and encryption ---- */
+
+struct zn_zmtp;
+
+/* A step of a handshake. */
+struct zn_zmtp_step {
+    struct zn_zmtp_command in; /* from the other side; without a name: the dialer begins */
+    uint8_t *out;              /* capacity: ZN_ZMTP_ANSWER_MAX bytes */
+    size_t out_bytes;          /* length of the command written there; 0: no answer */
+    bool done;                 /* messages may follow in both directions */
+};
+
+struct zn_mechanism {
+    char name[ZN_MECHANISM_NAME_BYTES];
+    enum zn_refusal (*handshake)(struct zn_zmtp *z, struct zn_zmtp_step *step);
+
+    /* Extra bytes of an encrypted frame, all in front of the body. 0: no encryption, and the
+     * functions below are never called. */
+    size_t overhead;
+    /* Encrypts in place the n bytes at `frame` + overhead; fills the overhead. */
+    void (*seal)(struct zn_zmtp *z, uint8_t *frame, size_t n, unsigned flags);
+    /* Reverses seal(): the n bytes at `frame` include the overhead. False: forged or malformed. */
+    bool (*open)(struct zn_zmtp *z, uint8_t *frame, size_t n, unsigned *flags);
+};
+
+extern const struct zn_mechanism zn_mechanism_null;
+
+/* ---- one side of a connection ---- */
+
+enum zn_zmtp_event {
+    ZN_ZMTP_MORE,   /* keep the unread input; the next event needs at least `bytes` of input */
+    ZN_ZMTP_FRAME,  /* a frame of a message: data, bytes, more */
+    ZN_ZMTP_SEND,   /* send data and bytes: a handshake step, or a PONG */
+    ZN_ZMTP_OPEN,   /* the handshake is done: messages may follow after data and bytes */
+    ZN_ZMTP_FAILED, /* zn_zmtp.error has the reason; call no more */
+};
+
+/* The input of zn_zmtp_next(), and the contents of the event. All connections of a thread can share
+ * this struct. */
+struct zn_zmtp_input {
+    uint8_t *at, *end; /* received and not parsed yet; frames are decrypted in place */
+    uint8_t *data;     /* in the received bytes or in `answer`; valid until the next call */
+    size_t bytes;
+    bool more; /* another frame of the same message follows */
+    uint8_t answer[ZN_ZMTP_ANSWER_MAX];
+};
+
+struct zn_zmtp {
+    /* Set by the owner of the connection before zn_zmtp_greet(); all other fields are zero then. */
+    bool dialer;
+    const struct zn_mechanism *accepted[2]; /* the best first; a dialer has one */
+    void *keys;                             /* for these mechanisms */
+    size_t frame_max; /* longest frame of a message, at least ZN_FRAME_SHORT_MAX */
+
+    const struct zn_mechanism *mechanism; /* NULL until the greetings agree */
+    bool open;                            /* the handshake is done */
+    bool clear;                           /* open, and without encryption */
+    bool knows_ping;                      /* the other side has announced ZMTP 3.1 or later */
+    bool is_mtu_probe;                    /* the greeting fails, but is no bad input */
+    bool wants_error;                     /* the dialer wants an ERROR command if it is refused */
+    enum zn_refusal error;
+};
+
+/* Makes the greeting, to be sent as after ZN_ZMTP_SEND. */
+void zn_zmtp_greet(const struct zn_zmtp *z, struct zn_zmtp_input *in);
+
+/* ---- reading ---- */
+
+enum zn_zmtp_event zn_zmtp_next_any(struct zn_zmtp *z, struct zn_zmtp_input *in);
+
+/* Reads short frames of messages inline, since most frames are short. */
+static inline enum zn_zmtp_event zn_zmtp_next(struct zn_zmtp *z, struct zn_zmtp_input *in)
+{
+    uint8_t *at = in->at;
+    size_t n = (size_t)(in->end - at);
+    if (!z->clear || n < 2 || at[0] > ZN_FRAME_MORE || n - 2 < at[1])
+        return zn_zmtp_next_any(z, in);
+    in->more = at[0];
+    in->bytes = at[1];
+    in->data = at + 2;
+    in->at = in->data + in->bytes;
+    return ZN_ZMTP_FRAME;
+}
+
+/* Makes the answer to a dialer that is refused during the handshake, to be sent as after
+ * ZN_ZMTP_SEND. False: the dialer may be a socket of libzmq, and gets no answer. */
+bool zn_zmtp_refuse(const struct zn_zmtp *z, struct zn_zmtp_input *in);
+
+/* ---- writing, after the handshake ---- */
+
+/* Length of a frame whose body has n bytes. */
+static inline size_t zn_zmtp_frame_bytes(const struct zn_zmtp *z, size_t n)
+{
+    n += z->mechanism->overhead;
+    return zn_frame_header_bytes(n) + n;
+}
+
+/* Completes a frame at `out`. The n bytes of the body must already be at the end of the frame,
+ * at out + zn_zmtp_frame_bytes(z, n) - n. With z->clear the body may also be elsewhere. `flags`:
+ * ZN_FRAME_MORE or 0. */
+static inline void zn_zmtp_frame_write(struct zn_zmtp *z, uint8_t *out, size_t n, unsigned flags)
+{
+    if (z->clear) {
+        zn_frame_write_header(out, flags, n);
+        return;
+    }
+    out += zn_frame_write_header(out, 0, n + z->mechanism->overhead);
+    z->mechanism->seal(z, out, n, flags);
+}
+
+/* A padded greeting, after which the other side discards all input without a complaint. */
+void zn_zmtp_write_mtu_probe(uint8_t *out, size_t bytes);
+
+/* Makes a PING, to be sent as after ZN_ZMTP_SEND. Requires z->knows_ping, because a peer with
+ * ZMTP 3.0 may take the command for a message. */
+void zn_zmtp_ping(struct zn_zmtp *z, struct zn_zmtp_input *in);
+
+#endif

@@ -1,0 +1,20 @@
+# SPDX-License-Identifier: MIT
+# src/meson.build explains the tags.
+sources = {
+  'address.c': ['cold', 'portable'],
+  'clock.c': [],
+  'entropy.c': [],
+  'file.c': ['cold', 'portable'],
+  'fork.c': [],
+  'fs.c': [],
+  'memory.c': [],
+  'poller.c': [],
+  'process.c': ['cold'],
+  'resolver.c': ['cold'],
+  'signals.c': ['cold'],
+  'socket.c': [],
+  'thread.c': [],
+  'volume.c': ['cold', 'portable'],
+  'worker.c': ['portable'],
+}
+sources += uring_dep.found() ? {'uring.c': []} : {'uring_absent.c': []}

@@ -1,0 +1,10 @@
+# SPDX-License-Identifier: MIT
+# src/meson.build explains the tags.
+sources = {
+  'effects.c': [],
+  'quota.c': [],
+  'read_set.c': [],
+  'records.c': ['marked', 'hooked'],
+  'tree.c': [],
+  'txn.c': ['marked'],
+}

@@ -1,0 +1,135 @@
+/* SPDX-License-Identifier: MIT */
+#ifndef ZN_TOOLS_CLI_OPTIONS_H
+#define ZN_TOOLS_CLI_OPTIONS_H
+
+#include <limits.h>
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "base/limits.h"
+#include "tools/text/problem.h"
+
+/* Every verb: name, arguments (text, fewest, most), help. A new verb needs a row here, a file
+ * verbs/NAME.c with zn_cmd_NAME(), and the rows of its options in options.c. */
+#define ZN_VERBS(X)                                                                                \
+    X(serve, "", 0, 0, "run one replica until SIGTERM or SIGINT")                                  \
+    X(up, "", 0, 0, "run all replicas of the peers file on this machine, until Ctrl-C")            \
+    X(send, "[MESSAGE...]", 0, INT_MAX, "send messages to all replicas, through one of them")      \
+    X(query, "BODY", 1, 1, "query the replicated state, or watch it for changes")                  \
+    X(wait, "", 0, 0, "wait until the replicas reach their quorum")                                \
+    X(status, "", 0, 0, "show the health of the replicas and their logs, and what to fix")         \
+    X(top, "", 0, 0, "show how busy each replica is, every second")                                \
+    X(bench, "", 0, 0, "put load on the mesh and measure it")                                      \
+    X(check, "", 0, 0, "validate the peers file, and show where it places shards")                 \
+    X(keys, "init|new NAME|show", 1, 2,                                                            \
+      "create the keys of a mesh, create one key, or list the keys")                               \
+    X(reload, "", 0, 0, "make each replica reload its peers file and its key")                     \
+    X(trace, "ID", 1, 1, "show the timeline of a message")                                         \
+    X(backup, "FILE", 1, 1, "write an online backup of the replicated state to a file")            \
+    X(inspect, "PATH", 1, 1, "verify and describe a data directory or a backup, offline")          \
+    X(remove, "DATA_DIR", 1, 1, "remove a log from the data directory of a stopped replica")       \
+    X(diff, "FIRST..LAST", 1, 1, "show log entries, and each replica's reply to them")             \
+    X(completion, "bash|zsh|fish", 1, INT_MAX, "print a completion script for a shell")            \
+    X(version, "", 0, 0, "print the version")                                                      \
+    X(help, "[SUBCOMMAND]", 0, 1, "print this summary, or the options of a subcommand")
+
+enum zn_verb {
+#define ZN_VERB_ENUM(name, args, min, max, help) ZN_VERB_##name,
+    ZN_VERBS(ZN_VERB_ENUM)
+#undef ZN_VERB_ENUM
+        ZN_VERBS_N
+};
+
+struct zn_verb_row {
+    const char *name, *args;
+    int args_min, args_max;
+    const char *help;
+};
+extern const struct zn_verb_row zn_verbs[ZN_VERBS_N];
+
+enum zn_option_kind {
+    ZN_OPTION_FLAG,     /* bool */
+    ZN_OPTION_COUNT,    /* uint64_t, incremented each time */
+    ZN_OPTION_TEXT,     /* const char * */
+    ZN_OPTION_NUMBER,   /* uint64_t, min..max */
+    ZN_OPTION_DURATION, /* uint64_t microseconds, min..max */
+    ZN_OPTION_QUORUM,   /* int, as in struct zmqnet_call */
+    ZN_OPTION_SIZE,     /* uint64_t bytes, min..max */
+    ZN_OPTION_LIST,     /* struct zn_option_list, longer by one each time */
+};
+
+struct zn_option {
+    const char *name; /* without "--"; the variable is ZMQNET_NAME with '_' for '-' */
+    char letter;      /* 0: none */
+    enum zn_option_kind kind;
+    uint32_t verbs;      /* bit (1 << verb) */
+    size_t offset;       /* of the result in struct zn_options */
+    const char *values;  /* name of the value in help; NULL: takes none */
+    const char *initial; /* the default, as the user would write the value; NULL: none */
+    const char *help;
+    uint64_t min, max;
+};
+
+#define ZN_EVERY_VERB ((1u << ZN_VERBS_N) - 1)
+_Static_assert(ZN_VERBS_N < 32, "a set of verbs is a 32-bit mask");
+
+/* The option table, in the order of help. Rows with the same name or letter agree in taking a
+ * value. */
+extern const struct zn_option zn_option_rows[];
+extern const size_t zn_option_rows_n;
+
+/* "ZMQNET_SOME_FLAG" */
+#define ZN_OPTION_VARIABLE_MAX 40
+void zn_option_variable(const struct zn_option *row, char out[ZN_OPTION_VARIABLE_MAX]);
+/* Whether an entry of the environment, "NAME=VALUE", is a ZMQNET_ variable that no verb reads. If
+ * so, *warning says that, and names the nearest known one. */
+bool zn_option_variable_is_unknown(const char *entry, struct zmqnet_diag *warning);
+
+struct zn_option_list {
+    const char *at[ZN_REPLICAS_MAX];
+    size_t n;
+};
+
+/* A parsed command line. Strings belong to argv, the environment or the table. */
+struct zn_options {
+    enum zn_verb verb;
+    char **args; /* the words after the verb */
+    int args_n;
+    const char *peers, *name, *to, *listen, *key, *dir, *http, *http_token, *entries;
+    const char *log_name; /* NULL: the only log */
+    const char *shard_key;
+    const char *data, *restore; /* the data directory; a backup to bootstrap from */
+    bool replace, restore_as_copy, restore_other_log;
+    bool ordered, force, log, survivors, all, accept, watch, records;
+    bool json, quiet, no_color, help, version, restart, restart_empty;
+    bool quorum_given;  /* on the command line */
+    uint64_t verbose;   /* how often -v was given; already subtracted from verbosity */
+    uint64_t verbosity; /* 0..4; lower is more verbose */
+    uint64_t timeout_us, delay_us, uptime_us;
+    uint64_t retries;
+    int quorum;
+
+    /* Of bench. */
+    struct zn_option_list names;
+    const char *results;
+    bool disabled;
+    uint64_t duration_us, warmup_us;
+    uint64_t clients, size;
+    uint64_t inflight, rate; /* 0: not given */
+};
+
+/* Parse argv[1..argc). `variable` works like getenv(). Reorders argv: the words after the verb move
+ * to the front. The command line overrides the environment, which overrides the
+ * default of the table. A bad variable is no error if the command line has the option. Prints
+ * nothing. Returns 0, or an exit code with *problem filled in; options->json is right in both
+ * cases. */
+int zn_options_parse(int argc, char **argv, char *(*variable)(const char *),
+                     struct zn_options *options, struct zn_problem *problem);
+
+/* ZN_VERBS_N: there is no such verb. */
+enum zn_verb zn_verb_find(const char *name);
+/* Fill in "unknown command ...; did you mean ...". Returns the exit code. */
+int zn_verb_unknown(const char *name, struct zn_problem *problem);
+
+#endif

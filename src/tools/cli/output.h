@@ -1,0 +1,37 @@
+/* SPDX-License-Identifier: MIT */
+#ifndef ZN_TOOLS_CLI_OUTPUT_H
+#define ZN_TOOLS_CLI_OUTPUT_H
+
+#include <signal.h>
+#include <stdbool.h>
+
+#include "tools/text/problem.h"
+#include "tools/text/text.h"
+
+/* Open descriptors 0, 1 and 2 if they are closed, so that no socket takes their numbers. Reading or
+ * writing such a descriptor still fails with EBADF. Ignores SIGPIPE and SIGXFSZ. */
+void zn_output_init(void);
+/* Write the text to standard output and free the text. Writes nothing after a failure. */
+void zn_output_text(struct zn_text *t);
+/* The same; with `json` as the member "text" of an object. */
+void zn_output_page(struct zn_text *t, bool json);
+/* Standard output has failed, or its reader has left. */
+bool zn_output_gone(void);
+/* Report the errno of another module's write to standard output. */
+void zn_output_failed(int error);
+/* The exit code of the process. Returns ZN_EXIT_FAILED, after a line on stderr, if standard output
+ * has failed. A closed pipe (EPIPE) is not a failure. */
+int zn_output_end(int code);
+/* Append a line "zmqnet: ..." with control characters escaped. */
+void zn_output_line(struct zn_text *out, const char *format, va_list args);
+/* Write the text to stderr, in one piece, and free the text. Any thread. */
+void zn_output_stderr(struct zn_text *t);
+/* Write a line "zmqnet: ..." to stderr. Any thread. */
+void zn_output_warn(const char *format, ...) __attribute__((format(printf, 1, 2)));
+/* SIGINT and SIGTERM, which end every command. */
+sigset_t zn_output_stop_signals(void);
+
+/* A plain line on stderr. */
+void zn_output_problem(const struct zn_problem *p);
+
+#endif

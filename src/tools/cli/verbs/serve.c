@@ -1,0 +1,461 @@
+/* SPDX-License-Identifier: MIT */
+/*
+ * `zmqnet serve`: one replica in the foreground.
+ *
+ * The node has a thread of its own, whose callbacks put lines into the two outputs (spool.c). The
+ * main thread waits for signals. So neither a slow reader nor a signal delays a message. A slow
+ * reader loses lines, which are counted and reported.
+ *
+ * SIGHUP, or `zmqnet reload`, has the replica read its peers file and its key again.
+ *
+ * It prints the ready line, then a line per message. On SIGTERM, SIGINT or the end of --uptime it
+ * drains open requests for a second, flushes its output, and exits with 0. A second signal exits at
+ * once. If the reader of standard output leaves for good, it exits quietly.
+ *
+ * Exit 1: the port is taken, too few descriptors, the output is closed or fails to the end.
+ * Exit 2: the name does not exist, or another replica runs under this name.
+ */
+#include <malloc.h>
+#include <poll.h>
+#include <pthread.h>
+#include <signal.h>
+#include <stdatomic.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/eventfd.h>
+#include <sys/signalfd.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/errors.h"
+#include "base/limits.h"
+#include "base/parse.h"
+#include "os/clock.h"
+#include "tools/cli/command.h"
+#include "tools/cli/keys.h"
+#include "tools/cli/notify.h"
+#include "tools/cli/output.h"
+#include "tools/cli/spool.h"
+#include "tools/cli/verbs/verbs.h"
+#include "zmqnet_http.h"
+
+#define GRACE_MS 1000
+#define FIRST_READ_MS 1000 /* how long the ready line waits for the other replicas of the log */
+
+struct server {
+    const struct zn_options *o;
+    zmqnet_peers *peers;
+    zmqnet_node *node;
+    zmqnet_raft *raft; /* NULL: no --data */
+    zmqnet_http *http; /* NULL: no --http */
+    struct zn_spool out, err;
+    bool started_in_conflict; /* belongs to the log's callbacks */
+
+    /* Shared by all threads. */
+    atomic_bool stopping; /* shutdown is requested; out.wake_fd wakes the main thread */
+    pthread_mutex_t lock;
+    bool ready;                /* `out` got the ready line */
+    struct zn_problem problem; /* the reason for the shutdown; exit 0: none */
+};
+
+/* Only the first problem counts. Any thread. */
+static void request_stop(struct server *s, const struct zn_problem *problem)
+{
+    pthread_mutex_lock(&s->lock);
+    if (!s->stopping)
+        s->problem = *problem;
+    s->stopping = true;
+    eventfd_write(s->out.wake_fd, 1);
+    pthread_mutex_unlock(&s->lock);
+}
+
+/* ---- output ---- */
+
+/* The ready line comes before every other line. Any thread. */
+static void put_ready(struct server *s)
+{
+    int i = zmqnet_peers_find(s->peers, s->o->name);
+    const struct zmqnet_replica removed = {.name = s->o->name, .endpoint = "-"};
+    const struct zmqnet_replica *self = i < 0 ? &removed : zmqnet_peers_get(s->peers, (size_t)i);
+    size_t others = zmqnet_peers_count(s->peers) - (i >= 0);
+    struct zn_text line = {0};
+    pthread_mutex_lock(&s->lock);
+    if (!s->ready) {
+        if (s->o->json)
+            zn_json_add(&line,
+                        "{'v':1,'event':'ready','name':%s,'endpoint':%s,'peers':%zu,'pid':%d}\n",
+                        self->name, self->endpoint, others, getpid());
+        else
+            zn_text_printf(&line, "ready %s %s %zu peer%s\n", self->name, self->endpoint, others,
+                           zn_text_s(others));
+        zn_spool_put(&s->out, &line);
+        zn_notify("READY=1");
+    }
+    s->ready = true;
+    pthread_mutex_unlock(&s->lock);
+}
+
+static void on_log(enum zmqnet_level level, const char *id, const char *text, void *arg)
+{
+    struct server *s = arg;
+    struct zn_text line = {0};
+    if (level < zn_command_level(s->o, true))
+        return;
+    zn_command_log_line(s->o, level, id, text, &line);
+    zn_spool_put(&s->err, &line);
+}
+
+/* Logs an event of the command itself, as opposed to the node. */
+static void log_event(struct server *s, enum zmqnet_level level, const char *id, const char *text)
+{
+    on_log(level, id, text, s);
+    if (s->http != NULL)
+        zmqnet_http_log(s->http, level, id, text);
+}
+
+/* How many bytes of a body to print. Formatting blocks the loop, so the rest is not even read.
+ * UTF-8 is truncated at a character boundary. */
+static size_t printed(const void *body, size_t n, size_t max)
+{
+    if (n <= max)
+        return n;
+    size_t text = zn_utf8_prefix(body, max);
+    return text + 4 > max ? text : max;
+}
+
+/* A line for a message, or for an entry of the replicated log: `from` is NULL. */
+static int put_body(struct server *s, const char *from, uint64_t index, struct zmqnet_id of,
+                    const void *body, size_t n)
+{
+    struct zn_text line = {0};
+    if (s->o->quiet)
+        return 0;
+    if (s->o->json) {
+        if (from != NULL)
+            zn_json_add(&line, "{'v':1,'event':'deliver','from':%s", from);
+        else
+            zn_json_add(&line, "{'v':1,'event':'apply','index':%ju", index);
+        zn_json_add(&line, "'id':%s,'bytes':%zu", ZN_ID(of), n);
+        zn_json_body(&line, "message", body, printed(body, n, ZN_PRINTED_JSON_MAX));
+        zn_json_add(&line, "}\n");
+    } else {
+        size_t shown = printed(body, n, ZN_PRINTED_MAX);
+        if (from != NULL)
+            zn_text_printf(&line, "deliver %s %s ", from, ZN_ID(of));
+        else
+            zn_text_printf(&line, "apply %ju %s ", index, ZN_ID(of));
+        zn_text_escaped(&line, body, shown);
+        if (shown < n)
+            zn_text_printf(&line, "... (%zu bytes)", n);
+        zn_text_add(&line, "\n");
+    }
+    put_ready(s);
+    zn_spool_put(&s->out, &line);
+    return 0;
+}
+
+static int on_message(zmqnet_node *node, const struct zmqnet_message *m, void *arg)
+{
+    (void)node;
+    return put_body(arg, m->from, 0, m->id, m->body, m->body_bytes);
+}
+
+/* ---- the replicated log; the printed lines are the state ---- */
+
+static int on_apply(const struct zmqnet_entry *entry, const void **reply, size_t *reply_bytes,
+                    void *arg)
+{
+    (void)reply;
+    (void)reply_bytes;
+    return put_body(arg, NULL, entry->index, entry->id, entry->body, entry->body_bytes);
+}
+
+static int save_nothing(FILE *to, void *arg)
+{
+    (void)to;
+    (void)arg;
+    return 0;
+}
+
+/* Refuses any state, which the next snapshot would lose. */
+static int load_nothing(FILE *from, const struct zmqnet_snapshot *snapshot, void *arg)
+{
+    (void)snapshot;
+    (void)arg;
+    return fgetc(from) == EOF ? 0 : -1;
+}
+
+static enum zmqnet_level level_of(enum zmqnet_raft_event_kind kind)
+{
+    switch (kind) {
+    case ZMQNET_RAFT_EVENT_RECOVERED: return ZMQNET_LEVEL_INFO;
+    case ZMQNET_RAFT_EVENT_BOOTSTRAPPED:
+    case ZMQNET_RAFT_EVENT_JOINING:
+    case ZMQNET_RAFT_EVENT_WAITING:
+    case ZMQNET_RAFT_EVENT_MISMATCH:
+    case ZMQNET_RAFT_EVENT_CORRUPTION: return ZMQNET_LEVEL_WARN;
+    default: return ZMQNET_LEVEL_ERROR;
+    }
+}
+
+static void log_raft_event(struct server *s, const struct zmqnet_raft_event *event)
+{
+    char id[ZN_NAME_MAX];
+    snprintf(id, sizeof id, "log.%s", zmqnet_raft_event_name(event->kind));
+    log_event(s, level_of(event->kind), id, event->text);
+}
+
+static void on_raft_event(const struct zmqnet_raft_event *event, void *arg)
+{
+    struct server *s = arg;
+    if (event->kind == ZMQNET_RAFT_EVENT_RECOVERED && s->started_in_conflict)
+        put_ready(s);
+    if (!event->fatal) {
+        log_raft_event(s, event);
+        return;
+    }
+    struct zn_problem problem;
+    bool is_of_files =
+        event->kind == ZMQNET_RAFT_EVENT_MISMATCH || event->kind == ZMQNET_RAFT_EVENT_CORRUPTION;
+    zn_problem_set(&problem, is_of_files ? ZN_PROBLEM_CONFIG : ZN_PROBLEM_FAILED, "", "%s: %s",
+                   s->o->name, event->text);
+    request_stop(s, &problem);
+}
+
+/* The replica is ready if the log works, or if no majority has answered in time. It is not ready if
+ * its log has yielded, nor until a conflict with an unrelated log has ended. */
+static void on_first_read(int status, void *arg)
+{
+    struct server *s = arg;
+    if (status == ZMQNET_ECONFLICT)
+        s->started_in_conflict = true;
+    else if (status != ZMQNET_ECLOSED)
+        put_ready(s);
+}
+
+/* Only the other replicas know whether the data directory belongs to their log, so they are asked
+ * before the ready line. */
+static int open_log(struct server *s, struct zmqnet_diag *diag)
+{
+    const struct zmqnet_raft_options options = {
+        .data_dir = s->o->data,
+        .program = "zmqnet-serve",
+        .replace = s->o->replace,
+        .restore = s->o->restore,
+        .restore_as_copy = s->o->restore_as_copy,
+        .restore_other_log = s->o->restore_other_log,
+        .apply = on_apply,
+        .save = save_nothing,
+        .load = load_nothing,
+        .on_event = on_raft_event,
+        .arg = s,
+        .clients = true,
+    };
+    int rc = zmqnet_raft_open(&s->raft, s->node, &options, diag);
+    if (rc != 0)
+        return rc;
+    const struct zmqnet_raft_call call = {.timeout_ms = FIRST_READ_MS};
+    return zmqnet_raft_read_async(s->raft, &call, on_first_read, s);
+}
+
+static void on_event(zmqnet_node *node, const struct zmqnet_event *event, void *arg)
+{
+    struct server *s = arg;
+    struct zn_problem problem;
+    (void)node;
+    if (event->code != ZMQNET_ECLASH)
+        return;
+    zn_problem_set(&problem, ZN_PROBLEM_CONFIG,
+                   "stop the other process, or give this replica its own name",
+                   "another replica runs under the name %s", s->o->name);
+    request_stop(s, &problem);
+}
+
+/* ---- opening ---- */
+
+static int open_http(struct server *s, struct zmqnet_diag *diag)
+{
+    struct zmqnet_diag why;
+    char text[ZN_HOST_MAX + 64];
+    int rc = zmqnet_http_open(&s->http, s->node, s->raft, s->o->http, s->o->http_token, &why);
+    if (rc != 0)
+        return zn_error_set(diag, rc, "--http: %s", why.text);
+    snprintf(text, sizeof text, "url=http://%s/", s->o->http);
+    log_event(s, ZMQNET_LEVEL_INFO, "http.ready", text);
+    return 0;
+}
+
+/* Reading a pipe or a device might stop the loop. */
+static int read_peers(const char *path, zmqnet_peers **peers, struct zmqnet_diag *diag)
+{
+    struct stat file;
+    *peers = NULL;
+    if (stat(path, &file) != 0 || S_ISREG(file.st_mode))
+        return zmqnet_peers_load(path, peers, diag, 1, NULL);
+    return zn_error_set(
+        diag, ZMQNET_ECONFIG,
+        "%.300s: the peers file cannot be reloaded, because it is not a regular file", path);
+}
+
+/* Runs in the node's loop, after SIGHUP and for `zmqnet reload`, so that two reloads never
+ * overlap. */
+static int on_reload(zmqnet_node *node, bool force, struct zmqnet_diag *diag, void *arg)
+{
+    struct server *s = arg;
+    char path[ZN_KEY_PATH_MAX];
+    zmqnet_peers *peers;
+    int rc = read_peers(s->o->peers, &peers, diag);
+    if (rc == 0)
+        rc = zmqnet_peers_update(node, peers, zn_keys_path(s->o, peers, s->o->name, path), force,
+                                 diag);
+    if (rc != 0 && diag->text[0] == '\0')
+        snprintf(diag->text, sizeof diag->text, "%s", zmqnet_error_text(rc));
+    if (rc == 0)
+        log_event(s, ZMQNET_LEVEL_INFO, "reload.done", s->o->peers);
+    else
+        log_event(s, ZMQNET_LEVEL_ERROR, "reload.refused", diag->text);
+    zmqnet_peers_free(&peers);
+    return rc;
+}
+
+static int open_node(struct server *s)
+{
+    const struct zn_options *o = s->o;
+    char path[ZN_KEY_PATH_MAX];
+    struct zmqnet_options options = {
+        .name = o->name,
+        .key = zn_keys_path(o, s->peers, o->name, path),
+        .listen = o->listen,
+        .handler = on_message,
+        .handler_arg = s,
+        .logger = on_log,
+        .logger_arg = s,
+        .log_level = zn_command_level(o, true),
+        .on_event = on_event,
+        .event_arg = s,
+        .on_reload = on_reload,
+        .reload_arg = s,
+    };
+    struct zmqnet_diag diag = {0};
+    int rc = zmqnet_raft_open_node(&s->node, s->peers, &options, o->data, &diag);
+    if (rc == ZMQNET_ENOPEER)
+        zn_command_check_name(o, s->peers, o->name);
+    if (rc == 0 && o->data != NULL)
+        rc = open_log(s, &diag);
+    if (rc == 0 && o->http != NULL)
+        rc = open_http(s, &diag);
+    if (rc == 0)
+        rc = zmqnet_start(s->node);
+    if (rc != 0)
+        return zn_command_problem(o, zn_problem_kind_of(rc), "", "%s: %s", o->name,
+                                  zn_diag_text(&diag, rc));
+    if (s->raft == NULL || zmqnet_peers_count(s->peers) == 1)
+        put_ready(s);
+    return 0;
+}
+
+/* ---- the main thread ---- */
+
+static void wait_for_stop(struct server *s, int signal_fd)
+{
+    uint64_t end_us = s->o->uptime_us > 0 ? zn_clock_us() + s->o->uptime_us : UINT64_MAX;
+    struct signalfd_siginfo info;
+    zmqnet_status *status;
+    while (!s->stopping && atomic_load(&s->out.error) == 0 && zn_clock_us() < end_us) {
+        struct pollfd fds[] = {
+            {s->out.wake_fd, POLLIN, 0},
+            {signal_fd, POLLIN, 0},
+            {s->out.hangup_fd, 0, 0},
+        };
+        if (poll(fds, sizeof fds / sizeof fds[0], zn_clock_left_ms(end_us)) < 0)
+            continue;
+        if (fds[2].revents != 0)
+            return;
+        while (read(signal_fd, &info, sizeof info) == sizeof info)
+            if (info.ssi_signo != SIGHUP)
+                return;
+            else if (zmqnet_reload(s->node, NULL, false, 0, &status, NULL, NULL) == 0)
+                zmqnet_status_free(&status); /* the log says what has changed, or why nothing has */
+    }
+}
+
+static uint64_t stop_us; /* when shutdown began */
+
+static void on_second_signal(int signal)
+{
+    if (zn_clock_us() - stop_us >= ZN_SAME_SIGNAL_US)
+        _exit(zn_command_signal_exit(signal)); /* the user waits no longer */
+}
+
+static void stop(struct server *s)
+{
+    const struct sigaction again = {.sa_handler = on_second_signal, .sa_flags = SA_RESTART};
+    sigset_t stop_signals = zn_output_stop_signals();
+    struct zn_text object = {0};
+    s->stopping = true; /* problems during shutdown are not reported */
+    if (s->problem.exit != 0)
+        zn_output_problem(&s->problem);
+    if (s->problem.exit != 0 && s->o->json)
+        zn_problem_object(&s->problem, &object);
+    zn_spool_put(&s->out, &object);
+    stop_us = zn_clock_us();
+    sigaction(SIGINT, &again, NULL);
+    sigaction(SIGTERM, &again, NULL);
+    pthread_sigmask(SIG_UNBLOCK, &stop_signals, NULL);
+    zn_notify("STOPPING=1");
+    if (s->http != NULL)
+        zmqnet_http_ready(s->http, false);
+    if (s->raft != NULL)
+        zmqnet_raft_transfer_leadership(s->raft);
+    zmqnet_stop(s->node, GRACE_MS);
+}
+
+/* Returns the exit code. */
+static int run(struct server *s, int signal_fd)
+{
+    int rc = open_node(s);
+    if (rc != 0)
+        return rc;
+    wait_for_stop(s, signal_fd);
+    stop(s);
+    return s->problem.exit;
+}
+
+/* Each HTTP connection has a thread. glibc would spread them over eight arenas for each core of the
+ * machine, and malloc_trim() leaves up to 64 MiB at the top of each but the first. */
+static void limit_arenas(void)
+{
+#ifdef M_ARENA_MAX
+    if (getenv("MALLOC_ARENA_MAX") == NULL)
+        mallopt(M_ARENA_MAX, 3);
+#endif
+}
+
+int zn_cmd_serve(const struct zn_options *o)
+{
+    if (o->http != NULL)
+        limit_arenas();
+    static struct server s = {.lock = PTHREAD_MUTEX_INITIALIZER};
+    int rc = 0;
+    if ((o->replace || o->restore != NULL) && o->data == NULL)
+        zn_command_fail(o, ZN_PROBLEM_USAGE, "add --data DIR",
+                        "--%s applies only to a replica with a replicated log",
+                        o->replace ? "replace" : "restore");
+    zn_command_raise_fd_limit();
+    s.o = o;
+    s.peers = zn_command_peers(o, true);
+    if (o->name == NULL)
+        zn_command_check_name(o, s.peers, NULL); /* there has to be one */
+    int signal_fd = zn_command_signal_fd(o, SIGHUP);
+    zn_spool_open(&s.out, STDOUT_FILENO, &s.err);
+    zn_spool_open(&s.err, STDERR_FILENO, NULL);
+    if (s.out.error == 0)
+        rc = run(&s, signal_fd);
+    zmqnet_raft_close(&s.raft);
+    zmqnet_close(&s.node);
+    zmqnet_http_close(&s.http);
+    zn_spool_close(&s.out);
+    zn_spool_close(&s.err);
+    zn_output_failed(s.out.error);
+    return rc;
+}

@@ -1,0 +1,16 @@
+/* SPDX-License-Identifier: MIT */
+#ifndef ZN_TOOLS_CLI_VERBS_VERBS_H
+#define ZN_TOOLS_CLI_VERBS_VERBS_H
+
+#include "tools/cli/options.h"
+#include "tools/text/text.h"
+
+/* The functions of the verbs. Each function reports its own problems and returns the exit code. */
+#define ZN_COMMAND(name, args, min, max, help) int zn_cmd_##name(const struct zn_options *o);
+ZN_VERBS(ZN_COMMAND)
+#undef ZN_COMMAND
+
+/* The page of `zmqnet help`. */
+void zn_help_summary(struct zn_text *out);
+
+#endif

@@ -1,0 +1,11 @@
+/* SPDX-License-Identifier: MIT */
+#ifndef ZN_TOOLS_CLI_VIEWS_LOG_H
+#define ZN_TOOLS_CLI_VIEWS_LOG_H
+
+#include "log/admin/survey.h"
+#include "tools/text/text.h"
+
+/* Each replicated log, with a row for each member; nothing if no answering replica keeps a log. */
+void zn_log_text(const struct zn_survey *survey, struct zn_text *out);
+
+#endif

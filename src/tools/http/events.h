@@ -1,0 +1,54 @@
+/* SPDX-License-Identifier: MIT */
+#ifndef ZN_TOOLS_HTTP_EVENTS_H
+#define ZN_TOOLS_HTTP_EVENTS_H
+
+#include <pthread.h>
+
+#include "base/limits.h"
+#include "tools/http/stream.h"
+#include "zmqnet.h"
+
+#define ZN_HTTP_KIND_MAX 32
+
+/* The last events of a replica. The format is that of server-sent events. */
+struct zn_http_events {
+    pthread_mutex_t lock;
+    pthread_cond_t changed; /* there is a new event, or `ended` */
+    struct zn_http_event {
+        uint64_t id;                 /* strictly increasing */
+        uint64_t number;             /* of the events that were added before it */
+        char kind[ZN_HTTP_KIND_MAX]; /* the id of a log line; "state" */
+        struct zn_text text;
+    } at[ZN_HTTP_EVENTS_MAX]; /* the oldest first */
+    size_t n;
+    uint64_t added_n;
+    bool ended;
+};
+
+void zn_http_events_open(struct zn_http_events *e);
+/* Add a log message, or a state change of a peer. Any thread. */
+void zn_http_events_log(struct zn_http_events *e, enum zmqnet_level level, const char *id,
+                        const char *text);
+void zn_http_events_state(struct zn_http_events *e, const struct zmqnet_event *event);
+
+/* How far a reader is. */
+struct zn_http_cursor {
+    uint64_t last;     /* the id of the event that was read */
+    uint64_t expected; /* the number of the next event that was added after the reader began */
+};
+
+/* For a reader that has had all events up to the id `last`. */
+struct zn_http_cursor zn_http_events_begin(struct zn_http_events *e, uint64_t last);
+/* Adds the reader's next event to `chunk`. If it has missed events, their number comes first. Waits
+ * for an event for up to a second, and then adds a comment. Adds nothing after the end. */
+void zn_http_events_next(struct zn_http_events *e, struct zn_http_cursor *cursor,
+                         struct zn_text *chunk);
+/* Stream the buffered events after the id `last` (NULL: all), then all new ones. A slow client
+ * misses those that are evicted meanwhile, and is told how many. */
+enum MHD_Result zn_http_events_read(struct zn_http_events *e, struct MHD_Connection *connection,
+                                    const char *last);
+/* End all streams, including any opened later. */
+void zn_http_events_end(struct zn_http_events *e);
+void zn_http_events_close(struct zn_http_events *e);
+
+#endif

@@ -1,0 +1,181 @@
+/* SPDX-License-Identifier: MIT */
+/* The routes and their handlers. Each runs in the thread of its connection, and may block. */
+#include <assert.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "mesh/wire/status_fields.h"
+#include "tools/http/exchange.h"
+#include "tools/text/connectivity.h"
+#include "tools/text/problem.h"
+#include "tools/text/status.h"
+
+/* ---- health, status, metrics, events ---- */
+
+static enum MHD_Result handle_livez(struct zn_http_exchange *x)
+{
+    return zn_http_respond_line(x, MHD_HTTP_OK, "alive");
+}
+
+static bool stores_a_log(const zmqnet_status *s)
+{
+    for (size_t i = 0; i < s->logs_n; i++)
+        if (s->logs[i].term != 0 || s->logs[i].shards != 0)
+            return true;
+    return false;
+}
+
+static enum MHD_Result handle_readyz(struct zn_http_exchange *x)
+{
+    const zmqnet_status *s = x->status;
+    const struct zmqnet_raft_status *log = zn_status_unready(s);
+    size_t reached = zn_status_reached(s);
+    bool serves = atomic_load(&x->http->ready);
+    struct zn_text line = {0};
+    bool ready = serves && !log && (s->logs_n > 0 || reached * 2 > s->peers_n);
+    zn_text_add(&line, ready ? "ready: " : "not ready: ");
+    if (!serves)
+        zn_text_add(&line, "the replica is starting or stopping\n");
+    else if (log && log->conflict)
+        zn_text_add(&line, "another replica has an unrelated log\n");
+    else if (log && log->yielded)
+        zn_text_add(&line, "its copy of the log has yielded to another log\n");
+    else if (log && log->disk_error != 0)
+        zn_text_printf(&line, "disk error: %s\n", strerror((int)log->disk_error));
+    else if (log && log->replay_diverged_to != 0)
+        zn_text_printf(&line, "its replay diverged in entries %ju..%ju%s\n", log->diverged_index,
+                       log->replay_diverged_to, ZN_SHARDS_PHRASE(log, diverged));
+    else if (log && log->diverged_index != 0)
+        zn_text_printf(&line, "its state diverged at entry %ju%s\n", log->diverged_index,
+                       ZN_SHARDS_PHRASE(log, diverged));
+    else if (log && log->stopped_index != 0)
+        zn_text_printf(&line, "entry %ju cannot be applied%s\n", log->stopped_index,
+                       ZN_SHARDS_PHRASE(log, stopped));
+    else if (log && log->shards_stopped > 0)
+        zn_text_printf(&line, "shards have stopped at this replica%s\n",
+                       ZN_SHARDS_PHRASE(log, stopped));
+    else if (log && log->stuck[0] != '\0')
+        zn_text_printf(&line, "`%s` has not returned for %u s%s\n", log->stuck, log->stuck_s,
+                       ZN_SHARDS_PHRASE(log, stuck));
+    else if (log && log->shards > 0 && log->shards_unavailable == log->shards)
+        zn_text_printf(&line, "this replica reaches none of the %u shards\n", log->shards);
+    else if (log && log->shards_unavailable > 0)
+        zn_text_printf(&line, "%u of %u shards are unavailable\n", log->shards_unavailable,
+                       log->shards);
+    else if (log && log->shards > 0)
+        zn_text_add(&line, "the shards placed on this replica have not caught up\n");
+    else if (ready && s->logs_n > 0 && !stores_a_log(s))
+        zn_text_add(&line, "the replicas that store the replicated log are reachable\n");
+    else if (log && log->leader[0] == '\0')
+        zn_text_add(&line, "the replicated log has no leader\n");
+    else if (s->logs_n > 0)
+        zn_text_printf(&line, "the replicated log has %scaught up\n", ready ? "" : "not ");
+    else
+        zn_text_printf(&line, "%zu/%zu replicas are reachable\n", reached, s->peers_n);
+    return zn_http_respond(x, ready ? MHD_HTTP_OK : MHD_HTTP_SERVICE_UNAVAILABLE,
+                           "text/plain; charset=utf-8", &line);
+}
+
+static enum MHD_Result handle_status(struct zn_http_exchange *x)
+{
+    struct zmqnet_http *h = x->http;
+    struct zn_text text = {0};
+    zmqnet_peers *peers = zn_http_peers(h);
+    struct zn_connectivity *m = peers != NULL ? malloc(sizeof *m) : NULL;
+    if (m == NULL) {
+        zmqnet_peers_free(&peers);
+        return MHD_NO;
+    }
+    zn_connectivity_init(m, peers);
+    int self = zmqnet_peers_find(peers, h->name);
+    if (self >= 0) /* a removed replica has no row */
+        zn_connectivity_add(m, self, x->status);
+    zn_connectivity_analyze(m);
+    zn_json_add(&text, "{'v':1,'name':%s", x->status->name);
+    zn_status_json(x->status, &text);
+    zn_connectivity_json(m, &text);
+    zn_json_add(&text, "'numbers':[");
+    pthread_mutex_lock(&h->lock);
+    for (size_t i = 0; i < h->numbers_n; i++)
+        zn_json_add(&text, "{'name':%s,'help':%s,'value':%.15g}", h->numbers[i].name,
+                    h->numbers[i].help, h->numbers[i].value);
+    pthread_mutex_unlock(&h->lock);
+    zn_json_add(&text, "]}\n");
+    free(m);
+    zmqnet_peers_free(&peers);
+    return zn_http_respond(x, MHD_HTTP_OK, "application/json", &text);
+}
+
+static enum MHD_Result handle_metrics(struct zn_http_exchange *x)
+{
+    struct zmqnet_http *h = x->http;
+    struct zn_text text = {0};
+    zn_metrics_text(x->status, &text);
+    zn_http_lock_node(h);
+    if (h->node != NULL)
+        zn_metrics_histograms(h->node, x->status, &text);
+    zn_http_unlock_node(h);
+    pthread_mutex_lock(&h->lock);
+    for (size_t i = 0; i < h->numbers_n; i++)
+        zn_metrics_number(&h->numbers[i], &text);
+    if (h->metrics != NULL)
+        zn_text_add(&text, h->metrics);
+    pthread_mutex_unlock(&h->lock);
+    return zn_http_respond(x, MHD_HTTP_OK, "text/plain; version=0.0.4; charset=utf-8", &text);
+}
+
+static enum MHD_Result handle_events(struct zn_http_exchange *x)
+{
+    const char *last = zn_http_header(x, "Last-Event-ID");
+    x->slot->deadline_us = UINT64_MAX;
+    return zn_http_events_read(&x->http->events, x->connection, last);
+}
+
+/* ---- routes ---- */
+
+static const struct zn_http_route routes[] = {
+    {"/", "GET", .handler = zn_http_respond_page},
+    {"/send", "POST", .handler = zn_http_handle_send},
+    {"/status", "GET", .handler = handle_status, .needs_status = true},
+    {"/events", "GET", .handler = handle_events},
+    {"/metrics", "GET", .handler = handle_metrics, .needs_status = true},
+    {"/livez", "GET", .handler = handle_livez, .needs_status = true, .is_public = true},
+    {"/readyz", "GET", .handler = handle_readyz, .needs_status = true, .is_public = true},
+};
+
+const struct zn_http_route *zn_http_route_find(const char *method, const char *path)
+{
+    /* A health check without a path of its own, like HAProxy's bare `option httpchk`. */
+    if (strcmp(method, "OPTIONS") == 0 && (strcmp(path, "/") == 0 || strcmp(path, "*") == 0))
+        path = "/readyz";
+    for (size_t i = 0; i < sizeof routes / sizeof routes[0]; i++)
+        if (strcmp(routes[i].path, path) == 0)
+            return &routes[i];
+    return NULL;
+}
+
+bool zn_http_route_allows(const struct zn_http_route *route, const char *method)
+{
+    if (strcmp(method, "OPTIONS") == 0)
+        return route->is_public;
+    return strcmp(route->method, strcmp(method, "HEAD") == 0 ? "GET" : method) == 0;
+}
+
+enum MHD_Result zn_http_dispatch(struct zn_http_exchange *x)
+{
+    struct zmqnet_http *h = x->http;
+    int rc = 0;
+    uselocale(h->locale); /* of this thread, which belongs to the connection */
+    assert(x->route != NULL);
+    if (x->route->needs_status) {
+        zn_http_lock_node(h);
+        if (h->node != NULL)
+            rc = zmqnet_status_get(h->node, NULL, 0, &x->status, NULL);
+        else
+            rc = ZMQNET_ECLOSED;
+        zn_http_unlock_node(h);
+    }
+    if (rc != 0)
+        return zn_http_respond_line(x, zn_http_status_of(rc), zmqnet_error_text(rc));
+    return x->route->handler(x);
+}
