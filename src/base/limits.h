@@ -476,7 +476,7 @@
 /* Old snapshots that compaction has to keep: for followers, backups, `load`, and a full one. */
 #define ZN_SNAPSHOTS_IN_USE_MAX (ZN_RAFT_PEERS_MAX + ZN_RAFT_BACKUPS_MAX + 2)
 /* Completions of a store that wait: those of one turn, and those that taking them causes. */
-#define ZN_STORE_COMPLETIONS_MAX 16
+#define ZN_LOGSTORE_COMPLETIONS_MAX 16
 /* Between checkpoints, which record the end of the WAL in the manifest. */
 #define ZN_CHECKPOINT_US (5 * ZN_SECOND)
 /* Between the steps of a node's scrubbers. */

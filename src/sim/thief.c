@@ -37,21 +37,21 @@ struct proposal {
     struct zn_task task; /* first */
     struct zn_latch done;
     zmqnet_node *node;
-    struct zn_cluster_message message;
+    struct zn_protocol_message message;
 };
 
 static void propose_to_all(struct zn_task *task)
 {
     struct proposal *proposal = (struct proposal *)task;
-    const struct zn_cluster_header header = {
+    const struct zn_protocol_header header = {
         .name_hash = sim_is_sharded() ? zn_name_hash(sim_log_name(0), 0) : 0,
-        .type = ZN_CLUSTER_MSG_PROPOSE};
-    size_t bytes = ZN_CLUSTER_HEADER_BYTES + zn_cluster_message_bytes(&proposal->message);
+        .type = ZN_PROTOCOL_MSG_PROPOSE};
+    size_t bytes = ZN_PROTOCOL_HEADER_BYTES + zn_protocol_message_bytes(&proposal->message);
     SIM_EACH_REPLICA (host) {
         uint8_t *at = zn_node_post(proposal->node, zn_node_find(proposal->node, host->name), bytes);
         if (!at)
             continue;
-        zn_cluster_message_encode(zn_cluster_header_encode(at, &header), &proposal->message);
+        zn_protocol_message_encode(zn_protocol_header_encode(at, &header), &proposal->message);
         zn_node_post_end(proposal->node);
     }
     zn_latch_open(&proposal->done);
@@ -63,7 +63,7 @@ static void propose(zmqnet_node *node, const struct sim_body *body, const void *
         .task.run = propose_to_all,
         .done = ZN_LATCH_INITIALIZER,
         .node = node,
-        .message.type = ZN_CLUSTER_MSG_PROPOSE,
+        .message.type = ZN_PROTOCOL_MSG_PROPOSE,
         .message.propose.term = UINT64_MAX,
         .message.propose.id = {.origin = body->id + 1, .seq = 1},
         .message.propose.since = 1,

@@ -11,37 +11,37 @@
 #include "mesh/wire/log_protocol.h"
 
 /* To be freed. */
-static uint8_t *encode(const struct zn_cluster_message *m)
+static uint8_t *encode(const struct zn_protocol_message *m)
 {
-    uint8_t *body = malloc(zn_cluster_message_bytes(m) + 1);
+    uint8_t *body = malloc(zn_protocol_message_bytes(m) + 1);
     assert(body);
-    zn_cluster_message_encode(body, m);
+    zn_protocol_message_encode(body, m);
     return body;
 }
 
 static void read_message(const uint8_t *data, size_t n)
 {
     struct zn_reader in = {data, data + n};
-    struct zn_cluster_header header;
-    struct zn_cluster_message m;
+    struct zn_protocol_header header;
+    struct zn_protocol_message m;
     struct zn_match matches[ZN_RAFT_MEMBERS_MAX];
-    if (!zn_cluster_header_decode(&in, &header))
+    if (!zn_protocol_header_decode(&in, &header))
         return;
     for (struct zn_reader part;
-         header.type == ZN_CLUSTER_MSG_BUNDLE && zn_cluster_bundle_take(&in, &part);) {
+         header.type == ZN_PROTOCOL_MSG_BUNDLE && zn_protocol_bundle_take(&in, &part);) {
         assert(data < part.at && part.at <= part.end && part.end <= data + n);
         read_message(part.at, zn_reader_left(&part));
     }
-    if (!zn_cluster_message_decode(in, header.type, &m, matches))
+    if (!zn_protocol_message_decode(in, header.type, &m, matches))
         return;
-    size_t bytes = zn_cluster_message_bytes(&m);
+    size_t bytes = zn_protocol_message_bytes(&m);
     assert(bytes <= (size_t)(in.end - in.at));
 
     /* Not compared with the input, which may have any nonzero word for `true`. */
     uint8_t *first = encode(&m);
     const struct zn_reader again = {first, first + bytes};
-    assert(zn_cluster_message_decode(again, header.type, &m, matches));
-    assert(zn_cluster_message_bytes(&m) == bytes);
+    assert(zn_protocol_message_decode(again, header.type, &m, matches));
+    assert(zn_protocol_message_bytes(&m) == bytes);
     uint8_t *second = encode(&m);
     assert(memcmp(first, second, bytes) == 0);
     free(first);

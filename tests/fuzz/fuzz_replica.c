@@ -308,7 +308,7 @@ uint64_t __wrap_zn_clock_us(void) { return now_us; }
 
 static bool is_idle(const zmqnet_raft *raft)
 {
-    return zn_store_is_idle(raft->group->store) && !zn_store_is_due(raft->group->store) &&
+    return zn_logstore_is_idle(raft->group->store) && !zn_logstore_is_due(raft->group->store) &&
            zn_worker_is_idle(&raft->group->applier.worker) &&
            zn_worker_is_idle(&raft->group->applier.capture.worker);
 }

@@ -30,7 +30,7 @@ def test_every_raft_message_is_there_with_its_fields():
 
 
 def test_every_cluster_message_is_there():
-    types = re.findall(r"^ +ZN_CLUSTER_MSG_(\w+)(?: = (\d+))?,", source("log/protocols/message.h"), re.M)
+    types = re.findall(r"^ +ZN_PROTOCOL_MSG_(\w+)(?: = (\d+))?,", source("log/protocols/message.h"), re.M)
     expected = [(int(given or number), name) for number, (name, given) in enumerate(types, int(types[0][1]))]
     assert [row[:2] for row in rows(CLUSTER)] == expected
 

@@ -12,7 +12,8 @@
 #include "disk/files/io.h"
 #include "os/clock.h"
 
-static void failed(struct zn_directory *dir, enum zn_store_work work, const struct zn_fault *fault)
+static void failed(struct zn_directory *dir, enum zn_logstore_work work,
+                   const struct zn_fault *fault)
 {
     dir->appender.last_error = fault->error;
     zn_jobs_track_wal(dir, work, fault->code, fault);
@@ -59,7 +60,7 @@ static void preallocate_if_due(struct zn_directory *dir)
 
 /* ---- a batch ---- */
 
-int zn_store_append(struct zn_store *store, const struct zn_raft_record *record)
+int zn_logstore_append(struct zn_logstore *store, const struct zn_raft_record *record)
 {
     struct zn_log_slot *slot = store->slot;
     struct zn_appender *appender = &store->dir->appender;
@@ -80,12 +81,12 @@ int zn_store_append(struct zn_store *store, const struct zn_raft_record *record)
     return 0;
 }
 
-uint64_t zn_store_record_bytes_max(const struct zn_store *store)
+uint64_t zn_logstore_record_bytes_max(const struct zn_logstore *store)
 {
     return zn_wal_record_bytes_max(&store->dir->wal);
 }
 
-void zn_store_ask_to_append(struct zn_store *store)
+void zn_logstore_ask_to_append(struct zn_logstore *store)
 {
     struct zn_log_slot *slot = store->slot;
     if (!slot || slot->is_asking || !store->has_log)
@@ -158,7 +159,7 @@ static void start_write(struct zn_directory *dir, void (*gather)(void *arg))
 }
 
 /* A directory that misses this round is not forgotten: the end of its writes wakes the loop. */
-void zn_stores_write(struct zn_stores *stores, void (*gather)(void *arg))
+void zn_logstores_write(struct zn_logstores *stores, void (*gather)(void *arg))
 {
     struct zn_wal_ring *ring = &stores->ring;
     struct zn_directory *dir = stores->next_writer;
@@ -216,7 +217,7 @@ static void report_if_too_slow(struct zn_directory *dir)
     if (appender->was_too_slow || dir->now_us < appender->batch_us + ZN_SLOW_WRITE_US)
         return;
     appender->was_too_slow = true;
-    zn_jobs_broadcast(dir, &(struct zn_store_completion){.type = ZN_STORE_SLOW});
+    zn_jobs_broadcast(dir, &(struct zn_logstore_completion){.type = ZN_LOGSTORE_SLOW});
 }
 
 struct durable_batch {
@@ -235,7 +236,7 @@ static int record_written(const struct zn_record *record, void *arg)
     zn_history_add(&slot->history, ZN_DATAFILE_SEGMENT, dir->wal.current.segment.number, record);
     batch->appended.bytes = record->extent.bytes;
     if (slot->store)
-        zn_jobs_notice(slot->store, ZN_STORE_APPENDED, NULL)->appended = batch->appended;
+        zn_jobs_notice(slot->store, ZN_LOGSTORE_APPENDED, NULL)->appended = batch->appended;
     return 0;
 }
 
@@ -260,8 +261,8 @@ static void finish_write(struct zn_directory *dir)
         works_again = true;
     }
     if (works_again)
-        zn_jobs_broadcast(dir,
-                          &(struct zn_store_completion){ZN_STORE_WORKING, .work = ZN_WORK_APPEND});
+        zn_jobs_broadcast(
+            dir, &(struct zn_logstore_completion){ZN_LOGSTORE_WORKING, .work = ZN_WORK_APPEND});
 
     struct durable_batch batch = {dir, .appended = {.batch_bytes = appender->batch.bytes.n,
                                                     .took_us = zn_clock_us() - appender->batch_us}};
@@ -281,7 +282,7 @@ void zn_appender_poll(struct zn_directory *dir)
         finish_write(dir);
 }
 
-size_t zn_stores_shrink(struct zn_stores *stores, size_t kept_bytes)
+size_t zn_logstores_shrink(struct zn_logstores *stores, size_t kept_bytes)
 {
     size_t freed_bytes = 0;
     for (struct zn_directory *dir = stores->directories; dir; dir = dir->next) {

@@ -44,12 +44,12 @@ void zn_compactor_unpin(struct zn_directory *dir, struct zn_log_slot *slot,
 
 /* ---- when the disk is short of room ---- */
 
-static uint64_t snapshot_cost(const struct zn_store *store)
+static uint64_t snapshot_cost(const struct zn_logstore *store)
 {
-    return zn_store_next_snapshot_bytes(store) + SNAPSHOT_OVERHEAD_BYTES;
+    return zn_logstore_next_snapshot_bytes(store) + SNAPSHOT_OVERHEAD_BYTES;
 }
 
-static bool may_be_asked(const struct zn_store *store)
+static bool may_be_asked(const struct zn_logstore *store)
 {
     return store && !store->space.is_asked && store->space.uncovered_bytes > 0;
 }
@@ -70,14 +70,14 @@ static void ask_for_snapshots(struct zn_directory *dir)
         return;
     double average = (double)uncovered_bytes / (double)cost;
     for (const struct zn_log_slot *slot = dir->slots; slot; slot = slot->next) {
-        struct zn_store *store = zn_log_slot_running_store(slot);
+        struct zn_logstore *store = zn_log_slot_running_store(slot);
         if (!may_be_asked(store))
             continue;
         double yield = (double)store->space.uncovered_bytes / (double)snapshot_cost(store);
         if (yield * SPARING_FACTOR < average)
             continue;
         store->space.is_asked = true;
-        zn_jobs_notice(store, ZN_STORE_SNAPSHOT_WANTED, NULL);
+        zn_jobs_notice(store, ZN_LOGSTORE_SNAPSHOT_WANTED, NULL);
     }
 }
 
@@ -218,7 +218,7 @@ static int move_records(struct zn_logdir *files, struct zn_file_job *file_job)
 
 static void adopt_moved(struct zn_log_slot *slot, struct zn_move *move)
 {
-    struct zn_store *store = slot->store;
+    struct zn_logstore *store = slot->store;
     if (!store || !store->has_log) {
         zn_history_moved(&slot->history, move->wal_first, &(struct zn_history){0}, 0);
         return;
@@ -236,7 +236,7 @@ static void report_abandoned(struct zn_directory *dir, const struct zn_log_slot 
     size_t n = strlen(fault.what);
     snprintf(fault.what + n, sizeof fault.what - n, ", and %s is not running",
              zn_name_phrase("log", slot->name).text);
-    zn_jobs_notice_of(dir, slot, ZN_STORE_ABANDONED, &fault);
+    zn_jobs_notice_of(dir, slot, ZN_LOGSTORE_ABANDONED, &fault);
 }
 
 static void records_moved(struct zn_directory *dir, struct zn_log_job *log_job)

@@ -7,7 +7,7 @@
 /* A failing disk may take minutes for one read, so a streak is forgotten only after long. */
 #define STREAK_GAP_US (300 * ZN_SECOND)
 
-size_t zn_damaged_files_count_runs(const struct zn_store *store)
+size_t zn_damaged_files_count_runs(const struct zn_logstore *store)
 {
     const struct zn_history *history = &store->slot->history;
     size_t n = 0;
@@ -22,7 +22,7 @@ size_t zn_damaged_files_count_runs(const struct zn_store *store)
     return n;
 }
 
-struct zn_damaged_files zn_store_damaged_files(const struct zn_store *store)
+struct zn_damaged_files zn_logstore_damaged_files(const struct zn_logstore *store)
 {
     const struct zn_damaged_log *own = &store->damaged;
     struct zn_damaged_files damaged = {
@@ -85,16 +85,16 @@ bool zn_damaged_files_judge_wal(struct zn_directory *dir, const struct zn_fault 
     zn_scrub_request(&dir->scrubber.schedule);
     enum verdict verdict = judge(&dir->damaged.reads[file.kind], &file, fault, dir->now_us);
     if (verdict == NEW_STREAK)
-        zn_jobs_broadcast(dir,
-                          &(struct zn_store_completion){ZN_STORE_READ_FAILING, .fault = *fault});
+        zn_jobs_broadcast(
+            dir, &(struct zn_logstore_completion){ZN_LOGSTORE_READ_FAILING, .fault = *fault});
     if (verdict != GIVE_UP)
         return false;
     if (file.kind == ZN_DATAFILE_MANIFEST)
         dir->damaged.manifest = true;
     else
         give_up_segment(dir, file.number);
-    zn_jobs_broadcast(
-        dir, &(struct zn_store_completion){ZN_STORE_DAMAGED_FILE, .fault = *fault, .file = file});
+    zn_jobs_broadcast(dir, &(struct zn_logstore_completion){ZN_LOGSTORE_DAMAGED_FILE,
+                                                            .fault = *fault, .file = file});
     return true;
 }
 
@@ -108,14 +108,14 @@ static bool is_known(const struct zn_damaged_log *damaged, const struct zn_dataf
 }
 
 /* Only the latest one needs a repair: any other was kept for a transfer or a backup. */
-static void give_up_snapshot(struct zn_store *store, uint64_t index)
+static void give_up_snapshot(struct zn_logstore *store, uint64_t index)
 {
     if (index != 0 && index == store->snapshots.latest_index)
         store->damaged.snapshot_index = index;
     store->damaged.last_snapshot_index = index;
 }
 
-bool zn_store_judge_read(struct zn_store *store, const struct zn_fault *fault)
+bool zn_logstore_judge_read(struct zn_logstore *store, const struct zn_fault *fault)
 {
     struct zn_datafile file;
     /* A subdirectory that could not be opened for the job says nothing of its files. */
@@ -129,10 +129,10 @@ bool zn_store_judge_read(struct zn_store *store, const struct zn_fault *fault)
     zn_scrub_request(&store->dir->scrubber.schedule);
     enum verdict verdict = judge(&store->damaged.reads[file.kind], &file, fault, store->now_us);
     if (verdict == NEW_STREAK)
-        zn_jobs_notice(store, ZN_STORE_READ_FAILING, fault);
+        zn_jobs_notice(store, ZN_LOGSTORE_READ_FAILING, fault);
     if (verdict != GIVE_UP)
         return false;
-    zn_jobs_notice(store, ZN_STORE_DAMAGED_FILE, fault)->file = file;
+    zn_jobs_notice(store, ZN_LOGSTORE_DAMAGED_FILE, fault)->file = file;
     if (file.kind == ZN_DATAFILE_METADATA)
         store->damaged.metadata = true;
     else if (file.kind == ZN_DATAFILE_SNAPSHOT)
@@ -162,7 +162,7 @@ void zn_damaged_files_check_directory(struct zn_directory *dir)
             slot->store->damaged.metadata = true;
 }
 
-void zn_damaged_files_check_subdirectory(struct zn_store *store)
+void zn_damaged_files_check_subdirectory(struct zn_logstore *store)
 {
     struct zn_damaged_log *damaged = &store->damaged;
     damaged->subdirectory &=
@@ -182,15 +182,15 @@ void zn_damaged_files_check_subdirectory(struct zn_store *store)
 
 /* ---- repairs ---- */
 
-bool zn_store_take_wal_repair(struct zn_store *store, uint64_t *index)
+bool zn_logstore_take_wal_repair(struct zn_logstore *store, uint64_t *index)
 {
     const struct zn_directory *dir = store->dir;
-    bool has_damaged_records = zn_store_damaged_files(store).records;
+    bool has_damaged_records = zn_logstore_damaged_files(store).records;
     /* No segment goes before a later one has a record, of whichever log. */
     bool needs_record =
         dir->damaged.segment != 0 && dir->damaged.segment >= dir->wal.current.segment.number;
     if (!(has_damaged_records || needs_record) || store->snapshots.compactions_n > 0 ||
-        zn_store_backs_off(store, ZN_WORK_WAL_REPAIR, store->now_us))
+        zn_logstore_backs_off(store, ZN_WORK_WAL_REPAIR, store->now_us))
         return false;
     /* Nothing tells whether the step succeeds. */
     zn_backoff_begin(&store->backoffs[ZN_WORK_WAL_REPAIR], store->now_us);
@@ -204,7 +204,7 @@ bool zn_store_take_wal_repair(struct zn_store *store, uint64_t *index)
 
 static void broadcast_repair(struct zn_directory *dir, struct zn_datafile file)
 {
-    zn_jobs_broadcast(dir, &(struct zn_store_completion){ZN_STORE_REPAIRED, .file = file});
+    zn_jobs_broadcast(dir, &(struct zn_logstore_completion){ZN_LOGSTORE_REPAIRED, .file = file});
 }
 
 void zn_damaged_files_manifest_written(struct zn_directory *dir)
@@ -223,30 +223,30 @@ void zn_damaged_files_wal_compacted(struct zn_directory *dir, uint64_t oldest_se
     damaged->segment = 0;
 }
 
-void zn_damaged_files_metadata_written(struct zn_store *store)
+void zn_damaged_files_metadata_written(struct zn_logstore *store)
 {
     if (!store->damaged.metadata)
         return;
-    zn_jobs_notice(store, ZN_STORE_REPAIRED, NULL)->file =
+    zn_jobs_notice(store, ZN_LOGSTORE_REPAIRED, NULL)->file =
         (struct zn_datafile){ZN_DATAFILE_METADATA, 0, ZN_METADATA_NAME};
     store->damaged.metadata = false;
 }
 
-void zn_damaged_files_snapshot_replaced(struct zn_store *store)
+void zn_damaged_files_snapshot_replaced(struct zn_logstore *store)
 {
     struct zn_damaged_log *damaged = &store->damaged;
     if (damaged->snapshot_index == 0)
         return;
-    zn_jobs_notice(store, ZN_STORE_REPAIRED, NULL)->file =
+    zn_jobs_notice(store, ZN_LOGSTORE_REPAIRED, NULL)->file =
         zn_datafile_snapshot(damaged->snapshot_index);
     damaged->snapshot_index = 0;
 }
 
-void zn_damaged_files_compacted(struct zn_store *store, uint64_t oldest_moved)
+void zn_damaged_files_compacted(struct zn_logstore *store, uint64_t oldest_moved)
 {
     struct zn_damaged_log *damaged = &store->damaged;
     if (damaged->moved == 0 || damaged->moved >= oldest_moved)
         return;
-    zn_jobs_notice(store, ZN_STORE_REPAIRED, NULL)->file = zn_datafile_moved(damaged->moved);
+    zn_jobs_notice(store, ZN_LOGSTORE_REPAIRED, NULL)->file = zn_datafile_moved(damaged->moved);
     damaged->moved = 0;
 }

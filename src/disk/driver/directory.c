@@ -10,9 +10,9 @@
 
 /* ---- the startup ---- */
 
-void zn_stores_init(struct zn_stores *stores, struct zn_ring_loop loop)
+void zn_logstores_init(struct zn_logstores *stores, struct zn_ring_loop loop)
 {
-    *stores = (struct zn_stores){.ring.loop = loop, .leave_lock = PTHREAD_MUTEX_INITIALIZER};
+    *stores = (struct zn_logstores){.ring.loop = loop, .leave_lock = PTHREAD_MUTEX_INITIALIZER};
 }
 
 /* In a worker's thread. */
@@ -39,7 +39,7 @@ static struct zn_directory *new_directory(const char *path)
     return dir;
 }
 
-int zn_directory_acquire(struct zn_directory **dir, const struct zn_stores *stores,
+int zn_directory_acquire(struct zn_directory **dir, const struct zn_logstores *stores,
                          const char *path, struct zn_fault *fault)
 {
     *dir = new_directory(path);
@@ -92,7 +92,7 @@ int zn_directory_lock(struct zn_directory *dir, struct zn_fault *fault)
     return 0;
 }
 
-void zn_directory_attach(struct zn_directory *dir, struct zn_stores *stores)
+void zn_directory_attach(struct zn_directory *dir, struct zn_logstores *stores)
 {
     assert(!dir->stores || dir->stores == stores);
     if (dir->stores)
@@ -125,7 +125,7 @@ static void report_release(struct zn_directory *dir, const struct zn_checkpoint_
         zn_jobs_track_wal(dir, ZN_WORK_RELEASE, job->release_rc, &job->job.fault);
     } else if (job->released_n > 0) {
         dir->backoffs[ZN_WORK_RELEASE] = (struct zn_backoff){0};
-        zn_jobs_broadcast(dir, &(struct zn_store_completion){.type = ZN_STORE_RELEASED});
+        zn_jobs_broadcast(dir, &(struct zn_logstore_completion){.type = ZN_LOGSTORE_RELEASED});
     }
 }
 
@@ -177,7 +177,7 @@ static void report_unopened(struct zn_directory *dir)
         snprintf(others, sizeof others, ", nor are %u more", n - 1);
     zn_fault_refused(&fault, zn_datafile_subdirectory(first->name).name, "%s is not open%s",
                      zn_name_phrase("log", first->name).text, others);
-    zn_jobs_notice_of(dir, first, ZN_STORE_UNOPENED, &fault);
+    zn_jobs_notice_of(dir, first, ZN_LOGSTORE_UNOPENED, &fault);
 }
 
 static void tick(struct zn_directory *dir)
@@ -208,7 +208,7 @@ static bool turn(struct zn_directory *dir)
     bool has_ended_job = zn_jobs_end_one(dir);
     /* While all its logs wait for a file, nothing else touches the disk. */
     for (const struct zn_log_slot *r = dir->slots; r; r = r->next) {
-        if (!zn_log_slot_runs(r) || (dir->has_wal && zn_store_is_waiting(r->store)))
+        if (!zn_log_slot_runs(r) || (dir->has_wal && zn_logstore_is_waiting(r->store)))
             continue;
         if (dir->has_wal)
             tick(dir);
@@ -219,7 +219,7 @@ static bool turn(struct zn_directory *dir)
     return has_ended_job;
 }
 
-uint64_t zn_stores_turn(struct zn_stores *stores, uint64_t now_us)
+uint64_t zn_logstores_turn(struct zn_logstores *stores, uint64_t now_us)
 {
     bool has_more = false;
     zn_appender_poll_ring(&stores->ring);
@@ -249,7 +249,7 @@ void zn_directory_assert_invariants(const struct zn_directory *dir)
 
 /* ---- the end ---- */
 
-static bool has_other_store(const struct zn_directory *dir, const struct zn_store *store)
+static bool has_other_store(const struct zn_directory *dir, const struct zn_logstore *store)
 {
     for (const struct zn_log_slot *r = dir->slots; r; r = r->next)
         if (r->store && r->store != store)
@@ -257,7 +257,7 @@ static bool has_other_store(const struct zn_directory *dir, const struct zn_stor
     return false;
 }
 
-bool zn_directory_can_spare(const struct zn_directory *dir, const struct zn_store *store)
+bool zn_directory_can_spare(const struct zn_directory *dir, const struct zn_logstore *store)
 {
     return has_other_store(dir, store) ||
            (dir->appender.state != ZN_APPENDER_WRITING && zn_worker_is_idle(&dir->worker) &&
@@ -266,7 +266,7 @@ bool zn_directory_can_spare(const struct zn_directory *dir, const struct zn_stor
 
 static void detach(struct zn_directory *dir)
 {
-    struct zn_stores *stores = dir->stores;
+    struct zn_logstores *stores = dir->stores;
     struct zn_directory **link = &stores->directories;
     while (*link != dir)
         link = &(*link)->next;
@@ -276,7 +276,7 @@ static void detach(struct zn_directory *dir)
     dir->stores = NULL;
 }
 
-static void leave(struct zn_store *store)
+static void leave(struct zn_logstore *store)
 {
     struct zn_log_slot *slot = store->slot;
     struct zn_directory *dir = store->dir;
@@ -285,7 +285,7 @@ static void leave(struct zn_store *store)
     zn_history_drop_oldest(history, zn_history_count_before(history, 0));
     dir->compactor.is_due = true;
     if (store->is_listed_as_due) {
-        struct zn_store **link = &store->stores->due;
+        struct zn_logstore **link = &store->stores->due;
         while (*link != store)
             link = &(*link)->next_due;
         *link = store->next_due;
@@ -297,7 +297,7 @@ static void leave(struct zn_store *store)
         detach(dir);
 }
 
-void zn_store_leave(struct zn_store *store)
+void zn_logstore_leave(struct zn_logstore *store)
 {
     store->is_stopped = true;
     if (!store->slot)
@@ -309,13 +309,13 @@ void zn_store_leave(struct zn_store *store)
         zn_mutex_unlock(&store->stores->leave_lock);
 }
 
-void zn_stores_drain(struct zn_stores *stores)
+void zn_logstores_drain(struct zn_logstores *stores)
 {
     zn_wal_ring_drain(&stores->ring);
     while (stores->directories)
         for (struct zn_log_slot *r = stores->directories->slots; r; r = r->next)
             if (r->store)
-                zn_store_leave(r->store);
+                zn_logstore_leave(r->store);
 }
 
 /* A batch that was still being written does not count: nobody is left to act on it. */

@@ -2,11 +2,11 @@
 /*
  * The data of the store. store.h has its rules. There are four levels:
  *
- *     struct zn_stores     one node. It has the io_uring, and a list of directories.
+ *     struct zn_logstores     one node. It has the io_uring, and a list of directories.
  *     struct zn_directory  one data directory. It has the WAL, and a list of log slots.
  *     struct zn_log_slot   one log in that directory, open or not. It knows where the log's records
  *                          are, and points to the store if the log is open.
- *     struct zn_store      one open log. It has the subdirectory, and the completions.
+ *     struct zn_logstore      one open log. It has the subdirectory, and the completions.
  *
  * Each file calls only files further down; `make tidy` checks the order.
  *
@@ -53,7 +53,7 @@ struct zn_backoff {
 /* The queue must hold the completions of one job or one tick, both of the store and of its
  * directory. It must also hold those that the caller causes while it empties the queue. */
 struct zn_completions {
-    struct zn_store_completion at[ZN_STORE_COMPLETIONS_MAX];
+    struct zn_logstore_completion at[ZN_LOGSTORE_COMPLETIONS_MAX];
     size_t n, taken_n;
 };
 
@@ -78,9 +78,9 @@ struct zn_log_job {
     char name[ZN_NAME_MAX + 1];
 };
 
-void zn_jobs_submit(struct zn_store *store, struct zn_file_job *job,
+void zn_jobs_submit(struct zn_logstore *store, struct zn_file_job *job,
                     int (*run)(struct zn_logdir *files, struct zn_file_job *job),
-                    void (*end)(struct zn_store *store, struct zn_file_job *job));
+                    void (*end)(struct zn_logstore *store, struct zn_file_job *job));
 void zn_jobs_submit_wal(struct zn_directory *dir, struct zn_wal_job *job,
                         int (*run)(struct zn_datadir *files, struct zn_wal_job *job),
                         void (*end)(struct zn_directory *dir, struct zn_wal_job *job));
@@ -93,17 +93,17 @@ bool zn_jobs_end_one(struct zn_directory *dir);
 
 /* Both functions queue a completion and return it, so that the caller can set the member of the
  * union. `fault` may be NULL. */
-struct zn_store_completion *zn_jobs_complete(struct zn_store *store,
-                                             enum zn_store_completion_type type,
-                                             const struct zn_file_job *job);
-struct zn_store_completion *zn_jobs_notice(struct zn_store *store,
-                                           enum zn_store_completion_type type,
-                                           const struct zn_fault *fault);
+struct zn_logstore_completion *zn_jobs_complete(struct zn_logstore *store,
+                                                enum zn_logstore_completion_type type,
+                                                const struct zn_file_job *job);
+struct zn_logstore_completion *zn_jobs_notice(struct zn_logstore *store,
+                                              enum zn_logstore_completion_type type,
+                                              const struct zn_fault *fault);
 /* Sends a notice to each store of the directory. */
-void zn_jobs_broadcast(struct zn_directory *dir, const struct zn_store_completion *notice);
+void zn_jobs_broadcast(struct zn_directory *dir, const struct zn_logstore_completion *notice);
 /* Sends a notice about a log that is not running to a store that can report it. */
 void zn_jobs_notice_of(struct zn_directory *dir, const struct zn_log_slot *slot,
-                       enum zn_store_completion_type type, const struct zn_fault *fault);
+                       enum zn_logstore_completion_type type, const struct zn_fault *fault);
 /* Prefixes the file name in a fault with the log's subdirectory, so that the stores of other logs
  * can report it. */
 struct zn_fault zn_fault_located(const struct zn_fault *fault, const struct zn_log_slot *slot);
@@ -111,10 +111,12 @@ struct zn_fault zn_fault_located(const struct zn_fault *fault, const struct zn_l
 /* These implement rule 5 of store.h. The first starts a back-off. The second also reports the
  * failure, unless it was already reported. The third handles both results of a job. */
 void zn_backoff_begin(struct zn_backoff *backoff, uint64_t now_us);
-void zn_jobs_failed(struct zn_store *store, enum zn_store_work work, const struct zn_fault *fault);
-void zn_jobs_track(struct zn_store *store, enum zn_store_work work, const struct zn_file_job *job);
+void zn_jobs_failed(struct zn_logstore *store, enum zn_logstore_work work,
+                    const struct zn_fault *fault);
+void zn_jobs_track(struct zn_logstore *store, enum zn_logstore_work work,
+                   const struct zn_file_job *job);
 /* Like zn_jobs_track(), for the work of a directory. `fault` is used only if `rc` is not 0. */
-void zn_jobs_track_wal(struct zn_directory *dir, enum zn_store_work work, int rc,
+void zn_jobs_track_wal(struct zn_directory *dir, enum zn_logstore_work work, int rc,
                        const struct zn_fault *fault);
 
 /* ---- damaged_files.c ---- */
@@ -142,19 +144,19 @@ struct zn_damaged_log {
     struct zn_read_failures reads[ZN_DATAFILE_MOVED + 1];
 };
 
-/* Like zn_store_judge_read(), for the manifest or a segment. */
+/* Like zn_logstore_judge_read(), for the manifest or a segment. */
 bool zn_damaged_files_judge_wal(struct zn_directory *dir, const struct zn_fault *fault);
 /* If the directory was removed, both functions declare all its files damaged at once. */
 void zn_damaged_files_check_directory(struct zn_directory *dir);
-void zn_damaged_files_check_subdirectory(struct zn_store *store);
+void zn_damaged_files_check_subdirectory(struct zn_logstore *store);
 /* Returns how many runs of the log's history there are, up to the last run in a damaged file. */
-size_t zn_damaged_files_count_runs(const struct zn_store *store);
+size_t zn_damaged_files_count_runs(const struct zn_logstore *store);
 /* These functions report the events that complete a repair. */
 void zn_damaged_files_manifest_written(struct zn_directory *dir);
 void zn_damaged_files_wal_compacted(struct zn_directory *dir, uint64_t oldest_segment);
-void zn_damaged_files_metadata_written(struct zn_store *store);
-void zn_damaged_files_snapshot_replaced(struct zn_store *store);
-void zn_damaged_files_compacted(struct zn_store *store, uint64_t oldest_moved);
+void zn_damaged_files_metadata_written(struct zn_logstore *store);
+void zn_damaged_files_snapshot_replaced(struct zn_logstore *store);
+void zn_damaged_files_compacted(struct zn_logstore *store, uint64_t oldest_moved);
 
 /* ---- metadata.c ---- */
 
@@ -181,7 +183,7 @@ struct zn_metadata_writer {
 };
 
 /* Rewrites the metadata, unless a rewrite is already in progress or is backing off. */
-void zn_metadata_writer_rewrite(struct zn_store *store);
+void zn_metadata_writer_rewrite(struct zn_logstore *store);
 
 /* ---- scrubber.c ---- */
 
@@ -218,7 +220,7 @@ struct zn_quick_checker {
 /* Both functions start a quick check if one is due. Otherwise the first function may start the next
  * step of a pass. */
 void zn_scrubber_tick(struct zn_directory *dir);
-void zn_scrubber_tick_log(struct zn_store *store);
+void zn_scrubber_tick_log(struct zn_logstore *store);
 
 /* ---- space.c ---- */
 
@@ -232,7 +234,7 @@ struct zn_reservation {
 struct zn_log_space {
     uint64_t uncovered_bytes; /* its records that no snapshot covers, at the last division */
     struct zn_reservation own, incoming;
-    bool is_take_waiting; /* zn_store_create_snapshot() waits for a reservation */
+    bool is_take_waiting; /* zn_logstore_create_snapshot() waits for a reservation */
     bool is_asked;        /* for a snapshot, since its latest one */
 };
 
@@ -243,7 +245,7 @@ struct zn_space {
     uint64_t reserved_bytes;                          /* the sum of all reservations */
     uint64_t reserved_us;                             /* when the last one was made */
     uint64_t wanted_bytes, wanted_until_us;
-    uint64_t needed_until_us; /* since zn_store_spend_reserve() */
+    uint64_t needed_until_us; /* since zn_logstore_spend_reserve() */
     bool is_exact;            /* no snapshot has been written since the last measurement began */
     uint64_t short_since_us;  /* 0: there is room */
     struct zn_room_ledger ledger;
@@ -270,9 +272,9 @@ void zn_space_grown(struct zn_directory *dir, uint64_t bytes);
 /* A batch of this length has been written. */
 void zn_space_appended(struct zn_directory *dir, uint64_t bytes);
 /* Reserves the space for the log's own next snapshot. Returns false if the snapshot must wait. */
-bool zn_space_reserve_own(struct zn_store *store);
+bool zn_space_reserve_own(struct zn_logstore *store);
 /* The snapshot has its final name, or has failed. */
-void zn_space_release(struct zn_store *store, struct zn_reservation *reservation);
+void zn_space_release(struct zn_logstore *store, struct zn_reservation *reservation);
 
 /* ---- snapshots.c ---- */
 
@@ -306,10 +308,10 @@ struct zn_snapshot_files {
 };
 
 /* Creates the file of the log's own snapshot, unless that must go on waiting for space. */
-void zn_snapshot_files_create_if_reserved(struct zn_store *store);
+void zn_snapshot_files_create_if_reserved(struct zn_logstore *store);
 /* Compacts without a new snapshot. This is needed after startup, and after records have been
  * moved. */
-void zn_snapshot_files_compact_records(struct zn_store *store);
+void zn_snapshot_files_compact_records(struct zn_logstore *store);
 /* If the fault is a full disk, deletes the segments that the WAL keeps for recycling. */
 void zn_make_room(struct zn_directory *dir, const struct zn_fault *fault);
 
@@ -434,7 +436,7 @@ struct zn_log_slot {
     struct zn_log_slot *next;
     char name[ZN_NAME_MAX + 1];
     uint64_t storage_id;       /* 0: the manifest does not name it */
-    struct zn_store *store;    /* NULL: it is not open */
+    struct zn_logstore *store; /* NULL: it is not open */
     bool was_opened;           /* by this process */
     bool is_deleting;          /* no further zn_log_job may start */
     struct zn_history history; /* includes moved records only while store->has_log */
@@ -446,11 +448,11 @@ struct zn_log_slot {
 };
 
 struct zn_directory {
-    struct zn_directory *next; /* of `stores` */
-    struct zn_stores *stores;  /* NULL until a store is attached, and when the last has left */
-    atomic_uint owners_n;      /* stores that are not finished; the last one closes it */
-    struct zn_ring_loop loop;  /* for the workers */
-    uint64_t now_us;           /* of the last turn */
+    struct zn_directory *next;   /* of `stores` */
+    struct zn_logstores *stores; /* NULL until a store is attached, and when the last has left */
+    atomic_uint owners_n;        /* stores that are not finished; the last one closes it */
+    struct zn_ring_loop loop;    /* for the workers */
+    uint64_t now_us;             /* of the last turn */
     bool has_ticked;
     struct zn_log_slot *slots;
     unsigned slots_n;
@@ -489,17 +491,17 @@ struct zn_directory {
 /* These functions block, and are called at startup. The first one sets *dir to an existing
  * directory of `stores` if the path leads there, and to a new one otherwise. `stores` may be NULL.
  * Unless *dir is NULL, the caller must call zn_directory_release(), even after an error. */
-int zn_directory_acquire(struct zn_directory **dir, const struct zn_stores *stores,
+int zn_directory_acquire(struct zn_directory **dir, const struct zn_logstores *stores,
                          const char *path, struct zn_fault *fault);
 /* Like zn_datadir_lock(). */
 int zn_directory_lock(struct zn_directory *dir, struct zn_fault *fault);
 /* Finds the slot of this log, or adds one. Returns NULL if memory is short. */
 struct zn_log_slot *zn_directory_slot(struct zn_directory *dir, const char *name);
 
-void zn_directory_attach(struct zn_directory *dir, struct zn_stores *stores);
+void zn_directory_attach(struct zn_directory *dir, struct zn_logstores *stores);
 /* Whether the store may leave the loop: either other stores remain, or the directory has no work in
  * progress. */
-bool zn_directory_can_spare(const struct zn_directory *dir, const struct zn_store *store);
+bool zn_directory_can_spare(const struct zn_directory *dir, const struct zn_logstore *store);
 /* Any thread may call this once the caller's store has left the loop. The last call blocks, and
  * closes the files. */
 void zn_directory_release(struct zn_directory **dir);
@@ -514,9 +516,9 @@ struct zn_recovery_job {
     struct zn_fault quarantinable; /* as in struct zn_wait */
     uint64_t first_new;            /* the first segment that can get new records; 0: no WAL yet */
     struct zn_history in_wal;      /* a copy of the log's runs in the WAL */
-    struct zn_log_origin origin;   /* for zn_store_begin_log(), like the next field */
+    struct zn_log_origin origin;   /* for zn_logstore_begin_log(), like the next field */
     struct zn_bootstrap_record bootstrap;
-    struct zn_claim claim; /* for zn_store_create(), like the next field */
+    struct zn_claim claim; /* for zn_logstore_create(), like the next field */
     const char *log;       /* the name of the log */
 
     /* The results. */
@@ -543,16 +545,16 @@ struct zn_opener {
 };
 
 /* Call this in each tick. Repeats a recovery that could not be completed at startup. */
-void zn_opener_retry_if_due(struct zn_store *store);
+void zn_opener_retry_if_due(struct zn_logstore *store);
 
 /* ---- store.c ---- */
 
-struct zn_store {
-    struct zn_store_options options;
-    struct zn_directory *dir; /* from zn_store_lock() until zn_store_finish() */
-    struct zn_log_slot *slot; /* NULL after zn_store_leave(); then use only `dir->files` */
-    struct zn_stores *stores; /* NULL until zn_store_attach() */
-    uint64_t now_us;          /* of the last call that had a time */
+struct zn_logstore {
+    struct zn_logstore_options options;
+    struct zn_directory *dir;    /* from zn_logstore_lock() until zn_logstore_finish() */
+    struct zn_log_slot *slot;    /* NULL after zn_logstore_leave(); then use only `dir->files` */
+    struct zn_logstores *stores; /* NULL until zn_logstore_attach() */
+    uint64_t now_us;             /* of the last call that had a time */
     bool is_stopped;
 
     struct zn_worker worker;
@@ -561,7 +563,7 @@ struct zn_store {
     uint64_t moved_end;     /* as in the metadata, except during a move */
     struct zn_completions completions;
     bool is_listed_as_due;
-    struct zn_store *next_due;
+    struct zn_logstore *next_due;
     struct zn_backoff backoffs[ZN_WORKS_N];
 
     struct zn_opener opener;
@@ -579,23 +581,24 @@ static inline bool zn_log_slot_runs(const struct zn_log_slot *slot)
 }
 
 /* Returns NULL unless the log is running, and has been recovered. */
-static inline struct zn_store *zn_log_slot_running_store(const struct zn_log_slot *slot)
+static inline struct zn_logstore *zn_log_slot_running_store(const struct zn_log_slot *slot)
 {
     return zn_log_slot_runs(slot) && slot->store->has_log ? slot->store : NULL;
 }
 
 /* An estimate. With a state on disk, the latest snapshot may be a full one, but the next is not. */
-static inline uint64_t zn_store_next_snapshot_bytes(const struct zn_store *store)
+static inline uint64_t zn_logstore_next_snapshot_bytes(const struct zn_logstore *store)
 {
     return store->options.has_state_on_disk ? 0 : store->snapshots.latest_bytes;
 }
 
-static inline bool zn_store_is_waiting(const struct zn_store *store)
+static inline bool zn_logstore_is_waiting(const struct zn_logstore *store)
 {
     return store->opener.awaits_wal || store->opener.wait.unreadable.code != 0;
 }
 
-static inline bool zn_directory_backs_off(const struct zn_directory *dir, enum zn_store_work work)
+static inline bool zn_directory_backs_off(const struct zn_directory *dir,
+                                          enum zn_logstore_work work)
 {
     return dir->now_us < dir->backoffs[work].until_us;
 }

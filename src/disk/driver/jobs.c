@@ -17,9 +17,9 @@ static void run_job(void *arg)
         zn_logdir_suspend(job->files, job->rc != 0 ? &job->fault : NULL);
 }
 
-void zn_jobs_submit(struct zn_store *store, struct zn_file_job *job,
+void zn_jobs_submit(struct zn_logstore *store, struct zn_file_job *job,
                     int (*run)(struct zn_logdir *files, struct zn_file_job *job),
-                    void (*end)(struct zn_store *store, struct zn_file_job *job))
+                    void (*end)(struct zn_logstore *store, struct zn_file_job *job))
 {
     assert(store->stores); /* before, the thread that opens the store has the files */
     *job = (struct zn_file_job){.files = &store->files, .run = run, .end = end};
@@ -55,7 +55,7 @@ static void run_unopened(void *arg)
 }
 
 /* If the store has left, the loop has ended. */
-static void end_log_job(struct zn_store *store, struct zn_file_job *job)
+static void end_log_job(struct zn_logstore *store, struct zn_file_job *job)
 {
     struct zn_log_job *log_job = (struct zn_log_job *)job;
     if (store->slot)
@@ -96,13 +96,13 @@ bool zn_jobs_end_one(struct zn_directory *dir)
 
 /* ---- completions ---- */
 
-struct zn_store_completion *zn_jobs_notice(struct zn_store *store,
-                                           enum zn_store_completion_type type,
-                                           const struct zn_fault *fault)
+struct zn_logstore_completion *zn_jobs_notice(struct zn_logstore *store,
+                                              enum zn_logstore_completion_type type,
+                                              const struct zn_fault *fault)
 {
     struct zn_completions *completions = &store->completions;
-    assert(completions->n < ZN_STORE_COMPLETIONS_MAX);
-    struct zn_store_completion *completion = &completions->at[completions->n++];
+    assert(completions->n < ZN_LOGSTORE_COMPLETIONS_MAX);
+    struct zn_logstore_completion *completion = &completions->at[completions->n++];
     if (store->stores && store->slot && !store->is_listed_as_due) {
         store->is_listed_as_due = true;
         store->next_due = store->stores->due;
@@ -116,23 +116,23 @@ struct zn_store_completion *zn_jobs_notice(struct zn_store *store,
     return completion;
 }
 
-struct zn_store_completion *zn_jobs_complete(struct zn_store *store,
-                                             enum zn_store_completion_type type,
-                                             const struct zn_file_job *job)
+struct zn_logstore_completion *zn_jobs_complete(struct zn_logstore *store,
+                                                enum zn_logstore_completion_type type,
+                                                const struct zn_file_job *job)
 {
-    struct zn_store_completion *completion = zn_jobs_notice(store, type, &job->fault);
+    struct zn_logstore_completion *completion = zn_jobs_notice(store, type, &job->fault);
     completion->rc = job->rc;
     return completion;
 }
 
-void zn_jobs_broadcast(struct zn_directory *dir, const struct zn_store_completion *notice)
+void zn_jobs_broadcast(struct zn_directory *dir, const struct zn_logstore_completion *notice)
 {
     for (struct zn_log_slot *slot = dir->slots; slot; slot = slot->next) {
         if (!zn_log_slot_runs(slot))
             continue;
-        if (notice->type == ZN_STORE_SCRUBBED && slot->store->options.pool)
+        if (notice->type == ZN_LOGSTORE_SCRUBBED && slot->store->options.pool)
             continue; /* it would only wake them all */
-        struct zn_store_completion *copy = zn_jobs_notice(slot->store, notice->type, NULL);
+        struct zn_logstore_completion *copy = zn_jobs_notice(slot->store, notice->type, NULL);
         *copy = *notice;
         copy->is_shared = true;
     }
@@ -149,7 +149,7 @@ struct zn_fault zn_fault_located(const struct zn_fault *fault, const struct zn_l
 }
 
 void zn_jobs_notice_of(struct zn_directory *dir, const struct zn_log_slot *slot,
-                       enum zn_store_completion_type type, const struct zn_fault *fault)
+                       enum zn_logstore_completion_type type, const struct zn_fault *fault)
 {
     const struct zn_log_slot *teller = dir->slots;
     while (teller && !zn_log_slot_runs(teller))
@@ -160,7 +160,8 @@ void zn_jobs_notice_of(struct zn_directory *dir, const struct zn_log_slot *slot,
 
 /* ---- the back-off ---- */
 
-bool zn_store_backs_off(const struct zn_store *store, enum zn_store_work work, uint64_t now_us)
+bool zn_logstore_backs_off(const struct zn_logstore *store, enum zn_logstore_work work,
+                           uint64_t now_us)
 {
     return now_us < store->backoffs[work].until_us;
 }
@@ -187,27 +188,29 @@ static bool note_success(struct zn_backoff *backoff)
     return is_news;
 }
 
-void zn_jobs_failed(struct zn_store *store, enum zn_store_work work, const struct zn_fault *fault)
+void zn_jobs_failed(struct zn_logstore *store, enum zn_logstore_work work,
+                    const struct zn_fault *fault)
 {
     if (note_failure(&store->backoffs[work], fault, store->now_us))
-        zn_jobs_notice(store, ZN_STORE_FAILING, fault)->work = work;
+        zn_jobs_notice(store, ZN_LOGSTORE_FAILING, fault)->work = work;
 }
 
-void zn_jobs_track(struct zn_store *store, enum zn_store_work work, const struct zn_file_job *job)
+void zn_jobs_track(struct zn_logstore *store, enum zn_logstore_work work,
+                   const struct zn_file_job *job)
 {
     if (job->rc != 0)
         zn_jobs_failed(store, work, &job->fault);
     else if (note_success(&store->backoffs[work]))
-        zn_jobs_notice(store, ZN_STORE_WORKING, NULL)->work = work;
+        zn_jobs_notice(store, ZN_LOGSTORE_WORKING, NULL)->work = work;
 }
 
-void zn_jobs_track_wal(struct zn_directory *dir, enum zn_store_work work, int rc,
+void zn_jobs_track_wal(struct zn_directory *dir, enum zn_logstore_work work, int rc,
                        const struct zn_fault *fault)
 {
     struct zn_backoff *backoff = &dir->backoffs[work];
     if (rc != 0 && note_failure(backoff, fault, dir->now_us))
-        zn_jobs_broadcast(
-            dir, &(struct zn_store_completion){ZN_STORE_FAILING, .fault = *fault, .work = work});
+        zn_jobs_broadcast(dir, &(struct zn_logstore_completion){ZN_LOGSTORE_FAILING,
+                                                                .fault = *fault, .work = work});
     else if (rc == 0 && note_success(backoff))
-        zn_jobs_broadcast(dir, &(struct zn_store_completion){ZN_STORE_WORKING, .work = work});
+        zn_jobs_broadcast(dir, &(struct zn_logstore_completion){ZN_LOGSTORE_WORKING, .work = work});
 }

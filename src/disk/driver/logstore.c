@@ -6,9 +6,9 @@
 #include "disk/driver/internal.h"
 #include "os/fork.h"
 
-struct zn_store *zn_store_open(const struct zn_store_options *options)
+struct zn_logstore *zn_logstore_open(const struct zn_logstore_options *options)
 {
-    struct zn_store *store = calloc(1, sizeof *store);
+    struct zn_logstore *store = calloc(1, sizeof *store);
     if (!store)
         return NULL;
     store->options = *options;
@@ -20,7 +20,7 @@ struct zn_store *zn_store_open(const struct zn_store_options *options)
     return store;
 }
 
-void zn_store_attach(struct zn_store *store, struct zn_stores *stores)
+void zn_logstore_attach(struct zn_logstore *store, struct zn_logstores *stores)
 {
     assert(!store->stores && store->slot);
     store->stores = stores;
@@ -29,7 +29,7 @@ void zn_store_attach(struct zn_store *store, struct zn_stores *stores)
         zn_logdir_suspend(&store->files, NULL);
 }
 
-void zn_store_set_clofork(const struct zn_store *store, bool clofork)
+void zn_logstore_set_clofork(const struct zn_logstore *store, bool clofork)
 {
     if (!store->slot)
         return;
@@ -41,7 +41,7 @@ void zn_store_set_clofork(const struct zn_store *store, bool clofork)
 /* ---- the turn ---- */
 
 /* A job ends only when the caller has all that came before, and has acted on it. */
-const struct zn_store_completion *zn_store_next(struct zn_store *store, uint64_t now_us)
+const struct zn_logstore_completion *zn_logstore_next(struct zn_logstore *store, uint64_t now_us)
 {
     struct zn_completions *completions = &store->completions;
     store->now_us = now_us;
@@ -56,30 +56,30 @@ const struct zn_store_completion *zn_store_next(struct zn_store *store, uint64_t
     return &completions->at[completions->taken_n++];
 }
 
-bool zn_store_is_due(const struct zn_store *store)
+bool zn_logstore_is_due(const struct zn_logstore *store)
 {
     return store->completions.taken_n < store->completions.n;
 }
 
-void *zn_stores_take_due(struct zn_stores *stores)
+void *zn_logstores_take_due(struct zn_logstores *stores)
 {
     while (stores->due) {
-        struct zn_store *store = stores->due;
+        struct zn_logstore *store = stores->due;
         stores->due = store->next_due;
         store->is_listed_as_due = false;
-        if (zn_store_is_due(store))
+        if (zn_logstore_is_due(store))
             return store->options.arg;
     }
     return NULL;
 }
 
-void zn_store_tick(struct zn_store *store, uint64_t now_us)
+void zn_logstore_tick(struct zn_logstore *store, uint64_t now_us)
 {
     store->now_us = now_us;
     if (store->is_stopped)
         return;
     zn_opener_retry_if_due(store);
-    if (zn_store_is_waiting(store))
+    if (zn_logstore_is_waiting(store))
         return;
     /* Each startup writes records, and without new entries no snapshot would come. */
     if (store->has_log && store->scrubber.next_us == 0)
@@ -90,19 +90,19 @@ void zn_store_tick(struct zn_store *store, uint64_t now_us)
     zn_scrubber_tick_log(store);
 }
 
-uint64_t zn_store_rests_until_us(const struct zn_store *store)
+uint64_t zn_logstore_rests_until_us(const struct zn_logstore *store)
 {
     bool has_work = !store->has_log || store->slot->is_in_batch || store->opener.has_quarantine ||
-                    zn_damaged_files_any(zn_store_damaged_files(store)) ||
+                    zn_damaged_files_any(zn_logstore_damaged_files(store)) ||
                     store->damaged.subdirectory;
     return has_work ? 0 : store->scrubber.next_us;
 }
 
 /* ---- how things stand ---- */
 
-struct zn_store_status zn_store_status(const struct zn_store *store)
+struct zn_logstore_status zn_logstore_status(const struct zn_logstore *store)
 {
-    struct zn_store_status status = {
+    struct zn_logstore_status status = {
         .snapshot_bytes = store->snapshots.latest_bytes,
         .subdirectory_bytes = atomic_load(&store->files.used_bytes),
         .uncovered_bytes = store->space.uncovered_bytes,
@@ -125,7 +125,7 @@ struct zn_store_status zn_store_status(const struct zn_store *store)
     return status;
 }
 
-int zn_store_error(const struct zn_store *store, uint64_t now_us)
+int zn_logstore_error(const struct zn_logstore *store, uint64_t now_us)
 {
     if (!store->slot)
         return 0;
@@ -133,7 +133,7 @@ int zn_store_error(const struct zn_store *store, uint64_t now_us)
     const struct zn_appender *appender = &dir->appender;
     if (!dir->has_wal)
         return dir->recovery.wait.unreadable.error;
-    if (zn_store_is_waiting(store))
+    if (zn_logstore_is_waiting(store))
         return store->opener.wait.unreadable.error;
     if (!store->has_log)
         return 0;
@@ -148,7 +148,7 @@ int zn_store_error(const struct zn_store *store, uint64_t now_us)
     return 0;
 }
 
-struct zn_datafile zn_store_place(const struct zn_store *store)
+struct zn_datafile zn_logstore_place(const struct zn_logstore *store)
 {
     const struct zn_log_slot *first = store->dir ? store->dir->slots : NULL;
     if (!first || !first->next)
@@ -156,8 +156,8 @@ struct zn_datafile zn_store_place(const struct zn_store *store)
     return zn_datafile_subdirectory(store->options.log);
 }
 
-int zn_store_explain(const struct zn_store *store, const struct zn_fault *fault, const char *then,
-                     struct zmqnet_diag *diag)
+int zn_logstore_explain(const struct zn_logstore *store, const struct zn_fault *fault,
+                        const char *then, struct zmqnet_diag *diag)
 {
     if (!then && fault->error == ENOENT && store->stores)
         then = "it was removed while the replica was running, so the last copy may be in memory. "
@@ -166,9 +166,9 @@ int zn_store_explain(const struct zn_store *store, const struct zn_fault *fault,
     return zn_fault_explain(fault, store->options.path, store->options.log, then, diag);
 }
 
-void zn_store_assert_invariants(const struct zn_store *store)
+void zn_logstore_assert_invariants(const struct zn_logstore *store)
 {
-    assert(!store->has_log || !zn_store_is_waiting(store));
+    assert(!store->has_log || !zn_logstore_is_waiting(store));
     /* What the metadata should say waits only behind a job. */
     assert(store->metadata.wanted.parts == 0 || store->metadata.job.change.parts != 0);
     if (!store->slot)
@@ -182,37 +182,37 @@ void zn_store_assert_invariants(const struct zn_store *store)
 
 /* ---- the end ---- */
 
-void zn_store_stop(struct zn_store *store)
+void zn_logstore_stop(struct zn_logstore *store)
 {
     store->is_stopped = true;
     if (store->space.is_take_waiting)
-        zn_jobs_notice(store, ZN_STORE_SNAPSHOT_CREATED, NULL)->rc = ZMQNET_ECLOSED;
+        zn_jobs_notice(store, ZN_LOGSTORE_SNAPSHOT_CREATED, NULL)->rc = ZMQNET_ECLOSED;
     store->space.is_take_waiting = false;
 }
 
-bool zn_store_is_idle(const struct zn_store *store)
+bool zn_logstore_is_idle(const struct zn_logstore *store)
 {
     return zn_worker_is_idle(&store->worker) &&
            (!store->slot || zn_directory_can_spare(store->dir, store));
 }
 
-void zn_store_drain(struct zn_store *store)
+void zn_logstore_drain(struct zn_logstore *store)
 {
-    zn_store_leave(store);
+    zn_logstore_leave(store);
     zn_worker_join(&store->worker);
 }
 
-void zn_store_finish(struct zn_store *store)
+void zn_logstore_finish(struct zn_logstore *store)
 {
     assert(zn_worker_is_idle(&store->worker));
-    zn_store_leave(store);
+    zn_logstore_leave(store);
     zn_history_free(&store->opener.job.in_wal);
     zn_history_free(&store->opener.job.history);
     zn_logdir_close(&store->files);
     zn_directory_release(&store->dir);
 }
 
-void zn_store_close(struct zn_store **store)
+void zn_logstore_close(struct zn_logstore **store)
 {
     assert(!(*store)->dir);
     zn_worker_close(&(*store)->worker);

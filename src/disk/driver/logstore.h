@@ -4,13 +4,13 @@
  * functions block. This layer decides when to access the files, and does so in worker threads, so
  * that the event loop never waits. Stores in the same data directory share its WAL.
  *
- *                  requests, zn_store_tick()              jobs
+ *                  requests, zn_logstore_tick()              jobs
  *     the driver  -------------------------->  store  <---------->  its worker --> subdirectory
  *     (src/log/group) <--------------------------    |
- *                completions: zn_store_next()    | records; notices
+ *                completions: zn_logstore_next()    | records; notices
  *                                                |
- *                 zn_stores_turn()           directory  <------->  its worker --> the other files
- *                 zn_stores_write()              '--> io_uring, or a thread --> the open segment
+ *                 zn_logstores_turn()           directory  <------->  its worker --> the other files
+ *                 zn_logstores_write()              '--> io_uring, or a thread --> the open segment
  *
  *   1. The store knows nothing about groups, nodes or Raft instances. It calls upwards only through
  *      `wake`, `gather`, and the callbacks that are passed with a request.
@@ -26,7 +26,7 @@
  *      the results as notices. A notice about the WAL goes to every store that shares the WAL.
  *   5. Work that has failed backs off for ZN_RAFT_RETRY_US, and is reported once for each errno.
  *      The store retries appends and its own work. The caller must retry any other request, after
- *      checking zn_store_backs_off().
+ *      checking zn_logstore_backs_off().
  *   6. A file is damaged if it is corrupt or remains unreadable. A damaged file stays in place
  *      until all its contents are stored in other files.
  *   7. A log that is idle, stopped or not open keeps its records, but does not delay other logs.
@@ -45,26 +45,26 @@
 #include "disk/files/wal.h"
 #include "os/worker.h"
 
-struct zn_store;
+struct zn_logstore;
 struct zn_directory;
 
 /* All stores of one node. */
-struct zn_stores {
+struct zn_logstores {
     struct zn_wal_ring ring;
     struct zn_directory *directories;
     unsigned directories_n;
     /* Writes first in the next round; NULL: the list's head. */
     struct zn_directory *next_writer;
-    struct zn_store *due;       /* a stack of the stores that have a new notice */
+    struct zn_logstore *due;    /* a stack of the stores that have a new notice */
     pthread_mutex_t leave_lock; /* if no loop has ever run, any thread may close a log */
 };
 
-void zn_stores_init(struct zn_stores *stores, struct zn_ring_loop loop);
+void zn_logstores_init(struct zn_logstores *stores, struct zn_ring_loop loop);
 
 /* ---- completions ---- */
 
 /* Each kind of work has its own back-off. */
-enum zn_store_work {
+enum zn_logstore_work {
     ZN_WORK_APPEND,
     ZN_WORK_PREALLOCATION, /* its recovery is reported as APPEND, with the next record */
     ZN_WORK_MANIFEST,
@@ -82,46 +82,46 @@ enum zn_store_work {
     ZN_WORKS_N,
 };
 
-enum zn_store_completion_type {
+enum zn_logstore_completion_type {
     /* Each of these ends a request. It sets `rc` and `fault`, and the member of the union that its
      * comment names. */
-    ZN_STORE_APPENDED, /* appended; never fails */
-    ZN_STORE_BOOTSTRAP_SAVED,
-    ZN_STORE_ALARM_SAVED,
-    ZN_STORE_CREATED,
-    ZN_STORE_DELETED,
-    ZN_STORE_LOG_BEGUN,    /* recovered */
-    ZN_STORE_RECOVERED,    /* recovered; ends the wait for an unreadable file */
-    ZN_STORE_ENTRIES_READ, /* entries */
-    ZN_STORE_SNAPSHOT_CREATED,
-    ZN_STORE_SNAPSHOT_PUBLISHED, /* published */
-    ZN_STORE_SNAPSHOT_OPENED,
-    ZN_STORE_CHUNK_READ,         /* chunk */
-    ZN_STORE_CHUNK_WRITTEN,      /* chunk_bytes; never fails */
-    ZN_STORE_SNAPSHOT_INSTALLED, /* configuration */
+    ZN_LOGSTORE_APPENDED, /* appended; never fails */
+    ZN_LOGSTORE_BOOTSTRAP_SAVED,
+    ZN_LOGSTORE_ALARM_SAVED,
+    ZN_LOGSTORE_CREATED,
+    ZN_LOGSTORE_DELETED,
+    ZN_LOGSTORE_LOG_BEGUN,    /* recovered */
+    ZN_LOGSTORE_RECOVERED,    /* recovered; ends the wait for an unreadable file */
+    ZN_LOGSTORE_ENTRIES_READ, /* entries */
+    ZN_LOGSTORE_SNAPSHOT_CREATED,
+    ZN_LOGSTORE_SNAPSHOT_PUBLISHED, /* published */
+    ZN_LOGSTORE_SNAPSHOT_OPENED,
+    ZN_LOGSTORE_CHUNK_READ,         /* chunk */
+    ZN_LOGSTORE_CHUNK_WRITTEN,      /* chunk_bytes; never fails */
+    ZN_LOGSTORE_SNAPSHOT_INSTALLED, /* configuration */
 
     /* Notices. The comment names the fields that are set. */
-    ZN_STORE_FAILING,         /* work, fault: it has started to fail, or has a new errno */
-    ZN_STORE_WORKING,         /* work: it has succeeded again */
-    ZN_STORE_SLOW,            /* a record has waited for ZN_SLOW_WRITE_US; WORKING follows */
-    ZN_STORE_SNAPSHOT_WANTED, /* `needs_snapshot` of the status has become true */
-    ZN_STORE_READ_FAILING,    /* fault: a read has failed, and will be retried */
-    ZN_STORE_DAMAGED_FILE,    /* file, fault: the file needs a repair */
-    ZN_STORE_DAMAGED_BACKUP,  /* fault: the copy of a backup, before the log has started */
-    ZN_STORE_REPAIRED,        /* file */
-    ZN_STORE_SCRUBBED,        /* scrubbed: a pass has ended */
-    ZN_STORE_DAMAGED_COPY,    /* fault: one copy of a mirror; the other copy replaces it */
-    ZN_STORE_TORN,            /* file: recovery has dropped its incomplete last batch */
-    ZN_STORE_QUARANTINED,     /* fault: the cause */
-    ZN_STORE_LOSS,            /* fault: the subdirectory and the WAL do not match */
-    ZN_STORE_UNREADABLE,      /* recovery keeps failing: see zn_store_give_up_file() */
-    ZN_STORE_RELEASED,        /* the files in quarantine are deleted */
+    ZN_LOGSTORE_FAILING,         /* work, fault: it has started to fail, or has a new errno */
+    ZN_LOGSTORE_WORKING,         /* work: it has succeeded again */
+    ZN_LOGSTORE_SLOW,            /* a record has waited for ZN_SLOW_WRITE_US; WORKING follows */
+    ZN_LOGSTORE_SNAPSHOT_WANTED, /* `needs_snapshot` of the status has become true */
+    ZN_LOGSTORE_READ_FAILING,    /* fault: a read has failed, and will be retried */
+    ZN_LOGSTORE_DAMAGED_FILE,    /* file, fault: the file needs a repair */
+    ZN_LOGSTORE_DAMAGED_BACKUP,  /* fault: the copy of a backup, before the log has started */
+    ZN_LOGSTORE_REPAIRED,        /* file */
+    ZN_LOGSTORE_SCRUBBED,        /* scrubbed: a pass has ended */
+    ZN_LOGSTORE_DAMAGED_COPY,    /* fault: one copy of a mirror; the other copy replaces it */
+    ZN_LOGSTORE_TORN,            /* file: recovery has dropped its incomplete last batch */
+    ZN_LOGSTORE_QUARANTINED,     /* fault: the cause */
+    ZN_LOGSTORE_LOSS,            /* fault: the subdirectory and the WAL do not match */
+    ZN_LOGSTORE_UNREADABLE,      /* recovery keeps failing: see zn_logstore_give_up_file() */
+    ZN_LOGSTORE_RELEASED,        /* the files in quarantine are deleted */
 
     /* Notices about another log in the same directory, which is not running. `fault` names its
      * subdirectory. */
-    ZN_STORE_UNOPENED,            /* the program has not opened it, or has failed to */
-    ZN_STORE_UNOPENED_IS_DAMAGED, /* the scrubber has found a damaged file there */
-    ZN_STORE_ABANDONED,           /* its records could not be moved, and go into quarantine */
+    ZN_LOGSTORE_UNOPENED,            /* the program has not opened it, or has failed to */
+    ZN_LOGSTORE_UNOPENED_IS_DAMAGED, /* the scrubber has found a damaged file there */
+    ZN_LOGSTORE_ABANDONED,           /* its records could not be moved, and go into quarantine */
 };
 
 /* What a recovery has found, in addition to the records. */
@@ -133,8 +133,8 @@ struct zn_recovered {
     uint64_t loss_epoch;   /* as in the metadata */
 };
 
-struct zn_store_completion {
-    enum zn_store_completion_type type;
+struct zn_logstore_completion {
+    enum zn_logstore_completion_type type;
     bool is_shared; /* a notice that each store of the directory gets */
     int rc;
     struct zn_fault fault; /* set only if `rc` is not 0, or the type's comment says so */
@@ -142,7 +142,7 @@ struct zn_store_completion {
         struct zn_appended {
             size_t bytes;       /* of the record */
             size_t batch_bytes; /* of the write that contained the record */
-            uint64_t took_us;   /* since zn_store_append() */
+            uint64_t took_us;   /* since zn_logstore_append() */
         } appended;
         struct zn_recovered recovered;
         struct zn_entries_read *entries;
@@ -153,7 +153,7 @@ struct zn_store_completion {
         struct zn_chunk_read *chunk;
         size_t chunk_bytes;
         struct zn_raft_command *configuration; /* a reference that the caller drops; or NULL */
-        enum zn_store_work work;
+        enum zn_logstore_work work;
         struct zn_datafile file;
         struct {
             uint64_t took_us;
@@ -165,22 +165,23 @@ struct zn_store_completion {
 /* Call this in each turn of the loop, before the turns of the stores. It completes the writes and
  * jobs of the data directories, and starts their background work. Returns the time at which it must
  * be called again. Call it at least every ZN_RAFT_HEARTBEAT_US in any case. */
-uint64_t zn_stores_turn(struct zn_stores *stores, uint64_t now_us);
+uint64_t zn_logstores_turn(struct zn_logstores *stores, uint64_t now_us);
 
 /* Returns the next completion, which is valid until the next call, or NULL. Take all completions
- * after each wake-up, and whenever zn_store_is_due(). Requests may be made between the calls. */
-const struct zn_store_completion *zn_store_next(struct zn_store *store, uint64_t now_us);
+ * after each wake-up, and whenever zn_logstore_is_due(). Requests may be made between the calls. */
+const struct zn_logstore_completion *zn_logstore_next(struct zn_logstore *store, uint64_t now_us);
 /* Whether a completion is pending for which `wake` will not be called. */
-bool zn_store_is_due(const struct zn_store *store);
-/* Call this after zn_stores_turn(). Returns the `arg` of the next store that is due, or NULL. */
-void *zn_stores_take_due(struct zn_stores *stores);
+bool zn_logstore_is_due(const struct zn_logstore *store);
+/* Call this after zn_logstores_turn(). Returns the `arg` of the next store that is due, or NULL. */
+void *zn_logstores_take_due(struct zn_logstores *stores);
 /* Starts the store's background work. Call it at least every ZN_RAFT_HEARTBEAT_US, until
- * zn_store_stop(). */
-void zn_store_tick(struct zn_store *store, uint64_t now_us);
+ * zn_logstore_stop(). */
+void zn_logstore_tick(struct zn_logstore *store, uint64_t now_us);
 /* Returns the time at which an idle store next needs a tick, or 0 if work is pending. */
-uint64_t zn_store_rests_until_us(const struct zn_store *store);
+uint64_t zn_logstore_rests_until_us(const struct zn_logstore *store);
 /* Whether this work has failed too recently to be retried. */
-bool zn_store_backs_off(const struct zn_store *store, enum zn_store_work work, uint64_t now_us);
+bool zn_logstore_backs_off(const struct zn_logstore *store, enum zn_logstore_work work,
+                           uint64_t now_us);
 
 /* Private: the store's part of a request whose memory belongs to the caller. */
 struct zn_file_job {
@@ -190,7 +191,7 @@ struct zn_file_job {
     /* Runs in the file worker, and returns `rc`. */
     int (*run)(struct zn_logdir *files, struct zn_file_job *job);
     /* Runs afterwards in the loop. It may free the job, or submit it again. */
-    void (*end)(struct zn_store *store, struct zn_file_job *job);
+    void (*end)(struct zn_logstore *store, struct zn_file_job *job);
     int rc;
     struct zn_fault fault;
 };
@@ -202,12 +203,12 @@ struct zn_segment_pin {
     bool was_tallied;
 };
 
-/* ---- startup: these functions block, and come before zn_store_attach() ---- */
+/* ---- startup: these functions block, and come before zn_logstore_attach() ---- */
 
-struct zn_store_options {
+struct zn_logstore_options {
     const char *path; /* of the data directory; neither string is copied */
     const char *log;  /* the name of the log */
-    /* Called from another thread when a job has ended. The loop must then call zn_store_next(). */
+    /* Called from another thread when a job has ended. The loop must then call zn_logstore_next(). */
     void (*wake)(void *arg);
     void *arg;
     /* May be NULL. Otherwise the jobs run in this pool, and the store holds no descriptor between
@@ -217,36 +218,38 @@ struct zn_store_options {
 };
 
 /* Touches no file, and starts no thread. Returns NULL if memory is short. */
-struct zn_store *zn_store_open(const struct zn_store_options *options);
+struct zn_logstore *zn_logstore_open(const struct zn_logstore_options *options);
 
 /* Locks the data directory, unless a store in `others` has already locked it. `others` may be NULL.
  * Then opens or creates the log's subdirectory. After a failure, it may be called again with the
  * name of another replica. */
-int zn_store_lock(struct zn_store *store, const struct zn_stores *others,
-                  const struct zn_claim *claim, struct zn_fault *fault);
+int zn_logstore_lock(struct zn_logstore *store, const struct zn_logstores *others,
+                     const struct zn_claim *claim, struct zn_fault *fault);
 /* Returns the metadata, as far as it could be read. No job may be running. */
-const struct zn_metadata *zn_store_metadata(const struct zn_store *store);
+const struct zn_metadata *zn_logstore_metadata(const struct zn_logstore *store);
 /* Calls `visit` with the name of each log that has a subdirectory or a manifest entry. A name may
  * be passed twice. */
-int zn_store_list_logs(const struct zn_store *store, void (*visit)(const char *log, void *arg),
-                       void *arg, struct zn_fault *fault);
+int zn_logstore_list_logs(const struct zn_logstore *store,
+                          void (*visit)(const char *log, void *arg), void *arg,
+                          struct zn_fault *fault);
 /* The same for each log that has a tombstone (disk/files/logdir.h). */
-int zn_store_list_tombstones(const struct zn_store *store,
-                             void (*visit)(const char *log, void *arg), void *arg,
-                             struct zn_fault *fault);
-int zn_store_remove_tombstone_of(struct zn_store *store, const char *log, struct zn_fault *fault);
+int zn_logstore_list_tombstones(const struct zn_logstore *store,
+                                void (*visit)(const char *log, void *arg), void *arg,
+                                struct zn_fault *fault);
+int zn_logstore_remove_tombstone_of(struct zn_logstore *store, const char *log,
+                                    struct zn_fault *fault);
 /* Records that the subdirectory now belongs to a replica with another name. */
-int zn_store_rename(struct zn_store *store, const char *replica, struct zn_fault *fault);
+int zn_logstore_rename(struct zn_logstore *store, const char *replica, struct zn_fault *fault);
 
 /* Records that the log exists, so that no later startup bootstraps an empty log. */
-int zn_store_note_log(struct zn_store *store, struct zn_fault *fault);
+int zn_logstore_note_log(struct zn_logstore *store, struct zn_fault *fault);
 
 /* As zn_snapshot_restore(). */
-int zn_store_restore(struct zn_store *store, const char *path, const struct zn_restorer *restorer,
-                     struct zn_fault *fault);
+int zn_logstore_restore(struct zn_logstore *store, const char *path,
+                        const struct zn_restorer *restorer, struct zn_fault *fault);
 /* Undoes a restore if the copy of the backup is damaged. On success, `fault` describes the damage,
  * or has the code 0 if there was none. */
-int zn_store_drop_damaged_backup(struct zn_store *store, struct zn_fault *fault);
+int zn_logstore_drop_damaged_backup(struct zn_logstore *store, struct zn_fault *fault);
 
 /* Receives what a recovery reads, possibly in the file worker. A failed attempt may be retried, so
  * `begin` must discard what it has received before. Returns 0 or ZMQNET_ENOMEM. */
@@ -261,75 +264,75 @@ struct zn_recovery_reader {
  *
  *   - A corrupt file is quarantined at once.
  *   - An unreadable file is kept, because it may be valid. The result is 0, but
- *     zn_store_awaits_file() is true. The store retries with the same reader, and finally reports
- *     ZN_STORE_RECOVERED.
+ *     zn_logstore_awaits_file() is true. The store retries with the same reader, and finally reports
+ *     ZN_LOGSTORE_RECOVERED.
  *
  * Without other members, both cases are errors and change nothing. A subdirectory that belongs to
- * no log accepts no records until zn_store_begin_log(). Its store never waits for the WAL. It
- * repeats its recovery once the WAL can be read, and reports ZN_STORE_RECOVERED only if that fails
+ * no log accepts no records until zn_logstore_begin_log(). Its store never waits for the WAL. It
+ * repeats its recovery once the WAL can be read, and reports ZN_LOGSTORE_RECOVERED only if that fails
  * for good. */
-int zn_store_recover(struct zn_store *store, const struct zn_recovery_reader *reader,
-                     bool has_other_members, struct zn_recovered *recovered,
-                     struct zn_fault *fault);
+int zn_logstore_recover(struct zn_logstore *store, const struct zn_recovery_reader *reader,
+                        bool has_other_members, struct zn_recovered *recovered,
+                        struct zn_fault *fault);
 
 /* Call this after the recovery. Returns whether the log has any record or snapshot, or has a file
  * that cannot be read. */
-bool zn_store_has_data(const struct zn_store *store);
+bool zn_logstore_has_data(const struct zn_logstore *store);
 
-/* From now on the store belongs to the loop. `stores` must be the `others` of zn_store_lock(), if
+/* From now on the store belongs to the loop. `stores` must be the `others` of zn_logstore_lock(), if
  * those were given. */
-void zn_store_attach(struct zn_store *store, struct zn_stores *stores);
+void zn_logstore_attach(struct zn_logstore *store, struct zn_logstores *stores);
 /* Sets whether a child of fork() closes the store's descriptors, which is the default. Call it
  * before the first request. */
-void zn_store_set_clofork(const struct zn_store *store, bool clofork);
+void zn_logstore_set_clofork(const struct zn_logstore *store, bool clofork);
 
 /* ---- a log that comes and goes while the loop runs ---- */
 
 /* Replaces the startup functions for a log that is new to the data directory. Creates a
- * subdirectory next to that of `neighbour`. Ends in ZN_STORE_CREATED, and may be retried after a
- * failure. The next step is zn_store_begin_log(). The string in `claim` is not copied. */
-void zn_store_create(struct zn_store *store, const struct zn_store *neighbour,
-                     const struct zn_claim *claim, const struct zn_recovery_reader *reader);
+ * subdirectory next to that of `neighbour`. Ends in ZN_LOGSTORE_CREATED, and may be retried after a
+ * failure. The next step is zn_logstore_begin_log(). The string in `claim` is not copied. */
+void zn_logstore_create(struct zn_logstore *store, const struct zn_logstore *neighbour,
+                        const struct zn_claim *claim, const struct zn_recovery_reader *reader);
 /* Deletes all files of the log. The store must be stopped and idle, and must not be appending. Ends
- * in ZN_STORE_DELETED, and may be retried after a failure. */
-void zn_store_delete(struct zn_store *store);
-/* Removes the tombstone that zn_store_delete() has left. Ends in the same way. */
-void zn_store_remove_tombstone(struct zn_store *store);
+ * in ZN_LOGSTORE_DELETED, and may be retried after a failure. */
+void zn_logstore_delete(struct zn_logstore *store);
+/* Removes the tombstone that zn_logstore_delete() has left. Ends in the same way. */
+void zn_logstore_remove_tombstone(struct zn_logstore *store);
 
 /* ---- recovery, while the loop runs ---- */
 
 /* Stores the origin and the bootstrap record in a subdirectory that belongs to no log yet, and
- * recovers with the reader that was passed to zn_store_recover(). Undoes a restore, unless the log
- * starts from that backup. Ends in ZN_STORE_LOG_BEGUN. */
-void zn_store_begin_log(struct zn_store *store, const struct zn_log_origin *origin,
-                        const struct zn_bootstrap_record *record);
+ * recovers with the reader that was passed to zn_logstore_recover(). Undoes a restore, unless the log
+ * starts from that backup. Ends in ZN_LOGSTORE_LOG_BEGUN. */
+void zn_logstore_begin_log(struct zn_logstore *store, const struct zn_log_origin *origin,
+                           const struct zn_bootstrap_record *record);
 /* Whether the recovery is waiting for a file that cannot be read. */
-bool zn_store_awaits_file(const struct zn_store *store);
+bool zn_logstore_awaits_file(const struct zn_logstore *store);
 /* Tells the store that the log can survive without this replica's files. After ZN_UNREADABLE_TRIES,
  * the store then tries once more, and quarantines the file if that fails. A shared segment is
  * quarantined only when every log that waits for it has called this function. There is no
  * completion if the wait continues, or if the store has stopped. */
-void zn_store_give_up_file(struct zn_store *store);
+void zn_logstore_give_up_file(struct zn_logstore *store);
 /* Deletes the quarantined files that no other log needs, unless this work is backing off. The
  * result is reported only in notices. */
-void zn_store_release_quarantine(struct zn_store *store);
+void zn_logstore_release_quarantine(struct zn_logstore *store);
 
 /* ---- the WAL ---- */
 
 /* Call this after the turns of the stores. It starts the next write of each WAL that is idle. It
  * first calls `gather` with the `arg` of each store that has asked to append. So whatever
  * accumulates during one write goes into the next write (group commit). */
-void zn_stores_write(struct zn_stores *stores, void (*gather)(void *arg));
+void zn_logstores_write(struct zn_logstores *stores, void (*gather)(void *arg));
 /* Asks for one call of `gather`, because the log may have a record to append. */
-void zn_store_ask_to_append(struct zn_store *store);
+void zn_logstore_ask_to_append(struct zn_logstore *store);
 /* A record should be no longer than this, unless it has only one entry. A longer record could need
  * a segment for which the disk will never have room. */
-uint64_t zn_store_record_bytes_max(const struct zn_store *store);
+uint64_t zn_logstore_record_bytes_max(const struct zn_logstore *store);
 /* Must be called from `gather`, at most once. Copies the record. Returns 0 or ZMQNET_ENOMEM. */
-int zn_store_append(struct zn_store *store, const struct zn_raft_record *record);
+int zn_logstore_append(struct zn_logstore *store, const struct zn_raft_record *record);
 /* Frees the buffers of empty batches, until at most `kept_bytes` remain in total. Returns the bytes
  * that it has freed. */
-size_t zn_stores_shrink(struct zn_stores *stores, size_t kept_bytes);
+size_t zn_logstores_shrink(struct zn_logstores *stores, size_t kept_bytes);
 
 struct zn_entries_read {
     struct zn_file_job job; /* first */
@@ -345,54 +348,58 @@ struct zn_entries_read {
 };
 
 /* Whether a record contains the entry at `index`. Entries after `last` do not count. */
-bool zn_store_has_entry(const struct zn_store *store, uint64_t index, uint64_t last);
+bool zn_logstore_has_entry(const struct zn_logstore *store, uint64_t index, uint64_t last);
 /* Reads the entry read->wal.first, and the entries that follow it in the same file, up to `last`.
  * If memory is short, returns false, and there is no completion. */
-bool zn_store_read_entries(struct zn_store *store, struct zn_entries_read *read, uint64_t last);
+bool zn_logstore_read_entries(struct zn_logstore *store, struct zn_entries_read *read,
+                              uint64_t last);
 
 /* ---- the metadata: one request of each kind at a time; both back off as ZN_WORK_METADATA ---- */
 
 /* `shards_n` and `generations` are as in struct zn_metadata. The store takes over the caller's
  * reference to `generations`. */
-void zn_store_save_bootstrap(struct zn_store *store, const struct zn_bootstrap_record *record,
-                             uint32_t shards_n, struct zn_blob *generations);
-void zn_store_save_alarm(struct zn_store *store, const struct zn_alarm *alarm);
+void zn_logstore_save_bootstrap(struct zn_logstore *store, const struct zn_bootstrap_record *record,
+                                uint32_t shards_n, struct zn_blob *generations);
+void zn_logstore_save_alarm(struct zn_logstore *store, const struct zn_alarm *alarm);
 
 /* ---- snapshots: at most one is being taken, one installed, and one opened at a time ---- */
 
 /* Opens the writer, as soon as the snapshot fits on the disk beside the others that are being
  * written. The caller fills and closes the writer in a thread or process of its own. */
-void zn_store_create_snapshot(struct zn_store *store, struct zn_snapshot_writer *writer);
+void zn_logstore_create_snapshot(struct zn_logstore *store, struct zn_snapshot_writer *writer);
 /* Tells the store that the caller has closed the writer, and will not publish the snapshot. */
-void zn_store_cancel_snapshot(struct zn_store *store);
+void zn_logstore_cancel_snapshot(struct zn_logstore *store);
 /* Gives the written snapshot its final name. If `error`, an errno from the writer, is not 0, the
  * file is deleted instead. */
-void zn_store_publish_snapshot(struct zn_store *store, const struct zn_raft_snapshot *snapshot,
-                               bool is_backup, int error);
+void zn_logstore_publish_snapshot(struct zn_logstore *store,
+                                  const struct zn_raft_snapshot *snapshot, bool is_backup,
+                                  int error);
 
 /* Call this before each chunk of a snapshot, with the length that is still to come. Returns false
  * if the disk has no room for that now, and then the chunk must be dropped. */
-bool zn_store_reserve_incoming(struct zn_store *store, uint64_t bytes);
+bool zn_logstore_reserve_incoming(struct zn_logstore *store, uint64_t bytes);
 /* Copies a chunk from the leader, and writes it. If the write fails, the installation fails later.
  * If memory is short, returns false, and there is no completion. */
-bool zn_store_write_chunk(struct zn_store *store, uint64_t offset, const void *data, size_t bytes);
+bool zn_logstore_write_chunk(struct zn_logstore *store, uint64_t offset, const void *data,
+                             size_t bytes);
 /* Verifies the received snapshot, and gives it its final name. Backs off as ZN_WORK_INSTALL. */
-void zn_store_install_snapshot(struct zn_store *store, const struct zn_raft_snapshot *snapshot);
+void zn_logstore_install_snapshot(struct zn_logstore *store,
+                                  const struct zn_raft_snapshot *snapshot);
 
 /* Tells the store that Raft now relies on this published or installed snapshot, so compaction may
  * rely on it too. */
-void zn_store_adopt_snapshot(struct zn_store *store, const struct zn_raft_snapshot *snapshot);
+void zn_logstore_adopt_snapshot(struct zn_logstore *store, const struct zn_raft_snapshot *snapshot);
 /* For a damaged snapshot that nobody needs. The first function makes the snapshot index 0. The
  * second one deletes the file, and must be repeated until the snapshot no longer counts as damaged.
  * No snapshot may be taken or installed meanwhile. */
-void zn_store_forget_snapshot(struct zn_store *store);
-void zn_store_discard_snapshot(struct zn_store *store);
+void zn_logstore_forget_snapshot(struct zn_logstore *store);
+void zn_logstore_discard_snapshot(struct zn_logstore *store);
 
 /* Opens `reader` at the start of its payload. Then calls `read` in the file worker, and the result
  * of `read` becomes the result of the request. On success, the caller must close the reader. */
-void zn_store_open_snapshot(struct zn_store *store, uint64_t index,
-                            struct zn_snapshot_reader *reader,
-                            int (*read)(void *arg, struct zn_fault *fault), void *arg);
+void zn_logstore_open_snapshot(struct zn_logstore *store, uint64_t index,
+                               struct zn_snapshot_reader *reader,
+                               int (*read)(void *arg, struct zn_fault *fault), void *arg);
 
 struct zn_chunk_read {
     struct zn_file_job job; /* first */
@@ -403,41 +410,42 @@ struct zn_chunk_read {
     bool has_more; /* result: the file continues after this chunk */
 };
 
-void zn_store_read_chunk(struct zn_store *store, struct zn_chunk_read *read);
+void zn_logstore_read_chunk(struct zn_logstore *store, struct zn_chunk_read *read);
 /* Call this in the completion of a failed read if the file must exist, which only the caller knows.
  * Returns whether the file now counts as damaged. */
-bool zn_store_judge_read(struct zn_store *store, const struct zn_fault *fault);
+bool zn_logstore_judge_read(struct zn_logstore *store, const struct zn_fault *fault);
 
 /* ---- compaction ---- */
 
 /* Returns how much of the WAL a snapshot at this index would make obsolete. */
-struct zn_wal_saving zn_store_saving(const struct zn_store *store, uint64_t index);
+struct zn_wal_saving zn_logstore_saving(const struct zn_logstore *store, uint64_t index);
 /* Deletes what the latest snapshot has made obsolete. Keeps `kept_bytes` of records, and the
  * snapshots whose indexes are in `in_use`. The result is reported only in notices. Returns false if
  * memory is short. */
-bool zn_store_compact(struct zn_store *store, uint64_t kept_bytes, const uint64_t *in_use,
-                      size_t in_use_n);
+bool zn_logstore_compact(struct zn_logstore *store, uint64_t kept_bytes, const uint64_t *in_use,
+                         size_t in_use_n);
 
 /* ---- the space of the disk: all figures are for the whole data directory ---- */
 
 /* Returns the room for new entries, as in budget.h. */
-uint64_t zn_store_room_bytes(const struct zn_store *store);
+uint64_t zn_logstore_room_bytes(const struct zn_logstore *store);
 /* Whether there has been no room for the longest entry for some seconds. */
-bool zn_store_is_short_of_space(const struct zn_store *store);
+bool zn_logstore_is_short_of_space(const struct zn_logstore *store);
 /* Whether compaction has failed for some seconds to make room for the longest entry. Unlike the
  * reported shortage, this ends as soon as there is such room, because waiting then helps again. */
-bool zn_store_is_out_of_room(const struct zn_store *store);
+bool zn_logstore_is_out_of_room(const struct zn_logstore *store);
 /* Whether the directory can take further logs with this total size, and would then still have room
  * for entries. `largest_bytes` is the size of the largest of them. */
-bool zn_store_has_room_for(const struct zn_store *store, uint64_t bytes, uint64_t largest_bytes);
+bool zn_logstore_has_room_for(const struct zn_logstore *store, uint64_t bytes,
+                              uint64_t largest_bytes);
 /* Tells the directory that a new log of this size is waiting, so that it compacts early if that
  * makes enough room. The caller must repeat this at least every ZN_RAFT_RETRY_US. */
-void zn_store_want_room(struct zn_store *store, uint64_t bytes);
+void zn_logstore_want_room(struct zn_logstore *store, uint64_t bytes);
 /* Tells the directory that the log cannot continue without the records that wait for the full WAL
  * (rule 4 of budget.h). The caller must repeat this at least every ZN_RAFT_RETRY_US. */
-void zn_store_spend_reserve(struct zn_store *store);
-/* The directory keeps this for its logs, and never reads it. Valid until zn_store_finish(). */
-struct zn_room_ledger *zn_store_room_ledger(const struct zn_store *store);
+void zn_logstore_spend_reserve(struct zn_logstore *store);
+/* The directory keeps this for its logs, and never reads it. Valid until zn_logstore_finish(). */
+struct zn_room_ledger *zn_logstore_room_ledger(const struct zn_logstore *store);
 
 /* ---- damaged files ---- */
 
@@ -450,7 +458,7 @@ struct zn_damaged_files {
     bool records;                 /* this log has records in a damaged file, or in an earlier one */
 };
 
-struct zn_damaged_files zn_store_damaged_files(const struct zn_store *store);
+struct zn_damaged_files zn_logstore_damaged_files(const struct zn_logstore *store);
 
 /* If any file is damaged, memory may hold the last copy of some data, so the operator must not be
  * advised to restart. */
@@ -462,11 +470,11 @@ static inline bool zn_damaged_files_any(struct zn_damaged_files damaged)
 /* Whether the caller must take the next step in the repair of a damaged file of records. The log no
  * longer needs that file once it has compacted up to a snapshot at *index. If *index is UINT64_MAX,
  * the caller must first append another record. */
-bool zn_store_take_wal_repair(struct zn_store *store, uint64_t *index);
+bool zn_logstore_take_wal_repair(struct zn_logstore *store, uint64_t *index);
 
 /* ---- status ---- */
 
-struct zn_store_status {
+struct zn_logstore_status {
     uint64_t snapshot_bytes; /* of the latest snapshot */
     uint64_t subdirectory_bytes;
     uint64_t used_bytes;        /* by the subdirectory, and by the WAL that it may share */
@@ -474,47 +482,47 @@ struct zn_store_status {
     bool is_appending;          /* a record is not durable yet */
     bool needs_snapshot;        /* the directory has chosen this log to make room on the disk */
     bool is_incoming_too_large; /* the disk has no room for the log's first snapshot */
-    bool is_snapshot_waiting;   /* zn_store_create_snapshot() waits for space */
+    bool is_snapshot_waiting;   /* zn_logstore_create_snapshot() waits for space */
     bool is_compacting;
     bool has_quarantine;
 };
 
-struct zn_store_status zn_store_status(const struct zn_store *store);
+struct zn_logstore_status zn_logstore_status(const struct zn_logstore *store);
 /* Returns the index of the latest snapshot, or 0 if there is none. */
-uint64_t zn_store_snapshot_index(const struct zn_store *store);
+uint64_t zn_logstore_snapshot_index(const struct zn_logstore *store);
 /* Returns why records cannot become durable: an errno, or ETIMEDOUT if the disk hangs. Returns 0 if
  * the disk works. */
-int zn_store_error(const struct zn_store *store, uint64_t now_us);
+int zn_logstore_error(const struct zn_logstore *store, uint64_t now_us);
 /* Returns the name of the log's subdirectory if the data directory also has other logs, and ""
  * otherwise. */
-struct zn_datafile zn_store_place(const struct zn_store *store);
-/* Like zn_fault_explain(). It may also be called after zn_store_finish(). */
-int zn_store_explain(const struct zn_store *store, const struct zn_fault *fault, const char *then,
-                     struct zmqnet_diag *diag);
-void zn_store_assert_invariants(const struct zn_store *store);
+struct zn_datafile zn_logstore_place(const struct zn_logstore *store);
+/* Like zn_fault_explain(). It may also be called after zn_logstore_finish(). */
+int zn_logstore_explain(const struct zn_logstore *store, const struct zn_fault *fault,
+                        const char *then, struct zmqnet_diag *diag);
+void zn_logstore_assert_invariants(const struct zn_logstore *store);
 
 /* ---- closing, in this order ---- */
 
 /* Ends long-running work. No further file is declared damaged. Requests still complete. */
-void zn_store_stop(struct zn_store *store);
+void zn_logstore_stop(struct zn_logstore *store);
 /* Whether no job of this store is running. The last store of a directory also waits for the write
  * to the WAL. */
-bool zn_store_is_idle(const struct zn_store *store);
+bool zn_logstore_is_idle(const struct zn_logstore *store);
 /* Detaches an idle store from the loop. The WAL continues to serve the other stores. Idempotent. */
-void zn_store_leave(struct zn_store *store);
-/* Replaces zn_store_leave() after the loop has ended. Call it in the loop's thread. Waits for the
+void zn_logstore_leave(struct zn_logstore *store);
+/* Replaces zn_logstore_leave() after the loop has ended. Call it in the loop's thread. Waits for the
  * writes in the ring, and detaches all stores. */
-void zn_stores_drain(struct zn_stores *stores);
+void zn_logstores_drain(struct zn_logstores *stores);
 
 /* The remaining functions may be called in any one thread, once the store has left the loop or if
  * no loop has ever run. This function blocks until all jobs of the store have ended. Take their
  * completions afterwards. */
-void zn_store_drain(struct zn_store *store);
+void zn_logstore_drain(struct zn_logstore *store);
 /* Closes the files. The last store of a directory also records where the WAL ends. Blocks, and is
- * idempotent. A stopped store that has never had a request needs no zn_store_drain() first, and its
+ * idempotent. A stopped store that has never had a request needs no zn_logstore_drain() first, and its
  * loop may continue to query it. */
-void zn_store_finish(struct zn_store *store);
+void zn_logstore_finish(struct zn_logstore *store);
 /* Frees the store, and sets *store to NULL. */
-void zn_store_close(struct zn_store **store);
+void zn_logstore_close(struct zn_logstore **store);
 
 #endif

@@ -24,9 +24,9 @@ static int write_metadata(struct zn_logdir *files, struct zn_file_job *job)
     return rc;
 }
 
-static void start_if_wanted(struct zn_store *store);
+static void start_if_wanted(struct zn_logstore *store);
 
-static void metadata_written(struct zn_store *store, struct zn_file_job *job)
+static void metadata_written(struct zn_logstore *store, struct zn_file_job *job)
 {
     struct zn_metadata_writer *writer = &store->metadata;
     unsigned parts = writer->job.change.parts;
@@ -35,13 +35,13 @@ static void metadata_written(struct zn_store *store, struct zn_file_job *job)
         zn_damaged_files_metadata_written(store);
     zn_jobs_track(store, ZN_WORK_METADATA, job);
     if (parts & ZN_METADATA_BOOTSTRAP)
-        zn_jobs_complete(store, ZN_STORE_BOOTSTRAP_SAVED, job);
+        zn_jobs_complete(store, ZN_LOGSTORE_BOOTSTRAP_SAVED, job);
     if (parts & ZN_METADATA_ALARM)
-        zn_jobs_complete(store, ZN_STORE_ALARM_SAVED, job);
+        zn_jobs_complete(store, ZN_LOGSTORE_ALARM_SAVED, job);
     start_if_wanted(store);
 }
 
-static void start_if_wanted(struct zn_store *store)
+static void start_if_wanted(struct zn_logstore *store)
 {
     struct zn_metadata_writer *writer = &store->metadata;
     struct zn_metadata_job *job = &writer->job;
@@ -53,20 +53,20 @@ static void start_if_wanted(struct zn_store *store)
     zn_jobs_submit(store, &job->job, write_metadata, metadata_written);
 }
 
-static bool is_under_way(const struct zn_store *store, enum zn_metadata_part part)
+static bool is_under_way(const struct zn_logstore *store, enum zn_metadata_part part)
 {
     return (store->metadata.wanted.parts | store->metadata.job.change.parts) & part;
 }
 
-static void want(struct zn_store *store, enum zn_metadata_part part)
+static void want(struct zn_logstore *store, enum zn_metadata_part part)
 {
     assert(!is_under_way(store, part));
     store->metadata.wanted.parts |= part;
     start_if_wanted(store);
 }
 
-void zn_store_save_bootstrap(struct zn_store *store, const struct zn_bootstrap_record *record,
-                             uint32_t shards_n, struct zn_blob *generations)
+void zn_logstore_save_bootstrap(struct zn_logstore *store, const struct zn_bootstrap_record *record,
+                                uint32_t shards_n, struct zn_blob *generations)
 {
     store->metadata.wanted.bootstrap = *record;
     store->metadata.wanted.shards_n = shards_n;
@@ -74,15 +74,15 @@ void zn_store_save_bootstrap(struct zn_store *store, const struct zn_bootstrap_r
     want(store, ZN_METADATA_BOOTSTRAP);
 }
 
-void zn_store_save_alarm(struct zn_store *store, const struct zn_alarm *alarm)
+void zn_logstore_save_alarm(struct zn_logstore *store, const struct zn_alarm *alarm)
 {
     store->metadata.wanted.alarm = *alarm;
     want(store, ZN_METADATA_ALARM);
 }
 
-void zn_metadata_writer_rewrite(struct zn_store *store)
+void zn_metadata_writer_rewrite(struct zn_logstore *store)
 {
     if (!is_under_way(store, ZN_METADATA_REWRITE) &&
-        !zn_store_backs_off(store, ZN_WORK_METADATA, store->now_us))
+        !zn_logstore_backs_off(store, ZN_WORK_METADATA, store->now_us))
         want(store, ZN_METADATA_REWRITE);
 }

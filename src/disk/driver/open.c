@@ -11,7 +11,7 @@
 
 /* ---- the subdirectory ---- */
 
-static int read_subdirectory(struct zn_store *store, const char *replica, struct zn_fault *fault)
+static int read_subdirectory(struct zn_logstore *store, const char *replica, struct zn_fault *fault)
 {
     zn_logdir_close(&store->files);
     if (zn_logdir_read(&store->files, &store->dir->files, store->options.log, fault) != 0)
@@ -19,7 +19,7 @@ static int read_subdirectory(struct zn_store *store, const char *replica, struct
     return zn_logdir_check_replica(&store->files, replica, fault);
 }
 
-static int move_in(struct zn_store *store, const struct zn_claim *claim, struct zn_fault *fault)
+static int move_in(struct zn_logstore *store, const struct zn_claim *claim, struct zn_fault *fault)
 {
     struct zn_log_slot *slot = zn_directory_slot(store->dir, store->options.log);
     if (!slot)
@@ -42,12 +42,12 @@ static int move_in(struct zn_store *store, const struct zn_claim *claim, struct 
     slot->was_opened = true;
     store->slot = slot;
     if (fault->code != 0)
-        zn_jobs_notice(store, ZN_STORE_LOSS, fault);
+        zn_jobs_notice(store, ZN_LOGSTORE_LOSS, fault);
     return 0;
 }
 
-int zn_store_lock(struct zn_store *store, const struct zn_stores *others,
-                  const struct zn_claim *claim, struct zn_fault *fault)
+int zn_logstore_lock(struct zn_logstore *store, const struct zn_logstores *others,
+                     const struct zn_claim *claim, struct zn_fault *fault)
 {
     struct zn_fault of_manifest = {0};
     assert(!store->stores && !store->slot);
@@ -67,19 +67,19 @@ int zn_store_lock(struct zn_store *store, const struct zn_stores *others,
     if (rc == 0)
         rc = move_in(store, claim, fault);
     if (rc == 0 && of_manifest.code != 0)
-        zn_jobs_notice(store, ZN_STORE_DAMAGED_COPY, &of_manifest);
+        zn_jobs_notice(store, ZN_LOGSTORE_DAMAGED_COPY, &of_manifest);
     if (rc == 0 && of_metadata.code != 0)
-        zn_jobs_notice(store, ZN_STORE_DAMAGED_COPY, &of_metadata);
+        zn_jobs_notice(store, ZN_LOGSTORE_DAMAGED_COPY, &of_metadata);
     return rc;
 }
 
-const struct zn_metadata *zn_store_metadata(const struct zn_store *store)
+const struct zn_metadata *zn_logstore_metadata(const struct zn_logstore *store)
 {
     assert(zn_worker_is_idle(&store->worker));
     return &store->files.metadata;
 }
 
-static int list(const struct zn_store *store, enum zn_datafile_kind kind,
+static int list(const struct zn_logstore *store, enum zn_datafile_kind kind,
                 void (*visit)(const char *log, void *arg), void *arg, struct zn_fault *fault)
 {
     struct zn_listing listing;
@@ -91,8 +91,9 @@ static int list(const struct zn_store *store, enum zn_datafile_kind kind,
     return rc;
 }
 
-int zn_store_list_logs(const struct zn_store *store, void (*visit)(const char *log, void *arg),
-                       void *arg, struct zn_fault *fault)
+int zn_logstore_list_logs(const struct zn_logstore *store,
+                          void (*visit)(const char *log, void *arg), void *arg,
+                          struct zn_fault *fault)
 {
     int rc = list(store, ZN_DATAFILE_SUBDIRECTORY, visit, arg, fault);
     for (const struct zn_log_slot *r = store->dir->slots; r; r = r->next)
@@ -101,25 +102,26 @@ int zn_store_list_logs(const struct zn_store *store, void (*visit)(const char *l
     return rc;
 }
 
-int zn_store_list_tombstones(const struct zn_store *store,
-                             void (*visit)(const char *log, void *arg), void *arg,
-                             struct zn_fault *fault)
+int zn_logstore_list_tombstones(const struct zn_logstore *store,
+                                void (*visit)(const char *log, void *arg), void *arg,
+                                struct zn_fault *fault)
 {
     return list(store, ZN_DATAFILE_DELETED, visit, arg, fault);
 }
 
-int zn_store_remove_tombstone_of(struct zn_store *store, const char *log, struct zn_fault *fault)
+int zn_logstore_remove_tombstone_of(struct zn_logstore *store, const char *log,
+                                    struct zn_fault *fault)
 {
     return zn_logdir_remove_tombstone(&store->dir->files, log, fault);
 }
 
-bool zn_store_has_data(const struct zn_store *store)
+bool zn_logstore_has_data(const struct zn_logstore *store)
 {
-    return store->slot->history.n > 0 || zn_store_metadata(store)->snapshot_index > 0 ||
-           zn_store_is_waiting(store);
+    return store->slot->history.n > 0 || zn_logstore_metadata(store)->snapshot_index > 0 ||
+           zn_logstore_is_waiting(store);
 }
 
-int zn_store_note_log(struct zn_store *store, struct zn_fault *fault)
+int zn_logstore_note_log(struct zn_logstore *store, struct zn_fault *fault)
 {
     assert(!store->stores);
     struct zn_metadata next = store->files.metadata;
@@ -129,7 +131,7 @@ int zn_store_note_log(struct zn_store *store, struct zn_fault *fault)
     return zn_logdir_update(&store->files, next, fault);
 }
 
-int zn_store_rename(struct zn_store *store, const char *replica, struct zn_fault *fault)
+int zn_logstore_rename(struct zn_logstore *store, const char *replica, struct zn_fault *fault)
 {
     assert(!store->stores);
     struct zn_metadata next = store->files.metadata;
@@ -137,14 +139,14 @@ int zn_store_rename(struct zn_store *store, const char *replica, struct zn_fault
     return zn_logdir_update(&store->files, next, fault);
 }
 
-int zn_store_restore(struct zn_store *store, const char *path, const struct zn_restorer *restorer,
-                     struct zn_fault *fault)
+int zn_logstore_restore(struct zn_logstore *store, const char *path,
+                        const struct zn_restorer *restorer, struct zn_fault *fault)
 {
     assert(!store->stores);
     return zn_snapshot_restore(&store->files, path, restorer, fault);
 }
 
-int zn_store_drop_damaged_backup(struct zn_store *store, struct zn_fault *fault)
+int zn_logstore_drop_damaged_backup(struct zn_logstore *store, struct zn_fault *fault)
 {
     assert(!store->stores);
     struct zn_snapshot_reader copy = {.input.fd = -1};
@@ -162,7 +164,7 @@ int zn_store_drop_damaged_backup(struct zn_store *store, struct zn_fault *fault)
     return rc;
 }
 
-/* ---- recovery: in zn_store_recover(), or in the file worker ---- */
+/* ---- recovery: in zn_logstore_recover(), or in the file worker ---- */
 
 static int admit(struct zn_logdir *files, struct zn_recovery_job *job)
 {
@@ -256,7 +258,7 @@ static uint64_t first_new_segment(const struct zn_directory *dir)
 }
 
 /* Returns false if memory is short. */
-static bool prepare(struct zn_store *store)
+static bool prepare(struct zn_logstore *store)
 {
     struct zn_recovery_job *job = &store->opener.job;
     const struct zn_log_slot *slot = store->slot;
@@ -269,7 +271,7 @@ static bool prepare(struct zn_store *store)
 }
 
 /* From here on the store takes records. */
-static void adopt_log(struct zn_store *store)
+static void adopt_log(struct zn_logstore *store)
 {
     struct zn_recovery_job *job = &store->opener.job;
     struct zn_log_slot *slot = store->slot;
@@ -279,7 +281,7 @@ static void adopt_log(struct zn_store *store)
     store->moved_end = job->moved_end;
     store->snapshots.oldest_moved = job->moved_first;
     store->opener.has_quarantine = job->has_quarantine;
-    zn_store_adopt_snapshot(store, &job->recovered.snapshot);
+    zn_logstore_adopt_snapshot(store, &job->recovered.snapshot);
     zn_history_free(&job->in_wal);
     if (!slot)
         return;
@@ -291,7 +293,7 @@ static void adopt_log(struct zn_store *store)
 }
 
 /* The subdirectory belongs to no log. Any records under its name are those of another one. */
-static void adopt_empty_subdirectory(struct zn_store *store)
+static void adopt_empty_subdirectory(struct zn_logstore *store)
 {
     if (!store->slot)
         return;
@@ -299,30 +301,30 @@ static void adopt_empty_subdirectory(struct zn_store *store)
     zn_history_free(&store->slot->history);
 }
 
-static void report_loss(struct zn_store *store)
+static void report_loss(struct zn_logstore *store)
 {
     struct zn_opener *opener = &store->opener;
     const struct zn_recovery_job *job = &opener->job;
     if (job->quarantine_cause.code != 0)
-        zn_jobs_notice(store, ZN_STORE_QUARANTINED, &job->quarantine_cause);
+        zn_jobs_notice(store, ZN_LOGSTORE_QUARANTINED, &job->quarantine_cause);
     else if (job->loss_cause.code != 0 && !opener->has_told_loss)
-        zn_jobs_notice(store, ZN_STORE_LOSS, &job->loss_cause);
+        zn_jobs_notice(store, ZN_LOGSTORE_LOSS, &job->loss_cause);
     opener->has_told_loss |= job->quarantine_cause.code != 0 || job->loss_cause.code != 0;
 }
 
-static void wait_for_file(struct zn_store *store, const struct zn_fault *fault)
+static void wait_for_file(struct zn_logstore *store, const struct zn_fault *fault)
 {
     bool must_ask =
         zn_wait_note_failure(&store->opener.wait, &store->backoffs[ZN_WORK_RECOVERY], fault);
     zn_jobs_failed(store, ZN_WORK_RECOVERY, fault);
     if (must_ask)
-        zn_jobs_notice(store, ZN_STORE_UNREADABLE, NULL);
+        zn_jobs_notice(store, ZN_LOGSTORE_UNREADABLE, NULL);
 }
 
 /* ---- at startup ---- */
 
 /* The WAL is settled only after the log is read, so a startup that fails has written nothing. */
-static int recover(struct zn_store *store, bool has_log, struct zn_fault *fault)
+static int recover(struct zn_logstore *store, bool has_log, struct zn_fault *fault)
 {
     struct zn_directory *dir = store->dir;
     struct zn_recovery_job *job = &store->opener.job;
@@ -348,13 +350,14 @@ static int recover(struct zn_store *store, bool has_log, struct zn_fault *fault)
         *fault = dir->recovery.wait.unreadable;
         return fault->code;
     }
-    if (!zn_store_is_waiting(store))
+    if (!zn_logstore_is_waiting(store))
         adopt_log(store);
     return 0;
 }
 
-int zn_store_recover(struct zn_store *store, const struct zn_recovery_reader *reader,
-                     bool has_other_members, struct zn_recovered *recovered, struct zn_fault *fault)
+int zn_logstore_recover(struct zn_logstore *store, const struct zn_recovery_reader *reader,
+                        bool has_other_members, struct zn_recovered *recovered,
+                        struct zn_fault *fault)
 {
     assert(!store->stores);
     struct zn_directory *dir = store->dir;
@@ -364,7 +367,7 @@ int zn_store_recover(struct zn_store *store, const struct zn_recovery_reader *re
     job->may_lose = has_other_members && has_log;
     job->storage_id = store->files.metadata.storage_id;
     if (dir->recovery.wait.unreadable.code != 0) /* the other logs have been told */
-        zn_jobs_notice(store, ZN_STORE_FAILING, &dir->recovery.wait.unreadable)->work =
+        zn_jobs_notice(store, ZN_LOGSTORE_FAILING, &dir->recovery.wait.unreadable)->work =
             ZN_WORK_RECOVERY;
 
     const struct zn_fault *cause = &dir->recovery.job.quarantine_cause;
@@ -383,9 +386,9 @@ int zn_store_recover(struct zn_store *store, const struct zn_recovery_reader *re
 /* ---- an unreadable file ---- */
 
 /* Of a recovery. Memory that is short ends it at once. */
-static void start(struct zn_store *store,
+static void start(struct zn_logstore *store,
                   int (*run)(struct zn_logdir *files, struct zn_file_job *job),
-                  void (*end)(struct zn_store *store, struct zn_file_job *job))
+                  void (*end)(struct zn_logstore *store, struct zn_file_job *job))
 {
     struct zn_recovery_job *job = &store->opener.job;
     assert(!store->opener.is_busy);
@@ -400,9 +403,12 @@ static void start(struct zn_store *store,
     end(store, &job->job);
 }
 
-bool zn_store_awaits_file(const struct zn_store *store) { return zn_store_is_waiting(store); }
+bool zn_logstore_awaits_file(const struct zn_logstore *store)
+{
+    return zn_logstore_is_waiting(store);
+}
 
-static void retried(struct zn_store *store, struct zn_file_job *job)
+static void retried(struct zn_logstore *store, struct zn_file_job *job)
 {
     struct zn_opener *opener = &store->opener;
     opener->is_busy = false;
@@ -422,10 +428,10 @@ static void retried(struct zn_store *store, struct zn_file_job *job)
             store->backoffs[ZN_WORK_RECOVERY] = (struct zn_backoff){0};
         zn_jobs_track(store, ZN_WORK_RECOVERY, job);
     }
-    zn_jobs_complete(store, ZN_STORE_RECOVERED, job)->recovered = opener->job.recovered;
+    zn_jobs_complete(store, ZN_LOGSTORE_RECOVERED, job)->recovered = opener->job.recovered;
 }
 
-static void checked_wal(struct zn_store *store, struct zn_file_job *job)
+static void checked_wal(struct zn_logstore *store, struct zn_file_job *job)
 {
     store->opener.is_busy = false;
     if (store->is_stopped)
@@ -438,29 +444,29 @@ static void checked_wal(struct zn_store *store, struct zn_file_job *job)
     if (job->rc == 0 || store->opener.must_check_wal)
         zn_jobs_track(store, ZN_WORK_RECOVERY, job);
     else
-        zn_jobs_complete(store, ZN_STORE_RECOVERED, job);
+        zn_jobs_complete(store, ZN_LOGSTORE_RECOVERED, job);
 }
 
 /* Nothing else may change the history while a recovery has its copy. */
-static bool can_retry(const struct zn_store *store)
+static bool can_retry(const struct zn_logstore *store)
 {
     return store->dir->has_wal && !store->opener.is_busy &&
            store->dir->compactor.moving != store->slot;
 }
 
-void zn_opener_retry_if_due(struct zn_store *store)
+void zn_opener_retry_if_due(struct zn_logstore *store)
 {
-    bool is_waiting = zn_store_is_waiting(store);
+    bool is_waiting = zn_logstore_is_waiting(store);
     if (!is_waiting && !store->opener.must_check_wal)
         return;
-    if (can_retry(store) && !zn_store_backs_off(store, ZN_WORK_RECOVERY, store->now_us))
+    if (can_retry(store) && !zn_logstore_backs_off(store, ZN_WORK_RECOVERY, store->now_us))
         start(store, load_or_quarantine, is_waiting ? retried : checked_wal);
 }
 
-void zn_store_give_up_file(struct zn_store *store)
+void zn_logstore_give_up_file(struct zn_logstore *store)
 {
     struct zn_opener *opener = &store->opener;
-    if (store->is_stopped || !zn_store_is_waiting(store))
+    if (store->is_stopped || !zn_logstore_is_waiting(store))
         return;
     if (!store->dir->has_wal) {
         opener->can_do_without = true;
@@ -494,25 +500,25 @@ static int create(struct zn_logdir *files, struct zn_file_job *file_job)
     return 0;
 }
 
-static void created(struct zn_store *store, struct zn_file_job *job)
+static void created(struct zn_logstore *store, struct zn_file_job *job)
 {
     store->opener.is_busy = false;
     if (job->rc == 0 && store->slot)
         store->slot->storage_id = store->opener.job.storage_id;
     if (store->slot)
         zn_space_changed(store->dir);
-    zn_jobs_complete(store, ZN_STORE_CREATED, job);
+    zn_jobs_complete(store, ZN_LOGSTORE_CREATED, job);
 }
 
-void zn_store_create(struct zn_store *store, const struct zn_store *neighbour,
-                     const struct zn_claim *claim, const struct zn_recovery_reader *reader)
+void zn_logstore_create(struct zn_logstore *store, const struct zn_logstore *neighbour,
+                        const struct zn_claim *claim, const struct zn_recovery_reader *reader)
 {
     struct zn_recovery_job *job = &store->opener.job;
     if (!store->slot) {
         struct zn_log_slot *slot = zn_directory_slot(neighbour->dir, store->options.log);
         if (!slot) {
             job->job.rc = zn_fault_io(&job->job.fault, "", ENOMEM);
-            zn_jobs_complete(store, ZN_STORE_CREATED, &job->job);
+            zn_jobs_complete(store, ZN_LOGSTORE_CREATED, &job->job);
             return;
         }
         assert(!slot->store && slot->history.n == 0);
@@ -538,7 +544,7 @@ static int delete (struct zn_logdir *files, struct zn_file_job *job)
 }
 
 /* Only now may its records go: a log that came back without some would break its promises. */
-static void deleted(struct zn_store *store, struct zn_file_job *job)
+static void deleted(struct zn_logstore *store, struct zn_file_job *job)
 {
     struct zn_log_slot *slot = store->slot;
     if (job->rc == 0 && slot) {
@@ -547,14 +553,14 @@ static void deleted(struct zn_store *store, struct zn_file_job *job)
         slot->is_deleting = false;
         zn_space_changed(store->dir);
     }
-    zn_jobs_complete(store, ZN_STORE_DELETED, job);
+    zn_jobs_complete(store, ZN_LOGSTORE_DELETED, job);
 }
 
-void zn_store_delete(struct zn_store *store)
+void zn_logstore_delete(struct zn_logstore *store)
 {
     assert(store->is_stopped && zn_worker_is_idle(&store->worker));
     if (!store->slot) { /* it has never had any */
-        zn_jobs_notice(store, ZN_STORE_DELETED, NULL);
+        zn_jobs_notice(store, ZN_LOGSTORE_DELETED, NULL);
         return;
     }
     assert(!store->slot->is_in_batch);
@@ -567,12 +573,12 @@ static int remove_tombstone(struct zn_logdir *files, struct zn_file_job *job)
     return zn_logdir_remove_tombstone(files->parent, zn_datafile_log(&files->file), &job->fault);
 }
 
-void zn_store_remove_tombstone(struct zn_store *store)
+void zn_logstore_remove_tombstone(struct zn_logstore *store)
 {
     if (store->slot)
         zn_jobs_submit(store, &store->opener.job.job, remove_tombstone, deleted);
     else
-        zn_jobs_notice(store, ZN_STORE_DELETED, NULL);
+        zn_jobs_notice(store, ZN_LOGSTORE_DELETED, NULL);
 }
 
 /* ---- a new log ---- */
@@ -593,26 +599,26 @@ static int begin_log(struct zn_logdir *files, struct zn_file_job *file_job)
     return zn_logdir_update(files, next, &file_job->fault);
 }
 
-static void log_begun(struct zn_store *store, struct zn_file_job *job)
+static void log_begun(struct zn_logstore *store, struct zn_file_job *job)
 {
     struct zn_opener *opener = &store->opener;
     opener->is_busy = false;
     zn_raft_command_drop(&opener->job.origin.members);
     if (job->rc == 0)
         adopt_log(store);
-    zn_jobs_complete(store, ZN_STORE_LOG_BEGUN, job)->recovered = opener->job.recovered;
+    zn_jobs_complete(store, ZN_LOGSTORE_LOG_BEGUN, job)->recovered = opener->job.recovered;
 }
 
-void zn_store_begin_log(struct zn_store *store, const struct zn_log_origin *origin,
-                        const struct zn_bootstrap_record *record)
+void zn_logstore_begin_log(struct zn_logstore *store, const struct zn_log_origin *origin,
+                           const struct zn_bootstrap_record *record)
 {
     const struct zn_directory *dir = store->dir;
-    assert(!store->has_log && !zn_store_is_waiting(store));
+    assert(!store->has_log && !zn_logstore_is_waiting(store));
     if (!dir->has_wal || store->opener.is_busy) { /* the caller tries again */
         struct zn_fault fault = dir->recovery.wait.unreadable;
         if (dir->has_wal)
             zn_fault_io(&fault, "", EAGAIN);
-        zn_jobs_notice(store, ZN_STORE_LOG_BEGUN, &fault)->rc = ZMQNET_ESYSTEM;
+        zn_jobs_notice(store, ZN_LOGSTORE_LOG_BEGUN, &fault)->rc = ZMQNET_ESYSTEM;
         return;
     }
     store->opener.job.origin = *origin;
@@ -631,7 +637,7 @@ static int release(struct zn_logdir *files, struct zn_file_job *job)
     return rc;
 }
 
-static void released(struct zn_store *store, struct zn_file_job *job)
+static void released(struct zn_logstore *store, struct zn_file_job *job)
 {
     struct zn_opener *opener = &store->opener;
     opener->is_busy = false;
@@ -639,15 +645,15 @@ static void released(struct zn_store *store, struct zn_file_job *job)
     if (job->rc != 0)
         zn_jobs_failed(store, ZN_WORK_RELEASE, &job->fault);
     else if (opener->job.released_n > 0)
-        zn_jobs_notice(store, ZN_STORE_RELEASED, NULL);
+        zn_jobs_notice(store, ZN_LOGSTORE_RELEASED, NULL);
 }
 
-void zn_store_release_quarantine(struct zn_store *store)
+void zn_logstore_release_quarantine(struct zn_logstore *store)
 {
     struct zn_opener *opener = &store->opener;
     assert(store->has_log);
     if (!opener->has_quarantine || opener->is_busy ||
-        zn_store_backs_off(store, ZN_WORK_RELEASE, store->now_us))
+        zn_logstore_backs_off(store, ZN_WORK_RELEASE, store->now_us))
         return;
     opener->is_busy = true;
     zn_jobs_submit(store, &opener->job.job, release, released);

@@ -6,7 +6,7 @@
 
 /* ---- entries ---- */
 
-bool zn_store_has_entry(const struct zn_store *store, uint64_t index, uint64_t last)
+bool zn_logstore_has_entry(const struct zn_logstore *store, uint64_t index, uint64_t last)
 {
     size_t position;
     uint64_t end;
@@ -24,19 +24,20 @@ static int read_entries(struct zn_logdir *files, struct zn_file_job *job)
     return rc;
 }
 
-static void entries_read(struct zn_store *store, struct zn_file_job *job)
+static void entries_read(struct zn_logstore *store, struct zn_file_job *job)
 {
     struct zn_entries_read *read = (struct zn_entries_read *)job;
     if (store->slot && read->run.runs[0].kind == ZN_DATAFILE_SEGMENT)
         zn_compactor_unpin(store->dir, store->slot, &read->pin);
     zn_history_free(&read->run);
-    read->is_given_up = job->rc != 0 && zn_store_judge_read(store, &job->fault);
+    read->is_given_up = job->rc != 0 && zn_logstore_judge_read(store, &job->fault);
     if (job->rc != 0 && read->is_replay)
         zn_backoff_begin(&store->backoffs[ZN_WORK_REPLAY], store->now_us);
-    zn_jobs_complete(store, ZN_STORE_ENTRIES_READ, job)->entries = read;
+    zn_jobs_complete(store, ZN_LOGSTORE_ENTRIES_READ, job)->entries = read;
 }
 
-bool zn_store_read_entries(struct zn_store *store, struct zn_entries_read *read, uint64_t last)
+bool zn_logstore_read_entries(struct zn_logstore *store, struct zn_entries_read *read,
+                              uint64_t last)
 {
     const struct zn_history *history = &store->slot->history;
     size_t position;
@@ -73,12 +74,12 @@ static int read_chunk(struct zn_logdir *files, struct zn_file_job *job)
     return rc;
 }
 
-static void chunk_read(struct zn_store *store, struct zn_file_job *job)
+static void chunk_read(struct zn_logstore *store, struct zn_file_job *job)
 {
-    zn_jobs_complete(store, ZN_STORE_CHUNK_READ, job)->chunk = (struct zn_chunk_read *)job;
+    zn_jobs_complete(store, ZN_LOGSTORE_CHUNK_READ, job)->chunk = (struct zn_chunk_read *)job;
 }
 
-void zn_store_read_chunk(struct zn_store *store, struct zn_chunk_read *read)
+void zn_logstore_read_chunk(struct zn_logstore *store, struct zn_chunk_read *read)
 {
     zn_jobs_submit(store, &read->job, read_chunk, chunk_read);
 }

@@ -61,17 +61,17 @@ static int step_in_log(struct zn_logdir *files, struct zn_file_job *file_job)
 }
 
 /* The copy was never loaded, so memory cannot repair it, and a restart loses nothing. */
-static void report_damaged_backup(struct zn_store *store, const struct zn_fault *fault)
+static void report_damaged_backup(struct zn_logstore *store, const struct zn_fault *fault)
 {
     bool is_damaged = fault->error == 0 || fault->is_unreadable;
     if (is_damaged && !store->scrubber.has_damaged_backup)
-        zn_jobs_notice(store, ZN_STORE_DAMAGED_BACKUP, fault);
+        zn_jobs_notice(store, ZN_LOGSTORE_DAMAGED_BACKUP, fault);
     store->scrubber.has_damaged_backup |= is_damaged;
     if (!is_damaged)
         zn_scrub_request(&store->dir->scrubber.schedule);
 }
 
-static bool is_of_backup(const struct zn_store *store, const struct zn_fault *fault)
+static bool is_of_backup(const struct zn_logstore *store, const struct zn_fault *fault)
 {
     struct zn_datafile file;
     return !store->has_log && zn_datafile_parse(fault->file, ZN_IN_SUBDIRECTORY, &file) &&
@@ -81,7 +81,7 @@ static bool is_of_backup(const struct zn_store *store, const struct zn_fault *fa
 static void stepped_in_log(struct zn_directory *dir, struct zn_log_job *log_job)
 {
     struct zn_scrub *scrub = &dir->scrubber.log.scrub;
-    struct zn_store *store = log_job->slot->store;
+    struct zn_logstore *store = log_job->slot->store;
     const struct zn_fault *fault = &log_job->job.fault;
     bool is_given_up = true;
     dir->scrubber.is_at_log = false;
@@ -89,11 +89,11 @@ static void stepped_in_log(struct zn_directory *dir, struct zn_log_job *log_job)
     if (log_job->job.rc == 0)
         return;
     if (log_job->is_unopened)
-        zn_jobs_notice_of(dir, log_job->slot, ZN_STORE_UNOPENED_IS_DAMAGED, fault);
+        zn_jobs_notice_of(dir, log_job->slot, ZN_LOGSTORE_UNOPENED_IS_DAMAGED, fault);
     else if (is_of_backup(store, fault))
         report_damaged_backup(store, fault);
     else
-        is_given_up = zn_store_judge_read(store, fault);
+        is_given_up = zn_logstore_judge_read(store, fault);
     if (scrub->kind != ZN_DATAFILE_SUBDIRECTORY)
         end_failed_step(dir, scrub, fault, is_given_up);
 }
@@ -103,8 +103,8 @@ static void end_pass(struct zn_directory *dir)
     struct zn_scrubber *scrubber = &dir->scrubber;
     scrubber->wal.scrub = (struct zn_scrub){0};
     scrubber->schedule.next_step_us = dir->now_us + ZN_SCRUB_PAUSE_US;
-    zn_jobs_broadcast(dir, &(struct zn_store_completion){
-                               ZN_STORE_SCRUBBED,
+    zn_jobs_broadcast(dir, &(struct zn_logstore_completion){
+                               ZN_LOGSTORE_SCRUBBED,
                                .scrubbed.took_us = dir->now_us - scrubber->schedule.begun_us,
                                .scrubbed.is_first = !scrubber->has_scrubbed,
                            });
@@ -120,10 +120,10 @@ static void turn_to(struct zn_scrubber *scrubber, struct zn_log_slot *slot)
 /* A store that has stopped has nothing to say, and one that waits for a file reads it anyway. */
 static bool is_left_out(const struct zn_log_slot *slot)
 {
-    const struct zn_store *store = slot->store;
+    const struct zn_logstore *store = slot->store;
     if (slot->is_deleting || slot->storage_id == 0)
         return true;
-    return store && (store->is_stopped || zn_store_is_waiting(store));
+    return store && (store->is_stopped || zn_logstore_is_waiting(store));
 }
 
 static void step(struct zn_directory *dir)
@@ -185,7 +185,7 @@ void zn_scrubber_tick(struct zn_directory *dir)
 /* ---- that of a log ---- */
 
 /* Those of all logs together come no oftener than the steps of a pass; and not all at once. */
-static uint64_t check_pause_us(const struct zn_store *store)
+static uint64_t check_pause_us(const struct zn_logstore *store)
 {
     uint64_t pause_us = store->slot ? ZN_SCRUB_STEP_US * store->dir->slots_n : 0;
     if (pause_us <= ZN_SCRUB_PAUSE_US)
@@ -200,7 +200,7 @@ static int check_log(struct zn_logdir *files, struct zn_file_job *file_job)
     return zn_quick_check_log(files, job->damaged_moved, &file_job->fault);
 }
 
-static void log_checked(struct zn_store *store, struct zn_file_job *job)
+static void log_checked(struct zn_logstore *store, struct zn_file_job *job)
 {
     store->scrubber.next_us = store->now_us + check_pause_us(store);
     if (store->is_stopped)
@@ -210,10 +210,10 @@ static void log_checked(struct zn_store *store, struct zn_file_job *job)
     if (job->rc != 0 && is_of_backup(store, &job->fault))
         report_damaged_backup(store, &job->fault);
     else if (job->rc != 0)
-        zn_store_judge_read(store, &job->fault);
+        zn_logstore_judge_read(store, &job->fault);
 }
 
-void zn_scrubber_tick_log(struct zn_store *store)
+void zn_scrubber_tick_log(struct zn_logstore *store)
 {
     struct zn_quick_checker *scrubber = &store->scrubber;
     if (scrubber->next_us == 0) /* recovery has just read everything */

@@ -8,12 +8,12 @@
 #include "disk/driver/internal.h"
 #include "disk/files/compaction.h"
 
-uint64_t zn_store_snapshot_index(const struct zn_store *store)
+uint64_t zn_logstore_snapshot_index(const struct zn_logstore *store)
 {
     return store->snapshots.latest_index;
 }
 
-void zn_store_adopt_snapshot(struct zn_store *store, const struct zn_raft_snapshot *snapshot)
+void zn_logstore_adopt_snapshot(struct zn_logstore *store, const struct zn_raft_snapshot *snapshot)
 {
     assert(snapshot->index >= store->snapshots.latest_index);
     zn_damaged_files_snapshot_replaced(store);
@@ -30,7 +30,7 @@ void zn_make_room(struct zn_directory *dir, const struct zn_fault *fault)
 
 /* ---- the replica's own ---- */
 
-static void note_failed_take(struct zn_store *store, const struct zn_fault *fault)
+static void note_failed_take(struct zn_logstore *store, const struct zn_fault *fault)
 {
     if (fault->error == ENOENT)
         store->damaged.metadata = true; /* rewriting it shows whether the directory is gone */
@@ -39,7 +39,7 @@ static void note_failed_take(struct zn_store *store, const struct zn_fault *faul
 }
 
 /* `replaced_bytes` are freed by the next compaction. */
-static void note_growth(struct zn_store *store, uint64_t bytes, uint64_t replaced_bytes)
+static void note_growth(struct zn_logstore *store, uint64_t bytes, uint64_t replaced_bytes)
 {
     if (store->slot && bytes > replaced_bytes)
         zn_space_grown(store->dir, bytes - replaced_bytes);
@@ -50,16 +50,16 @@ static int create(struct zn_logdir *files, struct zn_file_job *job)
     return zn_snapshot_writer_open(((struct zn_take_job *)job)->writer, files->fd, &job->fault);
 }
 
-static void created(struct zn_store *store, struct zn_file_job *job)
+static void created(struct zn_logstore *store, struct zn_file_job *job)
 {
     if (job->rc != 0) {
         note_failed_take(store, &job->fault);
         zn_space_release(store, &store->space.own);
     }
-    zn_jobs_complete(store, ZN_STORE_SNAPSHOT_CREATED, job);
+    zn_jobs_complete(store, ZN_LOGSTORE_SNAPSHOT_CREATED, job);
 }
 
-void zn_snapshot_files_create_if_reserved(struct zn_store *store)
+void zn_snapshot_files_create_if_reserved(struct zn_logstore *store)
 {
     store->space.is_take_waiting = !zn_space_reserve_own(store);
     ZN_SOMETIMES(store->space.is_take_waiting, "a snapshot waits for the space of others");
@@ -67,13 +67,13 @@ void zn_snapshot_files_create_if_reserved(struct zn_store *store)
         zn_jobs_submit(store, &store->snapshots.take.job, create, created);
 }
 
-void zn_store_create_snapshot(struct zn_store *store, struct zn_snapshot_writer *writer)
+void zn_logstore_create_snapshot(struct zn_logstore *store, struct zn_snapshot_writer *writer)
 {
     store->snapshots.take.writer = writer;
     zn_snapshot_files_create_if_reserved(store);
 }
 
-void zn_store_cancel_snapshot(struct zn_store *store)
+void zn_logstore_cancel_snapshot(struct zn_logstore *store)
 {
     zn_space_release(store, &store->space.own);
 }
@@ -85,7 +85,7 @@ static int publish(struct zn_logdir *files, struct zn_file_job *job)
                                &job->fault);
 }
 
-static void published(struct zn_store *store, struct zn_file_job *job)
+static void published(struct zn_logstore *store, struct zn_file_job *job)
 {
     const struct zn_published *result = &store->snapshots.take.result;
     bool replaces = result->purpose != ZN_SNAPSHOT_FOR_BACKUP;
@@ -94,17 +94,18 @@ static void published(struct zn_store *store, struct zn_file_job *job)
     else
         note_growth(store, result->snapshot.bytes, replaces ? store->snapshots.latest_bytes : 0);
     zn_space_release(store, &store->space.own);
-    zn_jobs_complete(store, ZN_STORE_SNAPSHOT_PUBLISHED, job)->published = *result;
+    zn_jobs_complete(store, ZN_LOGSTORE_SNAPSHOT_PUBLISHED, job)->published = *result;
 }
 
-void zn_store_publish_snapshot(struct zn_store *store, const struct zn_raft_snapshot *snapshot,
-                               bool is_backup, int error)
+void zn_logstore_publish_snapshot(struct zn_logstore *store,
+                                  const struct zn_raft_snapshot *snapshot, bool is_backup,
+                                  int error)
 {
     struct zn_take_job *take = &store->snapshots.take;
     take->result = (struct zn_published){*snapshot, ZN_SNAPSHOT_FOR_COMPACTION};
     if (is_backup)
         take->result.purpose = ZN_SNAPSHOT_FOR_BACKUP;
-    else if (store->damaged.snapshot_index != 0 || zn_store_damaged_files(store).records)
+    else if (store->damaged.snapshot_index != 0 || zn_logstore_damaged_files(store).records)
         take->result.purpose = ZN_SNAPSHOT_FOR_REPAIR;
     take->error = error;
     zn_jobs_submit(store, &take->job, publish, published);
@@ -112,7 +113,7 @@ void zn_store_publish_snapshot(struct zn_store *store, const struct zn_raft_snap
 
 /* ---- a damaged snapshot that nobody needs ---- */
 
-void zn_store_forget_snapshot(struct zn_store *store)
+void zn_logstore_forget_snapshot(struct zn_logstore *store)
 {
     assert(store->damaged.snapshot_index == store->snapshots.latest_index);
     store->snapshots.latest_index = 0;
@@ -126,7 +127,7 @@ static int discard(struct zn_logdir *files, struct zn_file_job *job)
     return rc;
 }
 
-static void discarded(struct zn_store *store, struct zn_file_job *job)
+static void discarded(struct zn_logstore *store, struct zn_file_job *job)
 {
     store->snapshots.is_discarding = false;
     zn_jobs_track(store, ZN_WORK_METADATA, job);
@@ -134,11 +135,11 @@ static void discarded(struct zn_store *store, struct zn_file_job *job)
         zn_damaged_files_snapshot_replaced(store);
 }
 
-void zn_store_discard_snapshot(struct zn_store *store)
+void zn_logstore_discard_snapshot(struct zn_logstore *store)
 {
     assert(store->snapshots.latest_index == 0);
     if (store->snapshots.is_discarding ||
-        zn_store_backs_off(store, ZN_WORK_METADATA, store->now_us))
+        zn_logstore_backs_off(store, ZN_WORK_METADATA, store->now_us))
         return;
     store->snapshots.is_discarding = true;
     zn_jobs_submit(store, &store->snapshots.discard, discard, discarded);
@@ -160,14 +161,15 @@ static int write_chunk(struct zn_logdir *files, struct zn_file_job *job)
     return 0;
 }
 
-static void chunk_written(struct zn_store *store, struct zn_file_job *job)
+static void chunk_written(struct zn_logstore *store, struct zn_file_job *job)
 {
     struct chunk_job *chunk = (struct chunk_job *)job;
-    zn_jobs_complete(store, ZN_STORE_CHUNK_WRITTEN, job)->chunk_bytes = chunk->bytes;
+    zn_jobs_complete(store, ZN_LOGSTORE_CHUNK_WRITTEN, job)->chunk_bytes = chunk->bytes;
     free(chunk);
 }
 
-bool zn_store_write_chunk(struct zn_store *store, uint64_t offset, const void *data, size_t bytes)
+bool zn_logstore_write_chunk(struct zn_logstore *store, uint64_t offset, const void *data,
+                             size_t bytes)
 {
     struct chunk_job *chunk = malloc(sizeof *chunk + bytes);
     if (!chunk)
@@ -186,7 +188,7 @@ static int install(struct zn_logdir *files, struct zn_file_job *file_job)
     return zn_snapshot_install(files, &job->snapshot, &job->configuration, &file_job->fault);
 }
 
-static void installed(struct zn_store *store, struct zn_file_job *job)
+static void installed(struct zn_logstore *store, struct zn_file_job *job)
 {
     if (job->rc == ZMQNET_EPROTO) /* that says nothing about this disk */
         zn_backoff_begin(&store->backoffs[ZN_WORK_INSTALL], store->now_us);
@@ -197,11 +199,12 @@ static void installed(struct zn_store *store, struct zn_file_job *job)
     if (job->rc == 0)
         note_growth(store, store->snapshots.install.snapshot.bytes, store->snapshots.latest_bytes);
     zn_space_release(store, &store->space.incoming);
-    zn_jobs_complete(store, ZN_STORE_SNAPSHOT_INSTALLED, job)->configuration =
+    zn_jobs_complete(store, ZN_LOGSTORE_SNAPSHOT_INSTALLED, job)->configuration =
         store->snapshots.install.configuration;
 }
 
-void zn_store_install_snapshot(struct zn_store *store, const struct zn_raft_snapshot *snapshot)
+void zn_logstore_install_snapshot(struct zn_logstore *store,
+                                  const struct zn_raft_snapshot *snapshot)
 {
     struct zn_install_job *job = &store->snapshots.install;
     job->snapshot = *snapshot;
@@ -226,14 +229,14 @@ static int open_snapshot(struct zn_logdir *files, struct zn_file_job *file_job)
     return rc;
 }
 
-static void opened(struct zn_store *store, struct zn_file_job *job)
+static void opened(struct zn_logstore *store, struct zn_file_job *job)
 {
-    zn_jobs_complete(store, ZN_STORE_SNAPSHOT_OPENED, job);
+    zn_jobs_complete(store, ZN_LOGSTORE_SNAPSHOT_OPENED, job);
 }
 
-void zn_store_open_snapshot(struct zn_store *store, uint64_t index,
-                            struct zn_snapshot_reader *reader,
-                            int (*read)(void *arg, struct zn_fault *fault), void *arg)
+void zn_logstore_open_snapshot(struct zn_logstore *store, uint64_t index,
+                               struct zn_snapshot_reader *reader,
+                               int (*read)(void *arg, struct zn_fault *fault), void *arg)
 {
     assert(index > 0);
     struct zn_open_job *job = &store->snapshots.open;
@@ -257,7 +260,7 @@ static int compact_step(struct zn_logdir *files, struct zn_file_job *file_job)
 }
 
 /* Between two steps, the worker can read for a follower. */
-static void compact_step_done(struct zn_store *store, struct zn_file_job *file_job)
+static void compact_step_done(struct zn_logstore *store, struct zn_file_job *file_job)
 {
     struct compaction_job *job = (struct compaction_job *)file_job;
     zn_jobs_track(store, ZN_WORK_COMPACTION, file_job);
@@ -278,7 +281,7 @@ static void compact_step_done(struct zn_store *store, struct zn_file_job *file_j
 }
 
 /* Of the first file of moved records from this position on; or of the one that is made next. */
-static uint64_t moved_number(const struct zn_store *store, size_t position)
+static uint64_t moved_number(const struct zn_logstore *store, size_t position)
 {
     const struct zn_history *history = &store->slot->history;
     if (position < history->n && history->runs[position].kind == ZN_DATAFILE_MOVED)
@@ -286,7 +289,7 @@ static uint64_t moved_number(const struct zn_store *store, size_t position)
     return store->moved_end;
 }
 
-static void compact_history(struct zn_store *store)
+static void compact_history(struct zn_logstore *store)
 {
     zn_history_compact(&store->slot->history, store->snapshots.latest_index,
                        store->snapshots.kept_bytes, zn_damaged_files_count_runs(store));
@@ -294,7 +297,7 @@ static void compact_history(struct zn_store *store)
 }
 
 /* NULL: out of memory. */
-static struct compaction_job *new_compaction(const struct zn_store *store)
+static struct compaction_job *new_compaction(const struct zn_logstore *store)
 {
     struct compaction_job *job = calloc(1, sizeof *job);
     if (job) {
@@ -304,13 +307,13 @@ static struct compaction_job *new_compaction(const struct zn_store *store)
     return job;
 }
 
-static void start_compaction(struct zn_store *store, struct compaction_job *job)
+static void start_compaction(struct zn_logstore *store, struct compaction_job *job)
 {
     store->snapshots.compactions_n++;
     zn_jobs_submit(store, &job->job, compact_step, compact_step_done);
 }
 
-void zn_snapshot_files_compact_records(struct zn_store *store)
+void zn_snapshot_files_compact_records(struct zn_logstore *store)
 {
     compact_history(store);
     if (moved_number(store, 0) == store->snapshots.oldest_moved)
@@ -320,8 +323,8 @@ void zn_snapshot_files_compact_records(struct zn_store *store)
         start_compaction(store, job);
 }
 
-bool zn_store_compact(struct zn_store *store, uint64_t kept_bytes, const uint64_t *in_use,
-                      size_t in_use_n)
+bool zn_logstore_compact(struct zn_logstore *store, uint64_t kept_bytes, const uint64_t *in_use,
+                         size_t in_use_n)
 {
     assert(store->has_log);
     assert(in_use_n <= ZN_SNAPSHOTS_IN_USE_MAX);
@@ -342,7 +345,7 @@ bool zn_store_compact(struct zn_store *store, uint64_t kept_bytes, const uint64_
     return true;
 }
 
-struct zn_wal_saving zn_store_saving(const struct zn_store *store, uint64_t index)
+struct zn_wal_saving zn_logstore_saving(const struct zn_logstore *store, uint64_t index)
 {
     return zn_wal_saving(&store->dir->wal, &store->slot->history, store->snapshots.latest_index,
                          index);

@@ -95,10 +95,10 @@ static void reserve(struct zn_directory *dir, struct zn_reservation *reservation
     *reservation = (struct zn_reservation){larger(reservation->bytes, bytes), UINT64_MAX};
 }
 
-bool zn_space_reserve_own(struct zn_store *store)
+bool zn_space_reserve_own(struct zn_logstore *store)
 {
     uint64_t bytes =
-        zn_store_next_snapshot_bytes(store) + store->space.uncovered_bytes + ZN_BLOCK_BYTES;
+        zn_logstore_next_snapshot_bytes(store) + store->space.uncovered_bytes + ZN_BLOCK_BYTES;
     if (!store->slot || store->space.own.until_us == UINT64_MAX) /* the snapshot starts again */
         return true;
     if (!fits_beside_others(store->dir, bytes))
@@ -108,7 +108,7 @@ bool zn_space_reserve_own(struct zn_store *store)
 }
 
 /* The first snapshot of a log in a shared directory must not take the room of the other logs. */
-static bool fits_at_all(const struct zn_store *store, uint64_t bytes)
+static bool fits_at_all(const struct zn_logstore *store, uint64_t bytes)
 {
     const struct zn_directory *dir = store->dir;
     if (store->snapshots.latest_index == 0 && dir->wal.logs_n > 1)
@@ -117,7 +117,7 @@ static bool fits_at_all(const struct zn_store *store, uint64_t bytes)
            dir->space.budget.snapshots_bytes_max + zn_wal_usage(&dir->wal).recyclable_bytes;
 }
 
-bool zn_store_reserve_incoming(struct zn_store *store, uint64_t bytes)
+bool zn_logstore_reserve_incoming(struct zn_logstore *store, uint64_t bytes)
 {
     struct zn_directory *dir = store->dir;
     struct zn_reservation *incoming = &store->space.incoming;
@@ -140,7 +140,7 @@ bool zn_store_reserve_incoming(struct zn_store *store, uint64_t bytes)
     return true;
 }
 
-void zn_space_release(struct zn_store *store, struct zn_reservation *reservation)
+void zn_space_release(struct zn_logstore *store, struct zn_reservation *reservation)
 {
     reservation->until_us = 0;
     if (store->slot)
@@ -148,7 +148,7 @@ void zn_space_release(struct zn_store *store, struct zn_reservation *reservation
 }
 
 /* The space is free again only when compaction has deleted the snapshot that was replaced. */
-static uint64_t still_reserved(struct zn_store *store, struct zn_reservation *reservation)
+static uint64_t still_reserved(struct zn_logstore *store, struct zn_reservation *reservation)
 {
     if (store->dir->now_us >= reservation->until_us && store->snapshots.compactions_n == 0)
         reservation->bytes = 0;
@@ -168,7 +168,7 @@ void zn_space_divide(struct zn_directory *dir)
     bool had_reservations = space->reserved_bytes > 0;
     space->reserved_bytes = 0;
     for (const struct zn_log_slot *slot = dir->slots; slot; slot = slot->next) {
-        struct zn_store *store = zn_log_slot_running_store(slot);
+        struct zn_logstore *store = zn_log_slot_running_store(slot);
         if (!store)
             continue;
         store->space.uncovered_bytes =
@@ -176,7 +176,7 @@ void zn_space_divide(struct zn_directory *dir)
         facts.uncovered_bytes += store->space.uncovered_bytes;
         facts.all_snapshots_bytes += store->snapshots.latest_bytes;
         facts.largest_snapshot_bytes =
-            larger(facts.largest_snapshot_bytes, zn_store_next_snapshot_bytes(store));
+            larger(facts.largest_snapshot_bytes, zn_logstore_next_snapshot_bytes(store));
         space->reserved_bytes += still_reserved(store, &store->space.own) +
                                  still_reserved(store, &store->space.incoming);
     }
@@ -216,12 +216,12 @@ void zn_space_appended(struct zn_directory *dir, uint64_t bytes)
 
 /* ---- what the logs and the operator are told ---- */
 
-uint64_t zn_store_room_bytes(const struct zn_store *store)
+uint64_t zn_logstore_room_bytes(const struct zn_logstore *store)
 {
     return store->slot ? store->dir->space.budget.room_bytes : 0;
 }
 
-bool zn_store_is_short_of_space(const struct zn_store *store)
+bool zn_logstore_is_short_of_space(const struct zn_logstore *store)
 {
     return store->slot && store->dir->backoffs[ZN_WORK_RESERVE].is_failing;
 }
@@ -231,7 +231,7 @@ static bool is_out_of_room(const struct zn_directory *dir)
     return dir->space.short_since_us != 0 && dir->now_us >= dir->space.short_since_us + SHORTAGE_US;
 }
 
-bool zn_store_is_out_of_room(const struct zn_store *store)
+bool zn_logstore_is_out_of_room(const struct zn_logstore *store)
 {
     return store->slot && is_out_of_room(store->dir);
 }
@@ -242,25 +242,26 @@ static uint64_t cost_of_logs(const struct zn_space *space, uint64_t bytes, uint6
     return bytes + largest_bytes - smaller(largest_bytes, space->largest_snapshot_bytes);
 }
 
-bool zn_store_has_room_for(const struct zn_store *store, uint64_t bytes, uint64_t largest_bytes)
+bool zn_logstore_has_room_for(const struct zn_logstore *store, uint64_t bytes,
+                              uint64_t largest_bytes)
 {
     const struct zn_space *space = &store->dir->space;
     return cost_of_logs(space, bytes, largest_bytes) <= space->budget.new_logs_bytes;
 }
 
-void zn_store_want_room(struct zn_store *store, uint64_t bytes)
+void zn_logstore_want_room(struct zn_logstore *store, uint64_t bytes)
 {
     struct zn_directory *dir = store->dir;
     dir->space.wanted_bytes = cost_of_logs(&dir->space, bytes, bytes);
     dir->space.wanted_until_us = dir->now_us + ZN_RAFT_RETRY_US;
 }
 
-void zn_store_spend_reserve(struct zn_store *store)
+void zn_logstore_spend_reserve(struct zn_logstore *store)
 {
     store->dir->space.needed_until_us = store->dir->now_us + 2 * ZN_RAFT_RETRY_US;
 }
 
-struct zn_room_ledger *zn_store_room_ledger(const struct zn_store *store)
+struct zn_room_ledger *zn_logstore_room_ledger(const struct zn_logstore *store)
 {
     return &store->dir->space.ledger;
 }

@@ -101,8 +101,8 @@ static void adopt_wal(struct zn_directory *dir)
     dir->compactor.is_due = true;
     zn_space_open(dir);
     if (dir->wal.torn != 0)
-        zn_jobs_broadcast(dir, &(struct zn_store_completion){
-                                   ZN_STORE_TORN, .file = zn_datafile_segment(dir->wal.torn)});
+        zn_jobs_broadcast(dir, &(struct zn_logstore_completion){
+                                   ZN_LOGSTORE_TORN, .file = zn_datafile_segment(dir->wal.torn)});
 }
 
 static void note_quarantine(struct zn_directory *dir)
@@ -110,7 +110,8 @@ static void note_quarantine(struct zn_directory *dir)
     const struct zn_fault *cause = &dir->recovery.job.quarantine_cause;
     if (cause->code == 0)
         return;
-    zn_jobs_broadcast(dir, &(struct zn_store_completion){ZN_STORE_QUARANTINED, .fault = *cause});
+    zn_jobs_broadcast(dir,
+                      &(struct zn_logstore_completion){ZN_LOGSTORE_QUARANTINED, .fault = *cause});
     for (struct zn_log_slot *slot = dir->slots; slot; slot = slot->next)
         if (slot->store)
             slot->store->opener.has_told_loss = true;
@@ -131,7 +132,7 @@ static void wait_for_file(struct zn_directory *dir, const struct zn_fault *fault
             continue;
         slot->store->opener.can_do_without = false;
         if (must_ask)
-            zn_jobs_notice(slot->store, ZN_STORE_UNREADABLE, NULL);
+            zn_jobs_notice(slot->store, ZN_LOGSTORE_UNREADABLE, NULL);
     }
 }
 
@@ -181,7 +182,7 @@ static void fail_all_logs(struct zn_directory *dir, const struct zn_wal_job *job
     zn_backoff_begin(&dir->backoffs[ZN_WORK_RECOVERY], dir->now_us);
     for (struct zn_log_slot *slot = dir->slots; slot; slot = slot->next)
         if (zn_log_slot_runs(slot))
-            zn_jobs_notice(slot->store, ZN_STORE_RECOVERED, &job->fault)->rc = job->rc;
+            zn_jobs_notice(slot->store, ZN_LOGSTORE_RECOVERED, &job->fault)->rc = job->rc;
 }
 
 static void retried(struct zn_directory *dir, struct zn_wal_job *job)

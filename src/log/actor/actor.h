@@ -30,7 +30,7 @@
 
 struct zn_raft_event;
 struct zn_runtime;
-struct zn_store;
+struct zn_logstore;
 
 struct zn_actor {
     /* The owner sets these before it uses the actor. Any thread may read them. */
@@ -39,7 +39,7 @@ struct zn_actor {
     uint64_t name_hash;  /* of options->name */
     zmqnet_raft *handle; /* for src/log/host, which finds actors by their names */
     struct zn_roster *roster;
-    const struct zn_store *store;
+    const struct zn_logstore *store;
     const struct zn_worker *worker; /* runs the program's callbacks */
     /* Receives each event (events.h), and stops the owner if the event is fatal. */
     void (*report)(struct zn_actor *actor, const struct zn_raft_event *event);

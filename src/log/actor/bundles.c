@@ -8,18 +8,18 @@
 #include "log/protocols/message.h"
 
 /* A longer Bundle would be sent in chunks, and later messages could overtake it. */
-#define PARTS_BYTES_MAX (ZN_LONG_BYTES - ZN_CLUSTER_HEADER_BYTES)
+#define PARTS_BYTES_MAX (ZN_LONG_BYTES - ZN_PROTOCOL_HEADER_BYTES)
 static_assert(ZN_BUNDLE_LENGTH_BYTES + ZN_BUNDLED_BYTES_MAX <= PARTS_BYTES_MAX, "every part fits");
 
 static void post(zmqnet_node *node, int peer, struct zn_reader content, bool is_bundle)
 {
     size_t bytes = zn_reader_left(&content);
-    uint8_t *at = zn_node_post(node, peer, bytes + (is_bundle ? ZN_CLUSTER_HEADER_BYTES : 0));
+    uint8_t *at = zn_node_post(node, peer, bytes + (is_bundle ? ZN_PROTOCOL_HEADER_BYTES : 0));
     if (!at)
         return;
     if (is_bundle)
-        at = zn_cluster_header_encode(at,
-                                      &(struct zn_cluster_header){.type = ZN_CLUSTER_MSG_BUNDLE});
+        at = zn_protocol_header_encode(
+            at, &(struct zn_protocol_header){.type = ZN_PROTOCOL_MSG_BUNDLE});
     memcpy(at, content.at, bytes);
     zn_node_post_end(node);
 }
@@ -33,7 +33,7 @@ static void post_first_parts(zmqnet_node *node, int peer, struct zn_reader *rest
         fitting.end = start + PARTS_BYTES_MAX;
     struct zn_reader part;
     unsigned parts_n = 0;
-    while (zn_cluster_bundle_take(&fitting, &part))
+    while (zn_protocol_bundle_take(&fitting, &part))
         parts_n++;
     assert(parts_n > 0);
     rest->at = fitting.at;
@@ -73,7 +73,7 @@ uint8_t *zn_bundles_add(struct zn_bundles *bundles, zmqnet_node *node, int peer,
         return NULL;
     }
     zn_set_add(&bundles->waiting, peer);
-    return zn_cluster_bundle_put_length(at, bytes);
+    return zn_protocol_bundle_put_length(at, bytes);
 }
 
 void zn_bundles_send(struct zn_bundles *bundles, zmqnet_node *node)

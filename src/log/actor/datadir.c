@@ -10,9 +10,9 @@
 /* In the store's thread. */
 static void on_job_ended(void *actor) { zn_schedule_signal(actor); }
 
-struct zn_store *zn_actor_open_store(struct zn_actor *actor, struct zn_pool *pool)
+struct zn_logstore *zn_actor_open_store(struct zn_actor *actor, struct zn_pool *pool)
 {
-    const struct zn_store_options options = {
+    const struct zn_logstore_options options = {
         .path = actor->options->data_dir,
         .log = actor->options->name,
         .wake = on_job_ended,
@@ -20,7 +20,7 @@ struct zn_store *zn_actor_open_store(struct zn_actor *actor, struct zn_pool *poo
         .pool = pool,
         .has_state_on_disk = actor->options->sync != NULL,
     };
-    struct zn_store *store = zn_store_open(&options);
+    struct zn_logstore *store = zn_logstore_open(&options);
     actor->store = store;
     return store;
 }
@@ -38,7 +38,7 @@ struct zn_claim zn_actor_claim(const struct zn_actor *actor, bool has_other_memb
 
 bool zn_actor_has_other_name(const struct zn_actor *actor)
 {
-    const char *owner = zn_store_metadata(actor->store)->replica;
+    const char *owner = zn_logstore_metadata(actor->store)->replica;
     return *owner && strcmp(owner, zn_roster_self(actor->roster)->name) != 0;
 }
 
@@ -46,7 +46,7 @@ int zn_actor_refuse_start(const struct zn_actor *actor, const struct zn_fault *f
                           const char *remedy_if_corrupt, struct zmqnet_diag *diag)
 {
     const char *remedy = fault->code == ZMQNET_EPROTO ? remedy_if_corrupt : NULL;
-    return zn_store_explain(actor->store, fault, remedy, diag);
+    return zn_logstore_explain(actor->store, fault, remedy, diag);
 }
 
 /* Whether the fault is in this log's own files, rather than in the shared WAL. */

@@ -13,8 +13,8 @@
 #include "log/protocols/contact.h"
 
 /* Allocates the actor's store, whose jobs then wake the actor. Touches no file. `pool` is as in
- * struct zn_store_options. Returns NULL if memory is short. */
-struct zn_store *zn_actor_open_store(struct zn_actor *actor, struct zn_pool *pool);
+ * struct zn_logstore_options. Returns NULL if memory is short. */
+struct zn_logstore *zn_actor_open_store(struct zn_actor *actor, struct zn_pool *pool);
 
 /* What this replica claims when it locks the directory. `has_other_members` says whether other
  * replicas can send it what it has lost. */

@@ -123,7 +123,7 @@ __attribute__((format(printf, 4, 0))) static void report(struct zn_actor *actor,
                                                          struct zn_raft_event *event,
                                                          const char *format, va_list args)
 {
-    const struct zn_datafile place = zn_store_place(actor->store);
+    const struct zn_datafile place = zn_logstore_place(actor->store);
     struct zmqnet_diag diag;
     char rest[sizeof diag.text - sizeof "..."];
     int n = snprintf(rest, sizeof rest, "%s%s: ", place.name[0] ? "/" : "", place.name);
@@ -192,12 +192,12 @@ void zn_events_report_fault(struct zn_actor *actor, enum zn_consequence conseque
     zn_events_note_fault(actor, fault);
     struct zmqnet_diag diag;
     struct zn_raft_event event = {.kind = kind_of(fault)};
-    zn_store_explain(actor->store, fault, remedy, &diag);
+    zn_logstore_explain(actor->store, fault, remedy, &diag);
     snprintf(event.text, sizeof event.text, "%s", diag.text);
     pass_to_owner(actor, consequence, &event);
 }
 
-static void report_failing(struct zn_actor *actor, enum zn_store_work work,
+static void report_failing(struct zn_actor *actor, enum zn_logstore_work work,
                            const struct zn_fault *fault)
 {
     const char *remedy = NULL;
@@ -211,7 +211,7 @@ static void report_failing(struct zn_actor *actor, enum zn_store_work work,
     zn_events_report_fault(actor, ZN_CONTINUE, fault, remedy);
 }
 
-static void report_working(struct zn_actor *actor, enum zn_store_work work)
+static void report_working(struct zn_actor *actor, enum zn_logstore_work work)
 {
     static const char *const texts[ZN_WORKS_N] = {
         [ZN_WORK_APPEND] = "the disk works again",
@@ -231,7 +231,7 @@ static void report_repaired(struct zn_actor *actor, const struct zn_datafile *fi
 {
     bool is_shared = file->kind == ZN_DATAFILE_MANIFEST || file->kind == ZN_DATAFILE_SEGMENT;
     const char *how = "";
-    if (file->kind == ZN_DATAFILE_SNAPSHOT && zn_store_snapshot_index(actor->store) == 0)
+    if (file->kind == ZN_DATAFILE_SNAPSHOT && zn_logstore_snapshot_index(actor->store) == 0)
         how = ". It was deleted, because a witness needs no snapshot";
     else if (file->kind == ZN_DATAFILE_SNAPSHOT)
         how = ". A new snapshot has replaced it";
@@ -259,72 +259,72 @@ static void report_unopened(struct zn_actor *actor, const struct zn_fault *fault
     zn_events_report_fault(actor, ZN_CONTINUE, fault, remedy);
 }
 
-void zn_events_report_notice(struct zn_actor *actor, const struct zn_store_completion *notice)
+void zn_events_report_notice(struct zn_actor *actor, const struct zn_logstore_completion *notice)
 {
     switch (notice->type) {
-    case ZN_STORE_FAILING: report_failing(actor, notice->work, &notice->fault); break;
-    case ZN_STORE_WORKING: report_working(actor, notice->work); break;
-    case ZN_STORE_SLOW:
+    case ZN_LOGSTORE_FAILING: report_failing(actor, notice->work, &notice->fault); break;
+    case ZN_LOGSTORE_WORKING: report_working(actor, notice->work); break;
+    case ZN_LOGSTORE_SLOW:
         zn_events_report(actor, ZN_CONTINUE, ZMQNET_RAFT_EVENT_DISK_ERROR,
                          "a write is taking longer than 5 s. Check the disk");
         break;
-    case ZN_STORE_READ_FAILING:
+    case ZN_LOGSTORE_READ_FAILING:
         zn_events_report_fault(actor, ZN_CONTINUE, &notice->fault, NULL);
         break;
-    case ZN_STORE_DAMAGED_FILE:
+    case ZN_LOGSTORE_DAMAGED_FILE:
         zn_events_report_fault(
             actor, ZN_CONTINUE, &notice->fault,
             "the replica will repair the file from memory. Keep the replica running until `zmqnet "
             "inspect` reports that every file is valid, and check the disk");
         break;
-    case ZN_STORE_REPAIRED: report_repaired(actor, &notice->file); break;
-    case ZN_STORE_SCRUBBED:
+    case ZN_LOGSTORE_REPAIRED: report_repaired(actor, &notice->file); break;
+    case ZN_LOGSTORE_SCRUBBED:
         zn_actor_log(actor, notice->scrubbed.is_first ? ZMQNET_LEVEL_DEBUG : ZMQNET_LEVEL_INFO,
                      "log.scrubbed", "took_ms=%" PRIu64,
                      (uint64_t)(notice->scrubbed.took_us / ZN_MS));
         break;
-    case ZN_STORE_DAMAGED_BACKUP:
+    case ZN_LOGSTORE_DAMAGED_BACKUP:
         zn_events_report_fault(
             actor, ZN_CONTINUE, &notice->fault,
             "this copy of the backup is not in use. Check the disk, and restart the replica. If "
             "the replica is meant to store the log, restart it with the option `restore`");
         break;
-    case ZN_STORE_DAMAGED_COPY:
+    case ZN_LOGSTORE_DAMAGED_COPY:
         zn_events_report_fault(actor, ZN_CONTINUE, &notice->fault,
                                "the second copy is valid, and replaces the damaged copy");
         break;
-    case ZN_STORE_LOSS:
+    case ZN_LOGSTORE_LOSS:
         zn_events_report_fault(
             actor, ZN_CONTINUE, &notice->fault,
             "this replica may have lost entries and votes, so it takes a new member id. If a "
             "majority of the members is intact, they will send the missing data");
         break;
-    case ZN_STORE_UNOPENED: report_unopened(actor, &notice->fault); break;
-    case ZN_STORE_UNOPENED_IS_DAMAGED:
+    case ZN_LOGSTORE_UNOPENED: report_unopened(actor, &notice->fault); break;
+    case ZN_LOGSTORE_UNOPENED_IS_DAMAGED:
         zn_events_report_fault(
             actor, ZN_CONTINUE, &notice->fault,
             "the file cannot be repaired, because its log is not open. Check the disk");
         break;
-    case ZN_STORE_ABANDONED:
+    case ZN_LOGSTORE_ABANDONED:
         zn_events_report_fault(
             actor, ZN_CONTINUE, &notice->fault,
             "as a result, that log loses its records in the WAL. The remains of those records are "
             "quarantined until the log has caught up or is removed");
         break;
-    case ZN_STORE_TORN:
+    case ZN_LOGSTORE_TORN:
         zn_events_report(actor, ZN_CONTINUE, ZMQNET_RAFT_EVENT_CORRUPTION,
                          "%s: the last record is torn (incompletely written), and was discarded. "
                          "This can happen after a power loss",
                          notice->file.name);
         break;
-    case ZN_STORE_QUARANTINED:
+    case ZN_LOGSTORE_QUARANTINED:
         zn_events_report_fault(
             actor, ZN_CONTINUE, &notice->fault,
             "the remains of this file and all later parts of the WAL are quarantined. If a "
             "majority of the members is intact, they will send the missing data");
         break;
     default:
-        assert(notice->type == ZN_STORE_RELEASED);
+        assert(notice->type == ZN_LOGSTORE_RELEASED);
         zn_events_report(actor, ZN_CONTINUE, ZMQNET_RAFT_EVENT_RECOVERED,
                          "the quarantined files are no longer needed, and have been deleted");
     }

@@ -83,7 +83,7 @@ void zn_events_report_fault(struct zn_actor *actor, enum zn_consequence conseque
                             const struct zn_fault *fault, const char *remedy);
 /* Only updates actor->was_disk_full, for a fault that another actor reports. */
 void zn_events_note_fault(struct zn_actor *actor, const struct zn_fault *fault);
-/* Turns a notice of the store into an event or a log line. Any notice but ZN_STORE_UNREADABLE. */
-void zn_events_report_notice(struct zn_actor *actor, const struct zn_store_completion *notice);
+/* Turns a notice of the store into an event or a log line. Any notice but ZN_LOGSTORE_UNREADABLE. */
+void zn_events_report_notice(struct zn_actor *actor, const struct zn_logstore_completion *notice);
 
 #endif

@@ -58,13 +58,13 @@ void zn_replicas_peer_changed(struct zn_actor *actor, int slot, enum zmqnet_stat
 /* ---- messages ---- */
 
 uint8_t *zn_replicas_begin_message(struct zn_actor *actor, int to, uint64_t group_id,
-                                   enum zn_cluster_message_type type, size_t body_bytes)
+                                   enum zn_protocol_message_type type, size_t body_bytes)
 {
     assert(zn_actor_is_in_loop(actor));
     assert(0 <= to && to < actor->roster->n);
     int peer = actor->roster->replicas[to].node_index;
     struct zn_runtime *runtime = actor->runtime;
-    size_t bytes = ZN_CLUSTER_HEADER_BYTES + body_bytes;
+    size_t bytes = ZN_PROTOCOL_HEADER_BYTES + body_bytes;
     uint8_t *at = NULL;
     if (runtime->groups_max > 1)
         at = zn_bundles_add(&runtime->bundles, actor->node, peer, bytes);
@@ -73,12 +73,12 @@ uint8_t *zn_replicas_begin_message(struct zn_actor *actor, int to, uint64_t grou
         at = zn_node_post(actor->node, peer, bytes);
     if (!at)
         return NULL;
-    const struct zn_cluster_header header = {
+    const struct zn_protocol_header header = {
         .name_hash = actor->name_hash,
         .type = type,
         .group_id = group_id,
     };
-    return zn_cluster_header_encode(at, &header);
+    return zn_protocol_header_encode(at, &header);
 }
 
 uint64_t zn_replicas_end_message(struct zn_actor *actor)
@@ -88,21 +88,21 @@ uint64_t zn_replicas_end_message(struct zn_actor *actor)
 }
 
 bool zn_replicas_send(struct zn_actor *actor, int to, uint64_t group_id,
-                      const struct zn_cluster_message *m)
+                      const struct zn_protocol_message *m)
 {
     uint8_t *body =
-        zn_replicas_begin_message(actor, to, group_id, m->type, zn_cluster_message_bytes(m));
+        zn_replicas_begin_message(actor, to, group_id, m->type, zn_protocol_message_bytes(m));
     if (!body)
         return false;
-    zn_cluster_message_encode(body, m);
+    zn_protocol_message_encode(body, m);
     zn_replicas_end_message(actor);
     return true;
 }
 
 bool zn_replicas_is_from_old_version(struct zn_actor *actor, int from,
-                                     enum zn_cluster_message_type type)
+                                     enum zn_protocol_message_type type)
 {
-    bool is_old = type < ZN_CLUSTER_MSG_RAFT;
+    bool is_old = type < ZN_PROTOCOL_MSG_RAFT;
     if (is_old && !actor->peers[from].runs_old_version)
         zn_events_report(actor, ZN_CONTINUE, ZMQNET_RAFT_EVENT_MISMATCH,
                          "%s runs the log with zmqnet 0.3.0 or earlier, and is ignored. Install "
@@ -115,9 +115,9 @@ bool zn_replicas_is_from_old_version(struct zn_actor *actor, int from,
 
 /* A type that this version does not know is no fault: a later one may have it. */
 void zn_replicas_report_malformed(struct zn_actor *actor, int from,
-                                  enum zn_cluster_message_type type)
+                                  enum zn_protocol_message_type type)
 {
-    if (type > ZN_CLUSTER_MSG_LAST || actor->now_us < actor->next_malformed_us)
+    if (type > ZN_PROTOCOL_MSG_LAST || actor->now_us < actor->next_malformed_us)
         return;
     actor->next_malformed_us = actor->now_us + ZN_SECOND;
     const char *name = actor->roster->replicas[from].name;
@@ -138,7 +138,7 @@ void zn_replicas_remind_if_removed(struct zn_actor *actor, int slot, uint64_t gr
         return;
     if (zn_node_config_matches(actor->node, replica->node_index))
         return;
-    const struct zn_cluster_message m = {.type = ZN_CLUSTER_MSG_REMOVED};
+    const struct zn_protocol_message m = {.type = ZN_PROTOCOL_MSG_REMOVED};
     zn_replicas_send(actor, slot, group_id, &m);
     actor->peers[slot].remind_us = actor->now_us + REMIND_US;
 }

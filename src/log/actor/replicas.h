@@ -30,19 +30,19 @@ void zn_replicas_peer_changed(struct zn_actor *actor, int slot, enum zmqnet_stat
 /* Writes the header into a bundle or into the connection's buffer, and returns where the body goes.
  * zn_replicas_end_message() must follow. Returns NULL if the message cannot be sent. */
 uint8_t *zn_replicas_begin_message(struct zn_actor *actor, int to, uint64_t group_id,
-                                   enum zn_cluster_message_type type, size_t body_bytes);
+                                   enum zn_protocol_message_type type, size_t body_bytes);
 /* Returns the connection on which the message leaves. */
 uint64_t zn_replicas_end_message(struct zn_actor *actor);
 /* Returns false if the message has certainly not left. */
 bool zn_replicas_send(struct zn_actor *actor, int to, uint64_t group_id,
-                      const struct zn_cluster_message *m);
+                      const struct zn_protocol_message *m);
 /* Whether a message of this type comes from an older zmqnet, and must be dropped. Tells the
  * operator once. */
 bool zn_replicas_is_from_old_version(struct zn_actor *actor, int from,
-                                     enum zn_cluster_message_type type);
+                                     enum zn_protocol_message_type type);
 /* Tells the operator of a message that could not be decoded, at most once a second. */
 void zn_replicas_report_malformed(struct zn_actor *actor, int from,
-                                  enum zn_cluster_message_type type);
+                                  enum zn_protocol_message_type type);
 
 /* If the peers file has removed this replica, asks it to reload that file, because `zmqnet reload`
  * does not contact it. The reload may fail, so call this function again when

@@ -10,7 +10,7 @@
 
 struct zn_runtime {
     struct zn_schedule schedule;
-    struct zn_stores stores;
+    struct zn_logstores stores;
     struct zn_bundles bundles;
     uint64_t
         bundled_to; /* the connection of the message that was last begun; 0: it is not bundled */

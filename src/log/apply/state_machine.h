@@ -104,7 +104,7 @@ static inline zmqnet_txn *zn_state_machine_txn(struct zn_state_machine *machine)
 }
 
 /* Reads the library's part of the snapshot that the store has opened as machine->reader. This is
- * the `read` of zn_store_open_snapshot(), and runs no callback. Returns 0, ZMQNET_EAPPLY (the
+ * the `read` of zn_logstore_open_snapshot(), and runs no callback. Returns 0, ZMQNET_EAPPLY (the
  * snapshot is of a later version or another program, and all is as before), or the code of `fault`:
  * then the state is undefined. */
 int zn_state_machine_read_snapshot(void *machine, struct zn_fault *fault);

@@ -86,8 +86,8 @@ static enum zn_propose_refusal cause_of(bool is_full)
 
 static void send_refusal(struct zn_group *group, int to, struct zn_propose_refused refusal)
 {
-    const struct zn_cluster_message m = {
-        .type = ZN_CLUSTER_MSG_PROPOSE_REFUSED,
+    const struct zn_protocol_message m = {
+        .type = ZN_PROTOCOL_MSG_PROPOSE_REFUSED,
         .propose_refused = refusal,
     };
     zn_outbox_send(group, to, &m);

@@ -42,7 +42,7 @@ static void stop_before(struct zn_group *group, uint64_t index, const char *what
     /* The scrubber may not have found a damaged file yet. */
     const char *remedy = "Fix the cause, and restart the replica if `zmqnet inspect` reports that "
                          "its files are valid";
-    if (zn_damaged_files_any(zn_store_damaged_files(group->store)))
+    if (zn_damaged_files_any(zn_logstore_damaged_files(group->store)))
         remedy = "Its files are also damaged, so keep it running until you have a backup";
     zn_events_report_entry(
         &group->actor, ZN_CONTINUE, ZMQNET_RAFT_EVENT_CANNOT_APPLY, index,
@@ -178,7 +178,7 @@ static void run_ended(void *arg, const struct zn_applier_run *run)
 static void skip_covered_entries(struct zn_group *group)
 {
     struct zn_applier *applier = &group->applier;
-    if (applier->queued_n == 0 || applier->first_index > zn_store_snapshot_index(group->store))
+    if (applier->queued_n == 0 || applier->first_index > zn_logstore_snapshot_index(group->store))
         return;
     zn_applier_clear_queue(applier);
     zn_raft_applied(group->raft);
@@ -202,7 +202,7 @@ static bool may_load(const struct zn_group *group)
 }
 
 void zn_apply_driver_snapshot_opened(struct zn_group *group,
-                                     const struct zn_store_completion *opened)
+                                     const struct zn_logstore_completion *opened)
 {
     struct zn_apply_driver *driver = &group->apply_driver;
     assert(driver->load_state == ZN_LOAD_OPENING);
@@ -229,8 +229,8 @@ static void open_due_snapshot(struct zn_group *group)
         return;
     driver->snapshot = zn_snapshots_take_due_load(&group->snapshots);
     driver->load_state = ZN_LOAD_OPENING;
-    zn_store_open_snapshot(group->store, driver->snapshot.index, &machine->reader,
-                           zn_state_machine_read_snapshot, machine);
+    zn_logstore_open_snapshot(group->store, driver->snapshot.index, &machine->reader,
+                              zn_state_machine_read_snapshot, machine);
 }
 
 static enum zn_run_kind next_kind(const struct zn_group *group)

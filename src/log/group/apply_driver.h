@@ -21,9 +21,9 @@ struct zn_group_options;
 
 /* Cannot fail. */
 void zn_apply_driver_open(struct zn_group *group, const struct zn_group_options *given);
-/* For ZN_STORE_SNAPSHOT_OPENED. */
+/* For ZN_LOGSTORE_SNAPSHOT_OPENED. */
 void zn_apply_driver_snapshot_opened(struct zn_group *group,
-                                     const struct zn_store_completion *opened);
+                                     const struct zn_logstore_completion *opened);
 /* In a full turn, before zn_applier_turn(): tells the applier the term in which this replica
  * leads. */
 void zn_apply_driver_publish_leadership(struct zn_group *group);

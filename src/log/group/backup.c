@@ -22,7 +22,7 @@ static bool has_to_exist(const struct zn_group *group, uint64_t index)
 {
     if (index == ZN_LEADERLESS_BACKUP_INDEX)
         return group->snapshots.leaderless_backup.index != 0;
-    return index == zn_store_snapshot_index(group->store);
+    return index == zn_logstore_snapshot_index(group->store);
 }
 
 static void on_chunk_read(struct zn_group *group, struct zn_snapshot_chunk *done,
@@ -39,8 +39,8 @@ static void on_chunk_read(struct zn_group *group, struct zn_snapshot_chunk *done
     if (group->divergence.saved.index != 0 && !zn_group_is_diverged(group))
         response.holds = ZN_LOG_HOLDS_DISPUTED_STATE;
     if (fault && has_to_exist(group, read->index) && !zn_group_is_stopped(group)) {
-        zn_store_judge_read(group->store, fault);
-        zn_store_explain(group->store, fault, NULL, &diag);
+        zn_logstore_judge_read(group->store, fault);
+        zn_logstore_explain(group->store, fault, NULL, &diag);
     }
     if (read->bytes == 0) {
         response.status = ZMQNET_ESTATE;
@@ -85,7 +85,7 @@ static int send_chunk(struct zn_group *group, uint64_t token, struct zn_pin_hold
         .data = chunk->data,
         .bytes = sizeof chunk->data,
     };
-    zn_store_read_chunk(group->store, &chunk->chunk.read);
+    zn_logstore_read_chunk(group->store, &chunk->chunk.read);
     return ZMQNET_LATER;
 }
 
@@ -100,7 +100,7 @@ static const char *why_unsaved(const struct zn_group *group)
         return "the replica's data directory was removed. Keep the replica running, recreate the "
                "directory, and try again in a few seconds";
     if (group->apply_driver.stopped_index != 0 &&
-        !zn_damaged_files_any(zn_store_damaged_files(group->store)))
+        !zn_damaged_files_any(zn_logstore_damaged_files(group->store)))
         return "the state cannot be saved, because this replica cannot apply an entry. Back up "
                "another replica. Alternatively, fix the cause, and restart this replica if `zmqnet "
                "inspect` reports that its files are valid";
@@ -111,11 +111,11 @@ static int send_first_chunk(struct zn_group *group, uint64_t token, struct zn_pi
                             uint64_t least_index)
 {
     zn_pins_release(&group->snapshots.pins, holder); /* it may be starting over */
-    uint64_t index = zn_store_snapshot_index(group->store);
+    uint64_t index = zn_logstore_snapshot_index(group->store);
     /* Under load, an ordinary snapshot of a state on disk follows the full one at once. */
     uint64_t full_index = zn_snapshots_recent_full(&group->snapshots, group->actor.now_us);
     if (full_index >= least_index &&
-        full_index > zn_store_damaged_files(group->store).last_snapshot_index)
+        full_index > zn_logstore_damaged_files(group->store).last_snapshot_index)
         index = full_index;
     if (least_index == ZN_LEADERLESS_BACKUP_INDEX)
         index = ZN_LEADERLESS_BACKUP_INDEX;
@@ -142,7 +142,7 @@ int zn_backup_serve_chunk(struct zn_group *group, uint64_t token,
                           const struct zn_log_request *request)
 {
     uint64_t index = request->index;
-    if (zn_store_awaits_file(group->store))
+    if (zn_logstore_awaits_file(group->store))
         return refuse(group, token,
                       "this replica cannot read its files. The replica's messages explain why");
     if (zn_group_is_stopped(group))

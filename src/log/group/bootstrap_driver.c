@@ -19,7 +19,7 @@
 
 void zn_bootstrap_driver_init(struct zn_group *group)
 {
-    const struct zn_metadata *metadata = zn_store_metadata(group->store);
+    const struct zn_metadata *metadata = zn_logstore_metadata(group->store);
     const struct zn_recovered *found = &group->startup.found;
     bool restarts_empty = zn_metadata_restarts_empty(metadata);
     const struct zn_bootstrap_options options = {
@@ -56,9 +56,9 @@ static void start_write(struct zn_group *group)
     bool starts_group = zn_bootstrap_is_decided(&group->bootstrap) && zn_group_id(group) == 0;
     const struct zn_bootstrap_record *record = zn_bootstrap_start_write(&group->bootstrap);
     if (starts_group)
-        zn_store_begin_log(group->store, &group->startup.origin, record);
+        zn_logstore_begin_log(group->store, &group->startup.origin, record);
     else
-        zn_store_save_bootstrap(group->store, record, 0, NULL);
+        zn_logstore_save_bootstrap(group->store, record, 0, NULL);
 }
 
 static void write_if_due(struct zn_group *group)
@@ -82,7 +82,8 @@ static void end_write(struct zn_group *group, int rc)
 }
 
 /* The store reports a failure of this write itself. */
-void zn_bootstrap_driver_recorded(struct zn_group *group, const struct zn_store_completion *saved)
+void zn_bootstrap_driver_recorded(struct zn_group *group,
+                                  const struct zn_logstore_completion *saved)
 {
     end_write(group, saved->rc);
 }
@@ -90,7 +91,7 @@ void zn_bootstrap_driver_recorded(struct zn_group *group, const struct zn_store_
 static void report_start(struct zn_group *group)
 {
     bool is_initial_member = group->bootstrap_driver.is_initial_member;
-    bool is_shared = zn_store_place(group->store).name[0] != '\0';
+    bool is_shared = zn_logstore_place(group->store).name[0] != '\0';
     bool restarts_empty = group->bootstrap.options.backup_id == ZN_EMPTY_BACKUP_ID;
     if (is_initial_member && restarts_empty) {
         zn_events_report(
@@ -118,7 +119,8 @@ static void report_start(struct zn_group *group)
                          is_shared ? "subdirectories" : "data directories");
 }
 
-void zn_bootstrap_driver_persisted(struct zn_group *group, const struct zn_store_completion *begun)
+void zn_bootstrap_driver_persisted(struct zn_group *group,
+                                   const struct zn_logstore_completion *begun)
 {
     ZN_SOMETIMES(begun->rc != 0, "bootstrapping or joining fails at the disk");
     if (begun->rc != 0 && begun->rc != ZMQNET_ESYSTEM)
@@ -190,7 +192,7 @@ void zn_bootstrap_driver_send(struct zn_group *group, int to)
 {
     if (to == group->roster.self || !is_concerned(group, to))
         return;
-    struct zn_cluster_message m = {.type = ZN_CLUSTER_MSG_DISCOVER};
+    struct zn_protocol_message m = {.type = ZN_PROTOCOL_MSG_DISCOVER};
     m.discover.member_id =
         group->raft ? zn_group_raft_status(group).member_id : group->bootstrap.options.storage_id;
     m.discover.report = report_for(group, to);
@@ -362,7 +364,7 @@ static bool is_other_group(const struct zn_group *group, uint64_t group_id)
 }
 
 bool zn_bootstrap_driver_admits(struct zn_group *group, int from,
-                                const struct zn_cluster_header *header)
+                                const struct zn_protocol_header *header)
 {
     if (zn_replicas_is_from_old_version(&group->actor, from, header->type))
         return false;
@@ -374,8 +376,8 @@ bool zn_bootstrap_driver_admits(struct zn_group *group, int from,
     group->bootstrap_driver.has_heard_foreign |= is_foreign;
     if (!is_foreign && !zn_identity_has_yielded(&group->bootstrap))
         return true;
-    return header->type == ZN_CLUSTER_MSG_DISCOVER ||
-           header->type == ZN_CLUSTER_MSG_DISCOVER_RESPONSE;
+    return header->type == ZN_PROTOCOL_MSG_DISCOVER ||
+           header->type == ZN_PROTOCOL_MSG_DISCOVER_RESPONSE;
 }
 
 /* Returns false if the report is about a copy that this group must never join. */
@@ -402,7 +404,7 @@ void zn_bootstrap_driver_receive(struct zn_group *group, int from, uint64_t grou
         return;
     const struct zn_raft_status status = zn_group_raft_status(group);
     uint64_t backup_index = group->startup.origin.backup_index;
-    struct zn_cluster_message m = {.type = ZN_CLUSTER_MSG_DISCOVER_RESPONSE};
+    struct zn_protocol_message m = {.type = ZN_PROTOCOL_MSG_DISCOVER_RESPONSE};
     m.discover_response = (struct zn_discover_response){
         .asker_id = request->member_id,
         .backup_index = backup_index,

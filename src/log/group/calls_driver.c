@@ -15,8 +15,8 @@ static bool send_to_leader(struct zn_group *group, const struct zn_proposal *pro
                            uint64_t budget_us)
 {
     const struct zn_raft_command *command = proposal->command;
-    const struct zn_cluster_message m = {
-        .type = ZN_CLUSTER_MSG_PROPOSE,
+    const struct zn_protocol_message m = {
+        .type = ZN_PROTOCOL_MSG_PROPOSE,
         .propose.term = group->calls.proposals.term,
         .propose.id = command->id,
         .propose.since = command->since,

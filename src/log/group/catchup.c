@@ -116,7 +116,7 @@ void zn_catchup_send(struct zn_group *group, const struct zn_raft_message *m)
     const struct zn_wal_cursor cursor = read ? read->entries.wal.cursor : (struct zn_wal_cursor){0};
     set_read(group, to, NULL);
     uint64_t commit_index = zn_group_raft_status(group).commit_index;
-    bool is_in_wal = zn_store_has_entry(group->store, first_index, commit_index);
+    bool is_in_wal = zn_logstore_has_entry(group->store, first_index, commit_index);
     read = is_in_wal && !ZN_BUGGIFY(NEEDLESS_SNAPSHOT) ? malloc(sizeof *read) : NULL;
     if (read)
         *read = (struct zn_catchup_read){
@@ -126,7 +126,7 @@ void zn_catchup_send(struct zn_group *group, const struct zn_raft_message *m)
             .entries.wal.cursor = cursor,
             .entries.wal.bytes_max = zn_group_read_bytes_max(group),
         };
-    if (!read || !zn_store_read_entries(group->store, &read->entries, commit_index)) {
+    if (!read || !zn_logstore_read_entries(group->store, &read->entries, commit_index)) {
         free(read);
         report_sent(group, m, 0); /* Raft sends a snapshot instead */
         return;

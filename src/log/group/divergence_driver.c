@@ -22,7 +22,7 @@
 
 void zn_divergence_driver_init(struct zn_group *group)
 {
-    const struct zn_metadata *metadata = zn_store_metadata(group->store);
+    const struct zn_metadata *metadata = zn_logstore_metadata(group->store);
     uint64_t on_disk_index = group->applier.machine.on_disk_index;
     uint64_t state_index =
         on_disk_index > metadata->snapshot_index ? on_disk_index : metadata->snapshot_index;
@@ -81,7 +81,7 @@ static void report_replay(struct zn_group *group, const struct zn_mismatch *repl
 {
     /* A state on disk has kept the new results, and so has a snapshot for a repair. */
     bool can_replay =
-        !group->options.sync && zn_store_snapshot_index(group->store) < replay->first_index;
+        !group->options.sync && zn_logstore_snapshot_index(group->store) < replay->first_index;
     zn_events_report_entry(
         &group->actor, ZN_CONTINUE, ZMQNET_RAFT_EVENT_DIVERGED, replay->first_index,
         "the replay of entries %" PRIu64 "..%" PRIu64
@@ -184,7 +184,7 @@ int zn_divergence_driver_accept(struct zn_group *group, uint64_t token, uint64_t
 
 /* A failing disk must not suppress an alarm. So even after a failed write the alarm counts as
  * saved, and the write is retried. */
-void zn_divergence_driver_saved(struct zn_group *group, const struct zn_store_completion *saved)
+void zn_divergence_driver_saved(struct zn_group *group, const struct zn_logstore_completion *saved)
 {
     struct zn_divergence_driver *driver = &group->divergence_driver;
     driver->is_saving = false;
@@ -202,14 +202,14 @@ static void save_if_due(struct zn_group *group)
     if (!driver->is_unsaved && !zn_divergence_must_save(&group->divergence)) {
         answer_accept(group, NULL);
     } else if (!driver->is_unsaved ||
-               !zn_store_backs_off(group->store, ZN_WORK_METADATA, group->actor.now_us)) {
+               !zn_logstore_backs_off(group->store, ZN_WORK_METADATA, group->actor.now_us)) {
         driver->is_saving = true;
         driver->to_save = group->divergence.alarm;
         /* If a correction has superseded the recorded checksums, write the new ones now: the old
          * ones should not stay on disk after the alarm has ended. */
         if (zn_wal_writer_has_unrecorded(group))
             zn_raft_force_record(group->raft);
-        zn_store_save_alarm(group->store, &driver->to_save);
+        zn_logstore_save_alarm(group->store, &driver->to_save);
     }
 }
 
@@ -237,7 +237,7 @@ void zn_divergence_driver_tick(struct zn_group *group)
             divergence->unproven.last = raft.commit_index;
     }
     zn_divergence_tick(divergence, &group->roster, group->actor.now_us);
-    struct zn_cluster_message m;
+    struct zn_protocol_message m;
     for (int slot = 0; slot < group->roster.n; slot++)
         while (zn_divergence_next_message(divergence, &group->roster, slot, &m))
             zn_outbox_send(group, slot, &m);

@@ -11,8 +11,8 @@ struct zn_group;
 void zn_divergence_driver_init(struct zn_group *group);
 /* Housekeeping: sends the checksum messages that are due, and saves and reports the alarm. */
 void zn_divergence_driver_tick(struct zn_group *group);
-/* For ZN_STORE_ALARM_SAVED. */
-void zn_divergence_driver_saved(struct zn_group *group, const struct zn_store_completion *saved);
+/* For ZN_LOGSTORE_ALARM_SAVED. */
+void zn_divergence_driver_saved(struct zn_group *group, const struct zn_logstore_completion *saved);
 
 /* For `zmqnet diff --accept`: ends an alarm at an entry of first..last, and answers the message
  * when that is durable. Returns the code for the message's handler. */

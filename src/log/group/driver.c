@@ -76,7 +76,7 @@ static void receive_raft(struct zn_group *group, int from, struct zn_reader body
     const void *chunk;
     int rc = zn_raft_message_decode(&body, &m, &entries, &chunk);
     if (rc == ZMQNET_EPROTO)
-        zn_replicas_report_malformed(&group->actor, from, ZN_CLUSTER_MSG_RAFT);
+        zn_replicas_report_malformed(&group->actor, from, ZN_PROTOCOL_MSG_RAFT);
     bool extends_log =
         m.type == ZN_RAFT_MSG_APPEND_ENTRIES || m.type == ZN_RAFT_MSG_INSTALL_SNAPSHOT;
     if (extends_log && zn_repair_is_discarding(group))
@@ -97,64 +97,64 @@ static void receive_raft(struct zn_group *group, int from, struct zn_reader body
     report_refused(group);
 }
 
-static void receive_other(struct zn_group *group, int from, const struct zn_cluster_header *header,
+static void receive_other(struct zn_group *group, int from, const struct zn_protocol_header *header,
                           struct zn_reader body)
 {
     /* Room may accompany the last acknowledgement of a follower, after the leader has quiesced. */
-    if (header->type != ZN_CLUSTER_MSG_ROOM)
+    if (header->type != ZN_PROTOCOL_MSG_ROOM)
         zn_group_resume(group);
-    if (header->type != ZN_CLUSTER_MSG_PROPOSE && header->type != ZN_CLUSTER_MSG_PROGRESS)
+    if (header->type != ZN_PROTOCOL_MSG_PROPOSE && header->type != ZN_PROTOCOL_MSG_PROGRESS)
         zn_group_request_housekeeping(group);
-    struct zn_cluster_message m;
+    struct zn_protocol_message m;
     struct zn_match matches[ZN_RAFT_MEMBERS_MAX];
-    if (!zn_cluster_message_decode(body, header->type, &m, matches)) {
+    if (!zn_protocol_message_decode(body, header->type, &m, matches)) {
         zn_replicas_report_malformed(&group->actor, from, header->type);
         return;
     }
     switch (m.type) {
-    case ZN_CLUSTER_MSG_PROPOSE: zn_admission_driver_receive(group, from, &m.propose); break;
-    case ZN_CLUSTER_MSG_PROPOSE_REFUSED:
+    case ZN_PROTOCOL_MSG_PROPOSE: zn_admission_driver_receive(group, from, &m.propose); break;
+    case ZN_PROTOCOL_MSG_PROPOSE_REFUSED:
         zn_proposals_refused(&group->calls, &m.propose_refused);
         break;
-    case ZN_CLUSTER_MSG_DISCOVER:
+    case ZN_PROTOCOL_MSG_DISCOVER:
         zn_bootstrap_driver_receive(group, from, header->group_id, &m.discover);
         break;
-    case ZN_CLUSTER_MSG_DISCOVER_RESPONSE:
+    case ZN_PROTOCOL_MSG_DISCOVER_RESPONSE:
         zn_bootstrap_driver_receive_response(group, from, header->group_id, &m.discover_response);
         break;
-    case ZN_CLUSTER_MSG_PROGRESS: zn_status_receive_progress(group, from, &m.progress); break;
-    case ZN_CLUSTER_MSG_HEALTH_REPORT:
+    case ZN_PROTOCOL_MSG_PROGRESS: zn_status_receive_progress(group, from, &m.progress); break;
+    case ZN_PROTOCOL_MSG_HEALTH_REPORT:
         zn_health_receive(&group->health, from, m.health_report, group->actor.now_us);
         break;
-    case ZN_CLUSTER_MSG_CHECKSUM:
+    case ZN_PROTOCOL_MSG_CHECKSUM:
         zn_divergence_receive_request(&group->divergence, &group->roster, from, &m.checksum,
                                       group->actor.now_us);
         break;
-    case ZN_CLUSTER_MSG_CHECKSUM_RESPONSE:
+    case ZN_PROTOCOL_MSG_CHECKSUM_RESPONSE:
         zn_divergence_receive_response(&group->divergence, &group->roster, from,
                                        &m.checksum_response, group->actor.now_us);
         break;
-    case ZN_CLUSTER_MSG_QUORUM: zn_startup_receive(group, from, &m.quorum); break;
-    case ZN_CLUSTER_MSG_QUORUM_RESPONSE:
+    case ZN_PROTOCOL_MSG_QUORUM: zn_startup_receive(group, from, &m.quorum); break;
+    case ZN_PROTOCOL_MSG_QUORUM_RESPONSE:
         zn_startup_receive_response(group, &m.quorum_response);
         break;
-    case ZN_CLUSTER_MSG_SNAPSHOTTING: group->snapshot_policy.peer_us = group->actor.now_us; break;
-    case ZN_CLUSTER_MSG_ROOM: zn_room_receive(group, from, m.room); break;
-    case ZN_CLUSTER_MSG_REMOVED: zn_node_request_reload(group->actor.node); break;
-    case ZN_CLUSTER_MSG_QUIESCE: zn_quiescence_receive(group, from, &m.quiesce); break;
+    case ZN_PROTOCOL_MSG_SNAPSHOTTING: group->snapshot_policy.peer_us = group->actor.now_us; break;
+    case ZN_PROTOCOL_MSG_ROOM: zn_room_receive(group, from, m.room); break;
+    case ZN_PROTOCOL_MSG_REMOVED: zn_node_request_reload(group->actor.node); break;
+    case ZN_PROTOCOL_MSG_QUIESCE: zn_quiescence_receive(group, from, &m.quiesce); break;
     /* The sender has this log sharded, and reports the mismatch. */
-    case ZN_CLUSTER_MSG_SHARD_REPORT:
-    case ZN_CLUSTER_MSG_HEARTBEAT:
-    case ZN_CLUSTER_MSG_HEARTBEAT_RESPONSE:
-    case ZN_CLUSTER_MSG_REMOVAL:
-    case ZN_CLUSTER_MSG_REMOVAL_RESPONSE:
-    case ZN_CLUSTER_MSG_BUNDLE:
-    case ZN_CLUSTER_MSG_RAFT: break;
+    case ZN_PROTOCOL_MSG_SHARD_REPORT:
+    case ZN_PROTOCOL_MSG_HEARTBEAT:
+    case ZN_PROTOCOL_MSG_HEARTBEAT_RESPONSE:
+    case ZN_PROTOCOL_MSG_REMOVAL:
+    case ZN_PROTOCOL_MSG_REMOVAL_RESPONSE:
+    case ZN_PROTOCOL_MSG_BUNDLE:
+    case ZN_PROTOCOL_MSG_RAFT: break;
     }
 }
 
 void zn_driver_receive(struct zn_group *group, int peer, uint64_t incarnation,
-                       const struct zn_cluster_header *header, struct zn_reader body)
+                       const struct zn_protocol_header *header, struct zn_reader body)
 {
     assert(zn_actor_is_in_loop(&group->actor));
     zn_schedule_turn(&group->actor);
@@ -169,7 +169,7 @@ void zn_driver_receive(struct zn_group *group, int peer, uint64_t incarnation,
         zn_group_request_housekeeping(group);
         return;
     }
-    if (header->type == ZN_CLUSTER_MSG_RAFT)
+    if (header->type == ZN_PROTOCOL_MSG_RAFT)
         receive_raft(group, from, body);
     else
         receive_other(group, from, header, body);
@@ -251,71 +251,73 @@ static void execute_all(struct zn_group *group)
 
 /* ---- the store's completions ---- */
 
-static void complete(struct zn_group *group, const struct zn_store_completion *c)
+static void complete(struct zn_group *group, const struct zn_logstore_completion *c)
 {
-    if (c->type != ZN_STORE_APPENDED)
+    if (c->type != ZN_LOGSTORE_APPENDED)
         zn_group_request_housekeeping(group);
     if (c->is_shared && group->policy.is_quiet) {
-        if (c->type == ZN_STORE_FAILING)
+        if (c->type == ZN_LOGSTORE_FAILING)
             zn_events_note_fault(&group->actor, &c->fault);
         return;
     }
     switch (c->type) {
-    case ZN_STORE_CREATED:
-    case ZN_STORE_DELETED:
+    case ZN_LOGSTORE_CREATED:
+    case ZN_LOGSTORE_DELETED:
         if (c->rc != 0 && c->rc != group->lifecycle.rc)
             zn_events_report_fault(&group->actor, ZN_CONTINUE, &c->fault, NULL);
         group->lifecycle.rc = c->rc;
         group->lifecycle.is_busy = false;
         break;
-    case ZN_STORE_APPENDED: zn_wal_writer_appended(group, &c->appended); break;
-    case ZN_STORE_BOOTSTRAP_SAVED: zn_bootstrap_driver_recorded(group, c); break;
-    case ZN_STORE_ALARM_SAVED: zn_divergence_driver_saved(group, c); break;
-    case ZN_STORE_LOG_BEGUN:
+    case ZN_LOGSTORE_APPENDED: zn_wal_writer_appended(group, &c->appended); break;
+    case ZN_LOGSTORE_BOOTSTRAP_SAVED: zn_bootstrap_driver_recorded(group, c); break;
+    case ZN_LOGSTORE_ALARM_SAVED: zn_divergence_driver_saved(group, c); break;
+    case ZN_LOGSTORE_LOG_BEGUN:
         if (group->lifecycle.phase == ZN_GROUP_BEGINNING)
             group->lifecycle.is_busy = false;
         zn_bootstrap_driver_persisted(group, c);
         break;
-    case ZN_STORE_RECOVERED: zn_startup_resume(group, c); break;
-    case ZN_STORE_ENTRIES_READ:
+    case ZN_LOGSTORE_RECOVERED: zn_startup_resume(group, c); break;
+    case ZN_LOGSTORE_ENTRIES_READ:
         if (c->entries->is_replay)
             zn_replayer_entries_read(group, c);
         else
             zn_catchup_entries_read(group, c->entries);
         break;
-    case ZN_STORE_SNAPSHOT_CREATED: zn_snapshot_take_created(group, c); break;
-    case ZN_STORE_SNAPSHOT_PUBLISHED: zn_snapshot_take_published(group, c); break;
-    case ZN_STORE_SNAPSHOT_OPENED: zn_apply_driver_snapshot_opened(group, c); break;
-    case ZN_STORE_CHUNK_READ: zn_snapshots_chunk_read(group, c); break;
-    case ZN_STORE_CHUNK_WRITTEN: zn_snapshot_transfer_chunk_written(group, c->chunk_bytes); break;
-    case ZN_STORE_SNAPSHOT_INSTALLED: zn_snapshot_transfer_installed(group, c); break;
+    case ZN_LOGSTORE_SNAPSHOT_CREATED: zn_snapshot_take_created(group, c); break;
+    case ZN_LOGSTORE_SNAPSHOT_PUBLISHED: zn_snapshot_take_published(group, c); break;
+    case ZN_LOGSTORE_SNAPSHOT_OPENED: zn_apply_driver_snapshot_opened(group, c); break;
+    case ZN_LOGSTORE_CHUNK_READ: zn_snapshots_chunk_read(group, c); break;
+    case ZN_LOGSTORE_CHUNK_WRITTEN:
+        zn_snapshot_transfer_chunk_written(group, c->chunk_bytes);
+        break;
+    case ZN_LOGSTORE_SNAPSHOT_INSTALLED: zn_snapshot_transfer_installed(group, c); break;
 
-    case ZN_STORE_DAMAGED_FILE: zn_repair_begin(group, c); break;
-    case ZN_STORE_UNREADABLE: zn_startup_ask_for_quorum(group); break;
-    case ZN_STORE_SNAPSHOT_WANTED: break; /* it has resumed the group, whose tick takes one */
-    case ZN_STORE_FAILING:
-    case ZN_STORE_WORKING:
-    case ZN_STORE_SLOW:
-    case ZN_STORE_READ_FAILING:
-    case ZN_STORE_DAMAGED_BACKUP:
-    case ZN_STORE_REPAIRED:
-    case ZN_STORE_SCRUBBED:
-    case ZN_STORE_DAMAGED_COPY:
-    case ZN_STORE_TORN:
-    case ZN_STORE_QUARANTINED:
-    case ZN_STORE_LOSS:
-    case ZN_STORE_RELEASED:
-    case ZN_STORE_UNOPENED:
-    case ZN_STORE_UNOPENED_IS_DAMAGED:
-    case ZN_STORE_ABANDONED: zn_events_report_notice(&group->actor, c); break;
+    case ZN_LOGSTORE_DAMAGED_FILE: zn_repair_begin(group, c); break;
+    case ZN_LOGSTORE_UNREADABLE: zn_startup_ask_for_quorum(group); break;
+    case ZN_LOGSTORE_SNAPSHOT_WANTED: break; /* it has resumed the group, whose tick takes one */
+    case ZN_LOGSTORE_FAILING:
+    case ZN_LOGSTORE_WORKING:
+    case ZN_LOGSTORE_SLOW:
+    case ZN_LOGSTORE_READ_FAILING:
+    case ZN_LOGSTORE_DAMAGED_BACKUP:
+    case ZN_LOGSTORE_REPAIRED:
+    case ZN_LOGSTORE_SCRUBBED:
+    case ZN_LOGSTORE_DAMAGED_COPY:
+    case ZN_LOGSTORE_TORN:
+    case ZN_LOGSTORE_QUARANTINED:
+    case ZN_LOGSTORE_LOSS:
+    case ZN_LOGSTORE_RELEASED:
+    case ZN_LOGSTORE_UNOPENED:
+    case ZN_LOGSTORE_UNOPENED_IS_DAMAGED:
+    case ZN_LOGSTORE_ABANDONED: zn_events_report_notice(&group->actor, c); break;
     }
 }
 
 bool zn_driver_complete(struct zn_group *group)
 {
     bool has_any = false;
-    for (const struct zn_store_completion *c;
-         (c = zn_store_next(group->store, group->actor.now_us));) {
+    for (const struct zn_logstore_completion *c;
+         (c = zn_logstore_next(group->store, group->actor.now_us));) {
         complete(group, c);
         has_any = true;
     }
@@ -372,12 +374,12 @@ uint64_t zn_driver_shrink(struct zn_group *group, uint64_t kept_bytes)
 static bool stays_quiesced(struct zn_group *group, bool has_completions)
 {
     if (!has_completions)
-        zn_store_tick(group->store, group->actor.now_us);
+        zn_logstore_tick(group->store, group->actor.now_us);
     if (has_completions || !zn_quiescence_is_idle(group)) {
         zn_group_resume(group);
         return false;
     }
-    zn_schedule_end_turn(&group->actor, zn_store_rests_until_us(group->store), false);
+    zn_schedule_end_turn(&group->actor, zn_logstore_rests_until_us(group->store), false);
     return true;
 }
 
@@ -404,7 +406,7 @@ static void end_turn(struct zn_group *group, enum zn_turn_kind kind, bool has_mo
     if (kind == ZN_TURN_FULL && !has_more && zn_quiescence_try(group)) {
         (void)zn_driver_shrink(group, 0);
         zn_group_share_memory(group);
-        zn_schedule_end_turn(&group->actor, zn_store_rests_until_us(group->store), false);
+        zn_schedule_end_turn(&group->actor, zn_logstore_rests_until_us(group->store), false);
         return;
     }
     zn_wal_writer_end_turn(group, kind == ZN_TURN_ROUTINE);
@@ -418,7 +420,7 @@ static void end_turn(struct zn_group *group, enum zn_turn_kind kind, bool has_mo
 void zn_group_stop(struct zn_group *group)
 {
     zn_calls_stop(&group->calls);
-    zn_store_stop(group->store);
+    zn_logstore_stop(group->store);
     atomic_store(&group->applier.capture.is_cancelled, true);
     atomic_store(&group->applier.leader_term, 0);
 }

@@ -14,7 +14,7 @@
 
 /* `peer` is the sender's index in the node. */
 void zn_driver_receive(struct zn_group *group, int peer, uint64_t incarnation,
-                       const struct zn_cluster_header *header, struct zn_reader body);
+                       const struct zn_protocol_header *header, struct zn_reader body);
 
 /* Handles the store's completions, and returns whether there were any. Called in each turn, and
  * while the group is opened or closed, when it gets no turns. */

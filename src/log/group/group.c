@@ -38,7 +38,7 @@ zmqnet_txn *zn_group_txn(struct zn_group *group) { return zn_applier_txn(&group-
 /* ---- what happens in the node ---- */
 
 void zn_group_receive(struct zn_group *group, int peer, uint64_t incarnation,
-                      const struct zn_cluster_header *header, struct zn_reader body)
+                      const struct zn_protocol_header *header, struct zn_reader body)
 {
     if (zn_group_is_driven(group))
         zn_driver_receive(group, peer, incarnation, header, body);
@@ -76,7 +76,7 @@ enum zn_group_phase zn_group_phase_of(const struct zn_group *group)
 /* A state on disk is written twice: into the snapshot that brings it, and by `load`. */
 uint64_t zn_group_copy_bytes(const struct zn_group *group)
 {
-    const struct zn_store_status disk = zn_store_status(group->store);
+    const struct zn_logstore_status disk = zn_logstore_status(group->store);
     uint64_t bytes = 2 * ZN_METADATA_SLOT_BYTES + disk.uncovered_bytes;
     if (group->options.sync)
         return bytes + 2 * group->snapshots.full.bytes;

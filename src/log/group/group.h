@@ -147,7 +147,7 @@ struct zn_group *zn_group_new(zmqnet_node *node, const struct zmqnet_raft_option
  * failure, release the group and free it. */
 
 /* `others` are the stores of the node, or NULL. Returns 0, or the code of `diag`. */
-int zn_group_open_files(struct zn_group *group, const struct zn_stores *others,
+int zn_group_open_files(struct zn_group *group, const struct zn_logstores *others,
                         struct zmqnet_diag *diag);
 /* Calls owner.make_state, and returns whether that has succeeded. A group that has no data can
  * leave out this step and the next one, and makes its state in the phase MAKING. */
@@ -170,7 +170,7 @@ struct zn_group_origin {
 
 /* In place of those steps: the group's first turns create its subdirectory, beside that of
  * `neighbour`. Takes over the reference in `origin`. */
-void zn_group_create(struct zn_group *group, const struct zn_store *neighbour,
+void zn_group_create(struct zn_group *group, const struct zn_logstore *neighbour,
                      struct zn_group_origin origin);
 
 /* Gives the group a slot in the schedule. From now on it belongs to the loop. */
@@ -199,7 +199,7 @@ zmqnet_txn *zn_group_txn(struct zn_group *group);
 
 /* `peer` is the sender's index in the node. */
 void zn_group_receive(struct zn_group *group, int peer, uint64_t incarnation,
-                      const struct zn_cluster_header *header, struct zn_reader body);
+                      const struct zn_protocol_header *header, struct zn_reader body);
 void zn_group_peer_changed(struct zn_group *group, const struct zmqnet_event *event);
 /* Returns 0, or ZMQNET_ECONFIG if the group cannot follow this peers file. */
 int zn_group_check_file(const struct zn_group *group, const zmqnet_peers *file,
@@ -215,7 +215,7 @@ enum zn_turn_kind { ZN_TURN_ROUTINE, ZN_TURN_FULL };
 
 /* Does all that is due, and schedules the next turn unless the group has ENDED. */
 enum zn_turn_kind zn_group_turn(struct zn_group *group);
-/* For zn_stores_write(): adds Raft's next record, if any, to the batch. */
+/* For zn_logstores_write(): adds Raft's next record, if any, to the batch. */
 void zn_group_gather_record(struct zn_group *group);
 /* After the loop has flushed. Returns whether messages still wait for a connection. */
 bool zn_group_poll_backlogs(struct zn_group *group);

@@ -27,7 +27,7 @@ static void compact_at_witness(struct zn_group *group)
     const struct zn_raft_status status = zn_group_raft_status(group);
     if (status.role != ZMQNET_ROLE_WITNESS || status.last_index != status.snapshot_index)
         return;
-    const struct zn_wal_saving saving = zn_store_saving(group->store, status.snapshot_index);
+    const struct zn_wal_saving saving = zn_logstore_saving(group->store, status.snapshot_index);
     if (saving.segments_n >= WITNESS_SEGMENTS_MAX)
         zn_snapshots_compact(group);
 }
@@ -59,7 +59,7 @@ static void tick_running(struct zn_group *group)
     zn_admission_driver_tick(group);
     zn_room_tick(group);
     zn_status_send_progress(group);
-    zn_store_tick(group->store, group->actor.now_us);
+    zn_logstore_tick(group->store, group->actor.now_us);
     zn_repair_tick(group);
     zn_divergence_driver_tick(group);
 }
@@ -76,7 +76,7 @@ void zn_housekeeping_run(struct zn_group *group)
         .snapshot_index = raft.snapshot_index,
     };
     zn_startup_tick(group);
-    if (!zn_store_awaits_file(group->store)) {
+    if (!zn_logstore_awaits_file(group->store)) {
         for (int slot = 0; slot < group->roster.n; slot++) {
             /* Discover on each new connection exposes a wrong data directory at once. */
             if (group->actor.peers[slot].has_new_connection)
@@ -90,7 +90,7 @@ void zn_housekeeping_run(struct zn_group *group)
     if (group->raft)
         tick_running(group);
     else
-        zn_store_tick(group->store, group->actor.now_us);
+        zn_logstore_tick(group->store, group->actor.now_us);
 }
 
 /* ---- when it is due ---- */

@@ -69,7 +69,7 @@ struct zn_lifecycle {
     uint64_t retry_us; /* when a failed job is retried; 0: none has started in this phase */
 
     /* What the owner has asked for. */
-    const struct zn_store *neighbour;
+    const struct zn_logstore *neighbour;
     struct zn_group_origin origin;
     bool may_run;
     bool is_closing, is_deleting; /* the group ends before its node */
@@ -358,7 +358,7 @@ struct zn_group {
 
     /* The parts that every turn reads. They are next to each other, because a node with hundreds of
      * groups finds none of them in the cache, nor in the TLB. */
-    struct zn_store *store;
+    struct zn_logstore *store;
     struct zn_roster roster;
     struct zn_bootstrap bootstrap;
     struct zn_snapshot_policy snapshot_policy;

@@ -36,12 +36,12 @@ void zn_invariants_assert(const struct zn_group *group)
     }
 
     /* Compaction goes by the snapshot that Raft knows. None is written while another is opened. */
-    assert(zn_store_snapshot_index(group->store) == raft.snapshot_index);
-    assert(group->snapshots.full.index <= zn_store_snapshot_index(group->store));
+    assert(zn_logstore_snapshot_index(group->store) == raft.snapshot_index);
+    assert(group->snapshots.full.index <= zn_logstore_snapshot_index(group->store));
     assert(group->apply_driver.load_state == ZN_LOAD_IDLE ||
            !zn_snapshot_take_has_captured(&group->snapshot_take));
 
-    zn_store_assert_invariants(group->store);
+    zn_logstore_assert_invariants(group->store);
 
     /* The program leads only in Raft's term, and not with a state that serves nobody. */
     uint64_t leader_term = atomic_load(&group->applier.leader_term);

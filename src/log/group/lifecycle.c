@@ -154,7 +154,7 @@ static void init_from_files(struct zn_group *group)
     zn_calls_driver_tell(group);
 }
 
-int zn_group_open_files(struct zn_group *group, const struct zn_stores *others,
+int zn_group_open_files(struct zn_group *group, const struct zn_logstores *others,
                         struct zmqnet_diag *diag)
 {
     int rc = zn_startup_open(group, others, diag);
@@ -191,7 +191,7 @@ const char *zn_group_check_state(struct zn_group *group)
                "the state aside, and the other members will send their state";
     machine->is_foreign = position.log_id != origin->group_id;
     machine->on_disk_index = machine->is_foreign ? 0 : position.index;
-    if (machine->is_foreign && zn_store_metadata(group->store)->snapshot_index == 0)
+    if (machine->is_foreign && zn_logstore_metadata(group->store)->snapshot_index == 0)
         return ZN_FOREIGN_STATE_TEXT;
     return NULL;
 }
@@ -202,7 +202,7 @@ void zn_group_finish_opening(struct zn_group *group)
     group->lifecycle.phase = ZN_GROUP_HELD;
 }
 
-void zn_group_create(struct zn_group *group, const struct zn_store *neighbour,
+void zn_group_create(struct zn_group *group, const struct zn_logstore *neighbour,
                      struct zn_group_origin origin)
 {
     assert(group->lifecycle.phase == ZN_GROUP_CREATING);
@@ -217,8 +217,8 @@ void zn_group_attach(struct zn_group *group, struct zn_runtime *runtime,
         group->applier.capture.forker = forker;
     group->calls.shared = shared;
     zn_schedule_add(&group->actor, runtime);
-    if (group->lifecycle.phase == ZN_GROUP_HELD) /* zn_store_create() attaches any other store */
-        zn_store_attach(group->store, &runtime->stores);
+    if (group->lifecycle.phase == ZN_GROUP_HELD) /* zn_logstore_create() attaches any other store */
+        zn_logstore_attach(group->store, &runtime->stores);
 }
 
 /* ---- the phases ---- */
@@ -313,9 +313,9 @@ static void stop(struct zn_group *group)
 {
     struct zn_lifecycle *life = &group->lifecycle;
     bool must_wait =
-        life->is_deleting && !life->is_closing && zn_store_status(group->store).is_appending;
+        life->is_deleting && !life->is_closing && zn_logstore_status(group->store).is_appending;
     if (!zn_group_is_stopped(group) || !zn_applier_is_idle(&group->applier) ||
-        !zn_store_is_idle(group->store) || must_wait)
+        !zn_logstore_is_idle(group->store) || must_wait)
         return;
     life->are_calls_ended = true;
     if (life->is_deleting)
@@ -330,24 +330,24 @@ static void stop(struct zn_group *group)
 static void delete_files(struct zn_group *group)
 {
     struct zn_lifecycle *life = &group->lifecycle;
-    if (life->is_busy || !zn_store_is_idle(group->store))
+    if (life->is_busy || !zn_logstore_is_idle(group->store))
         return;
     life->has_deleted_files = has_succeeded(life);
     if (life->has_deleted_files || life->is_closing)
         enter_dropping(group);
     else if (start_job(group))
-        zn_store_delete(group->store);
+        zn_logstore_delete(group->store);
 }
 
 static void remove_tombstone(struct zn_group *group)
 {
     struct zn_lifecycle *life = &group->lifecycle;
-    if (life->is_busy || !zn_store_is_idle(group->store))
+    if (life->is_busy || !zn_logstore_is_idle(group->store))
         return;
     if (has_succeeded(life) || life->is_closing)
         enter(group, ZN_GROUP_ENDED);
     else if (start_job(group))
-        zn_store_remove_tombstone(group->store);
+        zn_logstore_remove_tombstone(group->store);
 }
 
 /* Takes the next step of the current phase. */
@@ -442,13 +442,13 @@ bool zn_group_has_deleted_log(const struct zn_group *group)
 void zn_group_detach(struct zn_group *group)
 {
     assert(group->lifecycle.phase == ZN_GROUP_ENDED);
-    zn_store_leave(group->store);
+    zn_logstore_leave(group->store);
 }
 
 void zn_group_close_files(struct zn_group *group)
 {
     zn_group_stop(group);
-    zn_store_finish(group->store);
+    zn_logstore_finish(group->store);
 }
 
 void zn_group_end(struct zn_group *group)
@@ -474,10 +474,10 @@ void zn_group_release(struct zn_group *group)
     zn_applier_join(&group->applier);
     zn_snapshot_take_close(group);
     zn_applier_close(&group->applier);
-    zn_store_drain(group->store);
+    zn_logstore_drain(group->store);
     (void)zn_driver_complete(group);
     zn_state_machine_close(&group->applier.machine);
-    zn_store_finish(group->store);
+    zn_logstore_finish(group->store);
     zn_startup_close(group);
     drop_state(group);
     group->lifecycle.is_released = true;
@@ -496,7 +496,7 @@ void zn_group_free(struct zn_group *group)
     zn_catchup_release(group);
     zn_replayer_release(&group->replayer);
     zn_raft_close(&group->raft);
-    zn_store_close(&group->store);
+    zn_logstore_close(&group->store);
     zn_board_close(&group->board);
     zn_membership_driver_close(group);
     free(group);

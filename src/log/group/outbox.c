@@ -60,7 +60,7 @@ bool zn_outbox_take_had_backlog(struct zn_group *group, int slot)
 
 /* ---- sending ---- */
 
-bool zn_outbox_send(struct zn_group *group, int to, const struct zn_cluster_message *m)
+bool zn_outbox_send(struct zn_group *group, int to, const struct zn_protocol_message *m)
 {
     return zn_replicas_send(&group->actor, to, zn_group_id(group), m);
 }
@@ -71,7 +71,7 @@ void zn_outbox_send_raft(struct zn_group *group, const struct zn_raft_message *m
     if (to == ZN_NO_SLOT || ZN_BUGGIFY(LOST_MESSAGE))
         return;
     uint8_t *body = zn_replicas_begin_message(&group->actor, to, zn_group_id(group),
-                                              ZN_CLUSTER_MSG_RAFT, zn_raft_message_bytes(m));
+                                              ZN_PROTOCOL_MSG_RAFT, zn_raft_message_bytes(m));
     if (!body)
         return;
     zn_raft_message_encode(body, m, chunk);

@@ -13,7 +13,7 @@
 struct zn_group;
 
 /* Returns false if the message has certainly not left. */
-bool zn_outbox_send(struct zn_group *group, int to, const struct zn_cluster_message *m);
+bool zn_outbox_send(struct zn_group *group, int to, const struct zn_protocol_message *m);
 /* `chunk` is the data of an InstallSnapshot. */
 void zn_outbox_send_raft(struct zn_group *group, const struct zn_raft_message *m,
                          const void *chunk);

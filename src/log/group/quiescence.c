@@ -83,7 +83,7 @@ bool zn_quiescence_is_idle(const struct zn_group *group)
         return false;
     return !zn_snapshot_take_has_work(group) && !zn_wal_writer_has_unrecorded(group) &&
            !group->divergence_driver.is_saving && !group->divergence_driver.is_unsaved &&
-           zn_store_rests_until_us(group->store) != 0;
+           zn_logstore_rests_until_us(group->store) != 0;
 }
 
 static bool is_at_rest(const struct zn_group *group)
@@ -139,8 +139,8 @@ static bool try_as_leader(struct zn_group *group)
     if (!is_at_rest(group) || !is_majority_up(&group->roster) || !are_members_current(group) ||
         !zn_membership_driver_is_at_rest(group))
         return false;
-    const struct zn_cluster_message m = {
-        .type = ZN_CLUSTER_MSG_QUIESCE,
+    const struct zn_protocol_message m = {
+        .type = ZN_PROTOCOL_MSG_QUIESCE,
         .quiesce = {quiescence->term, quiescence->last_index},
     };
     for (int slot = 0; slot < group->roster.n; slot++) {

@@ -17,7 +17,7 @@ static bool is_witness_without_state(const struct zn_group *group)
            group->snapshots.loading_index == 0 && group->apply_driver.stopped_index == 0;
 }
 
-void zn_repair_begin(struct zn_group *group, const struct zn_store_completion *notice)
+void zn_repair_begin(struct zn_group *group, const struct zn_logstore_completion *notice)
 {
     const struct zn_datafile *file = &notice->file;
     const char *remedy = NULL;
@@ -37,11 +37,11 @@ void zn_repair_begin(struct zn_group *group, const struct zn_store_completion *n
         return;
     if (file->number == ZN_LEADERLESS_BACKUP_INDEX)
         zn_snapshots_forget_leaderless_backup(&group->snapshots);
-    else if (file->number != zn_store_snapshot_index(group->store))
+    else if (file->number != zn_logstore_snapshot_index(group->store))
         zn_raft_snapshot_replaced(group->raft, file->number); /* it was kept for a transfer only */
 }
 
-/* Takes the next step in the repair of a segment. `index` is from zn_store_take_wal_repair(). */
+/* Takes the next step in the repair of a segment. `index` is from zn_logstore_take_wal_repair(). */
 static void repair_wal(struct zn_group *group, uint64_t index)
 {
     bool keeps_log = zn_roster_self(&group->roster)->wanted != ZMQNET_ROLE_NONE;
@@ -49,7 +49,7 @@ static void repair_wal(struct zn_group *group, uint64_t index)
         zn_raft_force_record(group->raft);
     else if (!keeps_log && index > zn_group_raft_status(group).commit_index)
         zn_raft_rewrite_uncommitted(group->raft);
-    else if (index > zn_store_snapshot_index(group->store))
+    else if (index > zn_logstore_snapshot_index(group->store))
         zn_snapshot_take_for_repair(group, index);
     else
         zn_snapshots_compact(group);
@@ -57,19 +57,19 @@ static void repair_wal(struct zn_group *group, uint64_t index)
 
 bool zn_repair_is_discarding(const struct zn_group *group)
 {
-    return zn_store_snapshot_index(group->store) == 0 &&
-           zn_store_damaged_files(group->store).snapshot_index != 0;
+    return zn_logstore_snapshot_index(group->store) == 0 &&
+           zn_logstore_damaged_files(group->store).snapshot_index != 0;
 }
 
 static void repair_snapshot(struct zn_group *group, uint64_t index)
 {
     if (zn_repair_is_discarding(group)) {
         if (zn_raft_is_all_on_disk(group->raft))
-            zn_store_discard_snapshot(group->store);
+            zn_logstore_discard_snapshot(group->store);
     } else if (!is_witness_without_state(group)) {
         zn_snapshot_take_for_repair(group, index);
     } else if (zn_raft_forget_snapshot(group->raft)) {
-        zn_store_forget_snapshot(group->store);
+        zn_logstore_forget_snapshot(group->store);
         group->snapshots.is_load_due = false;
         group->snapshots.full = (struct zn_raft_snapshot){0};
         group->startup.found.snapshot = (struct zn_raft_snapshot){0};
@@ -78,10 +78,10 @@ static void repair_snapshot(struct zn_group *group, uint64_t index)
 
 void zn_repair_tick(struct zn_group *group)
 {
-    uint64_t damaged_index = zn_store_damaged_files(group->store).snapshot_index;
+    uint64_t damaged_index = zn_logstore_damaged_files(group->store).snapshot_index;
     uint64_t index;
     if (damaged_index != 0)
         repair_snapshot(group, damaged_index);
-    if (zn_store_take_wal_repair(group->store, &index))
+    if (zn_logstore_take_wal_repair(group->store, &index))
         repair_wal(group, index);
 }

@@ -19,10 +19,10 @@
 
 struct zn_group;
 
-/* For ZN_STORE_DAMAGED_FILE. */
-void zn_repair_begin(struct zn_group *group, const struct zn_store_completion *notice);
+/* For ZN_LOGSTORE_DAMAGED_FILE. */
+void zn_repair_begin(struct zn_group *group, const struct zn_logstore_completion *notice);
 
-/* After zn_store_tick(): takes the next step of each repair. */
+/* After zn_logstore_tick(): takes the next step of each repair. */
 void zn_repair_tick(struct zn_group *group);
 
 /* While this is true, the replica must accept no entries and no snapshot, because its metadata

@@ -12,7 +12,7 @@ void zn_replayer_release(struct zn_replayer *replayer)
         zn_entries_free(&replayer->read.wal.entries);
 }
 
-void zn_replayer_entries_read(struct zn_group *group, const struct zn_store_completion *read)
+void zn_replayer_entries_read(struct zn_group *group, const struct zn_logstore_completion *read)
 {
     const struct zn_fault *fault = &read->fault;
     group->replayer.is_reading = false;
@@ -32,7 +32,7 @@ uint32_t zn_replayer_read(struct zn_group *group, uint64_t index,
     struct zn_replayer *replayer = &group->replayer;
     struct zn_wal_entries *wal = &replayer->read.wal;
     if (replayer->is_reading ||
-        zn_store_backs_off(group->store, ZN_WORK_REPLAY, group->actor.now_us))
+        zn_logstore_backs_off(group->store, ZN_WORK_REPLAY, group->actor.now_us))
         return 0;
     if (wal->first <= index && index < wal->first + wal->entries.n) {
         *entries = wal->entries.at + (index - wal->first);
@@ -42,11 +42,11 @@ uint32_t zn_replayer_read(struct zn_group *group, uint64_t index,
     zn_replayer_release(replayer);
     uint64_t last_index = zn_raft_replay_index(group->raft);
     /* The WAL must have the entry: recovery has seen it, and no snapshot covers it. */
-    assert(zn_store_has_entry(group->store, index, last_index));
+    assert(zn_logstore_has_entry(group->store, index, last_index));
     wal->first = index;
     wal->bytes_max = zn_group_read_bytes_max(group);
     replayer->read.is_replay = true;
-    replayer->is_reading = zn_store_read_entries(group->store, &replayer->read, last_index);
+    replayer->is_reading = zn_logstore_read_entries(group->store, &replayer->read, last_index);
     return 0;
 }
 
@@ -55,7 +55,7 @@ uint32_t zn_replayer_read(struct zn_group *group, uint64_t index,
 static bool needs_entries(const struct zn_group *group)
 {
     return zn_group_keeps_state(group) || !zn_raft_is_at_snapshot(group->raft) ||
-           zn_store_damaged_files(group->store).records;
+           zn_logstore_damaged_files(group->store).records;
 }
 
 bool zn_replayer_next(struct zn_group *group, struct zn_raft_action *action)

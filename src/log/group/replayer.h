@@ -24,8 +24,8 @@ bool zn_replayer_next(struct zn_group *group, struct zn_raft_action *action);
  * have to be read, so ask again in the next turn. */
 uint32_t zn_replayer_read(struct zn_group *group, uint64_t index,
                           const struct zn_raft_entry **entries);
-/* For the ZN_STORE_ENTRIES_READ of a replay. */
-void zn_replayer_entries_read(struct zn_group *group, const struct zn_store_completion *read);
+/* For the ZN_LOGSTORE_ENTRIES_READ of a replay. */
+void zn_replayer_entries_read(struct zn_group *group, const struct zn_logstore_completion *read);
 /* Frees the entries that were read. */
 void zn_replayer_release(struct zn_replayer *replayer);
 

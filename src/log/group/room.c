@@ -17,15 +17,15 @@
 static struct zn_peer_room *peer_room(const struct zn_group *group, int slot)
 {
     int index = group->roster.replicas[slot].node_index;
-    return index < 0 ? NULL : &zn_store_room_ledger(group->store)->peers[index];
+    return index < 0 ? NULL : &zn_logstore_room_ledger(group->store)->peers[index];
 }
 
 /* ---- reports ---- */
 
 static struct zn_room_report own_report(const struct zn_group *group)
 {
-    return (struct zn_room_report){zn_store_room_bytes(group->store),
-                                   zn_store_is_out_of_room(group->store)};
+    return (struct zn_room_report){zn_logstore_room_bytes(group->store),
+                                   zn_logstore_is_out_of_room(group->store)};
 }
 
 void zn_room_report_if_due(struct zn_group *group, int leader)
@@ -33,12 +33,12 @@ void zn_room_report_if_due(struct zn_group *group, int leader)
     struct zn_peer_room *peer = peer_room(group, leader);
     if (!peer)
         return;
-    uint64_t room_bytes = zn_store_room_bytes(group->store);
+    uint64_t room_bytes = zn_logstore_room_bytes(group->store);
     uint64_t told_bytes = peer->told_bytes;
     uint64_t change = room_bytes > told_bytes ? room_bytes - told_bytes : told_bytes - room_bytes;
     if (change <= told_bytes / NOTABLE_DIVISOR && group->actor.now_us < peer->repeat_us)
         return;
-    const struct zn_cluster_message m = {.type = ZN_CLUSTER_MSG_ROOM, .room = own_report(group)};
+    const struct zn_protocol_message m = {.type = ZN_PROTOCOL_MSG_ROOM, .room = own_report(group)};
     if (!zn_outbox_send(group, leader, &m))
         return;
     peer->told_bytes = room_bytes;
@@ -70,7 +70,7 @@ static struct zn_room_report report_of_voter(const struct zn_group *group, int s
         return peer->report;
     struct zn_room_report presumed = peer->report;
     if (!has_reported)
-        presumed = (struct zn_room_report){.bytes = zn_store_room_bytes(group->store)};
+        presumed = (struct zn_room_report){.bytes = zn_logstore_room_bytes(group->store)};
     if (presumed.bytes > PRESUMED_BYTES_MAX)
         presumed.bytes = PRESUMED_BYTES_MAX;
     return presumed;
@@ -114,7 +114,7 @@ static void set_uncommitted(struct zn_group *group, uint64_t bytes)
 {
     if (bytes == group->room.uncommitted_bytes)
         return;
-    struct zn_room_ledger *ledger = zn_store_room_ledger(group->store);
+    struct zn_room_ledger *ledger = zn_logstore_room_ledger(group->store);
     ledger->uncommitted_bytes = ledger->uncommitted_bytes - group->room.uncommitted_bytes + bytes;
     group->room.uncommitted_bytes = bytes;
 }
@@ -122,7 +122,7 @@ static void set_uncommitted(struct zn_group *group, uint64_t bytes)
 bool zn_room_admit(struct zn_group *group, uint64_t room_bytes, uint64_t command_bytes)
 {
     set_uncommitted(group, zn_raft_uncommitted_bytes(group->raft));
-    uint64_t uncommitted_bytes = zn_store_room_ledger(group->store)->uncommitted_bytes;
+    uint64_t uncommitted_bytes = zn_logstore_room_ledger(group->store)->uncommitted_bytes;
     ZN_SOMETIMES(room_bytes == 0, "a command waits, because a majority has no room");
     group->room.is_waiting =
         command_bytes >= room_bytes || uncommitted_bytes > room_bytes / UNCOMMITTED_DIVISOR;
@@ -132,13 +132,13 @@ bool zn_room_admit(struct zn_group *group, uint64_t room_bytes, uint64_t command
 /* A replica that is merely left behind has only entries that are committed without it. */
 void zn_room_tick(struct zn_group *group)
 {
-    if (zn_store_error(group->store, group->actor.now_us) != ENOSPC)
+    if (zn_logstore_error(group->store, group->actor.now_us) != ENOSPC)
         return;
     const struct zn_raft_status raft = zn_group_raft_status(group);
     bool has_uncommitted =
         raft.catch_up_index <= raft.last_index && raft.commit_index < raft.last_index;
     if (raft.leader_id == 0 || has_uncommitted)
-        zn_store_spend_reserve(group->store);
+        zn_logstore_spend_reserve(group->store);
 }
 
 void zn_room_end_turn(struct zn_group *group)

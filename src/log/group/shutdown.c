@@ -30,7 +30,7 @@ static void enter(struct zn_group *group, enum zn_shutdown_phase phase, uint64_t
 static void do_without_snapshot(struct zn_group *group, const char *cause)
 {
     if (group->shutdown.wants_snapshot)
-        zn_logging_no_snapshot(group, zn_store_snapshot_index(group->store) + 1, cause);
+        zn_logging_no_snapshot(group, zn_logstore_snapshot_index(group->store) + 1, cause);
     group->shutdown.wants_snapshot = false;
 }
 
@@ -99,7 +99,7 @@ static void catch_up(struct zn_group *group, bool is_overdue)
 static bool has_unsaved_results(const struct zn_group *group)
 {
     const struct zn_checksum_chain *chain = &group->divergence.chain;
-    uint64_t index = zn_store_snapshot_index(group->store);
+    uint64_t index = zn_logstore_snapshot_index(group->store);
     if (chain->last_index <= index)
         return false;
     return group->snapshot_policy.wanted_index > index || !zn_chain_covers(chain, index) ||

@@ -107,7 +107,7 @@ static void copy_log_tail(struct zn_group *group)
         take->state = ZN_TAKE_IDLE;
         zn_bytes_free(&capture->log_tail);
         zn_snapshot_writer_close(&capture->writer);
-        zn_store_cancel_snapshot(group->store);
+        zn_logstore_cancel_snapshot(group->store);
         struct zn_fault fault;
         zn_fault_io(&fault, zn_datafile_snapshot(ZN_LEADERLESS_BACKUP_INDEX).name, error);
         take_failed(group, fault);
@@ -118,7 +118,7 @@ static void copy_log_tail(struct zn_group *group)
     take->state = ZN_TAKE_DUE;
 }
 
-void zn_snapshot_take_created(struct zn_group *group, const struct zn_store_completion *created)
+void zn_snapshot_take_created(struct zn_group *group, const struct zn_logstore_completion *created)
 {
     struct zn_snapshot_take *take = &group->snapshot_take;
     struct zn_capture *capture = &group->applier.capture;
@@ -173,7 +173,7 @@ void zn_snapshot_take_request(struct zn_group *group, uint64_t index)
     zn_catchup_release(group);
     take->started_us = group->actor.now_us;
     take->index = index;
-    zn_store_create_snapshot(group->store, &capture->writer);
+    zn_logstore_create_snapshot(group->store, &capture->writer);
 }
 
 static bool can_start(const struct zn_group *group)
@@ -209,7 +209,7 @@ bool zn_snapshot_take_ensure_full(struct zn_group *group, uint64_t index)
 {
     struct zn_capture *capture = &group->applier.capture;
     if (index != ZN_LEADERLESS_BACKUP_INDEX &&
-        index == zn_store_damaged_files(group->store).snapshot_index)
+        index == zn_logstore_damaged_files(group->store).snapshot_index)
         return false; /* repair.c replaces it */
     if (is_sendable(group, index))
         return true;
@@ -228,13 +228,13 @@ bool zn_snapshot_take_ensure_full(struct zn_group *group, uint64_t index)
 
 static struct zn_snapshot_facts gather_facts(const struct zn_group *group)
 {
-    const struct zn_store_status disk = zn_store_status(group->store);
+    const struct zn_logstore_status disk = zn_logstore_status(group->store);
     uint64_t applied_index = zn_group_applied_index(group);
-    const struct zn_wal_saving saving = zn_store_saving(group->store, applied_index);
+    const struct zn_wal_saving saving = zn_logstore_saving(group->store, applied_index);
     struct zn_snapshot_facts facts = {
         .now_us = group->actor.now_us,
         .applied_index = applied_index,
-        .snapshot_index = zn_store_snapshot_index(group->store),
+        .snapshot_index = zn_logstore_snapshot_index(group->store),
         /* With a state on disk the latest snapshot may be full, but the next has only the
          * sessions. */
         .snapshot_bytes = group->options.sync ? 0 : disk.snapshot_bytes,
@@ -262,7 +262,7 @@ static struct zn_snapshot_facts gather_facts(const struct zn_group *group)
 static void start_if_due(struct zn_group *group)
 {
     struct zn_snapshot_take *take = &group->snapshot_take;
-    uint64_t latest_index = zn_store_snapshot_index(group->store);
+    uint64_t latest_index = zn_logstore_snapshot_index(group->store);
     bool is_all_covered = zn_group_applied_index(group) <= latest_index;
     zn_snapshot_policy_tick(&group->snapshot_policy, is_all_covered, group->actor.now_us);
     if (group->actor.now_us < take->next_check_us || is_all_covered)
@@ -287,7 +287,7 @@ static void announce(struct zn_group *group)
         zn_roster_self(roster)->member.role != ZMQNET_ROLE_MEMBER)
         return;
     take->next_announcement_us = group->actor.now_us + ZN_RAFT_HEARTBEAT_US;
-    const struct zn_cluster_message m = {.type = ZN_CLUSTER_MSG_SNAPSHOTTING};
+    const struct zn_protocol_message m = {.type = ZN_PROTOCOL_MSG_SNAPSHOTTING};
     for (int slot = 0; slot < roster->n; slot++)
         if (slot != roster->self && roster->replicas[slot].member.role == ZMQNET_ROLE_MEMBER)
             zn_outbox_send(group, slot, &m);
@@ -296,7 +296,8 @@ static void announce(struct zn_group *group)
 void zn_snapshot_take_tick(struct zn_group *group)
 {
     /* One request at a time, or frequent ones would stay ahead of `apply` for ever. */
-    bool is_served = group->snapshot_policy.wanted_index <= zn_store_snapshot_index(group->store);
+    bool is_served =
+        group->snapshot_policy.wanted_index <= zn_logstore_snapshot_index(group->store);
     if (is_served && atomic_load(&group->wants_snapshot)) {
         atomic_store(&group->wants_snapshot, false);
         /* Not the applied index: the call may have come from the `apply` of the next entry. */
@@ -311,13 +312,13 @@ void zn_snapshot_take_tick(struct zn_group *group)
 bool zn_snapshot_take_has_work(const struct zn_group *group)
 {
     const struct zn_snapshots *snapshots = &group->snapshots;
-    if (zn_store_status(group->store).needs_snapshot &&
-        zn_group_applied_index(group) > zn_store_snapshot_index(group->store))
+    if (zn_logstore_status(group->store).needs_snapshot &&
+        zn_group_applied_index(group) > zn_logstore_snapshot_index(group->store))
         return true;
     return group->snapshot_take.state != ZN_TAKE_IDLE || group->snapshot_policy.failures_n > 0 ||
            atomic_load(&group->wants_snapshot) ||
            zn_schedule_is_waiting(&group->actor, zn_group_snapshot_gate(group)) ||
-           group->snapshot_policy.wanted_index > zn_store_snapshot_index(group->store) ||
+           group->snapshot_policy.wanted_index > zn_logstore_snapshot_index(group->store) ||
            snapshots->is_load_due || snapshots->loading_index != 0 || snapshots->old_pins_n > 0;
 }
 
@@ -341,7 +342,8 @@ static const char *cause_of(const struct zn_group *group, enum zn_snapshot_purpo
     return capture->is_full ? "a follower or a backup needs the state" : "a backup, or a new role";
 }
 
-void zn_snapshot_take_published(struct zn_group *group, const struct zn_store_completion *published)
+void zn_snapshot_take_published(struct zn_group *group,
+                                const struct zn_logstore_completion *published)
 {
     struct zn_snapshot_take *take = &group->snapshot_take;
     struct zn_capture *capture = &group->applier.capture;
@@ -388,8 +390,8 @@ static void start_publishing(struct zn_group *group)
     assert(take->state == ZN_TAKE_WRITING);
     take->state = ZN_TAKE_PUBLISHING;
     zn_capture_release(capture);
-    zn_store_publish_snapshot(group->store, &capture->snapshot, capture->is_leaderless_backup,
-                              capture->error);
+    zn_logstore_publish_snapshot(group->store, &capture->snapshot, capture->is_leaderless_backup,
+                                 capture->error);
 }
 
 /* ---- WRITING ---- */
@@ -424,7 +426,7 @@ static void start_again(struct zn_group *group)
     struct zn_capture *capture = &group->applier.capture;
     group->snapshot_take.state = ZN_TAKE_CREATING;
     zn_capture_release(capture);
-    zn_store_create_snapshot(group->store, &capture->writer);
+    zn_logstore_create_snapshot(group->store, &capture->writer);
 }
 
 void zn_snapshot_take_poll(struct zn_group *group)
@@ -461,8 +463,8 @@ bool zn_snapshot_take_is_due(const struct zn_group *group)
         return true;
     /* A second snapshot of the same state is useful only if the first one's file is damaged. */
     uint64_t applied_index = zn_group_applied_index(group);
-    bool is_of_use = applied_index > zn_store_snapshot_index(group->store) ||
-                     zn_store_damaged_files(group->store).snapshot_index != 0;
+    bool is_of_use = applied_index > zn_logstore_snapshot_index(group->store) ||
+                     zn_logstore_damaged_files(group->store).snapshot_index != 0;
     /* If no further entry will be applied, do not wait for the requested index. */
     bool is_last = group->apply_driver.stopped_index != 0 || zn_group_is_frozen(group);
     return is_of_use && (applied_index >= take->index || is_last);
@@ -477,7 +479,7 @@ void zn_snapshot_take_tell_forker(struct zn_group *group)
         return;
     zn_forker_set_due(applier->capture.forker, &group->actor, is_due && !has_joined);
     zn_forker_set_blocked(applier->capture.forker, &group->actor,
-                          zn_store_status(group->store).is_snapshot_waiting);
+                          zn_logstore_status(group->store).is_snapshot_waiting);
     if (zn_group_is_frozen(group))
         zn_forker_hurry(applier->capture.forker, group->shutdown.limit_us);
 }

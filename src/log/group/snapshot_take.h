@@ -27,10 +27,10 @@ void zn_snapshot_take_tell_forker(struct zn_group *group);
 void zn_snapshot_take_prepare(struct zn_group *group);
 void zn_snapshot_take_captured(struct zn_group *group);
 
-/* For ZN_STORE_SNAPSHOT_CREATED and ZN_STORE_SNAPSHOT_PUBLISHED. */
-void zn_snapshot_take_created(struct zn_group *group, const struct zn_store_completion *created);
+/* For ZN_LOGSTORE_SNAPSHOT_CREATED and ZN_LOGSTORE_SNAPSHOT_PUBLISHED. */
+void zn_snapshot_take_created(struct zn_group *group, const struct zn_logstore_completion *created);
 void zn_snapshot_take_published(struct zn_group *group,
-                                const struct zn_store_completion *published);
+                                const struct zn_logstore_completion *published);
 
 /* In each turn: continues COPYING, and publishes the snapshot once it is written. */
 void zn_snapshot_take_poll(struct zn_group *group);
@@ -38,7 +38,7 @@ void zn_snapshot_take_poll(struct zn_group *group);
 void zn_snapshot_take_tick(struct zn_group *group);
 /* Whether a snapshot is wanted, or is being taken, loaded or kept for a backup. */
 bool zn_snapshot_take_has_work(const struct zn_group *group);
-/* After zn_applier_join(), and before zn_store_drain(). */
+/* After zn_applier_join(), and before zn_logstore_drain(). */
 void zn_snapshot_take_close(struct zn_group *group);
 
 /* Whether the last try has failed, and it is too early for another. */

@@ -25,7 +25,7 @@ static void on_chunk_read(struct zn_group *group, struct zn_snapshot_chunk *chun
     if (!zn_group_is_stopped(group)) {
         zn_outbox_resume(group, outgoing->to);
         if (fault)
-            zn_store_judge_read(group->store, fault);
+            zn_logstore_judge_read(group->store, fault);
         else if (chunk->read.bytes == outgoing->message.install_snapshot.chunk_bytes)
             zn_outbox_send_raft(group, &outgoing->message, outgoing->data);
     }
@@ -39,7 +39,7 @@ void zn_snapshot_transfer_send_chunk(struct zn_group *group, const struct zn_raf
     const struct zn_raft_install_snapshot *install = &m->install_snapshot;
     int to = zn_roster_find_id(&group->roster, m->to);
     if (to == ZN_NO_SLOT ||
-        install->last_index == zn_store_damaged_files(group->store).snapshot_index)
+        install->last_index == zn_logstore_damaged_files(group->store).snapshot_index)
         return;
     size_t bytes = (size_t)install->chunk_bytes;
     struct outgoing_chunk *outgoing = malloc(sizeof *outgoing + bytes);
@@ -52,7 +52,7 @@ void zn_snapshot_transfer_send_chunk(struct zn_group *group, const struct zn_raf
         .data = outgoing->data,
         .bytes = bytes,
     };
-    zn_store_read_chunk(group->store, &outgoing->chunk.read);
+    zn_logstore_read_chunk(group->store, &outgoing->chunk.read);
     zn_outbox_pause_for_disk(group, to);
 }
 
@@ -77,7 +77,7 @@ void zn_snapshot_transfer_store_chunk(struct zn_group *group,
 {
     struct zn_snapshot_transfer *transfer = &group->snapshot_transfer;
     size_t bytes = (size_t)m->chunk_bytes;
-    if (!zn_store_write_chunk(group->store, m->offset, data, bytes))
+    if (!zn_logstore_write_chunk(group->store, m->offset, data, bytes))
         return;
     transfer->unwritten_n++;
     transfer->unwritten_bytes += bytes;
@@ -90,7 +90,7 @@ void zn_snapshot_transfer_drop_chunk_unless_room(struct zn_group *group,
 {
     bool is_wanted = m->chunk_bytes > 0 && m->offset < m->total_bytes &&
                      m->last_index > zn_raft_commit_index(group->raft);
-    if (!is_wanted || zn_store_reserve_incoming(group->store, m->total_bytes - m->offset))
+    if (!is_wanted || zn_logstore_reserve_incoming(group->store, m->total_bytes - m->offset))
         return;
     m->chunk_bytes = 0;
     /* An empty first chunk empties the file, which an abandoned transfer may have filled. */
@@ -112,7 +112,7 @@ void zn_snapshot_transfer_install(struct zn_group *group, const struct zn_raft_s
     struct zn_snapshot_transfer *transfer = &group->snapshot_transfer;
     assert(!transfer->has_failed);
     transfer->snapshot = *snapshot;
-    zn_store_install_snapshot(group->store, snapshot);
+    zn_logstore_install_snapshot(group->store, snapshot);
 }
 
 /* From here on the replica stores entries again, even if its program never loads the snapshot. */
@@ -130,7 +130,7 @@ static void adopt(struct zn_group *group, struct zn_raft_command *configuration)
 }
 
 void zn_snapshot_transfer_installed(struct zn_group *group,
-                                    const struct zn_store_completion *installed)
+                                    const struct zn_logstore_completion *installed)
 {
     struct zn_raft_command *configuration = installed->configuration;
     const struct zn_fault *fault = &installed->fault;
@@ -157,7 +157,7 @@ void zn_snapshot_transfer_installed(struct zn_group *group,
 void zn_snapshot_transfer_tick(struct zn_group *group)
 {
     if (!group->snapshot_transfer.has_failed ||
-        zn_store_backs_off(group->store, ZN_WORK_INSTALL, group->actor.now_us))
+        zn_logstore_backs_off(group->store, ZN_WORK_INSTALL, group->actor.now_us))
         return;
     group->snapshot_transfer.has_failed = false;
     zn_raft_snapshot_installed(group->raft, group->actor.now_us, NULL);

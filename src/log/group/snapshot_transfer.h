@@ -22,7 +22,7 @@ void zn_snapshot_transfer_chunk_written(struct zn_group *group, size_t bytes);
 /* For ZN_RAFT_ACT_INSTALL_SNAPSHOT. It waits for the disk only: the applier loads when it can. */
 void zn_snapshot_transfer_install(struct zn_group *group, const struct zn_raft_snapshot *snapshot);
 void zn_snapshot_transfer_installed(struct zn_group *group,
-                                    const struct zn_store_completion *installed);
+                                    const struct zn_logstore_completion *installed);
 void zn_snapshot_transfer_tick(struct zn_group *group);
 
 #endif

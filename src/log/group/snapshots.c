@@ -27,7 +27,7 @@ struct zn_raft_snapshot zn_snapshots_take_due_load(struct zn_snapshots *snapshot
 void zn_snapshots_end_load(struct zn_group *group)
 {
     struct zn_snapshots *snapshots = &group->snapshots;
-    bool is_overtaken = snapshots->loading_index < zn_store_snapshot_index(group->store);
+    bool is_overtaken = snapshots->loading_index < zn_logstore_snapshot_index(group->store);
     ZN_SOMETIMES(is_overtaken, "a snapshot overtakes one that is being loaded");
     snapshots->loading_index = 0;
     if (is_overtaken)
@@ -38,7 +38,7 @@ void zn_snapshots_end_load(struct zn_group *group)
 
 static size_t count_old_pins(const struct zn_group *group)
 {
-    uint64_t latest_index = zn_store_snapshot_index(group->store);
+    uint64_t latest_index = zn_logstore_snapshot_index(group->store);
     uint64_t indexes[ZN_RAFT_BACKUPS_MAX];
     size_t old_n = 0;
     for (size_t i = zn_pins_list(&group->snapshots.pins, group->actor.now_us, indexes); i-- > 0;)
@@ -61,7 +61,7 @@ static void compact(struct zn_group *group, uint64_t latest_bytes)
         in_use[n++] = snapshots->loading_index;
     n += zn_pins_list(&snapshots->pins, group->actor.now_us, in_use + n);
     in_use[n++] = zn_snapshots_recent_full(snapshots, group->actor.now_us);
-    if (!zn_store_compact(group->store, kept_bytes, in_use, n))
+    if (!zn_logstore_compact(group->store, kept_bytes, in_use, n))
         return;                                       /* the next compaction deletes more */
     zn_snapshots_forget_leaderless_backup(snapshots); /* no further client begins with it */
     snapshots->old_pins_n = count_old_pins(group);
@@ -73,7 +73,7 @@ void zn_snapshots_compact(struct zn_group *group) { compact(group, 0); }
 void zn_snapshots_tick(struct zn_group *group)
 {
     const struct zn_snapshots *snapshots = &group->snapshots;
-    if (zn_store_status(group->store).is_compacting)
+    if (zn_logstore_status(group->store).is_compacting)
         return;
     bool is_unpinned = snapshots->old_pins_n > 0 && count_old_pins(group) < snapshots->old_pins_n;
     if (is_unpinned)
@@ -82,11 +82,11 @@ void zn_snapshots_tick(struct zn_group *group)
 
 void zn_snapshots_add(struct zn_group *group, const struct zn_raft_snapshot *latest)
 {
-    if (latest->index >= zn_store_snapshot_index(group->store)) {
-        uint64_t damaged_index = zn_store_damaged_files(group->store).snapshot_index;
+    if (latest->index >= zn_logstore_snapshot_index(group->store)) {
+        uint64_t damaged_index = zn_logstore_damaged_files(group->store).snapshot_index;
         if (damaged_index != 0)
             zn_raft_snapshot_replaced(group->raft, damaged_index);
-        zn_store_adopt_snapshot(group->store, latest);
+        zn_logstore_adopt_snapshot(group->store, latest);
     }
     compact(group, latest->bytes);
 }
@@ -115,7 +115,7 @@ void zn_snapshots_set_full(struct zn_group *group, const struct zn_raft_snapshot
                            bool is_full)
 {
     struct zn_snapshots *snapshots = &group->snapshots;
-    if (taken->index < zn_store_snapshot_index(group->store))
+    if (taken->index < zn_logstore_snapshot_index(group->store))
         return; /* overtaken by one from the leader */
     if (is_full) {
         snapshots->full = *taken;
@@ -141,7 +141,7 @@ void zn_snapshots_drop_revoked(struct zn_group *group)
             zn_pins_release(pins, pins->at[i].holder);
 }
 
-void zn_snapshots_chunk_read(struct zn_group *group, const struct zn_store_completion *read)
+void zn_snapshots_chunk_read(struct zn_group *group, const struct zn_logstore_completion *read)
 {
     struct zn_snapshot_chunk *chunk = (struct zn_snapshot_chunk *)read->chunk;
     chunk->done(group, chunk, read->rc == 0 ? NULL : &read->fault);

@@ -50,13 +50,13 @@ void zn_snapshots_forget_leaderless_backup(struct zn_snapshots *snapshots);
 
 /* A chunk that is read for a follower, or for a backup. */
 struct zn_snapshot_chunk {
-    struct zn_chunk_read read; /* first: for zn_store_read_chunk() */
+    struct zn_chunk_read read; /* first: for zn_logstore_read_chunk() */
     /* fault NULL: the read has succeeded. */
     void (*done)(struct zn_group *group, struct zn_snapshot_chunk *chunk,
                  const struct zn_fault *fault);
 };
 
-/* For ZN_STORE_CHUNK_READ. */
-void zn_snapshots_chunk_read(struct zn_group *group, const struct zn_store_completion *read);
+/* For ZN_LOGSTORE_CHUNK_READ. */
+void zn_snapshots_chunk_read(struct zn_group *group, const struct zn_logstore_completion *read);
 
 #endif

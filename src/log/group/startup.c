@@ -103,7 +103,7 @@ void zn_startup_start_raft(struct zn_group *group, const struct zn_recovered *fo
         zn_snapshots_set_full(group, &found->snapshot, found->is_snapshot_full);
 }
 
-void zn_startup_resume(struct zn_group *group, const struct zn_store_completion *recovered)
+void zn_startup_resume(struct zn_group *group, const struct zn_logstore_completion *recovered)
 {
     if (recovered->rc != 0) {
         zn_events_report_fault(&group->actor, ZN_STOP, &recovered->fault, NULL);
@@ -142,7 +142,7 @@ static int restore(struct zn_group *group, struct zmqnet_diag *diag)
     char path[PATH_MAX];
     zn_restore_path(group->options.restore, group->options.name, path);
     struct zn_fault fault;
-    const struct zn_metadata *metadata = zn_store_metadata(group->store);
+    const struct zn_metadata *metadata = zn_logstore_metadata(group->store);
     bool has_log = metadata->origin.group_id != 0;
     const struct zn_program own = zn_actor_program(&group->actor);
     const struct zn_restorer restorer = {
@@ -150,13 +150,14 @@ static int restore(struct zn_group *group, struct zmqnet_diag *diag)
         .takes_other_log = group->options.restore_other_log,
         .program = zn_group_keeps_state(group) ? &own : NULL,
     };
-    if (zn_store_restore(group->store, path, &restorer, &fault) != 0) {
+    if (zn_logstore_restore(group->store, path, &restorer, &fault) != 0) {
         bool is_of_backup = strncmp(fault.file, path, sizeof fault.file - 1) == 0;
         if (is_of_backup && has_log)
-            return zn_store_explain(group->store, &fault,
-                                    "the data directory already contains a log. Start the replica "
-                                    "without the option `restore`",
-                                    diag);
+            return zn_logstore_explain(
+                group->store, &fault,
+                "the data directory already contains a log. Start the replica "
+                "without the option `restore`",
+                diag);
         if (!is_of_backup || (fault.error != ENOENT && fault.error != EACCES))
             return zn_actor_refuse_start(&group->actor, &fault,
                                          "restore a backup that `zmqnet inspect` reports as valid",
@@ -168,7 +169,7 @@ static int restore(struct zn_group *group, struct zmqnet_diag *diag)
             remedy = "set the option `restore` to a directory from `zmqnet backup --all` that this "
                      "user can read. The name of the log and its number of shards must match the "
                      "files in that directory";
-        return zn_store_explain(group->store, &fault, remedy, diag);
+        return zn_logstore_explain(group->store, &fault, remedy, diag);
     }
     if (has_log)
         zn_startup_report_leftover_restore(group);
@@ -179,7 +180,7 @@ static int restore(struct zn_group *group, struct zmqnet_diag *diag)
  * of the backup. If it gets another role, it can join without. */
 static int drop_damaged_backup(struct zn_group *group, struct zn_fault *fault)
 {
-    int rc = zn_store_drop_damaged_backup(group->store, fault);
+    int rc = zn_logstore_drop_damaged_backup(group->store, fault);
     if (rc == 0 && fault->code != 0)
         zn_events_report_fault(&group->actor, ZN_CONTINUE, fault,
                                "this replica stores no log, so it continues without its copy of "
@@ -189,7 +190,7 @@ static int drop_damaged_backup(struct zn_group *group, struct zn_fault *fault)
 
 static bool has_unused_backup(const struct zn_group *group)
 {
-    const struct zn_metadata *metadata = zn_store_metadata(group->store);
+    const struct zn_metadata *metadata = zn_logstore_metadata(group->store);
     return metadata->origin.group_id == 0 && metadata->snapshot_index > 0 &&
            !group->options.restore && zn_roster_self(&group->roster)->wanted == ZMQNET_ROLE_NONE;
 }
@@ -205,12 +206,12 @@ static bool may_rename(const struct zn_group *group, const struct zn_raft_comman
 
 /* A sole member's directory is opened under its former name, until zn_group_rename(). Recovery
  * writes, so an inspection decides that: any other directory stays untouched. */
-static int open_directory(struct zn_group *group, const struct zn_stores *others,
+static int open_directory(struct zn_group *group, const struct zn_logstores *others,
                           struct zn_fault *fault)
 {
     const struct zmqnet_raft_options *options = &group->options;
     struct zn_claim claim = zn_actor_claim(&group->actor, wants_other_member(&group->roster));
-    int rc = zn_store_lock(group->store, others, &claim, fault);
+    int rc = zn_logstore_lock(group->store, others, &claim, fault);
     if (rc != ZMQNET_ECONFIG || !zn_actor_has_other_name(&group->actor))
         return rc;
 
@@ -222,7 +223,7 @@ static int open_directory(struct zn_group *group, const struct zn_stores *others
         claim.replica = log->metadata.replica;
         if (strcmp(log->name, options->name) == 0 &&
             may_rename(group, log->members, log->member_id))
-            rc = zn_store_lock(group->store, others, &claim, fault);
+            rc = zn_logstore_lock(group->store, others, &claim, fault);
     }
     zn_inspection_free(&found);
     return rc;
@@ -237,10 +238,10 @@ int zn_group_rename(struct zn_group *group, struct zmqnet_diag *diag)
     struct zn_fault fault;
     /* The inspection had no lock, and knows nothing of a new member id after a quarantine. */
     if (!may_rename(group, status.configuration, status.member_id)) {
-        zn_metadata_refuse_replica(zn_store_metadata(group->store), name, &fault);
+        zn_metadata_refuse_replica(zn_logstore_metadata(group->store), name, &fault);
         return zn_actor_refuse_start(&group->actor, &fault, NULL, diag);
     }
-    if (zn_store_rename(group->store, name, &fault) != 0)
+    if (zn_logstore_rename(group->store, name, &fault) != 0)
         return zn_actor_refuse_start(&group->actor, &fault, NULL, diag);
     return 0;
 }
@@ -256,7 +257,7 @@ static struct zn_recovery_reader reader_for(struct zn_group *group)
     return (struct zn_recovery_reader){begin_replay, {replay_record, loader}};
 }
 
-void zn_startup_create(struct zn_group *group, const struct zn_store *neighbour,
+void zn_startup_create(struct zn_group *group, const struct zn_logstore *neighbour,
                        uint64_t storage_id)
 {
     const struct zn_claim claim = {
@@ -265,10 +266,10 @@ void zn_startup_create(struct zn_group *group, const struct zn_store *neighbour,
         .storage_id = storage_id,
     };
     const struct zn_recovery_reader reader = reader_for(group);
-    zn_store_create(group->store, neighbour, &claim, &reader);
+    zn_logstore_create(group->store, neighbour, &claim, &reader);
 }
 
-int zn_startup_open(struct zn_group *group, const struct zn_stores *others,
+int zn_startup_open(struct zn_group *group, const struct zn_logstores *others,
                     struct zmqnet_diag *diag)
 {
     struct zn_startup *startup = &group->startup;
@@ -280,14 +281,15 @@ int zn_startup_open(struct zn_group *group, const struct zn_stores *others,
         return diag->code;
     if (has_unused_backup(group) && drop_damaged_backup(group, &fault) != 0)
         return zn_actor_refuse_start(&group->actor, &fault, NULL, diag);
-    startup->origin = zn_store_metadata(group->store)->origin;
+    startup->origin = zn_logstore_metadata(group->store)->origin;
     zn_raft_command_ref(startup->origin.members);
 
     bool has_log = startup->origin.group_id != 0;
     bool has_other_members =
         wants_other_member(&group->roster) && !zn_actor_has_other_name(&group->actor);
     const struct zn_recovery_reader reader = reader_for(group);
-    if (zn_store_recover(group->store, &reader, has_other_members, &startup->found, &fault) != 0) {
+    if (zn_logstore_recover(group->store, &reader, has_other_members, &startup->found, &fault) !=
+        0) {
         struct zn_datafile file;
         if (!has_log && zn_datafile_parse(fault.file, ZN_IN_SUBDIRECTORY, &file))
             return zn_actor_refuse_start(&group->actor, &fault,
@@ -295,7 +297,7 @@ int zn_startup_open(struct zn_group *group, const struct zn_stores *others,
         return zn_actor_refuse_corrupt(&group->actor, &fault, wants_other_member(&group->roster),
                                        diag);
     }
-    if (has_log && !zn_store_awaits_file(group->store))
+    if (has_log && !zn_logstore_awaits_file(group->store))
         zn_startup_start_raft(group, &startup->found);
     else
         discard(&startup->loader); /* a later recovery makes another one */
@@ -314,8 +316,8 @@ void zn_startup_close(struct zn_group *group)
 /* Asks all replicas, since one without a Raft instance knows no leader. */
 void zn_startup_ask_for_quorum(struct zn_group *group)
 {
-    const struct zn_cluster_message m = {
-        .type = ZN_CLUSTER_MSG_QUORUM,
+    const struct zn_protocol_message m = {
+        .type = ZN_PROTOCOL_MSG_QUORUM,
         .quorum.sent_us = group->actor.now_us,
     };
     for (int slot = 0; slot < group->roster.n; slot++)
@@ -327,7 +329,7 @@ void zn_startup_receive(struct zn_group *group, int from, const struct zn_quorum
 {
     const struct zn_raft_status status = zn_group_raft_status(group);
     struct zn_raft_member_status progress[ZN_REPLICAS_MAX];
-    struct zn_cluster_message m = {.type = ZN_CLUSTER_MSG_QUORUM_RESPONSE};
+    struct zn_protocol_message m = {.type = ZN_PROTOCOL_MSG_QUORUM_RESPONSE};
     zn_group_progress(group, progress);
     if (zn_redundancy_respond(&group->roster, &status, progress, from, request, &m.quorum_response))
         zn_outbox_send(group, from, &m);
@@ -342,10 +344,10 @@ void zn_startup_receive_response(struct zn_group *group, const struct zn_quorum_
 {
     if (!zn_redundancy_is_fresh(response, group->actor.now_us))
         return;
-    if (zn_store_awaits_file(group->store) && response->has_majority)
-        zn_store_give_up_file(group->store);
+    if (zn_logstore_awaits_file(group->store) && response->has_majority)
+        zn_logstore_give_up_file(group->store);
     else if (zn_group_is_running(group) && may_never_catch_up(group) && response->has_copies)
-        zn_store_release_quarantine(group->store);
+        zn_logstore_release_quarantine(group->store);
 }
 
 /* The configuration that has the new member id comes behind every entry that the old one has
@@ -369,10 +371,10 @@ void zn_startup_tick(struct zn_group *group)
     if (group->actor.now_us < startup->next_quarantine_us)
         return;
     startup->next_quarantine_us = group->actor.now_us + QUARANTINE_CHECK_US;
-    if (!zn_group_is_running(group) || !zn_store_status(group->store).has_quarantine)
+    if (!zn_group_is_running(group) || !zn_logstore_status(group->store).has_quarantine)
         return;
     if (is_caught_up_member(group))
-        zn_store_release_quarantine(group->store);
+        zn_logstore_release_quarantine(group->store);
     else if (may_never_catch_up(group))
         zn_startup_ask_for_quorum(group);
 }

@@ -20,22 +20,22 @@
 struct zn_group;
 
 /* Opens the data directory, and blocks. The group gets no Raft instance if that belongs to no log
- * yet, or has an unreadable file. `others`: as for zn_store_lock(). */
-int zn_startup_open(struct zn_group *group, const struct zn_stores *others,
+ * yet, or has an unreadable file. `others`: as for zn_logstore_lock(). */
+int zn_startup_open(struct zn_group *group, const struct zn_logstores *others,
                     struct zmqnet_diag *diag);
 /* Replaces zn_startup_open() for a group that is added while the loop runs. The parameters are
- * those of zn_store_create(). */
-void zn_startup_create(struct zn_group *group, const struct zn_store *neighbour,
+ * those of zn_logstore_create(). */
+void zn_startup_create(struct zn_group *group, const struct zn_logstore *neighbour,
                        uint64_t storage_id);
 /* Warns that options.restore has no effect. */
 void zn_startup_report_leftover_restore(struct zn_group *group);
-/* After zn_store_drain(). */
+/* After zn_logstore_drain(). */
 void zn_startup_close(struct zn_group *group);
 
 /* A recovery has succeeded: gives its Raft instance to the group. */
 void zn_startup_start_raft(struct zn_group *group, const struct zn_recovered *found);
-/* For ZN_STORE_RECOVERED. */
-void zn_startup_resume(struct zn_group *group, const struct zn_store_completion *recovered);
+/* For ZN_LOGSTORE_RECOVERED. */
+void zn_startup_resume(struct zn_group *group, const struct zn_logstore_completion *recovered);
 
 /* Asks whether the log can do without this replica's files. */
 void zn_startup_ask_for_quorum(struct zn_group *group);

@@ -20,7 +20,7 @@ void zn_status_send_progress(struct zn_group *group)
     group->reports.next_us = (group->actor.now_us / ZN_RAFT_REPORT_US + 1) * ZN_RAFT_REPORT_US;
 
     struct zn_match matches[ZN_RAFT_MEMBERS_MAX];
-    struct zn_cluster_message m = {.type = ZN_CLUSTER_MSG_PROGRESS, .progress.matches = matches};
+    struct zn_protocol_message m = {.type = ZN_PROTOCOL_MSG_PROGRESS, .progress.matches = matches};
     for (int slot = 0; slot < roster->n; slot++) {
         uint64_t member_id = roster->replicas[slot].member.id;
         if (member_id == 0)
@@ -73,7 +73,7 @@ static bool is_another_disk_ahead(const struct zn_group *group)
 static struct zn_health_facts health_facts(const struct zn_group *group, enum zmqnet_role role)
 {
     /* A replica whose disk is full, fails or hangs neither votes nor counts. */
-    int error = zn_store_error(group->store, group->actor.now_us);
+    int error = zn_logstore_error(group->store, group->actor.now_us);
     /* A replica that has left the log only forwards calls, so it does not miss removed files. It
      * may also have no state from which to write them again. */
     bool is_disk_failing = error != 0 && !(error == ENOENT && zn_group_has_left(group));
@@ -105,8 +105,8 @@ bool zn_group_is_serving(const struct zn_group *group)
 
 static void report_health(struct zn_group *group, struct zn_health_report own)
 {
-    const struct zn_cluster_message m = {.type = ZN_CLUSTER_MSG_HEALTH_REPORT,
-                                         .health_report = own};
+    const struct zn_protocol_message m = {.type = ZN_PROTOCOL_MSG_HEALTH_REPORT,
+                                          .health_report = own};
     for (int slot = 0; slot < group->roster.n; slot++) {
         enum zmqnet_role role = group->roster.replicas[slot].member.role;
         if (slot != group->roster.self && role != ZMQNET_ROLE_NONE && role != ZMQNET_ROLE_WITNESS)
@@ -246,7 +246,7 @@ void zn_status_publish(struct zn_group *group)
         .term = raft.term,
         .last_index = raft.last_index,
         .commit_index = raft.commit_index,
-        .disk_bytes = zn_store_status(group->store).used_bytes,
+        .disk_bytes = zn_logstore_status(group->store).used_bytes,
         .ready = readiness == ZN_READY,
         .recovering = is_rejoining(group, raft.role),
         .program = group->options.program,
@@ -255,8 +255,8 @@ void zn_status_publish(struct zn_group *group)
         .diverged_index = has_state ? alarm->index : 0,
         .diverged = has_state && alarm->is_diverged,
         .witness_index = raft.missing_index,
-        .disk_error = (uint32_t)zn_store_error(group->store, group->actor.now_us),
-        .short_of_space = zn_store_is_short_of_space(group->store),
+        .disk_error = (uint32_t)zn_logstore_error(group->store, group->actor.now_us),
+        .short_of_space = zn_logstore_is_short_of_space(group->store),
         .snapshot_index = raft.snapshot_index,
         .time_ahead_s = time_ahead_s(group),
         .yielded = zn_identity_has_yielded(&group->bootstrap),

@@ -26,7 +26,7 @@ static void append(struct zn_group *group, struct zn_raft_record *record)
         record->checksums = zn_replay_check_record(&divergence->replay, &divergence->chain, words);
     group->wal_writer.has_checksums = record->checksums.n > 0;
     group->wal_writer.checksums_due_us = 0;
-    if (zn_store_append(group->store, record) != 0)
+    if (zn_logstore_append(group->store, record) != 0)
         zn_events_out_of_memory(&group->actor);
 }
 
@@ -47,14 +47,15 @@ void zn_wal_writer_end_turn(struct zn_group *group, bool is_routine)
 {
     record_checksums_if_idle(group);
     if (!is_routine || zn_raft_has_record(group->raft))
-        zn_store_ask_to_append(group->store);
+        zn_logstore_ask_to_append(group->store);
 }
 
 void zn_group_gather_record(struct zn_group *group)
 {
     assert(zn_actor_is_in_loop(&group->actor));
     struct zn_raft_record record;
-    uint64_t bytes_max = ZN_BUGGIFY(SMALLEST_BATCH) ? 0 : zn_store_record_bytes_max(group->store);
+    uint64_t bytes_max =
+        ZN_BUGGIFY(SMALLEST_BATCH) ? 0 : zn_logstore_record_bytes_max(group->store);
     bytes_max =
         zn_earlier(bytes_max, zn_scaled_bytes(group->actor.runtime->scale, ZN_SIZE_WAL_RECORD));
     if (zn_group_is_running(group) && zn_raft_next_record(group->raft, bytes_max, &record))

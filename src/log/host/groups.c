@@ -56,7 +56,7 @@ bool zn_groups_try_detach(struct zn_log *log)
 {
     struct zn_group *group = log->handle.group;
     if (log->shards && zn_shards_has_ended(log->shards))
-        zn_store_leave(log->shards->store);
+        zn_logstore_leave(log->shards->store);
     else if (group && zn_group_phase_of(group) == ZN_GROUP_ENDED)
         zn_group_detach(group);
     else

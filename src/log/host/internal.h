@@ -175,7 +175,7 @@ struct zn_shards {
     struct zn_log *log;
     struct zn_bitmap numbers;  /* 0..log->groups_n-1 */
     struct zn_roster roster;   /* all replicas, without roles */
-    struct zn_store *store;    /* locks the data directory, and has the bootstrap record */
+    struct zn_logstore *store; /* locks the data directory, and has the bootstrap record */
     struct zn_calls calls;     /* for shards that this replica cannot serve */
     struct zn_applier applier; /* only passes on the log's events */
     struct zn_board board;

@@ -65,7 +65,7 @@ static void report(zmqnet_raft *handle, const struct zn_raft_event *event)
 /* The group of a plain log has the log's name, and its own threads. It also passes on the log's
  * events, so that `on_event` overlaps no other callback. */
 static int open_only_group(struct zn_log *log, zmqnet_node *node, const char *restore,
-                           const struct zn_stores *others, struct zmqnet_diag *diag)
+                           const struct zn_logstores *others, struct zmqnet_diag *diag)
 {
     struct zmqnet_raft_options program = log->options;
     program.restore = restore;
@@ -128,7 +128,7 @@ int zn_log_open(zmqnet_raft **raft, zmqnet_node *node, const struct zmqnet_raft_
     if (!log)
         return zn_error_set(diag, ZMQNET_ENOMEM, "out of memory");
     const struct zn_logs *logs = zn_logs_of(node);
-    const struct zn_stores *others = logs ? &logs->runtime.stores : NULL;
+    const struct zn_logstores *others = logs ? &logs->runtime.stores : NULL;
     int rc = shards_n > 0 ? zn_shards_open(log, node, options->restore != NULL, others, diag)
                           : open_only_group(log, node, options->restore, others, diag);
     if (rc == 0)

@@ -28,7 +28,7 @@ static struct zn_shards *shards_of(const struct zn_actor *actor)
 /* ---- messages and connections ---- */
 
 static void dispatch(const struct zn_logs *logs, int peer, uint64_t incarnation,
-                     const struct zn_cluster_header *header, struct zn_reader body)
+                     const struct zn_protocol_header *header, struct zn_reader body)
 {
     const struct zn_actor *actor = zn_schedule_find(&logs->runtime.schedule, header->name_hash);
     if (!actor)
@@ -44,16 +44,16 @@ static void on_message(void *logs, int peer, uint64_t incarnation, const uint8_t
                        size_t bytes)
 {
     struct zn_reader in = {body, body + bytes};
-    struct zn_cluster_header header;
-    if (!zn_cluster_header_decode(&in, &header))
+    struct zn_protocol_header header;
+    if (!zn_protocol_header_decode(&in, &header))
         return;
-    if (header.type != ZN_CLUSTER_MSG_BUNDLE) {
+    if (header.type != ZN_PROTOCOL_MSG_BUNDLE) {
         dispatch(logs, peer, incarnation, &header, in);
         return;
     }
     /* A Bundle inside a Bundle reaches its actor, which reports it as malformed. */
-    for (struct zn_reader part; zn_cluster_bundle_take(&in, &part);)
-        if (zn_cluster_header_decode(&part, &header))
+    for (struct zn_reader part; zn_protocol_bundle_take(&in, &part);)
+        if (zn_protocol_header_decode(&part, &header))
             dispatch(logs, peer, incarnation, &header, part);
 }
 
@@ -193,8 +193,8 @@ static uint64_t on_turn(void *arg, uint64_t now_us)
 {
     struct zn_logs *logs = arg;
     struct zn_runtime *runtime = &logs->runtime;
-    uint64_t next_us = zn_stores_turn(&runtime->stores, now_us);
-    for (struct zn_actor *actor; (actor = zn_stores_take_due(&runtime->stores));)
+    uint64_t next_us = zn_logstores_turn(&runtime->stores, now_us);
+    for (struct zn_actor *actor; (actor = zn_logstores_take_due(&runtime->stores));)
         zn_schedule_turn(actor);
     zn_forwarder_turn(&logs->calls.forwarder, now_us);
     const struct zn_bitmap due = zn_schedule_take_due(&runtime->schedule, now_us);
@@ -225,7 +225,7 @@ static void gather(void *actor) { zn_group_gather_record(group_of(actor)); }
 static void on_flushed(void *arg)
 {
     struct zn_logs *logs = arg;
-    zn_stores_write(&logs->runtime.stores, gather);
+    zn_logstores_write(&logs->runtime.stores, gather);
     struct zn_schedule *schedule = &logs->runtime.schedule;
     if (zn_bitmap_is_empty(&schedule->backlogged))
         return;
@@ -241,7 +241,7 @@ static uint64_t on_shrink(void *arg)
     struct zn_runtime *runtime = &((struct zn_logs *)arg)->runtime;
     bool keeps_nothing = ZN_BUGGIFY(EARLY_EVICTION);
     uint64_t freed_bytes =
-        zn_stores_shrink(&runtime->stores, keeps_nothing ? 0 : ZN_IDLE_WAL_BUFFER_BYTES);
+        zn_logstores_shrink(&runtime->stores, keeps_nothing ? 0 : ZN_IDLE_WAL_BUFFER_BYTES);
     freed_bytes += zn_bundles_shrink(&runtime->bundles);
     ZN_ACTORS_EACH(actor, &runtime->schedule)
     {
@@ -333,7 +333,7 @@ static void on_drain(void *arg)
     ZN_ACTORS_EACH(actor, &logs->runtime.schedule)
     if (group_of(actor))
         zn_group_drain(group_of(actor));
-    zn_stores_drain(&logs->runtime.stores);
+    zn_logstores_drain(&logs->runtime.stores);
 }
 
 static void on_close(void *arg)
@@ -369,7 +369,7 @@ static void on_close_on_fork(void *arg)
 {
     const struct zn_logs *logs = arg;
     for (int i = 0; i < logs->n; i++)
-        zn_store_set_clofork(logs->at[i]->handle.actor->store, true);
+        zn_logstore_set_clofork(logs->at[i]->handle.actor->store, true);
 }
 
 struct zn_logs *zn_logs_of(zmqnet_node *node)
@@ -408,8 +408,8 @@ static int open_module(zmqnet_node *node, struct zn_log_server server)
         free_module(logs);
         return rc;
     }
-    zn_stores_init(&logs->runtime.stores,
-                   (struct zn_ring_loop){node_has_thread, watch_in_node, wake_node, node});
+    zn_logstores_init(&logs->runtime.stores,
+                      (struct zn_ring_loop){node_has_thread, watch_in_node, wake_node, node});
     logs->runtime.stop_left_us = zn_node_stop_snapshot_us(node);
     logs->module = (struct zn_module){
         .arg = logs,
@@ -504,11 +504,12 @@ int zn_logs_add(struct zn_log *log, struct zn_log_server server)
     if (log->shards) {
         log->shards->calls.shared = &logs->calls;
         zn_schedule_add(&log->shards->actor, &logs->runtime);
-        zn_store_attach(log->shards->store, &logs->runtime.stores);
+        zn_logstore_attach(log->shards->store, &logs->runtime.stores);
     } else {
         zn_group_attach(log->handle.group, &logs->runtime, &logs->calls, &logs->forker);
         zn_group_let_run(log->handle.group);
     }
-    zn_store_set_clofork(log->handle.actor->store, false); /* the program may yet become a daemon */
+    zn_logstore_set_clofork(log->handle.actor->store,
+                            false); /* the program may yet become a daemon */
     return 0;
 }

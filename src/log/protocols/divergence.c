@@ -834,7 +834,7 @@ bool zn_divergence_is_unanimous(const struct zn_divergence *divergence,
 /* ---- actions ---- */
 
 bool zn_divergence_next_message(struct zn_divergence *divergence, const struct zn_roster *roster,
-                                int to, struct zn_cluster_message *m)
+                                int to, struct zn_protocol_message *m)
 {
     const struct zn_checksum_chain *chain = &divergence->chain;
     struct zn_divergence_peer *peer = &divergence->peers[to];
@@ -855,7 +855,7 @@ bool zn_divergence_next_message(struct zn_divergence *divergence, const struct z
     };
     if (peer->is_request_due) {
         peer->is_request_due = false;
-        m->type = ZN_CLUSTER_MSG_CHECKSUM;
+        m->type = ZN_PROTOCOL_MSG_CHECKSUM;
         m->checksum = (struct zn_checksum_request){
             .sender = self,
             .index = peer->request_index,
@@ -867,7 +867,7 @@ bool zn_divergence_next_message(struct zn_divergence *divergence, const struct z
     if (!peer->is_response_due || !zn_chain_covers(chain, index))
         return false;
     peer->is_response_due = false;
-    m->type = ZN_CLUSTER_MSG_CHECKSUM_RESPONSE;
+    m->type = ZN_PROTOCOL_MSG_CHECKSUM_RESPONSE;
     m->checksum_response = (struct zn_checksum_response){
         .sender = self,
         .first_index = chain->first_index,

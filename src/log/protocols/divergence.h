@@ -186,7 +186,7 @@ void zn_divergence_receive_response(struct zn_divergence *divergence,
 
 /* The next message for this replica; false: none is due. */
 bool zn_divergence_next_message(struct zn_divergence *divergence, const struct zn_roster *roster,
-                                int to, struct zn_cluster_message *m);
+                                int to, struct zn_protocol_message *m);
 /* An entry that was found to diverge, and that `zmqnet diff` needs after compaction; 0: none. */
 uint64_t zn_divergence_take_keep_index(struct zn_divergence *divergence);
 

@@ -30,7 +30,7 @@ static uint64_t get(struct zn_reader *in)
 
 /* ---- header ---- */
 
-uint8_t *zn_cluster_header_encode(uint8_t *at, const struct zn_cluster_header *header)
+uint8_t *zn_protocol_header_encode(uint8_t *at, const struct zn_protocol_header *header)
 {
     put(&at, header->name_hash);
     *at++ = (uint8_t)header->type;
@@ -38,9 +38,9 @@ uint8_t *zn_cluster_header_encode(uint8_t *at, const struct zn_cluster_header *h
     return at;
 }
 
-bool zn_cluster_header_decode(struct zn_reader *in, struct zn_cluster_header *header)
+bool zn_protocol_header_decode(struct zn_reader *in, struct zn_protocol_header *header)
 {
-    if (zn_reader_left(in) < ZN_CLUSTER_HEADER_BYTES)
+    if (zn_reader_left(in) < ZN_PROTOCOL_HEADER_BYTES)
         return false;
     header->name_hash = get(in);
     header->type = *in->at++;
@@ -50,7 +50,7 @@ bool zn_cluster_header_decode(struct zn_reader *in, struct zn_cluster_header *he
 
 /* ---- bundles ---- */
 
-uint8_t *zn_cluster_bundle_put_length(uint8_t *at, size_t bytes)
+uint8_t *zn_protocol_bundle_put_length(uint8_t *at, size_t bytes)
 {
     assert(bytes <= UINT16_MAX);
     at[0] = (uint8_t)bytes;
@@ -58,7 +58,7 @@ uint8_t *zn_cluster_bundle_put_length(uint8_t *at, size_t bytes)
     return at + ZN_BUNDLE_LENGTH_BYTES;
 }
 
-bool zn_cluster_bundle_take(struct zn_reader *in, struct zn_reader *message)
+bool zn_protocol_bundle_take(struct zn_reader *in, struct zn_reader *message)
 {
     if (zn_reader_left(in) < ZN_BUNDLE_LENGTH_BYTES)
         return false;
@@ -74,38 +74,38 @@ bool zn_cluster_bundle_take(struct zn_reader *in, struct zn_reader *message)
 /* ---- body ---- */
 
 /* Of the fields that every message of this type has. */
-static size_t fixed_bytes(enum zn_cluster_message_type type)
+static size_t fixed_bytes(enum zn_protocol_message_type type)
 {
     switch (type) {
-    case ZN_CLUSTER_MSG_DISCOVER: return WORD_BYTES + REPORT_BYTES;
-    case ZN_CLUSTER_MSG_DISCOVER_RESPONSE: return 3 * WORD_BYTES + REPORT_BYTES;
-    case ZN_CLUSTER_MSG_PROPOSE: return 9 * WORD_BYTES;
-    case ZN_CLUSTER_MSG_PROPOSE_REFUSED: return 4 * WORD_BYTES;
-    case ZN_CLUSTER_MSG_CHECKSUM: return 14 * WORD_BYTES;
-    case ZN_CLUSTER_MSG_CHECKSUM_RESPONSE: return 13 * WORD_BYTES;
-    case ZN_CLUSTER_MSG_QUORUM: return 1 * WORD_BYTES;
-    case ZN_CLUSTER_MSG_QUORUM_RESPONSE: return 3 * WORD_BYTES;
-    case ZN_CLUSTER_MSG_HEALTH_REPORT: return 2 * WORD_BYTES;
-    case ZN_CLUSTER_MSG_QUIESCE: return 2 * WORD_BYTES;
-    case ZN_CLUSTER_MSG_ROOM: return 2 * WORD_BYTES;
-    case ZN_CLUSTER_MSG_SHARD_REPORT:
+    case ZN_PROTOCOL_MSG_DISCOVER: return WORD_BYTES + REPORT_BYTES;
+    case ZN_PROTOCOL_MSG_DISCOVER_RESPONSE: return 3 * WORD_BYTES + REPORT_BYTES;
+    case ZN_PROTOCOL_MSG_PROPOSE: return 9 * WORD_BYTES;
+    case ZN_PROTOCOL_MSG_PROPOSE_REFUSED: return 4 * WORD_BYTES;
+    case ZN_PROTOCOL_MSG_CHECKSUM: return 14 * WORD_BYTES;
+    case ZN_PROTOCOL_MSG_CHECKSUM_RESPONSE: return 13 * WORD_BYTES;
+    case ZN_PROTOCOL_MSG_QUORUM: return 1 * WORD_BYTES;
+    case ZN_PROTOCOL_MSG_QUORUM_RESPONSE: return 3 * WORD_BYTES;
+    case ZN_PROTOCOL_MSG_HEALTH_REPORT: return 2 * WORD_BYTES;
+    case ZN_PROTOCOL_MSG_QUIESCE: return 2 * WORD_BYTES;
+    case ZN_PROTOCOL_MSG_ROOM: return 2 * WORD_BYTES;
+    case ZN_PROTOCOL_MSG_SHARD_REPORT:
         return (3 + ZN_SHARD_SETS * SET_WORDS) * WORD_BYTES + REPORT_BYTES;
-    case ZN_CLUSTER_MSG_HEARTBEAT:
-    case ZN_CLUSTER_MSG_HEARTBEAT_RESPONSE: return (1 + SET_WORDS) * WORD_BYTES;
-    case ZN_CLUSTER_MSG_REMOVAL:
-    case ZN_CLUSTER_MSG_REMOVAL_RESPONSE: return 4 * WORD_BYTES;
+    case ZN_PROTOCOL_MSG_HEARTBEAT:
+    case ZN_PROTOCOL_MSG_HEARTBEAT_RESPONSE: return (1 + SET_WORDS) * WORD_BYTES;
+    case ZN_PROTOCOL_MSG_REMOVAL:
+    case ZN_PROTOCOL_MSG_REMOVAL_RESPONSE: return 4 * WORD_BYTES;
     default: return 0;
     }
 }
 
-size_t zn_cluster_message_bytes(const struct zn_cluster_message *m)
+size_t zn_protocol_message_bytes(const struct zn_protocol_message *m)
 {
     size_t bytes = fixed_bytes(m->type);
-    if (m->type == ZN_CLUSTER_MSG_PROPOSE)
+    if (m->type == ZN_PROTOCOL_MSG_PROPOSE)
         bytes += m->propose.body_bytes;
-    if (m->type == ZN_CLUSTER_MSG_PROGRESS)
+    if (m->type == ZN_PROTOCOL_MSG_PROGRESS)
         bytes += m->progress.matches_n * 2 * WORD_BYTES;
-    if (m->type == ZN_CLUSTER_MSG_SHARD_REPORT)
+    if (m->type == ZN_PROTOCOL_MSG_SHARD_REPORT)
         bytes += zn_reader_left(&m->shard_report.generations) +
                  zn_reader_left(&m->shard_report.sizes) + zn_reader_left(&m->shard_report.unlisted);
     return bytes;
@@ -279,22 +279,22 @@ static bool get_shard_report(struct zn_reader *in, struct zn_shard_report *repor
     return true;
 }
 
-void zn_cluster_message_encode(uint8_t *at, const struct zn_cluster_message *m)
+void zn_protocol_message_encode(uint8_t *at, const struct zn_protocol_message *m)
 {
-    assert(m->type != ZN_CLUSTER_MSG_RAFT);
-    const uint8_t *end = at + zn_cluster_message_bytes(m);
+    assert(m->type != ZN_PROTOCOL_MSG_RAFT);
+    const uint8_t *end = at + zn_protocol_message_bytes(m);
     switch (m->type) {
-    case ZN_CLUSTER_MSG_DISCOVER:
+    case ZN_PROTOCOL_MSG_DISCOVER:
         put(&at, m->discover.member_id);
         put_report(&at, &m->discover.report);
         break;
-    case ZN_CLUSTER_MSG_DISCOVER_RESPONSE:
+    case ZN_PROTOCOL_MSG_DISCOVER_RESPONSE:
         put(&at, m->discover_response.asker_id);
         put(&at, m->discover_response.backup_index);
         put(&at, m->discover_response.join);
         put_report(&at, &m->discover_response.report);
         break;
-    case ZN_CLUSTER_MSG_PROPOSE:
+    case ZN_PROTOCOL_MSG_PROPOSE:
         put(&at, m->propose.term);
         put(&at, m->propose.id.origin);
         put(&at, m->propose.id.seq);
@@ -307,19 +307,19 @@ void zn_cluster_message_encode(uint8_t *at, const struct zn_cluster_message *m)
         memcpy(at, m->propose.body, m->propose.body_bytes);
         at += m->propose.body_bytes;
         break;
-    case ZN_CLUSTER_MSG_PROPOSE_REFUSED:
+    case ZN_PROTOCOL_MSG_PROPOSE_REFUSED:
         put(&at, m->propose_refused.id.origin);
         put(&at, m->propose_refused.id.seq);
         put(&at, m->propose_refused.cause);
         put(&at, m->propose_refused.tries_n);
         break;
-    case ZN_CLUSTER_MSG_PROGRESS:
+    case ZN_PROTOCOL_MSG_PROGRESS:
         for (size_t i = 0; i < m->progress.matches_n; i++) {
             put(&at, m->progress.matches[i].member_id);
             put(&at, m->progress.matches[i].match_index);
         }
         break;
-    case ZN_CLUSTER_MSG_CHECKSUM:
+    case ZN_PROTOCOL_MSG_CHECKSUM:
         put_checksum_sender(&at, &m->checksum.sender);
         put(&at, m->checksum.index);
         put(&at, m->checksum.question.member_id);
@@ -329,7 +329,7 @@ void zn_cluster_message_encode(uint8_t *at, const struct zn_cluster_message *m)
         put(&at, m->checksum.question.their_sum);
         put(&at, m->checksum.question.codes_only);
         break;
-    case ZN_CLUSTER_MSG_CHECKSUM_RESPONSE:
+    case ZN_PROTOCOL_MSG_CHECKSUM_RESPONSE:
         put_checksum_sender(&at, &m->checksum_response.sender);
         put(&at, m->checksum_response.first_index);
         put(&at, m->checksum_response.index);
@@ -338,44 +338,44 @@ void zn_cluster_message_encode(uint8_t *at, const struct zn_cluster_message *m)
         put(&at, m->checksum_response.checksum_report.last_index);
         put(&at, m->checksum_response.checksum_report.sum);
         break;
-    case ZN_CLUSTER_MSG_QUORUM: put(&at, m->quorum.sent_us); break;
-    case ZN_CLUSTER_MSG_QUORUM_RESPONSE:
+    case ZN_PROTOCOL_MSG_QUORUM: put(&at, m->quorum.sent_us); break;
+    case ZN_PROTOCOL_MSG_QUORUM_RESPONSE:
         put(&at, m->quorum_response.sent_us);
         put(&at, m->quorum_response.has_majority);
         put(&at, m->quorum_response.has_copies);
         break;
-    case ZN_CLUSTER_MSG_HEALTH_REPORT:
+    case ZN_PROTOCOL_MSG_HEALTH_REPORT:
         put(&at, m->health_report.is_impaired);
         put(&at, m->health_report.backlog_us);
         break;
-    case ZN_CLUSTER_MSG_QUIESCE:
+    case ZN_PROTOCOL_MSG_QUIESCE:
         put(&at, m->quiesce.term);
         put(&at, m->quiesce.last_index);
         break;
-    case ZN_CLUSTER_MSG_ROOM:
+    case ZN_PROTOCOL_MSG_ROOM:
         put(&at, m->room.bytes);
         put(&at, m->room.is_short);
         break;
-    case ZN_CLUSTER_MSG_SHARD_REPORT: put_shard_report(&at, &m->shard_report); break;
-    case ZN_CLUSTER_MSG_HEARTBEAT:
+    case ZN_PROTOCOL_MSG_SHARD_REPORT: put_shard_report(&at, &m->shard_report); break;
+    case ZN_PROTOCOL_MSG_HEARTBEAT:
         put(&at, m->heartbeat.unix_us);
         put_set(&at, &m->heartbeat.shards);
         break;
-    case ZN_CLUSTER_MSG_HEARTBEAT_RESPONSE:
+    case ZN_PROTOCOL_MSG_HEARTBEAT_RESPONSE:
         put(&at, m->heartbeat_response.unix_us);
         put_set(&at, &m->heartbeat_response.refused);
         break;
-    case ZN_CLUSTER_MSG_REMOVAL:
-    case ZN_CLUSTER_MSG_REMOVAL_RESPONSE:
+    case ZN_PROTOCOL_MSG_REMOVAL:
+    case ZN_PROTOCOL_MSG_REMOVAL_RESPONSE:
         put(&at, m->removal.shard);
         put(&at, m->removal.group_id);
         put(&at, m->removal.term);
         put(&at, m->removal.last_index);
         break;
-    case ZN_CLUSTER_MSG_BUNDLE:
-    case ZN_CLUSTER_MSG_RAFT:
-    case ZN_CLUSTER_MSG_SNAPSHOTTING:
-    case ZN_CLUSTER_MSG_REMOVED: break;
+    case ZN_PROTOCOL_MSG_BUNDLE:
+    case ZN_PROTOCOL_MSG_RAFT:
+    case ZN_PROTOCOL_MSG_SNAPSHOTTING:
+    case ZN_PROTOCOL_MSG_REMOVED: break;
     }
     assert(at == end);
 }
@@ -449,24 +449,24 @@ static void decode_progress(struct zn_reader *in, struct zn_progress *progress,
     *progress = (struct zn_progress){.matches = matches, .matches_n = n};
 }
 
-bool zn_cluster_message_decode(struct zn_reader in, enum zn_cluster_message_type type,
-                               struct zn_cluster_message *m,
-                               struct zn_match matches[ZN_RAFT_MEMBERS_MAX])
+bool zn_protocol_message_decode(struct zn_reader in, enum zn_protocol_message_type type,
+                                struct zn_protocol_message *m,
+                                struct zn_match matches[ZN_RAFT_MEMBERS_MAX])
 {
     if (zn_reader_left(&in) < fixed_bytes(type))
         return false;
     m->type = type;
     switch (type) {
-    case ZN_CLUSTER_MSG_DISCOVER:
+    case ZN_PROTOCOL_MSG_DISCOVER:
         m->discover.member_id = get(&in);
         return get_report(&in, &m->discover.report);
-    case ZN_CLUSTER_MSG_DISCOVER_RESPONSE:
+    case ZN_PROTOCOL_MSG_DISCOVER_RESPONSE:
         return decode_discover_response(&in, &m->discover_response);
-    case ZN_CLUSTER_MSG_PROPOSE: return decode_propose(&in, &m->propose);
-    case ZN_CLUSTER_MSG_PROPOSE_REFUSED: return decode_propose_refused(&in, &m->propose_refused);
-    case ZN_CLUSTER_MSG_PROGRESS: decode_progress(&in, &m->progress, matches); return true;
-    case ZN_CLUSTER_MSG_CHECKSUM: return decode_checksum(&in, &m->checksum);
-    case ZN_CLUSTER_MSG_CHECKSUM_RESPONSE:
+    case ZN_PROTOCOL_MSG_PROPOSE: return decode_propose(&in, &m->propose);
+    case ZN_PROTOCOL_MSG_PROPOSE_REFUSED: return decode_propose_refused(&in, &m->propose_refused);
+    case ZN_PROTOCOL_MSG_PROGRESS: decode_progress(&in, &m->progress, matches); return true;
+    case ZN_PROTOCOL_MSG_CHECKSUM: return decode_checksum(&in, &m->checksum);
+    case ZN_PROTOCOL_MSG_CHECKSUM_RESPONSE:
         if (!get_checksum_sender(&in, &m->checksum_response.sender))
             return false;
         m->checksum_response.first_index = get(&in);
@@ -476,44 +476,44 @@ bool zn_cluster_message_decode(struct zn_reader in, enum zn_cluster_message_type
         m->checksum_response.checksum_report.last_index = get(&in);
         m->checksum_response.checksum_report.sum = get(&in);
         return true;
-    case ZN_CLUSTER_MSG_QUORUM: m->quorum.sent_us = get(&in); return true;
-    case ZN_CLUSTER_MSG_QUORUM_RESPONSE:
+    case ZN_PROTOCOL_MSG_QUORUM: m->quorum.sent_us = get(&in); return true;
+    case ZN_PROTOCOL_MSG_QUORUM_RESPONSE:
         m->quorum_response.sent_us = get(&in);
         m->quorum_response.has_majority = get(&in) != 0;
         m->quorum_response.has_copies = get(&in) != 0;
         return true;
-    case ZN_CLUSTER_MSG_ROOM:
+    case ZN_PROTOCOL_MSG_ROOM:
         m->room.bytes = get(&in);
         m->room.is_short = get(&in) != 0;
         return true;
-    case ZN_CLUSTER_MSG_HEALTH_REPORT:
+    case ZN_PROTOCOL_MSG_HEALTH_REPORT:
         m->health_report.is_impaired = get(&in) != 0;
         m->health_report.backlog_us = get(&in);
         return true;
-    case ZN_CLUSTER_MSG_QUIESCE:
+    case ZN_PROTOCOL_MSG_QUIESCE:
         m->quiesce.term = get(&in);
         m->quiesce.last_index = get(&in);
         return true;
-    case ZN_CLUSTER_MSG_SHARD_REPORT: return get_shard_report(&in, &m->shard_report);
-    case ZN_CLUSTER_MSG_HEARTBEAT:
+    case ZN_PROTOCOL_MSG_SHARD_REPORT: return get_shard_report(&in, &m->shard_report);
+    case ZN_PROTOCOL_MSG_HEARTBEAT:
         m->heartbeat.unix_us = get(&in);
         m->heartbeat.shards = get_set(&in);
         return true;
-    case ZN_CLUSTER_MSG_HEARTBEAT_RESPONSE:
+    case ZN_PROTOCOL_MSG_HEARTBEAT_RESPONSE:
         m->heartbeat_response.unix_us = get(&in);
         m->heartbeat_response.refused = get_set(&in);
         return true;
-    case ZN_CLUSTER_MSG_REMOVAL:
-    case ZN_CLUSTER_MSG_REMOVAL_RESPONSE:
+    case ZN_PROTOCOL_MSG_REMOVAL:
+    case ZN_PROTOCOL_MSG_REMOVAL_RESPONSE:
         m->removal.shard = get(&in);
         m->removal.group_id = get(&in);
         m->removal.term = get(&in);
         m->removal.last_index = get(&in);
         return m->removal.shard < ZN_SHARDS_MAX;
-    case ZN_CLUSTER_MSG_SNAPSHOTTING:
-    case ZN_CLUSTER_MSG_REMOVED: return true;
-    case ZN_CLUSTER_MSG_BUNDLE:
-    case ZN_CLUSTER_MSG_RAFT: return false;
+    case ZN_PROTOCOL_MSG_SNAPSHOTTING:
+    case ZN_PROTOCOL_MSG_REMOVED: return true;
+    case ZN_PROTOCOL_MSG_BUNDLE:
+    case ZN_PROTOCOL_MSG_RAFT: return false;
     }
     return false;
 }

@@ -22,39 +22,39 @@
 #include "raft/program.h"
 #include "zmqnet.h"
 
-#define ZN_CLUSTER_HEADER_BYTES (8 + 1 + 8)
+#define ZN_PROTOCOL_HEADER_BYTES (8 + 1 + 8)
 
 /* Lower types are those of zmqnet 0.3.0 and earlier. Such messages are reported and ignored. */
-enum zn_cluster_message_type {
-    ZN_CLUSTER_MSG_RAFT = 64, /* the body is one of raft/codec.h */
-    ZN_CLUSTER_MSG_DISCOVER,
-    ZN_CLUSTER_MSG_DISCOVER_RESPONSE,
-    ZN_CLUSTER_MSG_PROPOSE,
-    ZN_CLUSTER_MSG_REMOVED, /* no body: the receiver is not in the sender's peers file */
-    ZN_CLUSTER_MSG_PROGRESS,
-    ZN_CLUSTER_MSG_CHECKSUM,
-    ZN_CLUSTER_MSG_CHECKSUM_RESPONSE,
-    ZN_CLUSTER_MSG_QUORUM,
-    ZN_CLUSTER_MSG_QUORUM_RESPONSE,
-    ZN_CLUSTER_MSG_HEALTH_REPORT, /* of the sender (health.h) */
-    ZN_CLUSTER_MSG_PROPOSE_REFUSED,
-    ZN_CLUSTER_MSG_SNAPSHOTTING, /* no body: the sender is taking a snapshot (snapshot_policy.h) */
-    ZN_CLUSTER_MSG_QUIESCE,
-    ZN_CLUSTER_MSG_ROOM, /* on the disk of a follower (log/group/room.h) */
+enum zn_protocol_message_type {
+    ZN_PROTOCOL_MSG_RAFT = 64, /* the body is one of raft/codec.h */
+    ZN_PROTOCOL_MSG_DISCOVER,
+    ZN_PROTOCOL_MSG_DISCOVER_RESPONSE,
+    ZN_PROTOCOL_MSG_PROPOSE,
+    ZN_PROTOCOL_MSG_REMOVED, /* no body: the receiver is not in the sender's peers file */
+    ZN_PROTOCOL_MSG_PROGRESS,
+    ZN_PROTOCOL_MSG_CHECKSUM,
+    ZN_PROTOCOL_MSG_CHECKSUM_RESPONSE,
+    ZN_PROTOCOL_MSG_QUORUM,
+    ZN_PROTOCOL_MSG_QUORUM_RESPONSE,
+    ZN_PROTOCOL_MSG_HEALTH_REPORT, /* of the sender (health.h) */
+    ZN_PROTOCOL_MSG_PROPOSE_REFUSED,
+    ZN_PROTOCOL_MSG_SNAPSHOTTING, /* no body: the sender is taking a snapshot (snapshot_policy.h) */
+    ZN_PROTOCOL_MSG_QUIESCE,
+    ZN_PROTOCOL_MSG_ROOM, /* on the disk of a follower (log/group/room.h) */
     /* These have the name of a sharded log, and no group id. */
-    ZN_CLUSTER_MSG_SHARD_REPORT,
-    ZN_CLUSTER_MSG_HEARTBEAT,
-    ZN_CLUSTER_MSG_HEARTBEAT_RESPONSE,
-    ZN_CLUSTER_MSG_REMOVAL,
-    ZN_CLUSTER_MSG_REMOVAL_RESPONSE,
+    ZN_PROTOCOL_MSG_SHARD_REPORT,
+    ZN_PROTOCOL_MSG_HEARTBEAT,
+    ZN_PROTOCOL_MSG_HEARTBEAT_RESPONSE,
+    ZN_PROTOCOL_MSG_REMOVAL,
+    ZN_PROTOCOL_MSG_REMOVAL_RESPONSE,
     /* Contains other messages (log/actor/bundles.h). It has neither a name nor a group id. */
-    ZN_CLUSTER_MSG_BUNDLE,
+    ZN_PROTOCOL_MSG_BUNDLE,
 };
-#define ZN_CLUSTER_MSG_LAST ZN_CLUSTER_MSG_BUNDLE
+#define ZN_PROTOCOL_MSG_LAST ZN_PROTOCOL_MSG_BUNDLE
 
-struct zn_cluster_header {
+struct zn_protocol_header {
     uint64_t name_hash; /* 0: the log has no name */
-    enum zn_cluster_message_type type;
+    enum zn_protocol_message_type type;
     uint64_t group_id; /* as in struct zn_log_origin; 0: the sender belongs to no log yet */
 };
 
@@ -248,8 +248,8 @@ struct zn_removal {
 };
 
 /* Any message but those of Raft. */
-struct zn_cluster_message {
-    enum zn_cluster_message_type type;
+struct zn_protocol_message {
+    enum zn_protocol_message_type type;
     union {
         struct zn_discover discover;
         struct zn_discover_response discover_response;
@@ -271,26 +271,26 @@ struct zn_cluster_message {
 };
 
 /* Returns where the body begins. */
-uint8_t *zn_cluster_header_encode(uint8_t *at, const struct zn_cluster_header *header);
+uint8_t *zn_protocol_header_encode(uint8_t *at, const struct zn_protocol_header *header);
 /* Advances the reader to the body. Returns false if the message is too short. */
-bool zn_cluster_header_decode(struct zn_reader *in, struct zn_cluster_header *header);
+bool zn_protocol_header_decode(struct zn_reader *in, struct zn_protocol_header *header);
 
 /* The body of a Bundle is a list of parts. A part is a little-endian length, and then a whole
  * message with its header. */
 #define ZN_BUNDLE_LENGTH_BYTES 2
 
 /* Returns where the message goes. */
-uint8_t *zn_cluster_bundle_put_length(uint8_t *at, size_t bytes);
+uint8_t *zn_protocol_bundle_put_length(uint8_t *at, size_t bytes);
 /* Takes the next message from the body. Returns false, and leaves `in` as it is, if no whole part
  * is left. */
-bool zn_cluster_bundle_take(struct zn_reader *in, struct zn_reader *message);
+bool zn_protocol_bundle_take(struct zn_reader *in, struct zn_reader *message);
 
 /* The body. A decoded message points into the input and into `matches`. Decoding returns false if
  * the type is unknown or the body malformed; bytes behind the last field are ignored. */
-size_t zn_cluster_message_bytes(const struct zn_cluster_message *m);
-void zn_cluster_message_encode(uint8_t *at, const struct zn_cluster_message *m);
-bool zn_cluster_message_decode(struct zn_reader in, enum zn_cluster_message_type type,
-                               struct zn_cluster_message *m,
-                               struct zn_match matches[ZN_RAFT_MEMBERS_MAX]);
+size_t zn_protocol_message_bytes(const struct zn_protocol_message *m);
+void zn_protocol_message_encode(uint8_t *at, const struct zn_protocol_message *m);
+bool zn_protocol_message_decode(struct zn_reader in, enum zn_protocol_message_type type,
+                                struct zn_protocol_message *m,
+                                struct zn_match matches[ZN_RAFT_MEMBERS_MAX]);
 
 #endif

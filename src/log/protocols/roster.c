@@ -281,24 +281,25 @@ bool zn_roster_is_copied(const struct zn_roster *roster, uint64_t member_id)
     return member_id == zn_roster_self(roster)->member_id;
 }
 
-bool zn_roster_may_send(const struct zn_roster *roster, int slot, enum zn_cluster_message_type type)
+bool zn_roster_may_send(const struct zn_roster *roster, int slot,
+                        enum zn_protocol_message_type type)
 {
     const struct zn_replica *sender = &roster->replicas[slot];
     if (sender->is_listed)
         return true;
-    if (sender->is_accepted_leader && type == ZN_CLUSTER_MSG_DISCOVER_RESPONSE)
+    if (sender->is_accepted_leader && type == ZN_PROTOCOL_MSG_DISCOVER_RESPONSE)
         return true;
     if (!sender->is_accepted_leader &&
         (sender->member.id == 0 || !zn_roster_needs_unlisted(roster)))
         return false; /* it is connected for another log */
     switch (type) {
-    case ZN_CLUSTER_MSG_RAFT:
-    case ZN_CLUSTER_MSG_DISCOVER: /* with its new member id */
-    case ZN_CLUSTER_MSG_PROGRESS:
-    case ZN_CLUSTER_MSG_HEALTH_REPORT:
-    case ZN_CLUSTER_MSG_ROOM:
-    case ZN_CLUSTER_MSG_QUORUM:
-    case ZN_CLUSTER_MSG_QUORUM_RESPONSE: return true;
+    case ZN_PROTOCOL_MSG_RAFT:
+    case ZN_PROTOCOL_MSG_DISCOVER: /* with its new member id */
+    case ZN_PROTOCOL_MSG_PROGRESS:
+    case ZN_PROTOCOL_MSG_HEALTH_REPORT:
+    case ZN_PROTOCOL_MSG_ROOM:
+    case ZN_PROTOCOL_MSG_QUORUM:
+    case ZN_PROTOCOL_MSG_QUORUM_RESPONSE: return true;
     default: return false;
     }
 }

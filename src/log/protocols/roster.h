@@ -145,7 +145,7 @@ bool zn_roster_is_copied(const struct zn_roster *roster, uint64_t member_id);
 /* A replica that the peers file does not list may vote and replicate while the configuration has
  * it, and no more: its key may be a stolen one. */
 bool zn_roster_may_send(const struct zn_roster *roster, int slot,
-                        enum zn_cluster_message_type type);
+                        enum zn_protocol_message_type type);
 
 /* A message has come from this incarnation of the replica. Returns false if a later one has been
  * heard already: Raft must not see the messages of two processes interleaved. */

@@ -86,11 +86,11 @@ int __wrap_zn_proposal_start_client(struct zn_proposal *proposal)
     return __real_zn_proposal_start_client(proposal);
 }
 
-SIM_WRAP(zn_cluster_header_encode);
-uint8_t *__wrap_zn_cluster_header_encode(uint8_t *at, const struct zn_cluster_header *header)
+SIM_WRAP(zn_protocol_header_encode);
+uint8_t *__wrap_zn_protocol_header_encode(uint8_t *at, const struct zn_protocol_header *header)
 {
-    costs.messages_n += is_counting() && header->type != ZN_CLUSTER_MSG_BUNDLE;
-    return __real_zn_cluster_header_encode(at, header);
+    costs.messages_n += is_counting() && header->type != ZN_PROTOCOL_MSG_BUNDLE;
+    return __real_zn_protocol_header_encode(at, header);
 }
 
 SIM_WRAP(zn_node_post);
@@ -144,13 +144,13 @@ static void count_try(const struct zn_propose *propose)
                  propose->id.seq, propose->term);
 }
 
-void sim_costs_sent(const struct zn_cluster_message *m)
+void sim_costs_sent(const struct zn_protocol_message *m)
 {
     if (sim_world.plan->checks_costs != LEADER_CHANGES)
         return;
-    if (m->type == ZN_CLUSTER_MSG_PROPOSE)
+    if (m->type == ZN_PROTOCOL_MSG_PROPOSE)
         count_try(&m->propose);
-    else if (m->type == ZN_CLUSTER_MSG_PROPOSE_REFUSED &&
+    else if (m->type == ZN_PROTOCOL_MSG_PROPOSE_REFUSED &&
              m->propose_refused.cause != ZN_REFUSAL_OLD_TERM)
         find_or_add(m->propose_refused.id)->refusals_n++;
 }

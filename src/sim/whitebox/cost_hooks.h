@@ -6,7 +6,7 @@
 #include "log/protocols/message.h"
 
 /* A group of this host has sent the message. */
-void sim_costs_sent(const struct zn_cluster_message *m);
+void sim_costs_sent(const struct zn_protocol_message *m);
 /* A message from another replica has arrived at this host. */
 void sim_costs_arrived(size_t bytes, uint64_t sent_us);
 

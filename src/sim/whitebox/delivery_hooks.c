@@ -30,7 +30,7 @@
 
 struct message {
     struct message *next;
-    enum zn_cluster_message_type type;
+    enum zn_protocol_message_type type;
     size_t bytes;
     uint64_t hash, sent_us;
     bool may_overtake; /* the long messages that were sent before it */
@@ -49,7 +49,7 @@ static struct stream {
 
 static bool is_long(const struct message *m) { return m->bytes > ZN_LONG_BYTES; }
 
-static uint64_t hash_of(uint64_t name_hash, enum zn_cluster_message_type type, const uint8_t *body,
+static uint64_t hash_of(uint64_t name_hash, enum zn_protocol_message_type type, const uint8_t *body,
                         size_t bytes)
 {
     return XXH3_64bits_withSeed(body, bytes, name_hash + type);
@@ -88,7 +88,7 @@ static uint8_t *scratch(size_t bytes)
 
 /* Returns NULL if the mesh has no connection to that replica. */
 static struct message *record(const struct zn_actor *actor, int to,
-                              enum zn_cluster_message_type type, const uint8_t *body, size_t bytes)
+                              enum zn_protocol_message_type type, const uint8_t *body, size_t bytes)
 {
     const zmqnet_node *node = actor->node;
     int peer = to == ZN_NO_SLOT ? -1 : actor->roster->replicas[to].node_index;
@@ -106,7 +106,7 @@ static struct message *record(const struct zn_actor *actor, int to,
     size_t unsent_bytes = zn_transport_unsent_bytes(node->transport, connection);
     struct message *m = sim_alloc(sizeof *m);
     m->type = type;
-    m->bytes = ZN_CLUSTER_HEADER_BYTES + bytes;
+    m->bytes = ZN_PROTOCOL_HEADER_BYTES + bytes;
     m->hash = hash_of(actor->name_hash, type, body, bytes);
     m->sent_us = sim_now_us();
     m->may_overtake = !is_long(m) && unsent_bytes > 0;
@@ -125,7 +125,7 @@ void __wrap_zn_outbox_send_raft(struct zn_group *group, const struct zn_raft_mes
     uint8_t *body = scratch(bytes);
     zn_raft_message_encode(body, m, chunk);
     int to = zn_roster_find_id(&group->roster, m->to);
-    struct message *recorded = record(&group->actor, to, ZN_CLUSTER_MSG_RAFT, body, bytes);
+    struct message *recorded = record(&group->actor, to, ZN_PROTOCOL_MSG_RAFT, body, bytes);
     uint64_t dropped_n = sim_world.buggified_n[ZN_BUGGIFY_LOST_MESSAGE];
     __real_zn_outbox_send_raft(group, m, chunk);
     if (recorded && sim_world.buggified_n[ZN_BUGGIFY_LOST_MESSAGE] > dropped_n)
@@ -133,18 +133,18 @@ void __wrap_zn_outbox_send_raft(struct zn_group *group, const struct zn_raft_mes
 }
 
 static void record_cluster_message(const struct zn_actor *actor, int to,
-                                   const struct zn_cluster_message *m)
+                                   const struct zn_protocol_message *m)
 {
-    size_t bytes = zn_cluster_message_bytes(m);
+    size_t bytes = zn_protocol_message_bytes(m);
     uint8_t *body = scratch(bytes);
-    zn_cluster_message_encode(body, m);
+    zn_protocol_message_encode(body, m);
     record(actor, to, m->type, body, bytes);
 }
 
-static const struct zn_cluster_message *in_outbox; /* and therefore recorded already */
+static const struct zn_protocol_message *in_outbox; /* and therefore recorded already */
 
 SIM_WRAP(zn_outbox_send);
-bool __wrap_zn_outbox_send(struct zn_group *group, int to, const struct zn_cluster_message *m)
+bool __wrap_zn_outbox_send(struct zn_group *group, int to, const struct zn_protocol_message *m)
 {
     record_cluster_message(&group->actor, to, m);
     in_outbox = m;
@@ -157,7 +157,7 @@ bool __wrap_zn_outbox_send(struct zn_group *group, int to, const struct zn_clust
 
 SIM_WRAP(zn_replicas_send);
 bool __wrap_zn_replicas_send(struct zn_actor *actor, int to, uint64_t group_id,
-                             const struct zn_cluster_message *m)
+                             const struct zn_protocol_message *m)
 {
     if (m != in_outbox)
         record_cluster_message(actor, to, m);
@@ -238,14 +238,14 @@ static void arrive(const struct sim_socket *sender, uint64_t hash)
 }
 
 /* The node handles each message before it reads from another connection. */
-SIM_WRAP(zn_cluster_header_decode);
-bool __wrap_zn_cluster_header_decode(struct zn_reader *in, struct zn_cluster_header *header)
+SIM_WRAP(zn_protocol_header_decode);
+bool __wrap_zn_protocol_header_decode(struct zn_reader *in, struct zn_protocol_header *header)
 {
-    if (!__real_zn_cluster_header_decode(in, header))
+    if (!__real_zn_protocol_header_decode(in, header))
         return false;
     const zmqnet_node *node = zn_this_thread.node;
     const struct sim_socket *socket = socket_of(node, node->transport->last_read);
-    if (socket && header->type != ZN_CLUSTER_MSG_BUNDLE)
+    if (socket && header->type != ZN_PROTOCOL_MSG_BUNDLE)
         arrive(socket->peer, hash_of(header->name_hash, header->type, in->at, zn_reader_left(in)));
     return true;
 }

@@ -16,17 +16,17 @@
 /* They also reach the receiver's next process. */
 static struct old_message {
     uint64_t incarnation; /* of its sender; 0: there is none */
-    struct zn_cluster_header header;
+    struct zn_protocol_header header;
     uint8_t *body;
     size_t bytes;
 } kept[SIM_REPLICAS_MAX][KEPT_MAX];
 
 SIM_WRAP(zn_driver_receive);
 void __wrap_zn_driver_receive(struct zn_group *group, int peer, uint64_t incarnation,
-                              const struct zn_cluster_header *header, struct zn_reader body)
+                              const struct zn_protocol_header *header, struct zn_reader body)
 {
     __real_zn_driver_receive(group, peer, incarnation, header, body);
-    if (header->type != ZN_CLUSTER_MSG_RAFT || !ZN_BUGGIFY(REPEATED_MESSAGE))
+    if (header->type != ZN_PROTOCOL_MSG_RAFT || !ZN_BUGGIFY(REPEATED_MESSAGE))
         return;
     uint32_t slot = sim_random_below(KEPT_MAX);
     struct old_message *old = &kept[sim_this_host()->number][slot];

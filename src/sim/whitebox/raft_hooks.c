@@ -368,7 +368,7 @@ static void note_damage(const struct sim_host_log *at)
 {
     const struct zn_group *group = group_of(at);
     at->host->logs[at->number].now.has_damaged_snapshot =
-        group && zn_store_damaged_files(group->store).snapshot_index != 0;
+        group && zn_logstore_damaged_files(group->store).snapshot_index != 0;
 }
 
 SIM_WRAP(zn_raft_next);

@@ -65,7 +65,7 @@ void zn_log_bootstrap_init(struct zn_shards *shards, uint64_t backup_id,
                            const struct zn_identity *source)
 {
     struct zn_log_bootstrap *driver = &shards->bootstrap;
-    const struct zn_metadata *metadata = zn_store_metadata(shards->store);
+    const struct zn_metadata *metadata = zn_logstore_metadata(shards->store);
     const struct zn_bootstrap_options options = {
         .participants = ZN_PARTICIPANTS_ALL,
         .storage_id = metadata->storage_id,
@@ -159,7 +159,7 @@ static void write_if_due(struct zn_shards *shards)
     bool has_new_generations =
         generations->hash != generations->saved_hash && rules->write != ZN_RECORD_WRITING;
     if (!make_shards_fit(shards) || !(zn_bootstrap_must_write(rules) || has_new_generations) ||
-        zn_store_backs_off(shards->store, ZN_WORK_METADATA, shards->actor.now_us))
+        zn_logstore_backs_off(shards->store, ZN_WORK_METADATA, shards->actor.now_us))
         return;
     struct zn_blob *table = NULL;
     if (generations->hash != 0 && zn_blob_make(8 * (size_t)shards->log->groups_n, &table) != 0)
@@ -170,8 +170,8 @@ static void write_if_due(struct zn_shards *shards)
     const struct zn_bootstrap_record *record = zn_bootstrap_start_write(rules);
     bool is_count_fixed =
         record->identity.log_id != 0 || record->log_exists || record->vote.attempt != 0;
-    zn_store_save_bootstrap(shards->store, record, is_count_fixed ? shards->log->groups_n : 0,
-                            table);
+    zn_logstore_save_bootstrap(shards->store, record, is_count_fixed ? shards->log->groups_n : 0,
+                               table);
 }
 
 static void report_start(struct zn_shards *shards, bool has_voted_for_it)
@@ -189,7 +189,7 @@ static void report_start(struct zn_shards *shards, bool has_voted_for_it)
                          zn_bitmap_count(&shards->moves.placed));
 }
 
-void zn_log_bootstrap_saved(struct zn_shards *shards, const struct zn_store_completion *saved)
+void zn_log_bootstrap_saved(struct zn_shards *shards, const struct zn_logstore_completion *saved)
 {
     struct zn_bootstrap *rules = &shards->bootstrap.rules;
     const struct zn_bootstrap_record before = rules->durable;

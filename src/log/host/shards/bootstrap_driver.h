@@ -29,7 +29,7 @@ void zn_log_bootstrap_tick(struct zn_shards *shards);
 /* For the report of a replica in the peers file. */
 void zn_log_bootstrap_receive(struct zn_shards *shards, int from,
                               const struct zn_bootstrap_report *report);
-/* For ZN_STORE_BOOTSTRAP_SAVED. */
-void zn_log_bootstrap_saved(struct zn_shards *shards, const struct zn_store_completion *saved);
+/* For ZN_LOGSTORE_BOOTSTRAP_SAVED. */
+void zn_log_bootstrap_saved(struct zn_shards *shards, const struct zn_logstore_completion *saved);
 
 #endif

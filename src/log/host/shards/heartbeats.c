@@ -25,8 +25,8 @@ static void resume_if_silent(struct zn_shards *shards, const struct zn_cover *co
 
 static void send_heartbeat(struct zn_shards *shards, int to, const struct zn_bitmap *covered)
 {
-    const struct zn_cluster_message m = {
-        .type = ZN_CLUSTER_MSG_HEARTBEAT,
+    const struct zn_protocol_message m = {
+        .type = ZN_PROTOCOL_MSG_HEARTBEAT,
         .heartbeat = {zn_clock_read_us(CLOCK_REALTIME), *covered},
     };
     zn_replicas_send(&shards->actor, to, 0, &m);
@@ -60,8 +60,8 @@ void zn_heartbeats_receive(struct zn_shards *shards, int from, const struct zn_h
     resume_all(shards, dropped);
     hear(cover, shards, heartbeat->unix_us);
     const struct zn_bitmap refused = zn_bitmap_minus(&heartbeat->shards, &cover->groups);
-    const struct zn_cluster_message m = {
-        .type = ZN_CLUSTER_MSG_HEARTBEAT_RESPONSE,
+    const struct zn_protocol_message m = {
+        .type = ZN_PROTOCOL_MSG_HEARTBEAT_RESPONSE,
         .heartbeat_response = {zn_clock_read_us(CLOCK_REALTIME), refused},
     };
     zn_replicas_send(&shards->actor, from, 0, &m);

@@ -123,7 +123,7 @@ static struct joins find_joins(const struct zn_shards *shards, struct zn_bitmap 
         if (!zn_bitmap_has(&shards->moves.placed, number) ||
             !zn_bitmap_has(&map->all.of[ZN_SHARDS_LED], number))
             continue;
-        if (zn_store_status(shards->log->groups[number]->actor->store).is_incoming_too_large)
+        if (zn_logstore_status(shards->log->groups[number]->actor->store).is_incoming_too_large)
             zn_bitmap_put(awaiting, number, true);
         else
             joins = with_join(joins, shards->moves.copy_bytes[number]);
@@ -156,14 +156,14 @@ static void join_shards(struct zn_shards *shards)
             if (zn_shard_map_leader(shards, (uint32_t)number) == ZN_NO_SLOT)
                 continue;
             uint64_t bytes = shards->moves.copy_bytes[number];
-            if (!zn_store_has_room_for(shards->store, bytes, bytes)) {
+            if (!zn_logstore_has_room_for(shards->store, bytes, bytes)) {
                 zn_bitmap_put(&awaiting, number, true);
                 wanted_bytes = bytes < wanted_bytes ? bytes : wanted_bytes;
                 continue;
             }
             const struct joins next = with_join(joins, bytes);
             may_begin = may_begin && next.n <= ZN_SHARD_JOINS_MAX &&
-                        zn_store_has_room_for(shards->store, next.bytes, next.largest_bytes);
+                        zn_logstore_has_room_for(shards->store, next.bytes, next.largest_bytes);
             if (may_begin) {
                 zn_shard_join(shards, (uint32_t)number);
                 joins = next;
@@ -171,7 +171,7 @@ static void join_shards(struct zn_shards *shards)
         }
     }
     if (wanted_bytes != UINT64_MAX)
-        zn_store_want_room(shards->store, wanted_bytes);
+        zn_logstore_want_room(shards->store, wanted_bytes);
     set_awaiting_space(shards, &awaiting);
 }
 
@@ -190,7 +190,7 @@ static bool may_leave(const struct zn_shard *shard)
     const zmqnet_raft *handle = &shard->handle;
     return zn_group_phase_of(handle->group) == ZN_GROUP_OPEN &&
            !zn_bitmap_has(&handle->log->shards->moves.placed, (int)shard->shown.number) &&
-           !zn_store_awaits_file(handle->actor->store) &&
+           !zn_logstore_awaits_file(handle->actor->store) &&
            !zn_group_summarize(handle->group).is_joining_log;
 }
 
@@ -202,8 +202,8 @@ static void ask_for_removals(struct zn_shards *shards)
         if (leader == ZN_NO_SLOT || leader == shards->roster.self ||
             !may_leave(zn_shards_at(shards, number)))
             continue;
-        const struct zn_cluster_message m = {
-            .type = ZN_CLUSTER_MSG_REMOVAL,
+        const struct zn_protocol_message m = {
+            .type = ZN_PROTOCOL_MSG_REMOVAL,
             .removal = removal_of(zn_shards_at(shards, number)),
         };
         zn_replicas_send(&shards->actor, leader, 0, &m);
@@ -213,8 +213,8 @@ static void ask_for_removals(struct zn_shards *shards)
 void zn_moves_receive_removal(struct zn_shards *shards, int from, const struct zn_removal *removal)
 {
     const struct zn_shard *shard = zn_shards_at(shards, (int)removal->shard);
-    const struct zn_cluster_message m = {.type = ZN_CLUSTER_MSG_REMOVAL_RESPONSE,
-                                         .removal = *removal};
+    const struct zn_protocol_message m = {.type = ZN_PROTOCOL_MSG_REMOVAL_RESPONSE,
+                                          .removal = *removal};
     if (!shard)
         return;
     const struct zn_group_summary summary = zn_group_summarize(shard->handle.group);

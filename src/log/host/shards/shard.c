@@ -210,12 +210,12 @@ static bool may_have_lost_data(const struct zn_metadata *metadata)
 
 /* A shard runs only after the log id is durable. So if the log's record is intact and has no id,
  * the shard was only prepared, and has lost nothing whatever its own metadata says. */
-static bool has_or_had_data(const struct zn_shards *shards, const struct zn_store *store)
+static bool has_or_had_data(const struct zn_shards *shards, const struct zn_logstore *store)
 {
-    const struct zn_metadata *of_log = zn_store_metadata(shards->store);
-    if (zn_store_has_data(store))
+    const struct zn_metadata *of_log = zn_logstore_metadata(shards->store);
+    if (zn_logstore_has_data(store))
         return true;
-    if (!may_have_lost_data(zn_store_metadata(store)))
+    if (!may_have_lost_data(zn_logstore_metadata(store)))
         return false;
     bool may_have_run = of_log->bootstrap.identity.log_id != 0 || may_have_lost_data(of_log);
     ZN_SOMETIMES(!may_have_run, "a shard that was only prepared seems to have lost data");
@@ -231,7 +231,7 @@ int zn_shard_open(struct zn_shards *shards, uint32_t number, const char *backup,
     struct zn_group *group = shard->handle.group;
     int rc = zn_group_open_files(group, &shards->actor.runtime->stores, diag);
     shard->restarts_empty =
-        rc == 0 && zn_metadata_restarts_empty(zn_store_metadata(shard->handle.actor->store));
+        rc == 0 && zn_metadata_restarts_empty(zn_logstore_metadata(shard->handle.actor->store));
     shard->restores |= shard->restarts_empty;
     shard->had_data = rc == 0 && has_or_had_data(shards, shard->handle.actor->store);
     if (shard->had_data)

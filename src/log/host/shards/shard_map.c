@@ -56,7 +56,7 @@ static bool is_impaired(const struct zn_shard *shard, const struct zn_group_summ
     if (zn_handle_is_stopped(handle))
         return zn_group_phase_of(handle->group) <= ZN_GROUP_OPEN && !summary->is_closing;
     return status->diverged_index != 0 || status->stopped_index != 0 || status->stuck[0] != '\0' ||
-           status->snapshot_failures > 0 || zn_store_awaits_file(handle->actor->store);
+           status->snapshot_failures > 0 || zn_logstore_awaits_file(handle->actor->store);
 }
 
 static void follow_role(struct zn_shard *shard, const struct zn_raft_status *raft)

@@ -124,11 +124,11 @@ static void remind_removed_replicas(struct zn_shards *shards)
 /* The store has no log, so there are no other completions. */
 static void complete(struct zn_shards *shards)
 {
-    for (const struct zn_store_completion *c;
-         (c = zn_store_next(shards->store, shards->actor.now_us));) {
-        if (c->type == ZN_STORE_BOOTSTRAP_SAVED)
+    for (const struct zn_logstore_completion *c;
+         (c = zn_logstore_next(shards->store, shards->actor.now_us));) {
+        if (c->type == ZN_LOGSTORE_BOOTSTRAP_SAVED)
             zn_log_bootstrap_saved(shards, c);
-        else if (c->type == ZN_STORE_RECOVERED) /* only a failure is reported to such a store */
+        else if (c->type == ZN_LOGSTORE_RECOVERED) /* only a failure is reported to such a store */
             zn_events_report_fault(&shards->actor, ZN_STOP, &c->fault, NULL);
         else
             zn_events_report_notice(&shards->actor, c);
@@ -140,7 +140,7 @@ static void complete(struct zn_shards *shards)
 void zn_shards_stop(struct zn_shards *shards)
 {
     zn_calls_stop(&shards->calls);
-    zn_store_stop(shards->store);
+    zn_logstore_stop(shards->store);
 }
 
 static void report(struct zn_actor *actor, const struct zn_raft_event *event)
@@ -200,7 +200,7 @@ static struct zn_shards *new_shards(struct zn_log *log, zmqnet_node *node)
 }
 
 int zn_shards_open(struct zn_log *log, zmqnet_node *node, bool restores,
-                   const struct zn_stores *others, struct zmqnet_diag *diag)
+                   const struct zn_logstores *others, struct zmqnet_diag *diag)
 {
     struct zn_shards *shards = new_shards(log, node);
     if (!shards)
@@ -243,7 +243,7 @@ static void send_reports(struct zn_shards *shards, const struct zn_set *to)
         zn_le64_put(end, bytes);
         end += 8 + bytes;
     }
-    struct zn_cluster_message m = {.type = ZN_CLUSTER_MSG_SHARD_REPORT};
+    struct zn_protocol_message m = {.type = ZN_PROTOCOL_MSG_SHARD_REPORT};
     m.shard_report.shards_n = shards->log->groups_n;
     m.shard_report.generations_hash = shards->generations.hash;
     m.shard_report.sizes = zn_moves_encode_sizes(shards, sizes);
@@ -335,9 +335,9 @@ static void receive_report(struct zn_shards *shards, int from, const struct zn_s
 }
 
 void zn_shards_receive(struct zn_shards *shards, int peer, uint64_t incarnation,
-                       const struct zn_cluster_header *header, struct zn_reader body)
+                       const struct zn_protocol_header *header, struct zn_reader body)
 {
-    struct zn_cluster_message m;
+    struct zn_protocol_message m;
     struct zn_match matches[ZN_RAFT_MEMBERS_MAX];
     if (shards->calls.view.is_stopped || shards->log->is_closing)
         return;
@@ -349,30 +349,30 @@ void zn_shards_receive(struct zn_shards *shards, int peer, uint64_t incarnation,
         !zn_roster_accept_incarnation(&shards->roster, from, incarnation))
         return;
     if (zn_replicas_is_from_old_version(&shards->actor, from, header->type) ||
-        header->type > ZN_CLUSTER_MSG_LAST)
+        header->type > ZN_PROTOCOL_MSG_LAST)
         return;
-    if (header->type < ZN_CLUSTER_MSG_SHARD_REPORT && header->type != ZN_CLUSTER_MSG_REMOVED) {
+    if (header->type < ZN_PROTOCOL_MSG_SHARD_REPORT && header->type != ZN_PROTOCOL_MSG_REMOVED) {
         report_mismatch(shards, from,
                         "is ignored, because it runs the log without shards. Give all replicas the "
                         "same peers file");
         return;
     }
-    if (!zn_cluster_message_decode(body, header->type, &m, matches)) {
+    if (!zn_protocol_message_decode(body, header->type, &m, matches)) {
         zn_replicas_report_malformed(&shards->actor, from, header->type);
         return;
     }
     switch (m.type) {
-    case ZN_CLUSTER_MSG_SHARD_REPORT: receive_report(shards, from, &m.shard_report); break;
-    case ZN_CLUSTER_MSG_HEARTBEAT: zn_heartbeats_receive(shards, from, &m.heartbeat); break;
-    case ZN_CLUSTER_MSG_HEARTBEAT_RESPONSE:
+    case ZN_PROTOCOL_MSG_SHARD_REPORT: receive_report(shards, from, &m.shard_report); break;
+    case ZN_PROTOCOL_MSG_HEARTBEAT: zn_heartbeats_receive(shards, from, &m.heartbeat); break;
+    case ZN_PROTOCOL_MSG_HEARTBEAT_RESPONSE:
         zn_heartbeats_receive_response(shards, from, &m.heartbeat_response);
         break;
-    case ZN_CLUSTER_MSG_REMOVAL: zn_moves_receive_removal(shards, from, &m.removal); break;
-    case ZN_CLUSTER_MSG_REMOVAL_RESPONSE:
+    case ZN_PROTOCOL_MSG_REMOVAL: zn_moves_receive_removal(shards, from, &m.removal); break;
+    case ZN_PROTOCOL_MSG_REMOVAL_RESPONSE:
         zn_moves_receive_removal_response(shards, from, &m.removal);
         break;
     default:
-        assert(m.type == ZN_CLUSTER_MSG_REMOVED);
+        assert(m.type == ZN_PROTOCOL_MSG_REMOVED);
         if (shards->roster.replicas[from].is_listed)
             zn_node_request_reload(shards->actor.node);
     }
@@ -385,9 +385,9 @@ void zn_shards_receive(struct zn_shards *shards, int peer, uint64_t incarnation,
 static int disk_error(const struct zn_shards *shards)
 {
     int number = zn_bitmap_next(&shards->map.own.of[ZN_SHARDS_HELD], 0);
-    const struct zn_store *store =
+    const struct zn_logstore *store =
         number < 0 ? shards->store : shards->log->groups[number]->actor->store;
-    return zn_store_error(store, shards->actor.now_us);
+    return zn_logstore_error(store, shards->actor.now_us);
 }
 
 static void publish_status(struct zn_shards *shards)
@@ -406,9 +406,9 @@ static void publish_status(struct zn_shards *shards)
         .program = options->program,
         .announced_version = options->announced_version,
         .ready = readiness == ZN_READY,
-        .disk_bytes = zn_store_status(shards->store).used_bytes,
+        .disk_bytes = zn_logstore_status(shards->store).used_bytes,
         .disk_error = (uint32_t)error,
-        .short_of_space = zn_store_is_short_of_space(shards->store),
+        .short_of_space = zn_logstore_is_short_of_space(shards->store),
         .yielded = zn_identity_has_yielded(&shards->bootstrap.rules),
         .conflict = shards->bootstrap.rules.is_in_conflict,
     };
@@ -503,7 +503,7 @@ void zn_shards_turn(struct zn_shards *shards)
     zn_applier_poll(&shards->applier);
     if (!shards->calls.view.is_stopped) {
         remind_removed_replicas(shards);
-        zn_store_tick(shards->store, shards->actor.now_us);
+        zn_logstore_tick(shards->store, shards->actor.now_us);
     }
     publish_status(shards);
     while (zn_applier_turn(&shards->applier))
@@ -516,7 +516,7 @@ void zn_shards_turn(struct zn_shards *shards)
 bool zn_shards_has_ended(const struct zn_shards *shards)
 {
     return shards->calls.view.is_stopped && zn_bitmap_is_empty(&shards->log->hosted) &&
-           zn_applier_is_idle(&shards->applier) && zn_store_is_idle(shards->store);
+           zn_applier_is_idle(&shards->applier) && zn_logstore_is_idle(shards->store);
 }
 
 void zn_shards_release(struct zn_shards *shards)
@@ -525,15 +525,15 @@ void zn_shards_release(struct zn_shards *shards)
         zn_shard_release(zn_shards_at(shards, number));
     zn_applier_join(&shards->applier);
     zn_applier_close(&shards->applier);
-    zn_store_drain(shards->store);
+    zn_logstore_drain(shards->store);
     complete(shards);
-    zn_store_finish(shards->store);
+    zn_logstore_finish(shards->store);
 }
 
 void zn_shards_free(struct zn_shards *shards)
 {
     zn_calls_close(&shards->calls);
-    zn_store_close(&shards->store);
+    zn_logstore_close(&shards->store);
     zn_board_close(&shards->board);
     zn_roster_close(&shards->roster);
     free(shards->roster.replicas);

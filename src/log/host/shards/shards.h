@@ -15,15 +15,15 @@
 
 struct zn_log;
 struct zn_shards;
-struct zn_stores;
+struct zn_logstores;
 
 /* Allocates log->shards, and locks the data directory. `others` are the stores of the node, or
  * NULL. Blocks. Returns 0, or the code of `diag`; then release and free the log. */
 int zn_shards_open(struct zn_log *log, zmqnet_node *node, bool restores,
-                   const struct zn_stores *others, struct zmqnet_diag *diag);
+                   const struct zn_logstores *others, struct zmqnet_diag *diag);
 
 void zn_shards_receive(struct zn_shards *shards, int peer, uint64_t incarnation,
-                       const struct zn_cluster_header *header, struct zn_reader body);
+                       const struct zn_protocol_header *header, struct zn_reader body);
 void zn_shards_peer_changed(struct zn_shards *shards, const struct zmqnet_event *event);
 void zn_shards_file_changed(struct zn_shards *shards);
 void zn_shards_turn(struct zn_shards *shards);

@@ -17,10 +17,10 @@
 
 static uint32_t count_shards(const struct zn_log *log) { return log->shards ? log->groups_n : 0; }
 
-int zn_shards_check_metadata(const struct zn_log *log, const struct zn_store *store,
+int zn_shards_check_metadata(const struct zn_log *log, const struct zn_logstore *store,
                              struct zmqnet_diag *diag)
 {
-    const struct zn_metadata *metadata = zn_store_metadata(store);
+    const struct zn_metadata *metadata = zn_logstore_metadata(store);
     const char *path = log->options.data_dir;
     const char *name = log->options.name;
     uint32_t n = count_shards(log);
@@ -76,7 +76,7 @@ static int ignore_record(const struct zn_raft_record *record, void *arg)
 
 /* This store is the first to open the WAL of all shards. So it decides for them whether a corrupt
  * segment may be quarantined. */
-int zn_shards_open_files(struct zn_shards *shards, bool restores, const struct zn_stores *others,
+int zn_shards_open_files(struct zn_shards *shards, bool restores, const struct zn_logstores *others,
                          struct zmqnet_diag *diag)
 {
     char first[ZN_NAME_MAX + 1];
@@ -85,19 +85,19 @@ int zn_shards_open_files(struct zn_shards *shards, bool restores, const struct z
     struct zn_claim claim = zn_actor_claim(&shards->actor, has_other_members);
     claim.keeps_log = false; /* only the shards have records, and can release a quarantine */
     struct zn_fault fault;
-    if (zn_store_lock(shards->store, others, &claim, &fault) != 0)
+    if (zn_logstore_lock(shards->store, others, &claim, &fault) != 0)
         return zn_actor_refuse_corrupt(&shards->actor, &fault, has_other_members, diag);
     int rc = zn_shards_check_metadata(shards->log, shards->store, diag);
     if (rc != 0)
         return rc;
     const struct zn_recovery_reader reader = {ignore_snapshot, {ignore_record, NULL}};
     struct zn_recovered recovered;
-    if (zn_store_recover(shards->store, &reader, has_other_members, &recovered, &fault) != 0)
+    if (zn_logstore_recover(shards->store, &reader, has_other_members, &recovered, &fault) != 0)
         return zn_actor_refuse_corrupt(&shards->actor, &fault, has_other_members, diag);
     /* This comes before any shard is copied, so that an interrupted restore does not look like a
      * new directory. It also keeps the backup of a single shard from starting an empty log. */
-    if (restores && zn_store_note_log(shards->store, &fault) != 0)
-        return zn_store_explain(shards->store, &fault, NULL, diag);
+    if (restores && zn_logstore_note_log(shards->store, &fault) != 0)
+        return zn_logstore_explain(shards->store, &fault, NULL, diag);
     return 0;
 }
 
@@ -213,9 +213,9 @@ static int finish_deletions(const struct found_shards *stored, struct zmqnet_dia
     struct zn_shards *shards = stored->shards;
     struct found_shards deleted = {.shards = shards};
     struct zn_fault fault;
-    bool has_id = zn_store_metadata(shards->store)->bootstrap.identity.log_id != 0;
-    if (zn_store_list_tombstones(shards->store, note_log, &deleted, &fault) != 0)
-        return zn_store_explain(shards->store, &fault, NULL, diag);
+    bool has_id = zn_logstore_metadata(shards->store)->bootstrap.identity.log_id != 0;
+    if (zn_logstore_list_tombstones(shards->store, note_log, &deleted, &fault) != 0)
+        return zn_logstore_explain(shards->store, &fault, NULL, diag);
     ZN_BITMAP_EACH (number, &deleted.numbers) {
         if (has_id && !zn_bitmap_has(&stored->numbers, number)) {
             int rc = zn_shard_drop_leftover_state(shards, (uint32_t)number, diag);
@@ -225,8 +225,8 @@ static int finish_deletions(const struct found_shards *stored, struct zmqnet_dia
         char name[ZN_NAME_MAX + 1];
         zn_shard_name_write(name, shards->log->options.name, (uint32_t)number,
                             shards->log->groups_n);
-        if (zn_store_remove_tombstone_of(shards->store, name, &fault) != 0)
-            return zn_store_explain(shards->store, &fault, NULL, diag);
+        if (zn_logstore_remove_tombstone_of(shards->store, name, &fault) != 0)
+            return zn_logstore_explain(shards->store, &fault, NULL, diag);
     }
     return 0;
 }
@@ -236,8 +236,8 @@ int zn_shards_open_groups(struct zn_shards *shards, const char *restore, struct 
     struct found_shards stored = {.shards = shards};
     struct found_shards backups = {.shards = shards};
     struct zn_fault fault;
-    if (zn_store_list_logs(shards->store, note_log, &stored, &fault) != 0)
-        return zn_store_explain(shards->store, &fault, NULL, diag);
+    if (zn_logstore_list_logs(shards->store, note_log, &stored, &fault) != 0)
+        return zn_logstore_explain(shards->store, &fault, NULL, diag);
     if (stored.other_count != 0)
         return zn_error_set_for_path(
             diag, ZMQNET_ECONFIG, shards->log->options.data_dir,

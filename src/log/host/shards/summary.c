@@ -198,7 +198,7 @@ void zn_summary_add_details(struct zn_shards *shards, struct zmqnet_raft_status 
     }
     ZN_BITMAP_EACH (number, &shards->log->hosted)
         status->disk_bytes +=
-            zn_store_status(shards->log->groups[number]->actor->store).subdirectory_bytes;
+            zn_logstore_status(shards->log->groups[number]->actor->store).subdirectory_bytes;
     add_restore(shards, status);
 }
 

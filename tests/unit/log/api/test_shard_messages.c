@@ -63,15 +63,15 @@ static int tear_down(void **state)
 /* ---- messages ---- */
 
 /* In the loop, as if bravo had sent it. */
-static void receive(const struct zn_cluster_message *m)
+static void receive(const struct zn_protocol_message *m)
 {
     zmqnet_node *node = seats[ALPHA].node;
     const struct zn_module *module = *zn_node_module(node);
-    const struct zn_cluster_header header = {.name_hash = zn_actor_name_hash(LOG_NAME),
-                                             .type = m->type};
-    size_t bytes = ZN_CLUSTER_HEADER_BYTES + zn_cluster_message_bytes(m);
+    const struct zn_protocol_header header = {.name_hash = zn_actor_name_hash(LOG_NAME),
+                                              .type = m->type};
+    size_t bytes = ZN_PROTOCOL_HEADER_BYTES + zn_protocol_message_bytes(m);
     uint8_t *message = malloc(bytes);
-    zn_cluster_message_encode(zn_cluster_header_encode(message, &header), m);
+    zn_protocol_message_encode(zn_protocol_header_encode(message, &header), m);
     module->message(module->arg, zn_node_find(node, names[BRAVO]), 1, message, bytes);
     free(message);
 }
@@ -81,15 +81,15 @@ static void receive_all_numbers(struct zn_task *task)
     struct zn_bitmap all = {0};
     for (int number = 0; number < ZN_SHARDS_MAX; number++) {
         const struct zn_removal removal = {.shard = (uint64_t)number};
-        receive(&(struct zn_cluster_message){.type = ZN_CLUSTER_MSG_REMOVAL, .removal = removal});
-        receive(&(struct zn_cluster_message){.type = ZN_CLUSTER_MSG_REMOVAL_RESPONSE,
-                                             .removal = removal});
+        receive(&(struct zn_protocol_message){.type = ZN_PROTOCOL_MSG_REMOVAL, .removal = removal});
+        receive(&(struct zn_protocol_message){.type = ZN_PROTOCOL_MSG_REMOVAL_RESPONSE,
+                                              .removal = removal});
         zn_bitmap_put(&all, number, true);
     }
     receive(
-        &(struct zn_cluster_message){.type = ZN_CLUSTER_MSG_HEARTBEAT, .heartbeat.shards = all});
-    receive(&(struct zn_cluster_message){.type = ZN_CLUSTER_MSG_HEARTBEAT_RESPONSE,
-                                         .heartbeat_response.refused = all});
+        &(struct zn_protocol_message){.type = ZN_PROTOCOL_MSG_HEARTBEAT, .heartbeat.shards = all});
+    receive(&(struct zn_protocol_message){.type = ZN_PROTOCOL_MSG_HEARTBEAT_RESPONSE,
+                                          .heartbeat_response.refused = all});
     enter();
     has_received = true;
     leave();
@@ -109,19 +109,19 @@ TEST_WITH(messages_about_shards_that_the_log_does_not_have_do_no_harm, set_up, t
 /* A Bundle with an empty part, a part without a whole header, a Bundle, and a Removal. */
 static size_t write_bundle(uint8_t *bundle)
 {
-    const struct zn_cluster_message removal = {.type = ZN_CLUSTER_MSG_REMOVAL};
-    struct zn_cluster_header header = {.type = ZN_CLUSTER_MSG_BUNDLE};
-    uint8_t *at = zn_cluster_header_encode(bundle, &header);
-    at = zn_cluster_bundle_put_length(at, 0);
-    at = zn_cluster_bundle_put_length(at, 3) + 3;
+    const struct zn_protocol_message removal = {.type = ZN_PROTOCOL_MSG_REMOVAL};
+    struct zn_protocol_header header = {.type = ZN_PROTOCOL_MSG_BUNDLE};
+    uint8_t *at = zn_protocol_header_encode(bundle, &header);
+    at = zn_protocol_bundle_put_length(at, 0);
+    at = zn_protocol_bundle_put_length(at, 3) + 3;
     header.name_hash = zn_actor_name_hash(LOG_NAME);
-    at = zn_cluster_header_encode(zn_cluster_bundle_put_length(at, ZN_CLUSTER_HEADER_BYTES),
-                                  &header);
+    at = zn_protocol_header_encode(zn_protocol_bundle_put_length(at, ZN_PROTOCOL_HEADER_BYTES),
+                                   &header);
     header.type = removal.type;
-    size_t body_bytes = zn_cluster_message_bytes(&removal);
-    at = zn_cluster_bundle_put_length(at, ZN_CLUSTER_HEADER_BYTES + body_bytes);
-    at = zn_cluster_header_encode(at, &header);
-    zn_cluster_message_encode(at, &removal);
+    size_t body_bytes = zn_protocol_message_bytes(&removal);
+    at = zn_protocol_bundle_put_length(at, ZN_PROTOCOL_HEADER_BYTES + body_bytes);
+    at = zn_protocol_header_encode(at, &header);
+    zn_protocol_message_encode(at, &removal);
     return (size_t)(at - bundle) + body_bytes;
 }
 

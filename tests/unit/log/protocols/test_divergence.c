@@ -86,14 +86,14 @@ static void apply(int i, uint64_t last) { apply_wrongly(i, last, 0, 0, 0); }
 static bool deliver(int from, int to)
 {
     struct replica *r = &replicas[to];
-    struct zn_cluster_message m;
+    struct zn_protocol_message m;
     if (replicas[from].is_down ||
         !zn_divergence_next_message(&replicas[from].divergence, &replicas[from].roster, to, &m))
         return false;
     messages_n++;
     for (int i = 0; i < N && is_loaded; i++)
         apply(i, replicas[i].divergence.chain.last_index + 1);
-    if (!r->is_down && m.type == ZN_CLUSTER_MSG_CHECKSUM)
+    if (!r->is_down && m.type == ZN_PROTOCOL_MSG_CHECKSUM)
         zn_divergence_receive_request(&r->divergence, &r->roster, from, &m.checksum, now_us);
     else if (!r->is_down)
         zn_divergence_receive_response(&r->divergence, &r->roster, from, &m.checksum_response,

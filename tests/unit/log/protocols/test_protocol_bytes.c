@@ -13,13 +13,13 @@
 enum { BYTES_MAX = 4096 };
 
 static FILE *file;
-static bool is_recording, is_checked[ZN_CLUSTER_MSG_LAST + 1];
+static bool is_recording, is_checked[ZN_PROTOCOL_MSG_LAST + 1];
 
-static uint8_t *put_header(uint8_t *at, enum zn_cluster_message_type type)
+static uint8_t *put_header(uint8_t *at, enum zn_protocol_message_type type)
 {
-    const struct zn_cluster_header header = {zn_name_hash("log", 0), type, 99};
+    const struct zn_protocol_header header = {zn_name_hash("log", 0), type, 99};
     is_checked[type] = true;
-    return zn_cluster_header_encode(at, &header);
+    return zn_protocol_header_encode(at, &header);
 }
 
 /* Compares the bytes with the next line of the file, or records that line. */
@@ -36,25 +36,25 @@ static void check_line(const char *name, const uint8_t *at, const uint8_t *end)
         fail_msg("see \"What a release promises\" in CONTRIBUTING.md. The bytes are now\n%s", made);
 }
 
-static void check(const char *name, struct zn_cluster_message m)
+static void check(const char *name, struct zn_protocol_message m)
 {
     uint8_t wire[BYTES_MAX], again[BYTES_MAX];
     uint8_t *body = put_header(wire, m.type);
-    size_t bytes = zn_cluster_message_bytes(&m);
-    zn_cluster_message_encode(body, &m);
+    size_t bytes = zn_protocol_message_bytes(&m);
+    zn_protocol_message_encode(body, &m);
     check_line(name, wire, body + bytes);
 
     struct zn_match matches[ZN_RAFT_MEMBERS_MAX];
-    struct zn_cluster_message decoded = {0};
+    struct zn_protocol_message decoded = {0};
     const struct zn_reader in = {body, body + bytes};
-    assert_true(zn_cluster_message_decode(in, m.type, &decoded, matches));
-    assert_int_equal(zn_cluster_message_bytes(&decoded), bytes);
-    zn_cluster_message_encode(again, &decoded);
+    assert_true(zn_protocol_message_decode(in, m.type, &decoded, matches));
+    assert_int_equal(zn_protocol_message_bytes(&decoded), bytes);
+    zn_protocol_message_encode(again, &decoded);
     assert_memory_equal(again, body, bytes);
 }
 
 #define CHECK(name, ...)                                                                           \
-    check(#name, (struct zn_cluster_message){.type = ZN_CLUSTER_MSG_##name, __VA_ARGS__})
+    check(#name, (struct zn_protocol_message){.type = ZN_PROTOCOL_MSG_##name, __VA_ARGS__})
 
 /* Nearby flags are set in different subsets of the variants 0 to 2, so a swap changes the bytes. */
 static struct zn_bootstrap_report report(int variant)
@@ -116,7 +116,7 @@ TEST(bytes_are_those_recorded)
     const struct zn_checksum_sender sender = {21, true, 22, 23, 24, false, ZN_REPLAY_CORRECTING};
     const struct zn_match matches[] = {{11, 12}, {13, 14}};
     uint8_t wire[BYTES_MAX];
-    check_line("RAFT", wire, put_header(wire, ZN_CLUSTER_MSG_RAFT));
+    check_line("RAFT", wire, put_header(wire, ZN_PROTOCOL_MSG_RAFT));
     CHECK(DISCOVER, .discover = {11, report(0)});
     CHECK(DISCOVER_RESPONSE, .discover_response = {11, 12, ZN_JOIN_AS_INITIAL_MEMBER, report(1)});
     CHECK(PROPOSE, .propose = {11, {12, 13}, 14, {15, 16}, 17, {18, 19}, "body", 4});
@@ -137,16 +137,16 @@ TEST(bytes_are_those_recorded)
     CHECK(REMOVAL, .removal = {11, 12, 13, 14});
     CHECK(REMOVAL_RESPONSE, .removal = {11, 12, 13, 14});
 
-    const struct zn_cluster_header bundle = {.type = ZN_CLUSTER_MSG_BUNDLE};
-    uint8_t *at = zn_cluster_header_encode(wire, &bundle);
+    const struct zn_protocol_header bundle = {.type = ZN_PROTOCOL_MSG_BUNDLE};
+    uint8_t *at = zn_protocol_header_encode(wire, &bundle);
     for (int i = 0; i < 2; i++) {
-        at = zn_cluster_bundle_put_length(at, ZN_CLUSTER_HEADER_BYTES);
-        at = put_header(at, ZN_CLUSTER_MSG_SNAPSHOTTING);
+        at = zn_protocol_bundle_put_length(at, ZN_PROTOCOL_HEADER_BYTES);
+        at = put_header(at, ZN_PROTOCOL_MSG_SNAPSHOTTING);
     }
     check_line("BUNDLE", wire, at);
     is_checked[bundle.type] = true;
 
     fclose(file);
-    for (int type = ZN_CLUSTER_MSG_RAFT; type <= ZN_CLUSTER_MSG_LAST; type++)
+    for (int type = ZN_PROTOCOL_MSG_RAFT; type <= ZN_PROTOCOL_MSG_LAST; type++)
         assert_true(is_checked[type]);
 }
