@@ -8,8 +8,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "base/limits.h"
 #include "base/parse.h"
+#include "base/units.h"
 #include "os/clock.h"
 
 #define LOG_ENTRY_BYTES 32

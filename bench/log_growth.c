@@ -12,6 +12,8 @@
 #include "log.h"
 #include "zmqnet_raft.h"
 
+#include "base/units.h"
+
 #define PAGE_BYTES 4096
 #define OPEN 4000
 /* The first one tells the size of the state. By the second, the WAL has grown to its length. */

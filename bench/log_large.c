@@ -21,6 +21,8 @@
 #include "log.h"
 #include "zmqnet_raft.h"
 
+#include "base/units.h"
+
 #define PAGE_BYTES 4096
 #define LATE_US (10 * ZN_MS)
 #define SYNCS_MAX 1024

@@ -20,6 +20,7 @@
 #include <unistd.h>
 
 #include "base/histogram.h"
+#include "base/units.h"
 #include "log.h"
 #include "zmqnet_raft.h"
 

@@ -13,6 +13,8 @@
 #include "log.h"
 #include "zmqnet_raft.h"
 
+#include "base/units.h"
+
 #define VALUE_BYTES 200
 #define IN_FLIGHT_N 8
 #define SETTLE_US (10 * ZN_SECOND) /* for the snapshots that the import causes */

@@ -6,6 +6,8 @@
 #include "log.h"
 #include "zmqnet_raft.h"
 
+#include "base/limits.h"
+
 #define SHARDED_LOG "bench"
 
 static int shard_apply(const struct zmqnet_entry *entry, const void **reply, size_t *reply_bytes,

@@ -10,6 +10,8 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/limits.h"
+#include "base/units.h"
 #include "log_shards.h"
 #include "sim/kernel/disk.h"
 #include "sim/kernel/memory.h"

@@ -15,6 +15,8 @@
 #include "log.h"
 #include "zmqnet_raft.h"
 
+#include "base/units.h"
+
 #define KEYS 16384
 #define CHANGES_MAX 100000
 

@@ -21,6 +21,7 @@
 #include <xxhash.h>
 
 #include "base/histogram.h"
+#include "base/units.h"
 #include "log.h"
 #include "zmqnet_raft.h"
 

@@ -9,7 +9,7 @@
 #include <sys/uio.h>
 #include <unistd.h>
 
-#include "base/limits.h"
+#include "base/units.h"
 #include "os/clock.h"
 
 #define INTERPOSED __attribute__((visibility("default")))

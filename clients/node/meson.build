@@ -29,7 +29,7 @@ shared_module('zmqnet',
   'addon/structs.c',
   'addon/txn.c',
   'addon/values.c',
-  objects: [zmqnet_objects, http_lib.extract_all_objects(recursive: true), format_lib.extract_all_objects(recursive: true)],
+  objects: [zmqnet_objects, http_lib.extract_all_objects(recursive: true), text_lib.extract_all_objects(recursive: true)],
   name_prefix: '',
   name_suffix: 'node',
   include_directories: inc,  # for mesh/wire/status_fields.h and mesh/loop/module.h

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "base/array.h"
+#include "base/limits.h"
 #include "zmqnet.h"
 
 int zn_fair_queue_open(struct zn_fair_queue *queue, uint64_t seed)

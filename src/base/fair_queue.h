@@ -12,7 +12,6 @@
 #define ZN_BASE_FAIR_QUEUE_H
 
 #include "base/index.h"
-#include "base/limits.h"
 
 struct zn_fair_item {
     struct zn_fair_item *prev, *next;

@@ -3,6 +3,7 @@
 #ifndef ZN_BASE_SET_H
 #define ZN_BASE_SET_H
 
+#include <assert.h>
 #include <stdbool.h>
 #include <stdint.h>
 

@@ -4,7 +4,7 @@
 #include <assert.h>
 #include <stdlib.h>
 
-#include "base/limits.h"
+#include "os/limits.h"
 #include "os/thread.h"
 
 /* Comes and goes with the lock. */

@@ -12,6 +12,7 @@
 #include <assert.h>
 
 #include "base/array.h"
+#include "raft/limits.h"
 
 static_assert(ZN_RAFT_LOG_ENTRIES_MAX / ZN_RAFT_LOG_QUARTERS == 65536 &&
                   ZN_RAFT_LOG_BYTES_MAX == 256u << 20,

@@ -3,6 +3,8 @@
 
 #include <assert.h>
 
+#include "raft/limits.h"
+
 /* In the year 2255. Sums do not overflow, and a double holds any time up to here. */
 #define UNIX_US_MAX ((UINT64_C(1) << 53) - 1)
 

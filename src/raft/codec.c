@@ -6,7 +6,9 @@
 #include <string.h>
 
 #include "base/le64.h"
+#include "base/limits.h"
 #include "raft/fields.h"
+#include "raft/limits.h"
 #include "zmqnet_raft.h"
 
 enum {

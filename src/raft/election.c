@@ -8,7 +8,9 @@
  *  - While its vote is being written, a replica neither starts nor supports another election.
  *  - A candidate that has timed out still counts late votes for its current term.
  */
+#include "base/limits.h"
 #include "raft/internal.h"
+#include "raft/limits.h"
 
 #include <assert.h>
 

@@ -4,7 +4,7 @@
 #include <assert.h>
 #include <stddef.h>
 
-#include "base/limits.h"
+#include "raft/limits.h"
 
 #define FIELDS_MAX 8
 

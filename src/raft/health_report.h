@@ -7,7 +7,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "base/limits.h"
+#include "raft/limits.h"
 
 /* All zero: perfectly healthy. */
 struct zn_health_report {

@@ -29,6 +29,7 @@
  *   configuration.c  configurations <-> bytes
  *   fields.c         the fields of each type of message, in their order on the wire
  *   sessions.c       client sessions, for the state machine and its snapshots (6.3)
+ *   checksums.c      lists of checksums <-> bytes
  *   entry.c          reference-counted commands
  *
  * There is no message queue. The state records which messages are due, and zn_raft_next() builds

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /* The leader: proposals, heartbeats, CheckQuorum and the commit index. */
 #include "raft/internal.h"
+#include "raft/limits.h"
 
 #include <assert.h>
 

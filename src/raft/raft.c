@@ -6,7 +6,9 @@
 
 #include "base/array.h"
 #include "base/hook.h"
+#include "base/units.h"
 #include "raft/internal.h"
+#include "raft/limits.h"
 
 ZN_HOOKED(zn_raft_open);
 

@@ -26,6 +26,7 @@
 
 #include <stdbool.h>
 
+#include "base/limits.h"
 #include "raft/checksums.h"
 #include "raft/configuration.h"
 #include "raft/health_report.h"

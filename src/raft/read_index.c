@@ -14,6 +14,7 @@
  * lasts, which is safe while no clock runs more than four times as fast as another.
  */
 #include "raft/internal.h"
+#include "raft/limits.h"
 
 #include <assert.h>
 

@@ -14,7 +14,9 @@
  * A replica that has lost promises or was removed takes a new member id. Nothing that it does under
  * that id can contradict its past.
  */
+#include "base/units.h"
 #include "raft/internal.h"
+#include "raft/limits.h"
 
 #include <assert.h>
 

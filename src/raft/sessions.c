@@ -23,8 +23,10 @@
 #include "base/hook.h"
 #include "base/index.h"
 #include "base/le64.h"
+#include "base/limits.h"
 #include "base/list.h"
 #include "base/simulation.h"
+#include "raft/limits.h"
 #include "zmqnet_raft.h"
 
 ZN_HOOKED(zn_sessions_open);

@@ -6,7 +6,9 @@
  * a lost connection, a restart or a change of leader. The follower acknowledges the installed
  * snapshot like entries, with an AppendEntries response.
  */
+#include "base/limits.h"
 #include "raft/internal.h"
+#include "raft/limits.h"
 
 #include <assert.h>
 

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /* Terms (3.3) and the election timer (3.4). */
 #include "raft/internal.h"
+#include "raft/limits.h"
 
 #include <assert.h>
 

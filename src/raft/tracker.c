@@ -3,6 +3,7 @@
  * The known replicas, and quorums among them. Non-members get slots too: a leader or candidate may
  * belong to a configuration that this replica has not received yet (4.1).
  */
+#include "base/limits.h"
 #include "raft/internal.h"
 
 #include <assert.h>

@@ -3,7 +3,9 @@
  * Leadership transfer (3.10): the leader stops accepting proposals, brings the target's log up to
  * date, and sends it TimeoutNow. It aborts the transfer after an election timeout.
  */
+#include "base/units.h"
 #include "raft/internal.h"
+#include "raft/limits.h"
 
 #include <assert.h>
 

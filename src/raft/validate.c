@@ -7,7 +7,9 @@
  * won an election, persisted entries or cast a vote; docs/reference/security.md has the
  * consequences.
  */
+#include "base/units.h"
 #include "raft/internal.h"
+#include "raft/limits.h"
 
 /*
  * No cluster has held more than one election per millisecond since 1970. The first 2^32 terms are

@@ -11,6 +11,7 @@
  * and new leaders.
  */
 #include "raft/internal.h"
+#include "raft/limits.h"
 
 #include <assert.h>
 

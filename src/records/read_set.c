@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 #include "base/array.h"
-#include "base/limits.h"
+#include "records/limits.h"
 
 struct stored_bound {
     uint8_t key[ZN_READ_SET_KEY_BYTES];

@@ -12,7 +12,7 @@
 #define XXH_INLINE_ALL
 #include <xxhash.h>
 
-#include "base/limits.h"
+#include "records/limits.h"
 
 /* The fuzz target sets a lower number, so that a few records make a tall tree. */
 #ifndef ZN_TREE_SLOTS_MAX

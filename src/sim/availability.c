@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 #include "sim/availability.h"
 
+#include "base/units.h"
 #include "sim/verdict.h"
 
 #define CALM_US (5 * ZN_SECOND)

@@ -11,6 +11,7 @@
 #include <time.h>
 
 #include "base/parse.h"
+#include "base/units.h"
 #include "sim/runner.h"
 #include "sim/shrink.h"
 

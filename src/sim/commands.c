@@ -7,11 +7,14 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/limits.h"
+#include "base/units.h"
 #include "disk/files/snapshot_file.h"
 #include "log/admin/backup_client.h"
 #include "log/admin/reload.h"
 #include "log/admin/survey.h"
 #include "os/clock.h"
+#include "raft/limits.h"
 #include "sim/deployment.h"
 #include "sim/history.h"
 #include "sim/kernel/disk.h"

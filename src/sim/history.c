@@ -4,6 +4,7 @@
 #include <assert.h>
 #include <inttypes.h>
 
+#include "base/units.h"
 #include "sim/kernel/memory.h"
 #include "sim/verdict.h"
 

@@ -4,6 +4,7 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "base/units.h"
 #include "sim/kernel/memory.h"
 #include "sim/verdict.h"
 

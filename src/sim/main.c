@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/units.h"
 #include "sim/campaign.h"
 #include "sim/commands.h"
 #include "sim/hand_written.h"

@@ -4,6 +4,7 @@
 #include <assert.h>
 #include <string.h>
 
+#include "records/limits.h"
 #include "sim/kernel/memory.h"
 #include "sim/program.h"
 #include "sim/verdict.h"

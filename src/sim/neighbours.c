@@ -4,6 +4,9 @@
 #include <assert.h>
 #include <inttypes.h>
 
+#include "base/units.h"
+#include "log/calls/limits.h"
+#include "mesh/core/limits.h"
 #include "mesh/loop/node.h" /* to send what the library would not */
 #include "mesh/wire/log_protocol.h"
 #include "sim/deployment.h"

@@ -4,6 +4,8 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "base/units.h"
+#include "log/calls/limits.h"
 #include "os/thread.h"
 #include "sim/kernel/memory.h"
 #include "sim/leadership.h"

@@ -3,6 +3,7 @@
 
 #include <inttypes.h>
 
+#include "base/units.h"
 #include "sim/verdict.h"
 
 void sim_receipts_handled(const struct sim_host *at, struct sim_message *message)

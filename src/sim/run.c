@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 #include "sim/run.h"
 
+#include "base/units.h"
 #include "sim/commands.h"
 #include "sim/kernel/memory.h"
 #include "sim/nemesis.h"

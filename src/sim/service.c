@@ -7,10 +7,14 @@
 #include <string.h>
 
 #include "base/hook.h"
+#include "base/limits.h"
+#include "base/units.h"
 #include "disk/driver/budget.h"
+#include "disk/files/limits.h"
 #include "log/protocols/snapshot_policy.h"
 #include "mesh/loop/module.h"
 #include "os/thread.h"
+#include "raft/limits.h"
 #include "raft/raft.h"
 #include "raft/sessions.h"
 #include "sim/deployment.h"

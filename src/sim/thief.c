@@ -3,6 +3,7 @@
 
 #include <assert.h>
 
+#include "base/units.h"
 #include "log/protocols/message.h"
 #include "log/protocols/roster.h"
 #include "mesh/loop/module.h"

@@ -4,6 +4,7 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "records/limits.h"
 #include "sim/kernel/memory.h"
 #include "sim/leadership.h"
 #include "sim/model.h"

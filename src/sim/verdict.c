@@ -5,6 +5,8 @@
 #include <stdarg.h>
 #include <unistd.h>
 
+#include "base/units.h"
+
 /* Twice what TCP may need to notice that a partition has healed, or to give up. */
 #define LIVENESS_TIMEOUT_US (60 * ZN_SECOND)
 

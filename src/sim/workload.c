@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "base/errors.h"
+#include "base/units.h"
 #include "sim/availability.h"
 #include "sim/kernel/memory.h"
 #include "sim/program.h"

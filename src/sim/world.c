@@ -4,6 +4,7 @@
 #include <assert.h>
 #include <string.h>
 
+#include "base/limits.h"
 #include "mesh/peers/placement.h"
 
 #define SHARDED_LOG "list"

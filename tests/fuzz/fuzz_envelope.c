@@ -6,6 +6,7 @@
 #include "fuzz.h"
 
 #include "mesh/transport/envelope.h"
+#include "mesh/transport/limits.h"
 
 #define FRAMES_MAX 14
 #define FRAME_MAX 600

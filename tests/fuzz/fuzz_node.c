@@ -23,7 +23,10 @@
 
 #include <stdio.h>
 
+#include "base/limits.h"
+#include "base/units.h"
 #include "mesh/core/internal.h"
+#include "mesh/core/limits.h"
 #include "sim/mesh/tables.h"
 
 #define REPLICAS_MAX 4

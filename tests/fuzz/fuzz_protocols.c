@@ -7,7 +7,9 @@
  */
 #include "fuzz.h"
 
+#include "base/limits.h"
 #include "log/protocols/message.h"
+#include "mesh/wire/limits.h"
 #include "mesh/wire/log_protocol.h"
 
 /* To be freed. */

@@ -8,6 +8,8 @@
  */
 #include "fuzz.h"
 
+#include "base/limits.h"
+#include "base/units.h"
 #include "raft/codec.h"
 #include "raft/fields.h"
 #include "raft/internal.h"

@@ -7,7 +7,8 @@
  */
 #include "fuzz.h"
 
-#include "base/limits.h"
+#include "log/apply/limits.h"
+#include "records/limits.h"
 #include "records/records.h"
 
 /* A key is a string of up to KEY_BYTES_MAX letters of three, so that many are prefixes of

@@ -12,6 +12,7 @@
 #include <poll.h>
 #include <unistd.h>
 
+#include "base/units.h"
 #include "disk/files/header.h"
 #include "disk/files/inspect.h"
 #include "disk/files/snapshots.h"

@@ -140,7 +140,7 @@ def test_peer_restarted_with_the_request_open():
 # ---- overloaded ----
 
 STALLED_S = 1.1  # ZN_STALLED_US, and a little
-INFLIGHT, QUEUE = 4096, 2048  # messages for a peer: sent, at most, and waiting; src/base/limits.h
+INFLIGHT, QUEUE = 4096, 2048  # messages for a peer: sent, at most, and waiting; src/mesh/core/limits.h
 
 
 def outcome(answer, name):

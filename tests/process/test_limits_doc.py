@@ -1,12 +1,13 @@
 # SPDX-License-Identifier: MIT
-"""docs/reference/limits.md lists every maximum of src/base/limits.h with the right value, and wire.md has the right bytes."""
+"""docs/reference/limits.md lists every maximum of the limits.h files with the right value, and wire.md has the right bytes."""
 
 import re
 import time
 
 from support import env
 
-LIMITS = "".join((env.ROOT / "src" / "base" / name).read_text() for name in ("limits.h", "bootstrap_record.h"))
+SOURCES = [*env.ROOT.glob("src/**/limits.h"), env.ROOT / "src/disk/files/bootstrap_record.h"]
+LIMITS = "".join(path.read_text() for path in SOURCES)
 HEADER = "".join((env.ROOT / "include" / name).read_text() for name in ("zmqnet.h", "zmqnet_raft.h", "zmqnet_txn.h"))
 PAGE = (env.ROOT / "docs" / "reference" / "limits.md").read_text()
 PROSE = " ".join(PAGE.split())
@@ -227,13 +228,19 @@ def test_the_limits_of_services_are_those_of_both_packages():
 
 def test_the_examples_of_the_wire_are_golden_bytes():
     told = re.findall(r"^[0-9a-f]{40,}$", (env.ROOT / "docs" / "reference" / "wire.md").read_text(), re.M)
-    golden = (env.ROOT / "tests" / "unit" / "wire" / "wire_driver.c").read_text().replace('"\n     "', "")
+    golden = (env.ROOT / "tests/unit/mesh/wire/wire_driver.c").read_text().replace('"\n     "', "")
     assert told and [line for line in told if f'"{line}"' not in golden] == []
 
 
 def test_the_page_states_the_sizes_for_small_machines():
-    rows = re.findall(r"^ +X\((\w+), (.+), (\d)\)", (env.ROOT / "src/base/scale.h").read_text(), re.M)
-    sizes = [(number("size", {"size": size}) >> 20, int(halvings)) for name, size, halvings in rows
-             if not name.endswith("_CHARGE")]
+    in_page_order = """ENTRIES APPENDS ADMISSION CLIENT_CALLS CLIENT_QUERIES HELD_QUERIES
+        FORWARDED UNWRITTEN_CHUNKS WAL_RECORD REQUEST_TABLE DEDUP_TABLE PEER_QUEUE
+        UNSENT CLIENT_BUFFERS CLIENT_ALLOWANCES COMMANDS QUEUED_MESSAGES
+        HTTP_BODIES""".split()
+    rows = re.findall(r"^#define ZN_SIZE_(\w+) ZN_SCALED\((.+), (\d)\)", LIMITS, re.M)
+    scaled = {name: (number("size", {"size": size}) >> 20, int(halvings)) for name, size, halvings in rows
+              if not name.endswith("_CHARGE")}
+    assert scaled.keys() == set(in_page_order)
+    sizes = [scaled[name] for name in in_page_order]
     section = (env.ROOT / "docs/reference/limits.md").read_text().partition("### Small machines")[2]
     assert re.findall(r"\| (\d+) MiB \| (\d+) MiB \|", section) == [(str(mib), str(mib >> n)) for mib, n in sizes]

@@ -9,6 +9,7 @@
 
 #include "base/simulation.h"
 #include "disk/driver/internal.h"
+#include "disk/driver/limits.h"
 #include "disk/files/io.h"
 #include "os/clock.h"
 

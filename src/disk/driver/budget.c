@@ -2,6 +2,8 @@
 #include "disk/driver/budget.h"
 
 #include "base/hook.h"
+#include "base/limits.h"
+#include "disk/driver/limits.h"
 
 ZN_HOOKED(zn_disk_budget);
 

@@ -14,7 +14,9 @@
 
 #include "base/names.h"
 #include "base/simulation.h"
+#include "base/units.h"
 #include "disk/driver/internal.h"
+#include "disk/driver/limits.h"
 #include "disk/files/compaction.h"
 
 #define STREAK_GAP_US (30 * ZN_SECOND) /* between two failed moves that count as in a row */

@@ -2,7 +2,10 @@
 #include <assert.h>
 #include <string.h>
 
+#include "base/units.h"
 #include "disk/driver/internal.h"
+#include "disk/driver/limits.h"
+#include "disk/files/limits.h"
 
 /* A failing disk may take minutes for one read, so a streak is forgotten only after long. */
 #define STREAK_GAP_US (300 * ZN_SECOND)

@@ -6,6 +6,7 @@
 
 #include "base/names.h"
 #include "disk/driver/internal.h"
+#include "disk/driver/limits.h"
 #include "disk/files/quarantine.h"
 
 /* ---- the startup ---- */

@@ -10,7 +10,7 @@
  *
  * Each file calls only files further down; `make tidy` checks the order.
  *
- *   store.c          opens and closes a store, and runs its turn
+ *   logstore.c       opens and closes a store, and runs its turn
  *   open.c           recovers a log from its subdirectory, and manages its quarantine
  *   directory.c      opens and closes a data directory, runs its turn, and writes checkpoints
  *   wal_recovery.c   recovers the WAL of a data directory
@@ -37,7 +37,9 @@
 #ifndef ZN_DISK_DRIVER_INTERNAL_H
 #define ZN_DISK_DRIVER_INTERNAL_H
 
+#include "base/limits.h"
 #include "disk/driver/budget.h"
+#include "disk/driver/limits.h"
 #include "disk/driver/logstore.h"
 #include "disk/files/move.h"
 #include "disk/files/scrub.h"

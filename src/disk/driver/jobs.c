@@ -3,6 +3,8 @@
 #include <string.h>
 
 #include "disk/driver/internal.h"
+#include "disk/driver/limits.h"
+#include "disk/files/limits.h"
 #include "os/thread.h"
 
 /* ---- jobs ---- */

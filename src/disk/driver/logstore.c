@@ -5,6 +5,7 @@
 
 #include "disk/driver/internal.h"
 #include "os/fork.h"
+#include "raft/limits.h"
 
 struct zn_logstore *zn_logstore_open(const struct zn_logstore_options *options)
 {

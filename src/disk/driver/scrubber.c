@@ -3,6 +3,7 @@
 
 #include "base/simulation.h"
 #include "disk/driver/internal.h"
+#include "disk/driver/limits.h"
 
 /* ---- a pass ---- */
 

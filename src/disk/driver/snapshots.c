@@ -7,6 +7,7 @@
 #include "base/simulation.h"
 #include "disk/driver/internal.h"
 #include "disk/files/compaction.h"
+#include "disk/files/limits.h"
 
 uint64_t zn_logstore_snapshot_index(const struct zn_logstore *store)
 {

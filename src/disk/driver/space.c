@@ -7,8 +7,13 @@
 #include <errno.h>
 #include <stdio.h>
 
+#include "base/limits.h"
 #include "base/simulation.h"
+#include "base/units.h"
 #include "disk/driver/internal.h"
+#include "disk/driver/limits.h"
+#include "disk/files/limits.h"
+#include "raft/limits.h"
 
 /* A shortage is reported only if compaction has not ended it within this time. */
 #define SHORTAGE_US (3 * ZN_SECOND)

@@ -8,6 +8,7 @@
 
 #include "base/simulation.h"
 #include "disk/driver/internal.h"
+#include "disk/driver/limits.h"
 #include "disk/files/quarantine.h"
 
 /* ---- what it has in common with the recovery of a log ---- */

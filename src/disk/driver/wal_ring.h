@@ -17,7 +17,7 @@
 
 #include <stdbool.h>
 
-#include "base/limits.h"
+#include "disk/driver/limits.h"
 #include "disk/files/wal.h"
 #include "os/uring.h"
 #include "os/worker.h"

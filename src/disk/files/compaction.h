@@ -6,6 +6,7 @@
 #ifndef ZN_DISK_FILES_COMPACTION_H
 #define ZN_DISK_FILES_COMPACTION_H
 
+#include "disk/files/limits.h"
 #include "disk/files/logdir.h"
 
 /* ---- the WAL ---- */

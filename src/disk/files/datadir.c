@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/units.h"
 #include "os/clock.h"
 #include "os/entropy.h"
 #include "os/file.h"

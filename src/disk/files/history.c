@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "base/simulation.h"
+#include "disk/files/limits.h"
 
 #define SPARE_RECORDS 8
 

@@ -8,6 +8,7 @@
 
 #include "base/names.h"
 #include "disk/files/header.h"
+#include "disk/files/limits.h"
 #include "disk/files/snapshots.h"
 
 /* ---- verdicts ---- */

@@ -6,6 +6,7 @@
 #ifndef ZN_DISK_FILES_INSPECT_H
 #define ZN_DISK_FILES_INSPECT_H
 
+#include "base/limits.h"
 #include "disk/files/history.h"
 #include "disk/files/snapshot_file.h"
 #include "raft/raft.h"

@@ -10,6 +10,7 @@
 #include "base/names.h"
 #include "base/simulation.h"
 #include "disk/files/io.h"
+#include "disk/files/limits.h"
 #include "os/volume.h"
 
 /* ---- what is there ---- */

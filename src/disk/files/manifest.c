@@ -9,7 +9,9 @@
 #include "base/names.h"
 #include "disk/files/header.h"
 #include "disk/files/io.h"
+#include "disk/files/limits.h"
 #include "disk/files/names.h"
+#include "raft/limits.h"
 
 #define FIELDS_BYTES (7 * 8)
 #define ENTRY_BYTES (3 * 8 + ZN_NAME_MAX)

@@ -6,8 +6,10 @@
 
 #include "base/names.h"
 #include "disk/files/header.h"
+#include "disk/files/limits.h"
 #include "disk/files/names.h"
 #include "raft/configuration.h"
+#include "raft/limits.h"
 
 #define ALARM_BYTES ((3 + 6 * (ZN_RAFT_MEMBERS_MAX + 1)) * 8)
 #define FIELDS_BYTES (22 * 8 + 2 * ZN_NAME_MAX + ALARM_BYTES)

@@ -5,6 +5,7 @@
 #include <errno.h>
 
 #include "base/simulation.h"
+#include "disk/files/limits.h"
 
 #define BATCH_BYTES (256u << 10) /* a step of the scrubber reads whole batches */
 

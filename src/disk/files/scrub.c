@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <inttypes.h>
 
+#include "disk/files/limits.h"
 #include "disk/files/snapshots.h"
 
 void zn_scrub_skip(struct zn_scrub *scrub)

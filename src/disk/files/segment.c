@@ -5,7 +5,9 @@
 #include <errno.h>
 #include <inttypes.h>
 
+#include "base/limits.h"
 #include "disk/files/header.h"
+#include "disk/files/limits.h"
 
 #define READ_AHEAD_BYTES (256u << 10)
 

@@ -10,9 +10,11 @@
 #include "base/names.h"
 #include "base/simulation.h"
 #include "disk/files/header.h"
+#include "disk/files/limits.h"
 #include "os/clock.h"
 #include "os/entropy.h"
 #include "os/fork.h"
+#include "raft/limits.h"
 #include "zmqnet_raft.h"
 
 #define HEADER_BYTES ZN_SNAPSHOT_HEADER_BYTES

@@ -17,6 +17,7 @@
 #include <stdatomic.h>
 #include <stdio.h>
 
+#include "base/limits.h"
 #include "disk/files/bootstrap_record.h"
 #include "disk/files/io.h"
 #include "disk/files/names.h"

@@ -9,6 +9,7 @@
 
 #include "base/simulation.h"
 #include "disk/files/header.h"
+#include "disk/files/limits.h"
 #include "os/fork.h"
 
 /* After startup each segment is twice as long as the one before, up to a fraction of the disk. Only

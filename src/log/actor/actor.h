@@ -22,6 +22,7 @@
 #define ZN_LOG_ACTOR_ACTOR_H
 
 #include "base/heap.h"
+#include "base/limits.h"
 #include "log/protocols/roster.h"
 #include "mesh/loop/module.h"
 #include "os/thread.h"

@@ -6,6 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/limits.h"
+#include "base/units.h"
 #include "mesh/wire/status_fields.h"
 
 struct zn_interned_name {

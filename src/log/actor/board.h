@@ -10,6 +10,7 @@
 #include <stdatomic.h>
 
 #include "log/actor/actor.h"
+#include "log/actor/limits.h"
 #include "log/protocols/health.h"
 
 enum zn_timing_kind {

@@ -5,7 +5,9 @@
 #include <string.h>
 
 #include "base/simulation.h"
+#include "log/actor/limits.h"
 #include "log/protocols/message.h"
+#include "mesh/wire/limits.h"
 
 /* A longer Bundle would be sent in chunks, and later messages could overtake it. */
 #define PARTS_BYTES_MAX (ZN_LONG_BYTES - ZN_PROTOCOL_HEADER_BYTES)

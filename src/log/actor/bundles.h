@@ -10,6 +10,7 @@
 #define ZN_LOG_ACTOR_BUNDLES_H
 
 #include "base/buffer.h"
+#include "base/limits.h"
 #include "base/set.h"
 #include "mesh/loop/module.h"
 

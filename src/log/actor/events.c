@@ -11,6 +11,8 @@
 
 #include "base/errors.h"
 #include "base/shard_name.h"
+#include "base/units.h"
+#include "log/actor/limits.h"
 
 /* ---- the queue ---- */
 

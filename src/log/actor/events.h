@@ -6,6 +6,7 @@
 #ifndef ZN_LOG_ACTOR_EVENTS_H
 #define ZN_LOG_ACTOR_EVENTS_H
 
+#include "base/limits.h"
 #include "disk/driver/logstore.h"
 #include "log/actor/actor.h"
 

@@ -4,6 +4,7 @@
 #include <assert.h>
 #include <stdio.h>
 
+#include "base/units.h"
 #include "log/actor/events.h"
 #include "log/actor/runtime.h"
 

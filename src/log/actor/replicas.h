@@ -10,6 +10,7 @@
 #ifndef ZN_LOG_ACTOR_REPLICAS_H
 #define ZN_LOG_ACTOR_REPLICAS_H
 
+#include "base/limits.h"
 #include "log/actor/actor.h"
 #include "log/protocols/message.h"
 

@@ -4,6 +4,7 @@
 #include <assert.h>
 
 #include "base/simulation.h"
+#include "log/actor/limits.h"
 #include "log/actor/runtime.h"
 #include "os/entropy.h"
 #include "os/poller.h"

@@ -15,6 +15,7 @@
 #include "base/index.h"
 #include "log/actor/actor.h"
 #include "mesh/peers/bitmap.h"
+#include "mesh/peers/limits.h"
 
 /* A gate limits how many groups of a node take, or load, a snapshot at the same time. Groups that
  * share a fork() for their snapshots pass ZN_GATE_FORK instead of ZN_GATE_SNAPSHOT. */

@@ -8,6 +8,7 @@
 
 #include "base/errors.h"
 #include "base/names.h"
+#include "base/units.h"
 #include "log/protocols/survivors.h"
 #include "mesh/loop/module.h"
 #include "mesh/peers/placement.h"

@@ -20,6 +20,7 @@
 #ifndef ZN_LOG_ADMIN_BACKUP_CLIENT_H
 #define ZN_LOG_ADMIN_BACKUP_CLIENT_H
 
+#include "base/limits.h"
 #include "base/set.h"
 #include "disk/files/snapshot_file.h"
 #include "log/admin/destination.h"

@@ -15,15 +15,19 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/limits.h"
 #include "base/names.h"
 #include "base/simulation.h"
+#include "base/units.h"
 #include "log/actor/actor.h"
+#include "log/api/limits.h"
 #include "log/api/result.h"
 #include "log/calls/result.h"
 #include "mesh/api/call.h"
 #include "mesh/core/tries.h"
 #include "mesh/loop/module.h"
 #include "mesh/peers/placement.h"
+#include "mesh/wire/limits.h"
 #include "os/clock.h"
 
 #define ATTEMPT_MS 1000  /* then a silent replica is left for another */

@@ -7,9 +7,12 @@
 #include <string.h>
 
 #include "base/buffer.h"
+#include "base/limits.h"
+#include "log/api/limits.h"
 #include "log/calls/proposals.h"
 #include "log/calls/respond.h"
 #include "log/host/log.h"
+#include "mesh/wire/limits.h"
 
 struct zn_collector {
     struct zn_task task;             /* first; runs flush_in_loop() */

@@ -2,6 +2,7 @@
 /* Appends and reads of a replica's own program. */
 #include <stdlib.h>
 
+#include "base/units.h"
 #include "log/api/result.h"
 #include "log/calls/proposals.h"
 #include "log/calls/reads.h"

@@ -5,6 +5,7 @@
 
 #include "base/abi.h"
 #include "base/errors.h"
+#include "base/limits.h"
 #include "base/names.h"
 #include "log/api/server.h"
 #include "log/host/log.h"

@@ -7,7 +7,9 @@
 
 #include "base/id.h"
 #include "base/simulation.h"
+#include "base/units.h"
 #include "log/api/collector.h"
+#include "log/api/limits.h"
 #include "log/calls/forward.h"
 #include "log/calls/proposals.h"
 #include "log/calls/quotas.h"
@@ -18,6 +20,7 @@
 #include "log/group/group.h"
 #include "log/host/log.h"
 #include "log/host/route.h"
+#include "mesh/core/limits.h"
 
 /* A request that is being handled. Its `id` is whole, and it has its `caller`. */
 struct incoming {

@@ -11,13 +11,6 @@
  *   server.c     a replica's handler for those (mesh/wire/log_protocol.h)
  *   collector.c  the results of a batch of appends, on their way to its client
  *   result.c     a call's arguments; how its result reaches a waiting thread, or zmqnet_take()
- *
- * The operator's protocols, which the command and the simulator share:
- *
- *   backup_client.c  takes a backup: from which replica, and the transfer
- *   destination.c    the file or stream that gets it
- *   reload.c         has a replica read its peers file again
- *   survey.c         whether a change is complete, by the statuses of all replicas
  */
 #ifndef ZN_LOG_API_SERVER_H
 #define ZN_LOG_API_SERVER_H

@@ -7,11 +7,14 @@
 #include "base/array.h"
 #include "base/simulation.h"
 #include "log/actor/schedule.h"
+#include "log/apply/limits.h"
 #include "log/calls/proposals.h"
 #include "log/calls/reads.h"
 #include "log/calls/result.h"
 #include "log/calls/watches.h"
+#include "log/protocols/limits.h"
 #include "os/clock.h"
+#include "raft/limits.h"
 
 /* In a worker's thread. */
 static void on_job_ended(void *actor) { zn_schedule_signal(actor); }

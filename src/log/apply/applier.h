@@ -48,6 +48,7 @@
 #include "log/apply/round.h"
 #include "log/apply/state_machine.h"
 #include "log/calls/calls.h"
+#include "log/calls/limits.h"
 #include "os/worker.h"
 
 struct zn_committed_entry {

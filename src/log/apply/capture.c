@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "log/actor/limits.h"
 #include "raft/codec.h"
 
 int zn_capture_add_to_tail(struct zn_bytes *tail, uint64_t index, const struct zn_raft_entry *entry)

@@ -4,6 +4,12 @@
 #include <assert.h>
 #include <stdlib.h>
 
+#include "base/units.h"
+#include "disk/driver/limits.h"
+#include "log/apply/limits.h"
+#include "log/calls/limits.h"
+#include "log/protocols/limits.h"
+
 #define JOIN_US (2 * ZN_APPLIER_SLICE_US) /* a run that is under way ends within its slice */
 #define POLL_US (5 * ZN_MS)               /* for the progress of a child */
 

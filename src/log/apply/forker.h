@@ -18,6 +18,7 @@
 #ifndef ZN_LOG_APPLY_FORKER_H
 #define ZN_LOG_APPLY_FORKER_H
 
+#include "log/actor/limits.h"
 #include "log/actor/schedule.h"
 #include "log/apply/capture.h"
 

@@ -6,6 +6,8 @@
 
 #include "base/array.h"
 #include "base/simulation.h"
+#include "base/units.h"
+#include "log/apply/limits.h"
 #include "log/calls/result.h"
 
 /* Any value of `next_request` from here on means that the round was cut. */

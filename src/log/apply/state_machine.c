@@ -12,6 +12,7 @@
 #include "base/hook.h"
 #include "base/simulation.h"
 #include "log/apply/advice.h"
+#include "log/apply/limits.h"
 #include "log/calls/result.h"
 #include "os/entropy.h"
 #include "raft/codec.h"

@@ -29,6 +29,7 @@
 
 #include "base/fair_queue.h"
 #include "base/index.h"
+#include "base/limits.h"
 #include "base/quota.h"
 #include "log/actor/actor.h"
 #include "raft/entry.h"

@@ -6,8 +6,13 @@
 #include <string.h>
 
 #include "base/simulation.h"
+#include "base/units.h"
+#include "log/calls/limits.h"
 #include "log/calls/quotas.h"
+#include "mesh/core/limits.h"
 #include "mesh/core/tries.h"
+#include "mesh/wire/limits.h"
+#include "raft/limits.h"
 
 /* A forwarded call. It is freed when it has ended, and all its tries have their receipts. */
 struct forward {

@@ -6,12 +6,16 @@
 
 #include "base/array.h"
 #include "base/simulation.h"
+#include "base/units.h"
 #include "log/actor/schedule.h"
 #include "log/calls/forward.h"
+#include "log/calls/limits.h"
 #include "log/calls/quotas.h"
 #include "log/calls/result.h"
+#include "log/protocols/limits.h"
 #include "os/clock.h"
 #include "os/entropy.h"
+#include "raft/limits.h"
 
 /* The time that a busy leader needs to refuse a proposal, excluding round trips. */
 #define REFUSAL_US (50 * ZN_MS)

@@ -3,9 +3,11 @@
 
 #include <assert.h>
 
+#include "base/limits.h"
 #include "log/actor/runtime.h"
+#include "log/calls/limits.h"
 
-uint32_t zn_calls_scaled_bytes(const struct zn_calls *calls, enum zn_scaled_size size)
+uint32_t zn_calls_scaled_bytes(const struct zn_calls *calls, struct zn_scaled_size size)
 {
     return zn_scaled_bytes(calls->actor->runtime->scale, size);
 }

@@ -9,7 +9,7 @@
 #include "log/calls/calls.h"
 
 /* Any thread: a size of base/scale.h at this node. */
-uint32_t zn_calls_scaled_bytes(const struct zn_calls *calls, enum zn_scaled_size size);
+uint32_t zn_calls_scaled_bytes(const struct zn_calls *calls, struct zn_scaled_size size);
 
 /* In the loop: whether the quota of this bucket admits another call. */
 bool zn_calls_has_quota(const struct zn_calls *calls, uint32_t bucket);

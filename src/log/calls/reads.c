@@ -4,6 +4,7 @@
 #include <assert.h>
 #include <stdlib.h>
 
+#include "base/units.h"
 #include "log/actor/schedule.h"
 #include "log/calls/quotas.h"
 #include "os/clock.h"

@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: MIT */
 #include "log/group/admission_driver.h"
 
+#include "log/calls/limits.h"
 #include "log/calls/proposals.h"
 #include "log/group/internal.h"
 #include "log/group/outbox.h"
 #include "log/group/room.h"
+#include "log/protocols/limits.h"
 
 static uint64_t leading_term(const struct zn_raft_status *raft)
 {

@@ -8,6 +8,7 @@
 #include "log/calls/proposals.h"
 #include "log/group/calls_driver.h"
 #include "log/group/internal.h"
+#include "log/group/limits.h"
 #include "log/group/logging.h"
 #include "log/group/round_driver.h"
 #include "log/group/snapshot_take.h"

@@ -7,8 +7,10 @@
 
 #include "log/calls/respond.h"
 #include "log/group/internal.h"
+#include "log/group/limits.h"
 #include "log/group/snapshot_take.h"
 #include "log/group/snapshots.h"
+#include "raft/limits.h"
 
 struct backup_chunk {
     struct zn_snapshot_chunk chunk; /* first */

@@ -4,6 +4,8 @@
 #include <assert.h>
 #include <inttypes.h>
 
+#include "base/units.h"
+#include "disk/files/limits.h"
 #include "log/actor/bootstrap_events.h"
 #include "log/actor/replicas.h"
 #include "log/group/calls_driver.h"
@@ -14,6 +16,7 @@
 #include "log/protocols/upgrade.h"
 #include "os/clock.h"
 #include "os/entropy.h"
+#include "raft/limits.h"
 
 #define DISCOVER_INTERVAL_US (100 * ZN_MS)
 

@@ -7,6 +7,8 @@
 #include "log/group/internal.h"
 #include "log/group/memory.h"
 #include "log/group/outbox.h"
+#include "mesh/loop/limits.h"
+#include "raft/limits.h"
 
 struct zn_catchup_read {
     struct zn_entries_read entries; /* first */

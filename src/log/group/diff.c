@@ -11,6 +11,7 @@
 #include "log/calls/reads.h"
 #include "log/calls/respond.h"
 #include "log/group/internal.h"
+#include "log/group/limits.h"
 
 #define LEADER_WAIT_MS 500 /* without a leader, answer after this time */
 

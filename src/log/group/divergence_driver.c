@@ -5,7 +5,9 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/limits.h"
 #include "base/names.h"
+#include "base/units.h"
 #include "log/apply/advice.h"
 #include "log/calls/respond.h"
 #include "log/group/calls_driver.h"

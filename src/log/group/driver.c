@@ -4,6 +4,9 @@
 #include <assert.h>
 #include <inttypes.h>
 
+#include "base/limits.h"
+#include "base/units.h"
+#include "disk/driver/limits.h"
 #include "log/actor/replicas.h"
 #include "log/actor/runtime.h"
 #include "log/calls/proposals.h"
@@ -33,6 +36,7 @@
 #include "log/group/wal_writer.h"
 #include "os/clock.h"
 #include "raft/codec.h"
+#include "raft/limits.h"
 
 /* How long callbacks may run in the loop in one turn; the rest waits for the next turn. */
 #define CALLBACKS_BUDGET_US (5 * ZN_MS)

@@ -13,6 +13,7 @@
 #ifndef ZN_LOG_GROUP_GROUP_H
 #define ZN_LOG_GROUP_GROUP_H
 
+#include "base/limits.h"
 #include "log/actor/board.h"
 #include "log/actor/events.h"
 #include "log/calls/calls.h"

@@ -7,6 +7,7 @@
 #include "log/group/bootstrap_driver.h"
 #include "log/group/divergence_driver.h"
 #include "log/group/internal.h"
+#include "log/group/limits.h"
 #include "log/group/membership_driver.h"
 #include "log/group/repair.h"
 #include "log/group/room.h"

@@ -45,7 +45,9 @@
 #ifndef ZN_LOG_GROUP_INTERNAL_H
 #define ZN_LOG_GROUP_INTERNAL_H
 
+#include "base/limits.h"
 #include "base/simulation.h"
+#include "disk/driver/limits.h"
 #include "disk/driver/logstore.h"
 #include "log/actor/schedule.h"
 #include "log/apply/applier.h"

@@ -4,6 +4,7 @@
 #include <assert.h>
 #include <stdlib.h>
 
+#include "disk/files/limits.h"
 #include "log/actor/datadir.h"
 #include "log/actor/runtime.h"
 #include "log/group/apply_driver.h"
@@ -22,6 +23,7 @@
 #include "log/group/snapshot_take.h"
 #include "log/group/startup.h"
 #include "os/entropy.h"
+#include "raft/limits.h"
 
 /* ---- the program's state: in the applier's thread, or where a group is opened or released ---- */
 

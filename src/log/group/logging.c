@@ -4,6 +4,7 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "base/units.h"
 #include "log/group/internal.h"
 #include "log/protocols/contact.h"
 

@@ -6,6 +6,7 @@
 
 #include "base/array.h"
 #include "base/errors.h"
+#include "base/limits.h"
 #include "log/actor/replicas.h"
 #include "log/group/internal.h"
 #include "log/group/snapshot_take.h"

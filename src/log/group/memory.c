@@ -3,10 +3,11 @@
 
 #include "log/actor/runtime.h"
 #include "log/group/internal.h"
+#include "log/group/limits.h"
 
 #define READS_PER_SHARE 4
 
-static uint64_t share_of(const struct zn_runtime *runtime, enum zn_scaled_size size)
+static uint64_t share_of(const struct zn_runtime *runtime, struct zn_scaled_size size)
 {
     if (ZN_BUGGIFY(EARLY_EVICTION))
         return READS_PER_SHARE;

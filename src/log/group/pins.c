@@ -3,6 +3,8 @@
 
 #include <assert.h>
 
+#include "log/group/limits.h"
+
 static bool is_of(const struct zn_pin *pin, struct zn_pin_holder holder)
 {
     return pin->holder.bucket == holder.bucket && pin->holder.backup_id == holder.backup_id;

@@ -11,7 +11,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "base/limits.h"
+#include "disk/files/limits.h"
 #include "mesh/wire/caller.h"
 
 struct zn_pin_holder {

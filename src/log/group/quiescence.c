@@ -2,6 +2,7 @@
 #include "log/group/quiescence.h"
 
 #include "log/group/internal.h"
+#include "log/group/limits.h"
 #include "log/group/membership_driver.h"
 #include "log/group/outbox.h"
 #include "log/group/snapshot_take.h"

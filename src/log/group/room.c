@@ -3,6 +3,8 @@
 
 #include <errno.h>
 
+#include "base/limits.h"
+#include "base/units.h"
 #include "log/group/internal.h"
 #include "log/group/outbox.h"
 #include "raft/configuration.h"

@@ -5,7 +5,9 @@
 
 #include "log/group/admission_driver.h"
 #include "log/group/internal.h"
+#include "log/group/limits.h"
 #include "log/group/room.h"
+#include "log/protocols/limits.h"
 
 static uint64_t larger(uint64_t a, uint64_t b) { return a > b ? a : b; }
 

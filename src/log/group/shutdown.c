@@ -3,6 +3,7 @@
 
 #include <assert.h>
 
+#include "base/units.h"
 #include "log/actor/runtime.h"
 #include "log/group/internal.h"
 #include "log/group/logging.h"

@@ -6,15 +6,20 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/units.h"
+#include "disk/driver/limits.h"
+#include "disk/files/limits.h"
 #include "log/actor/runtime.h"
 #include "log/apply/advice.h"
 #include "log/group/catchup.h"
 #include "log/group/internal.h"
+#include "log/group/limits.h"
 #include "log/group/logging.h"
 #include "log/group/outbox.h"
 #include "log/group/replayer.h"
 #include "log/group/snapshots.h"
 #include "os/signals.h"
+#include "raft/limits.h"
 
 /* How often the policy is consulted: gathering its facts takes a pass over the WAL's segments. */
 #define CHECK_US (10 * ZN_MS)

@@ -6,8 +6,10 @@
 
 #include "log/actor/runtime.h"
 #include "log/group/internal.h"
+#include "log/group/limits.h"
 #include "log/group/outbox.h"
 #include "log/group/snapshots.h"
+#include "raft/limits.h"
 
 /* ---- the leader ---- */
 

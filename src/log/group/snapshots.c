@@ -3,7 +3,11 @@
 
 #include <assert.h>
 
+#include "base/limits.h"
+#include "base/units.h"
+#include "disk/files/limits.h"
 #include "log/group/internal.h"
+#include "log/group/limits.h"
 
 #define LEADERLESS_AWAITED_US (2 * ZN_SECOND)
 

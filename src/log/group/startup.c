@@ -7,6 +7,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/limits.h"
+#include "base/units.h"
 #include "disk/files/inspect.h"
 #include "log/actor/datadir.h"
 #include "log/group/calls_driver.h"

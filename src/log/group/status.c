@@ -4,9 +4,13 @@
 #include <assert.h>
 #include <errno.h>
 
+#include "base/limits.h"
+#include "base/units.h"
 #include "log/group/internal.h"
+#include "log/group/limits.h"
 #include "log/group/logging.h"
 #include "log/group/outbox.h"
+#include "log/protocols/limits.h"
 #include "mesh/wire/status_fields.h"
 
 /* ---- how far each replica is ---- */

@@ -3,8 +3,11 @@
 
 #include <assert.h>
 
+#include "base/units.h"
+#include "disk/files/limits.h"
 #include "log/actor/runtime.h"
 #include "log/group/internal.h"
+#include "log/group/limits.h"
 
 /* How long checksums wait for a WAL record to carry them, before they get one of their own. With a
  * heartbeat interval and the write, the total stays below a second. */

@@ -25,9 +25,11 @@
 #ifndef ZN_LOG_HOST_INTERNAL_H
 #define ZN_LOG_HOST_INTERNAL_H
 
+#include "base/limits.h"
 #include "log/actor/runtime.h"
 #include "log/apply/applier.h"
 #include "log/group/group.h"
+#include "log/host/limits.h"
 #include "log/host/log.h"
 #include "log/protocols/health.h"
 #include "log/protocols/identity.h"

@@ -7,14 +7,18 @@
 #include <string.h>
 
 #include "base/errors.h"
+#include "base/limits.h"
 #include "disk/files/inspect.h"
 #include "log/calls/respond.h"
 #include "log/host/groups.h"
 #include "log/host/internal.h"
+#include "log/host/limits.h"
 #include "log/host/logs.h"
 #include "log/host/shards/shards.h"
 #include "log/host/shards/startup.h"
 #include "log/host/waiters.h"
+#include "mesh/wire/limits.h"
+#include "raft/limits.h"
 
 /* ---- opening ---- */
 

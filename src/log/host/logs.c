@@ -5,10 +5,12 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/limits.h"
 #include "base/simulation.h"
 #include "log/calls/forward.h"
 #include "log/host/groups.h"
 #include "log/host/internal.h"
+#include "log/host/limits.h"
 #include "log/host/shards/moves.h"
 #include "log/host/shards/shard.h"
 #include "log/host/shards/shard_map.h"

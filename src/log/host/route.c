@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/limits.h"
 #include "base/names.h"
 #include "log/calls/watches.h"
 #include "log/host/internal.h"

@@ -1,9 +1,11 @@
 /* SPDX-License-Identifier: MIT */
 #include "log/host/waiters.h"
 
+#include "base/units.h"
 #include "log/host/groups.h"
 #include "log/host/internal.h"
 #include "os/clock.h"
+#include "raft/limits.h"
 
 /* Of the half second that the caller may block, some is left for its thread to wake. */
 #define TRANSFER_TIMEOUT_US (490 * ZN_MS)

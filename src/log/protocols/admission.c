@@ -6,6 +6,7 @@
 
 #include "base/array.h"
 #include "base/simulation.h"
+#include "base/units.h"
 
 /* A smaller backlog counts as no work, so that batches can form and the pace is measured anew. */
 #define BACKLOG_ENTRIES_MIN 4

@@ -29,7 +29,7 @@
 
 #include "base/fair_queue.h"
 #include "base/index.h"
-#include "base/limits.h"
+#include "log/protocols/limits.h"
 #include "mesh/wire/caller.h"
 #include "raft/entry.h"
 

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/simulation.h"
+#include "raft/limits.h"
 
 #define SETTLE_US (2 * ZN_RAFT_ELECTION_US)
 

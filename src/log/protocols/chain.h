@@ -7,7 +7,7 @@
 #ifndef ZN_LOG_PROTOCOLS_CHAIN_H
 #define ZN_LOG_PROTOCOLS_CHAIN_H
 
-#include "base/limits.h"
+#include "disk/files/limits.h"
 #include "raft/checksums.h"
 
 /* The running sum after each entry of first_index..last_index. The chain is empty if first_index >

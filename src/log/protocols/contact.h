@@ -8,6 +8,7 @@
 #ifndef ZN_LOG_PROTOCOLS_CONTACT_H
 #define ZN_LOG_PROTOCOLS_CONTACT_H
 
+#include "base/limits.h"
 #include "mesh/peers/contact.h"
 #include "raft/configuration.h"
 

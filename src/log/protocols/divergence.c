@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/simulation.h"
+#include "base/units.h"
 
 #define ROUND_US ZN_SECOND
 #define HURRIED_ROUND_US (20 * ZN_MS)

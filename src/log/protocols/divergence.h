@@ -45,6 +45,7 @@
 #ifndef ZN_LOG_PROTOCOLS_DIVERGENCE_H
 #define ZN_LOG_PROTOCOLS_DIVERGENCE_H
 
+#include "base/limits.h"
 #include "disk/files/alarm.h"
 #include "log/protocols/comparison.h"
 #include "log/protocols/replay_check.h"

@@ -1,6 +1,10 @@
 /* SPDX-License-Identifier: MIT */
 #include "log/protocols/health.h"
 
+#include "base/units.h"
+#include "log/protocols/limits.h"
+#include "raft/limits.h"
+
 #define ROUND_US (2 * ZN_RAFT_ELECTION_US)
 #define REPORT_LASTS_US (2 * ZN_RAFT_ELECTION_US)
 #define PACE_WINDOW_US (4 * ZN_SECOND)

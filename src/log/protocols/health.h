@@ -24,6 +24,7 @@
 #ifndef ZN_LOG_PROTOCOLS_HEALTH_H
 #define ZN_LOG_PROTOCOLS_HEALTH_H
 
+#include "base/limits.h"
 #include "log/protocols/roster.h"
 #include "raft/raft.h"
 

@@ -5,6 +5,8 @@
 
 #include "base/names.h"
 #include "base/simulation.h"
+#include "base/units.h"
+#include "raft/limits.h"
 
 /* A leader counts for this long after it was last seen, so that an election ends no conflict. */
 #define LEADER_LASTS_US (5 * ZN_RAFT_ELECTION_US)

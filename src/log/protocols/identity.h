@@ -45,6 +45,7 @@
 #ifndef ZN_LOG_PROTOCOLS_IDENTITY_H
 #define ZN_LOG_PROTOCOLS_IDENTITY_H
 
+#include "base/limits.h"
 #include "log/protocols/bootstrap.h"
 
 /* What a replica knows about the leader of its own log. */

@@ -4,10 +4,13 @@
 #include <assert.h>
 #include <stdlib.h>
 
+#include "base/limits.h"
 #include "base/simulation.h"
 #include "log/protocols/contact.h"
 #include "log/protocols/identity.h"
+#include "mesh/peers/limits.h"
 #include "mesh/peers/placement.h"
+#include "raft/limits.h"
 
 #define CHECK_QUORUM_US (2 * ZN_RAFT_ELECTION_US)
 /* Keeps the first member ids of a shard below later ones, which have the milliseconds since 1970

@@ -4,9 +4,11 @@
 #include <assert.h>
 
 #include "base/simulation.h"
+#include "base/units.h"
 #include "log/protocols/contact.h"
 #include "log/protocols/upgrade.h"
 #include "mesh/peers/placement.h"
+#include "raft/limits.h"
 
 /* How long a new leader waits before it transfers leadership to the preferred member. It may lead
  * for a good reason, such as a slow disk at that member. */

@@ -33,6 +33,7 @@
 #ifndef ZN_LOG_PROTOCOLS_MEMBERSHIP_H
 #define ZN_LOG_PROTOCOLS_MEMBERSHIP_H
 
+#include "base/limits.h"
 #include "log/protocols/plan.h"
 #include "log/protocols/roster.h"
 #include "raft/raft.h"

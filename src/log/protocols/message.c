@@ -6,6 +6,7 @@
 
 #include "base/le64.h"
 #include "base/names.h"
+#include "base/units.h"
 #include "zmqnet_raft.h"
 
 #define WORD_BYTES 8u

@@ -3,6 +3,7 @@
 
 #include <assert.h>
 
+#include "base/limits.h"
 #include "raft/configuration.h"
 
 static struct zn_plan_step step(enum zmqnet_change what, int slot, enum zmqnet_role role)

@@ -3,6 +3,7 @@
 
 #include "base/simulation.h"
 #include "log/protocols/contact.h"
+#include "raft/limits.h"
 
 bool zn_redundancy_respond(const struct zn_roster *roster, const struct zn_raft_status *raft,
                            const struct zn_raft_member_status *progress, int from,

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "base/simulation.h"
+#include "log/protocols/limits.h"
 #include "zmqnet.h"
 
 /* ---- reading the WAL ---- */

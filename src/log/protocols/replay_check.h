@@ -14,6 +14,7 @@
 #define ZN_LOG_PROTOCOLS_REPLAY_CHECK_H
 
 #include "disk/files/alarm.h"
+#include "disk/files/limits.h"
 #include "log/protocols/chain.h"
 
 struct zn_recorded_range {

@@ -4,8 +4,11 @@
 #include <assert.h>
 
 #include "base/hook.h"
-#include "base/limits.h"
 #include "base/simulation.h"
+#include "base/units.h"
+#include "disk/files/limits.h"
+#include "log/protocols/limits.h"
+#include "raft/limits.h"
 
 ZN_HOOKED(zn_snapshot_policy_due);
 

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/simulation.h"
+#include "base/units.h"
 
 #define SAMPLE_US ZN_SECOND
 #define LOSSES_MAX 2 /* samples with a lag that is not shrinking, before writers are slowed */

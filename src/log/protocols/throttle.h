@@ -22,6 +22,7 @@
 #ifndef ZN_LOG_PROTOCOLS_THROTTLE_H
 #define ZN_LOG_PROTOCOLS_THROTTLE_H
 
+#include "base/limits.h"
 #include "log/protocols/roster.h"
 #include "raft/raft.h"
 

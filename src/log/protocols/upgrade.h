@@ -20,6 +20,7 @@
 #ifndef ZN_LOG_PROTOCOLS_UPGRADE_H
 #define ZN_LOG_PROTOCOLS_UPGRADE_H
 
+#include "base/limits.h"
 #include "log/protocols/roster.h"
 
 /* Rule 3: whether the leader has to ask this replica. */

@@ -10,6 +10,8 @@
 #include <string.h>
 
 #include "base/abi.h"
+#include "base/limits.h"
+#include "base/units.h"
 #include "mesh/loop/node.h"
 #include "mesh/wire/log_protocol.h"
 #include "os/latch.h"

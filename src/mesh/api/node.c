@@ -7,6 +7,7 @@
 
 #include "base/abi.h"
 #include "base/errors.h"
+#include "mesh/loop/limits.h"
 #include "mesh/loop/node.h"
 #include "os/thread.h"
 

@@ -2,6 +2,7 @@
 /* Messages and results without callbacks: the program takes them from the queues of the node. */
 #include <stdlib.h>
 
+#include "base/units.h"
 #include "mesh/loop/node.h"
 #include "os/clock.h"
 #include "os/poller.h"

@@ -6,6 +6,8 @@
 #include <string.h>
 
 #include "base/id.h"
+#include "base/limits.h"
+#include "base/units.h"
 #include "mesh/loop/node.h"
 #include "os/latch.h"
 

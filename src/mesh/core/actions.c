@@ -6,7 +6,9 @@
 
 #include <assert.h>
 
+#include "base/units.h"
 #include "mesh/core/internal.h"
+#include "mesh/core/limits.h"
 #include "mesh/core/peer.h"
 
 struct zn_action *zn_actions_send(struct zn_mesh *m, zn_return_address to, enum zn_type type,

@@ -15,6 +15,7 @@
 #include "mesh/core/dedup.h"
 #include "mesh/core/delivery.h"
 #include "mesh/core/internal.h"
+#include "mesh/core/limits.h"
 #include "mesh/core/link.h"
 
 /* ---- eviction ---- */

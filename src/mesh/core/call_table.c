@@ -12,6 +12,7 @@
 
 #include "mesh/core/internal.h"
 #include "mesh/core/peer.h"
+#include "mesh/wire/limits.h"
 
 /* Attempts are spread evenly over the timeout. Calls begin at different times, so no jitter is
  * needed. A long body may need the whole timeout to arrive, and is resent only after a lost

@@ -6,6 +6,7 @@
 #include "base/heap.h"
 #include "base/list.h"
 #include "base/quota.h"
+#include "mesh/core/limits.h"
 #include "mesh/core/mesh.h"
 #include "mesh/core/tries.h"
 

@@ -15,9 +15,13 @@
 
 #include <assert.h>
 
+#include "base/limits.h"
+#include "base/units.h"
 #include "mesh/core/delivery.h"
 #include "mesh/core/internal.h"
+#include "mesh/core/limits.h"
 #include "mesh/core/peer.h"
+#include "mesh/wire/limits.h"
 
 #define FORGET_CALLS 64 /* for each replica */
 

@@ -9,10 +9,12 @@
  */
 #include "mesh/core/deadline.h"
 
+#include "base/units.h"
 #include "mesh/core/call_table.h"
 #include "mesh/core/dedup.h"
 #include "mesh/core/delivery.h"
 #include "mesh/core/internal.h"
+#include "mesh/core/limits.h"
 #include "mesh/core/link.h"
 #include "mesh/core/quorum.h"
 

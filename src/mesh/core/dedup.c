@@ -21,9 +21,12 @@
 
 #include <assert.h>
 
+#include "base/limits.h"
+#include "base/units.h"
 #include "mesh/core/actions.h"
 #include "mesh/core/call_table.h"
 #include "mesh/core/internal.h"
+#include "mesh/core/limits.h"
 
 #define ENDING_AT_ONCE 2 /* origins in the state ENDING that one flush examines */
 

@@ -20,6 +20,7 @@
 #include "mesh/core/actions.h"
 #include "mesh/core/call_table.h"
 #include "mesh/core/internal.h"
+#include "mesh/core/limits.h"
 #include "mesh/core/peer.h"
 
 #define TO(state) (1u << ZN_DELIVERY_##state)

@@ -16,6 +16,7 @@
 
 #include "mesh/core/actions.h"
 #include "mesh/core/internal.h"
+#include "mesh/core/limits.h"
 #include "mesh/core/link.h"
 #include "mesh/core/peer.h"
 

@@ -7,7 +7,7 @@
  */
 #include "mesh/core/failure_detector.h"
 
-#include "base/limits.h"
+#include "mesh/core/limits.h"
 
 #define SUSPECT_PINGS (ZN_SUSPECT_US / ZN_PING_US)
 #define DOWN_PINGS (ZN_DOWN_US / ZN_PING_US)

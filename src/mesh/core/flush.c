@@ -10,12 +10,14 @@
 
 #include <assert.h>
 
+#include "base/units.h"
 #include "mesh/core/actions.h"
 #include "mesh/core/call_table.h"
 #include "mesh/core/dedup.h"
 #include "mesh/core/delivery.h"
 #include "mesh/core/internal.h"
 #include "mesh/core/legacy.h"
+#include "mesh/core/limits.h"
 #include "mesh/core/link.h"
 #include "mesh/core/quorum.h"
 

@@ -34,12 +34,14 @@
 #define ZN_MESH_CORE_INTERNAL_H
 
 #include "base/heap.h"
+#include "base/limits.h"
 #include "base/rand.h"
 #include "base/set.h"
 #include "mesh/core/actions.h"
 #include "mesh/core/call_table.h"
 #include "mesh/core/dedup.h"
 #include "mesh/core/drain.h"
+#include "mesh/core/limits.h"
 #include "mesh/core/mesh.h"
 #include "mesh/core/peer.h"
 #include "mesh/core/reachability.h"

@@ -34,11 +34,13 @@
 #include <assert.h>
 #include <string.h>
 
+#include "base/units.h"
 #include "mesh/core/actions.h"
 #include "mesh/core/delivery.h"
 #include "mesh/core/failure_detector.h"
 #include "mesh/core/handshake.h"
 #include "mesh/core/internal.h"
+#include "mesh/core/limits.h"
 #include "mesh/core/peer.h"
 #include "mesh/core/reachability.h"
 

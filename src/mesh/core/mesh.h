@@ -28,8 +28,11 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "base/limits.h"
 #include "base/scale.h"
+#include "base/units.h"
 #include "mesh/core/counters.h"
+#include "mesh/core/limits.h"
 #include "mesh/peers/peers.h"
 #include "mesh/peers/revoked.h"
 #include "mesh/wire/caller.h"

@@ -18,6 +18,7 @@
 #include "mesh/core/dedup.h"
 #include "mesh/core/delivery.h"
 #include "mesh/core/internal.h"
+#include "mesh/core/limits.h"
 #include "mesh/core/peer.h"
 
 struct zmqnet_delivery *zn_quorum_receipt(struct zn_mesh *m, const struct zn_call *c,

@@ -16,6 +16,7 @@
 #include <assert.h>
 
 #include "mesh/core/internal.h"
+#include "mesh/core/limits.h"
 
 void zn_reachability_attach(struct zn_mesh *m, struct zn_msg *msg)
 {

@@ -3,6 +3,7 @@
 #ifndef ZN_MESH_CORE_REACHABILITY_H
 #define ZN_MESH_CORE_REACHABILITY_H
 
+#include "base/limits.h"
 #include "mesh/core/mesh.h"
 
 /* The link states that a peer has reported, by slot. */

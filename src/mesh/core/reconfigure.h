@@ -3,6 +3,7 @@
 #ifndef ZN_MESH_CORE_RECONFIGURE_H
 #define ZN_MESH_CORE_RECONFIGURE_H
 
+#include "base/limits.h"
 #include "mesh/core/mesh.h"
 
 /* An interned replica name. It lives while a peer or a call refers to it. */

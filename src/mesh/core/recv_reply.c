@@ -14,6 +14,7 @@
 #include <assert.h>
 
 #include "base/simulation.h"
+#include "base/units.h"
 #include "mesh/core/actions.h"
 #include "mesh/core/call.h"
 #include "mesh/core/call_table.h"
@@ -21,6 +22,7 @@
 #include "mesh/core/dedup.h"
 #include "mesh/core/delivery.h"
 #include "mesh/core/internal.h"
+#include "mesh/core/limits.h"
 #include "mesh/core/peer.h"
 #include "mesh/core/quorum.h"
 

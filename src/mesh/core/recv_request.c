@@ -17,6 +17,7 @@
 
 #include "base/id.h"
 #include "base/simulation.h"
+#include "base/units.h"
 #include "mesh/core/actions.h"
 #include "mesh/core/call.h"
 #include "mesh/core/call_table.h"
@@ -24,6 +25,7 @@
 #include "mesh/core/drain.h"
 #include "mesh/core/handshake.h"
 #include "mesh/core/internal.h"
+#include "mesh/core/limits.h"
 #include "mesh/core/link.h"
 #include "mesh/core/reachability.h"
 #include "mesh/core/trace.h"

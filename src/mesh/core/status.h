@@ -3,7 +3,9 @@
 #ifndef ZN_MESH_CORE_STATUS_H
 #define ZN_MESH_CORE_STATUS_H
 
+#include "base/limits.h"
 #include "mesh/core/mesh.h"
+#include "mesh/wire/limits.h"
 
 /* The last status report, with everything that it points to. */
 struct zn_status_buffer {

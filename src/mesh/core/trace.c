@@ -10,6 +10,7 @@
 
 #include "mesh/core/dedup.h"
 #include "mesh/core/internal.h"
+#include "mesh/wire/limits.h"
 
 /* The index of a peer in the status report, which lists only members. */
 static int status_index(const struct zn_mesh *m, int peer)

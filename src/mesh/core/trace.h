@@ -3,6 +3,7 @@
 #ifndef ZN_MESH_CORE_TRACE_H
 #define ZN_MESH_CORE_TRACE_H
 
+#include "mesh/core/limits.h"
 #include "mesh/core/mesh.h"
 
 /* A finished step: the fields of struct zmqnet_step, and its time. */

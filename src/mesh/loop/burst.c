@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 #include "mesh/loop/burst.h"
 
-#include "base/limits.h"
+#include "mesh/core/limits.h"
+#include "mesh/loop/limits.h"
 
 #define BACKOFF_FACTOR 5
 #define LAST_TRIM_AT_N 125

@@ -12,7 +12,10 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "base/limits.h"
+#include "mesh/core/limits.h"
 #include "mesh/core/mesh.h"
+#include "mesh/loop/limits.h"
 
 enum zn_command_type {
     ZN_CMD_CALL = 1,

@@ -4,6 +4,7 @@
 
 #include "base/array.h"
 #include "base/shard_name.h"
+#include "mesh/loop/limits.h"
 #include "mesh/peers/placement.h"
 #include "os/clock.h"
 

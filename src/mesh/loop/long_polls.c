@@ -4,8 +4,13 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/units.h"
+#include "mesh/core/limits.h"
 #include "mesh/core/tries.h"
+#include "mesh/loop/limits.h"
 #include "mesh/loop/node.h"
+#include "mesh/transport/limits.h"
+#include "mesh/wire/limits.h"
 #include "os/clock.h"
 #include "os/thread.h"
 

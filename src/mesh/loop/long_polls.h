@@ -18,6 +18,7 @@
 #include <stdatomic.h>
 
 #include "base/heap.h"
+#include "base/limits.h"
 #include "mesh/core/mesh.h"
 
 struct zn_long_polls {

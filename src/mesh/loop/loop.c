@@ -17,6 +17,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/units.h"
+#include "mesh/loop/limits.h"
 #include "os/clock.h"
 #include "os/fork.h"
 #include "os/memory.h"

@@ -31,10 +31,12 @@
 #include <stddef.h>
 
 #include "base/index.h"
+#include "base/limits.h"
 #include "base/logger.h"
 #include "mesh/core/mesh.h"
 #include "mesh/loop/burst.h"
 #include "mesh/loop/commands.h"
+#include "mesh/loop/limits.h"
 #include "mesh/loop/long_polls.h"
 #include "mesh/loop/module.h"
 #include "mesh/loop/queue.h"

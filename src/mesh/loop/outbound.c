@@ -8,7 +8,10 @@
  *
  * The mesh gets the handler's answer after the last action of the step.
  */
+#include "mesh/core/limits.h"
+#include "mesh/loop/limits.h"
 #include "mesh/loop/node.h"
+#include "mesh/wire/limits.h"
 
 #include <assert.h>
 #include <stdio.h>

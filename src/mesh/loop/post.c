@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 /* Messages of the replicated log, which have no answer. */
+#include "mesh/core/limits.h"
 #include "mesh/loop/node.h"
+#include "mesh/wire/limits.h"
 
 static struct zn_msg message(const zmqnet_node *node, struct zn_blob *body)
 {

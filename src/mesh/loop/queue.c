@@ -7,7 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/limits.h"
+#include "mesh/loop/limits.h"
 #include "mesh/loop/node.h"
 #include "os/poller.h"
 #include "os/thread.h"

@@ -10,6 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/limits.h"
 #include "os/clock.h"
 
 /* ---- receipts ---- */

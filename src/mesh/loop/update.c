@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "base/errors.h"
+#include "base/limits.h"
 #include "mesh/loop/node.h"
 #include "os/thread.h"
 

@@ -3,10 +3,11 @@
 #ifndef ZN_MESH_PEERS_BITMAP_H
 #define ZN_MESH_PEERS_BITMAP_H
 
+#include <assert.h>
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "base/limits.h"
+#include "mesh/peers/limits.h"
 
 #define ZN_BITMAP_WORDS (ZN_GROUPS_MAX / 64)
 static_assert(ZN_GROUPS_MAX % 64 == 0, "whole words");

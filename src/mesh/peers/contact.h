@@ -3,6 +3,7 @@
 #ifndef ZN_MESH_PEERS_CONTACT_H
 #define ZN_MESH_PEERS_CONTACT_H
 
+#include "base/limits.h"
 #include "mesh/peers/peers.h"
 
 struct zn_contact {

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "mesh/peers/limits.h"
 #include "mesh/peers/parse.h"
 #include "mesh/peers/peers.h"
 #include "os/file.h"

@@ -15,8 +15,10 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/limits.h"
 #include "base/nearest.h"
 #include "base/parse.h"
+#include "mesh/peers/limits.h"
 #include "mesh/peers/peers.h"
 #include "mesh/peers/placement.h"
 

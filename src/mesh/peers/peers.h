@@ -24,6 +24,7 @@
 #include "base/key.h"
 #include "base/limits.h"
 #include "base/set.h"
+#include "mesh/peers/limits.h"
 #include "zmqnet.h"
 
 /* FNV-1a 64. */

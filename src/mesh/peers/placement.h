@@ -9,8 +9,10 @@
 #ifndef ZN_MESH_PEERS_PLACEMENT_H
 #define ZN_MESH_PEERS_PLACEMENT_H
 
+#include "base/limits.h"
 #include "base/shard_name.h"
 #include "mesh/peers/bitmap.h"
+#include "mesh/peers/limits.h"
 #include "zmqnet.h"
 
 /* The shard that has this key. `log` NULL: the only one that the file lists. False: the file gives

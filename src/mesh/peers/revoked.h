@@ -8,6 +8,7 @@
 #ifndef ZN_MESH_PEERS_REVOKED_H
 #define ZN_MESH_PEERS_REVOKED_H
 
+#include "mesh/peers/limits.h"
 #include "mesh/peers/peers.h"
 
 struct zn_revoked {

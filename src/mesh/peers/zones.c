@@ -3,6 +3,7 @@
 
 #include <string.h>
 
+#include "base/limits.h"
 #include "base/names.h"
 #include "mesh/peers/diagnostics.h"
 #include "mesh/peers/peers.h"

@@ -5,8 +5,10 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "mesh/transport/limits.h"
 #include "mesh/transport/output.h"
 #include "mesh/wire/codec.h"
+#include "mesh/wire/limits.h"
 
 struct zn_chunks *zn_chunks_new(void)
 {

@@ -8,8 +8,10 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "mesh/core/limits.h"
 #include "mesh/transport/chunks.h"
 #include "mesh/transport/internal.h"
+#include "mesh/transport/limits.h"
 #include "mesh/transport/output.h"
 #include "os/poller.h"
 #include "os/socket.h"

@@ -21,8 +21,10 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/units.h"
 #include "mesh/transport/connection.h"
 #include "mesh/transport/internal.h"
+#include "mesh/transport/limits.h"
 #include "mesh/transport/security.h"
 #include "os/poller.h"
 #include "os/socket.h"

@@ -3,6 +3,7 @@
 #ifndef ZN_MESH_TRANSPORT_DIALER_H
 #define ZN_MESH_TRANSPORT_DIALER_H
 
+#include "base/limits.h"
 #include "mesh/transport/connection.h"
 #include "mesh/transport/mtu_probe.h"
 

@@ -10,7 +10,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "base/limits.h"
+#include "mesh/transport/limits.h"
 #include "mesh/transport/transport.h"
 
 /* Envelope numbers have ZN_ENVELOPE_BITS bits. All but these two refer to stored envelopes. */

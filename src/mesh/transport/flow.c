@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 #include "mesh/transport/flow.h"
 
-#include "base/limits.h"
+#include "base/units.h"
+#include "mesh/transport/limits.h"
 
 #define SPAN_US (5 * ZN_MS)        /* the shortest measurement of the rate */
 #define PERIOD_US (500 * ZN_MS)    /* the highest rate of two periods counts */

@@ -21,11 +21,13 @@
 #define ZN_MESH_TRANSPORT_INTERNAL_H
 
 #include "base/heap.h"
+#include "base/limits.h"
 #include "base/list.h"
 #include "base/quota.h"
 #include "base/rand.h"
 #include "mesh/transport/connection.h"
 #include "mesh/transport/dialer.h"
+#include "mesh/transport/limits.h"
 #include "mesh/transport/listener.h"
 #include "mesh/transport/receive.h"
 #include "mesh/transport/transport.h"

@@ -9,6 +9,7 @@
 #include "base/errors.h"
 #include "mesh/transport/connection.h"
 #include "mesh/transport/internal.h"
+#include "mesh/transport/limits.h"
 #include "mesh/transport/security.h"
 #include "os/fork.h"
 #include "os/poller.h"

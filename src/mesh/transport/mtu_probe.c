@@ -3,7 +3,9 @@
 
 #include <errno.h>
 
+#include "base/units.h"
 #include "mesh/transport/internal.h"
+#include "mesh/transport/limits.h"
 #include "os/socket.h"
 
 #define POLL_US (20 * ZN_MS)

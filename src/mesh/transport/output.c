@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/limits.h"
+#include "mesh/transport/limits.h"
 #include "os/socket.h"
 
 #define SLICES_MAX 64 /* of a sendmsg() */

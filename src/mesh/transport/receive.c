@@ -16,6 +16,7 @@
 #include "mesh/transport/dialer.h"
 #include "mesh/transport/envelope.h"
 #include "mesh/transport/internal.h"
+#include "mesh/transport/limits.h"
 #include "mesh/transport/security.h"
 #include "os/clock.h"
 #include "os/socket.h"

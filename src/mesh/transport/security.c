@@ -13,6 +13,7 @@
 
 #include "mesh/transport/connection.h"
 #include "mesh/transport/internal.h"
+#include "mesh/transport/limits.h"
 
 static bool is_keyed(const struct zn_conn *c) { return c->zmtp.mechanism == &zn_mechanism_curve; }
 

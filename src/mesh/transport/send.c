@@ -10,13 +10,17 @@
 #include <netinet/tcp.h>
 #include <string.h>
 
+#include "base/units.h"
+#include "mesh/core/limits.h"
 #include "mesh/transport/chunks.h"
 #include "mesh/transport/connection.h"
 #include "mesh/transport/envelope.h"
 #include "mesh/transport/flow.h"
 #include "mesh/transport/internal.h"
+#include "mesh/transport/limits.h"
 #include "mesh/transport/output.h"
 #include "mesh/wire/codec.h"
+#include "mesh/wire/limits.h"
 #include "os/poller.h"
 #include "os/socket.h"
 

@@ -7,9 +7,12 @@
 #include <string.h>
 
 #include "base/errors.h"
+#include "base/limits.h"
+#include "mesh/core/limits.h"
 #include "mesh/transport/connection.h"
 #include "mesh/transport/dialer.h"
 #include "mesh/transport/internal.h"
+#include "mesh/transport/limits.h"
 #include "mesh/transport/listener.h"
 #include "mesh/transport/output.h"
 #include "mesh/transport/receive.h"

@@ -14,7 +14,9 @@
 #include <assert.h>
 #include <stdlib.h>
 
+#include "base/limits.h"
 #include "base/parse.h"
+#include "mesh/wire/limits.h"
 #include "mesh/wire/protobuf.h"
 #include "mesh/wire/schema.h"
 #include "mesh/wire/status_fields.h"

@@ -13,6 +13,7 @@
 #include "base/ranges.h"
 #include "base/scale.h"
 #include "mesh/wire/caller.h"
+#include "mesh/wire/limits.h"
 #include "zmqnet.h"
 
 enum zn_log_operation {

@@ -11,7 +11,6 @@
 #include <stdint.h>
 
 #include "base/blob.h"
-#include "base/limits.h"
 #include "zmqnet.h"
 
 #define ZN_PROTOCOL_VERSION 1

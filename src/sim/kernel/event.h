@@ -14,7 +14,6 @@
 #include <stdint.h>
 
 #include "base/heap.h"
-#include "base/limits.h"
 
 #define SIM_NEVER UINT64_MAX
 #define SIM_COUNT(array) (sizeof(array) / sizeof(array)[0])

@@ -12,6 +12,7 @@
 #include <string.h>
 
 #include "base/simulation.h"
+#include "base/units.h"
 #include "os/thread.h"
 #include "sim/kernel/descriptor.h"
 #include "sim/kernel/disk.h"

@@ -3,6 +3,7 @@
 #ifndef ZN_SIM_KERNEL_MACHINE_H
 #define ZN_SIM_KERNEL_MACHINE_H
 
+#include "base/units.h"
 #include "sim/kernel/event.h"
 
 #define SIM_MACHINES_MAX 32

@@ -5,6 +5,7 @@
 #include <assert.h>
 #include <string.h>
 
+#include "base/units.h"
 #include "os/clock.h"
 #include "sim/kernel/descriptor.h"
 #include "sim/kernel/memory.h"

@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <string.h>
 
+#include "base/units.h"
 #include "os/thread.h"
 #include "sim/kernel/fiber.h"
 #include "sim/kernel/memory.h"

@@ -7,6 +7,7 @@
 #include <netinet/tcp.h>
 #include <string.h>
 
+#include "base/units.h"
 #include "sim/kernel/tcp.h"
 
 #define FIRST_ADDRESS 0x0a000001u

@@ -8,6 +8,7 @@
 #define XXH_INLINE_ALL
 #include <xxhash.h>
 
+#include "base/units.h"
 #include "sim/kernel/event.h"
 
 static enum sim_verbosity shown;

@@ -2,6 +2,7 @@
 /* The recipes of docs/guides/backup.md. */
 #include <string.h>
 
+#include "base/units.h"
 #include "sim/commands.h"
 #include "sim/deployment.h"
 #include "sim/history.h"

@@ -3,6 +3,8 @@
 #ifndef ZN_SIM_RECIPES_COMMON_H
 #define ZN_SIM_RECIPES_COMMON_H
 
+#include "base/units.h"
+#include "log/group/limits.h"
 #include "sim/world.h"
 
 #define SIM_SETTLE_US (3 * ZN_SECOND)  /* replicas record each other's progress within a second */

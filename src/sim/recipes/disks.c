@@ -3,6 +3,9 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "base/units.h"
+#include "disk/driver/limits.h"
+#include "disk/files/limits.h"
 #include "sim/commands.h"
 #include "sim/deployment.h"
 #include "sim/kernel/disk.h"

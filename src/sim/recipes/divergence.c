@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /* The recipes of docs/guides/divergence.md: one replica applies an entry wrongly. */
+#include "base/units.h"
 #include "sim/commands.h"
 #include "sim/deployment.h"
 #include "sim/nemesis.h"

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /* The first startup of a cluster, while two different peers files are in use. */
+#include "base/units.h"
 #include "sim/deployment.h"
 #include "sim/kernel/disk.h"
 #include "sim/nemesis.h"

@@ -2,7 +2,9 @@
 /* What docs/guides/sharding.md promises about idle shards, and about shards that hang. */
 #include <string.h>
 
+#include "base/units.h"
 #include "mesh/loop/module.h"
+#include "raft/limits.h"
 #include "raft/raft.h"
 #include "sim/nemesis.h"
 #include "sim/recipes/recipes.h"

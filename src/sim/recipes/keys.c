@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /* The recipes of docs/guides/keys.md: keys are rotated and revoked. */
+#include "base/units.h"
 #include "sim/commands.h"
 #include "sim/deployment.h"
 #include "sim/neighbours.h"

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /* The recipes of docs/guides/members.md: the operator edits the peers file. */
+#include "base/units.h"
 #include "sim/commands.h"
 #include "sim/deployment.h"
 #include "sim/nemesis.h"

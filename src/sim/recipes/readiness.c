@@ -3,6 +3,7 @@
  * What docs/guides/sharding.md promises about readiness. The other checks only hold a replica to
  * its word while no fault is active, so they would accept a replica that is always ready.
  */
+#include "base/units.h"
 #include "sim/commands.h"
 #include "sim/nemesis.h"
 #include "sim/recipes/common.h"

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /* The operator deploys a program that gives one entry of log 0 another result. */
+#include "base/units.h"
 #include "sim/commands.h"
 #include "sim/nemesis.h"
 #include "sim/recipes/recipes.h"

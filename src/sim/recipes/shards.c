@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /* The recipes of docs/guides/sharding.md: machines come and go, and shards move between them. */
+#include "base/units.h"
 #include "sim/deployment.h"
 #include "sim/nemesis.h"
 #include "sim/recipes/common.h"

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 #include "sim/user/calls.h"
 
+#include "base/units.h"
 #include "sim/kernel/memory.h"
 #include "sim/user/handler.h"
 

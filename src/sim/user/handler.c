@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 #include "sim/user/handler.h"
 
+#include "base/units.h"
 #include "sim/kernel/memory.h"
 
 #define ANSWER_DELAY_MS_MAX 40 /* so that crashes come between a handler and its answer */

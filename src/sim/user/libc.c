@@ -12,6 +12,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "base/units.h"
 #include "os/clock.h"
 
 #define YEAR_S (365 * 86400)

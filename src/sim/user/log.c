@@ -10,6 +10,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
+#include "base/units.h"
 #include "sim/kernel/memory.h"
 #include "sim/user/compare.h"
 

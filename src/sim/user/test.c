@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "base/abi.h"
+#include "base/units.h"
 #include "sim/campaign.h"
 #include "sim/kernel/fiber.h"
 #include "sim/swarm.h"

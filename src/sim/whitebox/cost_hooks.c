@@ -14,9 +14,11 @@
 #include <inttypes.h>
 
 #include "base/simulation.h"
+#include "base/units.h"
 #include "log/actor/actor.h"
 #include "log/calls/proposals.h"
 #include "log/group/driver.h"
+#include "mesh/wire/limits.h"
 #include "sim/kernel/memory.h"
 #include "sim/verdict.h"
 #include "sim/whitebox/wrap.h"

@@ -14,11 +14,14 @@
 #include <xxhash.h>
 
 #include "base/simulation.h"
+#include "base/units.h"
 #include "log/actor/replicas.h"
 #include "log/group/internal.h"
 #include "log/group/outbox.h"
+#include "mesh/core/limits.h"
 #include "mesh/loop/node.h"
 #include "mesh/transport/internal.h"
+#include "mesh/wire/limits.h"
 #include "raft/codec.h"
 #include "sim/availability.h"
 #include "sim/kernel/memory.h"

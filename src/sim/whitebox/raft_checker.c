@@ -12,6 +12,7 @@
 #include <xxhash.h>
 
 #include "raft/internal.h"
+#include "raft/limits.h"
 
 /* ---- the books: each of these structs is the row of a table ---- */
 

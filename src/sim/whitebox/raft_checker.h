@@ -27,6 +27,7 @@
 
 #include <stddef.h>
 
+#include "base/limits.h"
 #include "raft/raft.h"
 
 #define SIM_RAFT_READS_KEPT 16

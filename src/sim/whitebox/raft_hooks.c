@@ -7,6 +7,7 @@
 #include <assert.h>
 #include <inttypes.h>
 
+#include "base/units.h"
 #include "disk/driver/internal.h"
 #include "log/group/admission_driver.h"
 #include "log/group/internal.h"
@@ -15,6 +16,7 @@
 #include "log/host/shards/shard.h"
 #include "log/protocols/contact.h"
 #include "raft/internal.h"
+#include "raft/limits.h"
 #include "sim/kernel/memory.h"
 #include "sim/verdict.h"
 #include "sim/whitebox/raft_checker.h"

@@ -18,6 +18,8 @@
 #include <string.h>
 
 #include "log/apply/state_machine.h"
+#include "log/host/limits.h"
+#include "raft/limits.h"
 #include "raft/sessions.h"
 #include "sim/kernel/memory.h"
 #include "sim/verdict.h"

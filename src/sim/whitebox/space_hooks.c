@@ -5,6 +5,7 @@
  */
 #include <inttypes.h>
 
+#include "base/limits.h"
 #include "disk/driver/internal.h"
 #include "log/group/internal.h"
 #include "log/host/log.h"

@@ -9,6 +9,8 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "base/units.h"
+#include "disk/driver/limits.h"
 #include "disk/files/header.h"
 #include "disk/files/quarantine.h"
 #include "disk/files/scrub.h"

@@ -19,6 +19,8 @@
 #include "base/errors.h"
 #include "base/nearest.h"
 #include "base/parse.h"
+#include "base/units.h"
+#include "tools/cli/limits.h"
 #include "zmqnet.h"
 
 #define VARIABLE_PREFIX "ZMQNET_"

@@ -24,9 +24,11 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "base/units.h"
 #include "os/clock.h"
 #include "os/poller.h"
 #include "os/thread.h"
+#include "tools/cli/limits.h"
 #include "tools/cli/output.h"
 
 /* Closing gives up after this many consecutive waits without progress. A pause of the whole machine

@@ -8,7 +8,6 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "base/limits.h"
 #include "tools/text/text.h"
 
 /* Lines on the way to a descriptor, which a thread of the spool writes. So no caller waits for a

@@ -15,6 +15,7 @@
 
 #include "base/logger.h"
 #include "base/parse.h"
+#include "base/units.h"
 #include "os/clock.h"
 #include "os/thread.h"
 #include "tools/text/json.h"

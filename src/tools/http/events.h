@@ -4,7 +4,7 @@
 
 #include <pthread.h>
 
-#include "base/limits.h"
+#include "tools/http/limits.h"
 #include "tools/http/stream.h"
 #include "zmqnet.h"
 

@@ -10,6 +10,7 @@
 #include "base/limits.h"
 #include "os/fork.h"
 #include "tools/http/events.h"
+#include "tools/http/limits.h"
 #include "tools/http/slots.h"
 #include "tools/text/text.h"
 #include "zmqnet_http.h"

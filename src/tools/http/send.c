@@ -10,6 +10,7 @@
 
 #include "base/errors.h"
 #include "base/parse.h"
+#include "mesh/wire/limits.h"
 #include "os/clock.h"
 #include "tools/http/exchange.h"
 #include "tools/text/receipt.h"

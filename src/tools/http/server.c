@@ -20,9 +20,9 @@
 #include <unistd.h>
 
 #include "base/errors.h"
-#include "base/limits.h"
 #include "base/parse.h"
 #include "base/scale.h"
+#include "base/units.h"
 #include "os/address.h"
 #include "os/clock.h"
 #include "os/file.h"
@@ -32,6 +32,7 @@
 #include "os/thread.h"
 #include "tools/http/exchange.h"
 #include "tools/http/guard.h"
+#include "tools/http/limits.h"
 #include "tools/text/problem.h"
 
 #define TOKEN_MIN 16

@@ -7,8 +7,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "base/limits.h"
 #include "os/address.h"
+#include "tools/http/limits.h"
 
 /* What the server knows of one connection. */
 struct zn_http_slot {

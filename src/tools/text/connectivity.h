@@ -6,6 +6,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "base/limits.h"
 #include "base/set.h"
 #include "tools/text/json.h"
 #include "zmqnet.h"

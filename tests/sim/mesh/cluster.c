@@ -5,6 +5,8 @@
 #include "sim.h"
 
 #include "base/id.h"
+#include "base/units.h"
+#include "mesh/wire/limits.h"
 
 #include <assert.h>
 #include <stdlib.h>

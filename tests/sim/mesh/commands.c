@@ -14,6 +14,7 @@
 #include <string.h>
 
 #include "base/parse.h"
+#include "base/units.h"
 
 #define WORDS_MAX 32
 #define FOREVER_US (3600 * ZN_SECOND)

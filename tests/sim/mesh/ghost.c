@@ -10,6 +10,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/units.h"
+#include "mesh/core/limits.h"
+
 struct sim_ghost *sim_ghost_of(struct sim *s, struct zmqnet_id id)
 {
     size_t bucket = (size_t)((id.origin ^ id.seq * 0x9e3779b97f4a7c15ull) % SIM_GHOST_BUCKETS);

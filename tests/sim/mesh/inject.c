@@ -14,6 +14,7 @@
  * An incarnation may also be a plain hex number. The other fields are those of an honest sender. A
  * HELLO with the word `proven` echoes NODE's secret.
  */
+#include "base/limits.h"
 #include "mesh/core/internal.h"
 #include "sim.h"
 

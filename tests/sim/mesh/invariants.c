@@ -42,6 +42,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/units.h"
+#include "mesh/core/limits.h"
+
 #define LATE_US 1000 /* at most a turn of the loop after the deadline */
 #define CALM_AFTER_US (6 * ZN_SECOND)
 #define LATE_FRAMES_US (500 * ZN_MS)

@@ -12,7 +12,10 @@
  * The lies leave out the ids of clients: docs/reference/security.md says that replicas trust a coordinator
  * there.
  */
+#include "base/limits.h"
+#include "base/units.h"
 #include "mesh/core/internal.h"
+#include "mesh/core/limits.h"
 #include "sim.h"
 
 #include <assert.h>

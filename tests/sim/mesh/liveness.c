@@ -24,7 +24,9 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "base/units.h"
 #include "mesh/core/internal.h"
+#include "mesh/core/limits.h"
 
 /* Messages on the way arrive within this time, and are read. */
 #define ON_THE_WAY_US ZN_SECOND

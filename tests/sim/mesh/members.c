@@ -13,6 +13,8 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "base/limits.h"
+#include "base/units.h"
 #include "mesh/core/internal.h"
 
 #define FILE_TEXT_MAX 8192

@@ -17,7 +17,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/units.h"
 #include "mesh/core/internal.h"
+#include "mesh/wire/limits.h"
 #include "sim.h"
 
 #define BACKOFF_FIRST_US (50 * ZN_MS)

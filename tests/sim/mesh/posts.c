@@ -16,6 +16,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/units.h"
+
 #define POSTS_MIN 64
 
 static const char prefix[] = "post ";

@@ -13,6 +13,8 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "base/units.h"
+
 #define STEPS 120
 #define HOUR_US (3600 * ZN_SECOND)
 #define REST_EVERY_US (600 * ZN_SECOND) /* of an hour: a rest shows the faults so far */

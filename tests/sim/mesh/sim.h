@@ -32,7 +32,9 @@
 #include <stdint.h>
 #include <stdio.h>
 
+#include "base/limits.h"
 #include "base/rand.h"
+#include "base/units.h"
 #include "mesh/core/mesh.h"
 #include "mesh/wire/codec.h"
 #include "sim/harness/play.h"

@@ -6,6 +6,7 @@
 #include "sim/mesh/tables.h"
 
 #include "mesh/core/internal.h"
+#include "mesh/core/limits.h"
 
 #include <assert.h>
 

@@ -11,8 +11,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/limits.h"
+#include "base/units.h"
 #include "raft/internal.h"
+#include "raft/limits.h"
 
 #define EXPECT_US (20 * ZN_SECOND) /* some elections, with lost messages */
 #define EXPECT_SYNCS 32            /* of the slowest disk, beside that */

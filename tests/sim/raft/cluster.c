@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/limits.h"
+#include "base/units.h"
 
 #define RETRY_US (300 * ZN_MS)
 

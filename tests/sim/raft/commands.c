@@ -56,8 +56,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/limits.h"
 #include "base/parse.h"
+#include "base/units.h"
 #include "raft/internal.h"
 
 #define WORDS_MAX 32

@@ -10,7 +10,9 @@
 #include <stdlib.h>
 
 #include "base/limits.h"
+#include "base/units.h"
 #include "raft/internal.h"
+#include "raft/limits.h"
 
 #define ENTRIES 4
 #define CHUNK_BYTES 32

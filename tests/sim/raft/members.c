@@ -11,7 +11,7 @@
 #include <assert.h>
 #include <stdlib.h>
 
-#include "base/limits.h"
+#include "base/units.h"
 #include "raft/internal.h"
 
 #define RECONCILE_US (20 * ZN_MS)

@@ -10,6 +10,8 @@
 #include <string.h>
 
 #include "base/limits.h"
+#include "base/units.h"
+#include "log/host/limits.h"
 #include "raft/internal.h"
 
 /* ---- the disk ---- */

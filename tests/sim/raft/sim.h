@@ -23,6 +23,7 @@
 #include <stdint.h>
 #include <stdio.h>
 
+#include "base/limits.h"
 #include "base/rand.h"
 #include "raft/fields.h"
 #include "raft/raft.h"

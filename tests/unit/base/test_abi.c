@@ -3,6 +3,7 @@
 #include "unit.h"
 
 #include "base/abi.h"
+#include "base/limits.h"
 #include "zmqnet_raft.h"
 
 struct first {

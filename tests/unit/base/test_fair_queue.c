@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/fair_queue.h"
+#include "base/limits.h"
 
 #define ITEMS (2 * ZN_FAIR_OWNERS_MAX)
 

@@ -2,6 +2,7 @@
 /* Sets of ranges, and what a caller confirms with them. */
 #include "unit.h"
 
+#include "base/limits.h"
 #include "base/rand.h"
 #include "base/ranges.h"
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 #include <semaphore.h>
 
-#include "base/limits.h"
+#include "os/limits.h"
 #include "os/worker.h"
 #include "unit/unit.h"
 

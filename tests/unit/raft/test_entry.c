@@ -6,7 +6,9 @@
 #include <string.h>
 
 #include "allocs.h"
+#include "base/limits.h"
 #include "raft/codec.h"
+#include "raft/limits.h"
 
 #define ENTRIES_N 1000
 

@@ -6,7 +6,9 @@
 
 #include "base/le64.h"
 #include "base/rand.h"
+#include "base/units.h"
 #include "raft/codec.h"
+#include "raft/limits.h"
 
 #define N 100
 #define FIXED_BYTES 96 /* of AppendEntries, up to and including the number of entries */

@@ -1,7 +1,10 @@
 /* SPDX-License-Identifier: MIT */
 #include "unit.h"
 
+#include "base/limits.h"
+#include "base/units.h"
 #include "raft/clock.h"
+#include "raft/limits.h"
 
 #define NOW (1800000000 * ZN_SECOND)
 #define Y1970 UINT64_C(1)

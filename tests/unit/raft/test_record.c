@@ -2,7 +2,9 @@
 /* WAL records that replay would abort at, if they were decoded. */
 #include "unit.h"
 
+#include "base/limits.h"
 #include "raft/codec.h"
+#include "raft/limits.h"
 
 static int decode_record(struct zn_raft_record record)
 {

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "allocs.h"
+#include "base/limits.h"
 #include "base/rand.h"
 #include "raft/sessions.h"
 

@@ -3,6 +3,7 @@
 #include "unit.h"
 
 #include "raft/internal.h"
+#include "raft/limits.h"
 
 #define CHUNK_BYTES 100
 

@@ -9,6 +9,8 @@
 
 #include "allocs.h"
 #include "base/limits.h"
+#include "log/apply/limits.h"
+#include "records/limits.h"
 #include "records/records.h"
 #include "zmqnet_raft.h"
 

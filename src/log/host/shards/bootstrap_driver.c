@@ -3,6 +3,7 @@
 
 #include <string.h>
 
+#include "base/units.h"
 #include "log/actor/bootstrap_events.h"
 #include "log/host/internal.h"
 #include "log/host/shards/generations.h"

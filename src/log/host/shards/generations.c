@@ -2,6 +2,7 @@
 #include "log/host/shards/generations.h"
 
 #include "base/le64.h"
+#include "base/limits.h"
 #include "log/host/internal.h"
 
 /* The hash of the table is the sum of these values, so one entry can change in constant time. */

@@ -3,6 +3,7 @@
 
 #include "base/simulation.h"
 #include "log/actor/replicas.h"
+#include "log/group/limits.h"
 #include "log/host/internal.h"
 #include "os/clock.h"
 

@@ -5,13 +5,17 @@
 
 #include "base/errors.h"
 #include "base/le64.h"
+#include "base/limits.h"
 #include "base/simulation.h"
+#include "base/units.h"
 #include "log/actor/replicas.h"
 #include "log/host/internal.h"
+#include "log/host/limits.h"
 #include "log/host/shards/shard.h"
 #include "log/host/shards/shard_map.h"
 #include "log/protocols/redundancy.h"
 #include "mesh/peers/placement.h"
+#include "raft/limits.h"
 
 #define REMOVAL_US (5 * ZN_RAFT_HEARTBEAT_US)
 /* Longer than it takes an unlisted member to learn of its last removal. */

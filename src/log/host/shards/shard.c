@@ -8,7 +8,10 @@
 
 #include "base/errors.h"
 #include "base/simulation.h"
+#include "base/units.h"
+#include "disk/driver/limits.h"
 #include "log/host/internal.h"
+#include "log/host/limits.h"
 #include "log/host/shards/generations.h"
 #include "log/host/shards/shard_map.h"
 #include "log/protocols/join.h"

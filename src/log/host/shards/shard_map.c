@@ -5,9 +5,12 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/limits.h"
 #include "base/names.h"
+#include "base/units.h"
 #include "log/host/internal.h"
 #include "mesh/peers/placement.h"
+#include "raft/limits.h"
 
 /* Limits the periodic reports that a replica receives, whatever the size of the mesh. */
 #define REPORTS_PER_SECOND 50

@@ -8,10 +8,13 @@
 #include "base/array.h"
 #include "base/errors.h"
 #include "base/le64.h"
+#include "base/limits.h"
+#include "base/units.h"
 #include "log/actor/datadir.h"
 #include "log/actor/replicas.h"
 #include "log/calls/watches.h"
 #include "log/host/internal.h"
+#include "log/host/limits.h"
 #include "log/host/shards/bootstrap_driver.h"
 #include "log/host/shards/generations.h"
 #include "log/host/shards/heartbeats.h"
@@ -21,7 +24,9 @@
 #include "log/host/shards/startup.h"
 #include "log/host/shards/summary.h"
 #include "mesh/peers/placement.h"
+#include "mesh/wire/limits.h"
 #include "mesh/wire/status_fields.h"
+#include "raft/limits.h"
 
 /* ---- the roster ---- */
 

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "base/errors.h"
+#include "base/limits.h"
 #include "disk/files/inspect.h"
 #include "log/actor/datadir.h"
 #include "log/host/internal.h"

@@ -3,7 +3,10 @@
 
 #include <string.h>
 
+#include "base/limits.h"
 #include "base/names.h"
+#include "base/units.h"
+#include "log/group/limits.h"
 #include "log/host/internal.h"
 #include "log/host/shards/shard_map.h"
 #include "mesh/wire/status_fields.h"

@@ -31,8 +31,10 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "base/units.h"
 #include "os/clock.h"
 #include "tools/cli/command.h"
+#include "tools/cli/limits.h"
 #include "tools/cli/output.h"
 
 #define MESSAGE_OVERHEAD 512 /* bytes of an open message without its body */

@@ -3,6 +3,7 @@
 #define ZN_TOOLS_CLI_BENCH_BENCH_H
 
 #include "base/histogram.h"
+#include "base/limits.h"
 #include "tools/cli/options.h"
 #include "zmqnet.h"
 

@@ -9,6 +9,8 @@
 #include <math.h>
 #include <stdio.h>
 
+#include "base/limits.h"
+#include "base/units.h"
 #include "tools/cli/bench/bench.h"
 #include "tools/text/receipt.h"
 

@@ -12,8 +12,11 @@
 #include <sys/time.h>
 #include <unistd.h>
 
+#include "base/limits.h"
 #include "base/names.h"
+#include "base/units.h"
 #include "disk/files/names.h"
+#include "log/actor/limits.h"
 #include "log/admin/backup_client.h"
 #include "log/protocols/survivors.h"
 #include "mesh/peers/placement.h"

@@ -13,6 +13,7 @@
 #include <stdio.h>
 
 #include "base/id.h"
+#include "base/limits.h"
 #include "tools/cli/command.h"
 #include "tools/cli/output.h"
 #include "tools/cli/verbs/verbs.h"

@@ -9,8 +9,11 @@
 #include <stdio.h>
 
 #include "disk/files/inspect.h"
+#include "log/apply/limits.h"
+#include "log/host/limits.h"
 #include "log/protocols/contact.h"
 #include "os/entropy.h"
+#include "raft/limits.h"
 #include "records/records.h"
 #include "tools/cli/command.h"
 #include "tools/cli/output.h"

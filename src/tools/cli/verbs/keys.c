@@ -8,6 +8,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "base/limits.h"
 #include "mesh/api/keys.h"
 #include "tools/cli/command.h"
 #include "tools/cli/keys.h"

@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "base/limits.h"
+#include "base/units.h"
 #include "mesh/peers/placement.h"
 #include "tools/cli/command.h"
 #include "tools/cli/output.h"

@@ -14,7 +14,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "base/limits.h"
+#include "base/units.h"
 #include "os/clock.h"
 #include "tools/cli/command.h"
 #include "tools/cli/output.h"

@@ -33,6 +33,7 @@
 #include "os/clock.h"
 #include "tools/cli/command.h"
 #include "tools/cli/keys.h"
+#include "tools/cli/limits.h"
 #include "tools/cli/notify.h"
 #include "tools/cli/output.h"
 #include "tools/cli/spool.h"

@@ -13,6 +13,7 @@
 #include <sys/ioctl.h>
 #include <unistd.h>
 
+#include "base/limits.h"
 #include "os/clock.h"
 #include "tools/cli/output.h"
 #include "tools/cli/verbs/verbs.h"

@@ -10,6 +10,7 @@
 #include <time.h>
 
 #include "base/id.h"
+#include "base/units.h"
 #include "os/clock.h"
 #include "tools/cli/output.h"
 #include "tools/cli/verbs/verbs.h"

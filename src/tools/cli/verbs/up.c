@@ -29,6 +29,8 @@
 
 #include "base/limits.h"
 #include "base/parse.h"
+#include "base/units.h"
+#include "mesh/transport/limits.h"
 #include "os/clock.h"
 #include "tools/cli/command.h"
 #include "tools/cli/notify.h"

@@ -11,6 +11,7 @@
  */
 #include <string.h>
 
+#include "base/limits.h"
 #include "os/clock.h"
 #include "tools/cli/output.h"
 #include "tools/cli/verbs/verbs.h"

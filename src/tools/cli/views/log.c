@@ -10,9 +10,12 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/limits.h"
 #include "base/names.h"
+#include "base/units.h"
 #include "mesh/wire/status_fields.h"
 #include "raft/program.h"
+#include "tools/cli/limits.h"
 #include "tools/text/status.h"
 
 #define YIELDED_TEXT "has yielded to another log (see its log messages)"

@@ -2,6 +2,7 @@
 #ifndef ZN_TOOLS_CLI_VIEWS_VIEWS_H
 #define ZN_TOOLS_CLI_VIEWS_VIEWS_H
 
+#include "base/limits.h"
 #include "log/admin/survey.h"
 #include "os/latch.h"
 #include "tools/cli/command.h"

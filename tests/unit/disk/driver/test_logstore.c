@@ -8,7 +8,11 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "base/units.h"
 #include "disk/driver/internal.h"
+#include "disk/driver/limits.h"
+#include "disk/files/limits.h"
+#include "raft/limits.h"
 #include "unit/disk/files/storage_driver.h"
 #include "unit/files.h"
 

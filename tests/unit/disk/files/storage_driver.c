@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "disk/driver/limits.h"
 #include "disk/files/compaction.h"
 #include "disk/files/header.h"
 #include "disk/files/quarantine.h"

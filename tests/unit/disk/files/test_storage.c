@@ -7,9 +7,12 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "base/limits.h"
+#include "base/units.h"
 #include "disk/files/compaction.h"
 #include "disk/files/header.h"
 #include "disk/files/inspect.h"
+#include "disk/files/limits.h"
 #include "disk/files/quarantine.h"
 #include "disk/files/scrub.h"
 #include "unit/disk/files/storage_driver.h"

@@ -6,6 +6,7 @@
 #include "disk/files/header.h"
 #include "disk/files/inspect.h"
 #include "disk/files/scrub.h"
+#include "raft/limits.h"
 #include "unit/disk/files/storage_driver.h"
 #include "zmqnet_raft.h"
 

@@ -18,6 +18,7 @@
 #include "disk/files/header.h"
 #include "disk/files/inspect.h"
 #include "disk/files/quarantine.h"
+#include "raft/limits.h"
 #include "unit/disk/files/storage_driver.h"
 #include "unit/files.h"
 

@@ -12,9 +12,12 @@
 #include <unistd.h>
 
 #include "allocs.h"
+#include "base/units.h"
 #include "files.h"
 #include "log/group/internal.h"
+#include "log/group/limits.h"
 #include "log/host/log.h"
+#include "log/protocols/limits.h"
 #include "os/clock.h"
 #include "ports.h"
 #include "unit.h"

@@ -8,6 +8,8 @@
 
 #include "files.h"
 #include "mesh/api/api_driver.h"
+#include "mesh/core/limits.h"
+#include "mesh/wire/limits.h"
 #include "mesh/wire/log_protocol.h"
 #include "unit.h"
 #include "zmqnet_raft.h"

@@ -25,13 +25,16 @@
 #include "log/group/internal.h" /* before the globals of the driver, which it would shadow */
 #include "log/host/log.h"
 
-#include "base/limits.h"
+#include "base/units.h"
+#include "disk/driver/limits.h"
 #include "disk/files/wal.h"
 #include "files.h"
 #include "mesh/api/api_driver.h"
+#include "mesh/core/limits.h"
 #include "mesh/loop/module.h"
 #include "mesh/wire/log_protocol.h"
 #include "os/clock.h"
+#include "raft/limits.h"
 #include "small_log.h"
 #include "unit.h"
 #include "zmqnet_raft.h"

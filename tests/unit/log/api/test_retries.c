@@ -9,9 +9,9 @@
 #include "log/group/internal.h"
 #include "log/host/log.h" /* before the globals of the driver, which it would shadow */
 
-#include "base/limits.h"
 #include "files.h"
 #include "mesh/api/api_driver.h"
+#include "raft/limits.h"
 #include "unit.h"
 #include "zmqnet_raft.h"
 

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/limits.h"
 #include "files.h"
 #include "log/actor/actor.h"
 #include "log/protocols/message.h"

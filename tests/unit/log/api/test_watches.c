@@ -5,9 +5,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/limits.h"
 #include "files.h"
 #include "mesh/api/api_driver.h"
+#include "mesh/wire/limits.h"
 #include "unit.h"
 #include "zmqnet_raft.h"
 

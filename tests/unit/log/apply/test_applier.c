@@ -6,8 +6,10 @@
 
 #include "unit.h"
 
+#include "log/actor/limits.h"
 #include "log/apply/applier.h"
 #include "log/calls/calls_driver.h"
+#include "log/protocols/limits.h"
 
 #define IN_LOOP_TEST(name) TEST_WITH(name, open_in_loop, close_applier)
 #define IN_THREAD_TEST(name) TEST_WITH(name, open_in_thread, close_applier)

@@ -9,6 +9,7 @@
 
 #include <semaphore.h>
 
+#include "base/units.h"
 #include "log/actor/runtime.h"
 #include "log/calls/calls.h"
 #include "log/calls/proposals.h"

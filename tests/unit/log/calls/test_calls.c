@@ -2,10 +2,14 @@
 /* The calls in flight, with the test as their owner. */
 #include "unit.h"
 
+#include "base/limits.h"
 #include "log/calls/calls_driver.h"
+#include "log/calls/limits.h"
 #include "log/calls/quotas.h"
 #include "log/calls/reads.h"
 #include "log/calls/watches.h"
+#include "log/protocols/limits.h"
+#include "mesh/core/limits.h"
 
 #define CALLS_TEST(name) TEST_WITH(name, open_and_reset, close_owner)
 #define DIRECT ZN_COMPLETION_DIRECT

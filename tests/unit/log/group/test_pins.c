@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 #include "unit.h"
 
+#include "disk/files/limits.h"
+#include "log/group/limits.h"
 #include "log/group/pins.h"
 
 /* As many as the owner gets. */

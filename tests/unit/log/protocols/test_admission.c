@@ -4,7 +4,10 @@
 
 #include <stdlib.h>
 
+#include "base/units.h"
+#include "log/calls/limits.h"
 #include "log/protocols/admission.h"
+#include "log/protocols/limits.h"
 
 #define NOW_US (100 * ZN_SECOND)
 #define LATE_US (NOW_US + 60 * ZN_SECOND)

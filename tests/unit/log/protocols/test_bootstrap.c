@@ -7,7 +7,9 @@
 
 #include <string.h>
 
+#include "base/units.h"
 #include "log/protocols/join.h"
+#include "raft/limits.h"
 
 enum { ALPHA, BRAVO, CHARLIE, DELTA, N };
 enum { BACKUP = 20, OTHER_BACKUP, SOURCE, LOG = 30, OTHER_LOG };

@@ -5,6 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/units.h"
+#include "disk/files/limits.h"
 #include "log/protocols/divergence.h"
 
 enum { ALPHA, BRAVO, CHARLIE, N };

@@ -2,7 +2,10 @@
 /* When a member is ready, serves, and is impaired. */
 #include "unit.h"
 
+#include "base/units.h"
 #include "log/protocols/health.h"
+#include "log/protocols/limits.h"
+#include "raft/limits.h"
 
 static struct zn_roster roster = {
     .n = 2,

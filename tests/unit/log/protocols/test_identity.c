@@ -4,7 +4,9 @@
 
 #include <string.h>
 
+#include "base/units.h"
 #include "log/protocols/identity.h"
+#include "raft/limits.h"
 
 enum { ALPHA, BRAVO, CHARLIE, DELTA, ECHO, FOXTROT, N };
 enum { SOURCE = 30, LOG, OTHER_LOG };

@@ -5,8 +5,11 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/limits.h"
+#include "base/units.h"
 #include "log/protocols/contact.h"
 #include "log/protocols/membership.h"
+#include "raft/limits.h"
 
 #define N 4
 

@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/limits.h"
 #include "log/protocols/plan.h"
 #include "raft/configuration.h"
 

@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/limits.h"
 #include "log/protocols/message.h"
 #include "log/protocols/roster.h"
 

@@ -2,6 +2,8 @@
 /* The rules of log/protocols/replay_check.h. test_divergence.c has what follows from them. */
 #include "unit.h"
 
+#include "disk/files/limits.h"
+#include "log/protocols/limits.h"
 #include "log/protocols/replay_check.h"
 
 #define IN_CODE UINT64_C(1)

@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: MIT */
 #include "unit.h"
 
-#include "base/limits.h"
+#include "base/units.h"
+#include "disk/files/limits.h"
 #include "log/protocols/snapshot_policy.h"
+#include "raft/limits.h"
 
 #define MIB (UINT64_C(1) << 20)
 #define assert_due(cause)                                                                          \

@@ -2,6 +2,7 @@
 /* The rules of log/protocols/throttle.h, at the leader in slot 0, with a follower in slot 1. */
 #include "unit.h"
 
+#include "base/units.h"
 #include "log/protocols/throttle.h"
 
 static struct zn_roster roster;

@@ -4,6 +4,7 @@
 
 #include <string.h>
 
+#include "base/limits.h"
 #include "log/protocols/upgrade.h"
 
 #define N 6

@@ -16,6 +16,8 @@
 #include "sim/mesh/tables.h"
 #include "unit.h"
 
+#include "base/units.h"
+
 #define SLOTS_CHECKED_ALWAYS 512u
 #define SLOTS_CHECKED_PER_STEP 16u
 #define TURNS_MAX 100000

@@ -6,6 +6,7 @@
 #ifndef ZN_TESTS_MESH_DRIVER_H
 #define ZN_TESTS_MESH_DRIVER_H
 
+#include "base/limits.h"
 #include "mesh/core/internal.h"
 
 #define INCARNATION_OF_CLIENT 0x77u

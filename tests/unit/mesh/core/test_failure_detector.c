@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 /* The failure detector alone: what it says at which time. */
-#include "base/limits.h"
+#include "base/units.h"
 #include "mesh/core/failure_detector.h"
+#include "mesh/core/limits.h"
 #include "unit.h"
 
 #define BEGIN_US (100 * ZN_SECOND)

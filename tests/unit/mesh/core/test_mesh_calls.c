@@ -7,6 +7,9 @@
 
 #include "mesh_driver.h"
 
+#include "base/units.h"
+#include "mesh/core/limits.h"
+
 #define KIB 1024u
 
 /* ---- silence ---- */

@@ -6,6 +6,10 @@
 
 #include "mesh_driver.h"
 
+#include "base/limits.h"
+#include "base/units.h"
+#include "mesh/core/limits.h"
+
 static struct driver *open_of(int n, int self)
 {
     return drive_open_greeted(n, self, (struct zn_mesh_config){.calls_max = 8});

@@ -8,6 +8,9 @@
 
 #include "mesh_driver.h"
 
+#include "base/limits.h"
+#include "base/units.h"
+
 /* Replica r0, and n others from number `first` on. If we are not r0, a replicated log keeps the
  * last replicas as unlisted members. */
 static enum zn_update_fault take(struct driver *d, int first, int n)

@@ -7,6 +7,9 @@
 #include "mesh_driver.h"
 #include "unit.h"
 
+#include "base/units.h"
+#include "mesh/core/limits.h"
+
 #define RETURN_B 11u     /* on which r1 says hello */
 #define RETURN_CLIENT 5u /* of a client, which says none */
 #define RETURN_LEGACY 6u

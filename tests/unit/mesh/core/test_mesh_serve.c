@@ -7,6 +7,9 @@
 #include "mesh_driver.h"
 #include "unit.h"
 
+#include "base/units.h"
+#include "mesh/core/limits.h"
+
 #define OUTSIDER 666u /* a connection on which nobody says HELLO */
 #define INCARNATION_B 0x1001u
 #define CLIENTS 0x100000u /* origins of clients count up from here */

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 #include "unit.h"
 
+#include "base/limits.h"
 #include "mesh/core/tries.h"
 
 TEST(a_call_was_never_applied_only_if_every_try_was_refused)

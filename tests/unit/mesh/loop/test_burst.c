@@ -2,8 +2,9 @@
 /* When a node trims the heap, which it shares with the program. */
 #include "unit.h"
 
-#include "base/limits.h"
+#include "mesh/core/limits.h"
 #include "mesh/loop/burst.h"
+#include "mesh/loop/limits.h"
 
 /* Returns the number of trims in so many periods. */
 static int run(struct zn_burst *burst, int periods_n, uint64_t bytes, uint64_t freed_bytes)

@@ -2,6 +2,7 @@
 #include "unit.h"
 
 #include "mesh/peers/bitmap.h"
+#include "mesh/peers/limits.h"
 
 TEST(members_come_in_order_across_the_words)
 {

@@ -15,7 +15,9 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
+#include "base/limits.h"
 #include "base/parse.h"
+#include "mesh/peers/limits.h"
 #include "mesh/peers/peers.h"
 
 #define DIAGS_MAX 16

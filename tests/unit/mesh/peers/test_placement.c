@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/limits.h"
 #include "mesh/peers/placement.h"
 
 #define SHARDS 256

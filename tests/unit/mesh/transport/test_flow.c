@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 /* When chunks of long messages leave, from the samples of simulated links. */
-#include "base/limits.h"
+#include "base/units.h"
 #include "mesh/transport/flow.h"
+#include "mesh/transport/limits.h"
 #include "unit.h"
 
 #define KB 1000ull

@@ -10,7 +10,9 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "base/limits.h"
+#include "base/units.h"
+#include "mesh/core/limits.h"
+#include "mesh/transport/limits.h"
 #include "os/clock.h"
 #include "transport_driver.h"
 

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "mesh/transport/internal.h"
+#include "mesh/transport/limits.h"
 #include "transport_driver.h"
 
 enum { SERVER, PEER, CLIENT, OUTSIDER, OWNERS };

@@ -10,8 +10,8 @@
 #include <unistd.h>
 
 #include "allocs.h"
-#include "base/limits.h"
 #include "mesh/transport/internal.h"
+#include "mesh/transport/limits.h"
 #include "transport_driver.h"
 
 static struct host *server;

@@ -6,7 +6,7 @@
 #include <string.h>
 #include <zmq.h>
 
-#include "base/limits.h"
+#include "mesh/transport/limits.h"
 #include "transport_driver.h"
 
 #define SOCKETS_MAX 64

@@ -10,7 +10,8 @@
 #include <sys/epoll.h>
 #include <unistd.h>
 
-#include "base/limits.h"
+#include "base/units.h"
+#include "mesh/transport/limits.h"
 #include "os/clock.h"
 #include "ports.h"
 #include "unit.h"

@@ -7,6 +7,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "base/limits.h"
 #include "mesh/transport/transport.h"
 #include "mesh/wire/codec.h"
 

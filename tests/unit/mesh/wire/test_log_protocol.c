@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "mesh/wire/limits.h"
 #include "mesh/wire/log_protocol.h"
 #include "zmqnet_log.pb-c.h"
 

@@ -10,6 +10,9 @@
 #include "allocs.h"
 #include "wire_driver.h"
 
+#include "base/limits.h"
+#include "mesh/wire/limits.h"
+
 /* ---- limits ---- */
 
 TEST(texts_have_limits)

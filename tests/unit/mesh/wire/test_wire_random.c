@@ -14,9 +14,11 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/limits.h"
 #include "base/parse.h"
 #include "base/rand.h"
 #include "mesh/wire/codec.h"
+#include "mesh/wire/limits.h"
 #include "zmqnet.pb-c.h"
 
 #define SEED 20240301u

@@ -14,6 +14,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/limits.h"
+#include "mesh/wire/limits.h"
+
 /* ---- bytes put together by hand ---- */
 
 void put(struct buf *b, const void *bytes, size_t n)

@@ -14,6 +14,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "tools/cli/limits.h"
 #include "tools/cli/spool.h"
 
 #define LINE_BYTES 1000 /* the newline included */

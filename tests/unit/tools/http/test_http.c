@@ -10,6 +10,7 @@
 
 #include "tools/http/events.h"
 #include "tools/http/guard.h"
+#include "tools/http/limits.h"
 #include "tools/http/slots.h"
 
 static const char *const names[] = {"apollo", "shop.example.com", NULL};

@@ -8,6 +8,7 @@
 
 #include <string.h>
 
+#include "base/limits.h"
 #include "base/rand.h"
 #include "tools/text/connectivity.h"
 

@@ -1,0 +1,18 @@
+/* SPDX-License-Identifier: MIT */
+/* The limits of this layer. */
+#ifndef ZN_OS_LIMITS_H
+#define ZN_OS_LIMITS_H
+
+#include "base/units.h"
+
+/* The threads of a pool that are not blocked; one is, if its job has taken so long. */
+#define ZN_POOL_THREADS 4
+#define ZN_POOL_BLOCKED_US (10 * ZN_MS)
+/* How long a single thread of a pool works on a batch of jobs before the other threads help. */
+#define ZN_POOL_HELP_US ZN_MS
+/* Descriptors that can be closed on fork: 16 times Linux's default for fs.nr_open. */
+#define ZN_FDS_MAX (1 << 24)
+/* How long fork() waits for another thread to open or close a file. */
+#define ZN_FORK_WAIT_MS 1000
+
+#endif

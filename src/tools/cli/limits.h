@@ -1,0 +1,32 @@
+/* SPDX-License-Identifier: MIT */
+/* The limits of this layer. */
+#ifndef ZN_TOOLS_CLI_LIMITS_H
+#define ZN_TOOLS_CLI_LIMITS_H
+
+#include <assert.h>
+
+#include "mesh/core/limits.h"
+#include "mesh/transport/limits.h"
+
+/* Descriptors that `serve` asks for; half of them are for clients. */
+#define ZN_FILES_MAX 65536
+/* `status` warns when the record store has reached this share of its limit. */
+#define ZN_RECORDS_WARNING_PERCENT 80
+/* Output that waits for a slow reader. */
+#define ZN_SPOOL_MAX (1u << 20)
+/* What is printed of a body: as text, and as JSON. */
+#define ZN_PRINTED_MAX (4u << 10)
+#define ZN_PRINTED_JSON_MAX (64u << 10)
+/* Concurrent clients. */
+#define ZN_BENCH_CLIENTS_MAX 1000
+/* Messages in flight per client. */
+#define ZN_BENCH_INFLIGHT_MAX 1024
+/* The bodies of all messages in flight. */
+#define ZN_BENCH_BYTES_MAX (256u << 20)
+/* Messages per second. */
+#define ZN_BENCH_RATE_MAX 10000000
+
+static_assert(ZN_FILES_MAX > 2 * ZN_CLIENTS_MAX, "half of them are for clients");
+static_assert(ZN_BENCH_INFLIGHT_MAX <= ZN_INFLIGHT_MESSAGES_MAX, "an open message has been sent");
+
+#endif
