@@ -107,17 +107,17 @@ tidy: $(BUILD)/build.ninja  ## layers, circles, banned calls, plain code, format
 	@scripts/bootstrap tidy
 	@scripts/check/tidy --build $(BUILD)
 
-format:  ## format all C, the web page, and the Python and JavaScript of clients/ and examples/
+format:  ## format all C, the web page, and the Python and JavaScript of sdk/ and examples/
 	@scripts/bootstrap tidy
 	@scripts/check/tidy --format
 
 wheel: release  ## the package for Python on this machine, in build/; a portable one: make platforms ONLY=python
 	@mkdir -p $(BUILD)
-	@cd clients/python && ZMQNET_BUILD_DIR="$(CURDIR)/$(RELEASE)" python3 -Bc 'import backend, sys; print(backend.build_wheel(sys.argv[1]))' "$(abspath $(BUILD))"
+	@cd sdk/python && ZMQNET_BUILD_DIR="$(CURDIR)/$(RELEASE)" python3 -Bc 'import backend, sys; print(backend.build_wheel(sys.argv[1]))' "$(abspath $(BUILD))"
 
 npm: $(RELEASE)/build.ninja  ## the package for Node.js on this machine, in build/; a portable one: make platforms ONLY=npm
 	@$(MESON) configure $(RELEASE) -Dnode=true
-	@$(call build_in,$(RELEASE),zmqnet clients/node/zmqnet.node)
+	@$(call build_in,$(RELEASE),zmqnet sdk/node/zmqnet.node)
 	@mkdir -p $(BUILD)
 	@scripts/package/npm-package $(RELEASE) $(BUILD)
 

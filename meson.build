@@ -89,7 +89,7 @@ endif
 
 # Node.js cannot load a sanitized library.
 if get_option('node') or (get_option('tests') and get_option('b_sanitize') == 'none' and not meson.is_subproject())
-  subdir('clients/node')
+  subdir('sdk/node')
 endif
 
 install_headers(public_headers)

@@ -49,7 +49,7 @@ SAMPLE_SECONDS = 0.5  # of memory
 
 WATCHERS, WATCH_OPEN = (0, 1000, 10_000), (64, 4000)
 SERVICES = {"Python": env.ROOT / "bench/log_service.py", "Node.js": env.ROOT / "bench/log_service.mjs"}
-NODE_ADDON = env.BUILD / "clients/node/zmqnet.node"
+NODE_ADDON = env.BUILD / "sdk/node/zmqnet.node"
 SERVICE_LOADS = ((1, 1), (1, 64), (3, 1), (3, 64))  # replicas, open calls
 SERVICE_RECORDS = 200_000
 SERVICE_TIMERS = 100_000
@@ -369,7 +369,7 @@ def service_in_python(mode, size, directory):
 
 def job_queue(system, workers, seconds, directory):
     """Jobs a second and the median duration of a job, with three servers and one client process."""
-    variables = {**_library(), "PYTHONPATH": f"{env.ROOT}/clients/python:{env.ROOT}/examples/jobs"}
+    variables = {**_library(), "PYTHONPATH": f"{env.ROOT}/sdk/python:{env.ROOT}/examples/jobs"}
 
     def python(*arguments):
         procs.append(Proc([sys.executable, "-B", *arguments], extra_env=variables))
@@ -392,9 +392,9 @@ def _service_starter(language, scratch):
     """A function that starts the program of this language with its arguments."""
     if language == "Python":
         command = [sys.executable, "-B", SERVICES[language]]
-        variables = {**_library(), "PYTHONPATH": str(env.ROOT / "clients/python")}
+        variables = {**_library(), "PYTHONPATH": str(env.ROOT / "sdk/python")}
     else:  # Node.js looks for a package beside the program, and the package for the addon in itself
-        package = shutil.copytree(env.ROOT / "clients/node", scratch / "node_modules/zmqnet", ignore=shutil.ignore_patterns("node_modules"))
+        package = shutil.copytree(env.ROOT / "sdk/node", scratch / "node_modules/zmqnet", ignore=shutil.ignore_patterns("node_modules"))
         (package / NODE_ADDON.name).symlink_to(NODE_ADDON)
         command, variables = ["node", shutil.copy(SERVICES[language], scratch)], {}
     return lambda *arguments: Proc([*command, *arguments], extra_env=variables)

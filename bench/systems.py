@@ -176,7 +176,7 @@ class Mesh:
     def asyncio_rate(self, seconds):
         """Broadcasts a second of a client in Python."""
         library = env.ZMQNET.parent / "src"
-        done = _run([*self._pins.load(), "env", f"LD_LIBRARY_PATH={library}", f"PYTHONPATH={env.ROOT / 'clients/python'}",
+        done = _run([*self._pins.load(), "env", f"LD_LIBRARY_PATH={library}", f"PYTHONPATH={env.ROOT / 'sdk/python'}",
                      "python3", "-B", env.ROOT / "bench/asyncio_client.py", self.peers, self._names[0], seconds],
                     seconds + LOAD_EXTRA_SECONDS)
         if done.returncode != 0:

@@ -29,7 +29,7 @@ def _environment(tmp_path_factory):
         "PATH": os.pathsep.join([str(programs), os.path.dirname(sys.executable), os.environ["PATH"]]),
         "PKG_CONFIG_PATH": str(installed.pc.parent),
         "LD_LIBRARY_PATH": str(installed.lib),
-        "PYTHONPATH": str(env.ROOT / "clients/python"),
+        "PYTHONPATH": str(env.ROOT / "sdk/python"),
         "PYTHONDONTWRITEBYTECODE": "1",
         "XDG_RUNTIME_DIR": str(tmp_path_factory.mktemp("run")),  # for gunicorn's control socket
         "ZMQNET_TIMEOUT": "60s",  # the machine may be busy
@@ -100,8 +100,8 @@ def test_the_replica_of_the_c_tutorial_survives_sigpipe(reader):
 
 def install_node_package(reader):
     package = reader.dir / "node_modules/zmqnet"
-    shutil.copytree(env.ROOT / "clients/node", package, ignore=shutil.ignore_patterns("node_modules"))
-    shutil.copy(env.BUILD / "clients/node/zmqnet.node", package)
+    shutil.copytree(env.ROOT / "sdk/node", package, ignore=shutil.ignore_patterns("node_modules"))
+    shutil.copy(env.BUILD / "sdk/node/zmqnet.node", package)
 
 
 @pytest.mark.slow

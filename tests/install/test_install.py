@@ -180,8 +180,8 @@ def test_versions_agree(installed):
     assert installed.pkg_config("--modversion") == [of_header]
     assert (installed.lib / "libzmqnet.so.3").resolve().name == f"libzmqnet.so.{of_header.split('-')[0]}"
     assert of_header in run(installed.prefix / "bin" / "zmqnet", "version")
-    for path, line, dev in (("clients/python/pyproject.toml", 'version = "{}"', ".dev0"),
-                            ("clients/node/package.json", '"version": "{}"', "-dev"),
+    for path, line, dev in (("sdk/python/pyproject.toml", 'version = "{}"', ".dev0"),
+                            ("sdk/node/package.json", '"version": "{}"', "-dev"),
                             ("packaging/debian/changelog", "zmqnet ({})", "~dev")):
         assert line.format(of_header.replace("-dev", dev)) in (env.ROOT / path).read_text(), path
 

@@ -53,11 +53,11 @@ def test_proto(struct, message):
 
 @pytest.mark.parametrize("struct, name", [(LOG, "LogStatus"), (MEMBER, "Member")])
 def test_python(struct, name):
-    text = block("clients/python/zmqnet/status.py", f"class {name}:", "\n\n\n")
+    text = block("sdk/python/zmqnet/status.py", f"class {name}:", "\n\n\n")
     assert_agrees(struct, PYTHON, dict(re.findall(r"^    (\w+): (\w+)", text, re.M)))
 
 
 @pytest.mark.parametrize("struct, name", [(LOG, "LogStatus"), (MEMBER, "LogMember")])
 def test_typescript(struct, name):
-    rows = re.findall(r"^    (\w+): (\w+)", block("clients/node/index.d.ts", f"interface {name} {{"), re.M)
+    rows = re.findall(r"^    (\w+): (\w+)", block("sdk/node/index.d.ts", f"interface {name} {{"), re.M)
     assert_agrees(struct, TYPESCRIPT, {re.sub("([A-Z])", r"_\1", key).lower(): kind for key, kind in rows if key != "changeText"})

@@ -60,7 +60,7 @@ def test_plain_expressions_pass(tidy):
         void g(void) __attribute__((cold, unused));  puts("a ? b ? c, d;"); /* a, b; ? ? */
     """
     js = r"f((a, b) => a?.c ?? (b ? [/\(?x?/, 2] : { a, b })); const [c, d] = e, g = 1;"
-    assert tidy("check_expressions", {"src/a.c": c, "clients/a.js": js}) == ""
+    assert tidy("check_expressions", {"src/a.c": c, "sdk/a.js": js}) == ""
 
 
 def test_comments_count_towards_the_columns(tidy):
@@ -97,7 +97,7 @@ def test_a_formatter_that_is_missing_or_fails_is_a_breach(tidy, tmp_path, monkey
     (tmp_path / "npx").write_text("#!/bin/sh\necho no network; exit 1\n")
     (tmp_path / "npx").chmod(0o755)
     monkeypatch.setenv("PATH", str(tmp_path))
-    said = tidy("run_formatters", {"src/a.c": "", "clients/a.py": "", "clients/a.js": ""}, False)
+    said = tidy("run_formatters", {"src/a.c": "", "sdk/a.py": "", "sdk/a.js": ""}, False)
     assert "clang-format is missing" in said
     assert "black is missing" in said
     assert "fails: no network" in said

@@ -14,7 +14,7 @@ import pytest
 from support import env
 from support.pages import blocks, edited
 
-PAGES = [env.ROOT / "README.md", env.ROOT / "clients/python/README.md",
+PAGES = [env.ROOT / "README.md", env.ROOT / "sdk/python/README.md",
          *sorted(env.ROOT.glob("docs/**/*.md")), *sorted(env.ROOT.glob("examples/**/README.md"))]
 # Pages whose reader begins with the files of another one.
 CONTINUES = {
@@ -70,7 +70,7 @@ def test_programs_pass_mypy(tmp_path):
     # scripts/check/tidy checks the package itself. `scripts/bootstrap tidy` installs mypy.
     done = subprocess.run([sys.executable, "-m", "mypy", "--strict", "--pretty", "--follow-imports=silent",
                            *(f"{module}.py" for module in programs)],
-                          cwd=tmp_path, env=env.clean({"MYPYPATH": str(env.ROOT / "clients/python")}),
+                          cwd=tmp_path, env=env.clean({"MYPYPATH": str(env.ROOT / "sdk/python")}),
                           stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False)
     if done.returncode != 0:
         pytest.fail(done.stdout, pytrace=False)

@@ -60,19 +60,19 @@ def client_node():
 
 @functools.cache
 def package_node():
-    """A copy of clients/node, with the addon of this build."""
-    addon = BUILD / "clients/node/zmqnet.node"
+    """A copy of sdk/node, with the addon of this build."""
+    addon = BUILD / "sdk/node/zmqnet.node"
     if not addon.exists():
         pytest.fail(f"{addon} is not there: run scripts/bootstrap, and `meson setup --reconfigure {BUILD}`")
     copy = pathlib.Path(_scratch.name, "node_modules/zmqnet")
-    shutil.copytree(ROOT / "clients/node", copy, ignore=shutil.ignore_patterns("node_modules"))
+    shutil.copytree(ROOT / "sdk/node", copy, ignore=shutil.ignore_patterns("node_modules"))
     (copy / addon.name).symlink_to(addon)
     return copy
 
 
 def node_types():
     """A node_modules with TypeScript and the types of Node.js."""
-    return _node_copy(ROOT / "clients/node") / "node_modules"
+    return _node_copy(ROOT / "sdk/node") / "node_modules"
 
 
 @functools.cache

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""clients/node: what is particular to Node.js. test_scenarios.py has what all languages share."""
+"""sdk/node: what is particular to Node.js. test_scenarios.py has what all languages share."""
 
 import itertools
 import json
@@ -13,7 +13,7 @@ from support import env, ports, proc, public
 from support.mesh import Mesh
 from support.wait import wait_until
 
-PACKAGE = env.ROOT / "clients/node"
+PACKAGE = env.ROOT / "sdk/node"
 pytestmark = pytest.mark.skipif(env.sanitizers() != "", reason="Node.js cannot load a sanitized library")
 _programs = itertools.count()
 

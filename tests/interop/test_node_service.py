@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""clients/node/service: typed services, in real processes. test_node_sandbox.py has what needs no log, test_node_types.py the types."""
+"""sdk/node/service: typed services, in real processes. test_node_sandbox.py has what needs no log, test_node_types.py the types."""
 
 import json
 import signal

@@ -10,7 +10,7 @@ import pytest
 from support import env, pages, proc
 
 SUFFIXES = {"js": ".mjs", "javascript": ".mjs", "ts": ".mts", "typescript": ".mts"}
-PAGES = ("*.md", "docs/**/*.md", "clients/*/*.md", "examples/**/*.md", "deploy/**/*.md")
+PAGES = ("*.md", "docs/**/*.md", "sdk/*/*.md", "examples/**/*.md", "deploy/**/*.md")
 # Their diffs change a file of another page.
 BUILDS_ON = {"docs/guides/upgrades.md": ("docs/guides/state-machine-node.md", "stock.mjs", "stock2.mjs")}
 
@@ -34,7 +34,7 @@ def write_programs(page, directory):
 @pytest.mark.slow
 @pytest.mark.limit(120)
 def test_types(tmp_path):
-    shutil.copytree(env.ROOT / "clients/node", tmp_path / "node_modules/zmqnet", ignore=shutil.ignore_patterns("node_modules"))
+    shutil.copytree(env.ROOT / "sdk/node", tmp_path / "node_modules/zmqnet", ignore=shutil.ignore_patterns("node_modules"))
     for name in "@types", "undici-types", "zod":
         shutil.copytree(built.node_types() / name, tmp_path / "node_modules" / name)
     (tmp_path / "package.json").write_text('{"type": "module"}')
@@ -42,7 +42,7 @@ def test_types(tmp_path):
     programs = tmp_path / "programs"
     found = {str(page.relative_to(env.ROOT)) for pattern in PAGES for page in env.ROOT.glob(pattern)
              if "node_modules" not in page.parts and write_programs(page, programs / page.relative_to(env.ROOT))}
-    assert {"clients/node/README.md", "docs/tutorials/node.md", "docs/guides/services-node.md",
+    assert {"sdk/node/README.md", "docs/tutorials/node.md", "docs/guides/services-node.md",
             "docs/guides/watch.md", *BUILDS_ON} <= found
     for path in env.ROOT.glob("tests/interop/node_*types.ts"):
         shutil.copy(path, programs)

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""clients/python and clients/node: programs as users write them, with the library of this build."""
+"""sdk/python and sdk/node: programs as users write them, with the library of this build."""
 
 import contextlib
 import json
@@ -17,7 +17,7 @@ from support.mesh import Mesh, peers_text
 from support.wait import wait_until
 from support.web import Web
 
-PACKAGE = env.ROOT / "clients/python"
+PACKAGE = env.ROOT / "sdk/python"
 pytestmark = pytest.mark.skipif(env.sanitizers() != "", reason="interpreters cannot load a sanitized library")
 
 
@@ -43,7 +43,7 @@ def run(mesh, text, *args):
 
 def readme(package, title):
     """The program below a heading."""
-    text = (env.ROOT / "clients" / package / "README.md").read_text()
+    text = (env.ROOT / "sdk" / package / "README.md").read_text()
     return re.search(f"^#+ {title}\n.*?```\\w+\n(.*?)```", text, re.S | re.M)[1]
 
 

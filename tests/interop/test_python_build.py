@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""clients/python/backend.py. `make platforms` compiles the sdist, and tries the portable wheel."""
+"""sdk/python/backend.py. `make platforms` compiles the sdist, and tries the portable wheel."""
 
 import subprocess
 import sys

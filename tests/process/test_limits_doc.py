@@ -196,14 +196,14 @@ def test_the_page_states_the_totals_for_many_shards():
 def test_the_limits_of_services_are_those_of_both_packages():
     def constant(module, name, languages=("python", "node")):
         paths = {"python": f"python/zmqnet/service/{module}.py", "node": f"node/service/{module}.js"}
-        sources = [(env.ROOT / "clients" / paths[language]).read_text() for language in languages]
+        sources = [(env.ROOT / "sdk" / paths[language]).read_text() for language in languages]
         value, = {eval(re.search(rf"\b{name} = ([\d_.< ]+)", source)[1]) for source in sources}  # noqa: S307
         return value
 
     timer_seconds, = {constant("executor", "TIMER_SECONDS", ["python"]), constant("deadline", "BLOCKING_MS_MAX", ["node"]) / 1000}
     attempts, = {constant("methods", "ATTEMPTS_MAX", ["python"]), constant("work", "ATTEMPTS_MAX", ["node"])}
     concurrency = constant("methods", "CONCURRENCY_MAX", ["python"])
-    assert f"concurrency: whole(1, {concurrency})" in (env.ROOT / "clients/node/arguments.js").read_text()
+    assert f"concurrency: whole(1, {concurrency})" in (env.ROOT / "sdk/node/arguments.js").read_text()
     section = PAGE.partition("\n## A service in Python or Node.js")[2].partition("\n## ")[0]
     assert re.findall(r"^\| .+? \| (.*\d.*) \| .* \|$", section, re.M) == [
         as_documented("ZMQNET_RECORD_VALUE_MAX B"),

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""Programs that use the package of clients/python, with the libraries of this build."""
+"""Programs that use the package of sdk/python, with the libraries of this build."""
 
 import ctypes
 import importlib
@@ -10,7 +10,7 @@ import pytest
 
 from support import env
 
-PACKAGE = env.ROOT / "clients/python"
+PACKAGE = env.ROOT / "sdk/python"
 ENVIRONMENT = {"PYTHONPATH": str(PACKAGE), "PYTHONUNBUFFERED": "1", "PYTHONDONTWRITEBYTECODE": "1",
                "LD_LIBRARY_PATH": f"{env.BUILD / 'src'}:{env.BUILD / 'src/sim'}"}
 
