@@ -107,7 +107,7 @@ tidy: $(BUILD)/build.ninja  ## layers, circles, banned calls, plain code, format
 	@scripts/bootstrap tidy
 	@scripts/check/tidy --build $(BUILD)
 
-format:  ## format all C, the web page, and the Python and JavaScript of sdk/ and examples/
+format:  ## format all C, Python and JavaScript, and the web pages
 	@scripts/bootstrap tidy
 	@scripts/check/tidy --format
 
@@ -143,7 +143,7 @@ image: deb  ## a container image of the Debian package, in build/
 record: bootstrap built  ## wire, files and API as they are now become what a release promises: CONTRIBUTING.md
 	@ZMQNET_RECORD=1 $(BUILD)/tests/test_storage 'bytes_are*' > /dev/null
 	@ZMQNET_RECORD=1 $(BUILD)/tests/test_protocol_bytes > /dev/null
-	@ZMQNET_RECORD=1 .venv/bin/python -m pytest -q tests/interop/test_recorded.py
+	@ZMQNET_RECORD=1 .venv/bin/python -m pytest -q sdk/tests/test_recorded.py
 	@ZMQNET_RECORD=1 .venv/bin/python -m pytest -q tests/install/test_install.py -k declarations
 
 install: $(RELEASE)/build.ninja  ## prefix (default /usr/local) and DESTDIR are honoured

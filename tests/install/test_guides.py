@@ -10,7 +10,7 @@ import sys
 import pytest
 from test_install import Installed, pytestmark, run  # noqa: F401 - the skip is ours too
 
-from interop import built
+from support import built
 from support import env, netns
 from support.pages import Reader, blocks
 

@@ -3,7 +3,7 @@
 
 import pathlib
 
-import built
+from support import built
 import pytest
 
 from support import wire

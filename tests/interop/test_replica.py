@@ -6,7 +6,7 @@ import itertools
 import pathlib
 import signal
 
-import built
+from support import built
 import pytest
 import zmq
 

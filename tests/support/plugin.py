@@ -17,7 +17,7 @@ LIMIT_SECONDS = 30
 LIMIT_PARTS = 4
 
 # These tests compare times, so other work could make them fail.
-collect_ignore = [] if STRICT else ["process/test_speed.py"]
+collect_ignore = [] if STRICT else ["process/mesh/test_speed.py"]
 
 
 def _lock_path(name):

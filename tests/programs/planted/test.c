@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /*
  * A program in two releases, with the bug that $BUG names, or none. It shows that zmqnet_test.h
- * finds each kind of bug that it claims to: tests/process/test_planted.py has the list.
+ * finds each kind of bug that it claims to: tests/process/simulator/test_planted.py has the list.
  */
 #include <stdlib.h>
 #include <string.h>

@@ -404,7 +404,7 @@ static void try_install(void)
 
 SWEEP(failed_calls_of_install) { sweep_calls(reset_to_log, try_install, 30); }
 
-/* The replica's part. tests/process/test_backup.py has that of the command. */
+/* The replica's part. tests/process/backup/test_backup.py has that of the command. */
 static void try_backup(void)
 {
     struct zn_snapshot_reader reader;

@@ -4,7 +4,7 @@
 import re
 import shutil
 
-import built
+from support import built
 import pytest
 
 from support import env, pages, proc

@@ -9,7 +9,7 @@ import json
 import sys
 import time
 
-import built
+from support import built
 import pytest
 
 from support import env, kv, machine, proc, python

@@ -6,7 +6,7 @@ import json
 import re
 import shutil
 
-import built
+from support import built
 import pytest
 
 from support import env, ports, proc, public

@@ -3,7 +3,7 @@
 
 import re
 
-import built
+from support import built
 import pytest
 
 from support import env, python

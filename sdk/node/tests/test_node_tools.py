@@ -5,7 +5,7 @@ import json
 import os
 import sys
 
-import built
+from support import built
 import pytest
 from test_node import pytestmark  # noqa: F401 - the skip is ours too
 

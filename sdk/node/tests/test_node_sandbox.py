@@ -4,7 +4,7 @@
 import json
 import pathlib
 
-import built
+from support import built
 import pytest
 from test_node import pytestmark, run_alone  # noqa: F401 - the skip is ours too
 

@@ -9,7 +9,7 @@ import shlex
 import signal
 import sys
 
-import built
+from support import built
 import pytest
 
 from support import env, kv, ports

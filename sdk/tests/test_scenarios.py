@@ -16,7 +16,7 @@ import pathlib
 import shutil
 import sys
 
-import built
+from support import built
 import pytest
 
 from support import build, ports, python

@@ -3,7 +3,7 @@
 
 import sys
 
-import built
+from support import built
 import pytest
 
 from support import machine, python

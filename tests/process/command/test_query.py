@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""`zmqnet query`, with the store of examples/kv. interop/test_watch.py has outages."""
+"""`zmqnet query`, with the store of examples/kv. sdk/tests/test_watch.py has outages."""
 
 import json
 import os
