@@ -19,6 +19,7 @@ async def rate(mesh, seconds):
             await mesh.send_async(BODY)
             calls += 1
         return calls
+
     calls = sum(await asyncio.gather(*(caller() for _ in range(OPEN))))
     return calls / (time.monotonic() - begin)
 
@@ -27,5 +28,6 @@ async def main(peers, via, seconds):
     with zmqnet.Client(peers, via=via) as mesh:
         await rate(mesh, WARMUP_SECONDS)
         print(await rate(mesh, float(seconds)))
+
 
 asyncio.run(main(*sys.argv[1:]))

@@ -34,8 +34,9 @@ def p_value(a, b):
                 ways[count + 1, total + ranks[value]] += n
     mean = len(a) * (len(values) + 1)
     distance = abs(sum(ranks[v] for v in a) - mean)
-    far = sum(n for (count, total), n in ways.items()
-              if count == len(a) and abs(total - mean) >= distance)
+    far = sum(
+        n for (count, total), n in ways.items() if count == len(a) and abs(total - mean) >= distance
+    )
     return far / math.comb(len(values), len(a))
 
 
@@ -54,7 +55,8 @@ def read(path):
     with open(path, encoding="utf-8") as file:
         for run in map(json.loads, file):
             cases[tuple(run[key] for key in CASE)].append(
-                {key: math.inf if run[key] is None else run[key] for key in FIGURES})
+                {key: math.inf if run[key] is None else run[key] for key in FIGURES}
+            )
     return cases
 
 
@@ -70,7 +72,9 @@ def main():
         for key, more_is_better in FIGURES.items():
             old, new = ([run[key] for run in cases[case]] for cases in (before, after))
             said = verdict(old, new, more_is_better, options.tolerance / 100)
-            print(f"  {key:20}  {statistics.median(old):10.0f} -> {statistics.median(new):10.0f}  {said}")
+            print(
+                f"  {key:20}  {statistics.median(old):10.0f} -> {statistics.median(new):10.0f}  {said}"
+            )
             verdicts.add(said)
     if verdicts <= {"too few runs"}:
         print("no case has four runs in each file", file=sys.stderr)

@@ -27,7 +27,9 @@ def _last_json(done):
 
 
 def _bench(mesh, *load, at="alpha"):
-    return _last_json(mesh.zmqnet("bench", "--json", "--quiet", "-X", *load, at=at, seconds=START_SECONDS))
+    return _last_json(
+        mesh.zmqnet("bench", "--json", "--quiet", "-X", *load, at=at, seconds=START_SECONDS)
+    )
 
 
 @contextlib.contextmanager
@@ -36,11 +38,31 @@ def _tcp(mesh):
     program = env.BUILD / "bench" / "raw_tcp"
     addresses = [f"{mesh.address[name]}:{netns.PORT + 1}" for name in mesh.names]
     path = mesh.dir / "raw.json"
-    path.write_text(json.dumps({"replicas": [{"name": n, "address": a} for n, a in zip(mesh.names, addresses)]}))
-    procs = [mesh.spawn_at(name, program, "serve", i, *addresses) for i, name in enumerate(mesh.names)]
-    wait_until(lambda: all(proc.out.matching("^ready ") for proc in procs), START_SECONDS, "the baseline is ready")
-    yield lambda *load: _last_json(mesh.run_at("alpha", program, "-p", path, "bench", "--json", "--quiet", "-X", *load,
-                                               seconds=START_SECONDS))
+    path.write_text(
+        json.dumps({"replicas": [{"name": n, "address": a} for n, a in zip(mesh.names, addresses)]})
+    )
+    procs = [
+        mesh.spawn_at(name, program, "serve", i, *addresses) for i, name in enumerate(mesh.names)
+    ]
+    wait_until(
+        lambda: all(proc.out.matching("^ready ") for proc in procs),
+        START_SECONDS,
+        "the baseline is ready",
+    )
+    yield lambda *load: _last_json(
+        mesh.run_at(
+            "alpha",
+            program,
+            "-p",
+            path,
+            "bench",
+            "--json",
+            "--quiet",
+            "-X",
+            *load,
+            seconds=START_SECONDS,
+        )
+    )
     for proc in procs:
         proc.kill()
 
@@ -55,27 +77,68 @@ def _beside_tcp(figure, *load, **link):
 
 
 def large_body():
-    return _beside_tcp("p50_us", "-c", "1", "-s", 10_000_000, "-q", "all", "-d", "5s", "--warmup", "1s", **ORDINARY)
+    return _beside_tcp(
+        "p50_us", "-c", "1", "-s", 10_000_000, "-q", "all", "-d", "5s", "--warmup", "1s", **ORDINARY
+    )
 
 
 def many_in_flight():
-    return _beside_tcp("throughput (msg/sec)", "-c", 4, "--inflight", 1000, "-q", "majority", "-d", "4s",
-                       "--warmup", "1s", rtt_ms=150, mbit=100)
+    return _beside_tcp(
+        "throughput (msg/sec)",
+        "-c",
+        4,
+        "--inflight",
+        1000,
+        "-q",
+        "majority",
+        "-d",
+        "4s",
+        "--warmup",
+        "1s",
+        rtt_ms=150,
+        mbit=100,
+    )
 
 
 def large_entries():
     """The bytes that the log commits, of those that plain TCP delivers to both followers."""
     with WanMesh(run=0, **ORDINARY) as mesh:
-        procs = [mesh.spawn_at(name, env.BUILD / "bench" / "log_zmqnet", mesh.path, name, mesh.dir / name, 64,
-                               1000 * LOG_SECONDS, "loop", "large") for name in mesh.names]
+        procs = [
+            mesh.spawn_at(
+                name,
+                env.BUILD / "bench" / "log_zmqnet",
+                mesh.path,
+                name,
+                mesh.dir / name,
+                64,
+                1000 * LOG_SECONDS,
+                "loop",
+                "large",
+            )
+            for name in mesh.names
+        ]
         wait_until(lambda: any(proc.code is not None for proc in procs), START_SECONDS, "a result")
         ended = next(proc for proc in procs if proc.code is not None)
         ended.wait()
         for proc in procs:
             proc.kill()
         with _tcp(mesh) as measure:
-            tcp = measure("-n", "alpha", "-c", 1, "--inflight", 64, "-s", LOG_BYTES, "-q", "all", "-d", f"{LOG_SECONDS}s",
-                          "--warmup", "1s")
+            tcp = measure(
+                "-n",
+                "alpha",
+                "-c",
+                1,
+                "--inflight",
+                64,
+                "-s",
+                LOG_BYTES,
+                "-q",
+                "all",
+                "-d",
+                f"{LOG_SECONDS}s",
+                "--warmup",
+                "1s",
+            )
         return json.loads(ended.out.text())["rate"] / tcp["throughput (msg/sec)"]
 
 
@@ -108,19 +171,53 @@ def client_elsewhere():
 
 Case = collections.namedtuple("Case", "title bound goal unit measure")
 CASES = (
-    Case("round trip of 30 ms: a broadcast of 10 MB", "under", 1.3, "x the time of raw_tcp", large_body),
-    Case("round trip of 150 ms: 4000 broadcasts in flight, and none may fail", "at least", 0.8, "x the rate of raw_tcp", many_in_flight),
-    Case("round trip of 30 ms: commits of entries of 64 KiB", "at least", 0.7, "x the rate of raw_tcp with messages of 64 KiB", large_entries),
-    Case(f"round trip of {PAUSE_RTT_MS} ms: pause of writes after kill -9 of the leader", "under", 4 * PAUSE_RTT_MS + 100, "ms",
-         end_of_leader),
-    Case("median time of a broadcast, if a distant client chooses its coordinator itself", "under", 1.1,
-         "x the time through the fastest coordinator", client_elsewhere),
+    Case(
+        "round trip of 30 ms: a broadcast of 10 MB",
+        "under",
+        1.3,
+        "x the time of raw_tcp",
+        large_body,
+    ),
+    Case(
+        "round trip of 150 ms: 4000 broadcasts in flight, and none may fail",
+        "at least",
+        0.8,
+        "x the rate of raw_tcp",
+        many_in_flight,
+    ),
+    Case(
+        "round trip of 30 ms: commits of entries of 64 KiB",
+        "at least",
+        0.7,
+        "x the rate of raw_tcp with messages of 64 KiB",
+        large_entries,
+    ),
+    Case(
+        f"round trip of {PAUSE_RTT_MS} ms: pause of writes after kill -9 of the leader",
+        "under",
+        4 * PAUSE_RTT_MS + 100,
+        "ms",
+        end_of_leader,
+    ),
+    Case(
+        "median time of a broadcast, if a distant client chooses its coordinator itself",
+        "under",
+        1.1,
+        "x the time through the fastest coordinator",
+        client_elsewhere,
+    ),
 )
 
 
 def goals(results):
     """Rows for the table of goals."""
+
     def median(case):
-        values = [r["value"] for r in results.of("far") if r["case"] == case.title and r["value"] is not None]
+        values = [
+            r["value"]
+            for r in results.of("far")
+            if r["case"] == case.title and r["value"] is not None
+        ]
         return statistics.median(values) if values else None
+
     return [(case.title, case.bound, case.goal, median(case), case.unit) for case in CASES]

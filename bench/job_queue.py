@@ -93,6 +93,7 @@ async def open_service(peers, workers):
 async def open_sql(url, workers):
     """Yields a queue for each worker. Each worker has a connection of its own."""
     import asyncpg
+
     connections = [await asyncpg.connect(url) for _ in range(workers)]
     await connections[0].execute(SCHEMA)
     yield [SqlQueue(connection) for connection in connections]
@@ -118,7 +119,9 @@ async def run_workers(queues, seconds):
 
 
 async def main(system, address, workers, seconds):
-    async with {"zmqnet": open_service, "PostgreSQL": open_sql}[system](address, int(workers)) as queues:
+    async with {"zmqnet": open_service, "PostgreSQL": open_sql}[system](
+        address, int(workers)
+    ) as queues:
         for i in range(BACKLOG):
             await queues[0].submit(i % PRIORITIES)
         warmup = await run_workers(queues, WARMUP_SECONDS)
@@ -126,9 +129,16 @@ async def main(system, address, workers, seconds):
         durations = await run_workers(queues, float(seconds))
         rate = len(durations) / (time.monotonic() - begin)
 
-        counts, expected = await queues[0].counts(), {"ready": BACKLOG, "done": len(warmup) + len(durations)}
-        assert counts == expected, f"the queue contains {counts}, but the workers have counted {expected}"
-        print(json.dumps({"rate": rate, "median_ms": 1000 * statistics.median(durations)}), flush=True)
+        counts, expected = await queues[0].counts(), {
+            "ready": BACKLOG,
+            "done": len(warmup) + len(durations),
+        }
+        assert (
+            counts == expected
+        ), f"the queue contains {counts}, but the workers have counted {expected}"
+        print(
+            json.dumps({"rate": rate, "median_ms": 1000 * statistics.median(durations)}), flush=True
+        )
 
 
 asyncio.run(main(*sys.argv[1:]))

@@ -19,8 +19,13 @@ class Log(pysyncobj.SyncObj):
 
 
 def main(open_, ms, journal, *addresses):
-    log = Log(addresses[0], list(addresses[1:]), pysyncobj.SyncObjConf(
-        autoTick=False, journalFile=journal, appendEntriesPeriod=TICK_SECONDS))
+    log = Log(
+        addresses[0],
+        list(addresses[1:]),
+        pysyncobj.SyncObjConf(
+            autoTick=False, journalFile=journal, appendEntriesPeriod=TICK_SECONDS
+        ),
+    )
     while not (log.isReady() and log._isLeader()):
         log.doTick(TICK_SECONDS)
     begin, commits = time.monotonic() + WARMUP_SECONDS, 0

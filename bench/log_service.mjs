@@ -16,7 +16,10 @@ const Shop = service({
         },
         fill({ n }) {
             for (let i = this.orders.size, end = i + n; i < end; i++) {
-                const lines = [{ item: "tea", n: i }, { item: "rum", n: 1 }];
+                const lines = [
+                    { item: "tea", n: i },
+                    { item: "rum", n: 1 },
+                ];
                 this.orders.set(i, { customer: `customer ${i}`, total: i / 4, lines });
             }
         },
@@ -49,7 +52,8 @@ class RawShop {
     }
 }
 
-const openShop = (peers, dataDir, name) => open(Shop, { peers, name: name || undefined, dataDir, timeout: TIMEOUT_MS });
+const openShop = (peers, dataDir, name) =>
+    open(Shop, { peers, name: name || undefined, dataDir, timeout: TIMEOUT_MS });
 
 async function typed(peers, dataDir, name) {
     const shop = await openShop(peers, dataDir, name);
@@ -96,7 +100,10 @@ async function snapshot(peers, dataDir, name, records) {
         longest = Math.max(longest, now() - before);
     }
     const result = { longest_ms: 1000 * longest, seconds };
-    for (const [name, call] of [["query_scan_s", shop.scanInQuery], ["command_scan_s", shop.scanInCommand]]) {
+    for (const [name, call] of [
+        ["query_scan_s", shop.scanInQuery],
+        ["command_scan_s", shop.scanInCommand],
+    ]) {
         const before = now();
         await call();
         result[name] = now() - before;
@@ -105,5 +112,9 @@ async function snapshot(peers, dataDir, name, records) {
 }
 
 const [kind, ...rest] = process.argv.slice(2);
-console.log(JSON.stringify(await (kind === "snapshot" ? snapshot(...rest) : calls({ typed, raw }[kind], ...rest))));
+console.log(
+    JSON.stringify(
+        await (kind === "snapshot" ? snapshot(...rest) : calls({ typed, raw }[kind], ...rest)),
+    ),
+);
 process.exit();

@@ -86,7 +86,11 @@ async def typed(peers, directory, name):
 
 @contextlib.asynccontextmanager
 async def raw(peers, directory, name):
-    replica = zmqnet.Replica(peers, name, state=RawShop(), data_dir=directory) if name else contextlib.nullcontext()
+    replica = (
+        zmqnet.Replica(peers, name, state=RawShop(), data_dir=directory)
+        if name
+        else contextlib.nullcontext()
+    )
     with replica, zmqnet.Client(peers, timeout=TIMEOUT_SECONDS) as client:
         yield lambda: client.append_async("tea 1")
 
@@ -100,6 +104,7 @@ async def rate(call, open_, seconds):
             await call()
             calls += 1
         return calls
+
     return sum(await asyncio.gather(*(caller() for _ in range(open_)))) / (time.monotonic() - begin)
 
 
@@ -125,7 +130,12 @@ def snapshot(peers, directory, name, records):
             longest = max(longest, time.monotonic() - before)
         result = {"longest_ms": 1000 * longest, "seconds": time.monotonic() - begin}
         scans = {"query_scan_s": Shop.scan_in_query, "command_scan_s": Shop.scan_in_command}
-        print(json.dumps(result | {name: seconds_of(shop.call, scan) for name, scan in scans.items()}), flush=True)
+        print(
+            json.dumps(
+                result | {name: seconds_of(shop.call, scan) for name, scan in scans.items()}
+            ),
+            flush=True,
+        )
 
 
 def seconds_of(function, *arguments):
@@ -136,7 +146,9 @@ def seconds_of(function, *arguments):
 
 def examples(directory, records):
     """For each example, the median ratio of the times that the same calls take in a large service and in a small one."""
-    sys.path += [str(pathlib.Path(__file__).parents[1] / "examples" / name) for name in ("jobs", "shop")]
+    sys.path += [
+        str(pathlib.Path(__file__).parents[1] / "examples" / name) for name in ("jobs", "shop")
+    ]
     import jobs
     import shop
 
@@ -167,11 +179,16 @@ def examples(directory, records):
 
     basket, ratios = shop.Basket(customer="Ada", item="tea", quantity=1), {}
     for name, cls, run in ("jobs", FilledJobs, run_job), ("shop", FilledShop, run_order):
-        small, large = (zmqnet.open(cls, data_dir=f"{directory}-{name}-{size}", timeout=TIMEOUT_SECONDS) for size in ("small", "large"))
+        small, large = (
+            zmqnet.open(cls, data_dir=f"{directory}-{name}-{size}", timeout=TIMEOUT_SECONDS)
+            for size in ("small", "large")
+        )
         with small, large:
             for service in [small] + [large] * (int(records) // FEW_RECORDS):
                 service.call(cls.fill, FEW_RECORDS)
-            ratios[name] = statistics.median(seconds_of(run, large) / seconds_of(run, small) for _ in range(PAIRS))
+            ratios[name] = statistics.median(
+                seconds_of(run, large) / seconds_of(run, small) for _ in range(PAIRS)
+            )
     print(json.dumps(ratios), flush=True)
 
 
@@ -196,6 +213,7 @@ class Alarms:
 
 def timers(directory, pending):
     """A timer counts as fired when a watch has seen its commit."""
+
     def idle_percent():
         time.sleep(IDLE_SECONDS)  # for any snapshot
         begin = time.process_time()
@@ -214,7 +232,13 @@ def timers(directory, pending):
         result["pending_percent"] = idle_percent()
         late = [late_ms(1, 0.1) for _ in range(ALARMS)]
         rate = 1000 * FILL_RECORDS / late_ms(FILL_RECORDS, 2)
-        print(json.dumps(result | {"median_ms": statistics.median(late), "latest_ms": max(late), "rate": rate}), flush=True)
+        print(
+            json.dumps(
+                result
+                | {"median_ms": statistics.median(late), "latest_ms": max(late), "rate": rate}
+            ),
+            flush=True,
+        )
 
 
 if sys.argv[1] == "timers":

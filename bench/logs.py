@@ -26,29 +26,67 @@ from support.proc import Proc
 from support.wait import wait_until
 
 IN_LOOP, IN_THREAD, CLIENT = "zmqnet, `apply` in the loop", "zmqnet, `apply` in a thread", "zmqnet"
-NATS, NATS_UNSYNCED, PYSYNCOBJ = "NATS, `sync_interval: always`", "NATS, no sync", "PySyncObj, no sync"
+NATS, NATS_UNSYNCED, PYSYNCOBJ = (
+    "NATS, `sync_interval: always`",
+    "NATS, no sync",
+    "PySyncObj, no sync",
+)
 OURS = (IN_LOOP, IN_THREAD, CLIENT)
 # The logs that are compared, by the number of open appends.
-EMBEDDED = {1: (IN_LOOP, IN_THREAD, "dragonboat", "libraft", PYSYNCOBJ),
-            64: (IN_LOOP, IN_THREAD, "dragonboat", "libraft", PYSYNCOBJ),
-            4000: (IN_LOOP, IN_THREAD, "dragonboat", "libraft")}
-CLIENTS = {1: (CLIENT, "etcd", NATS, NATS_UNSYNCED),
-           64: (CLIENT, "etcd", NATS, NATS_UNSYNCED),
-           1000: (CLIENT, "etcd", NATS, NATS_UNSYNCED, IN_LOOP)}
-OFFERED = (200, 500, 1000, 2000, 5000, 10_000, 20_000, 50_000, 100_000, 200_000, 500_000, 1_000_000)  # appends a second
+EMBEDDED = {
+    1: (IN_LOOP, IN_THREAD, "dragonboat", "libraft", PYSYNCOBJ),
+    64: (IN_LOOP, IN_THREAD, "dragonboat", "libraft", PYSYNCOBJ),
+    4000: (IN_LOOP, IN_THREAD, "dragonboat", "libraft"),
+}
+CLIENTS = {
+    1: (CLIENT, "etcd", NATS, NATS_UNSYNCED),
+    64: (CLIENT, "etcd", NATS, NATS_UNSYNCED),
+    1000: (CLIENT, "etcd", NATS, NATS_UNSYNCED, IN_LOOP),
+}
+OFFERED = (
+    200,
+    500,
+    1000,
+    2000,
+    5000,
+    10_000,
+    20_000,
+    50_000,
+    100_000,
+    200_000,
+    500_000,
+    1_000_000,
+)  # appends a second
 KEEPS_UP = 0.9  # the share of an offered load that a log completes, unless it is saturated
 ENTRY_BYTES = 32  # bench/log.h
-ENTRY_SIZES = (ENTRY_BYTES, 1000, 12_000, 20_000, 40_000, 100_000, 300_000, 1_000_000)  # around the sizes of chunks
-SPARSE_RATE = 10  # appends a second: each finds an idle connection, on which TCP delays acknowledgements
+ENTRY_SIZES = (
+    ENTRY_BYTES,
+    1000,
+    12_000,
+    20_000,
+    40_000,
+    100_000,
+    300_000,
+    1_000_000,
+)  # around the sizes of chunks
+SPARSE_RATE = (
+    10  # appends a second: each finds an idle connection, on which TCP delays acknowledgements
+)
 
 Bottleneck = collections.namedtuple("Bottleneck", "apply_us disk_bytes_per_s entry_bytes")
-BOTTLENECKS = {"slow `apply`": Bottleneck(1000, None, ENTRY_BYTES), "slow disk": Bottleneck(0, 16 << 20, 8192)}
+BOTTLENECKS = {
+    "slow `apply`": Bottleneck(1000, None, ENTRY_BYTES),
+    "slow disk": Bottleneck(0, 16 << 20, 8192),
+}
 OVERLOAD = 10  # times the best rate
 BEST_OPEN = 128  # appends: they keep either bottleneck busy, and none is refused
 SAMPLE_SECONDS = 0.5  # of memory
 
 WATCHERS, WATCH_OPEN = (0, 1000, 10_000), (64, 4000)
-SERVICES = {"Python": env.ROOT / "bench/log_service.py", "Node.js": env.ROOT / "bench/log_service.mjs"}
+SERVICES = {
+    "Python": env.ROOT / "bench/log_service.py",
+    "Node.js": env.ROOT / "bench/log_service.mjs",
+}
 NODE_ADDON = env.BUILD / "sdk/node/zmqnet.node"
 SERVICE_LOADS = ((1, 1), (1, 64), (3, 1), (3, 64))  # replicas, open calls
 SERVICE_RECORDS = 200_000
@@ -68,8 +106,11 @@ LARGE_SECONDS = 120  # at most until all replicas have saved a large state
 SHARDS_SETTLE_SECONDS = 20  # until each shard has its preferred leader, and has quiesced
 GROWTH_SECONDS = 1800  # at most for four snapshots
 WAYS = {"kill -9": Mesh.kill, "SIGTERM": Mesh.end}
-CHANGES = {"growing from 3 replicas to 5 and back": grow_and_shrink, "replacing each of three machines": replace_each_machine,
-           "two members and a witness, `kill -9` of one member at a time": kill_either_machine}
+CHANGES = {
+    "growing from 3 replicas to 5 and back": grow_and_shrink,
+    "replacing each of three machines": replace_each_machine,
+    "two members and a witness, `kill -9` of one member at a time": kill_either_machine,
+}
 
 
 def missing(log):
@@ -78,7 +119,9 @@ def missing(log):
         return "not measured: apt-get install libraft-dev libuv1-dev"
     if log == "etcd" and not shutil.which("etcd"):
         return "not measured: apt-get install etcd-server"
-    if log == "etcd" and not (shutil.which("go") and (GOPATH / "src/go.etcd.io/etcd/clientv3").exists()):
+    if log == "etcd" and not (
+        shutil.which("go") and (GOPATH / "src/go.etcd.io/etcd/clientv3").exists()
+    ):
         return "not measured: apt-get install golang-go golang-etcd-server-dev"
     if log == "dragonboat" and not _build_go("log_dragonboat", "."):
         return "not measured: bench/log_dragonboat did not build; it needs Go, and fetches modules"
@@ -97,7 +140,10 @@ def missing(log):
 def _build_go(module, *packages):
     """Whether it has worked. Go's own messages go to the terminal."""
     command = ["go", "build", "-buildvcs=false", "-o", f"{env.BUILD}/bench/", *packages]
-    return shutil.which("go") and subprocess.run(command, cwd=env.ROOT / "bench" / module, check=False).returncode == 0
+    return (
+        shutil.which("go")
+        and subprocess.run(command, cwd=env.ROOT / "bench" / module, check=False).returncode == 0
+    )
 
 
 def rate(log, open_, seconds, directory):
@@ -115,7 +161,14 @@ def latencies(log, seconds, directory):
             command = [_etcd_client(), "rate", _start_etcd(procs, scratch)]
         steps = []
         for offered in OFFERED:
-            steps.append({"offered": offered, **_client(procs, seconds, *command, offered, round(1000 * seconds), ENTRY_BYTES)})
+            steps.append(
+                {
+                    "offered": offered,
+                    **_client(
+                        procs, seconds, *command, offered, round(1000 * seconds), ENTRY_BYTES
+                    ),
+                }
+            )
             if steps[-1]["rate"] < KEEPS_UP * offered:
                 break
         return {"steps": steps}
@@ -131,7 +184,9 @@ def sparse_latency(entry_bytes, keyed, seconds, directory):
             procs.append(Proc([program, *arguments], extra_env=_library() | key))
 
         if keyed:
-            subprocess.run([env.ZMQNET, "-p", path, "keys", "init"], check=True, capture_output=True)
+            subprocess.run(
+                [env.ZMQNET, "-p", path, "keys", "init"], check=True, capture_output=True
+            )
         for name in NAMES:
             start(name, "serve", path, name, scratch / name, 0)
         start("client", "rate", path, SPARSE_RATE, round(1000 * seconds), entry_bytes)
@@ -145,25 +200,53 @@ def overload(bottleneck, seconds, directory):
     """The best rate of a log with this bottleneck, from a closed loop; and then a new log under OVERLOAD times as much. The same
     log would be faster by then, since it recycles its WAL segments."""
     apply_us, disk_bytes_per_s, entry_bytes = BOTTLENECKS[bottleneck]
-    disk = {"LD_PRELOAD": str(_program("libslow_disk.so")), "DISK_BYTES_PER_S": str(disk_bytes_per_s)} if disk_bytes_per_s else {}
+    disk = (
+        {"LD_PRELOAD": str(_program("libslow_disk.so")), "DISK_BYTES_PER_S": str(disk_bytes_per_s)}
+        if disk_bytes_per_s
+        else {}
+    )
     program = _program("log_offered")
 
     def start(procs, scratch):
         path = _peers(scratch)
-        procs += [Proc([program, "serve", path, name, scratch / name, apply_us], extra_env=_library() | disk) for name in NAMES]
+        procs += [
+            Proc(
+                [program, "serve", path, name, scratch / name, apply_us],
+                extra_env=_library() | disk,
+            )
+            for name in NAMES
+        ]
         return path
 
     with _scratch(directory) as (procs, scratch):
-        best = _client(procs, seconds, program, "open", start(procs, scratch), BEST_OPEN, round(1000 * seconds), entry_bytes)["rate"]
+        best = _client(
+            procs,
+            seconds,
+            program,
+            "open",
+            start(procs, scratch),
+            BEST_OPEN,
+            round(1000 * seconds),
+            entry_bytes,
+        )["rate"]
     with _scratch(directory) as (procs, scratch):
         path = start(procs, scratch)
         replicas = list(procs)
-        client = Proc([program, "rate", path, round(OVERLOAD * best), round(1000 * seconds), entry_bytes], extra_env=_library())
+        client = Proc(
+            [program, "rate", path, round(OVERLOAD * best), round(1000 * seconds), entry_bytes],
+            extra_env=_library(),
+        )
         procs.append(client)
         wait_until(lambda: client.out.matching("^loading$"), START_SECONDS, "the load")
         begin, memory = time.monotonic(), []
         while (at := time.monotonic() - begin) < seconds:
-            memory.append({"at": at, "replica": max(resident_bytes(proc.pid) for proc in replicas), "client": resident_bytes(client.pid)})
+            memory.append(
+                {
+                    "at": at,
+                    "replica": max(resident_bytes(proc.pid) for proc in replicas),
+                    "client": resident_bytes(client.pid),
+                }
+            )
             time.sleep(SAMPLE_SECONDS)
         return {"best": best, "memory": memory, **_result([client], seconds)}
 
@@ -178,12 +261,18 @@ def _scratch(directory):
         for proc in procs:
             proc.kill()
         # A child that writes a snapshot may write for a moment more.
-        wait_until(lambda: shutil.rmtree(scratch, ignore_errors=True) or not scratch.exists(), START_SECONDS, "no files")
+        wait_until(
+            lambda: shutil.rmtree(scratch, ignore_errors=True) or not scratch.exists(),
+            START_SECONDS,
+            "no files",
+        )
 
 
 def _result(procs, seconds):
     """What the process with the load prints."""
-    wait_until(lambda: any(proc.code is not None for proc in procs), START_SECONDS + seconds, "a result")
+    wait_until(
+        lambda: any(proc.code is not None for proc in procs), START_SECONDS + seconds, "a result"
+    )
     ended = next(proc for proc in procs if proc.code is not None)
     ended.wait()
     if ended.code != 0:
@@ -203,7 +292,11 @@ def _program(name):
 def broadcast(apply, open_, seconds, directory):
     """The median time of a broadcast of the leader beside so many open entries."""
     with _scratch(directory) as (procs, scratch):
-        return {"broadcast_us": _zmqnet(procs, scratch, open_, round(1000 * seconds), apply, "broadcasts")["broadcast_us"]}
+        return {
+            "broadcast_us": _zmqnet(
+                procs, scratch, open_, round(1000 * seconds), apply, "broadcasts"
+            )["broadcast_us"]
+        }
 
 
 def reads(seconds, directory):
@@ -222,7 +315,12 @@ def records(directory):
     """The import of RECORDS records, and the longest call during their snapshot."""
     with _scratch(directory) as (procs, scratch):
         path = _peers(scratch)
-        procs += [Proc([_program("log_records"), path, name, scratch / name, RECORDS], extra_env=_library()) for name in NAMES]
+        procs += [
+            Proc(
+                [_program("log_records"), path, name, scratch / name, RECORDS], extra_env=_library()
+            )
+            for name in NAMES
+        ]
         return _result(procs, LARGE_SECONDS)
 
 
@@ -245,7 +343,11 @@ def several(logs, seconds, directory):
 def _sharded_peers(scratch, count):
     path = _peers(scratch)
     if count > 0:
-        path.write_text(json.dumps({**json.loads(path.read_text()), "logs": [{"name": "bench", "shards": count}]}))
+        path.write_text(
+            json.dumps(
+                {**json.loads(path.read_text()), "logs": [{"name": "bench", "shards": count}]}
+            )
+        )
     return path
 
 
@@ -253,8 +355,14 @@ def sharded_rate(count, open_, seconds, directory):
     """Commits per second from one client, with evenly spread keys, at three replicas with so many shards."""
     with _scratch(directory) as (procs, scratch):
         path, program = _sharded_peers(scratch, count), _program("log_shards")
-        procs += [Proc([program, path, name, scratch / name], extra_env=_library()) for name in NAMES]
-        return {"rate": _client(procs, seconds, program, path, "load", open_, round(1000 * seconds))["rate"]}
+        procs += [
+            Proc([program, path, name, scratch / name], extra_env=_library()) for name in NAMES
+        ]
+        return {
+            "rate": _client(procs, seconds, program, path, "load", open_, round(1000 * seconds))[
+                "rate"
+            ]
+        }
 
 
 def shards(count, idle_seconds, directory):
@@ -280,20 +388,35 @@ def shards(count, idle_seconds, directory):
         time.sleep(SHARDS_SETTLE_SECONDS)
         before = [cpu_us(replica.pid) for replica in replicas]
         time.sleep(idle_seconds)
-        cores = max(cpu_us(replica.pid) - us for replica, us in zip(replicas, before)) / 1e6 / idle_seconds
+        cores = (
+            max(cpu_us(replica.pid) - us for replica, us in zip(replicas, before))
+            / 1e6
+            / idle_seconds
+        )
         resident = max(resident_bytes(replica.pid) for replica in replicas)
         failover = commit_all(replicas[0].pid)
         for replica in replicas:
             replica.kill()
         for name in NAMES:
             start(name, scratch / name)
-        return {"founding": founding, "idle_cores": cores, "bytes": resident, "failover": failover, "start": commit_all()}
+        return {
+            "founding": founding,
+            "idle_cores": cores,
+            "bytes": resident,
+            "failover": failover,
+            "start": commit_all(),
+        }
 
 
 def simulated_shards(replicas, count):
     """What the busiest of so many simulated replicas does for each commit."""
-    return json.loads(subprocess.run([_program("log_shards_sim"), str(replicas), str(count)], check=True,
-                                     stdout=subprocess.PIPE).stdout)
+    return json.loads(
+        subprocess.run(
+            [_program("log_shards_sim"), str(replicas), str(count)],
+            check=True,
+            stdout=subprocess.PIPE,
+        ).stdout
+    )
 
 
 def large(mib, directory):
@@ -302,12 +425,27 @@ def large(mib, directory):
         path = _peers(scratch)
 
         def start(name):
-            procs.append(Proc([_program("log_large"), path, name, scratch / name, mib,
-                               WRITES if name == writer else 0], extra_env=_library()))
+            procs.append(
+                Proc(
+                    [
+                        _program("log_large"),
+                        path,
+                        name,
+                        scratch / name,
+                        mib,
+                        WRITES if name == writer else 0,
+                    ],
+                    extra_env=_library(),
+                )
+            )
             return procs[-1]
 
         def wait_for(line, *some, times=1):
-            wait_until(lambda: all(len(proc.out.matching(f"^{line}$")) >= times for proc in some), LARGE_SECONDS, f"all {line}")
+            wait_until(
+                lambda: all(len(proc.out.matching(f"^{line}$")) >= times for proc in some),
+                LARGE_SECONDS,
+                f"all {line}",
+            )
 
         def seconds():
             return [json.loads(line) for line in replicas[writer].out.matching("^{")[1:]]
@@ -323,16 +461,26 @@ def large(mib, directory):
         wait_for("ready", start(lost))
         took, known = time.monotonic() - begin, len(seconds())
         wait_until(lambda: len(seconds()) > known, START_SECONDS, "the last second")
-        return {"pause_ms": _longest(saving), "sync_ms": _longest(saving, "sync_us"), "late": _sum(saving, "late") / _sum(saving, "writes"),
-                "back_seconds": took, "back_pause_ms": _longest(seconds()[len(saving):])}
+        return {
+            "pause_ms": _longest(saving),
+            "sync_ms": _longest(saving, "sync_us"),
+            "late": _sum(saving, "late") / _sum(saving, "writes"),
+            "back_seconds": took,
+            "back_pause_ms": _longest(seconds()[len(saving) :]),
+        }
 
 
 def growth(mib, seconds, directory):
     """Commits a second, and the bytes that a replica writes for each, with a state of this size."""
     with _scratch(directory) as (procs, scratch):
         path = _peers(scratch)
-        procs += [Proc([_program("log_growth"), path, name, scratch / name, mib, round(1000 * seconds)], extra_env=_library())
-                  for name in NAMES]
+        procs += [
+            Proc(
+                [_program("log_growth"), path, name, scratch / name, mib, round(1000 * seconds)],
+                extra_env=_library(),
+            )
+            for name in NAMES
+        ]
         return _result(procs, GROWTH_SECONDS)
 
 
@@ -340,7 +488,10 @@ def watch(watchers, open_, seconds, directory):
     """Commits a second beside so many watchers, and how long these wait for a change."""
     with _scratch(directory) as (procs, scratch):
         path, program = _peers(scratch), _program("log_watch")
-        procs += [Proc([program, "serve", path, name, scratch / name, open_], extra_env=_library()) for name in NAMES]
+        procs += [
+            Proc([program, "serve", path, name, scratch / name, open_], extra_env=_library())
+            for name in NAMES
+        ]
         return _client(procs, seconds, program, "watch", path, watchers, round(1000 * seconds))
 
 
@@ -350,14 +501,20 @@ def service(language, kind, replicas, open_, seconds, directory):
         path, start = _peers(scratch, NAMES[:replicas]), _service_starter(language, scratch)
         if replicas > 1:
             procs += [start(kind, path, scratch / name, name) for name in NAMES]
-        procs.append(start(kind, path, scratch / "own", "" if replicas > 1 else NAMES[0], open_, seconds))
+        procs.append(
+            start(kind, path, scratch / "own", "" if replicas > 1 else NAMES[0], open_, seconds)
+        )
         return _result(procs, START_SECONDS + seconds)
 
 
 def service_snapshot(language, directory):
     with _scratch(directory) as (procs, scratch):
         start = _service_starter(language, scratch)
-        procs.append(start("snapshot", _peers(scratch, NAMES[:1]), scratch / "own", NAMES[0], SERVICE_RECORDS))
+        procs.append(
+            start(
+                "snapshot", _peers(scratch, NAMES[:1]), scratch / "own", NAMES[0], SERVICE_RECORDS
+            )
+        )
         return _result(procs, LARGE_SECONDS)
 
 
@@ -384,7 +541,18 @@ def job_queue(system, workers, seconds, directory):
                 return {**load(url), "version": postgresql.version()}
         path = _peers(scratch)
         for name in NAMES:
-            python("-m", "zmqnet", "serve", "jobs:Jobs", "-p", path, "-n", name, "--data", scratch / name)
+            python(
+                "-m",
+                "zmqnet",
+                "serve",
+                "jobs:Jobs",
+                "-p",
+                path,
+                "-n",
+                name,
+                "--data",
+                scratch / name,
+            )
         return load(path)
 
 
@@ -394,7 +562,11 @@ def _service_starter(language, scratch):
         command = [sys.executable, "-B", SERVICES[language]]
         variables = {**_library(), "PYTHONPATH": str(env.ROOT / "sdk/python")}
     else:  # Node.js looks for a package beside the program, and the package for the addon in itself
-        package = shutil.copytree(env.ROOT / "sdk/node", scratch / "node_modules/zmqnet", ignore=shutil.ignore_patterns("node_modules"))
+        package = shutil.copytree(
+            env.ROOT / "sdk/node",
+            scratch / "node_modules/zmqnet",
+            ignore=shutil.ignore_patterns("node_modules"),
+        )
         (package / NODE_ADDON.name).symlink_to(NODE_ADDON)
         command, variables = ["node", shutil.copy(SERVICES[language], scratch)], {}
     return lambda *arguments: Proc([*command, *arguments], extra_env=variables)
@@ -428,21 +600,36 @@ def _peers(scratch, names=NAMES):
 
 def _zmqnet(procs, scratch, open_, ms, apply="loop", load="load"):
     path = _peers(scratch)
-    procs += [Proc([_program("log_zmqnet"), path, name, scratch / name, open_, ms, apply, load],
-                   extra_env=_library())
-              for name in NAMES]
+    procs += [
+        Proc(
+            [_program("log_zmqnet"), path, name, scratch / name, open_, ms, apply, load],
+            extra_env=_library(),
+        )
+        for name in NAMES
+    ]
     return _result(procs, ms / 1000)
 
 
 def _start_several(procs, scratch, logs):
     """Returns the peers file."""
     path = _peers(scratch)
-    procs += [Proc([_program("log_several"), path, name, scratch / name, logs], extra_env=_library()) for name in NAMES]
+    procs += [
+        Proc([_program("log_several"), path, name, scratch / name, logs], extra_env=_library())
+        for name in NAMES
+    ]
     return path
 
 
 def _submit(procs, scratch, open_, ms, logs=1):
-    return _client(procs, ms / 1000, _program("log_several"), _start_several(procs, scratch, logs), open_, ms, logs)
+    return _client(
+        procs,
+        ms / 1000,
+        _program("log_several"),
+        _start_several(procs, scratch, logs),
+        open_,
+        ms,
+        logs,
+    )
 
 
 def _raft_library(program, procs, scratch, open_, ms):
@@ -455,13 +642,25 @@ def _raft_library(program, procs, scratch, open_, ms):
 
 @functools.cache
 def _etcd_client():
-    subprocess.run(["go", "build", "-o", _program("log_etcd"), env.ROOT / "bench" / "log_etcd.go"], check=True,
-                   env=os.environ | {"GO111MODULE": "off", "GOPATH": str(GOPATH)})
+    subprocess.run(
+        ["go", "build", "-o", _program("log_etcd"), env.ROOT / "bench" / "log_etcd.go"],
+        check=True,
+        env=os.environ | {"GO111MODULE": "off", "GOPATH": str(GOPATH)},
+    )
     return _program("log_etcd")
 
 
 def _etcd(procs, scratch, open_, ms):
-    return _client(procs, ms / 1000, _etcd_client(), "open", _start_etcd(procs, scratch), open_, ms, ENTRY_BYTES)
+    return _client(
+        procs,
+        ms / 1000,
+        _etcd_client(),
+        "open",
+        _start_etcd(procs, scratch),
+        open_,
+        ms,
+        ENTRY_BYTES,
+    )
 
 
 def _start_etcd(procs, scratch):
@@ -469,15 +668,37 @@ def _start_etcd(procs, scratch):
     clients, peers = ([f"127.0.0.1:{port}" for port in ports.take(3)] for _ in range(2))
     cluster = ",".join(f"{name}=http://{peer}" for name, peer in zip(NAMES, peers))
     for name, client, peer in zip(NAMES, clients, peers):
-        procs.append(Proc(["etcd", "--name", name, "--data-dir", scratch / name, "--initial-cluster", cluster,
-                           "--listen-client-urls", f"http://{client}", "--advertise-client-urls", f"http://{client}",
-                           "--listen-peer-urls", f"http://{peer}", "--initial-advertise-peer-urls", f"http://{peer}"]))
-    return wait_until(lambda: next(filter(_leads_etcd, clients), None), START_SECONDS, "a leader of etcd")
+        procs.append(
+            Proc(
+                [
+                    "etcd",
+                    "--name",
+                    name,
+                    "--data-dir",
+                    scratch / name,
+                    "--initial-cluster",
+                    cluster,
+                    "--listen-client-urls",
+                    f"http://{client}",
+                    "--advertise-client-urls",
+                    f"http://{client}",
+                    "--listen-peer-urls",
+                    f"http://{peer}",
+                    "--initial-advertise-peer-urls",
+                    f"http://{peer}",
+                ]
+            )
+        )
+    return wait_until(
+        lambda: next(filter(_leads_etcd, clients), None), START_SECONDS, "a leader of etcd"
+    )
 
 
 def _leads_etcd(address):
     try:
-        with urllib.request.urlopen(f"http://{address}/v3/maintenance/status", b"{}", timeout=1) as answer:
+        with urllib.request.urlopen(
+            f"http://{address}/v3/maintenance/status", b"{}", timeout=1
+        ) as answer:
             status = json.load(answer)
     except OSError:
         return False
@@ -489,23 +710,34 @@ def _nats(procs, scratch, open_, ms, settings=""):
     clients, peers = ([f"127.0.0.1:{port}" for port in ports.take(3)] for _ in range(2))
     for name, client, peer in zip(NAMES, clients, peers):
         config = scratch / f"{name}.conf"
-        config.write_text(f"""server_name: {name}
+        config.write_text(
+            f"""server_name: {name}
 listen: {client}
 jetstream {{
   store_dir: "{scratch / name}"
   {settings}
 }}
-cluster {{ name: logs, listen: {peer}, routes: [{", ".join(f"nats://{route}" for route in peers)}] }}""")
+cluster {{ name: logs, listen: {peer}, routes: [{", ".join(f"nats://{route}" for route in peers)}] }}"""
+        )
         procs.append(Proc([_program("nats-server"), "-c", config]))
     stream = wait_until(lambda: _make_stream(clients[0]), START_SECONDS, "a stream of NATS")
-    return _client(procs, ms / 1000, _program("log_nats"), open_, ms, clients[NAMES.index(stream["cluster"]["leader"])])
+    return _client(
+        procs,
+        ms / 1000,
+        _program("log_nats"),
+        open_,
+        ms,
+        clients[NAMES.index(stream["cluster"]["leader"])],
+    )
 
 
 def _make_stream(address):
     stream = json.dumps({"name": "log", "subjects": ["log"], "num_replicas": 3, "storage": "file"})
     request = f"SUB made 1\r\nPUB $JS.API.STREAM.CREATE.log made {len(stream)}\r\n{stream}\r\n"
     try:
-        with socket.create_connection(address.split(":"), timeout=1) as connection, connection.makefile("r") as lines:
+        with socket.create_connection(
+            address.split(":"), timeout=1
+        ) as connection, connection.makefile("r") as lines:
             connection.sendall(("CONNECT {}\r\n" + request).encode())
             made = next(json.loads(line) for line in lines if line.startswith('{"type"'))
     except OSError:
@@ -516,14 +748,33 @@ def _make_stream(address):
 def _pysyncobj(procs, scratch, open_, ms):
     addresses = [f"127.0.0.1:{port}" for port in ports.take(3)]
     for i, name in enumerate(NAMES):
-        procs.append(Proc([sys.executable, env.ROOT / "bench/log_pysyncobj.py", open_, ms, scratch / name, *addresses[i:], *addresses[:i]]))
+        procs.append(
+            Proc(
+                [
+                    sys.executable,
+                    env.ROOT / "bench/log_pysyncobj.py",
+                    open_,
+                    ms,
+                    scratch / name,
+                    *addresses[i:],
+                    *addresses[:i],
+                ]
+            )
+        )
     return _result(procs, ms / 1000)
 
 
-START = {IN_LOOP: _zmqnet, IN_THREAD: functools.partial(_zmqnet, apply="thread"), CLIENT: _submit,
-         "dragonboat": functools.partial(_raft_library, "log_dragonboat"), "libraft": functools.partial(_raft_library, "log_raft"),
-         NATS: functools.partial(_nats, settings="sync_interval: always"), NATS_UNSYNCED: _nats,
-         "etcd": _etcd, PYSYNCOBJ: _pysyncobj}
+START = {
+    IN_LOOP: _zmqnet,
+    IN_THREAD: functools.partial(_zmqnet, apply="thread"),
+    CLIENT: _submit,
+    "dragonboat": functools.partial(_raft_library, "log_dragonboat"),
+    "libraft": functools.partial(_raft_library, "log_raft"),
+    NATS: functools.partial(_nats, settings="sync_interval: always"),
+    NATS_UNSYNCED: _nats,
+    "etcd": _etcd,
+    PYSYNCOBJ: _pysyncobj,
+}
 
 
 @contextlib.contextmanager
@@ -541,6 +792,7 @@ def _counters(mesh):
 @contextlib.contextmanager
 def store():
     """The key-value store. Yields a function that ends the leader and measures the pause of writes."""
+
     def fail_leader(way):
         _, pause = kv.fail_leader(mesh, counters, lambda name: WAYS[way](mesh, name))
         return {"pause_ms": 1000 * pause}
@@ -557,6 +809,8 @@ def sick_disk(how):
         name, begin = kv.leader(mesh), time.monotonic()
         others = [other for other in mesh.names if other != name]
         with SICK[how](disks[name]):
-            wait_until(lambda: kv.leader(mesh, others) != name, START_SECONDS, f"a leader beside {name}")
+            wait_until(
+                lambda: kv.leader(mesh, others) != name, START_SECONDS, f"a leader beside {name}"
+            )
             kv.wait_for_writes(counters)
         return {"pause_ms": 1000 * kv.longest_pause(counters, begin)}

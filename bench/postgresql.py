@@ -26,7 +26,10 @@ def _programs():
     """Returns the directory of the server's programs, or None. Debian does not put them on the PATH."""
     if found := shutil.which("postgres"):
         return pathlib.Path(found).resolve().parent
-    return max((path.parent for path in pathlib.Path("/usr/lib/postgresql").glob("*/bin/postgres")), default=None)
+    return max(
+        (path.parent for path in pathlib.Path("/usr/lib/postgresql").glob("*/bin/postgres")),
+        default=None,
+    )
 
 
 def _owner():
@@ -37,7 +40,16 @@ def _owner():
 def _command(program, *arguments):
     prefix = []
     if owner := _owner():
-        prefix = ["setpriv", "--reuid", owner.pw_uid, "--regid", owner.pw_gid, "--clear-groups", "--pdeathsig", "keep"]
+        prefix = [
+            "setpriv",
+            "--reuid",
+            owner.pw_uid,
+            "--regid",
+            owner.pw_gid,
+            "--clear-groups",
+            "--pdeathsig",
+            "keep",
+        ]
     return [*prefix, _programs() / program, *arguments]
 
 
@@ -64,7 +76,11 @@ def version():
 def _server(data, port):
     with Proc(_command("postgres", "-D", data, "-p", port), cwd="/") as server:
         try:
-            wait_until(lambda: server.err.matching("ready to accept"), START_SECONDS, f"PostgreSQL starts in {data}")
+            wait_until(
+                lambda: server.err.matching("ready to accept"),
+                START_SECONDS,
+                f"PostgreSQL starts in {data}",
+            )
             yield
         finally:
             server.signal(signal.SIGQUIT)  # SIGKILL would leave the server's shared memory behind
@@ -82,15 +98,35 @@ def cluster(directory):
             os.chown(path, owner.pw_uid, owner.pw_gid)
     url = f"postgresql://bench:{password.read_text()}@127.0.0.1:{port}/postgres"
 
-    _run("initdb", "--username=bench", "--auth=scram-sha-256", "--pwfile", password, "--locale=C", primary)
+    _run(
+        "initdb",
+        "--username=bench",
+        "--auth=scram-sha-256",
+        "--pwfile",
+        password,
+        "--locale=C",
+        primary,
+    )
     with open(primary / "postgresql.conf", "a", encoding="ascii") as file:
         file.write(SETTINGS)
     with contextlib.ExitStack() as servers:
         servers.enter_context(_server(primary, port))
         for standby_port in standby_ports:
             standby = directory / f"standby-{standby_port}"
-            _run("pg_basebackup", "--dbname", url, "--pgdata", standby, "--write-recovery-conf", "--checkpoint=fast")
+            _run(
+                "pg_basebackup",
+                "--dbname",
+                url,
+                "--pgdata",
+                standby,
+                "--write-recovery-conf",
+                "--checkpoint=fast",
+            )
             servers.enter_context(_server(standby, standby_port))
         query = "SELECT count(*) FROM pg_stat_replication WHERE state = 'streaming' AND sync_state = 'quorum'"
-        wait_until(lambda: _run("psql", "-XAtc", query, url) == "2", START_SECONDS, "two synchronous standbys")
+        wait_until(
+            lambda: _run("psql", "-XAtc", query, url) == "2",
+            START_SECONDS,
+            "two synchronous standbys",
+        )
         yield url

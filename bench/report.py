@@ -79,20 +79,35 @@ def _goals_table(rows):
         if value is None:
             return "not measured"
         return "yes" if (value >= goal if bound == "at least" else value < goal) else "**no**"
-    return table(["what is measured", "goal", "result, in the unit of the goal", "reached"],
-                 [[what, f"{bound} {goal:g} {unit}".strip(), number(value, 3 if value and value < 10 else 1), reached(bound, goal, value)]
-                  for what, bound, goal, value, unit in rows])
+
+    return table(
+        ["what is measured", "goal", "result, in the unit of the goal", "reached"],
+        [
+            [
+                what,
+                f"{bound} {goal:g} {unit}".strip(),
+                number(value, 3 if value and value < 10 else 1),
+                reached(bound, goal, value),
+            ]
+            for what, bound, goal, value, unit in rows
+        ],
+    )
 
 
 def _origin(part, results):
     m, others = results.machine, results.end["other_cores"]
     failed = collections.Counter(r["system"] for r in results.of("failed"))
-    gaps = "".join(f" Runs of {system} that failed, and are left out: {count}." for system, count in failed.items())
-    return (f"<sub>`make bench ONLY={part}`, zmqnet {m['version']} at commit {m['commit']}, {m['date']}. "
-            f"{m['cpu']}, {m['cores']} cores, {m['kernel']}; "
-            f"{m['disk']}. Load average {m['load_average']:.1f} before and {results.end['load_average']:.1f} after; "
-            f"other work took {others:.2f} cores{', which disturbs the figures' if others > OTHER_CORES_MAX else ''}."
-            f"{'' if m['pinned'] else ' No process could be pinned to a core.'}{gaps}</sub>\n")
+    gaps = "".join(
+        f" Runs of {system} that failed, and are left out: {count}."
+        for system, count in failed.items()
+    )
+    return (
+        f"<sub>`make bench ONLY={part}`, zmqnet {m['version']} at commit {m['commit']}, {m['date']}. "
+        f"{m['cpu']}, {m['cores']} cores, {m['kernel']}; "
+        f"{m['disk']}. Load average {m['load_average']:.1f} before and {results.end['load_average']:.1f} after; "
+        f"other work took {others:.2f} cores{', which disturbs the figures' if others > OTHER_CORES_MAX else ''}."
+        f"{'' if m['pinned'] else ' No process could be pinned to a core.'}{gaps}</sub>\n"
+    )
 
 
 def _replace(page, part, text):
@@ -105,11 +120,17 @@ def _replace(page, part, text):
 def drop_other_versions(page, version):
     """So that a run of some parts leaves no figures of an earlier version beside its own. 0.3.0-dev and 0.3.1 both count as 0.3."""
     major, minor, _ = version.split(".")
-    for part, text in re.findall(r"<!-- (\w+) -->\n(.*?)<!-- end of \1 -->", page.read_text(encoding="utf-8"), re.S):
+    for part, text in re.findall(
+        r"<!-- (\w+) -->\n(.*?)<!-- end of \1 -->", page.read_text(encoding="utf-8"), re.S
+    ):
         if f", zmqnet {major}.{minor}." not in text:
             for plot in re.findall(r"\]\(([\w-]+\.svg)\)", text):
                 (page.parent / plot).unlink(missing_ok=True)
-            _replace(page, part, f"Not measured for this version. `make bench ONLY={part}` writes the figures here.\n")
+            _replace(
+                page,
+                part,
+                f"Not measured for this version. `make bench ONLY={part}` writes the figures here.\n",
+            )
 
 
 def write(part, results, report, drafts):

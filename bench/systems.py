@@ -26,7 +26,10 @@ LOADS = {
     "1 client with 256 broadcasts in flight": Load(1, inflight=256),
     "27 clients at one replica, messages of 64 KiB": Load(27, bytes=65536),
 }
-PATTERN_LOADS = ("1 client", "27 clients at one replica")  # the clients of zmqnet-pattern have no other loads
+PATTERN_LOADS = (
+    "1 client",
+    "27 clients at one replica",
+)  # the clients of zmqnet-pattern have no other loads
 
 START_SECONDS = 60
 LOAD_EXTRA_SECONDS = 20  # a load above its time by this much is killed
@@ -56,14 +59,14 @@ class Pins:
         cores = sorted(os.sched_getaffinity(0))
         self._share = max(1, len(cores) // (replicas + 1))
         self._pinned = can_pin()
-        self._load, self._others = cores[:self._share], cores[self._share:]
+        self._load, self._others = cores[: self._share], cores[self._share :]
 
     def load(self):
         return self._prefix(self._load)
 
     def replica(self, i):
         first = i * self._share % max(1, len(self._others))
-        return self._prefix(self._others[first:first + self._share])
+        return self._prefix(self._others[first : first + self._share])
 
     def _prefix(self, cores):
         return ["taskset", "-c", ",".join(map(str, cores))] if self._pinned else []
@@ -81,9 +84,16 @@ class Mesh:
         above = (1000, 2000) if system in PATTERNS else ()
         self._addresses = [f"127.0.0.1:{port}" for port in ports.take(count, above)]
         self._names = [f"r{i:02}" for i in range(count)]
-        self.peers.write_text(json.dumps({"replicas": [
-            {"name": name, "address": address}
-            for name, address in zip(self._names, self._addresses)]}))
+        self.peers.write_text(
+            json.dumps(
+                {
+                    "replicas": [
+                        {"name": name, "address": address}
+                        for name, address in zip(self._names, self._addresses)
+                    ]
+                }
+            )
+        )
         self._procs = []
         if keyed:
             _run([*self._command(), "keys", "init"]).check_returncode()
@@ -106,7 +116,11 @@ class Mesh:
     def _command(self):
         if self.system in PATTERNS:
             return [env.BUILD / "zmqnet-pattern", self.system, "-p", self.peers]
-        return [env.ZMQNET if self.system == "zmqnet" else env.BUILD / "bench" / self.system, "-p", self.peers]
+        return [
+            env.ZMQNET if self.system == "zmqnet" else env.BUILD / "bench" / self.system,
+            "-p",
+            self.peers,
+        ]
 
     def _serve(self, i):
         if self.system == "zmqnet":
@@ -118,11 +132,36 @@ class Mesh:
     def _bench(self, load, seconds):
         duration = f"{round(seconds * 1000)}ms"
         if self.system in PATTERNS:
-            return [*self._command(), "bench", "-n", self._names[0], "-c", load.clients,
-                    "-d", duration]
-        return [*self._command(), "bench", "-c", load.clients, "--inflight", load.inflight,
-                "-s", load.bytes, "-d", duration, "--warmup", WARMUP, "--json", "--quiet", "-X",
-                "-q", "majority" if self._dead else "all", *([] if load.spread else ["-n", self._names[0]])]
+            return [
+                *self._command(),
+                "bench",
+                "-n",
+                self._names[0],
+                "-c",
+                load.clients,
+                "-d",
+                duration,
+            ]
+        return [
+            *self._command(),
+            "bench",
+            "-c",
+            load.clients,
+            "--inflight",
+            load.inflight,
+            "-s",
+            load.bytes,
+            "-d",
+            duration,
+            "--warmup",
+            WARMUP,
+            "--json",
+            "--quiet",
+            "-X",
+            "-q",
+            "majority" if self._dead else "all",
+            *([] if load.spread else ["-n", self._names[0]]),
+        ]
 
     # ---- start ----
 
@@ -176,9 +215,21 @@ class Mesh:
     def asyncio_rate(self, seconds):
         """Broadcasts a second of a client in Python."""
         library = env.ZMQNET.parent / "src"
-        done = _run([*self._pins.load(), "env", f"LD_LIBRARY_PATH={library}", f"PYTHONPATH={env.ROOT / 'sdk/python'}",
-                     "python3", "-B", env.ROOT / "bench/asyncio_client.py", self.peers, self._names[0], seconds],
-                    seconds + LOAD_EXTRA_SECONDS)
+        done = _run(
+            [
+                *self._pins.load(),
+                "env",
+                f"LD_LIBRARY_PATH={library}",
+                f"PYTHONPATH={env.ROOT / 'sdk/python'}",
+                "python3",
+                "-B",
+                env.ROOT / "bench/asyncio_client.py",
+                self.peers,
+                self._names[0],
+                seconds,
+            ],
+            seconds + LOAD_EXTRA_SECONDS,
+        )
         if done.returncode != 0:
             raise Failed(done.stderr[-300:])
         return float(done.stdout)
@@ -198,18 +249,29 @@ class Mesh:
 
 
 def _wait_ready(proc):
-    wait_until(lambda: proc.out.matching("^ready ") or proc.code is not None, START_SECONDS,
-               f"{proc} is ready")
+    wait_until(
+        lambda: proc.out.matching("^ready ") or proc.code is not None,
+        START_SECONDS,
+        f"{proc} is ready",
+    )
     if proc.code is not None:
         raise Failed(f"{proc} ended: {proc.err.text()}")
 
 
 def _run(argv, timeout=None):
-    return subprocess.run([str(arg) for arg in argv], env=env.clean(), stdin=subprocess.DEVNULL,
-                          capture_output=True, text=True, timeout=timeout, check=False)
+    return subprocess.run(
+        [str(arg) for arg in argv],
+        env=env.clean(),
+        stdin=subprocess.DEVNULL,
+        capture_output=True,
+        text=True,
+        timeout=timeout,
+        check=False,
+    )
 
 
 # ---- figures of the kernel ----
+
 
 def cpu_us(pid):
     """CPU time of a process, all threads. The hundredths of a second of /proc/PID/stat are too coarse
@@ -242,8 +304,9 @@ class OtherWork:
     @staticmethod
     def _others_us():
         with open("/proc/stat", encoding="ascii") as file:
-            user, nice, system, _idle, _iowait, irq, softirq, steal = \
-                (int(n) for n in file.readline().split()[1:9])
+            user, nice, system, _idle, _iowait, irq, softirq, steal = (
+                int(n) for n in file.readline().split()[1:9]
+            )
         busy_us = (user + nice + system + irq + softirq + steal) * 1e6 / os.sysconf("SC_CLK_TCK")
         ended = resource.getrusage(resource.RUSAGE_CHILDREN)
         running = [os.getpid(), *children(os.getpid())]
@@ -266,10 +329,18 @@ def disk(directory):
 def machine():
     """The facts about the machine that a reader needs to compare figures."""
     with open("/proc/cpuinfo", encoding="ascii", errors="replace") as file:
-        model = next((line.split(":")[1].strip() for line in file if line.startswith("model name")),
-                     "unknown processor")
+        model = next(
+            (line.split(":")[1].strip() for line in file if line.startswith("model name")),
+            "unknown processor",
+        )
     commit = _run(["sh", "-c", 'git -C "$0" rev-parse --short=8 HEAD', env.ROOT]).stdout.strip()
     version = re.search(r"\d+\.\d+\.\d+(-\w+)?", _run([env.ZMQNET, "version"]).stdout)[0]
-    return {"version": version, "commit": commit or "unknown", "load_average": os.getloadavg()[0],
-            "cpu": model, "cores": len(os.sched_getaffinity(0)), "pinned": can_pin(),
-            "kernel": f"{os.uname().sysname} {os.uname().release}"}
+    return {
+        "version": version,
+        "commit": commit or "unknown",
+        "load_average": os.getloadavg()[0],
+        "cpu": model,
+        "cores": len(os.sched_getaffinity(0)),
+        "pinned": can_pin(),
+        "kernel": f"{os.uname().sysname} {os.uname().release}",
+    }

@@ -11,13 +11,16 @@ NESTED = "a conditional expression inside another one: use if, or name the inner
 ASSIGNED = "an assignment to a conditional expression: use if and else"
 COMMA = "the comma operator outside the head of a for: write two statements"
 
-TOKEN = re.compile(r"""
+TOKEN = re.compile(
+    r"""
     (?P<skip> /\*.*?\*/ | //[^\n]* | \\\n )
   | (?P<directive> ^\#[ ]*(?: define[ ]+\w+(?:\([^)]*\))? | \w+ ) )
   | "(?:\\.|[^"\\\n])*" | '(?:\\.|[^'\\\n])*' | `(?:\\.|[^`\\])*`
   | (?: (?<=[(\[]) | (?<=[=,][ ]) ) /(?:\\.|[^/\\\n])+/
   | \w+ | \?\?=? | \?\. | => | -> | \+\+ | -- | [=!]==? | (?:<<|>>|[-+*/%&|^<>])= | \S | \n
-""", re.X | re.S | re.M)
+""",
+    re.X | re.S | re.M,
+)
 ASSIGNMENTS = set("= += -= *= /= %= &= |= ^= <<= >>=".split())
 CONTROL = {"if", "for", "while", "switch"}
 BEFORE_OPERAND = {"return", "case", "throw", "await", "sizeof"}
@@ -53,7 +56,8 @@ class Group:
 
     def contains(self, token):
         return token in self.words or any(
-            isinstance(item, Group) and item.contains(token) for _, item in self.items)
+            isinstance(item, Group) and item.contains(token) for _, item in self.items
+        )
 
 
 def is_declaration(statement):
@@ -94,7 +98,7 @@ def scan(group, is_c):
                 yield line, COMMA
         elif isinstance(item, Group):
             yield from scan(item, is_c)
-            after = group.words[i + 1:]
+            after = group.words[i + 1 :]
             if item.contains("?"):
                 if own:
                     yield line, NESTED

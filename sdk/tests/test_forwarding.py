@@ -67,7 +67,11 @@ def test_forwarded_calls_never_reach_an_unrelated_log(shards):
     with ShardedMesh(5, listed=5, shards=shards) as mesh:
         keys = KEYS
         if shards:
-            keys = [key for key in keys if "delta" not in holders(mesh.shard_name(shard_of(key, shards)), mesh.names)]
+            keys = [
+                key
+                for key in keys
+                if "delta" not in holders(mesh.shard_name(shard_of(key, shards)), mesh.names)
+            ]
         else:
             mesh.rows["delta"]["log"] = "witness"
             mesh.list("alpha", "bravo", "delta")
@@ -82,7 +86,9 @@ def test_forwarded_calls_never_reach_an_unrelated_log(shards):
             assert len(outcomes) == len(keys) > 0
             for outcome in outcomes:
                 # A watch retries until its timeout. An append may be on its way when the conflict begins.
-                assert "unrelated copies" in outcome or outcome.startswith(("watch ", "append Unknown ")), outcome
+                assert "unrelated copies" in outcome or outcome.startswith(
+                    ("watch ", "append Unknown ")
+                ), outcome
         assert [line for replica in new.values() for line in finish(replica)] == []
 
 
@@ -97,9 +103,16 @@ def test_forwarded_calls_never_reach_a_copy_from_before_the_restore_of_a_shard()
             finish(replica)
 
         mesh.list(new, bystander)
-        replicas = [start(mesh, name, "data", restore=f"backups/raft-{shard}.backup") for name in mesh.listed]
+        replicas = [
+            start(mesh, name, "data", restore=f"backups/raft-{shard}.backup")
+            for name in mesh.listed
+        ]
         mesh.settle()
-        wait_until(lambda: mesh.log(bystander)["shards_leaderless"] == 0, 30, "the bystander has heard of the shard")
+        wait_until(
+            lambda: mesh.log(bystander)["shards_leaderless"] == 0,
+            30,
+            "the bystander has heard of the shard",
+        )
         for replica in replicas:
             finish(replica)
 
@@ -107,7 +120,11 @@ def test_forwarded_calls_never_reach_a_copy_from_before_the_restore_of_a_shard()
         for copy in range(3):  # each stale copy yields when it hears from the bystander
             shutil.copytree(mesh.dir / f"{old}.data", mesh.dir / f"{old}.{copy}")
             stale = start(mesh, old, copy)
-            wait_until(lambda: mesh.zmqnet("query", "-n", old, "--log-name", shard, "x").code == 0, 30, "it serves")
+            wait_until(
+                lambda: mesh.zmqnet("query", "-n", old, "--log-name", shard, "x").code == 0,
+                30,
+                "it serves",
+            )
             outcomes = finish(start(mesh, bystander, "data", *KEYS, timeout=1))
             assert len(outcomes) == len(KEYS) and "served" not in outcomes
             assert "apply" not in finish(stale)
@@ -121,8 +138,14 @@ def test_a_stray_log_with_another_shard_count_counts_as_an_unavailable_holder():
         settle_and_stop(mesh, "stray")
         mesh.list(*mesh.names, shards=2)
         start(mesh, holder, "stray")
-        wait_until(lambda: mesh.zmqnet("query", "-n", holder, "--shard-key", "x", "x").code == 0, 30, "it serves")
+        wait_until(
+            lambda: mesh.zmqnet("query", "-n", holder, "--shard-key", "x", "x").code == 0,
+            30,
+            "it serves",
+        )
         mesh.list(*mesh.names)
         outcomes = finish(start(mesh, caller, "data", *KEYS, timeout=1))
         assert len(outcomes) == len(KEYS)
-        assert [outcome for outcome in outcomes if outcome == "served" or "was not found" in outcome] == []
+        assert [
+            outcome for outcome in outcomes if outcome == "served" or "was not found" in outcome
+        ] == []

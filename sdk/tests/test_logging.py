@@ -35,7 +35,11 @@ for await (const line of createInterface(process.stdin))
     await replica.read(line).catch((error) => error instanceof Refused && console.log("refused", line));
 """
 WORKER = 'process.stdin.pipe(new (require("node:worker_threads").Worker)("./program.mjs", { stdin: true }).stdin)'
-COMMANDS = {"python": [sys.executable, "-c", PYTHON], "node": ["node", "program.mjs"], "worker": ["node", "-e", WORKER]}
+COMMANDS = {
+    "python": [sys.executable, "-c", PYTHON],
+    "node": ["node", "program.mjs"],
+    "worker": ["node", "-e", WORKER],
+}
 
 
 @pytest.mark.parametrize("kind", machine.OUTPUTS)
@@ -50,7 +54,11 @@ def test_standard_error_fails_for_a_while(language, kind):
         if language != "python":
             (mesh.dir / "node_modules").symlink_to(built.package_node().parent)
             (mesh.dir / "program.mjs").write_text(NODE)
-        proc = mesh.spawn(*err.redirect(2), *COMMANDS[language], extra_env=python.ENVIRONMENT | {"PYTHONUNBUFFERED": ""})
+        proc = mesh.spawn(
+            *err.redirect(2),
+            *COMMANDS[language],
+            extra_env=python.ENVIRONMENT | {"PYTHONUNBUFFERED": ""},
+        )
         log("before")
         with err.failing(proc):
             for n in range(4):

@@ -32,7 +32,10 @@ def test_in_python():
     with Mesh(run=0) as mesh:
         mesh.start("alpha")
         start_legacy(mesh)
-        check(test_python.passes(mesh, """
+        check(
+            test_python.passes(
+                mesh,
+                """
 print(raised(client.append, bytes(1500000)))
 print(raised(zmqnet.Client("peers.json", message_max=1000).send, bytes(2000)))
 print(raised(client.ask, "zulu", "x"))
@@ -44,14 +47,20 @@ while "legacy" not in (error := raised(legacy.send, "x")).receipt.why:
     pass
 print(error)
 print(raised(zmqnet.Client, "peers.json", message_max=1 << 29))
-"""), message_max="message_max")
+""",
+            ),
+            message_max="message_max",
+        )
 
 
 def test_in_node():
     with Mesh(run=0) as mesh:
         mesh.start("alpha")
         start_legacy(mesh)
-        check(test_node.run(mesh, """
+        check(
+            test_node.run(
+                mesh,
+                """
 const show = (error) => console.log(error.message);
 await client().append(Buffer.alloc(1500000)).catch(show);
 await client({ messageMax: 1000 }).send(Buffer.alloc(2000)).catch(show);
@@ -64,4 +73,7 @@ let error;
 await until(async () => (error = await legacy.send("x").catch((e) => e)).receipt.cause === "LEGACY");
 show(error);
 await (async () => client({ messageMax: 2 ** 29 }))().catch(show);
-"""), message_max="messageMax")
+""",
+            ),
+            message_max="messageMax",
+        )

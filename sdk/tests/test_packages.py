@@ -18,13 +18,23 @@ from support.wait import wait_until
 from support.web import Web
 
 PACKAGE = env.ROOT / "sdk/python"
-pytestmark = pytest.mark.skipif(env.sanitizers() != "", reason="interpreters cannot load a sanitized library")
+pytestmark = pytest.mark.skipif(
+    env.sanitizers() != "", reason="interpreters cannot load a sanitized library"
+)
 
 
 def python(mesh, text, *args):
     """Start a program beside the peers file."""
-    return mesh.spawn("env", f"PYTHONPATH={PACKAGE}", f"LD_LIBRARY_PATH={env.BUILD / 'src'}", sys.executable, "-B", "-c",
-                      text, *args)
+    return mesh.spawn(
+        "env",
+        f"PYTHONPATH={PACKAGE}",
+        f"LD_LIBRARY_PATH={env.BUILD / 'src'}",
+        sys.executable,
+        "-B",
+        "-c",
+        text,
+        *args,
+    )
 
 
 def node(mesh, text, *args):
@@ -50,7 +60,9 @@ def readme(package, title):
 def test_outcomes():
     """Each failure is an exception that has the outcome."""
     with Mesh(obedient=("bravo",)) as mesh:
-        said = run(mesh, """
+        said = run(
+            mesh,
+            """
 def outcome(call, *args, **more):
     try:
         return [call(*args, **more).reply.decode()]
@@ -59,7 +71,8 @@ def outcome(call, *args, **more):
 with zmqnet.Client("peers.json") as mesh:
     print(json.dumps([outcome(mesh.ask, "bravo", text) for text in ("hello", "refuse 42 no thanks")]
         + [outcome(mesh.send, b"refuse 42 at bravo")]))
-""")
+""",
+        )
         assert said[0] == ["got hello"]
         assert said[1] == ["Refused", "no thanks", {"bravo": "refused"}]
         assert said[2][0] in ("NoQuorum", "Refused") and said[2][2]["bravo"] == "refused"
@@ -67,17 +80,25 @@ with zmqnet.Client("peers.json") as mesh:
 
 def test_nobody_is_there():
     with Mesh(run=0) as mesh:
-        assert run(mesh, """
+        assert (
+            run(
+                mesh,
+                """
 try:
     zmqnet.Client("peers.json", timeout=0.3).send("hello")
 except zmqnet.NeverSent as error:
-    print(json.dumps(error.receipt.via))""") == ""
+    print(json.dumps(error.receipt.via))""",
+            )
+            == ""
+        )
 
 
 def test_errors_of_a_log_say_what_to_do():
     """Regression: "the node is closing", "the quorum was not reached", or code 1 in place of 70000."""
     with Mesh(1, run=0) as mesh:
-        said = run(mesh, """
+        said = run(
+            mesh,
+            """
 class State:
     loads = True
     def apply(self, entry):
@@ -107,7 +128,9 @@ State.loads = False
 with zmqnet.Replica("peers.json", "alpha", state=State()) as replica:
     while "has stopped at this replica" not in note(replica.append, "no"):
         said.pop()
-print(json.dumps(said))""", f"{shlex.quote(str(env.ZMQNET))} -p peers.json backup copy >&2")
+print(json.dumps(said))""",
+            f"{shlex.quote(str(env.ZMQNET))} -p peers.json backup copy >&2",
+        )
         assert said[:6] == [
             "the state dict has no method `apply`. A state must define `apply`, `save` and `load`",
             "the code of a refusal must be from 1 to 65532, not 70000",
@@ -115,11 +138,17 @@ print(json.dumps(said))""", f"{shlex.quote(str(env.ZMQNET))} -p peers.json backu
             "the replicated log was not found, or does not accept this entry. If there are several logs, select one with `log`. "
             "Pass `shard_key` if and only if the log is sharded, and use a peers file with the same number of shards as the "
             "replicas. A log also rejects clients if `clients` is false, and queries if its state lacks `query`",
-            "apply has failed: KeyError", "no such item"]
-        assert re.fullmatch("the replicated log has stopped at this replica: .*the snapshot cannot be loaded.*", said[6])
+            "apply has failed: KeyError",
+            "no such item",
+        ]
+        assert re.fullmatch(
+            "the replicated log has stopped at this replica: .*the snapshot cannot be loaded.*",
+            said[6],
+        )
 
 
-PREAMBLES = {python: """
+PREAMBLES = {
+    python: """
 import asyncio, os, pickle, sys, zmqnet
 def say(call, *args, **more):
     try:
@@ -129,45 +158,74 @@ def say(call, *args, **more):
 def state(**more):
     return type("State", (), {"apply": lambda s, e: None, "save": lambda s: "", "load": lambda s, f: None, **more})()
 alpha, client = lambda **more: zmqnet.Replica("peers.json", "alpha", **more), zmqnet.Client("peers.json", timeout=20)
-""", node: """
+""",
+    node: """
 import { Client, Refused, Replica } from "zmqnet";
 const say = async call => { try { console.log(await call()); } catch (error) { console.log(String(error)); } };
 const state = more => ({ apply() {}, save: () => "", load() {}, ...more });
 const alpha = more => new Replica("peers.json", "alpha", more), client = new Client("peers.json", { timeout: 20000 });
-"""}
+""",
+}
 MISTAKES = {  # what a user would have seen: the language, what is said now (output, then errors), the program
-    "entries twice, a lost reply, an empty snapshot": (python, "ReplyLost.*been used.*been used.*1 MiB.*written nothing", """
+    "entries twice, a lost reply, an empty snapshot": (
+        python,
+        "ReplyLost.*been used.*been used.*1 MiB.*written nothing",
+        """
 with alpha(state=(used := state(apply=lambda s, e: bytes(2 << 20), save=lambda s: lambda file: "data"))) as replica:
     say(client.append, "x"), os.system(sys.argv[1])
-say(replica.start), say(alpha(state=used).start)"""),
-    "entries twice, a lost reply, a late load": (node, "ReplyLost.*been used.*`load` of the state is async.*1 MiB", """
+say(replica.start), say(alpha(state=used).start)""",
+    ),
+    "entries twice, a lost reply, a late load": (
+        node,
+        "ReplyLost.*been used.*`load` of the state is async.*1 MiB",
+        """
 const used = state({ apply: () => Buffer.alloc(2 << 20) }), replica = alpha({ state: used });
 await say(() => client.append("x")); await replica.close();
-for (const wrong of [used, state({ async load() {} })]) await say(() => alpha({ state: wrong }).close());"""),
-    "a handler is dead after a refusal, which cannot be pickled": (python, "Refused no..Refused no", """
+for (const wrong of [used, state({ async load() {} })]) await say(() => alpha({ state: wrong }).close());""",
+    ),
+    "a handler is dead after a refusal, which cannot be pickled": (
+        python,
+        "Refused no..Refused no",
+        """
 def refuse(*_):
     raise pickle.loads(pickle.dumps(zmqnet.Refused(404, ValueError("no" + chr(0xd800)))))
 with alpha(state=state(apply=refuse)) as replica:
-    replica.handler(refuse), say(client.ask, "alpha", "x"), say(client.append, "x")"""),
-    "a refusal is a success, or ends the process": (node, "Refused: RangeError.Refused: .object", """
+    replica.handler(refuse), say(client.ask, "alpha", "x"), say(client.append, "x")""",
+    ),
+    "a refusal is a success, or ends the process": (
+        node,
+        "Refused: RangeError.Refused: .object",
+        """
 const replica = alpha({ state: state({ apply(entry) { throw new Refused(Number(entry.body), { a: 1 }); } }) });
-await say(() => client.append("0")); await say(() => client.append("404")); await replica.close();"""),
-    "a crash at close, a port in use after a failed start": (node, "nowhere.*from 1 to 65532.*replica is closed", """
+await say(() => client.append("0")); await say(() => client.append("404")); await replica.close();""",
+    ),
+    "a crash at close, a port in use after a failed start": (
+        node,
+        "nowhere.*from 1 to 65532.*replica is closed",
+        """
 for (const wrong of [{ dataDir: "peers.json/x" }, { http: "nowhere" }]) await say(() => alpha({ state: state(), ...wrong }));
 const replica = alpha({ state: state() });
 client.ask("alpha", "x").catch(() => {});
 for await (const message of replica) {
     await Promise.all([replica.close(), replica.close()]);
     message.answer(); await say(() => message.refuse(0)); await say(() => replica.read("x"));
-}"""),
-    "a child hangs, a replica cannot stop itself": (python, r"Use a Client in the child\n0\n.*None(?!.*Traceback)", """
+}""",
+    ),
+    "a child hangs, a replica cannot stop itself": (
+        python,
+        r"Use a Client in the child\n0\n.*None(?!.*Traceback)",
+        """
 with alpha(state=state(apply=lambda s, e: replica.close())) as replica:
     if os.fork() == 0:
         sys.exit(say(replica.append, "x"))
     print(os.wait()[1]), say(client.append, "x", timeout=3)
 with alpha() as replica:
-    replica.handler(lambda message: say(replica.stop)), say(client.ask, "alpha", "x", timeout=3)"""),
-    "an async handler keeps the port": (python, "^1.None", """
+    replica.handler(lambda message: say(replica.stop)), say(client.ask, "alpha", "x", timeout=3)""",
+    ),
+    "an async handler keeps the port": (
+        python,
+        "^1.None",
+        """
 async def main():
     replica, began = alpha(), asyncio.Event()
     @replica.handler
@@ -176,17 +234,25 @@ async def main():
     async with replica:
         client.ask_async("alpha", "x").cancel(), await began.wait()
     print(len(asyncio.all_tasks())), say(alpha().start)
-asyncio.run(main())"""),
-    "invalid argument, and no more": (python, "300 seconds.*number of replicas in.*majority.*state=dict", """
+asyncio.run(main())""",
+    ),
+    "invalid argument, and no more": (
+        python,
+        "300 seconds.*number of replicas in.*majority.*state=dict",
+        """
 with alpha():
-    say(client.send, "x", timeout=5000), say(client.send, "x", 9), say(client.send, "x", "most"), say(alpha, state=dict)"""),
-    "a wrong option does nothing, or ends the process": (node,
-        "`timeout`.*`quorum`.*`quorum`.*be an object.*`qourum`.*`name`.*`state`.*`http`", """
+    say(client.send, "x", timeout=5000), say(client.send, "x", 9), say(client.send, "x", "most"), say(alpha, state=dict)""",
+    ),
+    "a wrong option does nothing, or ends the process": (
+        node,
+        "`timeout`.*`quorum`.*`quorum`.*be an object.*`qourum`.*`name`.*`state`.*`http`",
+        """
 const replica = alpha();
 for (const wrong of [{ timeout: "2s" }, { quorum: "half" }, { quorum: 9 }, "majority", { qourum: 1 }])
     await say(() => client.send("x", wrong));
 await say(() => client.ask(5, "x")); await replica.close();
-for (const wrong of [{ state: { apply() {} } }, { http: 8080 }]) await say(() => alpha(wrong));"""),
+for (const wrong of [{ state: { apply() {} } }, { http: 8080 }]) await say(() => alpha(wrong));""",
+    ),
 }
 
 
@@ -195,20 +261,28 @@ for (const wrong of [{ state: { apply() {} } }, { http: 8080 }]) await say(() =>
 def test_mistakes(seen):
     start, said, program = MISTAKES[seen]
     with Mesh(1, run=0) as mesh:
-        proc = start(mesh, PREAMBLES[start] + program, f"{shlex.quote(str(env.ZMQNET))} -p peers.json backup copy >&2")
+        proc = start(
+            mesh,
+            PREAMBLES[start] + program,
+            f"{shlex.quote(str(env.ZMQNET))} -p peers.json backup copy >&2",
+        )
         assert proc.wait() == 0, proc.err.text()
         proc.out.finish(), proc.err.finish()
-        assert re.search(said, proc.out.text() + proc.err.text(), re.S), proc.out.text() + proc.err.text()
+        assert re.search(said, proc.out.text() + proc.err.text(), re.S), (
+            proc.out.text() + proc.err.text()
+        )
 
 
-JOBS = {python: """
+JOBS = {
+    python: """
 import queue, subprocess
 jobs = queue.Queue()
 with alpha(state=state(), on_leadership=lambda term: term and jobs.put(subprocess.Popen("cat", stdin=subprocess.PIPE))):
     job = jobs.get()
     job.terminate(), job.stdin.close()
     print(job.wait() == -15)
-""", node: """
+""",
+    node: """
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 const replica = alpha({ state: state() });
@@ -217,7 +291,8 @@ const job = spawn("cat");
 job.kill(), job.stdin.end();
 console.log((await once(job, "exit"))[1] === "SIGTERM");
 await replica.close();
-"""}
+""",
+}
 
 
 @pytest.mark.parametrize("start", JOBS)
@@ -228,7 +303,9 @@ def test_a_job_of_the_leader_can_be_terminated(start):
 
 
 def test_a_replica_restarts_beside_the_workers_of_its_predecessor():
-    program = PREAMBLES[python] + """
+    program = (
+        PREAMBLES[python]
+        + """
 with alpha(state=state(), http=sys.argv[1]) as replica:
     replica.append("x", timeout=20)
     if os.fork() == 0:
@@ -236,6 +313,7 @@ with alpha(state=state(), http=sys.argv[1]) as replica:
     os.read(0, 1)
     os._exit(0)
 """
+    )
     address = f"127.0.0.1:{ports.take(1)[0]}"
     with Mesh(1, run=0) as mesh, contextlib.ExitStack() as workers:
         for _ in range(2):
@@ -250,7 +328,9 @@ with alpha(state=state(), http=sys.argv[1]) as replica:
 def test_threads_loops_and_processes_share_a_client():
     """Regression: the process aborts, or workers of a web server lose three of four messages."""
     with Mesh() as mesh:
-        acked = run(mesh, """
+        acked = run(
+            mesh,
+            """
 mesh, acked = zmqnet.Client("peers.json"), []
 def work(text):
     acked.extend(mesh.send(f"{text}-{i}").have for i in range(20))
@@ -269,9 +349,12 @@ for i in range(3):
     assert os.waitpid(pid, 0)[1] == 0
 acked.clear()
 print(json.dumps(all_threads("again")))
-""")
+""",
+        )
         assert acked is True
-        wait_until(lambda: len({d.text for d in mesh.deliveries("charlie")}) == 5 * 160, 10, "all messages")
+        wait_until(
+            lambda: len({d.text for d in mesh.deliveries("charlie")}) == 5 * 160, 10, "all messages"
+        )
 
 
 REPLICA = """
@@ -302,18 +385,26 @@ def test_results_of_a_handler(keyed):
         mesh.linked()
 
         def answer(text):
-            peer, = mesh.send(text, "--to", "alpha").json["peers"]
+            (peer,) = mesh.send(text, "--to", "alpha").json["peers"]
             return peer["outcome"], peer.get("reply", "")
+
         assert mesh.zmqnet("reload").code == 0
         for text, reply in (("text", "grüße"), ("bytes", "ok"), ("none", "")):
             assert answer(text) == ("acked", reply)
-        for text, why in (("int", "the result of the handler must be bytes or str, not int"), ("dict", "not dict"),
-                          ("list", "not list"), ("large", "limit"), ("unknown", "KeyError")):
+        for text, why in (
+            ("int", "the result of the handler must be bytes or str, not int"),
+            ("dict", "not dict"),
+            ("list", "not list"),
+            ("large", "limit"),
+            ("unknown", "KeyError"),
+        ):
             outcome, reply = answer(text)
             assert outcome == "refused" and why in reply, reply
         wait_until(lambda: mesh.procs["alpha"].err.matching("Traceback"), 10, "the traceback")
         mesh.procs["alpha"].write("none\n")
-        wait_until(lambda: mesh.procs["alpha"].out.matching("^3 self acked acked$"), 10, "the receipt")
+        wait_until(
+            lambda: mesh.procs["alpha"].out.matching("^3 self acked acked$"), 10, "the receipt"
+        )
         mesh.procs["alpha"].close_stdin()
         assert mesh.procs["alpha"].wait() == 0
 
@@ -321,7 +412,10 @@ def test_results_of_a_handler(keyed):
 def test_a_replica_starts_again_in_its_process():
     """Although the program keeps an exception, whose traceback refers to everything that was called."""
     with Mesh(1, run=0) as mesh:
-        assert run(mesh, """
+        assert (
+            run(
+                mesh,
+                """
 kept = []
 async def fail(replica):
     await replica.ask_async("alpha", "x")
@@ -336,21 +430,37 @@ for i in range(3):
                 call()
             except zmqnet.Refused as error:
                 kept.append(error)
-print(json.dumps([error.code for error in kept]))""") == [7] * 6
+print(json.dumps([error.code for error in kept]))""",
+            )
+            == [7] * 6
+        )
 
 
-@pytest.mark.parametrize("start, program", [(python, """
+@pytest.mark.parametrize(
+    "start, program",
+    [
+        (
+            python,
+            """
 import sys, urllib.request, zmqnet
 with zmqnet.Replica("peers.json", "alpha", http=sys.argv[1]) as replica:
     replica.number("jobs_total", 7, "jobs that were done")
     print(urllib.request.urlopen(f"http://{sys.argv[1]}/metrics").read().decode())
-"""), (node, """
+""",
+        ),
+        (
+            node,
+            """
 import { Replica } from "zmqnet";
 const replica = new Replica("peers.json", "alpha", { http: process.argv[2] });
 replica.number("jobs_total", 7, "jobs that were done");
 console.log(await (await fetch(`http://${process.argv[2]}/metrics`)).text());
 await replica.close();
-""")], ids=["python", "node"])
+""",
+        ),
+    ],
+    ids=["python", "node"],
+)
 def test_http(start, program):
     """A program shows its own figures beside those of the replica."""
     with Mesh(1, run=0) as mesh:
@@ -364,7 +474,11 @@ def test_a_slow_handler_keeps_its_replica_up():
     """Regression: while a handler computes, the others report its replica as down. An async one answers
     meanwhile."""
     with Mesh(run=0) as mesh:
-        mesh.adopt("alpha", python(mesh, """
+        mesh.adopt(
+            "alpha",
+            python(
+                mesh,
+                """
 import asyncio, sys, threading, zmqnet
 replica, goes_on = zmqnet.Replica("peers.json", "alpha"), asyncio.Event()
 
@@ -379,7 +493,9 @@ async def main():
     async with replica:
         print("ready alpha", flush=True)
         await asyncio.get_running_loop().run_in_executor(None, sys.stdin.read)
-asyncio.run(main())"""))
+asyncio.run(main())""",
+            ),
+        )
         mesh.wait_ready("alpha")
         mesh.start("bravo")
         mesh.wait_up("bravo", ("alpha",))
@@ -391,11 +507,17 @@ asyncio.run(main())"""))
         assert mesh.procs["alpha"].wait() == 0
 
 
-@pytest.mark.parametrize("start_program, program", [
-    (python, readme("python", "A replicated dict")), (node, readme("node", "A replica with a replicated map"))],
-    ids=["python", "node"])
+@pytest.mark.parametrize(
+    "start_program, program",
+    [
+        (python, readme("python", "A replicated dict")),
+        (node, readme("node", "A replica with a replicated map")),
+    ],
+    ids=["python", "node"],
+)
 def test_replicated_dict(start_program, program):
     """The programs of the README.md files, through a failure of each replica."""
+
     def start(name):
         mesh.adopt(name, start_program(mesh, program, name))
 
@@ -404,6 +526,7 @@ def test_replicated_dict(start_program, program):
         before = len(proc.out.all())
         proc.write(line + "\n")
         return wait_until(lambda: proc.out.all()[before:], 20, f"{name} answers {line}")[0]
+
     with Mesh(run=0) as mesh:
         for name in mesh.names:
             start(name)
@@ -448,7 +571,12 @@ await mesh.append("nonsense").catch(error => console.log(error.code, error insta
 }
 
 
-@pytest.mark.parametrize("start, program", [(python, """
+@pytest.mark.parametrize(
+    "start, program",
+    [
+        (
+            python,
+            """
 import zmqnet
 with zmqnet.Replica("peers.json", "alpha") as alpha:
     print(alpha.send("x", 1, wait_all=True).have)
@@ -456,14 +584,22 @@ try:
     zmqnet.Client("peers.json").send("x", wait_all=True)
 except TypeError as error:
     print(error)
-"""), (node, """
+""",
+        ),
+        (
+            node,
+            """
 import { Client, Replica } from "zmqnet";
 const alpha = new Replica("peers.json", "alpha");
 (async () => { for await (const message of alpha) message.answer(); })();
 console.log((await alpha.send("x", { quorum: 1, waitAll: true })).have);
 await alpha.close();
 await new Client("peers.json").send("x", { waitAll: true }).catch(error => console.log(error.message));
-""")], ids=["python", "node"])
+""",
+        ),
+    ],
+    ids=["python", "node"],
+)
 def test_last_outcomes(start, program):
     """One replica is enough, and the receipt has all. A client cannot have them, and is told."""
     with Mesh(run=0) as mesh:
@@ -525,7 +661,10 @@ with zmqnet.Replica("peers.json", sys.argv[1], state=Lines(), data_dir=sys.argv[
 
         def say(line):
             mesh.procs["alpha"].write(line + "\n")
-            return wait_until(lambda: mesh.procs["alpha"].out.all()[said[0]:], 20, f"an answer to {line}")[0]
+            return wait_until(
+                lambda: mesh.procs["alpha"].out.all()[said[0] :], 20, f"an answer to {line}"
+            )[0]
+
         said = [1]
         while (answer := say("one")) != "one":
             said[0] += 1
@@ -543,33 +682,61 @@ with zmqnet.Replica("peers.json", sys.argv[1], state=Lines(), data_dir=sys.argv[
             assert mesh.procs[name].wait() == 0
 
 
-@pytest.mark.parametrize("start, program", [(python, """
+@pytest.mark.parametrize(
+    "start, program",
+    [
+        (
+            python,
+            """
 with alpha(state=state(apply=lambda s, e: "done"), log="jobs") as replica:
     replica.handler(lambda message: None)
     for log in "jobs", None, "other":
         say(lambda: zmqnet.Client("peers.json", timeout=20, log=log).append("x").reply.decode())
-    print(pickle.loads(pickle.dumps(client.ask("alpha", "x"))).deliveries["alpha"].outcome)"""), (node, """
+    print(pickle.loads(pickle.dumps(client.ask("alpha", "x"))).deliveries["alpha"].outcome)""",
+        ),
+        (
+            node,
+            """
 const replica = alpha({ state: state({ apply: () => "done" }), log: "jobs" });
 (async () => { for await (const message of replica) message.answer(); })();
 for (const log of ["jobs", undefined, "other"])
     await say(async () => String((await new Client("peers.json", { timeout: 20000, log }).append("x")).reply));
 console.log((await client.ask("alpha", "x")).deliveries.alpha.outcome);
-await replica.close();""")], ids=["python", "node"])
+await replica.close();""",
+        ),
+    ],
+    ids=["python", "node"],
+)
 def test_a_log_has_a_name(start, program):
     with Mesh(1, run=0) as mesh:
         proc = start(mesh, PREAMBLES[start] + program)
         assert proc.wait() == 0, proc.err.text()
         proc.out.finish()
-        assert re.fullmatch(r'done done .*log "other" was not found.* self', " ".join(proc.out.all()))
+        assert re.fullmatch(
+            r'done done .*log "other" was not found.* self', " ".join(proc.out.all())
+        )
 
 
-@pytest.mark.parametrize("start, program", [(python, """
+@pytest.mark.parametrize(
+    "start, program",
+    [
+        (
+            python,
+            """
 with alpha(state=state()):
     if sys.argv[1] == "append":
-        client.append("x")"""), (node, """
+        client.append("x")""",
+        ),
+        (
+            node,
+            """
 const replica = alpha({ state: state() });
 if (process.argv[2] === "append") await client.append("x");
-await replica.close();""")], ids=["python", "node"])
+await replica.close();""",
+        ),
+    ],
+    ids=["python", "node"],
+)
 @pytest.mark.slow
 def test_a_member_starts_with_the_file_that_removes_it(start, program):
     with Mesh(1, run=0) as mesh:
@@ -580,29 +747,40 @@ def test_a_member_starts_with_the_file_that_removes_it(start, program):
         assert proc.wait() == 0, proc.err.text()
 
 
-STAGING_COPIES = {python: """
+STAGING_COPIES = {
+    python: """
 with alpha(state=state(), data_dir="copy", restore="backup", restore_as_copy=True, http=sys.argv[1]) as replica:
     sys.stdin.read()
-    say(replica.append, "refused", timeout=20)""", node: """
+    say(replica.append, "refused", timeout=20)""",
+    node: """
 const replica = alpha({ state: state(), dataDir: "copy", restore: "backup", restoreAsCopy: true, http: process.argv[2] });
 for await (const _ of process.stdin);
 await say(() => replica.append("refused", { timeout: 20000 }));
-await replica.close();"""}
+await replica.close();""",
+}
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("language", [python, node])
 def test_a_staging_copy_that_meets_its_original_refuses_calls(language):
-    original = PREAMBLES[python] + """
+    original = (
+        PREAMBLES[python]
+        + """
 with zmqnet.Replica("peers.json", sys.argv[1], state=state(), data_dir=sys.argv[1]):
     sys.stdin.read()"""
+    )
     with Mesh(run=0) as mesh:
+
         def start_original(names):
             for name in names:
                 mesh.adopt(name, python(mesh, original, name))
 
         def append_via(name):
-            wait_until(lambda: mesh.zmqnet("send", "--ordered", "-n", name, "x").code == 0, 30, f"{name} serves")
+            wait_until(
+                lambda: mesh.zmqnet("send", "--ordered", "-n", name, "x").code == 0,
+                30,
+                f"{name} serves",
+            )
 
         web, everybody = Web(mesh), mesh.path.read_text()
         start_original(mesh.names)
@@ -614,18 +792,30 @@ with zmqnet.Replica("peers.json", sys.argv[1], state=state(), data_dir=sys.argv[
             mesh.kill(name)
 
         mesh.path.write_text(json.dumps({"replicas": json.loads(everybody)["replicas"][:1]}))
-        copy = language(mesh, PREAMBLES[language] + STAGING_COPIES[language], f"localhost:{web.port['alpha']}")
+        copy = language(
+            mesh, PREAMBLES[language] + STAGING_COPIES[language], f"localhost:{web.port['alpha']}"
+        )
         append_via("alpha")
         mesh.path.write_text(everybody)
-        wait_until(lambda: mesh.zmqnet("reload", "-n", "alpha").code == 0, 30, "the copy lists the other replicas")
+        wait_until(
+            lambda: mesh.zmqnet("reload", "-n", "alpha").code == 0,
+            30,
+            "the copy lists the other replicas",
+        )
         start_original(mesh.names[1:])
-        wait_until(lambda: web.get("alpha", "/readyz").text == "not ready: another replica has an unrelated log\n",
-                   30, "the copy is not ready")
+        wait_until(
+            lambda: web.get("alpha", "/readyz").text
+            == "not ready: another replica has an unrelated log\n",
+            30,
+            "the copy is not ready",
+        )
         append_via("bravo")
         copy.close_stdin()
         assert copy.wait() == 0, copy.err.text()
         copy.out.finish()
-        assert re.search("was not run, because the replicas have unrelated copies.* Choose one", copy.out.text())
+        assert re.search(
+            "was not run, because the replicas have unrelated copies.* Choose one", copy.out.text()
+        )
         for name in mesh.names[1:]:
             mesh.kill(name)
 
@@ -633,7 +823,10 @@ with zmqnet.Replica("peers.json", sys.argv[1], state=state(), data_dir=sys.argv[
 def test_node_retries_with_the_retry_token():
     """A slow `apply` at alpha leaves the first try unknown."""
     with Mesh(1, run=0) as mesh:
-        alpha = python(mesh, PREAMBLES[python] + """
+        alpha = python(
+            mesh,
+            PREAMBLES[python]
+            + """
 import threading
 applied = []
 def apply(_, entry):
@@ -642,14 +835,19 @@ def apply(_, entry):
         sys.stdin.readline()
     return str(applied.count(b"slow"))
 with alpha(state=state(apply=apply)):
-    threading.Event().wait()""")
-        client = node(mesh, PREAMBLES[node] + """
+    threading.Event().wait()""",
+        )
+        client = node(
+            mesh,
+            PREAMBLES[node]
+            + """
 await client.append("first");
 let retry;
 while (retry?.name !== "Unknown") retry = await client.append("slow", { timeout: 500 }).catch(error => error);
 console.log("unknown");
 const retried = await client.append("slow", { retry });
-console.log(retried.id === retry.receipt.id, String((await client.append("last")).reply));""")
+console.log(retried.id === retry.receipt.id, String((await client.append("last")).reply));""",
+        )
         wait_until(client.out.all, 30, "the first try has ended")
         alpha.close_stdin()
         assert client.wait() == 0, client.err.text()
@@ -679,26 +877,54 @@ with zmqnet.Replica("peers.json", sys.argv[1], state=Jobs(), data_dir=sys.argv[1
         web = Web(mesh)
         for name in mesh.names:
             mesh.adopt(name, python(mesh, program, name, f"localhost:{web.port[name]}"))
-        index = [mesh.zmqnet("send", "-n", "alpha", "--ordered", "--json", "-t", "5s", text).json["index"] for text in ("one", "when?", "two")][1]
-        wait_until(lambda: web.get("charlie", "/readyz").text
-                   == f"not ready: its state diverged at entry {index}\n", 20, "charlie is not ready")
+        index = [
+            mesh.zmqnet("send", "-n", "alpha", "--ordered", "--json", "-t", "5s", text).json[
+                "index"
+            ]
+            for text in ("one", "when?", "two")
+        ][1]
+        wait_until(
+            lambda: web.get("charlie", "/readyz").text
+            == f"not ready: its state diverged at entry {index}\n",
+            20,
+            "charlie is not ready",
+        )
         wait_until(lambda: web.get("alpha", "/readyz").code == 200, 20, "the others are")
         assert f"\nzmqnet_log_diverged_index {index}\n" in web.get("charlie", "/metrics").text
         assert re.search(rf"charlie .* diverged at entry {index}\n", mesh.zmqnet("status").out)
-        wait_until(lambda: mesh.procs["charlie"].err.matching(f"has differed from the state of the majority since entry {index}. "),
-                   20, "charlie says so")
+        wait_until(
+            lambda: mesh.procs["charlie"].err.matching(
+                f"has differed from the state of the majority since entry {index}. "
+            ),
+            20,
+            "charlie says so",
+        )
         shown = mesh.zmqnet("diff", f"{index}..{index}")
-        assert re.fullmatch(rf"{index}  [0-9a-f]+-\d+  when\?\n  alpha    (\w+)  15:00:00\n  bravo    \1  15:00:00\n"
-                            r"  charlie  (?!\1)\w+  14:59:59\n", shown.out), shown
-        entries = [json.loads(line) for line in mesh.zmqnet("diff", "--json", f"1..{index + 9}").out.splitlines()]
+        assert re.fullmatch(
+            rf"{index}  [0-9a-f]+-\d+  when\?\n  alpha    (\w+)  15:00:00\n  bravo    \1  15:00:00\n"
+            r"  charlie  (?!\1)\w+  14:59:59\n",
+            shown.out,
+        ), shown
+        entries = [
+            json.loads(line)
+            for line in mesh.zmqnet("diff", "--json", f"1..{index + 9}").out.splitlines()
+        ]
         assert [entry["message"] for entry in entries] == ["one", "when?", "two"]
         assert web.post("alpha", "/send?ordered=1", "never").code == 422  # a user saw 200, and "ok"
-        assert [reply["reply"] for reply in entries[1]["replies"]] == ["15:00:00", "15:00:00", "14:59:59"]
+        assert [reply["reply"] for reply in entries[1]["replies"]] == [
+            "15:00:00",
+            "15:00:00",
+            "14:59:59",
+        ]
 
         refused = mesh.zmqnet("send", "-n", "charlie", "--ordered", "three")
         assert refused.code == 1 and "its state differs" in refused.err, refused
         taken = mesh.zmqnet("backup", "-n", "charlie", mesh.dir / "copy")
-        assert taken.code == 0 and "the state of charlie differs" in taken.err and "no leader" not in taken.err, taken
+        assert (
+            taken.code == 0
+            and "the state of charlie differs" in taken.err
+            and "no leader" not in taken.err
+        ), taken
         missed = mesh.zmqnet("diff", "--accept", "1..1")
         assert missed.code != 0 and f"diverged at entry {index}" in missed.err, missed
         assert mesh.zmqnet("diff", "--accept", f"{index}..{index}").code == 0
@@ -733,14 +959,22 @@ with zmqnet.Replica("peers.json", sys.argv[1], state=Named(), data_dir=sys.argv[
         with open(mesh.dir / "pipe", "rb") as pipe:
             assert pipe.read(1)
             assert mesh.zmqnet("send", "--ordered", "-t", "20s", "who?").code == 0
-            wait_until(lambda: mesh.zmqnet("status").out.count(", disputed") == 2, 30, "both have an alarm")
+            wait_until(
+                lambda: mesh.zmqnet("status").out.count(", disputed") == 2, 30, "both have an alarm"
+            )
             pipe.read()
         assert under_way.wait() == 1 and "is disputed" in under_way.err.text()
         assert mesh.zmqnet("status").code == 3
         assert mesh.zmqnet("send", "--ordered", "-t", "20s", "still there?").code == 0
 
         (mesh.dir / "copy").write_text("the last backup")
-        for args in ["copy"], ["--force", "copy"], ["--survivors", "copy"], ["-"], ["--all", "copies"]:
+        for args in (
+            ["copy"],
+            ["--force", "copy"],
+            ["--survivors", "copy"],
+            ["-"],
+            ["--all", "copies"],
+        ):
             done = mesh.zmqnet("backup", *args)
             assert (done.code, done.out) == (1, "") and "backup -n NAME" in done.err, done
         assert (mesh.dir / "copy").read_text() == "the last backup"

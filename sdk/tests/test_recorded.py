@@ -91,16 +91,21 @@ def record_service(archive):
 
 
 def check_in_python(mesh):
-    run_python(mesh, """
+    run_python(
+        mesh,
+        """
 with start() as jobs:
     assert jobs.using(key="first").call(Jobs.submit, 10) == 1
     after_timer = next(queue for queue in jobs.watch(Jobs.queue) if len(queue) != 2)
     assert after_timer == [[3, 30], [4, 20], [1, 10]], after_timer
-""")
+""",
+    )
 
 
 def check_in_node(mesh):
-    test_node.run(mesh, """
+    test_node.run(
+        mesh,
+        """
 const s = await zmqnet.open(zmqnet.service({
     name: "Jobs",
     state() {
@@ -114,10 +119,13 @@ assert.equal(await s.using({ key: "first" }).submit({ priority: 10 }), 1);
 await until(async () => (await s.queue()).length !== 2);
 assert.deepEqual(await s.queue(), [[3, 30], [4, 20], [1, 10]]);
 await s.close();
-""")
+""",
+    )
 
 
-@pytest.mark.parametrize("check", [check_in_python, pytest.param(check_in_node, marks=test_node.pytestmark)])
+@pytest.mark.parametrize(
+    "check", [check_in_python, pytest.param(check_in_node, marks=test_node.pytestmark)]
+)
 def test_a_service_keeps_its_table_index_timer_and_idempotency_key(check):
     with Mesh(1, run=0) as mesh:
         unpack("service-0.4.0", mesh, record_service)
@@ -126,13 +134,16 @@ def test_a_service_keeps_its_table_index_timer_and_idempotency_key(check):
 
 # ---- a sharded log ----
 
+
 def two_shards():
     return ShardedMesh(1, shards=2, replicas=1)
 
 
 def ask(mesh, request):
     with kv.Client(mesh) as client:
-        return wait_until(lambda: (reply := client.ask(request)) != "not done" and reply, 30, request)
+        return wait_until(
+            lambda: (reply := client.ask(request)) != "not done" and reply, 30, request
+        )
 
 
 def record_shards(archive):

@@ -24,22 +24,31 @@ pytestmark = pytest.mark.limit(90)
 
 def recorded(mesh, name):
     archive = env.ROOT / "tests/recorded/backups-0.4.0.tar.xz"
-    assert proc.run("tar", "xf", archive, "--no-same-owner", name, cwd=mesh.dir, seconds=60).code == 0
+    assert (
+        proc.run("tar", "xf", archive, "--no-same-owner", name, cwd=mesh.dir, seconds=60).code == 0
+    )
     return mesh.dir / name
 
 
 # ---- programs in C ----
 
+
 def ask(mesh, *requests):
     with kv.Client(mesh) as client:
-        return [wait_until(lambda: (reply := client.ask(request)) != "not done" and reply, 30, request) for request in requests]
+        return [
+            wait_until(lambda: (reply := client.ask(request)) != "not done" and reply, 30, request)
+            for request in requests
+        ]
 
 
-@pytest.mark.parametrize("name, saved_n, tail_n", [
-    ("tally.backup", 3, 0),
-    ("tally-restored.backup", 5, 0),   # of a log that was restored from tally.backup
-    ("tally-survivors.backup", 3, 2),  # its tail was never committed
-])
+@pytest.mark.parametrize(
+    "name, saved_n, tail_n",
+    [
+        ("tally.backup", 3, 0),
+        ("tally-restored.backup", 5, 0),  # of a log that was restored from tally.backup
+        ("tally-survivors.backup", 3, 2),  # its tail was never committed
+    ],
+)
 def test_a_hand_written_state_machine(name, saved_n, tail_n):
     with Tally(1) as log:
         backup = recorded(log, name)
@@ -50,20 +59,37 @@ def test_a_hand_written_state_machine(name, saved_n, tail_n):
         # The new log descends from the old one, so its backup replaces the old file without --force.
         assert log.zmqnet("backup", backup).code == 0
         log.finish()
-        assert [line.split(" term=")[0] for line in log.procs["alpha"].out.matching("^(load|apply) ")] == [
-            f"load {saved_n} version=2", *(f"apply {saved_n + 1 + i} version=2" for i in range(tail_n + 1))]
+        assert [
+            line.split(" term=")[0] for line in log.procs["alpha"].out.matching("^(load|apply) ")
+        ] == [
+            f"load {saved_n} version=2",
+            *(f"apply {saved_n + 1 + i} version=2" for i in range(tail_n + 1)),
+        ]
 
 
-@pytest.mark.parametrize("name, large_n", [
-    ("records.backup", 0),
-    ("records-survivors.backup", 30),  # its tail is a staged transaction, which writes the large records
-])
+@pytest.mark.parametrize(
+    "name, large_n",
+    [
+        ("records.backup", 0),
+        (
+            "records-survivors.backup",
+            30,
+        ),  # its tail is a staged transaction, which writes the large records
+    ],
+)
 def test_a_transactional_service(name, large_n):
     with Mesh(1, run=0) as mesh:
         kv.use_transactions(mesh)
         kv.start(mesh, "alpha", restore=[recorded(mesh, name)])
-        assert ask(mesh, "get colour", "swap colour green red", "get colour") == ["green", "ok", "red"]
-        counts = [mesh.zmqnet("query", "-t", "60s", f"count {prefix}").out for prefix in ("small", "deleted", "large")]
+        assert ask(mesh, "get colour", "swap colour green red", "get colour") == [
+            "green",
+            "ok",
+            "red",
+        ]
+        counts = [
+            mesh.zmqnet("query", "-t", "60s", f"count {prefix}").out
+            for prefix in ("small", "deleted", "large")
+        ]
         assert list(map(int, counts)) == [500, 0, large_n]
 
 
@@ -245,13 +271,22 @@ class Jobs(Services):
         clock = self.dir / "clock"
         clock.unlink(missing_ok=True)
         clock.symlink_to(str(round(RECORDED_AT.timestamp() + 3600 * hours_later - time.time())))
-        server = self.spawn(*machine.preloaded(), f"CLOCK_FILE={clock}", *self.command, extra_env=python.ENVIRONMENT | variables)
+        server = self.spawn(
+            *machine.preloaded(),
+            f"CLOCK_FILE={clock}",
+            *self.command,
+            extra_env=python.ENVIRONMENT | variables,
+        )
         self.servers["alpha"] = server
         wait_until(lambda: server.out.all() or server.code is not None, 60, "the replica is ready")
         assert server.code is None
 
     def restore(self, **variables):
-        self.restart(hours_later=1, ZMQNET_RESTORE=str(recorded(self, f"{self.language}.backup")), **variables)
+        self.restart(
+            hours_later=1,
+            ZMQNET_RESTORE=str(recorded(self, f"{self.language}.backup")),
+            **variables,
+        )
 
     def call(self, command, key=None, **args):
         """Returns the result, or the code and the text of a refusal."""
@@ -266,11 +301,19 @@ class Jobs(Services):
 
     def work(self):
         """By the argument `name`, or else by the function."""
-        return {item["args"].get("name", item["call"]): item for state in ("pending", "running", "suspended")
-                for item in self.read({"admin": "list", "state": state}, log="Jobs")["items"]}
+        return {
+            item["args"].get("name", item["call"]): item
+            for state in ("pending", "running", "suspended")
+            for item in self.read({"admin": "list", "state": state}, log="Jobs")["items"]
+        }
 
     def wait_finished(self, names):
-        wait_until(lambda: self.query("finished").keys() >= names and not self.work().keys() & (names - {"daily"}), 60, f"{names} run")
+        wait_until(
+            lambda: self.query("finished").keys() >= names
+            and not self.work().keys() & (names - {"daily"}),
+            60,
+            f"{names} run",
+        )
         assert self.query("finished") == dict.fromkeys(names, 1)
 
 
@@ -288,7 +331,10 @@ def test_a_service_keeps_its_tables_indexes_and_idempotency_keys(jobs):
 
     assert jobs.call("submit", key="accepted", title="thé", priority=10) == 1
     assert jobs.call("submit", key="accepted", title="other", priority=10)[0] == 422
-    assert jobs.call("submit", key="refused", title="soup", priority=-1) == (403, "refused after job 1")
+    assert jobs.call("submit", key="refused", title="soup", priority=-1) == (
+        403,
+        "refused after job 1",
+    )
 
     # New index entries sort among the old ones, and a deletion finds the old ones. The id shows that no migration has run.
     assert jobs.call("submit", title="jam", priority=20, year=2031) == 4
@@ -296,15 +342,21 @@ def test_a_service_keeps_its_tables_indexes_and_idempotency_keys(jobs):
     jobs.call("remove", id=1)
     assert jobs.query("indexed") == [[2, 4, 3], [3, 4, 2]]
 
-    jobs.restart(hours_later=24.5, ZMQNET_PAUSED="1")  # the keys have expired, although the restore was less than a day ago
+    jobs.restart(
+        hours_later=24.5, ZMQNET_PAUSED="1"
+    )  # the keys have expired, although the restore was less than a day ago
     assert jobs.call("submit", key="accepted", title="thé", priority=10) == 5
 
 
 @pytest.mark.slow
 def test_a_service_keeps_its_timers_and_tasks(jobs):
     jobs.restore(ZMQNET_PAUSED="1")
-    work, listed_by_0_4_0 = jobs.work(), json.loads(recorded(jobs, f"{jobs.language}-work.json").read_text())
-    assert {name: {field: item[field] for field in listed_by_0_4_0[name]} for name, item in work.items()} == listed_by_0_4_0
+    work, listed_by_0_4_0 = jobs.work(), json.loads(
+        recorded(jobs, f"{jobs.language}-work.json").read_text()
+    )
+    assert {
+        name: {field: item[field] for field in listed_by_0_4_0[name]} for name, item in work.items()
+    } == listed_by_0_4_0
     assert jobs.call("cancel", name="cancelled timer") is True
 
     jobs.restart(hours_later=2)
@@ -312,16 +364,23 @@ def test_a_service_keeps_its_timers_and_tasks(jobs):
     jobs.wait_finished(finished)
 
     suspended = {"suspended timer", "suspended task"}
-    assert jobs.append({"admin": "retry", "ids": [work[name]["id"] for name in suspended]}, log="Jobs") == 2
+    assert (
+        jobs.append({"admin": "retry", "ids": [work[name]["id"] for name in suspended]}, log="Jobs")
+        == 2
+    )
     jobs.wait_finished(finished | suspended)
 
     jobs.restart(hours_later=24.5)
     jobs.wait_finished(finished | suspended | {"delayed timer", "absolute timer", "daily"})
-    assert [(name, item["due"][:13]) for name, item in jobs.work().items()] == [("daily", "2026-01-03T00")]
+    assert [(name, item["due"][:13]) for name, item in jobs.work().items()] == [
+        ("daily", "2026-01-03T00")
+    ]
 
 
 @pytest.mark.parametrize("as_copy", [False, True])
 def test_a_service_has_ancestors_unless_it_is_restored_as_a_copy(jobs, as_copy):
     jobs.restore(ZMQNET_PAUSED="1", ZMQNET_RESTORE_AS_COPY=str(int(as_copy)))
     assert jobs.zmqnet("backup", "new.backup").code == 0
-    assert len(jobs.zmqnet("inspect", "--json", "new.backup").json["logs"][0]["ancestors"]) == (0 if as_copy else 1)
+    assert len(jobs.zmqnet("inspect", "--json", "new.backup").json["logs"][0]["ancestors"]) == (
+        0 if as_copy else 1
+    )

@@ -33,7 +33,12 @@ def command(language):
     if language == "c":
         return [build.program(SOURCES / "sum.c")]
     if language == "python":
-        return ["env", *(f"{name}={value}" for name, value in python.ENVIRONMENT.items()), sys.executable, SOURCES / "sum.py"]
+        return [
+            "env",
+            *(f"{name}={value}" for name, value in python.ENVIRONMENT.items()),
+            sys.executable,
+            SOURCES / "sum.py",
+        ]
     return ["node", shutil.copy(SOURCES / "sum.mjs", built.package_node().parents[1])]
 
 
@@ -47,7 +52,9 @@ class Service:
     def start(self, *names, data_dir="data", **environment):
         for name in names:
             argv = self._commands[self.mesh.names.index(name) % len(self._commands)]
-            self.mesh.adopt(name, self.mesh.spawn(*argv, name, f"{name}.{data_dir}", extra_env=environment))
+            self.mesh.adopt(
+                name, self.mesh.spawn(*argv, name, f"{name}.{data_dir}", extra_env=environment)
+            )
         for name in names:
             self.mesh.wait_ready(name)
 
@@ -69,19 +76,27 @@ class Service:
         proc = self.mesh.procs[name]
         before = len(proc.out.matching("^= "))
         proc.write(line + "\n")
-        return wait_until(lambda: proc.out.matching("^= ")[before:], 20, f"{name} answers {line}")[0][2:]
+        return wait_until(lambda: proc.out.matching("^= ")[before:], 20, f"{name} answers {line}")[
+            0
+        ][2:]
 
     def wait_answer(self, name, line, answer):
-        wait_until(lambda: self.say(name, line) == answer, 20, f"{name} answers {line} with {answer}")
+        wait_until(
+            lambda: self.say(name, line) == answer, 20, f"{name} answers {line} with {answer}"
+        )
 
     def wait_printed(self, name, pattern):
-        return wait_until(lambda: self.mesh.procs[name].out.matching(pattern), 20, f"{name} prints {pattern}")
+        return wait_until(
+            lambda: self.mesh.procs[name].out.matching(pattern), 20, f"{name} prints {pattern}"
+        )
 
     def append(self, name, entry):
         """Without a leader nothing is applied, so another try is safe."""
+
         def answered():
             answer = self.say(name, f"append {entry}")
             return answer != "ENOLEADER" and answer
+
         return wait_until(answered, 20, f"{name} appends {entry}")
 
     def increment(self, name):
@@ -92,8 +107,15 @@ class Service:
 
     def wait_leader(self, above=0):
         """The name and the term."""
+
         def leaders():
-            return [(name, term) for name in self.mesh.running() for term in self.terms(name)[-1:] if term > above]
+            return [
+                (name, term)
+                for name in self.mesh.running()
+                for term in self.terms(name)[-1:]
+                if term > above
+            ]
+
         return wait_until(leaders, 20, "a replica leads")[0]
 
 
@@ -105,8 +127,13 @@ def service_in(languages):
         service.stop(*mesh.running())
 
 
-each_language = pytest.mark.parametrize("language", [
-    pytest.param(language, marks=[] if language == "c" else [python.unsanitized]) for language in LANGUAGES])
+each_language = pytest.mark.parametrize(
+    "language",
+    [
+        pytest.param(language, marks=[] if language == "c" else [python.unsanitized])
+        for language in LANGUAGES
+    ],
+)
 
 
 @each_language
@@ -214,7 +241,9 @@ def test_a_replay_with_other_results_serves_nobody(language, remedy):
         service.start(*names, REFUSES="1", VERSION="2")
         for name in names:
             assert service.append(name, "nonsense") == "EDIVERGED"
-            event = service.wait_printed(name, "^event diverged .*Start the previous release of the program.* --accept ")[0]
+            event = service.wait_printed(
+                name, "^event diverged .*Start the previous release of the program.* --accept "
+            )[0]
             assert service.say(name, "read now") == "EDIVERGED"
             assert not service.terms(name)
         entries = event.split()[-1]
@@ -280,7 +309,9 @@ def test_replace_a_machine(language):
         service.increment("alpha")
         mesh.lose("charlie")
         port = mesh.port["charlie"] = ports.take(1)[0]
-        mesh.edit_peers(lambda file: file["replicas"][2].update(address=f"127.0.0.1:{port}", port=port))
+        mesh.edit_peers(
+            lambda file: file["replicas"][2].update(address=f"127.0.0.1:{port}", port=port)
+        )
         service.start("charlie", data_dir="new", REPLACE="1")
         service.run("reload")
         service.run("wait", "-t", "60s")

@@ -18,7 +18,9 @@ def in_c(mesh, http):
 
 
 def in_python(mesh, http):
-    python.start(mesh, """
+    python.start(
+        mesh,
+        """
 import dataclasses, sys, zmqnet
 
 @dataclasses.dataclass
@@ -33,16 +35,22 @@ class Greeter:
 
 with zmqnet.open(Greeter, name="alpha", http=sys.argv[1], timeout=60):
     sys.stdin.read()
-""", http)
+""",
+        http,
+    )
 
 
 def in_node(mesh, http):
-    test_node.start(mesh, """
+    test_node.start(
+        mesh,
+        """
 import { Refused, open, service } from "zmqnet";
 const commands = { greet() { return "hello"; }, insult() { throw new Refused(403, "go away"); } };
 await open(service({ name: "Greeter", state: () => ({}), commands }), { name: "alpha", http: process.argv[2], timeout: 60000 });
 process.stdin.resume();
-""", http)
+""",
+        http,
+    )
 
 
 def serve(mesh, start):
@@ -56,8 +64,14 @@ def send(mesh, *args):
     return mesh.zmqnet("send", "-t", "20s", *args, seconds=70)
 
 
-each_language = pytest.mark.parametrize("start", [
-    in_c, pytest.param(in_python, marks=python.unsanitized), pytest.param(in_node, marks=python.unsanitized)])
+each_language = pytest.mark.parametrize(
+    "start",
+    [
+        in_c,
+        pytest.param(in_python, marks=python.unsanitized),
+        pytest.param(in_node, marks=python.unsanitized),
+    ],
+)
 
 
 @each_language
@@ -75,8 +89,16 @@ def test_an_append_shows_its_reply(start):
     with Mesh(1, run=0) as mesh:
         web = serve(mesh, start)
         assert send(mesh, "--ordered", GREET).out.splitlines()[1:] == ['"hello"']
-        for call, status, code, reply in (GREET, 200, None, '"hello"'), (INSULT, 422, 403, "go away"):
-            posted, printed = web.post("alpha", "/send?ordered=1", call), send(mesh, "--ordered", "--json", call).json
+        for call, status, code, reply in (GREET, 200, None, '"hello"'), (
+            INSULT,
+            422,
+            403,
+            "go away",
+        ):
+            posted, printed = (
+                web.post("alpha", "/send?ordered=1", call),
+                send(mesh, "--ordered", "--json", call).json,
+            )
             assert posted.code == status and list(posted.json) == list(printed), posted
             for answer in posted.json, printed:
                 assert (answer.get("code"), answer["reply"]) == (code, reply)
@@ -99,5 +121,7 @@ with zmqnet.Replica("peers.json", "alpha", state=Verbose(), data_dir="alpha", ht
     with Mesh(1, run=0) as mesh:
         web = serve(mesh, lambda mesh, http: python.start(mesh, program, http))
         done = send(mesh, "--ordered", "--json", "x")
-        assert done.code == 0 and done.json["reply_lost"] and "its reply was too long" in done.err, done
+        assert (
+            done.code == 0 and done.json["reply_lost"] and "its reply was too long" in done.err
+        ), done
         assert web.post("alpha", "/send?ordered=1", "x").json["reply_lost"]

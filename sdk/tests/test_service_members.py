@@ -35,14 +35,30 @@ def test_an_unlisted_replica_starts_to_vote_for_its_removal(start):
         assert mesh.zmqnet("reload", "--force").code == 0
 
         for directory in ("bravo", "new"):
-            assert "has no replica brovo, only alpha" in outcome(start(mesh, "brovo", directory)).replace("'", "")
+            assert "has no replica brovo, only alpha" in outcome(
+                start(mesh, "brovo", directory)
+            ).replace("'", "")
         assert not (mesh.dir / "new").exists()
 
         bravo = start(mesh, "bravo", "bravo")
-        wait_until(lambda: bravo.out.matching("has no replica") or mesh.zmqnet("wait", "--log", "-t", "1s").code == 0, 30, "the removal")
+        wait_until(
+            lambda: bravo.out.matching("has no replica")
+            or mesh.zmqnet("wait", "--log", "-t", "1s").code == 0,
+            30,
+            "the removal",
+        )
         assert not bravo.out.matching("has no replica")
         bravo.kill()
-        assert mesh.zmqnet("send", "--ordered", "-t", "10s", '{"call": "add", "args": {"item": "tea", "n": 1}}').code == 0
+        assert (
+            mesh.zmqnet(
+                "send", "--ordered", "-t", "10s", '{"call": "add", "args": {"item": "tea", "n": 1}}'
+            ).code
+            == 0
+        )
 
         bravo = start(mesh, "bravo", "bravo")
-        wait_until(lambda: bravo.err.matching("bravo is not in the peers file.*Stop it when"), 30, "bravo says why it is not ready")
+        wait_until(
+            lambda: bravo.err.matching("bravo is not in the peers file.*Stop it when"),
+            30,
+            "bravo says why it is not ready",
+        )

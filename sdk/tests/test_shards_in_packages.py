@@ -19,7 +19,9 @@ KEYS = [f"key{i}" for i in range(24)]
 
 
 def of_guide(language, number):
-    return re.findall(f"```{language}\n(.*?)```", GUIDE, re.S)[number].replace('"users"', f'"{LOG}"')
+    return re.findall(f"```{language}\n(.*?)```", GUIDE, re.S)[number].replace(
+        '"users"', f'"{LOG}"'
+    )
 
 
 def start(mesh, language, text, *args):
@@ -48,7 +50,9 @@ def said(replica, verb):
 @pytest.mark.parametrize("language", ["python", "js"])
 def test_the_programs_of_the_guide_keep_their_data_when_a_machine_joins(language):
     with ShardedMesh(4, shards=8) as mesh:
-        replicas = {name: start(mesh, language, of_guide(language, 0), name) for name in mesh.listed}
+        replicas = {
+            name: start(mesh, language, of_guide(language, 0), name) for name in mesh.listed
+        }
         mesh.settle()
         assert run(mesh, language, of_guide(language, 1)) == ["ada@example.org"]
         for key in KEYS:
@@ -61,7 +65,11 @@ def test_the_programs_of_the_guide_keep_their_data_when_a_machine_joins(language
         shards = [mesh.shard_name(number) for number in range(mesh.shards)]
         for name, replica in replicas.items():
             kept = {shard for shard in shards if name in holders(shard, mesh.names)}
-            wait_until(lambda: said(replica, "has") - said(replica, "drops") == kept, 30, f"{name} has its shards")
+            wait_until(
+                lambda: said(replica, "has") - said(replica, "drops") == kept,
+                30,
+                f"{name} has its shards",
+            )
         assert said(replicas["delta"], "has") and not said(replicas["delta"], "drops")
         for key in KEYS:
             assert mesh.zmqnet("query", "-n", "delta", "--shard-key", key, key).out == f"{key}!\n"
@@ -72,18 +80,32 @@ def test_the_page_draws_the_shards_that_need_attention():
     with ShardedMesh(shards=8, replicas=1) as mesh:
         web = Web(mesh)
         program = of_guide("python", 0).replace("state=", "http=sys.argv[2], state=")
-        replicas = {name: start(mesh, "python", program, name, f"localhost:{web.port[name]}") for name in mesh.listed}
+        replicas = {
+            name: start(mesh, "python", program, name, f"localhost:{web.port[name]}")
+            for name in mesh.listed
+        }
         mesh.settle()
-        lost = [number for number in range(8) if "charlie" in holders(mesh.shard_name(number), mesh.names, 1)]
+        lost = [
+            number
+            for number in range(8)
+            if "charlie" in holders(mesh.shard_name(number), mesh.names, 1)
+        ]
         with Browser(f"http://localhost:{web.port['alpha']}/") as page:
+
             def marked(state):
-                return page.run("return [...document.querySelectorAll('.map .shard')].flatMap("
-                                "(mark, i) => mark.dataset.shard === arguments[0] ? [i] : [])", state)
+                return page.run(
+                    "return [...document.querySelectorAll('.map .shard')].flatMap("
+                    "(mark, i) => mark.dataset.shard === arguments[0] ? [i] : [])",
+                    state,
+                )
+
             wait_until(lambda: marked("o") == list(range(8)), 20, "all is well")
             replicas["charlie"].kill()
             wait_until(lambda: marked("u") == lost, 20, "the shards of charlie are marked")
             banner = page.run("return document.querySelector('#problem').innerText")
-            assert re.match(f"kv: {len(lost)} of 8 shards (is|are) unavailable — charlie is", banner)
+            assert re.match(
+                f"kv: {len(lost)} of 8 shards (is|are) unavailable — charlie is", banner
+            )
             assert page.complaints() == []
 
 
@@ -116,21 +138,46 @@ def test_a_release_that_stops_all_shards_is_not_ready_and_names_each_shard():
         mesh.settle()
         shards = {mesh.shard_name(number) for number in range(mesh.shards)}
         for shard in shards:
-            assert mesh.zmqnet("backup", "-n", "alpha", "--log-name", shard, mesh.dir / shard).code == 0  # for a snapshot
+            assert (
+                mesh.zmqnet("backup", "-n", "alpha", "--log-name", shard, mesh.dir / shard).code
+                == 0
+            )  # for a snapshot
         replicas["alpha"].kill()
         replicas["alpha"].wait()
         broken = start(mesh, "python", BREAKABLE, "alpha", "broken")
         wait_until(lambda: said(broken, "event") == shards, 30, "the program hears of each shard")
-        log = wait_until(lambda: (log := mesh.log("alpha"))["shard_map"] == "I" * 24 and log["shards_stopped"] == 24 and log,
-                         30, "the shards are impaired, and still available")
-        assert (log["ready"], log["shards_working"], log["stopped_shard"]) == (False, 0, "kv.0-of-24")
+        log = wait_until(
+            lambda: (log := mesh.log("alpha"))["shard_map"] == "I" * 24
+            and log["shards_stopped"] == 24
+            and log,
+            30,
+            "the shards are impaired, and still available",
+        )
+        assert (log["ready"], log["shards_working"], log["stopped_shard"]) == (
+            False,
+            0,
+            "kv.0-of-24",
+        )
         status = mesh.zmqnet("status")
-        assert status.code == 3 and re.search(r"alpha .* not ready; .* \(kv.0-of-24 and 23 more shards\)", status.out), status
+        assert status.code == 3 and re.search(
+            r"alpha .* not ready; .* \(kv.0-of-24 and 23 more shards\)", status.out
+        ), status
 
         # A shard that fails after startup is named, too, but its replica forwards the calls and stays ready.
-        assert mesh.zmqnet("send", "--ordered", "-n", "charlie", "--log-name", "kv.7-of-24", "hang bravo").code == 0
-        wait_until(lambda: re.search(r"bravo .*  ready; stuck in `apply` for \d+ s \(kv.7-of-24\)", mesh.zmqnet("status").out),
-                   30, "the status names the stuck shard")
+        assert (
+            mesh.zmqnet(
+                "send", "--ordered", "-n", "charlie", "--log-name", "kv.7-of-24", "hang bravo"
+            ).code
+            == 0
+        )
+        wait_until(
+            lambda: re.search(
+                r"bravo .*  ready; stuck in `apply` for \d+ s \(kv.7-of-24\)",
+                mesh.zmqnet("status").out,
+            ),
+            30,
+            "the status names the stuck shard",
+        )
 
 
 PYTHON = """
@@ -210,7 +257,9 @@ assert.deepEqual(dropped.sort(), [0, 1, 2, 3].map((number) => [`kv.${number}-of-
 """
 
 
-@pytest.mark.parametrize("language, program", [("python", PYTHON), ("js", JS)], ids=["python", "js"])
+@pytest.mark.parametrize(
+    "language, program", [("python", PYTHON), ("js", JS)], ids=["python", "js"]
+)
 def test_keys_and_the_life_of_a_shard(language, program):
     with ShardedMesh(1, listed=1, shards=4, replicas=1) as mesh:
         numbers = [shard_of(key, 4) for key in ("", "a", "\0b", "c")]

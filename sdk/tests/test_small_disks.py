@@ -11,7 +11,12 @@ from support import python
 from support.shards import LOG, ShardedMesh
 from support.wait import wait_until
 
-pytestmark = [python.unsanitized, pytest.mark.slow, pytest.mark.needs("mounts"), pytest.mark.limit(240)]
+pytestmark = [
+    python.unsanitized,
+    pytest.mark.slow,
+    pytest.mark.needs("mounts"),
+    pytest.mark.limit(240),
+]
 
 MIB = 1 << 20
 # An entry that begins with "+" stays in the state. Any other entry only passes through the WAL.
@@ -50,7 +55,10 @@ def on_small_disks(mib, **kwargs):
     with ShardedMesh(**kwargs) as mesh, contextlib.ExitStack() as mounts:
         for name in mesh.names:
             (mesh.dir / name).mkdir()
-            subprocess.run(["mount", "-t", "tmpfs", "-o", f"size={mib}m,mode=700", "none", mesh.dir / name], check=True)
+            subprocess.run(
+                ["mount", "-t", "tmpfs", "-o", f"size={mib}m,mode=700", "none", mesh.dir / name],
+                check=True,
+            )
             mounts.callback(subprocess.run, ["umount", "--lazy", mesh.dir / name], check=True)
         mesh.replicas = {name: python.start(mesh, REPLICA, name) for name in mesh.listed}
         mesh.settle()
@@ -64,7 +72,9 @@ def resize(mesh, name, mib):
 def write(mesh, prefix, size, total_mib, timeout=30, window=1):
     """Returns the codes of the failures in the first round that had any."""
     rounds = max(1, int(total_mib * MIB) // (size * mesh.shards * window))
-    writer = python.start(mesh, WRITER, prefix, *map(str, (mesh.shards, size, window, rounds, timeout)))
+    writer = python.start(
+        mesh, WRITER, prefix, *map(str, (mesh.shards, size, window, rounds, timeout))
+    )
     assert writer.wait(180) == 0, writer.err.text()
     return set(writer.out.text().split())
 
@@ -77,9 +87,13 @@ def test_many_shards_pass_more_than_the_disk_holds():
 
 def test_full_disks_refuse_appends_and_still_let_shards_move_to_a_new_machine():
     with on_small_disks(16, count=4, shards=16) as mesh:
+
         def is_refused():
-            return "EFULL" in write(mesh, "+", 8_000, total_mib=32, timeout=3) and \
-                sum(mesh.log(name)["short_of_space"] for name in mesh.listed) >= 2
+            return (
+                "EFULL" in write(mesh, "+", 8_000, total_mib=32, timeout=3)
+                and sum(mesh.log(name)["short_of_space"] for name in mesh.listed) >= 2
+            )
+
         wait_until(is_refused, 60, "the state has filled the disks")
         status = mesh.zmqnet("status")
         assert status.code == 3 and "the disk is nearly full at" in status.out, status
@@ -99,8 +113,12 @@ def test_full_disks_refuse_appends_and_still_let_shards_move_to_a_new_machine():
 def test_a_growing_state_leaves_room_for_its_own_snapshot():
     """One large shard takes snapshots back to back, and each is larger than the one before."""
     with on_small_disks(48, shards=1) as mesh:
-        wait_until(lambda: write(mesh, "+", 200_000, total_mib=64, window=16) == {"EFULL"} and
-                   sum(mesh.log(name)["short_of_space"] for name in mesh.listed) >= 2, 120, "the state has filled the disks")
+        wait_until(
+            lambda: write(mesh, "+", 200_000, total_mib=64, window=16) == {"EFULL"}
+            and sum(mesh.log(name)["short_of_space"] for name in mesh.listed) >= 2,
+            120,
+            "the state has filled the disks",
+        )
         assert mesh.zmqnet("backup", "--all", mesh.dir / "backups").code == 0
         assert not any(mesh.log(name)["snapshot_failures"] for name in mesh.listed)
 
@@ -112,10 +130,18 @@ def test_a_move_waits_for_space_and_can_be_taken_back():
         mesh.list(*mesh.names)
         python.start(mesh, REPLICA, "delta")
         mesh.reload()
-        wait_until(lambda: (log := mesh.log("alpha"))["shards_awaiting_space"] == log["shards_moving"] > 0 and
-                   mesh.log("delta")["shards_held"] > 0, 60, "delta has the shards that fit")
+        wait_until(
+            lambda: (log := mesh.log("alpha"))["shards_awaiting_space"] == log["shards_moving"] > 0
+            and mesh.log("delta")["shards_held"] > 0,
+            60,
+            "delta has the shards that fit",
+        )
         status = mesh.zmqnet("status")
-        assert status.code == 3 and "the move is waiting for space" in status.out and "do not fit on delta" in status.out
+        assert (
+            status.code == 3
+            and "the move is waiting for space" in status.out
+            and "do not fit on delta" in status.out
+        )
         assert "s" in mesh.log("alpha")["shard_map"].lower()
         assert not write(mesh, "-", 16_000, total_mib=8)
         assert shutil.disk_usage(mesh.dir / "delta").free > 0

@@ -31,7 +31,9 @@ class Register(Sum):
         self.value = file.read()
 state = Register()
 """
-AT_ALPHA = REGISTER + """
+AT_ALPHA = (
+    REGISTER
+    + """
 alpha = replica(state=state)
 alpha.start()
 node = alpha if "replica" in sys.argv else client
@@ -46,6 +48,7 @@ def held(function, *args):
     until(lambda: state.runs > runs)
     return future
 """
+)
 at_both = pytest.mark.parametrize("node", ["client", "replica"])
 
 
@@ -55,7 +58,8 @@ def in_python(program, *args):
 
 @at_both
 def test_python_answers(node):
-    in_python("""
+    in_python(
+        """
 watch = node.watch("")
 assert next(watch).reply == b"0"
 change = held(next, watch)
@@ -73,12 +77,15 @@ assert change.result().reply == b"4", "a refusal is raised once"
 node.append("no bytes")
 assert isinstance(raised(next, watch), zmqnet.ReplyLost)
 assert raised(next, node.watch("", log="other")).name == "ENOLOG"
-assert isinstance(raised(node.watch, 7), TypeError) and isinstance(raised(node.watch, "", timeout=0), ValueError)""", node)
+assert isinstance(raised(node.watch, 7), TypeError) and isinstance(raised(node.watch, "", timeout=0), ValueError)""",
+        node,
+    )
 
 
 @at_both
 def test_python_unchanged(node):
-    in_python("""
+    in_python(
+        """
 known = node.read("").hash
 until(lambda: isinstance(raised(node.read, "", known_hash=known, timeout=0.2), zmqnet.Unchanged))
 assert isinstance(raised(node.read, "", known_hash=-1), ValueError)
@@ -87,12 +94,15 @@ change = held(next, begun())
 runs = state.runs
 until(lambda: state.runs > runs + 2)
 node.append("1")
-assert change.result().hash == node.read("", known_hash=known).hash != known""", node)
+assert change.result().hash == node.read("", known_hash=known).hash != known""",
+        node,
+    )
 
 
 @at_both
 def test_python_ends(node):
-    in_python("""
+    in_python(
+        """
 watch = begun()
 rest = held(list, watch)
 watch.close()
@@ -113,21 +123,28 @@ except KeyboardInterrupt:
 
 rest = held(list, begun())
 node.close()
-assert rest.result() == [] and raised(node.watch, "").name == "ECLOSED" """, node)
+assert rest.result() == [] and raised(node.watch, "").name == "ECLOSED" """,
+        node,
+    )
 
 
 @pytest.mark.slow
 def test_python_fails_at_first_and_at_an_impaired_replica():
-    in_python("""
+    in_python(
+        """
 watch = begun(alpha)
 alpha.append("fail")
 assert raised(next, watch).name == "EAPPLY"
 alpha.stop()
-assert isinstance(raised(next, zmqnet.Client("peers.json").watch("", timeout=0.05)), zmqnet.NeverSent)""")
+assert isinstance(raised(next, zmqnet.Client("peers.json").watch("", timeout=0.05)), zmqnet.NeverSent)"""
+    )
 
 
 def test_python_fork_and_exit():
-    assert "Traceback" not in in_python("""
+    assert (
+        "Traceback"
+        not in in_python(
+            """
 watch, own = begun(), begun(alpha)
 if (pid := os.fork()) == 0:
     assert "fork" in str(raised(next, own))
@@ -135,12 +152,17 @@ if (pid := os.fork()) == 0:
 alpha.append("1")
 assert os.waitpid(pid, 0)[1] == 0 and next(watch).reply == next(own).reply == b"1"
 for each in watch, own:
-    held(threading.Thread(target=list, args=[each], daemon=True).start)""").err.text()
+    held(threading.Thread(target=list, args=[each], daemon=True).start)"""
+        ).err.text()
+    )
 
 
 @at_both
 def test_asyncio_cancellation(node):
-    assert "never retrieved" not in in_python("""
+    assert (
+        "never retrieved"
+        not in in_python(
+            """
 async def cancel(watch):
     task = asyncio.ensure_future(watch.__anext__())
     await asyncio.sleep(0)
@@ -164,14 +186,18 @@ async def main():
     assert await task == []
 watch = begun()
 asyncio.run(cancel(watch))
-asyncio.run(main())""", node).err.text()
+asyncio.run(main())""",
+            node,
+        ).err.text()
+    )
 
 
 @at_both
 @pytest.mark.slow
 def test_asyncio_thousands(node):
     """More than a lane holds. All are held at once, and hold up no other call."""
-    in_python("""
+    in_python(
+        """
 zmqnet.watch.HOLD_SECONDS = zmqnet.watch.RETRY_SECONDS = 300
 async def main():
     watches = [node.watch(str(i)) for i in range(3000)]
@@ -183,11 +209,15 @@ async def main():
     assert len(os.listdir("/proc/self/task")) < 50
     await node.read_async(""), await node.append_async("1")
     assert {result.reply for result in await changes} == {b"1"}
-asyncio.run(main())""", node)
+asyncio.run(main())""",
+        node,
+    )
 
 
 def test_gevent():
-    assert "Traceback" not in test_python.under_gevent(AT_ALPHA + """
+    assert "Traceback" not in test_python.under_gevent(
+        AT_ALPHA
+        + """
 watches = [begun() for _ in range(50)]
 with gevent.Timeout(0.01, False):
     next(watches[0])
@@ -196,14 +226,16 @@ client.read(""), killed.kill(), watches[-1].close()
 assert closed.get() is None
 client.append("1")
 assert {greenlet.get().reply for greenlet in others} == {b"1"}
-alpha.stop()""")
+alpha.stop()"""
+    )
 
 
 # ---- Node.js ----
 
 
 def in_node(program, *args):
-    done = test_node.run_alone("""
+    done = test_node.run_alone(
+        """
 let value = "0", runs = 0;
 const replica = alpha({ state: state({
     apply({ body }) { value = String(body); },
@@ -223,14 +255,19 @@ async function held(options) {
     await until(() => runs > before);
     return { watch, change };
 }
-""" + program + "await replica.close();", *args)
+"""
+        + program
+        + "await replica.close();",
+        *args,
+    )
     assert "Warning" not in done.err.text()
 
 
 @at_both
 @pytest.mark.slow
 def test_node_answers(node):
-    in_node("""
+    in_node(
+        """
 const { hash } = await node.read("");
 await until(() => node.read("", { knownHash: hash, timeout: 200 }).then(assert.fail, (error) => error instanceof zmqnet.Unchanged));
 await assert.rejects(node.read("", { knownHash: 7 }), TypeError);
@@ -255,12 +292,15 @@ assert.deepEqual(codes, [404, 0]);
 
 const own = replica.watch("");
 await own.next(), await node.append("fail");
-await assert.rejects(own.next(), { kind: "EAPPLY" });""", node)
+await assert.rejects(own.next(), { kind: "EAPPLY" });""",
+        node,
+    )
 
 
 @at_both
 def test_node_ends(node):
-    in_node("""
+    in_node(
+        """
 const returned = await held();
 await returned.watch.return();
 assert.equal(await returned.change, "the end");
@@ -274,14 +314,17 @@ await assert.rejects(node.watch("", { signal }).next(), /enough/);
 const closed = await held();
 await node.close();
 assert.equal(await closed.change, "the end");
-assert.throws(() => node.watch(""), { kind: "ECLOSED" });""", node)
+assert.throws(() => node.watch(""), { kind: "ECLOSED" });""",
+        node,
+    )
 
 
 @at_both
 @pytest.mark.slow
 def test_node_thousands(node):
     """With one signal. The process exits although nobody ends them."""
-    in_node("""
+    in_node(
+        """
 const { signal } = new AbortController();
 const watches = Array.from({ length: 3000 }, (_, i) => node.watch(String(i), { signal }));
 await Promise.all(watches.map(next));
@@ -289,12 +332,15 @@ runs = 0;
 const changes = Promise.all(watches.map(next));
 await until(() => runs >= watches.length);
 await node.read(""), await node.append("1");
-assert.deepEqual(new Set(await changes), new Set(["1"]));""", node)
+assert.deepEqual(new Set(await changes), new Set(["1"]));""",
+        node,
+    )
 
 
 def test_node_asks_again():
     """With a script in place of the library, which takes 30 s for each of these."""
-    test_node.run_alone("""
+    test_node.run_alone(
+        """
 import { STATUS, errorOf } from "./node_modules/zmqnet/errors.js";
 import { Watch } from "./node_modules/zmqnet/watch.js";
 const script = ["a", "EUNCHANGED", "ENOLEADER", "a", "EFULL", "b", "ENOLOG"], asked = [];
@@ -305,16 +351,21 @@ const watch = new Watch({}, false, async ({ knownHash = "-" }) => {
 }, {});
 for (const hash of "ab") assert.equal((await watch.next()).value.hash, hash);
 await assert.rejects(watch.next(), { kind: "ENOLOG" });
-assert.equal(asked.join(""), "-aa-a-b");""")
+assert.equal(asked.join(""), "-aa-a-b");"""
+    )
 
 
 # ---- outages ----
 
-SERVICE = test_python.PREAMBLE + REGISTER + """
+SERVICE = (
+    test_python.PREAMBLE
+    + REGISTER
+    + """
 signal.signal(signal.SIGTERM, lambda *_: sys.exit())
 with replica(sys.argv[1], state=state) as own:
     for result in own.watch(""):
         print(result.reply.decode())"""
+)
 
 
 def serve(mesh, *names):
@@ -326,18 +377,30 @@ def start_watchers(mesh):
     """The command comes first."""
     return [
         mesh.spawn_zmqnet("query", "--watch", "-t", "60s", ""),
-        python.start(mesh, test_python.PREAMBLE + """
+        python.start(
+            mesh,
+            test_python.PREAMBLE
+            + """
 zmqnet.watch.HOLD_SECONDS = 1
 for result in client.watch(""):
-    print(result.reply.decode())"""),
-        python.start(mesh, test_python.PREAMBLE + """
+    print(result.reply.decode())""",
+        ),
+        python.start(
+            mesh,
+            test_python.PREAMBLE
+            + """
 zmqnet.watch.HOLD_SECONDS = 1
 async def main():
     async for result in client.watch(""):
         print(result.reply.decode())
-asyncio.run(main())"""),
-        test_node.start(mesh, test_node.PREAMBLE + """
-for await (const { reply } of client().watch("")) console.log(String(reply));"""),
+asyncio.run(main())""",
+        ),
+        test_node.start(
+            mesh,
+            test_node.PREAMBLE
+            + """
+for await (const { reply } of client().watch("")) console.log(String(reply));""",
+        ),
     ]
 
 
@@ -360,7 +423,9 @@ def test_elections_and_restarts():
             serve(mesh, name)
         for name in mesh.names:
             mesh.kill(name)
-        wait_until(lambda: watchers[0].err.matching("may be stale"), 60, "the command reports the outage")
+        wait_until(
+            lambda: watchers[0].err.matching("may be stale"), 60, "the command reports the outage"
+        )
         serve(mesh, *mesh.names)
         wait_until(lambda: "watching again" in watchers[0].err.all()[-1], 60, "and its end")
         change(mesh, watchers, "last")

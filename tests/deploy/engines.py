@@ -20,7 +20,9 @@ from support.wait import wait_until
 
 DEPLOY = env.ROOT / "deploy"
 CONTAIN = env.ROOT / "tests/deploy/contain"
-IMAGE_USER = int(re.search(r"^user=(\d+)", (env.ROOT / "scripts/package/image").read_text(), re.M)[1])
+IMAGE_USER = int(
+    re.search(r"^user=(\d+)", (env.ROOT / "scripts/package/image").read_text(), re.M)[1]
+)
 OPERATOR = 1000  # owns the files on the host: zmqnet would trust those of root
 
 
@@ -38,7 +40,10 @@ class Engine(netns.NetnsMesh):
 
     def __init__(self, folder):
         super().__init__(5, run=0)
-        self.outside, *self._free = self.names  # the host of clients and probes; those without a container
+        (
+            self.outside,
+            *self._free,
+        ) = self.names  # the host of clients and probes; those without a container
         self.host = {}
         self.containers = {}
         self.files = shutil.copytree(DEPLOY / folder, self.dir / folder)
@@ -57,24 +62,49 @@ class Engine(netns.NetnsMesh):
                 line = line.removeprefix("sudo ")
             else:
                 line += f" && chown -R --from=0 {OPERATOR} ."
-            done = proc.run("sh", "-c", line, cwd=self.files, extra_env={"PATH": f"{env.BUILD}:{os.environ['PATH']}"})
+            done = proc.run(
+                "sh",
+                "-c",
+                line,
+                cwd=self.files,
+                extra_env={"PATH": f"{env.BUILD}:{os.environ['PATH']}"},
+            )
             assert done.code == 0, done
 
     def _publish_names(self):
-        lines = [f"{self.address[host]} {self.dns_name(name)}\n" for name, host in self.host.items()]
+        lines = [
+            f"{self.address[host]} {self.dns_name(name)}\n" for name, host in self.host.items()
+        ]
         (self.dir / "hosts").write_text("".join(lines))
 
     def _argv(self, container, command):
-        mounts = [(env.BUILD, "/build", "ro"), (self.dir / "hosts", "/etc/hosts", "ro"), *container.mounts]
+        mounts = [
+            (env.BUILD, "/build", "ro"),
+            (self.dir / "hosts", "/etc/hosts", "ro"),
+            *container.mounts,
+        ]
         variables = [f"{name}={value}" for name, value in container.variables.items()]
-        return ["unshare", "-m", CONTAIN, self.dir / "root", *itertools.chain(*mounts), "--",
-                container.user, f"PATH={container.path}", *variables, *command]
+        return [
+            "unshare",
+            "-m",
+            CONTAIN,
+            self.dir / "root",
+            *itertools.chain(*mounts),
+            "--",
+            container.user,
+            f"PATH={container.path}",
+            *variables,
+            *command,
+        ]
 
     def start_container(self, name, container):
         self.containers[name] = container
         self.host[name] = self._free.pop(0)
         self._publish_names()
-        self.adopt(name, self.spawn_at(self.host[name], *self._argv(container, ["zmqnet", *container.args])))
+        self.adopt(
+            name,
+            self.spawn_at(self.host[name], *self._argv(container, ["zmqnet", *container.args])),
+        )
 
     def stop_container(self, name):
         assert self.end(name) == 0
@@ -88,18 +118,37 @@ class Engine(netns.NetnsMesh):
         """The status of an HTTP request from outside of the container; 0: no answer."""
         assert self.procs[name].code is None, self.procs[name].err.text()
         url = f"http://{self.address[self.host[name]]}:{port}{path}"
-        return int(self.run_at(self.outside, "curl", "--noproxy", "*", "-s", "-o", os.devnull, "-w", "%{http_code}",
-                               *curl_args, url).out)
+        return int(
+            self.run_at(
+                self.outside,
+                "curl",
+                "--noproxy",
+                "*",
+                "-s",
+                "-o",
+                os.devnull,
+                "-w",
+                "%{http_code}",
+                *curl_args,
+                url,
+            ).out
+        )
 
     def wait_applied(self, name, text):
-        wait_until(lambda: self.procs[name].out.matching(f"^apply .* {text}$"), 20, f"{name} applies {text}")
+        wait_until(
+            lambda: self.procs[name].out.matching(f"^apply .* {text}$"),
+            20,
+            f"{name} applies {text}",
+        )
 
 
 class Compose(Engine):
     def __init__(self):
         super().__init__("compose")
         self.file = yaml.safe_load((self.files / "compose.yml").read_text())
-        self.replicas = [name for name, service in self.file["services"].items() if "profiles" not in service]
+        self.replicas = [
+            name for name, service in self.file["services"].items() if "profiles" not in service
+        ]
 
     def dns_name(self, name):
         return name
@@ -119,7 +168,9 @@ class Compose(Engine):
 
     def _interpolate(self, text):
         dotenv = self.files / ".env"
-        variables = dict(line.split("=") for line in dotenv.read_text().split()) if dotenv.exists() else {}
+        variables = (
+            dict(line.split("=") for line in dotenv.read_text().split()) if dotenv.exists() else {}
+        )
         return re.sub(r"\$\{(\w+):-(.*?)\}", lambda match: variables.get(match[1], match[2]), text)
 
     def _mount(self, source, target, mode="rw"):
@@ -134,8 +185,10 @@ class Compose(Engine):
     def container(self, name):
         service = self.file["services"][name]
         mounts = [self._mount(*volume.split(":")) for volume in service["volumes"]]
-        mounts += [(self.files / self.file["secrets"][secret]["file"], f"/run/secrets/{secret}", "ro")
-                   for secret in service["secrets"]]
+        mounts += [
+            (self.files / self.file["secrets"][secret]["file"], f"/run/secrets/{secret}", "ro")
+            for secret in service["secrets"]
+        ]
         variables = {key: self._interpolate(value) for key, value in service["environment"].items()}
         return Container(service["user"], service.get("command"), variables, mounts)
 
@@ -143,7 +196,9 @@ class Compose(Engine):
 class Kubernetes(Engine):
     def __init__(self):
         super().__init__("kubernetes")
-        self.objects = {o["kind"]: o for o in yaml.safe_load_all((self.files / "zmqnet.yml").read_text())}
+        self.objects = {
+            o["kind"]: o for o in yaml.safe_load_all((self.files / "zmqnet.yml").read_text())
+        }
         self.name = self.objects["StatefulSet"]["metadata"]["name"]
         self.set = self.objects["StatefulSet"]["spec"]
         self.pod = self.set["template"]["spec"]
@@ -205,8 +260,15 @@ class Kubernetes(Engine):
                 raise NotImplementedError(words)
 
     def _redirect(self, container, command, operator, file):
-        done = self.run_at(self.outside, "sh", "-c", f'exec "$@" {operator} "$0"', self.files / file,
-                           *self._argv(container, command), seconds=60)
+        done = self.run_at(
+            self.outside,
+            "sh",
+            "-c",
+            f'exec "$@" {operator} "$0"',
+            self.files / file,
+            *self._argv(container, command),
+            seconds=60,
+        )
         assert done.code == 0, done
 
     def _shell(self, pod):
@@ -244,7 +306,9 @@ class Kubernetes(Engine):
         if not claim.exists():
             (claim / "lost+found").mkdir(parents=True)
             claim.chmod(0o777)
-        root_matches = claim.stat().st_gid == security["fsGroup"] and claim.stat().st_mode & 0o2770 == 0o2770
+        root_matches = (
+            claim.stat().st_gid == security["fsGroup"] and claim.stat().st_mode & 0o2770 == 0o2770
+        )
         if root_matches and security.get("fsGroupChangePolicy") == "OnRootMismatch":
             return
         for path in claim, *claim.rglob("*"):
@@ -253,8 +317,12 @@ class Kubernetes(Engine):
 
     def start_pod(self, name):
         fields = {"metadata.name": name}
-        variables = {v["name"]: v["value"] if "value" in v else fields[v["valueFrom"]["fieldRef"]["fieldPath"]]
-                     for v in self.spec["env"]}
+        variables = {
+            v["name"]: v["value"]
+            if "value" in v
+            else fields[v["valueFrom"]["fieldRef"]["fieldPath"]]
+            for v in self.spec["env"]
+        }
 
         def expand(text):
             return re.sub(r"\$\((\w+)\)", lambda match: variables[match[1]], text)
@@ -266,9 +334,13 @@ class Kubernetes(Engine):
             if volume != self.claim(name):
                 volume = self.volumes / mount["name"]
             path = mount.get("subPath") or expand(mount.get("subPathExpr", ""))
-            mounts.append((volume / path, mount["mountPath"], "ro" if mount.get("readOnly") else "rw"))
+            mounts.append(
+                (volume / path, mount["mountPath"], "ro" if mount.get("readOnly") else "rw")
+            )
         user = "{runAsUser}:{runAsGroup}".format(**self.pod["securityContext"])
-        self.start_container(name, Container(user, [expand(arg) for arg in self.spec["args"]], variables, mounts))
+        self.start_container(
+            name, Container(user, [expand(arg) for arg in self.spec["args"]], variables, mounts)
+        )
 
     def probe(self, name, kind):
         request = self.spec[kind]["httpGet"]

@@ -13,7 +13,11 @@ from engines import IMAGE_USER, Compose, Kubernetes
 from support import env
 from support.wait import wait_until
 
-pytestmark = [pytest.mark.needs("network namespaces"), pytest.mark.needs("mounts"), pytest.mark.limit(90)]
+pytestmark = [
+    pytest.mark.needs("network namespaces"),
+    pytest.mark.needs("mounts"),
+    pytest.mark.limit(90),
+]
 
 GUIDE = (env.ROOT / "docs/guides/deploy.md").read_text()
 
@@ -36,6 +40,7 @@ def wait_refuses_to_bootstrap(engine):
 
 def restart_keeps_the_log(engine, restart, start):
     """A clean stop takes a snapshot, so "hello" is not printed again: the next entry has to follow it."""
+
     def index_of(name, text):
         engine.wait_applied(name, text)
         return int(engine.procs[name].out.matching(f"^apply .* {text}$")[0].split()[1])
@@ -91,7 +96,9 @@ def test_kubernetes():
         cluster.follow(reload)
         os.chown(cluster.dir / "monitor.key", IMAGE_USER, IMAGE_USER)
         monitor = cluster.containers["zmqnet-0"]
-        monitor = dataclasses.replace(monitor, mounts=[*monitor.mounts, (cluster.dir / "monitor.key", "/key", "ro")])
+        monitor = dataclasses.replace(
+            monitor, mounts=[*monitor.mounts, (cluster.dir / "monitor.key", "/key", "ro")]
+        )
         done = cluster.run_in(monitor, "zmqnet", "wait", "--key", "/key", "-t", "30s")
         assert done.code == 0, done
 
@@ -123,11 +130,15 @@ def test_kubernetes_starts_and_restores_as_another_user(policy):
         cluster.follow(forbid_new_log)
         cluster.follow(back_up)
         shells = cluster.files / "restore.yml"
-        shells.write_text(re.sub(r"runAsUser: \d+", f"runAsUser: {security['runAsUser']}", shells.read_text()))
+        shells.write_text(
+            re.sub(r"runAsUser: \d+", f"runAsUser: {security['runAsUser']}", shells.read_text())
+        )
         cluster.follow(copy)
         cluster.follow(restore)
         for name in cluster.replicas:
-            assert list(cluster.claim(name).glob("log/raft/snapshot-*")), "it has begun without the backup"
+            assert list(
+                cluster.claim(name).glob("log/raft/snapshot-*")
+            ), "it has begun without the backup"
         security["runAsUser"] += 1
         cluster.follow(forbid_again)
         cluster.follow("kubectl exec zmqnet-0 -- zmqnet send --ordered restored")
@@ -137,7 +148,9 @@ def test_kubernetes_starts_and_restores_as_another_user(policy):
         for name in cluster.replicas:
             claim = cluster.claim(name)
             for path in claim / "last.backup", claim / "log", *claim.glob("log/**/*"):
-                assert path.stat().st_gid == security["fsGroup"] and not path.stat().st_mode & 0o007, path
+                assert (
+                    path.stat().st_gid == security["fsGroup"] and not path.stat().st_mode & 0o007
+                ), path
 
 
 def test_a_pod_is_alive_and_unready_until_the_others_start():

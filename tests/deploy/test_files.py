@@ -27,9 +27,15 @@ def build(value, type_name, path):
         return {key: build(element, item[1], f"{path}.{key}") for key, element in value.items()}
     model = getattr(models, type_name)
     attributes = {key: attribute for attribute, key in model.attribute_map.items()}
-    assert value.keys() <= attributes.keys(), f"{path} has unknown fields: {value.keys() - attributes.keys()}"
-    return model(**{attributes[key]: build(element, model.openapi_types[attributes[key]], f"{path}.{key}")
-                    for key, element in value.items()})
+    assert (
+        value.keys() <= attributes.keys()
+    ), f"{path} has unknown fields: {value.keys() - attributes.keys()}"
+    return model(
+        **{
+            attributes[key]: build(element, model.openapi_types[attributes[key]], f"{path}.{key}")
+            for key, element in value.items()
+        }
+    )
 
 
 def test_compose_accepts_its_file():
@@ -50,9 +56,16 @@ def test_the_pods_of_a_restore_run_as_the_replicas_do():
 
 
 def test_service_and_budget_select_the_pods():
-    service, budget, pods = (OBJECTS[kind]["spec"] for kind in ("Service", "PodDisruptionBudget", "StatefulSet"))
+    service, budget, pods = (
+        OBJECTS[kind]["spec"] for kind in ("Service", "PodDisruptionBudget", "StatefulSet")
+    )
     labels = pods["template"]["metadata"]["labels"]
-    assert service["selector"] == budget["selector"]["matchLabels"] == pods["selector"]["matchLabels"] == labels
+    assert (
+        service["selector"]
+        == budget["selector"]["matchLabels"]
+        == pods["selector"]["matchLabels"]
+        == labels
+    )
     assert pods["serviceName"] == OBJECTS["Service"]["metadata"]["name"]
     assert service["clusterIP"] == "None"
     assert pods["replicas"] > 2 * budget["maxUnavailable"]

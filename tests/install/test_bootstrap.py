@@ -15,7 +15,9 @@ def bootstrap(path, without=()):
     for tool in set(TOOLS) - {"pkg-config", *without}:
         (path / tool).symlink_to(shutil.which(tool))
     refusals = "".join(f'case "$*" in *{name}*) exit 1;; esac\n' for name in without)
-    (path / "pkg-config").write_text(f'#!/bin/sh\n{refusals}exec {shutil.which("pkg-config")} "$@"\n')
+    (path / "pkg-config").write_text(
+        f'#!/bin/sh\n{refusals}exec {shutil.which("pkg-config")} "$@"\n'
+    )
     (path / "pkg-config").chmod(0o755)
     return run(env.ROOT / "scripts/bootstrap", "build", extra_env={"PATH": str(path)})
 
@@ -59,4 +61,6 @@ def test_the_virtual_environment_follows_the_lists(tmp_path):
     requirements.write_text("absent==1\n")
     for _ in range(2):  # a failure does not count as installed
         done = run(*command, extra_env=offline, seconds=60)
-        assert done.code == 1 and "could not install packaging/requirements-test.txt" in done.err, done
+        assert (
+            done.code == 1 and "could not install packaging/requirements-test.txt" in done.err
+        ), done

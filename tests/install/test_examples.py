@@ -22,9 +22,11 @@ def _example(tmp_path_factory):
         flags = installed.pkg_config("--cflags", "--libs", *libraries)
         program = out / name.replace("/", "-")
         sources = [env.ROOT / "examples" / f"{source}.c" for source in (name, *more)]
-        subprocess.run(["cc", "-std=gnu11", *env.warnings(), *sources, "-o", program, *flags],
-                       check=True)
+        subprocess.run(
+            ["cc", "-std=gnu11", *env.warnings(), *sources, "-o", program, *flags], check=True
+        )
         return ["env", f"LD_LIBRARY_PATH={installed.lib}", program]
+
     return compile_
 
 
@@ -96,19 +98,29 @@ def test_program_with_a_page(example):
     votes = example("http/votes", "zmqnet-http")
     with Mesh(run=0) as mesh:
         web = Web(mesh)
-        procs = [mesh.spawn(*votes, mesh.path, name, f"localhost:{web.port[name]}") for name in mesh.names]
+        procs = [
+            mesh.spawn(*votes, mesh.path, name, f"localhost:{web.port[name]}")
+            for name in mesh.names
+        ]
         for name in mesh.names:
             mesh.wait_up(name, mesh.names)
-        assert [web.post("alpha", "/send", vote).code for vote in ("yes", "yes", "perhaps")] == [200, 200, 422]
+        assert [web.post("alpha", "/send", vote).code for vote in ("yes", "yes", "perhaps")] == [
+            200,
+            200,
+            422,
+        ]
         assert web.get("bravo", "/readyz").code == 200
         assert "\nyes_total 2\n" in web.get("bravo", "/metrics").text
         assert web.get("charlie", "/status").json["numbers"] == [
-            {"name": "yes_total", "help": "Votes in favour.", "value": 2}]
+            {"name": "yes_total", "help": "Votes in favour.", "value": 2}
+        ]
         for proc in procs:
             proc.close_stdin()
         assert [proc.wait() for proc in procs] == [0, 0, 0]
     *environment, plain = example("counter")
-    needed = subprocess.run([*environment, "ldd", plain], check=True, stdout=subprocess.PIPE, text=True).stdout
+    needed = subprocess.run(
+        [*environment, "ldd", plain], check=True, stdout=subprocess.PIPE, text=True
+    ).stdout
     assert "jansson" in needed and "microhttpd" not in needed
 
 
@@ -120,8 +132,11 @@ def test_sqlite_database_is_equal_everywhere(example):
         pytest.skip("SQLite is not installed")
     replica = example("sqlite/replica", "sqlite3", more=["sqlite/database", "sqlite/sandbox"])
     with Mesh(run=0) as mesh:
+
         def start(name, *backup):
-            return mesh.spawn(*replica, mesh.path, name, mesh.dir / (name + "-new" * len(backup)), *backup)
+            return mesh.spawn(
+                *replica, mesh.path, name, mesh.dir / (name + "-new" * len(backup)), *backup
+            )
 
         def end_equal(procs):
             for proc in procs:
@@ -131,11 +146,19 @@ def test_sqlite_database_is_equal_everywhere(example):
             assert [proc.wait() for proc in procs] == [0, 0, 0]
 
         alpha, bravo, charlie = procs = [start(name) for name in mesh.names]
-        wait_until(lambda: _tell(alpha, "CREATE TABLE IF NOT EXISTS t (id INTEGER PRIMARY KEY, word)") == "ok",
-                   20, "a leader")
+        wait_until(
+            lambda: _tell(alpha, "CREATE TABLE IF NOT EXISTS t (id INTEGER PRIMARY KEY, word)")
+            == "ok",
+            20,
+            "a leader",
+        )
         assert _tell(bravo, "INSERT INTO t (word) VALUES ('one'), ('two')") == "ok"
-        for refused in ("INSERT INTO t VALUES (1, 'again')", "INSERT INTO t (word) VALUES (random())",
-                        "INSERT INTO t (word) VALUES ('half'); COMMIT", "UPDATE log SET last = 0"):
+        for refused in (
+            "INSERT INTO t VALUES (1, 'again')",
+            "INSERT INTO t (word) VALUES (random())",
+            "INSERT INTO t (word) VALUES ('half'); COMMIT",
+            "UPDATE log SET last = 0",
+        ):
             assert _tell(alpha, refused).startswith("refused: "), refused
         charlie.kill()
         assert _tell(alpha, "UPDATE t SET word = word || '!'") == "ok"

@@ -14,19 +14,32 @@ from support import built
 from support import env, netns
 from support.pages import Reader, blocks
 
-C_SERVICE = ("guides/state-machine-c.md", "The state machine", "Snapshots", "The replica", "A client", "Run it")
+C_SERVICE = (
+    "guides/state-machine-c.md",
+    "The state machine",
+    "Snapshots",
+    "The replica",
+    "A client",
+    "Run it",
+)
 
 
 @pytest.fixture(name="environment", scope="module")
 def _environment(tmp_path_factory):
     installed = Installed(tmp_path_factory.mktemp("destdir"))
     for pc in installed.pc.parent.glob("*.pc"):
-        pc.write_text(re.sub("^prefix=.*", f"prefix={installed.prefix}", pc.read_text(), flags=re.M))
+        pc.write_text(
+            re.sub("^prefix=.*", f"prefix={installed.prefix}", pc.read_text(), flags=re.M)
+        )
     programs = installed.prefix / "bin"
-    (programs / "cc").write_text(f'#!/bin/sh\nexec {shutil.which("cc")} {" ".join(env.warnings())} "$@"\n')
+    (programs / "cc").write_text(
+        f'#!/bin/sh\nexec {shutil.which("cc")} {" ".join(env.warnings())} "$@"\n'
+    )
     (programs / "cc").chmod(0o755)
     return {
-        "PATH": os.pathsep.join([str(programs), os.path.dirname(sys.executable), os.environ["PATH"]]),
+        "PATH": os.pathsep.join(
+            [str(programs), os.path.dirname(sys.executable), os.environ["PATH"]]
+        ),
         "PKG_CONFIG_PATH": str(installed.pc.parent),
         "LD_LIBRARY_PATH": str(installed.lib),
         "PYTHONPATH": str(env.ROOT / "sdk/python"),
@@ -43,7 +56,9 @@ def _reader(environment, tmp_path):
 
 
 @pytest.mark.limit(120)
-@pytest.mark.parametrize("tutorial", ["messages", "c", pytest.param("python", marks=pytest.mark.slow)])
+@pytest.mark.parametrize(
+    "tutorial", ["messages", "c", pytest.param("python", marks=pytest.mark.slow)]
+)
 def test_tutorial(reader, tutorial):
     with reader:
         reader.follow(f"tutorials/{tutorial}.md")
@@ -94,8 +109,12 @@ def test_workers(reader):
 def test_the_replica_of_the_c_tutorial_survives_sigpipe(reader):
     with reader:
         reader.follow(*C_SERVICE)
-        code, masks = reader.run("for pid in $(jobs -rp); do grep SigIgn /proc/$pid/status | cut -f 2; done")
-        assert code == 0 and {int(mask, 16) >> (signal.SIGPIPE - 1) & 1 for mask in masks.split()} == {1}
+        code, masks = reader.run(
+            "for pid in $(jobs -rp); do grep SigIgn /proc/$pid/status | cut -f 2; done"
+        )
+        assert code == 0 and {
+            int(mask, 16) >> (signal.SIGPIPE - 1) & 1 for mask in masks.split()
+        } == {1}
 
 
 def install_node_package(reader):
@@ -132,13 +151,21 @@ def test_state_machine_in_node(reader):
 def test_watch(reader):
     with reader:
         install_node_package(reader)
-        reader.follow("guides/state-machine-python.md", "The state machine", "The replica", "A client")
+        reader.follow(
+            "guides/state-machine-python.md", "The state machine", "The replica", "A client"
+        )
         reader.follow("guides/watch.md")
 
 
-@pytest.mark.parametrize("guide", [
-    "corruption", "network", "replace",
-    *(pytest.param(guide, marks=pytest.mark.slow) for guide in ("backup", "keys", "members"))])
+@pytest.mark.parametrize(
+    "guide",
+    [
+        "corruption",
+        "network",
+        "replace",
+        *(pytest.param(guide, marks=pytest.mark.slow) for guide in ("backup", "keys", "members")),
+    ],
+)
 @pytest.mark.slow
 def test_guide_in_the_sandbox(reader, guide):
     with reader:
@@ -151,7 +178,10 @@ def test_rolling_restart(reader):
     with reader:
         reader.follow("guides/sandbox.md")
         reader.follow("guides/upgrades.md", "A rolling restart")
-        assert reader.run("grep -c ^ready *.log") == (0, "alpha.log:2\nbravo.log:2\ncharlie.log:2\n")
+        assert reader.run("grep -c ^ready *.log") == (
+            0,
+            "alpha.log:2\nbravo.log:2\ncharlie.log:2\n",
+        )
 
 
 @pytest.mark.slow
@@ -163,16 +193,21 @@ def test_guide_with_the_service_in_c(reader, guide):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("language, page", [
-    ("C", "guides/state-machine-c.md"),
-    ("Python", "guides/state-machine-python.md"),
-    ("Node.js", "guides/state-machine-node.md"),
-])
+@pytest.mark.parametrize(
+    "language, page",
+    [
+        ("C", "guides/state-machine-c.md"),
+        ("Python", "guides/state-machine-python.md"),
+        ("Node.js", "guides/state-machine-node.md"),
+    ],
+)
 def test_upgrade_your_program(reader, language, page):
     with reader:
         if language == "Node.js":
             install_node_package(reader)
-        reader.follow(page, *(part for part in C_SERVICE[1:] if language == "C" or part != "Snapshots"))
+        reader.follow(
+            page, *(part for part in C_SERVICE[1:] if language == "C" or part != "Snapshots")
+        )
         reader.follow("guides/upgrades.md", f"Version 2 in {language}", "Roll it out")
 
 
@@ -187,14 +222,18 @@ def test_monitoring_names_metrics_that_exist(reader):
     with reader:
         reader.follow("guides/sandbox.md")
         reader.follow("guides/monitoring.md")
-        _, metrics = reader.run(reader.with_ports('curl -su ":$(cat http.token)" localhost:8080/metrics'))
+        _, metrics = reader.run(
+            reader.with_ports('curl -su ":$(cat http.token)" localhost:8080/metrics')
+        )
     named = re.findall(r"\bzmqnet_\w+", (env.ROOT / "docs/guides/monitoring.md").read_text())
     assert set(named) <= set(re.findall(r"^\w+", metrics, re.M))
 
 
 def test_runbook_has_an_entry_for_each_alert():
     alerts = re.findall(r"- alert: (\w+)", (env.ROOT / "deploy/alerts.yml").read_text())
-    assert re.findall(r"^## (.*)", (env.ROOT / "docs/guides/runbook.md").read_text(), re.M) == alerts
+    assert (
+        re.findall(r"^## (.*)", (env.ROOT / "docs/guides/runbook.md").read_text(), re.M) == alerts
+    )
 
 
 @pytest.mark.slow
@@ -203,14 +242,19 @@ def test_testing(reader):
     """Also, a program that exits in a callback does not pass."""
     with reader:
         reader.follow("guides/testing.md", "A program on the log")
-        code, said = reader.run("""sed -i 's|return 1; /. refused ./|exit(0);|' test.c &&
-            cc test.c $(pkg-config --cflags --libs zmqnet-test) -o test && ./test""")
+        code, said = reader.run(
+            """sed -i 's|return 1; /. refused ./|exit(0);|' test.c &&
+            cc test.c $(pkg-config --cflags --libs zmqnet-test) -o test && ./test"""
+        )
         assert code == 1 and re.search(r"exit code 0 while \w+ was applying entry ", said), said
 
 
 def test_the_check_of_the_guide_is_that_of_the_example():
-    check, = (block for block in blocks("guides/testing.md")
-              if (block.section, block.language) == ("A program with a handler", "c"))
+    (check,) = (
+        block
+        for block in blocks("guides/testing.md")
+        if (block.section, block.language) == ("A program with a handler", "c")
+    )
     assert check.text in (env.ROOT / "examples/tally.c").read_text()
 
 
@@ -262,9 +306,23 @@ AROUND_FRAGMENTS = {
 def test_fragments_compile(guide):
     fragments = [block.text for block in blocks(f"guides/{guide}.md") if block.language == "c"]
     first, *others = AROUND_FRAGMENTS[guide].split("{}")
-    program = first + "".join(fragment + text for fragment, text in zip(fragments, others, strict=True))
-    run("cc", "-Werror=implicit-function-declaration", "-Werror=incompatible-pointer-types", "-Werror=int-conversion",
-        "-fsyntax-only", "-I", env.ROOT / "include", "-include", "zmqnet_raft.h", "-xc", "-", input=program)
+    program = first + "".join(
+        fragment + text for fragment, text in zip(fragments, others, strict=True)
+    )
+    run(
+        "cc",
+        "-Werror=implicit-function-declaration",
+        "-Werror=incompatible-pointer-types",
+        "-Werror=int-conversion",
+        "-fsyntax-only",
+        "-I",
+        env.ROOT / "include",
+        "-include",
+        "zmqnet_raft.h",
+        "-xc",
+        "-",
+        input=program,
+    )
 
 
 @pytest.fixture(name="hosts")
@@ -274,7 +332,22 @@ def _hosts():
     for space in spaces:
         netns.run("ip", "netns", "add", space)
     try:
-        netns.run("ip", "link", "add", "name", "eth0", "netns", first, "type", "veth", "peer", "name", "eth0", "netns", second)
+        netns.run(
+            "ip",
+            "link",
+            "add",
+            "name",
+            "eth0",
+            "netns",
+            first,
+            "type",
+            "veth",
+            "peer",
+            "name",
+            "eth0",
+            "netns",
+            second,
+        )
         for number, space in enumerate(spaces, 1):
             netns.run("ip", "-n", space, "addr", "add", f"10.0.0.{number}/24", "dev", "eth0")
             for device in ("lo", "eth0"):
@@ -287,8 +360,9 @@ def _hosts():
 
 @pytest.mark.needs("network namespaces")
 def test_two_hosts(environment, hosts, tmp_path):
-    with Reader(tmp_path / "first", environment, hosts[0]) as first, \
-            Reader(tmp_path / "second", environment, hosts[1]) as second:
+    with Reader(tmp_path / "first", environment, hosts[0]) as first, Reader(
+        tmp_path / "second", environment, hosts[1]
+    ) as second:
         first.follow("guides/hosts.md", "On the first host")
         (second.dir / "keys").mkdir()
         for path in ("peers.json", "keys/bravo.key", "http.token"):

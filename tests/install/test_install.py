@@ -19,16 +19,20 @@ EXAMPLES = sorted(p.name for p in (env.ROOT / "examples").glob("*.c") if p.name 
 CONSUMER = env.ROOT / "tests" / "install" / "consumer"
 BROKEN_SERVICE = env.ROOT / "tests/programs/planted/service.c"
 
-pytestmark = pytest.mark.skipif(env.option("b_coverage") or env.sanitizers() != "",
-                                reason="this build is not for installing")
+pytestmark = pytest.mark.skipif(
+    env.option("b_coverage") or env.sanitizers() != "", reason="this build is not for installing"
+)
 
 
 class Installed:
     """A copy of the built tree below a DESTDIR."""
 
     def __init__(self, destdir, build=env.BUILD):
-        subprocess.run(["meson", "install", "-C", build, "--no-rebuild", "--quiet"], check=True,
-                       env={**os.environ, "DESTDIR": str(destdir)})
+        subprocess.run(
+            ["meson", "install", "-C", build, "--no-rebuild", "--quiet"],
+            check=True,
+            env={**os.environ, "DESTDIR": str(destdir)},
+        )
         self.files = [p for p in destdir.rglob("*") if not p.is_dir()]
         self.pc = self.only("zmqnet.pc")
         self.lib = self.only("libzmqnet.so.3").parent
@@ -41,9 +45,12 @@ class Installed:
 
     def pkg_config(self, *args, package="zmqnet"):
         done = subprocess.run(
-            ["pkg-config", f"--define-variable=prefix={self.prefix}", *args, package], check=True,
-            stdout=subprocess.PIPE, text=True,
-            env={**os.environ, "PKG_CONFIG_PATH": str(self.pc.parent)})
+            ["pkg-config", f"--define-variable=prefix={self.prefix}", *args, package],
+            check=True,
+            stdout=subprocess.PIPE,
+            text=True,
+            env={**os.environ, "PKG_CONFIG_PATH": str(self.pc.parent)},
+        )
         return done.stdout.split()
 
 
@@ -52,7 +59,10 @@ def _installed(tmp_path_factory):
     return Installed(tmp_path_factory.mktemp("destdir"))
 
 
-HEADERS = {"libzmqnet.so.3": ("zmqnet.h", "zmqnet_raft.h", "zmqnet_txn.h"), "libzmqnet-http.so.3": ("zmqnet_http.h",)}
+HEADERS = {
+    "libzmqnet.so.3": ("zmqnet.h", "zmqnet_raft.h", "zmqnet_txn.h"),
+    "libzmqnet-http.so.3": ("zmqnet_http.h",),
+}
 
 
 def header(library="libzmqnet.so.3"):
@@ -61,18 +71,33 @@ def header(library="libzmqnet.so.3"):
 
 
 def run(*argv, **kwargs):
-    done = subprocess.run([str(a) for a in argv], stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
-                          text=True, check=False, **kwargs)
+    done = subprocess.run(
+        [str(a) for a in argv],
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+        text=True,
+        check=False,
+        **kwargs,
+    )
     assert done.returncode == 0, done.stdout
     return done.stdout
 
 
-@pytest.mark.parametrize("path", [
-    "bin/zmqnet", "include/zmqnet.h", "share/man/man1/zmqnet.1", "share/man/man3/zmqnet.3",
-    "share/bash-completion/completions/zmqnet", "share/zsh/site-functions/_zmqnet",
-    "share/fish/vendor_completions.d/zmqnet.fish", "share/zmqnet/zmqnet.proto",
-    "share/zmqnet/zmqnet_log.proto",
-    "lib/systemd/system/zmqnet@.service"])
+@pytest.mark.parametrize(
+    "path",
+    [
+        "bin/zmqnet",
+        "include/zmqnet.h",
+        "share/man/man1/zmqnet.1",
+        "share/man/man3/zmqnet.3",
+        "share/bash-completion/completions/zmqnet",
+        "share/zsh/site-functions/_zmqnet",
+        "share/fish/vendor_completions.d/zmqnet.fish",
+        "share/zmqnet/zmqnet.proto",
+        "share/zmqnet/zmqnet_log.proto",
+        "lib/systemd/system/zmqnet@.service",
+    ],
+)
 def test_file_is_installed(installed, path):
     assert (installed.prefix / path).stat().st_size > 0
 
@@ -88,17 +113,27 @@ def test_manual_has_every_command(installed):
 def test_service_keeps_a_replicated_log(installed, tmp_path):
     """As under systemd, only the directory of the unit is writable. ZMQNET_DATA is the one that the unit recommends."""
     unit = installed.only("zmqnet@.service").read_text()
-    state, = re.findall(r"^StateDirectory=(.*)$", unit, re.M)
-    data, = re.findall(r"ZMQNET_DATA=(.*)", unit)
+    (state,) = re.findall(r"^StateDirectory=(.*)$", unit, re.M)
+    (data,) = re.findall(r"ZMQNET_DATA=(.*)", unit)
     peers = tmp_path / "peers.json"
     peers.write_text(peers_text({"alpha": ports.take(1)[0]}))
-    said = run("unshare", "-m", "sh", "-ec", """
+    said = run(
+        "unshare",
+        "-m",
+        "sh",
+        "-ec",
+        """
         mount -t tmpfs tmpfs /var/lib
         mkdir -p "$1"
         mount --bind "$1" "$1"
         mount -o remount,bind,ro /var/lib
-        ZMQNET_DATA=$2 "$3" -p "$4" serve -n alpha -u 1ms""", "sh", f"/var/lib/{state.replace('%i', 'alpha')}", data,
-               env.ZMQNET, peers)
+        ZMQNET_DATA=$2 "$3" -p "$4" serve -n alpha -u 1ms""",
+        "sh",
+        f"/var/lib/{state.replace('%i', 'alpha')}",
+        data,
+        env.ZMQNET,
+        peers,
+    )
     assert "ready alpha " in said, said
 
 
@@ -111,7 +146,9 @@ def test_libraries_are_installed(installed):
 def test_exports_are_those_of_the_headers(installed, library):
     declared = re.findall(r"^ZMQNET_API\b[^;]*?\b(zmqnet_\w+)\(", header(library), re.M)
     listed = run("nm", "-D", "--defined-only", installed.lib / library)
-    symbols = [line.split()[2] for line in listed.splitlines() if line.split()[1] != "A"]  # A: a version itself
+    symbols = [
+        line.split()[2] for line in listed.splitlines() if line.split()[1] != "A"
+    ]  # A: a version itself
     assert all(re.fullmatch(r"\w+@@?ZMQNET_[\d.]+", symbol) for symbol in symbols), symbols
     exported = {symbol.split("@")[0] for symbol in symbols}
     assert len(declared) > 4
@@ -122,10 +159,22 @@ def test_exports_are_those_of_the_headers(installed, library):
 def _declarations():
     """The public headers and the messages without comments: each declaration on a line."""
     text = "".join(path.read_text() for path in sorted((env.ROOT / "include").glob("*.h")))
-    plain = run("cc", "-E", "-P", "-U__GNUC__", "-xc", "-", input=re.sub("^#include.*", "", text, flags=re.M))
+    plain = run(
+        "cc",
+        "-E",
+        "-P",
+        "-U__GNUC__",
+        "-xc",
+        "-",
+        input=re.sub("^#include.*", "", text, flags=re.M),
+    )
     lines = re.findall(r"^#define ZMQNET_\w+ +[-(\d].*?(?= */\*|$)", text, re.M)
     lines += re.findall(r"(?:[^;{]|\{[^}]*\})+;", plain)
-    proto = re.sub("//.*", "", "".join(path.read_text() for path in sorted((env.ROOT / "proto").glob("*.proto"))))
+    proto = re.sub(
+        "//.*",
+        "",
+        "".join(path.read_text() for path in sorted((env.ROOT / "proto").glob("*.proto"))),
+    )
     lines += re.findall(r"^(?:message|enum) .*?^\}", proto, re.M | re.S)
     return [" ".join(line.split()) for line in lines]
 
@@ -140,26 +189,43 @@ def test_declarations_are_those_of_the_first_release():
     growable = abi.growable()
 
     def is_kept(line):  # an enum or a message may have got more, and a struct at its end
-        if (struct := re.match(r"(?:typedef )?struct (\w+) \{[^}]*", line)) and struct[1] in growable:
+        if (struct := re.match(r"(?:typedef )?struct (\w+) \{[^}]*", line)) and struct[
+            1
+        ] in growable:
             return any(later.startswith(struct[0]) for later in now)
         parts = set(re.split("[{},;]", line)) if line.startswith(("enum", "message")) else {line}
         return line in now or any(parts <= more for more in now.values())
+
     changed = [line for line in path.read_text().splitlines() if not is_kept(line)]
-    assert not changed, "\n".join(['CONTRIBUTING.md, "What a release promises", says what to do about', *changed])
+    assert not changed, "\n".join(
+        ['CONTRIBUTING.md, "What a release promises", says what to do about', *changed]
+    )
 
 
 def test_bill_of_materials_has_every_library(installed):
     """Whoever watches for faults in libraries finds what the command loads, and what is compiled in."""
     parts = json.loads(installed.only("zmqnet.cdx.json").read_text())["components"]
-    loaded = re.findall(r"NEEDED +lib(\w+)\.so", run("objdump", "-p", installed.prefix / "bin/zmqnet"))
+    loaded = re.findall(
+        r"NEEDED +lib(\w+)\.so", run("objdump", "-p", installed.prefix / "bin/zmqnet")
+    )
     assert {part["name"].removeprefix("lib") for part in parts} == {"xxhash", *loaded} - {"c"}
 
 
 @pytest.mark.parametrize("path", ["bin/zmqnet", "lib/libzmqnet.so.3"])
 def test_programs_are_hardened(installed, path):
     """As Debian builds its packages: what a fault of ours lets somebody write does not run."""
-    program = installed.lib / "libzmqnet.so.3" if path.startswith("lib") else installed.prefix / path
-    read = run("readelf", "--wide", "--file-header", "--program-headers", "--dynamic", "--dyn-syms", program)
+    program = (
+        installed.lib / "libzmqnet.so.3" if path.startswith("lib") else installed.prefix / path
+    )
+    read = run(
+        "readelf",
+        "--wide",
+        "--file-header",
+        "--program-headers",
+        "--dynamic",
+        "--dyn-syms",
+        program,
+    )
     assert "DYN (" in read, "position-independent"
     assert "GNU_RELRO" in read and re.search(r"FLAGS.*\bNOW\b", read), "full RELRO"
     assert re.search(r"GNU_STACK.* RW  ", read), "the stack is no program"
@@ -168,21 +234,35 @@ def test_programs_are_hardened(installed, path):
 
 
 @pytest.mark.parametrize("name", [*itertools.chain(*HEADERS.values()), "zmqnet_test.h"])
-@pytest.mark.parametrize("compiler", [["cc", "-std=c11", "-xc"], ["c++", "-std=c++17", "-xc++"]],
-                         ids=["c11", "c++17"])
+@pytest.mark.parametrize(
+    "compiler", [["cc", "-std=c11", "-xc"], ["c++", "-std=c++17", "-xc++"]], ids=["c11", "c++17"]
+)
 def test_header_is_self_contained(installed, compiler, name):
-    run(*compiler, "-Wall", "-Wextra", "-Wpedantic", "-Werror", "-fsyntax-only",
-        "-I", installed.prefix / "include", installed.prefix / "include" / name)
+    run(
+        *compiler,
+        "-Wall",
+        "-Wextra",
+        "-Wpedantic",
+        "-Werror",
+        "-fsyntax-only",
+        "-I",
+        installed.prefix / "include",
+        installed.prefix / "include" / name,
+    )
 
 
 def test_versions_agree(installed):
     of_header = re.search(r'#define ZMQNET_VERSION "([^"]+)"', header()).group(1)
     assert installed.pkg_config("--modversion") == [of_header]
-    assert (installed.lib / "libzmqnet.so.3").resolve().name == f"libzmqnet.so.{of_header.split('-')[0]}"
+    assert (
+        installed.lib / "libzmqnet.so.3"
+    ).resolve().name == f"libzmqnet.so.{of_header.split('-')[0]}"
     assert of_header in run(installed.prefix / "bin" / "zmqnet", "version")
-    for path, line, dev in (("sdk/python/pyproject.toml", 'version = "{}"', ".dev0"),
-                            ("sdk/node/package.json", '"version": "{}"', "-dev"),
-                            ("packaging/debian/changelog", "zmqnet ({})", "~dev")):
+    for path, line, dev in (
+        ("sdk/python/pyproject.toml", 'version = "{}"', ".dev0"),
+        ("sdk/node/package.json", '"version": "{}"', "-dev"),
+        ("packaging/debian/changelog", "zmqnet ({})", "~dev"),
+    ):
         assert line.format(of_header.replace("-dev", dev)) in (env.ROOT / path).read_text(), path
 
 
@@ -191,10 +271,20 @@ def test_versions_agree(installed):
 def test_example_builds_with_the_installed_library(installed, tmp_path, example, static):
     flags = installed.pkg_config("--cflags", *([] if static else ["--libs"]))
     if static:
-        flags += [installed.only("libzmqnet.a"), "-pthread",
-                  *run("pkg-config", "--libs", *installed.pkg_config("--print-requires-private")).split()]
-    run("cc", "-std=gnu11", *env.warnings(), env.ROOT / "examples" / example,
-        "-o", tmp_path / "example", *flags)
+        flags += [
+            installed.only("libzmqnet.a"),
+            "-pthread",
+            *run("pkg-config", "--libs", *installed.pkg_config("--print-requires-private")).split(),
+        ]
+    run(
+        "cc",
+        "-std=gnu11",
+        *env.warnings(),
+        env.ROOT / "examples" / example,
+        "-o",
+        tmp_path / "example",
+        *flags,
+    )
     needed = run("objdump", "-p", tmp_path / "example")
     assert ("libzmqnet.so.3" in needed) == (not static)
 
@@ -207,8 +297,10 @@ def check_consumers(directory, **kwargs):
 
 def test_pkg_config(installed, tmp_path):
     shared = installed.pkg_config("--cflags", "--libs")
-    static = [flag.replace("-lzmqnet", "-l:libzmqnet.a")
-              for flag in installed.pkg_config("--cflags", "--libs", "--static")]
+    static = [
+        flag.replace("-lzmqnet", "-l:libzmqnet.a")
+        for flag in installed.pkg_config("--cflags", "--libs", "--static")
+    ]
     run("cc", CONSUMER / "main.c", "-o", tmp_path / "shared", *shared)
     run("cc", CONSUMER / "main.c", "-o", tmp_path / "static", *static)
     check_consumers(tmp_path, env={"LD_LIBRARY_PATH": str(installed.lib)})
@@ -224,11 +316,13 @@ def test_cmake_finds_the_package(installed, tmp_path):
 @pytest.mark.parametrize("wish, found", [("", 1), ("0.1", 0), ("99", 0), ("COMPONENTS nothing", 0)])
 @pytest.mark.slow
 def test_cmake_checks_version_and_components(installed, tmp_path, wish, found):
-    (tmp_path / "CMakeLists.txt").write_text(f"""
+    (tmp_path / "CMakeLists.txt").write_text(
+        f"""
         cmake_minimum_required(VERSION 3.13)
         project(consumer C)
         find_package(zmqnet {wish} PATHS "{installed.prefix}" NO_DEFAULT_PATH)
-        message("found: ${{zmqnet_FOUND}}")""")
+        message("found: ${{zmqnet_FOUND}}")"""
+    )
     assert f"found: {found}" in run("cmake", "-S", tmp_path, "-B", tmp_path / "build")
 
 
@@ -237,10 +331,22 @@ def test_cmake_checks_version_and_components(installed, tmp_path, wish, found):
 def test_meson_subproject(tmp_path):
     """A build takes long, so this one also has LTO, NDEBUG and none of the optional libraries."""
     shutil.copytree(CONSUMER, tmp_path, dirs_exist_ok=True)
-    shutil.copytree(env.ROOT, tmp_path / "subprojects/zmqnet",
-                    ignore=shutil.ignore_patterns(".*", "build*", "node_modules", "__pycache__"))
-    run("meson", "setup", "build", "--force-fallback-for=zmqnet", "--buildtype=plain", "-Db_lto=true",
-        "-Db_ndebug=true", "-Dauto_features=disabled", cwd=tmp_path)
+    shutil.copytree(
+        env.ROOT,
+        tmp_path / "subprojects/zmqnet",
+        ignore=shutil.ignore_patterns(".*", "build*", "node_modules", "__pycache__"),
+    )
+    run(
+        "meson",
+        "setup",
+        "build",
+        "--force-fallback-for=zmqnet",
+        "--buildtype=plain",
+        "-Db_lto=true",
+        "-Db_ndebug=true",
+        "-Dauto_features=disabled",
+        cwd=tmp_path,
+    )
     build = tmp_path / "build"
     command, archive = "subprojects/zmqnet/zmqnet", "subprojects/zmqnet/src/libzmqnet.a"
     run("ninja", "-j2", cwd=build)
@@ -253,8 +359,13 @@ def test_meson_subproject(tmp_path):
     assert not re.search("liburing|libmicrohttpd", run("objdump", "-p", build / command))
     smoke(build / command)
     (tmp_path / "peers.json").write_text(peers_text({"alpha": ports.take(1)[0]}))
-    done = subprocess.run([build / command, "serve", "-n", "alpha", "--http", "localhost:1"],
-                          cwd=tmp_path, capture_output=True, text=True, check=False)
+    done = subprocess.run(
+        [build / command, "serve", "-n", "alpha", "--http", "localhost:1"],
+        cwd=tmp_path,
+        capture_output=True,
+        text=True,
+        check=False,
+    )
     assert done.returncode != 0 and "built without libmicrohttpd" in done.stderr, done
 
 
@@ -272,8 +383,13 @@ def test_program_of_the_docs_under_a_prefix_of_its_own(tmp_path):
     lines = run(*hint)
     assert [line.split()[0] for line in lines.splitlines()] == ["#", "export", "export"], lines
     run("sh", "-ec", f"{lines}\n{compile_line}", cwd=tmp_path)
-    done = subprocess.run(["sh", "-c", f"{lines}\n./replica"], cwd=tmp_path, stderr=subprocess.PIPE,
-                          text=True, check=False)
+    done = subprocess.run(
+        ["sh", "-c", f"{lines}\n./replica"],
+        cwd=tmp_path,
+        stderr=subprocess.PIPE,
+        text=True,
+        check=False,
+    )
     assert done.returncode == 1
     assert done.stderr.startswith("peers.json: No such file or directory. Give "), done.stderr
     assert run("sh", "-ec", f'{lines}\n"$@"', "sh", *hint) == "", "nothing more is to be set"
@@ -281,24 +397,62 @@ def test_program_of_the_docs_under_a_prefix_of_its_own(tmp_path):
 
 def test_the_test_library_takes_the_place_of_the_real_one(installed, tmp_path):
     """It has the same functions, shows none of its own, and refuses to run behind the real one."""
+
     def exports(library):
         listed = run("nm", "-D", "--defined-only", installed.lib / library)
         return {line.split()[2].split("@")[0] for line in listed.splitlines()} - {"_init", "_fini"}
+
     assert exports("libzmqnet-test.so.3") == exports("libzmqnet.so.3") | {
-        "zmqnet_test_main", "zmqnet_test_random", "zmqnet_test_now_us", "zmqnet_test_data_dir",
-        "clock_gettime", "gettimeofday", "time", "getpid", "gethostname", "uname"}
-    run("cc", env.ROOT / "examples" / "tally.c", "-o", "test", "-Wl,--no-as-needed",
-        *installed.pkg_config("--cflags", "--libs"), "-lzmqnet-test", cwd=tmp_path)
-    done = subprocess.run(["./test"], cwd=tmp_path, env={"LD_LIBRARY_PATH": installed.lib},
-                          stderr=subprocess.PIPE, text=True, check=False)
+        "zmqnet_test_main",
+        "zmqnet_test_random",
+        "zmqnet_test_now_us",
+        "zmqnet_test_data_dir",
+        "clock_gettime",
+        "gettimeofday",
+        "time",
+        "getpid",
+        "gethostname",
+        "uname",
+    }
+    run(
+        "cc",
+        env.ROOT / "examples" / "tally.c",
+        "-o",
+        "test",
+        "-Wl,--no-as-needed",
+        *installed.pkg_config("--cflags", "--libs"),
+        "-lzmqnet-test",
+        cwd=tmp_path,
+    )
+    done = subprocess.run(
+        ["./test"],
+        cwd=tmp_path,
+        env={"LD_LIBRARY_PATH": installed.lib},
+        stderr=subprocess.PIPE,
+        text=True,
+        check=False,
+    )
     assert done.returncode == 2 and "instead of zmqnet" in done.stderr, done
 
 
 def check_rejects_broken_service(installed, directory):
-    run("cc", *env.warnings(), BROKEN_SERVICE, "-o", "broken", *installed.pkg_config("--cflags", "--libs", package="zmqnet-test"),
-        cwd=directory)
-    done = subprocess.run(["./broken", "random", "--seeds", "2"], cwd=directory, env={"LD_LIBRARY_PATH": installed.lib},
-                          stdout=subprocess.PIPE, text=True, check=False)
+    run(
+        "cc",
+        *env.warnings(),
+        BROKEN_SERVICE,
+        "-o",
+        "broken",
+        *installed.pkg_config("--cflags", "--libs", package="zmqnet-test"),
+        cwd=directory,
+    )
+    done = subprocess.run(
+        ["./broken", "random", "--seeds", "2"],
+        cwd=directory,
+        env={"LD_LIBRARY_PATH": installed.lib},
+        stdout=subprocess.PIPE,
+        text=True,
+        check=False,
+    )
     assert done.returncode == 1 and done.stdout.count("the seat is sold twice") == 2, done
 
 

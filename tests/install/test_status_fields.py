@@ -39,13 +39,19 @@ def assert_agrees(struct, language, declared):
 
 @pytest.mark.parametrize("struct", [LOG, MEMBER])
 def test_header(struct):
-    rows = re.findall(r"^    (\w.*?) \*?(?:ZMQNET_PRIVATE\()?(\w+)\)?;", block("include/zmqnet.h", f"struct {struct} {{"), re.M)
+    rows = re.findall(
+        r"^    (\w.*?) \*?(?:ZMQNET_PRIVATE\()?(\w+)\)?;",
+        block("include/zmqnet.h", f"struct {struct} {{"),
+        re.M,
+    )
     assert_agrees(struct, C, {member: kind for kind, member in rows if member != "members_n"})
 
 
 @pytest.mark.parametrize("struct, message", [(LOG, "LogView"), (MEMBER, "LogMember")])
 def test_proto(struct, message):
-    rows = re.findall(r"^  (\w.*?) (\w+) = (\d+);", block("proto/zmqnet.proto", f"message {message} {{"), re.M)
+    rows = re.findall(
+        r"^  (\w.*?) (\w+) = (\d+);", block("proto/zmqnet.proto", f"message {message} {{"), re.M
+    )
     assert_agrees(struct, PROTO, {member: kind for kind, member, _ in rows})
     for _, member, number in rows:
         assert int(number) == public.status_fields()[struct][member][1], member
@@ -59,5 +65,11 @@ def test_python(struct, name):
 
 @pytest.mark.parametrize("struct, name", [(LOG, "LogStatus"), (MEMBER, "LogMember")])
 def test_typescript(struct, name):
-    rows = re.findall(r"^    (\w+): (\w+)", block("sdk/node/index.d.ts", f"interface {name} {{"), re.M)
-    assert_agrees(struct, TYPESCRIPT, {re.sub("([A-Z])", r"_\1", key).lower(): kind for key, kind in rows if key != "changeText"})
+    rows = re.findall(
+        r"^    (\w+): (\w+)", block("sdk/node/index.d.ts", f"interface {name} {{"), re.M
+    )
+    assert_agrees(
+        struct,
+        TYPESCRIPT,
+        {re.sub("([A-Z])", r"_\1", key).lower(): kind for key, kind in rows if key != "changeText"},
+    )

@@ -31,22 +31,53 @@ def tidy(tmp_path, monkeypatch):
     return run
 
 
-@pytest.mark.parametrize("name, complaint, samples", [
-    ("a.c", "inside another", [
-        "x = a ? b : c ? d : e;", "x = a ? f(b ? c : d) : e;", "x = (a ? b : c) ? d : e;",
-        "#define F(a) \\\n (a ? 1 : b ? 2 : 3)\n"]),
-    ("a.c", "an assignment to", [
-        "*(a ? &b : &c) = 1;", "if (x) (a ? b : c)->n += 1;", "(*(a ? b : c))++;",
-        "++*(a ? b : c);", "(a ? b : c)[0] = 1;"]),
-    ("a.c", "comma operator", [
-        "a = 1, b = 2;", "return f(), 1;", "(void)a, (void)b;", "x = (a, b);", "x = (int)(a, b);",
-        "while (a, b) f();", "if (a) f(); else b++, c++;", "case 1: a++, b++;", "f((a, b));",
-        "void f(void) { int a; } void g(void) { a++, b++; }", "#define F(a) (f(a), 0)\n"]),
-    ("a.js", "inside another", ["x = a ? b : c ? d : e;"]),
-    ("a.js", "comma operator", ["f(() => (a(), b()));"]),
-    ("a.py", "inside another", ["x = a if b else c if d else e"]),
-    ("a.py", "an assignment to", ["(a if b else c).n = 1"]),
-])
+@pytest.mark.parametrize(
+    "name, complaint, samples",
+    [
+        (
+            "a.c",
+            "inside another",
+            [
+                "x = a ? b : c ? d : e;",
+                "x = a ? f(b ? c : d) : e;",
+                "x = (a ? b : c) ? d : e;",
+                "#define F(a) \\\n (a ? 1 : b ? 2 : 3)\n",
+            ],
+        ),
+        (
+            "a.c",
+            "an assignment to",
+            [
+                "*(a ? &b : &c) = 1;",
+                "if (x) (a ? b : c)->n += 1;",
+                "(*(a ? b : c))++;",
+                "++*(a ? b : c);",
+                "(a ? b : c)[0] = 1;",
+            ],
+        ),
+        (
+            "a.c",
+            "comma operator",
+            [
+                "a = 1, b = 2;",
+                "return f(), 1;",
+                "(void)a, (void)b;",
+                "x = (a, b);",
+                "x = (int)(a, b);",
+                "while (a, b) f();",
+                "if (a) f(); else b++, c++;",
+                "case 1: a++, b++;",
+                "f((a, b));",
+                "void f(void) { int a; } void g(void) { a++, b++; }",
+                "#define F(a) (f(a), 0)\n",
+            ],
+        ),
+        ("a.js", "inside another", ["x = a ? b : c ? d : e;"]),
+        ("a.js", "comma operator", ["f(() => (a(), b()));"]),
+        ("a.py", "inside another", ["x = a if b else c if d else e"]),
+        ("a.py", "an assignment to", ["(a if b else c).n = 1"]),
+    ],
+)
 def test_dense_expressions_are_refused(tidy, name, complaint, samples):
     for code in samples:
         assert complaint in tidy("check_expressions", {f"examples/{name}": code}), code
@@ -69,28 +100,41 @@ def test_comments_count_towards_the_columns(tidy):
 
 
 def test_a_package_needs_its_reason(tidy):
-    files = {"packaging/debian-deps-a.txt": "# a b\nclang\nclang-tidy\n",
-             "docs/reference/dependencies.md": "| clang-tidy 14 | |"}
-    assert tidy("check_dependencies", files) == \
-        "packaging/debian-deps-a.txt: clang is not in docs/reference/dependencies.md"
+    files = {
+        "packaging/debian-deps-a.txt": "# a b\nclang\nclang-tidy\n",
+        "docs/reference/dependencies.md": "| clang-tidy 14 | |",
+    }
+    assert (
+        tidy("check_dependencies", files)
+        == "packaging/debian-deps-a.txt: clang is not in docs/reference/dependencies.md"
+    )
 
 
 def test_a_circle_of_calls_is_refused_in_any_layer(tidy):
-    chain = {"src/new/a.c": "void a(void) { b(); }", "src/new/b.c": "int *b(void)\n{ c(); }",
-             "src/new/c.c": "void a(void);\nvoid c(void) { x->a(); /* a() */ }"}
+    chain = {
+        "src/new/a.c": "void a(void) { b(); }",
+        "src/new/b.c": "int *b(void)\n{ c(); }",
+        "src/new/c.c": "void a(void);\nvoid c(void) { x->a(); /* a() */ }",
+    }
     assert tidy("check_call_circles", chain) == ""
-    assert tidy("check_call_circles", {"src/new/c.c": "void c(void) { later(a); }"}) == \
-        "src/new/a.c: call circle: b() in b.c -> c() in c.c -> a() in a.c"
+    assert (
+        tidy("check_call_circles", {"src/new/c.c": "void c(void) { later(a); }"})
+        == "src/new/a.c: call circle: b() in b.c -> c() in c.c -> a() in a.c"
+    )
 
 
 def test_a_pure_layer_may_not_use_os(tidy, tmp_path):
     user = "int zn_now(void); int f(void) { return zn_now(); }"
     objects = {"os_a.c.o": "int zn_now(void) { return 0; }", "node_a.c.o": user, "raft_a.c.o": user}
     for name, code in objects.items():
-        subprocess.run(["cc", "-xc", "-c", "-o", tmp_path / name, "-"], input=code.encode(), check=True)
+        subprocess.run(
+            ["cc", "-xc", "-c", "-o", tmp_path / name, "-"], input=code.encode(), check=True
+        )
     build = f"rule ar\n  command = ar rc $out $in\nbuild src/libzmqnet.a: ar {' '.join(objects)}\n"
-    assert tidy("check_symbols", {"build.ninja": build}, ".") == \
-        "src/raft/a.c: zn_now belongs to src/os, and this layer is pure"
+    assert (
+        tidy("check_symbols", {"build.ninja": build}, ".")
+        == "src/raft/a.c: zn_now belongs to src/os, and this layer is pure"
+    )
 
 
 def test_a_formatter_that_is_missing_or_fails_is_a_breach(tidy, tmp_path, monkeypatch):

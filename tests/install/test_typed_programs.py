@@ -14,8 +14,12 @@ import pytest
 from support import env
 from support.pages import blocks, edited
 
-PAGES = [env.ROOT / "README.md", env.ROOT / "sdk/python/README.md",
-         *sorted(env.ROOT.glob("docs/**/*.md")), *sorted(env.ROOT.glob("examples/**/README.md"))]
+PAGES = [
+    env.ROOT / "README.md",
+    env.ROOT / "sdk/python/README.md",
+    *sorted(env.ROOT.glob("docs/**/*.md")),
+    *sorted(env.ROOT.glob("examples/**/README.md")),
+]
 # Pages whose reader begins with the files of another one.
 CONTINUES = {
     "docs/guides/leader-jobs.md": "docs/guides/state-machine-python.md",
@@ -63,14 +67,37 @@ def test_programs_pass_mypy(tmp_path):
         read(page, programs)
     for module, program in programs.items():
         (tmp_path / f"{module}.py").write_text(with_unique_imports(program))
-    subprocess.run(["protoc", "-I", env.ROOT / "proto", f"--pyi_out={tmp_path}", "zmqnet.proto", "zmqnet_log.proto"], check=True)
+    subprocess.run(
+        [
+            "protoc",
+            "-I",
+            env.ROOT / "proto",
+            f"--pyi_out={tmp_path}",
+            "zmqnet.proto",
+            "zmqnet_log.proto",
+        ],
+        check=True,
+    )
     for stub in tmp_path.glob("*.pyi"):
         stub.write_text("# mypy: ignore-errors\n" + stub.read_text())  # protoc's own are not strict
 
     # scripts/check/tidy checks the package itself. `scripts/bootstrap tidy` installs mypy.
-    done = subprocess.run([sys.executable, "-m", "mypy", "--strict", "--pretty", "--follow-imports=silent",
-                           *(f"{module}.py" for module in programs)],
-                          cwd=tmp_path, env=env.clean({"MYPYPATH": str(env.ROOT / "sdk/python")}),
-                          stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False)
+    done = subprocess.run(
+        [
+            sys.executable,
+            "-m",
+            "mypy",
+            "--strict",
+            "--pretty",
+            "--follow-imports=silent",
+            *(f"{module}.py" for module in programs),
+        ],
+        cwd=tmp_path,
+        env=env.clean({"MYPYPATH": str(env.ROOT / "sdk/python")}),
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+        text=True,
+        check=False,
+    )
     if done.returncode != 0:
         pytest.fail(done.stdout, pytrace=False)

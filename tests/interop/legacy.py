@@ -55,8 +55,9 @@ class Legacy:
         self.name, self.context = name, zmq.Context()
         self.port = self.context.socket(zmq.REP)
         self.port.bind(f"tcp://{peers[name]}")
-        self.remotes = [Remote(self.context, peer, address)
-                        for peer, address in peers.items() if peer != name]
+        self.remotes = [
+            Remote(self.context, peer, address) for peer, address in peers.items() if peer != name
+        ]
         say("ready", name)
 
     def run(self):

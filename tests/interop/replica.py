@@ -17,10 +17,44 @@ import time
 import zmq
 from replica_calls import Call, DedupTable
 from replica_peer import CLOSING, DOWN, UP, Peer
-from replica_wire import (ECLOSED, EFULL, EHELLO, EINCARNATION, ENOPEER, EPROTO, VERSION, Refusal,
-                          decode, in_parts, owner_of, proved, read_peers, split, unproved)
-from zmqnet_pb2 import (ACKED, BOUNCE, BYE, ERROR, HELLO, LEGACY, NEVER_SENT, PING, PONG, REFUSED,
-                        REPLY, REQUEST, SELF, SINGLE, STATUS, SUBMIT, UNKNOWN, Body, Delivery)
+from replica_wire import (
+    ECLOSED,
+    EFULL,
+    EHELLO,
+    EINCARNATION,
+    ENOPEER,
+    EPROTO,
+    VERSION,
+    Refusal,
+    decode,
+    in_parts,
+    owner_of,
+    proved,
+    read_peers,
+    split,
+    unproved,
+)
+from zmqnet_pb2 import (
+    ACKED,
+    BOUNCE,
+    BYE,
+    ERROR,
+    HELLO,
+    LEGACY,
+    NEVER_SENT,
+    PING,
+    PONG,
+    REFUSED,
+    REPLY,
+    REQUEST,
+    SELF,
+    SINGLE,
+    STATUS,
+    SUBMIT,
+    UNKNOWN,
+    Body,
+    Delivery,
+)
 
 TURN_MS, STOP_S, RETRY_S = 10, 1, 1
 CALLS = 4096
@@ -46,8 +80,11 @@ class Replica:
         self.port.setsockopt(zmq.SNDHWM, 0)
         host, port = self.addresses[name]
         self.port.bind(f"tcp://{socket.gethostbyname(host)}:{port}")
-        self.peers = {other: Peer(self, other, address)
-                      for other, address in self.addresses.items() if other != name}
+        self.peers = {
+            other: Peer(self, other, address)
+            for other, address in self.addresses.items()
+            if other != name
+        }
 
     def count(self, what):
         self.counters[what] += 1
@@ -58,8 +95,16 @@ class Replica:
 
     def hello(self, to, **fields):
         self.hellos += 1
-        return self.body(HELLO, incarnation=self.incarnation, seq=self.hellos, version=VERSION,
-                         peers_hash=self.peers_hash, target=to, closing=bool(self.stopping), **fields)
+        return self.body(
+            HELLO,
+            incarnation=self.incarnation,
+            seq=self.hellos,
+            version=VERSION,
+            peers_hash=self.peers_hash,
+            target=to,
+            closing=bool(self.stopping),
+            **fields,
+        )
 
     def send(self, address, body):
         """True, or False if the connection is no longer there."""
@@ -85,8 +130,10 @@ class Replica:
     def run(self):
         signal.signal(signal.SIGTERM, lambda *_: setattr(self, "stopping", time.monotonic()))
         host, port = self.addresses[self.name]
-        say(f"ready {self.name} tcp://{host}:{port} {len(self.peers)} peer"
-            f"{'' if len(self.peers) == 1 else 's'}")
+        say(
+            f"ready {self.name} tcp://{host}:{port} {len(self.peers)} peer"
+            f"{'' if len(self.peers) == 1 else 's'}"
+        )
         while not self.stopping:
             self.serve()
         for peer in self.peers.values():
@@ -108,8 +155,9 @@ class Replica:
         self.turn(time.monotonic())
 
     def may_end(self):
-        waits = any(call.receipt is None for call in self.calls.values()) or \
-            any(peer.told for peer in self.peers.values())
+        waits = any(call.receipt is None for call in self.calls.values()) or any(
+            peer.told for peer in self.peers.values()
+        )
         return not waits or time.monotonic() - self.stopping > STOP_S
 
     def turn(self, now):
@@ -173,8 +221,13 @@ class Replica:
 
     def from_anyone(self, asker, message):
         """A message of a client, of the legacy program, or of a peer that has to say HELLO first."""
-        handlers = {LEGACY: self.on_legacy, HELLO: self.on_hello, PING: self.on_ping,
-                    SUBMIT: self.on_submit, STATUS: self.on_status}
+        handlers = {
+            LEGACY: self.on_legacy,
+            HELLO: self.on_hello,
+            PING: self.on_ping,
+            SUBMIT: self.on_submit,
+            STATUS: self.on_status,
+        }
         if message.kind in handlers:
             handlers[message.kind](asker, message)
         elif message.kind == REQUEST:
@@ -212,14 +265,19 @@ class Replica:
         if hello.target != self.name and (hello.target or hello.sender):
             raise Refusal(Delivery.NAME, f"this is {self.name}, not {hello.target}")
         if hello.sender == self.name:
-            raise Refusal(Delivery.OURSELVES if hello.incarnation == self.incarnation else Delivery.CLASH, "this is my name")
+            raise Refusal(
+                Delivery.OURSELVES if hello.incarnation == self.incarnation else Delivery.CLASH,
+                "this is my name",
+            )
         if hello.sender and hello.sender not in self.addresses:
             raise Refusal(Delivery.UNLISTED, f"{hello.sender} is not in the peers file")
         if hello.version != VERSION:
             raise Refusal(Delivery.VERSION, f"version {hello.version} is not {VERSION}")
 
     def on_ping(self, asker, ping):
-        self.answer(asker, ping, PONG, incarnation=self.incarnation, seq=ping.seq, closing=ping.closing)
+        self.answer(
+            asker, ping, PONG, incarnation=self.incarnation, seq=ping.seq, closing=ping.closing
+        )
 
     def on_peer_bye(self, peer):
         for call in self.calls.values():
@@ -304,7 +362,8 @@ class Replica:
         self.calls[ask.origin, ask.seq] = call
         if len(self.calls) > 2 * CALLS:
             self.calls = collections.OrderedDict(
-                pair for pair in list(self.calls.items())[CALLS:] if pair[1].receipt is None)
+                pair for pair in list(self.calls.items())[CALLS:] if pair[1].receipt is None
+            )
         for name in call.open_names():
             peer = self.peers[name]
             if peer.state == UP:
@@ -326,9 +385,17 @@ class Replica:
         call.first_sent.setdefault(name, now)
         call.last_sent[name] = now
         call.incarnation.setdefault(name, peer.incarnation)
-        self.send(peer.connection, self.body(
-            REQUEST, origin=call.ask.origin, seq=call.ask.seq, message=call.ask.message,
-            idempotent=call.ask.idempotent, budget_ms=max(1, int((call.deadline - now) * 1000))))
+        self.send(
+            peer.connection,
+            self.body(
+                REQUEST,
+                origin=call.ask.origin,
+                seq=call.ask.seq,
+                message=call.ask.message,
+                idempotent=call.ask.idempotent,
+                budget_ms=max(1, int((call.deadline - now) * 1000)),
+            ),
+        )
 
     def peer_up(self, peer):
         """Send what waits for the peer: to the incarnation that it was first sent to, or to any."""
@@ -355,8 +422,9 @@ class Replica:
         elif reply.code < 0:
             call.close_not_done(name, Delivery.REJECTED)
         else:
-            call.close_delivery(name, REFUSED if reply.code else ACKED, code=reply.code,
-                           reply=reply.message)
+            call.close_delivery(
+                name, REFUSED if reply.code else ACKED, code=reply.code, reply=reply.message
+            )
 
     def settle(self, call):
         if call.receipt is not None or not call.finish(time.monotonic()):
@@ -375,8 +443,12 @@ class Replica:
         view.uptime_us = int((now - self.began) * 1e6)
         for name, (host, port) in self.addresses.items():
             peer = self.peers.get(name)
-            view.peers.add(name=name, endpoint=f"tcp://{host}:{port}",
-                           state=peer.state if peer else ITSELF, cause=peer.cause if peer else Delivery.NONE)
+            view.peers.add(
+                name=name,
+                endpoint=f"tcp://{host}:{port}",
+                state=peer.state if peer else ITSELF,
+                cause=peer.cause if peer else Delivery.NONE,
+            )
         for name, value in self.counters.items():
             view.counters.add(name=name, value=value)
         self.send(asker, reply)

@@ -4,8 +4,7 @@
 import collections
 import time
 
-from replica_wire import (EFULL, EINVAL, ENEVERSENT, ENOQUORUM, EREFUSED, ETOOOLD, EUNKNOWN,
-                          Refusal)
+from replica_wire import EFULL, EINVAL, ENEVERSENT, ENOQUORUM, EREFUSED, ETOOOLD, EUNKNOWN, Refusal
 from zmqnet_pb2 import ACKED, NEVER_SENT, NONE, REFUSED, SELF, UNKNOWN, Delivery
 
 BUDGET_MS, BUDGET_MAX_MS = 6000, 300000
@@ -58,7 +57,9 @@ class DedupTable:
     @staticmethod
     def _forget(caller, low_watermark):
         if low_watermark > caller[0]:
-            caller[:2] = low_watermark, {seq: answer for seq, answer in caller[1].items() if seq > low_watermark}
+            caller[:2] = low_watermark, {
+                seq: answer for seq, answer in caller[1].items() if seq > low_watermark
+            }
 
 
 class Call:
@@ -91,7 +92,12 @@ class Call:
 
     def close_delivery(self, name, outcome, cause=Delivery.NONE, code=0, reply=b""):
         delivery = self.deliveries[name]
-        delivery.outcome, delivery.cause, delivery.code, delivery.reply = outcome, cause, code, reply
+        delivery.outcome, delivery.cause, delivery.code, delivery.reply = (
+            outcome,
+            cause,
+            code,
+            reply,
+        )
         if name in self.first_sent and outcome in (ACKED, REFUSED):
             delivery.rtt_us = int((time.monotonic() - self.first_sent[name]) * 1e6)
 
@@ -115,7 +121,11 @@ class Call:
         return True
 
     def _why_not(self):
-        only = {delivery.outcome for delivery in self.deliveries.values()} if self.ask.target else set()
+        only = (
+            {delivery.outcome for delivery in self.deliveries.values()}
+            if self.ask.target
+            else set()
+        )
         if only & {UNKNOWN, NEVER_SENT}:
             return EUNKNOWN if UNKNOWN in only else ENEVERSENT
         here = self.deliveries.get(self.here)

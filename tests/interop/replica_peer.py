@@ -74,8 +74,15 @@ class Peer:
     def ping(self, now):
         self.pings += 1
         self.quiet_since = now
-        self.replica.send(self.connection, self.replica.body(
-            PING, incarnation=self.replica.incarnation, seq=self.pings, closing=bool(self.replica.stopping)))
+        self.replica.send(
+            self.connection,
+            self.replica.body(
+                PING,
+                incarnation=self.replica.incarnation,
+                seq=self.pings,
+                closing=bool(self.replica.stopping),
+            ),
+        )
 
     def announce_shutdown(self):
         """Section 8."""
@@ -181,7 +188,9 @@ class Peer:
         elif self.connection:
             self.waiting = None
         elif not self.asked and now - since > WAIT_S:
-            self.refuse(Delivery.ONE_WAY, f"{self.replica.name} cannot connect to {self.name}")  # rule 6
+            self.refuse(
+                Delivery.ONE_WAY, f"{self.replica.name} cannot connect to {self.name}"
+            )  # rule 6
 
     def accept(self, asker, hello):
         self.waiting = None

@@ -38,7 +38,9 @@ def read_peers(path):
 
 
 def head_of_hash(*numbers):
-    return struct.unpack("<Q", hashlib.sha256(struct.pack(f"<{len(numbers)}Q", *numbers)).digest()[:8])[0]
+    return struct.unpack(
+        "<Q", hashlib.sha256(struct.pack(f"<{len(numbers)}Q", *numbers)).digest()[:8]
+    )[0]
 
 
 def proved(secret):
@@ -59,9 +61,12 @@ def owner_of(address):
 def split(frames):
     """(envelope, body) of what a ROUTER has received; None if it is neither form of section 1."""
     empty = frames.index(b"") if b"" in frames[:-1] else 0
-    envelope, rest = tuple(frames[:empty + 1]), frames[empty + 1:]
-    if len(rest) != 1 or len(envelope) > ENVELOPE_FRAMES \
-            or sum(map(len, envelope)) > ENVELOPE_BYTES:
+    envelope, rest = tuple(frames[: empty + 1]), frames[empty + 1 :]
+    if (
+        len(rest) != 1
+        or len(envelope) > ENVELOPE_FRAMES
+        or sum(map(len, envelope)) > ENVELOPE_BYTES
+    ):
         return None
     return envelope, rest[0]
 
@@ -72,10 +77,15 @@ def decode(data):
         message = Body.FromString(data)
     except DecodeError:
         return None
-    ok = (data and message.type in (SINGLE, BOUNCE, ERROR) and LEGACY <= message.kind <= PART
-          and len(message.sender.encode()) <= 64 and len(message.target.encode()) <= 64
-          and len(message.deliveries) <= 64
-          and all(SELF <= delivery.outcome <= NEVER_SENT for delivery in message.deliveries))
+    ok = (
+        data
+        and message.type in (SINGLE, BOUNCE, ERROR)
+        and LEGACY <= message.kind <= PART
+        and len(message.sender.encode()) <= 64
+        and len(message.target.encode()) <= 64
+        and len(message.deliveries) <= 64
+        and all(SELF <= delivery.outcome <= NEVER_SENT for delivery in message.deliveries)
+    )
     return message if ok else None
 
 
@@ -87,5 +97,10 @@ def in_parts(message):
     first = Body()
     first.CopyFrom(message)
     first.message, first.body_bytes = text[:PART_BYTES], len(text)
-    return [first, *(Body(type=BOUNCE, kind=PART, message=text[at:at + PART_BYTES])
-                     for at in range(PART_BYTES, len(text), PART_BYTES))]
+    return [
+        first,
+        *(
+            Body(type=BOUNCE, kind=PART, message=text[at : at + PART_BYTES])
+            for at in range(PART_BYTES, len(text), PART_BYTES)
+        ),
+    ]

@@ -19,6 +19,7 @@ SORTS = ("req", "dealer")
 
 # Built in fixtures, since the time that npm takes to install is not that of the test.
 
+
 @pytest.fixture(name="language", params=LANGUAGES)
 def _language(request):
     built.command(request.param)
@@ -31,15 +32,19 @@ def test_receipt(language):
     with Mesh() as mesh:
         for sort in SORTS:
             done = answered(lambda sort=sort: ask(mesh, language, sort, f"grüße from {sort}"))
-            assert (done.code, deliveries(done)) == (0, {"alpha": "ACKED", "bravo": "SELF",
-                                                   "charlie": "ACKED"}), done
+            assert (done.code, deliveries(done)) == (
+                0,
+                {"alpha": "ACKED", "bravo": "SELF", "charlie": "ACKED"},
+            ), done
             for name in mesh.names:
                 mesh.wait_delivered(name, f"grüße from {sort}")
         mesh.lose("charlie")
         for sort in SORTS:
             done = answered(lambda sort=sort: ask(mesh, language, sort, "one is missing"))
-            assert (done.code, deliveries(done)) == (4, {"alpha": "ACKED", "bravo": "SELF",
-                                                   "charlie": "NEVER_SENT"}), done
+            assert (done.code, deliveries(done)) == (
+                4,
+                {"alpha": "ACKED", "bravo": "SELF", "charlie": "NEVER_SENT"},
+            ), done
             assert re.search(r"^charlie +NEVER_SENT +\w", done.out, re.M), f"no cause in {done}"
         mesh.finish()
         ids = [d.id for d in mesh.deliveries("bravo")]
@@ -47,7 +52,11 @@ def test_receipt(language):
 
 
 def append(mesh, language, name):
-    return run("env", f"APPEND_TO={name}", *built.command(language, "dealer", mesh.endpoint("bravo"), "grüße"))
+    return run(
+        "env",
+        f"APPEND_TO={name}",
+        *built.command(language, "dealer", mesh.endpoint("bravo"), "grüße"),
+    )
 
 
 def test_append_lets_the_replica_wait_for_a_leader(language):
@@ -62,7 +71,9 @@ def test_append(language):
     with Log() as log:
         log.begin(*log.names)
         # The first election may take longer than the client waits.
-        done = wait_until(lambda: (done := append(log, language, "charlie")).code == 0 and done, 20, "an append")
+        done = wait_until(
+            lambda: (done := append(log, language, "charlie")).code == 0 and done, 20, "an append"
+        )
         assert deliveries(done) in ({"charlie": "ACKED"}, {"charlie": "SELF"}), done
         wait_until(lambda: set(texts(log.equal())) == {"grüße"}, 10, "all have the entry")
 
@@ -83,9 +94,13 @@ def test_keys(language):
 def answered(client):
     """The result of client(), which runs again if the machine stood still: until its time was over, or for the
     moment that a coordinator without a quorum waits for alpha's ack."""
+
     def in_time():
         done = client()
-        return done.code != 5 and (done.code, deliveries(done).get("alpha")) != (4, "UNKNOWN") and done
+        return (
+            done.code != 5 and (done.code, deliveries(done).get("alpha")) != (4, "UNKNOWN") and done
+        )
+
     return wait_until(in_time, 5, "an answer in time")
 
 
@@ -101,8 +116,10 @@ def deliveries(done):
 @pytest.mark.slow
 def test_no_answer_is_unknown(language):
     """A message that nobody answers may have happened: said on stderr, with a code of its own."""
-    nobody, = ports.take(1)
-    procs = [Proc(built.command(language, sort, f"tcp://127.0.0.1:{nobody}", "hello")) for sort in SORTS]
+    (nobody,) = ports.take(1)
+    procs = [
+        Proc(built.command(language, sort, f"tcp://127.0.0.1:{nobody}", "hello")) for sort in SORTS
+    ]
     try:
         for proc in procs:
             assert proc.wait() == 5, proc

@@ -147,13 +147,20 @@ def test_legacy_dies_between_request_and_reply(mixed):
 
 def test_only_text_is_sent_to_it(mixed):
     with mixed.client("bravo") as client:
+
         def submit():  # without a quorum, bravo waits only a moment for alpha
             answer = client.submit("", message=b"\xff\xfe")
             return deliveries(answer)["alpha"] != "unknown" and answer
+
         answer = wait_until(submit, 5, "alpha answers in time")
-        assert deliveries(answer) == {"alpha": "acked", "bravo": "self", LEGACY: "never_sent"}, answer
-        assert [wire.cause(delivery) for delivery in answer.deliveries
-                if delivery.name == LEGACY] == ["NOT_TEXT"]
+        assert deliveries(answer) == {
+            "alpha": "acked",
+            "bravo": "self",
+            LEGACY: "never_sent",
+        }, answer
+        assert [
+            wire.cause(delivery) for delivery in answer.deliveries if delivery.name == LEGACY
+        ] == ["NOT_TEXT"]
         assert wire.is_complete(client.submit("text"), mixed.names)
     mixed.finish()
     assert texts(mixed, LEGACY) == ["text"]

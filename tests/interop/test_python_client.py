@@ -14,14 +14,17 @@ def test_hello_and_ping_of_a_client():
     """Sections 4 and 8: a client learns the incarnation of a replica, pins a request to it, and pings."""
     kinds = wire.proto()
     with Mesh() as mesh, mesh.client("alpha", "bare") as client:
-        hello = client.ask(wire.body(kind=kinds.HELLO, incarnation=client.origin, version=1,
-                                     target="alpha"))
+        hello = client.ask(
+            wire.body(kind=kinds.HELLO, incarnation=client.origin, version=1, target="alpha")
+        )
         assert (hello.kind, hello.code, hello.sender) == (kinds.HELLO, 0, "alpha")
         assert hello.incarnation == client.status().incarnation and hello.version == 1
         assert hello.peers_hash == peers_hash(mesh)
         pong = client.ask(wire.body(kind=kinds.PING, incarnation=client.origin, seq=77))
         assert (pong.kind, pong.seq, pong.incarnation) == (kinds.PONG, 77, hello.incarnation)
-        assert wire.is_complete(client.submit("pinned", to_incarnation=hello.incarnation), mesh.names)
+        assert wire.is_complete(
+            client.submit("pinned", to_incarnation=hello.incarnation), mesh.names
+        )
 
 
 def peers_hash(mesh):
@@ -45,14 +48,22 @@ def test_wrong_target_is_refused():
 def test_the_program_of_the_document(tmp_path):
     """The Python in docs/reference/wire.md runs as it stands there, but for the port."""
     text = (ROOT / "docs/reference/wire.md").read_text()
-    program = next(block for block in re.findall(r"```python\n(.*?)```", text, re.S)
-                   if "SUBMIT" in block)
+    program = next(
+        block for block in re.findall(r"```python\n(.*?)```", text, re.S) if "SUBMIT" in block
+    )
     with Mesh() as mesh:
         assert "localhost:3265" in program
         program = program.replace("localhost:3265", f"127.0.0.1:{mesh.port['bravo']}")
         (tmp_path / "client.py").write_text(program)
-        assert run("protoc", f"--python_out={tmp_path}", f"-I{ROOT / 'proto'}",
-                   ROOT / "proto/zmqnet.proto").code == 0
+        assert (
+            run(
+                "protoc",
+                f"--python_out={tmp_path}",
+                f"-I{ROOT / 'proto'}",
+                ROOT / "proto/zmqnet.proto",
+            ).code
+            == 0
+        )
         done = run(sys.executable, tmp_path / "client.py", "hello from the document")
         assert done.code == 0 and "code 0" in done.out, done
         for name in mesh.names:

@@ -49,7 +49,12 @@ def test_it_answers_our_broadcasts(mixed):
     assert (done.code, done.json["peers"][2]["code"]) == (4, 7), done
     mixed.finish()
     assert [d.text for d in mixed.deliveries(PYTHON)] == [
-        "message 0", "message 1", "message 2", "for you alone", "refuse 7 not today"]
+        "message 0",
+        "message 1",
+        "message 2",
+        "for you alone",
+        "refuse 7 not today",
+    ]
     assert {d.origin for d in mixed.deliveries(PYTHON)} == {"bravo"}
 
 
@@ -151,13 +156,15 @@ def test_large_bodies():
             with mesh.client(name) as client:
                 answer = client.submit(text, budget_ms=20_000)
                 assert wire.is_complete(answer, mesh.names), answer.code
-                assert {d.name: d.reply.decode() for d in answer.deliveries if d.reply} \
-                    == dict.fromkeys(("alpha", "delta"), "got " + text)
+                assert {
+                    d.name: d.reply.decode() for d in answer.deliveries if d.reply
+                } == dict.fromkeys(("alpha", "delta"), "got " + text)
         mesh.finish()
         assert {len(mesh.deliveries(name)) for name in mesh.names} == {4}
 
 
 # ---- the same queries to a replica of ours and to the one in Python ----
+
 
 @pytest.fixture(name="asked", params=["ours", "python"])
 def _asked(request):
@@ -192,7 +199,11 @@ class Asker(contextlib.AbstractContextManager):
         """The next HELLO of bravo at the port of alpha."""
         assert self.port.poll(5000 * DEADLINE_SCALE), "bravo says no HELLO"
         hello = wire.decode(self.port.recv_multipart()[-1])
-        assert (hello.kind, hello.sender, hello.target) == (self.kinds.HELLO, "bravo", "alpha"), hello
+        assert (hello.kind, hello.sender, hello.target) == (
+            self.kinds.HELLO,
+            "bravo",
+            "alpha",
+        ), hello
         return hello
 
     def receive(self):
@@ -213,7 +224,9 @@ class Asker(contextlib.AbstractContextManager):
 
     def say_hello(self, **fields):
         self.hellos += 1
-        values = dict(incarnation=self.incarnation, seq=self.hellos, version=1, target="bravo", secret=7)
+        values = dict(
+            incarnation=self.incarnation, seq=self.hellos, version=1, target="bravo", secret=7
+        )
         values.update(fields)
         self.say(self.kinds.HELLO, **values)
 
@@ -242,8 +255,11 @@ def test_hello_without_the_secret(asked):
     first = asked.heard_hello()
     assert first.secret != 0 and first.secret_heard == 0
     asked.say_hello(secret=99)
-    second = wait_until(lambda: (hello := asked.heard_hello()).secret_heard == 99 and hello, 5,
-                        "bravo repeats the secret")
+    second = wait_until(
+        lambda: (hello := asked.heard_hello()).secret_heard == 99 and hello,
+        5,
+        "bravo repeats the secret",
+    )
     assert second.secret == first.secret and second.seq > first.seq
     asked.say_hello(secret=99, secret_heard=first.secret)
     answer = asked.receive()
@@ -254,16 +270,27 @@ def test_alpha_cannot_be_reached(asked):
     asked.port.close()
     asked.say_hello()
     answer = asked.receive()
-    assert (answer.kind, answer.type, answer.code) == (asked.kinds.HELLO, asked.kinds.ERROR, 16), answer
+    assert (answer.kind, answer.type, answer.code) == (
+        asked.kinds.HELLO,
+        asked.kinds.ERROR,
+        16,
+    ), answer
 
 
 def test_hello_is_refused(asked):
-    for code, fields in ((12, {"target": "alpha"}), (14, {"sender": "zulu"}), (15, {"version": 2}),
-                         (18, {"sender": "bravo"})):
+    for code, fields in (
+        (12, {"target": "alpha"}),
+        (14, {"sender": "zulu"}),
+        (15, {"version": 2}),
+        (18, {"sender": "bravo"}),
+    ):
         asked.say_hello(**fields)
         answer = asked.receive()
         assert (answer.kind, answer.type, answer.code) == (
-            asked.kinds.HELLO, asked.kinds.ERROR, code), answer
+            asked.kinds.HELLO,
+            asked.kinds.ERROR,
+            code,
+        ), answer
         assert answer.target == fields.get("sender", "alpha"), answer
     assert asked.hello().code == 0
 
@@ -274,11 +301,24 @@ def test_another_incarnation_is_refused(asked):
     asked.say_hello(secret_heard=secret)
     assert asked.receive().code == 0
     with asked.mesh.client("bravo", "bare") as other:
-        other.send(wire.body(type=asked.kinds.BOUNCE, kind=asked.kinds.HELLO, sender="alpha", version=1,
-                             target="bravo", incarnation=wire.new_origin(), seq=1, secret_heard=secret))
+        other.send(
+            wire.body(
+                type=asked.kinds.BOUNCE,
+                kind=asked.kinds.HELLO,
+                sender="alpha",
+                version=1,
+                target="bravo",
+                incarnation=wire.new_origin(),
+                seq=1,
+                secret_heard=secret,
+            )
+        )
         numbers = itertools.count(1)
-        wait_until(lambda: asked.request(next(numbers)).code == 0 and other.socket.poll(10), 5,
-                   "an answer to the other alpha")
+        wait_until(
+            lambda: asked.request(next(numbers)).code == 0 and other.socket.poll(10),
+            5,
+            "an answer to the other alpha",
+        )
         assert other.recv().code == 18
     assert asked.request(next(numbers)).code == 0
 
@@ -336,7 +376,10 @@ def test_ping_and_nonsense(asked):
 
 def test_a_draining_peer_gets_nothing_new(asked):
     asked.hello()
-    assert asked.ask(asked.kinds.PING, seq=1, incarnation=asked.incarnation, closing=True).kind == asked.kinds.PONG
+    assert (
+        asked.ask(asked.kinds.PING, seq=1, incarnation=asked.incarnation, closing=True).kind
+        == asked.kinds.PONG
+    )
     with asked.mesh.client("bravo") as client:
         alpha = client.submit("new", quorum=1).deliveries[0]
         assert (alpha.outcome, wire.cause(alpha)) == (asked.kinds.NEVER_SENT, "CLOSING")

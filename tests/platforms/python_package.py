@@ -76,8 +76,14 @@ class Shop:
 @pytest.fixture(autouse=True)
 def certificate(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
-    subprocess.run([pathlib.Path(sys.base_prefix, "bin/openssl"), *"""req -x509 -newkey ed25519 -nodes -subj /CN=localhost
-                    -addext subjectAltName=DNS:localhost -keyout key.pem -out cert.pem""".split()], check=True)
+    subprocess.run(
+        [
+            pathlib.Path(sys.base_prefix, "bin/openssl"),
+            *"""req -x509 -newkey ed25519 -nodes -subj /CN=localhost
+                    -addext subjectAltName=DNS:localhost -keyout key.pem -out cert.pem""".split(),
+        ],
+        check=True,
+    )
 
 
 def free_ports(n):
@@ -91,18 +97,25 @@ def free_ports(n):
 
 
 def test_tls_is_as_without_the_package():
-    said = {subprocess.check_output([sys.executable, "-c", imports + HANDSHAKE])
-            for imports in ("import ssl", "import ssl, zmqnet", "import zmqnet, ssl")}
+    said = {
+        subprocess.check_output([sys.executable, "-c", imports + HANDSHAKE])
+        for imports in ("import ssl", "import ssl, zmqnet", "import zmqnet, ssl")
+    }
     assert len(said) == 1
 
 
 def test_a_mesh_with_keys_a_log_and_http():
     http, *ports = free_ports(3)
-    replicas = [{"name": name, "address": f"127.0.0.1:{port}"} for name, port in zip(("alpha", "bravo"), ports)]
+    replicas = [
+        {"name": name, "address": f"127.0.0.1:{port}"}
+        for name, port in zip(("alpha", "bravo"), ports)
+    ]
     pathlib.Path("peers.json").write_text(json.dumps({"replicas": replicas}))
     zmqnet.init_keys("peers.json", "keys")
     with zmqnet.Replica("peers.json", "alpha", state=Sum(), http=f"127.0.0.1:{http}") as alpha:
-        with zmqnet.Replica("peers.json", "bravo", state=Sum()), zmqnet.Client("peers.json", timeout=60) as client:
+        with zmqnet.Replica("peers.json", "bravo", state=Sum()), zmqnet.Client(
+            "peers.json", timeout=60
+        ) as client:
             client.append("7")
             assert alpha.read("", timeout=60).reply == b"7"
             assert urllib.request.urlopen(f"http://127.0.0.1:{http}/livez").status == 200
@@ -110,7 +123,9 @@ def test_a_mesh_with_keys_a_log_and_http():
 
     loaded = set(re.findall(r" (/.*\.so.*)", pathlib.Path("/proc/self/maps").read_text()))
     is_portable = "manylinux" in importlib.metadata.distribution("zmqnet").read_text("WHEEL")
-    for name in ("libzmqnet", "libjansson", "libsodium", "libmicrohttpd") if is_portable else ("libzmqnet",):
+    for name in (
+        ("libzmqnet", "libjansson", "libsodium", "libmicrohttpd") if is_portable else ("libzmqnet",)
+    ):
         paths = [path for path in loaded if name in path]
         assert paths and all(path.startswith(str(PACKAGE)) for path in paths), paths
 
@@ -131,7 +146,9 @@ def test_a_typed_service():
 
 def test_the_command():
     command = pathlib.Path(sys.prefix, "bin/zmqnet")
-    assert zmqnet.library_version in subprocess.check_output([command, "version"], env={}, text=True)
+    assert zmqnet.library_version in subprocess.check_output(
+        [command, "version"], env={}, text=True
+    )
     loaded = subprocess.check_output(["ldd", PACKAGE / "bin/zmqnet"], text=True)
     if PACKAGE.with_suffix(".libs").exists():
         assert re.search(rf"libsodium\S* => {re.escape(str(PACKAGE))}", loaded), loaded
@@ -143,4 +160,11 @@ def test_types_and_licences():
     licensed = {match[1] for file in files if (match := re.search("/licenses/([^/]+)", file))}
     assert "LICENSE" in licensed
     if any(file.startswith("zmqnet.libs/") for file in files):
-        assert {"THIRD-PARTY.txt", "openssl", "jansson", "libsodium", "libmicrohttpd", "xxhash"} <= licensed
+        assert {
+            "THIRD-PARTY.txt",
+            "openssl",
+            "jansson",
+            "libsodium",
+            "libmicrohttpd",
+            "xxhash",
+        } <= licensed

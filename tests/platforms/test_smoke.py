@@ -26,8 +26,16 @@ def test_replicated_log():
 def test_http():
     with Mesh(1, run=0) as mesh, contextlib.ExitStack() as connections:
         web = Web(mesh)
-        serve = [*COMMAND, "-p", mesh.path, "serve", "-n", "alpha",
-                 "--http", f"localhost:{web.port['alpha']}"]
+        serve = [
+            *COMMAND,
+            "-p",
+            mesh.path,
+            "serve",
+            "-n",
+            "alpha",
+            "--http",
+            f"localhost:{web.port['alpha']}",
+        ]
         if env.option("http") == "disabled":
             assert "built without libmicrohttpd" in run(*serve).err
             return
@@ -37,10 +45,13 @@ def test_http():
 
         # Evicting these needs their descriptors, which libmicrohttpd 1.0 reports in another way.
         for i in range(300):
-            slow = socket.create_connection(("127.0.0.1", web.port["alpha"]), 60, (f"127.0.0.{2 + i % 2}", 0))
+            slow = socket.create_connection(
+                ("127.0.0.1", web.port["alpha"]), 60, (f"127.0.0.{2 + i % 2}", 0)
+            )
             connections.enter_context(slow).sendall(b"GET /livez HTTP/1.1\r\nX-Slow: ")
 
         def is_live():
             with contextlib.suppress(ConnectionError):
                 return web.get("alpha", "/livez").code == 200
+
         wait_until(is_live, 5, "/livez answers")

@@ -38,5 +38,7 @@ def test_a_history_without_answers_fails(tmp_path):
 
 def test_a_timeout_fails(tmp_path):
     """To refute this read, Porcupine would have to try all 2^64 subsets of the writes."""
-    done = check(tmp_path, history(*(f"1 2 put {i} ok" for i in range(64)), "3 4 get none"), timeout="10ms")
+    done = check(
+        tmp_path, history(*(f"1 2 put {i} ok" for i in range(64)), "3 4 get none"), timeout="10ms"
+    )
     assert done.code == 1 and "undecided" in done.err, done

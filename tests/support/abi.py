@@ -5,8 +5,11 @@ import re
 
 from support import env
 
-STRUCT = re.compile(r"^(?P<comment>/\*(?:[^*]|\*(?!/))*\*/\n)?(?:#define .*\n)*"
-                    r"(?:typedef )?struct (?P<name>\w+) \{\n(?:(?!\}).*\n)*", re.M)
+STRUCT = re.compile(
+    r"^(?P<comment>/\*(?:[^*]|\*(?!/))*\*/\n)?(?:#define .*\n)*"
+    r"(?:typedef )?struct (?P<name>\w+) \{\n(?:(?!\}).*\n)*",
+    re.M,
+)
 
 
 def may_grow(struct):
@@ -21,4 +24,6 @@ def growable():
 
 def grown(header):
     """The text of a header as a later release might have it."""
-    return STRUCT.sub(lambda struct: struct[0] + "    uint64_t grown[3];\n" * may_grow(struct), header)
+    return STRUCT.sub(
+        lambda struct: struct[0] + "    uint64_t grown[3];\n" * may_grow(struct), header
+    )

@@ -86,6 +86,7 @@ def garbage(port):
         connection.shutdown(socket.SHUT_WR)
         while connection.recv(65536):
             pass
+
     return _repeat(port, say, 2)
 
 
@@ -97,11 +98,13 @@ def malformed(port):
         shake_hands(connection)
         for _ in range(100):
             parts = [draw.randbytes(draw.randrange(60)) for _ in range(draw.randrange(1, 4))]
-            connection.sendall(b"".join(frame(MORE, part) for part in parts[:-1])
-                               + frame(0, parts[-1]))
+            connection.sendall(
+                b"".join(frame(MORE, part) for part in parts[:-1]) + frame(0, parts[-1])
+            )
         connection.shutdown(socket.SHUT_WR)
         while connection.recv(65536):
             pass
+
     return _repeat(port, say, 1)
 
 
@@ -116,38 +119,60 @@ def huge(port):
         connection.sendall(bytes([LONG]) + struct.pack(">Q", size))
         for _ in range(20):
             connection.sendall(bytes(1 << 20))
+
     return _repeat(port, say, 1, rest_s=0.05)
 
 
 def large(port, wrong_incarnation=1):
     """Messages of 12 MiB, a few at a time; the replica understands and refuses them."""
-    body = wire.body(type=wire.proto().SINGLE, kind=wire.proto().SUBMIT, origin=1, seq=1,
-                     to_incarnation=wrong_incarnation, budget_ms=1000, message=bytes(12 << 20))
+    body = wire.body(
+        type=wire.proto().SINGLE,
+        kind=wire.proto().SUBMIT,
+        origin=1,
+        seq=1,
+        to_incarnation=wrong_incarnation,
+        budget_ms=1000,
+        message=bytes(12 << 20),
+    )
     words = frame(MORE, b"") + frame(0, body.SerializeToString())
 
     def say(connection):
         shake_hands(connection)
         connection.sendall(words)
         connection.recv(4096)
+
     return _repeat(port, say, 8, rest_s=0.3)
 
 
 # ---- clients that ask without a pause ----
 
+
 def _statuses():
     kinds = wire.proto()
-    words = frame(0, wire.body(type=kinds.BOUNCE, kind=kinds.STATUS, origin=1, seq=1).SerializeToString()) * 1000
+    words = (
+        frame(
+            0, wire.body(type=kinds.BOUNCE, kind=kinds.STATUS, origin=1, seq=1).SerializeToString()
+        )
+        * 1000
+    )
     return 64, itertools.repeat(words)
 
 
 def _messages(count, **fields):
     """So many SUBMITs, each of a new client."""
     mark = bytes(range(8))
-    body = wire.body(kind=wire.proto().SUBMIT, origin=int.from_bytes(mark, "little"), seq=1, budget_ms=1000, **fields)
+    body = wire.body(
+        kind=wire.proto().SUBMIT,
+        origin=int.from_bytes(mark, "little"),
+        seq=1,
+        budget_ms=1000,
+        **fields,
+    )
     before, after = frame(0, body.SerializeToString()).split(mark)
 
     def new():
         return before + os.urandom(7) + b"\1" + after
+
     return b"".join(new() for _ in range(count))
 
 
@@ -181,7 +206,7 @@ def ask(port, flood):
             key.fileobj.recv(1 << 18)
         if events & selectors.EVENT_WRITE:
             rest = key.data or memoryview(next(words))
-            rest = rest[key.fileobj.send(rest):]
+            rest = rest[key.fileobj.send(rest) :]
             left[0] += not rest
             poll.modify(key.fileobj, key.events, rest)
 
@@ -190,6 +215,7 @@ def ask(port, flood):
             for key, events in poll.select(0.1):
                 with contextlib.suppress(BlockingIOError):
                     go_on(key, events)
+
     thread = threading.Thread(target=run)
     thread.start()
     try:

@@ -12,8 +12,15 @@ import pytest
 from support import env, ports
 from support.wait import wait_until
 
-ARGUMENTS = ["--headless=new", "--disable-gpu", "--disable-dev-shm-usage", "--disable-background-networking",
-             "--disable-component-update", "--disable-sync", "--no-first-run"]
+ARGUMENTS = [
+    "--headless=new",
+    "--disable-gpu",
+    "--disable-dev-shm-usage",
+    "--disable-background-networking",
+    "--disable-component-update",
+    "--disable-sync",
+    "--no-first-run",
+]
 if os.geteuid() == 0:  # Chromium refuses to start as root otherwise
     ARGUMENTS.append("--no-sandbox")
 
@@ -29,8 +36,11 @@ class Browser:
 
     def _ask(self, method, path, body=None):
         request = urllib.request.Request(
-            self._base + path, method=method, data=json.dumps(body).encode() if body else None,
-            headers={"Content-Type": "application/json"})
+            self._base + path,
+            method=method,
+            data=json.dumps(body).encode() if body else None,
+            headers={"Content-Type": "application/json"},
+        )
         with urllib.request.urlopen(request, timeout=20 * env.DEADLINE_SCALE) as answer:
             return json.load(answer)["value"]
 
@@ -42,13 +52,17 @@ class Browser:
 
     def run(self, script, *arguments):
         """What the body of a function returns in the page."""
-        return self._ask("POST", f"{self._session}/execute/sync", {"script": script, "args": arguments})
+        return self._ask(
+            "POST", f"{self._session}/execute/sync", {"script": script, "args": arguments}
+        )
 
     def type(self, selector, keys):
-        element = self._ask("POST", f"{self._session}/element",
-                            {"using": "css selector", "value": selector})
-        self._ask("POST", f"{self._session}/element/{next(iter(element.values()))}/value",
-                  {"text": keys})
+        element = self._ask(
+            "POST", f"{self._session}/element", {"using": "css selector", "value": selector}
+        )
+        self._ask(
+            "POST", f"{self._session}/element/{next(iter(element.values()))}/value", {"text": keys}
+        )
 
     def complaints(self):
         """What the browser has written to its console."""
@@ -57,11 +71,15 @@ class Browser:
     def __enter__(self):
         self._driver = subprocess.Popen(
             ["chromedriver", f"--port={self._base.rsplit(':', 1)[1]}", "--log-level=OFF"],
-            stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+            stdout=subprocess.DEVNULL,
+            stderr=subprocess.DEVNULL,
+        )
         try:
             wait_until(self._is_ready, 20, "chromedriver answers")
-            options = {"goog:chromeOptions": {"args": ARGUMENTS},
-                       "goog:loggingPrefs": {"browser": "ALL"}}
+            options = {
+                "goog:chromeOptions": {"args": ARGUMENTS},
+                "goog:loggingPrefs": {"browser": "ALL"},
+            }
             session = self._ask("POST", "/session", {"capabilities": {"alwaysMatch": options}})
             self._session = f"/session/{session['sessionId']}"
             self._ask("POST", f"{self._session}/url", {"url": self._url})

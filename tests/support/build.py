@@ -18,9 +18,25 @@ def program(source, root=env.ROOT, build=env.BUILD, libraries=()):
     source = pathlib.Path(__file__).parent / source
     out = pathlib.Path(tempfile.mkdtemp(dir=_scratch.name)) / source.stem
     flags = [f"-fsanitize={env.sanitizers()}"] if env.sanitizers() else []
-    subprocess.run(["cc", "-std=gnu11", *env.warnings(), "-g", *flags,
-                    f"-I{root / 'include'}", source, "-o", out, f"-L{build}", f"-L{build / 'src'}",
-                    f"-Wl,-rpath,{build}:{build / 'src'}", *libraries, "-lzmqnet"], check=True)
+    subprocess.run(
+        [
+            "cc",
+            "-std=gnu11",
+            *env.warnings(),
+            "-g",
+            *flags,
+            f"-I{root / 'include'}",
+            source,
+            "-o",
+            out,
+            f"-L{build}",
+            f"-L{build / 'src'}",
+            f"-Wl,-rpath,{build}:{build / 'src'}",
+            *libraries,
+            "-lzmqnet",
+        ],
+        check=True,
+    )
     return out
 
 
@@ -28,6 +44,17 @@ def program(source, root=env.ROOT, build=env.BUILD, libraries=()):
 def preload(source):
     """Compile tests/support/SOURCE for LD_PRELOAD; returns the path of the library."""
     out = pathlib.Path(_scratch.name, source).with_suffix(".so")
-    subprocess.run(["cc", *env.warnings(), "-shared", "-fPIC", pathlib.Path(__file__).parent / source,
-                    "-o", out, "-ldl"], check=True)
+    subprocess.run(
+        [
+            "cc",
+            *env.warnings(),
+            "-shared",
+            "-fPIC",
+            pathlib.Path(__file__).parent / source,
+            "-o",
+            out,
+            "-ldl",
+        ],
+        check=True,
+    )
     return out

@@ -48,8 +48,18 @@ def client_c():
     out = pathlib.Path(_scratch.name) / "c"
     out.mkdir()
     _compile("protoc-c", "-I", ROOT / "proto", f"--c_out={out}", *SCHEMAS)
-    _compile("cc", *warnings(), f"-I{out}", CLIENTS / "client.c",
-             out / "zmqnet.pb-c.c", out / "zmqnet_log.pb-c.c", "-lzmq", "-lprotobuf-c", "-o", out / "client")
+    _compile(
+        "cc",
+        *warnings(),
+        f"-I{out}",
+        CLIENTS / "client.c",
+        out / "zmqnet.pb-c.c",
+        out / "zmqnet_log.pb-c.c",
+        "-lzmq",
+        "-lprotobuf-c",
+        "-o",
+        out / "client",
+    )
     return out / "client"
 
 
@@ -63,7 +73,9 @@ def package_node():
     """A copy of sdk/node, with the addon of this build."""
     addon = BUILD / "sdk/node/zmqnet.node"
     if not addon.exists():
-        pytest.fail(f"{addon} is not there: run scripts/bootstrap, and `meson setup --reconfigure {BUILD}`")
+        pytest.fail(
+            f"{addon} is not there: run scripts/bootstrap, and `meson setup --reconfigure {BUILD}`"
+        )
     copy = pathlib.Path(_scratch.name, "node_modules/zmqnet")
     shutil.copytree(ROOT / "sdk/node", copy, ignore=shutil.ignore_patterns("node_modules"))
     (copy / addon.name).symlink_to(addon)
@@ -100,13 +112,31 @@ def _install(sources, copy, folder):
         target.parent.mkdir(parents=True, exist_ok=True)
         shutil.copy(source, target)
     # npm alone would go on trying for minutes.
-    npm = subprocess.run(["timeout", "100", "npm", "ci", "--ignore-scripts", "--no-audit",
-                          "--no-fund", "--prefer-offline", "--fetch-retries=1",
-                          "--fetch-retry-mintimeout=1000", "--fetch-timeout=30000"],
-                         cwd=folder, env=clean(), stdin=subprocess.DEVNULL,
-                         stdout=subprocess.PIPE, stderr=subprocess.STDOUT, check=False)
+    npm = subprocess.run(
+        [
+            "timeout",
+            "100",
+            "npm",
+            "ci",
+            "--ignore-scripts",
+            "--no-audit",
+            "--no-fund",
+            "--prefer-offline",
+            "--fetch-retries=1",
+            "--fetch-retry-mintimeout=1000",
+            "--fetch-timeout=30000",
+        ],
+        cwd=folder,
+        env=clean(),
+        stdin=subprocess.DEVNULL,
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+        check=False,
+    )
     if npm.returncode != 0:
-        pytest.fail(f"npm ci could not install the modules of a Node.js client:\n{npm.stdout.decode()}")
+        pytest.fail(
+            f"npm ci could not install the modules of a Node.js client:\n{npm.stdout.decode()}"
+        )
 
 
 def command(language, *args):

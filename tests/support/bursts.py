@@ -52,8 +52,12 @@ with zmqnet.Replica("peers.json", name, logs=[zmqnet.Log(State(), f"{name}-{log}
 
 def resident_mib(log, field="VmRSS"):
     """Of each replica. VmHWM: the peak."""
-    texts = {name: pathlib.Path(f"/proc/{log.procs[name].pid}/status").read_text() for name in log.names}
-    return {name: int(re.search(rf"{field}:\s*(\d+)", text)[1]) // 1024 for name, text in texts.items()}
+    texts = {
+        name: pathlib.Path(f"/proc/{log.procs[name].pid}/status").read_text() for name in log.names
+    }
+    return {
+        name: int(re.search(rf"{field}:\s*(\d+)", text)[1]) // 1024 for name, text in texts.items()
+    }
 
 
 def _serve(log):
@@ -69,7 +73,9 @@ def _embed(log, logs):
 
 def _call(log, method, **burst):
     clients = python.start(log, CLIENTS, json.dumps({"method": method, **burst}))
-    wait_until(lambda: clients.out.matching("done") or clients.code is not None, 60, "the burst is over")
+    wait_until(
+        lambda: clients.out.matching("done") or clients.code is not None, 60, "the burst is over"
+    )
     assert clients.code is None, clients.err.text()
 
 
@@ -123,8 +129,18 @@ def http_requests(log):
 
     def post(_):
         opener.open(f"http://127.0.0.1:{port}/send", b"x" * (4 * MIB)).close()
+
     with concurrent.futures.ThreadPoolExecutor(12) as pool:
         list(pool.map(post, range(72)))
 
 
-ALL = large_entries, small_entries, lagging_follower, several_logs, own_threads, broadcasts, many_clients, http_requests
+ALL = (
+    large_entries,
+    small_entries,
+    lagging_follower,
+    several_logs,
+    own_threads,
+    broadcasts,
+    many_clients,
+    http_requests,
+)

@@ -28,7 +28,9 @@ def file_system(folder, name="disk"):
 def frozen(disk):
     """The end of this process thaws the file system too."""
     script = 'fsfreeze -f "$0" && echo frozen; read -r _; fsfreeze -u "$0"'
-    with subprocess.Popen(["sh", "-c", script, disk], stdin=subprocess.PIPE, stdout=subprocess.PIPE) as freezer:
+    with subprocess.Popen(
+        ["sh", "-c", script, disk], stdin=subprocess.PIPE, stdout=subprocess.PIPE
+    ) as freezer:
         try:
             assert freezer.stdout.readline() == b"frozen\n"
             yield
@@ -51,12 +53,16 @@ SICK = {"full": full, "hanging": frozen}
 def flip(path, offset):
     """Change one bit of a file, in place."""
     with open(path, "r+b", buffering=0) as file:
-        byte, = os.pread(file.fileno(), 1, offset)
+        (byte,) = os.pread(file.fileno(), 1, offset)
         os.pwrite(file.fileno(), bytes([byte ^ 1]), offset)
 
 
 def contents(folder):
-    return {str(path.relative_to(folder)): path.read_bytes() for path in folder.rglob("*") if path.is_file()}
+    return {
+        str(path.relative_to(folder)): path.read_bytes()
+        for path in folder.rglob("*")
+        if path.is_file()
+    }
 
 
 def write_recorded_backup(version, name, path):

@@ -9,8 +9,10 @@ from support import env
 # The release before this commit. Until there is one, formats change freely: the last commit that
 # changed what is recorded of them, or the code that defines them. This file is in the list to rule
 # out the commits before it, which do not compile on every supported system.
-BASELINE = ("tests/recorded src/disk/files src/raft/codec.c src/log/protocols/message.c src/mesh/wire/log_protocol.c "
-            "src/raft/fields.c tests/support/earlier.py")
+BASELINE = (
+    "tests/recorded src/disk/files src/raft/codec.c src/log/protocols/message.c src/mesh/wire/log_protocol.c "
+    "src/raft/fields.c tests/support/earlier.py"
+)
 COMMAND = f"""cd '{env.ROOT}'
 test -e .git
 git describe --tags --abbrev=0 HEAD~ 2> /dev/null || git log -1 --format=%H -- {BASELINE} | grep ."""
@@ -19,7 +21,9 @@ git describe --tags --abbrev=0 HEAD~ 2> /dev/null || git log -1 --format=%H -- {
 def root():
     """The source directory of the earlier zmqnet, built in its directory `build`. The first test builds it for
     all later runs."""
-    commit = subprocess.run(["sh", "-ec", COMMAND], stdout=subprocess.PIPE, text=True, check=True).stdout.strip()
+    commit = subprocess.run(
+        ["sh", "-ec", COMMAND], stdout=subprocess.PIPE, text=True, check=True
+    ).stdout.strip()
     folder = env.BUILD / "earlier" / commit
     folder.mkdir(parents=True, exist_ok=True)
     with open(folder / "lock", "w", encoding="ascii") as lock:
@@ -33,6 +37,13 @@ def root():
 
 
 def _run(command, folder):
-    done = subprocess.run(command, cwd=folder, shell=True, check=False, text=True,
-                          stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
+    done = subprocess.run(
+        command,
+        cwd=folder,
+        shell=True,
+        check=False,
+        text=True,
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+    )
     assert done.returncode == 0, f"`{command}` failed in {folder}:\n{done.stdout[-4000:]}"

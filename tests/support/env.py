@@ -25,8 +25,9 @@ DEADLINE_SCALE = SCALE if STRICT else max(SCALE, 4)
 @functools.cache
 def option(name):
     """The value of one of Meson's options in the build directory."""
-    options = subprocess.run(["meson", "introspect", BUILD, "--buildoptions"],
-                             stdout=subprocess.PIPE, check=True).stdout
+    options = subprocess.run(
+        ["meson", "introspect", BUILD, "--buildoptions"], stdout=subprocess.PIPE, check=True
+    ).stdout
     return {o["name"]: o["value"] for o in json.loads(options)}[name]
 
 
@@ -44,8 +45,11 @@ def sanitizers():
 
 def clean(extra=None):
     """An environment without the variables of the tests, for the command."""
-    env = {k: v for k, v in os.environ.items()
-           if not k.startswith("ZMQNET_") and k not in ("PEERS_PATH", "NO_COLOR", "NOTIFY_SOCKET")}
+    env = {
+        k: v
+        for k, v in os.environ.items()
+        if not k.startswith("ZMQNET_") and k not in ("PEERS_PATH", "NO_COLOR", "NOTIFY_SOCKET")
+    }
     env.update(LC_ALL="C.UTF-8", TERM="dumb")
     env.update(extra or {})
     return env

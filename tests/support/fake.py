@@ -51,20 +51,36 @@ class FakeReplica(contextlib.AbstractContextManager):
         """The same, and return the REPLY or PONG."""
         have = len(self.answers)
         self.say(to, message)
-        wait_until(lambda: len(self.answers) > have, 5, f"an answer of {to} to the fake {self.name}")
+        wait_until(
+            lambda: len(self.answers) > have, 5, f"an answer of {to} to the fake {self.name}"
+        )
         return self.answers[have]
 
     def hello(self, to, **fields):
-        values = dict(type=wire.proto().BOUNCE, kind=wire.proto().HELLO, sender=self.name,
-                      target=to, incarnation=self.incarnation, seq=next(self._hellos), version=VERSION,
-                      peers_hash=self._peers_hash)
+        values = dict(
+            type=wire.proto().BOUNCE,
+            kind=wire.proto().HELLO,
+            sender=self.name,
+            target=to,
+            incarnation=self.incarnation,
+            seq=next(self._hellos),
+            version=VERSION,
+            peers_hash=self._peers_hash,
+        )
         values.update(fields)
         return wire.body(**values)
 
     def request(self, text, **fields):
         """The first REQUEST of this incarnation."""
-        values = dict(type=wire.proto().BOUNCE, kind=wire.proto().REQUEST, sender=self.name,
-                      message=text.encode(), origin=self.incarnation, seq=1, budget_ms=5000)
+        values = dict(
+            type=wire.proto().BOUNCE,
+            kind=wire.proto().REQUEST,
+            sender=self.name,
+            message=text.encode(),
+            origin=self.incarnation,
+            seq=1,
+            budget_ms=5000,
+        )
         values.update(fields)
         return wire.body(**values)
 
@@ -73,8 +89,14 @@ class FakeReplica(contextlib.AbstractContextManager):
         return [self.reply(message)]
 
     def reply(self, message, **fields):
-        values = dict(type=wire.proto().BOUNCE, kind=wire.proto().REPLY, sender=self.name,
-                      origin=message.origin, seq=message.seq, code=0)
+        values = dict(
+            type=wire.proto().BOUNCE,
+            kind=wire.proto().REPLY,
+            sender=self.name,
+            origin=message.origin,
+            seq=message.seq,
+            code=0,
+        )
         values.update(fields)
         return wire.body(**values)
 
@@ -108,8 +130,15 @@ class FakeReplica(contextlib.AbstractContextManager):
             self._peers_hash = message.peers_hash
             return [self.hello(message.sender)]
         if message.kind == kinds.PING:
-            return [wire.body(type=kinds.BOUNCE, kind=kinds.PONG, sender=self.name,
-                              seq=message.seq, incarnation=self.incarnation)]
+            return [
+                wire.body(
+                    type=kinds.BOUNCE,
+                    kind=kinds.PONG,
+                    sender=self.name,
+                    seq=message.seq,
+                    incarnation=self.incarnation,
+                )
+            ]
         if message.kind in (kinds.REQUEST, kinds.SUBMIT):
             self.requests.append(message)
             return self.on_request(message)

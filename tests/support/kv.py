@@ -15,7 +15,10 @@ WRITES = 300  # acknowledged before and after a leader failure
 
 def use_transactions(mesh, **variables):
     """From now on, start() runs support/records.c, with these environment variables. It has the same protocol."""
-    mesh.kv_program = [*(f"{name}={value}" for name, value in variables.items()), build.program("records.c")]
+    mesh.kv_program = [
+        *(f"{name}={value}" for name, value in variables.items()),
+        build.program("records.c"),
+    ]
 
 
 def start(mesh, *names, restore=()):
@@ -23,14 +26,26 @@ def start(mesh, *names, restore=()):
     backup]."""
     program = getattr(mesh, "kv_program", [env.BUILD / "kv-replica"])
     for name in names:
-        mesh.adopt(name, mesh.spawn_at(name, "env", "--ignore-signal=XFSZ", *program,
-                                       mesh.path_of(name), name, mesh.dir / name, *restore))
+        mesh.adopt(
+            name,
+            mesh.spawn_at(
+                name,
+                "env",
+                "--ignore-signal=XFSZ",
+                *program,
+                mesh.path_of(name),
+                name,
+                mesh.dir / name,
+                *restore,
+            ),
+        )
     for name in names:
         mesh.wait_ready(name)
 
 
 def leader(mesh, among=None):
     """The leader that these replicas (default: all that run) follow, as soon as they append."""
+
     def ask():
         for name in among or mesh.running():
             with mesh.client(name) as client:
@@ -39,6 +54,7 @@ def leader(mesh, among=None):
             if answer and answer.code == 0:
                 return wire.log_response(answer).leader
         return None
+
     return wait_until(ask, START_SECONDS, "a leader")
 
 
@@ -47,8 +63,13 @@ class Client(contextlib.AbstractContextManager):
 
     def __init__(self, mesh, name=None):
         self._proc = subprocess.Popen(
-            [env.BUILD / "kv-client", mesh.path, *([name] if name else [])], env=env.clean(),
-            stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, start_new_session=True)
+            [env.BUILD / "kv-client", mesh.path, *([name] if name else [])],
+            env=env.clean(),
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            text=True,
+            start_new_session=True,
+        )
 
     def ask(self, command):
         """The client's answer; "" after its end."""
@@ -74,8 +95,8 @@ class Counter(threading.Thread):
     def __init__(self, mesh, name):
         super().__init__(daemon=True)
         self.name = name
-        self.value = 0    # the last one that this client knows
-        self.acked = []   # the times of acknowledged writes
+        self.value = 0  # the last one that this client knows
+        self.acked = []  # the times of acknowledged writes
         self.lost = None  # a sentence, once a write was lost
         self._mesh = mesh
         self._stopped = False
@@ -109,10 +130,14 @@ class Counter(threading.Thread):
 
 def wait_for_writes(counters):
     """Return when there are enough new writes, or when a write was lost."""
+
     def count():
         return sum(len(counter.acked) for counter in counters)
+
     before = count()
-    wait_until(lambda: count() >= before + WRITES or any(c.lost for c in counters), 20, "more writes")
+    wait_until(
+        lambda: count() >= before + WRITES or any(c.lost for c in counters), 20, "more writes"
+    )
 
 
 def longest_pause(counters, since=0):
@@ -130,5 +155,7 @@ def fail_leader(mesh, counters, end):
     pause = longest_pause(counters, begin - 0.1)
     start(mesh, name)
     with Client(mesh, name) as client:  # answers when the replica has all writes
-        wait_until(lambda: client.ask("get client0") != "not done", START_SECONDS, f"{name} is back")
+        wait_until(
+            lambda: client.ask("get client0") != "not done", START_SECONDS, f"{name} is back"
+        )
     return name, pause

@@ -91,13 +91,19 @@ class Auditor:
 def check_receipts(mesh, asked):
     """Each answer has a delivery for every replica, and each delivery is true. Needs mesh.finish() before.
     Returns how many deliveries there were of each outcome."""
-    ran = {name: collections.Counter(d.text for d in mesh.deliveries_ever(name))
-           for name in mesh.names}
+    ran = {
+        name: collections.Counter(d.text for d in mesh.deliveries_ever(name)) for name in mesh.names
+    }
     outcomes, unwritten = collections.Counter(), collections.Counter()
     for one in asked:
-        assert one.answer is None or [delivery.name for delivery in one.answer.deliveries] == list(mesh.names), one
+        assert one.answer is None or [delivery.name for delivery in one.answer.deliveries] == list(
+            mesh.names
+        ), one
         for delivery in one.answer.deliveries if one.answer else ():
-            outcome, times = wire.proto().Outcome.Name(delivery.outcome), ran[delivery.name][one.text]
+            outcome, times = (
+                wire.proto().Outcome.Name(delivery.outcome),
+                ran[delivery.name][one.text],
+            )
             outcomes[outcome] += 1
             must_have_run = outcome in ("SELF", "ACKED")
             assert times <= (outcome != "NEVER_SENT"), (outcome, times, one)

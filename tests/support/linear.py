@@ -49,8 +49,10 @@ def _happened(situations, op, is_open):
 def _check_name(ops):
     """The first operation that no order explains, or None."""
     ops = [op for op in ops if op.verb != "get" or op.result is not UNKNOWN]
-    events = sorted([(op.begin, 0, i) for i, op in enumerate(ops)] +
-                    [(op.end, 1, i) for i, op in enumerate(ops) if op.result is not UNKNOWN])
+    events = sorted(
+        [(op.begin, 0, i) for i, op in enumerate(ops)]
+        + [(op.end, 1, i) for i, op in enumerate(ops) if op.result is not UNKNOWN]
+    )
     situations, is_open = {(None, frozenset())}, set()
     for _, is_end, i in events:
         if not is_end:
@@ -71,18 +73,26 @@ def check(ops):
     for name, of_name in names.items():
         wrong = _check_name(of_name)
         if wrong:
-            before = sorted((op for op in of_name if op.begin <= wrong.end and op != wrong),
-                            key=lambda op: op.begin)
+            before = sorted(
+                (op for op in of_name if op.begin <= wrong.end and op != wrong),
+                key=lambda op: op.begin,
+            )
             return f"{name}: no order explains the last line:\n" + "\n".join(
-                map(show, [*before, wrong]))
+                map(show, [*before, wrong])
+            )
     return None
 
 
 def save(ops, path):
     """Writes a history for tests/porcupine."""
+
     def record(op):
         call = {"begin": round(op.begin * 1e9), "verb": op.verb, "name": op.name, "args": op.args}
-        return call if op.result is UNKNOWN else {**call, "end": round(op.end * 1e9), "result": op.result or ""}
+        return (
+            call
+            if op.result is UNKNOWN
+            else {**call, "end": round(op.end * 1e9), "result": op.result or ""}
+        )
 
     path.write_text("[\n" + ",\n".join(json.dumps(record(op)) for op in ops) + "\n]\n")
 

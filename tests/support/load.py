@@ -33,8 +33,9 @@ class Load:
         self._rest_s = rest_s
         self._timeout_s = timeout_s
         self._asked = {name: [] for name in names}
-        self._threads = [threading.Thread(target=self._run, args=(mesh, name, fields))
-                         for name in names]
+        self._threads = [
+            threading.Thread(target=self._run, args=(mesh, name, fields)) for name in names
+        ]
 
     def _run(self, mesh, name, fields):
         to = fields.get("target", "all")
@@ -44,8 +45,9 @@ class Load:
                 begin = time.monotonic()
                 client.send(message)
                 answer = client.recv(self._timeout_s)
-                self._asked[name].append(Asked(name, message.message.decode(), answer,
-                                               time.monotonic() - begin))
+                self._asked[name].append(
+                    Asked(name, message.message.decode(), answer, time.monotonic() - begin)
+                )
                 if answer is None:
                     return
                 if self._rest_s:

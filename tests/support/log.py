@@ -18,13 +18,16 @@ class Log(Mesh):
 
     def begin(self, *names, args=()):
         for name in names:
-            self.adopt(name, self.spawn_zmqnet("serve", "-n", name, "--data", self.dir / name, *args))
+            self.adopt(
+                name, self.spawn_zmqnet("serve", "-n", name, "--data", self.dir / name, *args)
+            )
         for name in names:
             self.wait_ready(name)
 
     def append(self, text, *args, via=None):
-        return self.zmqnet("send", "--ordered", "--json", "-t", "5s", *args,
-                           *(["-n", via] if via else []), text)
+        return self.zmqnet(
+            "send", "--ordered", "--json", "-t", "5s", *args, *(["-n", via] if via else []), text
+        )
 
     def applied(self, name):
         """The lines of the current process."""
@@ -37,12 +40,20 @@ class Log(Mesh):
 
     def keep(self, *names):
         """The peers file has these replicas."""
-        self.edit_peers(lambda file: file.update(info={}, replicas=[
-            {"name": name, "address": f"127.0.0.1:{self.port[name]}"} for name in names]))
+        self.edit_peers(
+            lambda file: file.update(
+                info={},
+                replicas=[
+                    {"name": name, "address": f"127.0.0.1:{self.port[name]}"} for name in names
+                ],
+            )
+        )
 
     def reload(self):
         """Return when the members have changed. New ones may take a moment to start."""
-        done = wait_until(lambda: (done := self.zmqnet("reload")).code == 0 and done, 30, "all have the new file")
+        done = wait_until(
+            lambda: (done := self.zmqnet("reload")).code == 0 and done, 30, "all have the new file"
+        )
         assert "replicated log: " in done.out, done
         self.wait_complete()
 
@@ -61,8 +72,14 @@ class Tally(Log):
     def spawn_tally(self, name, **options):
         if self.public_key(name):
             options["key"] = self.key_of(name)
-        return self.spawn("env", *(f"{key.upper()}={value}" for key, value in options.items()),
-                          build.program("tally.c"), self.path, name, self.dir / name)
+        return self.spawn(
+            "env",
+            *(f"{key.upper()}={value}" for key, value in options.items()),
+            build.program("tally.c"),
+            self.path,
+            name,
+            self.dir / name,
+        )
 
     def run(self, *names, **options):
         for name in names:
@@ -82,7 +99,9 @@ class Tally(Log):
             shutil.rmtree(self.dir / name)
 
     def status_says(self, text):
-        return wait_until(lambda: text in (done := self.zmqnet("status")).out and done, 20, f"status says: {text}")
+        return wait_until(
+            lambda: text in (done := self.zmqnet("status")).out and done, 20, f"status says: {text}"
+        )
 
     def prints(self, name, line):
         return wait_until(lambda: self.procs[name].out.matching(line), 20, f"{name} prints {line}")
@@ -116,12 +135,26 @@ class BusyLog(Log):
 
     def begin(self, *names):
         for name in names:
-            self.adopt(name, self.spawn(env.BUILD / "bench" / "log_large", self.path, name, self.dir / name, self._mib, 0))
+            self.adopt(
+                name,
+                self.spawn(
+                    env.BUILD / "bench" / "log_large",
+                    self.path,
+                    name,
+                    self.dir / name,
+                    self._mib,
+                    0,
+                ),
+            )
 
     def longest_pause_ms(self, since=0):
         """In which no append was acknowledged, from this second of the clients on."""
         seconds, now = self.seconds, self.seconds()
-        wait_until(lambda: seconds() > now + 1 or self._clients.code is not None, 30, "the present second is over")
+        wait_until(
+            lambda: seconds() > now + 1 or self._clients.code is not None,
+            30,
+            "the present second is over",
+        )
         assert self._clients.code is None, self._clients.err.text()
         return max(json.loads(line)["pause_us"] for line in self._clients.out.all()[since:]) / 1000
 

@@ -64,7 +64,12 @@ class StalledReader(Output):
     """Of a non-blocking pipe."""
 
     def redirect(self, fd):
-        return ["sh", "-c", f'exec {fd}>>"$0"; dd oflag=nonblock count=0 status=none >&{fd}; exec "$@"', self.path]
+        return [
+            "sh",
+            "-c",
+            f'exec {fd}>>"$0"; dd oflag=nonblock count=0 status=none >&{fd}; exec "$@"',
+            self.path,
+        ]
 
     @contextlib.contextmanager
     def failing(self, _proc):

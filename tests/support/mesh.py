@@ -11,9 +11,29 @@ from support import build, env, ports, wire
 from support.proc import Proc, zmqnet
 from support.wait import wait_until
 
-NAMES = ("alpha", "bravo", "charlie", "delta", "echo", "foxtrot", "golf", "hotel", "india", "juliett",
-         "kilo", "lima", "mike", "november", "oscar", "papa", "quebec", "romeo", "sierra", "tango",
-         *(f"r{i}" for i in range(21, 67)))
+NAMES = (
+    "alpha",
+    "bravo",
+    "charlie",
+    "delta",
+    "echo",
+    "foxtrot",
+    "golf",
+    "hotel",
+    "india",
+    "juliett",
+    "kilo",
+    "lima",
+    "mike",
+    "november",
+    "oscar",
+    "papa",
+    "quebec",
+    "romeo",
+    "sierra",
+    "tango",
+    *(f"r{i}" for i in range(21, 67)),
+)
 
 UP, DOWN, SUSPECT = 2, 3, 5  # states of a peer, with the numbers of proto/zmqnet.proto
 
@@ -24,10 +44,17 @@ Delivery = collections.namedtuple("Delivery", "origin id text")
 
 def peers_text(port_of, host="127.0.0.1"):
     """A peers file in the shape of the legacy program."""
-    replicas = [{
-        "pid": 1000 + i, "name": name, "address": f"{host}:{port}", "host": "apollo",
-        "ipaddr": "127.0.0.1", "port": port,
-    } for i, (name, port) in enumerate(port_of.items())]
+    replicas = [
+        {
+            "pid": 1000 + i,
+            "name": name,
+            "address": f"{host}:{port}",
+            "host": "apollo",
+            "ipaddr": "127.0.0.1",
+            "port": port,
+        }
+        for i, (name, port) in enumerate(port_of.items())
+    ]
     info = {"num_replicas": len(replicas), "updated": "2017-07-13T13:36:53.158Z"}
     return json.dumps({"info": info, "replicas": replicas}, indent=2) + "\n"
 
@@ -45,7 +72,7 @@ class Mesh:
     def __init__(self, count=3, run=None, host="127.0.0.1", obedient=(), keyed=False):
         self.names = NAMES[:count]
         self._obedient = obedient
-        self._run = self.names[:count if run is None else run]
+        self._run = self.names[: count if run is None else run]
         self._scratch = tempfile.TemporaryDirectory(prefix="zmqnet-test-")
         self.dir = pathlib.Path(self._scratch.name)
         self.port = dict(zip(self.names, ports.take(count)))
@@ -142,14 +169,17 @@ class Mesh:
 
         def up():
             return {peer.name for peer in client.status().peers if peer.state in (UP, SUSPECT)}
+
         with self.client(name) as client:
             wait_until(lambda: others <= up(), 10, f"{name} sees {sorted(others)} up")
 
     def wait_refused(self, name, other):
         """Return when replica `name` has found the port of `other` closed."""
+
         def refused():
             peers = {peer.name: peer for peer in client.status().peers}
             return peers[other].state == DOWN and wire.cause(peers[other]) == "REFUSED"
+
         with self.client(name) as client:
             wait_until(refused, 10, f"{name} sees {other} down")
 
@@ -198,14 +228,18 @@ class Mesh:
     def send_for(self, code, *args, **kwargs):
         """Send until the exit code is `code`, and return this result. On a busy machine the receipt may come after
         the time limit of the command."""
-        return wait_until(lambda: (done := self.send(*args, **kwargs)).code == code and done, 5,
-                          f"a message with exit code {code}")
+        return wait_until(
+            lambda: (done := self.send(*args, **kwargs)).code == code and done,
+            5,
+            f"a message with exit code {code}",
+        )
 
     def client(self, name, sort="req", key="client"):
         """key: whose key is used if the mesh has keys."""
         server_key = self.public_key(name)
-        return wire.Client(self.port[name], sort, key=server_key and self.key_of(key),
-                           server_key=server_key)
+        return wire.Client(
+            self.port[name], sort, key=server_key and self.key_of(key), server_key=server_key
+        )
 
     def deliveries(self, name, text=None):
         """Messages that the handler of `name` got in this incarnation, or only those with this
@@ -221,17 +255,22 @@ class Mesh:
 
     def view(self, name):
         """The output of `status --json -n NAME`. On a busy machine the first query may fail."""
+
         def answered():
             printed = self.zmqnet("status", "--json", "-n", name).json
             return printed if "peers" in printed else None
+
         return wait_until(answered, 5, f"{name} answers status")
 
     def counters(self, name):
         return self.view(name)["counters"]
 
     def wait_counted(self, name, counter, at_least=1):
-        return wait_until(lambda: self.counters(name)[counter] >= at_least, 5,
-                          f"{name} counts {at_least} {counter}")
+        return wait_until(
+            lambda: self.counters(name)[counter] >= at_least,
+            5,
+            f"{name} counts {at_least} {counter}",
+        )
 
     def peer(self, name, of):
         """The delivery of `of` in the view of `name`."""
@@ -240,7 +279,10 @@ class Mesh:
     def member(self, name, of):
         """`of` in the only log of `name`; with the role "none" if it is not in the configuration."""
         [log] = self.view(name)["logs"]
-        return next((member for member in log["members"] if member["name"] == of), {"role": "none", "match_index": 0})
+        return next(
+            (member for member in log["members"] if member["name"] == of),
+            {"role": "none", "match_index": 0},
+        )
 
     def wire_peer(self, name, of):
         """The same as a message of the wire, without running the command."""

@@ -38,8 +38,16 @@ PROBES = {
 def refusal(what):
     """None, or why the machine refuses."""
     with tempfile.TemporaryDirectory() as scratch:
-        done = subprocess.run(["sh", "-ec", PROBES[what]], cwd=scratch, env=env.clean(), text=True, check=False,
-                              stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE)
+        done = subprocess.run(
+            ["sh", "-ec", PROBES[what]],
+            cwd=scratch,
+            env=env.clean(),
+            text=True,
+            check=False,
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.DEVNULL,
+            stderr=subprocess.PIPE,
+        )
     if done.returncode == 0:
         return None
     reason = done.stderr.splitlines()[0] if done.stderr else "no answer"

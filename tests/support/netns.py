@@ -50,9 +50,16 @@ class NetnsMesh(Mesh):
         super().__init__(count, **kwargs)
         self._space = {name: f"zn{os.getpid()}{name}" for name in (*self.names, self.BESIDE)}
         self.address = {name: f"{NETWORK}.{n}" for n, name in enumerate(self.names, 1)}
-        self.path.write_text(json.dumps({"replicas": [
-            {"pid": n, "name": name, "address": f"{self.address[name]}:{PORT}"}
-            for n, name in enumerate(self.names)]}))
+        self.path.write_text(
+            json.dumps(
+                {
+                    "replicas": [
+                        {"pid": n, "name": name, "address": f"{self.address[name]}:{PORT}"}
+                        for n, name in enumerate(self.names)
+                    ]
+                }
+            )
+        )
 
     def _inside(self, name, *words):
         return ["ip", "netns", "exec", self._space[name], *map(str, words)]
@@ -65,8 +72,22 @@ class NetnsMesh(Mesh):
         run("ip", "-n", switch, "link", "set", "bridge0", "up")
         for name in self.names:
             space = self._space[name]
-            run("ip", "link", "add", "name", "eth0", "netns", space, "type", "veth", "peer", "name", name,
-                "netns", switch)
+            run(
+                "ip",
+                "link",
+                "add",
+                "name",
+                "eth0",
+                "netns",
+                space,
+                "type",
+                "veth",
+                "peer",
+                "name",
+                name,
+                "netns",
+                switch,
+            )
             run("ip", "-n", switch, "link", "set", name, "master", "bridge0", "up")
             run("ip", "-n", space, "addr", "add", f"{self.address[name]}/24", "dev", "eth0")
             for device in ("lo", "eth0"):
@@ -79,11 +100,17 @@ class NetnsMesh(Mesh):
         """Apply this rule of nftables to packets from `name`; "" removes the rule."""
         lines = ["add table inet faults", "delete table inet faults"]
         if rule:
-            lines += ["add table inet faults",
-                      "add chain inet faults out { type filter hook output priority 0; }",
-                      f"add rule inet faults out {rule}"]
-        subprocess.run(self._inside(name, "nft", "-f", "-"), check=True, text=True,
-                       input="\n".join(lines) + "\n")
+            lines += [
+                "add table inet faults",
+                "add chain inet faults out { type filter hook output priority 0; }",
+                f"add rule inet faults out {rule}",
+            ]
+        subprocess.run(
+            self._inside(name, "nft", "-f", "-"),
+            check=True,
+            text=True,
+            input="\n".join(lines) + "\n",
+        )
 
     def lose_above(self, name, length):
         """Longer packets from and to `name` vanish in the switch. Joined ones, to be split later, would pass."""
@@ -93,14 +120,34 @@ class NetnsMesh(Mesh):
 
     def slow_down(self, name, rate):
         """Limit the rate of packets from `name`; `rate` has the form of `tc`."""
-        run(*self._inside(name, "tc", "qdisc", "add", "dev", "eth0", "root", "tbf", "rate", rate,
-                          "burst", "32k", "latency", "50ms"))
+        run(
+            *self._inside(
+                name,
+                "tc",
+                "qdisc",
+                "add",
+                "dev",
+                "eth0",
+                "root",
+                "tbf",
+                "rate",
+                rate,
+                "burst",
+                "32k",
+                "latency",
+                "50ms",
+            )
+        )
 
     def has_dialled(self, name, other):
         """Whether `name` has dialled a connection to the port of `other`."""
-        found = subprocess.run(self._inside(name, "ss", "-Htn", "state", "established", "dst",
-                                            f"{self.address[other]}:{PORT}"),
-                               check=True, stdout=subprocess.PIPE)
+        found = subprocess.run(
+            self._inside(
+                name, "ss", "-Htn", "state", "established", "dst", f"{self.address[other]}:{PORT}"
+            ),
+            check=True,
+            stdout=subprocess.PIPE,
+        )
         return found.stdout != b""
 
     # ---- asking, from inside ----

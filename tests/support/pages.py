@@ -30,7 +30,9 @@ REPORTS = re.compile(r"zmqnet (status|trace \S+)( +#.*)?")
 KILLS = re.compile(r"kill .* && wait .*")
 KILLED = (0, 128 + signal.SIGKILL, 128 + signal.SIGTERM)
 # The shell reports the end of a job during whichever command happens to run.
-JOB_NOTICES = re.compile(r"^(\[\d+\][-+ ]|\w+: line \d+: +\d+) +(Killed|Terminated|Done) .*\n", re.M)
+JOB_NOTICES = re.compile(
+    r"^(\[\d+\][-+ ]|\w+: line \d+: +\d+) +(Killed|Terminated|Done) .*\n", re.M
+)
 
 VARYING = [
     (r"[ \t]+", " "),
@@ -65,7 +67,9 @@ def blocks(page):
     section, found = "", []
     text = (env.ROOT / "docs" / page).read_text()
     # A match begins only behind a fence. Otherwise the text after the last block takes quadratic time.
-    for lead, language, body in re.findall(r"(?:\A|(?<=```))(.*?)^```(\w*)\n(.*?)^```$", text, re.M | re.S):
+    for lead, language, body in re.findall(
+        r"(?:\A|(?<=```))(.*?)^```(\w*)\n(.*?)^```$", text, re.M | re.S
+    ):
         section = [section, *re.findall(r"^## (.*)", lead, re.M)][-1]
         found.append(Block(section, " ".join(lead.split()), language, body))
     return found
@@ -78,7 +82,10 @@ def edited(verb, before, text):
     if verb == "append to":
         return before + "\n" + text
     for hunk in text.split("@@\n"):
-        old, new = ("".join(line[1:] + "\n" for line in hunk.splitlines() if line[:1] != other) for other in "+-")
+        old, new = (
+            "".join(line[1:] + "\n" for line in hunk.splitlines() if line[:1] != other)
+            for other in "+-"
+        )
         assert before.count(old) == 1, f"the file does not have this once:\n{old}"
         before = before.replace(old, new)
     return before
@@ -97,8 +104,10 @@ def _steady(text):
 
 
 def _is_as_shown(output, shown):
-    lines = ["(?:.*\n)*" if line == "..." else ".*".join(map(re.escape, line.split("..."))) + "\n"
-             for line in _steady(shown).splitlines()]
+    lines = [
+        "(?:.*\n)*" if line == "..." else ".*".join(map(re.escape, line.split("..."))) + "\n"
+        for line in _steady(shown).splitlines()
+    ]
     return not shown or re.fullmatch("".join(lines), _steady(output))
 
 
@@ -112,8 +121,11 @@ class Reader(contextlib.AbstractContextManager):
         self._outputs = []
         self._ports = {}
         if not prefix:
-            http, = ports.take(1, above=(1, 2))
-            self._ports = {**dict(zip(range(3264, 3270), ports.take(6))), **{8080 + i: http + i for i in range(3)}}
+            (http,) = ports.take(1, above=(1, 2))
+            self._ports = {
+                **dict(zip(range(3264, 3270), ports.take(6))),
+                **{8080 + i: http + i for i in range(3)},
+            }
         # If the tests are killed, so is the outer shell. The inner one then reads EOF, and takes its jobs along.
         self._shell = Proc([*prefix, "sh", "-c", "bash; :"], cwd=self.dir, extra_env=extra_env)
         self._shell.write("trap 'kill -9 0' EXIT\n")
@@ -121,12 +133,18 @@ class Reader(contextlib.AbstractContextManager):
     def follow(self, page, *sections):
         """Follow these sections of a page, or all of it."""
         taken = [block for block in blocks(page) if not sections or block.section in sections]
-        assert taken and set(sections) <= {block.section for block in taken}, f"{page} has no blocks in {sections}"
+        assert taken and set(sections) <= {
+            block.section for block in taken
+        }, f"{page} has no blocks in {sections}"
         for block in taken:
             self._take(block)
 
     def with_ports(self, text):
-        return re.sub(r"(?:(?<=:)|(?<=--port ))\d{4}\b", lambda port: str(self._ports.get(int(port[0]), port[0])), text)
+        return re.sub(
+            r"(?:(?<=:)|(?<=--port ))\d{4}\b",
+            lambda port: str(self._ports.get(int(port[0]), port[0])),
+            text,
+        )
 
     def _take(self, block):
         text = self.with_ports(block.text)
@@ -143,7 +161,9 @@ class Reader(contextlib.AbstractContextManager):
         output = self.dir.parent / f"output-{len(self._outputs)}"
         self._outputs.append((command, output))
         self._shell.write(f"{{ {command}\n}} < /dev/null > {output} 2>&1\necho $?\n")
-        wait_until(lambda: len(self._shell.out.all()) == len(self._outputs), 60, f"the end of `{command}`")
+        wait_until(
+            lambda: len(self._shell.out.all()) == len(self._outputs), 60, f"the end of `{command}`"
+        )
         return int(self._shell.out.all()[-1]), output.read_text(errors="replace")
 
     def _check(self, command, shown):
@@ -153,6 +173,7 @@ class Reader(contextlib.AbstractContextManager):
         def passes():
             real_code, output = self.run(command)
             return real_code in codes and _is_as_shown(JOB_NOTICES.sub("", output), shown)
+
         what = f"`{command}` exits with {code}, and prints\n{shown}"
         if REPORTS.fullmatch(command):
             wait_until(passes, 10, what)

@@ -53,10 +53,12 @@ class Lines:
 
 def _child(limits):
     """In the child before exec: the child dies with the tests, however these end."""
+
     def prepare():
         _libc.prctl(_PR_SET_PDEATHSIG, signal.SIGKILL)
         for what, value in limits:
             resource.setrlimit(what, (value, value))
+
     return prepare
 
 
@@ -67,8 +69,15 @@ class Proc(contextlib.AbstractContextManager):
         self.argv = [str(arg) for arg in argv]
         self.started = time.monotonic()
         self._popen = subprocess.Popen(
-            self.argv, cwd=cwd, env=env.clean(extra_env), stdin=subprocess.PIPE, stdout=stdout,
-            stderr=subprocess.PIPE, start_new_session=True, preexec_fn=_child(limits))
+            self.argv,
+            cwd=cwd,
+            env=env.clean(extra_env),
+            stdin=subprocess.PIPE,
+            stdout=stdout,
+            stderr=subprocess.PIPE,
+            start_new_session=True,
+            preexec_fn=_child(limits),
+        )
         self.pid = self._popen.pid
         self.out = Lines(self._popen.stdout) if self._popen.stdout else None
         self.err = Lines(self._popen.stderr)
@@ -146,8 +155,10 @@ def _kill_quietly(pid):
 def _is_stopped(pid):
     """Whether all threads have stopped."""
     try:
-        return all(stat.read_text().rpartition(")")[2].split()[0] == "T"
-                   for stat in pathlib.Path(f"/proc/{pid}/task").glob("*/stat"))
+        return all(
+            stat.read_text().rpartition(")")[2].split()[0] == "T"
+            for stat in pathlib.Path(f"/proc/{pid}/task").glob("*/stat")
+        )
     except (FileNotFoundError, ProcessLookupError):  # a thread has exited meanwhile
         return False
 
@@ -195,8 +206,10 @@ class Result:
         return [json.loads(line) for line in self.out.splitlines()]
 
     def __str__(self):
-        return (f"{' '.join(self.argv)}\n  exit code {self.code} after {self.seconds:.3f} s"
-                f"\n  stdout: {self.out[:4000]}\n  stderr: {self.err[:4000]}")
+        return (
+            f"{' '.join(self.argv)}\n  exit code {self.code} after {self.seconds:.3f} s"
+            f"\n  stdout: {self.out[:4000]}\n  stderr: {self.err[:4000]}"
+        )
 
     __repr__ = __str__
 
@@ -205,11 +218,20 @@ def run(*argv, cwd=None, extra_env=None, stdin=b"", seconds=20):
     """Run a command to completion. After `seconds` the command is killed, and the test fails."""
     argv = [str(a) for a in argv]
     start = time.monotonic()
-    done = subprocess.run(argv, cwd=cwd, env=env.clean(extra_env), input=stdin,
-                          stdout=subprocess.PIPE, stderr=subprocess.PIPE,
-                          timeout=seconds * env.DEADLINE_SCALE, start_new_session=True, check=False)
-    result = Result(argv, done.returncode, done.stdout.decode(), done.stderr.decode(),
-                    time.monotonic() - start)
+    done = subprocess.run(
+        argv,
+        cwd=cwd,
+        env=env.clean(extra_env),
+        input=stdin,
+        stdout=subprocess.PIPE,
+        stderr=subprocess.PIPE,
+        timeout=seconds * env.DEADLINE_SCALE,
+        start_new_session=True,
+        check=False,
+    )
+    result = Result(
+        argv, done.returncode, done.stdout.decode(), done.stderr.decode(), time.monotonic() - start
+    )
     assert not _CRASH.search(result.err), result
     assert result.code >= -2 or result.code == -15, result
     return result

@@ -27,7 +27,7 @@ class ProxiedMesh(Mesh):
         port = {name: self.port[name]}
         for other in self.names:
             if other != name:
-                port[other], = ports.take(1)
+                (port[other],) = ports.take(1)
                 self.proxy.link(f"{name}>{other}", port[other], self.port[other])
         file = json.loads(self.path.read_text())
         for replica in file["replicas"]:
@@ -46,7 +46,9 @@ class ProxiedMesh(Mesh):
     def between(self, one, other):
         """Both links of a pair, which must have carried something."""
         links = self.links(f"{one}>{other}", f"{other}>{one}")
-        assert any(link.passed["there"] for link in links), f"{one} and {other} do not use the proxy"
+        assert any(
+            link.passed["there"] for link in links
+        ), f"{one} and {other} do not use the proxy"
         return links
 
     def one_way(self, source, target):

@@ -28,8 +28,8 @@ import threading
 import types
 
 WAYS = ("there", "back")
-READ_BYTES = 65536   # the most at once
-UNDER_WAY_MAX = 64   # pieces of a connection and way, read but not forwarded yet
+READ_BYTES = 65536  # the most at once
+UNDER_WAY_MAX = 64  # pieces of a connection and way, read but not forwarded yet
 THROTTLE_TURNS = 50  # per second
 
 
@@ -39,12 +39,25 @@ def random_faults(seed, links, count, every_ms=100):
     steps = []
     for begin_ms in range(0, count * every_ms, every_ms):
         link = draw.choice(links)
-        verb, *args = draw.choice([
-            ("delay", draw.randrange(1, 30), draw.randrange(10)), ("stall",), ("throttle", draw.randrange(2000, 50_000)),
-            ("cut", 1, draw.randrange(2, 3000)), ("reset",), ("close",), ("refuse",), ("drop",), ("hold",)])
+        verb, *args = draw.choice(
+            [
+                ("delay", draw.randrange(1, 30), draw.randrange(10)),
+                ("stall",),
+                ("throttle", draw.randrange(2000, 50_000)),
+                ("cut", 1, draw.randrange(2, 3000)),
+                ("reset",),
+                ("close",),
+                ("refuse",),
+                ("drop",),
+                ("hold",),
+            ]
+        )
         if verb in ("delay", "stall", "throttle", "cut"):
             args += draw.choice([[], ["there"], ["back"]])
-        steps += [(begin_ms, link, verb, *args), (begin_ms + draw.randrange(every_ms // 2, every_ms), link, "heal")]
+        steps += [
+            (begin_ms, link, verb, *args),
+            (begin_ms + draw.randrange(every_ms // 2, every_ms), link, "heal"),
+        ]
     return steps
 
 
@@ -80,6 +93,7 @@ class Proxy(contextlib.AbstractContextManager):
     def call(self, function, *args):
         async def call():
             function(*args)
+
         asyncio.run_coroutine_threadsafe(call(), self._loop).result()
 
     def close(self):
@@ -103,8 +117,10 @@ class Proxy(contextlib.AbstractContextManager):
 
 def _verb(name):
     """The blocking form of a verb, for other threads than the proxy's."""
+
     def method(self, *args):
         self.proxy.call(self.apply, name, *args)
+
     return method
 
 
@@ -112,7 +128,19 @@ class Link:
     """A link, made by Proxy.link(). `accepted` counts connections, `passed` bytes by way. A test may set
     `kept` to a bytearray, which then gets all bytes."""
 
-    VERBS = ("delay", "throttle", "stall", "cut", "change", "reset", "close", "refuse", "drop", "hold", "heal")
+    VERBS = (
+        "delay",
+        "throttle",
+        "stall",
+        "cut",
+        "change",
+        "reset",
+        "close",
+        "refuse",
+        "drop",
+        "hold",
+        "heal",
+    )
     delay, throttle, stall, cut, change, reset, close, refuse, drop, hold, heal = map(_verb, VERBS)
 
     def __init__(self, proxy, port, behind):
@@ -131,8 +159,12 @@ class Link:
         if verb in ("refuse", "drop", "hold", "heal"):
             self._admit(verb)
         if verb == "heal":
-            self.faults = {way: types.SimpleNamespace(delay=(0, 0), throttle=0, stall=False, cut=None, change=0)
-                           for way in WAYS}
+            self.faults = {
+                way: types.SimpleNamespace(
+                    delay=(0, 0), throttle=0, stall=False, cut=None, change=0
+                )
+                for way in WAYS
+            }
         elif verb in ("reset", "close"):
             for connection in list(self.connections):
                 getattr(connection, verb)()
@@ -189,8 +221,10 @@ class _Connection:
         self.task = asyncio.ensure_future(self._run())
 
     def plan_cuts(self):
-        self.cut_at = {way: self.passed[way] + random.randint(*fault.cut) if fault.cut else float("inf")
-                       for way, fault in self.link.faults.items()}
+        self.cut_at = {
+            way: self.passed[way] + random.randint(*fault.cut) if fault.cut else float("inf")
+            for way, fault in self.link.faults.items()
+        }
 
     def reset(self):
         self.task.cancel()
@@ -209,10 +243,15 @@ class _Connection:
             await asyncio.get_running_loop().sock_connect(self.far, ("127.0.0.1", self.link.behind))
             for sock in (self.near, self.far):
                 sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-            for way, source, sink in (("there", self.near, self.far), ("back", self.far, self.near)):
+            for way, source, sink in (
+                ("there", self.near, self.far),
+                ("back", self.far, self.near),
+            ):
                 under_way = asyncio.Queue(UNDER_WAY_MAX)
-                pumps += [asyncio.ensure_future(self._read(way, source, under_way)),
-                          asyncio.ensure_future(self._write(way, sink, under_way))]
+                pumps += [
+                    asyncio.ensure_future(self._read(way, source, under_way)),
+                    asyncio.ensure_future(self._write(way, sink, under_way)),
+                ]
             await asyncio.gather(*pumps)
             end = socket.socket.close
         except (OSError, asyncio.CancelledError):
@@ -231,7 +270,9 @@ class _Connection:
             except OSError as error:
                 data = error  # passes behind the bytes that came before
             delay_ms, jitter_ms = self.link.faults[way].delay
-            await under_way.put((loop.time() + (delay_ms + random.uniform(0, jitter_ms)) / 1000, data))
+            await under_way.put(
+                (loop.time() + (delay_ms + random.uniform(0, jitter_ms)) / 1000, data)
+            )
             if isinstance(data, OSError):
                 return
 
@@ -246,7 +287,7 @@ class _Connection:
                 sink.shutdown(socket.SHUT_WR)
                 return
             while data:
-                data = data[await self._pass(way, sink, data):]
+                data = data[await self._pass(way, sink, data) :]
 
     async def _unstalled(self, way):
         await self.link.wait_while(lambda: self.link.faults[way].stall)
@@ -256,13 +297,15 @@ class _Connection:
         await self._unstalled(way)
         fault = self.link.faults[way]
         if fault.throttle:
-            data = data[:max(1, int(fault.throttle / THROTTLE_TURNS))]
+            data = data[: max(1, int(fault.throttle / THROTTLE_TURNS))]
             await asyncio.sleep(len(data) / fault.throttle)
         left = self.cut_at[way] - self.passed[way]
-        data = data[:min(left, len(data))]
+        data = data[: min(left, len(data))]
         if fault.change:
-            data = bytes(b ^ 1 if (self.passed[way] + i) % fault.change == fault.change - 1 else b
-                         for i, b in enumerate(data))
+            data = bytes(
+                b ^ 1 if (self.passed[way] + i) % fault.change == fault.change - 1 else b
+                for i, b in enumerate(data)
+            )
         if self.link.kept is not None:
             self.link.kept += data
         await asyncio.get_running_loop().sock_sendall(sink, data)

@@ -59,5 +59,10 @@ def events():
 def status_fields():
     """The tables of src/mesh/wire/status_fields.h: {"zmqnet_raft_status": {"leader": ("NAME", 1), ...}, ...}."""
     text = (INCLUDE.parent / "src/mesh/wire/status_fields.h").read_text().replace("\\\n", "")
-    return {struct: {member: (kind, int(number)) for kind, number, member in re.findall(r"X\((\w+), (\d+), (\w+),", rows)}
-            for struct, rows in re.findall(r"/\* struct (\w+) \*/\n#define (.*)", text)}
+    return {
+        struct: {
+            member: (kind, int(number))
+            for kind, number, member in re.findall(r"X\((\w+), (\d+), (\w+),", rows)
+        }
+        for struct, rows in re.findall(r"/\* struct (\w+) \*/\n#define (.*)", text)
+    }

@@ -11,10 +11,16 @@ import pytest
 from support import env
 
 PACKAGE = env.ROOT / "sdk/python"
-ENVIRONMENT = {"PYTHONPATH": str(PACKAGE), "PYTHONUNBUFFERED": "1", "PYTHONDONTWRITEBYTECODE": "1",
-               "LD_LIBRARY_PATH": f"{env.BUILD / 'src'}:{env.BUILD / 'src/sim'}"}
+ENVIRONMENT = {
+    "PYTHONPATH": str(PACKAGE),
+    "PYTHONUNBUFFERED": "1",
+    "PYTHONDONTWRITEBYTECODE": "1",
+    "LD_LIBRARY_PATH": f"{env.BUILD / 'src'}:{env.BUILD / 'src/sim'}",
+}
 
-unsanitized = pytest.mark.skipif(env.sanitizers() != "", reason="interpreters cannot load a sanitized library")
+unsanitized = pytest.mark.skipif(
+    env.sanitizers() != "", reason="interpreters cannot load a sanitized library"
+)
 
 
 def start(mesh, program, *args, **environment):

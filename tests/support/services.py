@@ -11,7 +11,7 @@ from support.mesh import Mesh
 from support.wait import wait_until
 
 # Each timer and task executes `code` first, unless the file "fixed" exists.
-WORKSHOP = '''
+WORKSHOP = """
 import asyncio, os, sys, threading, time, zmqnet
 from dataclasses import dataclass
 
@@ -71,8 +71,11 @@ class Workshop:
             await asyncio.Event().wait()
         finally:
             obey(name, code)
-'''
-ENVIRONMENT = python.ENVIRONMENT | {"PATH": f"{env.ZMQNET.parent}{os.pathsep}{os.environ['PATH']}", "ZMQNET_PEERS": "peers.json"}
+"""
+ENVIRONMENT = python.ENVIRONMENT | {
+    "PATH": f"{env.ZMQNET.parent}{os.pathsep}{os.environ['PATH']}",
+    "ZMQNET_PEERS": "peers.json",
+}
 
 
 class Services(Mesh):
@@ -92,8 +95,18 @@ class Services(Mesh):
     def launch(self, name, *args, data=""):
         if name in self.servers:
             self.servers[name].kill()
-        self.servers[name] = self.spawn(sys.executable, "-m", "zmqnet", "serve", *args, "-n", name, "--data", f"{name}.data{data}",
-                                        extra_env=ENVIRONMENT)
+        self.servers[name] = self.spawn(
+            sys.executable,
+            "-m",
+            "zmqnet",
+            "serve",
+            *args,
+            "-n",
+            name,
+            "--data",
+            f"{name}.data{data}",
+            extra_env=ENVIRONMENT,
+        )
         return self.servers[name]
 
     def serve(self, *args, names=None, data=""):
@@ -101,11 +114,22 @@ class Services(Mesh):
         for name in set(names or self.names) & set(self.servers):
             self.servers[name].kill()
         for server in [self.launch(name, *args, data=data) for name in names or self.names]:
-            wait_until(lambda: server.out.all() or server.code is not None, 60, "the replica is ready")
+            wait_until(
+                lambda: server.out.all() or server.code is not None, 60, "the replica is ready"
+            )
             assert server.code is None
 
     def tool(self, *args, stdin=""):
-        return proc.run(sys.executable, "-m", "zmqnet", *args, cwd=self.dir, extra_env=ENVIRONMENT, stdin=stdin.encode(), seconds=400)
+        return proc.run(
+            sys.executable,
+            "-m",
+            "zmqnet",
+            *args,
+            cwd=self.dir,
+            extra_env=ENVIRONMENT,
+            stdin=stdin.encode(),
+            seconds=400,
+        )
 
     def append(self, request, log="Workshop"):
         return json.loads(self._calls.append(json.dumps(request), log=log).reply)
@@ -114,6 +138,7 @@ class Services(Mesh):
         def answered():
             with contextlib.suppress(self._package.Error):
                 return [json.loads(self._calls.read(json.dumps(request), log=log).reply)]
+
         return wait_until(answered, 60, f"an answer to {request}")[0]
 
     def leader(self, log="Workshop"):
@@ -122,6 +147,7 @@ class Services(Mesh):
                 with contextlib.suppress(self._package.Error):
                     if self._calls.status(name, timeout=2).logs[log].leader == name:
                         return name
+
         return wait_until(known, 60, "a leader")
 
     # ---- of WORKSHOP ----
@@ -133,7 +159,10 @@ class Services(Mesh):
         return self.read({"call": "notes"})
 
     def items(self, state):
-        return {item["args"]["name"]: item for item in self.read({"admin": "list", "state": state})["items"]}
+        return {
+            item["args"]["name"]: item
+            for item in self.read({"admin": "list", "state": state})["items"]
+        }
 
     def attempts(self):
         path = self.dir / "attempts"

@@ -23,10 +23,12 @@ class ShardedMesh(Mesh):
 
     def list(self, *names, **log):
         """Write the peers file with these replicas. Those that run do not know yet."""
+
         def change(file):
             file.pop("info", None)
             file["replicas"] = [self.rows[name] for name in names]
             file["logs"] = [{**self._log, **log}]
+
         self.edit_peers(change)
         self.listed = names
 
@@ -38,7 +40,9 @@ class ShardedMesh(Mesh):
 
     def settle(self):
         """Return when all shards are where the peers file places them."""
-        done = self.zmqnet("wait", "--log", "--timeout", f"{MOVE_SECONDS}s", seconds=MOVE_SECONDS + 20)
+        done = self.zmqnet(
+            "wait", "--log", "--timeout", f"{MOVE_SECONDS}s", seconds=MOVE_SECONDS + 20
+        )
         assert done.code == 0, done
 
     def log(self, name):
@@ -47,8 +51,10 @@ class ShardedMesh(Mesh):
 
     def on_disk(self, name):
         """The numbers of the shards in its data directory."""
-        return {int(path.name.split(".")[1].split("-")[0])
-                for path in (self.dir / name).glob(f"*raft-{LOG}.*-of-*")}
+        return {
+            int(path.name.split(".")[1].split("-")[0])
+            for path in (self.dir / name).glob(f"*raft-{LOG}.*-of-*")
+        }
 
     def shard_name(self, number):
         return f"{LOG}.{number}-of-{self.shards}"
@@ -56,13 +62,14 @@ class ShardedMesh(Mesh):
 
 # ---- placement, as docs/reference/wire.md specifies it ----
 
+
 def hash_of(data):
     mask = (1 << 64) - 1
-    h = 0xcbf29ce484222325
+    h = 0xCBF29CE484222325
     for byte in data:
-        h = ((h ^ byte) * 0x100000001b3) & mask
-    h = ((h ^ (h >> 30)) * 0xbf58476d1ce4e5b9) & mask
-    h = ((h ^ (h >> 27)) * 0x94d049bb133111eb) & mask
+        h = ((h ^ byte) * 0x100000001B3) & mask
+    h = ((h ^ (h >> 30)) * 0xBF58476D1CE4E5B9) & mask
+    h = ((h ^ (h >> 27)) * 0x94D049BB133111EB) & mask
     return h ^ (h >> 31)
 
 

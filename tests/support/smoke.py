@@ -8,6 +8,7 @@ from support.wait import wait_until
 
 def smoke(*command):
     """command: zmqnet, behind whatever emulates or restricts it."""
+
     def zmqnet(*args):
         done = run(*command, "-p", log.path, *args, cwd=log.dir, seconds=90)
         assert done.code == 0, done
@@ -19,8 +20,11 @@ def smoke(*command):
 
     def append(text):
         zmqnet("send", "--ordered", "-t", "60s", text)
-        wait_until(lambda: all(text in texts(log.applied(name)) for name in log.names), 20,
-                   f"all apply {text!r}")
+        wait_until(
+            lambda: all(text in texts(log.applied(name)) for name in log.names),
+            20,
+            f"all apply {text!r}",
+        )
 
     def kill():
         for name in log.names:

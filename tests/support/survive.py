@@ -33,9 +33,13 @@ def wait_for_more(load, seen=lambda: True):
     """Wait until each coordinator has this many more requests, and `seen()` is true. Returns the
     number of requests."""
     before = {name: len(load.asked(name)) for name in COORDINATORS}
-    wait_until(lambda: all(len(load.asked(name)) >= before[name] + ASKED_LEAST
-                           for name in COORDINATORS) and seen(), 25 if FULL else 15, "load while the fault lasts")
-    return [one for name in COORDINATORS for one in load.asked(name)[before[name]:]]
+    wait_until(
+        lambda: all(len(load.asked(name)) >= before[name] + ASKED_LEAST for name in COORDINATORS)
+        and seen(),
+        25 if FULL else 15,
+        "load while the fault lasts",
+    )
+    return [one for name in COORDINATORS for one in load.asked(name)[before[name] :]]
 
 
 def _stamp(line):
@@ -46,8 +50,12 @@ def _stamp(line):
 def logged_since(mesh, begin, pattern, names=None):
     """Records of these replicas (default: all) since time.time() was `begin`. A busy test reads records late, so
     it cannot count them before and after."""
-    return [line for name in names or mesh.names for line in mesh.procs[name].err.matching(pattern)
-            if _stamp(line) > begin]
+    return [
+        line
+        for name in names or mesh.names
+        for line in mesh.procs[name].err.matching(pattern)
+        if _stamp(line) > begin
+    ]
 
 
 def seconds_until_down(mesh, victim, fault):
@@ -60,9 +68,14 @@ def seconds_until_down(mesh, victim, fault):
     since = fault() or begin
 
     def said():
-        lines = {name: mesh.procs[name].err.matching(f" peer.down peer={victim} ") for name in others}
-        stamps = {name: [s for s in map(_stamp, lines[name]) if s > begin - 0.001] for name in others}
+        lines = {
+            name: mesh.procs[name].err.matching(f" peer.down peer={victim} ") for name in others
+        }
+        stamps = {
+            name: [s for s in map(_stamp, lines[name]) if s > begin - 0.001] for name in others
+        }
         return all(stamps.values()) and {name: times[0] - since for name, times in stamps.items()}
+
     took = wait_until(said, 12, f"all others say that {victim} is down")
     assert len(took) == len(mesh.names) - 1
     return took
@@ -76,11 +89,14 @@ def survive(mesh, fault, counted=None, calm=contextlib.nullcontext, **limits):
     calm()       context manager with the same cost for this machine but no fault. The strict check
                  compares the waits of other clients with those in calm(), before and after the fault.
     """
+
     def when_calm():
         with calm() if STRICT else contextlib.nullcontext():
             return wait_for_more(load)
-    with Load(mesh, COORDINATORS, REST_S, quorum=MAJORITY) as load, \
-            Auditor(mesh, *COORDINATORS, **limits):
+
+    with Load(mesh, COORDINATORS, REST_S, quorum=MAJORITY) as load, Auditor(
+        mesh, *COORDINATORS, **limits
+    ):
         wait_for_more(load)
         healthy = when_calm()
         with fault(mesh) as seen:
@@ -90,8 +106,11 @@ def survive(mesh, fault, counted=None, calm=contextlib.nullcontext, **limits):
             healthy += when_calm()
     for name in mesh.names:
         with mesh.client(name) as client:
-            wait_until(lambda: wire.is_complete(client.submit(f"after, by {name}"), mesh.names), 10,
-                       f"all answer {name} again")
+            wait_until(
+                lambda: wire.is_complete(client.submit(f"after, by {name}"), mesh.names),
+                10,
+                f"all answer {name} again",
+            )
     if counted:
         assert mesh.counters("charlie")[counted] > 0
     mesh.finish()

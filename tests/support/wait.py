@@ -6,7 +6,9 @@ import time
 from support.env import DEADLINE_SCALE
 
 POLL_SECONDS = 0.004
-STALL_SECONDS = 2  # one poll counts at most this long, so a machine that stalls uses up no time limit
+STALL_SECONDS = (
+    2  # one poll counts at most this long, so a machine that stalls uses up no time limit
+)
 
 
 def wait_until(condition, seconds, what):

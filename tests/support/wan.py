@@ -20,9 +20,15 @@ class WanMesh(netns.NetnsMesh):
     def _build(self):
         for space in self._space.values():
             netns.run("ip", "netns", "add", space)
-        self._links = self.spawn(build.program("wan_emulator.c"),
-                                 *(f"{self._space[name]}={address}" for name, address in self.address.items()))
-        wait_until(lambda: self._links.out.matching("^ready") or self._links.code is not None, 5, "the links are there")
+        self._links = self.spawn(
+            build.program("wan_emulator.c"),
+            *(f"{self._space[name]}={address}" for name, address in self.address.items()),
+        )
+        wait_until(
+            lambda: self._links.out.matching("^ready") or self._links.code is not None,
+            5,
+            "the links are there",
+        )
         for name, address in self.address.items():
             netns.run("ip", "-n", self._space[name], "addr", "add", f"{address}/24", "dev", "link0")
             for device in ("lo", "link0"):
@@ -32,8 +38,10 @@ class WanMesh(netns.NetnsMesh):
     def place(self, name, rtt_ms):
         """Set the way from this machine to the middle and back."""
         jitter_ms, loss, mbit = self._link
-        self._links.write(f"{list(self.address).index(name)} {rtt_ms * 500:.0f} {jitter_ms * 500:.0f} {loss * 1e6:.0f} "
-                          f"{mbit * 1000}\n")
+        self._links.write(
+            f"{list(self.address).index(name)} {rtt_ms * 500:.0f} {jitter_ms * 500:.0f} {loss * 1e6:.0f} "
+            f"{mbit * 1000}\n"
+        )
 
     def inside(self, name):
         """Processes and threads that begin in this block begin on the machine `name`."""

@@ -34,8 +34,9 @@ class Web:
 
     def open(self, name, method, path, body=None, headers=None):
         """The response while it may still grow."""
-        connection = http.client.HTTPConnection("localhost", self.port[name],
-                                                timeout=20 * env.DEADLINE_SCALE)
+        connection = http.client.HTTPConnection(
+            "localhost", self.port[name], timeout=20 * env.DEADLINE_SCALE
+        )
         connection.request(method, path, body, headers or {})
         return connection.getresponse()
 

@@ -23,8 +23,10 @@ _random = random.SystemRandom()
 def proto(name="zmqnet"):
     """The Python module that protoc makes of a file in proto/."""
     with tempfile.TemporaryDirectory() as out:
-        subprocess.run(["protoc", f"--proto_path={ROOT / 'proto'}", f"--python_out={out}",
-                        f"{name}.proto"], check=True)
+        subprocess.run(
+            ["protoc", f"--proto_path={ROOT / 'proto'}", f"--python_out={out}", f"{name}.proto"],
+            check=True,
+        )
         sys.path.insert(0, out)
         try:
             return importlib.import_module(f"{name}_pb2")
@@ -74,7 +76,9 @@ class Client(contextlib.AbstractContextManager):
             self.socket.req_correlate = 1
             self.socket.req_relaxed = 1
         if key:
-            self.socket.curve_publickey, self.socket.curve_secretkey = zmq.auth.load_certificate(key)
+            self.socket.curve_publickey, self.socket.curve_secretkey = zmq.auth.load_certificate(
+                key
+            )
             self.socket.curve_serverkey = server_key.encode()
         self.socket.connect(f"tcp://{host}:{port}")
 
@@ -109,17 +113,30 @@ class Client(contextlib.AbstractContextManager):
         """A SUBMIT with the next id; `fields` replace the defaults."""
         if "seq" not in fields:
             self.seq += 1
-        values = dict(type=proto().SINGLE, kind=proto().SUBMIT, message=text.encode(),
-                      origin=self.origin, seq=self.seq, budget_ms=5000)
+        values = dict(
+            type=proto().SINGLE,
+            kind=proto().SUBMIT,
+            message=text.encode(),
+            origin=self.origin,
+            seq=self.seq,
+            budget_ms=5000,
+        )
         values.update(fields)
         return body(**values)
 
     def append_body(self, text, timeout_ms, **fields):
         """A SUBMIT that appends to the replicated log, whose first entry is committed."""
         log = proto("zmqnet_log")
-        request = log.Request(operation=log.APPEND, since=1, timeout_ms=timeout_ms, leader_wait_ms=timeout_ms,
-                              body=text.encode())
-        return self.submit_body("", message=request.SerializeToString(), channel=LOG_CHANNEL, **fields)
+        request = log.Request(
+            operation=log.APPEND,
+            since=1,
+            timeout_ms=timeout_ms,
+            leader_wait_ms=timeout_ms,
+            body=text.encode(),
+        )
+        return self.submit_body(
+            "", message=request.SerializeToString(), channel=LOG_CHANNEL, **fields
+        )
 
     def submit(self, text, **fields):
         return self.ask(self.submit_body(text, **fields))
@@ -127,8 +144,15 @@ class Client(contextlib.AbstractContextManager):
     def status(self):
         """The replica's own view, as a StatusView."""
         self.seq += 1
-        answer = self.ask(body(type=proto().SINGLE, kind=proto().STATUS, origin=self.origin,
-                               seq=self.seq, budget_ms=5000))
+        answer = self.ask(
+            body(
+                type=proto().SINGLE,
+                kind=proto().STATUS,
+                origin=self.origin,
+                seq=self.seq,
+                budget_ms=5000,
+            )
+        )
         assert answer.HasField("status"), answer
         return answer.status
 
@@ -143,6 +167,10 @@ def is_complete(answer, names):
     """True for a receipt with every replica acked, the coordinator's own delivery included."""
     outcome = proto().Outcome
     deliveries = {delivery.name: delivery.outcome for delivery in answer.deliveries}
-    return (answer.kind == proto().REPLY and answer.code == 0 and sorted(deliveries) == sorted(names)
-            and sorted(deliveries.values()) == sorted([outcome.Value("SELF")]
-                                                + [outcome.Value("ACKED")] * (len(names) - 1)))
+    return (
+        answer.kind == proto().REPLY
+        and answer.code == 0
+        and sorted(deliveries) == sorted(names)
+        and sorted(deliveries.values())
+        == sorted([outcome.Value("SELF")] + [outcome.Value("ACKED")] * (len(names) - 1))
+    )

@@ -14,7 +14,9 @@ from support.mesh import Mesh
 from support.wait import wait_until
 
 PACKAGE = env.ROOT / "sdk/node"
-pytestmark = pytest.mark.skipif(env.sanitizers() != "", reason="Node.js cannot load a sanitized library")
+pytestmark = pytest.mark.skipif(
+    env.sanitizers() != "", reason="Node.js cannot load a sanitized library"
+)
 _programs = itertools.count()
 
 PREAMBLE = """
@@ -61,47 +63,134 @@ def run_alone(text, *args, **more):
 
 # The counterpart in index.d.ts of each function, without "zmqnet_".
 CALLS = {
-    "version": "version", "error_name": "kind", "error_text": "MeshError", "cause_text": "why",
-    "outcome_name": "Outcome", "role_name": "Role", "right_name": "may", "state_name": "PeerState",
-    "step_name": "Step", "change_text": "changeText", "counter_text": "counters", "raft_event_name": "LogEvent",
-    "peers_load": "readPeers", "peers_parse": "PeersSource", "peers_count": "replicas", "peers_get": "replicas",
-    "peers_hash": "hash", "peers_keys_hash": "keysHash", "peers_role": "role", "peers_mesh": "mesh",
-    "peers_security": "security", "peers_owner": "owners", "keys_init": "initKeys", "key_new": "newKey",
-    "raft_open_node": "constructor", "start": "constructor", "open_channel": "channels", "node_peers": "peers",
-    "peers_update": "updatePeers", "reload": "reload", "reload_file": "reload", "stop": "grace", "close": "close",
-    "broadcast_async": "send", "request_async": "ask", "answer": "answer", "receipt_delivery": "deliveries",
-    "status_async": "status", "trace_async": "trace", "status_peer": "peers", "status_counter": "counters",
-    "status_heard": "heard", "status_log": "logs", "status_step": "steps", "raft_status_member": "members",
-    "raft_open": "state", "raft_close": "close", "raft_append_async": "append", "raft_submit_async": "append",
-    "raft_query_async": "read", "raft_answer": "query", "raft_read_async": "barrier",
-    "raft_snapshot": "snapshot", "raft_set_problem": "setProblem", "raft_cancel_query": "signal",
-    "raft_status_get": "logStatus", "raft_timings_get": "timings", "raft_transfer_leadership": "transferLeadership",
-    "http_open": "http", "http_close": "close", "http_ready": "setReady", "http_number": "number",
-    "http_metrics": "setMetrics", "http_log": "logLine", "raft_backup_until": "backup", "raft_save_version": "save",
-    "peers_shards": "shards", "shard_of": "shardOf",
+    "version": "version",
+    "error_name": "kind",
+    "error_text": "MeshError",
+    "cause_text": "why",
+    "outcome_name": "Outcome",
+    "role_name": "Role",
+    "right_name": "may",
+    "state_name": "PeerState",
+    "step_name": "Step",
+    "change_text": "changeText",
+    "counter_text": "counters",
+    "raft_event_name": "LogEvent",
+    "peers_load": "readPeers",
+    "peers_parse": "PeersSource",
+    "peers_count": "replicas",
+    "peers_get": "replicas",
+    "peers_hash": "hash",
+    "peers_keys_hash": "keysHash",
+    "peers_role": "role",
+    "peers_mesh": "mesh",
+    "peers_security": "security",
+    "peers_owner": "owners",
+    "keys_init": "initKeys",
+    "key_new": "newKey",
+    "raft_open_node": "constructor",
+    "start": "constructor",
+    "open_channel": "channels",
+    "node_peers": "peers",
+    "peers_update": "updatePeers",
+    "reload": "reload",
+    "reload_file": "reload",
+    "stop": "grace",
+    "close": "close",
+    "broadcast_async": "send",
+    "request_async": "ask",
+    "answer": "answer",
+    "receipt_delivery": "deliveries",
+    "status_async": "status",
+    "trace_async": "trace",
+    "status_peer": "peers",
+    "status_counter": "counters",
+    "status_heard": "heard",
+    "status_log": "logs",
+    "status_step": "steps",
+    "raft_status_member": "members",
+    "raft_open": "state",
+    "raft_close": "close",
+    "raft_append_async": "append",
+    "raft_submit_async": "append",
+    "raft_query_async": "read",
+    "raft_answer": "query",
+    "raft_read_async": "barrier",
+    "raft_snapshot": "snapshot",
+    "raft_set_problem": "setProblem",
+    "raft_cancel_query": "signal",
+    "raft_status_get": "logStatus",
+    "raft_timings_get": "timings",
+    "raft_transfer_leadership": "transferLeadership",
+    "http_open": "http",
+    "http_close": "close",
+    "http_ready": "setReady",
+    "http_number": "number",
+    "http_metrics": "setMetrics",
+    "http_log": "logLine",
+    "raft_backup_until": "backup",
+    "raft_save_version": "save",
+    "peers_shards": "shards",
+    "shard_of": "shardOf",
 }
 # The counterparts of options and of members of results that are not simply the name in camel case.
 RENAMED = {
-    "options.handler": "Message", "options.logger": "LogLine", "options.on_event": "PeerChange",
-    "options.on_reload": "reload", "service.handler": "channels", "call.timeout_ms": "timeout",
-    "call.progress": "onProgress", "call.follow_up": "waitAll", "raft_options.name": "log",
-    "raft_options.save_begin": "save", "raft_options.on_leadership": "leadership",
-    "raft_options.on_event": "logEvent", "raft_call.timeout_ms": "timeout", "message.from": "origin",
-    "event.peer": "name", "event.code": "error", "options.stop_snapshot_ms": "stopSnapshotTimeout",
-    "raft_call.key": "shardKey", "raft_call.key_bytes": "shardKey", "raft_options.create_shard": "Shards",
-    "raft_options.drop_shard": "drop", "shard.raft": "barrier", "raft_call.cancel_id": "signal",
+    "options.handler": "Message",
+    "options.logger": "LogLine",
+    "options.on_event": "PeerChange",
+    "options.on_reload": "reload",
+    "service.handler": "channels",
+    "call.timeout_ms": "timeout",
+    "call.progress": "onProgress",
+    "call.follow_up": "waitAll",
+    "raft_options.name": "log",
+    "raft_options.save_begin": "save",
+    "raft_options.on_leadership": "leadership",
+    "raft_options.on_event": "logEvent",
+    "raft_call.timeout_ms": "timeout",
+    "message.from": "origin",
+    "event.peer": "name",
+    "event.code": "error",
+    "options.stop_snapshot_ms": "stopSnapshotTimeout",
+    "raft_call.key": "shardKey",
+    "raft_call.key_bytes": "shardKey",
+    "raft_options.create_shard": "Shards",
+    "raft_options.drop_shard": "drop",
+    "shard.raft": "barrier",
+    "raft_call.cancel_id": "signal",
     "raft_options.records_bytes_max": "open",
 }
 LEFT_OUT = {
     "a backup can always be aborted": ["raft_backup"],
     "it blocks, and the package uses the asynchronous form": [
-        "broadcast", "request", "status_get", "raft_append", "raft_submit", "raft_query", "raft_read"],
+        "broadcast",
+        "request",
+        "status_get",
+        "raft_append",
+        "raft_submit",
+        "raft_query",
+        "raft_read",
+    ],
     "JavaScript runs in no thread of the library": ["in_callback"],
     "the garbage collector owns all results": [
-        "peers_free", "receipt_copy", "receipt_free", "result_copy", "result_free", "status_free"],
+        "peers_free",
+        "receipt_copy",
+        "receipt_free",
+        "result_copy",
+        "result_free",
+        "status_free",
+    ],
     "the node has its own thread, so that it stays up while JavaScript computes": [
-        "fd", "process", "raft_options.apply_in_loop"],
-    "the package's own queue feeds the event loop": ["options.queued", "queue_fd", "take", "item_free", "item.*"],
+        "fd",
+        "process",
+        "raft_options.apply_in_loop",
+    ],
+    "the package's own queue feeds the event loop": [
+        "options.queued",
+        "queue_fd",
+        "take",
+        "item_free",
+        "item.*",
+    ],
     "an EventEmitter takes any number of listeners": ["observe", "observer.*"],
     "JavaScript has it at hand": ["open", "node_name", "peers_find"],
     "a promise or a method stands for it": ["receipt.follows", "message.token", "query.token"],
@@ -111,7 +200,9 @@ LEFT_OUT = {
 
 
 def is_left_out(name):
-    return any(re.fullmatch(pattern, name) for patterns in LEFT_OUT.values() for pattern in patterns)
+    return any(
+        re.fullmatch(pattern, name) for patterns in LEFT_OUT.values() for pattern in patterns
+    )
 
 
 def uncommented(*paths):
@@ -123,16 +214,24 @@ def test_parity():
     addon = uncommented(*PACKAGE.glob("addon/*.c"))
     declared = set(re.findall(r"\w+", uncommented(PACKAGE / "index.d.ts")))
     calls = [name.removeprefix("zmqnet_") for name in public.calls()]
-    members = [f"{struct.removeprefix('zmqnet_')}.{member}" for struct, names in public.structs().items()
-               for member in names if not re.fullmatch(r"size|(\w+_)?arg|private_\w+|\w+_n|(body|reply)_bytes", member)]
+    members = [
+        f"{struct.removeprefix('zmqnet_')}.{member}"
+        for struct, names in public.structs().items()
+        for member in names
+        if not re.fullmatch(r"size|(\w+_)?arg|private_\w+|\w+_n|(body|reply)_bytes", member)
+    ]
 
     def has_member(name):
         struct, member = name.split(".")
         camel_case = re.sub(r"_(\w)", lambda found: found[1].upper(), member)
-        is_used = member in public.status_fields().get(f"zmqnet_{struct}", ()) or re.search(rf"(\.|->){member}\b", addon)
+        is_used = member in public.status_fields().get(f"zmqnet_{struct}", ()) or re.search(
+            rf"(\.|->){member}\b", addon
+        )
         return is_used and RENAMED.get(name, camel_case) in declared
 
-    missing = [name for name in calls if not (f"zmqnet_{name}(" in addon and CALLS.get(name) in declared)]
+    missing = [
+        name for name in calls if not (f"zmqnet_{name}(" in addon and CALLS.get(name) in declared)
+    ]
     missing += [name for name in members if not has_member(name)]
     assert [name for name in missing if not is_left_out(name)] == []
     for pattern in [*CALLS, *RENAMED, *sum(LEFT_OUT.values(), [])]:
@@ -142,10 +241,14 @@ def test_parity():
 
 
 def test_constants_are_those_of_the_headers(tmp_path):
-    text = "".join(path.read_text() for path in [*PACKAGE.glob("*.js"), *PACKAGE.glob("service/*.js")])
+    text = "".join(
+        path.read_text() for path in [*PACKAGE.glob("*.js"), *PACKAGE.glob("service/*.js")]
+    )
     constants = re.findall(r"const \w+ = ([^;{]+); // (ZMQNET_\w+)$", text, re.M)
     assert len(constants) >= 6
-    checks = "".join(f'_Static_assert({name} == ({value}), "{name}");\n' for value, name in constants)
+    checks = "".join(
+        f'_Static_assert({name} == ({value}), "{name}");\n' for value, name in constants
+    )
     (tmp_path / "constants.c").write_text("#include <zmqnet_raft.h>\n" + checks)
     done = proc.run("cc", "-fsyntax-only", f"-I{env.ROOT / 'include'}", tmp_path / "constants.c")
     assert done.code == 0, done
@@ -154,7 +257,10 @@ def test_constants_are_those_of_the_headers(tmp_path):
 def test_the_loader_checks_the_version(tmp_path):
     copy = shutil.copytree(built.package_node(), tmp_path / "zmqnet", symlinks=True)
     (copy / "package.json").write_text(json.dumps({"type": "module", "version": "0.1.9"}))
-    assert re.search(r"contains the library [\d.]+\S*, but this package is 0.1.9", proc.run("node", copy / "index.js").err)
+    assert re.search(
+        r"contains the library [\d.]+\S*, but this package is 0.1.9",
+        proc.run("node", copy / "index.js").err,
+    )
     (copy / "zmqnet.node").unlink()
     assert "make npm" in proc.run("node", copy / "index.js").err
 
@@ -168,8 +274,10 @@ def test_the_addon_shares_no_symbols_and_brings_no_openssl():
 
 # ---- the rest of the library ----
 
+
 def test_peers_and_keys():
-    run_alone("""
+    run_alone(
+        """
 const file = JSON.parse(fs.readFileSync("peers.json"));
 assert.equal(zmqnet.readPeers(file).hash, zmqnet.readPeers("peers.json").hash);
 assert.throws(() => zmqnet.readPeers({ replicas: [{ name: "a", address: "a:70000" }] }), { kind: "ECONFIG" });
@@ -188,13 +296,16 @@ assert.deepEqual([security, ...owners.map(({ may }) => may)], ["required", undef
 const keyed = alpha();
 process.chdir("/");
 assert.equal((await keyed.reload()).name, "alpha");
-await keyed.close();""")
+await keyed.close();"""
+    )
 
 
 def test_channels_progress_status_and_trace():
     with Mesh(run=0) as mesh:
         mesh.start("bravo", "charlie")
-        run(mesh, """
+        run(
+            mesh,
+            """
 const replica = alpha({ channels: [7], messageMax: 100, logLevel: "debug" }), outside = client();
 const [record] = await once(replica, "logLine");
 assert.match(record.id, /^\\w+\\.\\w+/);
@@ -213,11 +324,13 @@ assert.ok((await outside.status("charlie")).counters.some(({ name, value }) => n
 assert.equal((await outside.reload("alpha")).peersHash, replica.peers().hash);
 fs.writeFileSync("peers.json", "{");
 await assert.rejects(outside.reload("alpha"), /peers.json/);
-await replica.close();""")
+await replica.close();""",
+        )
 
 
 def test_several_logs():
-    run_alone("""
+    run_alone(
+        """
 const named = (log, more) => ({ log, state: state({ apply: () => log, query: () => log }), ...more });
 const replica = alpha({ logs: [named("jobs", { leases: true }), named("own", { clients: false })] });
 for (const log of ["jobs", "own"]) {
@@ -240,11 +353,13 @@ assert.equal(String((await client().append("x", { log: "jobs" })).reply), "jobs"
 await assert.rejects(client().append("x", { log: "own" }), { kind: "ENOLOG" });
 assert.throws(() => replica.logStatus(), { kind: "ENOLOG" });
 assert.equal((await replica.status()).logs[1].members[0].name, "alpha");
-await replica.close();""")
+await replica.close();"""
+    )
 
 
 def test_a_state_on_disk_gets_only_the_entries_that_it_lacks():
-    run_alone("""
+    run_alone(
+        """
 let position;
 const applied = [];
 const onDisk = () => state({
@@ -256,119 +371,162 @@ for (const entry of ["one", "two"]) {
     await replica.append(entry);
     await replica.close();
 }
-assert.deepEqual(applied, ["one", "two"]);""")
+assert.deepEqual(applied, ["one", "two"]);"""
+    )
 
 
 def test_an_entry_has_a_time():
-    run_alone("""
+    run_alone(
+        """
 let timeUs;
 const replica = alpha({ state: state({ apply(entry) { timeUs = entry.timeUs; } }) });
 await replica.append("now");
 assert(Number.isSafeInteger(timeUs) && new Date(timeUs / 1000).getFullYear() > 2020);
-await replica.close();""")
+await replica.close();"""
+    )
 
 
 def test_readiness():
-    run_alone("""
+    run_alone(
+        """
 const replica = alpha({ http: process.argv[2] });
 const isReady = async () => (await fetch(`http://${process.argv[2]}/readyz`)).ok;
 await until(isReady);
 replica.setReady(false);
 replica.logLine("warn", "app.paused");
 assert.equal(await isReady(), false);
-await replica.close();""", f"127.0.0.1:{ports.take(1)[0]}")
+await replica.close();""",
+        f"127.0.0.1:{ports.take(1)[0]}",
+    )
 
 
 # ---- failures of the state ----
 
-@pytest.mark.parametrize("failure, stops", [
-    ('throw new Stop("why")', True),
-    ('fs.writeFileSync("/dev/full", "x")', True),
-    ('try { fs.readFileSync("missing") } catch (cause) { throw new Error("wrapped", { cause }) }', True),
-    ("new ArrayBuffer(2 ** 52)", True),
-    ('JSON.parse("{")', False),
-    ("new Array(-1)", False),
-    ("throw null", False),
-    ('throw Object.assign(new Refused(400), { cause: { syscall: "open" } })', False),
-])
+
+@pytest.mark.parametrize(
+    "failure, stops",
+    [
+        ('throw new Stop("why")', True),
+        ('fs.writeFileSync("/dev/full", "x")', True),
+        (
+            'try { fs.readFileSync("missing") } catch (cause) { throw new Error("wrapped", { cause }) }',
+            True,
+        ),
+        ("new ArrayBuffer(2 ** 52)", True),
+        ('JSON.parse("{")', False),
+        ("new Array(-1)", False),
+        ("throw null", False),
+        ('throw Object.assign(new Refused(400), { cause: { syscall: "open" } })', False),
+    ],
+)
 @pytest.mark.slow
 def test_a_local_failure_is_no_result(failure, stops):
-    run_alone(f"""
+    run_alone(
+        f"""
 const replica = alpha({{ state: state({{ apply() {{ {failure} }} }}) }});
 await assert.rejects(replica.append("x"), {{ name: "{'Unknown' if stops else 'Refused'}" }});
 if ({json.dumps(stops)}) await until(() => replica.logStatus().stoppedIndex > 0);
 else await replica.barrier();
-await replica.close();""")
+await replica.close();"""
+    )
 
 
 @pytest.mark.parametrize("method", ["apply", "digest"])
 @pytest.mark.slow
 def test_half_an_entry_is_never_saved(method):
     """Regression: the backup had its changes, and the entry too, which a restore then applied again."""
-    run_alone(f"""
+    run_alone(
+        f"""
 import {{ execFile }} from "node:child_process";
 import {{ promisify }} from "node:util";
 const replica = alpha({{ state: state({{ {method}() {{ throw new Stop("half way"); }} }}) }});
 await assert.rejects(replica.append("x"));
 await until(() => replica.logStatus().stoppedIndex > 0);
 await assert.rejects(promisify(execFile)("{env.ZMQNET}", ["backup", "-n", "alpha", "copy"]), /the state cannot be saved/);
-await replica.close();""")
+await replica.close();"""
+    )
 
 
 @pytest.mark.parametrize("method", ["query", "async query"])
 def test_a_local_failure_in_a_query_is_no_result(method):
-    run_alone(f"""
+    run_alone(
+        f"""
 const attempts = [() => fs.readFileSync("missing"), () => {{ throw new Stop(); }}, () => "answer", () => null.x];
 const replica = alpha({{ state: state({{ {method}() {{ return attempts.shift()(); }} }}) }});
 assert.equal(String((await client().read("")).reply), "answer");
 await assert.rejects(client().read(""), {{ name: "Refused", code: 1 }});
-await replica.close();""")
+await replica.close();"""
+    )
 
 
 def test_a_retry_that_fails_here_stays_unknown():
-    run_alone("""
+    run_alone(
+        """
 const replica = alpha({ state: state({ apply() { throw new Stop("why"); } }) });
 const retry = await replica.append("x").catch((error) => error);
 await assert.rejects(client().append("x", { retry }), /The first attempt may have been applied/);
 await replica.close();
-await assert.rejects(replica.append("x", { retry }), { name: "Unknown", receipt: retry.receipt });""")
+await assert.rejects(replica.append("x", { retry }), { name: "Unknown", receipt: retry.receipt });"""
+    )
 
 
 @pytest.mark.slow
 def test_an_exit_in_apply_is_no_result():
     with Mesh(1, run=0) as mesh:
-        run(mesh, 'await alpha({ state: state({ apply: () => process.exit(7) }) }).append("x");', code=7)
-        run(mesh, """
+        run(
+            mesh,
+            'await alpha({ state: state({ apply: () => process.exit(7) }) }).append("x");',
+            code=7,
+        )
+        run(
+            mesh,
+            """
 const applied = [];
 const replica = alpha({ state: state({ apply(entry) { applied.push(String(entry.body)); } }) });
 await replica.barrier();
 assert.deepEqual(applied, ["x"]);
-await replica.close();""")
+await replica.close();""",
+        )
 
 
 @pytest.mark.slow
 def test_a_log_that_stops_or_a_listener_that_throws_is_an_uncaught_exception():
     with Mesh(1, run=0) as mesh:
-        run(mesh, """
+        run(
+            mesh,
+            """
 const replica = alpha({ state: state({ save: () => "saved" }) });
 await replica.append("x");
 const { execFile } = await import("node:child_process");
 await once(execFile(process.argv[2], ["backup", "copy"]), "exit");  // takes a snapshot
-await replica.close();""", env.ZMQNET)
-        failed = run(mesh, 'alpha({ state: state({ load() { throw new Error("no"); } }) });', code=1)
+await replica.close();""",
+            env.ZMQNET,
+        )
+        failed = run(
+            mesh, 'alpha({ state: state({ load() { throw new Error("no"); } }) });', code=1
+        )
         assert failed.err.matching("MeshError: .*the snapshot cannot be loaded")
-        failed = run(mesh, 'alpha({ state: state() }).on("leadership", () => { throw new Error("oops"); });', code=1)
+        failed = run(
+            mesh,
+            'alpha({ state: state() }).on("leadership", () => { throw new Error("oops"); });',
+            code=1,
+        )
         assert failed.err.matching("^Error: oops")
 
 
 # ---- calls, and their bounds ----
 
+
 @pytest.mark.slow
 @pytest.mark.limit(120)
-@pytest.mark.parametrize("call", ['replica.send("x")', 'outside.send("x")', 'replica.append("x")', 'outside.read("x")'])
+@pytest.mark.parametrize(
+    "call", ['replica.send("x")', 'outside.send("x")', 'replica.append("x")', 'outside.read("x")']
+)
 def test_50000_calls_wait_their_turn(call):
     with Mesh(2, run=0) as mesh:
-        run(mesh, f"""
+        run(
+            mesh,
+            f"""
 const logged = () => ({{ state: state({{ query() {{}} }}) }});
 const replica = alpha(logged()), bravo = new Replica("peers.json", "bravo", logged()), outside = client();
 serve(replica), serve(bravo);
@@ -378,12 +536,14 @@ const {{ signal }} = new AbortController();
 const calls = Array.from({{ length: 50000 }}, () => {call.replace('"x"', '"x", { signal }')});
 assert.ok(threads() < before + 10);
 await Promise.all(calls);
-await Promise.all([replica.close(), bravo.close()]);""")
+await Promise.all([replica.close(), bravo.close()]);""",
+        )
 
 
 def test_abort():
     """Nobody answers, and the timeouts are longer than the test may take."""
-    run_alone("""
+    run_alone(
+        """
 const replica = alpha({ timeout: 300000 }), controller = new AbortController(), { signal } = controller;
 await assert.rejects(replica.send("aborted before", { signal: AbortSignal.abort() }), { name: "AbortError" });
 const calls = Array.from({ length: 2000 }, (_, i) => replica.send(String(i), { signal }));
@@ -395,13 +555,15 @@ const seen = [];
 serve(replica, (message) => { seen.push(String(message.body)); message.answer(); });
 await last;
 assert.deepEqual(seen, [...Array(1024).keys(), "last"].map(String));  // those that waited never left
-await replica.close();""")
+await replica.close();"""
+    )
 
 
 @pytest.mark.slow
 def test_an_outage_does_not_take_a_timeout_for_each_window():
     """The first window times out, and the second stays in flight. The package's clock is the test's."""
-    run_alone("""
+    run_alone(
+        """
 let now = 0;
 Object.defineProperty(performance, "now", { value: () => now });
 const replica = alpha({ timeout: undefined });  // it never answers
@@ -412,11 +574,13 @@ now = 6000;  // if a timeout counted as an answer, the others would wait for eve
 assert.deepEqual(await failures(first), ["NoQuorum"]);
 assert.deepEqual(await failures(others), ["Full"]);
 await replica.close({ grace: 0 });
-await second;""")
+await second;"""
+    )
 
 
 def test_a_timeout_includes_the_wait_for_its_turn():
-    run_alone("""
+    run_alone(
+        """
 let now = 0;
 Object.defineProperty(performance, "now", { value: () => now });
 const replica = alpha({ timeout: undefined });
@@ -426,12 +590,14 @@ now = 150000;
 serve(replica, (message) => message.body.length && message.answer());
 assert.deepEqual((await Promise.allSettled(others)).map(({ reason }) => reason?.name), ["Full", "NoQuorum", undefined]);
 await Promise.all(first);
-await replica.close();""")
+await replica.close();"""
+    )
 
 
 @pytest.mark.parametrize("node", ["replica", "client()"])
 def test_waiting_reads_hold_up_no_append(node):
-    run_alone("""
+    run_alone(
+        """
 let change, polls = 0;
 const changed = new Promise((resolve) => (change = resolve));
 const replica = alpha({ state: state({ apply: () => change("changed"), query: () => (polls++, changed) }) }), node = %s;
@@ -441,13 +607,16 @@ await until(() => polls >= 1024);
 await replica.barrier();
 await node.append("x");
 assert.ok((await Promise.all(reads)).every(({ reply }) => String(reply) === "changed"));
-await replica.close();""" % node)
+await replica.close();"""
+        % node
+    )
 
 
 @pytest.mark.slow
 def test_a_call_with_time_left_is_not_full():
     """The library turns reads away while an entry takes more than two seconds."""
-    run_alone("""
+    run_alone(
+        """
 let read;
 const replica = alpha({ state: state({ query() {}, apply() {
     read = replica.read("");
@@ -455,11 +624,13 @@ const replica = alpha({ state: state({ query() {}, apply() {
 } }) });
 await replica.append("x");
 await read;
-await replica.close();""")
+await replica.close();"""
+    )
 
 
 def test_a_reply_of_the_wrong_type_is_no_refusal():
-    run_alone("""
+    run_alone(
+        """
 const wrong = state({ apply: ({ body }) => eval(String(body)), query: (body) => eval(String(body)) });
 const replica = alpha({ state: wrong, dataDir: "with/its/parents" });
 for (const node of [replica, client()])
@@ -467,30 +638,36 @@ for (const node of [replica, client()])
         await assert.rejects(node.append(result), { name: "ReplyLost" });
         await assert.rejects(node.read(result), { name: "ReplyLost" });
     }
-await replica.close();""")
+await replica.close();"""
+    )
 
 
 def test_a_waiting_call_does_not_wait_for_the_timeouts_of_others():
-    run_alone("""
+    run_alone(
+        """
 const replica = alpha({ timeout: 300000 });  // it never answers
 const calls = Promise.allSettled(Array.from({ length: 2000 }, () => replica.send("x")));
 await assert.rejects(replica.send("x", { timeout: 50 }), { name: "Full" });
 await replica.close({ grace: 0 });
-await calls;""")
+await calls;"""
+    )
 
 
 def test_close_ends_all_calls():
-    run_alone("""
+    run_alone(
+        """
 const replica = alpha({ timeout: 300000 });
 const calls = Promise.allSettled(Array.from({ length: 3000 }, () => replica.send("x")));
 await replica.close({ grace: 0 });
 assert.ok((await calls).every(({ reason }) => reason instanceof zmqnet.MeshError));
-assert.equal((await calls).at(-1).reason.kind, "ECLOSED");""")
+assert.equal((await calls).at(-1).reason.kind, "ECLOSED");"""
+    )
 
 
 def test_appends_that_are_made_together_share_messages():
     """The bound leaves room for retries on a busy machine."""
-    run_alone("""
+    run_alone(
+        """
 const replica = alpha({ state: state({ apply: ({ body }) => body }) }), outside = client();
 const sent = async () => (await outside.status()).peers[0].sent;
 await outside.append("first");
@@ -498,11 +675,13 @@ const before = await sent(), bodies = Array.from({ length: 640 }, (_, i) => Stri
 const results = await Promise.all(bodies.map((body) => outside.append(body)));
 assert.deepEqual(results.map(({ reply }) => String(reply)), bodies);
 assert.ok((await sent()) - before < bodies.length / 4);
-await replica.close();""")
+await replica.close();"""
+    )
 
 
 def test_each_append_of_a_batch_has_its_own_outcome():
-    run_alone("""
+    run_alone(
+        """
 const apply = ({ body }) => {
     if (String(body) === "bad") throw new Refused(409);
     return String(body.length);
@@ -520,36 +699,51 @@ const outcomes = await Promise.allSettled(calls);
 assert.deepEqual(outcomes.map(({ value, reason }) => reason?.kind ?? String(value.reply)),
                  ["5", "0", "EREFUSED", "1048576", "ENOLOG", "EINVAL", "aborted", "ETOOBIG", "4"]);
 assert.match(outcomes[7].reason.stack, /appendTooMuch/);
-await replica.close();""")
+await replica.close();"""
+    )
 
 
 @pytest.mark.parametrize("pause", ["", "await null;"])
 def test_a_batch_gets_the_grace_of_a_close(pause):
-    run_alone("""
+    run_alone(
+        """
 const replica = alpha({ state: state() }), outside = client();
 await outside.append("first");
 const calls = Promise.all(Array.from({ length: 100 }, () => outside.append("x")));
 %s
 await outside.close({ grace: 60000 });
 await calls;
-await replica.close();""" % pause)
+await replica.close();"""
+        % pause
+    )
 
 
 def test_a_thread_may_end_while_it_gathers_appends():
     gather = 'const outside = client(); for (let i = 0; i < 10; i++) outside.append("x");'
     with Mesh(1, run=0) as mesh:
-        (mesh.dir / "worker.mjs").write_text(PREAMBLE + gather + """
+        (mesh.dir / "worker.mjs").write_text(
+            PREAMBLE
+            + gather
+            + """
 import { parentPort } from "node:worker_threads";
-for (parentPort.postMessage("now"); ; );""")
-        run(mesh, """
+for (parentPort.postMessage("now"); ; );"""
+        )
+        run(
+            mesh,
+            """
 import { Worker } from "node:worker_threads";
 const worker = new Worker("./worker.mjs");
 await once(worker, "message");
-await worker.terminate();""" + gather + "process.exit(7);", code=7)
+await worker.terminate();"""
+            + gather
+            + "process.exit(7);",
+            code=7,
+        )
 
 
 def test_a_string_is_the_same_reply_as_its_buffer():
-    run_alone("""
+    run_alone(
+        """
 const replies = ["", "a\\0b", "\u00e4\u20ac\U0001f600", "half \\ud800", "\u20ac".repeat(349525), "x".repeat(2 ** 20), "\u20ac".repeat(349526)];
 let entry;
 const replica = alpha({ state: state({ apply: (given) => replies[(entry = given).body] }) });
@@ -560,24 +754,29 @@ for (let i = 0; i < replies.length - 1; i++) {
     assert.match(id, /^[0-9a-f]{16}-[1-9]\\d*$/);
 }
 await assert.rejects(replica.append(String(replies.length - 1)), { name: "ReplyLost" });
-await replica.close();""")
+await replica.close();"""
+    )
 
 
 @pytest.mark.slow
 def test_unread_messages_are_bounded():
-    run_alone("""
+    run_alone(
+        """
 const replica = alpha(), body = Buffer.alloc(4 << 20);
 const asks = Array.from({ length: 20 }, () => client().ask("alpha", body).catch((error) => error));
 assert.equal((await Promise.race(asks)).code, zmqnet.TRY_ANOTHER);
 serve(replica);
 await Promise.all(asks);
 await client().ask("alpha", body);
-await replica.close();""")
+await replica.close();"""
+    )
 
 
 # ---- the end of a thread ----
 
-WORKER = PREAMBLE + """
+WORKER = (
+    PREAMBLE
+    + """
 import { parentPort, workerData } from "node:worker_threads";
 const block = (where) => { if (where === workerData) for (parentPort.postMessage("now"); ; ); };
 const replica = alpha({ state: state({ apply(entry) { block(String(entry.body)); } }), http: process.env.HTTP });
@@ -589,15 +788,21 @@ if (workerData === "closing") replica.close(), block("closing");
 if (workerData === "exit") parentPort.postMessage("now"), process.exit();
 parentPort.postMessage("now");
 """
+)
 
 
 def test_a_worker_that_is_terminated_in_a_query_gives_no_result():
     with Mesh(1, run=0) as mesh:
-        (mesh.dir / "worker.mjs").write_text(PREAMBLE + """
+        (mesh.dir / "worker.mjs").write_text(
+            PREAMBLE
+            + """
 import { parentPort } from "node:worker_threads";
 await alpha({ state: state({ query() { for (parentPort.postMessage("now"); ; ); } }) }).barrier();
-parentPort.postMessage("ready");""")
-        run(mesh, """
+parentPort.postMessage("ready");"""
+        )
+        run(
+            mesh,
+            """
 import { Worker } from "node:worker_threads";
 const worker = new Worker("./worker.mjs");
 await once(worker, "message");
@@ -606,7 +811,8 @@ await once(worker, "message");
 await worker.terminate();
 const replica = alpha({ state: state({ query: () => "answer" }) });
 assert.ok(!((await outcome) instanceof Refused));
-await replica.close();""")
+await replica.close();""",
+        )
 
 
 @pytest.mark.parametrize("moment", ["idle", "busy", "in apply", "closing", "exit"])
@@ -615,7 +821,9 @@ def test_a_terminated_worker_releases_its_replica(moment):
     """Regression: the process aborts."""
     with Mesh(1, run=0) as mesh:
         (mesh.dir / "worker.mjs").write_text(WORKER)
-        run(mesh, """
+        run(
+            mesh,
+            """
 import { Worker } from "node:worker_threads";
 const [moment, HTTP] = process.argv.slice(2);
 const worker = new Worker("./worker.mjs", { workerData: moment, env: { HTTP } });
@@ -626,24 +834,40 @@ const applied = new Set();
 const replica = alpha({ state: state({ apply(entry) { applied.add(String(entry.body)); } }), http: HTTP });
 await replica.barrier();
 assert.ok(applied.has(moment === "in apply" ? moment : "x"));
-await replica.close();""", moment, f"127.0.0.1:{ports.take(1)[0]}")
+await replica.close();""",
+            moment,
+            f"127.0.0.1:{ports.take(1)[0]}",
+        )
 
 
 @pytest.mark.slow
 def test_the_job_of_the_readme():
     """It runs at the leader only, and its successor has a higher token."""
     readme = (PACKAGE / "README.md").read_text()
-    program = re.search(r"^### A job that one replica runs\n.*?```js\n(.*?)```", readme, re.S | re.M)[1]
+    program = re.search(
+        r"^### A job that one replica runs\n.*?```js\n(.*?)```", readme, re.S | re.M
+    )[1]
 
     def tokens(name):
         return [int(line.split()[-1]) for line in mesh.procs[name].out.matching("with the token")]
+
     with Mesh(run=0) as mesh:
         for name in mesh.names:
             mesh.adopt(name, start(mesh, program, name))
-        first = wait_until(lambda: [name for name in mesh.names if tokens(name)], 20, "the job runs")[0]
+        first = wait_until(
+            lambda: [name for name in mesh.names if tokens(name)], 20, "the job runs"
+        )[0]
         assert mesh.end(first) == 0
-        wait_until(lambda: [token for name in mesh.running() for token in tokens(name) if token > tokens(first)[-1]],
-                   20, "it runs elsewhere")
+        wait_until(
+            lambda: [
+                token
+                for name in mesh.running()
+                for token in tokens(name)
+                if token > tokens(first)[-1]
+            ],
+            20,
+            "it runs elsewhere",
+        )
 
 
 # ---- backups ----
@@ -651,7 +875,8 @@ def test_the_job_of_the_readme():
 
 def test_backup_and_restore():
     """`save` runs in the event loop, so a backup that blocked it would never end."""
-    run_alone("""
+    run_alone(
+        """
 const last = (text = "") => state({
     apply(entry) { text = String(entry.body); }, query: () => text, save: () => text, load(bytes) { text = String(bytes); },
 });
@@ -671,11 +896,13 @@ for (const restore of ["a", "b"]) {
     const restored = alpha({ state: last(), dataDir: `from-${restore}`, restore });
     assert.equal(String((await restored.read("")).reply), "kept");
     await restored.close();
-}""")
+}"""
+    )
 
 
 def test_a_backup_has_the_name_of_its_log_and_the_version_of_its_state():
-    run_alone("""
+    run_alone(
+        """
 let loaded;
 const versioned = () => state({
     save: ({ version }) => String(version), load(saved, { version }) { loaded = `${saved} ${version}`; },
@@ -688,12 +915,14 @@ const options = { dataDir: "new", log: "config", version: 3, restore: "copy" };
 assert.throws(() => alpha({ state: versioned(), ...options }), /a backup of the log "jobs"/);
 const restored = alpha({ state: versioned(), ...options, restoreOtherLog: true });
 await until(() => loaded === "2 2");
-await restored.close();""")
+await restored.close();"""
+    )
 
 
 def test_an_aborted_backup_ends():
     """Regression: it went on, and the next one had to wait for it."""
-    run_alone("""
+    run_alone(
+        """
 const { existsSync } = await import("node:fs");
 const controller = new AbortController();
 const replica = alpha({ state: state({ save() { controller.abort(); return ""; } }), dataDir: "data" });
@@ -701,14 +930,20 @@ await replica.append("x");
 await assert.rejects(replica.backup("aborted", { signal: controller.signal }), { name: "AbortError" });
 await replica.backup("next");
 assert(!existsSync("aborted"));
-await replica.close();""")
+await replica.close();"""
+    )
 
 
 @pytest.mark.parametrize("node", ["replica", "client()"])
 def test_exit_during_a_backup(node):
     with Mesh(1, run=0) as mesh:
-        run(mesh, """
+        run(
+            mesh,
+            """
 const replica = alpha({ state: state({ save: () => process.exit(7) }), dataDir: "data" });
 await replica.append("one");
-await %s.backup("copy");""" % node, code=7)
+await %s.backup("copy");"""
+            % node,
+            code=7,
+        )
         assert not [*mesh.dir.glob(".zmqnet-backup-*"), *mesh.dir.glob("copy")]

@@ -11,7 +11,9 @@ from support import env, needs, ports, proc
 from support.mesh import Mesh
 
 PORTABLE = os.environ.get("ZMQNET_NPM_PACKAGE")
-pytestmark = pytest.mark.skipif(env.sanitizers() != "", reason="Node.js cannot load a sanitized library")
+pytestmark = pytest.mark.skipif(
+    env.sanitizers() != "", reason="Node.js cannot load a sanitized library"
+)
 
 # A mesh with keys encrypts through OpenSSL, and so does the TLS that runs before, beside and after it.
 PROGRAM = """
@@ -96,14 +98,28 @@ def succeed(*argv, **more):
 
 def check_portable(package, loaded):
     of_glibc = r"/lib(c|m|dl|pthread|rt)\.so"
-    assert [path for path in loaded if not path.startswith(str(package)) and not re.search(of_glibc, path)] == []
+    assert [
+        path
+        for path in loaded
+        if not path.startswith(str(package)) and not re.search(of_glibc, path)
+    ] == []
     libraries = list((package / "lib").iterdir())
     assert all(library.name.startswith("zmqnet-") for library in libraries)
-    needed = re.findall(r"GLIBC_2\.(\d+)", succeed("objdump", "-T", package / "zmqnet.node", package / "bin/zmqnet", *libraries))
+    needed = re.findall(
+        r"GLIBC_2\.(\d+)",
+        succeed("objdump", "-T", package / "zmqnet.node", package / "bin/zmqnet", *libraries),
+    )
     assert max(map(int, needed)) <= 28
-    licensed = " ".join(path.name for path in (package / "licenses").iterdir() if any(path.iterdir()))
+    licensed = " ".join(
+        path.name for path in (package / "licenses").iterdir() if any(path.iterdir())
+    )
     for library in libraries:
-        assert re.search(r"-lib(.+?)\.so", library.name)[1].replace("hogweed", "nettle").replace("crypto", "openssl") in licensed
+        assert (
+            re.search(r"-lib(.+?)\.so", library.name)[1]
+            .replace("hogweed", "nettle")
+            .replace("crypto", "openssl")
+            in licensed
+        )
 
 
 @pytest.mark.limit(120)
@@ -112,7 +128,12 @@ def test_package():
     with Mesh(2, run=0) as mesh:
         if not PORTABLE:
             needs.check("npm registry")
-        file = PORTABLE or succeed(env.ROOT / "scripts/package/npm-package", env.BUILD, mesh.dir, seconds=100).strip()
+        file = (
+            PORTABLE
+            or succeed(
+                env.ROOT / "scripts/package/npm-package", env.BUILD, mesh.dir, seconds=100
+            ).strip()
+        )
         (mesh.dir / "package.json").write_text('{"type": "module"}')
         succeed("npm", "install", "--offline", "--no-audit", "--no-fund", file, cwd=mesh.dir)
         package = mesh.dir.resolve() / "node_modules/zmqnet"
@@ -120,11 +141,17 @@ def test_package():
         assert (package / "index.d.ts").exists() and (package / "service/index.d.ts").exists()
 
         (mesh.dir / "program.js").write_text(PROGRAM)
-        loaded = json.loads(succeed("node", "program.js", f"127.0.0.1:{ports.take(1)[0]}", cwd=mesh.dir))
+        loaded = json.loads(
+            succeed("node", "program.js", f"127.0.0.1:{ports.take(1)[0]}", cwd=mesh.dir)
+        )
         assert str(package / "zmqnet.node") in loaded
-        assert not [path for path in loaded if re.search(r"/[^/]*lib(crypto|ssl|zmqnet)[^/]*$", path)]
+        assert not [
+            path for path in loaded if re.search(r"/[^/]*lib(crypto|ssl|zmqnet)[^/]*$", path)
+        ]
 
-        assert succeed("npx", "--no-install", "zmqnet", "check", cwd=mesh.dir) == succeed(env.ZMQNET, "check", cwd=mesh.dir)
+        assert succeed("npx", "--no-install", "zmqnet", "check", cwd=mesh.dir) == succeed(
+            env.ZMQNET, "check", cwd=mesh.dir
+        )
         (mesh.dir / "like_jest.cjs").write_text(LIKE_JEST)
         assert succeed("node", "like_jest.cjs", cwd=mesh.dir, seconds=60) == "2 3\n"
 
@@ -134,6 +161,14 @@ def test_package():
         old = b'{"type": "schema", "format": 1, "version": 1, "fields": {}}\n{"type": "end"}'
         done = proc.run(*tool, "import", "app.cjs:App", "-", stdin=old, cwd=mesh.dir)
         assert done.code == 0 and "timers and tasks: 1" in done.err, done
-        assert '"name":"seen"' in succeed(package / "tools/main.mjs", "export", "Counter", "-", "--backup", "last.backup", cwd=mesh.dir)
+        assert '"name":"seen"' in succeed(
+            package / "tools/main.mjs",
+            "export",
+            "Counter",
+            "-",
+            "--backup",
+            "last.backup",
+            cwd=mesh.dir,
+        )
         if PORTABLE:
             check_portable(package, loaded)

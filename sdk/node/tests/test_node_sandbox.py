@@ -34,11 +34,15 @@ def check(program):
 
 
 def with_zod(program):
-    return check(f"const {{ z }} = await import({json.dumps(str(built.node_types() / 'zod/index.js'))});" + program)
+    return check(
+        f"const {{ z }} = await import({json.dumps(str(built.node_types() / 'zod/index.js'))});"
+        + program
+    )
 
 
 def test_a_value_is_preserved_or_refused():
-    check(r"""
+    check(
+        r"""
 const box = sandbox(define(() => ({ a: null, t: table() }), { commands: { echo: (args) => args } }));
 const kept = () => [NaN, -0, -Infinity, 1e21, 2n ** 70n, undefined, { a: undefined }, new Date(1), Buffer.from([255]), "\ud800\n",
     { $map: [] }, { $$set: { $date: 1 } }, { $$set: 1, $: 2 }, JSON.parse('{"__proto__": {"a": 1}}'), new Map([[NaN, new Set([1n])]]), { b: 1, a: 2 }];
@@ -71,11 +75,13 @@ for (const [value, message] of [
 }
 for (const value of [new Date(), NaN, 1n, new Map(), [undefined], Buffer.alloc(1)])
     assert.throws(() => box.echo({ value }), /TypeError: args.value.* JSON cannot carry/);
-""")
+"""
+    )
 
 
 def test_a_failure_changes_nothing_and_says_why():
-    program = check(r"""
+    program = check(
+        r"""
 const box = sandbox(withTable({}, (t) => ({ n: 0, i: index(t, ["a"]) })), { time: new Date(5000) });
 for (const [act, message] of [
     [() => null.x, /do has failed, and nothing was changed: TypeError: Cannot read/],
@@ -98,12 +104,17 @@ assert.throws(context, /zmqnet\/testing/);
 box.advance(250);
 assert.deepEqual([box.time, command(box, () => context().time)], [new Date(5250), new Date(5250)]);
 for (let i = 1; i <= 40; i++) command(box, (s) => (s.n = "x".repeat(1000 * i)));
-""")
-    assert [line[:25] for line in program.err.matching("has grown")] == ["S.n has grown to 16 KiB. ", "S.n has grown to 34 KiB. "]
+"""
+    )
+    assert [line[:25] for line in program.err.matching("has grown")] == [
+        "S.n has grown to 16 KiB. ",
+        "S.n has grown to 34 KiB. ",
+    ]
 
 
 def test_definitions_that_are_refused():
-    check(r"""
+    check(
+        r"""
 const refuses = (more, text) => assert.throws(() => service({ name: "A", state: () => ({}), ...more }), text);
 refuses({ commands: { async a() {} } }, /the command a is async/);
 refuses({ queries: { *a() {} } }, /the query a is async or a generator/);
@@ -122,27 +133,32 @@ refuses({ state: () => ({ a: { t: table() } }) }, /cannot be stored/);
 refuses({ state: () => ({ a: 1, b: 1 }), storedAs: { b: "a" } }, /both stored as a/);
 refuses({ args: { a: {} } }, /no such command, query or task/);
 refuses({ commands: { a() {} }, args: { a: {} } }, /must be a Standard Schema/);
-""")
+"""
+    )
 
 
 def test_keys_have_the_same_bytes_as_in_python():
-    check(f"""
+    check(
+        f"""
 import {{ encodePart }} from "./node_modules/zmqnet/service/layout.js";
 import {{ readStored }} from "./node_modules/zmqnet/service/values.js";
 for (const [value, isDescending, key] of readStored({json.dumps(pathlib.Path(__file__).with_name("service_keys.json").read_text())}))
     assert.equal(Buffer.from(encodePart(value, isDescending), "latin1").toString("hex"), key);
-""" + r"""
+"""
+        + r"""
 const sorted = [null, false, true, -Infinity, -(10n ** 30n), -1e21, -10, -9.5, -1e-9, 0, 5e-324, 1, 1.5, 2n, 10, 2 ** 60, Infinity,
     Buffer.from([]), Buffer.from([0]), "", "\0", "\x01", "a", "a\0", "\uffff", "\u{1f600}", new Date(-1), new Date(1)];
 const box = sandbox(withTable({}, (t) => ({ down: index(t, ["-key"]) })));
 command(box, (s) => [...sorted].reverse().forEach((key) => s.t.set(key, { key })));
 assert.deepEqual(look(box, (s) => [[...s.t.keys()], [...s.down.range({ reverse: true }).keys()]]), [sorted, sorted]);
-""")
+"""
+    )
 
 
 def test_tables_and_indexes_agree_with_a_model():
     """Also inside the command that makes the changes, with enough rows that some get setters, and after a refusal."""
-    check(r"""
+    check(
+        r"""
 let seed = 1;
 const below = (n) => (seed = (seed * 48271) % 2147483647) % n;
 const box = sandbox(withTable({}, (t) => ({ urgent: index(t, ["state", "-priority"]), owned: index(t, ["owner.name"]) })));
@@ -178,11 +194,13 @@ for (let round = 0; round < 40; round++) {
     else command(box, change), (model = changed);
     look(box, (s) => compare(s, model));
 }
-""")
+"""
+    )
 
 
 def test_loops_pages_and_unique_indexes():
-    check(r"""
+    check(
+        r"""
 const box = sandbox(withTable({}, (t) => ({ byN: index(t, ["n"]), byName: index(t, ["name"], { unique: true }) })));
 command(box, (s) => { for (let i = 0; i < 3000; i++) s.t.set(i, { n: i % 10 }); });
 command(box, (s) => { for (const row of s.byN.range()) (row.n += 100), s.byN.count(); });
@@ -213,11 +231,13 @@ command(box, (s) => ((s.t.get(0).name = "bob"), assert.equal(s.byName.count("bob
 assert.throws(() => command(box, (s) => s.t.set(9999, { name: "ada" })), { code: 409, text: "name must be unique in t, but two rows have 'ada'" });
 command(box, (s) => s.t.clear());
 assert.deepEqual(look(box, (s) => [s.t.size, s.byN.count(), s.byName.first()]), [0, 0, undefined]);
-""")
+"""
+    )
 
 
 def test_a_key_stores_results_and_refusals_but_not_failures():
-    check(r"""
+    check(
+        r"""
 const box = sandbox(define(() => ({ n: 0 })));
 const keyed = (key, act) => command(box.using({ key }), act);
 fails(() => keyed("a", (s) => s.n++ + null.x), /TypeError/);
@@ -239,11 +259,13 @@ for (const [reply, kept] of [["", 100000], ["x".repeat((1 << 20) - 50), 64]]) {
     assert.deepEqual([store.count("k", "l"), store.count("e", "f")], [kept, kept]);
     assert.ok(!findOutcome(store, name(1), 0) && findOutcome(store, name(2), 0));
 }
-""")
+"""
+    )
 
 
 def test_a_rollback_preserves_what_it_does_not_know():
-    check(r"""
+    check(
+        r"""
 const Old = withTable({}, () => ({ n: 0 }));
 const New = (b) => withTable({ defaults: { b, note: undefined } }, (t) => ({ n: 7, u: table(), byB: index(t, ["b", "a"]) }));
 const old = sandbox(Old);
@@ -277,11 +299,13 @@ const Unique = withTable({}, (t) => ({ i: index(t, ["a"], { unique: true }) }));
 assert.throws(() => old.upgrade(Unique), /the index i cannot be built: a must be unique in t, but two rows have 50/);
 command(old, (s) => s.t.delete(6));
 assert.equal(look(old.upgrade(Unique), (s) => s.i.count()), 5);
-""")
+"""
+    )
 
 
 def test_a_field_gets_a_default_only_while_it_has_no_index():
-    check(r"""
+    check(
+        r"""
 const release = (defaults) => withTable({ defaults }, (t) => ({ i: index(t, ["p"]) }));
 const old = sandbox(release());
 command(old, (s) => s.t.set(0, {}).set(1, {}).set(2, { p: 5 }));
@@ -291,11 +315,13 @@ assert.deepEqual(look(next, (s) => [...s.i.range().keys()]), [2, 0, 1]);
 const skipped = (s) => Array.from(s.i.range({ lt: 9 }).keys(), (key) => ((s.t.get(0).p = 9), key));
 assert.deepEqual(command(next, skipped), [2, 1]);
 assert.equal(command(next, (s) => (s.t.clear(), s.i.count())), 0);
-""")
+"""
+    )
 
 
 def test_a_migration_is_one_transaction():
-    check(r"""
+    check(
+        r"""
 const Old = withTable({}, () => ({ log: [], old: table() }));
 const New = (parse) => withTable({ defaults: { cents: 0 } }, () => ({ notes: table() }), { migrations: { 2() {
     [...removed(this, "log"), ...removed(this, "old").values()].forEach((note, i) => this.notes.set(i, note));
@@ -317,12 +343,14 @@ assert.deepEqual(look(next, (s) => [[...s.notes.values()], removed(s, "log"), re
 assert.throws(() => next.upgrade(Old), /has been migrated to version 2/);
 assert.throws(() => sandbox(Old).upgrade(withTable({}, () => ({}), { migrations: { 3() {} } })), /does not have migration 2/);
 assert.equal(look(sandbox(Corrected), () => context().version), 2);
-""")
+"""
+    )
 
 
 @pytest.mark.slow
 def test_schemas_check_arguments_and_commits_but_not_reads():
-    with_zod(r"""
+    with_zod(
+        r"""
 const Row = z.object({ n: z.number().min(0) });
 const release = (schema) => withTable({ schema }, () => ({}), {
     args: { put: z.object({ key: z.number(), n: z.number().default(1), more: z.array(z.object({})).optional() }),
@@ -343,4 +371,5 @@ assert.equal(command(stricter, (s) => s.t.get(1).n), 1);
 command(stricter, (s) => s.t.set(2, { n: 5, note: "only the schema names this field" }));
 box.put({ key: 2, n: 6 });
 assert.deepEqual(rows(stricter)[2], { n: 6, note: "only the schema names this field" });
-""")
+"""
+    )

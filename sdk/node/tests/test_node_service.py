@@ -40,12 +40,15 @@ const tea = { item: "tea" }, oneTea = { item: "tea", n: 1 };
 """
 
 # A process that evaluates each line of its input, and prints the result.
-WORKER = """
+WORKER = (
+    """
 import * as fs from "node:fs";
 import { createInterface } from "node:readline";
 import * as zmqnet from "zmqnet";
 const { Refused } = zmqnet;
-""" + SHOP + """
+"""
+    + SHOP
+    + """
 let s, load;
 const leaderships = [], watched = [];
 function startLoad() {
@@ -70,6 +73,7 @@ for await (const line of createInterface({ input: process.stdin })) {
     }
 }
 """
+)
 
 
 class Worker:
@@ -81,7 +85,11 @@ class Worker:
         self.proc.write(f"open({definition}, {options}).then((opened) => void (s = opened))\n")
 
     def _outcome(self):
-        wait_until(lambda: len(self.proc.out.all()) >= self._lines or self.proc.code is not None, 30, "an answer")
+        wait_until(
+            lambda: len(self.proc.out.all()) >= self._lines or self.proc.code is not None,
+            30,
+            "an answer",
+        )
         assert self.proc.code is None
         return json.loads(self.proc.out.all()[self._lines - 1])
 
@@ -125,8 +133,11 @@ def assert_once_each(results, total):
 
 # ---- one process ----
 
+
 def test_calls_without_any_setup():
-    run_alone(SHOP + """
+    run_alone(
+        SHOP
+        + """
 const Shop = shop(1, { commands: {
     crash() { this.stock.set("tea", 99); null.x; },
     keep() { globalThis.kept = this.stock; },
@@ -190,11 +201,14 @@ await assert.rejects(keyed("a").add({ item: "tea", n: 2 }), { code: 422 });
 await assert.rejects(keyed("b").add({ item: "tea", n: -101 }), { code: 409 });
 assert.equal(await s.left(tea), 101);
 await s.close();
-""")
+"""
+    )
 
 
 def test_no_entry_stops_a_replica():
-    run_alone(SHOP + r"""
+    run_alone(
+        SHOP
+        + r"""
 const s = await open(shop(1, { commands: { raise({ what }) {
     const { proxy, revoke } = Proxy.revocable({}, {});
     revoke();
@@ -240,22 +254,28 @@ assert.equal(await s.add(JSON.parse(nested(190))), 1);
 assert.equal(await s.add(oneTea), 2);
 await s.client.backup("last.backup");
 await s.close();
-""")
+"""
+    )
 
 
 def test_text_of_any_length_is_stored_and_returned_unchanged():
     """The addon takes short values as strings, and passes a request as a string if it is ASCII."""
-    run_alone(SHOP + """
+    run_alone(
+        SHOP
+        + """
 const swap = function ({ text }) { return ([text, this.text] = [this.text, text])[0]; };
 const s = await open(shop(1, { fields: { text: "" }, commands: { swap } }), { timeout: 60000 });
 const texts = ["", ...["a", "\\u20ac"].flatMap((c) => [1, 1363, 1364, 1365, 4094, 4095].map((n) => c.repeat(n))), ""];
 for (let i = 1; i < texts.length; i++) assert.equal(await s.swap({ text: texts[i] }), texts[i - 1]);
 await s.close();
-""")
+"""
+    )
 
 
 def test_a_backup_has_the_records_and_the_keys():
-    run_alone(SHOP + """
+    run_alone(
+        SHOP
+        + """
 let s = await open(shop(), { timeout: 60000 });
 await s.using({ key: "k" }).add(oneTea);
 await s.client.backup("last.backup");
@@ -263,21 +283,27 @@ await s.close();
 s = await open(shop(2), { timeout: 60000, dataDir: "restored", restore: "last.backup" });
 assert.deepEqual([await s.using({ key: "k" }).add(oneTea), await s.news()], [1, [0, 1]]);
 await s.close();
-""")
+"""
+    )
 
 
 def test_a_full_store_refuses_to_grow():
-    run_alone(SHOP + """
+    run_alone(
+        SHOP
+        + """
 const s = await open(shop(1, { commands: { fill() { for (let i = 0; i < 9999; i++) this.stock.set(`${i}`, i); } } }),
                      { timeout: 60000, recordsBytesMax: 100000 });
 await assert.rejects(s.fill(), (error) => error instanceof Failed && error.kind === "ENOSPACE" && /limit/.test(error.message));
 assert.equal(await s.add(oneTea), 1);
 await s.close();
-""")
+"""
+    )
 
 
 def test_a_closed_watch_is_cancelled_at_the_replica():
-    run_alone(SHOP + """
+    run_alone(
+        SHOP
+        + """
 const s = await open(shop(), { timeout: 60000 });
 const held = async (n) => until(async () => (await s.client.status("solo")).logs[0].heldQueries === n);
 const stop = new AbortController();
@@ -291,11 +317,14 @@ await held(100);
 await Promise.all(watches.map((watch) => watch.return()));
 await held(0);
 await s.close();
-""")
+"""
+    )
 
 
 def test_a_renamed_service_and_another_one_with_the_same_name():
-    run_alone(SHOP + """
+    run_alone(
+        SHOP
+        + """
 let s = await open(shop(), { timeout: 60000 });
 await s.add(oneTea);
 await assert.rejects(open(service({ name: "Shop", state: () => ({ sent: 0 }) })), /Shop shares no field with the stored data/);
@@ -306,12 +335,15 @@ await assert.rejects(open(Store, { dataDir: "shop.data" }), /has the data of the
 s = await open(Store, { timeout: 60000, program: "Shop" });
 assert.deepEqual([await s.left(tea), (await s.client.status("solo")).logs[0].name], [1, "Shop"]);
 await s.close();
-""")
+"""
+    )
 
 
 def test_a_hot_reload_runs_the_latest_definition():
     """The text of the definition is the same, and the old handle is never closed."""
-    run_alone(SHOP + """
+    run_alone(
+        SHOP
+        + """
 const load = (edition) => open(shop(1, { queries: { edition: () => edition } }), { timeout: 60000 });
 const handles = [];
 for (const edition of [1, 2, 3]) {
@@ -319,12 +351,16 @@ for (const edition of [1, 2, 3]) {
     assert.deepEqual([await handles.at(-1).add(oneTea), await handles.at(-1).edition(), await handles[0].edition()], [edition, edition, edition]);
 }
 await Promise.all(handles.map((handle) => handle.close()));
-""")
+"""
+    )
 
 
 def test_what_open_refuses_or_waits_for():
     with Mesh(3, run=0) as mesh:
-        run(mesh, SHOP + """
+        run(
+            mesh,
+            SHOP
+            + """
 import { createServer } from "node:net";
 const Shop = shop();
 await assert.rejects(open(Shop, { peers: "missing.json" }), /missing.json/);
@@ -343,10 +379,18 @@ await block(zmqnet.readPeers("shop.data/peers.json").replicas[0].port);
 s = await open(Shop, { timeout: 60000 });
 assert.deepEqual([await s.left(tea), await caller.left(tea)], [1, 1]);
 await s.close();
-""")
+""",
+        )
 
 
-@pytest.mark.parametrize("end", ["process.kill(process.pid, 'SIGKILL')", "process.kill(process.pid, 'SIGUSR2')", "process.exit()"])
+@pytest.mark.parametrize(
+    "end",
+    [
+        "process.kill(process.pid, 'SIGKILL')",
+        "process.kill(process.pid, 'SIGUSR2')",
+        "process.exit()",
+    ],
+)
 def test_changed_code_starts_however_the_old_process_has_ended(end):
     with Mesh(1, run=0) as mesh:
         first = Worker(mesh).opened()
@@ -357,7 +401,10 @@ def test_changed_code_starts_however_the_old_process_has_ended(end):
 
 def test_a_process_that_exits_inside_a_command_commits_none_of_it():
     with Mesh(1, run=0) as mesh:
-        first = Worker(mesh, "shop(1, { commands: { quit() { this.stock.set('tea', this.stock.size + 9).size; process.exit(3); } } })").opened()
+        first = Worker(
+            mesh,
+            "shop(1, { commands: { quit() { this.stock.set('tea', this.stock.size + 9).size; process.exit(3); } } })",
+        ).opened()
         first.proc.write("s.quit()\n")
         assert first.proc.wait(30) == 3
         assert Worker(mesh).opened()("s.left(tea)") == 0
@@ -365,27 +412,35 @@ def test_a_process_that_exits_inside_a_command_commits_none_of_it():
 
 # ---- workers ----
 
+
 @pytest.mark.slow
 @pytest.mark.limit(120)
 @pytest.mark.parametrize("first", ["main", "thread"])
 def test_a_worker_thread_with_later_code_of_its_own_yields_to_a_main_thread(first):
     """As when a bundler makes one file for the main thread and another one for the workers."""
+
     def open_in_main():
         main("open(defined, { timeout: 120000 }).then((opened) => void (s = opened))")
 
     with Mesh(1, run=0) as mesh:
-        (mesh.dir / "thread.mjs").write_text('import * as zmqnet from "zmqnet";' + SHOP + """
+        (mesh.dir / "thread.mjs").write_text(
+            'import * as zmqnet from "zmqnet";'
+            + SHOP
+            + """
 const s = await open(shop(), { timeout: 120000 });
 console.log(await s.add(oneTea));
 for await (const n of s.watch.left(tea)) if (n === 2) break;
 while (!s.isReplica) await new Promise((resolve) => setTimeout(resolve, 5));
 console.log("the thread is the replica");
-""")
+"""
+        )
         main = Worker(mesh, dataDir="unused").opened()
         main("s.close().then(() => void (globalThis.defined = shop()))")
         if first == "main":
             open_in_main()
-        pool = start(mesh, 'import { Worker } from "node:worker_threads"; new Worker("./thread.mjs");')
+        pool = start(
+            mesh, 'import { Worker } from "node:worker_threads"; new Worker("./thread.mjs");'
+        )
         wait_until(pool.out.all, 30, "the thread has made a call")
         if first == "thread":
             open_in_main()
@@ -393,20 +448,29 @@ console.log("the thread is the replica");
         holds_for(lambda: main("s.isReplica"), 1, "the main thread keeps the replica")
         assert main("s.add(oneTea)") == 2
         main.stop()
-        wait_until(lambda: pool.out.matching("the thread is the replica"), 30, "the thread takes over")
+        wait_until(
+            lambda: pool.out.matching("the thread is the replica"), 30, "the thread takes over"
+        )
 
 
 @pytest.mark.slow
 def test_a_worker_thread_runs_the_replica_unless_a_main_thread_does():
     with Mesh(1, run=0) as mesh:
-        (mesh.dir / "thread.mjs").write_text("""
+        (mesh.dir / "thread.mjs").write_text(
+            """
 import { parentPort } from "node:worker_threads";
-import * as zmqnet from "zmqnet";""" + SHOP + """
+import * as zmqnet from "zmqnet";"""
+            + SHOP
+            + """
 const s = await open(shop(), { timeout: 60000 });
 parentPort.postMessage([await s.add(oneTea), s.isReplica]);
 parentPort.on("message", () => {});
-""")
-        run(mesh, SHOP + """
+"""
+        )
+        run(
+            mesh,
+            SHOP
+            + """
 import { Worker } from "node:worker_threads";
 for (const n of [1, 2]) {
     const thread = new Worker("./thread.mjs");
@@ -418,7 +482,8 @@ const thread = new Worker("./thread.mjs");
 assert.deepEqual(await once(thread, "message"), [[3, false]]);
 await thread.terminate();
 await s.close();
-""")
+""",
+        )
 
 
 @pytest.mark.slow
@@ -440,7 +505,9 @@ def test_calls_watches_and_the_leaders_task_survive_a_takeover():
         assert_once_each(results, second("s.left(tea)"))
         second.wait(f"watched.at(-1) === {len(results)}")
         assert second("watched") == sorted(set(second("watched")))
-        assert second("s.close().then(() => leaderships.map(({ signal }) => signal.aborted))") == [True]
+        assert second("s.close().then(() => leaderships.map(({ signal }) => signal.aborted))") == [
+            True
+        ]
 
 
 @pytest.mark.slow
@@ -449,8 +516,12 @@ def test_a_call_without_an_answer_ends_at_its_timeout_or_at_close():
         replica, caller = Worker(mesh).opened(), Worker(mesh, replica=False).opened()
         caller("s.add(oneTea)")
         replica.proc.pause()
-        caller("void (load = s.using({ timeout: 300000 }).add(oneTea).catch((error) => error.name))")
-        assert caller.attempt("s.using({ timeout: 300 }).add(oneTea)")["error"].startswith(("Unknown", "NeverSent"))
+        caller(
+            "void (load = s.using({ timeout: 300000 }).add(oneTea).catch((error) => error.name))"
+        )
+        assert caller.attempt("s.using({ timeout: 300 }).add(oneTea)")["error"].startswith(
+            ("Unknown", "NeverSent")
+        )
         assert caller("s.close().then(() => load)") in ("Unknown", "NeverSent", "MeshError")
 
 
@@ -490,7 +561,9 @@ def test_new_code_that_is_gone_before_it_was_ready_leaves_the_replica_to_the_old
 @pytest.mark.limit(120)
 def test_cluster():
     """The primary opens first, and calls throughout. Each worker that becomes the replica is killed."""
-    run_alone(SHOP + """
+    run_alone(
+        SHOP
+        + """
 import cluster from "node:cluster";
 const s = await open(shop(), { timeout: 120000 });
 if (cluster.isWorker) {
@@ -517,10 +590,12 @@ isOn = false;
 await load;
 assert.deepEqual(results.sort((a, b) => a - b), Array.from({ length: await s.left(tea) }, (_, i) => i + 1));
 await s.close();
-""")
+"""
+    )
 
 
 # ---- three replicas ----
+
 
 def log_of(mesh, name):
     return mesh.view(name)["logs"][0]
@@ -538,7 +613,10 @@ def test_rolling_deploy():
         misreading = "service({ name: 'Shop', state: () => ({ stock: new Map() }) })"
         assert "Shop.stock is stored as a table" in member(mesh, "alpha", misreading).refusal()
         assert workers["alpha"]("s.isReplica")
-        assert "with code 501" in mesh.zmqnet("send", "--ordered", "-t", "60s", '{"call": "clear"}').err
+        assert (
+            "with code 501"
+            in mesh.zmqnet("send", "--ordered", "-t", "60s", '{"call": "clear"}').err
+        )
 
         for name in mesh.names:
             workers[name].stop()
@@ -561,7 +639,11 @@ def test_rolling_deploy():
         assert news == [news[0]] * 3 and calls > 0 and opened + calls == len(results)
         assert caller("s.clear()") is None
         assert not any(log_of(mesh, name)["diverged_index"] for name in mesh.names)
-        assert not [line for worker in everyone for line in worker.proc.err.matching("differ|diverg|has failed")]
+        assert not [
+            line
+            for worker in everyone
+            for line in worker.proc.err.matching("differ|diverg|has failed")
+        ]
 
 
 @pytest.mark.slow
@@ -593,19 +675,29 @@ def test_a_migration_that_throws_changes_nothing_and_is_reported():
         broken = "shop(2, { migrations: { 2() { this.stock.clear(); this.stock.size; throw new RangeError('n/a'); } } })"
         deploy(broken, *mesh.names)
         for done in mesh.zmqnet("status"), mesh.zmqnet("wait", "--log", "-t", "3s"):
-            assert done.code != 0 and "migration 2 has failed, and nothing was changed: RangeError: n/a" in done.out + done.err, done
+            assert (
+                done.code != 0
+                and "migration 2 has failed, and nothing was changed: RangeError: n/a"
+                in done.out + done.err
+            ), done
         assert workers["alpha"]("s.add(oneTea)") == 2
         deploy("shop()", "bravo")
         assert mesh.zmqnet("wait", "--log", "-t", "60s", seconds=70).code == 0
         deploy("shop(2)", *mesh.names)
-        assert workers["alpha"]("s.news()") == [0, 2] and mesh.zmqnet("wait", "--log", "-t", "60s", seconds=70).code == 0
+        assert (
+            workers["alpha"]("s.news()") == [0, 2]
+            and mesh.zmqnet("wait", "--log", "-t", "60s", seconds=70).code == 0
+        )
 
 
 @pytest.mark.slow
 @pytest.mark.limit(120)
 def test_growth_from_one_to_three():
     with Mesh(3, run=0, keyed=True) as mesh:
-        for earlier in "shop(1, { commands: { old() {} } })", "shop(1, { commands: { old: () => 1 }, fields: { a: 1 } })":
+        for earlier in (
+            "shop(1, { commands: { old() {} } })",
+            "shop(1, { commands: { old: () => 1 }, fields: { a: 1 } })",
+        ):
             solo = Worker(mesh, earlier).opened()
             solo("s.old()")
             solo.stop()
@@ -616,7 +708,11 @@ def test_growth_from_one_to_three():
         others = [member(mesh, name) for name in ("bravo", "charlie")]
         for worker in alpha, *others:
             worker.opened()
-        wait_until(lambda: [m["role"] for m in log_of(mesh, "alpha")["members"]] == ["member"] * 3, 30, "three members")
+        wait_until(
+            lambda: [m["role"] for m in log_of(mesh, "alpha")["members"]] == ["member"] * 3,
+            30,
+            "three members",
+        )
         assert mesh.zmqnet("wait", "-t", "60s", seconds=60).code == 0
         assert not any(log_of(mesh, name)["diverged_index"] for name in mesh.names)
         alpha.proc.kill()
@@ -667,7 +763,9 @@ with zmqnet.open(Shop, "peers.json", *sys.argv[1:], timeout=120) as shop:
 def test_calls_across_languages(server):
     with Mesh(1, run=0, keyed=True) as mesh:
         definition = "shop(1, { commands: { crash() { null.x; } } })"
-        node = Worker(mesh, definition, peers="peers.json", **({"name": "alpha"} if server == "node" else {}))
+        node = Worker(
+            mesh, definition, peers="peers.json", **({"name": "alpha"} if server == "node" else {})
+        )
         other = python.start(mesh, PYTHON_SHOP, *(["alpha"] if server == "python" else []))
         node.opened()
         wait_until(lambda: other.out.all() or other.code is not None, 30, "Python has called")
@@ -675,8 +773,13 @@ def test_calls_across_languages(server):
 
         assert node("s.using({ key: 'first' }).add({ n: 3, item: 'té' })") == 3
         assert node.attempt("s.add({ item: 'té', n: -4 })") == {"error": "409: sold out"}
-        assert node.attempt("s.crash()")["error"].startswith("Failed: crash has failed, and nothing was changed")
-        assert mesh.zmqnet("send", "--ordered", '{"call": "add", "args": {"item": "té", "n": 2}}').code == 0
+        assert node.attempt("s.crash()")["error"].startswith(
+            "Failed: crash has failed, and nothing was changed"
+        )
+        assert (
+            mesh.zmqnet("send", "--ordered", '{"call": "add", "args": {"item": "té", "n": 2}}').code
+            == 0
+        )
         assert mesh.zmqnet("query", '{"call": "left", "args": {"item": "té"}}').json == 5
         assert node("s.watch.left({ item: 'té' }).next()")["value"] == 5
 
@@ -718,12 +821,16 @@ with zmqnet.open(Jobs, timeout=120) as jobs:
 @pytest.mark.slow
 def test_both_languages_have_the_same_records():
     with Mesh(1, run=0) as mesh:
+
         def run_python(priority):
             program = python.start(mesh, PYTHON_JOBS, priority)
             assert program.wait(60) == 0, program.err.text()
             return program.out.all()
+
         assert run_python("-3") == ["[1] [1, 2]"]
-        run(mesh, """
+        run(
+            mesh,
+            """
 const { index, open, service, table } = zmqnet;
 const s = await open(service({
     name: "Jobs",
@@ -739,5 +846,6 @@ const s = await open(service({
 assert.deepEqual([await s.using({ key: "k" }).submit({ priority: 10 }), await s.submit({ priority: 2 })], [[1], [1, 3, 2]]);
 assert.equal(JSON.parse((await s.client.read('{"schema": null}')).reply).last_index_id, 1);
 await s.close();
-""")
+""",
+        )
         assert run_python("0") == ["[1] [1, 3, 4, 2]"]

@@ -87,12 +87,20 @@ def mesh():
     with Mesh(1, run=0) as mesh:
         (mesh.dir / "peers.json").unlink()
         (mesh.dir / "node_modules").symlink_to(built.package_node().parent)
-        (mesh.dir / "app.mjs").write_text(APP.replace("ZOD", str(built.node_types() / "zod/index.js")).replace("PORT", str(ports.take(1)[0])))
+        (mesh.dir / "app.mjs").write_text(
+            APP.replace("ZOD", str(built.node_types() / "zod/index.js")).replace(
+                "PORT", str(ports.take(1)[0])
+            )
+        )
         yield mesh
 
 
 def tool(mesh, *args, language="node", code=0, **more):
-    command = [built.package_node() / "tools/main.mjs"] if language == "node" else [sys.executable, "-m", "zmqnet"]
+    command = (
+        [built.package_node() / "tools/main.mjs"]
+        if language == "node"
+        else [sys.executable, "-m", "zmqnet"]
+    )
     environment = python.ENVIRONMENT | {"PATH": f"{env.BUILD}:{os.environ['PATH']}"}
     done = proc.run(*command, *args, cwd=mesh.dir, extra_env=environment, seconds=60, **more)
     assert done.code == code, done
@@ -105,11 +113,16 @@ def ready(program):
 
 def fill(mesh, language="node"):
     """Returns the two suspended tasks."""
-    ready(mesh.spawn("node", "app.mjs", "first", "fill") if language == "node" else python.start(mesh, IN_PYTHON))
+    ready(
+        mesh.spawn("node", "app.mjs", "first", "fill")
+        if language == "node"
+        else python.start(mesh, IN_PYTHON)
+    )
 
     def suspended():
         items = tool(mesh, "work", "App", "--data", "first", "--json").jsons
         return len(items) == 2 and items
+
     return wait_until(suspended, 30, "both tasks are suspended")
 
 
@@ -118,9 +131,17 @@ def fill(mesh, language="node"):
 @pytest.mark.parametrize("language, other", [("node", "python"), ("python", "node")])
 def test_the_tools_of_both_languages_agree(mesh, language, other):
     def run(subcommand, *args, language=other, **more):
-        return tool(mesh, subcommand, "App", *args, "--data", "first", language=language, **more).out
+        return tool(
+            mesh, subcommand, "App", *args, "--data", "first", language=language, **more
+        ).out
+
     first, _ = fill(mesh, language)
-    for args in ["work"], ["work", "--state", "any"], ["work", "--state", "pending", "--json"], ["export", "-"]:
+    for args in (
+        ["work"],
+        ["work", "--state", "any"],
+        ["work", "--state", "pending", "--json"],
+        ["export", "-"],
+    ):
         assert run(*args) == run(*args, language=language) != ""
     run("retry", code=2)
     run("retry", "--call", "typo", code=1)
@@ -128,7 +149,11 @@ def test_the_tools_of_both_languages_agree(mesh, language, other):
     assert run("discard", first["id"]) == "1 discarded\n"
     (mesh.dir / "fixed").touch()
     assert run("retry", "--all") == "1 will be retried\n"
-    wait_until(lambda: run("work", "--call", "send") == "send has no timers or tasks\n", 30, "the task has run")
+    wait_until(
+        lambda: run("work", "--call", "send") == "send has no timers or tasks\n",
+        30,
+        "the task has run",
+    )
     assert run("discard", "--all") == "0 discarded\n" != run("discard", "--all", "--state", "any")
 
 
@@ -145,7 +170,10 @@ def test_an_import_restores_what_was_exported(mesh):
     for directory in "new", "running":
         ready(mesh.spawn("node", "app.mjs", directory))
     load = "import", "app.mjs:App", "-", "--data", "running"
-    assert "is incomplete" in tool(mesh, *load, stdin=exported.removesuffix('{"type":"end"}\n').encode(), code=1).err
+    assert (
+        "is incomplete"
+        in tool(mesh, *load, stdin=exported.removesuffix('{"type":"end"}\n').encode(), code=1).err
+    )
     assert "the input is empty" in tool(mesh, *load, code=1).err
     tool(mesh, *load, stdin=exported.encode())
     for directory in "new", "running":
@@ -157,19 +185,33 @@ def test_an_import_restores_what_was_exported(mesh):
 def test_an_invalid_file_changes_nothing(mesh):
     def row(key, value, table="users"):
         return json.dumps({"type": "row", "table": table, "key": key, "value": value}).encode()
-    first = b"\xef\xbb\xbf" + row(1, {"name": "ada", "born": {"$date": "1815-12-10T12:00:00+01:00"}}) + b"\r\n\n"
+
+    first = (
+        b"\xef\xbb\xbf"
+        + row(1, {"name": "ada", "born": {"$date": "1815-12-10T12:00:00+01:00"}})
+        + b"\r\n\n"
+    )
     for line, problem in (
-        (b"{", "not valid JSON"), (b'"\xff"', "not valid UTF-8"), (b'{"type": "task", "call": "sned"}', "has no task sned"),
+        (b"{", "not valid JSON"),
+        (b'"\xff"', "not valid UTF-8"),
+        (b'{"type": "task", "call": "sned"}', "has no task sned"),
         (b'{"type": "timer", "call": "tick", "due": "2030-01-01T12:00:00"}', "must be a time"),
-        (row(2, {"name": 1}), "users[2].name is not valid"), (row(2, {"name": "", "nmae": ""}), "users[2].nmae does not exist"),
-        (row(1, {"name": "bob"}), "appears twice"), (row(2, {"name": "ada"}), "must be unique"),
-        (row(2**53 + 1, 0, "any"), "would be rounded"), (row("\ud800", 0, "any"), "surrogate"), (row(1, 0, "__proto__"), "has no table"),
-        (row(1, {"$date": "2030-02-30T00:00:00Z"}, "any"), "must be a time"), (row(1, {"$bigint": 1.5}, "any"), "string of digits"),
+        (row(2, {"name": 1}), "users[2].name is not valid"),
+        (row(2, {"name": "", "nmae": ""}), "users[2].nmae does not exist"),
+        (row(1, {"name": "bob"}), "appears twice"),
+        (row(2, {"name": "ada"}), "must be unique"),
+        (row(2**53 + 1, 0, "any"), "would be rounded"),
+        (row("\ud800", 0, "any"), "surrogate"),
+        (row(1, 0, "__proto__"), "has no table"),
+        (row(1, {"$date": "2030-02-30T00:00:00Z"}, "any"), "must be a time"),
+        (row(1, {"$bigint": 1.5}, "any"), "string of digits"),
     ):
         done = tool(mesh, "import", "app.mjs:App", "-", stdin=first + line, code=1)
         assert "line 3" in done.err and problem in done.err, done
     assert not (mesh.dir / "first").exists()
-    done = tool(mesh, "import", "app.mjs:App", "-", stdin=first + b'{"type": "task", "call": "send"}')
+    done = tool(
+        mesh, "import", "app.mjs:App", "-", stdin=first + b'{"type": "task", "call": "send"}'
+    )
     assert "rows: 1, fields: 0, timers and tasks: 1" in done.err and "has failed" not in done.err
 
 
@@ -177,15 +219,32 @@ def test_an_invalid_file_changes_nothing(mesh):
 @pytest.mark.limit(120)
 def test_an_import_fills_in_defaults_and_a_child_of_the_module_opens_nothing(mesh):
     app = mesh.dir / "app.mjs"
-    app.write_text(app.read_text().replace("born:", 'plan: z.object({ days: z.number().default(7) }), role: z.string().default("guest"), born:', 1))
-    (mesh.dir / "child.mjs").write_text("""import { open, service } from "zmqnet";
-        await (await open(service({ name: "Child", state: () => ({ n: 0 }) }))).close();""")
-    (mesh.dir / "parent.mjs").write_text('(await import("node:child_process")).spawnSync("node", ["child.mjs"]); await import("./app.mjs");')
+    app.write_text(
+        app.read_text().replace(
+            "born:",
+            'plan: z.object({ days: z.number().default(7) }), role: z.string().default("guest"), born:',
+            1,
+        )
+    )
+    (mesh.dir / "child.mjs").write_text(
+        """import { open, service } from "zmqnet";
+        await (await open(service({ name: "Child", state: () => ({ n: 0 }) }))).close();"""
+    )
+    (mesh.dir / "parent.mjs").write_text(
+        '(await import("node:child_process")).spawnSync("node", ["child.mjs"]); await import("./app.mjs");'
+    )
     row = {"type": "row", "table": "users", "key": 1, "value": {"name": "ada", "plan": {}}}
-    assert "keep their defaults: note" in tool(mesh, "import", "parent.mjs:App", "-", stdin=json.dumps(row).encode()).err
+    assert (
+        "keep their defaults: note"
+        in tool(mesh, "import", "parent.mjs:App", "-", stdin=json.dumps(row).encode()).err
+    )
     assert not (mesh.dir / "child.data").exists()
     ready(mesh.spawn("node", "app.mjs", "first"))
-    assert tool(mesh, "export", "app.mjs:App", "-").jsons[1]["value"] == {"name": "ada", "plan": {"days": 7}, "role": "guest"}
+    assert tool(mesh, "export", "app.mjs:App", "-").jsons[1]["value"] == {
+        "name": "ada",
+        "plan": {"days": 7},
+        "role": "guest",
+    }
 
 
 @pytest.mark.slow
@@ -195,7 +254,15 @@ def test_rehearse(mesh):
     done = tool(mesh, "rehearse", "app.mjs:Broken", "last.backup", code=1)
     assert "the deploy would fail: migration 2 has failed" in done.err and "app.mjs:" in done.err
     done = tool(mesh, "rehearse", "app.mjs:Unfit", "last.backup", code=1)
-    assert 'users["é"].age is not valid' in done.out and "its tasks would wait (2 are stored)" in done.out
+    assert (
+        'users["é"].age is not valid' in done.out
+        and "its tasks would wait (2 are stored)" in done.out
+    )
     assert "cannot be read" in tool(mesh, "rehearse", "app.mjs:Next", "app.mjs", code=1).err
-    for wrong in ["App"], ["app.mjs:Missing"], ["app.mjs:Next", "--program", "Other"], ["app.mjs:Next", "--all"]:
+    for wrong in (
+        ["App"],
+        ["app.mjs:Missing"],
+        ["app.mjs:Next", "--program", "Other"],
+        ["app.mjs:Next", "--all"],
+    ):
         tool(mesh, "rehearse", *wrong, "last.backup", code=2)

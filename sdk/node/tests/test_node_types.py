@@ -12,7 +12,9 @@ from support import env, pages, proc
 SUFFIXES = {"js": ".mjs", "javascript": ".mjs", "ts": ".mts", "typescript": ".mts"}
 PAGES = ("*.md", "docs/**/*.md", "sdk/*/*.md", "examples/**/*.md", "deploy/**/*.md")
 # Their diffs change a file of another page.
-BUILDS_ON = {"docs/guides/upgrades.md": ("docs/guides/state-machine-node.md", "stock.mjs", "stock2.mjs")}
+BUILDS_ON = {
+    "docs/guides/upgrades.md": ("docs/guides/state-machine-node.md", "stock.mjs", "stock2.mjs")
+}
 
 
 def write_programs(page, directory):
@@ -34,20 +36,47 @@ def write_programs(page, directory):
 @pytest.mark.slow
 @pytest.mark.limit(120)
 def test_types(tmp_path):
-    shutil.copytree(env.ROOT / "sdk/node", tmp_path / "node_modules/zmqnet", ignore=shutil.ignore_patterns("node_modules"))
+    shutil.copytree(
+        env.ROOT / "sdk/node",
+        tmp_path / "node_modules/zmqnet",
+        ignore=shutil.ignore_patterns("node_modules"),
+    )
     for name in "@types", "undici-types", "zod":
         shutil.copytree(built.node_types() / name, tmp_path / "node_modules" / name)
     (tmp_path / "package.json").write_text('{"type": "module"}')
 
     programs = tmp_path / "programs"
-    found = {str(page.relative_to(env.ROOT)) for pattern in PAGES for page in env.ROOT.glob(pattern)
-             if "node_modules" not in page.parts and write_programs(page, programs / page.relative_to(env.ROOT))}
-    assert {"sdk/node/README.md", "docs/tutorials/node.md", "docs/guides/services-node.md",
-            "docs/guides/watch.md", *BUILDS_ON} <= found
+    found = {
+        str(page.relative_to(env.ROOT))
+        for pattern in PAGES
+        for page in env.ROOT.glob(pattern)
+        if "node_modules" not in page.parts
+        and write_programs(page, programs / page.relative_to(env.ROOT))
+    }
+    assert {
+        "sdk/node/README.md",
+        "docs/tutorials/node.md",
+        "docs/guides/services-node.md",
+        "docs/guides/watch.md",
+        *BUILDS_ON,
+    } <= found
     for path in env.ROOT.glob("tests/interop/node_*types.ts"):
         shutil.copy(path, programs)
 
-    done = proc.run(built.node_types() / ".bin/tsc", "--strict", "--noEmit", "--allowJs", "--checkJs",
-                    "--module", "node16", "--target", "es2022", "--lib", "es2022", *programs.rglob("*.*s"),
-                    cwd=tmp_path, seconds=100)
+    done = proc.run(
+        built.node_types() / ".bin/tsc",
+        "--strict",
+        "--noEmit",
+        "--allowJs",
+        "--checkJs",
+        "--module",
+        "node16",
+        "--target",
+        "es2022",
+        "--lib",
+        "es2022",
+        *programs.rglob("*.*s"),
+        cwd=tmp_path,
+        seconds=100,
+    )
     assert done.code == 0, done.out

@@ -35,8 +35,11 @@ const patient = { timeout: 60000 };
 
 # ---- in a sandbox ----
 
+
 def test_timers():
-    check(BELLS + r"""
+    check(
+        BELLS
+        + r"""
 const box = sandbox(bells({ commands: {
     refuse() { this.rung.set("refused", 1); throw new Refused(409); },
     again({ n }) { this.rung.set("at", context().time.toISOString()); if (n) setTimer("again", 1000, "again", { n: n - 1 }); },
@@ -76,11 +79,14 @@ assert.deepEqual([box.rung().tick, box.work()], [3, []]);
 for (const wrong of [{ periodic: { rung: 1000 } }, { periodic: { ring: 1 } }, { tasks: { ring() {} } }, { tasks: { a: {} } },
                      { tasks: { a: { run() {}, retries: 1 } } }, { tasks: { a: { run() {}, concurrency: 0 } } }])
     assert.throws(() => bells(wrong), TypeError);
-""")
+"""
+    )
 
 
 def test_tasks():
-    with_zod(BELLS + """
+    with_zod(
+        BELLS
+        + """
 const attempts = [], down = new Error("down");
 const tasks = {
     async send({ id }, task) { await null; await task.service.using({ key: task.id }).ring({ id }); },
@@ -109,29 +115,39 @@ assert.throws(() => box.advance(), /Await its result/);
 await advancing;
 assert.deepEqual(box.rung(), { new: 1, sent: 1 });
 assert.deepEqual(box.work().map((item) => [item.state, item.failures]), [["suspended", 3], ["suspended", 1]]);
-""")
+"""
+    )
 
 
 def test_a_sandbox_keeps_many_rows_in_order():
-    check("""
+    check(
+        """
 const box = sandbox(withTable()), all = [...Array(5000).keys()], isKept = (n) => n > 1200 && (n < 2000 || n > 4000);
 command(box, (s) => all.forEach((n) => s.t.set((n * 7919) % 5000, 0)));
 command(box, (s) => all.forEach((n) => isKept(n) || s.t.delete(n)));
 assert.deepEqual(look(box, (s) => [[...s.t.keys()], [...s.t.range({ reverse: true }).keys()], s.t.count({ gte: 1990, lte: 4900 })]),
                  [all.filter(isKept), all.filter(isKept).reverse(), 910]);
-""")
+"""
+    )
 
 
 def test_the_example_of_the_guide():
-    text, = (block.text for block in blocks("guides/services-node.md") if block.section == "Timers and tasks")
+    (text,) = (
+        block.text
+        for block in blocks("guides/services-node.md")
+        if block.section == "Timers and tasks"
+    )
     without_types = re.sub(r"(?<=\}): \{.*?\}|<number, string>", "", text)
     assert run_alone(without_types).out.all()[0] == "confirmed expired"
 
 
 # ---- in real processes ----
 
+
 def test_timeouts_and_concurrency():
-    run_alone(BELLS + """
+    run_alone(
+        BELLS
+        + """
 let release, reason, runningN = 0, mostN = 0;
 const gate = new Promise((resolve) => (release = resolve));
 const s = await open(bells({ tasks: {
@@ -147,11 +163,14 @@ assert.equal(mostN, 2);
 assert.match((await list(s, "suspended"))[0].error, /^TimeoutError: .* 0.05 s/);
 assert.ok(!reason || reason.name === "TimeoutError"); // a stall may interrupt the task before it waits
 await s.close();
-""")
+"""
+    )
 
 
 def test_paused_work_waits_and_then_drains_a_full_store():
-    run_alone(BELLS + """
+    run_alone(
+        BELLS
+        + """
 const sent = new Set();
 const Bells = bells({ commands: { nothing() {} },
                       tasks: { send: (_, { id }) => sent.add(id), bad: { attempts: 1, run() { throw new Error("x".repeat(400)); } } } });
@@ -172,13 +191,16 @@ await drained(s);
 await assert.rejects(within(s, () => enqueue("send")), zmqnet.Failed);
 assert.deepEqual([sent.size, (await list(s, "suspended")).map((item) => item.call)], [300, ["bad"]]);
 await s.close();
-""")
+"""
+    )
 
 
 @pytest.mark.slow
 @pytest.mark.limit(120)
 def test_endless_loops_are_interrupted():
-    run_alone(BELLS + """
+    run_alone(
+        BELLS
+        + """
 let kept, signal;
 const s = await open(bells({
     commands: { spin() { kept = this; this.rung.set("spun", 1); for (;;) try { [...this.rung]; } catch {} } },
@@ -197,13 +219,17 @@ await within(s, () => enqueue("wait"));
 await until(() => signal);
 await s.close();
 assert.ok(signal.aborted);
-""")
+"""
+    )
 
 
 @pytest.mark.slow
 @pytest.mark.limit(180)
 def test_only_work_that_kills_its_process_is_suspended():
-    program = PREAMBLE + BELLS + """
+    program = (
+        PREAMBLE
+        + BELLS
+        + """
 const s = await open(bells({ commands: { exit() { process.exit(7); } },
                              tasks: { die: () => process.exit(7), send: (args, task) => task.service.ring(args) } }), patient);
 await within(s.using({ key: "once" }), () => void [enqueue("send", { id: "sent" }), enqueue("die"), setTimer(null, 0, "exit"), setTimer(null, 0, "ring")]);
@@ -213,6 +239,7 @@ const { tick, sent } = await s.rung();
 assert.ok(tick === 1 && sent >= 1);
 await s.close();
 """
+    )
     with Mesh(1, run=0) as mesh:
         codes = (start(mesh, program).wait(60) for _ in range(11))
         assert next(code for code in codes if code != 7) == 0
@@ -221,7 +248,10 @@ await s.close();
 @pytest.mark.slow
 @pytest.mark.limit(180)
 def test_work_that_freezes_the_event_loop_kills_its_process_but_a_slow_command_does_not():
-    program = PREAMBLE + BELLS + """
+    program = (
+        PREAMBLE
+        + BELLS
+        + """
 const block = (ms) => void Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
 let hasStarted;
 const s = await open(bells({
@@ -234,10 +264,14 @@ await until(() => hasStarted);
 await within(s, () => block(23000));
 await s.close();
 """
+    )
     with Mesh(1, run=0) as mesh:
         os.mkfifo(mesh.dir / "fifo")
         *frozen, slow = [start(mesh, program, name) for name in ("frozen", "read", "wait")]
-        assert all(proc.wait(90) == -9 and proc.err.matching("the event loop is still blocked") for proc in frozen)
+        assert all(
+            proc.wait(90) == -9 and proc.err.matching("the event loop is still blocked")
+            for proc in frozen
+        )
         assert slow.wait(90) == 0
 
 
@@ -251,7 +285,9 @@ CHAINS = """service({ name: "Chains", state: () => ({ fired: 0, early: 0, sent: 
         stop() { this.isOn = false; },
     },
     queries: { counts() { return { set: this.set, fired: this.fired, sent: this.sent.size, early: this.early }; } },
-    tasks: { send: (args, task) => task.service.note(args) } })""".replace("\n", " ")
+    tasks: { send: (args, task) => task.service.note(args) } })""".replace(
+    "\n", " "
+)
 
 
 @pytest.mark.slow
@@ -262,20 +298,38 @@ def test_leaders_are_killed():
         client = Worker(mesh, CHAINS, peers="peers.json").opened()
         client("Promise.all(Array.from({ length: 10 }, () => s.link()))")
         for _ in range(3):
-            client.wait(f"s.counts().then(({{ fired }}) => fired > {client('s.counts()')['fired']} + 50)")
-            leader = wait_until(lambda: client.attempt("s.client.status('alpha').then(({ logs }) => logs[0].leader)").get("value"), 30, "a leader")
+            client.wait(
+                f"s.counts().then(({{ fired }}) => fired > {client('s.counts()')['fired']} + 50)"
+            )
+            leader = wait_until(
+                lambda: client.attempt(
+                    "s.client.status('alpha').then(({ logs }) => logs[0].leader)"
+                ).get("value"),
+                30,
+                "a leader",
+            )
             workers[leader].proc.kill()
             workers[leader] = member(mesh, leader, CHAINS).opened()
         client("s.stop()")
-        wait_until(lambda: client("""s.client.read('{"admin":"backlog"}').then(({ reply }) => `${reply}`)""") == "[]", 60, "no work is left")
+        wait_until(
+            lambda: client(
+                """s.client.read('{"admin":"backlog"}').then(({ reply }) => `${reply}`)"""
+            )
+            == "[]",
+            60,
+            "no work is left",
+        )
         counts = client("s.counts()")
         assert counts["set"] == counts["fired"] == counts["sent"] and counts["early"] == 0
 
 
 # ---- several services, and metrics ----
 
+
 def test_two_services_in_one_mesh():
-    run_alone(BELLS + r"""
+    run_alone(
+        BELLS
+        + r"""
 const [Jobs, Rota] = ["Jobs", "Rota"].map((name) => bells({ name, tasks: { send: (args, task) => task.service.ring(args) } }));
 const options = { ...patient, name: "alpha" }, http = process.argv[2];
 const alone = await open(Jobs, options);
@@ -309,7 +363,9 @@ await visitor.close();
 await until(() => again.isReplica);
 assert.deepEqual(await again.rung(), { old: 1 });
 await again.close();
-""", f"127.0.0.1:{ports.take(1)[0]}")
+""",
+        f"127.0.0.1:{ports.take(1)[0]}",
+    )
 
 
 @pytest.mark.slow
@@ -321,7 +377,9 @@ def test_a_rolling_deploy_adds_a_service():
             worker.opened()
         for name, worker in workers.items():
             worker("s.close()")
-            worker(f"zmqnet.openAll([shop(), shop(1, {{ name: 'Bar' }})], {{ name: '{name}', dataDir: '{name}', timeout: 60000 }})"
-                   ".then((all) => void ([s, globalThis.bar] = all))")
+            worker(
+                f"zmqnet.openAll([shop(), shop(1, {{ name: 'Bar' }})], {{ name: '{name}', dataDir: '{name}', timeout: 60000 }})"
+                ".then((all) => void ([s, globalThis.bar] = all))"
+            )
             worker("s.add(oneTea)")
         assert workers["alpha"]("Promise.all([s.left(tea), bar.add(oneTea)])") == [3, 1]

@@ -25,12 +25,15 @@ pytestmark = [python.unsanitized, pytest.mark.slow]
 
 EXAMPLE = env.ROOT / "examples/jobs"
 LEASE_SECONDS = "2"
-COMPLETE = '''         end(self.leased(id, token), "done", result)\n'''
+COMPLETE = """         end(self.leased(id, token), "done", result)\n"""
 
 # It raises after it has changed the job.
-BUG = COMPLETE + """\
+BUG = (
+    COMPLETE
+    + """\
 +        assert len(self.jobs) and id % 20 != 0, "the bug"
 """
+)
 NEW_FIELD = """\
      outcome: str = ""  # the result, or the last error
 +    origin: str = "unknown"
@@ -46,7 +49,9 @@ NEW_FIELD = """\
 +        self.jobs[self.last_id].origin = "new"
 +        return self.last_id
 """
-MIGRATION = NEW_FIELD + """\
+MIGRATION = (
+    NEW_FIELD
+    + """\
 @@
      def leased(self, id: int, token: UUID) -> Job:
 -        \"""A worker whose lease has ended must not overwrite the work of its successor.\"""
@@ -60,8 +65,14 @@ MIGRATION = NEW_FIELD + """\
 +
 +    def checked(self, id: int, token: UUID) -> Job:
 """
-RELEASES = {"bug": BUG, "fix": None, "field": NEW_FIELD, "broken": MIGRATION.format("job.payload = str(1 // (job.id - 10))"),
-            "corrected": MIGRATION.format("")}
+)
+RELEASES = {
+    "bug": BUG,
+    "fix": None,
+    "field": NEW_FIELD,
+    "broken": MIGRATION.format("job.payload = str(1 // (job.id - 10))"),
+    "corrected": MIGRATION.format(""),
+}
 
 
 class Queue(Mesh):
@@ -71,25 +82,37 @@ class Queue(Mesh):
         for release, change in RELEASES.items():
             directory = shutil.copytree(EXAMPLE, self.dir / release)
             if change:
-                (directory / "jobs.py").write_text(edited("change", (EXAMPLE / "jobs.py").read_text(), change))
+                (directory / "jobs.py").write_text(
+                    edited("change", (EXAMPLE / "jobs.py").read_text(), change)
+                )
 
     def python(self, release, *args, **more):
         path = os.pathsep.join([str(self.dir / release), python.ENVIRONMENT["PYTHONPATH"]])
-        return self.spawn(sys.executable, *args, extra_env=python.ENVIRONMENT | {"PYTHONPATH": path} | more)
+        return self.spawn(
+            sys.executable, *args, extra_env=python.ENVIRONMENT | {"PYTHONPATH": path} | more
+        )
 
     def launch(self, name, release):
         if name in self.servers:
             self.servers[name].kill()
-        self.servers[name] = self.python(release, "-m", "zmqnet", "serve", "jobs:Jobs", "-n", name, "--data", f"{name}.data")
+        self.servers[name] = self.python(
+            release, "-m", "zmqnet", "serve", "jobs:Jobs", "-n", name, "--data", f"{name}.data"
+        )
         return self.servers[name]
 
     def replace(self, name, release):
         server = self.launch(name, release)
-        wait_until(lambda: server.out.all() or server.code is not None, 60, f"{name} is ready with the release {release}")
+        wait_until(
+            lambda: server.out.all() or server.code is not None,
+            60,
+            f"{name} is ready with the release {release}",
+        )
         assert server.code is None
 
     def worker(self):
-        return self.python("fix", self.dir / "fix/worker.py", "sums", LEASE_SECONDS, ZMQNET_PEERS="peers.json")
+        return self.python(
+            "fix", self.dir / "fix/worker.py", "sums", LEASE_SECONDS, ZMQNET_PEERS="peers.json"
+        )
 
     def is_healthy(self):
         return self.zmqnet("wait", "--log", "-t", "60s", seconds=70).code == 0
@@ -110,26 +133,51 @@ class Load(contextlib.AbstractContextManager):
         self._producer.start()
 
     def _produce(self):
-        for n in itertools.takewhile(lambda _: not self._is_over.wait(self.PAUSE_SECONDS), itertools.count()):
-            args = {"queue": "sums", "payload": f"{n} 1000", "priority": n % 3, "attempts_max": 1000}
+        for n in itertools.takewhile(
+            lambda _: not self._is_over.wait(self.PAUSE_SECONDS), itertools.count()
+        ):
+            args = {
+                "queue": "sums",
+                "payload": f"{n} 1000",
+                "priority": n % 3,
+                "attempts_max": 1000,
+            }
             while True:
                 with contextlib.suppress(zmqnet.Error):
-                    self.payloads[int(self.client.append(json.dumps({"call": "submit", "args": args, "key": str(n)})).reply)] = args["payload"]
+                    self.payloads[
+                        int(
+                            self.client.append(
+                                json.dumps({"call": "submit", "args": args, "key": str(n)})
+                            ).reply
+                        )
+                    ] = args["payload"]
                     break
                 self._is_over.wait(self.PAUSE_SECONDS)
 
     def ask(self, name, **args):
         def answered():
             with contextlib.suppress(zmqnet.Error):
-                return [json.loads(self.client.read(json.dumps({"call": name, "args": args})).reply)]
+                return [
+                    json.loads(self.client.read(json.dumps({"call": name, "args": args})).reply)
+                ]
+
         return wait_until(answered, 60, f"an answer to {name}")[0]
 
     def completions(self):
-        return [int(found[1]) for worker in self.workers for line in worker.out.all() if (found := re.match(r"job (\d+) is done", line))]
+        return [
+            int(found[1])
+            for worker in self.workers
+            for line in worker.out.all()
+            if (found := re.match(r"job (\d+) is done", line))
+        ]
 
     def goes_on(self):
         submitted, completed = len(self.payloads), len(self.completions())
-        wait_until(lambda: len(self.payloads) > submitted + 5 and len(self.completions()) > completed + 5, 60, "jobs are submitted and done")
+        wait_until(
+            lambda: len(self.payloads) > submitted + 5 and len(self.completions()) > completed + 5,
+            60,
+            "jobs are submitted and done",
+        )
 
     def kill_a_worker(self):
         self.workers[-1].kill()
@@ -146,6 +194,7 @@ class Load(contextlib.AbstractContextManager):
 @pytest.mark.limit(400)
 def test_no_job_is_lost_or_completed_twice_in_five_releases():
     with Queue() as queue, Load(queue) as load:
+
         def deploy(release, is_healthy=True):
             for name in queue.names:
                 queue.replace(name, release)
@@ -155,7 +204,14 @@ def test_no_job_is_lost_or_completed_twice_in_five_releases():
 
         for name in queue.names:
             queue.launch(name, "bug")
-        wait_until(lambda: any(worker.err.matching("nothing was changed: AssertionError: the bug") for worker in load.workers), 60, "the bug")
+        wait_until(
+            lambda: any(
+                worker.err.matching("nothing was changed: AssertionError: the bug")
+                for worker in load.workers
+            ),
+            60,
+            "the bug",
+        )
         assert load.ask("get", id=20)["state"] != "done"
         deploy("fix")
 
@@ -166,7 +222,9 @@ def test_no_job_is_lost_or_completed_twice_in_five_releases():
 
         deploy("broken", is_healthy=False)
         for done in queue.zmqnet("status"), queue.zmqnet("wait", "--log", "-t", "3s"):
-            assert done.code != 0 and re.search(r"migration 2 \(name_origins\) has failed.*ZeroDivisionError", done.out + done.err), done
+            assert done.code != 0 and re.search(
+                r"migration 2 \(name_origins\) has failed.*ZeroDivisionError", done.out + done.err
+            ), done
         assert load.ask("from_origin", origin="old") == []
 
         queue.replace("alpha", "corrected")
@@ -176,19 +234,26 @@ def test_no_job_is_lost_or_completed_twice_in_five_releases():
             assert queue.is_healthy()
             load.goes_on()
         assert set(marked) <= set(load.ask("from_origin", origin="new"))
-        assert 1 in load.ask("from_origin", origin="old") and load.ask("from_origin", origin="unknown") == []
+        assert (
+            1 in load.ask("from_origin", origin="old")
+            and load.ask("from_origin", origin="unknown") == []
+        )
         too_old = queue.launch("alpha", "field")
         assert too_old.wait(60) == 2 and too_old.err.matching("has been migrated to version 2")
         queue.replace("alpha", "corrected")
 
         load.stop_producing()
         total = len(load.payloads)
-        wait_until(lambda: load.ask("counts", queue="sums")["done"] == total, 180, "all jobs are done")
+        wait_until(
+            lambda: load.ask("counts", queue="sums")["done"] == total, 180, "all jobs are done"
+        )
         jobs, cursor = load.ask("browse", state="done")
         while cursor:
             more, cursor = load.ask("browse", state="done", cursor=cursor)
             jobs += more
-        assert {job["id"]: job["payload"] for job in jobs} == load.payloads and sum(load.ask("counts", queue="sums").values()) == total
+        assert {job["id"]: job["payload"] for job in jobs} == load.payloads and sum(
+            load.ask("counts", queue="sums").values()
+        ) == total
         assert all(int(job["outcome"]) == sum(map(int, job["payload"].split())) for job in jobs)
         assert max(collections.Counter(load.completions()).values()) == 1
         assert queue.is_healthy()
@@ -239,7 +304,10 @@ class Receiver(http.server.ThreadingHTTPServer):
 
     class Handler(http.server.BaseHTTPRequestHandler):
         def do_POST(self):
-            server, id = self.server, json.loads(self.rfile.read(int(self.headers["Content-Length"])))["id"]
+            server, id = (
+                self.server,
+                json.loads(self.rfile.read(int(self.headers["Content-Length"])))["id"],
+            )
             server.keys[id].append(self.headers["Idempotency-Key"])
             is_accepted = server.is_open.is_set() and (id % 3 or len(server.keys[id]) > 1)
             if is_accepted:
@@ -265,30 +333,54 @@ class Receiver(http.server.ThreadingHTTPServer):
 @pytest.mark.limit(600)
 def test_timers_commit_once_and_tasks_run_while_leaders_are_killed_and_a_release_is_rolled_out():
     """Nobody completes a job. So both of its leases expire, and its webhook reports the failure."""
+
     def start(name, release):
-        worker = mesh.spawn(sys.executable, f"{release}.py", name, extra_env=ENVIRONMENT | {"no_proxy": "*"})
+        worker = mesh.spawn(
+            sys.executable, f"{release}.py", name, extra_env=ENVIRONMENT | {"no_proxy": "*"}
+        )
         workers[worker] = name, release
 
     def call(name, key=None, **args):
         def answered():
             with contextlib.suppress(zmqnet.Error):
-                return [mesh.append({"call": name, "args": args, **({"key": key} if key else {})}, "Jobs")]
+                return [
+                    mesh.append(
+                        {"call": name, "args": args, **({"key": key} if key else {})}, "Jobs"
+                    )
+                ]
+
         return wait_until(answered, 60, f"an answer to {name}")[0]
 
     def load_until(condition, what, submits=True):
         def turn():
             if submits and len(ids) < len(receiver.accepted) + 200:
-                ids.append(call("submit", str(len(ids)), queue="idle", payload="", attempts_max=2, webhook=url))
+                ids.append(
+                    call(
+                        "submit",
+                        str(len(ids)),
+                        queue="idle",
+                        payload="",
+                        attempts_max=2,
+                        webhook=url,
+                    )
+                )
             call("claim_all")
             return condition() or threading.Event().wait(Load.PAUSE_SECONDS)
+
         wait_until(turn, 120, what)
 
     def kill_the_leader():
         """During a task, which must then succeed at a later leader."""
         receiver.is_holding.clear()
         receiver.is_open.clear()
-        load_until(lambda: receiver.is_holding.is_set() and any(w.out.matching("leads") for w in workers), "a webhook is being called")
-        leader = max(workers, key=lambda worker: [int(line.split()[1]) for line in worker.out.matching("leads")[-1:]])
+        load_until(
+            lambda: receiver.is_holding.is_set() and any(w.out.matching("leads") for w in workers),
+            "a webhook is being called",
+        )
+        leader = max(
+            workers,
+            key=lambda worker: [int(line.split()[1]) for line in worker.out.matching("leads")[-1:]],
+        )
         leader.kill()
         start(*workers.pop(leader))
         receiver.is_open.set()
@@ -302,7 +394,12 @@ def test_timers_commit_once_and_tasks_run_while_leaders_are_killed_and_a_release
         workers, ids, url = {}, [], f"http://127.0.0.1:{receiver.server_port}/"
         shutil.copy(EXAMPLE / "jobs.py", mesh.dir)
         mesh.write("old", AUDITED.replace("RELEASE", "old"))
-        mesh.write("new", AUDITED.replace("RELEASE", "new").replace("    ledger:", "    added: int = 0\n    ledger:"))
+        mesh.write(
+            "new",
+            AUDITED.replace("RELEASE", "new").replace(
+                "    ledger:", "    added: int = 0\n    ledger:"
+            ),
+        )
         for name in mesh.names * 3:
             start(name, "old")
         wait_until(are_ready, 120, "nine workers are ready")
@@ -316,23 +413,38 @@ def test_timers_commit_once_and_tasks_run_while_leaders_are_killed_and_a_release
                 worker.close_stdin()
                 del workers[worker]
             kill_the_leader()
-        load_until(lambda: receiver.accepted == set(ids), "every webhook has been accepted", submits=False)
+        load_until(
+            lambda: receiver.accepted == set(ids), "every webhook has been accepted", submits=False
+        )
 
         ledger = mesh.read({"call": "audit"}, "Jobs")
         assert list(map(int, ledger)) == ids
         for events in ledger.values():
             names, times, _ = zip(*events)
             assert names == ("claim", "expire", "release", "claim", "expire")
-            assert all(round(later - earlier, 6) >= delay for earlier, later, delay in zip(times, times[1:], (0.5, 1, 0, 0.5)))
+            assert all(
+                round(later - earlier, 6) >= delay
+                for earlier, later, delay in zip(times, times[1:], (0.5, 1, 0, 0.5))
+            )
         assert {release for events in ledger.values() for _, _, release in events} == {"old", "new"}
-        assert all(len(set(keys)) == 1 for keys in receiver.keys.values()) and len({keys[0] for keys in receiver.keys.values()}) == len(ids)
-        wait_until(lambda: [(row["call"], row["pending"]) for row in mesh.read({"admin": "backlog"}, "Jobs")] == [("forget", len(ids))],
-                   60, "only the timers for the retention remain")
+        assert all(len(set(keys)) == 1 for keys in receiver.keys.values()) and len(
+            {keys[0] for keys in receiver.keys.values()}
+        ) == len(ids)
+        wait_until(
+            lambda: [
+                (row["call"], row["pending"]) for row in mesh.read({"admin": "backlog"}, "Jobs")
+            ]
+            == [("forget", len(ids))],
+            60,
+            "only the timers for the retention remain",
+        )
 
 
 @pytest.mark.limit(120)
 def test_readme(tmp_path):
-    path = os.pathsep.join([os.path.dirname(sys.executable), str(env.ZMQNET.parent), os.environ["PATH"]])
+    path = os.pathsep.join(
+        [os.path.dirname(sys.executable), str(env.ZMQNET.parent), os.environ["PATH"]]
+    )
     with Reader(tmp_path, python.ENVIRONMENT | {"PATH": path}) as reader:
         shutil.copytree(EXAMPLE, reader.dir, dirs_exist_ok=True)
         reader.follow(EXAMPLE / "README.md")

@@ -68,7 +68,8 @@ def command(mesh, *args):
 @pytest.mark.slow
 def test_which_exceptions_stop_a_replica():
     """Its next start applies the entry."""
-    alone("""
+    alone(
+        """
 def wrapped():
     raise RuntimeError("of a database") from OSError(28, "full")
 def throw(error):
@@ -96,14 +97,16 @@ for i, fail in enumerate(local):
 with replica(state=failing(lambda: throw(RecursionError()))) as alpha:
     assert [raised(alpha.append, entry).code for entry in ("7", "x")] == [1, 1]
     assert alpha.append("2").reply == b"2"
-""")
+"""
+    )
 
 
 @pytest.mark.parametrize("failure", ["MemoryError", "zmqnet.Stop", "zmqnet.Stop from OSError()"])
 @pytest.mark.slow
 def test_half_an_entry_is_never_saved(failure):
     """Regression: the backup had its changes, and the entry too, which a restore then applied again."""
-    alone(f"""
+    alone(
+        f"""
 class Torn(Sum):
     def apply(self, entry):
         super().apply(entry)
@@ -113,22 +116,27 @@ with replica(state=Torn()) as alpha:
     until(lambda: alpha.log_status().stopped_index)
     done = subprocess.run([sys.argv[1], "backup", "-n", "alpha", "copy"], capture_output=True, text=True)
     assert "the state cannot be saved" in done.stderr and not os.path.exists("copy"), done
-""", env.ZMQNET)
+""",
+        env.ZMQNET,
+    )
 
 
 def test_a_refusal_is_one_whatever_its_cause():
-    alone("""
+    alone(
+        """
 class Careful(Sum):
     def apply(self, entry):
         raise zmqnet.Refused(400) from OSError("not a gzipped file")
 with replica(state=Careful()) as alpha:
     assert raised(alpha.append, "1").code == 400
-""")
+"""
+    )
 
 
 @pytest.mark.parametrize("answer", ["attempt()", "pool.submit(attempt)"])
 def test_a_local_failure_in_a_query_is_no_result(answer):
-    alone(f"""
+    alone(
+        f"""
 def attempt():
     if failures:
         raise failures.pop()
@@ -141,7 +149,8 @@ with replica(state=Failing()) as alpha, concurrent.futures.ThreadPoolExecutor() 
     assert client.read("").reply == b"answer"
     failures = [KeyError]
     assert raised(client.read, "").code == 1
-""")
+"""
+    )
 
 
 HELD = """
@@ -156,7 +165,9 @@ class Held(Sum):
 
 def test_a_retry_that_fails_here_stays_unknown():
     """Regression: NeverSent and EFULL said that the entry is never applied."""
-    alone(HELD + """
+    alone(
+        HELD
+        + """
 def check(error):
     assert isinstance(error, zmqnet.Unknown) and error.receipt.retry_token == first.receipt.retry_token, repr(error)
 async def main():
@@ -176,11 +187,14 @@ with replica(state=Held()) as alpha:
     asyncio.run(main())
 check(raised(alpha.append, "1", retry=first))
 assert "The first attempt may have been applied" in str(raised(client.append, "1", retry=first))
-""")
+"""
+    )
 
 
 def test_read_local_ends_while_apply_hangs():
-    alone(HELD + """
+    alone(
+        HELD
+        + """
 with replica(state=Held()) as alpha, concurrent.futures.ThreadPoolExecutor() as pool:
     pool.submit(alpha.append, "1")
     begun.wait()
@@ -191,12 +205,15 @@ with replica(state=Held()) as alpha, concurrent.futures.ThreadPoolExecutor() as 
     assert raised(asyncio.run, read()).name == "EFULL"
     goes_on.set()
     assert alpha.read_local(lambda: ran) == []
-""")
+"""
+    )
 
 
 def test_the_others_go_on_without_a_stopped_replica():
     with Mesh(run=0) as mesh:
-        passes(mesh, """
+        passes(
+            mesh,
+            """
 class Short(Sum):
     def apply(self, entry):
         raise MemoryError
@@ -205,13 +222,16 @@ with replica(state=Sum()) as alpha, replica("bravo", state=Sum()), replica("char
     until(lambda: charlie.log_status().stopped_index)
     assert raised(charlie.read, "").name == "EAPPLY"
     assert [client.read("").reply for _ in range(6)] == [b"5"] * 6
-""")
+""",
+        )
 
 
 @pytest.mark.slow
 def test_a_digest_shows_a_difference_without_replies():
     with Mesh(run=0) as mesh:
-        passes(mesh, """
+        passes(
+            mesh,
+            """
 class Silent(Sum):
     def __init__(self, step):
         self.step = step
@@ -225,20 +245,28 @@ with replica(state=Silent(1)) as alpha, replica("bravo", state=Silent(1)):
         index = alpha.append("").index
         event = next(event for event in iter(events.get, None) if event.kind == "diverged" and event.fatal)
         assert event.index == index, event
-""")
+""",
+        )
 
 
 # ---- async is async ----
 
 
 @pytest.mark.limit(120)
-@pytest.mark.parametrize("calls, n", [pytest.param("client.append_async", 50000, marks=pytest.mark.slow),
-                                      pytest.param("alpha.append_async", 30000, marks=pytest.mark.slow),
-                                      ("client.send_async", 10000), ("alpha.read_async", 10000)])
+@pytest.mark.parametrize(
+    "calls, n",
+    [
+        pytest.param("client.append_async", 50000, marks=pytest.mark.slow),
+        pytest.param("alpha.append_async", 30000, marks=pytest.mark.slow),
+        ("client.send_async", 10000),
+        ("alpha.read_async", 10000),
+    ],
+)
 @pytest.mark.slow
 def test_calls_wait_their_turn(calls, n):
     """Each number is above the library's limit for these calls."""
-    alone("""
+    alone(
+        """
 async def main():
     async with replica(state=Sum()) as alpha:
         alpha.handler(lambda message: None)
@@ -248,21 +276,27 @@ async def main():
         assert len(zmqnet._threads.running) < threads + 10
         assert all(result.ok for result in await asyncio.gather(*futures))
         assert int((await alpha.read_async("")).reply) == len(futures) * ("append" in sys.argv[1])
-asyncio.run(main())""", calls, n)
+asyncio.run(main())""",
+        calls,
+        n,
+    )
 
 
 @pytest.mark.slow
 def test_long_bodies_wait_their_turn():
     """Together they are above the library's 256 MiB."""
-    alone("""
+    alone(
+        """
 async def main():
     async with replica():
         await asyncio.gather(*map(client.send_async, [bytes(1 << 20)] * 300))
-asyncio.run(main())""")
+asyncio.run(main())"""
+    )
 
 
 def test_a_call_that_waits_can_be_cancelled_or_expire():
-    alone("""
+    alone(
+        """
 async def main():
     alpha, bodies, goes_on = replica(), [], asyncio.Event()
     @alpha.handler
@@ -284,13 +318,17 @@ async def main():
         client.close()
         errors = await asyncio.gather(*futures, return_exceptions=True)
         assert all(isinstance(error, zmqnet.Error) for error in errors) and isinstance(errors[-1], zmqnet.NeverSent)
-asyncio.run(main())""")
+asyncio.run(main())"""
+    )
 
 
-@pytest.mark.parametrize("call", ["alpha.send_async('', **options)", "asyncio.to_thread(alpha.send, '', **options)"])
+@pytest.mark.parametrize(
+    "call", ["alpha.send_async('', **options)", "asyncio.to_thread(alpha.send, '', **options)"]
+)
 def test_a_timeout_includes_the_wait_for_its_turn(call):
     """The package's clock is the test's."""
-    alone("""
+    alone(
+        """
 import types
 now, timeouts, answer = 0, [], concurrent.futures.Future()
 zmqnet._calls.OPEN_MAX, zmqnet._calls.time = 1, types.SimpleNamespace(monotonic=lambda: now)
@@ -311,7 +349,9 @@ async def main():
     assert timeouts == [300000, 50000, 0]
 with replica(timeout=None) as alpha:
     alpha.handler(lambda message: answer)
-    asyncio.run(main())""", call)
+    asyncio.run(main())""",
+        call,
+    )
 
 
 POLLED = """
@@ -327,10 +367,20 @@ class Polled(Sum):
 """
 
 
-@pytest.mark.parametrize("nodes, held", [("[client]", 1000), ("[alpha]", 1000), pytest.param(
-    "[zmqnet.Client('peers.json') for _ in range(5)]", 2000, marks=pytest.mark.slow)])
+@pytest.mark.parametrize(
+    "nodes, held",
+    [
+        ("[client]", 1000),
+        ("[alpha]", 1000),
+        pytest.param(
+            "[zmqnet.Client('peers.json') for _ in range(5)]", 2000, marks=pytest.mark.slow
+        ),
+    ],
+)
 def test_waiting_reads_hold_up_no_append(nodes, held):
-    alone(POLLED + f"""
+    alone(
+        POLLED
+        + f"""
 async def main(nodes):
     reads = [node.read_async("poll", timeout=300) for node in nodes for _ in range(1100)]
     await asyncio.to_thread(until, lambda: len(polls) >= {held})
@@ -339,13 +389,15 @@ async def main(nodes):
     assert all(result.reply == b"changed" for result in await asyncio.gather(*reads))
 with replica(state=Polled()) as alpha:
     alpha.read("")
-    asyncio.run(main({nodes}))""")
+    asyncio.run(main({nodes}))"""
+    )
 
 
 @pytest.mark.slow
 def test_a_query_may_be_overtaken_by_more_calls_than_a_replica_remembers():
     """Regression: its next try was too old, and it ended as Unknown."""
-    alone("""
+    alone(
+        """
 asked = queue.Queue()
 class Late(Sum):
     def query(self, query):
@@ -361,31 +413,40 @@ async def main():
     await late
     assert alpha.status().counters["too_old"]
 with replica(state=Late()) as alpha:
-    asyncio.run(main())""")
+    asyncio.run(main())"""
+    )
 
 
 def test_a_snapshot_on_request():
-    alone(HELD + """
+    alone(
+        HELD
+        + """
 goes_on.set()
 with replica(state=Held()) as alpha:
     index = alpha.append("1").index
     alpha.snapshot()
-    until(lambda: alpha.log_status().snapshot_index >= index)""")
+    until(lambda: alpha.log_status().snapshot_index >= index)"""
+    )
 
 
 def test_a_program_reports_a_problem():
-    alone(HELD + """
+    alone(
+        HELD
+        + """
 goes_on.set()
 with replica(state=Held()) as alpha:
     for text in "the migration has failed", "":
         alpha.set_problem(text)
-        assert alpha.status().logs[""].problem == text""")
+        assert alpha.status().logs[""].problem == text"""
+    )
 
 
 @pytest.mark.slow
 def test_a_call_with_time_left_is_not_full():
     """The library turns reads away while an entry takes more than two seconds."""
-    alone(HELD + """
+    alone(
+        HELD
+        + """
 async def main():
     append = alpha.append_async("1")
     begun.wait()
@@ -394,14 +455,17 @@ async def main():
     goes_on.set()
     assert [result.reply for result in await asyncio.gather(append, *reads)] == [b"1"] * 3
 with replica(state=Held()) as alpha:
-    asyncio.run(main())""")
+    asyncio.run(main())"""
+    )
 
 
 @pytest.mark.slow
 @pytest.mark.limit(120)
 def test_clients_beyond_their_quota_wait():
     """Regression: an append that was refused for a while became too old, and ended as Unknown."""
-    alone(HELD + """
+    alone(
+        HELD
+        + """
 async def main():
     clients = [zmqnet.Client("peers.json", timeout=300) for _ in range(6)]
     appends = [client.append_async("1") for _ in range(3000) for client in clients]
@@ -411,19 +475,23 @@ async def main():
     assert int(alpha.read("").reply) == len(appends)
 with replica(state=Held()) as alpha:
     alpha.read("")
-    asyncio.run(main())""")
+    asyncio.run(main())"""
+    )
 
 
 def test_calls_are_not_full_for_their_bytes():
-    alone("""
+    alone(
+        """
 async def main():
     appends = list(map(client.append_async, [bytes(1 << 20)] * 1100))
     assert all(append.cancel() for append in appends)
-asyncio.run(main())""")
+asyncio.run(main())"""
+    )
 
 
 def test_a_reply_of_the_wrong_type_is_no_refusal():
-    alone("""
+    alone(
+        """
 class Wrong(Sum):
     def apply(self, entry):
         self.n += 1
@@ -435,12 +503,14 @@ with replica(state=state, data_dir="with/its/parents") as alpha:
     for call in alpha.append, client.append, alpha.read, client.read:
         for result in "0", "{}", "chr(0xd800)", "pool.submit(int)":
             assert type(raised(call, result)) is zmqnet.ReplyLost
-    assert state.n == 8 and raised(client.append, "0").receipt.index > 8""")
+    assert state.n == 8 and raised(client.append, "0").receipt.index > 8"""
+    )
 
 
 def test_a_call_that_interrupts_any_line_works_or_fails_at_once():
     """A tracer stands for a signal handler or a finalizer, at each line of a call."""
-    alone("""
+    alone(
+        """
 outcomes, seen = set(), set()
 def interrupt(frame, *_):
     if "zmqnet" in frame.f_code.co_filename and (line := (frame.f_code, frame.f_lineno)) not in seen:
@@ -458,11 +528,13 @@ with replica(state=Sum()) as alpha:
     sys.settrace(interrupt)
     client.append("1"), asyncio.run(read()), alpha.log_status(), alpha.reload()
     sys.settrace(None)
-assert outcomes == {True, "EDEADLK"}, outcomes""")
+assert outcomes == {True, "EDEADLK"}, outcomes"""
+    )
 
 
 def test_a_finalizer_at_exit_waits_for_no_frozen_thread():
-    proc = alone("""
+    proc = alone(
+        """
 class Lease:
     def __init__(self, *calls):
         self.calls, self.write = calls, os.write
@@ -481,24 +553,28 @@ steps = [asked.wait, zmqnet._threads.lock.acquire, taken.set, threading.Event().
 threading.Thread(target=eval, args=("[step() for step in steps]", {"steps": steps}), daemon=True).start()
 import atexit
 atexit._run_exitfuncs()
-asked.set(), taken.wait()""")
+asked.set(), taken.wait()"""
+    )
     wait_until(lambda: proc.out.matching("released"), 10, "the finalizer")
 
 
 def test_an_interrupted_call_leaks_no_lock():
     """Before Python 3.10, a signal handler that raises can skip the end of a `with` (bpo-29988)."""
-    alone("""
+    alone(
+        """
 def interrupted(*_):
     del client._calls._submit
     zmqnet._threads.lock.acquire()
     raise TimeoutError
 client._calls._submit = interrupted
 assert isinstance(raised(client.status), TimeoutError)
-client.status()""")
+client.status()"""
+    )
 
 
 def test_a_job_that_a_callback_forks_is_an_ordinary_process():
-    alone("""
+    alone(
+        """
 import multiprocessing
 jobs = queue.Queue()
 def job():
@@ -520,12 +596,14 @@ with replica(state=Sum(), on_leadership=lambda term: term and start_job(term)) a
     check_job()
     alpha.handler(start_job)
     alpha.send("")
-    check_job()""")
+    check_job()"""
+    )
 
 
 def test_a_finalizer_may_call_in_any_thread():
     """A callback of the collector runs where finalizers do: here at nearly every allocation."""
-    alone("""
+    alone(
+        """
 import gc
 outcomes, main = {}, threading.get_ident()
 def finalize(*_):
@@ -537,12 +615,14 @@ with replica(state=Sum()) as alpha:
     while len(outcomes) < 4:  # the node's loop, `apply`, the handler, the results
         alpha.status(), alpha.append("1"), alpha.send("")
     gc.callbacks.clear()
-assert set(outcomes.values()) == {"EDEADLK"}, outcomes""")
+assert set(outcomes.values()) == {"EDEADLK"}, outcomes"""
+    )
 
 
 @pytest.mark.slow
 def test_calls_of_handlers_do_not_wait_behind_their_callers():
-    alone("""
+    alone(
+        """
 async def main():
     alpha = replica(state=Sum())
     @alpha.handler
@@ -551,12 +631,14 @@ async def main():
     async with alpha:
         await asyncio.gather(*map(alpha.send_async, [""] * 3000))
         assert (await alpha.read_async("")).reply == b"3000"
-asyncio.run(main())""")
+asyncio.run(main())"""
+    )
 
 
 def test_a_slow_handler_has_a_bounded_backlog():
     """On a channel; the library bounds that of channel 0."""
-    alone("""
+    alone(
+        """
 zmqnet._inbox.BACKLOG_BYTES_MAX = 4 * zmqnet._inbox.BACKLOG_ITEM_BYTES
 alpha, goes_on = replica(), threading.Event()
 alpha.channel(7)(lambda message: goes_on.wait() and None)
@@ -567,15 +649,21 @@ async def main():
     results = await asyncio.gather(*futures, return_exceptions=True)
     assert [r.code for r in results if isinstance(r, zmqnet.Refused)] == [zmqnet.Refused.TRY_ANOTHER]
 with alpha:
-    asyncio.run(main())""")
+    asyncio.run(main())"""
+    )
 
 
-@pytest.mark.parametrize("call", ["alpha.append('1')", "alpha.read('')", "client.ask('alpha', '')",
-                                  "asyncio.run(append())"])
+@pytest.mark.parametrize(
+    "call",
+    ["alpha.append('1')", "alpha.read('')", "client.ask('alpha', '')", "asyncio.run(append())"],
+)
 def test_ctrl_c(call):
     """There is no leader, and the handler never answers. The timeouts are far beyond that of the test."""
     with Mesh(run=0) as mesh:
-        proc = python.start(mesh, PREAMBLE + """
+        proc = python.start(
+            mesh,
+            PREAMBLE
+            + """
 signal.signal(signal.SIGINT, signal.default_int_handler)
 async def append():
     await alpha.append_async("1")
@@ -585,14 +673,17 @@ client = zmqnet.Client("peers.json", timeout=300)
 with replica(state=Sum(), timeout=300) as alpha:
     alpha.handler(lambda message: concurrent.futures.Future())
     threading.Thread(target=report).start()
-    eval(sys.argv[1])""", call)
+    eval(sys.argv[1])""",
+            call,
+        )
         wait_until(proc.out.all, 20, "the call waits")
         proc.signal(signal.SIGINT)
         assert proc.wait(15) == -signal.SIGINT and "KeyboardInterrupt" in proc.err.text()
 
 
 def test_a_signal_handler_may_stop_a_busy_replica():
-    alone("""
+    alone(
+        """
 for i in range(10):
     with replica() as alpha:
         signal.signal(signal.SIGALRM, lambda *_: alpha.stop(0))
@@ -601,11 +692,13 @@ for i in range(10):
             while True:
                 alpha.send(""), alpha.peers
         except zmqnet.Error:
-            pass""")
+            pass"""
+    )
 
 
 def test_a_client_ends_with_its_last_reference():
-    alone("""
+    alone(
+        """
 def descriptors():
     return len(os.listdir("/proc/self/fd"))
 async def send():
@@ -615,7 +708,8 @@ with replica():
     for _ in range(5):
         assert zmqnet.Client("peers.json", timeout=60).send("").ok
         asyncio.run(send())
-    until(lambda: descriptors() <= before and len(zmqnet._threads.running) <= threads)""")
+    until(lambda: descriptors() <= before and len(zmqnet._threads.running) <= threads)"""
+    )
 
 
 # ---- the threads of the library ----
@@ -642,22 +736,35 @@ class Typed:
 """
 
 
-@pytest.mark.parametrize("node, call", [("replica(state=Remembers())", "node.append('')"), ("replica(state=Remembers())", "node.read('')"),
-                                        ("zmqnet.open(Typed, data_dir='typed', timeout=60)", "node.call(Typed.write)")])
+@pytest.mark.parametrize(
+    "node, call",
+    [
+        ("replica(state=Remembers())", "node.append('')"),
+        ("replica(state=Remembers())", "node.read('')"),
+        ("zmqnet.open(Typed, data_dir='typed', timeout=60)", "node.call(Typed.write)"),
+    ],
+)
 def test_a_thread_keeps_its_state_until_the_replica_stops(node, call):
     """A new state for each callback took most of the time of an entry. threading.local shows the lifetime of a state."""
-    alone(REMEMBERS + """
+    alone(
+        REMEMBERS
+        + """
 with eval(sys.argv[1]) as node:
     for _ in range(20):
         eval(sys.argv[2])
     [(thread, token)] = seen
     assert token()
 assert not token()
-until(lambda: thread not in sys._current_exceptions())""", node, call)
+until(lambda: thread not in sys._current_exceptions())""",
+        node,
+        call,
+    )
 
 
 def test_a_child_of_fork_leaves_the_thread_states_to_python():
-    alone(REMEMBERS + """
+    alone(
+        REMEMBERS
+        + """
 with replica(state=Remembers()) as alpha:
     alpha.append("")
     if (child := os.fork()) == 0:
@@ -665,26 +772,31 @@ with replica(state=Remembers()) as alpha:
         os._exit(0)
     assert os.waitpid(child, 0)[1] == 0
     alpha.append("")
-    assert len(seen) == 1""")
+    assert len(seen) == 1"""
+    )
 
 
 def test_an_entry_does_not_inherit_context_variables():
     """A replica that was restarted between the two entries would diverge."""
-    alone("""
+    alone(
+        """
 import decimal
 class Rounds(Sum):
     def apply(self, entry):
         before, decimal.getcontext().prec = decimal.getcontext().prec, 3
         return str(before)
 with replica(state=Rounds()) as alpha:
-    assert [alpha.append("").reply for _ in range(2)] == [b"28", b"28"]""")
+    assert [alpha.append("").reply for _ in range(2)] == [b"28", b"28"]"""
+    )
 
 
 def test_an_append_leaves_no_options_to_the_next():
-    alone("""
+    alone(
+        """
 with replica(state=Sum()) as alpha:
     assert raised(client.append, "1", shard_key="key").name == "ENOLOG"
-    assert int(client.append("1").reply) == 1""")
+    assert int(client.append("1").reply) == 1"""
+    )
 
 
 # ---- gevent ----
@@ -699,8 +811,12 @@ client.status()
 if pid := os.fork():
     sys.exit(os.waitpid(pid, 0)[1] != 0)
 """
-BEGINNINGS = {"patch, import": PATCH + PREAMBLE, "import, patch": PREAMBLE + "client.status()" + PATCH,
-              "patch, fork": PATCH + PREAMBLE + FORK, "fork, patch": PREAMBLE + FORK + PATCH + "gevent.reinit()"}
+BEGINNINGS = {
+    "patch, import": PATCH + PREAMBLE,
+    "import, patch": PREAMBLE + "client.status()" + PATCH,
+    "patch, fork": PATCH + PREAMBLE + FORK,
+    "fork, patch": PREAMBLE + FORK + PATCH + "gevent.reinit()",
+}
 
 
 def under_gevent(program, beginning="patch, import"):
@@ -714,7 +830,9 @@ def under_gevent(program, beginning="patch, import"):
 
 @pytest.mark.parametrize("beginning", BEGINNINGS)
 def test_gevent_runs_other_greenlets(beginning):
-    assert "Traceback" not in under_gevent(POLLED + """
+    assert "Traceback" not in under_gevent(
+        POLLED
+        + """
 with replica(state=Polled()) as alpha:
     alpha.handler(lambda message: gevent.spawn(alpha.read, "").get().reply)
     assert client.ask("alpha", "").reply == b"0"
@@ -724,33 +842,40 @@ with replica(state=Polled()) as alpha:
     assert {read.get().reply for read in reads} == {b"changed"}
     assert client.reload("alpha").name == "alpha" and alpha.read_local(gevent.get_hub) is gevent.get_hub()
     assert gevent.get_hub().threadpool.apply(client.read, [""]).ok
-replica().start()  # and the exit stops it""", beginning)
+replica().start()  # and the exit stops it""",
+        beginning,
+    )
 
 
 @pytest.mark.parametrize("patch", ["patch_ssl()", "patch_all(thread=False, select=False)"])
 def test_gevent_without_its_threads_leaves_the_callbacks_alone(patch):
     """Some libraries patch like this, in programs that never run the hub."""
-    alone(f"""
+    alone(
+        f"""
 import gevent.monkey
 gevent.monkey.{patch}
 leads = threading.Event()
 with replica(state=Sum(), on_leadership=lambda _: leads.set()):
     leads.wait()
-    client.append("1")""")
+    client.append("1")"""
+    )
 
 
 def test_gevent_says_that_its_hub_does_not_run():
-    under_gevent("""
+    under_gevent(
+        """
 zmqnet._threads.REPOST_SECONDS = 0.01
 readable, writable = os.pipe()
 os.dup2(writable, 2)
 with replica(state=Sum()):
     zmqnet._threads.Thread(lambda: raised(client.append, "no number"), may_wait=True)
-    assert b"gevent hub is blocked" in os.read(readable, 1000)""")
+    assert b"gevent hub is blocked" in os.read(readable, 1000)"""
+    )
 
 
 def test_gevent_ends_waits():
-    assert "Traceback" not in under_gevent("""
+    assert "Traceback" not in under_gevent(
+        """
 zmqnet._calls.OPEN_MAX = 1
 bodies, goes_on, errors = [], threading.Event(), []
 with replica() as alpha:
@@ -774,11 +899,13 @@ with replica() as alpha:
         assert False, "the handler still runs"
     gevent.spawn(goes_on.set)
 with alpha:
-    alpha.send("the port is free")""")
+    alpha.send("the port is free")"""
+    )
 
 
 def test_gevent_runs_the_state():
-    assert "Traceback" not in under_gevent("""
+    assert "Traceback" not in under_gevent(
+        """
 terms = queue.Queue()
 class Green(Sum):
     def apply(self, entry):
@@ -794,11 +921,13 @@ with replica(state=Green(), version=3, on_leadership=lead) as alpha:
 assert terms.get() == 0
 with replica(state=Green(), version=3, data_dir="new", restore="copy") as alpha:
     assert alpha.read("").reply == b"6"
-""")
+"""
+    )
 
 
 def test_gevent_passes_ctrl_c_in_apply_on():
-    under_gevent("""
+    under_gevent(
+        """
 signal.signal(signal.SIGINT, signal.default_int_handler)
 class Interrupted(Sum):
     def apply(self, entry):
@@ -809,14 +938,16 @@ try:
 except KeyboardInterrupt:
     with replica(state=Sum()) as alpha:
         sys.exit(alpha.read("").reply != b"1")
-assert False""")
+assert False"""
+    )
 
 
 # ---- the rest of the library ----
 
 
 def test_answers_channels_and_progress():
-    alone("""
+    alone(
+        """
 pool = concurrent.futures.ThreadPoolExecutor()
 def refuse():
     raise zmqnet.Refused(9, "later")
@@ -844,13 +975,16 @@ with alpha:
     async def send():
         await alpha.send_async("", progress=seen.append)
     asyncio.run(send())
-    assert [delivery.outcome for delivery in seen] == ["self"] * 2""")
+    assert [delivery.outcome for delivery in seen] == ["self"] * 2"""
+    )
 
 
 def test_status_events_and_a_witness():
     with Mesh(run=0) as mesh:
         mesh.edit_peers(lambda file: file["replicas"][2].update(log="witness"))
-        passes(mesh, """
+        passes(
+            mesh,
+            """
 events, state = queue.Queue(), Sum()
 with replica(state=state, program="sum", on_event=events.put) as alpha, replica("bravo", state=Sum(), program="sum"):
     with replica("charlie", state=Sum(), program="sum") as charlie:
@@ -865,11 +999,13 @@ with replica(state=state, program="sum", on_event=events.put) as alpha, replica(
         until(lambda: "charlie" in alpha.status().heard)
         assert list(alpha.status().heard["charlie"].connections) == ["alpha", "bravo", "charlie"]
     next(event for event in iter(events.get, None) if (event.peer, event.state) == ("charlie", "down"))
-    assert isinstance(raised(client.status, "charlie", timeout=0.2), zmqnet.NeverSent)""")
+    assert isinstance(raised(client.status, "charlie", timeout=0.2), zmqnet.NeverSent)""",
+        )
 
 
 def test_several_logs_and_a_state_on_disk():
-    alone("""
+    alone(
+        """
 import sqlite3
 class Stored:
     def __init__(self):
@@ -891,12 +1027,14 @@ for run in "12":
         assert (alpha.read("", log="stored").reply.decode(), stored.applied) == (run, 1)
         assert int(alpha.read("").reply) == 5 * int(run)
         assert raised(client.read, "", log="stored").name == raised(alpha.read, "", log="other").name == "ENOLOG"
-""")
+"""
+    )
 
 
 def test_peers_keys_and_reload():
     """Regression: `key=` turns reloads off."""
-    alone("""
+    alone(
+        """
 zmqnet.init_keys("peers.json", "secrets")
 text = open("peers.json").read()
 peers = zmqnet.Peers.parse(text)
@@ -918,11 +1056,13 @@ with replica(key="secrets/alpha.key") as alpha:
     alpha.update_peers(peers)
     assert alpha.peers.hash == peers.hash
 with zmqnet.Replica(peers, "alpha", key=os.path.dirname(path) + "/secrets/alpha.key", on_reload=lambda: changed) as alpha:
-    assert alpha.reload().peers_hash == changed.hash""")
+    assert alpha.reload().peers_hash == changed.hash"""
+    )
 
 
 def test_http_has_what_the_program_says():
-    alone("""
+    alone(
+        """
 import urllib.request
 def get(path):
     return urllib.request.build_opener(urllib.request.ProxyHandler({})).open(f"http://{sys.argv[1]}/{path}")
@@ -932,7 +1072,9 @@ with replica(http=sys.argv[1]) as alpha:
     alpha.set_ready(True), get("readyz")
     events = get("events")
     alpha.log_line("job.done", "n=7")
-    next(line for line in events if b"job.done" in line)""", f"localhost:{ports.take(1)[0]}")
+    next(line for line in events if b"job.done" in line)""",
+        f"localhost:{ports.take(1)[0]}",
+    )
 
 
 # ---- the README ----
@@ -948,7 +1090,9 @@ def test_the_clients_of_the_readme():
 @pytest.mark.slow
 def test_the_job_of_the_readme_moves_with_a_higher_token():
     def tokens(names):
-        return {int(line.split()[-1]): name for name in names for line in mesh.procs[name].out.all()}
+        return {
+            int(line.split()[-1]): name for name in names for line in mesh.procs[name].out.all()
+        }
 
     with Mesh(run=0) as mesh:
         for name in mesh.names:
@@ -965,7 +1109,9 @@ def test_the_job_of_the_readme_moves_with_a_higher_token():
 
 # ---- the recipes of docs/guides/ ----
 
-SERVICE = PREAMBLE + """
+SERVICE = (
+    PREAMBLE
+    + """
 options = json.loads(sys.argv[2])
 class Bank(Sum):
     def apply(self, entry):
@@ -985,6 +1131,7 @@ with replica(sys.argv[1], state=Bank(), data_dir=sys.argv[1], program="bank", **
     print("ready", sys.argv[1])
     ends.get()
 """
+)
 
 
 @pytest.mark.limit(120)
@@ -1002,10 +1149,13 @@ def test_a_service_goes_through_the_recipes():
             command(mesh, "wait", "-t", "60s")
 
     def check(program):
-        passes(mesh, f"""
+        passes(
+            mesh,
+            f"""
 def sums():
     return [int(zmqnet.Client("peers.json", via=name, timeout=60).read("").reply) for name in client.peers.replicas]
-{program}""")
+{program}""",
+        )
 
     with Mesh(run=0) as mesh:
         start(*mesh.names)
@@ -1024,7 +1174,11 @@ def sums():
         mesh.kill("bravo")
         shutil.rmtree(mesh.dir / "bravo")
         start("bravo", replace=True)
-        wait_until(lambda: "the data directory is new" in mesh.procs["bravo"].err.text(), 20, "bravo says so")
+        wait_until(
+            lambda: "the data directory is new" in mesh.procs["bravo"].err.text(),
+            20,
+            "bravo says so",
+        )
         command(mesh, "wait", "-t", "60s")
         check("assert sums() == [10] * 3")
 
@@ -1035,16 +1189,20 @@ def sums():
         restart("charlie", version=2, announced_version=1)
         check("assert raised(client.append, 'double').text == 'not yet'")
         restart("charlie", version=2)
-        check("""
+        check(
+            """
 until(lambda: client.status("alpha").logs[""].version == 2)
 client.append("double")
-assert sums() == [20] * 3""")
+assert sums() == [20] * 3"""
+        )
 
 
 def test_a_replacement_founds_no_log():
-    alone("""
+    alone(
+        """
 with replica(state=Sum(), replace=True) as alpha:
-    assert isinstance(raised(alpha.append, "1", timeout=1), zmqnet.NoLeader) and alpha.log_status().term == 0""")
+    assert isinstance(raised(alpha.append, "1", timeout=1), zmqnet.NoLeader) and alpha.log_status().term == 0"""
+    )
 
 
 # ---- backups ----
@@ -1052,7 +1210,8 @@ with replica(state=Sum(), replace=True) as alpha:
 
 def test_backup_and_restore():
     """The log takes no clients, which must not keep its own program from a backup."""
-    alone("""
+    alone(
+        """
 async def back_up(node, path):
     return await node.backup_async(path, timeout=3600)
 with replica(state=Sum(), data_dir="data", clients=False) as alpha:
@@ -1070,11 +1229,13 @@ assert isinstance(raised(client.backup, "7", timeout=0.1), (zmqnet.NeverSent, zm
 for n in "57":
     with replica(state=Sum(), data_dir="from" + n, restore=n) as alpha:
         assert alpha.read("").reply == n.encode()
-""")
+"""
+    )
 
 
 def test_a_backup_has_the_name_of_its_log_and_the_version_of_its_state():
-    alone("""
+    alone(
+        """
 loaded = []
 class Versioned(Sum):
     def save(self):
@@ -1095,11 +1256,13 @@ assert loaded == [(b"2 2", 2)] and zmqnet.save_version() == 0
 assert "of the unnamed log" in str(raised(restore, data_dir="b", restore="again", log="jobs"))
 assert "of the unnamed program" in str(raised(restore, data_dir="b", restore="again", program="shop"))
 assert "from after a restore" in str(raised(restore, data_dir="data", log="jobs")), "the old log must not replace the file"
-""")
+"""
+    )
 
 
 def test_a_cancelled_backup_ends():
-    alone("""
+    alone(
+        """
 saving, may_save = threading.Event(), threading.Event()
 class Slow(Sum):
     def save(self):
@@ -1116,11 +1279,13 @@ with replica(state=Slow(), data_dir="data") as alpha:
     asyncio.run(main())
     may_save.set()
 assert not os.path.exists("copy")
-""")
+"""
+    )
 
 
 def test_a_backup_ends_with_its_timeout_or_its_node():
-    alone("""
+    alone(
+        """
 saving, may_save = threading.Event(), threading.Event()
 class Slow(Sum):
     def save(self):
@@ -1139,19 +1304,23 @@ with replica(state=Slow(), data_dir="data") as alpha:
     may_save.set()
 assert error.name == "ECLOSED", error
 assert not [name for name in os.listdir() if name == "copy" or name.startswith(".zmqnet-backup")]
-""")
+"""
+    )
 
 
 def test_a_disputed_state_gives_no_backup():
     with Mesh(2, run=0) as mesh:
-        passes(mesh, """
+        passes(
+            mesh,
+            """
 wrong = Sum()
 with replica(state=Sum(), data_dir="a") as alpha, replica("bravo", state=wrong, data_dir="b"):
     wrong.n = 100
     until(lambda: alpha.append("1") and alpha.log_status().diverged_index)
     error = raised(alpha.backup, "copy")
 assert error.name == "EDIVERGED" and "that you trust" in str(error) and not os.path.exists("copy"), error
-""")
+""",
+        )
 
 
 def test_a_wait_ends_even_if_its_time_is_up_before_it_has_begun():

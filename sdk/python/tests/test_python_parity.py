@@ -28,7 +28,6 @@ COUNTERPARTS = {
     "Peers.owners": "peers_owner right_name",
     "init_keys": "keys_init",
     "new_key": "key_new",
-
     "Client": "open options.queued",
     "Client(via)": "options.via",
     "Client(key)": "options.key",
@@ -67,7 +66,6 @@ COUNTERPARTS = {
     "Delivery.outcome": "outcome_name",
     "Delivery.why": "cause_text",
     "Result": "result_copy result_free",
-
     "Replica": "raft_open_node options.logger options.log_level",  # log lines go to `logging`
     "Replica(name)": "options.name",
     "Replica(listen)": "options.listen",
@@ -90,21 +88,21 @@ COUNTERPARTS = {
     "Replica.number": "http_number",
     "Replica.set_metrics": "http_metrics",
     "Replica.log_line": "http_log",
-
     "Log": "raft_open",
-    **{f"Log({name})": f"raft_options.{name}" for name in """data_dir name program version announced_version replace
-       restore restore_as_copy restore_other_log clients leases stop_on_divergence on_leadership""".split()},
+    **{
+        f"Log({name})": f"raft_options.{name}"
+        for name in """data_dir name program version announced_version replace
+       restore restore_as_copy restore_other_log clients leases stop_on_divergence on_leadership""".split()
+    },
     "State": "raft_options.sync raft_options.digest",
     "Shards": "raft_options.create_shard raft_options.drop_shard",
     "State.apply": "raft_options.apply",
     "State.save": "raft_options.save raft_options.save_begin",
     "State.load": "raft_options.load",
     "Query": "raft_options.query raft_answer",
-
     "command": "raft_options.execute",
     "open(records_bytes_max)": "raft_options.records_bytes_max",
     "Watch.close": "raft_cancel_query raft_call.cancel_id",
-
     "counter_text": "counter_text",
     "Status.peers": "status_peer",
     "Status.counters": "status_counter",
@@ -122,8 +120,7 @@ COUNTERPARTS = {
 LEFT_OUT = {
     "raft_options.apply_in_loop": "the node's loop must not wait for the GIL",
     "raft_txn": "a service reads its records only in queries",
-    "observe observer.logger observer.log_level observer.on_event observer.on_close":
-        "for C libraries; the HTTP server is the one observer, and a program has `on_event` and `logging`",
+    "observe observer.logger observer.log_level observer.on_event observer.on_close": "for C libraries; the HTTP server is the one observer, and a program has `on_event` and `logging`",
 }
 
 # What the library gives: the struct, its class, and the members that have another name there, or none.
@@ -153,13 +150,19 @@ RECORDS = {
 
 
 def run(program, *args):
-    return subprocess.run([sys.executable, "-c", program, *args], env=env.clean(python.ENVIRONMENT), check=True,
-                          stdout=subprocess.PIPE, text=True).stdout
+    return subprocess.run(
+        [sys.executable, "-c", program, *args],
+        env=env.clean(python.ENVIRONMENT),
+        check=True,
+        stdout=subprocess.PIPE,
+        text=True,
+    ).stdout
 
 
 def missing(*paths):
     """Those that the package does not export."""
-    return run("""
+    return run(
+        """
 import inspect, re, sys, zmqnet
 for path in sys.argv[1:]:
     top, member, parameter = re.fullmatch(r"(\\w+)\\.?(\\w*)\\(?(\\w*)\\)?", path).groups()
@@ -167,11 +170,15 @@ for path in sys.argv[1:]:
     if member and member not in getattr(found, "__annotations__", ()):
         found = getattr(found, member, None)
     if found is None or parameter and parameter not in inspect.signature(found).parameters:
-        print(path)""", *paths).split()
+        print(path)""",
+        *paths,
+    ).split()
 
 
 def test_every_call_and_option_has_a_counterpart():
-    listed = [f"zmqnet_{name}" for names in (*COUNTERPARTS.values(), *LEFT_OUT) for name in names.split()]
+    listed = [
+        f"zmqnet_{name}" for names in (*COUNTERPARTS.values(), *LEFT_OUT) for name in names.split()
+    ]
     assert sorted(listed) == sorted(public.calls() + public.options())
     assert missing(*COUNTERPARTS) == []
 
@@ -196,7 +203,8 @@ def test_every_event_reaches_the_program():
     """Each goes through the callback that the library calls."""
     states, kinds = public.vocabulary("STATES"), public.vocabulary("RAFT_EVENTS")
     assert len(states) + len(kinds) == len(public.events())
-    said = run("""
+    said = run(
+        """
 import ctypes, json, logging, sys, zmqnet, zmqnet._library as lib
 logging.disable()
 states, kinds = json.loads(sys.argv[1])
@@ -205,12 +213,15 @@ log._report = lambda event: print(event.kind)
 for number, _ in states.values():
     print(zmqnet.replica.read_event(lib.Event(state=number)).state)
 for number, _ in kinds.values():
-    log._on_event(ctypes.pointer(lib.LogEvent(kind=number)), None)""", json.dumps([states, kinds]))
+    log._on_event(ctypes.pointer(lib.LogEvent(kind=number)), None)""",
+        json.dumps([states, kinds]),
+    )
     assert said.split() == [text for _, text in (*states.values(), *kinds.values())]
 
 
 def test_structures_and_constants_are_those_of_the_headers(tmp_path):
-    lines = run("""
+    lines = run(
+        """
 import ctypes, re, zmqnet._library as lib, zmqnet._simulation
 def equal(one, other):
     print(f'_Static_assert({one} == {other}, "{one}");')
@@ -223,7 +234,8 @@ for name, value in {**vars(lib), "Test": zmqnet._simulation.Test}.items():
         equal(f"sizeof({struct})", ctypes.sizeof(value))
     elif type(value) is int:
         kind = "QUEUE_" * (name in ("MESSAGES", "RESULTS")) + "ITEM_" * (name in ("MESSAGE", "LOG_LINE", "RECEIPT", "RESULT"))
-        equal(f"ZMQNET_{kind}{name}", value)""")
+        equal(f"ZMQNET_{kind}{name}", value)"""
+    )
     assert lines.count("_Static_assert") > 400
     source = tmp_path / "layout.c"
     source.write_text("#include <zmqnet_test.h>\n" + lines)
@@ -235,18 +247,32 @@ for name, value in {**vars(lib), "Test": zmqnet._simulation.Test}.items():
 
 
 def test_every_public_function_has_a_docstring():
-    assert run("""
+    assert (
+        run(
+            """
 import inspect, zmqnet, zmqnet.testing
 for module in zmqnet, zmqnet.testing:
     for thing in filter(callable, (getattr(module, name) for name in module.__all__)):
         members = [v for n, v in vars(thing).items() if n[0] != "_" and (inspect.isfunction(v) or type(v) is property)]
-        print(*(each for each in (thing, *members) if not each.__doc__))""").split() == []
+        print(*(each for each in (thing, *members) if not each.__doc__))"""
+        ).split()
+        == []
+    )
 
 
 def test_the_loader_refuses_an_older_library(tmp_path):
-    version = re.search(r'#define ZMQNET_VERSION "([\d.]+)', (env.ROOT / "include/zmqnet.h").read_text())[1]
-    subprocess.run(["cc", "-shared", "-fPIC", "-xc", "-", "-o", tmp_path / "libzmqnet.so.3"], check=True,
-                   input=b'const char *zmqnet_version(void) { return "0.1.10"; }')
-    done = subprocess.run([sys.executable, "-c", "import zmqnet"], capture_output=True, text=True,
-                          env=env.clean(python.ENVIRONMENT | {"LD_LIBRARY_PATH": str(tmp_path)}))
+    version = re.search(
+        r'#define ZMQNET_VERSION "([\d.]+)', (env.ROOT / "include/zmqnet.h").read_text()
+    )[1]
+    subprocess.run(
+        ["cc", "-shared", "-fPIC", "-xc", "-", "-o", tmp_path / "libzmqnet.so.3"],
+        check=True,
+        input=b'const char *zmqnet_version(void) { return "0.1.10"; }',
+    )
+    done = subprocess.run(
+        [sys.executable, "-c", "import zmqnet"],
+        capture_output=True,
+        text=True,
+        env=env.clean(python.ENVIRONMENT | {"LD_LIBRARY_PATH": str(tmp_path)}),
+    )
     assert f"ImportError: libzmqnet is 0.1.10, but this package needs {version}" in done.stderr

@@ -91,15 +91,22 @@ def define(source):
 
 def holder(annotation, make):
     """A service with one field, `value`."""
+
     def put(self, value):
         self.value = value
         return self.value
+
     put.__annotations__ = {"value": annotation, "return": annotation}
-    return dataclasses.make_dataclass("Holder", [("value", annotation, field(default_factory=make))], bases=(Scripted,),
-                                      namespace={"put": zmqnet.command(put)})
+    return dataclasses.make_dataclass(
+        "Holder",
+        [("value", annotation, field(default_factory=make))],
+        bases=(Scripted,),
+        namespace={"put": zmqnet.command(put)},
+    )
 
 
 # ---- types ----
+
 
 class Colour(enum.Enum):
     RED = "red"
@@ -257,30 +264,39 @@ def test_a_value_survives_a_call_a_record_and_a_result(annotation, value):
     sandbox = Sandbox(cls)
     for copy in sandbox.call(cls.put, value), look(sandbox, lambda s: s.value):
         assert copy == value and type(copy) is type(value)
-        assert repr(copy) == repr(value) or annotation not in (list[float], list[int | float | str], dict[str, Any], decimal.Decimal)
+        assert repr(copy) == repr(value) or annotation not in (
+            list[float],
+            list[int | float | str],
+            dict[str, Any],
+            decimal.Decimal,
+        )
     assert look(Sandbox(holder(annotation, lambda: value)), lambda s: s.value) == value
 
 
-@pytest.mark.parametrize("annotation, make, why", [
-    (dict[tuple[int, int], str], dict, "Holder.value: .* cannot be the key of a dict"),
-    (dict[int | None, str], dict, "cannot be the key"),
-    (list[Point | Twin], list, "look alike"),
-    (list[Point | Spot], list, "look alike"),
-    (list[str | uuid.UUID], list, "look alike"),
-    (list[str | Colour], list, "look alike"),
-    (list[list[int] | set[int] | None], list, "look alike"),
-    (list[dict[str, int] | Point], list, "look alike"),
-    (typing.Sequence[int], list, "which class to create"),
-    (list[typing.Callable[[], int]], list, "which class to create"),
-    (list[pydantic.SecretStr], list, "asterisks"),
-    (list[Moody], list, "private attributes of Moody would be lost"),
-    (list[Plain], list, "Make it a dataclass"),
-    (list[Table[int, int]], list, "a Table can only be a field of the service itself"),
-    (datetime.date, datetime.date.today, "needs a constant default"),
-    (uuid.UUID, uuid.uuid4, "needs a constant default"),
-    (str, lambda: "x" * (1 << 20), "take .* bytes"),
-    (int, lambda: None, "its default must be int, but it is None"),
-], ids=lambda _: "")
+@pytest.mark.parametrize(
+    "annotation, make, why",
+    [
+        (dict[tuple[int, int], str], dict, "Holder.value: .* cannot be the key of a dict"),
+        (dict[int | None, str], dict, "cannot be the key"),
+        (list[Point | Twin], list, "look alike"),
+        (list[Point | Spot], list, "look alike"),
+        (list[str | uuid.UUID], list, "look alike"),
+        (list[str | Colour], list, "look alike"),
+        (list[list[int] | set[int] | None], list, "look alike"),
+        (list[dict[str, int] | Point], list, "look alike"),
+        (typing.Sequence[int], list, "which class to create"),
+        (list[typing.Callable[[], int]], list, "which class to create"),
+        (list[pydantic.SecretStr], list, "asterisks"),
+        (list[Moody], list, "private attributes of Moody would be lost"),
+        (list[Plain], list, "Make it a dataclass"),
+        (list[Table[int, int]], list, "a Table can only be a field of the service itself"),
+        (datetime.date, datetime.date.today, "needs a constant default"),
+        (uuid.UUID, uuid.uuid4, "needs a constant default"),
+        (str, lambda: "x" * (1 << 20), "take .* bytes"),
+        (int, lambda: None, "its default must be int, but it is None"),
+    ],
+    ids=lambda _: "",
+)
 def test_a_type_that_would_not_come_back_is_refused(annotation, make, why):
     with pytest.raises(TypeError, match=why):
         Definition(holder(annotation, make))
@@ -296,34 +312,38 @@ def nested(depth):
     return functools.reduce(lambda inner, _: [inner], range(depth), [])
 
 
-@pytest.mark.parametrize("annotation, value, why", [
-    (list[int], [1, None], r"value\[1\] must be int, but it is None"),
-    (dict[str, int], {"a": "1"}, r"value\['a'\] must be int, but it is '1'"),
-    (dict[int, int], {"1": 1}, "has a key that must be int"),
-    (int, True, "must be int"),
-    (int, 1.0, "must be int"),
-    (int, 10**5000, "cannot be written"),
-    (float, 2**53 + 1, "cannot represent exactly"),
-    (str, "\ud800", "cannot be written"),
-    (str, Colour.RED, "must be str"),
-    (Colour, "red", "must be Colour"),
-    (decimal.Decimal, 0.1, "must be Decimal"),
-    (datetime.date, datetime.datetime(2020, 1, 2, 3), "must be date"),
-    (datetime.datetime, datetime.datetime(2020, 1, 2, tzinfo=Berlin()), "only an offset"),
-    (list[int], (1,), r"must be list\[int\]"),
-    (collections.deque[int], collections.deque([1], 5), "maxlen"),
-    (Point, Spot(1), "must be Point"),
-    (Point, with_attribute(), "value.cache is not a field of Point"),
-    (Row, {"a": 1}, "value.b is missing"),
-    (Row, {"a": 1, "b": 1, "c": 1}, "value.c is not a field"),
-    (pydantic.JsonValue, [math.inf], "not plain JSON"),
-    (Any, {1: 2}, "not plain JSON"),
-    (Any, (1, 2), "not plain JSON"),
-    (Any, nested(220), "cannot be written"),
-    (Void, Void.NOTHING, "would be read back as None"),
-    (float | str, math.inf, "would be read back as str"),
-    (pathlib.Path, "a/b", "must be Path|would be read back"),
-], ids=lambda _: "")
+@pytest.mark.parametrize(
+    "annotation, value, why",
+    [
+        (list[int], [1, None], r"value\[1\] must be int, but it is None"),
+        (dict[str, int], {"a": "1"}, r"value\['a'\] must be int, but it is '1'"),
+        (dict[int, int], {"1": 1}, "has a key that must be int"),
+        (int, True, "must be int"),
+        (int, 1.0, "must be int"),
+        (int, 10**5000, "cannot be written"),
+        (float, 2**53 + 1, "cannot represent exactly"),
+        (str, "\ud800", "cannot be written"),
+        (str, Colour.RED, "must be str"),
+        (Colour, "red", "must be Colour"),
+        (decimal.Decimal, 0.1, "must be Decimal"),
+        (datetime.date, datetime.datetime(2020, 1, 2, 3), "must be date"),
+        (datetime.datetime, datetime.datetime(2020, 1, 2, tzinfo=Berlin()), "only an offset"),
+        (list[int], (1,), r"must be list\[int\]"),
+        (collections.deque[int], collections.deque([1], 5), "maxlen"),
+        (Point, Spot(1), "must be Point"),
+        (Point, with_attribute(), "value.cache is not a field of Point"),
+        (Row, {"a": 1}, "value.b is missing"),
+        (Row, {"a": 1, "b": 1, "c": 1}, "value.c is not a field"),
+        (pydantic.JsonValue, [math.inf], "not plain JSON"),
+        (Any, {1: 2}, "not plain JSON"),
+        (Any, (1, 2), "not plain JSON"),
+        (Any, nested(220), "cannot be written"),
+        (Void, Void.NOTHING, "would be read back as None"),
+        (float | str, math.inf, "would be read back as str"),
+        (pathlib.Path, "a/b", "must be Path|would be read back"),
+    ],
+    ids=lambda _: "",
+)
 def test_a_value_that_would_change_is_refused(annotation, value, why):
     cls = holder(Optional[annotation], lambda: None)
     sandbox = Sandbox(cls)
@@ -348,34 +368,70 @@ def test_a_constructor_that_changes_its_fields_is_refused_in_a_call_and_never_ru
     assert look(sandbox, lambda s: s.value.n) == 2
 
 
-@pytest.mark.parametrize("source, why", [
-    ("class S(object):\n @command\n def f(self) -> None: ...", "Add @dataclass"),
-    ("class S(pydantic.BaseModel):\n n: int = 0", "must be a dataclass"),
-    ("@dataclass\nclass S():\n n: int = 0", "has no command"),
-    ("class S:\n n: int", "S.n needs a default"),
-    ("class S:\n t: Table[int, int]", r"as in `= zmqnet.table\(\)`"),
-    ("class S:\n t: Table = zmqnet.table()", "give the types of the keys and rows"),
-    ("class S:\n t: Table[list[int], int] = zmqnet.table()", "has no sort order"),
-    ("class S:\n @command\n def f(self, n) -> None: ...", "give `n` a type"),
-    ("class S:\n @command\n def f(self): ...", "give its result a type"),
-    ("class S:\n orders = []", "S.orders is not a field"),
-    ("class S:\n def __post_init__(self): self.cache = 1", "S.cache is not a field"),
-    ("class S(Scripted):\n n: int = 0", "Add @dataclass"),
-    ("class S:\n @command\n def f(self, *n: int) -> None: ...", "sent by name"),
-    ("class S:\n @command\n def f(self, n: 'Missing'): ...", "S.f: name 'Missing' is not defined"),
-    ("class S:\n @command\n async def f(self): ...", "is async"),
-    ("class S:\n @zmqnet.migration(1)\n def m(self): ...", r"the first migration is @zmqnet.migration\(2\)"),
-    ("class S:\n @zmqnet.migration(2)\n def m(self): ...\n @zmqnet.migration(4)\n def n(self): ...", r"lacks @zmqnet.migration\(3\)"),
-    ("class S:\n a: int = 0\n b: Annotated[int, StoredAs('a')] = 0", "both stored as 'a'"),
-    ("class S:\n t: Table[int, Point] = zmqnet.table()\n i = zmqnet.index(t, lambda p: p.z)", "Point has no field 'z'"),
-    ("class S:\n t: Table[int, Point] = zmqnet.table()\n i = zmqnet.index(t, lambda p: p.x + 1)", "can only name fields"),
-    ("class S:\n t: Table[int, Point] = zmqnet.table()\n i = zmqnet.index(t, lambda p: p.x or p.y)", "can only name fields"),
-    ("class S:\n t: Table[int, Point] = zmqnet.table()\n i = zmqnet.index(t, lambda p: p.x is None)", "can only name fields"),
-    ("class S:\n t: Table[int, Tree] = zmqnet.table()\n i = zmqnet.index(t, lambda t: t.children)", "has no sort order"),
-    ("@dataclass\nclass R:\n p: int\n n: Optional['R']\nclass S:\n t: Table[int, R] = zmqnet.table()\n i = zmqnet.index(t, lambda r: r.n.p)", "inside of itself"),
-    ("class S:\n t: Table[int, int] = zmqnet.table()\n i: zmqnet.Index = zmqnet.index(t, lambda n: n)", "Remove its annotation"),
-    ("class S:\n n: int = 0\n i = zmqnet.index(n, lambda n: n)", r"declared with zmqnet.table\(\)"),
-])
+@pytest.mark.parametrize(
+    "source, why",
+    [
+        ("class S(object):\n @command\n def f(self) -> None: ...", "Add @dataclass"),
+        ("class S(pydantic.BaseModel):\n n: int = 0", "must be a dataclass"),
+        ("@dataclass\nclass S():\n n: int = 0", "has no command"),
+        ("class S:\n n: int", "S.n needs a default"),
+        ("class S:\n t: Table[int, int]", r"as in `= zmqnet.table\(\)`"),
+        ("class S:\n t: Table = zmqnet.table()", "give the types of the keys and rows"),
+        ("class S:\n t: Table[list[int], int] = zmqnet.table()", "has no sort order"),
+        ("class S:\n @command\n def f(self, n) -> None: ...", "give `n` a type"),
+        ("class S:\n @command\n def f(self): ...", "give its result a type"),
+        ("class S:\n orders = []", "S.orders is not a field"),
+        ("class S:\n def __post_init__(self): self.cache = 1", "S.cache is not a field"),
+        ("class S(Scripted):\n n: int = 0", "Add @dataclass"),
+        ("class S:\n @command\n def f(self, *n: int) -> None: ...", "sent by name"),
+        (
+            "class S:\n @command\n def f(self, n: 'Missing'): ...",
+            "S.f: name 'Missing' is not defined",
+        ),
+        ("class S:\n @command\n async def f(self): ...", "is async"),
+        (
+            "class S:\n @zmqnet.migration(1)\n def m(self): ...",
+            r"the first migration is @zmqnet.migration\(2\)",
+        ),
+        (
+            "class S:\n @zmqnet.migration(2)\n def m(self): ...\n @zmqnet.migration(4)\n def n(self): ...",
+            r"lacks @zmqnet.migration\(3\)",
+        ),
+        ("class S:\n a: int = 0\n b: Annotated[int, StoredAs('a')] = 0", "both stored as 'a'"),
+        (
+            "class S:\n t: Table[int, Point] = zmqnet.table()\n i = zmqnet.index(t, lambda p: p.z)",
+            "Point has no field 'z'",
+        ),
+        (
+            "class S:\n t: Table[int, Point] = zmqnet.table()\n i = zmqnet.index(t, lambda p: p.x + 1)",
+            "can only name fields",
+        ),
+        (
+            "class S:\n t: Table[int, Point] = zmqnet.table()\n i = zmqnet.index(t, lambda p: p.x or p.y)",
+            "can only name fields",
+        ),
+        (
+            "class S:\n t: Table[int, Point] = zmqnet.table()\n i = zmqnet.index(t, lambda p: p.x is None)",
+            "can only name fields",
+        ),
+        (
+            "class S:\n t: Table[int, Tree] = zmqnet.table()\n i = zmqnet.index(t, lambda t: t.children)",
+            "has no sort order",
+        ),
+        (
+            "@dataclass\nclass R:\n p: int\n n: Optional['R']\nclass S:\n t: Table[int, R] = zmqnet.table()\n i = zmqnet.index(t, lambda r: r.n.p)",
+            "inside of itself",
+        ),
+        (
+            "class S:\n t: Table[int, int] = zmqnet.table()\n i: zmqnet.Index = zmqnet.index(t, lambda n: n)",
+            "Remove its annotation",
+        ),
+        (
+            "class S:\n n: int = 0\n i = zmqnet.index(n, lambda n: n)",
+            r"declared with zmqnet.table\(\)",
+        ),
+    ],
+)
 def test_a_mistake_in_the_class_is_named(source, why):
     with pytest.raises(TypeError, match=why):
         Definition(define("command = zmqnet.command\n" + source))
@@ -383,8 +439,15 @@ def test_a_mistake_in_the_class_is_named(source, why):
 
 def test_types_that_contain_each_other_compile_quickly():
     names = [f"N{i}" for i in range(12)]
-    source = "".join(f"@dataclass\nclass {n}:\n child: Optional['Node'] = None\n kind: Literal['{n}'] = '{n}'\n" for n in names)
-    sandbox = Sandbox(define(f"{source}Node = typing.Union[{', '.join(names)}]\nclass S:\n root: Optional[Node] = None"))
+    source = "".join(
+        f"@dataclass\nclass {n}:\n child: Optional['Node'] = None\n kind: Literal['{n}'] = '{n}'\n"
+        for n in names
+    )
+    sandbox = Sandbox(
+        define(
+            f"{source}Node = typing.Union[{', '.join(names)}]\nclass S:\n root: Optional[Node] = None"
+        )
+    )
     module = sys.modules["release"]
     tree = module.N3(module.N7(module.N3(module.N0())))
     do(sandbox, lambda s: setattr(s, "root", tree))
@@ -392,6 +455,7 @@ def test_types_that_contain_each_other_compile_quickly():
 
 
 # ---- calls ----
+
 
 @dataclass
 class Shop(Scripted):
@@ -405,7 +469,9 @@ class Shop(Scripted):
         return self.stock[item]
 
     @zmqnet.command
-    def mark(self, point: Point, tags: set[str] = frozenset(), when: datetime.date | None = None) -> set[str]:
+    def mark(
+        self, point: Point, tags: set[str] = frozenset(), when: datetime.date | None = None
+    ) -> set[str]:
         self.points[len(self.points)] = point
         return set(tags)
 
@@ -425,34 +491,70 @@ def throw(error):
     raise error
 
 
-@pytest.mark.parametrize("body, code, text", [
-    (b"", 400, "a call is JSON"),
-    (b"\xff", 400, "a call is JSON"),
-    (b"[" * 100_000, 400, "a call is JSON"),
-    (b'["add"]', 400, "a call is JSON"),
-    (b'{"call": ["add"]}', 400, "a call is JSON"),
-    (b'{"call": "add", "args": ["tea"]}', 400, "a call is JSON"),
-    (b'{"call": "add", "args": {"item": "tea"}, "keys": "k"}', 400, "a call is JSON"),
-    (b'{"call": "add", "args": {"item": "tea"}, "optional": "n"}', 400, "a call is JSON"),
-    (b'{"call": "add", "args": {"item": "\\ud800"}}', 400, "a call is JSON"),
-    (b'{"call": "add", "args": {"item": "tea", "n": %s}}' % (b"9" * 5000), 400, "a call is JSON"),
-    (b'{"call": "add", "args": {"item": "tea"}, "key": 1}', 400, "a key must be a string"),
-    (b'{"call": "add", "args": {"item": "tea"}, "key": ""}', 400, "a key must be a string"),
-    (b'{"call": "add"}', 400, "add.item is missing"),
-    (b'{"call": "add", "args": {"item": "tea", "n": "1"}}', 400, "add.n must be int, but it is '1'"),
-    (b'{"call": "add", "args": {"item": "tea", "n": true}}', 400, "add.n must be int, but it is True"),
-    (b'{"call": "add", "args": {"item": "tea", "n": -1}}', 400, "add.n is not valid: Input should be greater than or equal to 0"),
-    (b'{"call": "mark", "args": {"point": {"x": 1, "y": 1e999}}}', 400, "mark.point.y is too large"),
-    (b'{"call": "mark", "args": {"point": {"x": 1, "y": 1%s}}}' % (b"0" * 400), 400, "cannot represent exactly"),
-    (b'{"call": "mark", "args": {"point": {"x": 1, "y": NaN}}}', 400, "a call is JSON"),
-    (b'{"call": "mark", "args": {"point": {"x": 1}, "when": "today"}}', 400, "mark.when must be a date"),
-    (b'{"call": "mark", "args": {"point": {"x": 1, "z": 1}}}', 501, "mark.point.z does not exist in this release"),
-    (b'{"call": "peek", "args": {"how": "1"}}', 400, "peek is a query"),
-    (b'{"call": "__init__"}', 501, "has no command '__init__'"),
-    (b'{"schema": null}', 400, "a call is JSON"),
-    (b'{"step": "announce", "revision": "", "schema": {}}', 400, "a call is JSON"),
-    (b'{"step": "migrate", "revision": "", "secret": ""}', 400, "a call is JSON"),
-], ids=lambda value: str(value)[:60])
+@pytest.mark.parametrize(
+    "body, code, text",
+    [
+        (b"", 400, "a call is JSON"),
+        (b"\xff", 400, "a call is JSON"),
+        (b"[" * 100_000, 400, "a call is JSON"),
+        (b'["add"]', 400, "a call is JSON"),
+        (b'{"call": ["add"]}', 400, "a call is JSON"),
+        (b'{"call": "add", "args": ["tea"]}', 400, "a call is JSON"),
+        (b'{"call": "add", "args": {"item": "tea"}, "keys": "k"}', 400, "a call is JSON"),
+        (b'{"call": "add", "args": {"item": "tea"}, "optional": "n"}', 400, "a call is JSON"),
+        (b'{"call": "add", "args": {"item": "\\ud800"}}', 400, "a call is JSON"),
+        (
+            b'{"call": "add", "args": {"item": "tea", "n": %s}}' % (b"9" * 5000),
+            400,
+            "a call is JSON",
+        ),
+        (b'{"call": "add", "args": {"item": "tea"}, "key": 1}', 400, "a key must be a string"),
+        (b'{"call": "add", "args": {"item": "tea"}, "key": ""}', 400, "a key must be a string"),
+        (b'{"call": "add"}', 400, "add.item is missing"),
+        (
+            b'{"call": "add", "args": {"item": "tea", "n": "1"}}',
+            400,
+            "add.n must be int, but it is '1'",
+        ),
+        (
+            b'{"call": "add", "args": {"item": "tea", "n": true}}',
+            400,
+            "add.n must be int, but it is True",
+        ),
+        (
+            b'{"call": "add", "args": {"item": "tea", "n": -1}}',
+            400,
+            "add.n is not valid: Input should be greater than or equal to 0",
+        ),
+        (
+            b'{"call": "mark", "args": {"point": {"x": 1, "y": 1e999}}}',
+            400,
+            "mark.point.y is too large",
+        ),
+        (
+            b'{"call": "mark", "args": {"point": {"x": 1, "y": 1%s}}}' % (b"0" * 400),
+            400,
+            "cannot represent exactly",
+        ),
+        (b'{"call": "mark", "args": {"point": {"x": 1, "y": NaN}}}', 400, "a call is JSON"),
+        (
+            b'{"call": "mark", "args": {"point": {"x": 1}, "when": "today"}}',
+            400,
+            "mark.when must be a date",
+        ),
+        (
+            b'{"call": "mark", "args": {"point": {"x": 1, "z": 1}}}',
+            501,
+            "mark.point.z does not exist in this release",
+        ),
+        (b'{"call": "peek", "args": {"how": "1"}}', 400, "peek is a query"),
+        (b'{"call": "__init__"}', 501, "has no command '__init__'"),
+        (b'{"schema": null}', 400, "a call is JSON"),
+        (b'{"step": "announce", "revision": "", "schema": {}}', 400, "a call is JSON"),
+        (b'{"step": "migrate", "revision": "", "secret": ""}', 400, "a call is JSON"),
+    ],
+    ids=lambda value: str(value)[:60],
+)
 def test_a_malformed_call_is_refused(body, code, text):
     shop = Sandbox(Shop)
     before = records(shop)
@@ -461,13 +563,40 @@ def test_a_malformed_call_is_refused(body, code, text):
     assert records(shop) == before
 
 
-NAMES = st.sampled_from(["call", "args", "key", "optional", "secret", "add", "mark", "item", "n", "point", "tags", "x", "y", "when"])
-VALUES = st.recursive(st.none() | st.booleans() | st.integers() | st.floats() | st.text(max_size=3) | NAMES,
-                      lambda inner: st.lists(inner, max_size=3) | st.dictionaries(NAMES, inner, max_size=3), max_leaves=8)
-CALLS = st.fixed_dictionaries({"call": st.sampled_from(["add", "mark"]), "args": st.dictionaries(NAMES, VALUES, max_size=2)},
-                              optional={"key": VALUES, "optional": VALUES})
-examples = hypothesis.settings(max_examples=300, derandomize=True, database=None, deadline=None,
-                               suppress_health_check=list(hypothesis.HealthCheck))
+NAMES = st.sampled_from(
+    [
+        "call",
+        "args",
+        "key",
+        "optional",
+        "secret",
+        "add",
+        "mark",
+        "item",
+        "n",
+        "point",
+        "tags",
+        "x",
+        "y",
+        "when",
+    ]
+)
+VALUES = st.recursive(
+    st.none() | st.booleans() | st.integers() | st.floats() | st.text(max_size=3) | NAMES,
+    lambda inner: st.lists(inner, max_size=3) | st.dictionaries(NAMES, inner, max_size=3),
+    max_leaves=8,
+)
+CALLS = st.fixed_dictionaries(
+    {"call": st.sampled_from(["add", "mark"]), "args": st.dictionaries(NAMES, VALUES, max_size=2)},
+    optional={"key": VALUES, "optional": VALUES},
+)
+examples = hypothesis.settings(
+    max_examples=300,
+    derandomize=True,
+    database=None,
+    deadline=None,
+    suppress_health_check=list(hypothesis.HealthCheck),
+)
 
 
 def test_no_message_makes_a_call_fail():
@@ -477,18 +606,29 @@ def test_no_message_makes_a_call_fail():
     @hypothesis.given(VALUES | CALLS)
     def apply(message):
         assert send(shop, message)[0] in (0, 400, 422, 501)
+
     apply()
 
 
-@pytest.mark.parametrize("how, why", [
-    ("{}[1]", "KeyError: 1"), ("open('/')", "IsADirectoryError"), ("throw(SystemExit())", "SystemExit"),
-    ("throw(zmqnet.Stop())", "Stop"), ("throw(MemoryError())", "MemoryError"), ("throw(Refused(65532))", "Refused"),
-    ("(lambda f: f(f))(lambda f: f(f))", "RecursionError"), ("'text'", "the result must be int"), ("None", "the result must be int"),
-    ("setattr(self, 'total', -1) or 0", "total is not valid|cannot assign"), ("setattr(self, 'totl', 1) or 0", "totl"),
-    ("setattr(self, 'points', {}) or 0", "cannot be replaced|cannot assign"),
-    ("self.points.update({7: 'text'}) or 0", r"points\[7\] must be Point|read-only"),
-    ("self.points['7']", "in the table points, key must be int"),
-])
+@pytest.mark.parametrize(
+    "how, why",
+    [
+        ("{}[1]", "KeyError: 1"),
+        ("open('/')", "IsADirectoryError"),
+        ("throw(SystemExit())", "SystemExit"),
+        ("throw(zmqnet.Stop())", "Stop"),
+        ("throw(MemoryError())", "MemoryError"),
+        ("throw(Refused(65532))", "Refused"),
+        ("(lambda f: f(f))(lambda f: f(f))", "RecursionError"),
+        ("'text'", "the result must be int"),
+        ("None", "the result must be int"),
+        ("setattr(self, 'total', -1) or 0", "total is not valid|cannot assign"),
+        ("setattr(self, 'totl', 1) or 0", "totl"),
+        ("setattr(self, 'points', {}) or 0", "cannot be replaced|cannot assign"),
+        ("self.points.update({7: 'text'}) or 0", r"points\[7\] must be Point|read-only"),
+        ("self.points['7']", "in the table points, key must be int"),
+    ],
+)
 def test_a_failure_changes_nothing_and_says_why(how, why):
     shop = Sandbox(Shop)
     before = records(shop)
@@ -519,14 +659,25 @@ def test_a_test_sees_the_exception_of_a_failure():
     assert isinstance(raised.value.__cause__, ZeroDivisionError)
 
 
-@pytest.mark.parametrize("action, why", [
-    (lambda s: s.stock.update({str(i) * 100: i for i in range(5000)}), "stock has .* bytes as JSON, but the limit of a record is 1 MiB"),
-    (lambda s: s.names.update({"k" * 5000: ""}), "has a key of 5.* bytes, but the limit is 4096"),
-    (lambda s: s.names.update(k="v" * 5000), "in the index on the row, but the limit is 4096"),
-])
+@pytest.mark.parametrize(
+    "action, why",
+    [
+        (
+            lambda s: s.stock.update({str(i) * 100: i for i in range(5000)}),
+            "stock has .* bytes as JSON, but the limit of a record is 1 MiB",
+        ),
+        (
+            lambda s: s.names.update({"k" * 5000: ""}),
+            "has a key of 5.* bytes, but the limit is 4096",
+        ),
+        (lambda s: s.names.update(k="v" * 5000), "in the index on the row, but the limit is 4096"),
+    ],
+)
 def test_a_limit_is_named(action, why):
-    cls = define("class S:\n stock: dict[str, int] = field(default_factory=dict)\n names: Table[str, str] = zmqnet.table()\n"
-                 " by_name = zmqnet.index(names, lambda name: name)")
+    cls = define(
+        "class S:\n stock: dict[str, int] = field(default_factory=dict)\n names: Table[str, str] = zmqnet.table()\n"
+        " by_name = zmqnet.index(names, lambda name: name)"
+    )
     with pytest.raises(Failed, match=why):
         do(Sandbox(cls), action)
 
@@ -536,7 +687,9 @@ def test_a_growing_field_is_reported_early_and_rarely(caplog):
     with caplog.at_level(logging.WARNING, "zmqnet"):
         for i in range(70):
             shop.call(Shop.add, f"{i:01000}")
-    assert [record.getMessage()[:32] for record in caplog.records] == [f"Shop.stock has grown to {n} KiB. " for n in (16, 34)]
+    assert [record.getMessage()[:32] for record in caplog.records] == [
+        f"Shop.stock has grown to {n} KiB. " for n in (16, 34)
+    ]
 
 
 class Patch(pydantic.BaseModel):
@@ -559,7 +712,9 @@ class Users:
         return patch.model_fields_set, patch.tags, patch.mail
 
     @zmqnet.command
-    def make(self, made: Made, name: Annotated[str, pydantic.StringConstraints(to_lower=True)] = "") -> str:
+    def make(
+        self, made: Made, name: Annotated[str, pydantic.StringConstraints(to_lower=True)] = ""
+    ) -> str:
         return name or str(made.id)
 
 
@@ -586,8 +741,13 @@ def test_the_test_controls_the_clock():
     shop.advance(datetime.timedelta(hours=1))
     shop.using(key="k").advance(0.5)
     second = do(shop, lambda _: zmqnet.context())
-    assert (first.time, second.time) == (start, shop.time) and (shop.time - start).total_seconds() == 3600.5
-    assert first.token < second.token and first.version == look(shop, lambda _: zmqnet.context().version) == 1
+    assert (first.time, second.time) == (start, shop.time) and (
+        shop.time - start
+    ).total_seconds() == 3600.5
+    assert (
+        first.token < second.token
+        and first.version == look(shop, lambda _: zmqnet.context().version) == 1
+    )
     with pytest.raises(Failed, match="a query has no time"):
         look(shop, lambda _: zmqnet.context().time)
     with pytest.raises(RuntimeError, match="zmqnet.testing.Sandbox"):
@@ -600,7 +760,10 @@ def test_a_call_sees_the_context_variables_of_the_opener_and_leaks_none():
     variable = contextvars.ContextVar("tenant")
     variable.set("ours")
     shop = Sandbox(Shop)
-    assert [do(shop, lambda _: (variable.get(), variable.set("changed"))[0]) for _ in range(2)] == ["ours", "ours"]
+    assert [do(shop, lambda _: (variable.get(), variable.set("changed"))[0]) for _ in range(2)] == [
+        "ours",
+        "ours",
+    ]
 
 
 @pytest.mark.parametrize("catches", [False, True])
@@ -612,6 +775,7 @@ def test_the_watchdog_interrupts_a_call_and_no_later_one(catches):
         except DeadlineExceeded:
             if not catches:
                 raise
+
     watchdog = Watchdog()
     for _ in range(3):
         with pytest.raises(DeadlineExceeded):
@@ -622,20 +786,30 @@ def test_the_watchdog_interrupts_a_call_and_no_later_one(catches):
 
 # ---- idempotency keys ----
 
+
 def test_a_key_runs_once():
     shop = Sandbox(Shop)
     assert call(shop, "add", "k", item="tea") == (0, "1")
     assert call(shop, "add", item="tea") == (0, "2")
-    assert call(shop, "add", "k", n=1, item="tea") == (0, "1") and shop.using(key="k").call(Shop.add, "tea") == 1
+    assert (
+        call(shop, "add", "k", n=1, item="tea") == (0, "1")
+        and shop.using(key="k").call(Shop.add, "tea") == 1
+    )
     assert call(shop, "add", "k", item="tea", n=2)[0] == call(shop, "do", "k")[0] == 422
-    assert call(shop, "mark", "m", point={"x": 1}, tags=["a", "b"]) == call(shop, "mark", "m", tags=["b", "a"], point={"x": 1, "y": 0})
+    assert call(shop, "mark", "m", point={"x": 1}, tags=["a", "b"]) == call(
+        shop, "mark", "m", tags=["b", "a"], point={"x": 1, "y": 0}
+    )
     assert look(shop, lambda s: (s.stock, len(s.points))) == ({"tea": 2}, 1)
 
 
 def test_a_key_stores_a_refusal_without_the_changes():
     shop = Sandbox(Shop)
     how = "throw(Refused(409, random.random()))"
-    assert call(shop, "fail", "k", how=how) == call(shop, "fail", "k", how=how) != call(shop, "fail", how=how)
+    assert (
+        call(shop, "fail", "k", how=how)
+        == call(shop, "fail", "k", how=how)
+        != call(shop, "fail", how=how)
+    )
     assert look(shop, lambda s: (s.stock, len(s.points))) == ({}, 0)
 
 
@@ -666,7 +840,9 @@ def test_a_key_is_kept_for_a_day():
     assert [key for key in records(shop) if key[:1] in b"ke" and key.endswith(b"k")] == []
 
 
-@pytest.mark.parametrize("reply, kept", [(b"", 100_000), (bytes((1 << 20) - 50), 64)], ids=["number", "bytes"])
+@pytest.mark.parametrize(
+    "reply, kept", [(b"", 100_000), (bytes((1 << 20) - 50), 64)], ids=["number", "bytes"]
+)
 def test_the_oldest_keys_make_room(reply, kept):
     store = MemoryStore()
     for i in range(kept + 2):
@@ -684,11 +860,19 @@ ORDERED = [
     (str, st.text("\0\1\2a\xff\uffff\U0001f600", max_size=3)),
     (bytes, st.binary(max_size=3)),
     (bool, st.booleans()),
-    (datetime.datetime, st.datetimes(timezones=st.sampled_from([UTC, datetime.timezone(datetime.timedelta(hours=-7))]))),
+    (
+        datetime.datetime,
+        st.datetimes(
+            timezones=st.sampled_from([UTC, datetime.timezone(datetime.timedelta(hours=-7))])
+        ),
+    ),
     (datetime.datetime, st.datetimes()),
     (datetime.date, st.dates()),
     (datetime.time, st.times()),
-    (datetime.time, st.times(timezones=st.sampled_from([UTC, datetime.timezone(datetime.timedelta(hours=-7))]))),
+    (
+        datetime.time,
+        st.times(timezones=st.sampled_from([UTC, datetime.timezone(datetime.timedelta(hours=-7))])),
+    ),
     (datetime.timedelta, st.timedeltas()),
     (uuid.UUID, st.uuids()),
 ]
@@ -698,8 +882,11 @@ ORDERED = [
 def test_keys_and_indexes_sort_as_their_values_do(annotation, strategy):
     def rank(value):
         return value is not None, value
+
     globals()["Key"] = annotation
-    cls = define("class S:\n t: Table[tuple[Key, int], Key] = zmqnet.table()\n down = zmqnet.index(t, zmqnet.descending)")
+    cls = define(
+        "class S:\n t: Table[tuple[Key, int], Key] = zmqnet.table()\n down = zmqnet.index(t, zmqnet.descending)"
+    )
 
     @hypothesis.settings(examples, max_examples=40)
     @hypothesis.given(st.lists(strategy, max_size=8))
@@ -709,14 +896,29 @@ def test_keys_and_indexes_sort_as_their_values_do(annotation, strategy):
         assert look(sandbox, lambda s: [key for key, _ in s.t]) == sorted(keys, key=rank)
         assert look(sandbox, lambda s: list(s.down.range())) == sorted(keys, key=rank, reverse=True)
         for key in keys:
-            assert look(sandbox, lambda s: (s.t.count(key), s.down.count(key))) == (keys.count(key),) * 2
+            assert (
+                look(sandbox, lambda s: (s.t.count(key), s.down.count(key)))
+                == (keys.count(key),) * 2
+            )
+
     check()
 
 
 def test_the_keys_on_disk_never_change():
-    for value, is_descending, key in json.loads(pathlib.Path(__file__).with_name("service_keys.json").read_text()):
-        order = {"$date": "date-time", "$bytes": "bytes"}.get(next(iter(value))) if isinstance(value, dict) else ""
-        assert layout.encode_part(next(iter(value.values())) if order else value, order, is_descending).hex() == key
+    for value, is_descending, key in json.loads(
+        pathlib.Path(__file__).with_name("service_keys.json").read_text()
+    ):
+        order = (
+            {"$date": "date-time", "$bytes": "bytes"}.get(next(iter(value)))
+            if isinstance(value, dict)
+            else ""
+        )
+        assert (
+            layout.encode_part(
+                next(iter(value.values())) if order else value, order, is_descending
+            ).hex()
+            == key
+        )
 
 
 @dataclass
@@ -752,14 +954,22 @@ def test_a_table_is_a_mapping():
         s.jobs[1] = Job()
         s.jobs[1].tags.append("in place")
         assert s.jobs[1] is s.jobs[1] and 1 in s.jobs and 4 not in s.jobs and len(s.jobs) == 3
-        assert list(s.jobs) == list(s.jobs.keys()) == [1, 2, 3] and list(reversed(s.jobs)) == [3, 2, 1]
+        assert list(s.jobs) == list(s.jobs.keys()) == [1, 2, 3] and list(reversed(s.jobs)) == [
+            3,
+            2,
+            1,
+        ]
         assert s.jobs.pop(3).priority == 3
         for missing in s.jobs.__getitem__, s.jobs.__delitem__:
             with pytest.raises(KeyError):
                 missing(3)
+
     sandbox = Sandbox(Jobs)
     do(sandbox, use)
-    assert look(sandbox, lambda s: dict(s.jobs.items())) == {1: Job(tags=["in place"]), 2: Job(priority=3)}
+    assert look(sandbox, lambda s: dict(s.jobs.items())) == {
+        1: Job(tags=["in place"]),
+        2: Job(priority=3),
+    }
     do(sandbox, lambda s: s.jobs.clear())
     assert records(sandbox).keys() == {layout.SCHEMA, layout.REVISION}
 
@@ -770,15 +980,27 @@ def test_tables_and_indexes_agree_with_a_model(seed):
     source, sandbox, model = random.Random(seed), Sandbox(Jobs), {}
 
     def compare(s, rows):
-        state, low, high = source.choice(["ready", "done"]), source.randrange(-1, 5), source.randrange(-1, 5)
-        wanted = sorted((k for k, job in rows.items() if job.state == state and low < job.priority <= high),
-                        key=lambda k: (-rows[k].priority, k))
+        state, low, high = (
+            source.choice(["ready", "done"]),
+            source.randrange(-1, 5),
+            source.randrange(-1, 5),
+        )
+        wanted = sorted(
+            (k for k, job in rows.items() if job.state == state and low < job.priority <= high),
+            key=lambda k: (-rows[k].priority, k),
+        )
         assert list(s.by_urgency.range(state, gt=low, le=high).keys()) == wanted
-        assert list(s.by_urgency.range(state, ge=low + 1, lt=high + 1, reverse=True)) == [rows[k] for k in wanted[::-1]]
+        assert list(s.by_urgency.range(state, ge=low + 1, lt=high + 1, reverse=True)) == [
+            rows[k] for k in wanted[::-1]
+        ]
         assert s.by_urgency.count(state, gt=low, le=high) == len(wanted)
         assert s.by_owner.count(le="~") == sum(job.owner is not None for job in rows.values())
-        assert s.by_owner.count(ge="n") == sum(bool(job.owner and job.owner.name >= "n") for job in rows.values())
-        assert list(s.jobs.range(ge=low, lt=3 * high).items()) == sorted(i for i in rows.items() if low <= i[0] < 3 * high)
+        assert s.by_owner.count(ge="n") == sum(
+            bool(job.owner and job.owner.name >= "n") for job in rows.values()
+        )
+        assert list(s.jobs.range(ge=low, lt=3 * high).items()) == sorted(
+            i for i in rows.items() if low <= i[0] < 3 * high
+        )
 
     def change(s, rows, fails):
         for _ in range(source.randrange(1, 12)):
@@ -802,7 +1024,10 @@ def test_tables_and_indexes_agree_with_a_model(seed):
             raise Refused
 
     for _ in range(60):
-        rows, fails = {k: dataclasses.replace(j, owner=j.owner and Owner(j.owner.name)) for k, j in model.items()}, source.random() < 0.2
+        rows, fails = {
+            k: dataclasses.replace(j, owner=j.owner and Owner(j.owner.name))
+            for k, j in model.items()
+        }, source.random() < 0.2
         try:
             do(sandbox, lambda s: change(s, rows, fails))
             model = rows
@@ -816,12 +1041,24 @@ def test_rows_that_are_dicts_are_found_after_a_change():
         s.t.update({i: {"a": i, "b": 0} for i in range(3)})
         s.by_a.first()["a"] = 9
         return [row["a"] for row in s.by_a.range()]
-    assert do(Sandbox(define("class S:\n t: Table[int, Row] = zmqnet.table()\n by_a = zmqnet.index(t, lambda r: r['a'])")), use) == [1, 2, 9]
+
+    assert do(
+        Sandbox(
+            define(
+                "class S:\n t: Table[int, Row] = zmqnet.table()\n by_a = zmqnet.index(t, lambda r: r['a'])"
+            )
+        ),
+        use,
+    ) == [1, 2, 9]
 
 
 def test_an_index_follows_a_change_from_false_to_zero():
     """The two are equal in Python, but they are different keys."""
-    sandbox = Sandbox(define("class S:\n t: Table[int, Literal[False, 0]] = zmqnet.table()\n i = zmqnet.index(t, lambda row: row)"))
+    sandbox = Sandbox(
+        define(
+            "class S:\n t: Table[int, Literal[False, 0]] = zmqnet.table()\n i = zmqnet.index(t, lambda row: row)"
+        )
+    )
     for value in False, 0:
         do(sandbox, lambda s: s.t.update({1: value}))
     assert look(sandbox, lambda s: (s.i.count(False), s.i.count(0))) == (0, 1)
@@ -832,14 +1069,21 @@ def test_a_loop_sees_each_row_once_even_if_it_moves_the_row():
         for job in s.by_urgency.range("ready"):
             job.priority -= 100
             assert s.by_urgency.count("ready") == 20
+
     sandbox = filled(20)
     do(sandbox, demote)
-    assert look(sandbox, lambda s: [job.priority for job in s.jobs.values()]) == [i % 10 - 100 for i in range(20)]
+    assert look(sandbox, lambda s: [job.priority for job in s.jobs.values()]) == [
+        i % 10 - 100 for i in range(20)
+    ]
 
 
 def test_a_loop_skips_the_rows_that_it_has_moved_out_of_its_range():
     def close_successors(s):
-        return [(key, setattr(s.jobs[key - 1], "state", "done"))[0] for key in s.by_urgency.range("ready").keys()]
+        return [
+            (key, setattr(s.jobs[key - 1], "state", "done"))[0]
+            for key in s.by_urgency.range("ready").keys()
+        ]
+
     assert do(filled(6), close_successors) == [5, 3, 1]
 
 
@@ -848,7 +1092,15 @@ def test_a_number_finds_its_row_and_a_key_keeps_its_spelling():
         assert decimal.Decimal("1.000") not in s.t
         s.t[decimal.Decimal("1")] = 2**60
         return s.i.count(2**60), str(*s.t)
-    assert do(Sandbox(define("class S:\n t: Table[decimal.Decimal, float] = zmqnet.table()\n i = zmqnet.index(t, lambda x: x)")), use) == (1, "1")
+
+    assert do(
+        Sandbox(
+            define(
+                "class S:\n t: Table[decimal.Decimal, float] = zmqnet.table()\n i = zmqnet.index(t, lambda x: x)"
+            )
+        ),
+        use,
+    ) == (1, "1")
 
 
 @pytest.mark.parametrize("reverse", [False, True])
@@ -856,20 +1108,29 @@ def test_pages_survive_changes_between_them(reverse):
     sandbox, seen, cursor = filled(30), [], None
     expected = look(sandbox, lambda s: list(s.by_urgency.range("ready", reverse=reverse).keys()))
     for _ in range(5):
-        keys, cursor = look(sandbox, lambda s: s.by_urgency.range("ready", reverse=reverse).keys().page(6, cursor))
+        keys, cursor = look(
+            sandbox, lambda s: s.by_urgency.range("ready", reverse=reverse).keys().page(6, cursor)
+        )
         do(sandbox, lambda s: s.jobs.pop(keys[-1]))
         seen += keys
     assert seen == expected and cursor is None
-    assert look(sandbox, lambda s: s.jobs.range(ge=28).keys().page(5, "AAAA"))[0] in ([28], [29], [28, 29])
+    assert look(sandbox, lambda s: s.jobs.range(ge=28).keys().page(5, "AAAA"))[0] in (
+        [28],
+        [29],
+        [28, 29],
+    )
     with pytest.raises(Refused, match="is not a cursor"):
         look(sandbox, lambda s: s.jobs.values().page(5, "!!"))
 
 
-@pytest.mark.parametrize("search, why", [
-    (lambda s: s.by_urgency.first("redy"), "must be one of 'ready', 'done'"),
-    (lambda s: s.by_urgency.count("ready", ge="1"), "must be int"),
-    (lambda s: s.by_urgency.range("ready", 1, 2), "has only 2 parts"),
-])
+@pytest.mark.parametrize(
+    "search, why",
+    [
+        (lambda s: s.by_urgency.first("redy"), "must be one of 'ready', 'done'"),
+        (lambda s: s.by_urgency.count("ready", ge="1"), "must be int"),
+        (lambda s: s.by_urgency.range("ready", 1, 2), "has only 2 parts"),
+    ],
+)
 def test_a_search_for_the_wrong_type_fails(search, why):
     with pytest.raises(Failed, match=why):
         look(filled(1), search)
@@ -877,7 +1138,11 @@ def test_a_search_for_the_wrong_type_fails(search, why):
 
 @pytest.mark.parametrize("stored, bound", [(UTC, None), (None, UTC)])
 def test_times_with_and_without_a_zone_cannot_be_compared(stored, bound):
-    sandbox = Sandbox(define("class S:\n t: Table[int, datetime.datetime] = zmqnet.table()\n i = zmqnet.index(t, zmqnet.descending)"))
+    sandbox = Sandbox(
+        define(
+            "class S:\n t: Table[int, datetime.datetime] = zmqnet.table()\n i = zmqnet.index(t, zmqnet.descending)"
+        )
+    )
     do(sandbox, lambda s: s.t.update({1: datetime.datetime(2020, 1, 1, tzinfo=stored)}))
     assert look(sandbox, lambda s: s.i.count(lt=datetime.datetime.now(stored))) == 1
     with pytest.raises(Failed, match="cannot be compared with the stored times"):
@@ -889,11 +1154,19 @@ def test_a_unique_index_refuses_a_duplicate_at_the_commit():
         s.jobs[0].owner.name = "bob"
         assert s.by_owner.count("bob") == 2
         s.jobs[1].owner.name = "ada"
+
     sandbox = filled(4)
-    do(sandbox, lambda s: [setattr(s.jobs[i], "owner", Owner(name)) for i, name in enumerate(["ada", "bob"])])
+    do(
+        sandbox,
+        lambda s: [
+            setattr(s.jobs[i], "owner", Owner(name)) for i, name in enumerate(["ada", "bob"])
+        ],
+    )
     do(sandbox, swap)
     before = records(sandbox)
-    with pytest.raises(Refused, match="owner.name must be unique in jobs, but two rows have 'ada'") as raised:
+    with pytest.raises(
+        Refused, match="owner.name must be unique in jobs, but two rows have 'ada'"
+    ) as raised:
         do(sandbox, lambda s: s.jobs.update({9: Job(owner=Owner("ada"))}))
     assert raised.value.code == 409 and records(sandbox) == before
 
@@ -902,11 +1175,16 @@ def test_a_unique_index_refuses_a_duplicate_at_the_commit():
 def _work(monkeypatch):
     """Counts the rows that are encoded or decoded, and the operations on the store."""
     counter = collections.Counter()
-    for cls, names in (Record, ("encode", "decode")), (MemoryStore, ("get", "put", "delete", "count")):
+    for cls, names in (Record, ("encode", "decode")), (
+        MemoryStore,
+        ("get", "put", "delete", "count"),
+    ):
         for name in names:
+
             def counted(*args, function=getattr(cls, name), name=name):
                 counter[name] += 1
                 return function(*args)
+
             monkeypatch.setattr(cls, name, counted)
     return counter
 
@@ -935,6 +1213,7 @@ def test_a_command_that_reads_its_own_writes_takes_linear_work(work):
 
 # ---- changing the class ----
 
+
 def row_release(row, more="", table="t: Table[int, R] = zmqnet.table()"):
     return define(f"@dataclass\nclass R:\n {row}\nclass S:\n {table}\n {more}")
 
@@ -953,7 +1232,10 @@ def rows(sandbox):
 
 def test_a_rollback_preserves_the_fields_tables_and_indexes_that_it_does_not_know():
     old_class = row_release("a: int")
-    new_class = row_release("a: int; b: str = 'none'", "n: int = 0\n u: Table[int, int] = zmqnet.table()\n by_b = zmqnet.index(t, lambda r: (r.b, r.a))")
+    new_class = row_release(
+        "a: int; b: str = 'none'",
+        "n: int = 0\n u: Table[int, int] = zmqnet.table()\n by_b = zmqnet.index(t, lambda r: (r.b, r.a))",
+    )
     old = Sandbox(old_class)
     put_row(old, 0, 0)
     new = old.upgrade(new_class)
@@ -966,9 +1248,16 @@ def test_a_rollback_preserves_the_fields_tables_and_indexes_that_it_does_not_kno
         s.t[2] = dataclasses.replace(s.t[2], a=20)  # replaced
         s.t[4] = s.t.pop(3)  # moved
         s.t[5] = row_class(old)(50)
+
     do(old, old_code)  # as an old leader during the deploy
     expected = {0: (0, "none"), 1: (10, "b1"), 2: (20, "b2"), 4: (3, "b3"), 5: (50, "none")}
-    assert rows(new) == expected and look(new, lambda s: list(s.by_b.range().keys())) == [1, 2, 4, 0, 5]
+    assert rows(new) == expected and look(new, lambda s: list(s.by_b.range().keys())) == [
+        1,
+        2,
+        4,
+        0,
+        5,
+    ]
 
     back = new.upgrade(old_class)
     assert not [key for key in records(back) if key.startswith(layout.INDEX)]
@@ -982,7 +1271,12 @@ def test_unknown_fields_move_with_their_objects():
     old = Sandbox(define(source.format("", "")))
     new = old.upgrade(define(source.format("; gift: bool = False", "; note: str = ''")))
     module = sys.modules["release"]
-    do(new, lambda s: setattr(s, "c", module.C([module.L(1), module.L(2, True), module.L(3)], "fragile")))
+    do(
+        new,
+        lambda s: setattr(
+            s, "c", module.C([module.L(1), module.L(2, True), module.L(3)], "fragile")
+        ),
+    )
     do(old, lambda s: setattr(s, "c", type(s.c)(s.c.lines[1:])))
     assert look(new, lambda s: dataclasses.astuple(s.c)) == ([(2, True), (3, False)], "fragile")
 
@@ -991,21 +1285,35 @@ def test_a_field_keeps_the_default_with_which_it_was_added():
     sandbox = Sandbox(row_release("a: int"))
     put_row(sandbox, 0, 0)
     sandbox = sandbox.upgrade(row_release("a: int; b: int = 1", "n: int = 1"))
-    sandbox = sandbox.upgrade(row_release("a: int; b: int = 2", "n: int = 2\n by_b = zmqnet.index(t, lambda r: r.b)"))
+    sandbox = sandbox.upgrade(
+        row_release("a: int; b: int = 2", "n: int = 2\n by_b = zmqnet.index(t, lambda r: r.b)")
+    )
     put_row(sandbox, 1, 0)
-    assert rows(sandbox) == {0: (0, 1), 1: (0, 2)} and look(sandbox, lambda s: (s.n, s.by_b.count(1))) == (1, 1)
+    assert rows(sandbox) == {0: (0, 1), 1: (0, 2)} and look(
+        sandbox, lambda s: (s.n, s.by_b.count(1))
+    ) == (1, 1)
 
 
 @pytest.mark.parametrize("unique", [False, True])
 def test_an_optional_field_gets_a_default_only_while_it_has_no_index(unique):
-    before, after = "class R(typing_extensions.TypedDict, total=False):\n p: int\n", "@dataclass\nclass R:\n p: int = 7\n"
-    table, index = "class S:\n t: Table[int, R] = zmqnet.table()\n", f" i = zmqnet.index(t, lambda r: r['p'], unique={unique})"
+    before, after = (
+        "class R(typing_extensions.TypedDict, total=False):\n p: int\n",
+        "@dataclass\nclass R:\n p: int = 7\n",
+    )
+    table, index = (
+        "class S:\n t: Table[int, R] = zmqnet.table()\n",
+        f" i = zmqnet.index(t, lambda r: r['p'], unique={unique})",
+    )
     old = Sandbox(define(before + table + index))
     do(old, lambda s: s.t.update({0: {}, 2: {"p": 5}}))
     stored = json.loads(records(old)[layout.SCHEMA])
     with pytest.raises(zmqnet.Error, match=r"t\[\].p cannot get a default while it is indexed"):
         old.upgrade(define(after + table + index))
-    assert json.loads(records(old)[layout.SCHEMA]) == {**stored, "revision": unittest.mock.ANY, "members": unittest.mock.ANY}
+    assert json.loads(records(old)[layout.SCHEMA]) == {
+        **stored,
+        "revision": unittest.mock.ANY,
+        "members": unittest.mock.ANY,
+    }
     new = old.upgrade(define(after + table)).upgrade(define(after + table + index))
     assert look(new, lambda s: list(s.i.range().keys())) == [2, 0]
     do(new, lambda s: s.t.clear())
@@ -1016,9 +1324,15 @@ TWO_TABLES = "t: Table[int, R] = zmqnet.table()\n u: Table[int, R] = zmqnet.tabl
 
 
 def test_a_row_that_moves_keeps_the_default_of_a_removed_field():
-    sandbox, latest = Sandbox(row_release("a: int")), row_release("a: int; b: str = 'web'", table=TWO_TABLES)
+    sandbox, latest = Sandbox(row_release("a: int")), row_release(
+        "a: int; b: str = 'web'", table=TWO_TABLES
+    )
     put_row(sandbox, 0, 1)
-    sandbox = sandbox.upgrade(row_release("a: int; b: str = 'post'")).upgrade(latest).upgrade(row_release("a: int", table=TWO_TABLES))
+    sandbox = (
+        sandbox.upgrade(row_release("a: int; b: str = 'post'"))
+        .upgrade(latest)
+        .upgrade(row_release("a: int", table=TWO_TABLES))
+    )
     do(sandbox, lambda s: s.u.update(s.t))
     assert look(sandbox.upgrade(latest), lambda s: s.u[0].b) == "post"
 
@@ -1027,7 +1341,12 @@ def test_a_row_cannot_move_to_where_a_removed_field_has_another_type():
     sandbox = Sandbox(row_release("a: int; b: list[str] = field(default_factory=list)"))
     put_row(sandbox, 0, 1, ["x"])
     sandbox = sandbox.upgrade(row_release("a: int", table=TWO_TABLES))
-    sandbox = sandbox.upgrade(row_release("a: int; b: list[int] = field(default_factory=list)", table="u: Table[int, R] = zmqnet.table()"))
+    sandbox = sandbox.upgrade(
+        row_release(
+            "a: int; b: list[int] = field(default_factory=list)",
+            table="u: Table[int, R] = zmqnet.table()",
+        )
+    )
     with pytest.raises(Failed, match="u.0..b is a removed field that has another type here"):
         do(sandbox.upgrade(row_release("a: int", table=TWO_TABLES)), lambda s: s.u.update(s.t))
 
@@ -1037,16 +1356,21 @@ def test_a_removed_field_does_not_move_to_a_table_that_has_never_had_it():
     put_row(old, 0, 1, "4.50")
     new = old.upgrade(row_release("a: int", "u: Table[int, R] = zmqnet.table()"))
     do(new, lambda s: s.u.update(s.t))
-    later = new.upgrade(row_release("a: int; price: int = 0", table="u: Table[int, R] = zmqnet.table()"))
+    later = new.upgrade(
+        row_release("a: int; price: int = 0", table="u: Table[int, R] = zmqnet.table()")
+    )
     assert look(later, lambda s: s.u[0].price) == 0 and rows(old) == {0: (1, "4.50")}
 
 
 def test_reading_an_old_record_neither_rewrites_nor_validates_it():
     sandbox = Sandbox(row_release("a: int; s: str"))
     put_row(sandbox, 0, -1, "Ada")
-    sandbox = sandbox.upgrade(row_release(
-        "s: Annotated[str, pydantic.StringConstraints(to_lower=True)]; a: pydantic.PositiveInt; b: int = 0\n"
-        " def __post_init__(self): raise ValueError"))
+    sandbox = sandbox.upgrade(
+        row_release(
+            "s: Annotated[str, pydantic.StringConstraints(to_lower=True)]; a: pydantic.PositiveInt; b: int = 0\n"
+            " def __post_init__(self): raise ValueError"
+        )
+    )
     before = records(sandbox)
     assert do(sandbox, lambda s: (s.t[0].a, s.t[0].s)) == (-1, "Ada") and records(sandbox) == before
     with pytest.raises(Failed, match=r"t\[0\].a is not valid"):
@@ -1056,7 +1380,13 @@ def test_reading_an_old_record_neither_rewrites_nor_validates_it():
 
 def test_the_validator_of_a_model_does_not_run_on_stored_data():
     class Task(pydantic.BaseModel):
-        due: Annotated[int, pydantic.AfterValidator(lambda due: due if due > now else throw(ValueError("too late")))]
+        due: Annotated[
+            int,
+            pydantic.AfterValidator(
+                lambda due: due if due > now else throw(ValueError("too late"))
+            ),
+        ]
+
     now, cls = 0, holder(Optional[Task], lambda: None)
     sandbox, task = Sandbox(cls), Task(due=1)
     sandbox.call(cls.put, task)
@@ -1070,8 +1400,13 @@ def test_a_rename_keeps_the_stored_name_and_the_index():
     old = Sandbox(row_release("a: int", "n: int = 0\n i = zmqnet.index(t, lambda r: r.a)"))
     put_row(old, 0, 7)
     entries = [key for key in records(old) if key.startswith(layout.INDEX)]
-    new = old.upgrade(row_release("z: Annotated[int, StoredAs('a')]", "m: Annotated[int, StoredAs('n')] = 0\n j = zmqnet.index(u, lambda r: r.z)",
-                                  "u: Annotated[Table[int, R], StoredAs('t')] = zmqnet.table()"))
+    new = old.upgrade(
+        row_release(
+            "z: Annotated[int, StoredAs('a')]",
+            "m: Annotated[int, StoredAs('n')] = 0\n j = zmqnet.index(u, lambda r: r.z)",
+            "u: Annotated[Table[int, R], StoredAs('t')] = zmqnet.table()",
+        )
+    )
     assert entries == [key for key in records(new) if key.startswith(layout.INDEX)]
     do(new, lambda s: (setattr(s.j.first(7), "z", 8), setattr(s, "m", 1)))
     assert look(old, lambda s: (s.i.first(8).a, s.n)) == (8, 1)
@@ -1080,8 +1415,12 @@ def test_a_rename_keeps_the_stored_name_and_the_index():
 def test_a_rename_without_the_stored_name_causes_a_warning(caplog):
     old_class = row_release("a: int; price: str = '0'")
     Sandbox(old_class).upgrade(row_release("a: int; cost: str = '0'; n: int = 0"))
-    Sandbox(old_class).upgrade(row_release("a: int; price: str = '0'; note: str = ''")).upgrade(old_class)
-    assert [record.getMessage()[:17] + record.getMessage()[-17:] for record in caplog.records] == ['S.t[].cost is newStoredAs("price")']
+    Sandbox(old_class).upgrade(row_release("a: int; price: str = '0'; note: str = ''")).upgrade(
+        old_class
+    )
+    assert [record.getMessage()[:17] + record.getMessage()[-17:] for record in caplog.records] == [
+        'S.t[].cost is newStoredAs("price")'
+    ]
 
 
 def enum_release(members, base="enum.Enum", annotation="E"):
@@ -1096,32 +1435,90 @@ def record_release(fields):
     return f"@dataclass\nclass R:\n {fields}\n" + field_release("R")
 
 
-@pytest.mark.parametrize("old, new, why", [
-    (field_release("int"), field_release("str"), r"S.f\[\] is stored as integer, but this release has string. .* migration"),
-    (field_release("int"), field_release("float"), "stored as integer"),
-    (field_release("Optional[int]"), field_release("int"), "stored as integer or null"),
-    (field_release("str"), field_release("Literal['a']"), "stored as string"),
-    (field_release("float"), field_release("float | str"), "stored as number"),
-    (field_release("str"), field_release("uuid.UUID"), "stored as string"),
-    (field_release("list[int]"), field_release("set[int]"), "stored as list"),
-    (field_release("tuple[int, int]"), field_release("tuple[int, int, int]"), "another tuple"),
-    (field_release("dict[int, int]"), field_release("dict[str, int]"), "in S.f.., key is stored as integer"),
-    (field_release("Cat | Dog"), field_release("Cat"), "stored as record or record"),
-    (field_release("int"), "class S:\n f: Table[int, int] = zmqnet.table()", "stored as list, but this release has table"),
-    (field_release("int"), "class S:\n g: int = 0", "S shares no field with the stored data, which has f"),
-    (record_release("a: int = 0"), record_release("b: int = 0"), "shares no field"),
-    (record_release("a: int"), record_release("a: int; b: int"), r"S.f\[\].b needs a constant default"),
-    (record_release("a: int"), record_release("a: int; b: uuid.UUID = field(default_factory=uuid.uuid4)"), "needs a constant default"),
-    (record_release("a: int"), record_release("a: int; b: datetime.date = field(default_factory=lambda: datetime.date.today())"), "constant"),
-    (record_release("a: int; b: int"), record_release("a: int; c: int = 0"), r'StoredAs\("b"\)'),
-    (enum_release("A = enum.auto(); B = enum.auto()"), enum_release("A = enum.auto(); N = enum.auto(); B = enum.auto()"), "means B"),
-    (enum_release("A = 1; B = 2"), enum_release("A = 2; B = 1"), "A is stored as 1, but its value is now 2"),
-    (enum_release("A = 'a'; B = 'b'"), enum_release("A = 'b'; B = 'a'"), "its value is now"),
-    (enum_release("A = 1; B = 2", "enum.IntEnum"), enum_release("A = 1; C = 2", "enum.IntEnum"), "keep the old name as an alias"),
-    (enum_release("A = 1; B = 2", "enum.Flag"), enum_release("B = 1; A = 2", "enum.Flag"), "its value is now"),
-    (enum_release("A = 1; B = 2", annotation="dict[E, int]"), enum_release("B = 1; A = 2", annotation="dict[E, int]"), "its value is now"),
-    (enum_release("A = 1; B = 2"), enum_release("A = 1"), "may contain B"),
-], ids=lambda _: "")
+@pytest.mark.parametrize(
+    "old, new, why",
+    [
+        (
+            field_release("int"),
+            field_release("str"),
+            r"S.f\[\] is stored as integer, but this release has string. .* migration",
+        ),
+        (field_release("int"), field_release("float"), "stored as integer"),
+        (field_release("Optional[int]"), field_release("int"), "stored as integer or null"),
+        (field_release("str"), field_release("Literal['a']"), "stored as string"),
+        (field_release("float"), field_release("float | str"), "stored as number"),
+        (field_release("str"), field_release("uuid.UUID"), "stored as string"),
+        (field_release("list[int]"), field_release("set[int]"), "stored as list"),
+        (field_release("tuple[int, int]"), field_release("tuple[int, int, int]"), "another tuple"),
+        (
+            field_release("dict[int, int]"),
+            field_release("dict[str, int]"),
+            "in S.f.., key is stored as integer",
+        ),
+        (field_release("Cat | Dog"), field_release("Cat"), "stored as record or record"),
+        (
+            field_release("int"),
+            "class S:\n f: Table[int, int] = zmqnet.table()",
+            "stored as list, but this release has table",
+        ),
+        (
+            field_release("int"),
+            "class S:\n g: int = 0",
+            "S shares no field with the stored data, which has f",
+        ),
+        (record_release("a: int = 0"), record_release("b: int = 0"), "shares no field"),
+        (
+            record_release("a: int"),
+            record_release("a: int; b: int"),
+            r"S.f\[\].b needs a constant default",
+        ),
+        (
+            record_release("a: int"),
+            record_release("a: int; b: uuid.UUID = field(default_factory=uuid.uuid4)"),
+            "needs a constant default",
+        ),
+        (
+            record_release("a: int"),
+            record_release(
+                "a: int; b: datetime.date = field(default_factory=lambda: datetime.date.today())"
+            ),
+            "constant",
+        ),
+        (
+            record_release("a: int; b: int"),
+            record_release("a: int; c: int = 0"),
+            r'StoredAs\("b"\)',
+        ),
+        (
+            enum_release("A = enum.auto(); B = enum.auto()"),
+            enum_release("A = enum.auto(); N = enum.auto(); B = enum.auto()"),
+            "means B",
+        ),
+        (
+            enum_release("A = 1; B = 2"),
+            enum_release("A = 2; B = 1"),
+            "A is stored as 1, but its value is now 2",
+        ),
+        (enum_release("A = 'a'; B = 'b'"), enum_release("A = 'b'; B = 'a'"), "its value is now"),
+        (
+            enum_release("A = 1; B = 2", "enum.IntEnum"),
+            enum_release("A = 1; C = 2", "enum.IntEnum"),
+            "keep the old name as an alias",
+        ),
+        (
+            enum_release("A = 1; B = 2", "enum.Flag"),
+            enum_release("B = 1; A = 2", "enum.Flag"),
+            "its value is now",
+        ),
+        (
+            enum_release("A = 1; B = 2", annotation="dict[E, int]"),
+            enum_release("B = 1; A = 2", annotation="dict[E, int]"),
+            "its value is now",
+        ),
+        (enum_release("A = 1; B = 2"), enum_release("A = 1"), "may contain B"),
+    ],
+    ids=lambda _: "",
+)
 def test_a_class_that_would_misread_the_data_is_refused(old, new, why):
     sandbox = Sandbox(define(old))
     with pytest.raises(zmqnet.Error, match=why):
@@ -1129,21 +1526,28 @@ def test_a_class_that_would_misread_the_data_is_refused(old, new, why):
     assert look(sandbox, lambda s: s.f) == []
 
 
-@pytest.mark.parametrize("old, new", [
-    (field_release("int"), field_release("Optional[int]")),
-    (field_release("int"), field_release("pydantic.PositiveInt")),
-    (field_release("Point"), field_release("Twin")),
-    (field_release("Tree"), field_release("Optional[Tree]")),
-    (field_release("Cat"), field_release("Dog | Cat")),
-    (field_release("list[int]"), field_release("tuple[int, ...]")),
-    (field_release("Literal['a']"), field_release("Literal['b', 'a']")),
-    (record_release("a: int; b: int"), record_release("b: int; a: int = 0")),
-    (record_release("a: int; b: int = 0"), record_release("a: int")),
-    (enum_release("A = 1"), enum_release("B = 2; A = 1")),
-    (enum_release("A = 1"), enum_release("Z = 1; A = 1")),
-    (enum_release("A = 'a'"), enum_release("Z = 'a'")),
-    (enum_release("A = 1; ALL = 1", "enum.Flag"), enum_release("A = 1; B = 2; ALL = 1", "enum.Flag")),
-], ids=lambda _: "")
+@pytest.mark.parametrize(
+    "old, new",
+    [
+        (field_release("int"), field_release("Optional[int]")),
+        (field_release("int"), field_release("pydantic.PositiveInt")),
+        (field_release("Point"), field_release("Twin")),
+        (field_release("Tree"), field_release("Optional[Tree]")),
+        (field_release("Cat"), field_release("Dog | Cat")),
+        (field_release("list[int]"), field_release("tuple[int, ...]")),
+        (field_release("Literal['a']"), field_release("Literal['b', 'a']")),
+        (record_release("a: int; b: int"), record_release("b: int; a: int = 0")),
+        (record_release("a: int; b: int = 0"), record_release("a: int")),
+        (enum_release("A = 1"), enum_release("B = 2; A = 1")),
+        (enum_release("A = 1"), enum_release("Z = 1; A = 1")),
+        (enum_release("A = 'a'"), enum_release("Z = 'a'")),
+        (
+            enum_release("A = 1; ALL = 1", "enum.Flag"),
+            enum_release("A = 1; B = 2; ALL = 1", "enum.Flag"),
+        ),
+    ],
+    ids=lambda _: "",
+)
 def test_a_compatible_change_can_be_deployed_and_rolled_back(old, new):
     Sandbox(define(old)).upgrade(define(new)).upgrade(define(old)).upgrade(define(new))
 
@@ -1153,7 +1557,9 @@ def test_old_code_fails_only_for_the_records_with_a_new_enum_member():
     new = old.upgrade(row_release("a: Literal['x', 'y']"))
     put_row(new, 0, "x"), put_row(new, 1, "y"), put_row(new, 2, "y")
     assert do(old, lambda s: (s.t[0].a, len(s.t), list(s.t), 1 in s.t)) == ("x", 3, [0, 1, 2], True)
-    with pytest.raises(Failed, match=r"the stored t\[1\].a is 'y', which is not a value of .* in this release"):
+    with pytest.raises(
+        Failed, match=r"the stored t\[1\].a is 'y', which is not a value of .* in this release"
+    ):
         look(old, lambda s: s.t[1])
     do(old, lambda s: s.t.__delitem__(2))
     assert rows(new) == {0: ("x",), 1: ("y",)}
@@ -1163,6 +1569,7 @@ def test_an_index_is_built_in_batches_while_commands_run(monkeypatch):
     def three_at_a_time(found):
         for n, (key, record) in enumerate(found):
             yield key, (record if n < 3 else None)
+
     monkeypatch.setattr(catalog, "timed", three_at_a_time)
     old, source = Sandbox(row_release("a: int")), random.Random(1)
     for key in range(0, 60, 2):
@@ -1170,18 +1577,29 @@ def test_an_index_is_built_in_batches_while_commands_run(monkeypatch):
     new_class = row_release("a: int", "i = zmqnet.index(t, lambda r: -r.a)")
     release, steps_n = deploy.Release(Definition(new_class), "new"), 0
     while step := release.plan(catalog.read_schema(old._world.store), ["sandbox", "new"]).step:
-        assert send(old, old._executor.entry_of(step)) == send(old, old._executor.entry_of(step)) == (0, "null")
+        assert (
+            send(old, old._executor.entry_of(step))
+            == send(old, old._executor.entry_of(step))
+            == (0, "null")
+        )
         put_row(old, source.randrange(60), source.randrange(100))
         do(old, lambda s: s.t.pop(source.randrange(60), None))
         steps_n += 1
     new = old.upgrade(new_class)
-    assert steps_n > 8 and look(new, lambda s: [(r.a,) for r in s.i.range()]) == sorted(rows(new).values(), reverse=True)
+    assert steps_n > 8 and look(new, lambda s: [(r.a,) for r in s.i.range()]) == sorted(
+        rows(new).values(), reverse=True
+    )
 
 
 def test_a_unique_index_on_duplicates_is_refused_and_can_be_deployed_later():
-    old, new_class = Sandbox(row_release("a: int")), row_release("a: int", "i = zmqnet.index(t, lambda r: r.a, unique=True)")
+    old, new_class = Sandbox(row_release("a: int")), row_release(
+        "a: int", "i = zmqnet.index(t, lambda r: r.a, unique=True)"
+    )
     put_row(old, 0, 7), put_row(old, 1, 7)
-    with pytest.raises(zmqnet.Error, match="the index i cannot be built: a must be unique in t, but two rows have 7"):
+    with pytest.raises(
+        zmqnet.Error,
+        match="the index i cannot be built: a must be unique in t, but two rows have 7",
+    ):
         old.upgrade(new_class)
     put_row(old, 2, 7), put_row(old, 2, 8), put_row(old, 1, 9)
     assert look(old.upgrade(new_class), lambda s: list(s.i.range().keys())) == [0, 2, 1]
@@ -1189,8 +1607,10 @@ def test_a_unique_index_on_duplicates_is_refused_and_can_be_deployed_later():
 
 # ---- migrations ----
 
-PRICES = "@dataclass\nclass R:\n name: str; price: str = '0'\nclass S:\n t: Table[int, R] = zmqnet.table()\n" \
-         " log: list[Point] = field(default_factory=list)\n old: Table[str, Point] = zmqnet.table()"
+PRICES = (
+    "@dataclass\nclass R:\n name: str; price: str = '0'\nclass S:\n t: Table[int, R] = zmqnet.table()\n"
+    " log: list[Point] = field(default_factory=list)\n old: Table[str, Point] = zmqnet.table()"
+)
 CENTS = """
 @dataclass
 class R:
@@ -1220,8 +1640,15 @@ def priced():
 
 def test_a_migration_that_raises_changes_nothing_and_its_correction_runs_once():
     old = priced()
-    data = {key: value for key, value in records(old).items() if key not in (layout.SCHEMA, layout.REVISION)}
-    with pytest.raises(Failed, match=r"migration 2 \(to_cents\) has failed, and nothing was changed: ValueError: .*'n/a'"):
+    data = {
+        key: value
+        for key, value in records(old).items()
+        if key not in (layout.SCHEMA, layout.REVISION)
+    }
+    with pytest.raises(
+        Failed,
+        match=r"migration 2 \(to_cents\) has failed, and nothing was changed: ValueError: .*'n/a'",
+    ):
         old.upgrade(define(CENTS % ""))
     assert data.items() <= records(old).items() and len(records(old)) == len(data) + 2
     assert rows(old) == {0: ("tea", "1.5"), 1: ("rum", "n/a")}
@@ -1229,39 +1656,64 @@ def test_a_migration_that_raises_changes_nothing_and_its_correction_runs_once():
     corrected = define(CENTS % ".replace('n/a', '9')")
     new = old.upgrade(corrected).upgrade(corrected)
     assert rows(new) == {0: ("tea", 150), 1: ("rum", 900)}
-    assert look(new, lambda s: (list(s.points.values()), zmqnet.context().version)) == ([Point(1), Point(2)], 2)
-    assert not [key for key, value in records(new).items() if key != layout.SCHEMA and (b"price" in value or b"old" in key or b"log" in key)]
-    with pytest.raises(zmqnet.Error, match=r"migrated to version 2, but this release does not have @zmqnet.migration\(2\)"):
+    assert look(new, lambda s: (list(s.points.values()), zmqnet.context().version)) == (
+        [Point(1), Point(2)],
+        2,
+    )
+    assert not [
+        key
+        for key, value in records(new).items()
+        if key != layout.SCHEMA and (b"price" in value or b"old" in key or b"log" in key)
+    ]
+    with pytest.raises(
+        zmqnet.Error,
+        match=r"migrated to version 2, but this release does not have @zmqnet.migration\(2\)",
+    ):
         new.upgrade(define(PRICES))
     with pytest.raises(Refused, match="migrated to version 2"):
         do(old, lambda s: s.t.clear())
 
 
 def numbered(*versions):
-    migrations = "".join(f"\n @zmqnet.migration({v})\n def to_{v}(self): self.ran.append({v})" for v in versions)
+    migrations = "".join(
+        f"\n @zmqnet.migration({v})\n def to_{v}(self): self.ran.append({v})" for v in versions
+    )
     return define("class S:\n ran: list[int] = field(default_factory=list)" + migrations)
 
 
 def test_migrations_run_in_order_but_not_in_a_new_service():
-    assert look(Sandbox(numbered()).upgrade(numbered(3, 2)).upgrade(numbered(3, 4)), lambda s: s.ran) == [2, 3, 4]
+    assert look(
+        Sandbox(numbered()).upgrade(numbered(3, 2)).upgrade(numbered(3, 4)), lambda s: s.ran
+    ) == [2, 3, 4]
     assert look(Sandbox(numbered(2, 3)), lambda s: (s.ran, zmqnet.context().version)) == ([], 3)
-    with pytest.raises(zmqnet.Error, match=r"has version 1, but this release does not have @zmqnet.migration\(2\)"):
+    with pytest.raises(
+        zmqnet.Error, match=r"has version 1, but this release does not have @zmqnet.migration\(2\)"
+    ):
         Sandbox(numbered()).upgrade(numbered(3))
 
 
 def test_only_a_migration_deletes_removed_data():
     sandbox = priced().upgrade(row_release("name: str"))
     assert look(sandbox, lambda s: zmqnet.removed(s.t[0], "price")) == "1.5"
-    for action, why in [(lambda s: zmqnet.delete_removed(s, "log"), "only a migration"),
-                        (lambda s: zmqnet.removed(s, "t"), "has no removed field 't', only"),
-                        (lambda s: zmqnet.removed(s, "log", list[str]), "the type that log had: log.. is stored as record, but that type has string$")]:
+    for action, why in [
+        (lambda s: zmqnet.delete_removed(s, "log"), "only a migration"),
+        (lambda s: zmqnet.removed(s, "t"), "has no removed field 't', only"),
+        (
+            lambda s: zmqnet.removed(s, "log", list[str]),
+            "the type that log had: log.. is stored as record, but that type has string$",
+        ),
+    ]:
         with pytest.raises(Failed, match=why):
             do(sandbox, action)
 
 
 def test_a_migration_waits_for_every_member_and_a_deploy_ends_its_alarm():
     sandbox, members = priced(), ["a", "b", "c"]
-    classes = {"old": define(PRICES), "broken": define(CENTS % ""), "fixed": define(CENTS % ".replace('n/a', '9')")}
+    classes = {
+        "old": define(PRICES),
+        "broken": define(CENTS % ""),
+        "fixed": define(CENTS % ".replace('n/a', '9')"),
+    }
     running = {}
 
     def restart(member, name):
@@ -1275,7 +1727,9 @@ def test_a_migration_waits_for_every_member_and_a_deploy_ends_its_alarm():
             if code:
                 send(sandbox, sandbox._executor.entry_of(deploy.failure_of(step, reply)))
         schema = catalog.read_schema(sandbox._world.store)
-        return schema["version"], sum("n/a" in release.plan(schema, members).problem for release in running.values())
+        return schema["version"], sum(
+            "n/a" in release.plan(schema, members).problem for release in running.values()
+        )
 
     assert [restart(member, "broken") for member in members] == [(1, 0), (1, 0), (1, 3)]
     assert restart("b", "broken") == (1, 3)

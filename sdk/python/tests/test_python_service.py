@@ -50,19 +50,26 @@ class Shop:
         return self.stock.get(item, 0)
 """
 # A new field that an old command counts up, a field of an argument, a parameter, a command, and a migration.
-CHANGED = V1.replace("    n: int\n", "    n: int\n    note: str = ''\n").replace(
-    "n: int = 1) -> int:\n", "n: int = 1, by: str = '') -> int:\n        self.calls += 1\n") + """
+CHANGED = (
+    V1.replace("    n: int\n", "    n: int\n    note: str = ''\n").replace(
+        "n: int = 1) -> int:\n", "n: int = 1, by: str = '') -> int:\n        self.calls += 1\n"
+    )
+    + """
     calls: int = 0
 
     @zmqnet.command
     def count(self) -> int:
         return self.calls
 """
-V2 = CHANGED + """
+)
+V2 = (
+    CHANGED
+    + """
     @zmqnet.migration(2)
     def begin_counting(self) -> None:
         self.calls += 1000000
 """
+)
 HEAD = "import asyncio, decimal, os, sys, threading, time, zmqnet\nfrom dataclasses import dataclass, field\n"
 # Evaluates each line of its input.
 TAIL = """
@@ -100,7 +107,9 @@ class Program:
     def __init__(self, mesh, source, options="", **environment):
         path = mesh.dir / f"program{next(numbers)}.py"
         path.write_text(HEAD + source + TAIL)
-        self.proc = mesh.spawn(sys.executable, path, options, extra_env=python.ENVIRONMENT | environment)
+        self.proc = mesh.spawn(
+            sys.executable, path, options, extra_env=python.ENVIRONMENT | environment
+        )
         self._lines = 1
 
     def answer(self):
@@ -137,45 +146,83 @@ def test_a_result_of_none_for_an_int_fails_the_command():
     forgets_to_return = V1.replace("        return self.stock[item]\n", "")
     with Mesh(run=0) as mesh:
         program = Program(mesh, forgets_to_return)
-        assert program("shop.call(Shop.add, 'tea')").startswith("Failed add has failed, and nothing was changed: the result must be int")
+        assert program("shop.call(Shop.add, 'tea')").startswith(
+            "Failed add has failed, and nothing was changed: the result must be int"
+        )
         assert program("shop.call(Shop.left, 'tea')") == "0"
 
 
 def test_a_service_begins_with_no_set_up():
     with Mesh(run=0) as mesh:  # whose peers.json is not named, and so not used
         program = Program(mesh, V1)
-        assert program("shop.call(Shop.add, 'tea', n=3), shop.call(Shop.left, item='tea'), shop.is_replica") == "(3, 3, True)"
+        assert (
+            program(
+                "shop.call(Shop.add, 'tea', n=3), shop.call(Shop.left, item='tea'), shop.is_replica"
+            )
+            == "(3, 3, True)"
+        )
         assert program("shop.call(Shop.order, Line('tea', 1))") == "Line(item='tea', n=1)"
         assert program("shop.call(Shop.add, 'tea', -4)") == "Refused 409 sold out"
-        assert program("shop.call(Shop.fail)").startswith("Failed fail has failed, and nothing was changed: IsADirectoryError")
+        assert program("shop.call(Shop.fail)").startswith(
+            "Failed fail has failed, and nothing was changed: IsADirectoryError"
+        )
         assert program("issubclass(zmqnet.Failed, zmqnet.Refused)") == "False"
-        assert program("shop.call(Shop.add, 'tea', '1')") == "TypeError Shop.add: n must be int, but it is '1'"
+        assert (
+            program("shop.call(Shop.add, 'tea', '1')")
+            == "TypeError Shop.add: n must be int, but it is '1'"
+        )
         assert program("shop.add('tea')").endswith("Write .call(Shop.add, ...)")
-        assert program("shop.call(Shop.add, 'tea', key='k')").endswith("Pass call options to using()")
+        assert program("shop.call(Shop.add, 'tea', key='k')").endswith(
+            "Pass call options to using()"
+        )
         wait_until(lambda: program.proc.err.matching("ignores ./peers.json"), 10, "a warning")
-        assert program("shop.call(Shop.add)").startswith("TypeError Shop.add: missing a required argument: 'item'")
+        assert program("shop.call(Shop.add)").startswith(
+            "TypeError Shop.add: missing a required argument: 'item'"
+        )
         assert program("shop.call(Shop.__init__)").endswith("is not a command or a query of Shop")
-        assert program("shop.watch(Shop.add, 'tea')") == "TypeError Shop.add is a command, and only a query can be watched"
+        assert (
+            program("shop.watch(Shop.add, 'tea')")
+            == "TypeError Shop.add is a command, and only a query can be watched"
+        )
         assert program("shop.using(key='')").startswith("ValueError")
 
         directory = mesh.dir / "shop.data"
         peers = json.loads((directory / "peers.json").read_text())
         assert stat.S_IMODE(directory.stat().st_mode) == 0o700
-        assert peers["replicas"][0]["address"].startswith("127.0.0.1:") and peers["replicas"][0]["key"]
+        assert (
+            peers["replicas"][0]["address"].startswith("127.0.0.1:") and peers["replicas"][0]["key"]
+        )
         command = ("-p", directory / "peers.json", "-t", "60s")
-        assert zmqnet("send", *command, "--ordered", '{"call": "add", "args": {"item": "tea"}, "key": "k"}', "--json").json["reply"] == "4"
+        assert (
+            zmqnet(
+                "send",
+                *command,
+                "--ordered",
+                '{"call": "add", "args": {"item": "tea"}, "key": "k"}',
+                "--json",
+            ).json["reply"]
+            == "4"
+        )
         refused = zmqnet("send", *command, "--ordered", "nonsense")
         assert refused.code == 8 and "with code 400: a call is JSON" in refused.err
         assert zmqnet("query", *command, '{"call": "left", "args": {"item": "tea"}}').out == "4\n"
 
         program.proc.kill()
         program = Program(mesh, V1)
-        assert program("shop.using(key='k').call(Shop.add, 'tea'), shop.call(Shop.left, 'tea')") == "(4, 4)"
-        assert "this client or replica is closed" in program("shop.close(), shop.call(Shop.left, 'tea')")
+        assert (
+            program("shop.using(key='k').call(Shop.add, 'tea'), shop.call(Shop.left, 'tea')")
+            == "(4, 4)"
+        )
+        assert "this client or replica is closed" in program(
+            "shop.close(), shop.call(Shop.left, 'tea')"
+        )
 
 
 def test_asyncio():
-    program = HEAD + V1 + """
+    program = (
+        HEAD
+        + V1
+        + """
 async def main():
     async with zmqnet.open(Shop, timeout=120) as shop:
         watch = shop.watch(Shop.left, "tea")
@@ -191,16 +238,20 @@ asyncio.run(main())
 with zmqnet.open(Shop, timeout=120) as shop:
     print(next(shop.watch(Shop.left, "tea")), asyncio.run(shop.aio.call(Shop.left, "tea")))
 """
+    )
     with Mesh(run=0) as mesh:
         proc = python.start(mesh, program)
         assert proc.wait(60) == 0 and proc.out.all() == ["0", "True", "51", "51 51"]
 
 
-@pytest.mark.parametrize("options, environment, said", [
-    ("peers='missing.json'", {}, "Error .*missing.json"),
-    ("", {"ZMQNET_PEERS": "missing.json"}, "Error .*missing.json"),
-    ("name='zulu'", {}, "Error .*has no replica 'zulu', only alpha, bravo, charlie"),
-])
+@pytest.mark.parametrize(
+    "options, environment, said",
+    [
+        ("peers='missing.json'", {}, "Error .*missing.json"),
+        ("", {"ZMQNET_PEERS": "missing.json"}, "Error .*missing.json"),
+        ("name='zulu'", {}, "Error .*has no replica 'zulu', only alpha, bravo, charlie"),
+    ],
+)
 def test_a_wrong_peers_file_is_an_error(options, environment, said):
     with Mesh(run=0) as mesh:
         assert re.match(said, Program(mesh, V1, options, **environment).answer())
@@ -210,31 +261,57 @@ def test_a_wrong_peers_file_is_an_error(options, environment, said):
 def test_an_initial_state_of_the_wrong_type_is_refused():
     source = V1 + "    def __post_init__(self):\n        self.stock['tea'] = None\n"
     with Mesh(run=0) as mesh:
-        assert re.match("TypeError Shop.stock: its default\\['tea'\\] must be int", Program(mesh, source).answer())
+        assert re.match(
+            "TypeError Shop.stock: its default\\['tea'\\] must be int",
+            Program(mesh, source).answer(),
+        )
 
 
 def test_uvicorn_does_not_start_with_a_class_that_is_refused():
     """It loads the application in a running event loop, where open() does not wait."""
     with Mesh(run=0) as mesh:
         assert Program(mesh, V1).answer() == "None"
-        (mesh.dir / "app.py").write_text(HEAD + V1.replace("[str, int]", "[str, str]") + "def make():\n    zmqnet.open(Shop)\n    return print")
-        server = mesh.spawn(sys.executable, "-m", "uvicorn", "--factory", "app:make", "--port", "0", extra_env=python.ENVIRONMENT)
+        (mesh.dir / "app.py").write_text(
+            HEAD
+            + V1.replace("[str, int]", "[str, str]")
+            + "def make():\n    zmqnet.open(Shop)\n    return print"
+        )
+        server = mesh.spawn(
+            sys.executable,
+            "-m",
+            "uvicorn",
+            "--factory",
+            "app:make",
+            "--port",
+            "0",
+            extra_env=python.ENVIRONMENT,
+        )
         assert server.wait(30) != 0 and server.err.matching(r"Shop.stock\[\] is stored as integer")
 
 
 def test_a_call_waits_for_a_start_that_nobody_has_awaited():
-    program = HEAD + V1 + """
+    program = (
+        HEAD
+        + V1
+        + """
 async def main():
     print(await zmqnet.open(Shop, timeout=120).aio.call(Shop.add, "tea"))
     zmqnet.open(Shop, data_dir="other", restore="missing.backup", timeout=120).call(Shop.add, "tea")
 asyncio.run(main())
 """
+    )
     with Mesh(run=0) as mesh:
         proc = python.start(mesh, program)
-        assert proc.wait(60) == 1 and proc.out.all() == ["1"] and "missing.backup" in proc.err.all()[-1]
+        assert (
+            proc.wait(60) == 1
+            and proc.out.all() == ["1"]
+            and "missing.backup" in proc.err.all()[-1]
+        )
 
 
-UNRULY = V1 + """
+UNRULY = (
+    V1
+    + """
     rows: zmqnet.Table[int, str] = zmqnet.table()
 
     @zmqnet.command
@@ -245,15 +322,21 @@ UNRULY = V1 + """
         return str(names["result"])
 decimal.getcontext().rounding = decimal.ROUND_HALF_UP
 """
+)
 
 
-@pytest.mark.parametrize("code", ["while True: pass", "while True:\n try: [0 for _ in range(999)]\n except Exception: pass"])
+@pytest.mark.parametrize(
+    "code",
+    ["while True: pass", "while True:\n try: [0 for _ in range(999)]\n except Exception: pass"],
+)
 def test_a_command_that_runs_past_its_deadline_is_interrupted(code):
     with Mesh(run=0) as mesh:
         program = Program(mesh, UNRULY)
         # On a busy machine the caller may give up before the answer arrives.
-        assert re.match("Failed run has failed, and nothing was changed: it was interrupted at its deadline|Unknown",
-                        program(f"shop.using(timeout=4).call(Shop.run, {code!r})"))
+        assert re.match(
+            "Failed run has failed, and nothing was changed: it was interrupted at its deadline|Unknown",
+            program(f"shop.using(timeout=4).call(Shop.run, {code!r})"),
+        )
         assert program("shop.call(Shop.add, 'tea')") == "1"
         wait_until(lambda: program.proc.err.matching("DeadlineExceeded"), 10, "the traceback")
 
@@ -261,19 +344,28 @@ def test_a_command_that_runs_past_its_deadline_is_interrupted(code):
 def test_a_command_has_the_decimal_context_and_cannot_keep_its_tables():
     with Mesh(run=0) as mesh:
         program = Program(mesh, UNRULY)
-        assert program("shop.call(Shop.run, 'result = round(decimal.Decimal(125) / 1000, 2)')") == "'0.13'"
+        assert (
+            program("shop.call(Shop.run, 'result = round(decimal.Decimal(125) / 1000, 2)')")
+            == "'0.13'"
+        )
         assert program("shop.call(Shop.run, 'sys.kept = self.rows')") == "''"
         assert "cannot close its own service" in program("shop.call(Shop.run, 'shop.close()')")
         assert "only while its command or query is running" in program("sys.kept.get(1)")
-        assert "only while its command or query is running" in program("shop.call(Shop.run, 'len(sys.kept)')")
+        assert "only while its command or query is running" in program(
+            "shop.call(Shop.run, 'len(sys.kept)')"
+        )
 
 
 def test_a_full_store_refuses_to_grow():
     with Mesh(run=0) as mesh:
         program = Program(mesh, UNRULY, "records_bytes_max=100_000")
         for rows in 1100, 100_000:  # the first exceeds the limit only together with the schema
-            refused = program(f"shop.call(Shop.run, 'self.rows.update(dict.fromkeys(range({rows}), 10 * chr(65)))')")
-            assert re.match("Failed run has failed, and nothing was changed: .*limit", refused), refused
+            refused = program(
+                f"shop.call(Shop.run, 'self.rows.update(dict.fromkeys(range({rows}), 10 * chr(65)))')"
+            )
+            assert re.match(
+                "Failed run has failed, and nothing was changed: .*limit", refused
+            ), refused
         assert program("shop.call(Shop.add, 'tea')") == "1"
 
 
@@ -302,11 +394,16 @@ def test_a_command_on_a_full_disk_counts_once_when_there_is_space_again():
 
         program.proc.kill()
         program = Program(mesh, V1, "data_dir='disk/shop'")
-        assert add(key) == str(key) and program("shop.call(Shop.left, 'x' * 200_000)") == str(key + 1)
+        assert add(key) == str(key) and program("shop.call(Shop.left, 'x' * 200_000)") == str(
+            key + 1
+        )
 
 
 def test_a_closed_or_abandoned_watch_is_cancelled_at_the_replica():
-    program = HEAD + V1 + """
+    program = (
+        HEAD
+        + V1
+        + """
 async def held(shop, n):
     while (await shop.client.status_async("solo")).logs["Shop"].held_queries != n:
         await asyncio.sleep(0.01)
@@ -327,23 +424,44 @@ async def main():
         await asyncio.wait_for(held(shop, 0), 25)
 asyncio.run(main())
 """
+    )
     with Mesh(run=0) as mesh:
         proc = python.start(mesh, program)
         assert proc.wait(80) == 0, proc.err.text()
 
 
-CELL = HEAD + V1 + "shop = zmqnet.open(Shop, timeout=120)\nprint(shop.call(Shop.add, 'tea', 0) + shop.call(Shop.left, 'tea'))"
+CELL = (
+    HEAD
+    + V1
+    + "shop = zmqnet.open(Shop, timeout=120)\nprint(shop.call(Shop.add, 'tea', 0) + shop.call(Shop.left, 'tea'))"
+)
 # IPython runs its cells in one namespace without a file. Jupyter does that in a running event loop.
-KERNELS = {"terminal": "run()", "jupyter": "async def main(): run()\nimport asyncio; asyncio.run(main())"}
+KERNELS = {
+    "terminal": "run()",
+    "jupyter": "async def main(): run()\nimport asyncio; asyncio.run(main())",
+}
 
 
 @pytest.mark.parametrize("kernel", KERNELS)
 def test_a_notebook_runs_the_class_that_was_defined_last(kernel):
-    cells = [CELL.replace("return self.stock.get(item, 0)", f"return {result}") for result in ("1", "2", "1")]
-    cells += [f"N = {n}\n" + CELL.replace("self, item: str) -> int:\n        return self.stock.get(item, 0)",
-                                          "self, item: str, n: int = N) -> int:\n        return n") for n in (3, 4)]
+    cells = [
+        CELL.replace("return self.stock.get(item, 0)", f"return {result}")
+        for result in ("1", "2", "1")
+    ]
+    cells += [
+        f"N = {n}\n"
+        + CELL.replace(
+            "self, item: str) -> int:\n        return self.stock.get(item, 0)",
+            "self, item: str, n: int = N) -> int:\n        return n",
+        )
+        for n in (3, 4)
+    ]
     with Mesh(run=0) as mesh:
-        proc = python.start(mesh, f"import sys\ndef run():\n for cell in sys.argv[1:]: exec(cell, globals())\n{KERNELS[kernel]}", *cells)
+        proc = python.start(
+            mesh,
+            f"import sys\ndef run():\n for cell in sys.argv[1:]: exec(cell, globals())\n{KERNELS[kernel]}",
+            *cells,
+        )
         assert proc.wait(60) == 0 and proc.out.all() == ["1", "2", "1", "3", "4"]
 
 
@@ -352,11 +470,21 @@ def test_a_renamed_service_and_another_one_with_the_same_name():
     with Mesh(run=0) as mesh:
         first = Program(mesh, V1)
         assert first("shop.call(Shop.add, 'tea')") == "1"
-        assert "Shop shares no field with the stored data, which has stock" in Program(mesh, V1.replace("stock", "sent")).answer()
+        assert (
+            "Shop shares no field with the stored data, which has stock"
+            in Program(mesh, V1.replace("stock", "sent")).answer()
+        )
         assert first("shop.is_replica") == "True"
         first.end()
-        assert "open it with program='Shop'" in Program(mesh, store, "data_dir='shop.data'").answer()
-        assert Program(mesh, store, "program='Shop'")("shop.call(Shop.add, 'tea'), [*shop.client.status('solo').logs]") == "(2, ['Shop'])"
+        assert (
+            "open it with program='Shop'" in Program(mesh, store, "data_dir='shop.data'").answer()
+        )
+        assert (
+            Program(mesh, store, "program='Shop'")(
+                "shop.call(Shop.add, 'tea'), [*shop.client.status('solo').logs]"
+            )
+            == "(2, ['Shop'])"
+        )
 
 
 def test_the_directory_and_the_backup_of_a_service_of_0_3_are_refused_untouched():
@@ -372,22 +500,35 @@ with zmqnet.Replica("peers.json", "alpha", state=State(), data_dir="shop.data/lo
     replica.backup("old.backup")
 """
     with Mesh(1, run=0) as mesh:
+
         def files():
-            return {path: path.is_file() and path.read_bytes() for path in [*(mesh.dir / "shop.data").rglob("*"), mesh.dir / "old.backup"]}
+            return {
+                path: path.is_file() and path.read_bytes()
+                for path in [*(mesh.dir / "shop.data").rglob("*"), mesh.dir / "old.backup"]
+            }
+
         assert python.start(mesh, earlier).wait(60) == 0
         before = files()
         assert "has a service of zmqnet 0.3.0" in Program(mesh, V1, "name='alpha'").answer()
-        assert re.match("Error .*old.backup", Program(mesh, V1, "data_dir='new', restore='old.backup'").answer())
+        assert re.match(
+            "Error .*old.backup", Program(mesh, V1, "data_dir='new', restore='old.backup'").answer()
+        )
         assert files() == before
 
 
 @pytest.mark.slow
 def test_open_says_what_it_waits_for():
     with Mesh(run=0) as mesh:
-        assert re.match("Error Shop is not ready: this process is only a client of .*peers.json",
-                        Program(mesh, V1, "peers='peers.json', ready_timeout=0.1").answer())
+        assert re.match(
+            "Error Shop is not ready: this process is only a client of .*peers.json",
+            Program(mesh, V1, "peers='peers.json', ready_timeout=0.1").answer(),
+        )
         alpha = replica(mesh, V1, "alpha")
-        wait_until(lambda: alpha.proc.err.matching("Shop is not ready: .*bravo.*charlie"), 30, "alpha names the others")
+        wait_until(
+            lambda: alpha.proc.err.matching("Shop is not ready: .*bravo.*charlie"),
+            30,
+            "alpha names the others",
+        )
         assert not alpha.proc.out.all()
         replica(mesh, V1, "bravo"), replica(mesh, V1, "charlie")
         assert alpha("shop.call(Shop.add, 'tea')") == "1"
@@ -410,20 +551,28 @@ def test_calls_count_once_through_crashes():
             program.proc.kill()
         programs = three(mesh, V1)
         assert client("load.end()") == client("shop.call(Shop.left, 'load')")
-        assert programs["bravo"]("shop.using(key='k').call(Shop.add, 'tea', 6)").startswith("Refused 422 ")
+        assert programs["bravo"]("shop.using(key='k').call(Shop.add, 'tea', 6)").startswith(
+            "Refused 422 "
+        )
 
 
 @pytest.mark.slow
 def test_a_call_that_is_unknown_is_retried_with_its_retry_token():
     """The first try kills its replica."""
-    source = V1.replace("        return self.stock[item]\n", """        if not os.path.exists("crashed"):
+    source = V1.replace(
+        "        return self.stock[item]\n",
+        """        if not os.path.exists("crashed"):
             open("crashed", "w").close()
             os.kill(os.getpid(), 9)
-        return self.stock[item]\n""")
+        return self.stock[item]\n""",
+    )
     with Mesh(run=0) as mesh:
         first = Program(mesh, source)
         assert first.answer() == "None"
-        assert Program(mesh, source)("shop.call(Shop.add, 'tea'), shop.call(Shop.left, 'tea')") == "(1, 1)"
+        assert (
+            Program(mesh, source)("shop.call(Shop.add, 'tea'), shop.call(Shop.left, 'tea')")
+            == "(1, 1)"
+        )
         assert first.proc.wait() == -9
 
 
@@ -444,11 +593,23 @@ def test_a_rolling_deploy():
 
         # New code can call an old leader, unless it uses something new.
         new = restart(first, V2)
-        assert new("shop.call(Shop.add, 'tea', 0, by=''), shop.call(Shop.order, Line('tea', 1))") == "(0, Line(item='tea', n=1, note=''))"
-        new("globals().update(calls=[], waiting=threading.Thread(target=lambda: calls.append(shop.call(Shop.count)))), waiting.start()")
-        if mesh.view("alpha")["logs"][0]["leader"] == leader:  # a stall of this machine may have caused an election
-            refused = mesh.send("--ordered", "-t", "60s", '{"call": "add", "args": {"item": "tea", "by": "me"}}')
-            assert "with code 501: add.by does not exist" in refused.err or mesh.view("alpha")["logs"][0]["leader"] != leader
+        assert (
+            new("shop.call(Shop.add, 'tea', 0, by=''), shop.call(Shop.order, Line('tea', 1))")
+            == "(0, Line(item='tea', n=1, note=''))"
+        )
+        new(
+            "globals().update(calls=[], waiting=threading.Thread(target=lambda: calls.append(shop.call(Shop.count)))), waiting.start()"
+        )
+        if (
+            mesh.view("alpha")["logs"][0]["leader"] == leader
+        ):  # a stall of this machine may have caused an election
+            refused = mesh.send(
+                "--ordered", "-t", "60s", '{"call": "add", "args": {"item": "tea", "by": "me"}}'
+            )
+            assert (
+                "with code 501: add.by does not exist" in refused.err
+                or mesh.view("alpha")["logs"][0]["leader"] != leader
+            )
 
         restart(second, V2)
         restart(second, V1)
@@ -459,9 +620,17 @@ def test_a_rolling_deploy():
         assert client("load.end()") == client("shop.call(Shop.left, 'load')")
 
         programs[second].end()
-        assert replica(mesh, V1, second).answer().startswith("Error the data of Shop has been migrated to version 2")
+        assert (
+            replica(mesh, V1, second)
+            .answer()
+            .startswith("Error the data of Shop has been migrated to version 2")
+        )
         (mesh.dir / second / "replica.json").unlink()  # it may lag, so the log has the last word
-        assert replica(mesh, V1, second).answer().startswith("Error the data of Shop has been migrated to version 2")
+        assert (
+            replica(mesh, V1, second)
+            .answer()
+            .startswith("Error the data of Shop has been migrated to version 2")
+        )
 
 
 @pytest.mark.slow
@@ -470,16 +639,28 @@ def test_a_class_that_misreads_cannot_join_with_an_empty_directory():
         programs = three(mesh, V1)
         assert programs["bravo"]("shop.call(Shop.add, 'tea')") == "1"
         programs["alpha"].end()
-        assert "is stored as integer" in Program(mesh, V1.replace("[str, int]", "[str, str]"), "name='alpha', data_dir='empty'").answer()
-        assert Program(mesh, V1, "name='alpha', data_dir='empty'")("shop.call(Shop.add, 'tea')") == "2"
+        assert (
+            "is stored as integer"
+            in Program(
+                mesh, V1.replace("[str, int]", "[str, str]"), "name='alpha', data_dir='empty'"
+            ).answer()
+        )
+        assert (
+            Program(mesh, V1, "name='alpha', data_dir='empty'")("shop.call(Shop.add, 'tea')") == "2"
+        )
         assert is_healthy(mesh)
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("role", ["witness", "observer", "none"])
 def test_a_migration_waits_only_for_the_replicas_that_keep_the_state(role):
-    indexed = UNRULY.replace("zmqnet.table()", "zmqnet.table()\n    by_text = zmqnet.index(rows, lambda text: text)")
-    migrated = indexed.replace("\ndecimal.", "\n    @zmqnet.migration(2)\n    def fill(self): self.stock['tea'] = 7\ndecimal.")
+    indexed = UNRULY.replace(
+        "zmqnet.table()", "zmqnet.table()\n    by_text = zmqnet.index(rows, lambda text: text)"
+    )
+    migrated = indexed.replace(
+        "\ndecimal.",
+        "\n    @zmqnet.migration(2)\n    def fill(self): self.stock['tea'] = 7\ndecimal.",
+    )
     with Mesh(run=0) as mesh:
         peers = json.loads((mesh.dir / "peers.json").read_text())
         peers["replicas"][2]["log"] = role
@@ -489,12 +670,17 @@ def test_a_migration_waits_only_for_the_replicas_that_keep_the_state(role):
             programs[name].end()
             programs[name] = replica(mesh, migrated, name)
             is_migrated = name == "charlie" or (name == "bravo" and role != "observer")
-            assert programs[name]("shop.call(Shop.left, 'tea')") == ("7" if is_migrated else "0") and is_healthy(mesh)
+            assert programs[name]("shop.call(Shop.left, 'tea')") == (
+                "7" if is_migrated else "0"
+            ) and is_healthy(mesh)
 
 
 @pytest.mark.slow
 def test_a_replica_is_not_ready_until_its_migration_has_committed():
-    held = V2 + "        open('hold', 'w').close()\n        while os.path.exists('hold'): os.sched_yield()\n"
+    held = (
+        V2
+        + "        open('hold', 'w').close()\n        while os.path.exists('hold'): os.sched_yield()\n"
+    )
     with Mesh(1, run=0) as mesh:
         web, old = Web(mesh), replica(mesh, V1, "alpha")
         assert old.answer() == "None"
@@ -509,16 +695,27 @@ def test_a_replica_is_not_ready_until_its_migration_has_committed():
 @pytest.mark.slow
 def test_a_sole_member_reports_a_failed_migration_and_can_be_rolled_back():
     with Mesh(run=0) as mesh:
+
         def run(source, line):
             program = Program(mesh, source)
-            answer, status = program(line), zmqnet("-p", mesh.dir / "shop.data/peers.json", "status")
+            answer, status = program(line), zmqnet(
+                "-p", mesh.dir / "shop.data/peers.json", "status"
+            )
             program.proc.kill()
             return answer, status.code, "migration 2 (begin_counting) has failed" in status.out
+
         assert run(V1, "shop.call(Shop.add, 'tea', -1), 1") == ("Refused 409 sold out", 0, False)
-        assert run(CHANGED.replace("< 0", "< -5"), "shop.call(Shop.add, 'tea', by='me'), shop.call(Shop.count)") == ("(1, 1)", 0, False)
+        assert run(
+            CHANGED.replace("< 0", "< -5"),
+            "shop.call(Shop.add, 'tea', by='me'), shop.call(Shop.count)",
+        ) == ("(1, 1)", 0, False)
         assert run(V2 + "        raise OSError", "shop.call(Shop.count)")[::2] == ("1", True)
         assert run(V1, "shop.call(Shop.add, 'tea')") == ("2", 0, False)
-        assert run(V2, "shop.call(Shop.count)") == run(V2, "shop.call(Shop.count)") == ("1000001", 0, False)
+        assert (
+            run(V2, "shop.call(Shop.count)")
+            == run(V2, "shop.call(Shop.count)")
+            == ("1000001", 0, False)
+        )
 
 
 @pytest.mark.slow
@@ -526,7 +723,10 @@ def test_the_same_directory_grows_to_three_replicas():
     with Mesh(run=0, keyed=True) as mesh:
         for source in V1, CHANGED:
             program = Program(mesh, source.replace("< 0", "< -5") if source is V1 else source)
-            assert program("shop.call(Shop.add, 'tea', -1 if 'count' not in dir(Shop) else 3)") in ("-1", "2")
+            assert program("shop.call(Shop.add, 'tea', -1 if 'count' not in dir(Shop) else 3)") in (
+                "-1",
+                "2",
+            )
             program.end()
         others = [replica(mesh, CHANGED, name) for name in ("alpha", "charlie")]
         bravo = Program(mesh, CHANGED, ZMQNET_NAME="bravo")
@@ -540,13 +740,32 @@ def test_the_same_directory_grows_to_three_replicas():
 def test_a_backup_has_the_schema_and_the_keys():
     with Mesh(run=0) as mesh:
         program = Program(mesh, V1)
-        assert program("shop.using(key='k').call(Shop.add, 'tea'), shop.client.backup('last.backup') > 0") == "(1, True)"
-        assert "is stored as integer" in Program(mesh, V1.replace("[str, int]", "[str, str]"), "data_dir='restored', restore='last.backup'").answer()
+        assert (
+            program(
+                "shop.using(key='k').call(Shop.add, 'tea'), shop.client.backup('last.backup') > 0"
+            )
+            == "(1, True)"
+        )
+        assert (
+            "is stored as integer"
+            in Program(
+                mesh,
+                V1.replace("[str, int]", "[str, str]"),
+                "data_dir='restored', restore='last.backup'",
+            ).answer()
+        )
         restored = Program(mesh, V2, "data_dir='restored', restore='last.backup'")
-        assert restored("shop.using(key='k').call(Shop.add, 'tea'), shop.call(Shop.count)") == "(1, 1000000)"
+        assert (
+            restored("shop.using(key='k').call(Shop.add, 'tea'), shop.call(Shop.count)")
+            == "(1, 1000000)"
+        )
 
 
-TYPES = HEAD + "from zmqnet.testing import Sandbox\n" + V1 + """
+TYPES = (
+    HEAD
+    + "from zmqnet.testing import Sandbox\n"
+    + V1
+    + """
     def plain(self) -> int:
         return self.left("tea")
 
@@ -583,13 +802,24 @@ async def main() -> None:
     Sandbox(Shop).upgrade(Other).call(Other.go)
     Sandbox(Shop).call(Other.go)  # wrong
 """
+)
 
 
 @pytest.mark.slow
 def test_mypy_checks_arguments_and_results(tmp_path):
     pytest.importorskip("mypy", reason="no mypy here: `make check` installs it")
     (tmp_path / "typed.py").write_text(TYPES)
-    done = subprocess.run([sys.executable, "-m", "mypy", "--strict", "--follow-imports=silent", "typed.py"], cwd=tmp_path,
-                          env=env.clean({"MYPYPATH": str(python.PACKAGE)}), text=True, capture_output=True, check=False)
-    wrong = {number for number, line in enumerate(TYPES.splitlines(), 1) if line.endswith("# wrong")}
-    assert set(map(int, re.findall(r"^typed.py:(\d+): error", done.stdout, re.M))) == wrong, done.stdout + done.stderr
+    done = subprocess.run(
+        [sys.executable, "-m", "mypy", "--strict", "--follow-imports=silent", "typed.py"],
+        cwd=tmp_path,
+        env=env.clean({"MYPYPATH": str(python.PACKAGE)}),
+        text=True,
+        capture_output=True,
+        check=False,
+    )
+    wrong = {
+        number for number, line in enumerate(TYPES.splitlines(), 1) if line.endswith("# wrong")
+    }
+    assert set(map(int, re.findall(r"^typed.py:(\d+): error", done.stdout, re.M))) == wrong, (
+        done.stdout + done.stderr
+    )

@@ -34,42 +34,75 @@ if __name__ == "__main__":
 """
 
 MISTAKES = {
-    "clock": ("Likely cause: .*a clock", """
+    "clock": (
+        "Likely cause: .*a clock",
+        """
     def more(self, name):
-        self.goods["day"] = str(datetime.date.today())"""),
-    "random number": ("Likely cause: .*a random number", """
+        self.goods["day"] = str(datetime.date.today())""",
+    ),
+    "random number": (
+        "Likely cause: .*a random number",
+        """
     def more(self, name):
-        return str(random.randrange(2))"""),
-    "field missing in save": (r"state\.sales is \d+ in one state .*`save` and `load`", """
+        return str(random.randrange(2))""",
+    ),
+    "field missing in save": (
+        r"state\.sales is \d+ in one state .*`save` and `load`",
+        """
     def load(self, file):
-        self.goods, _ = json.load(file)"""),
-    "integer keys": (r"state\.goods\['?\d'?\] is .* missing in the other, which has state\.goods\[", """
+        self.goods, _ = json.load(file)""",
+    ),
+    "integer keys": (
+        r"state\.goods\['?\d'?\] is .* missing in the other, which has state\.goods\[",
+        """
     def apply(self, entry):
-        self.goods[int(entry.body)] = 1"""),
-    "order of a set": ("the reply is .* PYTHONHASHSEED .* the order of a set", """
+        self.goods[int(entry.body)] = 1""",
+    ),
+    "order of a set": (
+        "the reply is .* PYTHONHASHSEED .* the order of a set",
+        """
     def more(self, name):
-        return " ".join(set(sorted(self.goods)))"""),
-    "misspelt name": (r"`apply` raises AttributeError for the entry b'7'.*\nTraceback(?s:.*)self\.god", """
+        return " ".join(set(sorted(self.goods)))""",
+    ),
+    "misspelt name": (
+        r"`apply` raises AttributeError for the entry b'7'.*\nTraceback(?s:.*)self\.god",
+        """
     def more(self, name):
         if name == "7":
-            self.god"""),
-    "exception in query": ("`query` raises KeyError for the query b", """
+            self.god""",
+    ),
+    "exception in query": (
+        "`query` raises KeyError for the query b",
+        """
     def query(self, query):
-        return str(self.goods[query.decode()])"""),
-    "exception in a later answer": ("`query` raises KeyError", """
+        return str(self.goods[query.decode()])""",
+    ),
+    "exception in a later answer": (
+        "`query` raises KeyError",
+        """
     def query(self, query):
         answer = concurrent.futures.Future()
         answer.set_exception(KeyError())
-        return answer"""),
-    "exception in digest": ("`digest` raises TypeError", """
+        return answer""",
+    ),
+    "exception in digest": (
+        "`digest` raises TypeError",
+        """
     def digest(self):
-        return hash(self.goods)"""),
-    "exception in save": ("`save` raises TypeError", """
+        return hash(self.goods)""",
+    ),
+    "exception in save": (
+        "`save` raises TypeError",
+        """
     def save(self):
-        return lambda file: json.dump(self.goods, file)"""),
-    "only refusals": ("refuses every entry.*closed", """
+        return lambda file: json.dump(self.goods, file)""",
+    ),
+    "only refusals": (
+        "refuses every entry.*closed",
+        """
     def more(self, name):
-        raise zmqnet.Refused(1, "closed")"""),
+        raise zmqnet.Refused(1, "closed")""",
+    ),
 }
 
 CORRECT = {
@@ -115,8 +148,14 @@ CORRECT = {
 
 
 def run(directory, *args):
-    return subprocess.run([sys.executable, *args], cwd=directory, env=env.clean(python.ENVIRONMENT), text=True,
-                          stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
+    return subprocess.run(
+        [sys.executable, *args],
+        cwd=directory,
+        env=env.clean(python.ENVIRONMENT),
+        text=True,
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+    )
 
 
 @pytest.mark.parametrize("mistake", MISTAKES)
@@ -146,5 +185,7 @@ def test_the_test_of_the_readme(tmp_path):
 
 
 def test_a_service_is_sent_to_the_sandbox(tmp_path):
-    (tmp_path / "shop.py").write_text("import zmqnet.testing\nclass Shop:\n @zmqnet.command\n def f(self): ...\nzmqnet.testing.check(Shop)")
+    (tmp_path / "shop.py").write_text(
+        "import zmqnet.testing\nclass Shop:\n @zmqnet.command\n def f(self): ...\nzmqnet.testing.check(Shop)"
+    )
     assert "Test it with zmqnet.testing.Sandbox" in run(tmp_path, "shop.py").stdout

@@ -59,7 +59,8 @@ class Club:
         return [member.fee for member in self.by_name.range()]
 """
 NEW = "".join(line for line in OLD.splitlines(True) if "# old" not in line).replace(
-    "fee: int\n", "fee: typing.Annotated[int, pydantic.Field(ge=0)]\n    is_new: bool = False\n")
+    "fee: int\n", "fee: typing.Annotated[int, pydantic.Field(ge=0)]\n    is_new: bool = False\n"
+)
 MIGRATION = """
     @zmqnet.migration(2)
     def double(self) -> None:
@@ -101,23 +102,36 @@ def test_an_export_keeps_what_the_release_does_not_know(tmp_path):
         load(tmp_path, lines, new)
 
 
-@pytest.mark.parametrize("line, text", [
-    (ADA, r"members\[1\] appears twice"),
-    (ADA.replace('"key": 1', '"key": 2'), "name must be unique"),
-    (ADA.replace('"key": 1', '"key": "2"'), "a key of members must be int"),
-    (ADA.replace('"fee": 1', '"fee": "1"'), r"members\[1\].fee must be int"),
-    (ADA.replace('"fee": 1', '"fee": -1'), "fee is not valid"),
-    (ADA.replace('"fee": 1', '"fee": 1, "fees": 2'), "has the field 'fees'"),
-    (ADA.replace("members", "motto"), "no table 'motto'. Its tables are stored as members"),
-    (ADA.replace('"key"', '"id"'), 'needs the member "key"'),
-    (ADA[:-1], "not valid JSON"),
-    ("\udcff", "not valid UTF-8"),
-    ("[]", "must be an object"),
-    pytest.param(json.dumps({"type": "field", "name": "motto", "value": "x" * (1 << 20)}), "1 MiB", id="large"),
-    ('{"type": "timer", "call": "leave", "args": {"id": 1}, "due": "2030-01-01T00:00:00"}', '"due" must be a time'),
-    ('{"type": "timer", "call": "leave", "due": "2030-01-01T00:00:00Z"}', "leave.id is missing"),
-    ('{"type": "task", "call": "leave"}', "has no task leave"),
-])
+@pytest.mark.parametrize(
+    "line, text",
+    [
+        (ADA, r"members\[1\] appears twice"),
+        (ADA.replace('"key": 1', '"key": 2'), "name must be unique"),
+        (ADA.replace('"key": 1', '"key": "2"'), "a key of members must be int"),
+        (ADA.replace('"fee": 1', '"fee": "1"'), r"members\[1\].fee must be int"),
+        (ADA.replace('"fee": 1', '"fee": -1'), "fee is not valid"),
+        (ADA.replace('"fee": 1', '"fee": 1, "fees": 2'), "has the field 'fees'"),
+        (ADA.replace("members", "motto"), "no table 'motto'. Its tables are stored as members"),
+        (ADA.replace('"key"', '"id"'), 'needs the member "key"'),
+        (ADA[:-1], "not valid JSON"),
+        ("\udcff", "not valid UTF-8"),
+        ("[]", "must be an object"),
+        pytest.param(
+            json.dumps({"type": "field", "name": "motto", "value": "x" * (1 << 20)}),
+            "1 MiB",
+            id="large",
+        ),
+        (
+            '{"type": "timer", "call": "leave", "args": {"id": 1}, "due": "2030-01-01T00:00:00"}',
+            '"due" must be a time',
+        ),
+        (
+            '{"type": "timer", "call": "leave", "due": "2030-01-01T00:00:00Z"}',
+            "leave.id is missing",
+        ),
+        ('{"type": "task", "call": "leave"}', "has no task leave"),
+    ],
+)
 def test_an_invalid_line_is_named(tmp_path, line, text):
     with pytest.raises(zmqnet.Error, match=f"line 3.*{text}.*Nothing was imported"):
         load(tmp_path, [ADA.encode(), b"", line.encode(errors="surrogateescape")], club(NEW))
@@ -128,21 +142,35 @@ def test_an_invalid_line_is_named(tmp_path, line, text):
 def test_tools_run_no_work_even_if_the_module_opens_the_service():
     opens = "\nprint('noise')\nclub = zmqnet.open(Club, name='alpha', data_dir='alpha.data')\nclub.while_leading(print)\n"
     with Services(1) as mesh:
-        for module, source in dict(both=OLD + "zmqnet.open_all(Club, type('Bar', (Club,), {}))",
-                                   old=OLD, new=NEW + MIGRATION + opens, broken=NEW + MIGRATION.replace("[2]", "[3]"),
-                                   misfit=OLD.replace("fee: int", "fee: str"), renamed=OLD.replace("def mail", "def post")).items():
+        for module, source in dict(
+            both=OLD + "zmqnet.open_all(Club, type('Bar', (Club,), {}))",
+            old=OLD,
+            new=NEW + MIGRATION + opens,
+            broken=NEW + MIGRATION.replace("[2]", "[3]"),
+            misfit=OLD.replace("fee: int", "fee: str"),
+            renamed=OLD.replace("def mail", "def post"),
+        ).items():
             mesh.write(module, source)
         mesh.serve("old:Club", "--paused")
         mesh.append({"call": "fill"}, "Club")
         assert mesh.zmqnet("backup", "backup").code == 0
         exported = mesh.tool("export", "new:Club", "-").out
-        assert exported == mesh.tool("export", "Club", "--backup", "backup", "-").out and '"note":"kept' in exported
+        assert (
+            exported == mesh.tool("export", "Club", "--backup", "backup", "-").out
+            and '"note":"kept' in exported
+        )
         assert "already has data" in mesh.tool("import", "new:Club", "-", stdin=ADA).err
 
-        shell = mesh.tool("shell", "new:Club", stdin="print(state.fees(), len(work))\ndel state.members[1]")
+        shell = mesh.tool(
+            "shell", "new:Club", stdin="print(state.fees(), len(work))\ndel state.members[1]"
+        )
         assert (shell.code, shell.out) == (1, "[-1, 10] 3\n") and "read-only" in shell.err
-        for module, code, text in [("new", 0, "migration 2 (double) has succeeded"), ("broken", 1, "KeyError: 3"),
-                                   ("misfit", 1, "is stored as integer"), ("renamed", 1, "does not have mail")]:
+        for module, code, text in [
+            ("new", 0, "migration 2 (double) has succeeded"),
+            ("broken", 1, "KeyError: 3"),
+            ("misfit", 1, "is stored as integer"),
+            ("renamed", 1, "does not have mail"),
+        ]:
             done = mesh.tool("rehearse", f"{module}:Club", "backup")
             assert done.code == code and text in done.out + done.err, done
         assert mesh.tool("export", "both:Club", "--program", "Club", "-").out == exported
@@ -167,8 +195,15 @@ def test_an_interrupted_import_is_invisible_and_can_be_repeated():
         with pytest.raises(zmqnet.Refused, match="an import has not finished"):
             mesh.append({"call": "leave", "args": {"id": 1}}, "Club")
         assert mesh.zmqnet("query", "-t", "1s", '{"call": "fees"}').code != 0
-        wait_until(lambda: "an import has not finished" in str(mesh.zmqnet("status")), 30, "the status reports it")
-        assert "incomplete" in mesh.tool("export", "Club", "-").err and not (mesh.dir / "has-run").exists()
+        wait_until(
+            lambda: "an import has not finished" in str(mesh.zmqnet("status")),
+            30,
+            "the status reports it",
+        )
+        assert (
+            "incomplete" in mesh.tool("export", "Club", "-").err
+            and not (mesh.dir / "has-run").exists()
+        )
 
         assert "the input is empty" in mesh.tool("import", "new:Club", "-").err
         done = mesh.tool("import", "new:Club", "-", stdin=task + ADA.replace("1", "7"))
@@ -177,7 +212,10 @@ def test_an_interrupted_import_is_invisible_and_can_be_repeated():
             mesh.append({"admin": "import", "id": "first", "text": task}, "Club")
         with pytest.raises(zmqnet.Refused, match="already has data"):
             mesh.append({"admin": "begin_import", "id": "third"}, "Club")
-        assert mesh.read({"call": "fees"}, "Club") == [7] and mesh.zmqnet("wait", "--log", "-t", "60s", seconds=70).code == 0
+        assert (
+            mesh.read({"call": "fees"}, "Club") == [7]
+            and mesh.zmqnet("wait", "--log", "-t", "60s", seconds=70).code == 0
+        )
         wait_until((mesh.dir / "has-run").exists, 30, "the service runs the imported task")
 
 
@@ -191,7 +229,10 @@ def test_200_000_records_are_the_same_after_an_export_and_an_import():
         return [line for line in lines if "\t" in line and line[0] in "ftikeb"]
 
     with Services(1) as mesh:
-        mesh.write("jobs", (env.ROOT / "examples/jobs/jobs.py").read_text() + """
+        mesh.write(
+            "jobs",
+            (env.ROOT / "examples/jobs/jobs.py").read_text()
+            + """
 @dataclass
 class Filled(Jobs):
     @zmqnet.command
@@ -201,14 +242,21 @@ class Filled(Jobs):
         for n in range(10):
             job = self.claim("mail")
             self.complete(job.id, job.token, "sent")
-""")
+""",
+        )
         mesh.serve("jobs:Filled", "--paused")
         for n in range(40):
             mesh.append({"call": "fill", "key": str(n)}, "Filled")
-        before, summary = records(), "rows: 200,000, fields: 1, timers and tasks: 800, idempotency keys: 40"
+        before, summary = (
+            records(),
+            "rows: 200,000, fields: 1, timers and tasks: 800, idempotency keys: 40",
+        )
         assert len(before) > 400_000 and summary in mesh.tool("export", "Filled", "first").err
         mesh.serve("jobs:Filled", "--paused", data="2")
         assert summary in mesh.tool("import", "jobs:Filled", "first").err
         assert mesh.tool("export", "Filled", "second").code == 0
-        is_same = records() == before, (mesh.dir / "first").read_bytes() == (mesh.dir / "second").read_bytes()
+        is_same = (
+            records() == before,
+            (mesh.dir / "first").read_bytes() == (mesh.dir / "second").read_bytes(),
+        )
         assert is_same == (True, True)  # pytest would take minutes to show a difference

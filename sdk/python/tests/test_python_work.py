@@ -16,11 +16,14 @@ zmqnet = python.import_package()
 pytestmark = [pytest.mark.slow, pytest.mark.limit(180)]
 
 BLOCK = "threading.Event().wait()"
-ROTA = WORKSHOP + """
+ROTA = (
+    WORKSHOP
+    + """
 @dataclass
 class Rota(Workshop):
     pass
 """
+)
 
 
 def workshop(count=1, keyed=True):
@@ -33,32 +36,69 @@ def test_failing_and_hanging_tasks_are_suspended_and_delay_no_others():
     with workshop(keyed=False) as mesh:
         web = Web(mesh)
         mesh.serve("app:Workshop", "--http", f"localhost:{web.port['alpha']}")
-        mesh.add(*[("patient", f"slow{n}", "until('go')") for n in range(3)], ("hasty", "blocks", BLOCK), ("hasty", "spins", "while True: pass"),
-                 ("patient_async", "exits", "sys.exit(3)"))
-        wait_until(lambda: "exits" in mesh.items("suspended"), 60, "no task needs the event loop any more")
+        mesh.add(
+            *[("patient", f"slow{n}", "until('go')") for n in range(3)],
+            ("hasty", "blocks", BLOCK),
+            ("hasty", "spins", "while True: pass"),
+            ("patient_async", "exits", "sys.exit(3)"),
+        )
+        wait_until(
+            lambda: "exits" in mesh.items("suspended"), 60, "no task needs the event loop any more"
+        )
         mesh.add(("hasty_async", "awaits", BLOCK))
-        wait_until(lambda: len(mesh.items("suspended")) == 4 and "awaits" in mesh.attempts(), 60, "four tasks are suspended")
+        wait_until(
+            lambda: len(mesh.items("suspended")) == 4 and "awaits" in mesh.attempts(),
+            60,
+            "four tasks are suspended",
+        )
         mesh.add(("patient_async", "after-the-blocked-loop", ""), ("ring", "timer", ""))
-        wait_until(lambda: mesh.notes() == {"after-the-blocked-loop": 1, "timer": 1}, 30, "other work runs")
+        wait_until(
+            lambda: mesh.notes() == {"after-the-blocked-loop": 1, "timer": 1}, 30, "other work runs"
+        )
         assert list(mesh.items("pending")) == ["slow2"] and "slow2" not in mesh.attempts()
 
         for code in "1 / 0", "raise zmqnet.Refused(409)":
             with pytest.raises(zmqnet.Refused):
                 mesh.append({"call": "ring", "args": {"name": "x", "code": code}})
-        expected = {f'zmqnet_service_{metric}{{log="Workshop",kind="{kind}",call="{call}"}} {value}' for metric, kind, call, value in [
-            ("calls_total", "command", "ring", 3), ("refusals_total", "command", "ring", 1), ("failures_total", "command", "ring", 1),
-            ("failures_total", "task", "hasty", 4), ("work_suspended", "task", "hasty", 2), ("work_running", "task", "patient", 2),
-            ("work_due", "task", "patient", 1)]}
-        wait_until(lambda: expected <= set(web.get("alpha", "/metrics").text.splitlines()), 30, "the metrics")
+        expected = {
+            f'zmqnet_service_{metric}{{log="Workshop",kind="{kind}",call="{call}"}} {value}'
+            for metric, kind, call, value in [
+                ("calls_total", "command", "ring", 3),
+                ("refusals_total", "command", "ring", 1),
+                ("failures_total", "command", "ring", 1),
+                ("failures_total", "task", "hasty", 4),
+                ("work_suspended", "task", "hasty", 2),
+                ("work_running", "task", "patient", 2),
+                ("work_due", "task", "patient", 1),
+            ]
+        }
+        wait_until(
+            lambda: expected <= set(web.get("alpha", "/metrics").text.splitlines()),
+            30,
+            "the metrics",
+        )
         assert re.search(r'seconds_total\{.*"ring"\} [0.]*[1-9]', web.get("alpha", "/metrics").text)
         shown = mesh.tool("work", "Workshop").out
-        assert "SystemExit: 3" in shown and "timeout of 0.5 s" in shown and mesh.servers["alpha"].err.matching("hasty .* is suspended")
+        assert (
+            "SystemExit: 3" in shown
+            and "timeout of 0.5 s" in shown
+            and mesh.servers["alpha"].err.matching("hasty .* is suspended")
+        )
         assert mesh.zmqnet("wait", "--log", "-t", "15s").code == 0  # so that a fix can be deployed
 
-        assert mesh.tool("retry", "Workshop", mesh.items("pending")["slow2"]["id"]).code == mesh.tool("discard", "Workshop", "typo").code == 1
+        assert (
+            mesh.tool("retry", "Workshop", mesh.items("pending")["slow2"]["id"]).code
+            == mesh.tool("discard", "Workshop", "typo").code
+            == 1
+        )
         assert mesh.tool("discard", "Workshop").code == 2
         assert mesh.tool("discard", "Workshop", "--call", "hasty").out == "2 discarded\n"
-        assert mesh.tool("discard", "Workshop", "-p", "peers.json", mesh.items("suspended")["awaits"]["id"]).out == "1 discarded\n"
+        assert (
+            mesh.tool(
+                "discard", "Workshop", "-p", "peers.json", mesh.items("suspended")["awaits"]["id"]
+            ).out
+            == "1 discarded\n"
+        )
         for name in "fixed", "go":
             (mesh.dir / name).touch()
         assert mesh.tool("retry", "app:Workshop", "--all").out == "1 will be retried\n"
@@ -70,12 +110,17 @@ def test_a_timer_that_is_blocked_in_c_is_abandoned_and_changes_nothing():
     with workshop() as mesh:
         mesh.serve("app:Workshop")
         late = "try: open('fifo').read()\nexcept BaseException: pass\nopen('woken', 'w')"  # it then tries to commit
-        mesh.add(("ring", "hangs", f"open('fixed', 'w'); os.mkfifo('fifo')\n{late}"), ("ring", "next", ""))
+        mesh.add(
+            ("ring", "hangs", f"open('fixed', 'w'); os.mkfifo('fifo')\n{late}"),
+            ("ring", "next", ""),
+        )
         mesh.wait_drained()
         assert mesh.servers["alpha"].err.matching("DeadlineExceeded")
         (mesh.dir / "fifo").write_text("")
         wait_until((mesh.dir / "woken").exists, 30, "the abandoned thread continues")
-        holds_for(lambda: mesh.notes() == {"hangs": 1, "next": 1}, 0.3, "each timer has committed once")
+        holds_for(
+            lambda: mesh.notes() == {"hangs": 1, "next": 1}, 0.3, "each timer has committed once"
+        )
 
 
 @pytest.mark.parametrize("function", ["ring", "patient"])
@@ -100,11 +145,15 @@ def test_a_stop_lets_tasks_finish_and_does_not_blame_the_others():
         mesh.add(("patient", "short", "until('go')"), ("patient", "long", "until('never')"))
         wait_until(lambda: len(mesh.attempts()) == 2, 30, "both tasks run")
         mesh.servers["alpha"].signal(signal.SIGTERM)
-        holds_for(lambda: mesh.servers["alpha"].code is None, 0.3, "the replica waits for its tasks")
+        holds_for(
+            lambda: mesh.servers["alpha"].code is None, 0.3, "the replica waits for its tasks"
+        )
         (mesh.dir / "go").touch()
         assert mesh.servers["alpha"].wait(60) == 0
         mesh.serve("app:Workshop", "--paused")
-        assert mesh.notes() == {"short": 1} and {name: i["error"] for name, i in mesh.items("pending").items()} == {"long": ""}
+        assert mesh.notes() == {"short": 1} and {
+            name: i["error"] for name, i in mesh.items("pending").items()
+        } == {"long": ""}
 
 
 def test_a_restored_service_can_be_paused_and_reuses_no_id():
@@ -131,14 +180,20 @@ def test_work_drains_from_a_store_that_is_above_its_limit():
         mesh.serve("app:Workshop", "--paused")
         mesh.add(("hasty", "fails", "1 / 0"), *[("ring", str(n), "") for n in range(600)])
         mesh.serve("app:Workshop", "--records-bytes-max", "1000")
-        wait_until(lambda: len(mesh.notes()) == 600 and mesh.items("suspended"), 60, "the timers fire, and the task is suspended")
+        wait_until(
+            lambda: len(mesh.notes()) == 600 and mesh.items("suspended"),
+            60,
+            "the timers fire, and the task is suspended",
+        )
         assert "the store was full" in mesh.items("suspended")["fails"]["error"]
         assert mesh.tool("discard", "Workshop", "--all").code == 0
         mesh.wait_drained()
 
 
 def test_pending_timers_cause_no_entries_and_an_async_task_uses_the_loop_of_the_program():
-    program = WORKSHOP + """
+    program = (
+        WORKSHOP
+        + """
 async def main():
     global loop
     loop = asyncio.get_running_loop()
@@ -150,19 +205,30 @@ async def main():
             print(notes)
 asyncio.run(main())
 """
+    )
     with workshop() as mesh:
         server = python.start(mesh, program, ZMQNET_NAME="alpha")
-        wait_until(lambda: server.out.matching("'task': 1") and not mesh.items("running"), 60, "the task is done")
+        wait_until(
+            lambda: server.out.matching("'task': 1") and not mesh.items("running"),
+            60,
+            "the task is done",
+        )
         with zmqnet.Client(mesh.path, timeout=60) as client:
             index = client.status("alpha").logs["Workshop"].last_index
-            holds_for(lambda: client.status("alpha").logs["Workshop"].last_index <= index + 1, 3, "the log is idle")
+            holds_for(
+                lambda: client.status("alpha").logs["Workshop"].last_index <= index + 1,
+                3,
+                "the log is idle",
+            )
 
 
 # ---- the start and the end of a process ----
 
 
 def test_the_exit_of_a_program_fails_no_task():
-    program = WORKSHOP.replace("timeout=3,", "timeout=600,") + """
+    program = (
+        WORKSHOP.replace("timeout=3,", "timeout=600,")
+        + """
 def closing():
     while not shop._host.is_closed:
         threading.Event().wait(0.01)
@@ -175,10 +241,15 @@ async def main():
         await asyncio.sleep(0.01)
 asyncio.run(main())
 """
+    )
     with workshop() as mesh:
-        assert python.start(mesh, program, ZMQNET_NAME="alpha", ZMQNET_DATA="alpha.data").wait(60) == 0
+        assert (
+            python.start(mesh, program, ZMQNET_NAME="alpha", ZMQNET_DATA="alpha.data").wait(60) == 0
+        )
         mesh.serve("app:Workshop", "--paused")
-        assert mesh.notes() == {"calls": 1} and {name: i["failures"] for name, i in mesh.items("pending").items()} == {"cancelled": 0, "fails": 0}
+        assert mesh.notes() == {"calls": 1} and {
+            name: i["failures"] for name, i in mesh.items("pending").items()
+        } == {"cancelled": 0, "fails": 0}
 
 
 @pytest.mark.parametrize("options", [[], ["--preload"]])
@@ -187,19 +258,35 @@ def test_no_work_runs_during_the_import_or_in_the_master_of_gunicorn(options):
         mesh.serve("app:Workshop", "--paused")
         mesh.add(("patient", "task", "print('ran', os.getppid(), 'app' in globals())"))
         mesh.servers["alpha"].kill()
-        mesh.write("web", WORKSHOP + "\nzmqnet.open(Workshop, name='alpha', data_dir='alpha.data')\nthreading.Event().wait(0.5)\napp = print\n")
-        master = mesh.spawn(sys.executable, "-m", "gunicorn", "web:app", "--bind", f"127.0.0.1:{ports.take(1)[0]}", *options,
-                            extra_env=ENVIRONMENT | {"XDG_RUNTIME_DIR": str(mesh.dir)})
+        mesh.write(
+            "web",
+            WORKSHOP
+            + "\nzmqnet.open(Workshop, name='alpha', data_dir='alpha.data')\nthreading.Event().wait(0.5)\napp = print\n",
+        )
+        master = mesh.spawn(
+            sys.executable,
+            "-m",
+            "gunicorn",
+            "web:app",
+            "--bind",
+            f"127.0.0.1:{ports.take(1)[0]}",
+            *options,
+            extra_env=ENVIRONMENT | {"XDG_RUNTIME_DIR": str(mesh.dir)},
+        )
         assert wait_until(master.out.all, 60, "the task runs")[0] == f"ran {master.pid} True"
 
 
 def test_tasks_leak_no_descriptors_under_gevent():
-    program = "import gevent.monkey; gevent.monkey.patch_all()" + WORKSHOP + """
+    program = (
+        "import gevent.monkey; gevent.monkey.patch_all()"
+        + WORKSHOP
+        + """
 with zmqnet.open(Workshop, timeout=60) as shop:
     shop.call(Workshop.add, [("patient", "task", "threading.Event().wait(0.001)")] * 200)
     any(notes.get("task", 0) >= 200 for notes in shop.watch(Workshop.notes))
     assert len(os.listdir("/proc/self/fd")) < 200
 """
+    )
     with workshop() as mesh:
         assert python.start(mesh, program, ZMQNET_NAME="alpha").wait(120) == 0
 
@@ -220,7 +307,9 @@ def test_all_work_of_a_paused_service_can_be_discarded():
 
 
 def test_two_services_share_one_replica_and_a_second_open_names_the_remedy():
-    program = ROTA + """
+    program = (
+        ROTA
+        + """
 import subprocess
 
 def refusal(*classes, **options):
@@ -248,6 +337,7 @@ assert "program={Renamed: 'Rota'}" in refusal(Workshop, Renamed) and "both named
 _, renamed = zmqnet.open_all(Workshop, Renamed, program={Renamed: "Rota"}, timeout=60)
 assert renamed.call(Renamed.notes) == {"Rota": 2}
 """
+    )
     with workshop() as mesh:
         assert python.start(mesh, program, ZMQNET_NAME="alpha").wait(120) == 0
 
@@ -264,7 +354,11 @@ def test_a_service_is_added_by_a_rolling_deploy_and_both_are_restored():
         assert mesh.zmqnet("backup", "--all", "backups").code == 0
         mesh.serve(*both, "--restore", "backups", data="2")
         mesh.wait_drained()
-        wait_until(lambda: mesh.read({"call": "notes"}, "Rota") == {"rota": 1}, 60, "the timer of the second service")
+        wait_until(
+            lambda: mesh.read({"call": "notes"}, "Rota") == {"rota": 1},
+            60,
+            "the timer of the second service",
+        )
         assert mesh.notes() == dict.fromkeys(mesh.names, 1)
 
 
@@ -278,7 +372,11 @@ def test_work_continues_with_a_witness_when_the_leader_freezes():
         assert mesh.zmqnet("wait", "--log", "-t", "60s", seconds=70).code == 0
         leader = mesh.servers[mesh.leader()]
         leader.pause()
-        wait_until(lambda: mesh.attempts().count("task") >= 2 and "timer" in mesh.attempts(), 60, "the new leader runs the work")
+        wait_until(
+            lambda: mesh.attempts().count("task") >= 2 and "timer" in mesh.attempts(),
+            60,
+            "the new leader runs the work",
+        )
         leader.signal(signal.SIGCONT)
         (mesh.dir / "go").touch()
         mesh.wait_drained()

@@ -103,7 +103,9 @@ if __name__ == "__main__":
     uvicorn.run("app:app", port=int(sys.argv[1]), reload="--reload" in sys.argv)
 """
 IN_LIFESPAN = FASTAPI.format(top_level="", opened="zmqnet.open(Shop, timeout=60)")
-AT_TOP_LEVEL = FASTAPI.format(top_level="shop = zmqnet.open(Shop, timeout=60)", opened="contextlib.nullcontext(shop.aio)")
+AT_TOP_LEVEL = FASTAPI.format(
+    top_level="shop = zmqnet.open(Shop, timeout=60)", opened="contextlib.nullcontext(shop.aio)"
+)
 
 # Evaluates lines, and prints their values.
 CONSOLE = """
@@ -135,7 +137,11 @@ class Console:
         return self._answer()
 
     def _answer(self):
-        wait_until(lambda: len(self.process.out.all()) == self._asked or self.process.code is not None, 30, "an answer")
+        wait_until(
+            lambda: len(self.process.out.all()) == self._asked or self.process.code is not None,
+            30,
+            "an answer",
+        )
         assert len(self.process.out.all()) == self._asked, self.process.err.text()
         return json.loads(self.process.out.all()[-1])
 
@@ -149,7 +155,7 @@ class Project(contextlib.ExitStack):
     def __init__(self, directory):
         super().__init__()
         self.dir = directory
-        self.port, = ports.take(1)
+        (self.port,) = ports.take(1)
         self.edit(1)
 
     def write(self, file, text):
@@ -181,38 +187,59 @@ class Project(contextlib.ExitStack):
 
     def gunicorn(self, app, *options, **environment):
         self.write("app.py", app)
-        return self.python("-m", "gunicorn", "-b", f"127.0.0.1:{self.port}", "--no-control-socket", "--timeout", "0",
-                           *options, "app:app", **environment)
+        return self.python(
+            "-m",
+            "gunicorn",
+            "-b",
+            f"127.0.0.1:{self.port}",
+            "--no-control-socket",
+            "--timeout",
+            "0",
+            *options,
+            "app:app",
+            **environment,
+        )
 
     def serve(self, *args):
         return self.python("-m", "zmqnet", "serve", *args)
 
     def get(self, path):
-        with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(f"http://127.0.0.1:{self.port}/{path}") as answer:
+        with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(
+            f"http://127.0.0.1:{self.port}/{path}"
+        ) as answer:
             return json.load(answer)
 
     def get_when_up(self, path):
         def answered():
             with contextlib.suppress(OSError, http.client.HTTPException):
                 return self.get(path)
+
         return wait_until(answered, 30, f"the web server answers /{path}")
 
     def wait_for_replica(self, edition, but=()):
         """Its process, by asking the web server."""
+
         def found():
             pid, its_edition = self.get_when_up("where")
             return its_edition == edition and pid not in but and pid
+
         return wait_until(found, 30, f"edition {edition} runs, and not in {but}")
 
     def wait_for_leader(self, is_wanted):
         """The process that has last begun the leader's job."""
+
         def found():
             leaders = self.notes("leaders")
             return leaders and is_wanted(leaders[-1][0]) and leaders[-1][0]
+
         return wait_until(found, 30, "the leader's job runs in the right process")
 
     def replica_port(self):
-        return int(json.loads((self.dir / "shop.data/peers.json").read_text())["replicas"][0]["address"].split(":")[1])
+        return int(
+            json.loads((self.dir / "shop.data/peers.json").read_text())["replicas"][0][
+                "address"
+            ].split(":")[1]
+        )
 
 
 def kill_group(leader):
@@ -246,7 +273,9 @@ def check_clean_stop(project):
 
 # ---- gunicorn ----
 
-BUSY_WORKERS = FLASK + """
+BUSY_WORKERS = (
+    FLASK
+    + """
 import itertools, threading
 from shop import note
 
@@ -264,13 +293,18 @@ def keep_watching():
 for work in keep_ordering, keep_watching:
     threading.Thread(target=work, daemon=True).start()
 """
+)
 
 
 @slow
 def test_calls_and_watches_survive_kill_9_of_the_worker_with_the_replica(project):
     def wait_until_all_order(workers):
         before = len(project.notes("acked"))
-        wait_until(lambda: {pid for pid, _ in project.notes("acked")[before:]} >= workers, 30, "all workers order")
+        wait_until(
+            lambda: {pid for pid, _ in project.notes("acked")[before:]} >= workers,
+            30,
+            "all workers order",
+        )
 
     with project:
         master = project.gunicorn(BUSY_WORKERS, "-w", "3")
@@ -279,7 +313,9 @@ def test_calls_and_watches_survive_kill_9_of_the_worker_with_the_replica(project
         others = set(proc.children(master.pid)) - {first}
         assert len(others) == 2
         wait_until_all_order(others)
-        project.wait_for_leader(lambda pid: pid == first)  # a replica serves before its task has begun
+        project.wait_for_leader(
+            lambda pid: pid == first
+        )  # a replica serves before its task has begun
 
         project.write("crash", "")
         second = project.wait_for_leader(lambda pid: pid != first)
@@ -290,9 +326,15 @@ def test_calls_and_watches_survive_kill_9_of_the_worker_with_the_replica(project
         orders = [id for id, _ in project.get("all")]
         assert len(orders) == len(set(orders))
         acked = {id for _, id in project.notes("acked")}
-        assert acked <= set(orders) and all(id.startswith(f"{first}-") for id in set(orders) - acked)
+        assert acked <= set(orders) and all(
+            id.startswith(f"{first}-") for id in set(orders) - acked
+        )
         for pid in others:
-            wait_until(lambda: project.notes(f"seen-{pid}")[-1:] == [[len(orders)]], 30, "the watch has the last order")
+            wait_until(
+                lambda: project.notes(f"seen-{pid}")[-1:] == [[len(orders)]],
+                30,
+                "the watch has the last order",
+            )
             assert is_ascending(project.notes(f"seen-{pid}"))
         (one, old_token), (other, new_token) = project.notes("leaders")
         assert (one, other) == (first, second) and old_token < new_token
@@ -328,7 +370,9 @@ def test_sighup_brings_the_new_code_while_calls_go_on(project):
 def test_a_preloading_master_leaves_the_replica_to_its_workers(project):
     with project:
         master = project.gunicorn(FLASK, "-w", "2", "--preload")
-        first = project.wait_for_leader(lambda pid: pid in proc.children(master.pid))  # without any request
+        first = project.wait_for_leader(
+            lambda pid: pid in proc.children(master.pid)
+        )  # without any request
         assert project.get("order?id=a") == 1
         os.kill(first, signal.SIGKILL)
         project.wait_for_replica(1, but=[master.pid, first])
@@ -338,7 +382,9 @@ def test_a_preloading_master_leaves_the_replica_to_its_workers(project):
 
 
 # A greenlet cannot be preempted. So if the call blocked the others, nobody would ever remove the file.
-GEVENT = FLASK + """
+GEVENT = (
+    FLASK
+    + """
 @app.get("/beside")
 def beside():
     import gevent
@@ -349,6 +395,7 @@ def beside():
     os.remove("hold")
     return flask.jsonify(calling.get())
 """
+)
 HELD = """
     @zmqnet.query
     def held(self) -> bool:
@@ -382,11 +429,29 @@ def test_gevent(project, options):
 
 def uwsgi(project, *options):
     plugin = pathlib.Path("/usr/lib/uwsgi/plugins/python3_plugin.so")
-    if not plugin.exists() or f"libpython3.{sys.version_info.minor}." not in proc.run("ldd", plugin).out:
+    if (
+        not plugin.exists()
+        or f"libpython3.{sys.version_info.minor}." not in proc.run("ldd", plugin).out
+    ):
         pytest.skip("no uWSGI for this Python: on Debian, scripts/bootstrap installs it")
     project.write("app.py", FLASK)
-    return project.start("uwsgi-core", "--plugin", "python3", "--http-socket", f"127.0.0.1:{project.port}", "--module", "app:app", "--need-app",
-                         "--pythonpath", sysconfig.get_path("purelib"), "--die-on-term", "--master", "--processes", "2", *options)
+    return project.start(
+        "uwsgi-core",
+        "--plugin",
+        "python3",
+        "--http-socket",
+        f"127.0.0.1:{project.port}",
+        "--module",
+        "app:app",
+        "--need-app",
+        "--pythonpath",
+        sysconfig.get_path("purelib"),
+        "--die-on-term",
+        "--master",
+        "--processes",
+        "2",
+        *options,
+    )
 
 
 @slow
@@ -394,11 +459,19 @@ def uwsgi(project, *options):
 def test_uwsgi(project, options):
     def wait_until_accepting(count):
         """A worker of uWSGI loses any signal that arrives before it has imported the application."""
-        wait_until(lambda: len(master.err.matching("^a worker is accepting")) == count, 30, f"{count} workers have started")
+        wait_until(
+            lambda: len(master.err.matching("^a worker is accepting")) == count,
+            30,
+            f"{count} workers have started",
+        )
 
     with project:
-        master = uwsgi(project, "--enable-threads", "--hook-accepting", "print:a worker is accepting", *options)
-        first = project.wait_for_leader(lambda pid: pid in proc.children(master.pid))  # without any request
+        master = uwsgi(
+            project, "--enable-threads", "--hook-accepting", "print:a worker is accepting", *options
+        )
+        first = project.wait_for_leader(
+            lambda pid: pid in proc.children(master.pid)
+        )  # without any request
         assert project.get_when_up("order?id=a") == 1
         wait_until_accepting(2)
         os.kill(first, signal.SIGKILL)
@@ -415,7 +488,12 @@ def test_uwsgi(project, options):
 @slow
 def test_uwsgi_without_threads_is_told_what_it_needs(project):
     with project:
-        if tuple(map(int, proc.run("sh", "-c", "uwsgi-core --version || echo 0").out.split("-")[0].split("."))) >= (2, 0, 27):
+        if tuple(
+            map(
+                int,
+                proc.run("sh", "-c", "uwsgi-core --version || echo 0").out.split("-")[0].split("."),
+            )
+        ) >= (2, 0, 27):
             master = uwsgi(project, "--disable-threads")
         else:
             master = uwsgi(project)
@@ -430,16 +508,31 @@ def test_uwsgi_without_threads_is_told_what_it_needs(project):
 def test_uvicorn_with_workers(project, app):
     with project:
         project.write("app.py", app)
-        server = project.python("-m", "uvicorn", "app:app", "--port", project.port, "--workers", "2",
-                                "--timeout-worker-healthcheck", "60")
-        wait_until(lambda: len(server.err.matching("startup complete")) == 2, 30, "both workers have started")
+        server = project.python(
+            "-m",
+            "uvicorn",
+            "app:app",
+            "--port",
+            project.port,
+            "--workers",
+            "2",
+            "--timeout-worker-healthcheck",
+            "60",
+        )
+        wait_until(
+            lambda: len(server.err.matching("startup complete")) == 2,
+            30,
+            "both workers have started",
+        )
         first = project.wait_for_replica(1)
         assert project.get("order?id=a") == 1
         os.kill(first, signal.SIGKILL)
         second = project.wait_for_replica(1, but=[first])
         project.wait_for_leader(lambda pid: pid == second)
         assert project.get("order?id=b") == 1
-        wait_until(lambda: len(server.err.matching("startup complete")) == 3, 30, "the worker is replaced")
+        wait_until(
+            lambda: len(server.err.matching("startup complete")) == 3, 30, "the worker is replaced"
+        )
         stop(server)
         check_clean_stop(project)
 
@@ -464,13 +557,17 @@ def test_a_reloader_runs_the_edited_class(project, name):
         assert project.get("order?id=a") == 1
 
         def has_noticed():
-            os.utime(project.dir / "shop.py")  # the reloader may not have had its first look at the files
+            os.utime(
+                project.dir / "shop.py"
+            )  # the reloader may not have had its first look at the files
             return parent.err.matching("(?i)detected change")
 
         project.edit(2, "    new_field: int = 0")
         wait_until(has_noticed, 30, "the reloader notices the edit")
         project.wait_for_replica(2, but=[parent.pid])
-        assert project.get_when_up("all") == [["a", 1]]  # the last touch may have caused another reload
+        assert project.get_when_up("all") == [
+            ["a", 1]
+        ]  # the last touch may have caused another reload
 
 
 @slow
@@ -490,7 +587,9 @@ def test_open_leaves_no_signal_handler_and_sigterm_loses_nothing(project):
     with project:
         console = project.console()
         console.call("order", "a")
-        assert console("[signal.getsignal(signal.SIGTERM), signal.getsignal(signal.SIGINT) is signal.default_int_handler]") == [0, True]
+        assert console(
+            "[signal.getsignal(signal.SIGTERM), signal.getsignal(signal.SIGINT) is signal.default_int_handler]"
+        ) == [0, True]
         assert stop(console.process) == -signal.SIGTERM
         check_clean_stop(project)
 
@@ -506,13 +605,20 @@ def test_old_code_does_not_take_the_replica_back(project):
         project.wait_for_leader(lambda pid: pid == old.pid)
         project.edit(2)
         new = project.console()
-        wait_until(lambda: project.notes("ended") == project.notes("leaders")[:1], 30, "the task of the old code ends")
+        wait_until(
+            lambda: project.notes("ended") == project.notes("leaders")[:1],
+            30,
+            "the task of the old code ends",
+        )
         assert old.call("where") == [new.pid, 2] and old.call("order", "b") == 2
 
         new.process.kill()
         holds_for(lambda: not old("shop.is_replica"), POLLS_SECONDS, "the old code is no replica")
         old.process.write("shop.using(timeout=1).call(Shop.count)\n")
-        assert old.process.wait() == 1 and "newer code has opened the service. Restart" in old.process.err.text()
+        assert (
+            old.process.wait() == 1
+            and "newer code has opened the service. Restart" in old.process.err.text()
+        )
         assert project.console().call("all") == [["a", 1], ["b", 2]]
 
 
@@ -522,7 +628,9 @@ def test_new_code_that_fails_to_start_gives_the_replica_back(project):
         old = project.console()
         old.call("order", "a")
         project.edit(2)
-        failing = [project.start_console(listen=f"127.0.0.1:{project.port}").process for _ in range(2)]
+        failing = [
+            project.start_console(listen=f"127.0.0.1:{project.port}").process for _ in range(2)
+        ]
         for process in failing:
             assert process.wait(30) == 1 and str(project.port) in process.err.all()[-1]
         assert old.call("where") == [old.pid, 1] and old.call("all") == [["a", 1]]
@@ -536,7 +644,11 @@ def test_new_code_that_gives_up_waiting_gives_the_replica_back(project, number):
         old.process.pause()
         project.edit(2)
         new = project.start_console().process
-        wait_until(lambda: new.err.matching("not ready: .* another worker runs the replica"), 30, "the new code says what it waits for")
+        wait_until(
+            lambda: new.err.matching("not ready: .* another worker runs the replica"),
+            30,
+            "the new code says what it waits for",
+        )
         new.signal(number)
         assert new.wait(30) == -number
         old.process.signal(signal.SIGCONT)
@@ -607,7 +719,9 @@ def test_the_children_of_a_pool_never_get_the_replica(project, method):
         if method == "spawn":
             project.edit(2)  # what its children import is newer, and must not displace it
         parent.write("\n")
-        wait_until(lambda: len(project.notes("staying")) == 2, 30, "the children have made their calls")
+        wait_until(
+            lambda: len(project.notes("staying")) == 2, 30, "the children have made their calls"
+        )
         holds_for(is_replica, POLLS_SECONDS, "the parent is the replica")
 
         os.kill(parent.pid, signal.SIGKILL)
@@ -626,7 +740,9 @@ def test_serve_runs_the_replica_beside_workers(project):
     with project:
         worker, client = project.console(), project.console(replica=False)
         serve = project.serve("shop:Shop")
-        assert wait_until(serve.out.all, 30, "the ready line") == [f"ready solo tcp://127.0.0.1:{project.replica_port()}"]
+        assert wait_until(serve.out.all, 30, "the ready line") == [
+            f"ready solo tcp://127.0.0.1:{project.replica_port()}"
+        ]
         assert worker.call("where") == client.call("where") == [serve.pid, 1]
         client.call("order", "a")
 
@@ -639,13 +755,18 @@ def test_serve_runs_the_replica_beside_workers(project):
 
 def test_serve_takes_the_options_and_the_task_of_a_module_that_opens(project):
     with project:
-        project.write("app.py", "import zmqnet\nfrom shop import *\n"
-                      "shop = zmqnet.open(Shop, data_dir='elsewhere', replica=False)\n"
-                      "shop.call(Shop.order, 'on import')\nshop.while_leading(lead)\n")
+        project.write(
+            "app.py",
+            "import zmqnet\nfrom shop import *\n"
+            "shop = zmqnet.open(Shop, data_dir='elsewhere', replica=False)\n"
+            "shop.call(Shop.order, 'on import')\nshop.while_leading(lead)\n",
+        )
         serve = project.serve("app:Shop")
         wait_until(serve.out.all, 15, "the ready line")
         project.wait_for_leader(lambda pid: pid == serve.pid)
-        assert project.console(data_dir="elsewhere", replica=False).call("all") == [["on import", 1]]
+        assert project.console(data_dir="elsewhere", replica=False).call("all") == [
+            ["on import", 1]
+        ]
         serve.signal(signal.SIGINT)
         assert serve.wait() == 0 and not (project.dir / "shop.data").exists()
 
@@ -653,7 +774,10 @@ def test_serve_takes_the_options_and_the_task_of_a_module_that_opens(project):
 @slow
 def test_serve_says_what_is_wrong(project):
     with project:
-        project.write("peers.json", json.dumps({"replicas": [{"name": "alpha", "address": f"127.0.0.1:{project.port}"}]}))
+        project.write(
+            "peers.json",
+            json.dumps({"replicas": [{"name": "alpha", "address": f"127.0.0.1:{project.port}"}]}),
+        )
         project.write("broken.py", "import missing_package")
         cases = [
             ("shop", 2, "Write MODULE:CLASS"),
@@ -684,7 +808,11 @@ def test_serve_that_fails_to_start_leaves_the_replica_to_the_workers(project):
 def test_three_replicas_whose_workers_have_only_their_own_key(project):
     def leader():
         """The console whose task runs."""
-        running = [note for note in project.notes("leaders") if note not in project.notes("ended") and note[0] in alive]
+        running = [
+            note
+            for note in project.notes("leaders")
+            if note not in project.notes("ended") and note[0] in alive
+        ]
         return len(running) == 1 and alive[running[0][0]]
 
     with Mesh(run=0, keyed=True) as mesh, project:
@@ -702,8 +830,13 @@ def test_three_replicas_whose_workers_have_only_their_own_key(project):
             for number, worker in enumerate(pair):
                 worker.call("order", f"{name} {number}")
 
-        intruder = project.start_console(peers="bravo/peers.json", name="bravo", data_dir="alpha/data").process
-        assert intruder.wait(30) == 1 and "Give each replica its own `data_dir`" in intruder.err.all()[-1]
+        intruder = project.start_console(
+            peers="bravo/peers.json", name="bravo", data_dir="alpha/data"
+        ).process
+        assert (
+            intruder.wait(30) == 1
+            and "Give each replica its own `data_dir`" in intruder.err.all()[-1]
+        )
 
         first = wait_until(leader, 30, "the task runs in one process")
         assert first("shop.is_replica")

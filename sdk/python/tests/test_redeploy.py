@@ -27,7 +27,9 @@ def is_killed(mesh, program):
 
 
 def test_no_snapshot_without_new_results():
-    alone(CHANGED + """
+    alone(
+        CHANGED
+        + """
 with replica(state=Sum(), data_dir="data") as alpha:
     alpha.read("")
 assert snapshots() == []
@@ -37,19 +39,26 @@ assert snapshots() == [f"snapshot-{index}"]
 with replica(state=Doubling(), data_dir="data") as alpha:
     assert alpha.read("").reply == b"1"
 assert snapshots() == [f"snapshot-{index}"]
-""")
+"""
+    )
 
 
 def test_a_kill_in_the_last_snapshot_leaves_a_checked_replay():
     with Mesh(1, run=0) as mesh:
-        is_killed(mesh, """
+        is_killed(
+            mesh,
+            """
 class Killed(Sum):
     def save(self):
         os.kill(os.getpid(), signal.SIGKILL)
 with replica(state=Killed(), data_dir="data") as alpha:
     alpha.append("1")
-""")
-        passes(mesh, CHANGED + """
+""",
+        )
+        passes(
+            mesh,
+            CHANGED
+            + """
 for _ in range(2):
     with replica(state=Doubling(), data_dir="data") as alpha:
         alpha.snapshot()
@@ -60,13 +69,17 @@ for _ in range(2):
     assert snapshots() == []
 with replica(state=Sum(), data_dir="data") as alpha:
     assert alpha.append("1").reply == b"2"
-""")
+""",
+        )
 
 
 @pytest.mark.slow
 def test_a_fix_ends_a_mark_that_stops_the_log():
     with Mesh(run=0) as mesh:
-        passes(mesh, CHANGED + """
+        passes(
+            mesh,
+            CHANGED
+            + """
 events = []
 def charlie(state):
     return replica("charlie", state=state, data_dir="c", stop_on_divergence=True, on_log_event=events.append)
@@ -79,27 +92,36 @@ with replica(state=Sum(), data_dir="a") as alpha, replica("bravo", state=Sum(), 
     with charlie(Sum()) as fixed:
         until(lambda: fixed.log_status().ready)
         assert fixed.read_local(lambda: True) and not any(event.fatal for event in events)
-""")
+""",
+        )
 
 
 @pytest.mark.slow
 def test_a_survivor_gives_a_backup_before_its_replay_is_checked():
     with Mesh(2, run=0) as mesh:
-        proc = python.start(mesh, PREAMBLE + """
+        proc = python.start(
+            mesh,
+            PREAMBLE
+            + """
 with replica(state=Sum(), data_dir="a", stop_snapshot_timeout=0) as alpha, replica("bravo", state=Sum(), data_dir="b"):
     alpha.append("5")
 with replica(state=Sum(), data_dir="a"):
     print("alone")
     sys.stdin.read()
-""")
+""",
+        )
         wait_until(lambda: proc.out.matching("alone"), 60, "alpha restarts")
         done = mesh.zmqnet("backup", "--survivors", "copy", seconds=60)
         assert done.code == 0, done
         proc.close_stdin()
         assert proc.wait(60) == 0
-        passes(mesh, CHANGED + """
+        passes(
+            mesh,
+            CHANGED
+            + """
 for program in Sum, Doubling:  # which must not get the entries of the backup
     with replica(state=program(), data_dir="a2", restore="copy") as alpha:
         with replica("bravo", state=program(), data_dir="b2", restore="copy") as bravo:
             assert alpha.read("").reply == bravo.read("").reply == b"5"
-""")
+""",
+        )

@@ -71,7 +71,9 @@ def copy_example(directory, changes=None):
     directory.mkdir(exist_ok=True)
     for name in FILES:
         text = (EXAMPLE / name).read_text()
-        (directory / name).write_text(edited("change", text, changes[name]) if name in (changes or ()) else text)
+        (directory / name).write_text(
+            edited("change", text, changes[name]) if name in (changes or ()) else text
+        )
     return directory
 
 
@@ -90,9 +92,15 @@ class Server:
         return f"http://127.0.0.1:{self.port}"
 
     def open(self, method, path, body=None, headers=None):
-        connection = http.client.HTTPConnection("127.0.0.1", self.port, timeout=20 * env.DEADLINE_SCALE)
-        connection.request(method, path, body and json.dumps(body),
-                           {"Content-Type": "application/json", "Connection": "close", **(headers or {})})
+        connection = http.client.HTTPConnection(
+            "127.0.0.1", self.port, timeout=20 * env.DEADLINE_SCALE
+        )
+        connection.request(
+            method,
+            path,
+            body and json.dumps(body),
+            {"Content-Type": "application/json", "Connection": "close", **(headers or {})},
+        )
         return connection.getresponse()
 
     def ask(self, *request):
@@ -111,9 +119,11 @@ class Server:
 
     def wait_workers(self, count):
         """Until so many have started, those that were killed included."""
+
         def have_started():
             assert self.proc.code is None, f"{self.name} has exited"
             return len(self.proc.err.matching("Application startup complete")) >= count
+
         wait_until(have_started, 60, f"{count} workers of {self.name} have started")
         wait_until(self._listens, 10, f"{self.name} listens")
         self.is_up = True
@@ -127,7 +137,9 @@ class Server:
         workers = children(self.proc.pid)
         os.killpg(self.proc.pid, signal.SIGKILL)
         self.proc.wait()
-        wait_until(lambda: not any(map(open_files, workers)), 10, f"the workers of {self.name} are gone")
+        wait_until(
+            lambda: not any(map(open_files, workers)), 10, f"the workers of {self.name} are gone"
+        )
 
     def stop(self, number=signal.SIGTERM):
         """With a browser still connected, whose stream has to end in good order."""
@@ -163,11 +175,30 @@ class Shops(Mesh):
     def launch(self, *names):
         urls = " ".join(f"http://127.0.0.1:{port}" for port in self.web_port.values())
         for name in names:
-            settings = {"ZMQNET_NAME": name, "ZMQNET_DATA": f"{name}.data", "SHOP_SERVERS": urls, **self._restore}
+            settings = {
+                "ZMQNET_NAME": name,
+                "ZMQNET_DATA": f"{name}.data",
+                "SHOP_SERVERS": urls,
+                **self._restore,
+            }
             # Should the tests be killed, SIGTERM has uvicorn take its workers along.
-            proc = self.spawn("setpriv", "--pdeathsig", "TERM", sys.executable, "-m", "uvicorn", "app:app",
-                              "--app-dir", self.code, "--port", self.web_port[name], "--workers", self.workers,
-                              "--no-access-log", extra_env=ENVIRONMENT | settings)
+            proc = self.spawn(
+                "setpriv",
+                "--pdeathsig",
+                "TERM",
+                sys.executable,
+                "-m",
+                "uvicorn",
+                "app:app",
+                "--app-dir",
+                self.code,
+                "--port",
+                self.web_port[name],
+                "--workers",
+                self.workers,
+                "--no-access-log",
+                extra_env=ENVIRONMENT | settings,
+            )
             self.servers[name] = Server(name, self.web_port[name], proc, bool(self._restore))
             self.all_servers.append(self.servers[name])
 
@@ -202,22 +233,27 @@ class Shops(Mesh):
         """The one that has the log open."""
         log = str((self.dir / f"{name}.data/log").resolve())
         workers = children(self.servers[name].proc.pid)
-        found, = (pid for pid in workers if any(path.startswith(log) for path in open_files(pid)))
+        (found,) = (pid for pid in workers if any(path.startswith(log) for path in open_files(pid)))
         return found
 
     def query(self, name, call):
         def answered():
             done = self.zmqnet("query", "-n", name, json.dumps({"call": call}))
             return done.code == 0 and done
+
         return wait_until(answered, 10, f"{name} answers {call}").json
 
     def assert_refuses(self, name, code, call, **args):
-        done = self.send("--ordered", "-t", "15s", json.dumps({"call": call, "args": args}), via=name)
+        done = self.send(
+            "--ordered", "-t", "15s", json.dumps({"call": call, "args": args}), via=name
+        )
         assert re.search(f"{name} refused entry .* with code {code}", done.err), done
 
     def assert_no_alarm(self):
         self.wait_healthy()
-        wait_until(lambda: self.zmqnet("status").code == 0, 10, "`zmqnet status` finds nothing wrong")
+        wait_until(
+            lambda: self.zmqnet("status").code == 0, 10, "`zmqnet status` finds nothing wrong"
+        )
         for name in self.names:
             assert self.view(name)["logs"][0]["diverged_index"] == 0
         for server in self.all_servers:  # also none that has come and gone
@@ -248,7 +284,11 @@ class Page(Browser):
     def click(self, item, quantity):
         """As soon as the button is enabled."""
         click = "const button = document.querySelector(arguments[0]); return !button.disabled && !button.click()"
-        wait_until(lambda: self.run(click, f"#item-{item} button[value='{quantity}']"), 20, "the button is enabled")
+        wait_until(
+            lambda: self.run(click, f"#item-{item} button[value='{quantity}']"),
+            20,
+            "the button is enabled",
+        )
 
     def shows_outage(self):
         return self.run("return document.querySelector('#outage')?.hidden === false")
@@ -270,7 +310,10 @@ def test_pages_stay_live_while_servers_are_killed():
     with Shops(workers=1) as shops:
         shops.serve(*shops.names)
         names = [shops.leader(), shops.follower()]
-        with Page(shops.servers[names[0]].url) as first, Page(shops.servers[names[1]].url) as second:
+        with Page(shops.servers[names[0]].url) as first, Page(
+            shops.servers[names[1]].url
+        ) as second:
+
             def both_show(count, item, stock):
                 for page in first, second:
                     page.shows("#count", str(count))
@@ -315,16 +358,25 @@ def test_a_page_shows_an_outage_and_places_an_impatient_order_once():
             wait_until(lambda: not page.shows_outage(), 20, "the page is live")
             for name in "bravo", "charlie":
                 shops.servers[name].kill()
-            page.run("for (const _ of [1, 2, 3]) document.querySelector('#item-tea button').click()")
+            page.run(
+                "for (const _ of [1, 2, 3]) document.querySelector('#item-tea button').click()"
+            )
             page.shows("#pending td:nth-child(4)", "1 × tea")
 
             page.run("location.reload()")
             wait_until(page.shows_outage, 30, "the page shows the outage")
-            assert (page.text("#item-tea .stock"), page.text("#pending td:nth-child(4)")) == ("50", "1 × tea")
+            assert (page.text("#item-tea .stock"), page.text("#pending td:nth-child(4)")) == (
+                "50",
+                "1 × tea",
+            )
 
             shops.launch("bravo")
             wait_until(lambda: page.text("#notice") == "Ordered 1 × tea", 60, "the order is placed")
-            wait_until(lambda: page.text("#count") == "1" and not page.shows_outage(), 60, "the outage is over")
+            wait_until(
+                lambda: page.text("#count") == "1" and not page.shows_outage(),
+                60,
+                "the outage is over",
+            )
             assert page.text("#pending") == "" and len(shops.servers["alpha"].orders()) == 1
 
 
@@ -353,12 +405,16 @@ class Load(contextlib.AbstractContextManager):
         self.baskets = {}  # by key
         self.first_sent = {}  # by key
         self.replies = collections.defaultdict(list)  # by key; only 201 and 409
-        self.failures = []  # all else: (server, whether it was up throughout, the exception or the answer)
+        self.failures = (
+            []
+        )  # all else: (server, whether it was up throughout, the exception or the answer)
         self.now = itertools.count().__next__
         self._shops = shops
         self._placed = [0] * self.CLIENTS
         self._is_over = threading.Event()
-        self._threads = [threading.Thread(target=self._shop, args=(i,), daemon=True) for i in range(self.CLIENTS)]
+        self._threads = [
+            threading.Thread(target=self._shop, args=(i,), daemon=True) for i in range(self.CLIENTS)
+        ]
         for thread in self._threads:
             thread.start()
 
@@ -366,7 +422,11 @@ class Load(contextlib.AbstractContextManager):
         dice = random.Random(client)
         for number in itertools.count():
             key = f"customer-{client}-{number}"
-            self.baskets[key] = {"customer": key, "item": dice.choice(ITEMS), "quantity": dice.randint(1, 2)}
+            self.baskets[key] = {
+                "customer": key,
+                "item": dice.choice(ITEMS),
+                "quantity": dice.randint(1, 2),
+            }
             names = itertools.cycle(dice.sample(self._shops.names, 3))
             while len(self.replies[key]) < 2:
                 if self._is_over.wait(self.PAUSE_SECONDS):
@@ -391,7 +451,11 @@ class Load(contextlib.AbstractContextManager):
     def goes_on(self):
         """Returns when each client has finished what it was doing, and has placed further orders."""
         before = list(self._placed)
-        wait_until(lambda: all(now >= then + 3 for now, then in zip(self._placed, before)), 30, "orders are placed")
+        wait_until(
+            lambda: all(now >= then + 3 for now, then in zip(self._placed, before)),
+            30,
+            "orders are placed",
+        )
 
     def __exit__(self, *_):
         self._is_over.set()
@@ -435,7 +499,9 @@ def deploy(shops, load):
     load.goes_on()
 
     for server, was_up, failure in load.failures[earlier_failures:]:
-        assert not was_up and isinstance(failure, BROKEN), f"{server.name} has failed an order: {failure!r}"
+        assert not was_up and isinstance(
+            failure, BROKEN
+        ), f"{server.name} has failed an order: {failure!r}"
     shops.assert_no_alarm()
 
 
@@ -488,7 +554,7 @@ def test_no_order_is_lost_or_doubled():
         orders = shops.servers["bravo"].orders()
         ids = {order["id"] for order in orders}
         kept = [order for order in old_orders if order["id"] in ids]
-        assert kept == old_orders[:len(kept)] == orders[:len(kept)]
+        assert kept == old_orders[: len(kept)] == orders[: len(kept)]
         safe = replies(lambda reply: reply.received < backup_began)
         assert_agree(kept, safe)
         late = {key for key, sent in load.first_sent.items() if sent > backup_ended}
@@ -497,10 +563,14 @@ def test_no_order_is_lost_or_doubled():
         # Keys are kept and lost with their orders. So a retry gets the old answer, or places a lost order anew.
         kept = by_key(kept)
         for key in [*list(safe)[::10], *(load.baskets.keys() - safe.keys())]:
-            reply = wait_until(lambda: load.send(key, shops.servers["charlie"]), 30, f"an answer to {key}")
+            reply = wait_until(
+                lambda: load.send(key, shops.servers["charlie"]), 30, f"an answer to {key}"
+            )
             assert key not in kept or reply.body == kept[key]
         orders = shops.servers["alpha"].orders()
-        assert_agree(orders, replies(lambda reply: reply.received < backup_began or reply.server.is_restored))
+        assert_agree(
+            orders, replies(lambda reply: reply.received < backup_began or reply.server.is_restored)
+        )
         assert by_key(orders).keys() <= load.baskets.keys()
 
         # The books add up at every replica.
@@ -520,13 +590,19 @@ def test_no_order_is_lost_or_doubled():
 class ShopReader(Reader):
     def with_ports(self, text):
         """Also those without a host."""
-        return super().with_ports(re.sub(r"(?<= )808\d\b", lambda port: str(self._ports[int(port[0])]), text))
+        return super().with_ports(
+            re.sub(r"(?<= )808\d\b", lambda port: str(self._ports[int(port[0])]), text)
+        )
 
 
 @pytest.mark.limit(120)
 def test_readme(tmp_path):
-    path = os.pathsep.join([os.path.dirname(sys.executable), str(env.ZMQNET.parent), os.environ["PATH"]])
+    path = os.pathsep.join(
+        [os.path.dirname(sys.executable), str(env.ZMQNET.parent), os.environ["PATH"]]
+    )
     with ShopReader(tmp_path, ENVIRONMENT | {"PATH": path}) as reader:
         copy_example(reader.dir)
-        reader.run("set -m; trap 'kill $(jobs -p)' EXIT")  # as in a terminal, each job has a process group
+        reader.run(
+            "set -m; trap 'kill $(jobs -p)' EXIT"
+        )  # as in a terminal, each job has a process group
         reader.follow(EXAMPLE / "README.md")

@@ -26,11 +26,24 @@ def test_each_request_gets_its_own_receipt(sort, tmp_path):
     kinds, origin = wire.proto(), wire.new_origin()
     paths = {seq: tmp_path / str(seq) for seq in range(1, len(SIZES) + 1)}
     for (seq, path), size in zip(paths.items(), SIZES):
-        request = wire.body(type=kinds.SINGLE, kind=kinds.SUBMIT, message=b"x" * size, origin=origin, seq=seq, budget_ms=30_000)
+        request = wire.body(
+            type=kinds.SINGLE,
+            kind=kinds.SUBMIT,
+            message=b"x" * size,
+            origin=origin,
+            seq=seq,
+            budget_ms=30_000,
+        )
         path.write_bytes(request.SerializeToString())
 
     with Mesh() as mesh:
-        done = run(*shlex.split(os.environ["ZMQNET_RELAY"]), sort, mesh.endpoint("bravo"), *paths.values(), seconds=90)
+        done = run(
+            *shlex.split(os.environ["ZMQNET_RELAY"]),
+            sort,
+            mesh.endpoint("bravo"),
+            *paths.values(),
+            seconds=90,
+        )
     assert done.code == 0, done
     for seq, path in paths.items():
         receipt = wire.decode(path.with_suffix(".answer").read_bytes())

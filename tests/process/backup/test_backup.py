@@ -21,7 +21,12 @@ from support.wait import wait_until
 def log_with_a_state():
     """One replica, whose state of 1 MiB takes several chunks."""
     with Log(1) as log:
-        log.adopt("alpha", log.spawn(env.BUILD / "bench" / "log_large", log.path, "alpha", log.dir / "alpha", 1, 0))
+        log.adopt(
+            "alpha",
+            log.spawn(
+                env.BUILD / "bench" / "log_large", log.path, "alpha", log.dir / "alpha", 1, 0
+            ),
+        )
         wait_until(lambda: log.append("one").code == 0, 20, "the log works")
         yield log
         log.kill("alpha")
@@ -33,38 +38,68 @@ def is_sound(log, path):
 
 def shell(log, script):
     """The script has the command as "$@"."""
-    process = log.spawn("bash", "-o", "pipefail", "-c", script, "bash", env.ZMQNET, "-p", log.path, "backup")
+    process = log.spawn(
+        "bash", "-o", "pipefail", "-c", script, "bash", env.ZMQNET, "-p", log.path, "backup"
+    )
     return process.wait(20), process.err.text()
 
 
 def test_each_call_fails_once(log):
     library, folder = log.dir / "failing.so", (log.dir / "to").resolve()
-    subprocess.run(["cc", "-shared", "-fPIC", env.ROOT / "tests/support/failing_calls.c", "-o", library, "-ldl"], check=True)
+    subprocess.run(
+        [
+            "cc",
+            "-shared",
+            "-fPIC",
+            env.ROOT / "tests/support/failing_calls.c",
+            "-o",
+            library,
+            "-ldl",
+        ],
+        check=True,
+    )
     folder.mkdir()
     file = folder / "nightly"
 
     def backup(n, **more):
         file.write_bytes(b"the last backup")
         asan = env.clean().get("ASAN_OPTIONS", "") + ":verify_asan_link_order=0"
-        done = log.zmqnet("backup", file, extra_env={
-            "LD_PRELOAD": str(library), "ASAN_OPTIONS": asan, "FAIL_BELOW": str(folder), "FAIL_CALL": str(n), **more})
+        done = log.zmqnet(
+            "backup",
+            file,
+            extra_env={
+                "LD_PRELOAD": str(library),
+                "ASAN_OPTIONS": asan,
+                "FAIL_BELOW": str(folder),
+                "FAIL_CALL": str(n),
+                **more,
+            },
+        )
         assert list(folder.iterdir()) == [file], done
         return done, [line.split()[1] for line in done.err.splitlines() if line.startswith("call ")]
 
     done, calls = backup(-1)
     assert done.code == 0 and is_sound(log, file) and file.stat().st_mode & 0o777 == 0o600, done
-    assert [call for call, _ in itertools.groupby(calls)] == "open create write sync open read open read rename open sync".split()
+    assert [
+        call for call, _ in itertools.groupby(calls)
+    ] == "open create write sync open read open read rename open sync".split()
     for n, call in enumerate(calls):
         done, _ = backup(n)
         assert f"call {call} fails" in done.err
         is_retried = calls.index("sync") < n < calls.index("rename")
-        assert done.code == 0 if is_retried else done.code == 1 and "Input/output error" in done.err, done
+        assert (
+            done.code == 0 if is_retried else done.code == 1 and "Input/output error" in done.err
+        ), done
         if is_retried or n > calls.index("rename"):
             assert is_sound(log, file)
         else:
             assert file.read_bytes() == b"the last backup"
     done, _ = backup(calls.index("write") + 1, FAIL_SILENTLY="1")
-    assert done.code == 1 and "cannot be read back" in done.err and file.read_bytes() == b"the last backup", done
+    assert (
+        done.code == 1
+        and "cannot be read back" in done.err
+        and file.read_bytes() == b"the last backup"
+    ), done
 
 
 @pytest.mark.slow
@@ -74,13 +109,15 @@ def test_named_replica_that_does_not_answer():
         fake.on_request = lambda _: []
         done = mesh.zmqnet("backup", "-n", "alpha", "copy")
         assert done.code == 5 and "did not answer in time" in done.err, done
-        wait_until(lambda: len({request.seq for request in fake.requests}) == 2, 5, "it was asked twice")
+        wait_until(
+            lambda: len({request.seq for request in fake.requests}) == 2, 5, "it was asked twice"
+        )
 
 
 def test_corrupt_snapshot(log):
     """Regression: exit code 0, and the last good backup replaced by a corrupt one."""
     assert log.zmqnet("backup", "first").code == 0
-    snapshot, = (log.dir / "alpha").glob("raft/snapshot-*")
+    (snapshot,) = (log.dir / "alpha").glob("raft/snapshot-*")
     for offset in 33, 700_000:
         flip(snapshot, offset)
         done = log.zmqnet("backup", "second")
@@ -100,7 +137,12 @@ def test_an_equal_survivor_takes_over():
         log.wait_complete()
         log.kill("charlie")
         log.kill("delta")
-        wait_until(lambda: log.member("alpha", "alpha")["match_index"] == log.member("bravo", "bravo")["match_index"], 20, "equal logs")
+        wait_until(
+            lambda: log.member("alpha", "alpha")["match_index"]
+            == log.member("bravo", "bravo")["match_index"],
+            20,
+            "equal logs",
+        )
         (log.dir / "alpha" / "raft/snapshot.new").mkdir()
         done = log.zmqnet("backup", "--survivors", "--json", "copy")
         assert done.code == 0 and done.json["via"] == "bravo" and is_sound(log, "copy"), done
@@ -122,7 +164,11 @@ def test_a_backup_from_before_a_restore_does_not_replace_a_later_one():
         assert log.append("three").code == 0
         later = (log.dir / "copy").read_bytes()
         kept = log.zmqnet("backup", "copy")
-        assert kept.code == 1 and "from after a restore" in kept.err and (log.dir / "copy").read_bytes() == later, kept
+        assert (
+            kept.code == 1
+            and "from after a restore" in kept.err
+            and (log.dir / "copy").read_bytes() == later
+        ), kept
         (log.dir / "copy").write_bytes(later[:-1] + bytes([later[-1] ^ 1]))
         assert log.zmqnet("backup", "copy").code == 0, "a corrupt file is replaced"
 
@@ -130,6 +176,7 @@ def test_a_backup_from_before_a_restore_does_not_replace_a_later_one():
 def test_only_a_restored_log_replaces_the_backup_of_another_log():
     """Regression: a replica booted without its data disk, and the nightly backup of its empty log destroyed the last copy."""
     with Log(1) as log:
+
         def start_without_data(*args):
             log.kill("alpha")
             shutil.rmtree(log.dir / "alpha")
@@ -160,21 +207,38 @@ def test_several_at_once(log):
 def test_a_revoked_key_keeps_no_snapshot():
     with Log(1, keyed=True) as log:
         key = log.zmqnet("keys", "new", "thief", "--json").json["key"]
-        log.edit_peers(lambda file: file["clients"].append({"name": "thief", "key": key, "may": "send"}))
-        log.adopt("alpha", log.spawn("env", f"KEY={log.key_of('alpha')}", env.BUILD / "bench" / "log_large",
-                                     log.path, "alpha", log.dir / "alpha", 1, 0))
+        log.edit_peers(
+            lambda file: file["clients"].append({"name": "thief", "key": key, "may": "send"})
+        )
+        log.adopt(
+            "alpha",
+            log.spawn(
+                "env",
+                f"KEY={log.key_of('alpha')}",
+                env.BUILD / "bench" / "log_large",
+                log.path,
+                "alpha",
+                log.dir / "alpha",
+                1,
+                0,
+            ),
+        )
         wait_until(lambda: log.zmqnet("backup", "copy").code == 0, 20, "the log works")
-        pinned, = (log.dir / "alpha").glob("raft/snapshot-*")
+        (pinned,) = (log.dir / "alpha").glob("raft/snapshot-*")
         protocol = wire.proto("zmqnet_log")
         request = protocol.Request(operation=protocol.BACKUP_CHUNK, index=1).SerializeToString()
         with log.client("alpha", key="thief") as thief:
-            assert wire.log_response(thief.submit("", message=request, channel=wire.LOG_CHANNEL, target="alpha")).reply
+            assert wire.log_response(
+                thief.submit("", message=request, channel=wire.LOG_CHANNEL, target="alpha")
+            ).reply
         for _ in range(2):
             assert log.append("more").code == 0 and log.zmqnet("backup", "copy").code == 0
         assert pinned.exists()
         log.edit_peers(lambda file: file["clients"].pop())
         assert log.zmqnet("reload").code == 0
-        assert log.append("more").code == 0 and log.zmqnet("backup", "copy").code == 0  # is read after a compaction
+        assert (
+            log.append("more").code == 0 and log.zmqnet("backup", "copy").code == 0
+        )  # is read after a compaction
         assert not pinned.exists()
         log.kill("alpha")
 
@@ -182,8 +246,12 @@ def test_a_revoked_key_keeps_no_snapshot():
 def test_pipes_and_devices(log):
     os.mkfifo(log.dir / "pipe")
     (log.dir / "stdout").symlink_to("/proc/self/fd/1")
-    for script in ('cat pipe > got & "$@" pipe && wait', '"$@" --json stdout | cat > got', '"$@" stdout > got',
-                   '"$@" /proc/self/fd/7 7> got'):
+    for script in (
+        'cat pipe > got & "$@" pipe && wait',
+        '"$@" --json stdout | cat > got',
+        '"$@" stdout > got',
+        '"$@" /proc/self/fd/7 7> got',
+    ):
         assert shell(log, script) == (0, "")
         assert is_sound(log, "got"), script
     assert (log.dir / "pipe").is_fifo() and (log.dir / "stdout").is_symlink()
@@ -199,10 +267,16 @@ def test_links(log):
     (log.dir / "monday.new").symlink_to("precious")
     (log.dir / "latest").symlink_to("monday")
     assert log.zmqnet("backup", "latest").code == 0
-    assert (log.dir / "latest").is_symlink() and is_sound(log, "monday") and precious.read_text() == "mine"
+    assert (
+        (log.dir / "latest").is_symlink()
+        and is_sound(log, "monday")
+        and precious.read_text() == "mine"
+    )
 
 
-@pytest.mark.parametrize("make", [os.mkfifo, lambda path: path.symlink_to("precious")], ids=["pipe", "link"])
+@pytest.mark.parametrize(
+    "make", [os.mkfifo, lambda path: path.symlink_to("precious")], ids=["pipe", "link"]
+)
 def test_symlink_attack(log, make):
     make(log.dir / "planted")
     try:
@@ -210,11 +284,19 @@ def test_symlink_attack(log, make):
     except OSError:
         pytest.skip("only root can give a file away")
     done = log.zmqnet("backup", "planted")
-    assert done.code == 1 and "belongs to another user" in done.err and not (log.dir / "precious").exists(), done
+    assert (
+        done.code == 1
+        and "belongs to another user" in done.err
+        and not (log.dir / "precious").exists()
+    ), done
     if (log.dir / "planted").is_symlink():
         (log.dir / "precious").mkdir()
         done = log.zmqnet("backup", "planted/nightly")
-        assert done.code == 1 and "belongs to another user" in done.err and not list((log.dir / "precious").iterdir()), done
+        assert (
+            done.code == 1
+            and "belongs to another user" in done.err
+            and not list((log.dir / "precious").iterdir())
+        ), done
 
 
 def test_a_file_to_restore_is_checked(log):
@@ -222,6 +304,7 @@ def test_a_file_to_restore_is_checked(log):
         done = log.zmqnet("serve", "-n", "alpha", "--data", "new", "--restore", name)
         assert done.code == 2, done
         return done.err
+
     assert log.zmqnet("backup", "copy").code == 0
     log.kill("alpha")
     os.mkfifo(log.dir / "pipe")
@@ -247,7 +330,9 @@ def test_backup_of_0_3_0_with_a_leader():
         copy = write_recorded_backup("0.3.0", "kv", mesh.dir / "copy")
         for _ in range(2):
             kv.start(mesh, "alpha", restore=[copy])
-            wait_until(lambda: client.ask("get colour") == "green", 20, "the new log has the old state")
+            wait_until(
+                lambda: client.ask("get colour") == "green", 20, "the new log has the old state"
+            )
             mesh.kill("alpha")
 
 
@@ -258,7 +343,10 @@ def test_backup_of_0_3_0_without_a_leader():
         log.run("alpha", restore=copy, log="orders", version=2, times=1)
         log.prints("alpha", "^apply 4 version=2 ")
         assert log.prints("alpha", "^(load|time) ") == [
-            "load 2 version=2", "time 5 1798720764404484", "time 6 1798720764407845"]
+            "load 2 version=2",
+            "time 5 1798720764404484",
+            "time 6 1798720764407845",
+        ]
 
 
 @pytest.mark.limit(60)
@@ -272,7 +360,10 @@ def test_state_on_disk_that_is_ahead_of_the_wal():
         os.mkfifo(log.dir / "input")
 
         def start(name, *args):
-            log.adopt(name, log.spawn("sh", "-c", 'exec "$@" 0<> input', "sh", program, log.path, name, *args))
+            log.adopt(
+                name,
+                log.spawn("sh", "-c", 'exec "$@" 0<> input', "sh", program, log.path, name, *args),
+            )
 
         def run(*statements, args=lambda name: [name]):
             for name in log.names:
@@ -290,7 +381,11 @@ def test_state_on_disk_that_is_ahead_of_the_wal():
         shutil.rmtree(log.dir / "alpha" / "log")
         (log.dir / "early").rename(log.dir / "alpha" / "log")
         start("alpha", "alpha")
-        wait_until(lambda: shell(log, '"$@" -n alpha - > copy 2>&1')[0] == 0, 20, "a backup without a leader")
+        wait_until(
+            lambda: shell(log, '"$@" -n alpha - > copy 2>&1')[0] == 0,
+            20,
+            "a backup without a leader",
+        )
         log.kill("alpha")
         (log.dir / "copy").chmod(0o600)
         run("INSERT INTO t VALUES (5)", args=lambda name: [f"new-{name}", "copy"])
@@ -334,7 +429,9 @@ def test_call_that_fails_keeps_the_last_backup(log):
     assert result_of(start_call(log, "pipe")).startswith("EINVAL")
     assert "Is a directory" in result_of(start_call(log, "alpha"))
     assert "no/copy: the backup failed: No such file" in result_of(start_call(log, "no/copy"))
-    assert "no/last: the backup failed: No such file" in result_of(start_call(log, 200 * "no/" + "last"))
+    assert "no/last: the backup failed: No such file" in result_of(
+        start_call(log, 200 * "no/" + "last")
+    )
 
     log.pause("alpha")
     assert result_of(start_call(log, "copy", timeout_ms=100)).startswith(("ENEVERSENT", "EUNKNOWN"))
@@ -375,6 +472,7 @@ with zmqnet.Replica("peers.json", name, state=Words(), data_dir=name, on_leaders
 def test_a_backup_does_not_mix_a_new_state_with_overwritten_entries():
     """A deposed leader copies its uncommitted entries for a backup. Before it saves its state, it gets the new leader's snapshot."""
     with Log() as log:
+
         def start(*names):
             for name in names:
                 log.adopt(name, python.start(log, WORDS, name))
@@ -398,14 +496,20 @@ def test_a_backup_does_not_mix_a_new_state_with_overwritten_entries():
         log.procs[deposed].write(50 * "overwritten " + "\n")
         wait_until(lambda: not status(deposed)["leader"], 30, "the leader steps down")
         backup = log.spawn_zmqnet("backup", "-n", deposed, "copy")
-        wait_until(lambda: (log.dir / deposed / "raft/snapshot.new").exists() or backup.code is not None, 30, "the backup starts")
+        wait_until(
+            lambda: (log.dir / deposed / "raft/snapshot.new").exists() or backup.code is not None,
+            30,
+            "the backup starts",
+        )
         backup.signal(signal.SIGSTOP)
         log.procs[deposed].pause()
 
         for name in others:
             log.kill(name)
         start(*others)
-        wait_until(lambda: log.append("committed", via=others[0]).code == 0, 30, "a new leader commits")
+        wait_until(
+            lambda: log.append("committed", via=others[0]).code == 0, 30, "a new leader commits"
+        )
         for name in others:  # so that they have only a snapshot to send after their restart
             wait_until(lambda: take_snapshot(name), 30, f"{name} takes a snapshot")
         for name in others:

@@ -22,8 +22,14 @@ def write(mesh, value, keys=KEYS):
 
 def read(mesh, via=None):
     with kv.Client(mesh, via) as client:
-        return {wait_until(lambda: (value := client.ask(f"get {key}")) != "not done" and value, 30, f"{key} is read")
-                for key in KEYS}
+        return {
+            wait_until(
+                lambda: (value := client.ask(f"get {key}")) != "not done" and value,
+                30,
+                f"{key} is read",
+            )
+            for key in KEYS
+        }
 
 
 def says(mesh, name, text):
@@ -59,7 +65,9 @@ def replace_log(mesh, kept, restores):
 def bring_back(mesh, kept, gone):
     list_replicas(mesh, *mesh.names)
     for name in kept:
-        wait_until(lambda: mesh.zmqnet("reload", "-n", name).code == 0, 30, f"{name} takes the peers file")
+        wait_until(
+            lambda: mesh.zmqnet("reload", "-n", name).code == 0, 30, f"{name} takes the peers file"
+        )
     return [mesh.spawn(env.BUILD / "kv-replica", mesh.path, name, mesh.dir / name) for name in gone]
 
 
@@ -103,7 +111,11 @@ def meet_unrelated_log(mesh, kept, returning, refusing):
     for name in refusing:
         says(mesh, name, "refuses all calls, because .* an unrelated log")
     for name in returning:
-        wait_until(lambda: mesh.log(name)["unrelated"] == ",".join(kept), 30, f"{name} knows of the other log")
+        wait_until(
+            lambda: mesh.log(name)["unrelated"] == ",".join(kept),
+            30,
+            f"{name} knows of the other log",
+        )
 
 
 @pytest.mark.parametrize("choice", ["old", "new"])
@@ -186,7 +198,11 @@ def test_old_copies_of_a_restored_shard_yield_and_the_other_shards_continue():
         members = [holders(mesh.shard_name(number), mesh.names) for number in range(mesh.shards)]
         gone = members[0][:2]
         kept = [name for name in mesh.names if name not in gone]
-        lost = [mesh.shard_name(number) for number in range(mesh.shards) if set(gone) <= set(members[number])]
+        lost = [
+            mesh.shard_name(number)
+            for number in range(mesh.shards)
+            if set(gone) <= set(members[number])
+        ]
         assert len(lost) < mesh.shards
         mesh.run()
         write(mesh, "old")
@@ -200,7 +216,11 @@ def test_old_copies_of_a_restored_shard_yield_and_the_other_shards_continue():
                 assert mesh.end(name) == 0
                 assert mesh.zmqnet("remove", name, "--log-name", shard).code == 0
                 mesh.run(name, restore=[mesh.dir / f"backups/raft-{shard}.backup"])
-            write(mesh, "new", [key for key in KEYS if mesh.shard_name(shard_of(key, mesh.shards)) == shard])
+            write(
+                mesh,
+                "new",
+                [key for key in KEYS if mesh.shard_name(shard_of(key, mesh.shards)) == shard],
+            )
         write(mesh, "new")
         mesh.settle()
 
@@ -234,7 +254,11 @@ def test_a_restarted_replica_remembers_the_generation_of_a_shard_that_it_does_no
         mesh.list(new, bystander)
         mesh.run(restore=[mesh.dir / f"backups/raft-{shard}.backup"])
         write(mesh, "new")
-        wait_until(lambda: mesh.log(bystander)["shards_leaderless"] == 0, 30, "the bystander has heard of the shard")
+        wait_until(
+            lambda: mesh.log(bystander)["shards_leaderless"] == 0,
+            30,
+            "the bystander has heard of the shard",
+        )
         assert mesh.end(new) == 0 and mesh.end(bystander) == 0
         mesh.list(*mesh.names)
         mesh.run(bystander, old)

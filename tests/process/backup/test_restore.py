@@ -64,7 +64,9 @@ def test_the_option_stays():
         assert "was not restored from this backup" in refusal(mesh, "alpha", other)
         assert files == contents(mesh.dir / "alpha")
         shutil.rmtree(mesh.dir / "alpha")
-        assert "To join that log, start without the option `restore`" in refusal(mesh, "alpha", other)
+        assert "To join that log, start without the option `restore`" in refusal(
+            mesh, "alpha", other
+        )
         kv.start(mesh, "alpha")
         with kv.Client(mesh, "alpha") as at_alpha:
             has(at_alpha, "green")
@@ -76,8 +78,13 @@ def test_the_option_stays():
 @pytest.mark.slow
 def test_replace_forbids_a_restore():
     with Mesh(1, run=0) as mesh:
+
         def serve(*more):
-            mesh.adopt("alpha", mesh.spawn_zmqnet("serve", "-n", "alpha", "--data", mesh.dir / "alpha", *more))
+            mesh.adopt(
+                "alpha",
+                mesh.spawn_zmqnet("serve", "-n", "alpha", "--data", mesh.dir / "alpha", *more),
+            )
+
         serve()
         copy = back_up(mesh, "copy")
         wipe(mesh, "alpha")
@@ -94,7 +101,11 @@ def test_the_survivor_that_knows_most():
         log.begin(*log.names)
         log.wait_complete()
         log.kill("alpha")
-        index = wait_until(lambda: (done := log.append("precious")).code == 0 and done.json["index"], 20, "an append")
+        index = wait_until(
+            lambda: (done := log.append("precious")).code == 0 and done.json["index"],
+            20,
+            "an append",
+        )
         wait_until(lambda: log.member("bravo", "bravo")["match_index"] >= index, 20, "bravo has it")
         for name in log.names[1:]:
             log.kill(name)
@@ -103,4 +114,7 @@ def test_the_survivor_that_knows_most():
         assert refused.code == 4 and "--survivors" in refused.err, refused
         done = log.zmqnet("backup", "--survivors", "--json", log.dir / "copy")
         assert done.code == 0 and done.json["via"] == "bravo" and done.json["index"] >= index, done
-        assert "alpha is skipped: it is not ahead of the chosen replica" in done.err and "echo is skipped: it does not answer" in done.err
+        assert (
+            "alpha is skipped: it is not ahead of the chosen replica" in done.err
+            and "echo is skipped: it does not answer" in done.err
+        )

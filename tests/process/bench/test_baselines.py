@@ -13,6 +13,7 @@ from support.mesh import peers_text
 from support.proc import Proc, run
 from support.wait import wait_until
 
+
 def program(name):
     return env.BUILD / "bench" / name
 
@@ -30,7 +31,9 @@ class Baseline:
         self.procs = [Proc([program(name), "serve", i, *self.addresses]) for i in range(3)]
 
     def bench(self, *args):
-        return run(program(self.name), "bench", "-p", self._peers.name, "--json", "-X", "--quiet", *args)
+        return run(
+            program(self.name), "bench", "-p", self._peers.name, "--json", "-X", "--quiet", *args
+        )
 
     def measure(self, *args):
         """A run with answers. A stall of the machine can outlast a run, which then has measured nothing."""
@@ -57,8 +60,16 @@ class Baseline:
 
 
 @pytest.mark.parametrize("name", ("raw_tcp", "raw_zmq"))
-@pytest.mark.parametrize("load", [("-c", 1), ("-c", 5), ("-c", 1, "--inflight", 100, "-n", "b"),
-                                  ("-c", 3, "--inflight", 4, "-s", "64K")], ids=str)
+@pytest.mark.parametrize(
+    "load",
+    [
+        ("-c", 1),
+        ("-c", 5),
+        ("-c", 1, "--inflight", 100, "-n", "b"),
+        ("-c", 3, "--inflight", 4, "-s", "64K"),
+    ],
+    ids=str,
+)
 def test_a_broadcast_reaches_all_others(name, load):
     with Baseline(name) as baseline:
         result = baseline.measure(*load, "-d", "300ms", "--warmup", "20ms")

@@ -24,8 +24,13 @@ def write_to_copies(tmp_path, monkeypatch):
         monkeypatch.setattr(report, name, shutil.copy(getattr(report, name), tmp_path / name))
 
     def write(part, records, version="90.1.0"):
-        machine = {"section": "machine", "version": version, "quick": False, "load_average": 0,
-                   **dict.fromkeys(("commit", "date", "cpu", "cores", "kernel", "disk", "pinned"), "x")}
+        machine = {
+            "section": "machine",
+            "version": version,
+            "quick": False,
+            "load_average": 0,
+            **dict.fromkeys(("commit", "date", "cpu", "cores", "kernel", "disk", "pinned"), "x"),
+        }
         end = {"section": "end", "other_cores": 0, "load_average": 0}
         path = tmp_path / "results"
         path.write_text("".join(json.dumps(record) + "\n" for record in (machine, *records, end)))
@@ -37,12 +42,21 @@ def write_to_copies(tmp_path, monkeypatch):
 
 
 def rates(system, *rounds):
-    return [{"section": "log", "system": system, "open": 64, "round": i, "rate": rate} for i, rate in enumerate(rounds)]
+    return [
+        {"section": "log", "system": system, "open": 64, "round": i, "rate": rate}
+        for i, rate in enumerate(rounds)
+    ]
 
 
 def latency(system, p50_us, p99_us, *loads):
-    return {"section": "latency", "system": system, "round": 0,
-            "steps": [{"offered": load, "rate": load, "p50_us": p50_us, "p99_us": p99_us} for load in loads]}
+    return {
+        "section": "latency",
+        "system": system,
+        "round": 0,
+        "steps": [
+            {"offered": load, "rate": load, "p50_us": p50_us, "p99_us": p99_us} for load in loads
+        ],
+    }
 
 
 def leads(page):
@@ -50,41 +64,103 @@ def leads(page):
 
 
 def test_a_higher_median_rate_is_ahead(write):
-    page = write(report_logs.embedded, rates(logs.IN_THREAD, 10, 10, 10) + rates("dragonboat", 5, 20, 30) + rates("libraft", 5, 9, 30))
-    assert leads(page) == [f"- dragonboat, with 64 in flight: more commits than {logs.IN_THREAD}, by a factor of 2.00 (0.50–3.00)"]
+    page = write(
+        report_logs.embedded,
+        rates(logs.IN_THREAD, 10, 10, 10)
+        + rates("dragonboat", 5, 20, 30)
+        + rates("libraft", 5, 9, 30),
+    )
+    assert leads(page) == [
+        f"- dragonboat, with 64 in flight: more commits than {logs.IN_THREAD}, by a factor of 2.00 (0.50–3.00)"
+    ]
 
 
 def test_a_lower_latency_is_ahead(write):
-    page = write(report_logs.latency, [latency("zmqnet", 100, 900, 200), latency("etcd", 200, 300, 200, 500)])
-    assert leads(page) == ["- etcd, at 200 a second: a lower 99th percentile, by a factor of 3.00 (3.00–3.00)",
-                           "- etcd, at 500 a second: keeps up, and zmqnet does not"]
+    page = write(
+        report_logs.latency, [latency("zmqnet", 100, 900, 200), latency("etcd", 200, 300, 200, 500)]
+    )
+    assert leads(page) == [
+        "- etcd, at 200 a second: a lower 99th percentile, by a factor of 3.00 (3.00–3.00)",
+        "- etcd, at 500 a second: keeps up, and zmqnet does not",
+    ]
 
 
 def test_a_slow_size_of_entries_misses_its_goal(write):
-    page = write(report_logs.entries, [{"section": "entries", "round": 0, "bytes": size, "keyed": False, "p50_us": us, "p99_us": us}
-                                       for size, us in ((12_000, 4000), (40_000, 60_000))])
+    page = write(
+        report_logs.entries,
+        [
+            {
+                "section": "entries",
+                "round": 0,
+                "bytes": size,
+                "keyed": False,
+                "p50_us": us,
+                "p99_us": us,
+            }
+            for size, us in ((12_000, 4000), (40_000, 60_000))
+        ],
+    )
     assert "60.00 (60.00–60.00)" in page
     assert "**no**" in report.GOALS_PAGE.read_text(encoding="utf-8")
 
 
 def test_a_baseline_of_broadcasts_is_ahead(write):
-    page = write(report_mesh.broadcasts, [{"section": "load", "system": system, "round": 0, "load": "1 client", "dead": False, "failed": 0,
-                                           report_mesh.RATE: rate, "p50_us": p50_us, "p99_us": 9}
-                                          for system, rate, p50_us in (("zmqnet", 2, 4), ("raw_tcp", 4, 1), ("raw_zmq", 1, 8))])
-    assert leads(page) == ["- `raw_tcp`, with 1 client: more broadcasts, by a factor of 2.00 (2.00–2.00)",
-                           "- `raw_tcp`, with 1 client: a lower median, by a factor of 4.00 (4.00–4.00)"]
+    page = write(
+        report_mesh.broadcasts,
+        [
+            {
+                "section": "load",
+                "system": system,
+                "round": 0,
+                "load": "1 client",
+                "dead": False,
+                "failed": 0,
+                report_mesh.RATE: rate,
+                "p50_us": p50_us,
+                "p99_us": 9,
+            }
+            for system, rate, p50_us in (("zmqnet", 2, 4), ("raw_tcp", 4, 1), ("raw_zmq", 1, 8))
+        ],
+    )
+    assert leads(page) == [
+        "- `raw_tcp`, with 1 client: more broadcasts, by a factor of 2.00 (2.00–2.00)",
+        "- `raw_tcp`, with 1 client: a lower median, by a factor of 4.00 (4.00–4.00)",
+    ]
 
 
 def test_postgresql_is_ahead_only_where_it_completes_more_jobs(write):
-    measured = (("zmqnet", 1, 10), ("PostgreSQL", 1, 30), ("zmqnet", 64, 50), ("PostgreSQL", 64, 40))
-    page = write(report_logs.jobs, [{"section": "jobs", "system": system, "round": 0, "workers": workers, "rate": rate,
-                                     "median_ms": 1, "version": "15.1"} for system, workers, rate in measured])
-    assert leads(page) == ["- PostgreSQL, with 1 in flight: more jobs, by a factor of 3.00 (3.00–3.00)"]
+    measured = (
+        ("zmqnet", 1, 10),
+        ("PostgreSQL", 1, 30),
+        ("zmqnet", 64, 50),
+        ("PostgreSQL", 64, 40),
+    )
+    page = write(
+        report_logs.jobs,
+        [
+            {
+                "section": "jobs",
+                "system": system,
+                "round": 0,
+                "workers": workers,
+                "rate": rate,
+                "median_ms": 1,
+                "version": "15.1",
+            }
+            for system, workers, rate in measured
+        ],
+    )
+    assert leads(page) == [
+        "- PostgreSQL, with 1 in flight: more jobs, by a factor of 3.00 (3.00–3.00)"
+    ]
 
 
 def test_a_missing_postgresql_is_named(write, monkeypatch):
     monkeypatch.setattr(logs.postgresql, "_programs", lambda: None)
-    page = write(report_logs.jobs, [{"section": "missing", "system": "PostgreSQL", "reason": logs.missing("PostgreSQL")}])
+    page = write(
+        report_logs.jobs,
+        [{"section": "missing", "system": "PostgreSQL", "reason": logs.missing("PostgreSQL")}],
+    )
     assert "PostgreSQL: not measured: apt-get install postgresql." in page
 
 
@@ -97,7 +173,9 @@ def test_the_load_of_jobs_fits_the_example(tmp_path):
 
 
 def test_a_failed_run_is_named(write):
-    assert "Runs of etcd that failed, and are left out: 1." in write(report_logs.clients, [{"section": "failed", "system": "etcd"}])
+    assert "Runs of etcd that failed, and are left out: 1." in write(
+        report_logs.clients, [{"section": "failed", "system": "etcd"}]
+    )
 
 
 def test_one_part_removes_the_figures_of_earlier_versions_only(write, tmp_path):

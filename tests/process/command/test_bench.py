@@ -15,9 +15,30 @@ from support.mesh import Mesh
 from support.proc import zmqnet
 from support.wait import holds_for, wait_until
 
-KEYS = ["name", "n_clients", "messages", "latency (nsec)", "throughput (msg/sec)", "size",
-        "inflight", "duration_us", "ok", "failed", "p50_us", "p90_us", "p99_us", "p999_us", "max_us",
-        "first_ack_us", "majority_us", "all_us", "cpu_us_per_op", "rate", "quorum", "replicas"]
+KEYS = [
+    "name",
+    "n_clients",
+    "messages",
+    "latency (nsec)",
+    "throughput (msg/sec)",
+    "size",
+    "inflight",
+    "duration_us",
+    "ok",
+    "failed",
+    "p50_us",
+    "p90_us",
+    "p99_us",
+    "p999_us",
+    "max_us",
+    "first_ack_us",
+    "majority_us",
+    "all_us",
+    "cpu_us_per_op",
+    "rate",
+    "quorum",
+    "replicas",
+]
 
 STALL_SECONDS = 0.3
 
@@ -35,8 +56,11 @@ def sent(bench_err):
 def wait_for_load(mesh):
     """Return after 20 more messages at a replica."""
     before = {name: len(mesh.deliveries(name)) for name in mesh.names}
-    wait_until(lambda: any(len(mesh.deliveries(name)) >= before[name] + 20 for name in mesh.running()),
-               10, "messages of the load")
+    wait_until(
+        lambda: any(len(mesh.deliveries(name)) >= before[name] + 20 for name in mesh.running()),
+        10,
+        "messages of the load",
+    )
 
 
 def start_bench(mesh, *args):
@@ -55,25 +79,47 @@ def result(bench):
 
 # ---- the results ----
 
+
 def test_a_run_appends_a_line():
     """The keys and their order are a contract; the first five are those of the legacy program."""
     with Mesh() as mesh:
+
         def ran():
             """A stall of the machine can outlast the run, which then has measured nothing."""
-            done = mesh.zmqnet("bench", "-n", "alpha", "-c", "3", "-d", "300ms", "--warmup", "50ms",
-                               "--json", "-s", "1K", "-q", "majority")
+            done = mesh.zmqnet(
+                "bench",
+                "-n",
+                "alpha",
+                "-c",
+                "3",
+                "-d",
+                "300ms",
+                "--warmup",
+                "50ms",
+                "--json",
+                "-s",
+                "1K",
+                "-q",
+                "majority",
+            )
             assert done.code == 0, done
             return sent(done.err) and done
+
         done = wait_until(ran, 10, "a run with messages")
         assert list(done.json) == KEYS
         line = done.json
         assert (line["name"], line["n_clients"], line["size"]) == ("alpha", 3, 1024)
-        assert (line["inflight"], line["rate"], line["quorum"], line["replicas"]) == \
-            (1, None, "majority", 3)
+        assert (line["inflight"], line["rate"], line["quorum"], line["replicas"]) == (
+            1,
+            None,
+            "majority",
+            3,
+        )
         assert line["messages"] == line["ok"] == sent(done.err) > 0 and line["failed"] == 0
         assert 300_000 <= line["duration_us"] < 10_000_000
         assert line["throughput (msg/sec)"] == pytest.approx(
-            line["ok"] / line["duration_us"] * 1e6, rel=1e-3)
+            line["ok"] / line["duration_us"] * 1e6, rel=1e-3
+        )
         quantiles = [line[f"{key}_us"] for key in ("p50", "p90", "p99", "p999", "max")]
         assert quantiles == sorted(quantiles) and quantiles[0] > 0
         assert 0 < line["latency (nsec)"] <= line["max_us"] * 1000
@@ -91,15 +137,34 @@ def test_a_run_appends_a_line():
 
 def test_clients_are_spread_and_x_writes_nothing():
     with Mesh() as mesh:
-        done = mesh.zmqnet("bench", "-c", "5", "--inflight", "4", "-d", "200ms", "--warmup", "0s",
-                           "-X", "--json")
+        done = mesh.zmqnet(
+            "bench", "-c", "5", "--inflight", "4", "-d", "200ms", "--warmup", "0s", "-X", "--json"
+        )
         assert done.code == 0, done
         assert done.json["name"] == "alpha,bravo,charlie" and done.json["inflight"] == 4
         for name in mesh.names:
-            wait_until(lambda name=name: {d.origin for d in mesh.deliveries(name)} == set(mesh.names), 5,
-                       f"{name} has messages of all")
-        done = mesh.zmqnet("bench", "-n", "charlie", "-n", "bravo", "-c", "2", "-d", "50ms", "-o",
-                           "other.json", "--warmup", "0s", "--quiet", "--json")
+            wait_until(
+                lambda name=name: {d.origin for d in mesh.deliveries(name)} == set(mesh.names),
+                5,
+                f"{name} has messages of all",
+            )
+        done = mesh.zmqnet(
+            "bench",
+            "-n",
+            "charlie",
+            "-n",
+            "bravo",
+            "-c",
+            "2",
+            "-d",
+            "50ms",
+            "-o",
+            "other.json",
+            "--warmup",
+            "0s",
+            "--quiet",
+            "--json",
+        )
         assert done.code == 0 and done.err == "", done
         assert lines_of(mesh) == []
         assert [line["name"] for line in lines_of(mesh, "other.json")] == ["charlie,bravo"]
@@ -115,10 +180,12 @@ def test_a_line_per_second():
 
 # ---- counting ----
 
+
 def test_open_loop_sends_by_the_clock():
     with Mesh() as mesh:
-        done = mesh.zmqnet("bench", "-X", "--json", "-c", "3", "--rate", "1000", "-d", "500ms",
-                           "--warmup", "100ms")
+        done = mesh.zmqnet(
+            "bench", "-X", "--json", "-c", "3", "--rate", "1000", "-d", "500ms", "--warmup", "100ms"
+        )
         assert done.code == 0, done
         assert done.json["ok"] + done.json["failed"] == sent(done.err) == 500
         assert done.json["rate"] == 1000
@@ -178,8 +245,27 @@ def test_a_killed_replica_in_mid_run():
 def test_a_killed_target_in_mid_run():
     """Open loop: messages go on being due, and all are counted."""
     with Mesh() as mesh:
-        bench = start_bench(mesh, "-n", "alpha", "-n", "bravo", "-c", "2", "--rate", "500", "-d", "1s",
-                            "-t", "200ms", "-r", "1", "--inflight", "10", "-q", "majority")
+        bench = start_bench(
+            mesh,
+            "-n",
+            "alpha",
+            "-n",
+            "bravo",
+            "-c",
+            "2",
+            "--rate",
+            "500",
+            "-d",
+            "1s",
+            "-t",
+            "200ms",
+            "-r",
+            "1",
+            "--inflight",
+            "10",
+            "-q",
+            "majority",
+        )
         mesh.kill("alpha")
         code, line = result(bench)
         assert code == 0 and line["failed"] > 0, line
@@ -201,8 +287,23 @@ def test_nothing_gets_its_quorum():
         assert lines_of(mesh) == [done.json]
         assert re.search(r"^zmqnet: alpha: no quorum", done.err, re.M), done
 
-        done = mesh.zmqnet("bench", "-c", "3", "-d", "300ms", "--warmup", "0s", "-q", "majority",
-                           "-t", "500ms", "-r", "1", "-X", "--json")
+        done = mesh.zmqnet(
+            "bench",
+            "-c",
+            "3",
+            "-d",
+            "300ms",
+            "--warmup",
+            "0s",
+            "-q",
+            "majority",
+            "-t",
+            "500ms",
+            "-r",
+            "1",
+            "-X",
+            "--json",
+        )
         assert done.code == 0 and done.json["ok"] > 0 and done.json["failed"] > 0, done
         assert mesh.zmqnet("bench", "-n", "charlie", "--json").code == 6
         assert len(lines_of(mesh)) == 1
@@ -222,11 +323,16 @@ def test_a_signal_gives_partial_results(number, code):
 
 def test_the_warm_up_is_marked():
     with Mesh() as mesh:
+
         def marks():
             """Of the seconds, of which a stall of the machine hides some."""
             done = mesh.zmqnet("bench", "-n", "alpha", "-d", "1500ms", "-X")
-            return {int(line.split()[0]): line.endswith("(warm-up)")
-                    for line in done.err.splitlines() if " ok " in line}
+            return {
+                int(line.split()[0]): line.endswith("(warm-up)")
+                for line in done.err.splitlines()
+                if " ok " in line
+            }
+
         marked = wait_until(lambda: len(seen := marks()) > 1 and seen, 20, "two seconds")
         assert marked == {second: second == 1 for second in marked}
 
@@ -242,22 +348,30 @@ def test_a_signal_during_the_warm_up():
 
 # ---- errors before the run ----
 
-@pytest.mark.parametrize("args, texts", [
-    (["-c", "0"], ["-c/--clients", "1 to 1000"]),
-    (["-s", "17M"], ["-s/--size", "17M", "16777216"]),
-    (["-s", "1k"], ["-s/--size", "64K"]),
-    (["--rate", "0"], ["--rate", "from 1"]),
-    (["-d", "0"], ["-d/--duration", "above 0"]),
-    (["-d"], ["-d/--duration", "needs a value"]),
-    (["--inflight", "1025"], ["--inflight", "1024"]),
-    (["-c", "100", "-s", "16M"], ["--clients (100) times --inflight (1) times --size (16777216)"]),
-    (["-c", "2", "-n", "alpha", "-n", "alpha"], ["alpha is given twice"]),
-    (["-n", "alpha", "-n", "bravo"], ["2 replicas", "--clients"]),
-    (["-n", "delta"], ["no replica named delta"]),
-    (["-q", "4"], ["--quorum", "number of replicas is only 3"]),
-    (["-t", "200s"], ["--timeout (3 m 20 s) times --retries (3)"]),
-    (["results.json"], ["results.json", "unexpected argument"]),
-], ids=" ".join)
+
+@pytest.mark.parametrize(
+    "args, texts",
+    [
+        (["-c", "0"], ["-c/--clients", "1 to 1000"]),
+        (["-s", "17M"], ["-s/--size", "17M", "16777216"]),
+        (["-s", "1k"], ["-s/--size", "64K"]),
+        (["--rate", "0"], ["--rate", "from 1"]),
+        (["-d", "0"], ["-d/--duration", "above 0"]),
+        (["-d"], ["-d/--duration", "needs a value"]),
+        (["--inflight", "1025"], ["--inflight", "1024"]),
+        (
+            ["-c", "100", "-s", "16M"],
+            ["--clients (100) times --inflight (1) times --size (16777216)"],
+        ),
+        (["-c", "2", "-n", "alpha", "-n", "alpha"], ["alpha is given twice"]),
+        (["-n", "alpha", "-n", "bravo"], ["2 replicas", "--clients"]),
+        (["-n", "delta"], ["no replica named delta"]),
+        (["-q", "4"], ["--quorum", "number of replicas is only 3"]),
+        (["-t", "200s"], ["--timeout (3 m 20 s) times --retries (3)"]),
+        (["results.json"], ["results.json", "unexpected argument"]),
+    ],
+    ids=" ".join,
+)
 def test_bad_input(args, texts):
     done = zmqnet("bench", "-p", env.ROOT / "peers.json", "-X", *args)
     assert done.code == 2 and done.out == "", done

@@ -40,8 +40,10 @@ def without_address(i, **values):
 
 # name: (content of the file, parts of the error in this order); tests/unit/mesh/peers/test_peers.c has all sentences
 BAD = {
-    "port above the range": (without_address(1, ipaddr="127.0.0.1", port=70000),
-                             ["replicas[1].port: 70000 is not a port (1..65535)"]),
+    "port above the range": (
+        without_address(1, ipaddr="127.0.0.1", port=70000),
+        ["replicas[1].port: 70000 is not a port (1..65535)"],
+    ),
     "no replicas": (changed(("replicas",)), ["replicas", "missing"]),
     "truncated": (json.dumps(GOOD, indent=2)[:200], [":11:17:", "premature end of input"]),
     "not UTF-8": (b'{"replicas": [{"name": "al\xffpha"}]}', ["unable to decode byte 0xff"]),
@@ -119,7 +121,11 @@ def test_every_command_shows_all_errors(tmp_path):
 
 def test_path_with_terminal_escapes(tmp_path):
     path = tmp_path / "peers\x1b[31m.json"
-    for command in (["check"], ["status", "-t", "50ms"], ["send", "-n", "alpha", "-t", "50ms", "hi"]):
+    for command in (
+        ["check"],
+        ["status", "-t", "50ms"],
+        ["send", "-n", "alpha", "-t", "50ms", "hi"],
+    ):
         for content in (None, "{}", json.dumps(GOOD)):
             if content is not None:
                 path.write_text(content)
@@ -128,14 +134,18 @@ def test_path_with_terminal_escapes(tmp_path):
             path.unlink(missing_ok=True)
 
 
-@pytest.mark.parametrize("content", [
-    json.dumps(GOOD),
-    changed(("info",)),
-    changed(("replicas", 0, "rack"), "b12"),
-    changed(("replicas", 1) + ("ports",), {"pub": 4300, "rack": "b12"}),
-    without_address(1, ipaddr="127.0.0.1", port=3265),
-    without_address(1, address="[::1]:3265"),
-], ids=["seed", "without info", "unknown key", "ports", "ipaddr and port", "IPv6"])
+@pytest.mark.parametrize(
+    "content",
+    [
+        json.dumps(GOOD),
+        changed(("info",)),
+        changed(("replicas", 0, "rack"), "b12"),
+        changed(("replicas", 1) + ("ports",), {"pub": 4300, "rack": "b12"}),
+        without_address(1, ipaddr="127.0.0.1", port=3265),
+        without_address(1, address="[::1]:3265"),
+    ],
+    ids=["seed", "without info", "unknown key", "ports", "ipaddr and port", "IPv6"],
+)
 def test_good_file(tmp_path, content):
     path = tmp_path / "peers.json"
     path.write_text(content)
@@ -143,25 +153,32 @@ def test_good_file(tmp_path, content):
     assert done.code == 0, done
 
 
-@pytest.mark.parametrize("path, hint", [
-    (("replicas", 2, "Log"), 'Did you mean "log"?'),
-    (("replicas", 2, "role"), "The known keys are name, address, "),
-    (("replicas", 2, "may"), ""),  # is known elsewhere
-    (("client",), 'Did you mean "clients"?'),
-])
+@pytest.mark.parametrize(
+    "path, hint",
+    [
+        (("replicas", 2, "Log"), 'Did you mean "log"?'),
+        (("replicas", 2, "role"), "The known keys are name, address, "),
+        (("replicas", 2, "may"), ""),  # is known elsewhere
+        (("client",), 'Did you mean "clients"?'),
+    ],
+)
 def test_unknown_key_is_warned_of(tmp_path, path, hint):
     file = tmp_path / "peers.json"
     file.write_text(changed(path, "witness"))
     done = zmqnet("check", "--json", "-p", file)
-    finding, = done.json["findings"]
+    (finding,) = done.json["findings"]
     assert done.code == 0 and finding["level"] == "warning", done
     assert f"{path[-1]}: unknown key, ignored. {hint}" in finding["text"]
 
 
 def test_unknown_variable_is_warned_of():
     known = {"ZMQNET_REPLACE": "1", "ZMQNET_HTTP_TOKEN": "file", "ZMQNETWORK": "1"}
-    unknown = {"ZMQNET_REPLCE": "secret", "zmqnet_data": "secret", "ZMQNET_LIBRARY": "secret",
-               "ZMQNET_\x1b" + "X" * 500: "secret"}
+    unknown = {
+        "ZMQNET_REPLCE": "secret",
+        "zmqnet_data": "secret",
+        "ZMQNET_LIBRARY": "secret",
+        "ZMQNET_\x1b" + "X" * 500: "secret",
+    }
     done = zmqnet("check", "-p", ROOT / "peers.json", extra_env=known | unknown)
     assert done.code == 0 and done.out.count("warning") == len(unknown), done
     assert "ZMQNET_REPLCE: unknown variable, ignored. Did you mean ZMQNET_REPLACE?" in done.out
@@ -175,8 +192,11 @@ def test_start_warns_of_typos():
         alpha = mesh.spawn_zmqnet("serve", "-n", "alpha", extra_env={"ZMQNET_REPLCE": "1"})
         mesh.adopt("alpha", alpha)
         mesh.wait_ready("alpha")  # the warnings come before it handles SIGTERM
-        wait_until(lambda: alpha.err.matching("Lead: unknown key") and alpha.err.matching("ZMQNET_REPLCE"), 10,
-                   "both warnings")
+        wait_until(
+            lambda: alpha.err.matching("Lead: unknown key") and alpha.err.matching("ZMQNET_REPLCE"),
+            10,
+            "both warnings",
+        )
 
 
 def test_shipped_file():

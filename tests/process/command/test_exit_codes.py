@@ -58,6 +58,7 @@ COMMANDS = [
 
 # ---- scenarios: each gets a mesh of three without running replicas, and returns the finished command ----
 
+
 def serve_until_sigterm(mesh):
     _started(mesh).procs["alpha"].signal(signal.SIGTERM)
     mesh.procs["alpha"].wait()
@@ -72,6 +73,7 @@ def serve_until_sigint(mesh):
 
 # ---- 1: another failure at run time ----
 
+
 def serve_on_a_taken_port(mesh):
     with contextlib.closing(socket.create_server(("127.0.0.1", mesh.port["alpha"]))):
         return mesh.zmqnet("serve", "-n", "alpha")
@@ -79,13 +81,17 @@ def serve_on_a_taken_port(mesh):
 
 # ---- 3: degraded ----
 
+
 def wait_with_one_missing(mesh):
     """If the machine stalls for these two seconds, no replica answers in time."""
     _started(mesh, "alpha", "bravo")
-    return wait_until(lambda: (done := mesh.zmqnet("wait", "-t", "2s")).code == 3 and done, 10, "an answer")
+    return wait_until(
+        lambda: (done := mesh.zmqnet("wait", "-t", "2s")).code == 3 and done, 10, "an answer"
+    )
 
 
 # ---- 5: unknown ----
+
 
 def send_to_a_stopped_peer(mesh, way=("-n", "alpha", "--to", "charlie")):
     """charlie is stopped when the message is there. A charlie that is stopped before may be down already."""
@@ -103,6 +109,7 @@ def send_while_the_coordinator_stops(mesh):
 
 # ---- 6: never sent ----
 
+
 def send_to_a_stopped_coordinator(mesh):
     _started(mesh).pause("alpha")
     return mesh.zmqnet("send", "-n", "alpha", "-t", "150ms", "-r", "2", "hello")
@@ -115,11 +122,13 @@ def send_to_a_killed_peer(mesh):
 
 # ---- 8: refused by the handler ----
 
+
 def send_what_the_handler_refuses(mesh):
     return _with_replica_program(mesh).zmqnet("send", "-n", "charlie", "refuse 3 no")
 
 
 # ---- 130 and 143 ----
+
 
 def _send_interrupted(mesh, number):
     _with_replica_program(mesh)
@@ -142,11 +151,13 @@ def wait_interrupted(mesh):
     mesh.start("alpha")
     wait = mesh.spawn_zmqnet("wait", "-n", "alpha", "-t", "20s")
     with mesh.client("alpha") as client:
+
         def of_others():
             """Messages of other clients at alpha."""
             nonlocal ours
             ours += 1
             return {c.name: c.value for c in client.status().counters}["messages_in"] - ours
+
         ours = 0
         wait_until(lambda: of_others() > 2, 5, "wait asks alpha")
     wait.signal(signal.SIGINT)
@@ -170,10 +181,20 @@ def _command(names, line):
     return lambda mesh: (_started(mesh, *names) if names else mesh).zmqnet(*line.split())
 
 
-@pytest.mark.parametrize("code, scenario", [
-    *(pytest.param(code, _command(names, line), id=f"{code}-{len(names)}-{line}") for code, names, line in COMMANDS),
-    *(pytest.param(code, scenario, id=f"{code}-{scenario.__name__}")
-      for code, scenarios in SCENARIOS.items() for scenario in scenarios)])
+@pytest.mark.parametrize(
+    "code, scenario",
+    [
+        *(
+            pytest.param(code, _command(names, line), id=f"{code}-{len(names)}-{line}")
+            for code, names, line in COMMANDS
+        ),
+        *(
+            pytest.param(code, scenario, id=f"{code}-{scenario.__name__}")
+            for code, scenarios in SCENARIOS.items()
+            for scenario in scenarios
+        ),
+    ],
+)
 def test_exit_code(code, scenario):
     with Mesh(run=0) as mesh:
         done = scenario(mesh)

@@ -10,12 +10,24 @@ import pytest
 from support import env
 from support.proc import run, zmqnet
 
-VERBS = ["serve", "up", "send", "query", "wait", "status", "bench", "check", "backup", "completion", "version", "help"]
+VERBS = [
+    "serve",
+    "up",
+    "send",
+    "query",
+    "wait",
+    "status",
+    "bench",
+    "check",
+    "backup",
+    "completion",
+    "version",
+    "help",
+]
 
 
 def header_version():
-    return re.search(r'ZMQNET_VERSION "([^"]+)"',
-                     (env.ROOT / "include/zmqnet.h").read_text())[1]
+    return re.search(r'ZMQNET_VERSION "([^"]+)"', (env.ROOT / "include/zmqnet.h").read_text())[1]
 
 
 def test_help_fits_a_screen():
@@ -28,8 +40,9 @@ def test_help_fits_a_screen():
 
 
 def test_help_begins_with_three_examples():
-    examples = [line for line in zmqnet("help").out.splitlines()
-                if re.match(r"\s*(\$ )?zmqnet ", line)][:3]
+    examples = [
+        line for line in zmqnet("help").out.splitlines() if re.match(r"\s*(\$ )?zmqnet ", line)
+    ][:3]
     assert len(examples) == 3
     for example in examples:
         verb = next(word for word in example.split() if word in VERBS)
@@ -67,24 +80,37 @@ def test_pages_as_json(args):
     assert zmqnet(*args, "--json").json == {"v": 1, "text": zmqnet(*args).out}
 
 
-@pytest.mark.parametrize("variable, value, hint", [
-    ("ZMQNET_VERBOSE", "loud", "a number"), ("ZMQNET_JSON", "maybe", "1 or 0"),
-])
+@pytest.mark.parametrize(
+    "variable, value, hint",
+    [
+        ("ZMQNET_VERBOSE", "loud", "a number"),
+        ("ZMQNET_JSON", "maybe", "1 or 0"),
+    ],
+)
 def test_bad_variable(variable, value, hint):
     done = zmqnet("version", extra_env={variable: value})
     assert done.code == 2 and variable in done.err and hint in done.err, done
 
 
 def test_option_beats_a_bad_variable():
-    done = zmqnet("version", "--json=0", "--verbosity", "1",
-                  extra_env={"ZMQNET_JSON": "maybe", "ZMQNET_VERBOSITY": "loud"})
+    done = zmqnet(
+        "version",
+        "--json=0",
+        "--verbosity",
+        "1",
+        extra_env={"ZMQNET_JSON": "maybe", "ZMQNET_VERBOSITY": "loud"},
+    )
     assert done.code == 0 and done.out.startswith("zmqnet "), done
 
 
-@pytest.mark.parametrize("args, texts", [
-    (["send", "--timeot", "2s"], ["--timeot", "--timeout"]),
-    (["completion", "csh"], ["csh", "bash"]),
-], ids=lambda value: " ".join(value))
+@pytest.mark.parametrize(
+    "args, texts",
+    [
+        (["send", "--timeot", "2s"], ["--timeot", "--timeout"]),
+        (["completion", "csh"], ["csh", "bash"]),
+    ],
+    ids=lambda value: " ".join(value),
+)
 def test_usage_error_names_the_thing(args, texts):
     """In one line; tests/unit/tools/cli/test_options.c has all sentences."""
     done = zmqnet(*args)

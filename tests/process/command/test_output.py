@@ -32,17 +32,25 @@ def test_lines_wait_for_standard_output(verb, kind):
             send(mesh, "one")
             send(mesh, "two")
             if kind is not machine.StalledReader:
-                wait_until(lambda: proc.err.matching("output failed, and will be retried"), 20, "a warning")
+                wait_until(
+                    lambda: proc.err.matching("output failed, and will be retried"), 20, "a warning"
+                )
         send(mesh, "three")
         out.wait_for("three\n")
-        assert [line.split()[-1] for line in out.text().splitlines() if "deliver " in line] == ["one", "two", "three"]
+        assert [line.split()[-1] for line in out.text().splitlines() if "deliver " in line] == [
+            "one",
+            "two",
+            "three",
+        ]
 
 
 @verbs
 @outputs
 def test_lines_wait_for_standard_error(verb, kind):
     with Mesh(1, run=0) as mesh, kind(mesh.dir) as err:
-        mesh.procs["alpha"] = proc = mesh.spawn(*err.redirect(2), env.ZMQNET, *verb, "--verbosity", "1")
+        mesh.procs["alpha"] = proc = mesh.spawn(
+            *err.redirect(2), env.ZMQNET, *verb, "--verbosity", "1"
+        )
         wait_until(lambda: proc.out.matching("ready"), 20, "the start")
         with err.failing(proc):
             proc.signal(signal.SIGHUP)
@@ -57,18 +65,26 @@ def test_flaky_writes():
         mesh.start("alpha", argv=[*machine.preloaded(), env.ZMQNET, "serve", "-n", "alpha"])
         send(mesh, "one", "two")
         mesh.wait_delivered("alpha", "two", 20)
-        assert [line.split()[-1] for line in mesh.procs["alpha"].out.all()] == ["peers", "one", "two"]
+        assert [line.split()[-1] for line in mesh.procs["alpha"].out.all()] == [
+            "peers",
+            "one",
+            "two",
+        ]
 
 
 def test_file_that_stays_full():
     """More lines than can wait hold nothing up. The exit code tells of the loss."""
     with Mesh(1, run=0) as mesh:
-        proc = mesh.spawn("sh", "-c", 'ulimit -f 0; exec "$0" serve -n alpha --json >output', env.ZMQNET)
+        proc = mesh.spawn(
+            "sh", "-c", 'ulimit -f 0; exec "$0" serve -n alpha --json >output', env.ZMQNET
+        )
         succeeds(mesh, "wait", "-t", "20s")
         send(mesh, *["\1" * 60000] * 4)
         proc.signal(signal.SIGTERM)
         assert proc.wait() == 1
-        assert proc.err.matching("lines? dropped") and proc.err.matching("cannot be written: File too large")
+        assert proc.err.matching("lines? dropped") and proc.err.matching(
+            "cannot be written: File too large"
+        )
 
 
 def test_other_verbs_wait_for_a_non_blocking_pipe():
@@ -83,7 +99,9 @@ def test_other_verbs_wait_for_a_non_blocking_pipe():
 
 def test_example_outlives_its_reader():
     with Mesh(1, run=0) as mesh, machine.RestartedReader(mesh.dir) as out:
-        proc = mesh.spawn(*out.redirect(1), build.program("../../examples/embed.c"), mesh.path, "alpha")
+        proc = mesh.spawn(
+            *out.redirect(1), build.program("../../examples/embed.c"), mesh.path, "alpha"
+        )
         succeeds(mesh, "wait", "-t", "20s")
         with out.failing(proc):
             send(mesh, "one")

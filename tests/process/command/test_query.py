@@ -32,7 +32,10 @@ def test_answers(mesh):
     assert (done.code, done.out, done.err) == (0, "red\n", "")
     assert mesh.zmqnet(*QUERY, "-n", "alpha", "-", stdin=b"get colour").out == "red\n"
     assert mesh.zmqnet(*QUERY, "get shape").out == "\n"
-    assert mesh.zmqnet(*QUERY, "--json", "get colour").out == '{"v":1,"ok":true,"code":0,"bytes":3,"reply":"red"}\n'
+    assert (
+        mesh.zmqnet(*QUERY, "--json", "get colour").out
+        == '{"v":1,"ok":true,"code":0,"bytes":3,"reply":"red"}\n'
+    )
     change(mesh, b"put colour \x1b\xff")
     assert mesh.zmqnet(*QUERY, "get colour").out == "\\x1b\\xff\n"
     assert mesh.zmqnet(*QUERY, "--json", "get colour").json["reply_base64"] == "G/8="
@@ -47,7 +50,14 @@ def test_refusal(mesh):
 
 @pytest.mark.parametrize("watch", ["--watch=0", "--watch"])
 def test_failures(mesh, watch):
-    for args in [], ["a", "b"], ["-"], ["-n", "zulu", "x"], ["-t", "6m", "x"], ["--log-name", "other", "x"]:
+    for args in (
+        [],
+        ["a", "b"],
+        ["-"],
+        ["-n", "zulu", "x"],
+        ["-t", "6m", "x"],
+        ["--log-name", "other", "x"],
+    ):
         done = mesh.zmqnet("query", watch, "--json", *args)
         assert done.code == done.json["error"]["exit"] == 2, done
     assert mesh.zmqnet("query", watch, "-", stdin=bytes(2**20 + 1)).code == 2
@@ -58,7 +68,11 @@ def test_failures(mesh, watch):
 def test_no_leader():
     with Mesh(run=0) as mesh:
         kv.start(mesh, "alpha")
-        wait_until(lambda: mesh.zmqnet("query", "-n", "alpha", "-t", "500ms", "x").code == 4, 20, "exit code 4")
+        wait_until(
+            lambda: mesh.zmqnet("query", "-n", "alpha", "-t", "500ms", "x").code == 4,
+            20,
+            "exit code 4",
+        )
 
 
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])

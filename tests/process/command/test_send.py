@@ -29,7 +29,9 @@ def test_json_shape():
             r'"quorum":\{"need":3,"have":3,"of":3\},"elapsed_us":\d+,"attempts":1,"peers":\['
             r'\{"name":"alpha","outcome":"acked","rtt_us":\d+\},'
             r'\{"name":"bravo","outcome":"self"(,"rtt_us":\d+)?\},'
-            r'\{"name":"charlie","outcome":"acked","rtt_us":\d+\}\]\}\n', sent.out), sent
+            r'\{"name":"charlie","outcome":"acked","rtt_us":\d+\}\]\}\n',
+            sent.out,
+        ), sent
 
 
 def test_coordinator_with_another_peers_file():
@@ -52,15 +54,27 @@ def test_charlie_killed():
         mesh.lose("charlie")
         sent = mesh.send("hello")
         assert sent.code == 4, sent
-        assert list(sent.json) == ["v", "ok", "id", "via", "quorum", "elapsed_us", "attempts",
-                                   "peers", "error"]
+        assert list(sent.json) == [
+            "v",
+            "ok",
+            "id",
+            "via",
+            "quorum",
+            "elapsed_us",
+            "attempts",
+            "peers",
+            "error",
+        ]
         assert sent.json["ok"] is False
         assert sent.json["quorum"]["need"] == sent.json["quorum"]["of"] == 3
         # Alpha is not waited for: all three had become impossible.
         assert outcomes(sent.json)["alpha"] in ("acked", "unknown")
         assert outcomes(sent.json)["bravo"] == "self"
-        assert sent.json["peers"][2] == {"name": "charlie", "outcome": "never_sent",
-                                         "why": "connection refused"}
+        assert sent.json["peers"][2] == {
+            "name": "charlie",
+            "outcome": "never_sent",
+            "why": "connection refused",
+        }
         assert list(sent.json["error"]) == ["code", "exit", "message", "hint"]
         assert sent.json["error"]["code"] == "no_quorum" and sent.json["error"]["exit"] == 4
         assert len(sent.err.splitlines()) == 1, sent
@@ -105,8 +119,11 @@ def test_a_handler_that_refuses():
         text = "refuse 42 not today"
         sent = mesh.send(text, via="charlie")
         assert sent.code == 8, sent
-        assert outcomes(sent.json) == {"alpha": "never_sent", "bravo": "never_sent",
-                                       "charlie": "refused"}
+        assert outcomes(sent.json) == {
+            "alpha": "never_sent",
+            "bravo": "never_sent",
+            "charlie": "refused",
+        }
         assert sent.json["peers"][2]["code"] == 42
         assert "not today" in sent.err and sent.json["error"]["code"] == "refused"
 
@@ -164,12 +181,18 @@ def test_message_that_looks_like_an_option():
 
 # ---- missing parts of a message ----
 
+
 @pytest.mark.parametrize("reader", ["| head -1", ">/dev/full"])
 def test_every_message_is_sent_whoever_reads(reader):
     """The messages are sent even if nobody reads the receipts."""
     with Mesh() as mesh:
-        done = run("bash", "-c", f'"$0" -p "$1" send -n bravo $(seq 40) {reader}; '
-                   'echo "codes ${PIPESTATUS[0]}"', env.ZMQNET, mesh.path)
+        done = run(
+            "bash",
+            "-c",
+            f'"$0" -p "$1" send -n bravo $(seq 40) {reader}; ' 'echo "codes ${PIPESTATUS[0]}"',
+            env.ZMQNET,
+            mesh.path,
+        )
         assert done.out.splitlines()[-1] == ("codes 0" if "head" in reader else "codes 1"), done
         mesh.finish()
         assert [d.text for d in mesh.deliveries("alpha")] == [str(i) for i in range(1, 41)]
@@ -186,7 +209,7 @@ def test_to_a_dead_replica_names_it():
 
 
 def test_hint_for_a_stopped_coordinator():
-    """"Start the replica" would be a wrong hint: a process holds the port."""
+    """ "Start the replica" would be a wrong hint: a process holds the port."""
     with Mesh() as mesh:
         mesh.pause("bravo")
         sent = mesh.send("hello", "-t", "200ms", "-r", "1")
@@ -208,7 +231,9 @@ def test_hint_for_a_name_that_does_not_resolve():
 @pytest.mark.parametrize("number, code", [(signal.SIGINT, 130), (signal.SIGTERM, 143)])
 def test_interrupted_before_anything_was_sent(number, code):
     with Mesh(run=0) as mesh:
-        send = mesh.spawn_zmqnet("send", "-n", "alpha", "--json", "-t", "20s", "one", "two", "three")
+        send = mesh.spawn_zmqnet(
+            "send", "-n", "alpha", "--json", "-t", "20s", "one", "two", "three"
+        )
         holds_for(lambda: send.code is None, 0.3, "send tries")
         send.signal(number)
         assert send.wait(2) == code
@@ -229,6 +254,7 @@ def test_quorum_does_not_go_with_to():
 
 # ---- without -n, and before a replica is reached ----
 
+
 def test_any_replica_takes_the_message():
     with Mesh(run=0) as mesh:
         mesh.start("bravo", "charlie")
@@ -246,10 +272,15 @@ def test_no_replica_is_reached():
         sent = mesh.zmqnet("send", "--json", "-t", "500ms", "-r", "1", "hello")
         assert sent.code == 6 and sent.json["via"] == "", sent
         trying, failed = sent.err.splitlines()
-        assert re.fullmatch(r"zmqnet: no replica can be reached \((alpha|bravo|charlie): connection refused, "
-                            r"127.0.0.1:\d+\)\. Trying for another \d+\.\d ms", trying), sent
-        assert failed == ("zmqnet: never sent: no replica was reached. Nothing was delivered. "
-                          "To find the cause, run: zmqnet status"), sent
+        assert re.fullmatch(
+            r"zmqnet: no replica can be reached \((alpha|bravo|charlie): connection refused, "
+            r"127.0.0.1:\d+\)\. Trying for another \d+\.\d ms",
+            trying,
+        ), sent
+        assert failed == (
+            "zmqnet: never sent: no replica was reached. Nothing was delivered. "
+            "To find the cause, run: zmqnet status"
+        ), sent
         human = mesh.zmqnet("send", "-t", "500ms", "-r", "1", "hello")
         assert re.search("^no replica  " + ID + "  quorum 0/3 in ", human.out), human
 

@@ -42,7 +42,7 @@ def test_second_replica_of_a_name_exits():
     gives up."""
     with Mesh() as mesh:
         moved = dict(mesh.port)
-        moved["alpha"], = ports.take(1)
+        (moved["alpha"],) = ports.take(1)
         other = mesh.dir / "moved.json"
         other.write_text(peers_text(moved))
         second = mesh.spawn(env.ZMQNET, "-p", other, "serve", "-n", "alpha")
@@ -78,14 +78,17 @@ def test_no_descriptor_left_to_accept():
     limit = 300
     with Mesh(run=0) as mesh:
         for name in mesh.names:
-            mesh.procs[name] = mesh.spawn_zmqnet("serve", "-n", name,
-                                                 limits=[(resource.RLIMIT_NOFILE, limit)])
+            mesh.procs[name] = mesh.spawn_zmqnet(
+                "serve", "-n", name, limits=[(resource.RLIMIT_NOFILE, limit)]
+            )
             mesh.wait_ready(name)
         mesh.linked()
         with mesh.client("bravo") as client:
             assert wire.is_complete(client.submit("before"), mesh.names)
-            attackers = [socket.create_connection(("127.0.0.1", mesh.port["bravo"]))
-                         for _ in range(limit + 20)]
+            attackers = [
+                socket.create_connection(("127.0.0.1", mesh.port["bravo"]))
+                for _ in range(limit + 20)
+            ]
             assert wire.is_complete(client.submit("meanwhile"), mesh.names)
             for attacker in attackers:
                 attacker.close()
@@ -96,11 +99,22 @@ def test_no_descriptor_left_to_accept():
 
 # ---- output ----
 
-@pytest.mark.parametrize("args", [
-    ["serve", "-n", "alpha", "-u", "1ms"], ["send", "-n", "bravo", "hello"], ["status"],
-    ["status", "-n", "bravo", "--json"], ["wait", "-n", "bravo", "-q", "2"], ["check"],
-    ["version"], ["help"], ["completion", "bash"],
-], ids=" ".join)
+
+@pytest.mark.parametrize(
+    "args",
+    [
+        ["serve", "-n", "alpha", "-u", "1ms"],
+        ["send", "-n", "bravo", "hello"],
+        ["status"],
+        ["status", "-n", "bravo", "--json"],
+        ["wait", "-n", "bravo", "-q", "2"],
+        ["check"],
+        ["version"],
+        ["help"],
+        ["completion", "bash"],
+    ],
+    ids=" ".join,
+)
 def test_output_that_cannot_be_written(args):
     with Mesh(run=0) as mesh:
         mesh.start("bravo", "charlie")
@@ -111,10 +125,17 @@ def test_output_that_cannot_be_written(args):
             assert len(proc.err.matching("^zmqnet: standard output")) == 1, proc.err.text()
 
 
-@pytest.mark.parametrize("command", [
-    "help", "check", "send -n bravo one two three four", "status", "status --json",
-    "completion bash",
-])
+@pytest.mark.parametrize(
+    "command",
+    [
+        "help",
+        "check",
+        "send -n bravo one two three four",
+        "status",
+        "status --json",
+        "completion bash",
+    ],
+)
 def test_closed_pipe_exits_quietly(command):
     with Mesh() as mesh:
         done = run("bash", "-c", f'"$0" -p "$1" {command} | head -1', env.ZMQNET, mesh.path)
@@ -151,6 +172,7 @@ def test_reader_that_does_not_read_stops_nothing():
 
 
 # ---- readiness ----
+
 
 class NotifySocket:
     """The socket of a service manager."""
@@ -196,12 +218,15 @@ def test_missing_service_manager_is_no_reason_to_fail():
 
 # ---- shutdown ----
 
+
 def test_priorities_for_the_journal():
     """The journal says by JOURNAL_STREAM which stream is its own."""
     with Mesh(run=0) as mesh:
         script = 'JOURNAL_STREAM=$(stat -L -c %d:%i /dev/stderr) exec "$@"'
-        mesh.start("alpha", argv=["sh", "-c", script, "sh", env.ZMQNET, "-p", mesh.path, "serve",
-                                  "-n", "alpha"])
+        mesh.start(
+            "alpha",
+            argv=["sh", "-c", script, "sh", env.ZMQNET, "-p", mesh.path, "serve", "-n", "alpha"],
+        )
         log = mesh.procs["alpha"].err
         wait_until(lambda: log.matching("peer.down"), 5, "something is logged")
         assert all(line.startswith("<6>20") for line in log.all())
@@ -222,13 +247,16 @@ def test_open_request_is_drained_before_exit():
     """The answer comes after SIGTERM. A busy machine may need more than the second that alpha waits: then the
     next alpha has the same request."""
     with Mesh(obedient=["charlie"]) as mesh:
+
         def is_leaving():
             return mesh.peer("bravo", "alpha")["state"] in ("closing", "down")
 
         def finishes():
             before = len(mesh.deliveries("charlie"))
             send = mesh.spawn_zmqnet("send", "-n", "alpha", "--to", "charlie", "hold")
-            wait_until(lambda: len(mesh.deliveries("charlie")) > before, 5, "charlie has the request")
+            wait_until(
+                lambda: len(mesh.deliveries("charlie")) > before, 5, "charlie has the request"
+            )
             mesh.procs["alpha"].signal(signal.SIGTERM)
             wait_until(is_leaving, 5, "bravo knows of the end")
             mesh.procs["charlie"].write("\n")
@@ -237,6 +265,7 @@ def test_open_request_is_drained_before_exit():
             mesh.start("alpha")
             mesh.linked()
             return answered
+
         wait_until(finishes, 5, "alpha finishes what is open")
 
 
@@ -245,8 +274,10 @@ def test_peers_see_a_shutdown_at_once():
     with Mesh() as mesh:
         assert mesh.end("charlie") == 0
         with mesh.client("alpha") as client:
+
             def state():
                 return {peer.name: peer.state for peer in client.status().peers}["charlie"]
+
             wait_until(lambda: state() == 3, 1, "alpha sees charlie down")
         sent = mesh.send("hello", "-t", NEVER, via="alpha")
         assert sent.code == 4, sent
@@ -271,8 +302,17 @@ def test_closed_descriptors():
     """Started with 0, 1 and 2 closed: no socket takes these numbers."""
     with Mesh(run=0) as mesh:
         done = subprocess.run(
-            ["sh", "-c", 'exec "$0" -p "$1" serve -n alpha --uptime 300ms <&- >&- 2>&-',
-             env.ZMQNET, mesh.path], env=env.clean(), timeout=20, check=False)
+            [
+                "sh",
+                "-c",
+                'exec "$0" -p "$1" serve -n alpha --uptime 300ms <&- >&- 2>&-',
+                env.ZMQNET,
+                mesh.path,
+            ],
+            env=env.clean(),
+            timeout=20,
+            check=False,
+        )
         assert done.returncode in (0, 1)
 
 
@@ -293,8 +333,12 @@ def test_expected_events_are_no_warnings():
         mesh.finish()
         logs = [proc.err for proc in (former, *mesh.procs.values())]
         # A busy machine may make a peer slow or suspect; no other warning has a reason.
-        warnings = [line for log in logs for line in log.matching(" (warn|error) ")
-                    if "peer.slow" not in line and "peer.suspect" not in line]
+        warnings = [
+            line
+            for log in logs
+            for line in log.matching(" (warn|error) ")
+            if "peer.slow" not in line and "peer.suspect" not in line
+        ]
         assert not warnings
 
 

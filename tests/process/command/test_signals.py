@@ -14,7 +14,7 @@ from support.wait import wait_until
 
 BEFORE = {
     "ignored": "[signal.signal(n, signal.SIG_IGN) for n in (signal.SIGCHLD, signal.SIGINT, "
-               "signal.SIGTERM)]",
+    "signal.SIGTERM)]",
     "blocked": "signal.pthread_sigmask(signal.SIG_BLOCK, signal.valid_signals())",
 }
 pytestmark = pytest.mark.parametrize("before", BEFORE.values(), ids=BEFORE)
@@ -30,7 +30,9 @@ def test_up_restarts_a_child_and_exits(before):
         up = spawn_after(before, mesh, "up", "--restart")
         wait_until(lambda: up.err.matching("3/3 replicas ready"), 5, "all are ready")
         os.kill(children(up.pid)[0], signal.SIGKILL)
-        wait_until(lambda: len(up.err.matching("3/3 replicas ready")) == 2, 5, "all are ready again")
+        wait_until(
+            lambda: len(up.err.matching("3/3 replicas ready")) == 2, 5, "all are ready again"
+        )
         up.signal(signal.SIGTERM)
         assert up.wait() == 0
 

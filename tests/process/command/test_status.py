@@ -14,10 +14,26 @@ from support.mesh import Mesh, peers_of, peers_text
 from support.proc import run
 from support.wait import wait_until
 
-PEER_KEYS = ["name", "endpoint", "state", "since_us", "cause", "rtt_us", "queue_messages",
-             "queue_bytes", "inflight", "sent", "acked", "refused", "unknown", "never_sent",
-             "retries", "late", "config_differs",
-             "without_key"]
+PEER_KEYS = [
+    "name",
+    "endpoint",
+    "state",
+    "since_us",
+    "cause",
+    "rtt_us",
+    "queue_messages",
+    "queue_bytes",
+    "inflight",
+    "sent",
+    "acked",
+    "refused",
+    "unknown",
+    "never_sent",
+    "retries",
+    "late",
+    "config_differs",
+    "without_key",
+]
 
 
 def test_interrupted_before_an_answer():
@@ -32,7 +48,9 @@ def test_interrupted_before_an_answer():
 
 
 def counter_names():
-    lists = [(ROOT / "src" / path).read_text() for path in ("base/refusal.h", "mesh/core/counters.h")]
+    lists = [
+        (ROOT / "src" / path).read_text() for path in ("base/refusal.h", "mesh/core/counters.h")
+    ]
     return re.findall(r"^    X\((\w+),", "".join(lists), re.M)
 
 
@@ -40,8 +58,15 @@ def test_view_of_one_replica():
     with Mesh() as mesh:
         for _ in range(3):
             assert mesh.send("hello").code == 0
-        wait_until(lambda: all(peer["rtt_us"] for peer in peers_of(mesh.view("bravo")).values()
-                               if peer["name"] != "bravo"), 5, "bravo has pinged both")
+        wait_until(
+            lambda: all(
+                peer["rtt_us"]
+                for peer in peers_of(mesh.view("bravo")).values()
+                if peer["name"] != "bravo"
+            ),
+            5,
+            "bravo has pinged both",
+        )
         view = mesh.view("bravo")
         assert view["name"] == "bravo"
         assert re.fullmatch("[0-9a-f]{16}", view["incarnation"]) and view["uptime_us"] > 0
@@ -50,7 +75,10 @@ def test_view_of_one_replica():
         peers = peers_of(view)
         assert list(peers) == list(mesh.names)
         assert {name: peer["state"] for name, peer in peers.items()} == {
-            "alpha": "up", "bravo": "self", "charlie": "up"}
+            "alpha": "up",
+            "bravo": "self",
+            "charlie": "up",
+        }
         for name in ("alpha", "charlie"):
             assert set(PEER_KEYS) >= set(peers[name])
             assert peers[name]["endpoint"] == mesh.endpoint(name)
@@ -73,9 +101,12 @@ def test_view_for_people_fits_a_terminal():
         assert max(map(len, (whole + broken).splitlines())) <= 80, whole + broken
         assert re.search(r"^  bravo +up +\S+ m?s +\S+ ms +0 +0$", whole, re.M), whole
         assert re.search(r"^  bravo +1 +1 +0 +0 +0 +0 +0$", whole, re.M), whole
-        assert re.search(r"^  bravo +down +\S+ m?s +(silent|no ZeroMQ handshake), 127.0.0.1:\d+$", broken, re.M), broken
-        assert re.search(r"^  charlie +down +\S+ m?s +connection refused, 127.0.0.1:\d+$", broken,
-                         re.M), broken
+        assert re.search(
+            r"^  bravo +down +\S+ m?s +(silent|no ZeroMQ handshake), 127.0.0.1:\d+$", broken, re.M
+        ), broken
+        assert re.search(
+            r"^  charlie +down +\S+ m?s +connection refused, 127.0.0.1:\d+$", broken, re.M
+        ), broken
 
 
 def test_view_of_a_killed_peer():
@@ -132,7 +163,7 @@ def test_names_in_a_column():
     with Mesh() as mesh:
         for verb in "wait", "reload":
             lines = mesh.zmqnet(verb).out.splitlines()
-            assert {line[:len("charlie  ")].rstrip() for line in lines} == set(mesh.names), lines
+            assert {line[: len("charlie  ")].rstrip() for line in lines} == set(mesh.names), lines
 
 
 def test_wait_started_before_the_mesh():
@@ -167,7 +198,7 @@ def test_no_majority_where_nobody_sees_one():
 def test_a_replica_with_another_peers_file():
     with Mesh(run=2) as mesh:
         more = dict(mesh.port)
-        more["delta"], = ports.take(1)
+        (more["delta"],) = ports.take(1)
         path = mesh.dir / "more.json"
         path.write_text(peers_text(more))
         mesh.start("charlie", argv=[env.ZMQNET, "-p", path, "serve", "-n", "charlie"])
@@ -178,8 +209,14 @@ def test_a_replica_with_another_peers_file():
         assert done.code == 3, done
         assert re.search("^charlie +up +sees 3/4 .*its peers file differs", done.out, re.M), done
         assert done.out.count("differs") == 1, done
-        assert done.out.endswith("\nfix first: the peers file of charlie, which does not list the same replicas as yours\n"), done
-        assert re.search("^  charlie +up .* 0  its peers file differs$", mesh.zmqnet("status", "-n", "alpha").out, re.M)
+        assert done.out.endswith(
+            "\nfix first: the peers file of charlie, which does not list the same replicas as yours\n"
+        ), done
+        assert re.search(
+            "^  charlie +up .* 0  its peers file differs$",
+            mesh.zmqnet("status", "-n", "alpha").out,
+            re.M,
+        )
 
 
 def test_replica_that_moved_to_another_port():
@@ -192,14 +229,21 @@ def test_replica_that_moved_to_another_port():
         old_path, mesh.path = mesh.path, mesh.dir / "moved.json"
         mesh.path.write_text(peers_text(mesh.port))
         mesh.start("charlie")
-        wait_until(lambda: all(mesh.peer(name, "charlie")["config_differs"] for name in ("alpha", "bravo")), 5,
-                   "alpha and bravo notice the other peers file")
+        wait_until(
+            lambda: all(
+                mesh.peer(name, "charlie")["config_differs"] for name in ("alpha", "bravo")
+            ),
+            5,
+            "alpha and bravo notice the other peers file",
+        )
         with_old_file = run(env.ZMQNET, "-p", old_path, "status")
         assert "\nfix first: charlie: its peers file differs. " in with_old_file.out, with_old_file
         one = mesh.zmqnet("status", "-n", "alpha")
         assert f"connection refused, 127.0.0.1:{old}" in one.out, one
         everything = mesh.zmqnet("status")
-        assert f"cannot reach charlie (connection refused, 127.0.0.1:{old})" in everything.out, everything
+        assert (
+            f"cannot reach charlie (connection refused, 127.0.0.1:{old})" in everything.out
+        ), everything
         sent = mesh.zmqnet("send", "-n", "alpha", "hello")
         assert "connection refused" in sent.out and "connection refused" in sent.err, sent
         for done in (one, everything, sent):
@@ -216,6 +260,7 @@ def test_stopped_replica_is_unknown():
             done = mesh.zmqnet("status")
             assert done.code == 3, done
             return re.search("^charlie +unknown +connection timed out, ", done.out, re.M) and done
+
         done = wait_until(seen, 10, "charlie is unknown")
         one = mesh.zmqnet("status", "-n", "charlie")
         mesh.resume("charlie")

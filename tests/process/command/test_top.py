@@ -32,6 +32,7 @@ def test_rates_of_all():
         def is_busy():
             mesh.send("hello", via="bravo")
             return any(sample["replicas"][1]["calls_per_s"] for sample in samples(top))
+
         wait_until(is_busy, 10, "bravo has calls")
         assert all(not sample["replicas"][0]["calls_per_s"] for sample in samples(top))
 
@@ -39,7 +40,12 @@ def test_rates_of_all():
 
         def knows():
             alpha, _, charlie = samples(top)[-1]["replicas"]
-            return (charlie["state"], charlie.get("cause"), alpha["sees"]) == ("down", "connection refused", 2)
+            return (charlie["state"], charlie.get("cause"), alpha["sees"]) == (
+                "down",
+                "connection refused",
+                2,
+            )
+
         wait_until(knows, 10, "charlie is down")
         end(top, signal.SIGINT)
 
@@ -50,9 +56,14 @@ def test_rates_of_one():
 
         def is_busy():
             mesh.send("hello", via="alpha")
-            return any(row["answers_per_s"] for sample in samples(top) for row in sample["peers"][:1])
+            return any(
+                row["answers_per_s"] for sample in samples(top) for row in sample["peers"][:1]
+            )
+
         wait_until(is_busy, 10, "bravo answers alpha")
-        rows = [sample["peers"] for sample in samples(top) if sample["peers"]]  # none: a late answer
+        rows = [
+            sample["peers"] for sample in samples(top) if sample["peers"]
+        ]  # none: a late answer
         assert all([row["name"] for row in peers] == ["bravo", "charlie"] for peers in rows)
         end(top, signal.SIGTERM)
 
@@ -68,11 +79,28 @@ def test_terminal():
         def page_with_rates():
             nonlocal shown
             shown += os.read(ours, 65536).decode()
-            last = shown.rpartition("\033[J")[0].rpartition("\033[H")[2].replace("\033[K", "").split("\r\n")
+            last = (
+                shown.rpartition("\033[J")[0]
+                .rpartition("\033[H")[2]
+                .replace("\033[K", "")
+                .split("\r\n")
+            )
             return last if last[1:] and last[1].split()[:4] == ["alpha", "up", "3/3", "0"] else None
+
         page = wait_until(page_with_rates, 10, "alpha has rates")
-        assert page[0].split() == ["name", "state", "sees", "calls/s", "answers/s", "failed/s",
-                                   "waiting", "rtt"]
-        assert page[2:] == ["2 more, less busy, not shown", ""]  # and the cursor stands in the fourth line
+        assert page[0].split() == [
+            "name",
+            "state",
+            "sees",
+            "calls/s",
+            "answers/s",
+            "failed/s",
+            "waiting",
+            "rtt",
+        ]
+        assert page[2:] == [
+            "2 more, less busy, not shown",
+            "",
+        ]  # and the cursor stands in the fourth line
         end(top, signal.SIGINT)
         os.close(ours)

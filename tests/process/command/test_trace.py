@@ -14,8 +14,10 @@ def trace(mesh, sent):
     assert traced.code == 0 and traced.json["ok"] and traced.json["id"] == sent.json["id"], traced
     times = [step["at_us"] for step in traced.json["steps"]]
     assert times == sorted(times) and times[0] == 0, traced
-    return traced.json, [(step["name"], step["step"], step.get("peer"), step.get("outcome"))
-                         for step in traced.json["steps"]]
+    return traced.json, [
+        (step["name"], step["step"], step.get("peer"), step.get("outcome"))
+        for step in traced.json["steps"]
+    ]
 
 
 def in_order(steps, *expected):
@@ -30,23 +32,40 @@ def test_each_outcome():
         told, steps = trace(mesh, mesh.send("hello"))
         assert told["steps"][0]["from"] == "client"
         for peer in "alpha", "charlie":
-            in_order(steps, ("bravo", "taken", None, None), ("bravo", "outcome", "bravo", "self"),
-                     ("bravo", "sent", peer, None), (peer, "handled", "bravo", None),
-                     ("bravo", "outcome", peer, "acked"), ("bravo", "receipt", None, None))
+            in_order(
+                steps,
+                ("bravo", "taken", None, None),
+                ("bravo", "outcome", "bravo", "self"),
+                ("bravo", "sent", peer, None),
+                (peer, "handled", "bravo", None),
+                ("bravo", "outcome", peer, "acked"),
+                ("bravo", "receipt", None, None),
+            )
 
         told, steps = trace(mesh, mesh.send("refuse 42 not today", "-q", "majority"))
-        in_order(steps, ("bravo", "sent", "charlie", None), ("charlie", "handled", "bravo", None),
-                 ("bravo", "outcome", "charlie", "refused"))
+        in_order(
+            steps,
+            ("bravo", "sent", "charlie", None),
+            ("charlie", "handled", "bravo", None),
+            ("bravo", "outcome", "charlie", "refused"),
+        )
         assert [step["code"] for step in told["steps"] if "code" in step] == [42, 42]
 
         late = mesh.send("hold", "--to", "charlie", "-t", "500ms", "-r", "1")
         assert late.code == 5, late
         told, steps = trace(mesh, late)
-        in_order(steps, ("bravo", "taken", None, None), ("bravo", "sent", "charlie", None),
-                 ("bravo", "outcome", "charlie", "unknown"))
+        in_order(
+            steps,
+            ("bravo", "taken", None, None),
+            ("bravo", "sent", "charlie", None),
+            ("bravo", "outcome", "charlie", "unknown"),
+        )
         mesh.procs["charlie"].write("\n")
-        wait_until(lambda: ("bravo", "late", "charlie", None) in trace(mesh, late)[1], 5,
-                   "the late answer is reported")
+        wait_until(
+            lambda: ("bravo", "late", "charlie", None) in trace(mesh, late)[1],
+            5,
+            "the late answer is reported",
+        )
         mesh.pause("charlie")
         assert trace(mesh, late)[0]["replicas"][2]["state"] != "up"
 
@@ -55,19 +74,30 @@ def test_each_outcome():
         told, steps = trace(mesh, never)
         assert ("bravo", "outcome", "charlie", "never_sent") in steps
         assert ("bravo", "sent", "charlie", None) not in steps
-        assert told["replicas"][2] == {"name": "charlie", "state": "down",
-                                       "cause": "connection refused"}
+        assert told["replicas"][2] == {
+            "name": "charlie",
+            "state": "down",
+            "cause": "connection refused",
+        }
 
         human = mesh.zmqnet("trace", never.json["id"])
-        assert re.search(r"^  [0-9.]+ ms +bravo +charlie: never sent, connection refused",
-                         human.out, re.M), human
+        assert re.search(
+            r"^  [0-9.]+ ms +bravo +charlie: never sent, connection refused", human.out, re.M
+        ), human
         assert re.search(r"^alpha +remembers the last ", human.out, re.M), human
         assert re.search(r"^charlie +connection refused", human.out, re.M), human
 
         logged = mesh.procs["bravo"].err.matching("delivery.failed")
-        assert len(logged) == 1 and f"id={late.json['id']} peer=charlie outcome=unknown cause=" in logged[0], logged
+        assert (
+            len(logged) == 1
+            and f"id={late.json['id']} peer=charlie outcome=unknown cause=" in logged[0]
+        ), logged
         mesh.start("charlie")
-        wait_until(lambda: mesh.procs["bravo"].err.matching("peer.up peer=charlie failed=1"), 5, "the number of failures")
+        wait_until(
+            lambda: mesh.procs["bravo"].err.matching("peer.up peer=charlie failed=1"),
+            5,
+            "the number of failures",
+        )
 
 
 def test_a_message_in_flight():
@@ -75,9 +105,14 @@ def test_a_message_in_flight():
         held = mesh.spawn_zmqnet("send", "-n", "bravo", "hold", "--json")
         line = wait_until(lambda: mesh.procs["charlie"].out.matching("^deliver "), 5, "it is held")
         traced = mesh.zmqnet("trace", "--json", line[0].split(" ")[2])
-        open_steps = [(step["name"], step["step"], step.get("peer")) for step in traced.json["steps"]]
-        for step in ("charlie", "running", None), ("bravo", "unanswered", "charlie"), \
-                    ("bravo", "open", None):
+        open_steps = [
+            (step["name"], step["step"], step.get("peer")) for step in traced.json["steps"]
+        ]
+        for step in (
+            ("charlie", "running", None),
+            ("bravo", "unanswered", "charlie"),
+            ("bravo", "open", None),
+        ):
             assert step in open_steps, traced
         mesh.procs["charlie"].write("\n")
         assert held.wait() == 0
@@ -99,7 +134,9 @@ def test_nothing_to_report():
 def test_only_operators_trace():
     with Mesh(2, run=0, keyed=True) as mesh:
         key = mesh.zmqnet("keys", "new", "web", "--json").json["key"]
-        mesh.edit_peers(lambda file: file["clients"].append({"name": "web", "key": key, "may": "send"}))
+        mesh.edit_peers(
+            lambda file: file["clients"].append({"name": "web", "key": key, "may": "send"})
+        )
         mesh.start(*mesh.names)
         mesh.linked()
         sent = mesh.send("hello", "--key", mesh.key_of("web"))

@@ -46,14 +46,20 @@ def test_prefix():
         up = start_up(mesh)
         assert mesh.send("hello").code == 0
         for name in mesh.names:
-            wait_until(lambda: up.out.matching(prefixed(name, "deliver bravo .* hello$")), 5,
-                       f"{name} delivers")
+            wait_until(
+                lambda: up.out.matching(prefixed(name, "deliver bravo .* hello$")),
+                5,
+                f"{name} delivers",
+            )
         up.signal(signal.SIGTERM)
         assert up.wait() == 0
 
 
-@pytest.mark.parametrize("send, number", [(os.kill, signal.SIGINT), (os.kill, signal.SIGTERM), (os.killpg, signal.SIGINT)],
-                         ids=["SIGINT", "SIGTERM", "Ctrl-C of a terminal"])
+@pytest.mark.parametrize(
+    "send, number",
+    [(os.kill, signal.SIGINT), (os.kill, signal.SIGTERM), (os.killpg, signal.SIGINT)],
+    ids=["SIGINT", "SIGTERM", "Ctrl-C of a terminal"],
+)
 def test_signal_stops_all(send, number):
     with Mesh(run=0) as mesh:
         up = start_up(mesh)
@@ -76,8 +82,11 @@ def test_killed_child_is_reported():
     with Mesh(run=0) as mesh:
         up = start_up(mesh)
         os.kill(child_of(up, "charlie"), signal.SIGKILL)
-        wait_until(lambda: up.err.matching("^zmqnet: charlie was killed by signal 9$"), 5,
-                   "the death of charlie is reported")
+        wait_until(
+            lambda: up.err.matching("^zmqnet: charlie was killed by signal 9$"),
+            5,
+            "the death of charlie is reported",
+        )
         sent = mesh.send("hello", "-q", "majority")
         assert sent.code == 0, sent
         assert len(children(up.pid)) == 2
@@ -89,8 +98,11 @@ def test_restart():
     with Mesh(run=0) as mesh:
         up = start_up(mesh, "--restart")
         os.kill(child_of(up, "charlie"), signal.SIGKILL)
-        wait_until(lambda: len(up.out.matching(prefixed("charlie", "ready "))) == 2, 5,
-                   "charlie is ready again")
+        wait_until(
+            lambda: len(up.out.matching(prefixed("charlie", "ready "))) == 2,
+            5,
+            "charlie is ready again",
+        )
         mesh.wait_up("alpha", mesh.names)
         mesh.wait_up("bravo", mesh.names)
         assert mesh.send("hello").code == 0
@@ -113,7 +125,11 @@ def test_port_taken():
     with Mesh(run=0) as mesh:
         mesh.start("charlie")
         up = mesh.spawn_zmqnet("up")
-        wait_until(lambda: up.err.matching(prefixed("charlie", ".* already in use")), 5, "the port is taken")
+        wait_until(
+            lambda: up.err.matching(prefixed("charlie", ".* already in use")),
+            5,
+            "the port is taken",
+        )
         wait_until(lambda: up.err.matching("^zmqnet: charlie exited with code 1$"), 5, "its end")
         mesh.wait_up("alpha", mesh.names)
         up.signal(signal.SIGTERM)
@@ -144,7 +160,9 @@ def test_child_that_exited_by_itself_is_a_failure():
     with Mesh(run=0) as mesh:
         up = start_up(mesh)
         os.kill(child_of(up, "charlie"), signal.SIGKILL)
-        wait_until(lambda: up.err.matching("^zmqnet: 2/3 replicas are running$"), 5, "it is reported")
+        wait_until(
+            lambda: up.err.matching("^zmqnet: 2/3 replicas are running$"), 5, "it is reported"
+        )
         up.signal(signal.SIGTERM)
         assert up.wait() == 1
 
@@ -222,7 +240,9 @@ def test_restart_says_when_all_run_again():
         up = start_up(mesh, "--restart")
         os.kill(child_of(up, "charlie"), signal.SIGKILL)
         wait_until(lambda: up.err.matching("2/3 replicas are running"), 5, "the death is reported")
-        wait_until(lambda: len(up.err.matching("3/3 replicas ready")) == 2, 5, "and that it is over")
+        wait_until(
+            lambda: len(up.err.matching("3/3 replicas ready")) == 2, 5, "and that it is over"
+        )
         up.signal(signal.SIGTERM)
         assert up.wait() == 0
 
@@ -252,7 +272,9 @@ def test_wrong_use_is_not_restarted():
         up = start_up(mesh, "--restart")
         mesh.path.write_text("{}")
         os.kill(child_of(up, "charlie"), signal.SIGKILL)
-        wait_until(lambda: up.err.matching("^zmqnet: charlie exited with code 2$"), 5, "it is reported")
+        wait_until(
+            lambda: up.err.matching("^zmqnet: charlie exited with code 2$"), 5, "it is reported"
+        )
         assert len(children(up.pid)) == 2
         up.signal(signal.SIGTERM)
         assert up.wait() == 1

@@ -49,20 +49,45 @@ def test_inspect():
         assert done.code == 0 and contents(log.dir / "alpha") == before
         assert list(summary) == "v ok kind logs files".split()
         [summary] = summary["logs"]
-        assert list(summary) == "replica log_id name ancestors members program version term snapshot_index first_index last_index storage_id".split()
+        assert (
+            list(summary)
+            == "replica log_id name ancestors members program version term snapshot_index first_index last_index storage_id".split()
+        )
         assert summary["members"] == entries[0]["members"] == [{"name": "alpha", "role": "member"}]
-        assert (summary["first_index"], summary["last_index"], summary["term"]) == (1, entries[-1]["index"], entries[-1]["term"])
+        assert (summary["first_index"], summary["last_index"], summary["term"]) == (
+            1,
+            entries[-1]["index"],
+            entries[-1]["term"],
+        )
         entry = entries[last["index"] - 1]
         assert (entry["id"], entry["message"]) == (last["id"], long)
-        assert long.replace("\n", "\\n") in log.zmqnet("inspect", "--entries", "1..99", "alpha/wal-1").out
+        assert (
+            long.replace("\n", "\\n")
+            in log.zmqnet("inspect", "--entries", "1..99", "alpha/wal-1").out
+        )
         backup = log.zmqnet("inspect", "--json", "copy").json
-        assert (backup["kind"], backup["logs"][0]["log_id"], backup["logs"][0]["last_index"]) == ("backup", summary["log_id"], summary["snapshot_index"])
+        assert (backup["kind"], backup["logs"][0]["log_id"], backup["logs"][0]["last_index"]) == (
+            "backup",
+            summary["log_id"],
+            summary["snapshot_index"],
+        )
 
         flip(log.dir / "alpha" / "wal-1", before["wal-1"].index(b"xxxx"))
         assert verdicts(log, "alpha").items() >= {("MANIFEST", "valid"), ("wal-1", "corrupt")}
         done = log.zmqnet("inspect", "--entries", "1..99", "alpha")
-        assert done.code == 1 and " one\n" in done.out and " three\n" in done.out and "xxxx" not in done.out, done
-        for args in ["nothing"], ["."], ["/dev/null"], ["alpha", "--entries", "3..2"], ["alpha", "--entries=1..-1"]:
+        assert (
+            done.code == 1
+            and " one\n" in done.out
+            and " three\n" in done.out
+            and "xxxx" not in done.out
+        ), done
+        for args in (
+            ["nothing"],
+            ["."],
+            ["/dev/null"],
+            ["alpha", "--entries", "3..2"],
+            ["alpha", "--entries=1..-1"],
+        ):
             assert log.zmqnet("inspect", *args).code == 2, args
 
 
@@ -77,7 +102,9 @@ def test_the_only_member_changes_nothing():
         segment.write_bytes(bytes(segment.stat().st_size))
         before = contents(log.dir / "alpha")
         done = log.zmqnet("serve", "-n", "alpha", "--data", "alpha")
-        assert done.code == 2 and "wal-1 is corrupt" in done.err and "keep this directory" in done.err, done
+        assert (
+            done.code == 2 and "wal-1 is corrupt" in done.err and "keep this directory" in done.err
+        ), done
         assert contents(log.dir / "alpha") == before
 
 
@@ -114,7 +141,9 @@ def test_quarantine_gives_way_on_a_full_disk():
             log.begin("bravo")
         for name in log.names:
             log.kill(name)
-        (disk / "wal.new").unlink(missing_ok=True)  # or the start would, and have room for a segment
+        (disk / "wal.new").unlink(
+            missing_ok=True
+        )  # or the start would, and have room for a segment
         flip(disk / "wal-1", FIRST_RECORD)
         with full(disk):
             log.begin("alpha", "bravo")
@@ -138,7 +167,7 @@ def test_scrubbing_repairs_every_file_of_every_replica():
         log.wait_complete()
         assert log.zmqnet("backup", "-n", "alpha", "copy").code == 0
         index = log.append("two").json["index"]
-        snapshot, = (log.dir / "alpha").glob("raft/snapshot-*")
+        (snapshot,) = (log.dir / "alpha").glob("raft/snapshot-*")
         flip(snapshot, 100)
         flip(log.dir / "alpha" / "MANIFEST", 100)
         flip(log.dir / "alpha" / "raft/METADATA", 100)
@@ -169,14 +198,22 @@ def test_a_former_member_gets_rid_of_a_corrupt_segment(found_by):
         log.edit_peers(lambda file: file["replicas"][2].update(log="none"))
         for name in "alpha", "bravo":
             assert log.zmqnet("reload", "-n", name).code == 0
-        wait_until(lambda: log.member("alpha", of="charlie")["role"] == "none", 30, "charlie is removed")
+        wait_until(
+            lambda: log.member("alpha", of="charlie")["role"] == "none", 30, "charlie is removed"
+        )
         if found_by == "scrubbing":
             log.begin("charlie")
         flip(log.dir / "charlie" / "wal-1", FIRST_RECORD)
         request_scrub(log, "charlie")
         if found_by == "start":
             log.begin("charlie")
-        says(log, "charlie", "quarantined files are no longer needed" if found_by == "start" else "wal-1 is repaired")
+        says(
+            log,
+            "charlie",
+            "quarantined files are no longer needed"
+            if found_by == "start"
+            else "wal-1 is repaired",
+        )
         log.end("charlie")
         done = log.zmqnet("inspect", "--entries", "1..99", "charlie")
         assert done.code == 0 and (found_by == "start" or " one\n" in done.out), done
@@ -191,7 +228,13 @@ def test_a_leader_verifies_the_snapshot_that_it_sends():
             log.begin("alpha", "bravo")
             assert log.append("two").code == 0
             for name in "alpha", "bravo":
-                wait_until(lambda n=name: log.zmqnet("backup", "--json", "-n", n, "copy").json.get("complete"), 20, "a backup")
+                wait_until(
+                    lambda n=name: log.zmqnet("backup", "--json", "-n", n, "copy").json.get(
+                        "complete"
+                    ),
+                    20,
+                    "a backup",
+                )
         log.finish()
         log.begin("alpha", "bravo")
         for name in "alpha", "bravo":
@@ -210,9 +253,12 @@ def test_a_leader_verifies_the_snapshot_that_it_sends():
 @pytest.mark.slow
 def test_a_snapshot_is_replaced_in_the_middle_of_its_transfer(index):
     with Log() as log:
+
         def start(*names):
             for name in names:
-                log.adopt(name, log.spawn(build.program("slow_log.c"), log.path, name, log.dir / name))
+                log.adopt(
+                    name, log.spawn(build.program("slow_log.c"), log.path, name, log.dir / name)
+                )
                 log.wait_ready(name)
 
         start(*log.names)
@@ -222,13 +268,26 @@ def test_a_snapshot_is_replaced_in_the_middle_of_its_transfer(index):
             start("alpha", "bravo")
             wait_until(lambda: log.append("one").code == 0, 20, "a leader")
             for name in "alpha", "bravo":
-                wait_until(lambda n=name: log.zmqnet("backup", "--json", "-n", n, "copy").json.get("complete"), 20, "a backup")
+                wait_until(
+                    lambda n=name: log.zmqnet("backup", "--json", "-n", n, "copy").json.get(
+                        "complete"
+                    ),
+                    20,
+                    "a backup",
+                )
         if index == "later":
             assert log.append("two").code == 0
         for name in "alpha", "bravo":
-            flip(max((log.dir / name).glob("raft/snapshot-*"), key=lambda path: int(path.name[9:])), 700_000)
+            flip(
+                max((log.dir / name).glob("raft/snapshot-*"), key=lambda path: int(path.name[9:])),
+                700_000,
+            )
         start("charlie")
-        wait_until(lambda: list((log.dir / "charlie").glob("raft/snapshot-*")), 20, "charlie has a snapshot")
+        wait_until(
+            lambda: list((log.dir / "charlie").glob("raft/snapshot-*")),
+            20,
+            "charlie has a snapshot",
+        )
         log.wait_complete()
 
 
@@ -242,12 +301,14 @@ def test_a_replica_without_a_log_scrubs_too():
         assert log.append("one").code == 0 and log.zmqnet("backup", "-n", "alpha", "copy").code == 0
         log.kill("alpha")
         log.begin("bravo", args=("--restore", log.dir / "copy"))
-        snapshot, = (log.dir / "bravo").glob("raft/snapshot-*")
+        (snapshot,) = (log.dir / "bravo").glob("raft/snapshot-*")
         flip(snapshot, 100)
         flip(log.dir / "bravo" / "MANIFEST", 100)
         request_scrub(log, "bravo")
         says(log, "bravo", f"{snapshot.name} is corrupt.*restart the replica")
-        wait_until(lambda: verdicts(log, "bravo")["MANIFEST"] == "valid", 30, "the manifest is repaired")
+        wait_until(
+            lambda: verdicts(log, "bravo")["MANIFEST"] == "valid", 30, "the manifest is repaired"
+        )
         log.kill("bravo")
         log.begin("bravo")
         assert verdicts(log, "bravo") == {"MANIFEST": "valid", "raft/METADATA": "valid"}
@@ -262,4 +323,5 @@ def test_a_requested_scrub_of_sound_files_says_when_it_is_done():
         def is_done():
             request_scrub(log, "alpha")
             return log.procs["alpha"].err.matching(r" log.scrubbed took_ms=\d+")
+
         wait_until(is_done, 120, "the end of a pass")

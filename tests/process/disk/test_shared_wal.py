@@ -39,10 +39,21 @@ def begin(log):
 def test_the_logs_share_a_wal_and_inspect_tells_them_apart():
     with Tally(1) as log:
         begin(log)
-        assert sorted(contents(log.dir / "alpha")) == ["MANIFEST", "lock", "raft-../METADATA", "raft-users/METADATA", "wal-1"]
+        assert sorted(contents(log.dir / "alpha")) == [
+            "MANIFEST",
+            "lock",
+            "raft-../METADATA",
+            "raft-users/METADATA",
+            "wal-1",
+        ]
         found = log.zmqnet("inspect", "--json", "alpha").json
-        assert found["ok"] and [(each["name"], each["last_index"]) for each in found["logs"]] == [("users", 3), ("..", 4)]
-        assert {"name": "wal-1", "verdict": "valid", "detail": "records of 2 logs"} in found["files"]
+        assert found["ok"] and [(each["name"], each["last_index"]) for each in found["logs"]] == [
+            ("users", 3),
+            ("..", 4),
+        ]
+        assert {"name": "wal-1", "verdict": "valid", "detail": "records of 2 logs"} in found[
+            "files"
+        ]
         one = log.zmqnet("inspect", "--entries", "1..9", "alpha/raft-users")
         assert one.code == 0 and one.out.count(" one\n") == 1 and "raft-.." not in one.out, one
         assert log.zmqnet("inspect", "--entries", "1..9", "alpha").out.count("\nusers  ") == 3
@@ -56,12 +67,18 @@ def test_a_removal_is_reported_and_so_is_a_mistyped_one():
         begin(log)
         before = contents(log.dir / "alpha")
         mistyped = log.zmqnet("remove", "alpha", "--log-name", "user")
-        assert mistyped.code == 0 and "nothing was removed" in mistyped.out and "It contains: users,.." in mistyped.out, mistyped
+        assert (
+            mistyped.code == 0
+            and "nothing was removed" in mistyped.out
+            and "It contains: users,.." in mistyped.out
+        ), mistyped
         unnamed = log.zmqnet("remove", "alpha")
         assert unnamed.code == 2 and "--log-name" in unnamed.err, unnamed
         assert sorted(contents(log.dir / "alpha")) == sorted(before)
         done = log.zmqnet("remove", "alpha", "--log-name", "..")
-        assert done.code == 0 and 'removed the log ".."' in done.out and "alpha/removed-" in done.out, done
+        assert (
+            done.code == 0 and 'removed the log ".."' in done.out and "alpha/removed-" in done.out
+        ), done
         assert log.zmqnet("remove", "alpha", "--log-name", "..", "--json").json["removed"] is False
         log.run("alpha", **BOTH)
         says(log, "alpha", r"alpha/raft-\.\.: a new log begins, because the subdirectories")
@@ -76,10 +93,26 @@ def test_a_log_that_is_not_opened_keeps_its_data_and_holds_up_nothing():
     with Tally(1) as log:
         begin(log)
         log.run("alpha", **FIRST)
-        says(log, "alpha", r'the log "\.\." is not open.* misspells .* `zmqnet remove \S+ --log-name \.\.`')
+        says(
+            log,
+            "alpha",
+            r'the log "\.\." is not open.* misspells .* `zmqnet remove \S+ --log-name \.\.`',
+        )
         for _ in range(5):
             for _ in range(20):
-                assert log.zmqnet("send", "--ordered", "--log-name", "users", "-t", "20s", "-", stdin=b"x" * 1_000_000).code == 0
+                assert (
+                    log.zmqnet(
+                        "send",
+                        "--ordered",
+                        "--log-name",
+                        "users",
+                        "-t",
+                        "20s",
+                        "-",
+                        stdin=b"x" * 1_000_000,
+                    ).code
+                    == 0
+                )
             append(log, "users", "snapshot")
         wait_until(lambda: not (log.dir / "alpha/wal-1").exists(), 60, "the first segment is gone")
         assert (log.dir / "alpha/raft-../moved-1").stat().st_size == 8192
@@ -137,7 +170,12 @@ def test_wait_names_the_log_that_cannot_spare_a_member():
         begin(log)
         log.run("alpha", "charlie", **BOTH)
         log.run("bravo", **FIRST)
-        wait_until(lambda: "log .. cannot yet tolerate the loss of a member: 2 of 3" in log.zmqnet("wait", "-t", "1s").err, 60, "wait names the log")
+        wait_until(
+            lambda: "log .. cannot yet tolerate the loss of a member: 2 of 3"
+            in log.zmqnet("wait", "-t", "1s").err,
+            60,
+            "wait names the log",
+        )
 
 
 @pytest.mark.slow
@@ -155,7 +193,11 @@ def test_a_lost_subdirectory_comes_back_from_the_others():
 
 @pytest.mark.slow
 @pytest.mark.limit(90)
-@pytest.mark.parametrize("lose", [shutil.rmtree, lambda path: path.rename(path.parent.parent / "away")], ids=["deleted", "renamed"])
+@pytest.mark.parametrize(
+    "lose",
+    [shutil.rmtree, lambda path: path.rename(path.parent.parent / "away")],
+    ids=["deleted", "renamed"],
+)
 def test_a_running_replica_makes_a_lost_subdirectory_again(lose):
     with Tally(1) as log:
         begin(log)
@@ -184,7 +226,11 @@ def test_a_removal_refuses_a_running_replica_and_a_wrong_path():
         begin(log)
         log.run("alpha", **BOTH)
         assert count(log, "users") == 1
-        for path, why in ("alpha", "another process is using"), ("nowhere", "not a data directory"), (".", "not a data directory"):
+        for path, why in (
+            ("alpha", "another process is using"),
+            ("nowhere", "not a data directory"),
+            (".", "not a data directory"),
+        ):
             refused = log.zmqnet("remove", path, "--log-name", "users")
             assert refused.code == 2 and why in refused.err, refused
         assert (log.dir / "alpha/raft-users").exists() and not (log.dir / "nowhere").exists()

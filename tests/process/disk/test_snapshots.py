@@ -36,10 +36,16 @@ def test_failing_snapshots_show_their_cause_until_one_succeeds():
         assert log.append("snapshot").code == 0
         assert "Is a directory" in log.status_says("snapshots fail at alpha").out
         (log.dir / "alpha" / "raft/snapshot.new").rmdir()
-        wait_until(lambda: log.procs["alpha"].err.matching("killed by signal 9.*OOM killer"), 60, "the event")
+        wait_until(
+            lambda: log.procs["alpha"].err.matching("killed by signal 9.*OOM killer"),
+            60,
+            "the event",
+        )
         log.status_says("the snapshot process was killed by signal 9")
         (log.dir / "alpha.oom").unlink()
-        wait_until(lambda: log.procs["alpha"].err.matching("snapshots can be taken again"), 60, "a retry")
+        wait_until(
+            lambda: log.procs["alpha"].err.matching("snapshots can be taken again"), 60, "a retry"
+        )
         assert has_snapshot(log) and "snapshots fail" not in log.zmqnet("status").out
 
 
@@ -69,7 +75,13 @@ def test_a_failed_backup_of_a_state_on_disk_leaves_no_problem():
         wait_until(proc.out.all, 60, "its start")
         assert log.append("one").code == 0
         assert "cannot be saved" in log.zmqnet("backup", log.dir / "copy").err
-        wait_until(lambda: "snapshots fail" not in log.zmqnet("status").out, 90, "the end of the problem")
+        wait_until(
+            lambda: "snapshots fail" not in log.zmqnet("status").out, 90, "the end of the problem"
+        )
         before = set(log.dir.glob("alpha.log/raft/snapshot-*"))
         assert log.append("snapshot").code == 0
-        wait_until(lambda: set(log.dir.glob("alpha.log/raft/snapshot-*")) - before, 60, "a snapshot without the state")
+        wait_until(
+            lambda: set(log.dir.glob("alpha.log/raft/snapshot-*")) - before,
+            60,
+            "a snapshot without the state",
+        )

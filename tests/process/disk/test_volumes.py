@@ -34,7 +34,9 @@ class Pod(Log):
         super().__init__(1)
         self.dir.chmod(0o755)
         self.prefix = []
-        for file in env.ZMQNET, *(env.BUILD / "src").glob("libzmqnet*.so.?"):  # others may not reach the build
+        for file in env.ZMQNET, *(env.BUILD / "src").glob(
+            "libzmqnet*.so.?"
+        ):  # others may not reach the build
             shutil.copy(file, self.dir)
         self.volume = self.dir / "volume"
         self.data = self.volume / "log"
@@ -43,19 +45,35 @@ class Pod(Log):
         give(self.volume, 0, GROUP, 0o2775)
 
     def command(self, user, *args):
-        return [*self.prefix, "setpriv", f"--reuid={user}", f"--regid={user}", f"--groups={GROUP}", "--pdeathsig=keep",
-                "env", f"LD_LIBRARY_PATH={self.dir}", self.dir / "zmqnet", "-p", self.path, *args]
+        return [
+            *self.prefix,
+            "setpriv",
+            f"--reuid={user}",
+            f"--regid={user}",
+            f"--groups={GROUP}",
+            "--pdeathsig=keep",
+            "env",
+            f"LD_LIBRARY_PATH={self.dir}",
+            self.dir / "zmqnet",
+            "-p",
+            self.path,
+            *args,
+        ]
 
     def works(self, user, *args):
         """Appends an entry, and takes a backup."""
-        self.start("alpha", argv=self.command(user, "serve", "-n", "alpha", "--data", self.data, *args))
+        self.start(
+            "alpha", argv=self.command(user, "serve", "-n", "alpha", "--data", self.data, *args)
+        )
         assert self.append("entry").code == 0
         done = proc.run(*self.command(user, "backup", self.backup))
         assert done.code == 0, done
         assert self.end("alpha") == 0
 
     def refusal(self, user, *args):
-        done = proc.run(*self.command(user, "serve", "-n", "alpha", "--data", self.data, "-u", "1ms", *args))
+        done = proc.run(
+            *self.command(user, "serve", "-n", "alpha", "--data", self.data, "-u", "1ms", *args)
+        )
         assert done.code != 0, done
         return done.err
 
@@ -92,7 +110,9 @@ def test_elsewhere_nothing_is_shared_or_trusted(kind):
     with Pod() as pod:
         give(pod.volume, *NO_VOLUMES[kind])
         pod.works(FIRST)
-        assert modes(pod.backup, *(path for path in pod.data.rglob("*") if path.is_file())) == {0o600}
+        assert modes(pod.backup, *(path for path in pod.data.rglob("*") if path.is_file())) == {
+            0o600
+        }
         assert not (pod.data / "raft").stat().st_mode & 0o077
         assert not pod.data.stat().st_mode & 0o077
 
@@ -121,7 +141,9 @@ def test_a_backup_that_outsiders_can_change_is_refused():
 def test_outsiders_plant_nothing_in_a_mount_point_that_everybody_can_write():
     """What they make there has the group, too."""
     with Pod() as pod:
-        mounted = f"mount -t tmpfs -o mode=2777,gid={GROUP} none {pod.volume} && echo mounted && exec cat"
+        mounted = (
+            f"mount -t tmpfs -o mode=2777,gid={GROUP} none {pod.volume} && echo mounted && exec cat"
+        )
         holder = pod.spawn("unshare", "-m", "sh", "-c", mounted)
         wait_until(lambda: holder.out.matching("mounted"), 10, "the mount")
         pod.prefix = ["nsenter", "-t", holder.pid, "-m"]
@@ -129,8 +151,12 @@ def test_outsiders_plant_nothing_in_a_mount_point_that_everybody_can_write():
         pod.works(SECOND)
 
         planted = pod.volume / "planted"
-        plant = f"umask 007; mkdir {planted}-1 {planted}-2; chmod 6770 {planted}-2; cat <&3 > {planted}"
-        outsider = f"setpriv --reuid=7777 --regid=7777 --clear-groups sh -ec '{plant}' 3< {pod.backup}"
+        plant = (
+            f"umask 007; mkdir {planted}-1 {planted}-2; chmod 6770 {planted}-2; cat <&3 > {planted}"
+        )
+        outsider = (
+            f"setpriv --reuid=7777 --regid=7777 --clear-groups sh -ec '{plant}' 3< {pod.backup}"
+        )
         assert proc.run(*pod.prefix, "sh", "-c", outsider).code == 0
         for pod.data in f"{planted}-1", f"{planted}-2":
             assert "belongs to another user" in pod.refusal(SECOND)
@@ -156,7 +182,13 @@ def test_a_private_directory_stays_private():
 
 
 def test_the_users_of_a_default_acl_get_nothing():
-    entries = (0x01, 7, -1), (0x02, 7, 12345), (0x04, 7, -1), (0x10, 7, -1), (0x20, 0, -1)  # setfacl -d -m u:12345:rwx
+    entries = (
+        (0x01, 7, -1),
+        (0x02, 7, 12345),
+        (0x04, 7, -1),
+        (0x10, 7, -1),
+        (0x20, 0, -1),
+    )  # setfacl -d -m u:12345:rwx
     acl = struct.pack("<I", 2) + b"".join(struct.pack("<HHi", *entry) for entry in entries)
     with Pod() as pod:
         try:

@@ -8,7 +8,10 @@ from support import env
 
 SOURCES = [*env.ROOT.glob("src/**/limits.h"), env.ROOT / "src/disk/files/bootstrap_record.h"]
 LIMITS = "".join(path.read_text() for path in SOURCES)
-HEADER = "".join((env.ROOT / "include" / name).read_text() for name in ("zmqnet.h", "zmqnet_raft.h", "zmqnet_txn.h"))
+HEADER = "".join(
+    (env.ROOT / "include" / name).read_text()
+    for name in ("zmqnet.h", "zmqnet_raft.h", "zmqnet_txn.h")
+)
 PAGE = (env.ROOT / "docs" / "reference" / "limits.md").read_text()
 PROSE = " ".join(PAGE.split())
 TABLES = PAGE.partition("\n## Quotas")[0]
@@ -40,8 +43,7 @@ ROWS = {
     "pending queries of clients": "ZN_QUERY_BYTES_MAX B, ZN_RAFT_CLIENT_APPEND_BYTES B",
     "appends waiting for admission at the leader": "ZN_ADMISSION_ITEMS_MAX, ZN_ADMISSION_BYTES_MAX B",
     "appends of a client in one batch": "ZN_BATCH_APPENDS_MAX, ZN_BATCH_BYTES_MAX B",
-    "blocking queries held by a log, or pending at a calling node":
-        "ZN_HELD_QUERIES_MAX, ZN_HELD_BYTES_MAX B",
+    "blocking queries held by a log, or pending at a calling node": "ZN_HELD_QUERIES_MAX, ZN_HELD_BYTES_MAX B",
     "calls in flight from a stateless replica to the members": "ZN_FORWARDED_MAX, ZN_FORWARDED_BYTES_MAX B",
     "owners that take turns in one queue": "ZN_FAIR_OWNERS_MAX",
     "revoked keys that a replica remembers": "ZN_REVOKED_KEYS_MAX",
@@ -76,8 +78,7 @@ ROWS = {
     "shards that load a snapshot at a time": "ZN_SHARD_LOADS_MAX",
     "shards waiting for a `fork()`, or being saved by a child process": "ZN_FORK_SHARDS_MAX",
     "results in the client sessions of one shard": "ZN_SHARD_ANSWERS_MAX, ZN_SHARD_ANSWER_BYTES_MAX B",
-    "results in the client sessions of all shards of a log":
-        "ZN_SHARDS_ANSWERS_MAX, ZN_SHARDS_ANSWER_BYTES_MAX B",
+    "results in the client sessions of all shards of a log": "ZN_SHARDS_ANSWERS_MAX, ZN_SHARDS_ANSWER_BYTES_MAX B",
     "blocking queries held by one shard": "ZN_SHARD_HELD_QUERIES_MAX",
     "slots for blocking queries in all shards of a log": "ZN_SHARDS_HELD_QUERIES_MAX",
     "machines removed from the peers file that a sharded log still needs": "ZN_SHARD_UNLISTED_MAX",
@@ -116,13 +117,39 @@ ROWS = {
 }
 
 # Follow from other numbers, or bound no memory that others can make a replica use.
-UNTOLD = {"ZN_GENERATION_MAX", "ZN_RAFT_INDEX_MAX", "ZN_RAFT_START_INDEX_MAX", "ZN_RAFT_TERM_MAX", "ZN_RAFT_MEMBER_ID_MAX",
-          "ZN_ENDPOINT_MAX", "ZN_MESSAGE_HEAD_MAX", "ZN_DELIVERY_HEAD_MAX", "ZN_STATUS_COUNTERS_MAX",
-          "ZN_FDS_MAX", "ZN_SEARCH_MAX", "ZN_JOIN_SEARCH_MAX", "ZN_BUNDLED_BYTES_MAX", "ZN_RING_WRITES_MAX", "ZN_APPLIER_BATCH_ENTRY_NS_MAX",
-          "ZN_EXPECTED_MAX", "ZN_FILES_MAX", "ZN_FLUSH_BYTES_MAX", "ZN_HTTP_EVENTS_MAX",
-          "ZN_HTTP_ARGUMENTS_MAX", "ZN_CHUNK_BYTES_MAX", "ZN_TIMEOUTS_MAX", "ZN_RAFT_PEERS_MAX",
-          "ZN_NAME_LIST_MAX", "ZN_LOG_HINTS_MAX", "ZN_RAFT_CALLS_MAX", "ZN_ADMISSION_PROPOSERS_MAX",
-          "ZN_SNAPSHOTS_IN_USE_MAX", "ZN_LOGSTORE_COMPLETIONS_MAX", "ZN_GROUPS_MAX", "ZN_RAFT_ENTRY_BYTES_MAX"}
+UNTOLD = {
+    "ZN_GENERATION_MAX",
+    "ZN_RAFT_INDEX_MAX",
+    "ZN_RAFT_START_INDEX_MAX",
+    "ZN_RAFT_TERM_MAX",
+    "ZN_RAFT_MEMBER_ID_MAX",
+    "ZN_ENDPOINT_MAX",
+    "ZN_MESSAGE_HEAD_MAX",
+    "ZN_DELIVERY_HEAD_MAX",
+    "ZN_STATUS_COUNTERS_MAX",
+    "ZN_FDS_MAX",
+    "ZN_SEARCH_MAX",
+    "ZN_JOIN_SEARCH_MAX",
+    "ZN_BUNDLED_BYTES_MAX",
+    "ZN_RING_WRITES_MAX",
+    "ZN_APPLIER_BATCH_ENTRY_NS_MAX",
+    "ZN_EXPECTED_MAX",
+    "ZN_FILES_MAX",
+    "ZN_FLUSH_BYTES_MAX",
+    "ZN_HTTP_EVENTS_MAX",
+    "ZN_HTTP_ARGUMENTS_MAX",
+    "ZN_CHUNK_BYTES_MAX",
+    "ZN_TIMEOUTS_MAX",
+    "ZN_RAFT_PEERS_MAX",
+    "ZN_NAME_LIST_MAX",
+    "ZN_LOG_HINTS_MAX",
+    "ZN_RAFT_CALLS_MAX",
+    "ZN_ADMISSION_PROPOSERS_MAX",
+    "ZN_SNAPSHOTS_IN_USE_MAX",
+    "ZN_LOGSTORE_COMPLETIONS_MAX",
+    "ZN_GROUPS_MAX",
+    "ZN_RAFT_ENTRY_BYTES_MAX",
+}
 
 
 def defined():
@@ -153,22 +180,42 @@ def as_documented(spec):
 
 def test_the_table_has_the_numbers_of_the_code():
     table = dict(re.findall(r"^\| (.+?) \| (.*) \|$", TABLES, re.M))
-    told = {what: re.findall(r"\b\d+\b(?: (?:B|KiB|MiB|ms|s)\b)?", rest)
-            for what, rest in table.items() if what != "maximum"}
-    assert told == {what: [as_documented(spec) for spec in specs.split(", ") if spec]
-                    for what, specs in ROWS.items()}
+    told = {
+        what: re.findall(r"\b\d+\b(?: (?:B|KiB|MiB|ms|s)\b)?", rest)
+        for what, rest in table.items()
+        if what != "maximum"
+    }
+    assert told == {
+        what: [as_documented(spec) for spec in specs.split(", ") if spec]
+        for what, specs in ROWS.items()
+    }
 
 
 def test_the_table_lists_every_maximum():
     """Without the maxima of `bench`."""
     known = set(re.findall(r"ZN_\w+_MAX\b", " ".join(ROWS.values()))) | UNTOLD
-    assert {name for name in re.findall(r"^#define (ZN_\w+_MAX)\b", LIMITS, re.M)
-            if not name.startswith("ZN_BENCH_")} == known
+    assert {
+        name
+        for name in re.findall(r"^#define (ZN_\w+_MAX)\b", LIMITS, re.M)
+        if not name.startswith("ZN_BENCH_")
+    } == known
 
 
 def test_the_page_states_the_memory_of_all_tables():
-    once = ("CALL", "SERVED", "COMMAND", "CLIENT", "QUEUED", "RAFT_LOG", "RAFT_CLIENT", "RAFT_ANSWER",
-            "RAFT_APPEND", "ADMISSION", "HELD", "HELD")
+    once = (
+        "CALL",
+        "SERVED",
+        "COMMAND",
+        "CLIENT",
+        "QUEUED",
+        "RAFT_LOG",
+        "RAFT_CLIENT",
+        "RAFT_ANSWER",
+        "RAFT_APPEND",
+        "ADMISSION",
+        "HELD",
+        "HELD",
+    )
     for_each_other = ("QUEUE", "UNSENT", "QUEUE")  # messages, written bytes, messages of the log
     total = sum(number(f"ZN_{table}_BYTES_MAX") for table in once + 2 * for_each_other)
     assert f"all tables full would take {round(total / (1 << 30))} GiB" in PROSE
@@ -180,12 +227,18 @@ def test_the_page_states_the_totals_for_many_shards():
     shards, chunk = number("ZN_SHARDS_MAX"), number("ZN_RAFT_MESSAGE_BYTES_MAX")
     table_mib = int(re.search(r"Excluding the replies, the table uses at most (\d+) MiB", PROSE)[1])
     assert {table: int(mib) << 20 for table, mib in totals.items()} == {
-        "results in client sessions": (table_mib << 20) * number("ZN_SHARDS_ANSWERS_MAX") // number("ZN_RAFT_ANSWERS_MAX"),
+        "results in client sessions": (table_mib << 20)
+        * number("ZN_SHARDS_ANSWERS_MAX")
+        // number("ZN_RAFT_ANSWERS_MAX"),
         "replies in client sessions": number("ZN_SHARDS_ANSWER_BYTES_MAX"),
         "oversized replies": shards * number("ZMQNET_ENTRY_MAX"),
         "blocking queries": number("ZN_HELD_BYTES_MAX"),
         "pending appends and reads of clients": number("ZN_RAFT_CLIENT_BYTES_MAX") * 5 // 4,
-        "all pending appends and reads": (number("ZN_RAFT_APPEND_BYTES_MAX") + number("ZN_RAFT_CLIENT_BYTES_MAX")) * 5 // 4,
+        "all pending appends and reads": (
+            number("ZN_RAFT_APPEND_BYTES_MAX") + number("ZN_RAFT_CLIENT_BYTES_MAX")
+        )
+        * 5
+        // 4,
         "entries in memory": 3 * number("ZN_RAFT_LOG_BYTES_MAX"),
         "checksums of recent entries": shards * 8 * number("ZN_SHARD_CHECKSUMS_KEPT"),
         "snapshot chunks waiting for the disk": number("ZN_UNWRITTEN_BYTES_MAX") + shards * chunk,
@@ -195,15 +248,28 @@ def test_the_page_states_the_totals_for_many_shards():
 
 def test_the_limits_of_services_are_those_of_both_packages():
     def constant(module, name, languages=("python", "node")):
-        paths = {"python": f"python/zmqnet/service/{module}.py", "node": f"node/service/{module}.js"}
+        paths = {
+            "python": f"python/zmqnet/service/{module}.py",
+            "node": f"node/service/{module}.js",
+        }
         sources = [(env.ROOT / "sdk" / paths[language]).read_text() for language in languages]
-        value, = {eval(re.search(rf"\b{name} = ([\d_.< ]+)", source)[1]) for source in sources}  # noqa: S307
+        (value,) = {
+            eval(re.search(rf"\b{name} = ([\d_.< ]+)", source)[1]) for source in sources
+        }  # noqa: S307
         return value
 
-    timer_seconds, = {constant("executor", "TIMER_SECONDS", ["python"]), constant("deadline", "BLOCKING_MS_MAX", ["node"]) / 1000}
-    attempts, = {constant("methods", "ATTEMPTS_MAX", ["python"]), constant("work", "ATTEMPTS_MAX", ["node"])}
+    (timer_seconds,) = {
+        constant("executor", "TIMER_SECONDS", ["python"]),
+        constant("deadline", "BLOCKING_MS_MAX", ["node"]) / 1000,
+    }
+    (attempts,) = {
+        constant("methods", "ATTEMPTS_MAX", ["python"]),
+        constant("work", "ATTEMPTS_MAX", ["node"]),
+    }
     concurrency = constant("methods", "CONCURRENCY_MAX", ["python"])
-    assert f"concurrency: whole(1, {concurrency})" in (env.ROOT / "sdk/node/arguments.js").read_text()
+    assert (
+        f"concurrency: whole(1, {concurrency})" in (env.ROOT / "sdk/node/arguments.js").read_text()
+    )
     section = PAGE.partition("\n## A service in Python or Node.js")[2].partition("\n## ")[0]
     assert re.findall(r"^\| .+? \| (.*\d.*) \| .* \|$", section, re.M) == [
         as_documented("ZMQNET_RECORD_VALUE_MAX B"),
@@ -223,11 +289,15 @@ def test_the_limits_of_services_are_those_of_both_packages():
         f"{constant('idempotency', 'KEYS_MAX'):,}, or {constant('idempotency', 'BYTES_MAX') >> 20} MiB of records",
         f"{constant('definition', 'SCHEMA_BYTES_MAX') >> 10} KiB",
     ]
-    assert f"a warning once it reaches {constant('state', 'LARGE_FIELD_BYTES') >> 10} KiB" in section
+    assert (
+        f"a warning once it reaches {constant('state', 'LARGE_FIELD_BYTES') >> 10} KiB" in section
+    )
 
 
 def test_the_examples_of_the_wire_are_golden_bytes():
-    told = re.findall(r"^[0-9a-f]{40,}$", (env.ROOT / "docs" / "reference" / "wire.md").read_text(), re.M)
+    told = re.findall(
+        r"^[0-9a-f]{40,}$", (env.ROOT / "docs" / "reference" / "wire.md").read_text(), re.M
+    )
     golden = (env.ROOT / "tests/unit/mesh/wire/wire_driver.c").read_text().replace('"\n     "', "")
     assert told and [line for line in told if f'"{line}"' not in golden] == []
 
@@ -238,9 +308,14 @@ def test_the_page_states_the_sizes_for_small_machines():
         UNSENT CLIENT_BUFFERS CLIENT_ALLOWANCES COMMANDS QUEUED_MESSAGES
         HTTP_BODIES""".split()
     rows = re.findall(r"^#define ZN_SIZE_(\w+) ZN_SCALED\((.+), (\d)\)", LIMITS, re.M)
-    scaled = {name: (number("size", {"size": size}) >> 20, int(halvings)) for name, size, halvings in rows
-              if not name.endswith("_CHARGE")}
+    scaled = {
+        name: (number("size", {"size": size}) >> 20, int(halvings))
+        for name, size, halvings in rows
+        if not name.endswith("_CHARGE")
+    }
     assert scaled.keys() == set(in_page_order)
     sizes = [scaled[name] for name in in_page_order]
     section = (env.ROOT / "docs/reference/limits.md").read_text().partition("### Small machines")[2]
-    assert re.findall(r"\| (\d+) MiB \| (\d+) MiB \|", section) == [(str(mib), str(mib >> n)) for mib, n in sizes]
+    assert re.findall(r"\| (\d+) MiB \| (\d+) MiB \|", section) == [
+        (str(mib), str(mib >> n)) for mib, n in sizes
+    ]

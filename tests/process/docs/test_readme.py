@@ -23,7 +23,7 @@ def _path():
 
 def _session(word):
     """The commands of the README's terminal session that has this word, each with its output."""
-    block, = (block for block in re.findall(r"```text\n(.*?)```", README, re.S) if word in block)
+    (block,) = (block for block in re.findall(r"```text\n(.*?)```", README, re.S) if word in block)
     return re.findall(r"^\$ (.*)\n((?:[^$\n].*\n)*)", block, re.M)
 
 
@@ -41,19 +41,23 @@ def _send(mesh, command, shown):
 def test_four_terminals():
     listed = json.loads((env.ROOT / "peers.json").read_text())["replicas"]
     assert json.loads(re.search(r"```json\n(.*?)```", README, re.S)[1]) == {
-        "replicas": [{"name": replica["name"], "address": replica["address"]} for replica in listed]}
+        "replicas": [{"name": replica["name"], "address": replica["address"]} for replica in listed]
+    }
     *serves, send = _session(" serve ")
     with Mesh(run=0, host="localhost") as mesh:
         for name, (command, shown) in zip(mesh.names, serves):
             mesh.procs[name] = mesh.spawn(*shlex.split(command), extra_env=_path())
             mesh.wait_ready(name)
-            assert mesh.procs[name].out.all() == [re.sub(r":\d+", f":{mesh.port[name]}", shown.strip())]
+            assert mesh.procs[name].out.all() == [
+                re.sub(r":\d+", f":{mesh.port[name]}", shown.strip())
+            ]
         mesh.linked()
 
         message_id = _send(mesh, *send)
         for name in mesh.names:
             assert mesh.wait_delivered(name, "this is a test message") == [
-                ("bravo", message_id, "this is a test message")]
+                ("bravo", message_id, "this is a test message")
+            ]
 
 
 def test_receipts_before_and_after_a_kill():
@@ -78,7 +82,10 @@ def test_the_counter_survives_kills():
         return int(replica.out.all()[-1])
 
     def start():
-        replicas = [python.start(mesh, program, ZMQNET_NAME=name, ZMQNET_DATA=f"{name}.data") for name in mesh.names]
+        replicas = [
+            python.start(mesh, program, ZMQNET_NAME=name, ZMQNET_DATA=f"{name}.data")
+            for name in mesh.names
+        ]
         assert mesh.zmqnet("wait", "--log", "-t", "60s").code == 0
         return replicas
 
@@ -98,8 +105,16 @@ def test_the_counter_survives_kills():
 
 def test_peers_path_variable():
     with Mesh() as mesh:
-        sent = run(env.ZMQNET, "send", "-n", "bravo", "--json", "hello", cwd="/",
-                   extra_env={"PEERS_PATH": str(mesh.path)})
+        sent = run(
+            env.ZMQNET,
+            "send",
+            "-n",
+            "bravo",
+            "--json",
+            "hello",
+            cwd="/",
+            extra_env={"PEERS_PATH": str(mesh.path)},
+        )
         assert sent.code == 0, sent
         assert [row["name"] for row in sent.json["peers"]] == ["alpha", "bravo", "charlie"]
 
@@ -112,8 +127,12 @@ def test_peers_file_of_the_working_directory():
 
 def test_an_option_wins_over_its_variable():
     with Mesh() as mesh:
-        by_variable = {"PEERS_PATH": "/nowhere", "ZMQNET_PEERS": str(mesh.path),
-                       "ZMQNET_NAME": "bravo", "ZMQNET_JSON": "1"}
+        by_variable = {
+            "PEERS_PATH": "/nowhere",
+            "ZMQNET_PEERS": str(mesh.path),
+            "ZMQNET_NAME": "bravo",
+            "ZMQNET_JSON": "1",
+        }
         sent = run(env.ZMQNET, "send", "hello", cwd="/", extra_env=by_variable)
         assert (sent.code, sent.json["via"]) == (0, "bravo"), sent
         sent = run(env.ZMQNET, "send", "--name", "alpha", "hello", cwd="/", extra_env=by_variable)
@@ -122,9 +141,11 @@ def test_an_option_wins_over_its_variable():
 
 def test_options_stand_before_or_after_the_verb():
     with Mesh() as mesh:
-        for line in ("-n alpha --json -p peers.json send hello",
-                     "send hello -p peers.json -n alpha --json",
-                     "--peers=peers.json send --name=alpha --json -- hello"):
+        for line in (
+            "-n alpha --json -p peers.json send hello",
+            "send hello -p peers.json -n alpha --json",
+            "--peers=peers.json send --name=alpha --json -- hello",
+        ):
             sent = run(env.ZMQNET, *shlex.split(line), cwd=mesh.dir)
             assert (sent.code, sent.json["via"]) == (0, "alpha"), sent
 
@@ -156,7 +177,11 @@ def test_serve_json():
         out = mesh.procs["alpha"].out
         wait_until(lambda: len(out.all()) == 2, 5, "the deliver line")
         ready, deliver = out.all()
-        assert ready == ('{"v":1,"event":"ready","name":"alpha","endpoint":"%s",'
-                         '"peers":2,"pid":%d}' % (mesh.endpoint("alpha"), mesh.procs["alpha"].pid))
-        assert deliver == ('{"v":1,"event":"deliver","from":"bravo","id":"%s","bytes":22,'
-                           '"message":"this is a test message"}' % sent.json["id"])
+        assert ready == (
+            '{"v":1,"event":"ready","name":"alpha","endpoint":"%s",'
+            '"peers":2,"pid":%d}' % (mesh.endpoint("alpha"), mesh.procs["alpha"].pid)
+        )
+        assert deliver == (
+            '{"v":1,"event":"deliver","from":"bravo","id":"%s","bytes":22,'
+            '"message":"this is a test message"}' % sent.json["id"]
+        )

@@ -38,7 +38,10 @@ def append(mesh, via, line):
 
 def job_terms(procs):
     """The terms in which each replica has run the job."""
-    return {name: {int(term) for term in re.findall(r"in term (\d+)", proc.out.text())} for name, proc in procs.items()}
+    return {
+        name: {int(term) for term in re.findall(r"in term (\d+)", proc.out.text())}
+        for name, proc in procs.items()
+    }
 
 
 @pytest.mark.limit(90)
@@ -54,13 +57,18 @@ def test_lock_outlives_the_leader_and_then_expires():
         assert code == 0
 
         procs[leader].kill()
-        wait_until(lambda: max(set().union(*job_terms(procs).values())) > term, 30, "another one runs the job")
+        wait_until(
+            lambda: max(set().union(*job_terms(procs).values())) > term,
+            30,
+            "another one runs the job",
+        )
         assert append(mesh, other, "acquire lasting 300")[0] == HELD
         assert append(mesh, other, f"work lasting {lasting}") == (0, "1")
 
         def acquire():
             code, token = append(mesh, other, "acquire brief 3600000")
             return code == 0 and token
+
         successor = wait_until(acquire, 30, "the brief lock expires")
         assert [*map(int, successor.split("."))] > [*map(int, brief.split("."))]
         assert append(mesh, other, f"work brief {brief}")[0] == NOT_HELD
@@ -72,10 +80,12 @@ def test_lock_outlives_the_leader_and_then_expires():
 @pytest.mark.limit(90)
 def test_counter_survives_a_crash_of_all_replicas():
     with Mesh(run=0) as mesh:
+
         def start_all():
             procs = [start(mesh, "log-counter", name) for name in mesh.names]
             wait_until(lambda: not tell(procs[0], "").startswith("not read"), 30, "a leader")
             return procs
+
         procs = start_all()
         assert [tell(proc, "5") for proc in procs] == ["5", "10", "15"]
         for refused in ("many", str(2**63 - 1)):
@@ -124,7 +134,9 @@ def _database():
     with Mesh(1, run=0) as mesh:
         proc = start(mesh, "sqlite-replica", "alpha")
         wait_until(lambda: tell(proc, "SELECT 1") == "1", 30, "a leader")
-        assert tell(proc, "CREATE TABLE t (id INTEGER PRIMARY KEY AUTOINCREMENT, word UNIQUE)") == "ok"
+        assert (
+            tell(proc, "CREATE TABLE t (id INTEGER PRIMARY KEY AUTOINCREMENT, word UNIQUE)") == "ok"
+        )
         assert tell(proc, "INSERT INTO t (word) VALUES ('with'), ('select; select')") == "ok"
         yield mesh, proc
 
@@ -134,8 +146,13 @@ def test_sqlite_refuses_hostile_statements(database):
     for sql, why in HOSTILE_SQL.items():
         answer = tell(proc, "; " + sql)  # a line that begins with SELECT would be a local read
         assert re.match(f"refused: .*({why})", answer), sql
-    for sql in ("CREATE TABLE u (log PRIMARY KEY) WITHOUT ROWID", "CREATE INDEX i ON t (lower(word))",
-                "INSERT INTO u SELECT word FROM t WHERE word LIKE 'w%'", "DROP INDEX i", "DROP TABLE t"):
+    for sql in (
+        "CREATE TABLE u (log PRIMARY KEY) WITHOUT ROWID",
+        "CREATE INDEX i ON t (lower(word))",
+        "INSERT INTO u SELECT word FROM t WHERE word LIKE 'w%'",
+        "DROP INDEX i",
+        "DROP TABLE t",
+    ):
         assert tell(proc, sql) == "ok", sql
     assert tell(proc, "SELECT * FROM u") == "with"
 
@@ -147,9 +164,15 @@ def test_sqlite_stops_at_a_local_failure_and_tries_again(database):
     writer = sqlite3.connect(mesh.dir / "alpha" / "state.db", isolation_level=None)
     writer.execute("BEGIN IMMEDIATE")
     assert tell(proc, "INSERT INTO t (word) VALUES ('late')") == "unknown"
-    wait_until(lambda: proc.err.matching("database is locked"), 30, "the replica says why it has stopped")
+    wait_until(
+        lambda: proc.err.matching("database is locked"), 30, "the replica says why it has stopped"
+    )
     writer.close()
     proc.close_stdin()
     assert proc.wait() == 0
     proc = start(mesh, "sqlite-replica", "alpha")
-    wait_until(lambda: tell(proc, "SELECT count(*) FROM t WHERE word = 'late'") == "1", 30, "the entry is applied")
+    wait_until(
+        lambda: tell(proc, "SELECT count(*) FROM t WHERE word = 'late'") == "1",
+        30,
+        "the entry is applied",
+    )

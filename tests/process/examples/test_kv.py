@@ -20,15 +20,19 @@ def test_commands():
         with kv.Client(mesh) as client, kv.Client(mesh, "charlie") as other:
             watcher = mesh.spawn(env.BUILD / "kv-client", mesh.path)
             watcher.write("watch colour\n")
-            for ask, command, answer in ((client, "put colour red", "ok"),
-                                         (other, "get colour", "red"),
-                                         (client, "swap colour blue green", "refused"),
-                                         (other, "swap colour red green", "ok"),
-                                         (client, "get colour", "green"),
-                                         (client, "put colour", "refused")):
+            for ask, command, answer in (
+                (client, "put colour red", "ok"),
+                (other, "get colour", "red"),
+                (client, "swap colour blue green", "refused"),
+                (other, "swap colour red green", "ok"),
+                (client, "get colour", "green"),
+                (client, "put colour", "refused"),
+            ):
                 assert ask.ask(command) == answer, command
             assert client.ask("paint colour").startswith("usage: put NAME VALUE, ")
-            wait_until(lambda: watcher.out.all()[-1:] == ["green"], 10, "the watcher sees the last value")
+            wait_until(
+                lambda: watcher.out.all()[-1:] == ["green"], 10, "the watcher sees the last value"
+            )
             mesh.kill("alpha")
             assert other.ask("get colour") == "green"
             assert client.ask("delete colour") == "ok"
@@ -50,12 +54,16 @@ def test_watch_misses_no_change_or_says_so():
             for value in values:
                 assert client.ask(f"put n {value}") == "ok"
             os.kill(watcher.pid, signal.SIGCONT)
-            wait_until(lambda: watcher.out.all()[-1] == values[-1], 30, "the watcher sees the last value")
+            wait_until(
+                lambda: watcher.out.all()[-1] == values[-1], 30, "the watcher sees the last value"
+            )
 
         few = ["a", "b", "a", "a", "c"]
         put_while_the_watcher_is_paused(few)
         assert watcher.out.all() == ["(none)", *few]
-        put_while_the_watcher_is_paused([str(n) for n in range(1100)])  # more than the history holds
+        put_while_the_watcher_is_paused(
+            [str(n) for n in range(1100)]
+        )  # more than the history holds
         assert watcher.out.all()[-2:] == ["compacted", "1099"]
 
 
@@ -103,13 +111,19 @@ def test_backup():
         shutil.rmtree(mesh.dir / "charlie")
         kv.start(mesh, "alpha", "bravo", restore=[copy])
         kv.start(mesh, "charlie")
-        wait_until(lambda: mesh.procs["alpha"].err.matching("charlie has no backup to restore"), 10, "no backup")
+        wait_until(
+            lambda: mesh.procs["alpha"].err.matching("charlie has no backup to restore"),
+            10,
+            "no backup",
+        )
         mesh.kill("charlie")
         kv.start(mesh, "charlie", restore=[copy])
         wait_until(lambda: client.ask("get colour") == "green", 20, "the new log has the old state")
         assert client.ask("put colour blue") == "ok"
         mesh.kill("alpha")
-        kv.start(mesh, "alpha", restore=[copy])  # as a service does, with the options of its first start
+        kv.start(
+            mesh, "alpha", restore=[copy]
+        )  # as a service does, with the options of its first start
         mesh.kill("bravo")
         assert client.ask("get colour") == "blue"
         kv.start(mesh, "bravo")
@@ -130,8 +144,14 @@ def test_backup_after_a_power_failure():
         kv.start(mesh, *mesh.names)
         for colour in ("red", "green"):  # without a snapshot, and with an older one
             assert client.ask(f"put colour {colour}") == "ok"
-            index = mesh.view("charlie")["logs"][0]["commit_index"]  # the disks of the other two were enough for the "ok"
-            wait_until(lambda: mesh.member("charlie", "charlie")["match_index"] >= index, 20, "it is on charlie's disk")
+            index = mesh.view("charlie")["logs"][0][
+                "commit_index"
+            ]  # the disks of the other two were enough for the "ok"
+            wait_until(
+                lambda: mesh.member("charlie", "charlie")["match_index"] >= index,
+                20,
+                "it is on charlie's disk",
+            )
             for name in mesh.names:
                 mesh.kill(name)
             kv.start(mesh, "charlie")
@@ -154,7 +174,9 @@ def test_serve_refuses_the_state_of_another_program():
         kv.start(mesh, "alpha")
         with kv.Client(mesh) as client:
             assert client.ask("put colour red") == "ok"
-            assert mesh.zmqnet("backup", mesh.dir / "copy").code == 0  # the replica has taken a snapshot
+            assert (
+                mesh.zmqnet("backup", mesh.dir / "copy").code == 0
+            )  # the replica has taken a snapshot
             mesh.kill("alpha")
             refused = mesh.spawn_zmqnet("serve", "-n", "alpha", "--data", mesh.dir / "alpha")
             assert refused.wait() == 2 and "the log belongs to the program kv" in refused.err.text()
@@ -179,11 +201,26 @@ def test_demo_finds_a_lost_write(tmp_path):
     source = (kv_dir / "store.c").read_text()
     line = "set(s, i, name, b);"
     assert source.count(line) == 1
-    (tmp_path / "store.c").write_text(source.replace(line, 'set(s, i, name, strcmp(b, "70") ? b : "69");'))
+    (tmp_path / "store.c").write_text(
+        source.replace(line, 'set(s, i, name, strcmp(b, "70") ? b : "69");')
+    )
     flags = [f"-fsanitize={env.sanitizers()}"] if env.sanitizers() else []
-    subprocess.run(["cc", *flags, f"-I{env.ROOT / 'include'}", f"-I{kv_dir}", tmp_path / "store.c",
-                    kv_dir / "replica.c", "-o", tmp_path / "kv-replica", f"-L{env.BUILD / 'src'}",
-                    f"-Wl,-rpath,{env.BUILD / 'src'}", "-lzmqnet"], check=True)
+    subprocess.run(
+        [
+            "cc",
+            *flags,
+            f"-I{env.ROOT / 'include'}",
+            f"-I{kv_dir}",
+            tmp_path / "store.c",
+            kv_dir / "replica.c",
+            "-o",
+            tmp_path / "kv-replica",
+            f"-L{env.BUILD / 'src'}",
+            f"-Wl,-rpath,{env.BUILD / 'src'}",
+            "-lzmqnet",
+        ],
+        check=True,
+    )
     os.symlink(env.BUILD / "kv-client", tmp_path / "kv-client")
     done = demo(tmp_path)
     assert done.code == 1 and " was 70 and is 69" in done.out, done

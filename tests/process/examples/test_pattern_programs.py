@@ -17,9 +17,27 @@ PROGRAM = env.BUILD / "zmqnet-pattern"
 HEAD = struct.Struct("=QIi6I")  # struct message of examples/patterns/patterns.h, without the text
 FINISHED, ACKS = 4, 5  # fields of an answer
 CLIENT = -1
-KEYS = ["name", "n_clients", "messages", "latency (nsec)", "throughput (msg/sec)", "size", "inflight",
-        "duration_us", "ok", "failed", "p50_us", "p90_us", "p99_us", "p999_us", "max_us", "first_ack_us",
-        "majority_us", "all_us", "cpu_us_per_op"]
+KEYS = [
+    "name",
+    "n_clients",
+    "messages",
+    "latency (nsec)",
+    "throughput (msg/sec)",
+    "size",
+    "inflight",
+    "duration_us",
+    "ok",
+    "failed",
+    "p50_us",
+    "p90_us",
+    "p99_us",
+    "p999_us",
+    "max_us",
+    "first_ack_us",
+    "majority_us",
+    "all_us",
+    "cpu_us_per_op",
+]
 
 each_pattern = pytest.mark.parametrize("pattern", ["reqrep", "router", "pubsub"])
 
@@ -50,10 +68,13 @@ class PatternMesh(Mesh):
         def acked():
             this = f"{text} {next(numbers)}"
             sent = self.send(this, via=via)
-            assert re.fullmatch(rf"{via} \d/{len(self.names)} acked in \d+\.\d ms\n", sent.out), sent
+            assert re.fullmatch(
+                rf"{via} \d/{len(self.names)} acked in \d+\.\d ms\n", sent.out
+            ), sent
             got = int(sent.out.split()[1].split("/")[0])
             assert sent.code == (0 if got == len(self.names) else 4), sent
             return got == acks and this
+
         return wait_until(acked, 10, f"{acks} acks")
 
     def delivered(self, name, text):
@@ -80,6 +101,7 @@ def ask_at_once(mesh, text, clients):
         sockets[name] = context.socket(zmq.REQ)
         sockets[name].rcvtimeo = int(2000 * env.SCALE)
         sockets[name].connect(mesh.endpoint(name))
+
     try:
         for name, client in zip(mesh.names, clients):
             head = HEAD.pack(client, 1, CLIENT, 5000000, 0, 0, 0, 0, 0)
@@ -111,13 +133,16 @@ def test_broadcasts_through_every_replica_at_once(pattern, count):
     again."""
     with PatternMesh(pattern, count) as mesh:
         mesh.start(*mesh.names)
-        assert [proc.out.all()[0] for proc in mesh.procs.values()] == [f"ready {n}" for n in mesh.names]
+        assert [proc.out.all()[0] for proc in mesh.procs.values()] == [
+            f"ready {n}" for n in mesh.names
+        ]
         text = mesh.wait_acked(count, "one")
         rounds = iter(range(1, 10000))
 
         def all_acked():
             clients = range(100 * next(rounds), 1000000)
             return ask_at_once(mesh, f"client {clients[0]}", clients) == [count] * count and clients
+
         clients = wait_until(all_acked, 10, "a round in which every broadcast gets all acks")
         assert ask_at_once(mesh, "repeated", clients) == [count] * count
         mesh.finish()
@@ -177,14 +202,20 @@ def test_usage(tmp_path):
     good, bad = tmp_path / "good.json", tmp_path / "bad.json"
     good.write_text(peers_text({"alpha": 1}))
     bad.write_text('{"replicas": [{"name": "alpha", "address": "localhost:70000"}]}')
-    for args in ([], ["router"], ["router", "-p", good, "serve"], ["zebra", "-p", good, "serve", "-n", "alpha"],
-                 ["router", "-p", good, "dance", "-n", "alpha"], ["router", "-p", good, "send", "-n", "alpha"],
-                 ["router", "-p", good, "send", "-n", "alpha", "x" * 1001],
-                 ["router", "-p", good, "send", "-n", "zebra", "hello"],
-                 ["router", "-p", good, "send", "-n", "alpha", "-t", "soon", "hello"],
-                 ["router", "-p", good, "send", "-n", "alpha", "-r", "0", "hello"],
-                 ["router", "-p", bad, "send", "-n", "alpha", "hello"],
-                 ["router", "-p", tmp_path / "none.json", "send", "-n", "alpha", "hello"]):
+    for args in (
+        [],
+        ["router"],
+        ["router", "-p", good, "serve"],
+        ["zebra", "-p", good, "serve", "-n", "alpha"],
+        ["router", "-p", good, "dance", "-n", "alpha"],
+        ["router", "-p", good, "send", "-n", "alpha"],
+        ["router", "-p", good, "send", "-n", "alpha", "x" * 1001],
+        ["router", "-p", good, "send", "-n", "zebra", "hello"],
+        ["router", "-p", good, "send", "-n", "alpha", "-t", "soon", "hello"],
+        ["router", "-p", good, "send", "-n", "alpha", "-r", "0", "hello"],
+        ["router", "-p", bad, "send", "-n", "alpha", "hello"],
+        ["router", "-p", tmp_path / "none.json", "send", "-n", "alpha", "hello"],
+    ):
         done = run(PROGRAM, *args)
         assert done.code == 2 and done.out == "" and done.err, done
         assert "line -1" not in done.err, done

@@ -24,6 +24,7 @@ def times_delivered(mesh, name, text):
 
 # ---- killed ----
 
+
 def test_killed_while_it_has_the_request():
     """The handler may have run, so the outcome is unknown; the receipt comes at once, not after the
     timeout."""
@@ -33,10 +34,14 @@ def test_killed_while_it_has_the_request():
         mesh.kill("charlie")
         assert send.wait(5) == 4
         assert outcomes(json.loads(send.out.text())) == {
-            "alpha": "self", "bravo": "acked", "charlie": "unknown"}
+            "alpha": "self",
+            "bravo": "acked",
+            "charlie": "unknown",
+        }
 
 
 # ---- stopped ----
+
 
 def test_stopped_peer_delays_nobody_and_runs_once():
     """The stopped replica has a message, and gets another request."""
@@ -81,6 +86,7 @@ def test_silent_peer_is_down_and_comes_back():
 
 # ---- slow ----
 
+
 def test_late_answer():
     """The answer comes after the end of its request, and after the answer to the next request."""
     with Mesh(obedient=["charlie"]) as mesh:
@@ -104,6 +110,7 @@ def test_lost_answer_causes_a_retry():
         def answer_the_second(message):
             seen.append(message.seq)
             return [charlie.reply(message)] if len(seen) == 2 else []
+
         charlie.on_request = answer_the_second
 
         def is_asked_again():
@@ -111,11 +118,13 @@ def test_lost_answer_causes_a_retry():
             seen.clear()
             answer = client.submit("hello", budget_ms=4500)
             return wire.is_complete(answer, mesh.names) and len(seen) == 2 and seen[0] == seen[1]
+
         with mesh.client("alpha") as client:
             wait_until(is_asked_again, 5, "the answer to the second request")
 
 
 # ---- restarted ----
+
 
 def test_peer_restarted_with_the_request_open():
     """A request is pinned to an incarnation, so the new incarnation does not run it. The
@@ -140,22 +149,30 @@ def test_peer_restarted_with_the_request_open():
 # ---- overloaded ----
 
 STALLED_S = 1.1  # ZN_STALLED_US, and a little
-INFLIGHT, QUEUE = 4096, 2048  # messages for a peer: sent, at most, and waiting; src/mesh/core/limits.h
+INFLIGHT, QUEUE = (
+    4096,
+    2048,
+)  # messages for a peer: sent, at most, and waiting; src/mesh/core/limits.h
 
 
 def outcome(answer, name):
-    return next(wire.proto().Outcome.Name(delivery.outcome) for delivery in answer.deliveries if delivery.name == name)
+    return next(
+        wire.proto().Outcome.Name(delivery.outcome)
+        for delivery in answer.deliveries
+        if delivery.name == name
+    )
 
 
 def test_backpressure_of_a_full_queue():
     """One peer makes no progress: requests beyond its queue are refused at once, and other peers
     get theirs. Then the peer goes on, and runs all queued messages once."""
     count = INFLIGHT + QUEUE + 100
-    with Mesh(obedient=["charlie"]) as mesh, \
-            mesh.client("alpha", "dealer") as many:
+    with Mesh(obedient=["charlie"]) as mesh, mesh.client("alpha", "dealer") as many:
         many.send(many.submit_body("hold all", target="charlie", budget_ms=25_000))
         wait_until(lambda: mesh.deliveries("charlie"), 5, "charlie holds the first")
-        holds_for(lambda: len(mesh.running()) == 3, STALLED_S, "until then, requests would wait for room")
+        holds_for(
+            lambda: len(mesh.running()) == 3, STALLED_S, "until then, requests would wait for room"
+        )
         for number in range(1, count):
             many.send(many.submit_body(f"number {number}", target="charlie", budget_ms=25_000))
         wait_until(lambda: mesh.counters("alpha")["requests"] == count, 10, "alpha has them all")
@@ -165,7 +182,7 @@ def test_backpressure_of_a_full_queue():
         refused = take_answers(many, extra)
         assert min(refused) > QUEUE + INFLIGHT / 4
         for answer in refused.values():
-            delivery, = answer.deliveries
+            (delivery,) = answer.deliveries
             assert (delivery.name, wire.cause(delivery)) == ("charlie", "QUEUE_FULL"), answer
             assert outcome(answer, "charlie") == "NEVER_SENT"
 

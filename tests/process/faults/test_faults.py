@@ -13,8 +13,9 @@ def test_coordinator_started_during_retries():
     """The legacy program's promise: if the server comes back during retries, the message is handled."""
     with Mesh(run=0) as mesh:
         mesh.start("alpha", "charlie")
-        send = mesh.spawn_zmqnet("send", "-n", "bravo", "-t", "500ms", "-r", "40", "-q", "1",
-                                 "hello")
+        send = mesh.spawn_zmqnet(
+            "send", "-n", "bravo", "-t", "500ms", "-r", "40", "-q", "1", "hello"
+        )
         holds_for(lambda: send.code is None, 0.7, "send retries")
         mesh.start("bravo")
         assert send.wait(5) == 0
@@ -71,7 +72,7 @@ def test_slow_handler_and_the_next_request():
         with mesh.client("alpha", "dealer") as waiting:
             waiting.send(waiting.submit_body("hold", budget_ms=20_000))
             mesh.wait_delivered("charlie", "hold")
-            delivery, = client.submit("next", target="charlie", budget_ms=2000).deliveries
+            (delivery,) = client.submit("next", target="charlie", budget_ms=2000).deliveries
             assert wire.proto().Outcome.Name(delivery.outcome) == "ACKED"
             assert client.submit("next", target="bravo").code == 0
             assert client.submit("next to most", quorum=2).code == 0

@@ -20,8 +20,20 @@ def test_frozen_file_system():
     with Log() as log, file_system(log.dir) as disk:
         log.begin("alpha", "charlie")
         script = 'exec "$@" > "$0/out" 2> "$0/err"'
-        bravo = log.spawn("sh", "-c", script, disk, env.ZMQNET, "-p", log.path, "serve", "-n", "bravo",
-                          "--data", disk / "data")
+        bravo = log.spawn(
+            "sh",
+            "-c",
+            script,
+            disk,
+            env.ZMQNET,
+            "-p",
+            log.path,
+            "serve",
+            "-n",
+            "bravo",
+            "--data",
+            disk / "data",
+        )
         wait_until(lambda: log.zmqnet("status").code == 0, 20, "all reach each other")
         assert log.append("one").code == 0
         with frozen(disk):
@@ -34,6 +46,7 @@ def test_frozen_file_system():
         def applied():
             lines = (disk / "out").read_text().splitlines()
             return texts([line for line in lines if line.startswith("apply ")])
+
         wait_until(lambda: applied() == ["one", "two", "five"], 20, "bravo applies all")
         bravo.kill()
 
@@ -52,16 +65,36 @@ def test_full_disk():
         with full(disk):
             for entry in entries:
                 assert log.append(entry).code == 0
-            wait_until(lambda: "Free some disk space" in bravo.err.text(), 20, "bravo says why its log waits")
+            wait_until(
+                lambda: "Free some disk space" in bravo.err.text(),
+                20,
+                "bravo says why its log waits",
+            )
             sent = log.zmqnet("send", "-n", "alpha", "hello")
             assert sent.code == 0, sent
-            wait_until(lambda: (status := log.zmqnet("status")).code == 3 and
-                       "disk error: No space left on device" in status.out, 20, "status says why bravo is not ready")
+            wait_until(
+                lambda: (status := log.zmqnet("status")).code == 3
+                and "disk error: No space left on device" in status.out,
+                20,
+                "status says why bravo is not ready",
+            )
             log.kill("charlie")
-            wait_until(lambda: log.append("too much", "-t", "1s").code == 6, 20, "the leader refuses appends")
-            wait_until(lambda: "the disk is nearly full at bravo" in log.zmqnet("status").out, 20, "status says why")
+            wait_until(
+                lambda: log.append("too much", "-t", "1s").code == 6,
+                20,
+                "the leader refuses appends",
+            )
+            wait_until(
+                lambda: "the disk is nearly full at bravo" in log.zmqnet("status").out,
+                20,
+                "status says why",
+            )
             log.begin("charlie")
-        wait_until(lambda: bravo.err.matching("info +log.recovered .*the disk works again"), 20, "good news is no error")
+        wait_until(
+            lambda: bravo.err.matching("info +log.recovered .*the disk works again"),
+            20,
+            "good news is no error",
+        )
         wait_until(lambda: len(log.applied("bravo")) > len(entries), 20, "bravo applies all")
 
 
@@ -123,16 +156,26 @@ def test_leader_with_a_failing_disk(sick):
         log.begin(*log.names)
 
         def leader():
-            seen = [state for replica in log.zmqnet("status", "--json").json["replicas"] for state in replica.get("logs", [])]
+            seen = [
+                state
+                for replica in log.zmqnet("status", "--json").json["replicas"]
+                for state in replica.get("logs", [])
+            ]
             return max(((state["term"], state["leader"]) for state in seen), default=(0, ""))[1]
+
         first = wait_until(leader, 20, "a leader")
 
         def another_leads():
             assert log.append("x" * 100_000).code == 0
             return leader() not in ("", first)
+
         with SICK[sick](disks[first]):
             wait_until(another_leads, 20, "a replica whose disk works leads")
-            wait_until(lambda: " log.disk_error " in log.procs[first].err.text(), 20, f"{first} reports its disk")
+            wait_until(
+                lambda: " log.disk_error " in log.procs[first].err.text(),
+                20,
+                f"{first} reports its disk",
+            )
         for proc in log.procs.values():
             proc.kill()
 
@@ -167,7 +210,9 @@ def test_slow_callback():
             assert sent.code == 0, sent
         assert slow.code == 0
         for name in log.names:
-            wait_until(lambda n=name: log.applied(n) == ["apply slow"] * 2, 20, f"{name} applies both")
+            wait_until(
+                lambda n=name: log.applied(n) == ["apply slow"] * 2, 20, f"{name} applies both"
+            )
 
 
 @pytest.mark.slow
@@ -179,7 +224,13 @@ def test_ready_again_only_when_a_removed_data_dir_is_whole():
         assert log.append("one").code == 0
         shutil.rmtree(log.dir / "alpha")
         assert log.zmqnet("backup", "copy").code != 0
-        wait_until(lambda: log.procs["alpha"].err.matching("owner.*recreate it|alpha: No such.*recreate it"), 60, "it knows")
+        wait_until(
+            lambda: log.procs["alpha"].err.matching(
+                "owner.*recreate it|alpha: No such.*recreate it"
+            ),
+            60,
+            "it knows",
+        )
         assert log.zmqnet("send", "--ordered", "-t", "1s", "two").code != 0
         (log.dir / "alpha").mkdir(0o700)
         log.wait_complete()

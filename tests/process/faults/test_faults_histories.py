@@ -22,8 +22,8 @@ from support.proxied import ProxiedMesh
 from support.survive import FULL
 from support.wait import wait_until
 
-NAMES = 3            # of values, in a history
-OPS = 60             # completed by all clients together in each phase
+NAMES = 3  # of values, in a history
+OPS = 60  # completed by all clients together in each phase
 RESULTS = {"(none)": None, "unknown": UNKNOWN, "": UNKNOWN}  # "": the client has exited
 SAVE_IN = os.environ.get("ZMQNET_HISTORIES")  # a directory, which `make faults` gives to Porcupine
 
@@ -93,10 +93,13 @@ class History:
         for at in self.mesh.names:
             with kv.Client(self.mesh, at) as client:
                 for i in range(NAMES):
-                    wait_until(lambda: self.ask(client, "get", f"h{self.number}.{i}"), 20, f"{at} answers")
+                    wait_until(
+                        lambda: self.ask(client, "get", f"h{self.number}.{i}"), 20, f"{at} answers"
+                    )
 
 
 # ---- faults: each lasts until its effect was seen ----
+
 
 def kill(history, victim):
     history.mesh.kill(victim)
@@ -168,7 +171,9 @@ def full_disk(history, victim):
     pid = history.mesh.procs[victim].pid
     _, hard = resource.prlimit(pid, resource.RLIMIT_FSIZE)
     resource.prlimit(pid, resource.RLIMIT_FSIZE, (0, hard))
-    wait_until(lambda: history.mesh.procs[victim].err.matching(str(history.mesh.dir)), 20, "a complaint")
+    wait_until(
+        lambda: history.mesh.procs[victim].err.matching(str(history.mesh.dir)), 20, "a complaint"
+    )
     history.wait_for_more()
     resource.prlimit(pid, resource.RLIMIT_FSIZE, (hard, hard))
 
@@ -190,12 +195,25 @@ def check(mesh, number, fault):
         linear.save(history.ops, pathlib.Path(SAVE_IN, f"{number}-{fault.__name__}.json"))
     wrong = linear.check(history.ops)
     assert not wrong, f"history {number}: {fault.__name__} {victim}: {wrong}"
-    assert not [line for proc in mesh.procs.values() for line in proc.err.matching("has differed from the state of")]
+    assert not [
+        line
+        for proc in mesh.procs.values()
+        for line in proc.err.matching("has differed from the state of")
+    ]
 
 
 # The short form has the faults that stop or replace a leader.
-CASES = [[(number, random.Random(f"fault {number}").choice(FAULTS)) for number in range(first, first + 10)]
-         for first in range(0, 200, 10)] if FULL else [[(0, kill), (1, partition), (2, kill_all)]]
+CASES = (
+    [
+        [
+            (number, random.Random(f"fault {number}").choice(FAULTS))
+            for number in range(first, first + 10)
+        ]
+        for first in range(0, 200, 10)
+    ]
+    if FULL
+    else [[(0, kill), (1, partition), (2, kill_all)]]
+)
 
 
 @pytest.mark.limit(300 if FULL else 60)
@@ -218,9 +236,16 @@ def test_histories_during_configuration_changes(case):
     """Five replicas get other roles, and a replica is killed, paused or shut down before the change is complete."""
     draw = random.Random(case)
     with Mesh(5, run=0) as mesh:
+
         def give_roles(history, victim):
-            roles = draw.sample(["member"] * 3 + draw.choices(["member", "observer", "none"], k=2), k=5)
-            mesh.edit_peers(lambda file: [replica.update(log=role) for replica, role in zip(file["replicas"], roles)])
+            roles = draw.sample(
+                ["member"] * 3 + draw.choices(["member", "observer", "none"], k=2), k=5
+            )
+            mesh.edit_peers(
+                lambda file: [
+                    replica.update(log=role) for replica, role in zip(file["replicas"], roles)
+                ]
+            )
             wait_until(lambda: mesh.zmqnet("reload").code == 0, 20, "all have the new file")
             draw.choice((kill, kill_all, end, stop))(history, victim)
             done = mesh.zmqnet("wait", "--log", "-t", "60s", seconds=70)

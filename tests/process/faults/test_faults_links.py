@@ -22,18 +22,22 @@ ALL = ("*>charlie", "charlie>*")
 
 def down(mesh, *causes):
     """alpha sees charlie down, for one of these causes if any are given."""
+
     def seen():
         peer = mesh.wire_peer("alpha", "charlie")
         return peer.state == DOWN and (not causes or wire.cause(peer) in causes)
+
     return seen
 
 
 def open_at_alpha(mesh, count):
     """This many requests to charlie are open or queued at alpha, or charlie was too slow even for
     pings."""
+
     def seen():
         peer = mesh.wire_peer("alpha", "charlie")
         return peer.inflight + peer.queue_messages > count or peer.state == DOWN
+
     return seen
 
 
@@ -51,22 +55,29 @@ FAULTS = {
     "slow": ([("*charlie*", "delay", 40, 20)], lambda mesh: open_at_alpha(mesh, 10)),
     "slow drain": ([("*charlie*", "throttle", 1000)], lambda mesh: open_at_alpha(mesh, 20)),
     "half open": ([("*charlie*", "stall")], lambda mesh: down(mesh, *SILENT)),
-    "answers do not come": ([("*>charlie", "stall", "back"), ("charlie>*", "stall", "there")],
-                            lambda mesh: down(mesh, *SILENT)),
+    "answers do not come": (
+        [("*>charlie", "stall", "back"), ("charlie>*", "stall", "there")],
+        lambda mesh: down(mesh, *SILENT),
+    ),
     "cut in mid-message": ([("*charlie*", "cut", 1, 3000)], lambda mesh: connected(mesh, 16)),
-    "refused": ([("*charlie*", "refuse"), ("*charlie*", "reset")],
-                lambda mesh: down(mesh, "REFUSED")),
+    "refused": (
+        [("*charlie*", "refuse"), ("*charlie*", "reset")],
+        lambda mesh: down(mesh, "REFUSED"),
+    ),
     "dropped": ([("*charlie*", "drop"), ("*charlie*", "reset")], down),
-    "no handshake": ([("*charlie*", "hold"), ("*charlie*", "reset")],
-                     lambda mesh: down(mesh, "HANDSHAKE")),
+    "no handshake": (
+        [("*charlie*", "hold"), ("*charlie*", "reset")],
+        lambda mesh: down(mesh, "HANDSHAKE"),
+    ),
     "reset again and again": ([("*charlie*", "reset")] * 6, lambda mesh: connected(mesh, 2)),
     "closed again and again": ([("*charlie*", "close")] * 6, lambda mesh: connected(mesh, 2)),
 }
 
 
 @pytest.mark.limit(90 if FULL else 30)
-@pytest.mark.parametrize("steps, seen",
-                         **cases(FAULTS, ["slow drain", "half open", "cut in mid-message"]))
+@pytest.mark.parametrize(
+    "steps, seen", **cases(FAULTS, ["slow drain", "half open", "cut in mid-message"])
+)
 @pytest.mark.slow
 def test_link_fault(steps, seen):
     @contextlib.contextmanager
@@ -76,6 +87,7 @@ def test_link_fault(steps, seen):
         yield lambda: played.done() and condition()
         for link in mesh.links(*ALL):
             link.heal()
+
     with ProxiedMesh() as mesh:
         survive(mesh, fault)
 
@@ -85,16 +97,20 @@ def test_link_fault(steps, seen):
 def test_one_way_partition():
     """Bytes from charlie to alpha are lost; the way from alpha to charlie is open, and bravo hears
     both."""
+
     @contextlib.contextmanager
     def fault(mesh):
         for link, way in mesh.one_way("charlie", "alpha"):
             link.stall(way)
-        yield lambda: (mesh.wire_peer("alpha", "charlie").state == DOWN
-                       and mesh.wire_peer("charlie", "alpha").state == DOWN)
+        yield lambda: (
+            mesh.wire_peer("alpha", "charlie").state == DOWN
+            and mesh.wire_peer("charlie", "alpha").state == DOWN
+        )
         assert mesh.wire_peer("bravo", "charlie").state in (UP, SUSPECT)
         assert mesh.wire_peer("charlie", "bravo").state in (UP, SUSPECT)
         for link, _ in mesh.one_way("charlie", "alpha"):
             link.heal()
+
     with ProxiedMesh() as mesh:
         survive(mesh, fault)
 
@@ -107,6 +123,7 @@ SILENT_S = 2.0  # 500 ms until charlie is pinged, and three timeouts of 500 ms
 def test_killed_host():
     """kill -9, without FIN, RST or refusal. Two replicas send requests to the dead replica all the
     time, delta never does."""
+
     def kill(mesh):
         for link in mesh.links(*ALL):
             link.stall()
@@ -124,6 +141,7 @@ def test_killed_host():
             link.heal()
             link.reset()
         mesh.start("charlie")
+
     with ProxiedMesh(4) as mesh:
         survive(mesh, fault)
 
@@ -133,8 +151,10 @@ def test_killed_host():
 def test_a_large_message_on_a_slow_link(large):
     """It takes four seconds, and pings or their answers wait behind it for longer than the timeout.
     The connection stays, and the request succeeds."""
-    ends, args, body = {"body": (("alpha", "charlie"), ("--quorum", "all"), b"x" * (10 << 20)),
-                        "reply": (("charlie", "alpha"), ("--to", "charlie"), b"reply %d" % (10 << 20))}[large]
+    ends, args, body = {
+        "body": (("alpha", "charlie"), ("--quorum", "all"), b"x" * (10 << 20)),
+        "reply": (("charlie", "alpha"), ("--to", "charlie"), b"reply %d" % (10 << 20)),
+    }[large]
     with ProxiedMesh(obedient=["charlie"] if large == "reply" else []) as mesh:
         for link, way in mesh.one_way(*ends):
             link.throttle(2_500_000, way)
@@ -148,14 +168,15 @@ def test_a_large_message_on_a_slow_link(large):
 def test_a_proxy_that_takes_a_large_body_at_once():
     """Its client has sent all of it long before the replica has read it, and hears of no answer for five
     seconds. It does not begin again on another connection."""
-    port, = ports.take(1)
+    (port,) = ports.take(1)
     with Mesh(1) as mesh, proxy.Proxy() as between:
         link = between.link("client>alpha", port, mesh.port["alpha"])
         link.throttle(600_000, "there")
         path = mesh.dir / "through_proxy.json"
         path.write_text(peers_text({"alpha": port}))
-        sent = mesh.zmqnet("send", "-p", path, "-n", "alpha", "-t", "20s", "-", stdin=bytes(3 << 20),
-                           seconds=25)
+        sent = mesh.zmqnet(
+            "send", "-p", path, "-n", "alpha", "-t", "20s", "-", stdin=bytes(3 << 20), seconds=25
+        )
         assert sent.code == 0, sent.err
         assert link.passed["there"] < 4 << 20
 
@@ -165,9 +186,12 @@ def test_a_proxy_that_takes_a_large_body_at_once():
 def test_crossed_large_replies_on_slow_links():
     """Two replies each way, of more than a second each. A replica that is busy sending must not
     give up the reply on its way from the other replica."""
+
     def ask(ways):
-        return mesh.send("--to", ways[1], "--timeout", "5s", f"reply {3 << 20}", via=ways[0],
-                         seconds=25).code
+        return mesh.send(
+            "--to", ways[1], "--timeout", "5s", f"reply {3 << 20}", via=ways[0], seconds=25
+        ).code
+
     with ProxiedMesh(obedient=["alpha", "charlie"]) as mesh:
         for link, way in mesh.one_way("charlie", "alpha") + mesh.one_way("alpha", "charlie"):
             link.throttle(2_500_000, way)
@@ -182,12 +206,14 @@ def test_crossed_large_replies_on_slow_links():
 @pytest.mark.slow
 def test_random_faults(seed):
     """Faults of charlie's links, one after the other; seed N always gives the same faults."""
+
     @contextlib.contextmanager
     def fault(mesh):
         links = [name for name in mesh.proxy.links if "charlie" in name]
         played = mesh.proxy.play(proxy.random_faults(seed, links, 60 if FULL else 8))
         yield played.done
         played.result()
+
     with ProxiedMesh() as mesh:
         survive(mesh, fault)
 

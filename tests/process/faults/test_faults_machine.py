@@ -44,8 +44,9 @@ def hogs():
 @contextlib.contextmanager
 def busy(mesh):
     """Load with balanced counters; answers may be late."""
-    with Load(mesh, COORDINATORS, REST_S, timeout_s=4.5, quorum=MAJORITY) as load, \
-            Auditor(mesh, *COORDINATORS):
+    with Load(mesh, COORDINATORS, REST_S, timeout_s=4.5, quorum=MAJORITY) as load, Auditor(
+        mesh, *COORDINATORS
+    ):
         wait_until(lambda: len(load.asked()) > 100, 10, "load")
         yield load
 
@@ -114,8 +115,10 @@ class Turns:
 
     def is_as_fast(self):
         """The lower quartile of the rounds' p99 is compared: other load only adds."""
-        healthy, stopped = (statistics.quantiles([p99(times) for times in column], n=4)[0]
-                            for column in zip(*self.rounds))
+        healthy, stopped = (
+            statistics.quantiles([p99(times) for times in column], n=4)[0]
+            for column in zip(*self.rounds)
+        )
         return stopped <= MORE_AT_MOST * healthy
 
     def until_as_fast(self, take):
@@ -124,8 +127,9 @@ class Turns:
         busy machine they differ: the second of three answers is later than the second of four."""
         end = time.monotonic() + ROUNDS_SECONDS * env.SCALE
         while len(self.rounds) < ROUNDS_LEAST or STRICT and not self.is_as_fast():
-            assert time.monotonic() < end, [[f"{p99(times) * 1000:.2f} ms" for times in both]
-                                            for both in self.rounds]
+            assert time.monotonic() < end, [
+                [f"{p99(times) * 1000:.2f} ms" for times in both] for both in self.rounds
+            ]
             take()
 
 
@@ -134,8 +138,9 @@ class Turns:
 def test_majority_is_as_fast_with_one_of_five_stopped():
     """From the moment of the stop: while the replica still seems up and gets requests, and after it
     is down."""
-    with Mesh(5) as healthy, Mesh(5) as stopped, \
-            healthy.client("bravo") as one, stopped.client("bravo") as other:
+    with Mesh(5) as healthy, Mesh(5) as stopped, healthy.client("bravo") as one, stopped.client(
+        "bravo"
+    ) as other:
         for client in (one, other):
             majority_times(client)
         seems_well, is_down = Turns(one, other), Turns(one, other)

@@ -26,6 +26,7 @@ def always():
 
 # ---- killed, stopped, restarted ----
 
+
 def kill_9(mesh, victim):
     """Down at all others, and within three heartbeats if asked strictly."""
     took = seconds_until_down(mesh, victim, lambda: mesh.kill(victim))
@@ -38,11 +39,13 @@ def kill_9(mesh, victim):
 def test_kill_9(count):
     """Two replicas send requests to the victim all the time, the others never do; all see the
     victim up after its restart."""
+
     @contextlib.contextmanager
     def fault(mesh):
         kill_9(mesh, "charlie")
         yield always
         mesh.start("charlie")
+
     with Mesh(count) as mesh:
         survive(mesh, fault)
 
@@ -63,12 +66,16 @@ def test_stop_and_continue():
     """The replica has requests, and gets more until it is down; later it runs the received ones,
     once. The log shows the moment of being down, because frequent status queries would slow the
     others."""
+
     @contextlib.contextmanager
     def fault(mesh):
         mesh.pause("charlie")
         yield lambda: mesh.procs["alpha"].err.matching("peer.down peer=charlie")
-        wait_until(lambda: mesh.peer("alpha", "charlie")["never_sent"], 5, "a message that is not sent")
+        wait_until(
+            lambda: mesh.peer("alpha", "charlie")["never_sent"], 5, "a message that is not sent"
+        )
         mesh.resume("charlie")
+
     with Mesh() as mesh:
         survive(mesh, fault)
 
@@ -76,6 +83,7 @@ def test_stop_and_continue():
 @pytest.mark.limit(120)
 def test_restart_storm():
     """Killed and started again and again; every second time before the replica was up."""
+
     @contextlib.contextmanager
     def fault(mesh):
         for turn in range(100 if FULL else 4):
@@ -84,11 +92,13 @@ def test_restart_storm():
             if turn % 2:
                 mesh.wait_up("alpha", ["charlie"])
         yield always
+
     with Mesh() as mesh:
         survive(mesh, fault)
 
 
 # ---- limits of resources ----
+
 
 def start_limited(mesh, *limits):
     mesh.adopt("charlie", mesh.spawn_zmqnet("serve", "-n", "charlie", limits=limits))
@@ -99,37 +109,61 @@ def start_limited(mesh, *limits):
 def stays_up(mesh, come):
     """A fault: this many attackers come, and no replica loses charlie. Only on a machine without
     other work is charlie never silent for long."""
+
     @contextlib.contextmanager
     def fault(mesh):
         begin = time.time()
         with come(mesh) as seen:
             yield seen
-        lost = [line for line in logged_since(mesh, begin, "peer.(down|connecting) peer=charlie", COORDINATORS)
-                if STRICT or 'cause="silent"' not in line]
+        lost = [
+            line
+            for line in logged_since(
+                mesh, begin, "peer.(down|connecting) peer=charlie", COORDINATORS
+            )
+            if STRICT or 'cause="silent"' not in line
+        ]
         assert not lost, lost
+
     return fault
 
 
 def elsewhere(come, *limits):
     """The same attackers at the charlie of another mesh: they take as much processor time from all
     replicas."""
+
     @contextlib.contextmanager
     def calm():
         with Mesh(run=0) as other:
             start_limited(other, *limits)
             with come(other):
                 yield
+
     return calm
 
 
 def test_log_on_a_full_disk():
     """Log lines are lost if they cannot be written; the replica works on, when other replicas
     come and go and when attackers are reported."""
+
     def come(mesh):
         return _until(attackers.malformed(mesh.port["charlie"]), 10)
+
     with Mesh(run=2) as mesh:
-        mesh.start("charlie", argv=["sh", "-c", 'exec "$@" 2>/dev/full', "sh", env.ZMQNET, "-p",
-                                    mesh.path, "serve", "-n", "charlie"])
+        mesh.start(
+            "charlie",
+            argv=[
+                "sh",
+                "-c",
+                'exec "$@" 2>/dev/full',
+                "sh",
+                env.ZMQNET,
+                "-p",
+                mesh.path,
+                "serve",
+                "-n",
+                "charlie",
+            ],
+        )
         mesh.lose("alpha")
         mesh.start("alpha")
         mesh.linked()
@@ -139,20 +173,25 @@ def test_log_on_a_full_disk():
 @pytest.mark.slow
 def test_output_on_a_disk_that_fills_up():
     """The replica reports it and goes on; all acked messages have run, even without a deliver line."""
+
     @contextlib.contextmanager
     def fault(mesh):
         charlie = mesh.procs["charlie"]
-        wait_until(lambda: charlie.err.matching("output failed, and will be retried"), 10, "a warning")
+        wait_until(
+            lambda: charlie.err.matching("output failed, and will be retried"), 10, "a warning"
+        )
         mesh.linked()
         assert mesh.end("charlie") == 1
         assert len(charlie.err.matching("^zmqnet: standard output cannot")) == 1, charlie.err.text()
         yield always
         mesh.start("charlie")
+
     with Mesh(run=2) as mesh:
         size = 60 << 10  # largest file size: enough for the ready line, and reached soon after
         script = f'ulimit -f {size // 512}; exec "$@" > charlie.out'
-        mesh.procs["charlie"] = mesh.spawn("sh", "-c", script, "sh", env.ZMQNET, "-p", mesh.path,
-                                           "serve", "-n", "charlie")
+        mesh.procs["charlie"] = mesh.spawn(
+            "sh", "-c", script, "sh", env.ZMQNET, "-p", mesh.path, "serve", "-n", "charlie"
+        )
         mesh.kills["charlie"] = 1000  # nobody reads this file
         mesh.linked("alpha", "bravo")
         survive(mesh, fault)
@@ -167,12 +206,18 @@ def test_memory_limit():
 
     def come(mesh):
         return _until(attackers.large(mesh.port["charlie"]), 10)
+
     with Mesh(run=2) as mesh:
         start_limited(mesh, limit)
         with come(mesh) as enough:
             wait_until(enough, 10, "large messages")
-        survive(mesh, stays_up(mesh, come), counted="memory_full", calm=elsewhere(come, limit),
-                memory_max=100 * MIB)
+        survive(
+            mesh,
+            stays_up(mesh, come),
+            counted="memory_full",
+            calm=elsewhere(come, limit),
+            memory_max=100 * MIB,
+        )
 
 
 def waiting_at(port):
@@ -193,11 +238,17 @@ def test_descriptor_limit():
     def come(mesh):
         charlie, port = mesh.procs["charlie"], mesh.port["charlie"]
         with attackers.crowd(port, 3 * most):
-            yield lambda: (charlie.err.matching("reason=unauthenticated_full") and not waiting_at(port)
-                           and len(os.listdir(f"/proc/{charlie.pid}/fd")) < most)
+            yield lambda: (
+                charlie.err.matching("reason=unauthenticated_full")
+                and not waiting_at(port)
+                and len(os.listdir(f"/proc/{charlie.pid}/fd")) < most
+            )
+
     with Mesh(run=2) as mesh:
         start_limited(mesh, limit)
-        survive(mesh, stays_up(mesh, come), counted="unauthenticated_full", calm=elsewhere(come, limit))
+        survive(
+            mesh, stays_up(mesh, come), counted="unauthenticated_full", calm=elsewhere(come, limit)
+        )
 
 
 @contextlib.contextmanager
@@ -218,17 +269,21 @@ OUTSIDERS = {
 }
 
 
-@pytest.mark.parametrize("come, count, counter",
-                         **cases(OUTSIDERS, ["silent", "flood", "malformed", "huge frames"]))
+@pytest.mark.parametrize(
+    "come, count, counter", **cases(OUTSIDERS, ["silent", "flood", "malformed", "huge frames"])
+)
 @pytest.mark.slow
 def test_unauthenticated_connections(come, count, counter):
     """This many attackers come to charlie's port. charlie counts them, and stays up at the other
     replicas."""
+
     def they(mesh):
         return _until(come(mesh.port["charlie"]), count)
+
     with Mesh() as mesh:
-        survive(mesh, stays_up(mesh, they), counted=counter, calm=elsewhere(they),
-                memory_max=128 * MIB)
+        survive(
+            mesh, stays_up(mesh, they), counted=counter, calm=elsewhere(they), memory_max=128 * MIB
+        )
 
 
 # ---- clients without measure ----
@@ -259,6 +314,7 @@ def test_flood_of_another_client(flood, count):
 
 # ---- set up wrongly ----
 
+
 def another_file(mesh, **moved):
     """The mesh's peers file, but for the ports of these."""
     path = mesh.dir / "another.json"
@@ -268,6 +324,7 @@ def another_file(mesh, **moved):
 
 def test_two_replicas_with_one_name():
     """A second charlie starts elsewhere, again and again: the first one stays, and serves."""
+
     def come(mesh):
         return _seconds(mesh, another_file(mesh, charlie=ports.take(1)[0]))
 
@@ -277,6 +334,7 @@ def test_two_replicas_with_one_name():
             second = mesh.spawn(env.ZMQNET, "-p", path, "serve", "-n", "charlie")
             assert second.wait(5) == 2 and not second.out.matching("^deliver"), second
         yield always
+
     with Mesh() as mesh:
         survive(mesh, stays_up(mesh, come))
 
@@ -307,5 +365,6 @@ def test_wrong_peers_file_on_one():
         mesh.start("charlie")
         mesh.linked()
         assert not any(differing(mesh, name) for name in mesh.names)
+
     with Mesh() as mesh:
         survive(mesh, fault)

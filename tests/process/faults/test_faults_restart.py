@@ -31,9 +31,11 @@ def roll(mesh, callers, start):
 @pytest.mark.slow
 def test_rolling_restart(ordered):
     """ordered: each replica also keeps a replicated log."""
+
     def start(*names):
         for name in names:
             mesh.start(name, args=("--data", mesh.dir / name) if ordered else ())
+
     with Mesh(5, run=0) as mesh:
         start(*mesh.names)
         mesh.linked()
@@ -54,8 +56,10 @@ def test_rolling_upgrade():
         for name in mesh.names:
             mesh.start(name, argv=[old / "build" / "zmqnet", "-p", mesh.path, "serve", "-n", name])
         mesh.linked()
-        callers = [Callers(mesh.spawn, mesh.path, 4),
-                   Callers(mesh.spawn, mesh.path, 4, root=old, build=old / "build")]
+        callers = [
+            Callers(mesh.spawn, mesh.path, 4),
+            Callers(mesh.spawn, mesh.path, 4, root=old, build=old / "build"),
+        ]
         for some in callers:
             some.wait_more(100)
         roll(mesh, callers[0], mesh.start)
@@ -69,11 +73,18 @@ def test_rolling_upgrade_of_a_log():
     """And back: each replica goes on with the data directory that the other version has written, and gets the entries of both."""
     old = earlier.root() / "build" / "zmqnet"
     with Log() as log:
+
         def start(command, *names):
             for name in names:
-                log.adopt(name, log.spawn(command, "-p", log.path, "serve", "-n", name, "--data", log.dir / name))
+                log.adopt(
+                    name,
+                    log.spawn(
+                        command, "-p", log.path, "serve", "-n", name, "--data", log.dir / name
+                    ),
+                )
             for name in names:
                 log.wait_ready(name)
+
         start(old, *log.names)
         sent = []
         for command in (env.ZMQNET, old):
@@ -93,10 +104,13 @@ def test_rolling_upgrade_of_a_log():
 @pytest.mark.parametrize("sort", ["req", "dealer"])
 def test_clients_of_libzmq_are_answered_or_refused(sort):
     """A replica that exits answers the open request, and refuses a new one at once."""
+
     def closing():
         return mesh.peer("bravo", "alpha")["state"] == "closing"
-    with Mesh(3, obedient=("alpha",)) as mesh, mesh.client("alpha", sort) as old, \
-            mesh.client("alpha", sort) as new:
+
+    with Mesh(3, obedient=("alpha",)) as mesh, mesh.client("alpha", sort) as old, mesh.client(
+        "alpha", sort
+    ) as new:
         assert new.submit("before").code == 0
         old.send(old.submit_body("hold to the end", target="alpha"))
         mesh.wait_delivered("alpha", "hold to the end")
@@ -113,20 +127,31 @@ def test_sigterm_under_load():
     """The replica exits with 0 and has delivered all acked messages, and the other two count no
     errors."""
     with Mesh() as mesh:
-        with Load(mesh, mesh.names, quorum=MAJORITY) as load, \
-                Load(mesh, ["bravo"], target="charlie") as straight:
-            wait_until(lambda: min(len(load.asked("charlie")), len(straight.asked())) > 50, 10,
-                       "load")
+        with Load(mesh, mesh.names, quorum=MAJORITY) as load, Load(
+            mesh, ["bravo"], target="charlie"
+        ) as straight:
+            wait_until(
+                lambda: min(len(load.asked("charlie")), len(straight.asked())) > 50, 10, "load"
+            )
             mesh.procs["charlie"].signal(signal.SIGTERM)
             assert mesh.procs["charlie"].wait() == 0
             until = {name: len(load.asked(name)) + 50 for name in ("alpha", "bravo")}
-            wait_until(lambda: all(len(load.asked(name)) > until[name] for name in until), 10,
-                       "load on the two that are left")
+            wait_until(
+                lambda: all(len(load.asked(name)) > until[name] for name in until),
+                10,
+                "load on the two that are left",
+            )
         for name in until:  # at the first try: no client waited for charlie
-            assert not [one for one in load.asked(name) if one.answer is None or one.answer.code != 0], f"by {name}"
+            assert not [
+                one for one in load.asked(name) if one.answer is None or one.answer.code != 0
+            ], f"by {name}"
         told = load.asked("charlie") + straight.asked()
         acked = {one.text for one in told if one.answer and one.answer.code == 0}
         assert len(acked) > 50
-        acked |= {one.text for name in until for one in load.asked(name)
-                  if one.answer.deliveries[2].outcome == wire.proto().ACKED}
+        acked |= {
+            one.text
+            for name in until
+            for one in load.asked(name)
+            if one.answer.deliveries[2].outcome == wire.proto().ACKED
+        }
         assert acked <= {d.text for d in mesh.deliveries("charlie")}

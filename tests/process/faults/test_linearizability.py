@@ -32,8 +32,13 @@ WRONG = {
     "a swap of another value": ["1 2 put a ok", "3 4 swap b c ok"],
     "a value after its end": ["1 2 put a ok", "3 4 delete ok", "5 6 get a"],
     "an unknown write seen too early": ["1 2 get a", "3 inf put a ?"],
-    "an unknown write that happens twice": ["1 inf put a ?", "2 3 get a", "4 5 put b ok", "6 7 get b",
-                                            "8 9 get a"],
+    "an unknown write that happens twice": [
+        "1 inf put a ?",
+        "2 3 get a",
+        "4 5 put b ok",
+        "6 7 get b",
+        "8 9 get a",
+    ],
 }
 
 RIGHT = {
@@ -41,8 +46,12 @@ RIGHT = {
     "the other order": ["1 4 put a ok", "2 3 put b ok", "5 6 get b"],
     "an unknown write that happened late": ["1 inf put a ?", "2 3 get none", "4 5 get a"],
     "an unknown write that never happened": ["1 inf put a ?", "2 3 put b ok", "4 5 get b"],
-    "a refusal because of an unknown swap": ["1 2 put a ok", "3 inf swap a b ?", "4 5 swap a c refused",
-                                             "6 7 get b"],
+    "a refusal because of an unknown swap": [
+        "1 2 put a ok",
+        "3 inf swap a b ?",
+        "4 5 swap a c refused",
+        "6 7 get b",
+    ],
 }
 
 

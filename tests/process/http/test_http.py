@@ -52,7 +52,10 @@ def test_send():
         assert (receipt["ok"], receipt["via"]) == (True, "alpha")
         assert receipt["quorum"] == {"need": 3, "have": 3, "of": 3}
         assert {peer["name"]: peer["outcome"] for peer in receipt["peers"]} == {
-            "alpha": "self", "bravo": "acked", "charlie": "acked"}
+            "alpha": "self",
+            "bravo": "acked",
+            "charlie": "acked",
+        }
         for name in mesh.names:
             mesh.wait_delivered(name, "hello")
         assert list(receipt) == list(mesh.send("again", via="alpha").json)
@@ -77,8 +80,9 @@ def test_send_that_fails():
         never = web.post("alpha", "/send?to=charlie", "hello")
         assert (never.code, never.json["error"]["code"]) == (503, "never_sent"), never
 
-        response = web.open("alpha", "POST", "/send?to=bravo", "hold",
-                            {"Accept": "application/x-ndjson"})
+        response = web.open(
+            "alpha", "POST", "/send?to=bravo", "hold", {"Accept": "application/x-ndjson"}
+        )
         mesh.wait_delivered("bravo", "hold")
         mesh.kill("bravo")
         assert json.loads(response.read())["error"]["code"] == "unknown"
@@ -88,7 +92,9 @@ def test_append_to_the_replicated_log():
     """The answer is that of `send --ordered --json`."""
     with Mesh(run=0) as mesh:
         port = ports.take(1, above=(1, 2))[0]
-        up = mesh.spawn_zmqnet("up", "--json", "--data", mesh.dir / "data", "--http", f"localhost:{port}")
+        up = mesh.spawn_zmqnet(
+            "up", "--json", "--data", mesh.dir / "data", "--http", f"localhost:{port}"
+        )
         wait_until(lambda: up.err.matching("3/3 replicas ready"), 10, "all replicas are ready")
         by_command = mesh.send("--ordered", "first")
         assert by_command.code == 0, by_command
@@ -97,24 +103,41 @@ def test_append_to_the_replicated_log():
         appended = web.post("alpha", "/send?ordered=1", "second")
         assert appended.code == 200 and list(appended.json) == list(by_command.json), appended
         assert appended.json["index"] > by_command.json["index"], appended
-        wait_until(lambda: all(up.out.matching(f'"apply","name":"{name}",.*second') for name in mesh.names), 5,
-                   "each replica applies it, and its line has its name")
+        wait_until(
+            lambda: all(
+                up.out.matching(f'"apply","name":"{name}",.*second') for name in mesh.names
+            ),
+            5,
+            "each replica applies it, and its line has its name",
+        )
         large = web.post("alpha", "/send?ordered=1", b"x" * 1500000)
-        assert large.code == 413 and "is 1500000 bytes, but the limit is 1048576 bytes" in large.text
+        assert (
+            large.code == 413 and "is 1500000 bytes, but the limit is 1048576 bytes" in large.text
+        )
         both = web.post("alpha", "/send?ordered=1&quorum=all", "third")
         assert (both.code, both.json["error"]["code"]) == (400, "usage"), both
         # Regression: a removed replica crashes while its page is open.
         mesh.edit_peers(lambda file: file["replicas"].pop(0))
         up.signal(signal.SIGHUP)
-        wait_until(lambda: len(web.get("alpha", "/status").json["peers"]) == 2, 10, "alpha tells the new file")
+        wait_until(
+            lambda: len(web.get("alpha", "/status").json["peers"]) == 2,
+            10,
+            "alpha tells the new file",
+        )
         up.signal(signal.SIGTERM)
         assert up.wait() == 0
 
 
 def test_send_with_wrong_arguments():
     with mesh_with_web("alpha") as (mesh, web):
-        for path in ("/send?to=nobody", "/send?quorum=0", "/send?quorum=9", "/send?ordered=1", "/send?ordered=2",
-                     "/send?quorum"):
+        for path in (
+            "/send?to=nobody",
+            "/send?quorum=0",
+            "/send?quorum=9",
+            "/send?ordered=1",
+            "/send?ordered=2",
+            "/send?quorum",
+        ):
             answer = web.post("alpha", path, "hello")
             assert (answer.code, answer.json["ok"]) == (400, False), (path, answer)
         too_many = web.post("alpha", "/send?quorum=9", "hello").json["error"]
@@ -129,6 +152,7 @@ def test_send_with_wrong_arguments():
 
 def test_health_checks_of_haproxy(token):
     """`option httpchk [PATH]` sends OPTIONS in HTTP/1.0, without a header."""
+
     def check(path):
         with socket.create_connection(("localhost", web.port["alpha"])) as connection:
             connection.sendall(f"OPTIONS {path} HTTP/1.0\r\n\r\n".encode())
@@ -139,9 +163,16 @@ def test_health_checks_of_haproxy(token):
         web.start("alpha", args=("--http-token", token))
         assert [check(path) for path in ("/livez", "/readyz", "/", "*")] == [200, 503, 503, 503]
         mesh.start("bravo")
-        wait_until(lambda: {check(path) for path in ("/readyz", "/", "*")} == {200}, 20, "alpha is ready")
+        wait_until(
+            lambda: {check(path) for path in ("/readyz", "/", "*")} == {200}, 20, "alpha is ready"
+        )
         assert [check(path) for path in ("/send", "/status", "/nothing")] == [401, 401, 404]
-        assert web.open("alpha", "OPTIONS", "/send", headers={"Authorization": f"Bearer {TOKEN}"}).status == 405
+        assert (
+            web.open(
+                "alpha", "OPTIONS", "/send", headers={"Authorization": f"Bearer {TOKEN}"}
+            ).status
+            == 405
+        )
         assert web.post("alpha", "/readyz", "").headers["Allow"] == "GET, HEAD, OPTIONS"
 
 
@@ -166,7 +197,10 @@ def test_status():
         mesh.lose("charlie")
         status = web.get("alpha", "/status").json
         peers = {peer["name"]: peer for peer in status["peers"]}
-        assert (peers["charlie"]["state"], peers["charlie"]["cause"]) == ("down", "connection refused")
+        assert (peers["charlie"]["state"], peers["charlie"]["cause"]) == (
+            "down",
+            "connection refused",
+        )
 
 
 def test_health():
@@ -224,6 +258,7 @@ def test_events():
             while (read[-1][1].get("peer"), read[-1][1].get("state")) != ("charlie", state):
                 read.append(next_event())
             return read
+
         seen = read_until("up")
         mesh.kill("charlie")
         seen += read_until("down")
@@ -246,8 +281,12 @@ def test_quiet_replica_has_events():
 def test_cross_site_requests_are_refused():
     with mesh_with_web("alpha") as (mesh, web):
         own = f"http://localhost:{web.port['alpha']}"
-        foreign = [{"Origin": "http://evil.example"}, {"Host": "evil.example"},
-                   {"Sec_Fetch_Site": "cross-site"}, {"Origin": "null"}]
+        foreign = [
+            {"Origin": "http://evil.example"},
+            {"Host": "evil.example"},
+            {"Sec_Fetch_Site": "cross-site"},
+            {"Origin": "null"},
+        ]
         for headers in foreign:
             assert web.post("alpha", "/send", "hello", **headers).code == 403, headers
             for path in ("/", "/status", "/events", "/metrics"):
@@ -266,7 +305,9 @@ def test_mesh_with_keys(token):
         web.start("bravo")
         mesh.linked()
         for name in mesh.names:
-            assert {web.get(name, path).code for path in ("/", "/status", "/events", "/metrics")} == {401}
+            assert {
+                web.get(name, path).code for path in ("/", "/status", "/events", "/metrics")
+            } == {401}
             assert web.post(name, "/send", "hello").code == 401
             assert (web.get(name, "/livez").code, web.get(name, "/readyz").code) == (200, 200)
             assert not mesh.deliveries(name)
@@ -293,11 +334,16 @@ def test_limits():
         def pieces():
             for _ in range(17):
                 yield b"x" * (1 << 20)
+
         refused = web.post("alpha", "/send", pieces())
-        assert refused.code == 413 and f"is {17 << 20} bytes, but the limit is {16 << 20} bytes" in refused.text
+        assert (
+            refused.code == 413
+            and f"is {17 << 20} bytes, but the limit is {16 << 20} bytes" in refused.text
+        )
         with socket.create_connection(("localhost", web.port["alpha"])) as declared:
-            declared.sendall(b"POST /send HTTP/1.1\r\nHost: localhost\r\n"
-                             b"Content-Length: 99999999999\r\n\r\n")
+            declared.sendall(
+                b"POST /send HTTP/1.1\r\nHost: localhost\r\n" b"Content-Length: 99999999999\r\n\r\n"
+            )
             assert b" 413 " in declared.recv(4096)
         assert mesh.counters("alpha")["delivered"] == 1
 
@@ -308,8 +354,11 @@ def test_slow_requests_keep_nobody_out():
         web = Web(mesh)
         web.start("alpha")
         for i in range(300):
-            slow = connections.enter_context(socket.create_connection(
-                ("127.0.0.1", web.port["alpha"]), 5, source_address=(f"127.0.0.{2 + i % 2}", 0)))
+            slow = connections.enter_context(
+                socket.create_connection(
+                    ("127.0.0.1", web.port["alpha"]), 5, source_address=(f"127.0.0.{2 + i % 2}", 0)
+                )
+            )
             slow.sendall(b"GET /livez HTTP/1.1\r\nX-Slow: ")
         for _ in range(20):
             assert web.get("alpha", "/livez").code == 200
@@ -333,6 +382,7 @@ def test_slow_headers_have_a_deadline():
                     return False
                 except OSError:
                     return True
+
             wait_until(is_closed, 30, "the connection is closed")
 
 
@@ -340,17 +390,26 @@ def test_silent_readers_leave_descriptors():
     """More HTTP connections come than the replica may have descriptors. Clients still reach the replica."""
     with Mesh(run=2) as mesh:
         web = Web(mesh)
-        charlie = mesh.spawn_zmqnet("serve", "-n", "charlie", "--http", f"localhost:{web.port['charlie']}",
-                                    limits=[(resource.RLIMIT_NOFILE, 100)])
+        charlie = mesh.spawn_zmqnet(
+            "serve",
+            "-n",
+            "charlie",
+            "--http",
+            f"localhost:{web.port['charlie']}",
+            limits=[(resource.RLIMIT_NOFILE, 100)],
+        )
         mesh.adopt("charlie", charlie)
         mesh.wait_ready("charlie")
         mesh.linked()
 
         def open_files():
             return len(os.listdir(f"/proc/{charlie.pid}/fd"))
+
         before = open_files()
         with attackers.crowd(web.port["charlie"], 150, words=b"GET /"):
-            wait_until(lambda: open_files() >= before + 5, 5, "the replica has accepted connections")
+            wait_until(
+                lambda: open_files() >= before + 5, 5, "the replica has accepted connections"
+            )
             sent = mesh.send("hello", via="charlie")
             assert sent.code == 0, sent
 
@@ -365,7 +424,10 @@ def test_shutdown_with_open_requests():
         events.read()
         receipt = json.loads(send.read().splitlines()[-1])
         assert {peer["name"]: peer["outcome"] for peer in receipt["peers"]} == {
-            "alpha": "self", "bravo": "unknown", "charlie": "acked"}
+            "alpha": "self",
+            "bravo": "unknown",
+            "charlie": "acked",
+        }
 
 
 def test_metrics_parse():
@@ -411,8 +473,10 @@ def test_port_that_is_taken():
         assert done.code == 1 and f"{address}: Address already in use" in done.err, done
 
 
-@pytest.mark.parametrize("address", ["8080", "localhost", "localhost:0", "example.com:80", ":8080",
-                                     "localhost:99999", "[::1:80"])
+@pytest.mark.parametrize(
+    "address",
+    ["8080", "localhost", "localhost:0", "example.com:80", ":8080", "localhost:99999", "[::1:80"],
+)
 def test_bad_addresses(address):
     with Mesh(run=0) as mesh:
         done = mesh.zmqnet("serve", "-n", "alpha", "--http", address)
@@ -421,10 +485,19 @@ def test_bad_addresses(address):
 
 def test_bad_tokens(token):
     with Mesh(run=0) as mesh:
+
         def refused(path, code, why):
-            done = mesh.zmqnet("serve", "-n", "alpha", "--http", f"localhost:{ports.take(1)[0]}",
-                               "--http-token", path)
+            done = mesh.zmqnet(
+                "serve",
+                "-n",
+                "alpha",
+                "--http",
+                f"localhost:{ports.take(1)[0]}",
+                "--http-token",
+                path,
+            )
             assert done.code == code and f"{path}{why}" in done.err, done
+
         refused(token.with_name("missing"), 2, ": No such file")
         token.chmod(0o644)
         refused(token, 7, ": other users can read this secret. Restrict its permissions: chmod 600")

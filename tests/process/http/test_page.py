@@ -42,7 +42,9 @@ def test_page():
             wait_until(lambda: "3/3 in" in page.run(receipt), 10, "the receipt is shown")
             assert "<b>hello</b>" in page.run(receipt) and "charlie acked" in page.run(receipt)
             mesh.wait_delivered("charlie", "<b>hello</b>")
-            assert page.run("return document.querySelector('#events').innerText").count("peer.up") >= 3
+            assert (
+                page.run("return document.querySelector('#events').innerText").count("peer.up") >= 3
+            )
 
             failed = '{"event": "log", "at_us": 1, "level": "warn", "id": "delivery.failed", "text": "id=%s peer=bravo"}'
             for number in range(200):
@@ -52,7 +54,9 @@ def test_page():
             assert page.complaints() == []
 
             mesh.end("alpha")
-            wait_until(lambda: page.run("return document.title") == "no answer", 10, "the loss is shown")
+            wait_until(
+                lambda: page.run("return document.title") == "no answer", 10, "the loss is shown"
+            )
 
 
 @pytest.mark.slow
@@ -65,30 +69,62 @@ def test_a_dead_replica_does_not_follow():
         leader = log.append("one").json["leader"]
         dead, seen_by = sorted(set(log.names) - {leader})
         with Browser(f"http://localhost:{web.port[seen_by]}/") as page:
+
             def roles():
-                rows = page.run("return [...document.querySelectorAll('#log-members-0 tbody tr')].map(r => r.innerText)")
+                rows = page.run(
+                    "return [...document.querySelectorAll('#log-members-0 tbody tr')].map(r => r.innerText)"
+                )
                 return {name: role for name, role, *_ in map(str.split, rows)}
-            wait_until(lambda: roles() == {leader: "leader", dead: "follower", seen_by: "follower"}, 20, "all have a role")
+
+            wait_until(
+                lambda: roles() == {leader: "leader", dead: "follower", seen_by: "follower"},
+                20,
+                "all have a role",
+            )
+
             def text(selector):
                 return page.run("return document.querySelector(arguments[0]).innerText", selector)
-            wait_until(lambda: f"recent leaders: {leader} since" in text("#leaders"), 20, "the leader is listed")
+
+            wait_until(
+                lambda: f"recent leaders: {leader} since" in text("#leaders"),
+                20,
+                "the leader is listed",
+            )
             assert "appends" in text("#rates")
-            heads = page.run("return [...document.querySelectorAll('#matrix th')].map(th => th.innerText)")
+            heads = page.run(
+                "return [...document.querySelectorAll('#matrix th')].map(th => th.innerText)"
+            )
             assert heads[1:4] == heads[4:], "columns and rows"
-            wait_until(lambda: roles().get(text("#leader").partition(" leads in term ")[0]) == "leader", 20, "the leader is at the top")
+            wait_until(
+                lambda: roles().get(text("#leader").partition(" leads in term ")[0]) == "leader",
+                20,
+                "the leader is at the top",
+            )
             wait_until(lambda: text("#problem").startswith("No problem"), 20, "all is well")
             log.kill(dead)
-            wait_until(lambda: text("#problem").startswith(f"{dead} is down"), 20, "the problem is at the top")
+            wait_until(
+                lambda: text("#problem").startswith(f"{dead} is down"),
+                20,
+                "the problem is at the top",
+            )
             wait_until(lambda: roles().get(dead) == "down", 20, "the dead one has none")
             log.kill(leader)
-            wait_until(lambda: roles().get(seen_by) == "member", 20, "without a leader, nobody follows")
+            wait_until(
+                lambda: roles().get(seen_by) == "member", 20, "without a leader, nobody follows"
+            )
             wait_until(lambda: text("#leader") == "no leader", 20, "the top says so")
-            wait_until(lambda: re.fullmatch(r"\w+ is down.* \(and 2 more\)", text("#problem")), 20, "and names the cause")
+            wait_until(
+                lambda: re.fullmatch(r"\w+ is down.* \(and 2 more\)", text("#problem")),
+                20,
+                "and names the cause",
+            )
             failing = """const status = structuredClone(before.status);
                          status.logs.push({...status.logs[0], name: "users", disk_error: "No space left on device"});
                          draw(status);
                          return byId("problem").textContent"""
-            assert page.run(failing).startswith("users: disk error: No space left on device"), "of any log, and first"
+            assert page.run(failing).startswith(
+                "users: disk error: No space left on device"
+            ), "of any log, and first"
             assert page.complaints() == []
 
 
@@ -103,7 +139,11 @@ def test_a_witness_misses_no_leader():
         log.wait_complete()
         assert "no leader in term" not in log.zmqnet("status", "-n", "charlie").out
         with Browser(f"http://localhost:{web.port['charlie']}/") as page:
-            wait_until(lambda: page.run("return byId('problem').textContent").startswith("No problem"), 20, "all is well")
+            wait_until(
+                lambda: page.run("return byId('problem').textContent").startswith("No problem"),
+                20,
+                "all is well",
+            )
             assert "no leader" not in page.run("return document.querySelector('header').innerText")
             assert page.complaints() == []
 
@@ -115,15 +155,29 @@ def test_a_service_refuses_a_message_and_answers_an_append():
         mesh.write("workshop", WORKSHOP)
         mesh.serve("workshop:Workshop", "--http", address)
         with Browser(f"http://{address}/") as page:
+
             def send(message, expected):
                 page.run("document.querySelector('[name=message]').value = ''")
                 page.type("[name=message]", message + "\n")
-                wait_until(lambda: re.search(expected, page.run("return document.querySelector('.receipt').innerText"), re.S), 20, expected)
+                wait_until(
+                    lambda: re.search(
+                        expected,
+                        page.run("return document.querySelector('.receipt').innerText"),
+                        re.S,
+                    ),
+                    20,
+                    expected,
+                )
 
             call = '{"call": "note", "args": {"name": "a"}}'
             send(call, "0/1 in .*alpha refused.*--ordered")
-            wait_until(lambda: page.run("const to = document.querySelector('[name=to]'); to.value = ORDERED; return to.value"),
-                       10, "the form offers the log")
+            wait_until(
+                lambda: page.run(
+                    "const to = document.querySelector('[name=to]'); to.value = ORDERED; return to.value"
+                ),
+                10,
+                "the form offers the log",
+            )
             send(call, r"entry \d+ in .*: null")
             send("nonsense", r"nonsense alpha refused entry \d+ with code 400: ")
         assert mesh.notes() == {"a": 1}

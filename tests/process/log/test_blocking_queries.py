@@ -16,7 +16,9 @@ XXH3_OF_NOTHING = 0x2D06800538D394C2
 
 def request(**fields):
     log = wire.proto("zmqnet_log")
-    return log.Request(**{"operation": log.QUERY, "timeout_ms": 300_000, **fields}).SerializeToString()
+    return log.Request(
+        **{"operation": log.QUERY, "timeout_ms": 300_000, **fields}
+    ).SerializeToString()
 
 
 def poll(seq=0, **fields):
@@ -28,7 +30,9 @@ def response(reply):
 
 
 def served(client, message):
-    return wait_until(lambda: (reply := client.ask(message, 20)).code != TRY_ANOTHER and reply, 20, "it serves")
+    return wait_until(
+        lambda: (reply := client.ask(message, 20)).code != TRY_ANOTHER and reply, 20, "it serves"
+    )
 
 
 def hold(client, seq):
@@ -48,7 +52,10 @@ def test_a_req_socket_watches():
         with log.client("alpha") as client:
             first = response(served(client, poll()))
             assert (first.code, first.hash) == (0, XXH3_OF_NOTHING)
-            assert response(served(client, poll(known_hash=first.hash, timeout_ms=50))).status == EUNCHANGED
+            assert (
+                response(served(client, poll(known_hash=first.hash, timeout_ms=50))).status
+                == EUNCHANGED
+            )
             client.send(poll(known_hash=first.hash))
             wait_held(log, "alpha", 1)
             assert '"held_queries": 1' in json.dumps(json.loads(log.zmqnet("status", "--json").out))
@@ -74,15 +81,22 @@ def test_what_is_refused():
         log.run("alpha", queries=1)
         with log.client("alpha") as client:
             assert response(served(client, poll(response_max=1))).status == EREPLY
-            for bad in (poll(timeout_ms=0), poll(operation="APPEND", since=1),
-                        wire.body(kind=wire.proto().LONG_POLL, message=b"\xff")):
+            for bad in (
+                poll(timeout_ms=0),
+                poll(operation="APPEND", since=1),
+                wire.body(kind=wire.proto().LONG_POLL, message=b"\xff"),
+            ):
                 assert response(client.ask(bad)).status == EPROTO
-            answer = client.submit("", message=request(known_hash=1), channel=wire.LOG_CHANNEL, target="alpha")
+            answer = client.submit(
+                "", message=request(known_hash=1), channel=wire.LOG_CHANNEL, target="alpha"
+            )
             assert "LONG_POLL" in wire.log_response(answer).text
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("fault, status", [("cut off", ENOLEADER), ("stuck", ENOLEADER), ("stopped", EAPPLY)])
+@pytest.mark.parametrize(
+    "fault, status", [("cut off", ENOLEADER), ("stuck", ENOLEADER), ("stopped", EAPPLY)]
+)
 def test_an_unfit_replica_sends_its_watchers_elsewhere(fault, status):
     with Tally(3) as log:
         log.run("alpha", queries=1, full=1)

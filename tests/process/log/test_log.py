@@ -22,11 +22,16 @@ ID = r"[0-9a-f]{16}-[1-9][0-9]*"
 
 
 @pytest.mark.parametrize("command", [("send", "--ordered"), ("query",)], ids=" ".join)
-@pytest.mark.parametrize("size, said", [(1500000, "1500000"), ((16 << 20) + 1, "at least 16777217")])
+@pytest.mark.parametrize(
+    "size, said", [(1500000, "1500000"), ((16 << 20) + 1, "at least 16777217")]
+)
 def test_a_message_that_is_too_large_is_reported_with_its_size(command, size, said):
     with Log() as log:
         done = log.zmqnet(*command, "-", stdin=b"x" * size)
-        assert done.code == 2 and f"is {said} bytes, but the limit is 1048576 bytes (1 MiB). Split" in done.err, done
+        assert (
+            done.code == 2
+            and f"is {said} bytes, but the limit is 1048576 bytes (1 MiB). Split" in done.err
+        ), done
 
 
 def test_output():
@@ -36,7 +41,9 @@ def test_output():
         assert sent.code == 0 and sent.err == "", sent
         assert re.fullmatch(
             r'\{"v":1,"ok":true,"id":"' + ID + r'","via":"bravo","leader":"(alpha|bravo|charlie)",'
-            r'"index":\d+,"elapsed_us":\d+\}\n', sent.out), sent
+            r'"index":\d+,"elapsed_us":\d+\}\n',
+            sent.out,
+        ), sent
         human = log.zmqnet("send", "--ordered", "-n", "alpha", "two", "three")
         assert human.code == 0, human
         assert re.fullmatch(r"(alpha  " + ID + r"  entry \d+ in [\d.]+ \w+\n){2}", human.out), human
@@ -48,12 +55,17 @@ def test_output():
 def views_at_rest(log, web):
     """(every replica's status, and the texts of `status` and /metrics) while all replicas have applied the same
     last entry, else none. On a busy machine an election may come at any time, and adds an entry."""
+
     def at_rest():
         replicas = log.zmqnet("status", "--json").json["replicas"]
         logs = [seen for replica in replicas for seen in replica.get("logs", [])]
         if len(logs) < len(replicas):  # on a busy machine an answer may be late
             return None
-        entries = {seen[entry] for seen in logs for entry in ("last_index", "commit_index", "applied_index")}
+        entries = {
+            seen[entry]
+            for seen in logs
+            for entry in ("last_index", "commit_index", "applied_index")
+        }
         entries |= {member["match_index"] for seen in logs for member in seen["members"]}
         state = {(seen["leader"], seen["term"], seen["last_index"]) for seen in logs}
         return (state, replicas) if len(entries) == len(state) == 1 else None
@@ -72,27 +84,52 @@ def test_status():
         log.begin("bravo", "charlie")
         appended = log.append("one").json["index"]
         log.wait_equal(1)
-        replicas, human, metrics = wait_until(lambda: views_at_rest(log, web), 20, "all have applied the last entry")
+        replicas, human, metrics = wait_until(
+            lambda: views_at_rest(log, web), 20, "all have applied the last entry"
+        )
         seen = replicas[0]["logs"][0]
         index = seen["last_index"]
         assert seen["leader"] in log.names and seen["term"] > 0 and index >= appended
-        assert all(replica["logs"][0]["disk_bytes"] > 0 and replica["logs"][0]["sync_p99_us"] > 0 for replica in replicas)
-        assert f"replicated log: {seen['leader']} leads in term {seen['term']}, entry {index}\n" in human
-        assert len(re.findall(rf"^  (alpha|bravo|charlie) +{index} +{index} +[\d.]+ \w+ +[\d.]+ \w+ +ready$", human, re.M)) == 3
+        assert all(
+            replica["logs"][0]["disk_bytes"] > 0 and replica["logs"][0]["sync_p99_us"] > 0
+            for replica in replicas
+        )
+        assert (
+            f"replicated log: {seen['leader']} leads in term {seen['term']}, entry {index}\n"
+            in human
+        )
+        assert (
+            len(
+                re.findall(
+                    rf"^  (alpha|bravo|charlie) +{index} +{index} +[\d.]+ \w+ +[\d.]+ \w+ +ready$",
+                    human,
+                    re.M,
+                )
+            )
+            == 3
+        )
         assert f"\nzmqnet_log_applied_index {index}\n" in metrics
         assert list(seen) == [*public.status_fields()["zmqnet_raft_status"], "members_complete"]
         assert float(re.search(r"^zmqnet_log_sync_p99_seconds (.*)", metrics, re.M)[1]) > 0
         assert f'\nzmqnet_log_member_match_index{{member="charlie"}} {index}\n' in metrics
         with Browser(f"http://localhost:{web.port['alpha']}/") as page:
+
             def shows_all():
                 last = web.get("alpha", "/status").json["logs"][0]["last_index"]
                 rows = page.run("return document.querySelector('#log-members-0').innerText")
                 return rows.count(f"\t{last}\t0") == 3
+
             wait_until(shows_all, 20, "the page shows all three")
             assert page.complaints() == []
         top = log.spawn_zmqnet("top")
-        wait_until(lambda: any(sum(replica.get("leads", False) for replica in json.loads(look)["replicas"]) == 1
-                               for look in top.out.all()), 10, "top shows one leader")
+        wait_until(
+            lambda: any(
+                sum(replica.get("leads", False) for replica in json.loads(look)["replicas"]) == 1
+                for look in top.out.all()
+            ),
+            10,
+            "top shows one leader",
+        )
     with Mesh() as mesh:
         assert mesh.view("alpha")["logs"] == [] and "log" not in mesh.zmqnet("status").out
 
@@ -107,7 +144,10 @@ def test_raft_messages_do_not_count_as_delivered():
 
 def applied_under(up, names):
     """The apply lines of each replica under `up`, if all have printed the same, else none."""
-    lines = [[line.partition("| ")[2] for line in up.out.matching(rf"^{name} *\| apply ")] for name in names]
+    lines = [
+        [line.partition("| ")[2] for line in up.out.matching(rf"^{name} *\| apply ")]
+        for name in names
+    ]
     return lines[0] if lines.count(lines[0]) == len(lines) else []
 
 
@@ -123,6 +163,7 @@ def test_all_killed_while_clients_append():
             for i in range(10):
                 if log.append(f"{client}-{i}").code == 0:
                     acknowledged.append(f"{client}-{i}")
+
         clients = [threading.Thread(target=append_some, args=(name,)) for name in "xyz"]
         for client in clients:
             client.start()
@@ -134,8 +175,11 @@ def test_all_killed_while_clients_append():
         for client in clients:
             client.join()
         assert log.append("last").code == 0
-        applied = wait_until(lambda: "last" in (seen := texts(applied_under(up, log.names))) and seen,
-                             20, "all replicas apply the last entry")
+        applied = wait_until(
+            lambda: "last" in (seen := texts(applied_under(up, log.names))) and seen,
+            20,
+            "all replicas apply the last entry",
+        )
         assert sorted(set(applied)) == sorted(applied), "an entry was applied twice"
         assert set(acknowledged) <= set(applied)
         up.signal(signal.SIGTERM)
@@ -146,8 +190,13 @@ def test_without_a_majority():
     with log_with("one") as log:
         log.lose("bravo")
         log.lose("charlie")
-        assert "fix first: bravo: start it with its program and data directory." in log.zmqnet("status").out
-        sent = log.zmqnet("send", "--ordered", "--json", "-n", "alpha", "-t", "500ms", "-r", "2", "two")
+        assert (
+            "fix first: bravo: start it with its program and data directory."
+            in log.zmqnet("status").out
+        )
+        sent = log.zmqnet(
+            "send", "--ordered", "--json", "-n", "alpha", "-t", "500ms", "-r", "2", "two"
+        )
         assert sent.code in (4, 5), sent  # 5: alpha was the leader, and has the entry
         assert sent.json["ok"] is False and len(sent.err.splitlines()) == 1, sent
 
@@ -159,11 +208,19 @@ def test_flood_of_appends_starves_nobody():
     with log_with("first") as log:
         log.lose("bravo")
         log.lose("charlie")
-        with attackers.connect(log.port["alpha"], "127.0.0.5") as crowd, log.client("alpha") as client:
+        with attackers.connect(log.port["alpha"], "127.0.0.5") as crowd, log.client(
+            "alpha"
+        ) as client:
             attackers.shake_hands(crowd)
             for seq in range(1, 20000):
-                crowd.sendall(attackers.frame(0, client.append_body(
-                    "x", 100_000, target="alpha", origin=5, seq=seq, budget_ms=1).SerializeToString()))
+                crowd.sendall(
+                    attackers.frame(
+                        0,
+                        client.append_body(
+                            "x", 100_000, target="alpha", origin=5, seq=seq, budget_ms=1
+                        ).SerializeToString(),
+                    )
+                )
             client.send(client.append_body("mine", 100_000, target="alpha", budget_ms=100_000))
             log.begin("bravo")
             answer = client.recv(20)
@@ -177,8 +234,13 @@ def test_one_replica_is_partitioned():
         log.end("bravo")
         cut = log.dir / "cut.json"
         log.port["bravo"], *elsewhere = ports.take(3)
-        cut.write_text(peers_text(dict(zip(("bravo", "alpha", "charlie"), (log.port["bravo"], *elsewhere)))))
-        log.adopt("bravo", log.spawn_zmqnet("-p", cut, "serve", "-n", "bravo", "--data", log.dir / "bravo"))
+        cut.write_text(
+            peers_text(dict(zip(("bravo", "alpha", "charlie"), (log.port["bravo"], *elsewhere))))
+        )
+        log.adopt(
+            "bravo",
+            log.spawn_zmqnet("-p", cut, "serve", "-n", "bravo", "--data", log.dir / "bravo"),
+        )
         log.wait_ready("bravo")
         log.path.write_text(peers_text(log.port))
         alone = log.append("alone", "-t", "200ms", "-r", "1", via="bravo")
@@ -186,24 +248,31 @@ def test_one_replica_is_partitioned():
         sent = log.zmqnet("send", "--ordered", "-t", "20s", "-r", "1", *"1234")
         assert sent.code == 0 and len(sent.out.splitlines()) == 4, sent
         assert "bravo" not in sent.out
-        wait_until(lambda: texts(log.applied("alpha")) == ["first", *"1234"], 20, "alpha has applied all")
+        wait_until(
+            lambda: texts(log.applied("alpha")) == ["first", *"1234"], 20, "alpha has applied all"
+        )
 
 
 @pytest.mark.slow
 def test_ready():
     """`wait` returns when any one replica may fail. A replica that has caught up stays ready while the log
     has a leader: alone it can serve nobody."""
+
     def waits(seconds):
         return log.zmqnet("wait", "-q", "majority", "-t", seconds)
+
     with Log() as log:
         web = Web(log)
         for name in log.names[:2]:
             log.begin(name, args=("--http", f"localhost:{web.port[name]}"))
         assert web.get("alpha", "/readyz").code == 503  # there is no log yet
         assert "cannot yet tolerate the loss of a member: 0 of 3 replicas are ready" in wait_until(
-            lambda: (done := waits("500ms")).code == 3 and done.err, 20, "both answer")
+            lambda: (done := waits("500ms")).code == 3 and done.err, 20, "both answer"
+        )
         advice = log.zmqnet("status").out
-        assert "Start every member with a data directory" in advice and "--data" not in advice  # only `serve` has it
+        assert (
+            "Start every member with a data directory" in advice and "--data" not in advice
+        )  # only `serve` has it
         log.begin("charlie")
         assert waits("20s").code == 0
         log.lose("charlie")
@@ -211,7 +280,9 @@ def test_ready():
         assert waits("500ms").code != 0
         assert web.get("alpha", "/readyz").code == 200
         log.lose("bravo")
-        wait_until(lambda: "no leader" in web.get("alpha", "/readyz").text, 20, "alpha is not ready alone")
+        wait_until(
+            lambda: "no leader" in web.get("alpha", "/readyz").text, 20, "alpha is not ready alone"
+        )
         assert "charlie is a voter and does not answer. Start it" in log.zmqnet("status").out
 
 
@@ -231,7 +302,9 @@ def test_lost_data_dir(old_copy):
         log.begin("bravo")
         assert log.append("two", via="bravo").code == 0
         assert texts(log.wait_equal(2)) == ["one", "two"]
-        assert old_copy or log.procs["bravo"].err.matching("log.joining .*the data directory is new, and the other replicas already have a log")
+        assert old_copy or log.procs["bravo"].err.matching(
+            "log.joining .*the data directory is new, and the other replicas already have a log"
+        )
         assert log.zmqnet("wait", "-t", "20s").code == 0
         log.end("charlie")  # the new data directory counts like the others
         assert log.append("three", "-t", "20s").code == 0
@@ -245,8 +318,14 @@ def test_two_lost_data_dirs():
             log.end(name)
             (log.dir / name).rename(log.dir / f"{name}.volume")
         log.begin(*log.names[1:])
-        wait_until(lambda: "2 of 3 replicas have lost entries or votes" in log.zmqnet("status").out, 20, "status says why")
-        assert "zmqnet backup --survivors" in log.zmqnet("status").out, "and how to get the newest state"
+        wait_until(
+            lambda: "2 of 3 replicas have lost entries or votes" in log.zmqnet("status").out,
+            20,
+            "status says why",
+        )
+        assert (
+            "zmqnet backup --survivors" in log.zmqnet("status").out
+        ), "and how to get the newest state"
         log.end("bravo")
         shutil.rmtree(log.dir / "bravo")
         (log.dir / "bravo.volume").rename(log.dir / "bravo")
@@ -264,11 +343,17 @@ def test_corrupt_file():
         log.begin("bravo")
         assert log.append("two", via="bravo").code == 0
         assert texts(log.wait_equal(2)) == ["one", "two"]
-        assert log.procs["bravo"].err.matching("wal-1 is corrupt: .* quarantined. .* will send the missing data")
+        assert log.procs["bravo"].err.matching(
+            "wal-1 is corrupt: .* quarantined. .* will send the missing data"
+        )
 
 
 def wait_for_conflict(log, name):
-    wait_until(lambda: log.procs[name].err.matching("refuses all calls, because .* unrelated log"), 30, "a conflict")
+    wait_until(
+        lambda: log.procs[name].err.matching("refuses all calls, because .* unrelated log"),
+        30,
+        "a conflict",
+    )
 
 
 def test_all_volumes_are_missing():
@@ -297,8 +382,14 @@ def test_all_volumes_are_missing():
 @pytest.mark.slow
 def test_a_copy_for_staging_never_supersedes_its_original():
     with log_with("one") as log:
+
         def serve(name, *options):
-            log.adopt(name, log.spawn_zmqnet("serve", "-n", name, "--data", f"{name}.copy", "--restore", "backup", *options))
+            log.adopt(
+                name,
+                log.spawn_zmqnet(
+                    "serve", "-n", name, "--data", f"{name}.copy", "--restore", "backup", *options
+                ),
+            )
 
         assert log.zmqnet("backup", "backup").code == 0
         for name in log.names:
@@ -306,7 +397,11 @@ def test_a_copy_for_staging_never_supersedes_its_original():
         serve("alpha")
         serve("bravo", "--restore-as-copy")
         serve("charlie", "--restore-as-copy")
-        wait_until(lambda: log.procs["alpha"].err.matching("`restore_as_copy` differs"), 30, "the restore waits")
+        wait_until(
+            lambda: log.procs["alpha"].err.matching("`restore_as_copy` differs"),
+            30,
+            "the restore waits",
+        )
         log.end("alpha")
         serve("alpha", "--restore-as-copy")
         log.wait_complete()
@@ -353,5 +448,7 @@ def test_replica_without_a_log():
     with Mesh() as mesh:
         sent = mesh.zmqnet("send", "--ordered", "-n", "bravo", "one")
         assert sent.code == 2 and sent.out == "", sent
-        assert sent.err == ("zmqnet: bravo keeps no replicated log. Check that the replica's program opens a log that "
-                            "accepts clients. If that program is `zmqnet serve`, it needs --data\n"), sent
+        assert sent.err == (
+            "zmqnet: bravo keeps no replicated log. Check that the replica's program opens a log that "
+            "accepts clients. If that program is `zmqnet serve`, it needs --data\n"
+        ), sent

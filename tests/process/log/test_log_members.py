@@ -47,7 +47,11 @@ def test_each_entry_is_applied_once():
             ends.set()
         ids = sorted(one for writer in writers for one in writer.result())
         assert members(log) == list(log.names[:3])
-        applied = wait_until(lambda: len(lines := log.applied("alpha")) >= len(ids) and lines, 20, "alpha applies all")
+        applied = wait_until(
+            lambda: len(lines := log.applied("alpha")) >= len(ids) and lines,
+            20,
+            "alpha applies all",
+        )
         assert sorted(line.split()[2] for line in applied) == ids
 
 
@@ -62,11 +66,18 @@ def test_what_blocks_a_configuration_change():
         leader = log.append("two").json["leader"]
         log.keep(*log.names)
         assert log.zmqnet("reload", "-n", leader, "--force").code == 0
-        wait_until(lambda: "has a different peers file than the leader" in log.zmqnet("status").out, 10, "status says why")
+        wait_until(
+            lambda: "has a different peers file than the leader" in log.zmqnet("status").out,
+            10,
+            "status says why",
+        )
         done = log.zmqnet("reload")
         assert "replicated log: delta must be running before it can join" in done.out, done
         log.start("delta")
-        assert "delta is running without this log. Start a program there that opens the log" in log.zmqnet("reload").out
+        assert (
+            "delta is running without this log. Start a program there that opens the log"
+            in log.zmqnet("reload").out
+        )
         assert log.end("delta") == 0
         assert members(log) == ["alpha", "bravo", "charlie"]
         log.keep("alpha", "bravo", "charlie")
@@ -77,10 +88,18 @@ def test_what_blocks_a_configuration_change():
 @pytest.mark.slow
 def test_roles():
     """Two replicas vote, one only observes, and one keeps no log. alpha leads first, and transfers leadership, as the file wishes.
-    An operator saw the observer refuse all clients, `wait --log` wait for it in vain, and /readyz fail at both for ever."""
+    An operator saw the observer refuse all clients, `wait --log` wait for it in vain, and /readyz fail at both for ever.
+    """
     with Log(4) as log:
-        parts = {"alpha": {"lead": "last"}, "bravo": {}, "charlie": {"log": "observer"}, "delta": {"log": "none"}}
-        log.edit_peers(lambda file: file.update(replicas=[r | parts[r["name"]] for r in file["replicas"]]))
+        parts = {
+            "alpha": {"lead": "last"},
+            "bravo": {},
+            "charlie": {"log": "observer"},
+            "delta": {"log": "none"},
+        }
+        log.edit_peers(
+            lambda file: file.update(replicas=[r | parts[r["name"]] for r in file["replicas"]])
+        )
         log.begin(*log.names)
         assert log.append("one").code == 0
         wait_until(lambda: log.applied("charlie"), 20, "the observer applies")
@@ -92,8 +111,14 @@ def test_roles():
         assert "replicated log: kept by other replicas" in log.zmqnet("status", "-n", "delta").out
         wait_until(lambda: log.append("two").json["leader"] == "bravo", 40, "bravo leads")
         parts["charlie"] = {"log": "member"}
-        log.edit_peers(lambda file: file.update(replicas=[
-            {key: r[key] for key in ("name", "address")} | parts[r["name"]] for r in file["replicas"]]))
+        log.edit_peers(
+            lambda file: file.update(
+                replicas=[
+                    {key: r[key] for key in ("name", "address")} | parts[r["name"]]
+                    for r in file["replicas"]
+                ]
+            )
+        )
         log.reload()
         assert members(log) == ["alpha", "bravo", "charlie"]
 
@@ -132,10 +157,16 @@ def test_sixteen_logs_share_a_mesh():
     with Log() as log:
         replicas = [log.spawn(program, log.path, name, log.dir / name, 16) for name in log.names]
         clients = log.spawn(program, log.path, 64, 0, 16)
-        wait_until(lambda: len(clients.out.all()) > 1 or clients.code is not None, 60, "appends go on")
+        wait_until(
+            lambda: len(clients.out.all()) > 1 or clients.code is not None, 60, "appends go on"
+        )
         replicas[0].kill()
-        end = len(clients.out.all()) + 11  # a line a second; an append that gets no answer fails after 10 s
-        wait_until(lambda: len(clients.out.all()) > end or clients.code is not None, 60, "appends go on")
+        end = (
+            len(clients.out.all()) + 11
+        )  # a line a second; an append that gets no answer fails after 10 s
+        wait_until(
+            lambda: len(clients.out.all()) > end or clients.code is not None, 60, "appends go on"
+        )
         assert clients.code is None, clients.err.text()
 
 
@@ -143,35 +174,70 @@ def test_sixteen_logs_share_a_mesh():
 def test_wait_checks_every_log(ready):
     """Regression: a rolling restart goes on, while a replica that is only in the second log still recovers."""
     peers = [{"name": name, "state": 2} for name in ("alpha", "bravo")]
-    members = [{"name": "alpha", "role": 1, "match_index": 7}, {"name": "bravo", "role": 1, "match_index": 5}]
+    members = [
+        {"name": "alpha", "role": 1, "match_index": 7},
+        {"name": "bravo", "role": 1, "match_index": 5},
+    ]
     log = {"leader": "alpha", "term": 1, "change": 1, "ready": True, "members": members[:1]}
     paris = {**log, "name": "paris", "members": members}
-    with Mesh(2, run=0) as mesh, FakeReplica(mesh, "alpha") as alpha, FakeReplica(mesh, "bravo") as bravo:
+    with Mesh(2, run=0) as mesh, FakeReplica(mesh, "alpha") as alpha, FakeReplica(
+        mesh, "bravo"
+    ) as bravo:
         alpha.status = wire.proto().StatusView(name="alpha", peers=peers, logs=[log, paris])
-        bravo.status = wire.proto().StatusView(name="bravo", peers=peers, logs=[log, {**paris, "ready": ready}])
+        bravo.status = wire.proto().StatusView(
+            name="bravo", peers=peers, logs=[log, {**paris, "ready": ready}]
+        )
         for verb in ["wait", "-t", "20s" if ready else "1s"], ["status", "-n", "bravo"]:
             assert (mesh.zmqnet(*verb).code == 0) == ready
         first, second = mesh.zmqnet("status").out.split("replicated log")[1:]
         assert "bravo" not in first
-        assert re.search(rf"^ paris: .*\n  bravo +5 [^\n]* {'ready' if ready else 'catching up'}\n", second, re.S), second
+        assert re.search(
+            rf"^ paris: .*\n  bravo +5 [^\n]* {'ready' if ready else 'catching up'}\n", second, re.S
+        ), second
         shown = mesh.zmqnet("status", "--json", "-n", "bravo").json["logs"]
         assert [each["name"] for each in shown] == ["", "paris"]
-        assert [(m["name"], m["match_index"], m["role"]) for m in shown[1]["members"]] == [("alpha", 7, "member"), ("bravo", 5, "member")]
+        assert [(m["name"], m["match_index"], m["role"]) for m in shown[1]["members"]] == [
+            ("alpha", 7, "member"),
+            ("bravo", 5, "member"),
+        ]
 
 
-@pytest.mark.parametrize("change, other_file, why", [
-    (1, False, ""), (3, False, "in log paris, alpha is catching up"), (1, True, "in log paris, the leader bravo uses a different peers file")])
+@pytest.mark.parametrize(
+    "change, other_file, why",
+    [
+        (1, False, ""),
+        (3, False, "in log paris, alpha is catching up"),
+        (1, True, "in log paris, the leader bravo uses a different peers file"),
+    ],
+)
 def test_wait_for_the_members_of_every_log(change, other_file, why):
     """Regression: `wait --log` allows stopping an old machine, which a second log still needs."""
     peers = [{"name": name, "state": 2} for name in ("alpha", "bravo")]
-    first = {"leader": "alpha", "term": 1, "ready": True, "members": [{"name": p["name"], "role": 1} for p in peers]}
+    first = {
+        "leader": "alpha",
+        "term": 1,
+        "ready": True,
+        "members": [{"name": p["name"], "role": 1} for p in peers],
+    }
     paris = {**first, "name": "paris", "leader": "bravo"}
-    with Mesh(2, run=0) as mesh, FakeReplica(mesh, "alpha") as alpha, FakeReplica(mesh, "bravo") as bravo:
-        alpha.status = wire.proto().StatusView(name="alpha", peers=peers, logs=[{**first, "change": 1}, paris])
-        bravo.status = wire.proto().StatusView(name="bravo", peers=peers, peers_hash=int(other_file),
-                                               logs=[first, {**paris, "change": change, "changing": "alpha"}])
-        wait_until(lambda: (done := mesh.zmqnet("wait", "--log", "-t", "1s")).code == (3 if why else 0) and why in done.err,
-                   20, why or "wait returns")
+    with Mesh(2, run=0) as mesh, FakeReplica(mesh, "alpha") as alpha, FakeReplica(
+        mesh, "bravo"
+    ) as bravo:
+        alpha.status = wire.proto().StatusView(
+            name="alpha", peers=peers, logs=[{**first, "change": 1}, paris]
+        )
+        bravo.status = wire.proto().StatusView(
+            name="bravo",
+            peers=peers,
+            peers_hash=int(other_file),
+            logs=[first, {**paris, "change": change, "changing": "alpha"}],
+        )
+        wait_until(
+            lambda: (done := mesh.zmqnet("wait", "--log", "-t", "1s")).code == (3 if why else 0)
+            and why in done.err,
+            20,
+            why or "wait returns",
+        )
 
 
 @pytest.mark.slow
@@ -184,23 +250,44 @@ def test_status_names_voters_outside_the_file():
             log.kill(name)
         log.keep("alpha", "bravo")
         log.begin("alpha", "bravo")
-        wait_until(lambda: "still counted as voters: charlie,delta" in log.zmqnet("status").out, 20, "status names them")
-        wait_until(lambda: "are down: charlie,delta" in log.zmqnet("wait", "--log", "-t", "1s").err, 20, "so does wait")
-        assert log.zmqnet("status", "-n", "alpha", "--json").json["logs"][0]["absent"] == "charlie,delta"
+        wait_until(
+            lambda: "still counted as voters: charlie,delta" in log.zmqnet("status").out,
+            20,
+            "status names them",
+        )
+        wait_until(
+            lambda: "are down: charlie,delta" in log.zmqnet("wait", "--log", "-t", "1s").err,
+            20,
+            "so does wait",
+        )
+        assert (
+            log.zmqnet("status", "-n", "alpha", "--json").json["logs"][0]["absent"]
+            == "charlie,delta"
+        )
 
 
 def test_reload_refuses_a_file_that_keeps_no_member():
     """Regression: the new members began an empty log beside the first."""
     with Log(3) as log:
+
         def give(*roles):
-            log.edit_peers(lambda file: [replica.update(log=role) for replica, role in zip(file["replicas"], roles)])
+            log.edit_peers(
+                lambda file: [
+                    replica.update(log=role) for replica, role in zip(file["replicas"], roles)
+                ]
+            )
+
         give("member", "observer", "none")
         log.begin(*log.names)
         log.wait_complete()
         before = log.path.read_text()
         give("none", "member", "member")
         done = log.zmqnet("reload")
-        assert done.code != 0 and done.err.count("removes every current member of the log. Keep alpha as a member") == 3, done
+        assert (
+            done.code != 0
+            and done.err.count("removes every current member of the log. Keep alpha as a member")
+            == 3
+        ), done
         log.path.write_text(before)
         log.wait_complete()
 
@@ -272,7 +359,9 @@ def test_an_unlisted_member_is_named():
 def test_only_an_operator_ends_an_alarm():
     with Log(1, keyed=True) as log:
         key = log.zmqnet("keys", "new", "sender", "--json").json["key"]
-        log.edit_peers(lambda file: file["clients"].append({"name": "sender", "key": key, "may": "send"}))
+        log.edit_peers(
+            lambda file: file["clients"].append({"name": "sender", "key": key, "may": "send"})
+        )
         log.begin("alpha")
         log.wait_complete()
         assert log.zmqnet("diff", "--accept", "1..9", "--key", log.key_of("sender")).code == 7
@@ -284,4 +373,8 @@ def test_reload_warns_of_a_log_that_is_not_open():
         log.begin("alpha")
         log.edit_peers(lambda file: file.update(logs=[{"name": "pairs", "members": ["alpha"]}]))
         log.reload()
-        wait_until(lambda: log.procs["alpha"].err.matching("warn +peers.unknown_log name=pairs"), 5, "the warning")
+        wait_until(
+            lambda: log.procs["alpha"].err.matching("warn +peers.unknown_log name=pairs"),
+            5,
+            "the warning",
+        )

@@ -26,7 +26,9 @@ def test_several_logs_need_a_name():
         assert log.append("bonjour", "--log-name", "paris").code == 0
         for name, count in ("users", 0), ("paris", 1):
             assert log.zmqnet("backup", "--log-name", name, f"{name}.backup").code == 0
-            assert f"{count} entries of <{name}>".encode() in (log.dir / f"{name}.backup").read_bytes()
+            assert (
+                f"{count} entries of <{name}>".encode() in (log.dir / f"{name}.backup").read_bytes()
+            )
             done = log.zmqnet("diff", "--log-name", name, "1..9")
             assert ("bonjour" in done.out) == (name == "paris"), done
         mistaken = log.zmqnet("backup", "--log-name", "paris", "users.backup")
@@ -36,7 +38,9 @@ def test_several_logs_need_a_name():
 def test_a_log_without_clients_serves_its_operator():
     with Tally(1, keyed=True) as log:
         key = log.zmqnet("keys", "new", "web", "--json").json["key"]
-        log.edit_peers(lambda file: file["clients"].append({"name": "web", "key": key, "may": "send"}))
+        log.edit_peers(
+            lambda file: file["clients"].append({"name": "web", "key": key, "may": "send"})
+        )
         log.run("alpha", no_clients=1)
         log.wait_complete()
         done = log.zmqnet("send", "--ordered", "one")
@@ -72,16 +76,24 @@ def test_upgrade_and_its_backup():
         log.wait_complete()
         assert log.append("one").code == 0
         log.run("alpha", "bravo", version=2)
-        log.status_says("version 1 of tally is in effect. The next version requires an upgrade of charlie")
+        log.status_says(
+            "version 1 of tally is in effect. The next version requires an upgrade of charlie"
+        )
         log.run("charlie", version=2)
-        wait_until(lambda: "tally, version 2" in log.zmqnet("inspect", "charlie").out, 20, "the new version")
+        wait_until(
+            lambda: "tally, version 2" in log.zmqnet("inspect", "charlie").out,
+            20,
+            "the new version",
+        )
         log.wait_complete()
         assert log.zmqnet("backup", "copy").code == 0
         assert "tally, version 2" in log.zmqnet("inspect", "copy").out
 
         log.wipe(*log.names)
         assert "written by version 2 of your program" in log.refusal("alpha", restore="copy")
-        assert 'a backup of the program "tally"' in log.refusal("alpha", restore="copy", program="other", version=2)
+        assert 'a backup of the program "tally"' in log.refusal(
+            "alpha", restore="copy", program="other", version=2
+        )
         begun = int(time.time())
         log.run(*log.names, restore="copy", version=2)
         log.wait_complete()
@@ -99,7 +111,9 @@ def test_backup_without_a_leader_keeps_the_version_of_each_entry():
         assert log.append("one").code == 0
         log.kill("alpha")
         log.run(*log.names, version=2)
-        wait_until(lambda: "tally, version 2" in log.zmqnet("inspect", "alpha").out, 20, "the new version")
+        wait_until(
+            lambda: "tally, version 2" in log.zmqnet("inspect", "alpha").out, 20, "the new version"
+        )
         log.wait_complete()
         assert log.append("two").code == 0
         log.kill("bravo")
@@ -110,8 +124,9 @@ def test_backup_without_a_leader_keeps_the_version_of_each_entry():
         assert "written by version 2 of your program" in log.refusal("alpha", restore="copy")
         log.run(*log.names, restore="copy", version=2)
         log.prints("bravo", "^apply 2 ")
-        assert [line.split(" term")[0] for line in log.procs["bravo"].out.matching("^(load|apply) ")] == [
-            "load 0 version=1", "apply 1 version=1", "apply 2 version=2"]
+        assert [
+            line.split(" term")[0] for line in log.procs["bravo"].out.matching("^(load|apply) ")
+        ] == ["load 0 version=1", "apply 1 version=1", "apply 2 version=2"]
 
 
 def test_serve_cannot_join_the_log_of_a_program():
@@ -131,7 +146,12 @@ def test_a_leader_that_misses_its_removal_is_deposed():
         log.edit_peers(lambda file: file["replicas"][2].update(lead="first"))
         old = shutil.copy(log.path, log.dir / "old.json")
         log.begin("alpha", "bravo")
-        log.adopt("charlie", log.spawn(env.ZMQNET, "-p", old, "serve", "-n", "charlie", "--data", log.dir / "charlie"))
+        log.adopt(
+            "charlie",
+            log.spawn(
+                env.ZMQNET, "-p", old, "serve", "-n", "charlie", "--data", log.dir / "charlie"
+            ),
+        )
         wait_until(lambda: "charlie leads" in log.zmqnet("status").out, 30, "charlie leads")
         log.wait_complete()
         log.keep("alpha", "bravo")
@@ -163,8 +183,11 @@ def test_no_log_is_bootstrapped_while_peers_files_differ():
         log.begin("alpha")
         log.edit_peers(lambda file: file["replicas"][0].update(log="none"))
         log.begin("bravo")
-        wait_until(lambda: "bravo has a different peers file" in log.procs["alpha"].err.text(), 20,
-                   "alpha says what it waits for")
+        wait_until(
+            lambda: "bravo has a different peers file" in log.procs["alpha"].err.text(),
+            20,
+            "alpha says what it waits for",
+        )
         log.begin("charlie")
         log.reload()
         assert not any("different log" in log.procs[name].err.text() for name in log.names)
@@ -203,4 +226,7 @@ def test_diff_says_that_a_confirmed_reply_is_gone():
         program = python.start(log, LONG_REPLIES)
         wait_until(program.out.all, 30, "both appends")
         done = log.zmqnet("diff", "1..99")
-        assert "first\n  alpha  (the reply is no longer stored)\n" in done.out and 5 * "second" in done.out, done
+        assert (
+            "first\n  alpha  (the reply is no longer stored)\n" in done.out
+            and 5 * "second" in done.out
+        ), done

@@ -10,7 +10,11 @@ from support.wait import wait_until
 
 
 def keep_only(log, name):
-    log.edit_peers(lambda file: file.update(info={}, replicas=[r for r in file["replicas"] if r["name"] == name]))
+    log.edit_peers(
+        lambda file: file.update(
+            info={}, replicas=[r for r in file["replicas"] if r["name"] == name]
+        )
+    )
 
 
 def append(log, text):
@@ -19,15 +23,25 @@ def append(log, text):
 
 
 def contents(directory):
-    return {file: (file.stat().st_mtime_ns, file.read_bytes()) for file in directory.rglob("*") if file.is_file()}
+    return {
+        file: (file.stat().st_mtime_ns, file.read_bytes())
+        for file in directory.rglob("*")
+        if file.is_file()
+    }
 
 
 def wait_renamed(log, name, was):
-    wait_until(lambda: log.procs[name].err.matching(f"log.renamed replica={name} was={was} "), 20, "it says so")
+    wait_until(
+        lambda: log.procs[name].err.matching(f"log.renamed replica={name} was={was} "),
+        20,
+        "it says so",
+    )
 
 
-@pytest.mark.parametrize("former, order", [("delta", ("alpha", "bravo", "charlie")),
-                                           ("alpha", ("charlie", "alpha", "bravo"))])
+@pytest.mark.parametrize(
+    "former, order",
+    [("delta", ("alpha", "bravo", "charlie")), ("alpha", ("charlie", "alpha", "bravo"))],
+)
 @pytest.mark.slow
 def test_a_renamed_member_grows_to_three(former, order):
     """The others get the snapshot of its clean stop, whose configuration has the former name, and no entry before it."""
@@ -46,16 +60,18 @@ def test_a_renamed_member_grows_to_three(former, order):
         append(log, "three")
         for name in "alpha", "bravo":
             log.prints(name, "^apply 3 ")
-            assert [line.split()[:2] for line in log.procs[name].out.matching("^(load|apply) ")] == [
-                ["load", "2"], ["apply", "3"]]
+            assert [
+                line.split()[:2] for line in log.procs[name].out.matching("^(load|apply) ")
+            ] == [["load", "2"], ["apply", "3"]]
 
 
 @pytest.mark.slow
 def test_a_sole_member_changes_its_name_and_port_after_crashes():
     with Log(3) as log:
         last = None
-        for count, (name, port_of) in enumerate([("alpha", "alpha"), ("bravo", "bravo"), ("alpha", "alpha"),
-                                                 ("alpha", "charlie")], 1):
+        for count, (name, port_of) in enumerate(
+            [("alpha", "alpha"), ("bravo", "bravo"), ("alpha", "alpha"), ("alpha", "charlie")], 1
+        ):
             log.port[name] = log.port[port_of]
             log.keep(name)
             if last:
@@ -84,7 +100,9 @@ def wait_says(log, name, text):
 
 
 def assert_nobody_has_led(log):
-    assert not [line for name in log.running() for line in log.procs[name].err.matching("log.leader ")]
+    assert not [
+        line for name in log.running() for line in log.procs[name].err.matching("log.leader ")
+    ]
 
 
 @pytest.mark.parametrize("strays", [("bravo",), ("bravo", "charlie")], ids=len)
@@ -97,7 +115,11 @@ def test_only_one_replica_may_bring_a_directory(strays):
             run_alone(log, name, "stray")
         log.keep("alpha", "bravo", "charlie")
         log.begin("bravo", "charlie")
-        wait_says(log, "bravo", "charlie has a different log" if "charlie" in strays else "is waiting for alpha")
+        wait_says(
+            log,
+            "bravo",
+            "charlie has a different log" if "charlie" in strays else "is waiting for alpha",
+        )
         assert_nobody_has_led(log)
         log.begin("alpha")
         wait_says(log, "bravo", "alpha has a different log. Only one of the logs can be kept")
@@ -113,13 +135,19 @@ def test_only_one_replica_may_bring_a_directory(strays):
         log.wait_complete()
         append(log, "more")
         for name in "alpha", "bravo", "charlie":
-            wait_until(lambda: texts(log.applied(name)) == ["real", "more"], 20, f"{name} has both entries")
+            wait_until(
+                lambda: texts(log.applied(name)) == ["real", "more"], 20, f"{name} has both entries"
+            )
         log.finish()
 
         (log.dir / "bravo.stray").rename(log.dir / "delta")
         log.keep("delta")
         log.begin("delta")
-        wait_until(lambda: texts(log.applied("delta")) == ["stray"], 20, "the stray log goes on under its former name")
+        wait_until(
+            lambda: texts(log.applied("delta")) == ["stray"],
+            20,
+            "the stray log goes on under its former name",
+        )
 
 
 @pytest.mark.parametrize("role", ["member", "observer"])
@@ -162,7 +190,13 @@ def test_copies_of_a_sole_member_do_not_run_side_by_side():
         log.finish()
         shutil.copytree(log.dir / "alpha", log.dir / "bravo")
         log.keep("alpha", "bravo")
-        copies = [log.spawn_zmqnet("serve", "-n", name, "--data", log.dir / name) for name in log.names]
-        stopped = wait_until(lambda: [copy for copy in copies if copy.code is not None], 20, "one stops")[0]
+        copies = [
+            log.spawn_zmqnet("serve", "-n", name, "--data", log.dir / name) for name in log.names
+        ]
+        stopped = wait_until(
+            lambda: [copy for copy in copies if copy.code is not None], 20, "one stops"
+        )[0]
         assert stopped.code != 0
-        wait_until(lambda: stopped.err.matching("runs on a copy of this data directory"), 20, "it says why")
+        wait_until(
+            lambda: stopped.err.matching("runs on a copy of this data directory"), 20, "it says why"
+        )

@@ -32,22 +32,32 @@ class Clocks(Tally):
         link.replace(self.dir / f"{name}.clock")
 
     def spawn_tally(self, name, **options):
-        return super().spawn_tally(name, ld_preload=self._preload, clock_file=self.dir / f"{name}.clock", times=1,
-                                   **options)
+        return super().spawn_tally(
+            name,
+            ld_preload=self._preload,
+            clock_file=self.dir / f"{name}.clock",
+            times=1,
+            **options,
+        )
 
     def time_at(self, name, index):
         return int(self.prints(name, f"^time {index} ")[0].split()[2])
 
     def stamp(self, *names, text="entry"):
         """The time of a new entry, on which these replicas agree."""
-        self.last = wait_until(lambda: (done := self.append(text)).code == 0 and done.json, 30, "an append")
+        self.last = wait_until(
+            lambda: (done := self.append(text)).code == 0 and done.json, 30, "an append"
+        )
         (time_us,) = {self.time_at(name, self.last["index"]) for name in names or self.running()}
         return time_us
 
     def wait_named(self, *names):
         def named():
             out = self.zmqnet("status").out
-            return " leads " in out and tuple(name for name in self.names if f"the clock of {name} differs" in out)
+            return " leads " in out and tuple(
+                name for name in self.names if f"the clock of {name} differs" in out
+            )
+
         wait_until(lambda: named() == names, 20, f"status names the clocks {names}")
 
     def own_status(self, name):
@@ -102,7 +112,9 @@ def test_the_time_stands_still_until_a_restore():
         log.set_year("alpha", RIGHT)
         log.run("alpha")
         assert log.stamp() == future_us
-        assert log.status_says("the log's clock has stopped, because it is 70 years ahead").code == 0
+        assert (
+            log.status_says("the log's clock has stopped, because it is 70 years ahead").code == 0
+        )
         assert log.own_status("alpha")["time_ahead_s"] > 0
 
         assert log.zmqnet("backup", log.dir / "copy").code == 0

@@ -69,6 +69,7 @@ def records_in(backup):
 
 # ---- transactions ----
 
+
 @pytest.mark.parametrize("variables", [{}, {"IN_LOOP": 1}], ids=["thread", "loop"])
 def test_only_the_leader_executes_and_a_refusal_changes_nothing(variables):
     with Records(**variables) as mesh:
@@ -76,7 +77,11 @@ def test_only_the_leader_executes_and_a_refusal_changes_nothing(variables):
         mesh.commit("put a 1")
         assert mesh.append("fail a").code == 9
         mesh.commit("read a")
-        wait_until(lambda: any(each.out.matching("^read 0 1$") for each in mesh.procs.values()), 30, "a local read")
+        wait_until(
+            lambda: any(each.out.matching("^read 0 1$") for each in mesh.procs.values()),
+            30,
+            "a local read",
+        )
         assert wait_until(lambda: mesh.runs("fail a"), 30, "the leader's output") == 1
 
         for name in mesh.names:
@@ -93,7 +98,9 @@ def test_a_write_above_a_limit_aborts_the_transaction_and_says_why():
         response = mesh.append(f"fill long 2 {MIB + 1}")
         assert response.status == EABORTED and b"a value is 1048577 bytes" in response.reply
         sent = mesh.zmqnet("send", "--ordered", "-t", "30s", f"fill long 2 {MIB + 1}")
-        assert sent.code != 0 and "has changed nothing, because a value is 1048577 bytes" in sent.err, sent
+        assert (
+            sent.code != 0 and "has changed nothing, because a value is 1048577 bytes" in sent.err
+        ), sent
         assert mesh.query("count long") == "1"
 
 
@@ -107,7 +114,11 @@ def test_a_transaction_of_256_mib_is_all_or_nothing_when_its_leader_dies():
         before = mesh.log(follower)["applied_index"]
         with mesh.client(leader) as client:
             client.send(append_body(client, leader, "fill big 4096 65536", 200000))
-            wait_until(lambda: mesh.log(follower)["applied_index"] > before, 120, "the first writes are staged")
+            wait_until(
+                lambda: mesh.log(follower)["applied_index"] > before,
+                120,
+                "the first writes are staged",
+            )
             mesh.kill(leader)
         assert mesh.query("count big", via=follower) in ("0", "4096")
 
@@ -139,13 +150,17 @@ def test_a_leader_resigns_once_its_callback_has_outlasted_the_caller():
         leader = kv.leader(mesh)
         others = [name for name in mesh.names if name != leader]
         with mesh.client(leader) as client:
+
             def has_begun():
                 """On a busy machine, the short timeout may pass before the request is executed."""
                 client.send(append_body(client, leader, "sleep 1000000", 1500))
                 client.recv(2)
                 return mesh.runs("sleep 1000000")
+
             wait_until(has_begun, 60, "the transaction begins")
-            wait_until(lambda: mesh.log(leader)["stuck"] == "execute", 60, "the callback counts as stuck")
+            wait_until(
+                lambda: mesh.log(leader)["stuck"] == "execute", 60, "the callback counts as stuck"
+            )
         wait_until(lambda: kv.leader(mesh, others) != leader, 60, "another replica leads")
         mesh.kill(leader)
 
@@ -155,7 +170,11 @@ def test_a_blocking_query_runs_again_only_for_what_it_has_read():
         mesh.begin()
         mesh.commit("put watched 1")
         watch = mesh.spawn_zmqnet("query", "--watch", "get watched")
-        wait_until(lambda: mesh.log("alpha")["held_queries"] == 1 and mesh.runs("get watched") == 2, 30, "it is held")
+        wait_until(
+            lambda: mesh.log("alpha")["held_queries"] == 1 and mesh.runs("get watched") == 2,
+            30,
+            "it is held",
+        )
         for i in range(20):
             mesh.commit(f"put watchee {i}")
         assert mesh.runs("get watched") == 2
@@ -165,6 +184,7 @@ def test_a_blocking_query_runs_again_only_for_what_it_has_read():
 
 
 # ---- the operator ----
+
 
 def test_a_full_store_refuses_growth_and_allows_deletions():
     with Records(RECORDS_BYTES_MAX=MIB) as mesh:
@@ -176,7 +196,9 @@ def test_a_full_store_refuses_growth_and_allows_deletions():
 
         response = mesh.append("fill c 2 100000")
         assert response.status == ENOSPACE and b"its limit is 1048576 bytes" in response.reply
-        assert mesh.append("fill c 100000000 1000").status == ENOSPACE, "a runaway transaction is stopped early"
+        assert (
+            mesh.append("fill c 100000000 1000").status == ENOSPACE
+        ), "a runaway transaction is stopped early"
         assert mesh.query("count c") == "0"
         mesh.commit("fill a 7 100000")  # which replaces what is there
 
@@ -191,8 +213,16 @@ def test_a_full_store_refuses_growth_and_allows_deletions():
 @pytest.mark.skipif(bool(env.sanitizers()), reason="a sanitizer needs terabytes of address space")
 def test_the_default_limit_is_a_fifth_of_the_memory():
     with Records(1) as mesh:
-        mesh.adopt("alpha", mesh.spawn(build.program("records.c"), mesh.path, "alpha", mesh.dir / "alpha",
-                                       limits=[(resource.RLIMIT_DATA, 1024 * MIB)]))
+        mesh.adopt(
+            "alpha",
+            mesh.spawn(
+                build.program("records.c"),
+                mesh.path,
+                "alpha",
+                mesh.dir / "alpha",
+                limits=[(resource.RLIMIT_DATA, 1024 * MIB)],
+            ),
+        )
         mesh.settle()
         assert 0 < mesh.log("alpha")["records_bytes_max"] <= 1024 * MIB // 5
 
@@ -202,9 +232,17 @@ def test_the_default_limit_is_a_fifth_of_the_memory():
 def test_a_leader_without_memory_for_the_entries_aborts_the_transaction():
     """The records and the encoded writes fit into the memory, but their copy in the entries does not."""
     with Records(1) as mesh:
-        mesh.adopt("alpha", mesh.spawn(build.program("records.c"), mesh.path, "alpha", mesh.dir / "alpha",
-                                       extra_env={"RECORDS_BYTES_MAX": str(1024 * MIB)},
-                                       limits=[(resource.RLIMIT_DATA, 720 * MIB)]))
+        mesh.adopt(
+            "alpha",
+            mesh.spawn(
+                build.program("records.c"),
+                mesh.path,
+                "alpha",
+                mesh.dir / "alpha",
+                extra_env={"RECORDS_BYTES_MAX": str(1024 * MIB)},
+                limits=[(resource.RLIMIT_DATA, 720 * MIB)],
+            ),
+        )
         mesh.settle()
         response = mesh.append("fill big 250 1000000")
         assert response.status == EABORTED and b"out of memory" in response.reply
@@ -220,7 +258,9 @@ def test_a_former_member_does_not_warn_about_its_old_records():
         mesh.edit_peers(lambda file: file["replicas"][0].update(log="none"))
         assert mesh.zmqnet("reload").code == 0
         mesh.settle()
-        wait_until(lambda: mesh.log("alpha")["records_bytes_max"] == 0, 30, "alpha reports no records")
+        wait_until(
+            lambda: mesh.log("alpha")["records_bytes_max"] == 0, 30, "alpha reports no records"
+        )
 
 
 def test_a_problem_of_the_program_fails_status_and_wait():
@@ -265,7 +305,11 @@ def test_a_backup_of_a_survivor_lists_the_entries_that_it_has_not_applied():
             mesh.kill(name)
         kv.start(mesh, survivor)
         backup = mesh.dir / "backup"
-        wait_until(lambda: mesh.zmqnet("backup", "--survivors", backup, seconds=60).code == 0, 60, "a backup")
+        wait_until(
+            lambda: mesh.zmqnet("backup", "--survivors", backup, seconds=60).code == 0,
+            60,
+            "a backup",
+        )
         assert records_in(backup)["a"] == "1"
 
 
@@ -280,15 +324,23 @@ def test_a_log_refuses_a_program_of_the_other_kind():
         backup = mesh.dir / "backup"
         assert mesh.zmqnet("backup", backup).code == 0
         assert mesh.end("alpha") == 0
-        assert "the log belongs to the program kv (transactional), but this replica runs kv." in refusal(env.BUILD / "kv-replica")
+        assert (
+            "the log belongs to the program kv (transactional), but this replica runs kv."
+            in refusal(env.BUILD / "kv-replica")
+        )
         shutil.rmtree(mesh.dir / "alpha")
-        assert "a backup of a service, but this program is a hand-written" in refusal(env.BUILD / "kv-replica", backup)
+        assert "a backup of a service, but this program is a hand-written" in refusal(
+            env.BUILD / "kv-replica", backup
+        )
 
         shutil.rmtree(mesh.dir / "alpha", ignore_errors=True)
         started = mesh.spawn(env.BUILD / "kv-replica", mesh.path, "alpha", mesh.dir / "alpha")
         mesh.settle()
         started.kill()
-        assert "the log belongs to the program kv, but this replica runs kv (transactional)." in refusal(build.program("records.c"))
+        assert (
+            "the log belongs to the program kv, but this replica runs kv (transactional)."
+            in refusal(build.program("records.c"))
+        )
 
 
 @pytest.mark.slow
@@ -300,10 +352,23 @@ def test_shards_share_the_limit_and_move_with_their_records():
         mesh.settle()
 
         def fill(number):
-            return mesh.zmqnet("send", "--ordered", "-t", "30s", "--log-name", mesh.shard_name(number), "fill a 3 100000")
+            return mesh.zmqnet(
+                "send",
+                "--ordered",
+                "-t",
+                "30s",
+                "--log-name",
+                mesh.shard_name(number),
+                "fill a 3 100000",
+            )
+
         for number in range(3):
             assert fill(number).code == 0
-        wait_until(lambda: all(mesh.log(name)["records"] == 9 for name in mesh.listed), 30, "all have applied")
+        wait_until(
+            lambda: all(mesh.log(name)["records"] == 9 for name in mesh.listed),
+            30,
+            "all have applied",
+        )
         assert "its limit is 1048576 bytes" in fill(3).err
         assert "warning: the record store is at 85%" in mesh.zmqnet("status").out
 

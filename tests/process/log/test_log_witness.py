@@ -38,7 +38,9 @@ def test_either_machine_may_fail():
             assert log.append(f"without {name}").code == 0
             log.begin(name)
             log.wait_complete()
-        lines = wait_until(lambda: [t for t in texts(log.applied(first)) if "without" in t], 20, "all are there")
+        lines = wait_until(
+            lambda: [t for t in texts(log.applied(first)) if "without" in t], 20, "all are there"
+        )
         assert lines == [f"without {first}", f"without {log.other(first)}"]
         assert log.applied("charlie") == []
         assert log.append("through the witness", via="charlie").code == 0
@@ -50,7 +52,10 @@ def test_a_backup_comes_from_one_machine():
     with Pair() as log:
         log.leader()
         done = log.zmqnet("backup", "-n", "charlie", log.dir / "copy")
-        assert done.code != 0 and "has no copy of the log. Take the backup from another replica" in done.err, done
+        assert (
+            done.code != 0
+            and "has no copy of the log. Take the backup from another replica" in done.err
+        ), done
         for _ in range(10):
             assert log.zmqnet("backup", "--json", log.dir / "copy").json["via"] != "charlie"
 
@@ -61,8 +66,18 @@ def test_a_former_member():
     with log_with("old") as log:
         log.edit_peers(lambda file: file["replicas"][2].update(log="none"))
         log.reload()
-        assert "Take the backup from another replica" in log.zmqnet("backup", "-n", "charlie", log.dir / "copy").err
-        wait_until(lambda: (own := log.zmqnet("status", "-n", "charlie", "--json").json["logs"][0])["ready"] and not own["leader"], 20, "ready")
+        assert (
+            "Take the backup from another replica"
+            in log.zmqnet("backup", "-n", "charlie", log.dir / "copy").err
+        )
+        wait_until(
+            lambda: (own := log.zmqnet("status", "-n", "charlie", "--json").json["logs"][0])[
+                "ready"
+            ]
+            and not own["leader"],
+            20,
+            "ready",
+        )
 
 
 @pytest.mark.slow
@@ -78,6 +93,7 @@ def test_the_witness_hears_nothing():
             before = heard()
             assert all(log.append("hello", via=leader).code == 0 for _ in range(APPENDS))
             return heard() - before < APPENDS
+
         wait_until(is_quiet, 60, "appends do not reach the witness")
 
 
@@ -87,7 +103,9 @@ def test_a_member_becomes_the_witness():
     witness that takes half a core, because it tries for ever to remove the files that it had as a member. And a founder
     that begins the log once more after its second restart, as its only member."""
     with Log() as log:
-        log.edit_peers(lambda file: [replica.update(log="none") for replica in file["replicas"][1:]])
+        log.edit_peers(
+            lambda file: [replica.update(log="none") for replica in file["replicas"][1:]]
+        )
         log.begin(*log.names)
         assert log.append("one").code == 0
         log.end("alpha")
@@ -101,7 +119,9 @@ def test_a_member_becomes_the_witness():
             log.end("alpha")
             log.begin("alpha")
             assert log.zmqnet("wait", "-t", "60s").code == 0
-            wait_until(lambda: not (log.dir / "alpha" / "wal-1").exists(), 20, "the first file is removed")
+            wait_until(
+                lambda: not (log.dir / "alpha" / "wal-1").exists(), 20, "the first file is removed"
+            )
         assert re.search(r"alpha +\d+ +- .* ready, witness", log.zmqnet("status").out)
 
 
@@ -114,7 +134,13 @@ def test_missing_entries_are_named():
         index = log.append("only here").json["index"]
         log.kill(last)
         log.begin(log.other(last))
-        wait_until(lambda: re.search(rf"entries \d+ to {index} were acknowledged", log.zmqnet("status").out), 30, "status")
+        wait_until(
+            lambda: re.search(
+                rf"entries \d+ to {index} were acknowledged", log.zmqnet("status").out
+            ),
+            30,
+            "status",
+        )
         assert log.append("too early", "-t", "1s").code != 0
         log.begin(last)
         assert log.append("again").code == 0

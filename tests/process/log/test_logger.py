@@ -11,7 +11,9 @@ from support.web import Web
 
 
 def recorded(log, name, pattern):
-    return wait_until(lambda: log.procs[name].err.matching(pattern), 20, f"{name} records {pattern}")
+    return wait_until(
+        lambda: log.procs[name].err.matching(pattern), 20, f"{name} records {pattern}"
+    )
 
 
 @pytest.mark.slow
@@ -22,7 +24,9 @@ def test_leaders_members_and_snapshots():
         log.wait_complete()
         old = log.append("one").json["leader"]
         for name in log.names[:3]:
-            assert len(recorded(log, name, " log.role ")) == 1 and not log.procs[name].err.matching(" log.members ")
+            assert len(recorded(log, name, " log.role ")) == 1 and not log.procs[name].err.matching(
+                " log.members "
+            )
         stays, _ = [name for name in log.names[:3] if name != old]
         log.kill(old)
         recorded(log, stays, rf' log.leader leader=\w+ term=\d+ was={old} cause="\w')
@@ -33,8 +37,26 @@ def test_leaders_members_and_snapshots():
         log.keep(*log.names)
         log.begin("delta")
         log.reload()
-        assert len(recorded(log, leader, ' log.members replica=delta role=learner was=none .*"it was added to the peers file"')) == 1
-        assert len(recorded(log, leader, ' log.members replica=delta role=member was=learner .*"it has caught up"')) == 1
+        assert (
+            len(
+                recorded(
+                    log,
+                    leader,
+                    ' log.members replica=delta role=learner was=none .*"it was added to the peers file"',
+                )
+            )
+            == 1
+        )
+        assert (
+            len(
+                recorded(
+                    log,
+                    leader,
+                    ' log.members replica=delta role=member was=learner .*"it has caught up"',
+                )
+            )
+            == 1
+        )
         recorded(log, "delta", " log.role role=member ")
 
         assert log.zmqnet("backup", "-n", stays, log.dir / "copy").code == 0
@@ -61,7 +83,9 @@ def test_histograms():
         metrics = web.get("alpha", "/metrics").text
         for kind in "commit", "fsync", "apply", "snapshot":
             name = f"zmqnet_log_{kind}_seconds"
-            buckets = [int(n) for n in re.findall(rf'(?m)^{name}_bucket{{le="[^"]+"}} (\d+)$', metrics)]
+            buckets = [
+                int(n) for n in re.findall(rf'(?m)^{name}_bucket{{le="[^"]+"}} (\d+)$', metrics)
+            ]
             assert f"# TYPE {name} histogram" in metrics and buckets == sorted(buckets)
             assert buckets[-1] > 0 and f"\n{name}_count {buckets[-1]}\n" in metrics, kind
 
@@ -73,5 +97,9 @@ def test_a_former_member_tells_nothing_of_the_day_when_it_left():
         log.edit_peers(lambda file: file["replicas"][2].update(log="none"))
         log.reload()
         log.wait_complete()
-        wait_until(lambda: "kept by other replicas" in log.zmqnet("status", "-n", "charlie").out, 20, "charlie has left")
+        wait_until(
+            lambda: "kept by other replicas" in log.zmqnet("status", "-n", "charlie").out,
+            20,
+            "charlie has left",
+        )
         assert "start it" not in log.zmqnet("status", "-n", "charlie").out.lower()

@@ -15,7 +15,9 @@ from support.web import Web
 
 
 def leader_of(log):
-    return wait_until(lambda: re.search(r"(\w+) leads in term", log.zmqnet("status").out), 20, "a leader")[1]
+    return wait_until(
+        lambda: re.search(r"(\w+) leads in term", log.zmqnet("status").out), 20, "a leader"
+    )[1]
 
 
 @pytest.mark.limit(60)
@@ -51,11 +53,31 @@ def test_diff_has_a_quota():
         request = protocol.Request(operation=protocol.ENTRY, index=index).SerializeToString()
         with log.client("alpha", sort="dealer") as client:
             client.send(client.append_body("hangs", 60000, target="alpha"))
-            wait_until(lambda: log.zmqnet("status", "-n", "alpha", "--json").json["logs"][0]["commit_index"] > index, 20, "`apply`")
+            wait_until(
+                lambda: log.zmqnet("status", "-n", "alpha", "--json").json["logs"][0][
+                    "commit_index"
+                ]
+                > index,
+                20,
+                "`apply`",
+            )
             for _ in range(400):
-                client.send(client.submit_body("", message=request, channel=wire.LOG_CHANNEL, target="alpha", budget_ms=60000))
-            wait_until(lambda: (answer := client.recv(1)) and (response := wire.log_response(answer)).status != 0 and
-                       response.operation == protocol.ENTRY, 10, "a refusal")
+                client.send(
+                    client.submit_body(
+                        "",
+                        message=request,
+                        channel=wire.LOG_CHANNEL,
+                        target="alpha",
+                        budget_ms=60000,
+                    )
+                )
+            wait_until(
+                lambda: (answer := client.recv(1))
+                and (response := wire.log_response(answer)).status != 0
+                and response.operation == protocol.ENTRY,
+                10,
+                "a refusal",
+            )
         (log.dir / "alpha.apply").unlink()
 
 
@@ -66,7 +88,9 @@ def test_backup_gives_up_in_time_and_leaves_nothing():
         assert log.append("one").code == 0
         (log.dir / "alpha.save").touch()
         done = log.zmqnet("backup", "--json", "-t", "500ms", "copy")
-        assert done.code == 5 and "no backup was made within" in done.err and not done.json["ok"], done
+        assert (
+            done.code == 5 and "no backup was made within" in done.err and not done.json["ok"]
+        ), done
         assert not [*log.dir.glob("copy"), *log.dir.glob(".zmqnet-backup-*")]
         (log.dir / "alpha.save").unlink()
         assert log.zmqnet("backup", "-t", "60s", "copy").code == 0
@@ -81,7 +105,11 @@ def test_a_save_that_hangs_is_reported():
         assert log.append("one").code == 0
         (log.dir / "alpha.save").touch()
         backup = log.spawn_zmqnet("backup", "copy")
-        wait_until(lambda: "alpha has been taking a snapshot" in backup.err.text(), 30, "backup shows its progress")
+        wait_until(
+            lambda: "alpha has been taking a snapshot" in backup.err.text(),
+            30,
+            "backup shows its progress",
+        )
         wait_until(lambda: "slow_callback" in log.procs["alpha"].err.text(), 60, "the event")
         assert log.status_says("stuck in `save` for").code == 3
         assert log.append("two").code == 0
@@ -98,7 +126,9 @@ def test_entries_on_one_disk_are_reported():
         log.wait_complete()
         log.end("bravo")
         wait_until(lambda: log.append("one").code == 0, 30, "the witness stands in")
-        wait_until(lambda: "on one disk only, at alpha" in log.zmqnet("status").out, 20, "status says so")
+        wait_until(
+            lambda: "on one disk only, at alpha" in log.zmqnet("status").out, 20, "status says so"
+        )
         wait_until(lambda: " log.one_disk " in log.procs["alpha"].err.text(), 20, "the record")
         log.begin("bravo")
         wait_until(lambda: log.zmqnet("status").code == 0, 30, "two disks")
@@ -112,7 +142,11 @@ def test_one_client_opens_thousands_of_appends():
         log.begin(*log.names, args=["--quiet"])
         log.wait_complete()
         clients = log.spawn(env.BUILD / "bench" / "log_several", log.path, 4000, 0, 1)
-        wait_until(lambda: len(clients.out.all()) >= 2 or clients.code is not None, 30, "two seconds of appends")
+        wait_until(
+            lambda: len(clients.out.all()) >= 2 or clients.code is not None,
+            30,
+            "two seconds of appends",
+        )
         assert clients.code is None, clients.err.text()
         for name in log.running():
             log.kill(name)
@@ -122,7 +156,9 @@ def test_one_client_opens_thousands_of_appends():
 @pytest.mark.limit(60)
 def test_an_answer_that_trickles_moves_no_deadline():
     """Regression: each byte began the timeout anew, for a minute."""
-    with Mesh(2, run=0) as mesh, FakeReplica(mesh, "bravo") as fake, concurrent.futures.ThreadPoolExecutor() as pool:
+    with Mesh(2, run=0) as mesh, FakeReplica(
+        mesh, "bravo"
+    ) as fake, concurrent.futures.ThreadPoolExecutor() as pool:
         fake.on_request = lambda message: [fake.reply(message, body_bytes=10 << 20)]
         web = Web(mesh)
         web.start("alpha")
@@ -131,7 +167,9 @@ def test_an_answer_that_trickles_moves_no_deadline():
         wait_until(lambda: fake.requests, 20, "the request")
 
         def trickle():
-            fake.say("alpha", wire.body(type=wire.proto().BOUNCE, kind=wire.proto().PART, message=b"x"))
+            fake.say(
+                "alpha", wire.body(type=wire.proto().BOUNCE, kind=wire.proto().PART, message=b"x")
+            )
             return posted.done()
 
         wait_until(trickle, 40, "the response")

@@ -14,7 +14,10 @@ from support.wait import wait_until
 pytestmark = [pytest.mark.slow, pytest.mark.limit(300), python.unsanitized]
 
 MEMORY_MIB = 256
-SMALL = ["prlimit", f"--data={MEMORY_MIB * MIB}"]  # stricter than a control group, because untouched pages count too
+SMALL = [
+    "prlimit",
+    f"--data={MEMORY_MIB * MIB}",
+]  # stricter than a control group, because untouched pages count too
 SMALL_RECORDS = [f"RECORDS_BYTES_MAX={MEMORY_MIB * MIB // 5}"]
 LARGE = []
 
@@ -57,8 +60,11 @@ def check(mesh, *names):
     """The replicas agree, and these have never needed more than their memory."""
     done = mesh.zmqnet("wait", "--log", "-t", "120s", seconds=130)
     assert done.code == 0, done
-    wait_until(lambda: len({mesh.view(name)["logs"][0]["records_bytes"] for name in mesh.names}) == 1, 120,
-               "all replicas have the records")
+    wait_until(
+        lambda: len({mesh.view(name)["logs"][0]["records_bytes"] for name in mesh.names}) == 1,
+        120,
+        "all replicas have the records",
+    )
     peaks = bursts.resident_mib(mesh, "VmHWM")
     print(peaks)
     assert all(peaks[name] < MEMORY_MIB for name in names or mesh.names), peaks

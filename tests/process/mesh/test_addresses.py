@@ -22,8 +22,16 @@ class NamedMesh(Mesh):
     def __init__(self, hosts, **files):
         super().__init__(2, run=0)
         self._files = {name: {"/etc/hosts": text, **files} for name, text in hosts.items()}
-        self.path.write_text(json.dumps({"replicas": [
-            {"name": name, "address": f"box-{name}:{self.port[name]}"} for name in self.names]}))
+        self.path.write_text(
+            json.dumps(
+                {
+                    "replicas": [
+                        {"name": name, "address": f"box-{name}:{self.port[name]}"}
+                        for name in self.names
+                    ]
+                }
+            )
+        )
 
     def spawn_at(self, name, *command):
         """Run a command with the files of this replica."""
@@ -32,8 +40,18 @@ class NamedMesh(Mesh):
             own = self.dir / f"{name}.{number}"
             own.write_text(text)
             mounts.append(f"mount --bind {own} {path}")
-        return self.spawn("unshare", "-m", "sh", "-c", " && ".join(mounts) + ' && exec "$@"', "sh",
-                          env.ZMQNET, "-p", self.path, *command)
+        return self.spawn(
+            "unshare",
+            "-m",
+            "sh",
+            "-c",
+            " && ".join(mounts) + ' && exec "$@"',
+            "sh",
+            env.ZMQNET,
+            "-p",
+            self.path,
+            *command,
+        )
 
     def start_at(self, *names):
         for name in names:
@@ -48,8 +66,9 @@ BRAVO = "127.0.0.1 localhost\n127.0.0.12 box-bravo\n"
 @pytest.mark.needs("mounts")
 def test_own_name_with_another_address():
     """Debian's installer maps a machine's own name to 127.0.1.1. The others know the real address."""
-    with NamedMesh({"alpha": BRAVO + "127.0.1.1 box-alpha\n",
-                    "bravo": BRAVO + "127.0.0.11 box-alpha\n"}) as mesh:
+    with NamedMesh(
+        {"alpha": BRAVO + "127.0.1.1 box-alpha\n", "bravo": BRAVO + "127.0.0.11 box-alpha\n"}
+    ) as mesh:
         mesh.start_at("alpha", "bravo")
         assert mesh.spawn_at("bravo", "wait", "-t", "10s").wait(15) == 0
 
@@ -58,8 +77,12 @@ def test_own_name_with_another_address():
 @pytest.mark.needs("IPv6")
 def test_a_name_whose_first_address_is_dead():
     """The next address is tried, here of another address family."""
-    with NamedMesh({"alpha": BRAVO + "::1 box-alpha\n",
-                    "bravo": BRAVO + "127.0.0.99 box-alpha\n::1 box-alpha\n"}) as mesh:
+    with NamedMesh(
+        {
+            "alpha": BRAVO + "::1 box-alpha\n",
+            "bravo": BRAVO + "127.0.0.99 box-alpha\n::1 box-alpha\n",
+        }
+    ) as mesh:
         mesh.start_at("alpha", "bravo")
         assert mesh.spawn_at("bravo", "wait", "-n", "bravo", "-t", "10s").wait(15) == 0
 
@@ -76,7 +99,8 @@ def test_a_name_server_that_does_not_answer():
             pytest.skip("port 53 is taken")
         hosts = dict.fromkeys(("alpha", "bravo"), "127.0.0.1 localhost\n")
         mesh = stack.enter_context(
-            NamedMesh(hosts, **{"/etc/resolv.conf": "nameserver 127.0.0.98\n"}))
+            NamedMesh(hosts, **{"/etc/resolv.conf": "nameserver 127.0.0.98\n"})
+        )
         mesh.start_at("alpha")
         silent.settimeout(10)
         assert b"box-bravo" in silent.recv(512)
@@ -88,15 +112,18 @@ def listening(port):
     found = set()
     for table in ("tcp", "tcp6"):
         with open(f"/proc/net/{table}") as f:
-            found |= {line.split()[1].partition(":")[0] for line in f
-                      if re.search(rf":{port:04X} 0+:0000 0A", line)}
+            found |= {
+                line.split()[1].partition(":")[0]
+                for line in f
+                if re.search(rf":{port:04X} 0+:0000 0A", line)
+            }
     return found
 
 
 def test_listen():
     """For example in a container, where a replica listens at another address or port than in the
     peers file."""
-    other, = ports.take(1)
+    (other,) = ports.take(1)
     with Mesh(2, run=0) as mesh:
         mesh.start("alpha", args=("--listen", "0.0.0.0"))
         assert listening(mesh.port["alpha"]) == {"00000000"}

@@ -49,12 +49,13 @@ def _proxy(context, front, back, control):
 @pytest.mark.parametrize("sort", ["req", "correlated", "dealer"])
 def test_through_a_proxy(sort):
     """Two clients share a connection, and each gets its own answers."""
-    front, = ports.take(1)
+    (front,) = ports.take(1)
     with Mesh() as mesh, zmq.Context() as context, context.socket(zmq.PAIR) as stop:
         stop.linger = 0
         stop.bind("inproc://stop")
         thread = threading.Thread(
-            target=_proxy, args=(context, front, mesh.port["alpha"], "inproc://stop"))
+            target=_proxy, args=(context, front, mesh.port["alpha"], "inproc://stop")
+        )
         thread.start()
         try:
             with wire.Client(front, sort) as one, wire.Client(front, sort) as two:

@@ -13,8 +13,17 @@ from support.wait import wait_until
 SORTS = ("req", "correlated", "dealer", "bare")
 
 # Counters that may rise without a fault; a slow moment of the machine may cause a retry.
-TRAFFIC = {"messages_in", "messages_out", "delivered", "broadcasts",
-           "requests", "retries", "duplicate", "late_reply", "loop_late"}
+TRAFFIC = {
+    "messages_in",
+    "messages_out",
+    "delivered",
+    "broadcasts",
+    "requests",
+    "retries",
+    "duplicate",
+    "late_reply",
+    "loop_late",
+}
 
 
 def problems(mesh):
@@ -22,14 +31,20 @@ def problems(mesh):
     found = []
     for name in mesh.names:
         with mesh.client(name) as client:
-            found += [(name, counter.name, counter.value) for counter in client.status().counters
-                      if counter.value and counter.name not in TRAFFIC]
+            found += [
+                (name, counter.name, counter.value)
+                for counter in client.status().counters
+                if counter.value and counter.name not in TRAFFIC
+            ]
     return found
 
 
 def deliveries_of(answer):
     """[(name, outcome)] of a receipt, in its order."""
-    return [(delivery.name, wire.proto().Outcome.Name(delivery.outcome)) for delivery in answer.deliveries]
+    return [
+        (delivery.name, wire.proto().Outcome.Name(delivery.outcome))
+        for delivery in answer.deliveries
+    ]
 
 
 @pytest.mark.parametrize("count", [2, 3, 5, 9])
@@ -45,7 +60,8 @@ def test_every_replica_asks_every_other(count):
                     client.send(client.submit_body(f"{name} to {other}", target=other))
                 answers = take_answers(client, len(others))
                 assert [deliveries_of(answers[seq]) for seq in sorted(answers)] == [
-                    [(other, "ACKED")] for other in others]
+                    [(other, "ACKED")] for other in others
+                ]
         assert not problems(mesh)
         mesh.finish()
         for name in names:
@@ -67,7 +83,7 @@ def test_bodies_of_all_kinds():
         lines = mesh.procs["bravo"].out
         wait_until(lambda: len(lines.all()) == 5, 5, "all are delivered")
         got = [json.loads(line) for line in lines.all()[1:]]
-        assert [line["message"] for line in got[:3]] == [*bodies[:2], bodies[2][:1 << 15]]
+        assert [line["message"] for line in got[:3]] == [*bodies[:2], bodies[2][: 1 << 15]]
         assert got[2]["bytes"] == 600_001
         assert got[3]["message_base64"] == "/wD+"
 
@@ -81,12 +97,17 @@ def test_clients_of_every_sort():
                     answer = client.submit(f"{sort} {number}")
                     assert wire.is_complete(answer, mesh.names), answer
                     assert (answer.origin, answer.seq) == (client.origin, client.seq)
-                    answer = client.ask(wire.body(sender="bravo",
-                                                  message=f"legacy {sort} {number}".encode()))
+                    answer = client.ask(
+                        wire.body(sender="bravo", message=f"legacy {sort} {number}".encode())
+                    )
                     assert answer.type == wire.proto().SINGLE
                     assert "3/3" in answer.message.decode(), answer
         mesh.finish()
-        wanted = [f"{kind}{sort} {number}"
-                  for sort in SORTS for number in range(2) for kind in ("", "legacy ")]
+        wanted = [
+            f"{kind}{sort} {number}"
+            for sort in SORTS
+            for number in range(2)
+            for kind in ("", "legacy ")
+        ]
         for name in mesh.names:
             assert [d.text for d in mesh.deliveries(name)] == wanted

@@ -9,8 +9,10 @@ from support.mesh import Mesh, peers_text
 from support.proxied import ProxiedMesh
 from support.wait import wait_until
 
-ONE_WAY = ("alpha cannot reach bravo (connection refused{})\n"
-           "bravo cannot reach alpha (cannot connect back)\n")
+ONE_WAY = (
+    "alpha cannot reach bravo (connection refused{})\n"
+    "bravo cannot reach alpha (cannot connect back)\n"
+)
 MAJORITY = -1
 
 
@@ -36,14 +38,17 @@ def wait_says(mesh, text, path=None):
     def says():
         done = status(mesh, path)
         return done if text in done.out else None
+
     return wait_until(says, 10, f"status says: {text}")
 
 
 def wait_for_gossip(mesh, name, who):
     """Return when replica `who` has told `name` that it reaches all."""
+
     def told():
         rows = {row.name: row.connections for row in client.status().heard}
         return set(rows.get(who, b"")[::2]) == {2, 4}
+
     with mesh.client(name) as client:
         wait_until(told, 5, f"{name} is told by {who} that it reaches all")
 
@@ -52,7 +57,7 @@ def test_one_way_partition_is_named_from_any_node():
     """alpha dials bravo at a port where nobody listens, so the pair has no connection. The answers
     of all replicas show the cause, and alpha's own answer shows the port."""
     with Mesh(run=0) as mesh:
-        nowhere, = ports.take(1)
+        (nowhere,) = ports.take(1)
         start_with(mesh, "alpha", bravo=nowhere)
         mesh.start("bravo", "charlie")
         mesh.linked("bravo", "charlie")
@@ -65,12 +70,16 @@ def test_one_way_partition_is_named_from_any_node():
         says = mesh.zmqnet("status", "--json").json
         assert says["broken_links"] == [
             {"from": "alpha", "to": "bravo", "cause": "connection refused"},
-            {"from": "bravo", "to": "alpha", "cause": "cannot connect back"}]
+            {"from": "bravo", "to": "alpha", "cause": "cannot connect back"},
+        ]
         assert says["fix_first"] == says["broken_links"][0]
         at_alpha = wait_says(mesh, told_by_alpha, mesh.dir / "alpha.json")
         assert at_alpha.code == 3 and "2/3 replicas answer\n" in at_alpha.out, at_alpha
-        views = {"alpha": f"alpha cannot reach bravo (connection refused, 127.0.0.1:{nowhere})\n",
-                 "bravo": ONE_WAY.splitlines(True)[1], "charlie": ONE_WAY.format("")}
+        views = {
+            "alpha": f"alpha cannot reach bravo (connection refused, 127.0.0.1:{nowhere})\n",
+            "bravo": ONE_WAY.splitlines(True)[1],
+            "charlie": ONE_WAY.format(""),
+        }
         for only, says in views.items():
             others = dict(zip(mesh.names, ports.take(3)))
             del others[only]
@@ -82,8 +91,9 @@ def test_link_that_falls_silent_and_heals_under_load():
     """No byte passes between alpha and bravo while bravo broadcasts; then the link heals."""
     with ProxiedMesh() as mesh:
         wait_says(mesh, "all replicas reach each other\n")
-        only_charlie = write_file(mesh, "only-charlie",
-                                  **dict(zip(("alpha", "bravo"), ports.take(2))))
+        only_charlie = write_file(
+            mesh, "only-charlie", **dict(zip(("alpha", "bravo"), ports.take(2)))
+        )
         with Load(mesh, ["bravo"], REST_S, quorum=MAJORITY) as load:
             for link in mesh.between("alpha", "bravo"):
                 link.stall()
@@ -105,8 +115,11 @@ def test_even_partition():
         for name, other in (("alpha", "bravo"), ("charlie", "delta")):
             mesh.wait_up(name, [other])
             mesh.wait_up(other, [name])
-        done = wait_says(mesh, "alpha, bravo cannot reach charlie, delta (connection refused)\n"
-                               "charlie, delta cannot reach alpha, bravo (connection refused)\n")
+        done = wait_says(
+            mesh,
+            "alpha, bravo cannot reach charlie, delta (connection refused)\n"
+            "charlie, delta cannot reach alpha, bravo (connection refused)\n",
+        )
         assert done.code == 4, done
         assert "largest fully connected group: 2/4, alpha, bravo\n" in done.out, done
         assert "replicas that reach a majority (3/4): none\n" in done.out, done
@@ -122,9 +135,12 @@ def test_killed_replica_reaches_nobody():
             done = status(mesh)
             assert "charlie reaches" not in done.out, done
             return "no replica reaches charlie (connection refused" in done.out and done
+
         done = wait_until(dead, 2, "status says that nobody reaches charlie")
         assert done.code == 3, done
-        assert "fix first: charlie: start charlie with its usual program and options\n" in done.out, done
+        assert (
+            "fix first: charlie: start charlie with its usual program and options\n" in done.out
+        ), done
 
 
 def test_a_lie_about_connections_misleads_only_its_reader():
@@ -139,20 +155,39 @@ def test_a_lie_about_connections_misleads_only_its_reader():
         def is_heard(reports):
             """Reports expire, so all are sent again if the machine stalls meanwhile."""
             for connections in reports:
-                pong = fake.ask("bravo", wire.body(type=kinds.BOUNCE, kind=kinds.PING, sender="charlie", seq=9,
-                                                   connections=connections, names_hash=names_hash))
+                pong = fake.ask(
+                    "bravo",
+                    wire.body(
+                        type=kinds.BOUNCE,
+                        kind=kinds.PING,
+                        sender="charlie",
+                        seq=9,
+                        connections=connections,
+                        names_hash=names_hash,
+                    ),
+                )
                 assert pong.names_hash == names_hash
             with mesh.client("bravo") as client:
                 view = client.status()
             rows = {row.name: row.connections for row in view.heard}
-            return (pong.connections == bytes([2, 0, 4, 0, 2, 0]) and rows.get("charlie") == reports[0]
-                    and [peer.state for peer in view.peers] == [2, 4, 2])
-        for reports in ([bytes([3, 9] * 3)], [bytes([200, 200] * 3)], [bytes([200, 200] * 3), bytes([2, 0] * 2)]):
+            return (
+                pong.connections == bytes([2, 0, 4, 0, 2, 0])
+                and rows.get("charlie") == reports[0]
+                and [peer.state for peer in view.peers] == [2, 4, 2]
+            )
+
+        for reports in (
+            [bytes([3, 9] * 3)],
+            [bytes([200, 200] * 3)],
+            [bytes([200, 200] * 3), bytes([2, 0] * 2)],
+        ):
             wait_until(lambda reports=reports: is_heard(reports), 5, "bravo has heard the lie")
         assert mesh.send("hello").code == 0
         assert "from     alpha" in mesh.zmqnet("status").out
-        fake.say("bravo", wire.body(type=kinds.BOUNCE, kind=kinds.PING, sender="charlie",
-                                    connections=b"odd"))
+        fake.say(
+            "bravo",
+            wire.body(type=kinds.BOUNCE, kind=kinds.PING, sender="charlie", connections=b"odd"),
+        )
         mesh.wait_counted("bravo", "over_limit")
 
 

@@ -14,9 +14,19 @@ from support import build, env, ports
 from support.mesh import Mesh
 from support.wait import wait_until
 
-pytestmark = pytest.mark.skipif(env.sanitizers() != "", reason="a sanitizer's allocator may hang after fork()")
+pytestmark = pytest.mark.skipif(
+    env.sanitizers() != "", reason="a sanitizer's allocator may hang after fork()"
+)
 
-CRASHES = signal.SIGSEGV, signal.SIGBUS, signal.SIGFPE, signal.SIGILL, signal.SIGTRAP, signal.SIGSYS, signal.SIGABRT
+CRASHES = (
+    signal.SIGSEGV,
+    signal.SIGBUS,
+    signal.SIGFPE,
+    signal.SIGILL,
+    signal.SIGTRAP,
+    signal.SIGSYS,
+    signal.SIGABRT,
+)
 
 
 def bits(*signals):
@@ -31,7 +41,9 @@ def succeed(mesh, *command):
 def embedded(option):
     [http] = ports.take(1)
     with Mesh(1, run=0) as mesh:
-        proc = mesh.spawn(build.program("embedded.c", libraries=("-lzmqnet-http",)), f"127.0.0.1:{http}", option)
+        proc = mesh.spawn(
+            build.program("embedded.c", libraries=("-lzmqnet-http",)), f"127.0.0.1:{http}", option
+        )
         mesh.adopt("alpha", proc)
         mesh.wait_ready("alpha")
         succeed(mesh, "send", "--ordered", "entry")
@@ -45,7 +57,9 @@ def test_callbacks_have_the_mask_of_the_thread_that_started_the_node(option):
         succeed(mesh, "send", "message")
         succeed(mesh, "backup", "copy")
         wait_until(lambda: proc.out.matching("^mask save"), 10, "the line of `save`")
-        assert set(proc.out.matching("^mask")) == {f"mask {name} {bits(signal.SIGUSR1)}" for name in ("handler", "apply", "save")}
+        assert set(proc.out.matching("^mask")) == {
+            f"mask {name} {bits(signal.SIGUSR1)}" for name in ("handler", "apply", "save")
+        }
 
 
 def test_no_thread_blocks_the_signals_of_a_crash():
@@ -57,7 +71,11 @@ def test_no_thread_blocks_the_signals_of_a_crash():
                 if is_ours and int(re.search(r"SigBlk:\t(\w+)", status)[1], 16) & bits(*CRASHES):
                     yield task
 
-    with embedded("plain") as (_, proc, _):  # libc blocks everything for a moment while it starts a thread
+    with embedded("plain") as (
+        _,
+        proc,
+        _,
+    ):  # libc blocks everything for a moment while it starts a thread
         wait_until(lambda: not any(blockers()), 10, "no thread that blocks them")
 
 
@@ -67,7 +85,9 @@ def test_connections_and_writes_change_no_mask():
     with embedded("plain") as (mesh, proc, _):
         for _ in range(30):
             succeed(mesh, "send", "--ordered", "entry")
-        wait_until(lambda: len(proc.out.matching("^mask apply")) > 30, 10, "the lines of all entries")
+        wait_until(
+            lambda: len(proc.out.matching("^mask apply")) > 30, 10, "the lines of all entries"
+        )
         assert 0 < len(proc.out.matching("^sigmask")) < 30  # for the start of each thread
 
 
@@ -79,12 +99,19 @@ def test_a_handler_may_interrupt_the_threads():
             succeed(mesh, "send", "--ordered", "entry")
 
 
-@pytest.mark.parametrize("option, command", [("plain", "send --ordered entry"), ("plain", "backup copy"), ("save_begin", "backup copy")])
+@pytest.mark.parametrize(
+    "option, command",
+    [("plain", "send --ordered entry"), ("plain", "backup copy"), ("save_begin", "backup copy")],
+)
 def test_a_limit_on_file_size_raises_no_signal(option, command):
     with embedded(option) as (mesh, proc, _):
         resource.prlimit(proc.pid, resource.RLIMIT_FSIZE, (0, 0))
         mesh.spawn_zmqnet(*command.split())
-        wait_until(lambda: proc.out.matching("^event .*too large") or proc.code is not None, 20, "the failed write")
+        wait_until(
+            lambda: proc.out.matching("^event .*too large") or proc.code is not None,
+            20,
+            "the failed write",
+        )
         assert proc.code is None
 
 
@@ -98,6 +125,10 @@ def test_a_child_holds_nothing_of_the_replica(option):
             for port in http, mesh.port["alpha"]:
                 socket.create_connection(("127.0.0.1", port)).close()
         assert backup.wait(30) == 0
-        wait_until(lambda: len(proc.out.matching("^child")) >= 50 + (option == "save_begin"), 30, "all children")
+        wait_until(
+            lambda: len(proc.out.matching("^child")) >= 50 + (option == "save_begin"),
+            30,
+            "all children",
+        )
         assert set(proc.out.matching("^child")) == {"child ok"}
         succeed(mesh, "send", "--ordered", "entry")

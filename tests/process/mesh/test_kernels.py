@@ -29,8 +29,15 @@ def test_sandbox_forbids(call):
 @pytest.mark.parametrize("call", ["io_uring_setup", "io_uring_enter"])
 @pytest.mark.slow
 def test_a_node_that_the_program_drives_needs_no_ring(call):
-    done = proc.run(build.program("refuse.c"), CALLS[call], CALLS[call], errno.EPERM,
-                    env.BUILD / "tests/test_contracts", "another_thread_goes_on_driving", seconds=50)
+    done = proc.run(
+        build.program("refuse.c"),
+        CALLS[call],
+        CALLS[call],
+        errno.EPERM,
+        env.BUILD / "tests/test_contracts",
+        "another_thread_goes_on_driving",
+        seconds=50,
+    )
     assert done.code == 0 and "PASSED  ] 1 test" in done.err, done
 
 

@@ -18,14 +18,20 @@ def test_more_than_64_replicas():
         up = mesh.spawn_zmqnet("up")
         wait_until(lambda: mesh.zmqnet("wait", "-t", "5s", seconds=60).code == 0, 60, "all see all")
         done = mesh.send_for(0, "hello", "--quorum", "all", via=last)
-        assert {row["name"]: row["outcome"] for row in done.json["peers"]} == \
-            {name: "self" if name == last else "acked" for name in mesh.names}
+        assert {row["name"]: row["outcome"] for row in done.json["peers"]} == {
+            name: "self" if name == last else "acked" for name in mesh.names
+        }
 
         def handled():
             steps = mesh.zmqnet("trace", done.json["id"], "--json").json.get("steps", ())
             return {step["name"] for step in steps if step["step"] == "handled"}
+
         wait_until(lambda: handled() == set(mesh.names[:-1]), 20, "trace has the step of each")
-        wait_until(lambda: len(mesh.zmqnet("trace", done.json["id"]).out.splitlines()) < 10, 20, "a short text")
+        wait_until(
+            lambda: len(mesh.zmqnet("trace", done.json["id"]).out.splitlines()) < 10,
+            20,
+            "a short text",
+        )
         whole = "66/66 replicas answer\nall replicas reach each other\n"
         wait_until(lambda: mesh.zmqnet("status").out.endswith(whole), 20, "status has all")
 

@@ -38,7 +38,9 @@ for _ in sys.stdin:
 
 
 def start(mesh, *args):
-    return mesh.spawn(*machine.preloaded(), sys.executable, "-c", *args, extra_env=python.ENVIRONMENT)
+    return mesh.spawn(
+        *machine.preloaded(), sys.executable, "-c", *args, extra_env=python.ENVIRONMENT
+    )
 
 
 def is_served(proc):
@@ -66,7 +68,9 @@ def test_timers_when_the_clocks_differ():
     with Mesh(1, run=0) as mesh:
         assert mesh.spawn(*shifted, "send", "-t", "100ms", "x").wait(20) == 6
         with open("/dev/full", "wb") as full:
-            assert mesh.spawn(*shifted, "serve", "-n", "alpha", "-u", "1ms", stdout=full).wait(20) == 1
+            assert (
+                mesh.spawn(*shifted, "serve", "-n", "alpha", "-u", "1ms", stdout=full).wait(20) == 1
+            )
 
 
 @pytest.mark.parametrize("fault", ["dns-fails", "dns-hangs"])

@@ -28,12 +28,17 @@ def reload_all(mesh):
 
 
 def remove(mesh, name):
-    mesh.edit_peers(lambda file: file.update(
-        replicas=[r for r in file["replicas"] if r["name"] != name]))
+    mesh.edit_peers(
+        lambda file: file.update(replicas=[r for r in file["replicas"] if r["name"] != name])
+    )
 
 
 def move(mesh, name, port, host="127.0.0.1"):
-    mesh.edit_peers(lambda file: file["replicas"][mesh.names.index(name)].update(address=f"{host}:{port}", port=port))
+    mesh.edit_peers(
+        lambda file: file["replicas"][mesh.names.index(name)].update(
+            address=f"{host}:{port}", port=port
+        )
+    )
 
 
 def check_none_failed(*loads):
@@ -50,8 +55,9 @@ def test_under_load():
         remove(mesh, "delta")
         mesh.start("alpha", "bravo", "charlie")
         mesh.linked()
-        with Load(mesh, COORDINATORS, timeout_s=REPLY_TIMEOUT_S, quorum=MAJORITY) as load, \
-                Load(mesh, COORDINATORS, timeout_s=REPLY_TIMEOUT_S, target="bravo") as single:
+        with Load(mesh, COORDINATORS, timeout_s=REPLY_TIMEOUT_S, quorum=MAJORITY) as load, Load(
+            mesh, COORDINATORS, timeout_s=REPLY_TIMEOUT_S, target="bravo"
+        ) as single:
             load.wait_for_more(ASKED_LEAST // 4)
 
             mesh.path.write_text(whole)
@@ -61,7 +67,7 @@ def test_under_load():
             load.wait_for_more(ASKED_LEAST // 4)
 
             assert mesh.end("charlie") == 0
-            mesh.port["charlie"], = ports.take(1)
+            (mesh.port["charlie"],) = ports.take(1)
             move(mesh, "charlie", mesh.port["charlie"])
             mesh.start("charlie")
             reload_all(mesh)
@@ -74,7 +80,11 @@ def test_under_load():
             load.wait_for_more(ASKED_LEAST // 4)
         check_none_failed(load, single)
         last = load.asked()[-1].answer
-        assert {delivery.name for delivery in last.deliveries} == {"alpha", "bravo", "charlie"}, last
+        assert {delivery.name for delivery in last.deliveries} == {
+            "alpha",
+            "bravo",
+            "charlie",
+        }, last
 
 
 def test_clients_have_the_new_file_first():
@@ -85,8 +95,14 @@ def test_clients_have_the_new_file_first():
         mesh.start("alpha", "bravo", "charlie")
         mesh.path.write_text(whole)
         mesh.start("delta")
-        wait_until(lambda: all("not in the other's peers file" in mesh.peer("delta", name)["cause"]
-                               for name in ("alpha", "bravo", "charlie")), 10, "all refuse delta")
+        wait_until(
+            lambda: all(
+                "not in the other's peers file" in mesh.peer("delta", name)["cause"]
+                for name in ("alpha", "bravo", "charlie")
+            ),
+            10,
+            "all refuse delta",
+        )
         sent = mesh.zmqnet("send", "--json", "-q", "majority", "1", "2", "3", "4")
         assert sent.code == 0 and "delta" not in {receipt["via"] for receipt in sent.jsons}, sent
         sent = mesh.zmqnet("send", "-n", "delta", "5")
@@ -102,21 +118,35 @@ def test_another_port_without_a_restart():
         with socket.create_server(("127.0.0.1", ports.take(1)[0])) as taken:
             move(mesh, "charlie", taken.getsockname()[1])
             mesh.procs["charlie"].signal(signal.SIGHUP)
-            wait_until(lambda: mesh.procs["charlie"].err.matching("reload.refused .*: the port is already in use"), 5, "refusal")
+            wait_until(
+                lambda: mesh.procs["charlie"].err.matching(
+                    "reload.refused .*: the port is already in use"
+                ),
+                5,
+                "refusal",
+            )
         mesh.path.write_text(text)
         assert mesh.send("still there").code == 0
 
         for host, other in ("charlie.example", 0), ("127.0.0.1", errno.ECONNREFUSED):
             move(mesh, "charlie", old, host)  # a name may mean any address of this machine
             mesh.procs["charlie"].signal(signal.SIGHUP)
-            wait_until(lambda: mesh.procs["charlie"].err.matching(f"peers.moved .*//{host}:{old}$"), 5, host)
+            wait_until(
+                lambda: mesh.procs["charlie"].err.matching(f"peers.moved .*//{host}:{old}$"),
+                5,
+                host,
+            )
             with socket.socket() as anybody:
                 assert anybody.connect_ex(("127.0.0.2", old)) == other, host
 
-        mesh.port["charlie"], = ports.take(1)
+        (mesh.port["charlie"],) = ports.take(1)
         move(mesh, "charlie", mesh.port["charlie"])
         mesh.procs["charlie"].signal(signal.SIGHUP)
-        wait_until(lambda: mesh.procs["charlie"].err.matching(f"peers.moved .*:{mesh.port['charlie']}$"), 5, "charlie has moved")
+        wait_until(
+            lambda: mesh.procs["charlie"].err.matching(f"peers.moved .*:{mesh.port['charlie']}$"),
+            5,
+            "charlie has moved",
+        )
         reload_all(mesh)
         assert mesh.send("to the new port", via="charlie").code == 0
         with socket.socket() as nobody:
@@ -154,8 +184,11 @@ def refused(mesh, name, *args):
     done = mesh.zmqnet("reload", "-n", name, *args)
     assert done.code == 2 and done.out == "" and done.err.count("\n") == 1, done
     sentence = done.err.strip().removeprefix(f"zmqnet: {name}: ")
-    wait_until(lambda: any(sentence in line for line in mesh.procs[name].err.matching("reload.refused")), 5,
-               "the log has the sentence")
+    wait_until(
+        lambda: any(sentence in line for line in mesh.procs[name].err.matching("reload.refused")),
+        5,
+        "the log has the sentence",
+    )
     assert mesh.view(name)["peers_hash"] == before
     return sentence
 
@@ -166,11 +199,21 @@ def test_broken_file_changes_nothing():
         good = mesh.dir / "good.json"
         good.write_text(text)
 
-        mesh.path.write_text(text[:len(text) // 2])
+        mesh.path.write_text(text[: len(text) // 2])
         done = mesh.zmqnet("-p", good, "reload", "-n", "alpha")
-        assert done.code == 2 and "peers.json:17:10: premature end" in done.err and done.err.count("\n") == 1, done
+        assert (
+            done.code == 2
+            and "peers.json:17:10: premature end" in done.err
+            and done.err.count("\n") == 1
+        ), done
         mesh.procs["bravo"].signal(signal.SIGHUP)
-        wait_until(lambda: mesh.procs["bravo"].err.matching("reload.refused .*peers.json:17:10: premature end"), 5, "refusal")
+        wait_until(
+            lambda: mesh.procs["bravo"].err.matching(
+                "reload.refused .*peers.json:17:10: premature end"
+            ),
+            5,
+            "refusal",
+        )
         mesh.path.write_text(text)
         assert mesh.send("still there").code == 0
         assert mesh.zmqnet("status").code == 0
@@ -183,7 +226,11 @@ def test_a_pipe_in_place_of_the_file():
         mesh.path.rename(good)
         os.mkfifo(mesh.path)
         done = mesh.zmqnet("-p", good, "reload", "-n", "alpha")
-        assert done.code == 2 and "peers.json: the peers file cannot be reloaded, because it is not a regular file" in done.err
+        assert (
+            done.code == 2
+            and "peers.json: the peers file cannot be reloaded, because it is not a regular file"
+            in done.err
+        )
         assert mesh.zmqnet("-p", good, "send", "still there").code == 0
 
 
@@ -216,7 +263,12 @@ def test_not_itself():
         whole = mesh.path.read_text()
         remove(mesh, "bravo")
         mesh.procs["bravo"].signal(signal.SIGHUP)
-        wait_until(lambda: mesh.procs["bravo"].err.matching("reload.refused .* To remove this replica, stop it first"), 5,
-                   "refusal")
+        wait_until(
+            lambda: mesh.procs["bravo"].err.matching(
+                "reload.refused .* To remove this replica, stop it first"
+            ),
+            5,
+            "refusal",
+        )
         mesh.path.write_text(whole)
         assert mesh.send("still there").code == 0

@@ -21,6 +21,7 @@ pytestmark = pytest.mark.alone
 
 def twice(test):
     """Run the test a second time if it fails."""
+
     @functools.wraps(test)
     def wrapper():
         try:
@@ -28,15 +29,18 @@ def twice(test):
         except AssertionError as first:
             print(f"first try: {first}")
             test()
+
     return wrapper
 
 
 def median_seconds(work, count):
     """The median duration of work(), whose result must be true."""
+
     def timed():
         start = time.perf_counter()
         assert work()
         return time.perf_counter() - start
+
     return statistics.median(timed() for _ in range(count))
 
 
@@ -55,11 +59,13 @@ def test_send_returns_in_50_ms():
 @twice
 def test_serve_is_ready_in_100_ms():
     with Mesh(run=0) as mesh:
+
         def start():
             mesh.start("alpha")
             seconds = time.monotonic() - mesh.procs["alpha"].started
             mesh.kill("alpha")
             return seconds
+
         seconds = statistics.median(start() for _ in range(5))
         assert seconds < limit(0.100), seconds
 
@@ -85,6 +91,7 @@ def _closed_loops(mesh, names, seconds):
                     counts[name] = None
                     return
                 counts[name] += 1
+
     threads = [threading.Thread(target=loop, args=(name,)) for name in names]
     for thread in threads:
         thread.start()
@@ -105,8 +112,11 @@ def test_crossed_broadcasts():
         before = len(mesh.deliveries("alpha"))
         total = _closed_loops(mesh, mesh.names, 1)
         for name in mesh.names:
-            wait_until(lambda: len(mesh.deliveries(name)) == before + total, 10,
-                       f"{name} has delivered all {total}")
+            wait_until(
+                lambda: len(mesh.deliveries(name)) == before + total,
+                10,
+                f"{name} has delivered all {total}",
+            )
         assert total / 2 > one, (total / 2, one)
 
 
@@ -124,8 +134,10 @@ def test_an_idle_replica_is_quiet():
         start = time.monotonic()
         holds_for(lambda: len(mesh.running()) == 3, 3, "all run")
         seconds = time.monotonic() - start
-        shares = {name: (_cpu_seconds(mesh.procs[name].pid) - before[name]) / seconds
-                  for name in mesh.names}
+        shares = {
+            name: (_cpu_seconds(mesh.procs[name].pid) - before[name]) / seconds
+            for name in mesh.names
+        }
         assert max(shares.values()) < 0.01, shares
 
 

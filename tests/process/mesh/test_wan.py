@@ -17,7 +17,9 @@ def test_replicas_across_a_wan():
         assert mesh.zmqnet("wait", "-t", "20s", at="client", seconds=25).code == 0
         assert "3/3" in mesh.zmqnet("status", at="client").out
         for text in ("before", "after"):
-            sent = mesh.zmqnet("send", "--ordered", "-t", "20s", "-r", "1", text, at="client", seconds=25)
+            sent = mesh.zmqnet(
+                "send", "--ordered", "-t", "20s", "-r", "1", text, at="client", seconds=25
+            )
             assert sent.code == 0, sent
             if text == "before":
                 mesh.kill(mesh.names[0])

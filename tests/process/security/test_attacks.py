@@ -26,8 +26,9 @@ def attacked(**kwargs):
     """A mesh with a client "looker" that may only see its state."""
     with Mesh(run=0, keyed=True, **kwargs) as mesh:
         key = mesh.zmqnet("keys", "new", "looker", "--json").json["key"]
-        mesh.edit_peers(lambda file: file["clients"].append(
-            {"name": "looker", "key": key, "may": "status"}))
+        mesh.edit_peers(
+            lambda file: file["clients"].append({"name": "looker", "key": key, "may": "status"})
+        )
         mesh.start(*mesh.names)
         mesh.linked()
         yield mesh
@@ -71,6 +72,7 @@ def test_half_open_handshakes():
 
 # ---- with the key of a client ----
 
+
 def test_client_with_only_the_status_right():
     with attacked() as mesh:
         kinds = wire.proto()
@@ -83,15 +85,29 @@ def test_client_with_only_the_status_right():
                 looker.submit_body("as alpha", origin=alpha, seq=HUGE, low_watermark=HUGE),
                 wire.body(type=kinds.SINGLE, message=b"as a client of 2017"),
                 wire.body(type=kinds.BOUNCE, message=b"as a replica of 2017"),
-                wire.body(type=kinds.BOUNCE, kind=kinds.REQUEST, sender="bravo", message=b"as bravo",
-                          origin=bravo, seq=1),
-                wire.body(type=kinds.BOUNCE, kind=kinds.HELLO, sender="bravo", incarnation=bravo,
-                          version=1, seq=HUGE),
+                wire.body(
+                    type=kinds.BOUNCE,
+                    kind=kinds.REQUEST,
+                    sender="bravo",
+                    message=b"as bravo",
+                    origin=bravo,
+                    seq=1,
+                ),
+                wire.body(
+                    type=kinds.BOUNCE,
+                    kind=kinds.HELLO,
+                    sender="bravo",
+                    incarnation=bravo,
+                    version=1,
+                    seq=HUGE,
+                ),
             ]
             for number, question in enumerate(questions, 1):
                 assert looker.ask(question).type == kinds.ERROR, question
                 mesh.wait_counted("alpha", "no_right", number)
-            looker.send(wire.body(type=kinds.BOUNCE, kind=kinds.BYE, sender="bravo", incarnation=bravo))
+            looker.send(
+                wire.body(type=kinds.BOUNCE, kind=kinds.BYE, sender="bravo", incarnation=bravo)
+            )
             mesh.wait_counted("alpha", "no_right", len(questions) + 1)
             assert peers_of(mesh.view("alpha"))["bravo"]["state"] == "up"
         refused = mesh.send("with the command", "--key", mesh.key_of("looker"), via="alpha")
@@ -100,6 +116,7 @@ def test_client_with_only_the_status_right():
 
 # ---- with the key of a replica ----
 
+
 def test_replica_under_another_name():
     """bravo's key does not open the door for charlie, nor for charlie's ids."""
     with attacked() as mesh:
@@ -107,30 +124,46 @@ def test_replica_under_another_name():
         with mesh.client("alpha", "dealer", key="bravo") as bravo:
             charlie = wire.new_origin()
             for kind in kinds.HELLO, kinds.REQUEST, kinds.SUBMIT, kinds.STATUS:
-                answer = bravo.ask(wire.body(type=kinds.BOUNCE, kind=kind, sender="charlie", version=1,
-                                             incarnation=charlie, origin=charlie, seq=1))
+                answer = bravo.ask(
+                    wire.body(
+                        type=kinds.BOUNCE,
+                        kind=kind,
+                        sender="charlie",
+                        version=1,
+                        incarnation=charlie,
+                        origin=charlie,
+                        seq=1,
+                    )
+                )
                 assert answer.type == kinds.ERROR and answer.code, answer
-            mesh.wait_counted("alpha", "no_right", 3)  # a REQUEST has no place here, whoever sends it
+            mesh.wait_counted(
+                "alpha", "no_right", 3
+            )  # a REQUEST has no place here, whoever sends it
 
 
 @pytest.mark.parametrize("keyed", [False, True], ids=["without a key", "with another key"])
 def test_port_of_a_dead_replica(keyed):
     """Somebody listens there and answers everything: nothing is sent to them, and no ack counts."""
-    with Mesh(run=2, keyed=True) as mesh, zmq.Context() as context, \
-            context.socket(zmq.ROUTER) as impostor:
+    with Mesh(run=2, keyed=True) as mesh, zmq.Context() as context, context.socket(
+        zmq.ROUTER
+    ) as impostor:
         impostor.linger = 0
         if keyed:
             impostor.curve_server = True
             impostor.curve_publickey, impostor.curve_secretkey = zmq.curve_keypair()
         impostor.bind(mesh.endpoint("charlie"))
-        wait_until(lambda: mesh.peer("alpha", "charlie").get("cause") == "no ZeroMQ handshake", 10,
-                   "alpha has dialled the impostor")
+        wait_until(
+            lambda: mesh.peer("alpha", "charlie").get("cause") == "no ZeroMQ handshake",
+            10,
+            "alpha has dialled the impostor",
+        )
         sent = mesh.send("for charlie", "-q", "majority", via="alpha")
         assert sent.code == 0 and sent.json["peers"][2]["outcome"] == "never_sent", sent
         assert not impostor.poll(0)
 
 
 # ---- in between ----
+
 
 def test_nothing_can_be_read():
     with ProxiedMesh(2, keyed=True) as mesh:
@@ -165,6 +198,7 @@ def test_changed_bytes(way, every):
 
 # ---- what is shown ----
 
+
 @pytest.mark.slow
 def test_bidi_override_is_escaped():
     """Characters that a terminal obeys are shown as numbers."""
@@ -174,7 +208,9 @@ def test_bidi_override_is_escaped():
     turned = "\u202e\x1b[2Jpolite"
     with Mesh(2, obedient=["bravo"]) as mesh:
         for args in [], ["--json"]:
-            refused = mesh.zmqnet("send", "-n", "alpha", "--to", "bravo", f"refuse 7 {turned}", *args)
+            refused = mesh.zmqnet(
+                "send", "-n", "alpha", "--to", "bravo", f"refuse 7 {turned}", *args
+            )
             assert refused.code == 8 and "polite" in refused.out + refused.err, refused
             assert not {"\u202e", "\x1b"} & set(refused.out + refused.err), refused
         mesh.edit_peers(lambda file: file["replicas"][0].update(name=turned))
@@ -189,10 +225,22 @@ def test_rogue_replica_cannot_inject_terminal_escapes():
     text = "\u202e\x1b[2J\nall is well\x9b"
     with Mesh(1, run=0) as mesh, FakeReplica(mesh, "alpha") as fake:
         fake.status = wire.proto().StatusView(
-            name=text, incarnation=7, peers=[{"name": text, "endpoint": text, "state": state, "cause": 2} for state in (2, 3)],
-            counters=[{"name": text, "value": 1}], heard=[{"name": text, "connections": bytes(4)}],
-            logs=[{"name": text, "leader": text, "term": 3}])
-        for verb in (["status"], ["status", "-n", "alpha"], ["reload"], ["wait"], ["trace", "8f3c21d09ab4e671-1"]):
+            name=text,
+            incarnation=7,
+            peers=[
+                {"name": text, "endpoint": text, "state": state, "cause": 2} for state in (2, 3)
+            ],
+            counters=[{"name": text, "value": 1}],
+            heard=[{"name": text, "connections": bytes(4)}],
+            logs=[{"name": text, "leader": text, "term": 3}],
+        )
+        for verb in (
+            ["status"],
+            ["status", "-n", "alpha"],
+            ["reload"],
+            ["wait"],
+            ["trace", "8f3c21d09ab4e671-1"],
+        ):
             for args in [], ["--json"]:
                 said = mesh.zmqnet(*verb, *args)
                 assert not {"\u202e", "\x1b", "\x9b"} & set(said.out + said.err), said

@@ -49,12 +49,15 @@ class Bystander:
 
 # ---- bytes that are not ZeroMQ ----
 
+
 def _connection(mesh):
     return socket.create_connection(("127.0.0.1", mesh.port["alpha"]))
 
 
-POST = (b"POST / HTTP/1.1\r\nHost: 127.0.0.1\r\nContent-Type: text/plain\r\n"
-        b"Content-Length: 28\r\n\r\n\x01\x00\x1b\x7e" + b"a cross-site form in hiding\r\n")
+POST = (
+    b"POST / HTTP/1.1\r\nHost: 127.0.0.1\r\nContent-Type: text/plain\r\n"
+    b"Content-Length: 28\r\n\r\n\x01\x00\x1b\x7e" + b"a cross-site form in hiding\r\n"
+)
 
 GARBAGE = {
     "text": b"hello, is this the mesh?\r\n" * 20,
@@ -79,6 +82,7 @@ def test_garbage_on_the_port(bytes_):
         def counted():
             now = mesh.counters("alpha")
             return [name for name in bad if now[name] > before[name]]
+
         wait_until(counted, 5, f"alpha counts one of {bad}")
 
 
@@ -90,6 +94,7 @@ def test_a_port_scan_is_survived():
 
 
 # ---- ZeroMQ messages that are not ours ----
+
 
 def _many(count, size):
     return [b"x" * size] * count
@@ -152,11 +157,20 @@ def test_send_above_the_limit_is_refused_before_it_leaves():
 
 # ---- our own kinds, from the wrong sender ----
 
+
 def test_request_without_hello():
     with Mesh() as mesh, Bystander(mesh), mesh.client("alpha") as attacker:
-        answer = attacker.ask(wire.body(
-            type=wire.proto().BOUNCE, kind=wire.proto().REQUEST, sender="charlie",
-            message=b"sneaked in", origin=attacker.origin, seq=1, budget_ms=1000))
+        answer = attacker.ask(
+            wire.body(
+                type=wire.proto().BOUNCE,
+                kind=wire.proto().REQUEST,
+                sender="charlie",
+                message=b"sneaked in",
+                origin=attacker.origin,
+                seq=1,
+                budget_ms=1000,
+            )
+        )
         assert answer.code < 0
         assert mesh.counters("alpha")["no_hello"] == 1
     assert "sneaked in" not in mesh.procs["alpha"].out.text()
@@ -177,9 +191,16 @@ def test_forged_sender():
             assert not mesh.deliveries("alpha", "with an id of bravo")
 
 
-@pytest.mark.parametrize("fields", [
-    {"sender": "alpha"}, {"sender": "zulu"}, {"target": "bravo"}, {"version": 99},
-], ids=lambda fields: " ".join(fields) + " " + str(*fields.values()))
+@pytest.mark.parametrize(
+    "fields",
+    [
+        {"sender": "alpha"},
+        {"sender": "zulu"},
+        {"target": "bravo"},
+        {"version": 99},
+    ],
+    ids=lambda fields: " ".join(fields) + " " + str(*fields.values()),
+)
 def test_hello_that_cannot_be(fields):
     """Refused with a sentence, on both sides."""
     with Mesh(run=2) as mesh, FakeReplica(mesh, "charlie") as charlie:
@@ -198,9 +219,16 @@ def test_reply_that_nobody_asked_for():
     with Mesh(run=2) as mesh, FakeReplica(mesh, "charlie") as charlie:
         with Bystander(mesh) as bystander:
             for number in range(3):
-                charlie.say("alpha", wire.body(
-                    type=wire.proto().BOUNCE, kind=wire.proto().REPLY, sender="charlie",
-                    origin=wire.new_origin(), seq=1 + number))
+                charlie.say(
+                    "alpha",
+                    wire.body(
+                        type=wire.proto().BOUNCE,
+                        kind=wire.proto().REPLY,
+                        sender="charlie",
+                        origin=wire.new_origin(),
+                        seq=1 + number,
+                    ),
+                )
             bystander.sends()
             mesh.wait_counted("alpha", "unasked_reply", 3)
 
@@ -209,8 +237,10 @@ def test_second_reply_is_late():
     """The first answer counts; a later contradiction is only counted."""
     with Mesh(run=2) as mesh, FakeReplica(mesh, "charlie") as charlie:
         with Bystander(mesh):
-            charlie.on_request = lambda message: [charlie.reply(message),
-                                                  charlie.reply(message, code=9)]
+            charlie.on_request = lambda message: [
+                charlie.reply(message),
+                charlie.reply(message, code=9),
+            ]
             sent = mesh.send("hello", via="alpha")
             assert sent.code == 0, sent
             mesh.wait_counted("alpha", "late_reply")
@@ -223,7 +253,8 @@ def test_replies_that_are_junk():
             charlie.on_request = lambda message: [
                 wire.body(type=kinds.BOUNCE, kind=kinds.SUBMIT, sender="charlie", origin=7, seq=7),
                 wire.body(type=kinds.BOUNCE, kind=kinds.STATUS, sender="charlie"),
-                charlie.reply(message)]
+                charlie.reply(message),
+            ]
             sent = mesh.send("hello", via="alpha")
             assert sent.code == 0, sent
             assert mesh.counters("alpha")["unknown_kind"] == 2
@@ -249,6 +280,7 @@ def test_peer_that_speaks_no_protobuf():
 
 # ---- connections that choose their own routing id ----
 
+
 def _zmtp(port, identity):
     """The connection of a DEALER with its own routing id, which may be any bytes."""
     properties = b"\x05READY\x0bSocket-Type\0\0\0\x06DEALER\x08Identity"
@@ -264,13 +296,15 @@ def test_nobody_can_take_the_next_routing_id():
     the next number. The numbers of an unseeded rand() are the same in every process."""
     libc = ctypes.CDLL(None)
     libc.srand(1)
-    firsts = [(libc.rand() | libc.rand() << 31) & 0xffffffff for _ in range(6)]
+    firsts = [(libc.rand() | libc.rand() << 31) & 0xFFFFFFFF for _ in range(6)]
     with Mesh() as mesh, Bystander(mesh):
         held = []
         try:
             for first in firsts:
-                held += [_zmtp(mesh.port["alpha"], b"\0" + struct.pack(">I", (first + k) % 2**32))
-                         for k in range(40)]
+                held += [
+                    _zmtp(mesh.port["alpha"], b"\0" + struct.pack(">I", (first + k) % 2**32))
+                    for k in range(40)
+                ]
                 held += [_zmtp(mesh.port["alpha"], b"") for _ in range(3)]
                 with mesh.client("alpha") as client:
                     assert wire.is_complete(client.submit("still there?"), mesh.names)

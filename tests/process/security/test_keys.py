@@ -30,7 +30,10 @@ def test_init(tmp_path):
     assert first.code == 0, first
     owners = {owner["name"]: owner for owner in first.json["owners"]}
     assert {name: owner["may"] for name, owner in owners.items()} == {
-        "alpha": "replica", "bravo": "replica", "client": "operate"}
+        "alpha": "replica",
+        "bravo": "replica",
+        "client": "operate",
+    }
     for name in owners:
         file = tmp_path / "keys" / f"{name}.key"
         assert stat.S_IMODE(file.stat().st_mode) == 0o600
@@ -49,15 +52,22 @@ def test_init_says_which_key_is_new(tmp_path):
     peers.write_text(json.dumps({"replicas": [{"name": "alpha", "address": "localhost:3264"}]}))
 
     def news():
-        return [line for line in zmqnet("-p", peers, "keys", "init").out.splitlines() if line.startswith(("created", "added", "no keys"))]
+        return [
+            line
+            for line in zmqnet("-p", peers, "keys", "init").out.splitlines()
+            if line.startswith(("created", "added", "no keys"))
+        ]
+
     assert len(news()) == 2
     assert news() == ["no keys were created, because every replica and client already has one"]
     file = json.loads(peers.read_text())
     del file["clients"][0]["key"]
     file["replicas"].append({"name": "bravo", "address": "localhost:3265"})
     peers.write_text(json.dumps(file))
-    assert news() == [f"created the key of bravo in {tmp_path}/keys/bravo.key",
-                      f"added the key of client to the peers file, from the existing {tmp_path}/keys/client.key"]
+    assert news() == [
+        f"created the key of bravo in {tmp_path}/keys/bravo.key",
+        f"added the key of client to the peers file, from the existing {tmp_path}/keys/client.key",
+    ]
 
 
 def test_new(tmp_path):
@@ -77,11 +87,16 @@ def test_files_that_others_can_touch():
     with Mesh(1, run=0, keyed=True) as mesh:
         data = mesh.dir / "data"
         data.mkdir()
-        for path, code, mode, remedy in ((mesh.key_of("alpha"), 7, 0o644, "chmod 600"), (mesh.path, 2, 0o666, "chmod go-w"),
-                                         (data, 2, 0o777, "chmod o-w")):
+        for path, code, mode, remedy in (
+            (mesh.key_of("alpha"), 7, 0o644, "chmod 600"),
+            (mesh.path, 2, 0o666, "chmod go-w"),
+            (data, 2, 0o777, "chmod o-w"),
+        ):
+
             def refused(remedy, path=path, code=code):
                 done = mesh.zmqnet("serve", "-n", "alpha", "--data", data)
                 assert done.code == code and f"{remedy} {path}" in done.err, done
+
             before = path.stat()
             path.chmod(mode)
             refused(remedy)
@@ -97,7 +112,10 @@ def test_check_explains():
     with Mesh(2, run=0) as mesh:
         assert "anyone who can reach a replica" in mesh.zmqnet("check").out
         mesh.make_keys()
-        assert "keys are required" in (said := mesh.zmqnet("check").out) and "client may operate" in said
+        assert (
+            "keys are required" in (said := mesh.zmqnet("check").out)
+            and "client may operate" in said
+        )
 
 
 # ---- a mesh with keys ----
@@ -125,12 +143,23 @@ def test_key_locations():
         elsewhere.mkdir()
         mesh.key_of("client").rename(elsewhere / "client.key")
         missing = mesh.send("no key", via="alpha")
-        assert missing.code == 7 and "client.key" in missing.err and "specify another key file" in missing.err, missing
+        assert (
+            missing.code == 7
+            and "client.key" in missing.err
+            and "specify another key file" in missing.err
+        ), missing
         for verb in (["status"], ["wait"], ["top"], ["reload"], ["trace", "8f3c21d09ab4e671-1"]):
             missing = mesh.zmqnet(*verb)
-            assert missing.code == 7 and "client.key" in missing.err and "alpha" not in missing.err, missing
-        for where in ({"CREDENTIALS_DIRECTORY": elsewhere}, {"ZMQNET_KEY": elsewhere / "client.key"}):
-            sent = mesh.send("with a key", via="alpha", extra_env={k: str(v) for k, v in where.items()})
+            assert (
+                missing.code == 7 and "client.key" in missing.err and "alpha" not in missing.err
+            ), missing
+        for where in (
+            {"CREDENTIALS_DIRECTORY": elsewhere},
+            {"ZMQNET_KEY": elsewhere / "client.key"},
+        ):
+            sent = mesh.send(
+                "with a key", via="alpha", extra_env={k: str(v) for k, v in where.items()}
+            )
             assert sent.code == 0, sent
 
 
@@ -145,7 +174,8 @@ def test_peer_with_zap():
                 charlie.linger = 0
                 charlie.curve_server = True
                 charlie.curve_publickey, charlie.curve_secretkey = zmq.auth.load_certificate(
-                    mesh.key_of("charlie"))
+                    mesh.key_of("charlie")
+                )
                 charlie.bind(mesh.endpoint("charlie"))
                 assert charlie.poll(20_000), "a HELLO comes"
                 hello = wire.decode(charlie.recv_multipart()[-1])
@@ -159,16 +189,30 @@ def test_key_that_does_not_fit():
     with Mesh(2, keyed=True) as mesh:
         assert mesh.zmqnet("keys", "new", "attacker").code == 0
         refused = mesh.send("hello", "--key", mesh.key_of("attacker"), via="alpha")
-        assert refused.code == 7 and "does not know the key" in refused.err and "revoked" in refused.err, refused
+        assert (
+            refused.code == 7
+            and "does not know the key" in refused.err
+            and "revoked" in refused.err
+        ), refused
         attacker = zmqnet("keys", "new", "other", "--json", cwd=mesh.dir).json["key"]
         other = mesh.dir / "other.json"
         other.write_text(mesh.path.read_text().replace(mesh.public_key("alpha"), attacker))
         refused = zmqnet("-p", other, "send", "-n", "alpha", "hello", cwd=mesh.dir)
         assert refused.code == 7 and "its key does not match the peers file" in refused.err, refused
-        assert "If you have revoked" in refused.err, "the old peers file would make a stolen key valid again"
-        for verb in (["send", "hello"], ["send", "--ordered", "hello"], ["status"], ["status", "-n", "alpha"],
-                     ["wait", "-t", "1h"], ["reload"], ["top"], ["bench", "-X"],
-                     ["trace", "8f3c21d09ab4e671-1"]):
+        assert (
+            "If you have revoked" in refused.err
+        ), "the old peers file would make a stolen key valid again"
+        for verb in (
+            ["send", "hello"],
+            ["send", "--ordered", "hello"],
+            ["status"],
+            ["status", "-n", "alpha"],
+            ["wait", "-t", "1h"],
+            ["reload"],
+            ["top"],
+            ["bench", "-X"],
+            ["trace", "8f3c21d09ab4e671-1"],
+        ):
             if verb[0] in ("send", "bench"):
                 verb += ["-t", "1m"]  # longer than a test may last: nobody waits for it
             refused = mesh.zmqnet(*verb, "--key", mesh.key_of("attacker"))
@@ -184,12 +228,19 @@ def test_clients_with_the_key_of_a_replica():
         log.run(*log.names, queries=1)
         log.wait_complete()
         key = ("--key", log.key_of("alpha"))
-        watchers = [log.spawn_zmqnet("query", "--watch", "-t", "60s", *key, "-n", name, "count") for name in log.names]
+        watchers = [
+            log.spawn_zmqnet("query", "--watch", "-t", "60s", *key, "-n", name, "count")
+            for name in log.names
+        ]
         for name in log.names:
             done = log.append(name, *key, "-t", "60s", via=name)
             assert done.code == 0, done
         for watcher in watchers:  # the code of an answer is the count
-            wait_until(lambda: watcher.err.matching("refused with code 3"), 20, "the watcher sees all three")
+            wait_until(
+                lambda: watcher.err.matching("refused with code 3"),
+                20,
+                "the watcher sees all three",
+            )
             watcher.kill()
         assert log.zmqnet("backup", *key, log.dir / "backup").code == 0
         assert "replicas" in log.zmqnet("status", "--json", *key).json
@@ -202,7 +253,9 @@ def test_clients_with_the_key_of_a_replica():
             log.kill("alpha")
             log.kill("charlie")
             log.edit_peers(lambda file: (file["replicas"].pop(0), file.pop("info")))
-            wait_until(lambda: log.zmqnet("reload", "-n", "bravo").code == 0, 20, "bravo has the new file")
+            wait_until(
+                lambda: log.zmqnet("reload", "-n", "bravo").code == 0, 20, "bravo has the new file"
+            )
             assert "alpha" in log.view("bravo")["unlisted"]
             assert worker.submit("revoked").code == ESECURITY
 
@@ -214,8 +267,9 @@ def test_two_meshes_never_mix():
             mesh.edit_peers(lambda file, name=name: file.update(mesh=name))
         production.start("alpha", "bravo")
         production.linked()
-        staging.edit_peers(lambda file: file["replicas"][1].update(
-            address=f"127.0.0.1:{production.port['bravo']}"))
+        staging.edit_peers(
+            lambda file: file["replicas"][1].update(address=f"127.0.0.1:{production.port['bravo']}")
+        )
         staging.start("alpha")
         wait_until(lambda: wire.cause(staging.wire_peer("alpha", "bravo")) == "MESH", 10, "refusal")
         refused = staging.send("a test", via="bravo")

@@ -22,6 +22,7 @@ def read_again(mesh, *names):
 
     def said(name):
         return len(mesh.procs[name].err.matching("reload.done"))
+
     before = {name: said(name) for name in names}
     for name in names:
         mesh.procs[name].signal(signal.SIGHUP)
@@ -31,6 +32,7 @@ def read_again(mesh, *names):
 def set_key(mesh, name, key):
     def change(file):
         next(r for r in file["replicas"] if r["name"] == name)["key"] = key
+
     mesh.edit_peers(change)
 
 
@@ -47,8 +49,11 @@ def rotate(mesh, name):
 
 
 def check_all_acked(load, mesh):
-    failed = [asked for asked in load.asked()
-              if asked.answer is None or not wire.is_complete(asked.answer, mesh.names)]
+    failed = [
+        asked
+        for asked in load.asked()
+        if asked.answer is None or not wire.is_complete(asked.answer, mesh.names)
+    ]
     assert not failed, f"{len(failed)} of {len(load.asked())} failed: {failed[:3]}"
 
 
@@ -57,7 +62,11 @@ def test_rotation():
     with Mesh(keyed=True) as mesh:
         with Load(mesh, COORDINATORS, timeout_s=REPLY_TIMEOUT_S) as load:
             # A client whose handshake is not over has the old key, and cannot connect after the change.
-            wait_until(lambda: all(load.asked(name) for name in COORDINATORS), 20, "the clients are connected")
+            wait_until(
+                lambda: all(load.asked(name) for name in COORDINATORS),
+                20,
+                "the clients are connected",
+            )
             for name in mesh.names:
                 rotate(mesh, name)
                 load.wait_for_more(ASKED_LEAST // 3)
@@ -101,16 +110,22 @@ def test_reload():
     with Mesh(2, keyed=True) as mesh:
         done = mesh.zmqnet("reload", "--json")
         assert done.code == 0 and {line["name"] for line in done.jsons} == set(mesh.names), done
-        wait_until(lambda: all(mesh.procs[name].err.matching("reload.done") for name in mesh.names),
-                   5, "the log tells of it")
+        wait_until(
+            lambda: all(mesh.procs[name].err.matching("reload.done") for name in mesh.names),
+            5,
+            "the log tells of it",
+        )
         key = mesh.zmqnet("keys", "new", "sender", "--json").json["key"]
-        mesh.edit_peers(lambda file: file["clients"].append(
-            {"name": "sender", "key": key, "may": "send"}))
+        mesh.edit_peers(
+            lambda file: file["clients"].append({"name": "sender", "key": key, "may": "send"})
+        )
         assert mesh.zmqnet("reload", "-n", "alpha").code == 0
         has = {name: mesh.view(name)["peers_hash"] for name in mesh.names}
         assert has["alpha"] != has["bravo"], "bravo does not know the new key"
         done = mesh.zmqnet("reload", "--json")
-        assert done.code == 0 and {line["peers_hash"] for line in done.jsons} == {has["alpha"]}, done
+        assert done.code == 0 and {line["peers_hash"] for line in done.jsons} == {
+            has["alpha"]
+        }, done
         refused = mesh.zmqnet("reload", "-n", "alpha", "--key", mesh.key_of("sender"))
         assert refused.code == 7 and "does not allow this" in refused.err, refused
         mesh.key_of("alpha").rename(mesh.dir / "gone")
@@ -123,8 +138,9 @@ def test_removed_client():
     """Its open connection is closed, and others are not."""
     with Mesh(keyed=True) as mesh:
         key = mesh.zmqnet("keys", "new", "ops", "--json").json["key"]
-        mesh.edit_peers(lambda file: file["clients"].append(
-            {"name": "ops", "key": key, "may": "send"}))
+        mesh.edit_peers(
+            lambda file: file["clients"].append({"name": "ops", "key": key, "may": "send"})
+        )
         read_again(mesh)
         with mesh.client("alpha", key="ops") as ops, mesh.client("alpha") as other:
             assert wire.is_complete(ops.submit("one"), mesh.names)
@@ -145,7 +161,11 @@ def test_bad_file_changes_nothing():
         file["replicas"][0]["key"] = "no key"
         mesh.path.write_text(json.dumps(file))
         mesh.procs["bravo"].signal(signal.SIGHUP)
-        wait_until(lambda: mesh.procs["bravo"].err.matching("reload.refused .*is not a public key"), 5, "refusal")
+        wait_until(
+            lambda: mesh.procs["bravo"].err.matching("reload.refused .*is not a public key"),
+            5,
+            "refusal",
+        )
         mesh.path.write_text(good)
         assert mesh.send("still there").code == 0
 
@@ -156,7 +176,9 @@ def test_reload_fails_unless_all_have_read_the_keys():
         key = mesh.zmqnet("keys", "new", "ops", "--json").json["key"]
         edited = mesh.dir / "edited.json"
         edited.write_text(mesh.path.read_text())
-        mesh.edit_peers(lambda file: file["clients"].append({"name": "ops", "key": key, "may": "send"}))
+        mesh.edit_peers(
+            lambda file: file["clients"].append({"name": "ops", "key": key, "may": "send"})
+        )
         assert mesh.zmqnet("reload").code == 0
         done = mesh.zmqnet("reload", "-p", edited)
         assert done.code == 2 and "alpha loaded a peers file whose keys differ" in done.err, done

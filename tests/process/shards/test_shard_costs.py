@@ -15,8 +15,12 @@ from support.wait import wait_until
 def one_replica(shards, descriptors=1024, **variables):
     """A replica of support/sharded.c, with entries in each shard."""
     with ShardedMesh(count=1, listed=1, shards=shards, replicas=1) as mesh:
-        mesh.kv_program = [*(f"{name}={value}" for name, value in variables.items()),
-                           "prlimit", f"--nofile={descriptors}", build.program("sharded.c")]
+        mesh.kv_program = [
+            *(f"{name}={value}" for name, value in variables.items()),
+            "prlimit",
+            f"--nofile={descriptors}",
+            build.program("sharded.c"),
+        ]
         mesh.run()
         mesh.settle()
         replica = mesh.procs["alpha"]
@@ -32,8 +36,10 @@ def lines(replica, word):
 
 def snapshots(mesh):
     """The file of each shard that has a snapshot, by its number."""
-    return {int(path.parent.name.split(".")[1].split("-")[0]): path
-            for path in (mesh.dir / "alpha").glob("raft-*/snapshot-*")}
+    return {
+        int(path.parent.name.split(".")[1].split("-")[0]): path
+        for path in (mesh.dir / "alpha").glob("raft-*/snapshot-*")
+    }
 
 
 def append(mesh, number, body):
@@ -51,7 +57,9 @@ def test_a_stop_shares_its_forks_and_a_startup_syncs_no_shard():
     with one_replica(256, descriptors=256) as (mesh, replica):
         stop(replica)
         assert len(snapshots(mesh)) == 256
-        assert len(lines(replica, "fork")) <= 128  # about 16 with so few descriptors, unless the machine is slow
+        assert (
+            len(lines(replica, "fork")) <= 128
+        )  # about 16 with so few descriptors, unless the machine is slow
         mesh.run()
         assert int(lines(mesh.procs["alpha"], "syncs")[0].split()[1]) < 32
 
@@ -68,7 +76,11 @@ def test_the_backups_of_all_shards_share_their_forks():
 def test_plain_logs_share_their_forks():
     with one_replica(2, PLAIN_LOGS=32) as (mesh, replica):
         replica.signal(signal.SIGUSR1)
-        wait_until(lambda: len(list(mesh.dir.glob("alpha/raft-plain*/snapshot-*"))) == 32, 60, "all logs are saved")
+        wait_until(
+            lambda: len(list(mesh.dir.glob("alpha/raft-plain*/snapshot-*"))) == 32,
+            60,
+            "all logs are saved",
+        )
         assert len(lines(replica, "fork")) <= 24  # a few, unless the machine is slow
         stop(replica)
 
@@ -80,10 +92,17 @@ def test_a_callback_that_fails_or_hangs_costs_only_its_own_shard_the_snapshot():
         mesh.spawn_zmqnet("send", "--ordered", "--log-name", mesh.shard_name(20), "block")
         wait_until(lambda: lines(replica, "blocked"), 30, "`apply` hangs")
         replica.signal(signal.SIGUSR1)
-        wait_until(lambda: set(snapshots(mesh)) == set(range(32)) - {3, 9, 14, 20}, 30, "the others are saved")
+        wait_until(
+            lambda: set(snapshots(mesh)) == set(range(32)) - {3, 9, 14, 20},
+            30,
+            "the others are saved",
+        )
 
         def failures():
-            return {line.split()[1]: line for line in lines(replica, "event") if "is not saved" in line}
+            return {
+                line.split()[1]: line for line in lines(replica, "event") if "is not saved" in line
+            }
+
         wait_until(lambda: len(failures()) >= 2, 30, "the failures are reported")
         assert set(failures()) == {"kv.3-of-32:", "kv.9-of-32:"}
         assert "killed by signal 9" in failures()["kv.3-of-32:"]

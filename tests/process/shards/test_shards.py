@@ -23,21 +23,33 @@ def write(mesh, value="a", keys=KEYS):
 
 def read(mesh, via=None, keys=KEYS):
     with kv.Client(mesh, via) as client:
-        return {wait_until(lambda: (value := client.ask(f"get {key}")) != "not done" and value, 30,
-                           f"{key} is read") for key in keys}
+        return {
+            wait_until(
+                lambda: (value := client.ask(f"get {key}")) != "not done" and value,
+                30,
+                f"{key} is read",
+            )
+            for key in keys
+        }
 
 
 def placed(mesh, name, replicas=3):
-    return {number for number in range(mesh.shards)
-            if name in holders(mesh.shard_name(number), mesh.listed, replicas)}
+    return {
+        number
+        for number in range(mesh.shards)
+        if name in holders(mesh.shard_name(number), mesh.listed, replicas)
+    }
 
 
 def wait_in_place(mesh, replicas=3):
     """Each data directory has the shards that the documented hash gives it, and no other."""
     mesh.settle()
     for name in mesh.running():
-        wait_until(lambda: mesh.on_disk(name) == placed(mesh, name, replicas), 30,
-                   f"{name} has its shards, and no others")
+        wait_until(
+            lambda: mesh.on_disk(name) == placed(mesh, name, replicas),
+            30,
+            f"{name} has its shards, and no others",
+        )
 
 
 def begin(mesh):
@@ -53,6 +65,7 @@ def refusal_of(mesh, name, *args):
 
 
 # ---- keys ----
+
 
 def test_a_key_goes_to_the_shard_of_the_documented_hash():
     with ShardedMesh() as mesh:
@@ -73,9 +86,13 @@ def test_a_call_without_a_key_is_told_what_to_do():
         asked = mesh.zmqnet("query", "get key0")
         assert asked.code != 0 and "--shard-key" in asked.err, asked
         sent = mesh.zmqnet("send", "--ordered", "put key0 b")
-        assert sent.code != 0 and "Specify a key, or the name of a shard" in sent.out + sent.err, sent
+        assert (
+            sent.code != 0 and "Specify a key, or the name of a shard" in sent.out + sent.err
+        ), sent
         sent = mesh.zmqnet("send", "--ordered", "--log-name", f"{LOG}.0-of-8", "put key0 b")
-        assert sent.code != 0 and "has 16 shards, but the caller expects 8" in sent.out + sent.err, sent
+        assert (
+            sent.code != 0 and "has 16 shards, but the caller expects 8" in sent.out + sent.err
+        ), sent
 
 
 def test_a_replica_forwards_calls_for_shards_that_it_lacks():
@@ -93,16 +110,24 @@ def test_the_status_counts_the_queries_that_shards_hold():
     with ShardedMesh() as mesh:
         begin(mesh)
         mesh.spawn_zmqnet("query", "-n", "alpha", "--watch", "--shard-key", "key0", "get key0")
-        wait_until(lambda: '"held_queries":1' in mesh.zmqnet("status", "-n", "alpha", "--json").out, 20,
-                   "alpha shows the query")
+        wait_until(
+            lambda: '"held_queries":1' in mesh.zmqnet("status", "-n", "alpha", "--json").out,
+            20,
+            "alpha shows the query",
+        )
 
 
 def test_a_watch_follows_its_shard():
     with ShardedMesh(6) as mesh:
         begin(mesh)
-        key = next(key for key in KEYS
-                   if "alpha" not in holders(mesh.shard_name(shard_of(key, mesh.shards)), mesh.names))
-        watcher = mesh.spawn_zmqnet("query", "-n", "alpha", "--watch", "--shard-key", key, f"get {key}")
+        key = next(
+            key
+            for key in KEYS
+            if "alpha" not in holders(mesh.shard_name(shard_of(key, mesh.shards)), mesh.names)
+        )
+        watcher = mesh.spawn_zmqnet(
+            "query", "-n", "alpha", "--watch", "--shard-key", key, f"get {key}"
+        )
         wait_until(lambda: watcher.out.all() == ["a"], 20, "the first answer")
         mesh.list(*mesh.names)
         mesh.run(*mesh.names[3:])
@@ -114,12 +139,16 @@ def test_a_watch_follows_its_shard():
 
 # ---- the number of shards ----
 
+
 def test_the_number_of_shards_never_changes():
     with ShardedMesh() as mesh:
         begin(mesh)
         mesh.list(*mesh.names, shards=32)
         reloaded = mesh.zmqnet("reload")
-        assert reloaded.code != 0 and "number of shards cannot be changed" in reloaded.out + reloaded.err, reloaded
+        assert (
+            reloaded.code != 0
+            and "number of shards cannot be changed" in reloaded.out + reloaded.err
+        ), reloaded
         assert mesh.end("alpha") == 0
         assert 'set "shards": 16' in refusal_of(mesh, "alpha")
         mesh.list(*mesh.names)
@@ -129,13 +158,23 @@ def test_the_number_of_shards_never_changes():
 
 # ---- bootstrap ----
 
+
 @pytest.mark.slow
 def test_a_majority_does_not_bootstrap_the_shards():
     with ShardedMesh() as mesh:
         mesh.run("alpha", "bravo")
-        wait_until(lambda: mesh.procs["alpha"].err.matching("charlie has not opened the log"), 20, "the reason")
+        wait_until(
+            lambda: mesh.procs["alpha"].err.matching("charlie has not opened the log"),
+            20,
+            "the reason",
+        )
         assert mesh.on_disk("alpha") == set()
-        wait_until(lambda: "16 of 16 shards are unavailable\n  no replica that answers has a shard yet" in mesh.zmqnet("status").out, 20, "the status says so")
+        wait_until(
+            lambda: "16 of 16 shards are unavailable\n  no replica that answers has a shard yet"
+            in mesh.zmqnet("status").out,
+            20,
+            "the status says so",
+        )
         mesh.run("charlie")
         mesh.settle()
 
@@ -156,6 +195,7 @@ def test_new_machines_never_bootstrap_what_silent_ones_hold():
 
 
 # ---- moves ----
+
 
 @pytest.mark.slow
 def test_shards_move_as_machines_come_and_go_and_no_call_fails():
@@ -217,8 +257,16 @@ def test_dropped_machines_with_the_old_file_are_named():
         mesh.list("alpha", "echo")
         mesh.run("echo")
         mesh.reload()
-        wait_until(lambda: mesh.log("alpha")["shards_moving"] == mesh.shards, 20, "none is in place")
-        wait_until(lambda: mesh.procs["alpha"].err.matching("still leads shards because it uses the old file"), 40, "the reason")
+        wait_until(
+            lambda: mesh.log("alpha")["shards_moving"] == mesh.shards, 20, "none is in place"
+        )
+        wait_until(
+            lambda: mesh.procs["alpha"].err.matching(
+                "still leads shards because it uses the old file"
+            ),
+            40,
+            "the reason",
+        )
         shutil.copy(mesh.path, old)
         mesh.settle()
         assert read(mesh) == {"a"}
@@ -236,7 +284,11 @@ def test_of_dropped_machines_that_were_never_met_only_possible_holders_stay_acce
         mesh.run(*mesh.names[:3])
         mesh.list(*mesh.names[:3])
         mesh.reload()
-        wait_until(lambda: mesh.view("alpha").get("unlisted") == "delta", 30, "echo is forgotten, and delta is not")
+        wait_until(
+            lambda: mesh.view("alpha").get("unlisted") == "delta",
+            30,
+            "echo is forgotten, and delta is not",
+        )
         mesh.run("delta")
         mesh.settle()
         assert read(mesh) == {"a"}
@@ -249,10 +301,15 @@ def test_a_file_alone_deletes_nothing():
         mesh.list(*mesh.names)  # the new ones never start
         mesh.zmqnet("reload")
         wait_until(lambda: mesh.log("alpha")["shards_moving"] > 0, 20, "the move has begun")
-        holds_for(lambda: all(len(mesh.on_disk(name)) == mesh.shards for name in mesh.names[:3]), 3,
-                  "the old machines keep all shards")
+        holds_for(
+            lambda: all(len(mesh.on_disk(name)) == mesh.shards for name in mesh.names[:3]),
+            3,
+            "the old machines keep all shards",
+        )
         assert read(mesh) == {"a"}
-        wait_until(lambda: "yet to move" in mesh.zmqnet("status").out, 20, "the status shows the move")
+        wait_until(
+            lambda: "yet to move" in mesh.zmqnet("status").out, 20, "the status shows the move"
+        )
         assert mesh.zmqnet("wait", "--log", "--timeout", "1s").code != 0
 
 
@@ -279,7 +336,9 @@ def test_a_replica_receives_few_shards_at_once():
         mesh.run("charlie")
         expected = len(placed(mesh, "charlie", 1)) + 16
         wait_until(lambda: len(mesh.on_disk("charlie")) >= expected, 30, "the joins have begun")
-        holds_for(lambda: len(mesh.on_disk("charlie")) == expected < mesh.shards, 2, "the others wait")
+        holds_for(
+            lambda: len(mesh.on_disk("charlie")) == expected < mesh.shards, 2, "the others wait"
+        )
         mesh.reload()
         wait_in_place(mesh)
         assert read(mesh) == {"a"}
@@ -314,6 +373,7 @@ def test_the_number_of_replicas_may_change():
 
 # ---- backups ----
 
+
 def back_up_all(mesh):
     done = mesh.zmqnet("backup", "--all", "--json", "backups", seconds=120)
     assert done.code == 0, done
@@ -339,8 +399,15 @@ def test_all_shards_are_restored_from_a_directory():
         write(mesh, "b")
         assert read(mesh, "alpha") == {"b"}
         back_up_all(mesh)  # the restored log may replace the files of its source
-        mistaken = mesh.zmqnet("backup", "--log-name", mesh.shard_name(1), backups / f"raft-{mesh.shard_name(0)}.backup")
-        assert mistaken.code == 1 and f"another shard, {mesh.shard_name(0)}" in mistaken.err, mistaken
+        mistaken = mesh.zmqnet(
+            "backup",
+            "--log-name",
+            mesh.shard_name(1),
+            backups / f"raft-{mesh.shard_name(0)}.backup",
+        )
+        assert (
+            mistaken.code == 1 and f"another shard, {mesh.shard_name(0)}" in mistaken.err
+        ), mistaken
 
 
 @pytest.mark.slow
@@ -368,8 +435,14 @@ def test_an_option_that_is_left_over_restores_no_shard_that_silent_machines_hold
             assert mesh.end(name) == 0
         mesh.list("alpha", *mesh.names[4:])
         mesh.run(restore=[backups])
-        wait_until(lambda: mesh.procs["echo"].err.matching("is not restored until alpha"), 30, "the reason")
-        holds_for(lambda: mesh.log("alpha")["shards_leaderless"] == mesh.shards, 3, "no shard begins again")
+        wait_until(
+            lambda: mesh.procs["echo"].err.matching("is not restored until alpha"), 30, "the reason"
+        )
+        holds_for(
+            lambda: mesh.log("alpha")["shards_leaderless"] == mesh.shards,
+            3,
+            "no shard begins again",
+        )
         mesh.list(*mesh.names)
         mesh.run(*old[1:])
         mesh.reload()
@@ -394,21 +467,37 @@ def test_a_shard_without_a_majority_waits_for_a_restore_and_the_others_go_on():
             shutil.rmtree(mesh.dir / name)
         mesh.run(*gone)
         write(mesh, "b", kept_keys)
-        for name in mesh.names:  # a survivor that led goes on saying so until CheckQuorum deposes it
-            wait_until(lambda: mesh.log(name)["shards_leaderless"] == len(lost), 30, "only those lack a leader")
-        wait_until(lambda: "without a leader: 0" in mesh.zmqnet("status").out, 30, "the status names them")
+        for (
+            name
+        ) in mesh.names:  # a survivor that led goes on saying so until CheckQuorum deposes it
+            wait_until(
+                lambda: mesh.log(name)["shards_leaderless"] == len(lost),
+                30,
+                "only those lack a leader",
+            )
+        wait_until(
+            lambda: "without a leader: 0" in mesh.zmqnet("status").out, 30, "the status names them"
+        )
         partial = mesh.zmqnet("backup", "--all", "partial", seconds=120)
         assert partial.code == 3 and f"{4 - len(lost)} of 4 backups written" in partial.err, partial
         assert f"raft-{mesh.shard_name(0)}.backup: " in partial.err, partial
-        wait_until(lambda: "shards without a leader: 0" in mesh.zmqnet("wait", "-t", "1s").err, 30, "wait names them")
+        wait_until(
+            lambda: "shards without a leader: 0" in mesh.zmqnet("wait", "-t", "1s").err,
+            30,
+            "wait names them",
+        )
 
         for number in lost:
             shard = mesh.shard_name(number)
-            for name in sorted(members[number], key=gone.__contains__):  # first the one that still has it
+            for name in sorted(
+                members[number], key=gone.__contains__
+            ):  # first the one that still has it
                 assert mesh.end(name) == 0
                 assert mesh.zmqnet("remove", name, "--log-name", shard).code == 0
                 mesh.run(name, restore=[backups / f"raft-{shard}.backup"])
-            wait_until(lambda: str(number) not in mesh.log(gone[0])["leaderless"], 30, "it has a leader")
+            wait_until(
+                lambda: str(number) not in mesh.log(gone[0])["leaderless"], 30, "it has a leader"
+            )
         mesh.settle()
         assert read(mesh, keys=lost_keys) == {"a"}
         assert read(mesh, keys=kept_keys) == {"b"}
@@ -449,35 +538,56 @@ def test_a_stale_survivor_replaces_only_the_backups_that_it_is_not_behind():
         mesh.run("charlie")
         # Waiting for each shard would take minutes.
         done = mesh.zmqnet("backup", "--all", "--survivors", backups, seconds=60)
-        assert done.code == 3 and f"{newer.name} was not replaced" in done.err and "further ahead: kv." in done.err, done
+        assert (
+            done.code == 3
+            and f"{newer.name} was not replaced" in done.err
+            and "further ahead: kv." in done.err
+        ), done
         assert done.err.count("alpha is skipped") == 1
         assert newer.read_bytes() == before and missing.exists()
         failed = mesh.zmqnet("backup", "--all", backups, seconds=60)
         assert failed.code == 1 and "0 of 64 backups written. 64 failed" in failed.err, failed
-        assert mesh.zmqnet("backup", "--all", "-n", "charlie", "--force", backups, seconds=60).code == 0
+        assert (
+            mesh.zmqnet("backup", "--all", "-n", "charlie", "--force", backups, seconds=60).code
+            == 0
+        )
         assert newer.read_bytes() != before
 
 
 # ---- zones ----
 
-@pytest.mark.parametrize("zones, warnings", [
-    ("aabbcc", []), ("aaabbbcc", []), ("      ", []),
-    ("aaabbb", ["also depend on zone"]),
-    ("aaabbbc", ["zone c gets about 64 shards"]),
-    ("aabbcd", ["only one: c,d"]),
-    ("aabbcc ", ["these have none: golf"]),
-])
+
+@pytest.mark.parametrize(
+    "zones, warnings",
+    [
+        ("aabbcc", []),
+        ("aaabbbcc", []),
+        ("      ", []),
+        ("aaabbb", ["also depend on zone"]),
+        ("aaabbbc", ["zone c gets about 64 shards"]),
+        ("aabbcd", ["only one: c,d"]),
+        ("aabbcc ", ["these have none: golf"]),
+    ],
+)
 def test_check_shows_the_placement_and_judges_the_zones(zones, warnings):
     with ShardedMesh(len(zones), listed=len(zones), shards=64) as mesh:
         for name, zone in zip(mesh.names, zones):
             mesh.rows[name].update({"zone": zone} if zone.strip() else {})
         mesh.list(*mesh.names)
         checked = mesh.zmqnet("check", "--json").json
-        found = [each["text"] for each in checked["findings"] if "zone" in each["text"].partition("warning:")[2]]
-        assert len(found) == len(warnings) and all(part in text for part, text in zip(warnings, found)), found
+        found = [
+            each["text"]
+            for each in checked["findings"]
+            if "zone" in each["text"].partition("warning:")[2]
+        ]
+        assert len(found) == len(warnings) and all(
+            part in text for part, text in zip(warnings, found)
+        ), found
         counts = {each["name"]: each["shards"] for each in checked["sharded_logs"][0]["placed"]}
         assert sum(counts.values()) == 3 * 64
-        assert ["alpha", str(counts["alpha"])] in [line.split()[:2] for line in mesh.zmqnet("check").out.splitlines()]
+        assert ["alpha", str(counts["alpha"])] in [
+            line.split()[:2] for line in mesh.zmqnet("check").out.splitlines()
+        ]
         if not zones.strip():
             assert counts == {name: len(placed(mesh, name)) for name in mesh.names}
         if zones == "aaabbb":
@@ -485,6 +595,7 @@ def test_check_shows_the_placement_and_judges_the_zones(zones, warnings):
 
 
 # ---- removal ----
+
 
 def test_a_removed_log_loses_all_its_shards():
     with ShardedMesh() as mesh:
@@ -519,7 +630,11 @@ def test_a_lost_shard_restarts_empty_once_and_its_old_copy_yields():
             mesh.run(name)
         write(mesh, "b", KEYS[:1])
         assert mesh.zmqnet("query", "--shard-key", "key1", "get key1").out.strip() == ""
-        wait_until(lambda: not mesh.on_disk(later), 30, "a replica drops the request for a shard that is elsewhere")
+        wait_until(
+            lambda: not mesh.on_disk(later),
+            30,
+            "a replica drops the request for a shard that is elsewhere",
+        )
         mesh.kill(new)
         mesh.run(new)
         assert read(mesh, keys=KEYS[:1]) == {"b"}
@@ -527,11 +642,16 @@ def test_a_lost_shard_restarts_empty_once_and_its_old_copy_yields():
         mesh.list(*mesh.names)
         mesh.run(old)
         mesh.reload()
-        wait_until(lambda: mesh.procs[old].err.matching("from before the shard was restored"), 30, "it yields")
+        wait_until(
+            lambda: mesh.procs[old].err.matching("from before the shard was restored"),
+            30,
+            "it yields",
+        )
         assert read(mesh, old, KEYS[:1]) == {"b"}
 
 
 # ---- idle shards ----
+
 
 @pytest.mark.slow
 def test_an_idle_leader_steps_down_when_its_followers_die():
@@ -554,14 +674,24 @@ def test_the_status_of_idle_shards_follows_a_wrong_clock():
     with ShardedMesh() as mesh:
         mesh.run("alpha", "charlie")
         set_clock(0)
-        mesh.kv_program = [machine.preloaded()[1], f"CLOCK_FILE={mesh.dir / 'bravo.clock'}", env.BUILD / "kv-replica"]
+        mesh.kv_program = [
+            machine.preloaded()[1],
+            f"CLOCK_FILE={mesh.dir / 'bravo.clock'}",
+            env.BUILD / "kv-replica",
+        ]
         mesh.run("bravo")
         mesh.settle()
         for seconds in 3600, 0:
-            holds_for(lambda: mesh.log("alpha")["ready"], 3, "the shards stay ready while they quiesce")
+            holds_for(
+                lambda: mesh.log("alpha")["ready"], 3, "the shards stay ready while they quiesce"
+            )
             set_clock(seconds)
-            wait_until(lambda: ("the clock of bravo differs" in mesh.zmqnet("status").out) == (seconds != 0), 30,
-                       "the status follows the clock")
+            wait_until(
+                lambda: ("the clock of bravo differs" in mesh.zmqnet("status").out)
+                == (seconds != 0),
+                30,
+                "the status follows the clock",
+            )
 
 
 @pytest.mark.slow
@@ -577,7 +707,10 @@ def test_shards_hold_no_descriptors_and_few_threads():
 
 # ---- the demo ----
 
+
 @pytest.mark.slow
 def test_demo():
-    done = proc.run(env.ROOT / "scripts/demo/kv", "--build", env.BUILD, "--shards", "32", seconds=240)
+    done = proc.run(
+        env.ROOT / "scripts/demo/kv", "--build", env.BUILD, "--shards", "32", seconds=240
+    )
     assert done.code == 0 and "none lost" in done.out and "foxtrot" in done.out, done

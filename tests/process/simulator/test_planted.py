@@ -29,21 +29,29 @@ BUGS = {
 
 
 def run(bug, *args, cwd=None):
-    return subprocess.run([env.BUILD / "planted-test", *args], env={**env.clean(), "BUG": bug}, cwd=cwd,
-                          stdout=subprocess.PIPE, text=True, check=False)
+    return subprocess.run(
+        [env.BUILD / "planted-test", *args],
+        env={**env.clean(), "BUG": bug},
+        cwd=cwd,
+        stdout=subprocess.PIPE,
+        text=True,
+        check=False,
+    )
 
 
 @pytest.mark.limit(120)
 @pytest.mark.parametrize("bug", BUGS)
 def test_bug_is_found(bug):
     done = run(bug, "random", "--seeds", "30", "--first")
-    assert done.returncode == 1 and re.search(rf"seed \d+ FAILED: .*{BUGS[bug]}", done.stdout), done.stdout
+    assert done.returncode == 1 and re.search(
+        rf"seed \d+ FAILED: .*{BUGS[bug]}", done.stdout
+    ), done.stdout
 
 
 @pytest.mark.limit(120)
 def test_shrunk_plan_fails_again(tmp_path):
     done = run("clock", cwd=tmp_path)
-    plan, = tmp_path.glob("planted-test-*.txt")
+    (plan,) = tmp_path.glob("planted-test-*.txt")
     assert done.returncode == 1 and f"run ./{plan.name}" in done.stdout, done.stdout
     assert not re.search(r"(?m)^\d+ ", plan.read_text()), "this bug needs no fault"
     assert run("clock", "run", plan).returncode == 1
@@ -54,7 +62,14 @@ def test_shrunk_plan_fails_again(tmp_path):
 def test_a_run_fails_if_a_check_never_ran(tmp_path):
     def run_plan(steps):
         (tmp_path / "plan").write_text("members=3 calls_per_s=2\n" + steps)
-        return proc.run(env.BUILD / "planted-test", "run", tmp_path / "plan", extra_env={"ONLY_NEW_INVARIANT": "1"}, seconds=100)
+        return proc.run(
+            env.BUILD / "planted-test",
+            "run",
+            tmp_path / "plan",
+            extra_env={"ONLY_NEW_INVARIANT": "1"},
+            seconds=100,
+        )
+
     done = run_plan("")
     assert done.code == 1 and "progress: `invariant` never ran" in done.out, done
     assert run_plan(re.search("add the step `(.*)`", done.out)[1] + "\n").code == 0

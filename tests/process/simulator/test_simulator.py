@@ -38,17 +38,30 @@ def test_a_printed_plan_is_the_same_run(tmp_path, seed):
 @pytest.mark.slow
 def test_a_failure_is_shrunk(tmp_path):
     """No log commits in time on disks that need 10 s for a sync, whatever else happens."""
-    (tmp_path / "plan").write_text("sync_us=10000000 leases=1 dns=1\n1000 reset alpha\n2000 pause bravo for=100\n")
+    (tmp_path / "plan").write_text(
+        "sync_us=10000000 leases=1 dns=1\n1000 reset alpha\n2000 pause bravo for=100\n"
+    )
     done = simulate("run", tmp_path / "plan", "--seeds", "1", "--out", tmp_path)
     assert done.returncode == 1 and "seed 1 FAILED: liveness" in done.stdout
     shrunk = tmp_path / "zmqnet-system-sim-1.txt"
-    assert [line.split()[1:] for line in shrunk.read_text().splitlines()[1:]] == [["sync_us=10000000"]]
+    assert [line.split()[1:] for line in shrunk.read_text().splitlines()[1:]] == [
+        ["sync_us=10000000"]
+    ]
     assert "FAILED liveness" in simulate("run", shrunk).stdout
 
 
-@pytest.mark.parametrize("line, word", [("members=0", "members=0"), ("5 kil alpha", "kil"), ("5 kill zulu", "zulu"),
-                                        ("5 kill alpha for=x", "for=x"), ("5 kill", "5"), ("reach the moon", "the moon"),
-                                        ("5 step-downs all", "step-downs")])
+@pytest.mark.parametrize(
+    "line, word",
+    [
+        ("members=0", "members=0"),
+        ("5 kil alpha", "kil"),
+        ("5 kill zulu", "zulu"),
+        ("5 kill alpha for=x", "for=x"),
+        ("5 kill", "5"),
+        ("reach the moon", "the moon"),
+        ("5 step-downs all", "step-downs"),
+    ],
+)
 def test_a_bad_plan_is_refused(tmp_path, line, word):
     (tmp_path / "plan").write_text(f"# a comment\n{line}\n")
     done = simulate("run", tmp_path / "plan")
@@ -58,13 +71,17 @@ def test_a_bad_plan_is_refused(tmp_path, line, word):
 @pytest.mark.limit(120)
 def test_a_failure_shows_each_replica_and_each_leader(tmp_path):
     """Terms follow each other within milliseconds here. There is no delta, which fails the run."""
-    (tmp_path / "plan").write_text("3000 needless-transfers all for=1000 amount=5\n8000 kill delta\n")
+    (tmp_path / "plan").write_text(
+        "3000 needless-transfers all for=1000 amount=5\n8000 kill delta\n"
+    )
     done = simulate("run", tmp_path / "plan", "--strict")
     rows = re.findall(r"(?m)^ +[\d.]+  (\w+) +0  member +(\w+) +(\d+)(?: +\d+){5}$", done.stdout)
     assert done.returncode == 1 and [name for name, _, _ in rows] == ["alpha", "bravo", "charlie"]
     [last_term] = [term for _, state, term in rows if state == "leader"]
     led = re.findall(r"leads in term (\d+)", done.stdout)
-    assert len(led) > 2 and led == re.findall(r"steps down from term (\d+)", done.stdout) + [last_term]
+    assert len(led) > 2 and led == re.findall(r"steps down from term (\d+)", done.stdout) + [
+        last_term
+    ]
 
 
 @pytest.mark.limit(120)
@@ -72,17 +89,25 @@ def test_a_campaign_counts_rare_states(tmp_path):
     (tmp_path / "plan").write_text("members=2 witnesses=1\n3000 kill bravo for=4000\n")
     done = simulate("run", tmp_path / "plan", "--seeds", "2", "--verbose")
     assert re.search(r"(?m)^ +2  raft/witness.c +a witness stands in for a member$", done.stdout)
-    assert re.search(r"(?m)^ +NONE  disk/files/quarantine.c +a segment is quarantined$", done.stdout)
+    assert re.search(
+        r"(?m)^ +NONE  disk/files/quarantine.c +a segment is quarantined$", done.stdout
+    )
 
 
 @pytest.mark.limit(120)
 def test_a_plan_that_misses_its_goal_fails(tmp_path):
-    (tmp_path / "plan").write_text("members=1 clients=0 calls_per_s=1\nreach a segment is quarantined\n")
+    (tmp_path / "plan").write_text(
+        "members=1 clients=0 calls_per_s=1\nreach a segment is quarantined\n"
+    )
     done = simulate("run", tmp_path / "plan", "--strict", "--seeds", "1")
-    assert done.returncode == 1 and "FAILED: 0 of 100 seeds reach: a segment is quarantined" in done.stdout
+    assert (
+        done.returncode == 1
+        and "FAILED: 0 of 100 seeds reach: a segment is quarantined" in done.stdout
+    )
 
 
 # ---- soaks ----
+
 
 @pytest.fixture(name="soak")
 def load_soak():
@@ -95,23 +120,38 @@ def load_soak():
 @pytest.mark.limit(120)
 def test_each_rare_state_is_reached_by_every_soak_or_by_a_plan(tmp_path, soak):
     (tmp_path / "plan").write_text("members=1 clients=0\n")
-    marked = set(soak.count_states(simulate("run", tmp_path / "plan", "--seeds", "2", "--verbose").stdout))
-    planned = {state.strip() for plan in (ROOT / "tests/sim/system").glob("*.txt")
-               for state in re.findall(r"(?m)^reach ([^#\n]+)", plan.read_text())}
+    marked = set(
+        soak.count_states(simulate("run", tmp_path / "plan", "--seeds", "2", "--verbose").stdout)
+    )
+    planned = {
+        state.strip()
+        for plan in (ROOT / "tests/sim/system").glob("*.txt")
+        for state in re.findall(r"(?m)^reach ([^#\n]+)", plan.read_text())
+    }
     recorded = soak.read_states()
-    assert recorded - marked == set(), "tests/sim/soak_states.txt names states that the code does not have"
-    assert marked - recorded - planned == set(), "see the section A soak in docs/internals/simulator.md"
+    assert (
+        recorded - marked == set()
+    ), "tests/sim/soak_states.txt names states that the code does not have"
+    assert (
+        marked - recorded - planned == set()
+    ), "see the section A soak in docs/internals/simulator.md"
 
 
-@pytest.mark.parametrize("seeds, code, verdict", [("25", 0, 0), ("1", 0, 0), ("NONE", 0, 1), ("25", 1, 1)])
-def test_a_soak_fails_for_a_missed_state_or_a_failed_seed(tmp_path, monkeypatch, capsys, soak, seeds, code, verdict):
+@pytest.mark.parametrize(
+    "seeds, code, verdict", [("25", 0, 0), ("1", 0, 0), ("NONE", 0, 1), ("25", 1, 1)]
+)
+def test_a_soak_fails_for_a_missed_state_or_a_failed_seed(
+    tmp_path, monkeypatch, capsys, soak, seeds, code, verdict
+):
     soak.STATES = tmp_path / "states"
     soak.STATES.write_text("# a comment\na record is torn\n")
     table = f"{seeds:>7}  disk/files/wal.c            a record is torn\n   NONE  raft/raft.c              something else\n"
     soak.simulate = lambda _options: (code, table)
     monkeypatch.setattr(sys, "argv", ["soak", "--build", str(BUILD)])
     assert soak.main() == verdict
-    assert ("no seed reached this state: a record is torn" in capsys.readouterr().out) == (seeds == "NONE")
+    assert ("no seed reached this state: a record is torn" in capsys.readouterr().out) == (
+        seeds == "NONE"
+    )
 
 
 def test_a_soak_that_passes_records_its_reliable_states(tmp_path, monkeypatch, soak):
