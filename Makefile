@@ -45,15 +45,15 @@ demo-shards: bootstrap  ## the same store with 64 shards: it grows from three ma
 	@$(MAKE) --no-print-directory built
 	@scripts/demo/kv --build $(BUILD) --shards 64
 
-test: bootstrap  ## the quick tests; the last line says how many passed and failed
+test: bootstrap  ## the quick tests; ONLY=unit selects a step, ONLY=backup a subject: tests/README.md
 	@$(MAKE) --no-print-directory with-tests
-	@scripts/check/test --build $(BUILD)
+	@scripts/check/test --build $(BUILD) $(ONLY)
 
-check: bootstrap  ## all tests with -Werror + tidy, model and mutants in small + the tests again under the sanitizers
+check: bootstrap  ## all tests with -Werror, tidy, model, mutants and sanitizers, as CI runs them; ONLY=asan selects
 	@scripts/bootstrap tidy deploy
 	@$(MAKE) --no-print-directory with-tests
 	@$(MESON) configure $(BUILD) -Dwerror=true
-	@scripts/check/test --build $(BUILD) --check
+	@scripts/check/test --build $(BUILD) --check $(ONLY)
 
 platforms:  ## other compilers, musl, Arm and Debian 13; ONLY="musl armhf" chooses: docs/reference/platforms.md
 	@scripts/check/platforms $(ONLY)
@@ -168,7 +168,8 @@ bootstrap:
 with-tests: $(BUILD)/build.ninja
 	@test -d $(BUILD)/bench || $(MESON) configure $(BUILD) -Dtests=true
 
-$(RELEASE)/build.ninja: SETUP = -Doptimization=3 -Db_lto=true -Dtests=false
+# -g1 keeps the functions and lines that a backtrace needs, and compiles much faster than -g.
+$(RELEASE)/build.ninja: SETUP = -Db_lto=true -Dtests=false -Ddebug=false -Dc_args=-g1
 
 $(BUILD)/build.ninja $(RELEASE)/build.ninja:
 	@command -v $(MESON) > /dev/null || { echo "no meson: run scripts/bootstrap first" >&2; exit 1; }

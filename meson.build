@@ -44,10 +44,8 @@ endif
 add_project_arguments('-fstack-protector-strong', language: 'c')
 add_project_link_arguments('-Wl,-z,relro,-z,now', language: 'c')
 
-# For code whose speed does not matter. -Og needs about a third of the time of -O2 to generate code. With LTO, all code
-# has one level, because the compiler does not inline across levels.
-is_optimised = get_option('optimization') in ['2', '3']
-cold_options = is_optimised and not get_option('b_lto') ? ['optimization=g'] : []
+# For code whose speed does not matter. -Og needs about a third of the time of -O2 to generate code.
+cold_options = get_option('optimization') in ['2', '3'] ? ['optimization=g'] : []
 
 if get_option('fuzz')
   add_project_arguments('-fsanitize=fuzzer-no-link', language: 'c')

@@ -61,19 +61,29 @@ hidden = {
   'pic': true,
 }
 
-# Parsing headers takes a quarter of the compile time, so a subproject (such as the wheel for Python) uses
-# precompiled headers. Our own builds do not, because a change of any header would recompile every file.
+# Parsing headers takes a quarter of the compile time, so a build that runs only once uses precompiled headers: a release,
+# or a subproject such as the wheel for Python. A developer's build does not, because a change of any header would then
+# recompile every file.
+has_lto = get_option('b_lto')
+has_pch = has_lto or meson.is_subproject()
 pch = {}
 foreach name : ['library', 'cli', 'simulator']
-  pch += {name: meson.is_subproject() ? [meson.current_source_dir() / 'pch' / name + '_pch.h'] : []}
+  pch += {name: has_pch ? [meson.project_source_root() / 'packaging/pch' / name + '_pch.h'] : []}
 endforeach
 # With this path, a compiler that cannot load a precompiled header reads its source instead.
-hidden += {'include_directories': [inc, meson.is_subproject() ? include_directories('pch') : []]}
+hidden += {'include_directories': [inc, has_pch ? include_directories('../packaging/pch') : []]}
 
-# Each file is compiled once, in one of these two targets. All libraries are made of their objects.
+# All libraries and programs take their objects from these targets.
 compiled = hidden + {'c_pch': pch['library'], 'dependencies': [zmqnet_deps, xxhash_dep], 'build_by_default': false}
+cold_lib = static_library('cold', cold_sources, c_args: '-fno-lto', override_options: cold_options, kwargs: compiled)
 hot_lib = static_library('hot', hot_sources, kwargs: compiled)
-cold_lib = static_library('cold', cold_sources, override_options: cold_options, kwargs: compiled)
+
+# With LTO, the hot files are compiled a second time, to machine code. The installed archive needs that, because only the
+# compiler that wrote LTO bytecode can read it. libzmqnet-test uses these objects too, which saves a slow link.
+hot_without_lto_lib = hot_lib
+if has_lto
+  hot_without_lto_lib = static_library('hot-without-lto', hot_sources, c_args: '-fno-lto', kwargs: compiled)
+endif
 
 layers = {}
 layer_sources = {}
@@ -109,19 +119,15 @@ zmqnet_so = shared_library('zmqnet',
   install: true,
   kwargs: versioned)
 
-# Only the very compiler that wrote LTO bytecode can read it. So with LTO, the archive for users is
-# compiled apart from the one for our own programs.
-has_lto = get_option('b_lto')
 zmqnet_a = static_library(has_lto ? 'zmqnet-lto' : 'zmqnet',
   objects: zmqnet_objects,
   dependencies: zmqnet_deps,
   install: not has_lto)
 if has_lto
-  static_library('zmqnet', hot_sources, cold_sources,
-    c_args: '-fno-lto',
-    dependencies: [zmqnet_deps, xxhash_dep],
-    install: true,
-    kwargs: hidden)
+  static_library('zmqnet',
+    objects: [hot_without_lto_lib.extract_all_objects(recursive: false), cold_lib.extract_all_objects(recursive: false)],
+    dependencies: zmqnet_deps,
+    install: true)
 endif
 
 # What the command and the HTTP server have in common.

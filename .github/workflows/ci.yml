@@ -2,6 +2,12 @@ name: ci
 on: [push, pull_request]
 jobs:
   check:
+    strategy:
+      fail-fast: false
+      matrix:
+        # The steps of scripts/check/test, and the other compilers.
+        step: [unit, sim, process, deploy, tidy, model, mutants, asan, tsan, compilers]
+    name: ${{ matrix.step }}
     runs-on: ubuntu-latest
     container: debian:12
     timeout-minutes: 90
@@ -9,4 +15,4 @@ jobs:
       - uses: actions/checkout@v4
         with:
           fetch-depth: 0 # test_rolling_upgrade builds an earlier version
-      - run: bash .ci/run
+      - run: bash .ci/run ${{ matrix.step }}

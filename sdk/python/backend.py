@@ -31,6 +31,7 @@ SOURCE_PATHS = (
     "meson_options.txt",
     "include",
     "src",
+    "packaging/pch",
     "scripts/generate/embed",
 )
 LIBRARIES = ("zmqnet", "zmqnet-http", "zmqnet-test")
