@@ -4,9 +4,6 @@
 import contextlib
 import os
 import subprocess
-import zlib
-
-from support import env
 
 
 @contextlib.contextmanager
@@ -63,11 +60,3 @@ def contents(folder):
         for path in folder.rglob("*")
         if path.is_file()
     }
-
-
-def write_recorded_backup(version, name, path):
-    """Write a backup that an earlier zmqnet has made (tests/recorded), and return its path."""
-    lines = (env.ROOT / f"tests/recorded/backups-{version}.txt").read_text().splitlines()[1:]
-    path.touch(0o600)
-    path.write_bytes(zlib.decompress(bytes.fromhex(dict(line.split() for line in lines)[name])))
-    return path

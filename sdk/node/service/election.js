@@ -256,15 +256,14 @@ export function servicesIn(directory) {
     return entries.filter((name) => name.startsWith("raft-")).map((name) => name.slice(5));
 }
 
-/* Throws if the directory has the data of another service, or of an earlier zmqnet. The library
+/* Throws if the directory has the data of another service, or of an unnamed log. The library
  * would start a second, empty log beside that data. */
 export function checkDirectory(directory, services) {
     if (fs.existsSync(join(directory, "log/raft")))
         throw errorOf(
             STATUS.ECONFIG,
-            `${directory} has a service of zmqnet 0.3.0, whose data this release cannot read. ` +
-                "Nothing was changed. Read the data with the old release, and load it through " +
-                "commands into a service with a new data directory",
+            `${directory} contains an unnamed log, which a service cannot read. ` +
+                "Nothing was changed. Use another data directory",
         );
     const stored = servicesIn(directory);
     const unopened = stored.find((name) => !services.includes(name));

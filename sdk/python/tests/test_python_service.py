@@ -487,8 +487,7 @@ def test_a_renamed_service_and_another_one_with_the_same_name():
         )
 
 
-def test_the_directory_and_the_backup_of_a_service_of_0_3_are_refused_untouched():
-    """Such a service was a hand-written state machine in the unnamed log."""
+def test_the_directory_and_the_backup_of_an_unnamed_log_are_refused_untouched():
     earlier = """
 import zmqnet
 class State:
@@ -509,7 +508,7 @@ with zmqnet.Replica("peers.json", "alpha", state=State(), data_dir="shop.data/lo
 
         assert python.start(mesh, earlier).wait(60) == 0
         before = files()
-        assert "has a service of zmqnet 0.3.0" in Program(mesh, V1, "name='alpha'").answer()
+        assert "contains an unnamed log" in Program(mesh, V1, "name='alpha'").answer()
         assert re.match(
             "Error .*old.backup", Program(mesh, V1, "data_dir='new', restore='old.backup'").answer()
         )

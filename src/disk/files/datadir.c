@@ -81,8 +81,8 @@ int zn_datadir_refuse_former(const struct zn_listing *listing, struct zn_fault *
         return 0; /* beside a manifest, such a file is the user's */
     return zn_fault_refused(
         fault, former->name,
-        "this file suggests that the directory was written by zmqnet 0.2.0 or earlier, which is "
-        "not supported. The directory is unchanged. Use another directory");
+        "this file suggests that the directory uses an earlier storage format, which this version "
+        "of zmqnet cannot read. The directory is unchanged. Use another directory");
 }
 
 /* Reads the manifest, which stays all zero if there is no WAL yet. */

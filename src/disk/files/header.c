@@ -39,12 +39,7 @@ int zn_stamp_check(const uint8_t *header, const char *magic, const char *file,
     if (!has_checksum(header, ZN_STAMP_BYTES))
         return zn_fault_corrupt(fault, file, "it has no valid header");
     uint64_t version = zn_stamp_format(header);
-    if (version == ZN_FORMAT_OF_0_3 && strcmp(magic, ZN_MAGIC_SNAPSHOT) != 0)
-        return zn_fault_refused(
-            fault, file,
-            "it uses storage format 7, from zmqnet 0.3.0, which this version cannot read. Take a "
-            "backup with that version, and restore the backup into a new directory");
-    if (version != ZN_FORMAT_OF_0_3 && version != ZN_FORMAT_VERSION)
+    if (version != ZN_FORMAT_VERSION)
         return zn_fault_refused(
             fault, file,
             "it uses storage format %" PRIu64

@@ -15,8 +15,6 @@
 #include "disk/files/fault.h"
 
 #define ZN_FORMAT_VERSION 8
-/* The format of zmqnet 0.3.0. Only its snapshots are read, so that its backups can be restored. */
-#define ZN_FORMAT_OF_0_3 7
 
 #define ZN_MAGIC_BYTES 8u
 #define ZN_CHECKSUM_BYTES 8u

@@ -53,8 +53,8 @@ struct zn_snapshot_label {
     /* Of the program's state, if that is above version 1. A state on disk may be ahead of the
      * snapshot, and so of its configuration. */
     struct zn_version_at state;
-    uint64_t time_us;            /* of the log, before any unapplied entries */
-    struct zn_identity identity; /* all zero in a backup of 0.3.0 */
+    uint64_t time_us; /* of the log, before any unapplied entries */
+    struct zn_identity identity;
 };
 
 /* How the replica that took a snapshot has applied its last entries (log/protocols/chain.h). */

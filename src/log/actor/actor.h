@@ -56,7 +56,6 @@ struct zn_actor {
     /* replicas.h */
     struct zn_actor_peer {
         bool has_new_connection; /* since the last tick */
-        bool runs_old_version;   /* and the operator has been told */
         uint64_t remind_us;      /* when it is told again that it is removed; 0: never */
     } peers[ZN_REPLICAS_MAX];    /* by slot */
     uint64_t next_malformed_us;  /* when another malformed message may be reported */

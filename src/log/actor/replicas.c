@@ -100,20 +100,6 @@ bool zn_replicas_send(struct zn_actor *actor, int to, uint64_t group_id,
     return true;
 }
 
-bool zn_replicas_is_from_old_version(struct zn_actor *actor, int from,
-                                     enum zn_protocol_message_type type)
-{
-    bool is_old = type < ZN_PROTOCOL_MSG_RAFT;
-    if (is_old && !actor->peers[from].runs_old_version)
-        zn_events_report(actor, ZN_CONTINUE, ZMQNET_RAFT_EVENT_MISMATCH,
-                         "%s runs the log with zmqnet 0.3.0 or earlier, and is ignored. Install "
-                         "this version there, and start it with an empty data directory. If you "
-                         "still need its data, first take a backup with the old version",
-                         actor->roster->replicas[from].name);
-    actor->peers[from].runs_old_version = is_old;
-    return is_old;
-}
-
 /* A type that this version does not know is no fault: a later one may have it. */
 void zn_replicas_report_malformed(struct zn_actor *actor, int from,
                                   enum zn_protocol_message_type type)

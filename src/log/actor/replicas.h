@@ -37,10 +37,6 @@ uint64_t zn_replicas_end_message(struct zn_actor *actor);
 /* Returns false if the message has certainly not left. */
 bool zn_replicas_send(struct zn_actor *actor, int to, uint64_t group_id,
                       const struct zn_protocol_message *m);
-/* Whether a message of this type comes from an older zmqnet, and must be dropped. Tells the
- * operator once. */
-bool zn_replicas_is_from_old_version(struct zn_actor *actor, int from,
-                                     enum zn_protocol_message_type type);
 /* Tells the operator of a message that could not be decoded, at most once a second. */
 void zn_replicas_report_malformed(struct zn_actor *actor, int from,
                                   enum zn_protocol_message_type type);

@@ -688,7 +688,9 @@ static int compare_with(struct zn_backup *b, const struct zn_snapshot_reader *ex
                             "the existing file ends with entry %" PRIu64 " in term %" PRIu64
                             ", but the new backup ends with entry %" PRIu64 " in term %" PRIu64,
                             theirs.index, theirs.term, ours.index, ours.term);
-    if (old_log->log_id == 0 || new_log->log_id == 0) /* a backup of 0.3.0 has no log id */
+    /* zmqnet 0.4.0 could restore backups without a log id. Until such a log takes its first
+     * snapshot, a backup that is taken without a leader has no log id either. */
+    if (old_log->log_id == 0 || new_log->log_id == 0)
         return 0;
     /* For example, the replicas have bootstrapped an empty log because no disk was mounted. */
     if (!zn_identity_is_related(old_log, new_log)) {

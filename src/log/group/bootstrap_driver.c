@@ -369,8 +369,10 @@ static bool is_other_group(const struct zn_group *group, uint64_t group_id)
 bool zn_bootstrap_driver_admits(struct zn_group *group, int from,
                                 const struct zn_protocol_header *header)
 {
-    if (zn_replicas_is_from_old_version(&group->actor, from, header->type))
+    if (header->type < ZN_PROTOCOL_MSG_RAFT) {
+        zn_replicas_report_malformed(&group->actor, from, header->type);
         return false;
+    }
     if (header->group_id != 0)
         zn_bootstrap_note_log(&group->bootstrap);
     bool is_foreign = is_other_group(group, header->group_id);

@@ -24,7 +24,7 @@
 
 #define ZN_PROTOCOL_HEADER_BYTES (8 + 1 + 8)
 
-/* Lower types are those of zmqnet 0.3.0 and earlier. Such messages are reported and ignored. */
+/* Types below 64 are retired, and must not be used again. */
 enum zn_protocol_message_type {
     ZN_PROTOCOL_MSG_RAFT = 64, /* the body is one of raft/codec.h */
     ZN_PROTOCOL_MSG_DISCOVER,

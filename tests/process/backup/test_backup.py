@@ -9,12 +9,15 @@ import subprocess
 
 import pytest
 
-from support import build, env, kv, python, wire
-from support.disks import flip, write_recorded_backup
+from support import build, env, python, wire
+from support.disks import flip
 from support.fake import FakeReplica
 from support.mesh import Mesh
 from support.log import Log, Tally
 from support.wait import wait_until
+
+# The stamp of storage format 7. Nothing after the stamp of another format is read.
+EARLIER_BACKUP = bytes.fromhex("7a6d716e6574534e0700000000000000dcded1d4026b6188") + bytes(1000)
 
 
 @pytest.fixture(name="log")
@@ -317,36 +320,20 @@ def test_a_file_to_restore_is_checked(log):
     assert "copy is corrupt" in refusal("copy")
 
 
-def test_backup_of_0_2_0_is_refused_untouched():
+def test_a_backup_of_an_earlier_format_is_refused_untouched():
     with Tally(1) as log:
-        copy = write_recorded_backup("0.2.0", "with_leader", log.dir / "copy")
-        old = copy.read_bytes()
-        assert "it uses storage format 2" in log.refusal("alpha", restore=copy)
+        copy, old = log.dir / "copy", EARLIER_BACKUP
+        copy.touch(0o600)
+        copy.write_bytes(old)
+        assert "it uses storage format 7" in log.refusal("alpha", restore=copy)
         assert not is_sound(log, copy) and copy.read_bytes() == old
 
 
-def test_backup_of_0_3_0_with_a_leader():
-    with Mesh(1, run=0) as mesh, kv.Client(mesh) as client:
-        copy = write_recorded_backup("0.3.0", "kv", mesh.dir / "copy")
-        for _ in range(2):
-            kv.start(mesh, "alpha", restore=[copy])
-            wait_until(
-                lambda: client.ask("get colour") == "green", 20, "the new log has the old state"
-            )
-            mesh.kill("alpha")
-
-
-def test_backup_of_0_3_0_without_a_leader():
-    with Tally(1) as log:
-        copy = write_recorded_backup("0.3.0", "without_leader", log.dir / "copy")
-        assert log.zmqnet("inspect", "--json", copy).json["logs"][0]["name"] == "orders"
-        log.run("alpha", restore=copy, log="orders", version=2, times=1)
-        log.prints("alpha", "^apply 4 version=2 ")
-        assert log.prints("alpha", "^(load|time) ") == [
-            "load 2 version=2",
-            "time 5 1798720764404484",
-            "time 6 1798720764407845",
-        ]
+def test_a_backup_of_an_earlier_format_is_not_overwritten(log):
+    copy, old = log.dir / "copy", EARLIER_BACKUP
+    copy.write_bytes(old)
+    assert log.zmqnet("backup", copy).code != 0 and copy.read_bytes() == old
+    assert log.zmqnet("backup", "--force", copy).code == 0 and is_sound(log, copy)
 
 
 @pytest.mark.limit(60)

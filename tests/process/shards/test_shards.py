@@ -8,7 +8,6 @@ import shutil
 import pytest
 
 from support import env, kv, machine, proc
-from support.disks import write_recorded_backup
 from support.shards import LOG, ShardedMesh, holders, shard_of
 from support.wait import holds_for, wait_until
 
@@ -408,16 +407,6 @@ def test_all_shards_are_restored_from_a_directory():
         assert (
             mistaken.code == 1 and f"another shard, {mesh.shard_name(0)}" in mistaken.err
         ), mistaken
-
-
-@pytest.mark.slow
-def test_shards_are_restored_from_backups_of_0_3_0():
-    with ShardedMesh(shards=2) as mesh:
-        (mesh.dir / "backups").mkdir(0o700)
-        for name in (f"raft-{mesh.shard_name(number)}.backup" for number in range(2)):
-            write_recorded_backup("0.3.0", name, mesh.dir / "backups" / name)
-        mesh.run(restore=[mesh.dir / "backups"])
-        assert read(mesh, keys=KEYS[:8]) == {"a"}
 
 
 @pytest.mark.slow

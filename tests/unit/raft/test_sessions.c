@@ -332,7 +332,8 @@ TEST_WITH(one_reply_may_be_longer_than_the_limit, with_table, close_table)
     assert_all(BUSY, 2, 2, ZN_SESSION_APPLIED);
 }
 
-/* The shards of release 0.3.0 had larger tables than those of a log with many shards have now. */
+/* A restore copies the table of the backup, so a shard that zmqnet 0.4.0 restored from an earlier
+ * format can have a snapshot whose table exceeds the limits of the shard. */
 TEST_WITH(a_smaller_table_loads_the_newest_results, with_long_replies, close_table)
 {
     static struct file f;

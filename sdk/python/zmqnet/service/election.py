@@ -270,13 +270,12 @@ def services_in(directory: pathlib.Path) -> list[str]:
 
 
 def check_directory(directory: pathlib.Path, services: list[str]) -> None:
-    """Raises Error if the directory has the data of another service, or of an earlier zmqnet. The
+    """Raises Error if the directory has the data of another service, or of an unnamed log. The
     library would start a second, empty log beside that data."""
     if (directory / "log/raft").exists():
         raise Error(
-            f"{directory} has a service of zmqnet 0.3.0, whose data this release cannot read. "
-            "Nothing was changed. Read the data with the old release, and load it through commands "
-            "into a service with a new data directory",
+            f"{directory} contains an unnamed log, which a service cannot read. Nothing was "
+            "changed. Use another data directory",
             lib.ECONFIG,
         )
     stored = services_in(directory)

@@ -353,9 +353,10 @@ void zn_shards_receive(struct zn_shards *shards, int peer, uint64_t incarnation,
     if (from == ZN_NO_SLOT || from == shards->roster.self ||
         !zn_roster_accept_incarnation(&shards->roster, from, incarnation))
         return;
-    if (zn_replicas_is_from_old_version(&shards->actor, from, header->type) ||
-        header->type > ZN_PROTOCOL_MSG_LAST)
+    if (header->type < ZN_PROTOCOL_MSG_RAFT || header->type > ZN_PROTOCOL_MSG_LAST) {
+        zn_replicas_report_malformed(&shards->actor, from, header->type);
         return;
+    }
     if (header->type < ZN_PROTOCOL_MSG_SHARD_REPORT && header->type != ZN_PROTOCOL_MSG_REMOVED) {
         report_mismatch(shards, from,
                         "is ignored, because it runs the log without shards. Give all replicas the "

@@ -330,7 +330,7 @@ CASE(a_directory_of_an_earlier_version_is_refused_untouched)
     static const char *const remains[] = {"owner", "log-7", "./snapshot-3"};
     for (size_t i = 0; i < sizeof remains / sizeof *remains; i++) {
         put_file(remains[i], "corrupt", 7);
-        assert_open_fails("alpha", ZMQNET_ECONFIG, "by zmqnet 0.2.0 or earlier");
+        assert_open_fails("alpha", ZMQNET_ECONFIG, "an earlier storage format");
         assert_inspect_refuses();
         assert_true(size_of(remains[i]) == 7 && size_of("MANIFEST") == -1);
         OK(unlink(path_of(remains[i])));
@@ -351,11 +351,8 @@ CASE(other_formats_are_refused_by_name)
         struct zn_bytes sound = get_file(names[i]);
         put_stamp(names[i], (const char *)sound.data, 9);
         assert_open_fails("alpha", ZMQNET_ECONFIG, "storage format 9");
-        if (strcmp(names[i], "snapshot-1") != 0) {
-            put_stamp(names[i], (const char *)sound.data, 7);
-            assert_open_fails("alpha", ZMQNET_ECONFIG,
-                              "0.3.0, which this version cannot read. Take a backup");
-        }
+        put_stamp(names[i], (const char *)sound.data, 7);
+        assert_open_fails("alpha", ZMQNET_ECONFIG, "storage format 7");
         put_stamp(names[i], (const char *)sound.data, 5);
         assert_open_fails("alpha", ZMQNET_ECONFIG, "storage format 5");
         put_stamp(names[i], (const char *)sound.data, 2);

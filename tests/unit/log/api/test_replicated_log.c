@@ -2121,7 +2121,7 @@ LOG(a_follower_refuses_the_snapshot_of_a_faulty_leader)
     assert_true(members[CHARLIE].fatal == 0 && members[CHARLIE].loads == 0);
 }
 
-static void post_old_discover(struct zn_task *task)
+static void post_retired_type(struct zn_task *task)
 {
     const uint8_t ask[17 + 8] = {[8] = 33, [17] = 1};
     zmqnet_node *node = seats[CHARLIE].node;
@@ -2133,12 +2133,12 @@ static void post_old_discover(struct zn_task *task)
     }
 }
 
-LOG(a_replica_of_0_3_0_is_named_and_ignored)
+LOG(a_message_of_a_retired_type_is_reported_and_dropped)
 {
-    struct zn_task task = {.run = post_old_discover};
+    struct zn_task task = {.run = post_retired_type};
     start(ALPHA);
     seat_start(CHARLIE);
     AWAIT(sees(&seats[CHARLIE], ALPHA, ZMQNET_STATE_UP));
     assert_int_equal(zn_node_run(seats[CHARLIE].node, &task), 0);
-    AWAIT(strstr(members[ALPHA].why, "charlie runs the log with zmqnet 0.3.0 or earlier"));
+    AWAIT(strstr(members[ALPHA].why, "refused a malformed message of type 33 from charlie"));
 }
