@@ -34,7 +34,7 @@ SOURCE_PATHS = (
     "packaging/pch",
     "scripts/generate/embed",
 )
-LIBRARIES = ("zmqnet", "zmqnet-http", "zmqnet-test")
+LIBRARIES = ("zmqnet", "zmqnet-http")
 MODULES = ("zmqnet", "_zmqnet_command.py")
 COMMAND = "zmqnet/bin/zmqnet"  # in the wheel
 DATE = (2020, 1, 1, 0, 0, 0)  # of all files in the archives
@@ -104,10 +104,9 @@ def _configure(scratch):
     build = scratch / "build"
     # -O3 takes much longer to compile, and saves about 1% of the instructions of an append.
     _run("meson", "setup", "-Doptimization=2", "-Ddebug=false", build, scratch)
-    # Meson has made the link to each library that it can build. These lead nowhere yet, so only a
-    # pattern with a wildcard finds them.
-    links = build.rglob("libzmqnet*.so.3")
-    libraries = [path.resolve().relative_to(build.resolve()) for path in links]
+    # Meson has made the link to each library that it can build. These lead nowhere yet.
+    links = (build / f"subprojects/zmqnet/src/lib{name}.so.3" for name in LIBRARIES)
+    libraries = [link.resolve().relative_to(build.resolve()) for link in links if link.is_symlink()]
     return build, [*libraries, "subprojects/zmqnet/zmqnet"]
 
 
@@ -115,9 +114,8 @@ def _read_binaries(build):
     found = {}
     for name in LIBRARIES:
         file = f"lib{name}.so.3"
-        for directory in "src", "src/sim":
-            if (build / directory / file).exists():
-                found[f"zmqnet/lib/{file}"] = (build / directory / file).read_bytes()
+        if (build / "src" / file).exists():
+            found[f"zmqnet/lib/{file}"] = (build / "src" / file).read_bytes()
     if "zmqnet/lib/libzmqnet.so.3" not in found or not (build / "zmqnet").exists():
         raise SystemExit(f"{build} lacks libzmqnet.so.3 or the command: run `ninja -C {build}`")
     found[COMMAND] = (build / "zmqnet").read_bytes()

@@ -3,7 +3,6 @@
 into an empty project, so it has nothing of tests/support."""
 
 import dataclasses
-import datetime
 import importlib.metadata
 import json
 import pathlib
@@ -38,7 +37,6 @@ print(ssl.OPENSSL_VERSION)
 
 class Sum:
     def __init__(self):
-        ssl.create_default_context()  # also in the simulator
         self.n = 0
 
     def apply(self, entry):
@@ -52,11 +50,6 @@ class Sum:
 
     def load(self, file):
         self.n = int(file.read())
-
-
-class Dated(Sum):
-    def apply(self, entry):
-        return str(datetime.date.today())
 
 
 @dataclasses.dataclass
@@ -128,12 +121,6 @@ def test_a_mesh_with_keys_a_log_and_http():
     ):
         paths = [path for path in loaded if name in path]
         assert paths and all(path.startswith(str(PACKAGE)) for path in paths), paths
-
-
-def test_the_simulator():
-    zmqnet.testing.check(Sum, lambda random: str(random.randrange(9)), seeds=2)
-    with pytest.raises(zmqnet.testing.Failure, match="a clock"):
-        zmqnet.testing.check(Dated, lambda random: "1")
 
 
 def test_a_typed_service():

@@ -55,7 +55,6 @@ def test_a_wheel_carries_our_libraries_and_no_others(wheel, tmp_path):
     zipfile.ZipFile(wheel).extractall(tmp_path)
     assert sorted(path.name for path in tmp_path.rglob("*.so*")) == [
         "libzmqnet-http.so.3",
-        "libzmqnet-test.so.3",
         "libzmqnet.so.3",
     ]
     maps = run(
@@ -123,5 +122,6 @@ build, targets = backend._configure(pathlib.Path({str(tmp_path / 'scratch')!r}))
 backend._run("ninja", "-C", build, "-n", *targets)""",
         tmp_path / sdist.removesuffix(".tar.gz"),
     )
-    assert planned.count("Linking target") >= 4 and "libzmqnet-test.so" in planned, planned
+    assert planned.count("Linking target") >= 3 and "libzmqnet-http.so" in planned, planned
+    assert "libzmqnet-test" not in planned and "src/sim/" not in planned, planned
     assert (tmp_path / sdist.removesuffix(".tar.gz") / "_zmqnet_command.py").exists()

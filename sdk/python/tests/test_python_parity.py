@@ -222,10 +222,10 @@ for number, _ in kinds.values():
 def test_structures_and_constants_are_those_of_the_headers(tmp_path):
     lines = run(
         """
-import ctypes, re, zmqnet._library as lib, zmqnet._simulation
+import ctypes, re, zmqnet._library as lib
 def equal(one, other):
     print(f'_Static_assert({one} == {other}, "{one}");')
-for name, value in {**vars(lib), "Test": zmqnet._simulation.Test}.items():
+for name, value in vars(lib).items():
     if isinstance(value, type) and issubclass(value, ctypes.Structure) and value is not lib.Sized:
         struct = "struct zmqnet" + re.sub("([A-Z])", r"_\\1", name.replace("Log", "Raft")).lower()
         for field, _ in value._fields_:
@@ -238,7 +238,7 @@ for name, value in {**vars(lib), "Test": zmqnet._simulation.Test}.items():
     )
     assert lines.count("_Static_assert") > 400
     source = tmp_path / "layout.c"
-    source.write_text("#include <zmqnet_test.h>\n" + lines)
+    source.write_text("#include <zmqnet_raft.h>\n" + lines)
     subprocess.run(["cc", "-fsyntax-only", f"-I{env.ROOT / 'include'}", source], check=True)
     # A member in the padding at the end would change no size.
     for struct, members in public.structs().items():
