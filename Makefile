@@ -141,6 +141,7 @@ image: deb  ## a container image of the Debian package, in build/
 	@scripts/package/image $(BUILD)
 
 record: bootstrap built  ## wire, files and API as they are now become what a release promises: CONTRIBUTING.md
+	@scripts/generate/status-fields
 	@ZMQNET_RECORD=1 $(BUILD)/tests/test_storage 'bytes_are*' > /dev/null
 	@ZMQNET_RECORD=1 $(BUILD)/tests/test_protocol_bytes > /dev/null
 	@ZMQNET_RECORD=1 .venv/bin/python -m pytest -q sdk/tests/test_recorded.py

@@ -697,9 +697,8 @@ ZMQNET_API ZMQNET_CHECKED int zmqnet_open(zmqnet_node **node, const zmqnet_peers
                                           const struct zmqnet_options *options,
                                           struct zmqnet_diag *diag);
 
-/* The handler of a channel, for zmqnet_open_channel(). Despite its name, this struct is unrelated
- * to the replicated services of zmqnet_raft.h. */
-struct zmqnet_service {
+/* The options of a channel, for zmqnet_open_channel(). */
+struct zmqnet_channel_options {
     size_t size;            /* 0, or sizeof this struct */
     zmqnet_handler handler; /* receives the channel's messages; must not be NULL */
     void *arg;
@@ -709,19 +708,19 @@ struct zmqnet_service {
  * message's channel is not open.
  * node       a replica that has not been started.
  * channel    1..ZMQNET_CHANNEL_MAX.
- * service    the channel's handler. The struct is copied. NULL closes the channel.
+ * options    the channel's handler. The struct is copied. NULL closes the channel.
  * Returns 0, ZMQNET_EINVAL, or:
  * ZMQNET_ESTATE  the node has been started or is a client, or the channel is already open (or
  *                already closed)
  * ZMQNET_EFULL   more than 64 channels would be open
  * Any thread, but only one at a time. Does not block. */
 ZMQNET_API ZMQNET_CHECKED int zmqnet_open_channel(zmqnet_node *node, unsigned channel,
-                                                  const struct zmqnet_service *service);
+                                                  const struct zmqnet_channel_options *options);
 
 /* A second set of callbacks, which a node calls in addition to the callbacks in its options. It is
- * meant for libraries that attach to a program's node, such as zmqnet_http.h, and is unrelated to
- * ZMQNET_ROLE_OBSERVER. Each callback may be NULL. */
-struct zmqnet_observer {
+ * meant for libraries that attach to a program's node, such as zmqnet_http.h. Each callback may be
+ * NULL. */
+struct zmqnet_callbacks {
     size_t size; /* 0, or sizeof this struct */
     zmqnet_logger logger;
     enum zmqnet_level log_level; /* the lowest level for this `logger` */
@@ -731,14 +730,14 @@ struct zmqnet_observer {
     void *arg;
 };
 
-/* Set or remove the observer of a node.
+/* Set or remove a node's second set of callbacks.
  * node       a node that has not been started.
- * observer   the callbacks. The struct is copied. NULL removes the observer.
- * Returns 0, ZMQNET_EINVAL or ZMQNET_ESTATE (the node has been started, already has an observer, or
- * has no observer to remove).
+ * callbacks  the callbacks to add. The struct is copied. NULL removes the second set.
+ * Returns 0, ZMQNET_EINVAL or ZMQNET_ESTATE (the node has been started, already has a second set,
+ * or has no second set to remove).
  * Any thread, but only one at a time. Does not block. */
 ZMQNET_API ZMQNET_CHECKED int zmqnet_observe(zmqnet_node *node,
-                                             const struct zmqnet_observer *observer);
+                                             const struct zmqnet_callbacks *callbacks);
 
 /* Get the peers file that a node is currently using. Free it with zmqnet_peers_free().
  * Any thread. Does not block. */
@@ -1064,6 +1063,50 @@ struct zmqnet_raft_member {
     uint32_t clock_skew_s;
 };
 
+/* One replica's view of the shards of a log. If the log is not sharded, all numbers are 0 and all
+ * strings are "". Never grows, because it lies inside struct zmqnet_raft_status. */
+struct zmqnet_raft_shards {
+    uint32_t count;     /* the number of shards, or 0 if the log is not sharded */
+    uint32_t held_n;    /* shards in which this replica votes */
+    uint32_t working_n; /* the shards in `held_n` for which this replica is ready */
+    uint32_t led_n;     /* shards that this replica leads */
+
+    /* How many of the log's shards cannot accept calls. Such a shard either has no leader, or is
+     * not working at any replica that is in the peers file and reachable from this replica. */
+    uint32_t unavailable_n;
+    /* The next five counts cover all shards of the log, based on the replicas' latest reports. */
+    uint32_t leaderless_n;     /* without a leader, and so unavailable */
+    uint32_t degraded_n;       /* with a leader, but too few members that are up and listed */
+    uint32_t impaired_n;       /* stopped, diverged, stuck or on a failing disk at some replica */
+    uint32_t moving_n;         /* their members do not match the peers file yet */
+    uint32_t awaiting_space_n; /* they cannot move yet, because a disk has no room for them */
+    /* The replicas that lack the space for those shards, as in "charlie,delta". Always "" in
+     * zmqnet_raft_status_get(). */
+    const char *without_room;
+    /* The numbers of the leaderless, degraded and impaired shards, as in "3,17,200-255". A list
+     * that is too long is cut off and ends with ",...". `map` is always complete. */
+    const char *leaderless;
+    const char *degraded;
+    const char *impaired;
+    /* One letter for each shard, indexed by shard number. The first letter that applies is used: u
+     * (unavailable), i (impaired), d (degraded), s (waiting for space), m (moving) or o (OK). The
+     * letter is upper case if this replica holds the shard. Always "" in
+     * zmqnet_raft_status_get(). */
+    const char *map;
+
+    /* For each kind of fault, the number of affected shards at this replica, and the name of the
+     * worst affected shard or "". Each comment lists the fields of struct zmqnet_raft_status that
+     * describe the named shard. */
+    uint32_t diverged_n;
+    const char *worst_diverged; /* `diverged_index`, `diverged`, `replay_diverged_to` */
+    uint32_t stopped_n;
+    const char *worst_stopped; /* `stopped_index`, which is 0 if another fault has stopped it */
+    uint32_t stuck_n;
+    const char *worst_stuck; /* `stuck`, `stuck_s`; "" if the log's own `on_event` is stuck */
+    uint32_t unsaved_n;
+    const char *worst_unsaved; /* `snapshot_failures`, `snapshot_error`, `snapshot_signal` */
+};
+
 /* One replica's view of a replicated log (zmqnet_raft.h). Strings are never NULL. Lists of names
  * are comma-separated, as in "charlie,delta". zmqnet_status_get() fills in every field, whereas
  * zmqnet_raft_status_get() leaves `change`, `changing`, `absent`, `outdated` and the members
@@ -1135,27 +1178,15 @@ struct zmqnet_raft_status {
      * results that this replica had recorded. `diverged` is then set. */
     uint64_t replay_diverged_to;
 
-    /* The number of shards, or 0 if the log is not sharded. For a sharded log, `leader` is empty,
-     * and the other fields above summarise the shards at this replica:
+    /* For a sharded log, `leader` is empty, and the other fields above summarise the shards at this
+     * replica:
      * - An index is the sum over the shards.
      * - `term` is the highest term, and `version` is the lowest version.
      * - A list contains every replica that any shard lists.
      * - The fields about a fault describe the worst affected shard.
      * - The members include only the replicas whose clocks are skewed.
      * zmqnet_raft_status_get() leaves the sums, the term and the version at 0. */
-    uint32_t shards;
-    uint32_t shards_held; /* shards in which this replica votes */
-    uint32_t shards_led;  /* shards that this replica leads */
-    /* The next four counts cover all shards of the log, based on the replicas' latest reports. */
-    uint32_t shards_moving;     /* their members do not match the peers file yet */
-    uint32_t shards_leaderless; /* without a leader, and so unavailable */
-    uint32_t shards_degraded;   /* with a leader, but too few members that are up and listed */
-    uint32_t shards_impaired;   /* stopped, diverged, stuck or on a failing disk at some replica */
-    /* The numbers of the leaderless, degraded and impaired shards, as in "3,17,200-255". A list
-     * that is too long is cut off and ends with ",...". `shard_map` is always complete. */
-    const char *leaderless;
-    const char *degraded;
-    const char *impaired;
+    struct zmqnet_raft_shards shards;
 
     /* Another log of the same name has replaced this replica's copy, which therefore neither serves
      * nor votes. */
@@ -1170,33 +1201,9 @@ struct zmqnet_raft_status {
      * zmqnet_raft_status_get(). */
     const char *problem;
 
-    /* How many of the log's shards cannot accept calls. Such a shard either has no leader, or is
-     * not working at any replica that is in the peers file and reachable from this replica. */
-    uint32_t shards_unavailable;
-    uint32_t shards_working; /* the shards in `shards_held` for which this replica is ready */
-    /* One letter for each shard, indexed by shard number. The first letter that applies is used: u
-     * (unavailable), i (impaired), d (degraded), s (waiting for space), m (moving) or o (OK). The
-     * letter is upper case if this replica holds the shard. Always "" in
-     * zmqnet_raft_status_get(). */
-    const char *shard_map;
-    /* For each kind of fault, the number of affected shards at this replica, and the name of the
-     * worst affected shard or "". Each comment lists the fields that describe the named shard. */
-    uint32_t shards_diverged;
-    const char *diverged_shard; /* `diverged_index`, `diverged`, `replay_diverged_to` */
-    uint32_t shards_stopped;
-    const char *stopped_shard; /* `stopped_index`, which is 0 if another fault has stopped it */
-    uint32_t shards_stuck;
-    const char *stuck_shard; /* `stuck`, `stuck_s`; "" if the log's own `on_event` is stuck */
-    uint32_t shards_unsaved;
-    const char *unsaved_shard; /* `snapshot_failures`, `snapshot_error`, `snapshot_signal` */
-
     /* The disk has no room for new entries, apart from the space that compaction needs. Appends
      * fail with EFULL while the members that still have room do not form a majority. */
     bool short_of_space;
-    /* The number of shards that cannot move yet because a disk has no room for them. `without_room`
-     * lists the replicas that lack the space, and is always "" in zmqnet_raft_status_get(). */
-    uint32_t shards_awaiting_space;
-    const char *without_room;
 
     /* The peers that have an unrelated log of the same name. Two logs are unrelated unless one
      * descends from the other by restores. Always "" in zmqnet_raft_status_get(). */

@@ -31,7 +31,7 @@ typedef struct zmqnet_http zmqnet_http;
 /* Open the HTTP server of a replica. The server listens immediately, and answers requests once the
  * node is running. A program that becomes a daemon must do so before this call.
  * http        on success, receives the server. Free it with zmqnet_http_close().
- * node        a replica that has not been started and has no observer (see zmqnet_observe()).
+ * node        a replica that has not been started and has no callbacks from zmqnet_observe().
  * log         the log that `POST /send?ordered=1` appends to. If NULL, such requests are refused.
  *             Health checks and metrics always cover all logs of the node.
  * address     "ADDRESS:PORT", where ADDRESS is numeric or "localhost".
@@ -43,8 +43,8 @@ typedef struct zmqnet_http zmqnet_http;
  * Returns 0, ZMQNET_EADDRINUSE, ZMQNET_EADDR, ZMQNET_ESYSTEM, ZMQNET_ENOMEM, or:
  * ZMQNET_EINVAL     the address or the token is invalid, or the node is a client
  * ZMQNET_ESECURITY  other users can read the token file
- * ZMQNET_ESTATE     the node has been started or already has an observer, or libzmqnet is from a
- *                   different release
+ * ZMQNET_ESTATE     the node has been started or has callbacks from zmqnet_observe(), or libzmqnet
+ *                   is from a different release
  * Blocks only to read the token file. */
 ZMQNET_API ZMQNET_CHECKED int zmqnet_http_open(zmqnet_http **http, zmqnet_node *node,
                                                zmqnet_raft *log, const char *address,

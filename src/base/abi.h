@@ -18,8 +18,8 @@
 
 /* What a `size` of 0 means to the functions of the symbol version ZMQNET_0.4. */
 #define ZN_OPTIONS_SIZE_0_4 ZN_SIZE_THROUGH(struct zmqnet_options, stop_snapshot_ms)
-#define ZN_SERVICE_SIZE_0_4 ZN_SIZE_THROUGH(struct zmqnet_service, arg)
-#define ZN_OBSERVER_SIZE_0_4 ZN_SIZE_THROUGH(struct zmqnet_observer, arg)
+#define ZN_CHANNEL_OPTIONS_SIZE_0_4 ZN_SIZE_THROUGH(struct zmqnet_channel_options, arg)
+#define ZN_CALLBACKS_SIZE_0_4 ZN_SIZE_THROUGH(struct zmqnet_callbacks, arg)
 #define ZN_CALL_SIZE_0_4 ZN_SIZE_THROUGH(struct zmqnet_call, follow_up)
 #define ZN_RAFT_OPTIONS_SIZE_0_4 ZN_SIZE_THROUGH(struct zmqnet_raft_options, records_bytes_max)
 #define ZN_RAFT_CALL_SIZE_0_4 ZN_SIZE_THROUGH(struct zmqnet_raft_call, cancel_id)

@@ -280,7 +280,7 @@ static void poll_sharded_status(struct sim_host_log *sharded)
     sharded->now.is_ready = status.ready;
     note_conflict(sharded, &status);
     sharded->now.reported_records_n = status.records;
-    sharded->now.awaiting_space_n = status.shards_awaiting_space;
+    sharded->now.awaiting_space_n = status.shards.awaiting_space_n;
     check_space(sharded, &status);
 }
 

@@ -68,9 +68,9 @@ static void start_replica(const zmqnet_peers *peers, int i)
                              NULL, NULL));
     OK(zmqnet_open_channel(
         nodes[i], CHANNEL,
-        GUARDED(struct zmqnet_service, .handler = say_name, .arg = (void *)names[i])));
+        GUARDED(struct zmqnet_channel_options, .handler = say_name, .arg = (void *)names[i])));
     OK(zmqnet_observe(nodes[i],
-                      GUARDED(struct zmqnet_observer, .on_close = on_close, .arg = &closed_n)));
+                      GUARDED(struct zmqnet_callbacks, .on_close = on_close, .arg = &closed_n)));
     for (int k = 0; k < 2; k++) {
         char data_dir[32];
         snprintf(data_dir, sizeof data_dir, "%s-%s", names[i], log_names[k]);

@@ -148,7 +148,16 @@ def test_only_small_values_never_grow():
     }
     assert names - abi.growable() == {
         f"zmqnet_{name}"
-        for name in ("connection", "diag", "id", "item", "position", "retry_token", "timing")
+        for name in (
+            "connection",
+            "diag",
+            "id",
+            "item",
+            "position",
+            "raft_shards",
+            "retry_token",
+            "timing",
+        )
     }
 
 

@@ -1,9 +1,11 @@
 # SPDX-License-Identifier: MIT
-"""The declarations of a log's status that are written by hand agree with src/mesh/wire/status_fields.h.
+"""Every declaration of a log's status agrees with src/mesh/wire/status_fields.h.
 
-scripts/check/tidy compares docs/reference/metrics.md with it, and test_python_parity.py the ctypes structures with the header."""
+scripts/check/tidy compares docs/reference/metrics.md with the same tables, and
+test_python_parity.py compares the ctypes structures with the header."""
 
 import re
+import subprocess
 
 import pytest
 
@@ -37,14 +39,31 @@ def assert_agrees(struct, language, declared):
         assert re.fullmatch(TYPES[kind][language], declared[member]), member
 
 
-@pytest.mark.parametrize("struct", [LOG, MEMBER])
-def test_header(struct):
+def c_members(struct):
+    """Return {member: its C type}."""
     rows = re.findall(
         r"^    (\w.*?) \*?(?:ZMQNET_PRIVATE\()?(\w+)\)?;",
         block("include/zmqnet.h", f"struct {struct} {{"),
         re.M,
     )
-    assert_agrees(struct, C, {member: kind for kind, member in rows if member != "members_n"})
+    return {member: kind for kind, member in rows if member != "members_n"}
+
+
+def test_generated_declarations_are_current():
+    done = subprocess.run(
+        [ROOT / "scripts/generate/status-fields", "--check"], capture_output=True, text=True
+    )
+    assert done.returncode == 0, done.stderr
+
+
+@pytest.mark.parametrize("struct", [LOG, MEMBER])
+def test_header(struct):
+    declared = c_members(struct)
+    if struct == LOG:
+        assert declared.pop("shards") == "struct zmqnet_raft_shards"
+        for member, kind in c_members("zmqnet_raft_shards").items():
+            declared[public.shard_keys()[member]] = kind
+    assert_agrees(struct, C, declared)
 
 
 @pytest.mark.parametrize("struct, message", [(LOG, "LogView"), (MEMBER, "LogMember")])

@@ -56,13 +56,27 @@ def events():
     return states + [f"ZMQNET_RAFT_EVENT_{name}" for name in vocabulary("RAFT_EVENTS")]
 
 
-def status_fields():
-    """The tables of src/mesh/wire/status_fields.h: {"zmqnet_raft_status": {"leader": ("NAME", 1), ...}, ...}."""
+def _status_rows():
+    """{struct: [(type, number, member, key), ...]} from src/mesh/wire/status_fields.h."""
     text = (INCLUDE.parent / "src/mesh/wire/status_fields.h").read_text().replace("\\\n", "")
     return {
-        struct: {
-            member: (kind, int(number))
-            for kind, number, member in re.findall(r"X\((\w+), (\d+), (\w+),", rows)
-        }
+        struct: re.findall(r'X\((\w+), (\d+), ([\w.]+),\s+"(\w+)",', rows)
         for struct, rows in re.findall(r"/\* struct (\w+) \*/\n#define (.*)", text)
+    }
+
+
+def status_fields():
+    """The fields of a status by key: {"zmqnet_raft_status": {"leader": ("NAME", 1), ...}, ...}."""
+    return {
+        struct: {key: (kind, int(number)) for kind, number, _, key in rows}
+        for struct, rows in _status_rows().items()
+    }
+
+
+def shard_keys():
+    """The key of each member of struct zmqnet_raft_shards: {"held_n": "shards_held", ...}."""
+    return {
+        member.removeprefix("shards."): key
+        for _, _, member, key in _status_rows()["zmqnet_raft_status"]
+        if member.startswith("shards.")
     }

@@ -220,8 +220,9 @@ napi_value addon_open_channel(napi_env env, napi_callback_info info)
     if (number > ZMQNET_CHANNEL_MAX)
         return js_check(env, ZMQNET_EINVAL, NULL);
     handle->channels[number] = (struct channel){handle, number};
-    const struct zmqnet_service service = {.handler = on_message, .arg = &handle->channels[number]};
-    int rc = zmqnet_open_channel(handle->node, number, &service);
+    const struct zmqnet_channel_options options = {.handler = on_message,
+                                                   .arg = &handle->channels[number]};
+    int rc = zmqnet_open_channel(handle->node, number, &options);
     return js_checkf(env, rc,
                      "channel %u cannot be opened. A replica can open at most 64 channels, each "
                      "only once, and replicated logs use 127 and 255",

@@ -332,7 +332,7 @@ static napi_value js_step(napi_env env, const struct zmqnet_step *step, const zm
     return o;
 }
 
-/* Sets `lastIndex` for the member `last_index`. */
+/* Sets `lastIndex` for the key `last_index`. */
 static void set_camel_case(napi_env env, napi_value object, const char *member, napi_value value)
 {
     char name[64];
@@ -348,8 +348,8 @@ static void set_camel_case(napi_env env, napi_value object, const char *member, 
 }
 
 /* Sets a field of *from in the object `o`. */
-#define SET_FIELD(type, number, member, ...)                                                       \
-    set_camel_case(env, o, #member, FROM_##type(from->member));
+#define SET_FIELD(type, number, member, key, ...)                                                  \
+    set_camel_case(env, o, key, FROM_##type(from->member));
 #define FROM_NUMBER(value) js_count(env, value)
 #define FROM_ERRNO FROM_NUMBER
 #define FROM_BOOL(value) js_bool(env, value)

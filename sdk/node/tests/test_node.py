@@ -138,7 +138,7 @@ RENAMED = {
     "options.logger": "LogLine",
     "options.on_event": "PeerChange",
     "options.on_reload": "reload",
-    "service.handler": "channels",
+    "channel_options.handler": "channels",
     "call.timeout_ms": "timeout",
     "call.progress": "onProgress",
     "call.follow_up": "waitAll",
@@ -191,7 +191,7 @@ LEFT_OUT = {
         "item_free",
         "item.*",
     ],
-    "an EventEmitter takes any number of listeners": ["observe", "observer.*"],
+    "an EventEmitter takes any number of listeners": ["observe", "callbacks.*"],
     "JavaScript has it at hand": ["open", "node_name", "peers_find"],
     "a promise or a method stands for it": ["receipt.follows", "message.token", "query.token"],
     "a service stands for it": ["raft_options.execute", "raft_txn", "query.txn", r"request\..*"],
@@ -223,6 +223,8 @@ def test_parity():
 
     def has_member(name):
         struct, member = name.split(".")
+        if struct == "raft_shards":
+            struct, member = "raft_status", public.shard_keys()[member]
         camel_case = re.sub(r"_(\w)", lambda found: found[1].upper(), member)
         is_used = member in public.status_fields().get(f"zmqnet_{struct}", ()) or re.search(
             rf"(\.|->){member}\b", addon

@@ -77,7 +77,7 @@ COUNTERPARTS = {
     "Replica.start": "start",
     "Replica.stop": "stop raft_transfer_leadership raft_close",
     "Replica.handler": "options.handler answer",
-    "Replica.channel": "open_channel service.handler",
+    "Replica.channel": "open_channel channel_options.handler",
     "Replica.read_local": "raft_read",
     "Replica.read_local_async": "raft_read_async",
     "Replica.snapshot": "raft_snapshot",
@@ -120,7 +120,7 @@ COUNTERPARTS = {
 LEFT_OUT = {
     "raft_options.apply_in_loop": "the node's loop must not wait for the GIL",
     "raft_txn": "a service reads its records only in queries",
-    "observe observer.logger observer.log_level observer.on_event observer.on_close": "for C libraries; the HTTP server is the one observer, and a program has `on_event` and `logging`",
+    "observe callbacks.logger callbacks.log_level callbacks.on_event callbacks.on_close": "for C libraries; the HTTP server is the only user, and a program has `on_event` and `logging`",
 }
 
 # What the library gives: the struct, its class, and the members that have another name there, or none.
@@ -196,6 +196,7 @@ def test_every_member_of_a_result_has_a_field():
             is_length = member.endswith("_n") or member in ("body_bytes", "reply_bytes")
             field = fields.get(member, member.removeprefix("private_"))
             paths += [f"{name}.{field}"] if field and not is_length else []
+    paths += [f"LogStatus.{public.shard_keys()[m]}" for m in public.structs()["zmqnet_raft_shards"]]
     assert missing(*paths) == []
 
 
@@ -243,7 +244,7 @@ for name, value in vars(lib).items():
     # A member in the padding at the end would change no size.
     for struct, members in public.structs().items():
         known = re.findall(rf"_Static_assert\(offsetof\(struct {struct}, (\w+)\)", lines)
-        assert known == members or struct == "zmqnet_observer", struct
+        assert known == members or struct == "zmqnet_callbacks", struct
 
 
 def test_every_public_function_has_a_docstring():

@@ -156,8 +156,8 @@ class Inbox:
             worker = Worker(f"channel {channel}", channel)
             self._workers.append(worker)
             callback = lib.HANDLER(functools.partial(self._on_message, channel, worker))
-            service = lib.Service(handler=self._handle.keep(callback))
-            if status := lib.quick.open_channel(self._handle.node, channel, service):
+            options = lib.ChannelOptions(handler=self._handle.keep(callback))
+            if status := lib.quick.open_channel(self._handle.node, channel, options):
                 raise failure(
                     status,
                     f"channel {channel} cannot be opened. A replica can open at most 64 channels, "

@@ -105,7 +105,7 @@ void zn_board_get_status(struct zn_board *board, struct zmqnet_raft_status *stat
 void zn_board_log_stuck(const struct zn_board *board, const struct zn_actor *actor,
                         const struct zmqnet_raft_status *status)
 {
-    bool was_stuck = board->status.stuck[0] != '\0' && board->status.stuck_shard[0] == '\0';
+    bool was_stuck = board->status.stuck[0] != '\0' && board->status.shards.worst_stuck[0] == '\0';
     if (status->stuck[0] != '\0' && !was_stuck)
         zn_actor_log(actor, ZMQNET_LEVEL_WARN, "log.stuck", "callback=%s for_s=%u", status->stuck,
                      status->stuck_s);

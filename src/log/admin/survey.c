@@ -49,7 +49,8 @@ static struct zn_survey_log best_report(const struct zn_survey *survey, const ch
             continue;
         bool has_leader = log->leader[0] != '\0';
         bool is_leader = strcmp(log->leader, s->name) == 0;
-        int64_t rank = has_leader + is_leader + (int64_t)log->shards - log->shards_unavailable;
+        int64_t rank =
+            has_leader + is_leader + (int64_t)log->shards.count - log->shards.unavailable_n;
         if (best.log == NULL || rank > best_rank ||
             (rank == best_rank && log->term > best.log->term)) {
             best.status = s;
@@ -145,24 +146,25 @@ static bool shards_tolerate_failure(const struct zn_survey_log *r, size_t *ready
     for (size_t i = 0; i < r->survey->n; i++) {
         const char *name = r->survey->asked[i].name;
         const struct zmqnet_raft_status *own = zn_survey_log_at(r, name);
-        if (own == NULL || !own->ready || own->shards_working < own->shards_held) {
-            bool holds_shards = own != NULL && own->shards_held > 0;
+        if (own == NULL || !own->ready || own->shards.working_n < own->shards.held_n) {
+            bool holds_shards = own != NULL && own->shards.held_n > 0;
             are_sound = are_sound && !holds_shards && zn_survey_placed_n(r, name) == 0;
             continue;
         }
         *ready += 1;
-        led_n += own->shards_led;
+        led_n += own->shards.led_n;
         are_sound =
-            are_sound && own->shards_unavailable + own->shards_degraded + own->shards_impaired == 0;
+            are_sound &&
+            own->shards.unavailable_n + own->shards.degraded_n + own->shards.impaired_n == 0;
     }
-    return are_sound && led_n == r->log->shards;
+    return are_sound && led_n == r->log->shards.count;
 }
 
 static bool tolerates_failure(const struct zn_survey_log *r, size_t *ready)
 {
     const struct zmqnet_raft_status *log = r->log;
     *ready = 0;
-    if (log->shards > 0)
+    if (log->shards.count > 0)
         return shards_tolerate_failure(r, ready);
     for (size_t i = 0; i < log->members_n && log->leader[0] != '\0'; i++) {
         const struct zmqnet_raft_status *own = zn_survey_log_at(r, log->members[i].name);
@@ -221,7 +223,7 @@ static bool put_fault(const struct zmqnet_raft_status *own, const char *name,
     else if (own->stopped_index != 0)
         add(why, "%s cannot apply entry %" PRIu64 "%s", name, own->stopped_index,
             ZN_SHARDS_PHRASE(own, stopped));
-    else if (own->shards_stopped > 0)
+    else if (own->shards.stopped_n > 0)
         add(why, "shards have stopped at %s%s", name, ZN_SHARDS_PHRASE(own, stopped));
     else if (own->stuck[0] != '\0')
         add(why, "%s is stuck in `%s`%s", name, own->stuck, ZN_SHARDS_PHRASE(own, stuck));
@@ -255,22 +257,24 @@ static void put_unsettled_shards(const struct zn_survey_log *r, const char *name
 {
     const struct zmqnet_raft_status *own = zn_survey_log_at(r, name);
     uint32_t placed_n = zn_survey_placed_n(r, name);
-    if (own->shards_leaderless > 0)
+    if (own->shards.leaderless_n > 0)
         add(why, "%s does not know of a leader for %u of the shards: %s", name,
-            own->shards_leaderless, own->leaderless);
-    else if (own->shards_impaired > 0)
+            own->shards.leaderless_n, own->shards.leaderless);
+    else if (own->shards.impaired_n > 0)
         add(why, "a replica is stopped, diverged or impaired in %u of the shards: %s",
-            own->shards_impaired, own->impaired);
-    else if (own->shards_awaiting_space > 0)
-        add(why, "%u of %u shards are waiting for disk space at %s", own->shards_awaiting_space,
-            own->shards, own->without_room);
-    else if (own->shards_moving > 0)
-        add(why, "%u of %u shards have yet to move", own->shards_moving, own->shards);
-    else if (own->shards_degraded > 0)
-        add(why, "too few members in %u of the shards: %s", own->shards_degraded, own->degraded);
-    else if (own->shards_held != placed_n)
-        add(why, "%s holds %u shards, but should hold %u", name, own->shards_held, placed_n);
-    else if (!own->ready || own->shards_working < own->shards_held || own->shards_unavailable > 0)
+            own->shards.impaired_n, own->shards.impaired);
+    else if (own->shards.awaiting_space_n > 0)
+        add(why, "%u of %u shards are waiting for disk space at %s", own->shards.awaiting_space_n,
+            own->shards.count, own->shards.without_room);
+    else if (own->shards.moving_n > 0)
+        add(why, "%u of %u shards have yet to move", own->shards.moving_n, own->shards.count);
+    else if (own->shards.degraded_n > 0)
+        add(why, "too few members in %u of the shards: %s", own->shards.degraded_n,
+            own->shards.degraded);
+    else if (own->shards.held_n != placed_n)
+        add(why, "%s holds %u shards, but should hold %u", name, own->shards.held_n, placed_n);
+    else if (!own->ready || own->shards.working_n < own->shards.held_n ||
+             own->shards.unavailable_n > 0)
         add(why, "%s has not caught up", name);
 }
 
@@ -298,7 +302,7 @@ static void put_incomplete_shards(const struct zn_survey_log *r, char why[ZN_SUR
         else if (survey->asked[i].status->peers_hash != zmqnet_peers_hash(survey->peers))
             add(why, "%s uses a different peers file than this command", name);
         else
-            led_n += own->shards_led;
+            led_n += own->shards.led_n;
     }
     for (size_t i = 0; why[0] == '\0' && i < survey->n; i++)
         put_fault(zn_survey_log_at(r, survey->asked[i].name), survey->asked[i].name, why);
@@ -307,9 +311,9 @@ static void put_incomplete_shards(const struct zn_survey_log *r, char why[ZN_SUR
         add(why, "%s %s", blocked.log->changing, zn_survey_change_text(&blocked));
     for (size_t i = 0; why[0] == '\0' && i < survey->n; i++)
         put_unsettled_shards(r, survey->asked[i].name, why);
-    if (why[0] == '\0' && led_n != r->log->shards)
+    if (why[0] == '\0' && led_n != r->log->shards.count)
         add(why, "the replicas report leading %u shards, but the log has %u", led_n,
-            r->log->shards);
+            r->log->shards.count);
 }
 
 /* `why` is empty, and stays so if the log is complete. Only the leader knows that. */
@@ -401,7 +405,7 @@ bool zn_survey_is_complete(const struct zn_survey *survey, char why[ZN_SURVEY_TE
         char reason[ZN_SURVEY_TEXT_MAX] = "";
         put_unrelated(&reports[i], reason);
         put_program_problem(&reports[i], reason);
-        if (reason[0] == '\0' && reports[i].log->shards > 0)
+        if (reason[0] == '\0' && reports[i].log->shards.count > 0)
             put_incomplete_shards(&reports[i], reason);
         else if (reason[0] == '\0')
             put_incomplete(&reports[i], reason);

@@ -400,12 +400,12 @@ static int open_module(zmqnet_node *node, struct zn_log_server server)
     zn_pool_open(&logs->runtime.callback_pool, zn_node_signal_mask(node), 2 * ZN_SHARDS_MAX);
     zn_pool_open(&logs->runtime.file_pool, NULL, ZN_FILE_THREADS_MAX);
     zn_forker_open(&logs->forker, node, &logs->runtime.schedule, &logs->runtime.callback_pool);
-    const struct zmqnet_service service = {.handler = server.on_request, .arg = logs};
+    const struct zmqnet_channel_options channel = {.handler = server.on_request, .arg = logs};
     int rc = zn_shared_calls_open(&logs->calls);
     if (rc == 0)
         rc = zn_schedule_open(&logs->runtime.schedule);
     if (rc == 0)
-        rc = zmqnet_open_channel(node, ZMQNET_CHANNEL_LOG, &service);
+        rc = zmqnet_open_channel(node, ZMQNET_CHANNEL_LOG, &channel);
     if (rc != 0) {
         free_module(logs);
         return rc;

@@ -28,12 +28,13 @@ int zmqnet_open(zmqnet_node **node, const zmqnet_peers *peers, const struct zmqn
     return zn_node_open(node, peers, &own, d);
 }
 
-int zmqnet_open_channel(zmqnet_node *node, unsigned channel, const struct zmqnet_service *service)
+int zmqnet_open_channel(zmqnet_node *node, unsigned channel,
+                        const struct zmqnet_channel_options *options)
 {
-    struct zmqnet_service own;
-    if (zn_abi_copy_in(&own, sizeof own, service, ZN_SERVICE_SIZE_0_4) != 0)
+    struct zmqnet_channel_options own;
+    if (zn_abi_copy_in(&own, sizeof own, options, ZN_CHANNEL_OPTIONS_SIZE_0_4) != 0)
         return ZMQNET_EINVAL;
-    if (channel == 0 || channel > ZMQNET_CHANNEL_MAX || (service && !own.handler))
+    if (channel == 0 || channel > ZMQNET_CHANNEL_MAX || (options && !own.handler))
         return ZMQNET_EINVAL;
     if (node->self < 0 || atomic_load(&node->owner) != 0)
         return ZMQNET_ESTATE;
@@ -41,10 +42,10 @@ int zmqnet_open_channel(zmqnet_node *node, unsigned channel, const struct zmqnet
     while (i < node->channels_n && node->channels[i].number != channel)
         i++;
     bool is_open = i < node->channels_n;
-    bool opens = service != NULL;
+    bool opens = options != NULL;
     if (is_open == opens)
         return ZMQNET_ESTATE;
-    if (!service) {
+    if (!options) {
         node->channels[i] = node->channels[--node->channels_n];
         return 0;
     }
@@ -54,17 +55,17 @@ int zmqnet_open_channel(zmqnet_node *node, unsigned channel, const struct zmqnet
     return 0;
 }
 
-int zmqnet_observe(zmqnet_node *node, const struct zmqnet_observer *observer)
+int zmqnet_observe(zmqnet_node *node, const struct zmqnet_callbacks *callbacks)
 {
-    struct zmqnet_observer own;
-    if (zn_abi_copy_in(&own, sizeof own, observer, ZN_OBSERVER_SIZE_0_4) != 0)
+    struct zmqnet_callbacks own;
+    if (zn_abi_copy_in(&own, sizeof own, callbacks, ZN_CALLBACKS_SIZE_0_4) != 0)
         return ZMQNET_EINVAL;
-    if (atomic_load(&node->owner) != 0 || (node->logger.next != NULL) == (observer != NULL))
+    if (atomic_load(&node->owner) != 0 || (node->logger.next != NULL) == (callbacks != NULL))
         return ZMQNET_ESTATE;
-    node->observer = own;
-    node->observer_logger = (struct zn_logger){node->observer.logger, node->observer.arg,
-                                               node->observer.log_level, NULL};
-    node->logger.next = observer ? &node->observer_logger : NULL;
+    node->callbacks = own;
+    node->callbacks_logger = (struct zn_logger){node->callbacks.logger, node->callbacks.arg,
+                                                node->callbacks.log_level, NULL};
+    node->logger.next = callbacks ? &node->callbacks_logger : NULL;
     return 0;
 }
 
@@ -140,8 +141,8 @@ void zmqnet_close(zmqnet_node **handle)
     zn_node_finish(node);
     if (module)
         module->close(module->arg);
-    if (node->observer.on_close)
-        node->observer.on_close(node->observer.arg);
+    if (node->callbacks.on_close)
+        node->callbacks.on_close(node->callbacks.arg);
     zn_node_free(handle);
     if (module)
         module->free(module->arg);

@@ -65,7 +65,7 @@ struct zn_module {
      * zmqnet_stop() does not wait for it, zn_node_finish() does. */
     void (*drain)(void *arg);
 
-    /* In zmqnet_close(), which may block: when the loop has ended; and when no observer is left. */
+    /* In zmqnet_close(), which may block: when the loop has ended; and after `on_close` has run. */
     void (*close)(void *arg);
     void (*free)(void *arg);
 

@@ -82,7 +82,7 @@ struct zn_update_request {
 
 struct zn_channel {
     unsigned number;
-    struct zmqnet_service service;
+    struct zmqnet_channel_options options;
 };
 
 /* The message between zn_node_post() and zn_node_post_end(). */
@@ -105,8 +105,8 @@ struct zmqnet_node {
     uint64_t stop_snapshot_us;
     struct zmqnet_options options; /* the functions and their arguments; its texts may be gone */
     struct zn_logger logger;
-    struct zmqnet_observer observer;
-    struct zn_logger observer_logger; /* the next one after `logger` */
+    struct zmqnet_callbacks callbacks; /* of zmqnet_observe() */
+    struct zn_logger callbacks_logger; /* the next one after `logger` */
     struct zn_channel channels[ZN_CHANNELS_MAX];
     size_t channels_n;
 

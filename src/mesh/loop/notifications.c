@@ -45,8 +45,8 @@ static void emit_event(zmqnet_node *node, const struct zn_notification *n)
     };
     if (node->options.on_event)
         node->options.on_event(node, &event, node->options.event_arg);
-    if (node->observer.on_event)
-        node->observer.on_event(node, &event, node->observer.arg);
+    if (node->callbacks.on_event)
+        node->callbacks.on_event(node, &event, node->callbacks.arg);
     if (node->module)
         node->module->event(node->module->arg, &event);
 }

@@ -144,9 +144,9 @@ static int handle(zmqnet_node *node, const struct zn_action *a)
         return node->options.handler(node, &a->message, node->options.handler_arg);
     }
     for (size_t i = 0; i < node->channels_n; i++) {
-        const struct zmqnet_service *service = &node->channels[i].service;
+        const struct zmqnet_channel_options *options = &node->channels[i].options;
         if (node->channels[i].number == a->channel)
-            return service->handler(node, &a->message, service->arg);
+            return options->handler(node, &a->message, options->arg);
     }
     return ZMQNET_CODE_MAX;
 }

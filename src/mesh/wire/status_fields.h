@@ -1,14 +1,31 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * The fields of a replicated log's status: X(type, number, member, metric, help).
+ * The fields of a replicated log's status, as X(type, number, member, key, metric, help).
  *
- * The wire codec (which also copies a status), the JSON, the metrics and the Node.js addon expand
- * these tables. zmqnet.h documents each field. tests/install/test_status_fields.py fails if it, or
- * another declaration that is written by hand, disagrees with them.
+ * The wire codec, the JSON, the metrics and the Node.js addon expand these tables.
+ * scripts/generate/status-fields writes the declarations for Python and TypeScript from them.
  *
- * number   of the protobuf field: from 1, without gaps, in ascending order
- * member   of the C struct, and the key in JSON
- * metric   the name of its gauge after "zmqnet_", or NULL. A member in _us is exported in seconds.
+ * number   the number of the protobuf field. Numbers start at 1, and ascend without gaps.
+ * member   the member of the C struct
+ * key      the field's name in JSON, protobuf and Python. Node.js converts it to camel case.
+ * metric   the name of its gauge after "zmqnet_", or NULL. A key in _us is exported in seconds.
+ * help     the description of the gauge, or NULL
+ *
+ * The comment above a row documents the field for users of Python and Node.js. A row without a
+ * comment is documented by its `help`.
+ *
+ * To add a field:
+ * 1. Add a documented member at the end of the struct in include/zmqnet.h. This also applies to a
+ *    field about shards, because struct zmqnet_raft_shards never grows.
+ * 2. Add a row with the next number at the end of the table below.
+ * 3. Add the field to LogView or LogMember in proto/zmqnet.proto.
+ * 4. Set the member in src/log/group/status.c, and for a sharded log in src/log/host/shards/.
+ * 5. If the field has a metric, list the metric in docs/reference/metrics.md.
+ * 6. Add the field to wire_driver.c and test_wire_random.c in tests/unit/mesh/wire/.
+ * 7. Run `make record`, which updates the packages and tests/recorded/, and review the diff.
+ *
+ * tests/install/test_status_fields.py fails if the header, the .proto file or a package disagrees
+ * with the tables.
  *
  * type     in C                      in JSON           as a gauge
  * NUMBER   uint32_t or uint64_t      a number          its value
@@ -31,99 +48,174 @@
 
 /* struct zmqnet_raft_status */
 #define ZN_LOG_FIELDS(X)                                                                           \
-    X(NAME, 1, leader, NULL, NULL)                                                                 \
-    X(NUMBER, 2, term, "log_term", "The current Raft term.")                                       \
-    X(NUMBER, 3, last_index, "log_last_index", "The last entry in the log of this replica.")       \
-    X(NUMBER, 4, commit_index, "log_commit_index",                                                 \
+    /* The name of the leader, or "" while no leader is known. */                                  \
+    X(NAME, 1, leader, "leader", NULL, NULL)                                                       \
+    X(NUMBER, 2, term, "term", "log_term", "The current Raft term.")                               \
+    X(NUMBER, 3, last_index, "last_index", "log_last_index",                                       \
+      "The last entry in the log of this replica.")                                                \
+    X(NUMBER, 4, commit_index, "commit_index", "log_commit_index",                                 \
       "The last entry known to be durable on a majority.")                                         \
-    X(NUMBER, 5, applied_index, "log_applied_index",                                               \
+    X(NUMBER, 5, applied_index, "applied_index", "log_applied_index",                              \
       "The last entry that this replica has applied.")                                             \
-    X(NUMBER, 6, disk_bytes, "log_disk_bytes", "The size of the log's subdirectory plus the WAL.") \
-    X(NUMBER, 7, sync_p99_us, "log_sync_p99_seconds",                                              \
+    X(NUMBER, 6, disk_bytes, "disk_bytes", "log_disk_bytes",                                       \
+      "The size of the log's subdirectory plus the WAL.")                                          \
+    X(NUMBER, 7, sync_p99_us, "sync_p99_us", "log_sync_p99_seconds",                               \
       "99th percentile of recent disk sync latency.")                                              \
-    X(BOOL, 8, ready, "log_ready", "Whether the replica can serve clients.")                       \
-    X(BOOL, 9, recovering, NULL, NULL)                                                             \
-    X(CHANGE, 10, change, "log_members_complete",                                                  \
+    X(BOOL, 8, ready, "ready", "log_ready", "Whether the replica can serve clients.")              \
+    /* The replica has lost data, and does not count towards a quorum until it has caught up. */   \
+    X(BOOL, 9, recovering, "recovering", NULL, NULL)                                               \
+    /* The state of a membership change, which tells why the configuration does not match the */   \
+    /* peers file yet (see ZMQNET_CHANGES in zmqnet.h). */                                         \
+    X(CHANGE, 10, change, "change", "log_members_complete",                                        \
       "Whether this replica leads, and the members match its peers file.")                         \
-    X(NAME, 11, changing, NULL, NULL)                                                              \
-    X(NAME, 12, name, NULL, NULL)                                                                  \
-    X(NUMBER, 13, diverged_index, "log_diverged_index",                                            \
+    /* The replica that the membership change waits for, or "". */                                 \
+    X(NAME, 11, changing, "changing", NULL, NULL)                                                  \
+    /* The name of the log, or "" for an unnamed log. */                                           \
+    X(NAME, 12, name, "name", NULL, NULL)                                                          \
+    /* The first entry at which the states diverged, or 0. */                                      \
+    X(NUMBER, 13, diverged_index, "diverged_index", "log_diverged_index",                          \
       "The entry at which states diverged, or 0.")                                                 \
-    X(NUMBER, 14, witness_index, NULL, NULL)                                                       \
-    X(ERRNO, 15, disk_error, "log_disk_failed", "Whether the replica cannot use its disk.")        \
-    X(NAMES, 16, absent, NULL, NULL)                                                               \
-    X(BOOL, 17, diverged, "log_diverged",                                                          \
+    /* The index that this replica must reach to get the witness's vote, or 0. */                  \
+    X(NUMBER, 14, witness_index, "witness_index", NULL, NULL)                                      \
+    /* The errno of a failing disk, or 0. */                                                       \
+    X(ERRNO, 15, disk_error, "disk_error", "log_disk_failed",                                      \
+      "Whether the replica cannot use its disk.")                                                  \
+    /* The voters that are down and no longer in the peers file. */                                \
+    X(NAMES, 16, absent, "absent", NULL, NULL)                                                     \
+    X(BOOL, 17, diverged, "diverged", "log_diverged",                                              \
       "Whether this replica's results differ from a majority's, or from its own earlier results.") \
-    X(NAME, 18, program, NULL, NULL)                                                               \
-    X(NUMBER, 19, version, "log_version", "The program version that is in effect.")                \
-    X(NUMBER, 20, announced_version, NULL, NULL)                                                   \
-    X(NAMES, 21, outdated, NULL, NULL)                                                             \
-    X(NUMBER, 22, stopped_index, "log_stopped_index", "The entry that cannot be applied, or 0.")   \
-    X(MEMBERS, 23, members, NULL, NULL)                                                            \
-    X(NAME, 24, stuck, NULL, NULL)                                                                 \
-    X(NUMBER, 25, stuck_s, "log_stuck_seconds", "How long a callback has been stuck, or 0.")       \
-    X(NAME, 26, lagging, NULL, NULL)                                                               \
-    X(BOOL, 27, throttled, "log_throttled", "Whether writers are slowed for a lagging follower.")  \
-    X(BOOL, 28, one_disk, "log_one_disk", "Whether acknowledged entries are on this disk alone.")  \
-    X(NUMBER, 29, snapshot_failures, "log_snapshot_failures", "Consecutive failed snapshots.")     \
-    X(ERRNO, 30, snapshot_error, NULL, NULL)                                                       \
-    X(NUMBER, 31, snapshot_signal, NULL, NULL)                                                     \
-    X(NUMBER, 32, snapshot_index, "log_snapshot_index", "The last entry of the latest snapshot.")  \
-    X(NUMBER, 33, held_queries, "log_held_queries", "Blocking queries waiting at this replica.")   \
-    X(NUMBER, 34, time_ahead_s, "log_time_ahead_seconds",                                          \
+    /* The name of the program, from the options of this replica. */                               \
+    X(NAME, 18, program, "program", NULL, NULL)                                                    \
+    X(NUMBER, 19, version, "version", "log_version", "The program version that is in effect.")     \
+    /* The program version that this replica announces. */                                         \
+    X(NUMBER, 20, announced_version, "announced_version", NULL, NULL)                              \
+    /* Leader only: the members whose lower version blocks an upgrade. */                          \
+    X(NAMES, 21, outdated, "outdated", NULL, NULL)                                                 \
+    X(NUMBER, 22, stopped_index, "stopped_index", "log_stopped_index",                             \
+      "The entry that cannot be applied, or 0.")                                                   \
+    /* The replicas that are both in the peers file and in the configuration. */                   \
+    X(MEMBERS, 23, members, "members", NULL, NULL)                                                 \
+    /* The name of a callback that has been running for too long, or "". */                        \
+    X(NAME, 24, stuck, "stuck", NULL, NULL)                                                        \
+    X(NUMBER, 25, stuck_s, "stuck_s", "log_stuck_seconds",                                         \
+      "How long a callback has been stuck, or 0.")                                                 \
+    /* Leader only: a follower whose lag is not shrinking, or "". */                               \
+    X(NAME, 26, lagging, "lagging", NULL, NULL)                                                    \
+    /* Whether writers are being slowed so that `lagging` can catch up. */                         \
+    X(BOOL, 27, throttled, "throttled", "log_throttled",                                           \
+      "Whether writers are slowed for a lagging follower.")                                        \
+    /* Leader only: the latest acknowledged entries are only on the leader's disk. */              \
+    X(BOOL, 28, one_disk, "one_disk", "log_one_disk",                                              \
+      "Whether acknowledged entries are on this disk alone.")                                      \
+    /* The number of consecutive failed snapshots. */                                              \
+    X(NUMBER, 29, snapshot_failures, "snapshot_failures", "log_snapshot_failures",                 \
+      "Consecutive failed snapshots.")                                                             \
+    /* The errno of the last failed snapshot, or 0. */                                             \
+    X(ERRNO, 30, snapshot_error, "snapshot_error", NULL, NULL)                                     \
+    /* The signal that killed the snapshot process, or 0. */                                       \
+    X(NUMBER, 31, snapshot_signal, "snapshot_signal", NULL, NULL)                                  \
+    X(NUMBER, 32, snapshot_index, "snapshot_index", "log_snapshot_index",                          \
+      "The last entry of the latest snapshot.")                                                    \
+    X(NUMBER, 33, held_queries, "held_queries", "log_held_queries",                                \
+      "Blocking queries waiting at this replica.")                                                 \
+    /* Leader only: how far the log's time is ahead of the majority's clocks. */                   \
+    X(NUMBER, 34, time_ahead_s, "time_ahead_s", "log_time_ahead_seconds",                          \
       "At the leader: how long entry timestamps will stand still until its clock catches up.")     \
-    X(NUMBER, 35, replay_diverged_to, NULL, NULL)                                                  \
-    X(NUMBER, 36, shards, "log_shards", "The number of shards of the log.")                        \
-    X(NUMBER, 37, shards_held, "log_shards_held", "Shards in which this replica votes.")           \
-    X(NUMBER, 38, shards_led, "log_shards_led", "Shards that this replica leads.")                 \
-    X(NUMBER, 39, shards_moving, "log_shards_moving",                                              \
+    /* If not 0, replaying the entries from `diverged_index` to this index did not reproduce */    \
+    /* the results that this replica had recorded. */                                              \
+    X(NUMBER, 35, replay_diverged_to, "replay_diverged_to", NULL, NULL)                            \
+    /* The number of shards, or 0 if the log is not sharded. */                                    \
+    X(NUMBER, 36, shards.count, "shards", "log_shards", "The number of shards of the log.")        \
+    /* The number of shards in which this replica votes. */                                        \
+    X(NUMBER, 37, shards.held_n, "shards_held", "log_shards_held",                                 \
+      "Shards in which this replica votes.")                                                       \
+    /* The number of shards that this replica leads. */                                            \
+    X(NUMBER, 38, shards.led_n, "shards_led", "log_shards_led", "Shards that this replica leads.") \
+    /* How many of the log's shards have members that do not match the peers file yet. */          \
+    X(NUMBER, 39, shards.moving_n, "shards_moving", "log_shards_moving",                           \
       "Shards whose members do not match the peers file yet.")                                     \
-    X(NUMBER, 40, shards_leaderless, "log_shards_leaderless", "Shards without a known leader.")    \
-    X(NUMBER, 41, shards_degraded, "log_shards_degraded",                                          \
+    /* How many of the log's shards have no known leader. */                                       \
+    X(NUMBER, 40, shards.leaderless_n, "shards_leaderless", "log_shards_leaderless",               \
+      "Shards without a known leader.")                                                            \
+    /* How many of the log's shards have too few members that are up and in the peers file. */     \
+    X(NUMBER, 41, shards.degraded_n, "shards_degraded", "log_shards_degraded",                     \
       "Shards with too few members that are up and listed.")                                       \
-    X(NUMBER, 42, shards_impaired, "log_shards_impaired",                                          \
+    /* How many of the log's shards are stopped, diverged or impaired at some replica. */          \
+    X(NUMBER, 42, shards.impaired_n, "shards_impaired", "log_shards_impaired",                     \
       "Shards that are impaired at some replica.")                                                 \
-    X(NAMES, 43, leaderless, NULL, NULL)                                                           \
-    X(NAMES, 44, degraded, NULL, NULL)                                                             \
-    X(NAMES, 45, impaired, NULL, NULL)                                                             \
-    X(BOOL, 46, yielded, NULL, NULL)                                                               \
-    X(NUMBER, 47, records, "log_records", "Records in the record store.")                          \
-    X(NUMBER, 48, records_bytes, "log_records_bytes", "The size of the record store.")             \
-    X(NUMBER, 49, records_bytes_max, "log_records_max_bytes",                                      \
+    /* The leaderless shards, as in "3,17,200-255". A long list is cut off. */                     \
+    X(NAMES, 43, shards.leaderless, "leaderless", NULL, NULL)                                      \
+    /* The degraded shards, in the same format as `leaderless`. */                                 \
+    X(NAMES, 44, shards.degraded, "degraded", NULL, NULL)                                          \
+    /* The impaired shards, in the same format as `leaderless`. */                                 \
+    X(NAMES, 45, shards.impaired, "impaired", NULL, NULL)                                          \
+    /* Another log of the same name has replaced this copy, which neither serves nor votes. */     \
+    X(BOOL, 46, yielded, "yielded", NULL, NULL)                                                    \
+    /* The number of records in a service's record store. */                                       \
+    X(NUMBER, 47, records, "records", "log_records", "Records in the record store.")               \
+    X(NUMBER, 48, records_bytes, "records_bytes", "log_records_bytes",                             \
+      "The size of the record store.")                                                             \
+    X(NUMBER, 49, records_bytes_max, "records_bytes_max", "log_records_max_bytes",                 \
       "The size limit of the record store.")                                                       \
-    X(NAMES, 50, problem, "log_problem", "Whether the program reports a problem.")                 \
-    X(NUMBER, 51, shards_unavailable, "log_shards_unavailable", "Shards that accept no calls.")    \
-    X(NUMBER, 52, shards_working, "log_shards_working", "Shards that work at this replica.")       \
-    X(MAP, 53, shard_map, NULL, NULL)                                                              \
-    X(NUMBER, 54, shards_diverged, "log_shards_diverged",                                          \
+    /* What the program has reported to the operator, or "". */                                    \
+    X(NAMES, 50, problem, "problem", "log_problem", "Whether the program reports a problem.")      \
+    /* The number of shards that have no leader, or that work at no replica in the peers file. */  \
+    X(NUMBER, 51, shards.unavailable_n, "shards_unavailable", "log_shards_unavailable",            \
+      "Shards that accept no calls.")                                                              \
+    /* The number of shards that this replica holds, and for which it is ready. */                 \
+    X(NUMBER, 52, shards.working_n, "shards_working", "log_shards_working",                        \
+      "Shards that work at this replica.")                                                         \
+    /* A letter for each shard, as described at struct zmqnet_raft_shards in zmqnet.h. */          \
+    X(MAP, 53, shards.map, "shard_map", NULL, NULL)                                                \
+    /* The number of shards that have diverged at this replica. */                                 \
+    X(NUMBER, 54, shards.diverged_n, "shards_diverged", "log_shards_diverged",                     \
       "Shards at this replica whose states differ.")                                               \
-    X(NAME, 55, diverged_shard, NULL, NULL)                                                        \
-    X(NUMBER, 56, shards_stopped, "log_shards_stopped",                                            \
+    /* The shard that `diverged_index` is about. */                                                \
+    X(NAME, 55, shards.worst_diverged, "diverged_shard", NULL, NULL)                               \
+    /* The number of shards that have stopped at this replica. */                                  \
+    X(NUMBER, 56, shards.stopped_n, "shards_stopped", "log_shards_stopped",                        \
       "Shards that have stopped at this replica.")                                                 \
-    X(NAME, 57, stopped_shard, NULL, NULL)                                                         \
-    X(NUMBER, 58, shards_stuck, "log_shards_stuck",                                                \
+    /* The shard that `stopped_index` is about. */                                                 \
+    X(NAME, 57, shards.worst_stopped, "stopped_shard", NULL, NULL)                                 \
+    /* The number of shards with a stuck callback at this replica. */                              \
+    X(NUMBER, 58, shards.stuck_n, "shards_stuck", "log_shards_stuck",                              \
       "Shards at this replica with a stuck callback.")                                             \
-    X(NAME, 59, stuck_shard, NULL, NULL)                                                           \
-    X(NUMBER, 60, shards_unsaved, "log_shards_unsaved",                                            \
+    /* The shard that `stuck` is about. */                                                         \
+    X(NAME, 59, shards.worst_stuck, "stuck_shard", NULL, NULL)                                     \
+    /* The number of shards whose snapshots are failing at this replica. */                        \
+    X(NUMBER, 60, shards.unsaved_n, "shards_unsaved", "log_shards_unsaved",                        \
       "Shards at this replica whose snapshots fail.")                                              \
-    X(NAME, 61, unsaved_shard, NULL, NULL)                                                         \
-    X(BOOL, 62, short_of_space, "log_short_of_space",                                              \
+    /* The shard that `snapshot_failures` is about. */                                             \
+    X(NAME, 61, shards.worst_unsaved, "unsaved_shard", NULL, NULL)                                 \
+    /* The disk has no room for new entries, apart from the space that compaction needs. */        \
+    X(BOOL, 62, short_of_space, "short_of_space", "log_short_of_space",                            \
       "Whether the disk is full, apart from the space reserved for compaction.")                   \
-    X(NUMBER, 63, shards_awaiting_space, "log_shards_awaiting_space",                              \
+    /* The number of shards that cannot move because a disk has no room for them. */               \
+    X(NUMBER, 63, shards.awaiting_space_n, "shards_awaiting_space", "log_shards_awaiting_space",   \
       "Shards that cannot move to a replica, because its disk has no room.")                       \
-    X(NAMES, 64, without_room, NULL, NULL)                                                         \
-    X(NAMES, 65, unrelated, "log_unrelated", "Whether a peer has an unrelated log of this name.")  \
-    X(BOOL, 66, conflict, "log_conflict", "Whether calls are refused because of an unrelated log.")
+    /* The replicas that lack the space for `shards_awaiting_space`, separated by commas. */       \
+    X(NAMES, 64, shards.without_room, "without_room", NULL, NULL)                                  \
+    /* The peers that have an unrelated log of the same name. */                                   \
+    X(NAMES, 65, unrelated, "unrelated", "log_unrelated",                                          \
+      "Whether a peer has an unrelated log of this name.")                                         \
+    /* Calls fail with ECONFLICT until the replicas of one of two unrelated logs stop. */          \
+    X(BOOL, 66, conflict, "conflict", "log_conflict",                                              \
+      "Whether calls are refused because of an unrelated log.")
 
 /* struct zmqnet_raft_member */
 #define ZN_MEMBER_FIELDS(X)                                                                        \
-    X(NAME, 1, name, NULL, NULL)                                                                   \
-    X(ROLE, 2, role, NULL, NULL)                                                                   \
-    X(NUMBER, 3, match_index, "log_member_match_index",                                            \
+    /* The name of the replica. */                                                                 \
+    X(NAME, 1, name, "name", NULL, NULL)                                                           \
+    /* The role in the configuration: "member", "learner", "observer" or "witness". */             \
+    X(ROLE, 2, role, "role", NULL, NULL)                                                           \
+    X(NUMBER, 3, match_index, "match_index", "log_member_match_index",                             \
       "The last entry on a member's disk, or 0 if unknown.")                                       \
-    X(NUMBER, 4, catch_up_percent, NULL, NULL)                                                     \
-    X(NUMBER, 5, catch_up_eta_s, NULL, NULL)                                                       \
-    X(NUMBER, 6, clock_skew_s, "log_member_clock_skew_seconds",                                    \
+    /* Leader only: how much of the log a learner has received, or 0 if unknown. */                \
+    X(NUMBER, 4, catch_up_percent, "catch_up_percent", NULL, NULL)                                 \
+    /* Leader only: the estimated time until a learner has caught up, or 0 if unknown. */          \
+    X(NUMBER, 5, catch_up_eta_s, "catch_up_eta_s", NULL, NULL)                                     \
+    /* Leader only: the offset of the member's clock if it is above 5 s, otherwise 0. */           \
+    X(NUMBER, 6, clock_skew_s, "clock_skew_s", "log_member_clock_skew_seconds",                    \
       "At the leader: how far a member's clock is from the majority's, or 0 if it is close.")
 
 static inline void zn_status_default_string(const char **field)
@@ -132,7 +224,7 @@ static inline void zn_status_default_string(const char **field)
         *field = "";
 }
 
-/* zmqnet.h promises that no string is NULL: this sets those that are to "". */
+/* Replaces each NULL string with "", because zmqnet.h promises that no string is NULL. */
 static inline void zn_status_default_strings(struct zmqnet_raft_status *log)
 {
 #define ZN_DEFAULT(type, number, member, ...)                                                      \
@@ -141,20 +233,21 @@ static inline void zn_status_default_strings(struct zmqnet_raft_status *log)
 #undef ZN_DEFAULT
 }
 
-/* From 0 for none, over a dispute and a state that is outvoted, to a replay that differs. */
+/* Returns the severity of a divergence: 0 if there is none, 1 if neither result has a majority, 2
+ * if a majority contradicts this replica, and 3 if a replay did not reproduce its own results. */
 static inline int zn_status_divergence_rank(const struct zmqnet_raft_status *log)
 {
     return (log->diverged_index != 0) + log->diverged + (log->replay_diverged_to != 0);
 }
 
-/* Whether a membership change waits for the operator, and does not just take its time. */
+/* Returns true if a membership change cannot finish until the operator acts. */
 static inline bool zn_change_is_blocked(enum zmqnet_change change)
 {
     return change >= ZMQNET_CHANGE_FILE_DIFFERS && change != ZMQNET_CHANGE_UNCOMMITTED;
 }
 
-/* For messages: " (kv.3-of-8 and 7 more shards)". It follows the wording for a plain log, and is
- * empty if `worst` is, as for such a log. */
+/* A suffix that names the affected shards in a message, as in " (kv.3-of-8 and 7 more shards)". The
+ * suffix is empty if `worst` is empty, so the same message also works for a log without shards. */
 struct zn_shards_phrase {
     char text[ZN_NAME_MAX + 32];
 };
@@ -170,7 +263,8 @@ static inline struct zn_shards_phrase zn_shards_phrase(const char *worst, uint32
     return phrase;
 }
 
-/* `kind` is diverged, stopped, stuck or unsaved. */
-#define ZN_SHARDS_PHRASE(log, kind) zn_shards_phrase((log)->kind##_shard, (log)->shards_##kind).text
+/* Returns the suffix for one kind of fault. `kind` is diverged, stopped, stuck or unsaved. */
+#define ZN_SHARDS_PHRASE(log, kind)                                                                \
+    zn_shards_phrase((log)->shards.worst_##kind, (log)->shards.kind##_n).text
 
 #endif

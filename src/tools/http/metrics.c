@@ -63,7 +63,7 @@ static void log_sample(struct zn_text *out, const char *metric, const char *log,
 #define GAUGE_MAP(value) 0
 #define GAUGE_MEMBERS(value) 0
 #define GAUGE_VALUE(type, number, member, ...) GAUGE_##type(from->member),
-#define GAUGE_ROW(type, number, member, metric, help) {#member, metric, help},
+#define GAUGE_ROW(type, number, member, key, metric, help) {key, metric, help},
 
 struct gauge {
     const char *field;
@@ -104,7 +104,8 @@ static void log_metrics(const zmqnet_status *s, struct zn_text *out)
              "Whether the replica knows a leader, or a leader for every shard.");
     for (const struct zmqnet_raft_status *log = s->logs; log < end; log++)
         log_sample(out, "log_has_leader", log->name,
-                   log->leader[0] != '\0' || (log->shards != 0 && log->shards_leaderless == 0));
+                   log->leader[0] != '\0' ||
+                       (log->shards.count != 0 && log->shards.leaderless_n == 0));
     for (size_t row = 0; row < sizeof log_gauges / sizeof *log_gauges; row++) {
         const struct gauge *gauge = &log_gauges[row];
         if (gauge->metric == NULL)

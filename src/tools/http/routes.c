@@ -20,7 +20,7 @@ static enum MHD_Result handle_livez(struct zn_http_exchange *x)
 static bool stores_a_log(const zmqnet_status *s)
 {
     for (size_t i = 0; i < s->logs_n; i++)
-        if (s->logs[i].term != 0 || s->logs[i].shards != 0)
+        if (s->logs[i].term != 0 || s->logs[i].shards.count != 0)
             return true;
     return false;
 }
@@ -51,18 +51,18 @@ static enum MHD_Result handle_readyz(struct zn_http_exchange *x)
     else if (log && log->stopped_index != 0)
         zn_text_printf(&line, "entry %ju cannot be applied%s\n", log->stopped_index,
                        ZN_SHARDS_PHRASE(log, stopped));
-    else if (log && log->shards_stopped > 0)
+    else if (log && log->shards.stopped_n > 0)
         zn_text_printf(&line, "shards have stopped at this replica%s\n",
                        ZN_SHARDS_PHRASE(log, stopped));
     else if (log && log->stuck[0] != '\0')
         zn_text_printf(&line, "`%s` has not returned for %u s%s\n", log->stuck, log->stuck_s,
                        ZN_SHARDS_PHRASE(log, stuck));
-    else if (log && log->shards > 0 && log->shards_unavailable == log->shards)
-        zn_text_printf(&line, "this replica reaches none of the %u shards\n", log->shards);
-    else if (log && log->shards_unavailable > 0)
-        zn_text_printf(&line, "%u of %u shards are unavailable\n", log->shards_unavailable,
-                       log->shards);
-    else if (log && log->shards > 0)
+    else if (log && log->shards.count > 0 && log->shards.unavailable_n == log->shards.count)
+        zn_text_printf(&line, "this replica reaches none of the %u shards\n", log->shards.count);
+    else if (log && log->shards.unavailable_n > 0)
+        zn_text_printf(&line, "%u of %u shards are unavailable\n", log->shards.unavailable_n,
+                       log->shards.count);
+    else if (log && log->shards.count > 0)
         zn_text_add(&line, "the shards placed on this replica have not caught up\n");
     else if (ready && s->logs_n > 0 && !stores_a_log(s))
         zn_text_add(&line, "the replicas that store the replicated log are reachable\n");

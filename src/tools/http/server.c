@@ -376,15 +376,15 @@ int zmqnet_http_open(zmqnet_http **out, zmqnet_node *node, zmqnet_raft *log, con
     if (self >= 0)
         snprintf(h->host, sizeof h->host, "%s", zmqnet_peers_get(peers, (size_t)self)->host);
     zmqnet_peers_free(&peers);
-    const struct zmqnet_observer observer = {.logger = on_log,
-                                             .log_level = ZMQNET_LEVEL_INFO,
-                                             .on_event = on_event,
-                                             .on_close = on_close,
-                                             .arg = h};
+    const struct zmqnet_callbacks callbacks = {.logger = on_log,
+                                               .log_level = ZMQNET_LEVEL_INFO,
+                                               .on_event = on_event,
+                                               .on_close = on_close,
+                                               .arg = h};
     int rc = token_file != NULL ? read_token(h, token_file, diag) : 0;
     if (rc == 0)
         rc = listen_at(h, address, diag);
-    if (rc == 0 && zmqnet_observe(node, &observer) != 0) {
+    if (rc == 0 && zmqnet_observe(node, &callbacks) != 0) {
         rc = zn_error_set(
             diag, ZMQNET_ESTATE,
             "the HTTP server can be opened only once, and only before the node starts");

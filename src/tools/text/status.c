@@ -49,7 +49,7 @@ struct zmqnet_raft_member zn_status_member(const struct zmqnet_raft_status *log,
 }
 
 /* Each adds a field of *from to `out`. */
-#define JSON(type, number, member, ...) JSON_##type(#member, from->member);
+#define JSON(type, number, member, key, ...) JSON_##type(key, from->member);
 #define JSON_NUMBER(key, value) zn_json_add(out, "%s:%ju", key, (uintmax_t)(value))
 #define JSON_BOOL(key, value) zn_json_add(out, "%s:%hhd", key, value)
 #define JSON_NAME(key, value) zn_json_add(out, "%s:%s", key, value)

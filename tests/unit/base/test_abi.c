@@ -65,8 +65,8 @@ TEST(results_are_cut_or_padded)
 TEST(the_latest_sizes_cover_the_structs)
 {
     assert_int_equal(ZN_OPTIONS_SIZE_0_4, sizeof(struct zmqnet_options));
-    assert_int_equal(ZN_SERVICE_SIZE_0_4, sizeof(struct zmqnet_service));
-    assert_int_equal(ZN_OBSERVER_SIZE_0_4, sizeof(struct zmqnet_observer));
+    assert_int_equal(ZN_CHANNEL_OPTIONS_SIZE_0_4, sizeof(struct zmqnet_channel_options));
+    assert_int_equal(ZN_CALLBACKS_SIZE_0_4, sizeof(struct zmqnet_callbacks));
     assert_int_equal(ZN_CALL_SIZE_0_4, sizeof(struct zmqnet_call));
     assert_int_equal(ZN_RAFT_OPTIONS_SIZE_0_4, sizeof(struct zmqnet_raft_options));
     assert_int_equal(ZN_RAFT_CALL_SIZE_0_4, sizeof(struct zmqnet_raft_call));

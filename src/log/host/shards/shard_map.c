@@ -325,16 +325,16 @@ void zn_shard_map_count(const struct zn_shards *shards, struct zmqnet_raft_statu
     const struct zn_shard_map *map = &shards->map;
     const struct zn_bitmap leaderless = find_leaderless(shards);
     const struct zn_bitmap unavailable = find_unavailable(shards);
-    status->shards = shards->log->groups_n;
-    status->shards_unavailable = zn_bitmap_count(&unavailable);
-    status->shards_working = zn_bitmap_count(&map->own.of[ZN_SHARDS_WORKING]);
-    status->shards_held = zn_bitmap_count(&map->own.of[ZN_SHARDS_HELD]);
-    status->shards_led = zn_bitmap_count(&map->own.of[ZN_SHARDS_LED]);
-    status->shards_moving = zn_bitmap_count(&map->all.of[ZN_SHARDS_MOVING]);
-    status->shards_leaderless = zn_bitmap_count(&leaderless);
-    status->shards_degraded = zn_bitmap_count(&map->all.of[ZN_SHARDS_DEGRADED]);
-    status->shards_awaiting_space = zn_bitmap_count(&map->all.of[ZN_SHARDS_AWAITING_SPACE]);
-    status->shards_impaired = zn_bitmap_count(&map->all.of[ZN_SHARDS_IMPAIRED]);
+    status->shards.count = shards->log->groups_n;
+    status->shards.unavailable_n = zn_bitmap_count(&unavailable);
+    status->shards.working_n = zn_bitmap_count(&map->own.of[ZN_SHARDS_WORKING]);
+    status->shards.held_n = zn_bitmap_count(&map->own.of[ZN_SHARDS_HELD]);
+    status->shards.led_n = zn_bitmap_count(&map->own.of[ZN_SHARDS_LED]);
+    status->shards.moving_n = zn_bitmap_count(&map->all.of[ZN_SHARDS_MOVING]);
+    status->shards.leaderless_n = zn_bitmap_count(&leaderless);
+    status->shards.degraded_n = zn_bitmap_count(&map->all.of[ZN_SHARDS_DEGRADED]);
+    status->shards.awaiting_space_n = zn_bitmap_count(&map->all.of[ZN_SHARDS_AWAITING_SPACE]);
+    status->shards.impaired_n = zn_bitmap_count(&map->all.of[ZN_SHARDS_IMPAIRED]);
 }
 
 static const char *list(char text[ZN_NAME_LIST_MAX + 1], const struct zn_bitmap *set)
@@ -371,7 +371,7 @@ static const char *list_without_room(struct zn_shards *shards)
     return map->without_room;
 }
 
-/* As zmqnet.h describes `shard_map`. A later set overwrites an earlier one. */
+/* As zmqnet.h describes `shards.map`. A later set overwrites an earlier one. */
 static const char *draw(struct zn_shards *shards)
 {
     struct zn_shard_map *map = &shards->map;
@@ -406,12 +406,12 @@ void zn_shard_map_list(struct zn_shards *shards, struct zmqnet_raft_status *stat
     zn_shard_map_count(shards, status);
 
     const struct zn_bitmap leaderless = find_leaderless(shards);
-    status->shard_map = draw(shards);
-    status->without_room = list_without_room(shards);
+    status->shards.map = draw(shards);
+    status->shards.without_room = list_without_room(shards);
     zn_identity_list_unrelated(&shards->bootstrap.rules, &shards->roster, shards->actor.now_us,
                                map->unrelated);
     status->unrelated = map->unrelated;
-    status->leaderless = list(map->lists[0], &leaderless);
-    status->degraded = list(map->lists[1], &map->all.of[ZN_SHARDS_DEGRADED]);
-    status->impaired = list(map->lists[2], &map->all.of[ZN_SHARDS_IMPAIRED]);
+    status->shards.leaderless = list(map->lists[0], &leaderless);
+    status->shards.degraded = list(map->lists[1], &map->all.of[ZN_SHARDS_DEGRADED]);
+    status->shards.impaired = list(map->lists[2], &map->all.of[ZN_SHARDS_IMPAIRED]);
 }

@@ -24,10 +24,10 @@ static const char *keep(struct zn_shards *shards, const char *name)
 static void add_divergence(struct zn_shards *shards, const struct zmqnet_raft_status *shard,
                            struct zmqnet_raft_status *sum)
 {
-    sum->shards_diverged += shard->diverged_index != 0;
+    sum->shards.diverged_n += shard->diverged_index != 0;
     if (zn_status_divergence_rank(shard) <= zn_status_divergence_rank(sum))
         return;
-    sum->diverged_shard = keep(shards, shard->name);
+    sum->shards.worst_diverged = keep(shards, shard->name);
     sum->diverged_index = shard->diverged_index;
     sum->diverged = shard->diverged;
     sum->replay_diverged_to = shard->replay_diverged_to;
@@ -36,21 +36,21 @@ static void add_divergence(struct zn_shards *shards, const struct zmqnet_raft_st
 static void add_stop(struct zn_shards *shards, const struct zmqnet_raft_status *shard,
                      struct zmqnet_raft_status *sum)
 {
-    bool is_first = sum->shards_stopped++ == 0;
+    bool is_first = sum->shards.stopped_n++ == 0;
     if (!is_first && (sum->stopped_index != 0 || shard->stopped_index == 0))
         return;
-    sum->stopped_shard = keep(shards, shard->name);
+    sum->shards.worst_stopped = keep(shards, shard->name);
     sum->stopped_index = shard->stopped_index;
 }
 
 static void add_stuck_callback(struct zn_shards *shards, const struct zmqnet_raft_status *shard,
                                struct zmqnet_raft_status *sum)
 {
-    bool is_log_stuck = sum->stuck[0] != '\0' && sum->stuck_shard[0] == '\0';
-    sum->shards_stuck += shard->stuck[0] != '\0';
+    bool is_log_stuck = sum->stuck[0] != '\0' && sum->shards.worst_stuck[0] == '\0';
+    sum->shards.stuck_n += shard->stuck[0] != '\0';
     if (is_log_stuck || shard->stuck_s <= sum->stuck_s)
         return;
-    sum->stuck_shard = keep(shards, shard->name);
+    sum->shards.worst_stuck = keep(shards, shard->name);
     sum->stuck = shard->stuck;
     sum->stuck_s = shard->stuck_s;
 }
@@ -58,10 +58,10 @@ static void add_stuck_callback(struct zn_shards *shards, const struct zmqnet_raf
 static void add_snapshot_failures(struct zn_shards *shards, const struct zmqnet_raft_status *shard,
                                   struct zmqnet_raft_status *sum)
 {
-    sum->shards_unsaved += shard->snapshot_failures > 0;
+    sum->shards.unsaved_n += shard->snapshot_failures > 0;
     if (shard->snapshot_failures <= sum->snapshot_failures)
         return;
-    sum->unsaved_shard = keep(shards, shard->name);
+    sum->shards.worst_unsaved = keep(shards, shard->name);
     sum->snapshot_failures = shard->snapshot_failures;
     sum->snapshot_error = shard->snapshot_error;
     sum->snapshot_signal = shard->snapshot_signal;
@@ -214,19 +214,20 @@ void zn_summary_add_details(struct zn_shards *shards, struct zmqnet_raft_status 
 void zn_summary_log(struct zn_shards *shards, const struct zmqnet_raft_status *status)
 {
     struct zn_log_summary *logged = &shards->summary;
-    bool has_changed = status->shards_unavailable != logged->unavailable_n ||
-                       status->shards_impaired != logged->impaired_n ||
-                       status->shards_degraded != logged->degraded_n;
+    bool has_changed = status->shards.unavailable_n != logged->unavailable_n ||
+                       status->shards.impaired_n != logged->impaired_n ||
+                       status->shards.degraded_n != logged->degraded_n;
     if (!has_changed || !shards->board.was_ever_ready)
         logged->next_line_us = shards->actor.now_us + LINE_DELAY_US;
     if (shards->actor.now_us < logged->next_line_us)
         return;
-    logged->unavailable_n = status->shards_unavailable;
-    logged->impaired_n = status->shards_impaired;
-    logged->degraded_n = status->shards_degraded;
+    logged->unavailable_n = status->shards.unavailable_n;
+    logged->impaired_n = status->shards.impaired_n;
+    logged->degraded_n = status->shards.degraded_n;
     logged->next_line_us = shards->actor.now_us + LINE_DELAY_US;
     bool needs_attention = logged->unavailable_n + logged->impaired_n + logged->degraded_n > 0;
     zn_actor_log(&shards->actor, needs_attention ? ZMQNET_LEVEL_WARN : ZMQNET_LEVEL_INFO,
                  "log.shards", "unavailable=%u impaired=%u degraded=%u of=%u",
-                 logged->unavailable_n, logged->impaired_n, logged->degraded_n, status->shards);
+                 logged->unavailable_n, logged->impaired_n, logged->degraded_n,
+                 status->shards.count);
 }

@@ -430,7 +430,7 @@ static void find_logs(const struct backup *b, struct logs *logs)
         if (is_dead || zmqnet_status_get(node, name, STATUS_MS, &status, NULL) != 0)
             WARN(b, "%s does not answer", name);
         for (size_t k = 0; status != NULL && k < status->logs_n; k++)
-            add_log(b, logs, status->logs[k].name, status->logs[k].shards);
+            add_log(b, logs, status->logs[k].name, status->logs[k].shards.count);
         zmqnet_status_free(&status);
     }
     zn_command_close_client();

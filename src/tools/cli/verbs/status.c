@@ -46,8 +46,8 @@ static bool has_alarm(const struct zn_views *v)
         for (size_t k = 0; s != NULL && k < s->logs_n; k++)
             if (s->logs[k].diverged_index != 0 || s->logs[k].stuck[0] != '\0' ||
                 s->logs[k].problem[0] != '\0' || s->logs[k].short_of_space ||
-                s->logs[k].shards_awaiting_space > 0 || s->logs[k].unrelated[0] != '\0' ||
-                s->logs[k].shards_unavailable + s->logs[k].shards_impaired > 0)
+                s->logs[k].shards.awaiting_space_n > 0 || s->logs[k].unrelated[0] != '\0' ||
+                s->logs[k].shards.unavailable_n + s->logs[k].shards.impaired_n > 0)
                 return true;
     }
     return false;

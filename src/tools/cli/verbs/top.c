@@ -106,7 +106,7 @@ static struct row row_of_replica(const struct zn_view *view)
         row.has_log = s->logs_n > 0;
     }
     for (size_t i = 0; s != NULL && i < s->logs_n; i++) {
-        row.is_leader |= strcmp(s->logs[i].leader, s->name) == 0 || s->logs[i].shards_led > 0;
+        row.is_leader |= strcmp(s->logs[i].leader, s->name) == 0 || s->logs[i].shards.led_n > 0;
         row.is_learner |= zn_status_member(&s->logs[i], s->name).role == ZMQNET_ROLE_LEARNER;
         row.values[ENTRIES] += (double)s->logs[i].applied_index;
     }

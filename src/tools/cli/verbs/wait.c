@@ -120,11 +120,11 @@ static void describe_fragile_shards(struct waiting *w)
     size_t n = zn_survey_logs(&w->views->survey, reports);
     for (size_t i = 0; i < n; i++) {
         const struct zmqnet_raft_status *log = reports[i].log;
-        if (log->shards == 0 || strcmp(log->name, w->fragile.name) != 0)
+        if (log->shards.count == 0 || strcmp(log->name, w->fragile.name) != 0)
             continue;
-        add_shards(&w->shards, "without a leader", log->leaderless);
-        add_shards(&w->shards, "with too few members", log->degraded);
-        add_shards(&w->shards, "with a fault at some replica", log->impaired);
+        add_shards(&w->shards, "without a leader", log->shards.leaderless);
+        add_shards(&w->shards, "with too few members", log->shards.degraded);
+        add_shards(&w->shards, "with a fault at some replica", log->shards.impaired);
         if (w->shards.n == 0 && w->fragile.ready_n == w->of)
             zn_text_add(&w->shards, "some shards are not yet ready at all of their members");
     }

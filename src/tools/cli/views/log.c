@@ -88,7 +88,7 @@ static bool put_fault(const struct zmqnet_raft_status *own, struct zn_text *out)
     else if (own->diverged_index != 0)
         zn_text_printf(out, "diverged at entry %" PRIu64 "%s%s", own->diverged_index,
                        own->diverged ? "" : ", disputed", ZN_SHARDS_PHRASE(own, diverged));
-    else if (own->shards_stopped > 0)
+    else if (own->shards.stopped_n > 0)
         zn_text_printf(out, "stopped%s", ZN_SHARDS_PHRASE(own, stopped));
     else
         return false;
@@ -338,9 +338,9 @@ static const char *choose_diverged_shard(const struct zn_survey_log *r)
         const struct zmqnet_raft_status *own = zn_survey_log_at(r, r->survey->asked[i].name);
         int rank = own != NULL ? zn_status_divergence_rank(own) : 0;
         if (rank == 0 || rank < worst_rank ||
-            (rank == worst_rank && shard_number(own->diverged_shard) >= shard_number(worst)))
+            (rank == worst_rank && shard_number(own->shards.worst_diverged) >= shard_number(worst)))
             continue;
-        worst = own->diverged_shard;
+        worst = own->shards.worst_diverged;
         worst_rank = rank;
     }
     return worst;
@@ -354,8 +354,8 @@ static bool is_healthy_member(const struct zmqnet_raft_status *own, const char *
         return own->ready && own->diverged_index == 0 &&
                zn_status_member(own, name).role == ZMQNET_ROLE_MEMBER;
     unsigned long number = shard_number(shard);
-    return number < strlen(own->shard_map) && strchr("IDMO", own->shard_map[number]) != NULL &&
-           strcmp(own->diverged_shard, shard) != 0;
+    return number < strlen(own->shards.map) && strchr("IDMO", own->shards.map[number]) != NULL &&
+           strcmp(own->shards.worst_diverged, shard) != 0;
 }
 
 /* Once for all replicas: after a redeploy, each may have the same to say. */
@@ -375,11 +375,11 @@ static void put_differences(const struct zn_survey_log *r, struct zn_text *out)
         const struct zmqnet_raft_status *own = zn_survey_log_at(r, r->status->peers[i].name);
         if (own == NULL)
             continue;
-        bool names_shard = strcmp(own->diverged_shard, shard) == 0;
+        bool names_shard = strcmp(own->shards.worst_diverged, shard) == 0;
         has_alarm |= own->diverged_index != 0;
         has_healthy |= is_healthy_member(own, r->status->peers[i].name, shard);
         has_next_version |= own->version != 0 && own->announced_version > own->version;
-        has_more_shards |= own->shards_diverged > (names_shard ? 1 : 0);
+        has_more_shards |= own->shards.diverged_n > (names_shard ? 1 : 0);
         if (names_shard && own->diverged_index != 0 && own->diverged_index < first)
             first = own->diverged_index;
         if (names_shard && own->replay_diverged_to > last)
@@ -467,7 +467,7 @@ static void put_shards_row(const struct zn_survey_log *r, const char *name, stru
                                                          : "does not answer");
         return;
     }
-    zn_text_printf(out, "%u\t%u\t%.1f MiB\t%s\t", own->shards_held, own->shards_led,
+    zn_text_printf(out, "%u\t%u\t%.1f MiB\t%s\t", own->shards.held_n, own->shards.led_n,
                    (double)own->disk_bytes / (1 << 20), ZN_DURATION(own->sync_p99_us));
     if (own->yielded) {
         zn_text_add(out, YIELDED_TEXT "\n");
@@ -477,10 +477,10 @@ static void put_shards_row(const struct zn_survey_log *r, const char *name, stru
     struct zn_text fault = {0};
     if (put_fault(own, &fault))
         zn_text_printf(out, "; %s", zn_text_string(&fault));
-    else if (!own->ready && own->shards_unavailable * 2 >= own->shards)
+    else if (!own->ready && own->shards.unavailable_n * 2 >= own->shards.count)
         zn_text_add(out, "; reaches too few shards");
-    else if (own->shards_working < own->shards_held)
-        zn_text_printf(out, "; ready in %u of its shards", own->shards_working);
+    else if (own->shards.working_n < own->shards.held_n)
+        zn_text_printf(out, "; ready in %u of its shards", own->shards.working_n);
     else if (own->recovering)
         zn_text_add(out, "; waiting for shards");
     zn_text_free(&fault);
@@ -504,7 +504,7 @@ static void gather_findings(const struct zn_survey_log *r, struct findings *all)
         const struct zmqnet_raft_status *own = zn_survey_log_at(r, r->survey->asked[i].name);
         if (own == NULL)
             continue;
-        all->has_begun |= own->term != 0 || own->shards_leaderless < own->shards;
+        all->has_begun |= own->term != 0 || own->shards.leaderless_n < own->shards.count;
         all->other_files_n +=
             r->survey->asked[i].status->peers_hash != zmqnet_peers_hash(r->survey->peers);
         zn_names_merge(all->absent, own->absent);
@@ -521,17 +521,17 @@ static void gather_findings(const struct zn_survey_log *r, struct findings *all)
 static void put_consequence(const struct zmqnet_raft_status *log, struct zn_text *out)
 {
     zn_text_printf(out, "replicated log %s: ", log->name);
-    if (log->shards_unavailable > 0)
-        zn_text_printf(out, "%u of %u shards %s unavailable\n", log->shards_unavailable,
-                       log->shards, log->shards_unavailable == 1 ? "is" : "are");
+    if (log->shards.unavailable_n > 0)
+        zn_text_printf(out, "%u of %u shards %s unavailable\n", log->shards.unavailable_n,
+                       log->shards.count, log->shards.unavailable_n == 1 ? "is" : "are");
     else
-        zn_text_printf(out, "%u shards, each with a leader\n", log->shards);
+        zn_text_printf(out, "%u shards, each with a leader\n", log->shards.count);
 }
 
 /* A restore comes last, because it loses writes, and most causes pass without one. */
 static void put_leaderless(const struct zn_survey_log *r, struct zn_text *out)
 {
-    zn_text_printf(out, "  without a leader: %s\n", r->log->leaderless);
+    zn_text_printf(out, "  without a leader: %s\n", r->log->shards.leaderless);
     bool do_all_run = true;
     for (size_t i = 0; i < r->survey->n; i++) {
         const char *name = r->survey->asked[i].name;
@@ -573,12 +573,12 @@ static void put_unavailable(const struct zn_survey_log *r, const struct findings
                          "and without the option\n"
                          "  `replace`. If one replica uses the option `restore`, all must restore "
                          "the same backup\n");
-    else if (log->shards_leaderless > 0)
+    else if (log->shards.leaderless_n > 0)
         put_leaderless(r, out);
-    if (log->shards_unavailable > log->shards_leaderless)
+    if (log->shards.unavailable_n > log->shards.leaderless_n)
         zn_text_printf(out, "  %u with a leader, but not ready at any replica in the peers file\n",
-                       log->shards_unavailable - log->shards_leaderless);
-    put_absent(all->absent, log->shards_leaderless > 0, out);
+                       log->shards.unavailable_n - log->shards.leaderless_n);
+    put_absent(all->absent, log->shards.leaderless_n > 0, out);
 }
 
 /* The lines that a plain log has, too. */
@@ -628,30 +628,30 @@ static void put_shards(const struct zn_survey_log *r, struct zn_text *out)
     gather_findings(r, &all);
     put_consequence(log, out);
     uint32_t own_n = zmqnet_peers_shards(r->survey->peers, log->name);
-    if (own_n != log->shards)
+    if (own_n != log->shards.count)
         zn_text_printf(
             out, "  your peers file specifies %u shards, but the log has %u. Correct the file\n",
-            own_n, log->shards);
+            own_n, log->shards.count);
     put_unavailable(r, &all, out);
-    if (log->shards_impaired > 0)
+    if (log->shards.impaired_n > 0)
         zn_text_printf(
             out, "  %u stopped, diverged or impaired at some replica (see its log messages): %s\n",
-            log->shards_impaired, log->impaired);
-    if (log->shards_degraded > 0)
+            log->shards.impaired_n, log->shards.impaired);
+    if (log->shards.degraded_n > 0)
         zn_text_printf(
             out,
             "  %u with too few members, because a member is down, dropped or still joining: %s\n",
-            log->shards_degraded, log->degraded);
-    if (log->shards_moving > 0)
-        zn_text_printf(out, "  %u of %u shards %s yet to move\n", log->shards_moving, log->shards,
-                       log->shards_moving == 1 ? "has" : "have");
-    if (log->shards_awaiting_space > 0)
+            log->shards.degraded_n, log->shards.degraded);
+    if (log->shards.moving_n > 0)
+        zn_text_printf(out, "  %u of %u shards %s yet to move\n", log->shards.moving_n,
+                       log->shards.count, log->shards.moving_n == 1 ? "has" : "have");
+    if (log->shards.awaiting_space_n > 0)
         zn_text_printf(
             out,
             "  the move is waiting for space: %u of the shards do not fit on %s.\n"
             "  Enlarge those disks, or place fewer shards there, for example by reloading "
             "the previous peers file\n",
-            log->shards_awaiting_space, log->without_room);
+            log->shards.awaiting_space_n, log->shards.without_room);
     struct zn_survey_log blocked;
     if (all.other_files_n > 0)
         zn_text_printf(out,
@@ -716,7 +716,7 @@ void zn_log_text(const struct zn_survey *survey, struct zn_text *out)
     for (size_t i = 0; i < n; i++) {
         if (put_unrelated(&reports[i], out))
             continue;
-        if (reports[i].log->shards > 0)
+        if (reports[i].log->shards.count > 0)
             put_shards(&reports[i], out);
         else
             put_log(&reports[i], out);

@@ -228,8 +228,8 @@ static void run_script(unsigned appends_n, struct answer first, struct answer se
     script[1] = second;
     answered_n = 0;
     seat_open(ALPHA);
-    const struct zmqnet_service service = {.handler = follow_script};
-    assert_int_equal(zmqnet_open_channel(seats[ALPHA].node, ZMQNET_CHANNEL_LOG, &service), 0);
+    const struct zmqnet_channel_options channel = {.handler = follow_script};
+    assert_int_equal(zmqnet_open_channel(seats[ALPHA].node, ZMQNET_CHANNEL_LOG, &channel), 0);
     assert_int_equal(zmqnet_start(seats[ALPHA].node), 0);
     submit(appends_n, NULL, LONG_TIMEOUT_MS);
     run_client_until(made_n);

@@ -1057,7 +1057,7 @@ static void on_close(void *arg)
 static void close_beside(int (*call)(void))
 {
     alpha = open_node();
-    OK(zmqnet_observe(alpha, &(struct zmqnet_observer){.on_close = on_close}));
+    OK(zmqnet_observe(alpha, &(struct zmqnet_callbacks){.on_close = on_close}));
     OK(zmqnet_start(alpha));
     OK(send_async(""));
     AWAIT(program.calls[HANDLER] == 1);

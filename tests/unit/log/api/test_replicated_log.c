@@ -791,7 +791,7 @@ LOG(a_failed_open_leaves_the_node_unchanged)
 {
     char path[128];
     struct zmqnet_diag diag;
-    const struct zmqnet_service service = {.handler = answer_name};
+    const struct zmqnet_channel_options channel = {.handler = answer_name};
     snprintf(path, sizeof path, "%s/alpha", base_dir);
     const struct zmqnet_raft_options o = {
         .data_dir = path, .apply = apply, .save = save, .load = load, .clients = true};
@@ -803,7 +803,7 @@ LOG(a_failed_open_leaves_the_node_unchanged)
     message_max = 0;
     seat_open(ALPHA);
     zmqnet_node *node = seats[ALPHA].node;
-    assert_int_equal(zmqnet_open_channel(node, ZMQNET_CHANNEL_LOG, &service), 0);
+    assert_int_equal(zmqnet_open_channel(node, ZMQNET_CHANNEL_LOG, &channel), 0);
     assert_int_equal(zmqnet_raft_open(&members[ALPHA].raft, node, &o, &diag), ZMQNET_ESTATE);
     assert_null(members[ALPHA].raft);
     assert_int_equal(zmqnet_open_channel(node, ZMQNET_CHANNEL_LOG, NULL), 0);

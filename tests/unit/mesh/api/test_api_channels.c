@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /* What a program adds to a node beside its options: channels with handlers of their own, some of them closed to clients, and
- * an observer. */
+ * a second set of callbacks. */
 #include "unit.h"
 
 #include <string.h>
@@ -39,23 +39,23 @@ static void on_close(void *arg) { *(bool *)arg = true; }
 static void start(void)
 {
     static char open[] = "open", closed[] = "closed";
-    const struct zmqnet_service services[] = {
+    const struct zmqnet_channel_options channels[] = {
         {.handler = answer_channel, .arg = open},
         {.handler = answer_channel, .arg = closed},
     };
-    const struct zmqnet_observer observer = {.logger = on_log,
-                                             .log_level = ZMQNET_LEVEL_INFO,
-                                             .on_event = on_event,
-                                             .on_close = on_close,
-                                             .arg = &close_reported};
+    const struct zmqnet_callbacks callbacks = {.logger = on_log,
+                                               .log_level = ZMQNET_LEVEL_INFO,
+                                               .on_event = on_event,
+                                               .on_close = on_close,
+                                               .arg = &close_reported};
     down_reported = down_logged = close_reported = false;
     seat_open(BRAVO);
-    assert_int_equal(zmqnet_observe(seats[BRAVO].node, &observer), 0);
-    assert_int_equal(zmqnet_observe(seats[BRAVO].node, &observer), ZMQNET_ESTATE);
-    assert_int_equal(zmqnet_open_channel(seats[BRAVO].node, OPEN, &services[0]), 0);
-    assert_int_equal(zmqnet_open_channel(seats[BRAVO].node, CLOSED, &services[1]), 0);
-    assert_int_equal(zmqnet_open_channel(seats[BRAVO].node, OPEN, &services[0]), ZMQNET_ESTATE);
-    assert_int_equal(zmqnet_open_channel(seats[BRAVO].node, 0, &services[0]), ZMQNET_EINVAL);
+    assert_int_equal(zmqnet_observe(seats[BRAVO].node, &callbacks), 0);
+    assert_int_equal(zmqnet_observe(seats[BRAVO].node, &callbacks), ZMQNET_ESTATE);
+    assert_int_equal(zmqnet_open_channel(seats[BRAVO].node, OPEN, &channels[0]), 0);
+    assert_int_equal(zmqnet_open_channel(seats[BRAVO].node, CLOSED, &channels[1]), 0);
+    assert_int_equal(zmqnet_open_channel(seats[BRAVO].node, OPEN, &channels[0]), ZMQNET_ESTATE);
+    assert_int_equal(zmqnet_open_channel(seats[BRAVO].node, 0, &channels[0]), ZMQNET_EINVAL);
     assert_int_equal(zmqnet_start(seats[BRAVO].node), 0);
     seat_start(ALPHA);
     on_message(BRAVO, answer_name);
@@ -96,7 +96,7 @@ ALONE(test_clients_reach_open_channels_only)
     assert_null(r);
 }
 
-ALONE(test_an_observer_hears_it_all)
+ALONE(test_added_callbacks_hear_it_all)
 {
     start();
     assert_answer(seats[ALPHA].node, OPEN, "open");
