@@ -22,12 +22,12 @@ def build_grown_library(directory):
     src = env.ROOT / "src"
     sources = [
         path
-        for path in sorted(src.glob("*/*.c"))
-        if path.parent.name not in ("cli", "format", "http", "sim") and path.name != "uring.c"
+        for path in sorted(src.rglob("*.c"))
+        if path.relative_to(src).parts[0] not in ("tools", "sim") and path.name != "uring.c"
     ]
 
     def compile_one(source):
-        output = directory / f"{source.parent.name}_{source.stem}.o"
+        output = directory / ("_".join(source.relative_to(src).parts) + ".o")
         subprocess.run(
             [
                 "cc",
