@@ -21,11 +21,13 @@
 
 #include "sim/world.h"
 
-/* When a call begins: returns whether the second condition is true. */
+/* Returns whether the caller's replica is ready, or for a client whether all replicas are ready.
+ * Call this when a call begins. */
 bool sim_availability_is_ready(const struct sim_host_log *at);
 /* Returns whether the cluster has been calm since before this time, under a moderate load. */
 bool sim_availability_is_calm_since(uint64_t time_us);
-/* When the call ends: returns whether the first and the third condition are true. */
+/* Returns whether the cluster was calm for the whole call, the load was moderate, and the timeout
+ * was long enough. Call this when the call ends. */
 bool sim_availability_is_due(uint64_t begun_us, uint32_t timeout_ms);
 /* At the console, after the last fault: returns when the cluster has been calm for long enough.
  * A load that is not moderate is stopped first. */

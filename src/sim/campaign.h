@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: MIT */
-/* The command line: runs the plans of many seeds, or that of a file, and reports. */
+/* The simulator's command line. It runs the plans of many seeds, or the plan in a file, and reports
+ * the results. */
 #ifndef ZN_SIM_CAMPAIGN_H
 #define ZN_SIM_CAMPAIGN_H
 

@@ -1,40 +1,45 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * The operator's commands, on the same code of src/log/api as the verbs of src/tools/cli. Each is a new
- * client at the console, and is repeated until it succeeds: that it does, once faults have stopped,
- * is the check of liveness.
+ * The operator's commands. They use the same code in src/log/admin as the verbs of src/tools/cli.
+ * Each command opens a new client at the console, and is repeated until it succeeds. The check of
+ * liveness requires it to succeed once the faults have stopped.
  */
 #ifndef ZN_SIM_COMMANDS_H
 #define ZN_SIM_COMMANDS_H
 
 #include "sim/world.h"
 
-/* `zmqnet reload`, of one replica: until it runs with the operator's peers file. */
+/* Runs `zmqnet reload` for one replica, until that replica uses the operator's peers file. */
 void sim_command_reload(const struct sim_host *replica);
-/* `zmqnet wait --log`: until every replica is ready and reaches all others, and each log has
- * committed the members of the peers file. */
+/* Runs `zmqnet wait --log`. Returns when every replica is ready and reaches all other replicas, and
+ * each log has committed the members of the peers file. */
 void sim_command_wait(void);
-/* `zmqnet inspect` at each listed replica, until none has a file in quarantine. */
+/* Waits until no listed replica has a quarantined file, as an operator would with `zmqnet
+ * inspect`. */
 void sim_command_await_no_quarantine(void);
-/* One poll of `zmqnet wait --log`: whether it would return. */
+/* Makes one poll of `zmqnet wait --log`, and returns whether the command would finish. */
 bool sim_command_is_complete(void);
-/* `zmqnet backup -n`, to sim_path_of_backup() at the console. Returns how many appends it must
- * have. */
+/* Runs `zmqnet backup -n`, and writes the backup to sim_path_of_backup() at the console. Returns
+ * how many appends the backup must contain. */
 uint64_t sim_command_backup(const struct sim_host *replica, unsigned log, bool has_leader);
-/* These two need a suspended nemesis, and have to succeed at the first try. Other backups overtake
- * one from this replica; and the source of one fails, while a majority is left. */
+/* In sim_command_overlapping_backups(), other backups overtake a backup from this replica. In
+ * sim_command_backup_failover(), the source of a backup fails while a majority remains. Both need a
+ * suspended nemesis, and must succeed at the first attempt. */
 void sim_command_overlapping_backups(const struct sim_host *replica);
 void sim_command_backup_failover(void);
-/* One try of a backup of the first log that happens to reach this replica, without -n. */
+/* Makes one attempt to back up the first log without -n, with a client that happens to reach this
+ * replica. Returns whether the backup succeeded. */
 bool sim_command_gets_backup(const struct sim_host *replica);
-/* `zmqnet diff`, once: of the entry that the replica has applied last. */
+/* Runs `zmqnet diff` once, for the entry that the replica has applied last. */
 void sim_command_diff(const struct sim_host *replica, unsigned log);
-/* `zmqnet backup --survivors`, up to its choice. Waits until these replicas answer. */
+/* Runs `zmqnet backup --survivors` until it has chosen a source, and returns that source. Waits
+ * until the given survivors answer. */
 const struct sim_host *sim_command_choose_survivor(struct sim_host *const *survivors, int n,
                                                    unsigned log);
-/* `zmqnet diff --accept`, for the first log, until it succeeds. */
+/* Runs `zmqnet diff --accept` for the first log, until it succeeds. */
 void sim_command_accept(void);
-/* `zmqnet status -n`, of the first log: once the replica answers, and has a Raft instance. */
+/* Runs `zmqnet status -n` for the first log, until the replica answers and has a Raft instance.
+ * Returns the replica's alarm, and sets *leads to whether the replica leads. */
 struct sim_alarm sim_command_status(const struct sim_host *replica, bool *leads);
 
 #endif

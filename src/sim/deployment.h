@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * The files of a mesh. The operator's peers file is the `listing` of all hosts; a host has
- * whichever version was last copied to it. Copying takes no time, and works also while a machine is
- * down. All functions run at the console.
+ * The files of a mesh. The operator's peers file consists of the `listing` of all hosts. Each host
+ * has the version of that file that was last copied to it. Copying takes no time, and works even
+ * while a machine is down. All functions run at the console.
  */
 #ifndef ZN_SIM_DEPLOYMENT_H
 #define ZN_SIM_DEPLOYMENT_H
@@ -15,35 +15,37 @@ struct sim_path {
     char text[64];
 };
 
-/* On a host's machine. */
+/* These functions return paths on a host's machine. */
 struct sim_path sim_path_of_key(const char *owner);
 struct sim_path sim_path_of_data(unsigned log);
 struct sim_path sim_path_of_subdirectory(unsigned log);
 struct sim_path sim_path_of_backup(unsigned log);
 
-/* Lists the hosts of the plan, and gives each its files. */
+/* Lists the hosts of the plan in the peers file, and gives each host its files. */
 void sim_deploy_first(void);
-/* Adds a line for the host, with a new key, which the host gets. */
+/* Adds the host to the operator's peers file with a new key, and gives that key to the host. */
 void sim_deploy_list(struct sim_host *host, enum zmqnet_role role);
 
 /* Returns the number of a new key; 0 in a mesh without keys. */
 unsigned sim_deploy_new_key(void);
-/* The secret key, to sim_path_of_key(owner). */
+/* Writes the secret key to sim_path_of_key(owner) on the machine `to`. */
 void sim_deploy_key(struct sim_machine *to, const char *owner, unsigned key);
-/* Lists the client "batch" with this key, which the console gets; 0: no longer. */
+/* Lists the client "batch" with this key, and gives the key to the console. The key 0 removes the
+ * client from the peers file. */
 void sim_deploy_batch_key(unsigned key);
 void sim_deploy_peers(struct sim_machine *to);
-/* A file of the console. */
+/* Copies the console's file `from` to `path` on the machine `to`. */
 void sim_deploy_copy(const char *from, struct sim_machine *to, const char *path);
-/* Of a host that is stopped: the data directories, and the state on disk. */
+/* Deletes the data directories and the state on disk of a stopped host. */
 void sim_deploy_empty_disk(struct sim_host *host);
-/* Likewise, only of one log: as the operator asks for it, or by the loss of its subdirectory. */
+/* Removes one log from a stopped host. With `is_meant`, the operator removes the log on purpose.
+ * Otherwise the log's subdirectory is lost. */
 void sim_deploy_remove_log(struct sim_host *host, unsigned log, bool is_meant);
-/* `zmqnet remove --restart-empty`, of a shard. */
+/* Runs `zmqnet remove --restart-empty` for a shard. */
 void sim_deploy_restart_empty(struct sim_host *host, unsigned log);
-/* The same for a state alone. */
+/* Deletes only the program's state of this log. */
 void sim_deploy_forget_state(struct sim_host_log *log);
-/* The operator's file as it is now. */
+/* Loads and returns the operator's current peers file. */
 zmqnet_peers *sim_deploy_load_peers(void);
 
 #endif

@@ -12,7 +12,8 @@
 
 /* Returns the number of steps that a run of this plan would skip. */
 unsigned sim_fit_count_skipped(const struct sim_plan *plan);
-/* Gives each such step another target or role. A step that fits nowhere is removed. */
+/* Gives each step that would be skipped another target or role. Removes a step that fits
+ * nowhere. */
 void sim_fit_steps(struct sim_plan *plan, struct zn_rand *rand);
 
 #endif

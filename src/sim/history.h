@@ -2,9 +2,9 @@
 /*
  * Checks that each log is linearizable (Herlihy and Wing, 1990), as its clients see it.
  *
- * The replicated object is a list that only grows, and each result names the list as it then was,
- * by length and hash. So there is no search for an order: the first replica to apply an append
- * fixes its position, and everything else has to agree.
+ * The replicated object is a list that only grows, and each result identifies the list at that
+ * moment by its length and hash. The checker therefore need not search for an order. The first
+ * replica that applies an append fixes its position, and all later observations must agree.
  *
  *   - Every state, wherever it is applied, loaded or read, is a prefix of the one list.
  *   - An append has one position at most, and none after "never applied".
@@ -18,36 +18,39 @@
 
 struct sim_append {
     uint64_t id;
-    uint64_t floor;    /* when it began */
-    uint64_t position; /* from 1; 0: not applied */
-    bool never;        /* its client was told that it will not be applied */
+    uint64_t floor;    /* the floor when the append began */
+    uint64_t position; /* position in the list, counted from 1, or 0 if not applied */
+    bool never;        /* the client was told that the append will never be applied */
 };
 
 uint64_t sim_history_floor(unsigned log);
-/* The longest list that any replica has applied. */
+/* Returns the length of the longest list that any replica has applied. */
 uint64_t sim_history_length(unsigned log);
-/* The model of the records after so many appends, which must have been applied. */
+/* Returns the model of the records after `length` appends, which must have been applied. */
 uint64_t sim_history_model(unsigned log, uint64_t length);
 
-/* A replica has this state, and has told no client. */
+/* Checks a state that a replica holds, but has not reported to any client. */
 void sim_history_state(const struct sim_host_log *at, const struct sim_state *state);
-/* The replica has applied the append to a state that was checked, and now has `at->state`. */
+/* Checks and records that the replica has applied the append. The previous state must have been
+ * checked, and the new state is `at->state`. */
 void sim_history_applied(const struct sim_host_log *at, struct sim_append *append);
-/* After that, unless the entry is from a backup. */
+/* Checks the time of the entry. Call this after sim_history_applied(), unless the entry comes from
+ * a backup. */
 void sim_history_time(const struct sim_host_log *at, const struct zmqnet_entry *entry);
 
-/* What clients are told. */
+/* These three functions check a result that a client has received: an acknowledged append, an
+ * append that was "never applied", and a read. */
 void sim_history_acked(const struct sim_host_log *at, const struct sim_append *append,
                        const struct sim_state *result);
 void sim_history_never(const struct sim_host_log *at, struct sim_append *append);
 void sim_history_read(const struct sim_host_log *at, uint64_t floor,
                       const struct sim_state *result);
 
-/* A backup, begun at this floor, reaches up to this entry. */
+/* Checks a backup that began at this floor, and that reaches up to the entry `index`. */
 void sim_history_backup(const struct sim_host_log *at, uint64_t floor, uint64_t index);
 
-/* All programs have stopped, and a backup will be restored that has to reach `floor`. The next
- * state that is seen says where the list goes on. */
+/* Call this when all programs have stopped and a backup is about to be restored. The backup must
+ * reach `floor`. The next state that the checker sees determines where the list continues. */
 void sim_history_rewind(unsigned log, uint64_t floor);
 
 #endif

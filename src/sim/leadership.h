@@ -5,14 +5,16 @@
 
 #include "sim/world.h"
 
-/* From that callback; and from `apply`, before the entry. */
+/* Call sim_leadership_told() from on_leadership. Call sim_leadership_applying() from `apply`,
+ * before the entry is applied. */
 void sim_leadership_told(struct sim_host_log *at, uint64_t term);
 void sim_leadership_applying(struct sim_host_log *at, const struct zmqnet_entry *entry);
-/* The log is closed, or has reported that `apply` has stopped. */
+/* Checks that the program no longer believes that it leads. Call this when the log is closed, or
+ * has reported that `apply` has stopped. */
 void sim_leadership_must_be_over(const struct sim_host_log *at);
-/* Whether some running replica has been told that it leads this log. */
+/* Returns whether some running replica has been told that it leads this log. */
 bool sim_leadership_is_held(unsigned log);
-/* A backup is restored, whose terms may be used again. */
+/* Call this when a backup is restored, because terms may then be used again. */
 void sim_leadership_restored(unsigned log);
 
 #endif

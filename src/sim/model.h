@@ -14,15 +14,16 @@
 
 #define SIM_MODEL_END "b"
 
-/* The largest size of a model's records, as `records_bytes_max` counts it. */
+/* Returns the largest size of a model's records, as `records_bytes_max` counts it. */
 uint64_t sim_model_bytes_max(void);
 
-/* Both fail the run unless the store agrees with the model. The second one takes a sample of a
- * large model, so that it is cheap enough for every entry. `when` begins the failure's text. */
+/* Both functions fail the run unless the store agrees with the model. sim_model_check_some() checks
+ * only a sample of a large model, so that it is cheap enough for every entry. The failure's text
+ * starts with `when`. */
 void sim_model_check_all(zmqnet_txn *txn, uint64_t model, const char *when);
 void sim_model_check_some(zmqnet_txn *txn, uint64_t model, const char *when);
 
-/* Whether a fault may make the allocations of a transaction fail at this machine. */
+/* Returns whether a fault may make the allocations of a transaction fail at this machine. */
 bool sim_model_is_memory_short(void);
 
 /* Makes random reads, writes and rollbacks in a store that agrees with the model, and returns the

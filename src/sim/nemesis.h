@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * The faults of a plan. None of them destroys what was synced, and each ends by itself, so the docs
- * promise to survive any number at once. Lost and corrupt disks are survived only one at a time:
- * those are in recipes/, since the operator knows when the last one has been repaired.
+ * The nemesis injects the faults of a plan. None of these faults destroys synced data, and each
+ * ends by itself, so the documentation promises that a log survives any number of them at once. A
+ * log survives lost and corrupt disks only one at a time. Those faults are therefore in recipes/,
+ * because the operator knows when the previous one has been repaired.
  */
 #ifndef ZN_SIM_NEMESIS_H
 #define ZN_SIM_NEMESIS_H
@@ -15,16 +16,18 @@ void sim_nemesis_strike(const struct sim_step *step);
 /* Returns when the last fault has ended. */
 void sim_nemesis_finish(void);
 
-/* Ends all faults now, and has sim_nemesis_strike() wait until sim_nemesis_resume(). */
+/* Ends all faults now, and makes sim_nemesis_strike() wait until sim_nemesis_resume(). */
 void sim_nemesis_suspend(void);
 void sim_nemesis_resume(void);
-/* Also while suspended. */
+/* Injects the fault at once, even while the nemesis is suspended. */
 void sim_nemesis_strike_now(const struct sim_step *step);
-/* Also while suspended: a short crash after so many more changes to the host's directories. */
+/* Crashes the host briefly after `changes` further changes to its directories. Works even while the
+ * nemesis is suspended. */
 void sim_nemesis_ambush(struct sim_host *host, uint32_t changes);
 
-/* A pause that no monotonic clock counts, as of a virtual machine: so CheckQuorum comes late, and
- * leases would be unsafe. Until that has come, the host reaches only one other replica. */
+/* Pauses the host without advancing its monotonic clocks, as when a virtual machine is frozen.
+ * CheckQuorum therefore fires late, and leases would be unsafe. Until CheckQuorum has fired,
+ * `reachable` is the only replica that the host can reach. */
 void sim_nemesis_freeze(struct sim_host *host, uint64_t for_us, const struct sim_host *reachable);
 
 #endif

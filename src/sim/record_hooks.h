@@ -12,13 +12,15 @@
 /* An entry of a transactional log, other than a configuration or a no-op. */
 struct sim_effects {
     struct zmqnet_entry entry; /* without a body; all zero for an entry from a backup's tail */
-    bool is_first, is_last;    /* of its transaction; a retry is neither */
-    int code;                  /* these three: if it is the last one */
+    /* Whether this is the first or the last entry of its transaction. A retry is neither. */
+    bool is_first, is_last;
+    int code; /* `code`, `reply` and `reply_bytes` are valid only if `is_last` */
     const void *reply;
     size_t reply_bytes;
 };
 
-/* All of them run in the thread of the log's callbacks. Those marked with ? may be NULL. */
+/* These functions run in the thread of the log's callbacks. A function that is marked with ? may be
+ * NULL. */
 struct sim_record_observer {
     /* Returns false to stop the replica before the entry, as ZMQNET_CANNOT_APPLY does. */
     bool (*before_entry)(struct sim_host_log *log, const struct sim_effects *effects,

@@ -16,10 +16,10 @@ struct sim_cluster {
     const struct sim_plan *plan;
     bool is_built_in;  /* as in struct sim_subject */
     uint32_t releases; /* as in struct sim_subject */
-    uint32_t release;  /* that all members run */
+    uint32_t release;  /* the release that all members run */
     struct sim_cluster_host {
         bool is_listed;
-        bool was_listed; /* now or earlier; a name is never used again */
+        bool was_listed; /* the host is or was listed; a name is never used again */
         enum zmqnet_role role;
     } hosts[SIM_HOSTS_MAX];
 };
@@ -28,7 +28,8 @@ struct sim_cluster {
 unsigned sim_rules_count(const struct sim_cluster *cluster, enum zmqnet_role role);
 /* Returns the number of full members that one plain log, or one shard, has. */
 unsigned sim_rules_count_log_members(const struct sim_cluster *cluster);
-/* Returns whether the operator may give this replica's data directory to one with another name. */
+/* Returns whether the operator may give this replica's data directory to a replica with another
+ * name. */
 bool sim_rules_can_be_renamed(const struct sim_cluster *cluster, unsigned host);
 /* Returns whether the other members of a log that `host` keeps form a majority. */
 bool sim_rules_can_be_outvoted(const struct sim_cluster *cluster, unsigned host);

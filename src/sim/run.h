@@ -8,10 +8,10 @@
 struct sim_run_options {
     enum sim_verbosity verbosity;
     bool is_strict;  /* a step that is skipped fails the run */
-    bool hide_crash; /* no message of an assertion or a sanitizer */
+    bool hide_crash; /* suppresses the message of an assertion or a sanitizer */
 };
 
-/* Fills the outcome, and exits this real process. */
+/* Runs the plan, fills in the outcome, and exits this real process. */
 _Noreturn void sim_run(const struct sim_plan *plan, const struct sim_run_options *options,
                        struct sim_outcome *outcome);
 

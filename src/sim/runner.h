@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
-/* Runs each plan in a child process: so runs share no state, and a crash is an outcome like
- * others. */
+/* Runs each plan in a child process, so that runs share no state, and a crash is an outcome like
+ * any other. */
 #ifndef ZN_SIM_RUNNER_H
 #define ZN_SIM_RUNNER_H
 
@@ -15,7 +15,8 @@ struct sim_child {
 
 struct sim_child sim_runner_start(const struct sim_plan *plan,
                                   const struct sim_run_options *options);
-/* Waits until any child has exited, and returns its pid. It still has to be finished. */
+/* Waits until any child has exited, and returns its pid. The caller must still call
+ * sim_runner_finish() for that child. */
 pid_t sim_runner_wait_any(void);
 struct sim_outcome sim_runner_finish(struct sim_child child);
 

@@ -6,15 +6,18 @@
 
 #include "sim/world.h"
 
-/* A thread at the console: starts each enabled host that can run and does not. Never returns. */
+/* The service manager, which is a thread at the console. It starts each enabled host that can run
+ * and is not running. Never returns. */
 void *sim_service_manager_main(void *unused);
 
 /* Enables the service. The service manager starts the process soon afterwards. */
 void sim_service_start(struct sim_host *host);
-/* SIGTERM: the process closes in order. SIGHUP: it reads its peers file and its key again. */
+/* sim_service_terminate() sends SIGTERM, which makes the process shut down cleanly.
+ * sim_service_hang_up() sends SIGHUP, which makes the process reload its peers file and its key. */
 void sim_service_terminate(struct sim_host *host);
 void sim_service_hang_up(struct sim_host *host);
-/* Both disable the service. The first waits until the process has exited. */
+/* Both functions disable the service. sim_service_stop() also waits until the process has
+ * exited. */
 void sim_service_stop(struct sim_host *host);
 void sim_service_kill(struct sim_host *host);
 

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * Makes a failing plan smaller: by delta debugging of its steps (Zeller and Hildebrandt, 2002), and
- * by putting settings back to their defaults. Any change gives all later events other times, so a
- * smaller plan gets several seeds to fail the same check.
+ * Makes a failing plan smaller, by delta debugging of its steps (Zeller and Hildebrandt, 2002), and
+ * by resetting settings to their defaults. Any change shifts the times of all later events, so each
+ * smaller plan is tried with several seeds to see whether it fails the same check.
  */
 #ifndef ZN_SIM_SHRINK_H
 #define ZN_SIM_SHRINK_H

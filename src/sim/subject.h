@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * What the hosts run: a program, the calls that are made to it, and the checks of both. There are
- * two subjects. The built-in one (main.c) tests zmqnet, and user/ tests the program of a user.
+ * A subject is what the hosts run: a program, the calls that are made to it, and the checks of
+ * both. There are two subjects. The built-in subject (main.c) tests zmqnet, and the subject in
+ * user/ tests the program of a user.
  */
 #ifndef ZN_SIM_SUBJECT_H
 #define ZN_SIM_SUBJECT_H
@@ -14,9 +15,10 @@ struct sim_host_log;
 struct sim_record_observer;
 
 struct sim_subject {
-    const char *name; /* the files of shrunk plans begin with it */
+    const char *name; /* prefix of the file names of shrunk plans */
     const char *usage;
-    /* Only then are all calls known, which the bounds on entries and memory need. */
+    /* Only the built-in subject knows all calls that are made, which the checks of the bounds on
+     * entries and memory need. */
     bool is_built_in;
     void (*draw)(struct sim_plan *plan, uint32_t seed);
 
@@ -24,19 +26,20 @@ struct sim_subject {
     uint32_t releases;
     uint32_t (*version_of)(uint32_t release);
 
-    /* In the process of a host, in this order. Those marked with ? may be NULL. */
+    /* These functions run in the process of a host, in this order. A function that is marked with ?
+     * may be NULL. */
     void (*begin)(struct sim_host *host);                             /* ? */
     struct zmqnet_raft_options (*open_log)(struct sim_host_log *log); /* ? `arg` is `log` */
     void (*opened)(struct sim_host *host);                            /* ? */
     zmqnet_handler handle;                                            /* `arg` is the host */
-    void *(*work)(void *host); /* a thread, until the process is told to terminate */
+    void *(*work)(void *host); /* runs as a thread until the process is told to terminate */
     void (*closed)(struct sim_host *host);
 
     const struct sim_record_observer *records; /* for a transactional log */
 
-    /* At the console, once the cluster has recovered from the last fault. May be NULL. */
+    /* Runs at the console, once the cluster has recovered from the last fault. May be NULL. */
     void (*check_recovery)(void);
-    /* At the console, after all hosts have stopped. May be NULL. */
+    /* Runs at the console, after all hosts have stopped. May be NULL. */
     void (*clean_up)(void);
 };
 

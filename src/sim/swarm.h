@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * The plan of a seed. Each seed turns most actions off (Groce et al., "Swarm Testing", ISSTA 2012):
- * with all of them on, one fault would hide another, and no run would get far in any direction.
+ * Draws the plan of a seed. Each seed turns most actions off (Groce et al., "Swarm Testing", ISSTA
+ * 2012). With all actions on, one fault would hide another, and no run would get far in any
+ * direction.
  */
 #ifndef ZN_SIM_SWARM_H
 #define ZN_SIM_SWARM_H
@@ -17,9 +18,11 @@ void sim_swarm_draw_scenario(struct sim_plan *plan, uint32_t seed, uint32_t turn
 /* Adds random settings and a few faults to a hand-written plan. Such a plan leads straight to a
  * rare state, and the additions explore the neighbourhood of that state. */
 void sim_swarm_vary(struct sim_plan *plan, uint32_t seed);
-/* After any of these three: gives one seed in three the transactional program. */
+/* Gives one seed in three the transactional program. Call this after sim_swarm_draw(),
+ * sim_swarm_draw_scenario() or sim_swarm_vary(). */
 void sim_swarm_draw_program_kind(struct sim_plan *plan);
-/* For the program of a user: short, and only with faults that a program can notice. */
+/* sim_swarm_draw_for_user() draws a plan for a user's program with these traits. The plan is short,
+ * and contains only faults that a program can notice. */
 struct sim_traits {
     bool has_log, has_upgrade;
 };

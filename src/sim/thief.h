@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
-/* Somebody who has copied a host's key and peers file. program.c checks that nothing of it
- * arrives. */
+/* An attacker who has copied a host's key and peers file. program.c checks that nothing which the
+ * thief sends reaches the program. */
 #ifndef ZN_SIM_THIEF_H
 #define ZN_SIM_THIEF_H
 
@@ -12,10 +12,11 @@ struct sim_loot {
     zmqnet_peers *peers;
 };
 
-/* At the console, before the operator's edit. */
+/* Copies the owner's key and peers file. Call this at the console, before the operator revokes the
+ * key. */
 struct sim_loot sim_thief_steal(const struct sim_host *owner);
-/* Once the key is revoked: for some seconds, sends messages and appends in the owner's name. Does
- * nothing in a mesh without keys. Frees the loot. */
+/* Sends messages and appends in the owner's name for some seconds, and frees the loot. Call this
+ * once the key is revoked. Sends nothing in a mesh without keys. */
 void sim_thief_attack(struct sim_loot *loot);
 
 #endif

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * The program of program.h as a transactional one, for plans with `transactions`. Its `execute` is
+ * The transactional variant of program.h, for plans with `transactions`. Its `execute` is
  * not deterministic. For each request it draws random writes (model.h), and one of these endings:
  *
  *   - It appends the request to the list, and commits.
@@ -19,7 +19,7 @@
 
 #include "sim/record_hooks.h"
 
-/* As sim_program_open(), for plans of either kind. */
+/* Opens the program like sim_program_open(), whether or not the plan is transactional. */
 struct zmqnet_raft_options sim_transactions_open(struct sim_host_log *log);
 
 /* Checks the transaction that a query or a read has received. */
@@ -29,11 +29,11 @@ void sim_transactions_check_status(void);
 
 struct sim_query_run {
     const struct sim_host_log *at;
-    const struct sim_view *view; /* NULL: the query has asked for the list */
+    const struct sim_view *view; /* NULL if the query has asked for the list */
     uint64_t answer;
 };
 
-/* The run of `query` that has returned last, at any replica. */
+/* Returns the run of `query` that has finished last, at any replica. */
 struct sim_query_run sim_transactions_last_query(void);
 
 extern const struct sim_record_observer sim_transactions_observer;

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: MIT */
-/* The checks by name, and how a run ends. */
+/* The names of the checks, and the functions that end a run. docs/internals/simulator.md describes
+ * each check. */
 #ifndef ZN_SIM_VERDICT_H
 #define ZN_SIM_VERDICT_H
 
@@ -12,36 +13,42 @@
     X(RAFT, "raft")                 /* whitebox/raft_checker.h */                                  \
     X(ONE_LOG, "one-log")           /* only a restore starts a second log of a name */             \
     X(DURABILITY, "durability")     /* whitebox/storage_hooks.c */                                 \
-    X(LINEARIZABLE, "linearizable") /* which includes that nothing acknowledged is lost */         \
-    X(AT_MOST_ONCE, "at-most-once") /* entries, handlers and completions */                        \
+    X(LINEARIZABLE, "linearizable") /* includes that no acknowledged append is lost */             \
+    X(AT_MOST_ONCE, "at-most-once") /* no entry, handler or completion runs twice */               \
     X(NEVER, "never")               /* "never applied" and "never sent" are true */                \
-    X(INTEGRITY, "integrity")       /* bodies, replies and snapshots arrive as they were */        \
+    X(INTEGRITY, "integrity")       /* bodies, replies and snapshots arrive unchanged */           \
     X(DELIVERY, "delivery")         /* whitebox/delivery_hooks.c */                                \
     X(TRANSACTION, "transaction")   /* transactions.h */                                           \
-    X(SESSION, "session")           /* only its client speaks for one, and truly */                \
-    X(TIME, "time")                 /* of entries: monotonic, and that of a majority */            \
+    /* Only its own client uses a session, and confirms only known outcomes. */                    \
+    X(SESSION, "session")                                                                          \
+    /* The time of entries never decreases, and follows a majority of the clocks. */               \
+    X(TIME, "time")                                                                                \
     X(REVOKED_KEY, "revoked-key")                                                                  \
     X(FALSE_ALARM, "false-alarm")                                                                  \
-    X(DIVERGENCE, "divergence") /* a true alarm lasts, and a diverged state goes nowhere */        \
+    X(DIVERGENCE, "divergence") /* a true alarm persists, and a diverged state is not passed on */ \
     X(LEADERSHIP, "leadership") /* the rules of on_leadership */                                   \
-    X(UNFIT, "unfit")     /* a stopped, outdated or other program, or a foreign state, is used */  \
-    X(STORING, "storing") /* it never waits for the program */                                     \
-    X(BACKLOG, "backlog") /* a leader does not replay beside a member that can serve */            \
-    X(GIVES_UP, "gives-up") /* a replica does not start, or stops, without a cause */              \
+    /* Nobody uses a stopped, outdated or different program, or the state of another log. */       \
+    X(UNFIT, "unfit")                                                                              \
+    X(STORING, "storing")   /* storing a snapshot from the leader never waits for the program */   \
+    X(BACKLOG, "backlog")   /* a replaying leader hands over to a member that can serve */         \
+    X(GIVES_UP, "gives-up") /* no replica refuses to start, or stops, without a cause */           \
     X(WATCH, "watch")                                                                              \
-    X(OVERLOAD, "overload") /* a flood keeps nobody out, and what is shed ends as "full" */        \
+    /* A flood locks no other caller out, and a call that is shed ends as "full". */               \
+    X(OVERLOAD, "overload")                                                                        \
     X(AVAILABILITY, "availability") /* availability.h */                                           \
     X(READINESS, "readiness")       /* the rules of log/host/shards/shard_map.h */                 \
     X(DEADLINE, "deadline")                                                                        \
-    X(RESOURCES, "resources")         /* bounds of memory; leaks */                                \
-    X(AMPLIFICATION, "amplification") /* of entries, messages and turns */                         \
+    X(RESOURCES, "resources") /* memory stays bounded, and nothing leaks */                        \
+    /* Calls cause a bounded number of entries, messages and turns. */                             \
+    X(AMPLIFICATION, "amplification")                                                              \
     X(LIVENESS, "liveness")                                                                        \
-    X(REPLICAS_DIFFER, "replicas-differ") /* this and the next one: of a user's program */         \
+    /* REPLICAS_DIFFER and INVARIANT are checks of a user's program. */                            \
+    X(REPLICAS_DIFFER, "replicas-differ")                                                          \
     X(INVARIANT, "invariant")                                                                      \
-    X(CALLBACK, "callback") /* one fails, or breaks its contract */                                \
-    X(PROGRESS, "progress") /* the run has tested too little */                                    \
+    X(CALLBACK, "callback") /* no callback fails, or breaks its contract */                        \
+    X(PROGRESS, "progress") /* the run has reached the minimums of SIM_PROGRESS */                 \
     X(DETERMINISM, "determinism")                                                                  \
-    X(PLAN, "plan") /* in a strict run: a step was skipped */
+    X(PLAN, "plan") /* a strict run skips no step */
 
 enum sim_check {
 #define X(name, text) SIM_CHECK_##name,
@@ -79,18 +86,20 @@ enum sim_progress {
 /* A Raft instance after its last step. */
 struct sim_replica_report {
     uint64_t seen_us;
-    const char *state; /* a literal; NULL: there has been none */
+    const char *state; /* a string literal, or NULL if there has been no Raft instance */
     enum zmqnet_role role;
     uint64_t term, snapshot_index, applied_index, commit_index, persisted_index, last_index;
 };
 
-/* In memory that the runner shares, so it outlives a crash. */
+/* The result of a run. It is stored in memory that is shared with the runner, so it survives a
+ * crash of the run. */
 struct sim_outcome {
     enum sim_check failed;
     char text[SIM_TEXT_MAX];
-    bool has_verdict; /* not if the program under test has called exit(0) */
-    bool is_endless;  /* it has used up its CPU time, as each try to shrink it would */
-    char activity[SIM_TEXT_MAX / 2]; /* what a crash at this moment is blamed on; or "" */
+    bool has_verdict; /* false if the program under test has called exit(0) */
+    bool is_endless;  /* the run has used up its CPU time, as each attempt to shrink it would too */
+    /* The activity that a crash at this moment is blamed on, or "". */
+    char activity[SIM_TEXT_MAX / 2];
     uint64_t hash, virtual_us;
     uint32_t skipped_recipes_n;
     struct sim_replica_report replicas[SIM_LOGS_MAX][SIM_REPLICAS_MAX];
@@ -99,32 +108,35 @@ struct sim_outcome {
 
 const char *sim_check_name(enum sim_check check);
 
-/* `is_strict`, for regression plans: no step may be skipped. */
+/* Sets where the result of this run is stored. With `is_strict`, which regression plans use, a
+ * skipped step fails the run. */
 void sim_verdict_open(struct sim_outcome *outcome, bool is_strict);
 _Noreturn void sim_verdict_pass(void);
 /* Counts one event that a check has seen. */
 void sim_verdict_count(enum sim_progress kind);
 /* At the end of a run: fails unless every count has reached its minimum. */
 void sim_verdict_check_progress(void);
-/* Until the next call, a crash or an exit happens "while ...". */
+/* Sets the activity that a failure names ("while ...") if the process crashes or exits before the
+ * next call of this function. */
 void sim_verdict_blame(const char *activity);
-/* What a failure will say of this replica. */
+/* Returns the report on this replica that is printed if the run fails. */
 struct sim_replica_report *sim_verdict_replica(const struct sim_host_log *at);
-/* The step does not apply to the cluster as it is. */
+/* Records that the step was skipped, because it does not apply to the current cluster. */
 void sim_verdict_skip(const struct sim_step *step);
 
-/* Ends the run. `host` is where, or whom it is about; it may be NULL. */
+/* Ends the run with a failure of `check`. `host` is the host that the failure concerns, or NULL. */
 _Noreturn void sim_fail(enum sim_check check, const struct sim_host *host, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
 #define SIM_FAIL(name, host, ...) sim_fail(SIM_CHECK_##name, host, __VA_ARGS__)
 
 struct sim_wait {
-    const struct sim_host *host; /* for whom; may be NULL */
+    const struct sim_host *host; /* the host that is waited for, or NULL */
     uint64_t since_us;
 };
 
-/* For a loop that waits for something: sleeps a little, and fails the check of liveness if neither
- * a fault nor the beginning of the wait is recent. `format` says what is missing. */
+/* Call this in a loop that waits for a condition. It sleeps briefly. It fails the check of liveness
+ * if both the last fault and the start of the wait are too long ago. `format` describes what has
+ * not happened yet. */
 void sim_keep_waiting(const struct sim_wait *wait, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
 static inline struct sim_wait sim_wait_for(const struct sim_host *host)

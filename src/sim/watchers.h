@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * Each host watches each log with `watchers` blocking queries. Every second one has a query that
- * the program answers later. A transactional log has as many watchers again, which watch views of
- * its records (model.h).
+ * Each host watches each log with `watchers` blocking queries. Half of the watchers use a query
+ * that the program answers later. A transactional log has the same number of additional watchers,
+ * which watch views of its records (model.h). The checks are:
  *
- *   - An answer is linearizable (history.h), so no older one follows a newer one. It is news.
+ *   - An answer is linearizable (history.h), so an older answer never follows a newer one.
+ *   - An answer differs from the answer that the watcher already knows.
  *   - "Unchanged" was true after the call began, and has not been false for long.
  *   - When the appends end, every watcher gets the last value.
  */
@@ -13,11 +14,12 @@
 
 #include "sim/world.h"
 
-/* As sim_wait() for the host, in its workload's thread. Keeps its watchers going meanwhile. */
+/* Waits like sim_wait() on the host, and keeps the host's watchers running meanwhile. Call this in
+ * the thread of the host's workload. */
 void sim_watchers_run(struct sim_host *host, uint64_t until_us);
 /* Ends the appends, and returns when all watchers have caught up. */
 void sim_watchers_await_last_value(void);
-/* The process has closed its node, so no call may be open. */
+/* Checks that no watcher's call is open. Call this after the process has closed its node. */
 void sim_watchers_check_closed(const struct sim_host *host);
 
 #endif

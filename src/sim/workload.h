@@ -9,26 +9,31 @@
 
 /* A thread of the host's process: makes calls until the process is told to terminate. */
 void *sim_workload_main(void *host);
-/* From now on each host repeats each kind of call, besides its other calls, until one has
- * succeeded. */
+/* Starts probing. From now on, each host repeats each kind of call, in addition to its other calls,
+ * until a call of that kind has succeeded. */
 void sim_workload_probe(void);
 void sim_workload_end_probes(void);
-/* A kind of call that has not succeeded since then; NULL: there is none. */
+/* Returns the name of a kind of call that has not succeeded since sim_workload_probe(), or NULL if
+ * all kinds have succeeded. */
 const char *sim_workload_unproved(const struct sim_host_log *at);
-/* Returns when every kind has, at every host. */
+/* Waits until every kind of call has succeeded at every host. */
 void sim_workload_await_probes(void);
-/* After the last fault: waits until calls must succeed (availability.h), and then has each host in
- * turn append a small burst to any log. So every run checks the availability of batches, too. */
+/* Waits until calls must succeed (availability.h), and then makes each host in turn append a small
+ * burst to any log. Every run therefore checks the availability of batches, too. Call this after
+ * the last fault. */
 void sim_workload_burst_when_calm(void);
 
-/* No open call of the process is overdue. It may be killed before the call ends. */
+/* Checks that no open call of the process is overdue. This is needed because the process may be
+ * killed before the call ends. */
 void sim_workload_check_open(const struct sim_host *host);
-/* The process has closed its node, so no call may be open. */
+/* Checks that no call is open. Call this after the process has closed its node. */
 void sim_workload_check_closed(const struct sim_host *host);
-/* A command confirms this range, so no caller may be left with an unknown outcome in it. */
+/* Checks a range of sequence numbers that a command confirms. No caller may be left with an unknown
+ * outcome in that range. */
 void sim_workload_check_confirmed(unsigned log, uint64_t origin, struct zn_range confirmed);
-/* Call the first at an election, which all open appends follow with another try, and the second now
- * and then with the status of a leader. */
+/* These functions check that appends do not become too many entries within a window of time. Call
+ * sim_workload_begin_window() at an election, because all open appends are then retried. Call
+ * sim_workload_check_amplification() periodically with the status of a leader. */
 void sim_workload_begin_window(const struct sim_host_log *at, uint64_t term, uint64_t last_index);
 void sim_workload_check_amplification(const struct sim_host_log *at,
                                       const struct zmqnet_raft_status *status);

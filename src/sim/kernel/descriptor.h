@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: MIT */
-/* File descriptors. Using one that is closed, or of another type, is a bug and asserted. */
+/* File descriptors. Using a descriptor that is closed, or that has the wrong type, is a bug and
+ * fails an assertion. */
 #ifndef ZN_SIM_KERNEL_DESCRIPTOR_H
 #define ZN_SIM_KERNEL_DESCRIPTOR_H
 
@@ -9,21 +10,22 @@
 #include "sim/kernel/process.h"
 
 struct sim_descriptor_type {
-    /* EPOLLIN and so on, as they hold now. NULL: it cannot be polled. */
+    /* Returns the events that are currently true, such as EPOLLIN. This pointer is NULL for a type
+     * that cannot be polled. */
     uint32_t (*readiness)(const void *object);
     void (*close)(void *object);
 };
 
-/* The first member of its object. */
+/* The common part of all objects that have a descriptor. It must be their first member. */
 struct sim_descriptor {
     const struct sim_descriptor_type *type;
-    struct sim_process *process; /* NULL: it is in no table */
+    struct sim_process *process; /* NULL if the descriptor is in no process's table */
     int fd;
 
-    struct sim_poller *poller; /* the one that watches it, or NULL */
+    struct sim_poller *poller; /* the poller that watches this descriptor, or NULL */
     struct sim_descriptor *next_watched;
     struct epoll_event interest;
-    bool edge; /* something has happened since the poller last reported it */
+    bool edge; /* something has happened since the poller last reported this descriptor */
 };
 
 struct sim_poller {
@@ -31,15 +33,15 @@ struct sim_poller {
     struct sim_descriptor *watched;
 };
 
-/* Whether this process can have another descriptor. If not, errno is EMFILE. */
+/* Returns whether this process can open another descriptor. If it cannot, sets errno to EMFILE. */
 bool sim_descriptor_available(void);
-/* Gives it the lowest free number in this process, and returns that. */
+/* Gives the descriptor the lowest free number in this process, and returns that number. */
 int sim_descriptor_install(struct sim_descriptor *d, const struct sim_descriptor_type *type);
-/* The object behind a number. type NULL: any. */
+/* Returns the object that `fd` refers to. If `type` is NULL, any type is accepted. */
 void *sim_descriptor_get(int fd, const struct sim_descriptor_type *type);
-/* Its readiness may have changed. */
+/* Call this when the descriptor's readiness may have changed. */
 void sim_descriptor_notify(struct sim_descriptor *d);
-/* The events that hold and that its poller would report. */
+/* Returns the events that are currently true, and that the descriptor's poller would report. */
 uint32_t sim_descriptor_events(const struct sim_descriptor *d);
 void sim_descriptor_unwatch(struct sim_descriptor *d);
 void sim_descriptor_close(struct sim_descriptor *d);
@@ -47,7 +49,7 @@ void sim_descriptor_close(struct sim_descriptor *d);
 /* Delays every armed timerfd of the process, because its clock stands still for this long. */
 void sim_timerfds_postpone(const struct sim_process *process, uint64_t by_us);
 
-/* How a system call fails. */
+/* Sets errno and returns -1, like a system call that fails. */
 static inline int sim_errno(int error)
 {
     errno = error;

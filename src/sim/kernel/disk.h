@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * A file system in memory that keeps no more than POSIX promises (Pillai et al., "All File Systems
- * Are Not Created Equal", OSDI 2014).
+ * A file system in memory that guarantees no more than POSIX promises (Pillai et al., "All File
+ * Systems Are Not Created Equal", OSDI 2014).
  *
- * Everything exists twice: as programs see it, and as it is durable. Syncing a file makes its bytes
- * and its size durable, but not its name; that takes a sync of the directory. When power is lost,
- * each sector, size and change of a name that was not synced survives or not, whatever their order.
- * Only a sector and a rename are atomic.
+ * Everything exists in two versions: the version that programs see, and the durable version.
+ * Syncing a file makes its bytes and its size durable. Its name becomes durable only by a sync of
+ * the directory. When power is lost, each unsynced sector, size and change of a name may or may not
+ * survive, regardless of their order. Only the write of a sector and a rename are atomic.
  *
- * No function here takes time or fails; fs.c adds that.
+ * No function here takes time or fails. fs.c adds delays and failures.
  */
 #ifndef ZN_SIM_KERNEL_DISK_H
 #define ZN_SIM_KERNEL_DISK_H
@@ -31,26 +31,29 @@ struct sim_links {
     size_t n, capacity;
 };
 
-/* Stays valid when it has lost its name. */
+/* A file or a directory. An inode stays valid after it has been unlinked. */
 struct sim_inode {
-    struct sim_inode *next; /* of its disk */
+    struct sim_inode *next; /* the next inode of the same disk */
     struct sim_inode *parent;
     uint32_t number;
     bool is_directory;
-    bool is_reliable; /* /etc and all below it: always durable, and spared by faults */
+    /* True for /etc and everything below it, which is always durable and has no faults. */
+    bool is_reliable;
     const void *lock; /* who holds flock(), or NULL */
 
-    /* A file. */
-    bool is_unreadable;     /* for good: EIO */
-    unsigned read_errors_n; /* transient ones, also of open() and stat() */
+    /* The fields of a file. */
+    bool is_unreadable; /* reads fail permanently with EIO */
+    /* Number of transient read errors, including errors of open() and stat(). */
+    unsigned read_errors_n;
     uint64_t bytes, durable_bytes;
-    uint64_t appended_us, appended_offset; /* of the last write with O_DSYNC; 0: none */
-    unsigned touches_n;                    /* by touch(1); stands in for its mtime */
+    /* Time and offset of the last write with O_DSYNC, or 0. */
+    uint64_t appended_us, appended_offset;
+    unsigned touches_n; /* number of calls of touch(1), which stands in for the mtime */
     struct sim_sector *sectors;
     size_t sectors_n;
 
-    /* A directory. `links` is `durable_links` after all `changes`, each of which is the new name of
-     * an inode; "": it has none any more. */
+    /* The fields of a directory. Applying all `changes` to `durable_links` gives `links`. Each
+     * change contains the new name of an inode, or "" if the inode was unlinked. */
     struct sim_links links, durable_links, changes;
 };
 
@@ -58,49 +61,56 @@ struct sim_disk {
     struct sim_inode *root, *inodes;
 };
 
-/* With the directories /etc and /data. */
+/* Creates a disk with the directories /etc and /data. */
 struct sim_disk *sim_disk_new(void);
 void sim_disk_lose_power(struct sim_disk *disk);
-/* The directory of the path's last component, which *name then points to; NULL: there is none. */
+/* Returns the directory that contains the path's last component, and points *name to that
+ * component. Returns NULL if the directory does not exist. */
 struct sim_inode *sim_disk_walk(struct sim_disk *disk, struct sim_inode *from, const char *path,
                                 const char **name);
-/* NULL: there is no such file. */
+/* Returns the inode at this path, or NULL if there is none. */
 struct sim_inode *sim_disk_find(struct sim_disk *disk, const char *path);
-/* A new, empty file or directory in the place of whatever has this path; its name is durable. */
+/* Creates an empty file or directory that replaces whatever is at this path. The new name is
+ * durable. */
 struct sim_inode *sim_disk_replace(struct sim_disk *disk, const char *path, bool is_directory);
 
-/* Also knows "." and "..". NULL: there is no such name. */
+/* Returns the inode with this name, which may be "." or "..". Returns NULL if the directory has no
+ * such name. */
 struct sim_inode *sim_directory_find(struct sim_inode *directory, const char *name);
 struct sim_inode *sim_directory_create(struct sim_disk *disk, struct sim_inode *directory,
                                        const char *name, bool is_directory);
-/* `from` exists. `to` "": unlinks it. */
+/* Renames `from`, which must exist. If `to` is "", unlinks `from` instead. */
 void sim_directory_rename(struct sim_inode *directory, const char *from, const char *to);
 void sim_directory_sync(struct sim_inode *directory);
-/* Whether a power loss would leave its name as it is, and those of the directories above. */
+/* Returns whether the inode's name, and the names of all directories above it, would survive a
+ * power loss. */
 bool sim_inode_has_durable_path(const struct sim_inode *inode);
-/* Whether a power loss would leave a whole file under this name: the one of the last sync,
- * or one that has been renamed over it since. */
+/* Returns whether a power loss would leave a complete file under this name. That may be the file as
+ * of the last sync, or a file that has been renamed over it since. */
 bool sim_directory_keeps_name(const struct sim_inode *directory, const char *name);
-/* All that is in and below `from`, at one moment; the copy is durable. `to` is on `disk`. */
+/* Atomically copies everything in and below `from` into `to`, which is on `disk`. The copy is
+ * durable. */
 void sim_directory_copy(struct sim_disk *disk, const struct sim_inode *from, struct sim_inode *to);
-/* Of all files in and below it. */
+/* Returns the total size of all files in and below the directory. */
 uint64_t sim_directory_bytes(const struct sim_inode *directory);
 
 size_t sim_file_read(const struct sim_inode *file, void *data, size_t bytes, uint64_t offset);
 void sim_file_write(struct sim_inode *file, const void *data, size_t bytes, uint64_t offset);
 void sim_file_truncate(struct sim_inode *file, uint64_t bytes);
-/* Makes the size durable, and the bytes in [from, to). */
+/* Makes the file's size and the bytes in [from, to) durable. */
 void sim_file_sync(struct sim_inode *file, uint64_t from, uint64_t to);
-/* A sync that fails: some sectors do not reach the device, and no later sync writes them unless
- * they are written again. The page cache may go on showing them, also to the next process (Rebello
- * et al., "Can Applications Recover from fsync Failures?", ATC 2020). */
+/* Simulates a failed sync. Some sectors do not reach the device, and no later sync writes them
+ * unless they are written again. The page cache may still show those sectors, even to the next
+ * process (Rebello et al., "Can Applications Recover from fsync Failures?", ATC 2020). */
 void sim_file_fail_sync(struct sim_inode *file, uint64_t from, uint64_t to);
-/* Such sectors leave the cache, and show what is durable. */
+/* Evicts the sectors that a failed sync has dropped from the page cache, so that reads return their
+ * durable contents. */
 void sim_file_evict(struct sim_inode *file, uint64_t from, uint64_t to);
-/* Whether a power loss would leave these bytes as they are. */
+/* Returns whether the bytes in [from, to) would survive a power loss unchanged. */
 bool sim_file_is_durable(const struct sim_inode *file, uint64_t from, uint64_t to);
-/* Flips a bit of a file that is not empty: mostly near its beginning, near that of the last few
- * appends, or in a sector that is not all zero. Returns the offset. */
+/* Flips a bit of a file that is not empty, and returns the offset. The bit is usually near the
+ * start of the file, near the start of one of the last few appends, or in a sector that is not all
+ * zero. */
 uint64_t sim_file_flip_bit(struct sim_inode *file);
 
 #endif

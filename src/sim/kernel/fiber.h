@@ -8,15 +8,17 @@
 
 struct sim_fiber;
 
-/* The first sim_fiber_resume() calls `run`. */
+/* Creates a fiber. The first sim_fiber_resume() calls `run`. */
 struct sim_fiber *sim_fiber_new(void (*run)(void));
-/* From outside any fiber: runs this one until it suspends itself (true) or returns (false). */
+/* Runs the fiber. Returns true when the fiber suspends itself, and false when its function returns.
+ * Must be called from outside any fiber. */
 bool sim_fiber_resume(struct sim_fiber *fiber);
 void sim_fiber_suspend(void);
-/* Nothing on the stack of a suspended fiber is unwound, as after SIGKILL. */
+/* Frees the fiber. The stack of a suspended fiber is not unwound, as after SIGKILL. */
 void sim_fiber_free(struct sim_fiber *fiber);
 
-/* Before the first fiber. Otherwise a stack has 1 MiB. */
+/* Sets the size of each fiber's stack, which is 1 MiB by default. Must be called before the first
+ * fiber is created. */
 void sim_fiber_set_stack_bytes(size_t bytes);
 
 #endif

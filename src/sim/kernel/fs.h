@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: MIT */
-/* What fs.c has beyond os/fs.h. */
+/* The functions that fs.c provides in addition to those of os/fs.h. */
 #ifndef ZN_SIM_KERNEL_FS_H
 #define ZN_SIM_KERNEL_FS_H
 
-/* Of a file or directory that this process has open. */
+/* Returns the inode of a file or directory that this process has open. */
 struct sim_inode *sim_fs_inode(int fd);
 
 #endif

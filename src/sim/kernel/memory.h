@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * The heap. memory.c defines malloc() and its kin for the library, so that each block belongs to a
- * simulated process: it counts for that process, may be refused, and is gone when the process is.
- * What libc, jansson and the ciphers allocate for themselves is not seen.
+ * The heap. memory.c defines malloc() and the related functions for the library, so that each block
+ * belongs to a simulated process. A block counts towards the heap of that process, and is freed
+ * when the process ends. An allocation may be refused. The simulator does not see what libc,
+ * jansson and the ciphers allocate for themselves.
  */
 #ifndef ZN_SIM_KERNEL_MEMORY_H
 #define ZN_SIM_KERNEL_MEMORY_H
@@ -12,10 +13,11 @@
 
 struct sim_process;
 
-/* The simulator's own memory: zeroed, never refused, and of no process. */
+/* Allocates memory for the simulator itself. The memory is zeroed and belongs to no process, and
+ * the allocation is never refused. */
 void *sim_alloc(size_t bytes);
 void sim_free(void *block);
-/* Returns the array with at least `n` elements, of which the new ones are zero. */
+/* Grows the array to at least `n` elements, and returns it. New elements are zero. */
 void *sim_grow(void *array, size_t *capacity, size_t n, size_t element_bytes);
 
 /* Between these two calls, malloc() also returns the simulator's own memory. This lets a check use

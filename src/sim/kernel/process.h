@@ -2,9 +2,10 @@
 /*
  * Processes and their threads.
  *
- * A thread is a fiber. It runs until it waits, for a descriptor, a lock, the disk or some time, and
- * wakes after a random delay: so the seed decides how threads interleave. As in early Unix, a
- * thread waits on a channel, which is any address, and checks its condition again when it wakes.
+ * A thread is a fiber. It runs until it waits for a descriptor, a lock, the disk or a timer. It
+ * wakes after a random delay, so the seed decides how threads interleave. As in early Unix, a
+ * thread waits on a channel, which can be any address, and checks its condition again when it
+ * wakes.
  */
 #ifndef ZN_SIM_KERNEL_PROCESS_H
 #define ZN_SIM_KERNEL_PROCESS_H
@@ -13,21 +14,22 @@
 
 #define SIM_DESCRIPTORS_MAX 512
 
-/* Stays valid after its death. */
+/* A simulated process. The struct stays valid after the process has died. */
 struct sim_process {
     struct sim_process *next;
     struct sim_machine *machine;
     bool alive;
     struct sim_thread *threads;
-    void (*on_exit)(struct sim_process *process); /* its main thread has returned */
+    void (*on_exit)(struct sim_process *process); /* called when the main thread has returned */
     struct sim_descriptor *descriptors[SIM_DESCRIPTORS_MAX];
     uint64_t heap_bytes, heap_peak_bytes;
     uint64_t injected_error_us; /* when a fault last made a call fail; 0: never */
 };
 
-/* The process exits when `run` returns. */
+/* Starts a process whose main thread calls `run`. The process exits when `run` returns. */
 struct sim_process *sim_process_start(struct sim_machine *machine, void *(*run)(void *), void *arg);
-/* SIGKILL, from another process. NULL and the dead are left alone. */
+/* Kills the process, like SIGKILL. Must be called from another process. Does nothing if the process
+ * is NULL or dead. */
 void sim_process_kill(struct sim_process *process);
 static inline bool sim_process_runs(const struct sim_process *process)
 {
@@ -36,14 +38,14 @@ static inline bool sim_process_runs(const struct sim_process *process)
 /* Kills all processes of the machine. Its disk keeps what was synced, and a part of the rest. */
 void sim_power_off(struct sim_machine *machine, uint64_t until_us);
 
-/* Of the running thread. An event has no process: NULL. */
+/* Returns the process of the running thread. Returns NULL inside an event, which has no process. */
 struct sim_process *sim_this_process(void);
 struct sim_machine *sim_this_machine(void);
 
-/* Another thread in this process. Returns its id. */
+/* Starts another thread in this process, and returns its id. */
 uintptr_t sim_thread_start(void *(*run)(void *), void *arg);
 void sim_thread_join(uintptr_t id);
-/* Until this is the only thread of its process. */
+/* Waits until the caller is the only thread of its process. */
 void sim_thread_join_all(void);
 
 void sim_wait(const void *channel, uint64_t until_us);
@@ -53,7 +55,8 @@ void sim_sleep(uint64_t duration_us);
 void sim_yield(void);
 /* Sleeps for as long as this machine has the fault. */
 void sim_hang(enum sim_fault fault);
-/* Whether a fault of this machine makes the present call fail. If so, errno is `error`. */
+/* Returns whether this fault of the machine makes the current call fail. If it does, sets errno to
+ * `error`. */
 bool sim_inject(enum sim_fault fault, int error);
 
 #endif

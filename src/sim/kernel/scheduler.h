@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: MIT */
-/* The threads of process.h. They lie below descriptors and the heap, which a process releases. */
+/* The scheduler for the threads of process.h. It is separate from process.c because it lies below
+ * the descriptors and the heap, which process.c releases when a process ends. */
 #ifndef ZN_SIM_KERNEL_SCHEDULER_H
 #define ZN_SIM_KERNEL_SCHEDULER_H
 

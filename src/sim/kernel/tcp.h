@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * As much of TCP as a program can notice.
+ * Simulates the parts of TCP that a program can observe.
  *
  *   send() -> unsent -> (the machine's link) -> in_flight -> (latency) -> peer's unread -> recv()
  *
@@ -31,26 +31,29 @@ enum sim_tcp_state {
     SIM_TCP_LISTENING,
     SIM_TCP_CONNECTING,
     SIM_TCP_ESTABLISHED,
-    SIM_TCP_CLOSED, /* by its program, a reset or a timeout: data is answered with RST */
+    /* Closed by the program, a reset or a timeout. Incoming data is answered with RST. */
+    SIM_TCP_CLOSED,
 };
 
-/* Stays valid after its close: segments may still be on their way from it and to it. */
+/* A socket. It stays valid after it is closed, because segments from it and to it may still be in
+ * flight. */
 struct sim_socket {
     struct sim_descriptor descriptor;
-    struct sim_socket *next; /* of all sockets */
+    struct sim_socket *next; /* in the list of all sockets */
     enum sim_tcp_state state;
-    int error; /* why it is closed, until the program has heard it */
+    int error; /* why the socket was closed, until the program has seen the error */
     struct sim_machine *machine, *remote;
     uint16_t port, remote_port;
     struct sim_socket *peer;
-    struct sim_socket *backlog; /* from a listener, the chain of connections to accept */
+    struct sim_socket *backlog; /* at a listener, the list of connections to accept */
 
     struct sim_segments unsent, in_flight, unread;
     struct sim_event transmit, arrive;
     bool fin_sent, fin_received, reset_on_close;
     size_t unsent_max; /* TCP_NOTSENT_LOWAT */
     struct {
-        size_t bytes; /* that have arrived at the peer, which has yet to acknowledge them */
+        /* Bytes that have arrived at the peer, and that the peer has not acknowledged yet. */
+        size_t bytes;
         uint64_t since_us;
         uint32_t smoothed_us; /* what the delays add to the estimate of the round trip */
         struct sim_event timeout;
@@ -62,17 +65,18 @@ struct sim_socket {
 };
 
 struct sim_socket *sim_tcp_new(struct sim_machine *machine);
-/* NULL: nobody listens there. */
+/* Returns the socket that listens on this port, or NULL if there is none. */
 struct sim_socket *sim_tcp_listener(const struct sim_machine *machine, uint16_t port);
-/* How many more bytes the socket takes now. */
+/* Returns how many more bytes the socket can accept now. */
 size_t sim_tcp_window(const struct sim_socket *s);
 void sim_tcp_send(struct sim_socket *s, enum sim_segment_kind kind, const void *data, size_t bytes);
 size_t sim_tcp_read(struct sim_socket *s, uint8_t *data, size_t bytes);
-/* Sends FIN, once. */
+/* Sends FIN, unless it has been sent already. */
 void sim_tcp_finish(struct sim_socket *s);
 void sim_tcp_close(struct sim_socket *s);
 
-/* The fault: resets about half of the machine's connections, as a firewall that forgets them. */
+/* Injects a fault that resets about half of the machine's connections, like a firewall that forgets
+ * them. */
 void sim_tcp_reset_some(const struct sim_machine *machine);
 
 #endif

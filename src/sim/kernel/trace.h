@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-/* What a run leaves behind: a timeline for people, and a hash that tells two runs apart. */
+/* The output of a run: a timeline for people, and a hash that shows whether two runs differ. */
 #ifndef ZN_SIM_KERNEL_TRACE_H
 #define ZN_SIM_KERNEL_TRACE_H
 
@@ -13,7 +13,7 @@ enum sim_verbosity {
 };
 
 void sim_trace_open(enum sim_verbosity verbosity);
-/* A line of the timeline. It is no part of the hash, so rewording changes no run. */
+/* Adds a line to the timeline. The line is not part of the hash, so rewording it changes no run. */
 void sim_note(enum sim_verbosity level, const char *who, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
 

@@ -8,16 +8,17 @@
 #include "sim/world.h"
 
 #define SIM_SETTLE_US (3 * ZN_SECOND)  /* replicas record each other's progress within a second */
-#define SIM_MISTAKE_US (4 * ZN_SECOND) /* until the operator notices a mistake */
-#define SIM_QUIESCED_US (3 * ZN_QUIESCE_US / 2) /* an idle shard has quiesced, on any clock */
+#define SIM_MISTAKE_US (4 * ZN_SECOND) /* time until the operator notices a mistake */
+/* After this time, an idle shard has quiesced even on a slow clock. */
+#define SIM_QUIESCED_US (3 * ZN_QUIESCE_US / 2)
 
 /* Returns a machine that was never listed, or NULL. */
 struct sim_host *sim_spare_machine(void);
 /* Returns a listed member other than this host, or NULL. */
 struct sim_host *sim_other_member(const struct sim_host *than);
-/* Likewise, among the members of log 0. */
+/* Returns a member of log 0 other than this host, or NULL. */
 struct sim_host *sim_other_log_member(const struct sim_host *than);
-/* Whether the host is a member, and each log or shard has three members and no witness. */
+/* Returns whether the host is a member, and each log or shard has three members and no witness. */
 bool sim_is_one_of_three_members(const struct sim_host *host);
 
 /* The operator may be called away here, while the faults continue. */
@@ -43,10 +44,11 @@ void sim_copy_data(const struct sim_host *from, struct sim_host *to);
 
 /* Records the operator's backups at a restore of all logs. */
 void sim_note_restored_backups(void);
-/* Whether the operator's backups now differ from the recorded backups. */
+/* Returns whether the operator's backups differ from those that sim_note_restored_backups() has
+ * recorded. */
 bool sim_have_backups_changed(void);
 
-/* The end of every recipe: waits until the cluster is healthy. Returns its argument. */
+/* Ends a recipe by waiting until the cluster is healthy. Returns its argument. */
 void *sim_finish_recipe(void *unused);
 
 #endif

@@ -1,14 +1,16 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * The first replica to show something after an entry sets the standard, and every later one has to
- * agree: also that same replica, on replay. A failure names the likely cause.
+ * Compares the replicas of a user's program. The first observation after an entry becomes the
+ * reference. Every later observation after that entry must agree with it, including the same
+ * replica's observation in a replay. A failure names the likely cause.
  */
 #ifndef ZN_SIM_USER_COMPARE_H
 #define ZN_SIM_USER_COMPARE_H
 
 #include "sim/user/replica.h"
 
-/* Replies have to agree between releases, too. The others only within one. */
+/* What is compared. Replies must agree even between releases. States and answers must agree only
+ * within one release. */
 enum sim_aspect { SIM_ASPECT_REPLY, SIM_ASPECT_STATE, SIM_ASPECT_ANSWER, SIM_ASPECTS };
 
 /* A reply, a digest, a snapshot, or the answer to a query. */
@@ -18,7 +20,8 @@ struct sim_observation {
 };
 
 struct sim_witness {
-    struct sim_replica replica; /* as it was then; `host` is NULL while there is none */
+    /* The replica at the time of the observation. `host` is NULL until there is an observation. */
+    struct sim_replica replica;
     struct sim_observation observation;
 };
 
@@ -27,15 +30,16 @@ struct sim_record {
     uint64_t index;
     uint32_t version;
     struct sim_bytes body;
-    struct sim_bytes query; /* that replicas are asked after it */
+    struct sim_bytes query; /* the query that replicas are asked after this entry */
     struct sim_witness first[SIM_ASPECTS][SIM_RELEASES_MAX];
 };
 
 struct sim_record *sim_record_add(const struct zmqnet_entry *entry);
-/* The last one at or before this index; NULL: there is none. */
+/* Returns the last record at or before this index, or NULL if there is none. */
 struct sim_record *sim_record_find(uint64_t index);
 
-/* The entry of a transaction does not have its request. These keep the request for messages. */
+/* The entry of a transaction does not contain its request. These functions store and find the
+ * request, so that failure messages can quote it. */
 void sim_request_add(const struct zmqnet_request *request);
 struct sim_bytes sim_request_find(struct zmqnet_id id);
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
-/* The program's handler. Its `check` is told which messages have run, and what their senders
- * know. */
+/* Wraps the message handler of a user's program. The program's `check` is told which messages have
+ * run, and what their senders know. */
 #ifndef ZN_SIM_USER_HANDLER_H
 #define ZN_SIM_USER_HANDLER_H
 
@@ -11,7 +11,8 @@ int sim_user_handle(zmqnet_node *node, const struct zmqnet_message *message, voi
 /* A zmqnet_done. */
 void sim_user_on_receipt(zmqnet_node *node, const zmqnet_receipt *receipt, void *unused);
 
-/* Both run in the process of the replica: at its start, and now and then. */
+/* Both functions run in the process of the replica. sim_user_handler_begin() runs when the process
+ * starts, and sim_user_handler_check_receipts() runs periodically. */
 void sim_user_handler_begin(struct sim_replica *replica);
 void sim_user_handler_check_receipts(struct sim_replica *replica);
 

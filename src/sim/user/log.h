@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: MIT */
-/* The callbacks that the log gets. Each calls the program's, and checks what that has done. */
+/* The callbacks that the simulator passes to the log. Each calls the corresponding callback of the
+ * user's program, and checks what that callback has done. */
 #ifndef ZN_SIM_USER_LOG_H
 #define ZN_SIM_USER_LOG_H
 

@@ -8,7 +8,7 @@
  *   handler.c   the handler, and what the senders of its messages know
  *   compare.c   what the first replica showed after each entry, and whether the others agree
  *   replica.c   the process of a replica, and what surrounds each callback
- *   libc.c      its clocks, pid, host name and environment
+ *   libc.c      a replica's clocks, pid, host name and environment
  */
 #ifndef ZN_SIM_USER_REPLICA_H
 #define ZN_SIM_USER_REPLICA_H
@@ -19,7 +19,7 @@
 #define SIM_RELEASES_MAX 2
 #define SIM_QUOTE_MAX 72
 
-/* A release of the program, with the members that an older header lacks as zero. */
+/* A release of the program. Struct members that an older header lacks are zero. */
 struct sim_release {
     struct zmqnet_test test;
     struct zmqnet_raft_options log;
@@ -28,10 +28,10 @@ struct sim_release {
 struct sim_user {
     struct sim_release releases[SIM_RELEASES_MAX]; /* the oldest first */
     uint32_t releases_n;
-    const struct zmqnet_test *test; /* of the newest one */
-    const char *home;               /* of the data directories of all runs */
+    const struct zmqnet_test *test; /* the test of the newest release */
+    const char *home;               /* the parent of the data directories of all runs */
     bool uses_data_dir;
-    /* In this run, at any replica and in either release. */
+    /* Which checks and callbacks have run in this run, at any replica and in either release. */
     struct {
         bool comparison, invariant, check_result, handler, check, check_records;
     } has_run;
@@ -39,27 +39,28 @@ struct sim_user {
 
 extern struct sim_user sim_user;
 
-/* A copy, in the simulator's memory. All zero: none. */
+/* A copy of some bytes, in the simulator's memory. All zero means that there is no copy. */
 struct sim_bytes {
     void *data;
     size_t n;
 };
 
-/* The running process of a replica, or its last one. */
+/* The running process of a replica, or its last process if none is running. */
 struct sim_replica {
     struct sim_host *host;
     const struct sim_release *release;
-    void *state;     /* the program's; NULL: it is closed, or has none */
+    void *state;     /* the program's state, or NULL if the program is closed or has no state */
     zmqnet_txn *txn; /* reads the records of a transactional log, while they are checked */
 
-    uint64_t index;        /* of the last entry in the state */
+    uint64_t index;        /* index of the last entry in the state */
     uint64_t loaded_index; /* the state after this entry came from `load` or from the disk; or 0 */
-    bool was_on_disk;      /* which of the two */
+    bool was_on_disk;      /* the state at loaded_index came from the disk, and not from `load` */
     bool has_synced;
     bool is_saving; /* between save_begin and save */
     uint64_t saving_index;
-    struct sim_bytes snapshot; /* taken at save_begin, for a program that has none */
-    struct sim_bytes reply;    /* the last one */
+    /* Taken at `save_begin`, if the user's program has no `save_begin`. */
+    struct sim_bytes snapshot;
+    struct sim_bytes reply; /* the last reply */
 };
 
 struct sim_replica *sim_replica_of(const struct sim_host *host);
@@ -69,11 +70,13 @@ void sim_replica_check_invariant(struct sim_replica *replica, const char *after)
 /* Removes the data directories of this run, or, outside a run, of all runs. */
 void sim_replica_remove_data_dirs(void);
 
-/* Before each callback. The text says what the replica does, in case the process dies of it. */
+/* Call this before each callback. The text describes what the replica is doing, and is reported if
+ * the process dies in the callback. */
 void sim_replica_enter(const struct sim_replica *replica, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
-/* After it. Overwrites what the callback must not point to any more: its stack, and the copy of a
- * body that it was given, which may be NULL. */
+/* Call this after each callback. It overwrites the memory that the program must no longer point to:
+ * the callback's stack, and `given`, which is the copy of the body that the callback received.
+ * `given` may be NULL. */
 void sim_replica_leave(struct sim_bytes *given);
 
 struct sim_bytes sim_bytes_copy(const void *data, size_t n);
@@ -84,7 +87,7 @@ struct sim_quote {
     char text[SIM_QUOTE_MAX];
 };
 
-/* In quotes, as much as fits, and so that the byte at `offset` shows. */
+/* Returns as many of the bytes as fit, in quotes. The excerpt includes the byte at `offset`. */
 struct sim_quote sim_quote(struct sim_bytes bytes, size_t offset);
 
 #endif

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: MIT */
-/* What delivery_hooks.c tells the checks of the setting `checks_costs`. */
+/* delivery_hooks.c reports messages through these functions to the checks of the setting
+ * `checks_costs`. */
 #ifndef ZN_SIM_WHITEBOX_COST_HOOKS_H
 #define ZN_SIM_WHITEBOX_COST_HOOKS_H
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * whitebox/ has the parts of the simulator that look inside the library. libzmqnet-test has only
- * the first one.
+ * whitebox/ contains the parts of the simulator that look inside the library. Of these files,
+ * libzmqnet-test includes only record_hooks.c.
  *
  *   record_hooks.c   shows the subject each state of a record store
  *   delivery_hooks.c no message between replicas is lost without a fault
@@ -10,16 +10,17 @@
  *   session_hooks.c  checks the client sessions against a model
  *   transaction_hooks.c checks aborts for lack of memory, and the read sets of blocking queries
  *   space_hooks.c    the disk budget leaves space for a snapshot of each state
- *   storage_hooks.c  what storage takes for durable is on the device
+ *   storage_hooks.c  data that the library considers durable is on the device
  *   raft_hooks.c     shows the checker each step of each Raft instance
  *   raft_checker.c   the invariants of Raft
  */
 #ifndef ZN_SIM_WHITEBOX_WRAP_H
 #define ZN_SIM_WHITEBOX_WRAP_H
 
-/* __wrap_name() gets the calls of `name` from other files of the library, and passes them on to
- * __real_name(). ../meson.build has to list it. A changed signature does not compile.
- * Link-time optimisation bypasses these wrappers, so code that ships must use base/hook.h. */
+/* Declares a linker wrapper. __wrap_name() receives the calls of `name` from other files of the
+ * library, and passes them on to __real_name(). ../meson.build must list `name`. If the signature
+ * of `name` changes, the wrapper no longer compiles. Link-time optimisation bypasses these
+ * wrappers, so code that ships must use base/hook.h. */
 #define SIM_WRAP(name) __typeof__(name) __real_##name, __wrap_##name
 
 #endif
