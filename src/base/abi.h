@@ -24,13 +24,14 @@
 #define ZN_RAFT_OPTIONS_SIZE_0_4 ZN_SIZE_THROUGH(struct zmqnet_raft_options, records_bytes_max)
 #define ZN_RAFT_CALL_SIZE_0_4 ZN_SIZE_THROUGH(struct zmqnet_raft_call, cancel_id)
 
-/* For a diagnostic, after the name of the function. */
+/* The text of the diagnostic for an invalid struct. It follows the name of the function. */
 #define ZN_ABI_PROBLEM "options.size is wrong, or an option requires a newer version of the library"
 
-/* Copies the caller's struct, which begins with its size, to ours. Members that it lacks are zero,
- * and all are if `theirs` is NULL. `least_size` is what a size of 0 stands for. Returns 0, or
- * ZMQNET_EINVAL: the size is impossible, or a member that we lack is set.
- * Inline, so that the usual case is a copy of constant length. */
+/* Copies the caller's struct, which begins with its size, to the library's struct. Members that the
+ * caller's struct lacks are set to zero; if `theirs` is NULL, all members are. A size of 0 stands
+ * for `least_size`. Returns 0, or ZMQNET_EINVAL if the size is impossible or a member unknown to
+ * this library is set. The function is inline, so that the usual case is a copy of constant
+ * length. */
 static inline int zn_abi_copy_in(void *ours, size_t our_size, const void *theirs, size_t least_size)
 {
     memset(ours, 0, our_size);

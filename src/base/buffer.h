@@ -16,7 +16,7 @@ struct zn_bytes {
     size_t n, max;
 };
 
-/* Appends n uninitialised bytes and returns them; NULL if out of memory. */
+/* Appends n uninitialised bytes and returns a pointer to them, or NULL if out of memory. */
 uint8_t *zn_bytes_add(struct zn_bytes *b, size_t n);
 void zn_bytes_free(struct zn_bytes *b);
 

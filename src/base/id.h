@@ -15,21 +15,25 @@
 
 /* Returns `out`. */
 const char *zn_id_format(struct zmqnet_id id, char out[ZN_ID_TEXT_MAX]);
-/* False: `text`, n bytes, is not what zn_id_format() writes for an id. */
+/* Parses the n bytes of `text` as an id. Returns false unless they are in the form that
+ * zn_id_format() writes. */
 bool zn_id_parse(const void *text, size_t n, struct zmqnet_id *id);
 
-/* The origin of a client's ids. The client proves that the ids belong to it by the secret, which
- * only HELLO carries. */
+/* Returns the origin of a client's ids, derived from the client's secret. The client proves that it
+ * owns the ids by presenting the secret, which is sent only in HELLO. */
 uint64_t zn_id_proved(uint64_t secret);
 /* Whether zn_id_proved() made the origin. A connection without proof may not use such an origin:
  * libzmq reconnects silently, and the client's ids would change. */
 bool zn_id_needs_proof(uint64_t origin);
-/* The origin by which replicas know the ids of a client without proof. Another owner that uses the
- * same `origin` has other ids, and none of a client with proof. */
+/* Returns the origin under which replicas know the ids of a client without proof. The result
+ * depends on `owner`, so these ids collide neither with the ids of another owner that uses the same
+ * `origin`, nor with the ids of a client with proof. */
 uint64_t zn_id_unproved(uint64_t owner, uint64_t origin);
-/* The origin of the ids that a coordinator lends to messages without one. Many clients share it. */
+/* Returns the origin of the ids that a coordinator assigns ("lends") to messages that arrive
+ * without an id. Many clients share this origin. */
 uint64_t zn_id_lent(uint64_t secret, uint64_t incarnation);
-/* Of a client's origin, as replicas know it: whether zn_id_lent() made it, at any replica. */
+/* Returns whether zn_id_lent(), at any replica, produced this origin. `origin` must be a client's
+ * origin as replicas know it. */
 bool zn_id_is_lent(uint64_t origin);
 
 #endif

@@ -11,7 +11,7 @@
 
 #define ZN_KEY_BYTES 32
 
-/* False: `text`, n bytes, is no key. */
+/* Decodes the n bytes of `text`. Returns false if they are not a key. */
 bool zn_key_read(const char *text, size_t n, uint8_t key[ZN_KEY_BYTES]);
 void zn_key_write(const uint8_t key[ZN_KEY_BYTES], char text[ZMQNET_KEY_TEXT_MAX]);
 

@@ -5,34 +5,39 @@
 
 #include <assert.h>
 
-/* The `size` of a caller's struct. A larger one was not initialised. */
+/* The largest valid `size` in a struct that the caller passes in. A larger value means that the
+ * struct was not initialised. */
 #define ZN_STRUCT_BYTES_MAX 4096
-/* Replicas in a peers file. */
+/* The most replicas in a peers file. */
 #define ZN_REPLICAS_MAX 256
-/* The name of a replica or client. */
+/* The longest name of a replica or client. */
 #define ZN_NAME_MAX 64
-/* A host name (RFC 1035). */
+/* The longest host name (RFC 1035). */
 #define ZN_HOST_MAX 253
-/* "tcp://[" host "]:65535" */
+/* The longest endpoint, which has the form "tcp://[HOST]:65535". */
 #define ZN_ENDPOINT_MAX (ZN_HOST_MAX + 15)
-/* Names with commas between them, in a status. */
+/* The longest comma-separated list of names in a status. */
 #define ZN_NAME_LIST_MAX 255
-/* Members, and other replicas that Raft tracks: a set of them is one word. */
+/* The most replicas that a Raft group tracks, both members and non-members. A set of them must fit
+ * in a 64-bit word. */
 #define ZN_RAFT_PEERS_MAX 64
-/* Members of a configuration. */
+/* The most members in a Raft configuration. */
 #define ZN_RAFT_MEMBERS_MAX (ZN_RAFT_PEERS_MAX - 8)
-/* The body of one entry. A transactional log needs more than ZMQNET_ENTRY_MAX, for the key and the
- * headers beside a value or a reply of that length. */
+/* The longest body of a Raft entry. It exceeds ZMQNET_ENTRY_MAX, because a transactional log stores
+ * a key and headers in addition to a value or reply of that length. */
 #define ZN_RAFT_ENTRY_BYTES_MAX ((1u << 20) + (8u << 10))
-/* Logs of one node. A sharded log counts as one. */
+/* The most logs in one node. A sharded log counts as one. */
 #define ZN_RAFT_LOGS_MAX 64
-/* Shards of all its sharded logs. */
+/* The most shards of all sharded logs of a node together. */
 #define ZN_SHARDS_MAX 1024
-/* Owners that take turns in one queue. Further ones share the turn of another. */
+/* The most owners that get their own turn in a fair queue (base/fair_queue.h). Each further owner
+ * shares the turn of another owner. */
 #define ZN_FAIR_OWNERS_MAX 1024
-/* Ranges of confirmed sequence numbers that a client session remembers, and so does its caller. */
+/* The most ranges of confirmed sequence numbers that a client session remembers. The session's
+ * caller has the same limit. */
 #define ZN_RANGES_MAX 8
-/* The name of one. Those of its shards end like ".1023-of-1024". */
+/* The longest name of a sharded log. It leaves room for the suffix in the names of the shards, such
+ * as ".1023-of-1024". */
 #define ZN_SHARDED_NAME_MAX (ZN_NAME_MAX - 13)
 
 static_assert(ZN_REPLICAS_MAX <= 256, "the index of a replica is a uint8_t in lists");

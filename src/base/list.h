@@ -13,7 +13,8 @@
 
 #define ZN_LIST_NONE UINT32_MAX
 
-/* The links of a slot in a list. A slot needs separate links for each list at the same time. */
+/* The links of a slot in a list. A slot that is in several lists at once needs separate links for
+ * each list. */
 struct zn_links {
     uint32_t prev, next; /* ZN_LIST_NONE: this slot is the head, or the tail */
 };
@@ -54,7 +55,8 @@ static inline void zn_list_join(struct zn_list *list, struct zn_chain chain, uin
         zn_list_links(chain, next)->prev = prev;
 }
 
-/* Before another slot; ZN_LIST_NONE: at the end. The slot must be in no list by these links. */
+/* Inserts `slot` before the slot `before`, or at the end if `before` is ZN_LIST_NONE. The slot's
+ * links in this chain must not be in use. */
 static inline void zn_list_insert(struct zn_list *list, struct zn_chain chain, uint32_t slot,
                                   uint32_t before)
 {
@@ -68,11 +70,12 @@ static inline void zn_list_append(struct zn_list *list, struct zn_chain chain, u
     zn_list_insert(list, chain, slot, ZN_LIST_NONE);
 }
 
-/* The slot must be in this list. */
+/* Removes `slot`, which must be in this list. */
 static inline void zn_list_remove(struct zn_list *list, struct zn_chain chain, uint32_t slot)
 {
     struct zn_links out = *zn_list_links(chain, slot);
-    /* Not zn_list_join(): with the checks in its branches, each costs one comparison. */
+    /* This repeats zn_list_join(), so that each assertion can be inside a branch and cost only one
+     * comparison. */
     if (out.prev == ZN_LIST_NONE) {
         assert(list->head == slot);
         list->head = out.next;

@@ -4,11 +4,11 @@
 
 #include "zmqnet.h"
 
-/* A receiver of log lines. All zero: nobody. */
+/* A receiver of log lines. If it is all zero, lines are discarded. */
 struct zn_logger {
     zmqnet_logger write;
     void *arg;
-    enum zmqnet_level level;      /* the lowest one for this receiver */
+    enum zmqnet_level level;      /* the lowest level that this receiver wants */
     const struct zn_logger *next; /* another receiver; NULL: none */
 };
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-/* Names of logs and programs; and lists of names with commas between them, as a status has them. */
+/* Names of logs and programs, and the comma-separated lists of names that appear in a status. */
 #ifndef ZN_BASE_NAMES_H
 #define ZN_BASE_NAMES_H
 
@@ -9,14 +9,15 @@
 
 #include "base/limits.h"
 
-/* Not strspn(), which builds a table in each call: every message has a name. */
+/* Returns whether a name may contain this character. Every message contains a name, so we avoid
+ * strspn(), which builds a table in each call. */
 static inline bool zn_name_allows(char c)
 {
     bool is_letter = (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z');
     return is_letter || (c >= '0' && c <= '9') || c == '.' || c == '_' || c == '-';
 }
 
-/* It may be empty. */
+/* Returns whether the name is valid. The empty name is valid. */
 static inline bool zn_name_is_valid(const char *name)
 {
     for (size_t n = 0; name[n] != '\0'; n++)
@@ -25,7 +26,8 @@ static inline bool zn_name_is_valid(const char *name)
     return true;
 }
 
-/* From untrusted bytes. Returns false, and leaves "", unless they are a valid name. */
+/* Copies a name from untrusted bytes. If they are not a valid name, sets `name` to "" and returns
+ * false. */
 static inline bool zn_name_copy(char name[ZN_NAME_MAX + 1], const void *from, size_t bytes)
 {
     memset(name, 0, ZN_NAME_MAX + 1);
@@ -37,7 +39,7 @@ static inline bool zn_name_copy(char name[ZN_NAME_MAX + 1], const void *from, si
     return false;
 }
 
-/* Leaves out a name that does not fit. The first one always does. */
+/* Appends a name to the list, unless it does not fit. The first name always fits. */
 static inline void zn_names_add(char list[ZN_NAME_LIST_MAX + 1], const char *name)
 {
     size_t bytes = strlen(list);

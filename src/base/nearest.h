@@ -5,8 +5,9 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-/* Whether `word` may be a misspelling of `name`, and is nearer than *distance, which is then
- * updated. Begin with SIZE_MAX; the last name with the result true is the nearest. */
+/* Finds the best suggestion for a misspelled word. Returns true, and updates *distance, if `word`
+ * may be a misspelling of `name` and is nearer to it than *distance. Start with *distance =
+ * SIZE_MAX and try each name: the last name for which the result is true is the nearest. */
 bool zn_word_nearer(const char *word, const char *name, size_t *distance);
 
 #endif

@@ -7,14 +7,14 @@
 #include <stdint.h>
 
 /* The whole text must match, without sign, spaces or overflow. Each function returns 0 and sets
- * *out, or returns ZMQNET_EINVAL and leaves *out. */
+ * *out, or returns ZMQNET_EINVAL and leaves *out unchanged. */
 
-/* Decimal digits, min..max. */
+/* Parses a decimal number between `min` and `max`. */
 int zn_parse_u64(const char *text, uint64_t min, uint64_t max, uint64_t *out);
-/* "250us" "2s" "400ms" "1m30s" "1h": numbers with units in the order h m s ms us; also "0". The
- * result is in microseconds. */
+/* Parses a duration such as "250us", "2s", "400ms", "1m30s", "1h" or "0" into microseconds. Units
+ * must appear in the order h, m, s, ms, us. */
 int zn_parse_duration_us(const char *text, uint64_t *out);
-/* "32" "64K" "1M" "1G", powers of 1024. Result in bytes. */
+/* Parses a size such as "32", "64K", "1M" or "1G" into bytes. The suffixes are powers of 1024. */
 int zn_parse_size(const char *text, uint64_t *out);
 /* "all", "majority" or a number, as in struct zmqnet_call. */
 int zn_parse_quorum(const char *text, int *out);

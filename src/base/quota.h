@@ -7,10 +7,10 @@
  * (stochastic fairness queueing, McKenney 1990): two owners collide by chance only. Each replica
  * has a bucket of its own.
  *
- * Where nothing can be evicted, a bucket may grow while it holds less than is free (dynamic
- * thresholds, Choudhury and Hahne 1998): one owner gets half of the table, two get a third each,
- * and a newcomer is always admitted. Where old entries can be evicted, the largest bucket loses
- * them.
+ * Where nothing can be evicted, a bucket may grow while it holds less than the table's free space
+ * (dynamic thresholds, Choudhury and Hahne 1998): one owner gets half of the table, two get a third
+ * each, and a newcomer is always admitted. Where old entries can be evicted, the largest bucket
+ * loses them.
  */
 #ifndef ZN_BASE_QUOTA_H
 #define ZN_BASE_QUOTA_H
@@ -52,7 +52,8 @@ static inline void zn_quota_release(struct zn_quotas *q, uint32_t bucket, uint64
     q->total -= n;
 }
 
-/* Whether the bucket may grow in a table of capacity `max`. A replica may until it is full. */
+/* Returns whether the bucket may grow in a table of capacity `max`. A replica's bucket may grow
+ * until the table is full. */
 static inline bool zn_quota_allows(const struct zn_quotas *q, uint32_t bucket, uint64_t max)
 {
     uint64_t unused = max > q->total ? max - q->total : 0;

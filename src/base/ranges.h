@@ -8,25 +8,28 @@
 
 #include "base/limits.h"
 
-/* Both ends belong to it. */
+/* A range of sequence numbers, including both ends. */
 struct zn_range {
     uint64_t first, last;
 };
 
-/* Sequence numbers begin at 1. So any two words are a range, and all zero is an empty one. */
+/* Returns whether the range is empty. Sequence numbers start at 1, so a range that is all zero is
+ * empty, and any pair of numbers is a valid range. */
 static inline bool zn_range_is_empty(struct zn_range range)
 {
     return range.first == 0 || range.first > range.last;
 }
 
-/* Ascending, with a gap between any two. All zero is empty. */
+/* A set of ranges in ascending order, with a gap between any two ranges. All zero is the empty
+ * set. */
 struct zn_ranges {
     uint32_t n;
     struct zn_range at[ZN_RANGES_MAX + 1];
 };
 
-/* Adds a range that is not empty, and returns the position of the one that has it now. If that
- * makes more than ZN_RANGES_MAX, the owner has to remove one. */
+/* Adds a non-empty range, merging it with its neighbours, and returns the position of the range
+ * that now contains it. If the set then has more than ZN_RANGES_MAX ranges, the caller must remove
+ * one. */
 uint32_t zn_ranges_add(struct zn_ranges *set, struct zn_range range);
 void zn_ranges_remove(struct zn_ranges *set, uint32_t position);
 
@@ -43,11 +46,13 @@ static inline bool zn_ranges_has(const struct zn_ranges *set, uint64_t seq)
  * empty. */
 struct zn_confirmations {
     struct zn_ranges finished; /* the highest ranges */
-    uint32_t next;             /* those before this position were sent since they last grew */
+    /* The ranges before this position have been sent since they last grew. */
+    uint32_t next;
 };
 
 void zn_confirmations_add(struct zn_confirmations *confirmations, struct zn_range finished);
-/* For a new command to carry. It repeats earlier news, so a lost command loses little. */
+/* Returns the range that the next command should carry. Ranges overlap with what earlier commands
+ * carried, so little is lost if a command is lost. */
 struct zn_range zn_confirmations_next(struct zn_confirmations *confirmations);
 
 #endif

@@ -10,8 +10,8 @@
 
 #include <stdint.h>
 
-/* The buffers have their full size with the first amount of memory, and their smallest size with
- * the second. */
+/* The buffers have their full size if the node has ZN_FULL_SCALE_BYTES of memory, and their
+ * smallest size if it has ZN_SMALLEST_SCALE_BYTES. */
 #define ZN_FULL_SCALE_BYTES (UINT64_C(4) << 30)
 #define ZN_SMALLEST_SCALE_BYTES (UINT64_C(256) << 20)
 

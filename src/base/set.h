@@ -46,7 +46,7 @@ static inline int zn_set_count(const struct zn_set *s)
     return n;
 }
 
-/* The first member from `i` on; -1: there is none. */
+/* Returns the first member that is at least `i`, or -1 if there is none. */
 static inline int zn_set_next(const struct zn_set *s, int i)
 {
     for (int w = i / 64; w < ZN_SET_WORDS; w++, i = 0) {

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * A shard is a log named like "users.17-of-256". With the number of shards in its name, no client,
- * replica, subdirectory or backup that goes by another number can be mistaken for it.
+ * A shard is a log named like "users.17-of-256". The name includes the number of shards, so a
+ * client, replica, subdirectory or backup that assumes a different number can never match the shard
+ * by mistake.
  */
 #ifndef ZN_BASE_SHARD_NAME_H
 #define ZN_BASE_SHARD_NAME_H
@@ -16,10 +17,10 @@ struct zn_shard_name {
     uint32_t number, count; /* number < count <= ZN_SHARDS_MAX */
 };
 
-/* `log` has ZN_SHARDED_NAME_MAX bytes at most. */
+/* Writes the name of a shard. `log` must be at most ZN_SHARDED_NAME_MAX bytes long. */
 void zn_shard_name_write(char name[ZN_NAME_MAX + 1], const char *log, uint32_t number,
                          uint32_t count);
-/* False: it is not the name of a shard. */
+/* Splits the name of a shard into its parts. Returns false if `name` is not the name of a shard. */
 bool zn_shard_name_parse(const char *name, struct zn_shard_name *shard);
 
 #endif

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 /*
  * Two ways in which the library helps the whole-system simulator (docs/internals/simulator.md).
- * Only that one's objects are compiled with ZN_SIMULATION; in all others both leave no code.
+ * Only the simulator's objects are compiled with ZN_SIMULATION. In all other builds, both macros
+ * generate no code.
  *
  *     ZN_SOMETIMES(reader->is_torn, "a start finds a torn record");
  *
@@ -19,7 +20,9 @@
 
 #include <stdbool.h>
 
-/* Name, its step in a plan, and the most calls for each time that a seed has it strike. */
+/* The kinds of ZN_BUGGIFY(). The columns are the name, the name of the plan step that enables the
+ * kind, and one_in_max. An enabled kind is true in one of N calls, where the seed chooses N up to
+ * one_in_max. */
 #define ZN_BUGGIFY_KINDS(X)                                                                        \
     X(NEEDLESS_SNAPSHOT, "needless-snapshots", 200)                                                \
     X(NEEDLESS_ELECTION, "needless-elections", 200)                                                \
@@ -44,12 +47,13 @@ enum zn_buggify {
         ZN_BUGGIFY_KINDS_N
 };
 
-/* The linker gathers these in an array, so the simulator also knows those that no run reaches. */
+/* One use of ZN_SOMETIMES(). The linker gathers these structs in an array, so the simulator also
+ * knows the states that no run reaches. */
 struct zn_sometimes {
     const char *file, *text;
 };
 
-/* The simulator defines both. */
+/* The simulator defines these two functions. */
 void sim_sometimes_reached(const struct zn_sometimes *state);
 bool sim_buggify(enum zn_buggify kind);
 

@@ -9,7 +9,7 @@
 #include <sys/socket.h>
 
 #define ZN_ADDRESS_TEXT_MAX 80 /* "[v6%scope]:65535" */
-#define ZN_ADDRESSES_MAX 8     /* of a name; further addresses are not tried */
+#define ZN_ADDRESSES_MAX 8     /* addresses per name; further addresses are not tried */
 
 union zn_address {
     struct sockaddr any;
@@ -18,24 +18,27 @@ union zn_address {
 };
 
 socklen_t zn_address_bytes(const union zn_address *a);
-/* Whom the address belongs to, as a number; of IPv6 the network, because a machine can choose among
- * many addresses in it. The highest bit is set for addresses that other machines have too:
- * loopback, link-local and unique local ones. */
+/* Returns a number that identifies the owner of the address. For IPv6 the owner is the network,
+ * because a machine can choose among many addresses in it. The highest bit is set for addresses
+ * that are not globally unique: loopback, link-local and unique local addresses. */
 uint64_t zn_address_owner(const union zn_address *a);
-/* The addresses of a host, the best first. Returns the number, at most ZN_ADDRESSES_MAX. `numeric`:
- * looks up no name. Otherwise the call may block for long. */
+/* Resolves a host into `out`, best address first. Returns the number of addresses, at most
+ * ZN_ADDRESSES_MAX. If `numeric` is set, no name is looked up. Otherwise the call may block for a
+ * long time. */
 int zn_address_find(const char *host, uint16_t port, bool numeric, union zn_address *out);
-/* The same for "ADDRESS" or "ADDRESS:PORT", numeric or localhost; an IPv6 address is in brackets if
- * a port follows. `port`: if the text has none; 0: the text needs one. */
+/* Like zn_address_find(), for "ADDRESS" or "ADDRESS:PORT", where ADDRESS is numeric or localhost.
+ * An IPv6 address must be in brackets if a port follows. `port` is the default port; if it is 0,
+ * the text must contain a port. */
 int zn_address_parse(const char *text, uint16_t port, union zn_address *out);
-/* Returns `text`, a buffer of ZN_ADDRESS_TEXT_MAX bytes. */
+/* Formats the address into `text`, a buffer of ZN_ADDRESS_TEXT_MAX bytes, and returns `text`. */
 const char *zn_address_text(const union zn_address *a, char *text);
 
-/* Looks a name up in a thread, because name servers may be slow. Returns a descriptor, which is
- * readable when the look-up is done, and may be closed before; -1: no memory, no descriptor or no
- * thread is left. */
+/* Looks up a name in a thread, because name servers may be slow. Returns a descriptor that becomes
+ * readable when the lookup is done, and that may be closed earlier. Returns -1 if memory,
+ * descriptors or threads are exhausted. */
 int zn_lookup_begin(const char *host, uint16_t port);
-/* What zn_address_find() returns; -1: not done. */
+/* Returns the result of a lookup, as zn_address_find() does, or -1 if the lookup is not done
+ * yet. */
 int zn_lookup_result(int fd, union zn_address *out);
 
 #endif

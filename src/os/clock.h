@@ -6,8 +6,9 @@
 #include <stdint.h>
 #include <time.h>
 
-/* Of all deadlines. CLOCK_MONOTONIC stands still while the machine is suspended, so a leader would
- * wake up with a lease that its successor has waited out. */
+/* The clock of all deadlines. CLOCK_MONOTONIC would be unsafe, because it stops while the machine
+ * is suspended: a leader would wake up and trust a lease that its successor has already waited
+ * out. */
 #define ZN_CLOCK CLOCK_BOOTTIME
 
 /* Microseconds of ZN_CLOCK since an unspecified start. They never decrease. Any thread. */

@@ -9,7 +9,7 @@
 /* Bytes from the kernel. */
 void zn_entropy(void *out, size_t bytes);
 
-/* 64 such bits, never 0: incarnations, origins and secrets. */
+/* Returns 64 bits from zn_entropy(), never 0. Used for incarnations, origins and secrets. */
 static inline uint64_t zn_rand_incarnation(void)
 {
     uint64_t x = 0;

@@ -6,12 +6,13 @@
 #include <stddef.h>
 #include <sys/stat.h>
 
-/* Reads a whole file, of less than `max` bytes, and its attributes. flags: O_NONBLOCK, to wait for
- * no writer of a pipe; or 0. Returns 0 or an errno. */
+/* Reads a whole file, which must be shorter than `max` bytes, and its attributes. `flags` is 0, or
+ * O_NONBLOCK to avoid waiting for the writer of a pipe. Returns 0 or an errno. */
 int zn_file_read(const char *path, int flags, char *text, size_t max, size_t *text_bytes,
                  struct stat *file);
 
-/* An owner that is not mapped into this user namespace counts as root. */
+/* Returns whether root owns the file. An owner that is not mapped into this user namespace counts
+ * as root. */
 bool zn_file_is_of_root(const struct stat *file);
 
 #define ZN_FILE_FAULT_MAX 384
@@ -19,13 +20,14 @@ bool zn_file_is_of_root(const struct stat *file);
 enum zn_file_use {
     ZN_FILE_SETTINGS, /* everybody may read it */
     ZN_FILE_SECRET,
-    ZN_FILE_DATA_DIR, /* its group may write there */
+    ZN_FILE_DATA_DIR, /* the directory's group may write to it */
 };
 
-/* Why this process must not rely on an open file: another user can change it, or read the secret.
- * Everything that is read with the rights of this process and decides what it does goes through
- * this function. Returns `text`, a buffer of ZN_FILE_FAULT_MAX bytes, with the fault and the
- * remedy; NULL if there is no fault. For data, volume.h has an exception. */
+/* Checks whether this process may trust an open file. It may not if another user can change the
+ * file, or can read a secret file. Every file that is read with this process's rights and controls
+ * its behaviour must pass this check. Returns NULL if the file is safe. Otherwise writes the fault
+ * and its remedy to `text`, a buffer of ZN_FILE_FAULT_MAX bytes, and returns `text`. volume.h
+ * describes an exception for data. */
 const char *zn_file_fault(const struct stat *file, const char *path, enum zn_file_use use,
                           char *text);
 

@@ -5,7 +5,7 @@
  *
  * Every descriptor that src/os opens has the flag, and must be closed through src/os. A handler of
  * pthread_atfork() closes them in the child. The numbers that remain in the child's memory may soon
- * be those of other files, so the child must neither use nor close them. Any thread.
+ * refer to other files, so the child must neither use nor close them. Any thread.
  */
 #ifndef ZN_OS_FORK_H
 #define ZN_OS_FORK_H
@@ -15,10 +15,12 @@
 
 #include "os/address.h"
 
-/* Not 0, and higher in a child than in its parent. Unlike getpid(), no system call. */
+/* Returns the fork generation, which is never 0, and is higher in a child than in its parent.
+ * Unlike getpid(), it needs no system call. */
 unsigned zn_fork_generation(void);
 
-/* Sets or clears the flag of a descriptor of src/os. Ignores -1, and keeps errno. */
+/* Sets or clears the close-on-fork flag of a descriptor that src/os opened. Ignores -1, and
+ * preserves errno. */
 void zn_fd_set_clofork(int fd, bool clofork);
 
 /* For a listener whose connections another library accepts and closes: a child closes every TCP
@@ -29,21 +31,23 @@ struct zn_clofork_port {
 };
 
 void zn_clofork_port_add(struct zn_clofork_port *port);
-/* Does nothing unless it was added. */
+/* Unregisters the port. Does nothing if it was not added. */
 void zn_clofork_port_remove(struct zn_clofork_port *port);
 
 /* ---- for src/os ---- */
 
-/* No fork() may come between opening or closing a descriptor and the change of its flag. Around
- * calls that neither block nor allocate, this pair excludes it. Keeps errno. */
+/* fork() must not happen between opening or closing a descriptor and updating its close-on-fork
+ * flag. This pair of functions excludes fork(), and may enclose only calls that neither block nor
+ * allocate. Both preserve errno. */
 void zn_fork_lock(void);
 void zn_fork_unlock(void);
-/* Around calls that may wait for a disk, this pair holds up only fork(), and for ZN_FORK_WAIT_MS at
- * most. While such a call hangs, the descriptor does not exist yet, or no longer. Keeps errno. */
+/* This pair replaces zn_fork_lock() and zn_fork_unlock() around calls that may wait for a disk. It
+ * delays only fork(), and for at most ZN_FORK_WAIT_MS. That is enough because, while such a call
+ * hangs, the descriptor does not exist yet, or no longer exists. Both functions preserve errno. */
 void zn_fork_delay(void);
 void zn_fork_resume(void);
 
-/* fork(), whose child keeps `fd` and `others` in spite of their flags. */
+/* Like fork(), but the child keeps `fd` and `others` in spite of their close-on-fork flags. */
 pid_t zn_fork_keeping(int fd, const int *others, size_t others_n);
 
 /* Calls `visit` with each descriptor of the process, and perhaps with unused numbers. Allocates

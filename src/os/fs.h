@@ -50,13 +50,15 @@ int zn_fs_rename(int dir, const char *from, const char *to);
 int zn_fs_unlink(int dir, const char *name);
 /* unlinkat() of an empty directory. */
 int zn_fs_rmdir(int dir, const char *name);
-/* readdir(): calls `visit` with each name but "." and "..", in any order. `visit` changes no name.
- * Returns 0, or -1 if the list may be incomplete. */
+/* readdir(): calls `visit` with each name but "." and "..", in any order. `visit` must not add,
+ * remove or rename entries. Returns 0, or -1 if the list may be incomplete. */
 int zn_fs_list(int dir, void (*visit)(const char *name, void *arg), void *arg);
-/* fstatvfs(): what this user may still write. Fails with ENOSYS where nobody knows. */
+/* fstatvfs(): sets *bytes to the space that this user may still write. Fails with ENOSYS if the
+ * file system does not report it. */
 int zn_fs_free_bytes(int dir, uint64_t *bytes);
 
-/* For files of settings and keys. access() with F_OK; realpath(), into PATH_MAX bytes. */
+/* access() with F_OK, and realpath() into a buffer of PATH_MAX bytes. Used for configuration and
+ * key files. */
 int zn_fs_access(const char *path);
 char *zn_fs_realpath(const char *path, char *resolved);
 int zn_fs_fchown(int fd, uid_t owner, gid_t group);

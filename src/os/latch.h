@@ -23,7 +23,7 @@ struct zn_latch {
         PTHREAD_MUTEX_INITIALIZER, PTHREAD_COND_INITIALIZER, false                                 \
     }
 
-/* The waiter may have freed the latch when this function returns. */
+/* Opens the latch. A waiter may have freed the latch by the time this function returns. */
 static inline void zn_latch_open(struct zn_latch *l)
 {
     zn_mutex_lock(&l->lock);
@@ -40,7 +40,8 @@ static inline void zn_latch_wait(struct zn_latch *l)
     zn_mutex_unlock(&l->lock);
 }
 
-/* Returns whether the latch is open. Needs zn_cond_init() of `opened`. */
+/* Waits until the latch opens or `until_us` passes, and returns whether it is open. `opened` must
+ * have been initialized with zn_cond_init(). */
 static inline bool zn_latch_wait_until(struct zn_latch *l, uint64_t until_us)
 {
     zn_mutex_lock(&l->lock);

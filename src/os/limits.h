@@ -5,7 +5,8 @@
 
 #include "base/units.h"
 
-/* The threads of a pool that are not blocked; one is, if its job has taken so long. */
+/* A pool runs up to ZN_POOL_THREADS threads, not counting blocked threads. A thread counts as
+ * blocked once its job has run for ZN_POOL_BLOCKED_US. */
 #define ZN_POOL_THREADS 4
 #define ZN_POOL_BLOCKED_US (10 * ZN_MS)
 /* How long a single thread of a pool works on a batch of jobs before the other threads help. */

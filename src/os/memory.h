@@ -10,8 +10,8 @@
 uint64_t zn_memory_limit_bytes(void);
 
 /* malloc_trim(): returns the free pages of the process's heap to the system, and changes no setting
- * of the allocator. In a thread of its own, since a large heap takes long. Only a hint, and only
- * for glibc: musl returns pages in free(). */
+ * of the allocator. It runs in a separate thread, because trimming a large heap takes a long time.
+ * It is only a hint, and is needed only with glibc: musl returns pages in free(). */
 void zn_memory_trim(void);
 
 #endif

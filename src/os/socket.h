@@ -15,10 +15,11 @@ struct zn_tcp_info {
     uint32_t rtt_us, min_rtt_us;
     uint32_t segment_bytes;
     uint32_t unacked_segments, sacked_segments;
-    uint32_t retransmits; /* of the oldest unacknowledged segment */
+    uint32_t retransmits; /* retransmissions of the oldest unacknowledged segment */
     uint32_t unsent_bytes;
-    uint64_t acked_bytes;               /* ever */
-    uint32_t last_data_ms, last_ack_ms; /* since the other side has sent one */
+    uint64_t acked_bytes; /* the total since the connection started */
+    /* The time since the other side last sent data, and an ACK. */
+    uint32_t last_data_ms, last_ack_ms;
 };
 
 int zn_socket_open(int family);
@@ -39,10 +40,10 @@ int zn_socket_addresses(int fd, union zn_address *here, union zn_address *there)
 ssize_t zn_socket_send(int fd, struct iovec *pieces, int pieces_n, int flags);
 ssize_t zn_socket_recv(int fd, void *data, size_t bytes);
 void zn_socket_shutdown(int fd, int how);
-/* SO_LINGER of no time: closing drops what is unsent, and resets the connection. */
+/* SO_LINGER with a timeout of 0: closing discards unsent data, and resets the connection. */
 void zn_socket_reset_on_close(int fd);
 
-/* All zero where the kernel does not say. */
+/* getsockopt() of TCP_INFO. Values that the kernel does not report are zero. */
 struct zn_tcp_info zn_socket_info(int fd);
 /* TIOCOUTQ: bytes that the other kernel has not acknowledged, sent or not; 0 if unknown. */
 size_t zn_socket_unacked_bytes(int fd);

@@ -6,11 +6,12 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* The least stack of our threads, which run the user's callbacks: as much as a main thread usually
- * has. The default is 128 KiB with musl, and depends on `ulimit -s` with glibc. */
+/* The minimum stack size of our threads. They run the program's callbacks, so they get as much
+ * stack as a main thread usually has. The default is 128 KiB with musl, and depends on `ulimit -s`
+ * with glibc. */
 #define ZN_THREAD_STACK_BYTES (8u << 20)
 
-/* Starts a thread that blocks all signals but those of a crash. One that runs the program's
+/* Starts a thread that blocks all signals except crash signals. A thread that runs the program's
  * callbacks then sets its own mask. Returns false if no thread can be made. */
 bool zn_thread_start(pthread_t *thread, void *(*run)(void *arg), void *arg);
 void zn_thread_join(pthread_t thread);
@@ -20,21 +21,22 @@ void zn_thread_yield(void);
 /* A condition variable whose pthread_cond_timedwait() takes a zn_cond_deadline(). */
 void zn_cond_init(pthread_cond_t *cond);
 
-/* As their namesakes in pthread.h: all that makes one thread wait for another. */
+/* Wrappers for the functions of pthread.h with similar names. Every wait of one thread for another
+ * goes through them. */
 void zn_mutex_lock(pthread_mutex_t *mutex);
 void zn_mutex_unlock(pthread_mutex_t *mutex);
 void zn_cond_wait(pthread_cond_t *cond, pthread_mutex_t *mutex);
-/* For one of zn_cond_init(). */
+/* Waits for at most `duration_us`. `cond` must have been initialized with zn_cond_init(). */
 void zn_cond_wait_for(pthread_cond_t *cond, pthread_mutex_t *mutex, uint64_t duration_us);
 void zn_cond_signal(pthread_cond_t *cond);
 void zn_cond_broadcast(pthread_cond_t *cond);
 
 /* All thread-local variables of the library, so that the simulator can switch them. */
 struct zn_thread_locals {
-    const void *node;      /* whose turn this thread is running, callbacks included */
+    const void *node;      /* the node whose turn this thread is running, including its callbacks */
     const void *log;       /* the innermost struct zn_callback_frame (log/actor/actor.h) */
-    const void *worker;    /* whose jobs this thread is running */
-    uint32_t save_version; /* of the state that this thread is saving; 0: none */
+    const void *worker;    /* the worker whose jobs this thread is running */
+    uint32_t save_version; /* the version of the state that this thread is saving; 0: none */
 };
 extern _Thread_local struct zn_thread_locals zn_this_thread;
 

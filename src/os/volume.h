@@ -8,14 +8,16 @@
  *   - has the setgid bit and the same group, of which this process is a member, and
  *   - cannot be changed by everybody, except for a root that is a mount point.
  *
- * The group can write the root, and the administrator has put it there: it is root's, or is mounted
- * in a directory that only root can change. So no user can make others trust a directory.
+ * The volume's root must be writable by the group, and must have been set up by the administrator:
+ * either the superuser owns it, or it is mounted in a directory that only the superuser can change.
+ * An ordinary user therefore cannot make others trust a directory.
  *
  * Below a root that everybody can write, the files of outsiders inherit the group, too. There a
- * member marks its directories with the setuid bit, which means nothing else for them. Only chmod()
- * sets it, and that clears the setgid bit for an outsider. Nothing else of others is trusted.
+ * member marks its directories with the setuid bit, which has no other meaning for a directory.
+ * Only chmod() sets that bit, and chmod() by an outsider clears the setgid bit. Nothing else that
+ * other users own is trusted there.
  *
- * Any thread; may block. What cannot be examined is in no volume.
+ * Any thread; may block. A file that cannot be examined counts as outside any volume.
  */
 #ifndef ZN_OS_VOLUME_H
 #define ZN_OS_VOLUME_H
@@ -23,15 +25,17 @@
 #include <stdbool.h>
 #include <sys/types.h>
 
-/* Whether the file `fd` of the directory `dir` is in a volume, and nobody outside of its group can
- * change it. Then its owner does not matter. A directory is its own `dir`. */
+/* Returns whether the file `fd` in the directory `dir` is in a volume, and nobody outside the
+ * volume's group can change it. If so, the file's owner does not matter. To check a directory, pass
+ * it as both `dir` and `fd`. */
 bool zn_volume_has(int dir, int fd);
-/* The same for a file that was opened by this path. */
+/* Like zn_volume_has(), for a file that was opened by this path. */
 bool zn_volume_has_path(const char *path, int fd);
-/* In a volume, adds `rights` of the group to the file, whatever the umask; unless it lies in a
- * directory that the group may not write. Some file systems have fixed modes, so nothing fails. */
+/* If the file is in a volume, grants `rights` to its group, whatever the umask. Does nothing if the
+ * file is in a directory that the group may not write. Errors are ignored, because some file
+ * systems have fixed modes. */
 void zn_volume_share(int dir, int fd, mode_t rights);
-/* The same for the subdirectory `fd` of `dir`. */
+/* Like zn_volume_share(), for the subdirectory `fd` of `dir`. */
 void zn_volume_share_subdirectory(int dir, int fd);
 /* As zn_fs_mkdir(), and shares the new directory. */
 int zn_volume_mkdir(const char *path);

@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: MIT */
-/* zmqnet_keys_init() for the command, which tells the operator what has changed. */
+/* A variant of zmqnet_keys_init() for the command-line tool, which tells the operator what has
+ * changed. */
 #ifndef ZN_MESH_API_KEYS_H
 #define ZN_MESH_API_KEYS_H
 
 #include "zmqnet.h"
 
-/* Hears of each key that goes into the peers file, before that is written. is_reused: the key file
- * at `path` was there already. */
+/* `added` is called for each key that is added to the peers file, before the file is written.
+ * `is_reused` means that the key file at `path` already existed. */
 struct zn_keys_observer {
     void (*added)(const char *owner, const char *path, bool is_reused, void *arg);
     void *arg;

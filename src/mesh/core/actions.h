@@ -12,7 +12,8 @@ struct zn_rate_limit {
     uint32_t n;
 };
 
-/* The last notification about an event that anybody can trigger at will. */
+/* The time and cause of the last notification of some kind. It is kept to limit the rate of
+ * notifications that any remote host can trigger. */
 struct zn_last_notification {
     uint64_t at_us;
     enum zmqnet_cause cause;
@@ -20,11 +21,11 @@ struct zn_last_notification {
 
 struct zn_counts {
     uint64_t at[ZN_COUNTERS_N];
-    uint64_t noted[ZN_COUNTERS_N]; /* value in the last log line */
+    uint64_t noted[ZN_COUNTERS_N]; /* the value of each counter in its last log line */
     struct zn_rate_limit notifications[ZN_COUNTERS_N];
 };
 
-/* Hands a message to our handler. */
+/* Emits a DELIVER action, which passes a message to this replica's handler. */
 struct zn_action *zn_actions_deliver(struct zn_mesh *m, uint64_t token, const char *from,
                                      enum zmqnet_sender sender, struct zmqnet_id id,
                                      uint32_t channel, struct zn_blob *body);
@@ -38,8 +39,8 @@ bool zn_rate_limit_allow(const struct zn_mesh *m, struct zn_rate_limit *s, uint3
 void zn_count_bad(struct zn_mesh *m, enum zn_counter c, int peer);
 struct zn_notification *zn_actions_notify_peer(struct zn_mesh *m, enum zn_notification_id id,
                                                int peer, enum zmqnet_cause cause);
-/* A delivery of the call was not acked. At most ZN_FAILED_NOTIFICATIONS notifications a second; the
- * others are counted. */
+/* Emits a notification that the call's delivery to `peer` was not acked. Beyond
+ * ZN_FAILED_NOTIFICATIONS per second, failures are only counted. */
 void zn_actions_notify_failed(struct zn_mesh *m, const struct zn_call *c, int peer);
 /* Emits a notification about a HELLO. Anybody can send HELLOs, so the limit is one notification per
  * peer and second, and one per minute for the same cause. */

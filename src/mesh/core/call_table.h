@@ -10,24 +10,26 @@
 #include "mesh/core/mesh.h"
 #include "mesh/core/tries.h"
 
-/* In this order. A call may be freed in each state. */
+/* A call passes through these states in order, and may be freed in any of them. */
 enum zn_call_state {
     ZN_CALL_FREE,
-    ZN_CALL_SELF,     /* our own handler runs; nothing was sent */
-    ZN_CALL_OPEN,     /* deliveries are in progress */
-    ZN_CALL_REPORTED, /* complete; stragglers continue, or the receipt is kept for retries */
+    ZN_CALL_SELF, /* our own handler runs; nothing was sent */
+    ZN_CALL_OPEN, /* deliveries are in progress */
+    /* The call is complete, but is kept for late deliveries (stragglers) or to answer retries. */
+    ZN_CALL_REPORTED,
 };
 
-/* The timeouts of a call; UINT64_MAX: never. Most calls complete before any of them, so the timer
- * of a slot is never cancelled. When it fires, whichever call has the slot checks the time and
- * rearms it. */
+/* The timeouts of a call; UINT64_MAX means never. Most calls complete before any timeout, so the
+ * timer of a slot is never cancelled. When the timer fires, the call that occupies the slot by then
+ * checks its own timeouts and rearms the timer. */
 struct zn_call_clock {
     uint64_t start_us, deadline_us;
-    uint64_t retry_us;         /* the next attempt begins */
-    uint64_t backoff_until_us; /* refused deliveries are sent again */
-    uint64_t linger_us;        /* the quorum is impossible: stop waiting for further acks */
-    uint32_t attempt;          /* counts from 1 */
-    uint32_t backoffs;         /* how often a peer was full */
+    uint64_t retry_us;         /* when the next attempt starts */
+    uint64_t backoff_until_us; /* when refused deliveries are sent again */
+    /* When to stop waiting for further acks, once the quorum has become impossible. */
+    uint64_t linger_us;
+    uint32_t attempt;  /* the current attempt, counted from 1 */
+    uint32_t backoffs; /* how often the call backed off because a peer was full */
     struct zn_timer timer;
 };
 
@@ -35,63 +37,76 @@ struct zn_call {
     enum zn_call_state state;
     uint32_t slot, generation;
     uint32_t bucket; /* the quota that the call is charged to */
-    uint32_t served; /* the request that the receipt answers; ZN_NONE: a call of our own user */
+    /* The dedup slot of the client's request that the receipt answers; ZN_NONE for a call of this
+     * node's own program. */
+    uint32_t served;
     struct zmqnet_id id;
     struct zn_call_spec spec; /* owns a reference to the body */
     int via;                  /* the coordinator; on a client -1 until one is chosen */
     int status;
-    uint32_t of, need, have, pending; /* deliveries: all, the quorum, acked, not settled */
-    uint64_t peers_hash;              /* of the peers file with these replicas */
+    /* Numbers of deliveries: in total, required for the quorum, acked, and not settled yet. */
+    uint32_t of, need, have, pending;
+    /* The hash of the peers file that listed the call's replicas. */
+    uint64_t peers_hash;
     bool refused_by_self;
     bool ran;     /* client only: a handler has refused the message temporarily */
     bool follows; /* the user gets another receipt when all deliveries are settled */
     /* Whether steps are recorded. Not on clients, and not for replica-only channels such as Raft's,
      * which would flood the trace ring. */
     bool traced;
-    bool changed; /* in zn_call_table.changed */
+    bool changed; /* the call is listed in zn_call_table.changed */
     /* Client only. The unrefused tries are counted in each struct zn_sending instead, because a
      * declined call must know at which replica to wait. */
     struct zn_tries tries;
-    uint32_t query_bytes;   /* charged to zn_call_table.queries */
-    size_t reply_bytes;     /* of all deliveries */
-    uint64_t low_watermark; /* of a client's id: the client has finished these */
-    uint64_t owner;         /* of a client's connection; 0: a call of our own user */
-    uint64_t key;           /* of that connection; other coordinators overwrite that of `served` */
+    uint32_t query_bytes; /* bytes charged to zn_call_table.queries */
+    size_t reply_bytes;   /* the total length of the replies of all deliveries */
+    /* For a client's call: the client has finished all of its ids up to this seq. */
+    uint64_t low_watermark;
+    /* The owner of the client's connection; 0 for a call of this node's own program. */
+    uint64_t owner;
+    /* The key of the client's connection. It is copied here because other coordinators overwrite
+     * the key in the dedup entry. */
+    uint64_t key;
     struct zn_call_clock clock;
-    bool listed;           /* in zn_call_table.reported */
-    struct zn_links links; /* in that list, or in the free list (by next) */
+    bool listed; /* the call is in zn_call_table.reported */
+    /* Links in zn_call_table.reported, or in the free list (which uses only `next`). */
+    struct zn_links links;
 };
 
 struct zn_call_table {
     struct zn_call *at;
-    struct zmqnet_delivery *deliveries; /* n for each call */
-    uint32_t fresh, free;               /* the first slot never used; the free list */
-    struct zn_quotas open, complete;    /* calls without and with a receipt */
-    struct zn_quotas open_bytes;        /* of the bodies of open calls */
-    struct zn_quotas queries;           /* of open calls, by zn_mesh_admit_query() */
-    uint64_t seq;                       /* the last id that we have taken */
-    uint64_t batched_n;                 /* of those ids, so many follow the first one of a batch */
-    size_t bytes;                       /* of bodies and replies */
+    struct zmqnet_delivery *deliveries; /* one row of zn_mesh.n deliveries for each call */
+    /* The first slot that was never used; the head of the free list. */
+    uint32_t fresh, free;
+    struct zn_quotas open, complete; /* the numbers of calls without and with a receipt */
+    struct zn_quotas open_bytes;     /* the body bytes of open calls */
+    /* The bytes that zn_mesh_admit_query() has charged for open calls. */
+    struct zn_quotas queries;
+    uint64_t seq; /* the seq of the last id that this node has assigned */
+    /* How many assigned ids belong to a batch, not counting the first id of each batch. */
+    uint64_t batched_n;
+    size_t bytes; /* the total length of all bodies and replies */
     /* Per quota bucket, the evictable calls, oldest first. They are complete, and are kept for
      * their stragglers or to answer retries. */
     struct zn_list reported[ZN_QUOTA_BUCKETS];
-    /* Slots for zn_quorum_decide(), each at most once. Finished calls are freed only in the next
-     * step, because actions point into them. */
+    /* The slots of the calls that zn_quorum_decide() must examine, without duplicates. Finished
+     * calls are freed only in the next step, because actions point into them. */
     uint32_t changed[ZN_CALLS_MAX], changed_n;
     /* Maps the low bits of our own seqs to slot + 1; 0: none. A seq that would collide with an
      * older call is skipped. */
     uint32_t by_seq[ZN_CALLS_MAX];
-    uint64_t low_watermark; /* every id of our own origin up to here is finished */
+    uint64_t low_watermark; /* all of this node's own ids up to this seq are finished */
 };
 static_assert((ZN_CALLS_MAX & (ZN_CALLS_MAX - 1)) == 0, "a power of two, for zn_call_table.by_seq");
 
-/* A new call in the state SELF, with a reference to the body. An id of origin 0: the call gets an
- * id of ours. NULL: the table is full. */
+/* Allocates a call in the state SELF, which takes a reference to the body. If id.origin is 0, the
+ * call is assigned one of this node's own ids. Returns NULL if the table is full. */
 struct zn_call *zn_call_table_alloc(struct zn_mesh *m, const struct zn_call_spec *spec,
                                     struct zmqnet_id id, uint32_t bucket);
-/* Stops charging the call as open: it is complete, or is freed before. */
+/* Releases the quota that an open call is charged. Called when the call completes, or is freed
+ * without completing. */
 void zn_call_table_release_quota(struct zn_mesh *m, const struct zn_call *c);
-/* No action may point to the call or its deliveries any more. */
+/* Frees the call. No action may still point to the call or its deliveries. */
 void zn_call_table_free(struct zn_mesh *m, struct zn_call *c);
 static inline void zn_call_set_state(struct zn_call *c, enum zn_call_state to)
 {
@@ -99,7 +114,7 @@ static inline void zn_call_set_state(struct zn_call *c, enum zn_call_state to)
     c->state = to;
 }
 
-/* As how many calls it counts. */
+/* Returns how many calls this call counts as: the size of its batch, or 1. */
 static inline uint32_t zn_call_weight(const struct zn_call *c)
 {
     return c->spec.batch_n > 0 ? c->spec.batch_n : 1;
@@ -109,18 +124,19 @@ static inline uint32_t zn_call_weight(const struct zn_call *c)
 void zn_call_table_plan_retry(struct zn_call *c);
 /* Makes the timer fire no later than the earliest timeout of the call. */
 void zn_call_table_arm(struct zn_mesh *m, struct zn_call *c);
-/* The number of acks that `quorum` requires of a broadcast that begins now. */
+/* Returns the number of acks that `quorum` requires of a broadcast that starts now. */
 uint32_t zn_call_table_quorum_size(const struct zn_mesh *m, int32_t quorum);
-/* Frees the calls that were finished in the last step, and forgets which have changed. */
+/* Frees the calls that finished in the last step, and clears the list of changed calls. */
 void zn_call_table_free_finished(struct zn_mesh *m);
-/* The call of our own origin with this seq; NULL: there is none. */
+/* Returns the call that has this node's origin and this seq, or NULL if there is none. */
 struct zn_call *zn_call_table_find_own(struct zn_mesh *m, uint64_t seq);
-/* For the answer of our own handler. The highest bit is set, unlike in the tokens of
- * recv_request.c. */
+/* Returns the token with which this replica's own handler answers the call. Its highest bit is set,
+ * which distinguishes it from the tokens of recv_request.c. */
 uint64_t zn_call_table_token(const struct zn_call *c);
-/* NULL: our handler does not run for any call with this token. */
+/* Returns the call for which this replica's handler is running with this token, or NULL. */
 struct zn_call *zn_call_table_find_token(struct zn_mesh *m, uint64_t token);
-/* All ids of our own origin up to here are finished; some above may be finished, too. */
+/* Returns a seq up to which all of this node's own ids are finished. Some higher ids may be
+ * finished too. */
 uint64_t zn_call_table_low_watermark(struct zn_mesh *m);
 
 #endif

@@ -8,15 +8,17 @@
 
 /* The latency of a client's calls through one coordinator. */
 struct zn_route {
-    uint64_t seq;     /* how many calls were made when one last went there; 0: none yet */
-    uint64_t took_us; /* smoothed; 0: unknown */
+    /* The client's call count when it last used this coordinator; 0: never used. */
+    uint64_t seq;
+    uint64_t took_us; /* the smoothed latency; 0: unknown */
 };
 
-/* Returns the call's preferred replica if that replica is working. Otherwise returns the one with
- * the lowest expected latency, round-robin among equals. If none is up, returns one that rejects
- * us, so that the call fails; or -1: the call waits. */
+/* Chooses the coordinator for a client's call. Returns the call's preferred replica if that replica
+ * is working. Otherwise returns the replica with the lowest expected latency, round-robin among
+ * equals. If no replica is up, returns a replica that rejects this client, so that the call fails,
+ * or else -1, and the call waits. */
 int zn_coordinator_choose(struct zn_mesh *m, const struct zn_call *c);
-/* The client has the receipt of its call from this replica, with this code. */
+/* Records that `peer` has sent the receipt for a client's call, with this code. */
 void zn_coordinator_answered(struct zn_mesh *m, const struct zn_call *c, int peer, int code);
 
 #endif

@@ -47,7 +47,7 @@ enum zn_counter {
         ZN_COUNTERS_N
 };
 
-/* The refusals are the first counters. */
+/* Returns the counter for a reason of refusal. The refusals come first in ZN_COUNTERS. */
 static inline enum zn_counter zn_counter_of(enum zn_refusal why)
 {
     return (enum zn_counter)(why - 1);

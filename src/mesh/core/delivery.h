@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-/* Deliveries: one for each call and peer. */
+/* A delivery is the part of a call that concerns one peer: its request and its outcome. */
 #ifndef ZN_MESH_CORE_DELIVERY_H
 #define ZN_MESH_CORE_DELIVERY_H
 
@@ -23,45 +23,57 @@ struct zn_sending {
     uint16_t sends;    /* how often the request was sent */
     uint16_t refusals; /* how many of these attempts were refused before the handler ran */
     uint16_t rerun;    /* client only: how often the handler refused temporarily */
-    bool not_run;      /* refused before the handler ran: ask again soon */
-    bool unfit;        /* client only: the replica said that it cannot coordinate the call */
+    /* The peer refused the request before its handler ran, so it is resent soon. */
+    bool not_run;
+    bool unfit; /* client only: the replica said that it cannot coordinate the call */
     bool unfit_permanently;
-    bool is_declined; /* client only: since the last send, its handler said that it did nothing */
-    enum zmqnet_outcome left; /* the outcome counted at failover to another coordinator */
-    bool maybe_ran;       /* idempotent calls: another incarnation or coordinator had the request */
-    uint64_t incarnation; /* of the first sending, to which the delivery is pinned; 0: not sent */
-    uint64_t sent_us;     /* when first sent; until then, and for ourselves, when the call began */
+    /* Client only: since the last send, the replica's handler has answered that it did nothing. */
+    bool is_declined;
+    /* The outcome that was counted when the call failed over to another coordinator. */
+    enum zmqnet_outcome left;
+    /* Idempotent calls only: another incarnation or coordinator may have run the request. */
+    bool maybe_ran;
+    /* The peer's incarnation at the first send, to which the delivery is pinned; 0: not sent. */
+    uint64_t incarnation;
+    /* When the request was first sent. Before that, and for the delivery to this replica itself,
+     * when the call started. */
+    uint64_t sent_us;
     struct zn_links links; /* in zn_peer.deliveries */
     struct zn_blob *reply; /* holds the reply of the delivery; NULL: there is none */
 };
 
 bool zn_delivery_fits_queue(const struct zn_mesh *m, const struct zn_call *c, int peer);
-/* Queues the delivery, or settles it as NEVER_SENT: the peer is down, or its queue full. */
+/* Queues the delivery. If the peer is down or its queue is full, settles the delivery as NEVER_SENT
+ * instead. */
 void zn_delivery_begin(struct zn_mesh *m, struct zn_call *c, int peer);
-/* May the head of the queue be sent now? */
+/* Returns whether the first delivery in the peer's queue may be sent now. */
 bool zn_delivery_is_ready(const struct zn_mesh *m, int peer);
-/* The request is in an action of this step. */
+/* Marks the delivery as sent, because this step has emitted a SEND action for it. */
 void zn_delivery_sent(struct zn_mesh *m, struct zn_call *c, int peer);
-/* Resets the delivery to never sent: the peer is closing, and has not run the request nor ever
- * will. */
+/* Resets the delivery to "never sent". Used when the peer is closing, has not run the request, and
+ * never will. */
 void zn_delivery_undo(struct zn_mesh *m, struct zn_call *c, int peer);
 /* Queues unanswered requests again, except for the legacy program, which would run a request
  * twice. */
 void zn_delivery_retry_all(struct zn_mesh *m, struct zn_call *c, bool only_refused);
-/* A client without a fixed coordinator can ask another replica. */
+/* Returns whether the call may go to any coordinator: it is a client's call other than a status
+ * query, and the client has no fixed coordinator. */
 bool zn_delivery_is_unpinned(const struct zn_mesh *m, const struct zn_call *c);
-/* Client only: may a message that the lost coordinator may have run go to another one? */
+/* Client only: returns whether the call's coordinator is lost, and the call may go to another
+ * coordinator although it may have run already. That requires an idempotent call. */
 bool zn_delivery_may_fail_over(struct zn_mesh *m, const struct zn_call *c);
-/* Makes `next` the coordinator; -1: the call waits for one. `outcome` is that at the current
- * coordinator: ACKED if it has answered, NEVER_SENT if it has not run the request nor ever will. */
+/* Makes `next` the call's coordinator. If `next` is -1, the call waits for a coordinator. `outcome`
+ * is the outcome at the current coordinator: ACKED if it has answered, NEVER_SENT if it has not run
+ * the request and never will. */
 void zn_delivery_fail_over(struct zn_mesh *m, struct zn_call *c, int next,
                            enum zmqnet_outcome outcome);
-/* Records the outcome. zn_quorum_decide() sees to the rest. */
+/* Records the outcome of the delivery. zn_quorum_decide() later advances or completes the call. */
 void zn_delivery_settle(struct zn_mesh *m, struct zn_call *c, int peer, enum zmqnet_outcome outcome,
                         enum zmqnet_cause cause);
-/* Settles a delivery without an answer: as NEVER_SENT if certain, else as UNKNOWN. */
+/* Settles a delivery that has no answer: as NEVER_SENT if the request certainly did not run, and
+ * otherwise as UNKNOWN. */
 void zn_delivery_give_up(struct zn_mesh *m, struct zn_call *c, int peer, enum zmqnet_cause cause);
-/* Gives up the open deliveries of the call. */
+/* Calls zn_delivery_give_up() for each unsettled delivery of the call. */
 void zn_delivery_give_up_all(struct zn_mesh *m, struct zn_call *c, enum zmqnet_cause cause);
 /* Adapts the deliveries to the new state of the peer. */
 void zn_delivery_peer_changed(struct zn_mesh *m, int peer);

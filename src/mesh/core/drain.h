@@ -8,14 +8,14 @@
 
 /* Clients that answer PINGs. The drain removes each client that has confirmed our shutdown. */
 struct zn_drain {
-    zn_connection *at; /* by slot; 0: none */
+    zn_connection *at; /* indexed by the connection's slot; 0: no client */
     uint32_t n;
     struct zn_timer timer; /* when to stop waiting for confirmations */
 };
 
 /* Registers a client that answers PINGs. */
 void zn_drain_add_client(struct zn_mesh *m, zn_connection connection);
-/* The client has answered our PING, or is gone. */
+/* Removes a client that has answered our PING or has disconnected. */
 void zn_drain_remove_client(struct zn_mesh *m, zn_connection connection);
 void zn_drain_begin(struct zn_mesh *m);
 /* Stops waiting for confirmations. */

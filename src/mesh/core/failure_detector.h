@@ -7,9 +7,9 @@
 
 /* Tracks how long the remote side of one connection has been silent. */
 struct zn_failure_detector {
-    uint64_t quiet_us;   /* since when nothing was heard */
-    uint64_t pinged_us;  /* the last ping */
-    uint32_t unanswered; /* pings since anything was heard */
+    uint64_t quiet_us;   /* when the current silence started */
+    uint64_t pinged_us;  /* when the last ping was sent */
+    uint32_t unanswered; /* the number of pings sent since anything was received */
 };
 
 enum zn_verdict {
@@ -19,8 +19,8 @@ enum zn_verdict {
     ZN_VERDICT_DOWN,    /* there was no answer for two seconds */
 };
 
-/* Starts on a new connection. `asked`: a HELLO or request is outstanding, which counts as the first
- * ping. */
+/* Starts the detector for a new connection. `asked` means that a HELLO or request is outstanding,
+ * which counts as the first ping. */
 void zn_failure_detector_start(struct zn_failure_detector *d, uint64_t now_us, bool asked);
 
 /* Records that something was received. */
@@ -37,7 +37,7 @@ static inline void zn_failure_detector_asked(struct zn_failure_detector *d, uint
         d->quiet_us = now_us;
 }
 
-/* Records a ping that no verdict asked for. */
+/* Records a ping that was sent although zn_failure_detector_check() did not ask for it. */
 static inline void zn_failure_detector_pinged(struct zn_failure_detector *d, uint64_t now_us)
 {
     if (d->unanswered > 0)
@@ -46,12 +46,13 @@ static inline void zn_failure_detector_pinged(struct zn_failure_detector *d, uin
     d->unanswered = 1;
 }
 
-/* When to ask for a verdict: after ZN_PING_US of silence if an answer is due, else idle_us after
- * the last ping. */
+/* Returns when to call zn_failure_detector_check() next: after ZN_PING_US of silence if an answer
+ * is due, and otherwise `idle_us` after the last ping. */
 uint64_t zn_failure_detector_next_us(const struct zn_failure_detector *d, bool answer_due,
                                      uint64_t idle_us);
 
-/* Counts the ping if the verdict asks for one. */
+/* Returns the verdict on the connection. If the verdict asks for a ping, counts that ping as
+ * sent. */
 enum zn_verdict zn_failure_detector_check(struct zn_failure_detector *d, uint64_t now_us,
                                           bool answer_due, uint64_t idle_us);
 

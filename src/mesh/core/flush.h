@@ -7,7 +7,7 @@
 
 /* Sends due answers and queued requests, as many as fit into a step. */
 void zn_flush(struct zn_mesh *m);
-/* Is there more to send right now? */
+/* Returns whether zn_flush() has more to send right now. */
 bool zn_flush_is_due(const struct zn_mesh *m);
 
 #endif

@@ -7,11 +7,12 @@
 
 /* Sends our HELLO on the connection that we dialled. */
 void zn_handshake_begin(struct zn_mesh *m, int peer);
-/* peer -1: to a client. */
+/* Sends the answer that accepts a HELLO. `peer` is -1 for a client. */
 void zn_handshake_accept(struct zn_mesh *m, zn_return_address to, int peer);
 void zn_handshake_refuse(struct zn_mesh *m, zn_return_address to, const char *name, int peer,
                          enum zmqnet_cause cause);
-/* Validates a HELLO, or the answer to ours. Returns why it is refused, or NONE. */
+/* Validates a HELLO, or the answer to our HELLO. Returns the cause for refusing it, or
+ * ZMQNET_CAUSE_NONE. */
 enum zmqnet_cause zn_handshake_check(const struct zn_mesh *m, int peer, const struct zn_msg *msg,
                                      bool is_answer);
 /* Records what a HELLO, PING or PONG reports about the peer's configuration and links. */

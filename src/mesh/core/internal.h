@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * The state of the mesh, composed of the structs of its modules. Private to mesh/.
+ * The state of the mesh, composed of the structs of its modules. Private to mesh/core/.
  *
  * Each file calls only files further down; `make tidy` enforces the order.
  *
@@ -52,7 +52,7 @@
 #define ZN_NONE UINT32_MAX
 static_assert(ZN_NONE == ZN_LIST_NONE && ZN_NONE == ZN_INDEX_NONE, "one word for no slot");
 
-/* In this order, and never back. */
+/* The mesh passes through these phases in order, and never returns to an earlier phase. */
 enum zn_phase {
     ZN_PHASE_OPENED, /* no event yet */
     ZN_PHASE_RUNNING,
@@ -63,66 +63,78 @@ enum zn_phase {
 
 struct zn_mesh {
     struct zn_mesh_config limits;
-    const zmqnet_peers *peer_file; /* indices are slots (zn_peers_place()) */
+    /* Each replica's index is its slot in `peers` (see zn_peers_place()). */
+    const zmqnet_peers *peer_file;
     struct zn_name *names;
     const char *self_name;
-    uint32_t n;         /* slots of peers; the length of a row of deliveries */
-    uint32_t members_n; /* replicas of the peers file */
+    uint32_t n;         /* the number of peer slots, and so the length of a row of deliveries */
+    uint32_t members_n; /* the number of replicas in the peers file */
     /* While a connected peer has the previous file, a majority is at least intersecting_n replicas.
      * See reconfigure.c. */
     uint64_t last_names_hash;
     uint32_t intersecting_n;
     int self, via_only;
     uint64_t incarnation;
-    uint64_t hello_number; /* of our last HELLO */
+    uint64_t hello_number; /* the number of the last HELLO that we sent */
     struct zn_rand rand;
     struct zn_hash quota_hash;
 
     uint64_t opened_us, now_us;
     enum zn_phase phase;
     struct zn_heap heap;
-    struct zn_actions *out; /* of this step */
-    const char *address;    /* of its event */
+    struct zn_actions *out; /* the actions of the current step */
+    const char *address;    /* zn_event.address of the current step */
     size_t out_max;
 
     struct zn_peer peers[ZN_REPLICAS_MAX];
-    zn_connection link_connections[ZN_REPLICAS_MAX]; /* 0 unless HELLO_SENT or OPEN */
-    struct zn_set queued;                            /* the queue may hold deliveries */
-    struct zn_set submitted;                         /* client only: coordinators that were used */
-    uint64_t stragglers_until_us;        /* client only: they may pass on its messages until then */
-    struct zn_set watched;               /* pinged often, even if the mesh is large */
-    struct zn_set silent;                /* found silent, and not yet reported to others */
-    struct zn_rate_limit silent_reports; /* limits those reports */
+    /* The connection of each link; 0 unless the link is in the state HELLO_SENT or OPEN. */
+    zn_connection link_connections[ZN_REPLICAS_MAX];
+    struct zn_set queued;    /* peers whose queues may contain deliveries */
+    struct zn_set submitted; /* client only: coordinators that were used */
+    /* Client only: until when coordinators may still forward this client's messages. */
+    uint64_t stragglers_until_us;
+    /* Peers that are pinged often, even if the mesh is large. */
+    struct zn_set watched;
+    /* Peers found to be silent, and not yet reported to the other replicas. */
+    struct zn_set silent;
+    struct zn_rate_limit silent_reports; /* limits the rate of reports about silent peers */
 
     struct zn_call_table calls;
     struct zn_dedup dedup;
     struct zn_origins origins;
     struct zn_drain drain;
-    struct zn_trace trace; /* of a replica */
+    struct zn_trace trace; /* used only by replicas */
 
     struct zn_counts counts;
     struct zn_last_notification unknown_notified;
-    struct zn_rate_limit failed_notified;                  /* deliveries that were not acked */
-    uint64_t failed_suppressed;                            /* since the last notification of them */
-    struct zmqnet_connection connections[ZN_REPLICAS_MAX]; /* our row, in name order */
-    struct zn_reachability heard[ZN_REPLICAS_MAX]; /* not in `peers`, which is on the hot path */
+    /* Limits notifications about deliveries that were not acked. */
+    struct zn_rate_limit failed_notified;
+    /* Failed deliveries that were suppressed since the last DELIVERY_FAILED notification. */
+    uint64_t failed_suppressed;
+    /* The states of our own links, ordered by the peers' names. */
+    struct zmqnet_connection connections[ZN_REPLICAS_MAX];
+    /* The link states that each peer has reported. Kept out of `peers`, which is on the hot
+     * path. */
+    struct zn_reachability heard[ZN_REPLICAS_MAX];
     struct zn_status_buffer view;
 };
 
-/* In the tag of a peer's timer; a call's timer has the slot. */
+/* Bits in the tag of a timer that mark a peer's timer and the drain's timer. The tag of a call's
+ * timer is the call's slot. */
 #define ZN_TAG_PEER 0x80000000u
 #define ZN_TAG_DRAIN 0x40000000u
 
 static inline bool zn_is_client(const struct zn_mesh *m) { return m->self < 0; }
 
-/* Is the replica in the peers file? Else the slot is free, or has an unlisted member
- * (reconfigure.c). */
+/* Returns whether the peers file lists the replica in this slot. If not, the slot is free or holds
+ * an unlisted member (see reconfigure.c). */
 static inline bool zn_is_member(const struct zn_mesh *m, int peer)
 {
     return m->peers[peer].name && !zn_set_has(&m->peer_file->unlisted, peer);
 }
 
-/* Connected only because a replicated log has it as a member (reconfigure.c). */
+/* Returns whether the peer is missing from the peers file, and is connected only because it is a
+ * member of a replicated log (see reconfigure.c). */
 static inline bool zn_is_unlisted(const struct zn_mesh *m, int peer)
 {
     return zn_set_has(&m->peer_file->unlisted, peer);
@@ -145,7 +157,7 @@ static inline bool zn_call_is_own(const struct zn_mesh *m, const struct zn_call 
     return c->id.origin == m->incarnation;
 }
 
-/* Does the call have a delivery at this member of its peers file? */
+/* Returns whether the call has a delivery to `peer`, which is a member of the call's peers file. */
 static inline bool zn_call_has_member(const struct zn_mesh *m, const struct zn_call *c, int peer)
 {
     if (zn_is_client(m))

@@ -6,9 +6,10 @@
 #include "mesh/core/call_table.h"
 #include "mesh/core/mesh.h"
 
-/* A message without a kind on the connection that we dialled. */
+/* Handles a message without a kind, which only the legacy program sends, on a connection that we
+ * dialled. */
 void zn_legacy_answer(struct zn_mesh *m, int peer, struct zn_msg *msg);
-/* May this be sent to the legacy program? If not, the delivery is settled. */
+/* Returns whether the call may be sent to the legacy program. If not, settles the delivery. */
 bool zn_legacy_accepts(struct zn_mesh *m, struct zn_call *c, int peer);
 
 #endif

@@ -9,66 +9,73 @@
 #include "base/scale.h"
 #include "base/units.h"
 
-/* A body from or to a client. */
+/* The longest body that a client may send or receive, whatever `message_max` is. */
 #define ZN_CLIENT_MESSAGE_MAX_MAX (64u << 20)
-/* A message without its bodies: numbers, two names, the connections of a replica, a text. */
+/* The longest encoding of a message without its bodies. It covers the numbers, two names, the link
+ * states of a replica, and a text. */
 #define ZN_MESSAGE_HEAD_MAX 1024
-/* Open calls, and receipts kept for retries. */
+/* The capacity of the call table, which holds open calls and the receipts kept for retries. */
 #define ZN_CALLS_MAX 8192
-/* Their bodies and replies; or twice the longest message, if that is more. */
+/* The total bytes of the bodies and replies in the call table. The limit is raised to twice the
+ * longest message if that is more. */
 #define ZN_CALL_BYTES_MAX (256u << 20)
-/* The dedup table: requests being served, and cached replies. */
+/* The entries and the bytes of the dedup table, which holds running requests and cached replies. */
 #define ZN_SERVED_MAX 16384
 #define ZN_SERVED_BYTES_MAX (64u << 20)
-/* Callers that the dedup table remembers. */
+/* The number of callers (origins) that the dedup table remembers. */
 #define ZN_ORIGINS_MAX 65536
-/* Steps kept for `zmqnet trace`: 2.5 MiB. */
+/* The number of steps kept for `zmqnet trace`. They take 2.5 MiB. */
 #define ZN_TRACE_MAX 65536
-/* Slots scanned, oldest first, for one to reuse. */
+/* The most table slots that one search examines, for example when it looks for an old slot to
+ * reuse. */
 #define ZN_SEARCH_MAX 64
-/* The send queue of a peer. It always admits the longest message. */
+/* The messages and bytes in the send queue of one peer. The queue always admits a message of the
+ * maximum length. */
 #define ZN_QUEUE_MESSAGES_MAX 2048
 #define ZN_QUEUE_BYTES_MAX (64u << 20)
-/* A call that needs a peer waits beyond these limits, unless the peer has answered nothing for so
- * long. */
+/* A call that needs a peer may wait even though the peer's send queue is full, unless the peer has
+ * answered nothing for this long. */
 #define ZN_STALLED_US ZN_SECOND
-/* The in-flight limit per peer. Near peers get a quarter. */
+/* The most requests that may be in flight to one peer. A peer with a short round trip is allowed a
+ * quarter of this number. */
 #define ZN_INFLIGHT_MESSAGES_MAX 6000
-/* Each ZN_FAR_US of round trip allows ZN_FAR_MESSAGES more in flight. */
+/* For each ZN_FAR_US of a peer's round-trip time, ZN_FAR_MESSAGES more requests may be in
+ * flight. */
 #define ZN_FAR_US (10 * ZN_MS)
 #define ZN_FAR_MESSAGES 1000
-/* Sent to one peer before the next one's turn. */
+/* The bytes that a flush sends to one peer before it serves the next peer. */
 #define ZN_FLUSH_BYTES_MAX (256u << 10)
 /* The ping interval. */
 #define ZN_PING_US (500 * ZN_MS)
-/* Of all replicas of an idle mesh together. */
+/* The total rate of pings of all replicas in an idle mesh. */
 #define ZN_IDLE_PINGS_PER_SECOND 200
 /* In a large mesh, each replica pings ZN_WATCHED peers every ZN_WATCH_US. */
 #define ZN_WATCHED 2
 #define ZN_WATCH_US ZN_SECOND
-/* From the first unanswered ping until a peer is suspect, and until it is down. */
+/* The time from the first unanswered ping until a peer is suspect, and until it is down. */
 #define ZN_SUSPECT_US (1 * ZN_SECOND)
 #define ZN_DOWN_US (2 * ZN_SECOND)
-/* For this long, a client tries a replica that has failed it only after all others. */
+/* After a coordinator has failed a client, the client prefers all other replicas for this long. */
 #define ZN_AVOID_US ZN_SECOND
-/* A reachability report expires this long after two more were due. */
+/* A peer's report of its link states expires after two idle ping intervals plus this time. */
 #define ZN_REACH_US (4 * ZN_SECOND)
 /* How long a replica waits for peers and clients to acknowledge its shutdown. */
 #define ZN_SHUTDOWN_ACK_US ZN_SECOND
 /* How long the dedup table remembers an idle caller. */
 #define ZN_ORIGIN_KEEP_US (330 * ZN_SECOND)
-/* Log lines per second about deliveries that were not acked. */
+/* The most log lines per second about deliveries that were not acked. */
 #define ZN_FAILED_NOTIFICATIONS 10
 /* A failed broadcast waits this long, plus a round trip, for replies in flight. */
 #define ZN_STRAGGLER_WAIT_US (20 * ZN_MS)
 /* The longest back-off between the attempts of a call. */
 #define ZN_RETRY_BACKOFF_MAX_US (ZN_SECOND)
-/* A call with a long body takes at most this multiple of its timeout. */
+/* The transfer of a long body extends a call's deadline, up to this multiple of its timeout. */
 #define ZN_TIMEOUTS_MAX 10
-/* The least that one of them is charged. */
+/* The fixed charge for each pending append or query of a client, in addition to its body. */
 #define ZN_RAFT_CLIENT_APPEND_BYTES (8u << 10)
-/* Unanswered queries of clients, each charged as an append. They may wait for an append, so they
- * get only half of what they share with appends: the limit above, and the table of calls. */
+/* The total bytes charged for the unanswered queries of clients. A query is charged like an append.
+ * Queries may wait for an append, so they must leave room for appends: they get only half of
+ * ZN_RAFT_CLIENT_BYTES_MAX, and half of the call table. */
 #define ZN_QUERY_BYTES_MAX (32u << 20)
 
 /* Sizes that shrink on a machine with little memory (base/scale.h). */

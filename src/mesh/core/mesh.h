@@ -3,8 +3,8 @@
  * The mesh as one pure state machine: an event and the time go in, actions come out.
  *
  * The mesh knows no socket, thread, clock or environment, and allocates only in zn_mesh_open() and
- * zn_mesh_update(). The driver (node/ over real connections, tests/sim/mesh/ on a virtual clock)
- * does, for each turn:
+ * zn_mesh_update(). The driver (mesh/loop/ over real connections, tests/sim/mesh/ on a virtual
+ * clock) does, for each turn:
  *
  *     now = the clock, before anything is read
  *     for each event:                zn_mesh_step(m, now, &event, out), carry out `out`
@@ -17,9 +17,9 @@
  * A connection accepts every message or is closed. Backpressure comes from the in-flight limit,
  * which bounds what can be buffered there.
  *
- * Connections. Two replicas share one connection, which either of them has dialled; mesh/core/link.c
- * decides which connection stays. Clients dial replicas. The mesh hears of an accepted connection
- * by its first message.
+ * Connections. Two replicas share one connection, which either of them has dialled;
+ * mesh/core/link.c decides which connection stays. Clients dial replicas. The mesh learns of an
+ * accepted connection when its first message arrives.
  */
 #ifndef ZN_MESH_CORE_MESH_H
 #define ZN_MESH_CORE_MESH_H
@@ -48,8 +48,9 @@ static inline uint32_t zn_conn_slot(zn_connection number)
     return number & ((1u << ZN_SLOT_BITS) - 1);
 }
 
-/* Where the answer to a message goes: a connection, and in the upper bits the envelope that the
- * answer needs. A connection is also the return address without an envelope. */
+/* Where the answer to a message goes. The low bits are a zn_connection, and the upper bits are the
+ * number of the envelope that the answer needs. A plain zn_connection is therefore a return address
+ * without an envelope. */
 typedef uint64_t zn_return_address;
 
 #define ZN_CONNECTION_BITS 40
@@ -62,63 +63,72 @@ static inline zn_connection zn_return_connection(zn_return_address to)
 
 enum zn_ask { ZN_ASK_ALL, ZN_ASK_ONE, ZN_ASK_STATUS };
 
-/* A call of this node's own user. */
+/* Describes a call that this node's own program makes. */
 struct zn_call_spec {
-    uint64_t tag; /* comes back in PROGRESS and DONE */
+    uint64_t tag; /* returned in the PROGRESS and DONE actions */
     enum zn_ask ask;
-    /* ASK_ONE: the replica; from a client -1: the coordinator. ASK_STATUS (clients): the
-     * replica. */
+    /* The replica to ask, for ASK_ONE and for a client's ASK_STATUS. In a client's ASK_ONE, -1
+     * means whichever replica is the coordinator. */
     int target;
-    /* borrowed; the mesh takes its own reference. ASK_STATUS: the id of a message as text, to be
-     * told the steps of this message; NULL: none. */
+    /* The body is borrowed; the mesh takes its own reference. For ASK_STATUS it is NULL, or the id
+     * of a message as text, which requests the trace steps of that message. */
     struct zn_blob *body;
     uint64_t timeout_us; /* 0: already expired */
-    uint32_t attempts;   /* > 0 */
+    uint32_t attempts;   /* must be at least 1 */
     int32_t quorum;
     uint32_t channel;
     bool idempotent;
-    bool has_fixed_deadline; /* the caller has set the timeout, so no long body extends it */
-    /* Its answer may wait for a later call, so it does not count towards the in-flight limit. */
+    /* The caller has set the timeout, so the transfer of a long body does not extend it. */
+    bool has_fixed_deadline;
+    /* The answer to a query may wait for a later call, so a query does not count towards the
+     * in-flight limit. */
     bool is_query;
-    /* Of a client's call for any replica: the one to prefer, plus 1; 0: none. */
+    /* For a client's call to any replica: the index of the preferred replica plus 1, or 0 for
+     * none. */
     uint32_t preferred;
-    /* Such a call stays with a replica that is slow, as long as that answers other calls. */
+    /* For a client's call to any replica: stay with a slow replica, as long as that replica answers
+     * other calls. */
     bool is_sticky;
-    /* For such a call; or NULL. Whether a final refusal promises that the handler has done nothing,
-     * as ZMQNET_CODE_TRY_ANOTHER does. */
+    /* For a client's call to any replica; may be NULL. Returns whether a final refusal guarantees
+     * that the handler did nothing, as ZMQNET_CODE_TRY_ANOTHER does. */
     bool (*is_declined)(const struct zmqnet_delivery *answer);
-    /* Such a call stands for so many calls of the user: it takes as many consecutive ids, and
-     * counts as these towards all limits. Each reply is a PROGRESS: interim ones, and the receipts
-     * of all replicas. 0: it is no batch. */
+    /* For a client's call to any replica: the number of the program's calls that are batched in
+     * this call, or 0 if it is not a batch. A batch takes batch_n consecutive ids, and counts as
+     * batch_n calls towards all limits. Each reply causes a PROGRESS action, both interim replies
+     * and the receipts of all replicas. */
     uint32_t batch_n;
-    bool progress;  /* PROGRESS actions wanted */
+    bool progress;  /* emit PROGRESS actions */
     bool follow_up; /* ASK_ALL: a second DONE with the final outcomes, if there are stragglers */
     enum zn_reload reload; /* ASK_STATUS: the replica reads its configuration again first */
 };
 
-/* Of a DELIVER for a message without an answer. */
+/* The token in a DELIVER action for a one-way message, which gets no answer. */
 #define ZN_TOKEN_NONE UINT64_MAX
 
 enum zn_event_type {
     ZN_EV_TICK = 1,
     ZN_EV_FLUSH,
-    ZN_EV_REACHED, /* peer, rtt_us of the TCP handshake, cause: a problem of the path, or NONE */
-    ZN_EV_MTU_OK,  /* peer: that problem has ended */
-    ZN_EV_DIALLED, /* peer, connection: after DIAL; dialling has ended */
+    /* Peer, rtt_us, cause: TCP has connected. rtt_us is the time of its handshake, and cause is a
+     * problem of the network path, or NONE. */
+    ZN_EV_REACHED,
+    ZN_EV_MTU_OK,        /* peer: the path no longer drops large packets */
+    ZN_EV_DIALLED,       /* peer, connection: a DIAL has succeeded */
     ZN_EV_DIAL_FAILED,   /* peer, cause: no address of the peer answered; the next round follows */
     ZN_EV_CLOSED,        /* connection: lost, or closed by the other side */
     ZN_EV_PROGRESS,      /* connection: a chunk of a long message was transferred */
     ZN_EV_BODY_PROGRESS, /* id, connection: a chunk of this call's body or reply was transferred */
     ZN_EV_MSG,           /* from, msg */
     ZN_EV_COUNT,         /* counter: bad input was dropped */
-    ZN_EV_BAD,           /* from, counter, code: a message could not be read; msg: only its body */
-    ZN_EV_CALL,          /* call */
-    ZN_EV_ANSWER,        /* token, code, body: the handler's */
-    ZN_EV_INTERIM,       /* token, body: for the client, while the handler goes on */
-    ZN_EV_REVOKED,       /* revoked: pass on nothing more for these keys */
-    ZN_EV_DRAIN,         /* announce the shutdown, accept nothing new, finish what is open */
-    ZN_EV_CLOSE,         /* settle all open calls now */
-    ZN_EV_BYE,           /* send BYE to the peers */
+    /* From, counter, code, msg: a message could not be decoded. Only the body of msg is set. */
+    ZN_EV_BAD,
+    ZN_EV_CALL,   /* call */
+    ZN_EV_ANSWER, /* token, code, body: the handler has answered */
+    /* Token, body: an interim reply for the client, while the handler continues. */
+    ZN_EV_INTERIM,
+    ZN_EV_REVOKED, /* revoked: stop forwarding the calls of these keys */
+    ZN_EV_DRAIN,   /* announce the shutdown, accept nothing new, finish what is open */
+    ZN_EV_CLOSE,   /* settle all open calls now */
+    ZN_EV_BYE,     /* send BYE to the peers */
 };
 
 struct zn_event {
@@ -129,7 +139,7 @@ struct zn_event {
     zn_connection connection;
     zn_return_address from;
     struct zn_msg *msg;            /* borrowed */
-    struct zn_principal principal; /* MSG: the sender, as far as a key proves its name */
+    struct zn_principal principal; /* MSG: the sender, as authenticated by its key */
     struct zmqnet_id id;
     const struct zn_call_spec *call;
     const struct zn_revoked *revoked; /* borrowed */
@@ -137,7 +147,7 @@ struct zn_event {
     int code;
     struct zn_blob *body; /* borrowed; the mesh takes its own reference */
     enum zn_counter counter;
-    /* DIAL_FAILED, COUNT: of the other side, for notifications; NULL: unknown. */
+    /* DIAL_FAILED, COUNT: the remote address, for notifications; NULL if it is unknown. */
     const char *address;
 };
 
@@ -148,17 +158,19 @@ enum zn_action_type {
     ZN_ACT_DIAL,     /* peer, at_once: connect repeatedly until DIALLED */
     ZN_ACT_UNDIAL,   /* peer: stop dialling */
     ZN_ACT_DROP,     /* connection: close, once all sent bytes are read; no CLOSED follows */
-    /* peer, connection: the replica is at the other side. peer -1: a client, whose ids have this
-     * origin. */
+    /* peer, connection: the remote side is authenticated as this replica. If peer is -1, the remote
+     * side is a client whose ids have the origin `origin`. */
     ZN_ACT_PROVE,
-    ZN_ACT_DELIVER,  /* peer, if its token is ZN_TOKEN_NONE; message, channel: run the handler */
+    /* Message, channel: run the handler. peer is set only if the token is ZN_TOKEN_NONE. */
+    ZN_ACT_DELIVER,
     ZN_ACT_PROGRESS, /* tag, progress */
     /* tag, peer (the coordinator), done: once for each accepted CALL, and again if done.follows. */
     ZN_ACT_DONE,
     /* to, reload: reload the configuration, then resubmit the query without `reload`. */
     ZN_ACT_RELOAD,
-    ZN_ACT_LONG_POLL, /* to, peer (-1: a client), long_poll: the driver serves it */
-    ZN_ACT_NOTIFY,    /* notification: for the log and the user */
+    /* To, peer (-1 for a client), long_poll: the driver must serve this long poll. */
+    ZN_ACT_LONG_POLL,
+    ZN_ACT_NOTIFY, /* notification: for the log and the user */
 };
 
 /* The subjects of notifications, with id and level; docs/reference/events.md explains them. */
@@ -185,12 +197,16 @@ enum zn_notification_id {
 
 struct zn_notification {
     enum zn_notification_id id;
-    int peer;            /* -1: none */
-    const char *name;    /* of the peer, which may be removed by now; "": none */
-    const char *address; /* of the event */
+    int peer; /* -1: none */
+    /* The peer's name, since the peer may have been removed by now; "": no peer. */
+    const char *name;
+    const char *address; /* zn_event.address of the event that caused the notification */
     enum zmqnet_cause cause;
-    enum zmqnet_state state; /* the new one, which the user hears of; 0: none */
-    bool expected;           /* no warning: an ordinary start or shutdown, or a certain outcome */
+    /* The peer's new state, which is reported to the program; 0: no change to report. */
+    enum zmqnet_state state;
+    /* Do not log a warning, because this is an ordinary start or shutdown, or the outcome is
+     * certain. */
+    bool expected;
     enum zn_counter counter; /* BAD_INPUT: the counter */
     /* BAD_INPUT: occurrences since the last notification. DELIVERY_FAILED: suppressed
      * notifications. PEER_UP: deliveries that failed while the peer was away. */
@@ -199,11 +215,12 @@ struct zn_notification {
     enum zmqnet_outcome outcome;
 };
 
-/* Only the members named at the type are set. */
+/* An action for the driver. Only the members that enum zn_action_type lists for its type are
+ * set. */
 struct zn_action {
     enum zn_action_type type;
-    bool at_once; /* DIAL: begin a new round now, unless one has begun a moment ago */
-    bool same;    /* SEND: the message of the action before, to another peer; msg is not set */
+    bool at_once; /* DIAL: start a new round now, unless a round started a moment ago */
+    bool same;    /* SEND: send the previous action's message to another peer; msg is not set */
     int peer;
     union {
         zn_return_address to;
@@ -220,17 +237,17 @@ struct zn_action {
         struct {
             struct zmqnet_id id;
             const struct zmqnet_delivery *delivery;
-            struct zmqnet_delivery of_batch; /* where that points, for a batch */
+            struct zmqnet_delivery of_batch; /* for a batch, `delivery` points here */
         } progress;
         struct {
-            /* Without elapsed_us. If deliveries_n exceeds `of`, skip the deliveries that have no
-             * name. */
+            /* The receipt; its elapsed_us is not set. If deliveries_n exceeds `of`, skip the
+             * deliveries that have no name. */
             zmqnet_receipt done;
             const zmqnet_status *status_view; /* ASK_STATUS with status 0 */
             const struct zn_blob *text; /* ASK_STATUS: why the replica refused; NULL: unknown */
         };
         struct {
-            struct zmqnet_id id; /* of the query */
+            struct zmqnet_id id; /* the id of the status query */
             bool force;
         } reload;
         struct {
@@ -255,45 +272,51 @@ struct zn_mesh_config {
     const zmqnet_peers *peers; /* the mesh takes a reference */
     int self;                  /* index of this replica; -1: a client */
     int via;                   /* client: the only coordinator, -1: any */
-    uint64_t incarnation;      /* and origin; not 0, random, new each time */
-    uint64_t seed;             /* of jitter */
-    /* One number for each index, from the kernel: no peer can guess the secret of another peer. The
-     * first one of a client is the secret of its ids, and `incarnation` is zn_id_proved() of it. */
+    /* Also the origin of this node's ids; random, never 0, and new at each start. */
+    uint64_t incarnation;
+    uint64_t seed; /* seeds the random jitter */
+    /* One random number from the kernel for each peer index, so that no peer can guess the secret
+     * used with another peer. In a client, secrets[0] is the secret of its ids, and `incarnation`
+     * is zn_id_proved(secrets[0]). */
     uint64_t secrets[ZN_REPLICAS_MAX];
-    size_t message_max; /* bytes */
-    uint32_t calls_max; /* 0: the maximum of limits.h, for each of these */
+    size_t message_max; /* the longest body, in bytes */
+    uint32_t calls_max; /* for this limit and those below, 0 selects the maximum in limits.h */
     uint32_t served_max;
     uint32_t origins_max;
     uint32_t queue_messages_max;
     uint32_t inflight_messages_max;
     size_t call_bytes_max, served_bytes_max, queue_bytes_max;
-    struct zn_scale scale; /* of the defaults of these three, and of the limit on queries */
+    /* Scales the defaults of the three byte limits above, and the limit on queries. */
+    struct zn_scale scale;
 };
 
-/* Returns 0, ZMQNET_ENOMEM. All memory of the mesh is allocated here. A replica DIALs its peers in
- * the first step. */
+/* Creates a mesh, and allocates all of its memory. Returns 0 or ZMQNET_ENOMEM. A replica emits a
+ * DIAL for each peer in its first step. */
 int zn_mesh_open(const struct zn_mesh_config *config, uint64_t now_us, struct zn_mesh **out);
-/* Before the first step: gives all limits in bytes their defaults for this scale. */
+/* Resets all byte limits to their defaults for this scale. Must be called before the first step. */
 void zn_mesh_set_scale(struct zn_mesh *m, struct zn_scale scale);
-/* Frees everything; *m may be NULL. Open calls are forgotten: CLOSE first. */
+/* Frees the mesh; *m may be NULL. Open calls are dropped without a result, so send ZN_EV_CLOSE
+ * first. */
 void zn_mesh_close(struct zn_mesh **m);
 
-/* Why another peers file is refused; zn_update.name names the replica. */
+/* The result of zn_mesh_update(): TAKEN, or why the new peers file is refused. zn_update.name is
+ * the replica concerned. */
 enum zn_update_fault {
     ZN_UPDATE_TAKEN,
     ZN_UPDATE_NOT_SELF, /* this replica, or the only coordinator of a client, is not in the file */
     ZN_UPDATE_OTHER_FILE, /* a connected peer has neither the current file nor the new one */
-    ZN_UPDATE_FULL,       /* no slot is left for that replica */
+    ZN_UPDATE_FULL,       /* no slot is left for a new replica */
     ZN_UPDATE_NO_MEMORY,
 };
 
 struct zn_update {
-    const zmqnet_peers *file;     /* as read */
-    const zmqnet_peers *unlisted; /* other replicas whose connections are kept; NULL: none */
-    bool force;                   /* allow OTHER_FILE */
-    const char *name;             /* set with a fault */
-    /* Set if taken, valid until the next update: the file with the indices that events and actions
-     * have from now on. */
+    const zmqnet_peers *file; /* the new peers file, as it was read */
+    /* Replicas outside the file whose connections are kept; NULL: none. */
+    const zmqnet_peers *unlisted;
+    bool force;       /* accept the file in spite of ZN_UPDATE_OTHER_FILE */
+    const char *name; /* output: the replica that caused a refusal */
+    /* Output, if the file is accepted: a copy of the file with the indices that events and actions
+     * use from now on. It is valid until the next update. */
     const zmqnet_peers *placed;
 };
 
@@ -302,7 +325,8 @@ struct zn_update {
 enum zn_update_fault zn_mesh_update(struct zn_mesh *m, uint64_t now_us, struct zn_update *u,
                                     struct zn_actions *out);
 
-/* `out` is emptied first. Returns 0, or 1 from FLUSH: there is more, call FLUSH again. */
+/* Processes one event, and replaces the contents of `out` with the resulting actions. Returns 0, or
+ * 1 if a FLUSH has more to send and must be repeated. */
 int zn_mesh_step(struct zn_mesh *m, uint64_t now_us, const struct zn_event *in,
                  struct zn_actions *out);
 
@@ -310,30 +334,32 @@ int zn_mesh_step(struct zn_mesh *m, uint64_t now_us, const struct zn_event *in,
 bool zn_mesh_is_up(const struct zn_mesh *m, int peer);
 uint64_t zn_mesh_peer_incarnation(const struct zn_mesh *m, int peer);
 zn_connection zn_mesh_peer_connection(const struct zn_mesh *m, int peer);
-/* Is the peer connected, and has it the same peers file? */
+/* Returns whether the peer is connected and has the same peers file as this node. */
 bool zn_mesh_agrees(const struct zn_mesh *m, int peer);
-/* Returns true if the peer is connected, but has not named its peers file since our last reload.
+/* Returns true if the peer is connected, but has not reported its peers file since our last reload.
  * Until it does, which takes a round trip, zn_mesh_agrees() returns false. */
 bool zn_mesh_awaits_config(const struct zn_mesh *m, int peer);
 /* Returns the connection for a one-way message (a REQUEST without a seq), which the driver sends
  * itself, and counts the message. Returns 0 if there is no connection: the message is lost. */
 zn_connection zn_mesh_post_to(struct zn_mesh *m, int peer);
-/* The same connection, without counting a message. */
+/* Returns the connection that zn_mesh_post_to() would return, without counting a message. */
 zn_connection zn_mesh_post_connection(const struct zn_mesh *m, int peer);
-/* The driver sends this peer a long poll: the failure detector has to be quick until then. */
+/* Tells the mesh that the driver has sent this peer a long poll. Until `until_us`, the failure
+ * detector treats an answer as due, so that it detects a failure quickly. */
 void zn_mesh_await_answer(struct zn_mesh *m, int peer, uint64_t until_us);
-/* Why it is of no use for this client to wait: all its replicas are down, and one rejects its key
- * or mesh. Otherwise, and at a replica, ZMQNET_CAUSE_NONE. */
+/* If all replicas are down for this client, and one of them rejects its key or mesh name, waiting
+ * is useless: returns the cause of that rejection. Otherwise, and always in a replica, returns
+ * ZMQNET_CAUSE_NONE. */
 enum zmqnet_cause zn_mesh_rejection(const struct zn_mesh *m);
 /* Counts an undeliverable answer: its connection or envelope is gone. */
 void zn_mesh_answer_lost(struct zn_mesh *m);
-/* The round trip to a peer, smoothed; 0: unknown. */
+/* Returns the smoothed round-trip time to a peer, or 0 if it is unknown. */
 uint32_t zn_mesh_rtt_us(const struct zn_mesh *m, int peer);
-/* When to TICK without another event; UINT64_MAX: never. */
+/* Returns when the next TICK is due if no other event arrives, or UINT64_MAX for never. */
 uint64_t zn_mesh_next_us(const struct zn_mesh *m);
-/* The highest that a call of our own has taken. */
+/* Returns the highest seq that this node has assigned to one of its own calls. */
 uint64_t zn_mesh_last_seq(const struct zn_mesh *m);
-/* No step emits more actions than this. */
+/* Returns the most actions that one step can emit. */
 size_t zn_mesh_actions_max(const struct zn_mesh *m);
 
 /* The time between pings to an idle peer. All pings of a mesh share a fixed rate, so that a large
@@ -346,19 +372,23 @@ static inline uint64_t zn_idle_us(size_t replicas_n)
 
 const char *zn_counter_name(enum zn_counter counter);
 
-/* The quota bucket (base/quota.h) of a message whose handler is running. */
+/* Returns the quota bucket (base/quota.h) of the message whose handler is running with `token`. */
 uint32_t zn_mesh_share(struct zn_mesh *m, uint64_t token);
-/* Its client; all zero if it is a replica's own. */
+/* Returns the client that sent the message being handled with `token`. The result is all zero if a
+ * replica's own program sent the message. */
 struct zn_caller zn_mesh_client(struct zn_mesh *m, uint64_t token);
 uint32_t zn_mesh_owner_bucket(const struct zn_mesh *m, uint64_t owner);
-/* How much longer its sender waits; UINT64_MAX for a call of our own user. */
+/* Returns how much longer the sender of the message with `token` will wait, or UINT64_MAX for a
+ * call of this node's own program. */
 uint64_t zn_mesh_budget_us(struct zn_mesh *m, uint64_t token);
-/* Whether that message has come straight from a client with the right to operate. */
+/* Returns whether the message with `token` came directly from a client with the right to
+ * operate. */
 bool zn_mesh_may_operate(struct zn_mesh *m, uint64_t token);
-/* Charges that message to its owner's quota of queries, until its call is complete. Returns false
- * if that is used up. Only the coordinator of a client charges. */
+/* Charges the message with `token` to its owner's query quota, until the call is complete. Returns
+ * false if the quota is exhausted. Only the client's coordinator charges the quota. */
 bool zn_mesh_admit_query(struct zn_mesh *m, uint64_t token);
-/* Has this call sent a request on the connection of a link, and no answer yet? */
+/* Returns whether the call `id` has sent a request on the connection `link`, and still waits for
+ * the answer. */
 bool zn_mesh_waits(struct zn_mesh *m, struct zmqnet_id id, zn_connection link);
 /* The number of incomplete calls and served requests. While draining, this includes unsent
  * requests, and peers and clients that have not confirmed our shutdown. The drain is over at 0. */
@@ -366,7 +396,7 @@ size_t zn_mesh_open_count(const struct zn_mesh *m);
 /* Frees the replies and receipts that no retry can ask for any more. The actions of the last step
  * must have been executed. */
 void zn_mesh_shrink(struct zn_mesh *m, uint64_t now_us);
-/* A status report, valid until the next step. */
+/* Returns a status report, which is valid until the next step. */
 const zmqnet_status *zn_mesh_status(struct zn_mesh *m, uint64_t now_us);
 
 #endif

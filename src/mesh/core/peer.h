@@ -13,45 +13,51 @@ struct zn_peer_counts {
     uint64_t sent, retries, late, outcomes[ZMQNET_OUTCOME_NEVER_SENT + 1];
 };
 
-/* The index of a peer is its slot, which stays the same while the replica is a member, and until no
- * call has an open delivery there. */
+/* The state of one peer. Its index is its slot, which does not change while the replica is a
+ * member, or while any call has an open delivery to it. */
 struct zn_peer {
     const char *name; /* NULL: no member has this slot */
     enum zmqnet_state state;
-    enum zmqnet_cause cause; /* of the last state change */
+    enum zmqnet_cause cause; /* the cause of the last state change */
     enum zmqnet_cause path;  /* a problem of the network path, even if the peer is up; or NONE */
     uint64_t since_us;
-    uint64_t joined_us;   /* since when the replica has this slot */
-    uint64_t incarnation; /* of its last connection; 0: never connected */
-    bool claims_client;   /* the incarnation may be a client's origin, which stays the client's */
-    uint64_t own_mask;    /* for the origin of the peer's own requests in the dedup table */
-    bool left;            /* the incarnation has sent BYE */
+    uint64_t joined_us;   /* when the replica was assigned this slot */
+    uint64_t incarnation; /* the peer's incarnation on its last connection; 0: never connected */
+    /* The peer's incarnation may equal a client's origin, which then remains the client's. */
+    bool claims_client;
+    /* XORed with the origin under which the dedup table stores the peer's own requests. */
+    uint64_t own_mask;
+    bool left;                             /* the incarnation has sent BYE */
     uint64_t avoid_until_us;               /* client only: prefer other coordinators until then */
     struct zn_route routes[ZN_ASK_STATUS]; /* client only; by enum zn_ask */
-    uint64_t peers_hash; /* of its peers file; 0: not reported since ours changed */
-    uint32_t abilities;  /* from its last HELLO */
-    uint64_t names_hash; /* of the names there; 0: unknown */
+    /* The hash of the peer's peers file; 0: not reported since our file changed. */
+    uint64_t peers_hash;
+    uint32_t abilities;  /* the ZN_ABILITY_... bits of the peer's last HELLO */
+    uint64_t names_hash; /* the hash of the names in the peer's peers file; 0: unknown */
     bool without_key;    /* the last message had no key, during a migration to keys */
-    struct zn_last_notification notified; /* of its HELLOs */
+    struct zn_last_notification notified; /* the last notification about the peer's HELLOs */
     uint64_t failed;                      /* failed deliveries since the peer was last up */
 
     struct zn_link link;
     struct zn_failure_detector detector;
-    struct zn_timer timer;      /* of the detector */
-    uint64_t ping_seq, ping_us; /* of the last ping */
+    struct zn_timer timer;      /* the timer of the failure detector */
+    uint64_t ping_seq, ping_us; /* the seq and the time of the last ping */
     uint64_t suspected_us;      /* when another replica last reported this peer as silent */
-    uint32_t rtt_us;            /* of TCP's handshake, then of pings, smoothed; 0: unknown */
+    /* The smoothed round-trip time, first from the TCP handshake and then from pings; 0:
+     * unknown. */
+    uint32_t rtt_us;
 
-    struct zn_sending *sendings; /* by the slot of the call */
-    /* The deliveries that are open: first those in flight, then those in the queue. */
+    struct zn_sending *sendings; /* indexed by the slot of the call */
+    /* The open deliveries to this peer. Deliveries in flight come first, then queued deliveries. */
     struct zn_list deliveries;
     uint32_t inflight_n;
-    uint32_t queries_n;       /* of those in flight */
-    uint64_t answered_us;     /* when it last answered a delivery */
-    uint64_t polled_until_us; /* it may have a long poll of ours */
+    uint32_t queries_n;       /* how many of the deliveries in flight are queries */
+    uint64_t answered_us;     /* when the peer last answered a delivery */
+    uint64_t polled_until_us; /* until when the peer may be holding one of our long polls */
     struct {
-        uint32_t head, n; /* ZN_NONE: the queue is empty */
-        size_t bytes;     /* of the bodies */
+        /* The first queued slot (ZN_NONE if the queue is empty), and the queue's length. */
+        uint32_t head, n;
+        size_t bytes; /* the total length of the queued bodies */
     } queue;
     struct zn_peer_counts counts;
 };
@@ -84,7 +90,8 @@ void zn_peer_set_state(struct zn_mesh *m, int peer, enum zmqnet_state to, enum z
 /* Changes the state, and updates the deliveries to the peer. */
 void zn_peer_change(struct zn_mesh *m, int peer, enum zmqnet_state to, enum zmqnet_cause cause);
 void zn_peer_up(struct zn_mesh *m, int peer, uint64_t incarnation, bool closing);
-/* The path to the peer does not lose large packets, or no longer. */
+/* Records that the path to the peer carries large packets: it is not, or is no longer, an MTU black
+ * hole. */
 void zn_peer_mtu_ok(struct zn_mesh *m, int peer);
 
 #endif

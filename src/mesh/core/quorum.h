@@ -8,24 +8,27 @@
 
 /* Advances or completes the calls that have changed in this step. */
 void zn_quorum_decide(struct zn_mesh *m);
-/* The coordinator of a client's call refused the message, because the peers files of the replicas
- * differ. Returns false if there is no other coordinator to ask. */
+/* Moves a client's call to another coordinator, after the current coordinator refused it because
+ * the replicas' peers files differ. Returns false if there is no other coordinator to ask. */
 bool zn_quorum_redirect(struct zn_mesh *m, struct zn_call *c);
-/* A client's request for any replica goes to another coordinator: the current one has answered with
- * this code, or not in time (0). Returns false if the call may not leave, or there is no other
- * coordinator. */
+/* Moves a client's request for any replica to another coordinator. `code` is the answer of the
+ * current coordinator, or 0 if it did not answer in time. Returns false if the call may not move,
+ * or there is no other coordinator. */
 bool zn_quorum_try_another(struct zn_mesh *m, struct zn_call *c, int code);
-/* Is a replica still connecting? Just after a client starts, the one that refused may be the only
- * one up so far. */
+/* Returns whether another replica is still connecting. Just after a client starts, the replica that
+ * refused the call may be the only one that is up so far. */
 bool zn_quorum_may_find_another(struct zn_mesh *m, const struct zn_call *c);
-/* A replica that was sent a client's call, and has not said that it did nothing; -1: none. */
+/* Returns a replica that was sent the client's call and has not answered that it did nothing, or -1
+ * if there is none. */
 int zn_quorum_find_holder(struct zn_mesh *m, const struct zn_call *c);
-/* Of a call with `is_declined`: it has had no effect, at however many replicas it has been. */
+/* For a call with spec.is_declined: returns whether the call had no effect at any of the replicas
+ * that it was sent to. */
 bool zn_quorum_is_declined(struct zn_mesh *m, const struct zn_call *c);
-/* The one completion of every call. `receipt`: the coordinator's answer to a client, or NULL. */
+/* Completes a call; every call completes through this function. `receipt` is the coordinator's
+ * answer to a client, or NULL. */
 void zn_quorum_complete(struct zn_mesh *m, struct zn_call *c, int status,
                         const struct zn_msg *receipt);
-/* The deliveries that the receipt shows. */
+/* Returns the deliveries that the call's receipt lists, and their number in *deliveries_n. */
 struct zmqnet_delivery *zn_quorum_receipt(struct zn_mesh *m, const struct zn_call *c,
                                           size_t *deliveries_n);
 

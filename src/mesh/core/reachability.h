@@ -8,7 +8,7 @@
 
 /* The link states that a peer has reported, by slot. */
 struct zn_reachability {
-    uint64_t at_us; /* 0: nothing */
+    uint64_t at_us; /* when the report arrived; 0: no report */
     struct zmqnet_connection connections[ZN_REPLICAS_MAX];
 };
 
@@ -16,7 +16,8 @@ struct zn_reachability {
 void zn_reachability_attach(struct zn_mesh *m, struct zn_msg *msg);
 /* Records the link states that a peer reports. */
 void zn_reachability_record(struct zn_mesh *m, int peer, const struct zn_msg *msg);
-/* Writes the rows of the peers into m->view.heard. Returns how many. */
+/* Copies the link states that each peer has reported into m->view.heard. Returns the number of
+ * reports. */
 size_t zn_reachability_view(struct zn_mesh *m, uint64_t now_us);
 
 #endif

@@ -9,18 +9,19 @@
 /* An interned replica name. It lives while a peer or a call refers to it. */
 struct zn_name {
     char text[ZN_NAME_MAX + 1]; /* first, so that the text's address is the struct's */
-    bool used;                  /* the mark of mark and sweep */
+    bool used;                  /* set in the mark phase of the mark-and-sweep collection */
     struct zn_name *next;
 };
 
-/* Returns the interned copy of a name; NULL: out of memory. */
+/* Returns the interned copy of a name, or NULL if out of memory. */
 const char *zn_reconfigure_intern_name(struct zn_mesh *m, const char *text);
-/* Allocates the missing zn_peer.sendings of the first n peers; false: out of memory. */
+/* Allocates zn_peer.sendings for each of the first n peers that lacks it. Returns false if out of
+ * memory. */
 bool zn_reconfigure_alloc_sendings(struct zn_mesh *m, uint32_t n);
 void zn_reconfigure_close(struct zn_mesh *m);
 /* Dials the peers that this node wants connections with. */
 void zn_reconfigure_dial(struct zn_mesh *m);
-/* zn_mesh_update(), inside a step. */
+/* Does the work of zn_mesh_update(). Must be called inside a step. */
 enum zn_update_fault zn_reconfigure_apply(struct zn_mesh *m, struct zn_update *u);
 
 #endif

@@ -5,7 +5,7 @@
 
 #include "mesh/core/mesh.h"
 
-/* A REPLY on the connection of the link. */
+/* Handles a REPLY that arrived on the peer's link. */
 void zn_recv_reply(struct zn_mesh *m, int peer, struct zn_msg *msg);
 
 #endif

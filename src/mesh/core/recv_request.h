@@ -14,9 +14,11 @@ void zn_recv_request_ping(struct zn_mesh *m, int peer, zn_return_address from,
 void zn_recv_request_answer(struct zn_mesh *m, uint64_t token, int code, struct zn_blob *reply);
 void zn_recv_request_refuse(struct zn_mesh *m, zn_return_address from, const struct zn_msg *msg,
                             int code);
-/* Sent once and not stored, as a 1xx response of HTTP; and only to a client of this replica. */
+/* Sends an interim reply, like a 1xx response of HTTP. It is sent once, is not stored, and goes
+ * only to a client that is connected to this replica. */
 void zn_recv_request_interim(struct zn_mesh *m, uint64_t token, struct zn_blob *reply);
-/* `peer` is -1 for a client. The mesh keeps nothing of the message. */
+/* Authorizes a LONG_POLL and passes it to the driver. `peer` is -1 for a client. The mesh keeps no
+ * state for the message. */
 void zn_recv_request_long_poll(struct zn_mesh *m, int peer, zn_return_address from,
                                const struct zn_msg *msg, const struct zn_principal *who);
 

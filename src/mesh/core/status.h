@@ -14,7 +14,8 @@ struct zn_status_buffer {
     struct zmqnet_peer_status peers[ZN_REPLICAS_MAX];
     struct zmqnet_counter counters[ZN_COUNTERS_N];
     struct zmqnet_heard heard[ZN_REPLICAS_MAX];
-    struct zmqnet_connection connections[ZN_REPLICAS_MAX][ZN_REPLICAS_MAX]; /* of `heard` */
+    /* The link states that `heard` points to. */
+    struct zmqnet_connection connections[ZN_REPLICAS_MAX][ZN_REPLICAS_MAX];
     struct zmqnet_step steps[ZN_STEPS_MAX];
 };
 

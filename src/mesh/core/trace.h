@@ -18,7 +18,7 @@ struct zn_step {
 
 /* The last steps of all messages, in a ring. */
 struct zn_trace {
-    struct zn_step *at; /* ZN_TRACE_MAX */
+    struct zn_step *at; /* ZN_TRACE_MAX elements */
     uint64_t n;         /* steps ever added */
 };
 static_assert((ZN_TRACE_MAX & (ZN_TRACE_MAX - 1)) == 0, "a power of two, for a cheap modulo");

@@ -21,7 +21,7 @@
 struct zn_tries {
     uint32_t unrefused_n; /* tries that were sent, and that no replica has refused yet */
     bool is_in_doubt;     /* a try may have been applied, and no refusal can change that */
-    bool was_full;        /* the call was refused for lack of room */
+    bool was_full;        /* the call was refused because a replica was full */
 };
 
 static inline void zn_tries_sent(struct zn_tries *tries) { tries->unrefused_n++; }
@@ -33,7 +33,7 @@ static inline void zn_tries_refused(struct zn_tries *tries, uint64_t n)
     tries->unrefused_n -= n < tries->unrefused_n ? (uint32_t)n : tries->unrefused_n;
 }
 
-/* A try has ended with this status, which is not a result of the call. */
+/* Records that a try has failed with `status`, without producing a result for the call. */
 static inline void zn_tries_failed(struct zn_tries *tries, int status)
 {
     zn_tries_refused(tries, 1);
@@ -45,13 +45,14 @@ static inline bool zn_tries_may_be_applied(const struct zn_tries *tries)
     return tries->is_in_doubt || tries->unrefused_n > 0;
 }
 
-/* The status of a call that fails. `cause` is the status that means "never applied". */
+/* Returns the status for a call that fails: ZMQNET_EUNKNOWN if it may have been applied, and
+ * otherwise `cause`. */
 static inline int zn_tries_failure(const struct zn_tries *tries, int cause)
 {
     return zn_tries_may_be_applied(tries) ? ZMQNET_EUNKNOWN : cause;
 }
 
-/* The cause for a call that no replica has taken in time. */
+/* Returns the error for a call that no replica accepted before its timeout. */
 static inline int zn_tries_timeout_cause(const struct zn_tries *tries)
 {
     return tries->was_full ? ZMQNET_EFULL : ZMQNET_ENOLEADER;

@@ -12,16 +12,17 @@
 
 /* One side of one connection. */
 struct zn_curve {
-    const struct zn_key_pair *own; /* for the handshake only, during which it may change */
-    /* dialer: the expected key; listener: the own key that HELLO was sealed for, and from INITIATE
-     * on the proved key. */
+    /* Our key pair; used only for the handshake, during which it may be replaced. */
+    const struct zn_key_pair *own;
+    /* In a dialer: the listener's expected public key. In a listener: at first our own public key,
+     * for which HELLO was sealed, and from INITIATE on the dialer's authenticated key. */
     uint8_t their_key[ZN_KEY_BYTES];
-    /* dialer: the short-term key; listener: the cookie's key; from INITIATE on: the key of the
-     * session. */
+    /* Until INITIATE: the short-term secret key in a dialer, and the cookie key in a listener. From
+     * INITIATE on: the session key. */
     uint8_t secret_key[ZN_KEY_BYTES];
-    struct zn_cipher aes; /* of the messages, if both sides have it */
-    uint64_t sent, heard; /* the last nonce counters */
-    uint32_t commands;    /* how many the other side has sent */
+    struct zn_cipher aes; /* encrypts the messages if both sides support AES */
+    uint64_t sent, heard; /* the last nonce counters sent and received */
+    uint32_t commands;    /* how many commands the other side has sent */
 };
 
 /* Needs a zn_curve in zn_zmtp.keys. A listener accepts any dialer that knows the listener's key.
@@ -29,7 +30,7 @@ struct zn_curve {
  * ZN_ZMTP_OPEN, before the last part of the handshake is sent. */
 extern const struct zn_mechanism zn_mechanism_curve;
 
-/* `their_key`: NULL for a listener. */
+/* Prepares the handshake. `their_key` is the key that a dialer expects, and NULL for a listener. */
 void zn_curve_begin(struct zn_curve *c, const struct zn_key_pair *own, const uint8_t *their_key);
 /* Wipes all secrets of the connection, and frees the cipher. */
 void zn_curve_end(struct zn_curve *c);

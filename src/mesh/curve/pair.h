@@ -16,8 +16,8 @@ struct zn_key_pair {
     uint8_t public_key[ZN_KEY_BYTES], secret_key[ZN_KEY_BYTES];
 };
 
-/* Allocates a pair in memory that is excluded from core dumps and swap, and wiped when freed. NULL:
- * out of memory. */
+/* Allocates a pair in memory that is excluded from core dumps and swap, and wiped when freed.
+ * Returns NULL if out of memory. */
 struct zn_key_pair *zn_key_pair_new(void);
 void zn_key_pair_free(struct zn_key_pair **keys);
 /* What crypto_box_keypair() does, with the entropy of os/entropy.h. */
@@ -25,10 +25,10 @@ void zn_key_pair_generate(uint8_t public_key[ZN_KEY_BYTES], uint8_t secret_key[Z
 /* Zeroes memory in a way that the compiler cannot optimize away. */
 void zn_secret_wipe(void *secret, size_t bytes);
 
-/* Returns 0 or ZMQNET_ESECURITY, and says more in *diag. */
+/* Reads a key pair from a file. Returns 0, or ZMQNET_ESECURITY with the details in *diag. */
 int zn_key_file_read(const char *path, struct zn_key_pair *keys, struct zmqnet_diag *diag);
-/* Makes a pair and the file for it. An existing file is never changed. Returns 0, ZMQNET_ESTATE
- * (the file exists), ZMQNET_ESYSTEM, and says more in *diag. */
+/* Generates a key pair and writes it to a new file. An existing file is never changed. Returns 0,
+ * ZMQNET_ESTATE (the file exists) or ZMQNET_ESYSTEM, with the details in *diag. */
 int zn_key_file_make(const char *path, struct zn_key_pair *keys, struct zmqnet_diag *diag);
 
 #endif

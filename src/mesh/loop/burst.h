@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * Says when a node is idle, and when to trim the heap after a burst.
+ * Decides when a node is idle, and when to trim the heap after a burst.
  *
- * Under load, buffers and free pages are worth keeping. And the heap is the program's too, so it is
- * trimmed only after a burst of ours: in the first idle period, and then with exponential back-off,
- * for what is freed only at a timeout.
+ * Under load, buffers and free pages are worth keeping. The heap is shared with the embedding
+ * program, so it is trimmed only after a burst of the node's own load. The first trim happens in
+ * the first idle period. Further trims follow with exponential back-off, because some memory is
+ * freed only when a timeout expires.
  */
 #ifndef ZN_MESH_LOOP_BURST_H
 #define ZN_MESH_LOOP_BURST_H
@@ -12,20 +13,22 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* All zero at first. */
+/* The state of burst detection. It starts zeroed. */
 struct zn_burst {
     uint64_t period_end_us;
-    uint64_t period_bytes; /* received, sent and written in this period; the node adds to it */
-    uint64_t bytes;        /* of busy periods, until they make a burst */
-    uint64_t idle_n;       /* idle periods since the last burst */
-    uint64_t trim_at_n;    /* the idle_n of the next trim; 0: none */
+    /* Bytes received, sent and written in this period; the node adds to this count. */
+    uint64_t period_bytes;
+    uint64_t bytes;     /* bytes of busy periods, summed until they reach ZN_BURST_BYTES */
+    uint64_t idle_n;    /* idle periods since the last burst */
+    uint64_t trim_at_n; /* the value of idle_n at which to trim next; 0: no trim is planned */
 };
 
-/* In each turn. Returns whether an idle period has just ended. */
+/* Must be called in each turn. Returns whether an idle period has just ended. */
 bool zn_burst_tick(struct zn_burst *burst, uint64_t now_us);
-/* Once after each idle period, when the node has freed so much of its caches. */
+/* Returns whether to trim the heap now. Call it once after each idle period, with the number of
+ * bytes that the node has just freed from its caches. */
 bool zn_burst_should_trim(struct zn_burst *burst, uint64_t freed_bytes);
-/* UINT64_MAX: nothing is worth a wake-up. */
+/* Returns when zn_burst_tick() is next due, or UINT64_MAX if no wake-up is needed. */
 uint64_t zn_burst_next_us(const struct zn_burst *burst);
 
 #endif

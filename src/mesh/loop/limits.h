@@ -14,33 +14,36 @@
 #define ZN_MESSAGE_MAX_MAX (1u << 30)
 /* What the encoding may add to the bodies of a message. */
 #define ZN_BODY_OVERHEAD (ZN_MESSAGE_HEAD_MAX + ZN_REPLICAS_MAX * ZN_DELIVERY_HEAD_MAX)
-/* Queued log lines. */
+/* The most log lines that may wait for zmqnet_take(). */
 #define ZN_QUEUED_LOG_LINES_MAX 1000
-/* Queued messages. */
+/* The total bytes of the messages that may wait for zmqnet_take(). */
 #define ZN_QUEUED_BYTES_MAX (256u << 20)
-/* What each is charged beside its body. */
+/* The fixed charge for each message that waits for zmqnet_take(), in addition to its body. */
 #define ZN_QUEUED_MESSAGE_BYTES 1024
-/* Open channels, beside channel 0. */
+/* The most open channels, not counting channel 0. */
 #define ZN_CHANNELS_MAX 64
 /* At shutdown, connections stay open this long, so that the peers read the last message. */
 #define ZN_LINGER_US (50 * ZN_MS)
-/* Calls of other threads that wait for the loop. */
+/* The number and the total bytes of the calls from other threads that may wait for the loop. */
 #define ZN_COMMANDS_MAX 8192
 #define ZN_COMMAND_BYTES_MAX (256u << 20)
-/* Spent on commands in one turn. */
+/* The time that the loop may spend on commands in one turn. */
 #define ZN_TURN_COMMANDS_US (5 * ZN_MS)
-/* A node is idle during such a period if it handles fewer bytes than these. */
+/* A node counts as idle in a period of ZN_IDLE_PERIOD_US if it handles fewer than ZN_IDLE_BYTES. */
 #define ZN_IDLE_PERIOD_US (3 * ZN_SECOND)
 #define ZN_IDLE_BYTES (6u << 20)
-/* Handled while it was not idle: enough to trim the heap for. */
+/* The bytes that a node must handle in busy periods before the heap is worth trimming. */
 #define ZN_BURST_BYTES (32u << 20)
-/* The newest commands for the loop, among which an append looks for a batch to join. */
+/* How many of the newest queued commands an append searches for a batch to join. */
 #define ZN_JOIN_SEARCH_MAX 16
-/* How long zn_node_run_later() waits. So long may a result of a batch wait for the next ones. */
+/* The delay of zn_node_run_later(). It is also the longest that one result of a batch waits for
+ * further results. */
 #define ZN_TASK_DELAY_US (2 * ZN_MS)
-/* Logs of which a client remembers a committed index, to save a round trip before an append. */
+/* The number of logs for which a client remembers a committed index, which saves a round trip
+ * before an append. */
 #define ZN_LOG_HINTS_MAX (2 * ZN_GROUPS_MAX)
-/* And for how long. An append with an index older than all client sessions ends as unknown. */
+/* How long a client uses a remembered committed index. The time is short, because an append whose
+ * index is older than all client sessions ends with an unknown outcome. */
 #define ZN_HEARD_INDEX_US (2 * ZN_SECOND)
 
 /* Sizes that shrink on a machine with little memory (base/scale.h). */

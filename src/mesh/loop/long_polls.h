@@ -1,16 +1,19 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * The caller's side of blocking queries; log/calls/watches.h is the other one.
+ * The caller's side of blocking queries; log/calls/watches.h is the server's side.
  *
- * They are many, last for minutes, and may run any number of times. As calls of the mesh they would
- * fill its tables and hold back its low watermarks, for a deduplication that they do not need. So
- * each is a LONG_POLL, which the mesh only authorizes, and which lives as long as its connection.
+ * Blocking queries are numerous, last for minutes, and may safely run more than once. As ordinary
+ * calls they would fill the mesh's tables and hold back its low watermarks, for a deduplication
+ * that they do not need. So each query is sent as a LONG_POLL, which the mesh only authorizes, and
+ * which lives as long as its connection.
  *
- *   1. A poll is at one replica at a time. It goes on to the next one after a refusal, or when the
- *      connection is lost; the failure detector ends one that is silent.
- *   2. When it has tried all, it backs off. It fails if none has held it for its `leader_wait_ms`.
- *   3. A replica says in an interim reply that the known answer holds. So the poll is "unchanged"
- *      at its deadline without a message, which might be late.
+ *   1. A poll is at one replica at a time. It moves to the next replica after a refusal, or when
+ *      the connection is lost; the failure detector closes a silent connection.
+ *   2. After trying all replicas, the poll backs off. It fails if no replica has held it for
+ *      `leader_wait_ms`.
+ *   3. A replica confirms in an interim reply that the known answer is still valid. The poll can
+ *      therefore end as "unchanged" at its deadline, without waiting for a message that might be
+ *      late.
  */
 #ifndef ZN_MESH_LOOP_LONG_POLLS_H
 #define ZN_MESH_LOOP_LONG_POLLS_H
@@ -22,24 +25,31 @@
 #include "mesh/core/mesh.h"
 
 struct zn_long_polls {
-    atomic_ullong charged_bytes;  /* also of those that wait for the loop; any thread */
-    struct zn_heap timers;        /* one for each poll. It and the tables come with the first */
-    struct zn_long_poll **by_seq; /* those that are at a replica, by the low bits of their seq */
+    /* Bytes charged for all polls, including polls that still wait for the loop; any thread. */
+    atomic_ullong charged_bytes;
+    /* One timer for each poll. The heap and both tables are allocated with the first poll. */
+    struct zn_heap timers;
+    /* The polls that are at a replica, indexed by the low bits of their seq. */
+    struct zn_long_poll **by_seq;
     struct zn_long_poll **by_cancel_id; /* a hash table with chaining */
     uint64_t last_seq;
-    uint32_t preferred; /* the replica that has last served one, plus 1; 0: none has */
-    zn_connection connections[ZN_REPLICAS_MAX]; /* as of the last turn; 0: it is not up */
-    size_t connections_n;                       /* the most that a peers file has had */
-    struct zn_set lossy; /* replicas of which a message was lost since then */
+    uint32_t preferred; /* the index of the replica that last served a poll, plus 1; 0: none */
+    /* Each replica's connection as of the last turn; 0: the replica was not up. */
+    zn_connection connections[ZN_REPLICAS_MAX];
+    /* The largest number of replica slots in any peers file so far. */
+    size_t connections_n;
+    struct zn_set lossy; /* replicas from which a message was lost since the last turn */
 };
 
-/* Returns false if the message is no reply to a long poll. */
+/* Handles a reply to a long poll. Returns false if the message is not such a reply. */
 bool zn_long_polls_receive(zmqnet_node *node, zn_connection from, const struct zn_msg *msg);
-/* A message could not be read. It may have been an answer, so the polls there begin again. */
+/* Reports that a message from this connection could not be decoded. It may have been an answer, so
+ * the polls on the connection are restarted. */
 void zn_long_polls_lose_message(zmqnet_node *node, zn_connection from);
-/* For ZN_ACT_LONG_POLL. */
+/* Executes a ZN_ACT_LONG_POLL action. */
 void zn_long_polls_serve(zmqnet_node *node, const struct zn_action *action);
-/* Outside of a step of the mesh. In a node that no longer runs, it ends all polls. */
+/* Advances the polls, or ends them all if the node is no longer running. Must not be called inside
+ * a step of the mesh. */
 void zn_long_polls_turn(zmqnet_node *node);
 void zn_long_polls_close(struct zn_long_polls *polls);
 

@@ -39,7 +39,7 @@ typedef void zn_long_poll_handler(zmqnet_node *node, const struct zn_long_poll_m
 
 struct zn_module {
     void *arg;
-    /* The same module of a peer has sent a message. The body is valid until the function
+    /* Called when the module of a peer has sent a message. The body is valid until the function
      * returns. */
     void (*message)(void *arg, int peer, uint64_t incarnation, const uint8_t *body, size_t bytes);
     void (*event)(void *arg, const struct zmqnet_event *event);
@@ -48,62 +48,73 @@ struct zn_module {
      * deadline, or UINT64_MAX if it has none. */
     uint64_t (*turn)(void *arg, uint64_t now_us);
     void (*after_flush)(void *arg); /* at the end of each turn */
-    /* After each idle period (burst.h): frees what only load needs. Returns how many bytes. */
+    /* Called after each idle period (burst.h) to free memory that is needed only under load.
+     * Returns the number of bytes freed. */
     uint64_t (*shrink)(void *arg);
-    /* May refuse a new peers file. Returns 0, or the code of `diag`. */
+    /* Checks a new peers file. Returns 0 to accept it. To refuse it, fills *diag and returns its
+     * code. */
     int (*check_file)(void *arg, const zmqnet_peers *file, bool is_forced,
                       struct zmqnet_diag *diag);
     void (*file)(void *arg); /* the peers file or the indices of replicas have changed */
-    /* Returns how many logs there are. */
+    /* Fills `logs` with the status of each log, and returns the number of logs. */
     size_t (*status)(void *arg, struct zmqnet_raft_status logs[ZN_RAFT_LOGS_MAX],
                      const struct zmqnet_peer_status *peers, size_t peers_n);
-    void (*begin_stop)(void *arg); /* once, when the grace of zmqnet_stop() begins */
-    /* In each turn after the grace of zmqnet_stop(), until it returns true. */
+    void (*begin_stop)(void *arg); /* called once, when the grace period of zmqnet_stop() starts */
+    /* Called in each turn after the grace period of zmqnet_stop(), until it returns true. */
     bool (*stop)(void *arg);
     void (*end)(void *arg); /* the loop's last call, before the final replies are sent */
-    /* When the loop has ended, in its thread if it has one; perhaps more than once. May block:
-     * zmqnet_stop() does not wait for it, zn_node_finish() does. */
+    /* Called after the loop has ended, in the loop's thread if there is one, and perhaps more than
+     * once. It may block: zmqnet_stop() does not wait for it, but zn_node_finish() does. */
     void (*drain)(void *arg);
 
-    /* In zmqnet_close(), which may block: when the loop has ended; and after `on_close` has run. */
+    /* zmqnet_close() calls `close` after the loop has ended, and `free` after `on_close` has run.
+     * Both may block. */
     void (*close)(void *arg);
     void (*free)(void *arg);
 
-    /* Before the first turn: a child of fork() is no longer to inherit any descriptor. */
+    /* Called before the first turn, to mark the module's descriptors so that a child of fork() no
+     * longer inherits them. */
     void (*close_on_fork)(void *arg);
 };
 
-/* As zmqnet_open(), for a replica that the peers file does not list. `contact` is its entry from an
- * earlier file, with which it starts out pinned. Any thread. */
+/* Like zmqnet_open(), for a replica that the peers file does not list. `contact` is the replica's
+ * entry from an earlier file. The node starts with this contact pinned (see zn_node_pin_peers()).
+ * Any thread. */
 int zn_node_open_unlisted(zmqnet_node **node, const zmqnet_peers *peers,
                           const struct zn_contact *contact, const struct zmqnet_options *options,
                           struct zmqnet_diag *diag);
-/* As zmqnet_open(), for another client with the present peers file and key of `client`; and with
- * its `via`, unless the options have one. Any thread. */
+/* Like zmqnet_open(), but opens another client with the current peers file and key of `client`. The
+ * new client also inherits `via`, unless `options` sets it. Any thread. */
 int zn_node_open_sibling(zmqnet_node **node, zmqnet_node *client, struct zmqnet_options options,
                          struct zmqnet_diag *diag);
 /* Whether a client is tied to one replica by options.via. Any thread. */
 bool zn_node_has_via(const zmqnet_node *client);
-/* Of the replica with this index, from the last file or pin that listed it. */
+/* Returns the contact of the replica with this index, from the last peers file or
+ * zn_node_pin_peers() that listed it. */
 struct zn_contact zn_node_contact(const zmqnet_node *node, int peer);
 
-/* Load that is neither a message nor a call of the node, and keeps it from being idle. */
+/* Reports load other than the node's messages and calls, so that the node does not count as
+ * idle. */
 void zn_node_add_load(zmqnet_node *node, size_t bytes);
 
-/* The node's module slot. NULL until it is set, which happens before the node runs. */
+/* Returns the address of the node's module pointer. The pointer is NULL until a module is
+ * installed, which must happen before the node runs. */
 const struct zn_module **zn_node_module(zmqnet_node *node);
 
-/* The index of a replica, as in `message` and zn_node_post(); -1 if it is unknown. It is stable
- * while the peers file or the last zn_node_pin_peers() lists the name. */
+/* Returns the index of a replica, as used by zn_module.message and zn_node_post(), or -1 if the
+ * name is unknown. The index is stable while the peers file or the last zn_node_pin_peers() lists
+ * the name. */
 int zn_node_find(const zmqnet_node *node, const char *name);
-/* Whether the peer, which may be -1, is connected; and whether its peers file equals ours. */
+/* Return whether the peer is connected, and whether its peers file equals ours. `peer` may be
+ * -1. */
 bool zn_node_is_up(const zmqnet_node *node, int peer);
 bool zn_node_config_matches(const zmqnet_node *node, int peer);
 /* Whether the peer is connected, but its peers file is not known yet because we have reloaded. */
 bool zn_node_awaits_config(const zmqnet_node *node, int peer);
-/* From the end of this turn on, keeps the node connected to these replicas. Those that its own file
- * does not list get the limited rights of unlisted members (mesh/core/reconfigure.c). A node that is
- * pinned itself accepts a file without its name. Returns 0 or ZMQNET_ENOMEM. */
+/* Keeps the node connected to these replicas ("pins" them), from the end of this turn on. Replicas
+ * that the node's peers file does not list get the limited rights of unlisted members
+ * (mesh/core/reconfigure.c). A node that is itself pinned accepts a peers file that omits its name.
+ * Returns 0 or ZMQNET_ENOMEM. */
 int zn_node_pin_peers(zmqnet_node *node, const struct zn_contact *contacts, size_t n);
 
 /* Reserves n bytes for a message to the module of a peer. zn_node_post_end() sends it, and returns
@@ -111,19 +122,21 @@ int zn_node_pin_peers(zmqnet_node *node, const struct zn_contact *contacts, size
  * backpressure: the message is then dropped. */
 uint8_t *zn_node_post(zmqnet_node *node, int peer, size_t n);
 uint64_t zn_node_post_end(zmqnet_node *node);
-/* The connection that zn_node_post() would use now; 0: it would drop the message. */
+/* Returns the connection that zn_node_post() would use now, or 0 if it would drop the message. */
 uint64_t zn_node_post_connection(const zmqnet_node *node, int peer);
-/* The longest body that the node takes. Any thread. */
+/* Returns the length of the longest body that the node accepts. Any thread. */
 size_t zn_node_message_max(const zmqnet_node *node);
 /* The memory that the process could use when the node was opened. */
 uint64_t zn_node_memory_bytes(const zmqnet_node *node);
-/* Before the node runs: replaces the scale that follows from that memory. */
+/* Overrides the buffer scale that was derived from zn_node_memory_bytes(). Must be called before
+ * the node runs. */
 void zn_node_set_scale(zmqnet_node *node, struct zn_scale scale);
-/* options.stop_snapshot_ms; 0: no snapshot. Any thread. */
+/* Returns options.stop_snapshot_ms in microseconds; 0 means no snapshot. Any thread. */
 uint64_t zn_node_stop_snapshot_us(const zmqnet_node *node);
-/* The round trip to a peer, smoothed; 0: not known. */
+/* Returns the smoothed round-trip time to a peer, or 0 if it is unknown. */
 uint32_t zn_node_rtt_us(const zmqnet_node *node, int peer);
-/* Whether messages are queued on this connection. A short one would then overtake long ones. */
+/* Returns whether messages are queued on this connection. If so, a short message would overtake the
+ * queued long messages. */
 bool zn_node_has_backlog(const zmqnet_node *node, uint64_t connection);
 
 /* Schedules the program's on_reload callback for a later turn. */
@@ -131,29 +144,36 @@ void zn_node_request_reload(zmqnet_node *node);
 
 /* The quota bucket (base/quota.h) of the sender of a message that is being handled. */
 uint32_t zn_node_quota_bucket(zmqnet_node *node, uint64_t token);
-/* How much longer that sender waits; UINT64_MAX if it is this node. */
+/* Returns how much longer the sender of the message with `token` will wait, or UINT64_MAX if the
+ * sender is this node. */
 uint64_t zn_node_budget_us(zmqnet_node *node, uint64_t token);
-/* Whether that sender is a client of this replica with the right to operate. */
+/* Returns whether the message with `token` came from a client of this replica that has the right to
+ * operate. */
 bool zn_node_may_operate(zmqnet_node *node, uint64_t token);
-/* Charges the message to that sender's quota of queries, until it is answered or has timed out.
- * Returns false if the quota is used up. Once for a message. */
+/* Charges the message with `token` to its sender's query quota, until it is answered or times out.
+ * Returns false if the quota is exhausted. Call it at most once per message. */
 bool zn_node_admit_query(zmqnet_node *node, uint64_t token);
 
-/* Sends that sender a reply ahead of zmqnet_answer(). It may be lost. Any thread. */
+/* Sends an interim reply to the sender of the message with `token`, before zmqnet_answer(). The
+ * reply may be lost. Any thread. */
 void zn_node_send_interim(zmqnet_node *node, uint64_t token, const void *reply, size_t bytes);
 
-/* That sender; and the program of a peer whose message is being handled. */
+/* Return the caller of a message that is being handled: the sender of the message with `token`, or
+ * the program of the replica `peer`. */
 struct zn_caller zn_node_caller(zmqnet_node *node, uint64_t token);
 struct zn_caller zn_node_peer_caller(const zmqnet_node *node, int peer);
-/* Never that of a replica, which may take all. */
+/* Returns the quota bucket of an owner. It is never a replica's bucket, because a replica may use a
+ * whole table. */
 uint32_t zn_node_owner_bucket(const zmqnet_node *node, uint64_t owner);
-/* Whether a reload has taken the caller's key away, or its right to send. */
+/* Returns whether a reload has removed the caller's key, or its right to send. */
 bool zn_node_is_revoked(const zmqnet_node *node, struct zn_caller caller);
 
-/* Answers a long poll, with a handler's code. ZMQNET_LATER: the interim reply that it is held. */
+/* Answers a long poll with a handler's code. ZMQNET_LATER sends the interim reply that says that
+ * the poll is being held. */
 void zn_node_answer_poller(zmqnet_node *node, struct zn_poller to, int code,
                            struct zn_blob *response);
-/* Whether its connection has ended; whether much is waiting to be sent there. */
+/* Return whether the poller's connection has closed, and whether it has a large backlog of unsent
+ * output. */
 bool zn_node_is_poller_gone(const zmqnet_node *node, struct zn_poller poller);
 bool zn_node_is_poller_slow(const zmqnet_node *node, struct zn_poller poller);
 
@@ -163,18 +183,21 @@ typedef void zn_long_poll_done(const struct zn_log_response *response, enum zmqn
                                void *arg);
 struct zn_long_poll_spec {
     struct zn_log_request request; /* copied, with its body */
-    struct zn_set replicas;        /* to ask. Empty: a client's usual ones; or this replica */
-    void (*held)(void *arg);       /* a replica holds it; may be NULL */
+    /* The replicas to ask. If the set is empty, a client asks its usual replicas, and a replica
+     * asks itself. */
+    struct zn_set replicas;
+    void (*held)(void *arg); /* called when a replica holds the poll; may be NULL */
     zn_long_poll_done *done;
     void *arg;
     uint64_t cancel_id; /* for zn_node_interrupt_long_poll(); 0: none */
 };
-/* Any thread. Returns 0, ZMQNET_EFULL, ZMQNET_ECLOSED, ZMQNET_ENOMEM. */
+/* Starts a long poll. Any thread. Returns 0, ZMQNET_EFULL, ZMQNET_ECLOSED or ZMQNET_ENOMEM. */
 int zn_node_long_poll(zmqnet_node *node, const struct zn_long_poll_spec *spec);
 /* Cancels the poll with this id, if it is still pending, and calls its `done` with ZMQNET_ECLOSED.
- * Any thread. Returns as zn_node_long_poll(). */
+ * Any thread. Returns the same codes as zn_node_long_poll(). */
 int zn_node_interrupt_long_poll(zmqnet_node *node, uint64_t cancel_id);
-/* The same in the loop, for one that can be cancelled until its `done`. NULL: there is no room. */
+/* Starts a long poll from inside the loop. zn_node_cancel_long_poll() may cancel the poll until its
+ * `done` is called. Returns NULL if there is no capacity. */
 struct zn_long_poll *zn_node_begin_long_poll(zmqnet_node *node,
                                              const struct zn_long_poll_spec *spec);
 void zn_node_cancel_long_poll(struct zn_long_poll *poll);
@@ -182,15 +205,16 @@ void zn_node_cancel_long_poll(struct zn_long_poll *poll);
 /* When this turn of the loop began. */
 uint64_t zn_node_now_us(const zmqnet_node *node);
 
-/* For the node's log lines (docs/reference/events.md). */
+/* Returns the logger for the node's log lines (docs/reference/events.md). */
 const struct zn_logger *zn_node_logger(const zmqnet_node *node);
 
 /* Wakes the loop when the descriptor becomes readable. Edge-triggered, so it need not be read.
  * Returns 0, ZMQNET_ESYSTEM. */
 int zn_node_watch(zmqnet_node *node, int fd);
 
-/* The mask for a thread that runs the program's callbacks, whose children inherit it: that of the
- * thread that has started the node. The pointer is valid as long as the node. */
+/* Returns the signal mask of the thread that started the node. Threads that run the program's
+ * callbacks use this mask, because their child processes inherit it. The pointer is valid as long
+ * as the node. */
 const sigset_t *zn_node_signal_mask(const zmqnet_node *node);
 
 /* Whether the loop has started; whether the node was inherited through fork(). Any thread. */
@@ -199,8 +223,8 @@ bool zn_node_is_inherited(zmqnet_node *node);
 /* Whether zmqnet_start() has made the loop's thread. Any thread. */
 bool zn_node_has_thread(const zmqnet_node *node);
 
-/* After zmqnet_stop(): ends a loop that has no thread, and waits for the module's `drain`. Any
- * thread, as long as it is the only one. */
+/* Ends a loop that has no thread of its own, and waits for the module's `drain`. Call it after
+ * zmqnet_stop(). Any thread, but only one thread may call it. */
 void zn_node_finish(zmqnet_node *node);
 
 /* Wakes the loop. Any thread. */
@@ -215,39 +239,43 @@ int zn_node_reserve_completion(zmqnet_node *node, void *arg, struct zn_completio
 void zn_completion_post(struct zn_completion *completion, enum zmqnet_item_kind kind, int status,
                         void *data);
 
-/* The origin of the ids of a client in this process; 0: it cannot begin here. Any thread. */
+/* Returns the origin of the client's ids in this process, or 0 if the client cannot start in this
+ * process. Any thread. */
 uint64_t zn_node_origin(zmqnet_node *node);
 
-/* What this node has last heard of a log, as its client. */
+/* What this node, as a client, last learned about a log. */
 struct zn_log_hint {
-    uint64_t index; /* it was committed a moment ago; 0: none is known */
-    int leader;     /* its index among the replicas, which a new file may have changed; or -1 */
+    uint64_t index; /* an index that was recently known to be committed; 0: unknown */
+    /* The leader's replica index, or -1. A new peers file may have made the index stale. */
+    int leader;
 };
-/* As zn_node_find(), but for any thread: a new file may change it at once. */
+/* Like zn_node_find(), but for any thread. A new peers file may make the result stale at any
+ * time. */
 int zn_node_index_of(zmqnet_node *node, const char *name);
-/* The `key` that stands for the log with this name. Any thread, like the next one. */
+/* zn_node_log_key() returns the key that identifies the log with this name, and zn_node_log_hint()
+ * returns the hint for that key. Any thread. */
 uint64_t zn_node_log_key(const char *log);
 struct zn_log_hint zn_node_log_hint(zmqnet_node *node, uint64_t key);
-/* `leader` may be "". */
+/* Records a committed index and the leader of the log with this key. `leader` may be "". */
 void zn_node_set_log_hint(zmqnet_node *node, uint64_t key, uint64_t index, const char *leader);
-/* As zn_confirmations_add() and zn_confirmations_next(), for what it submits. Any thread.
- *
- * Each shard has confirmations of its own, in which all calls to others count as finished. Appends
- * to hundreds of shards end in any order, so together they would leave more gaps than a set of
- * ranges can hold. `shard_key` is the shard's `key`, or 0 for any plain log. Plain logs share one
- * set, because a client may call the same plain log with its name and without. */
+/* Apply zn_confirmations_add() and zn_confirmations_next() to the confirmations for this node's
+ * appends. Any thread.  Each shard has confirmations of its own, in which all calls to other logs
+ * count as finished. Appends to hundreds of shards end in any order, so a shared set would have
+ * more gaps than a set of ranges can hold. `shard_key` is the shard's `key`, or 0 for any plain
+ * log. Plain logs share one set, because a client may call the same plain log with its name and
+ * without. */
 void zn_node_confirm(zmqnet_node *node, uint64_t shard_key, struct zn_range finished);
 struct zn_range zn_node_next_confirmed(zmqnet_node *node, uint64_t shard_key);
-/* The `shard_key` for the log with this name. */
+/* Returns the `shard_key` argument of zn_node_confirm() for the log with this name. */
 uint64_t zn_node_shard_key(const char *log);
 
-/* May this thread wait for the loop? Any thread. Returns 0, ZMQNET_EDEADLK (from a callback),
- * ZMQNET_ESTATE (no thread drives the node). */
+/* Checks whether the calling thread may wait for the loop. Returns 0 if so, ZMQNET_EDEADLK in a
+ * callback, or ZMQNET_ESTATE if no thread drives the node. Any thread. */
 int zn_node_may_block(const zmqnet_node *node);
 
-/* For a blocking function that uses the node more than once: zmqnet_close() frees it only after the
- * release, so the holder has to give up once the node is stopping. Any thread. Returns 0; in a
- * child of fork(), the error that any call would have. */
+/* Keeps the node allocated for a blocking function that uses it more than once. zmqnet_close()
+ * waits for zn_node_release(), so the holder must return once zn_node_is_stopping() is true. Any
+ * thread. Returns 0, or in a child of fork() the error that any other call would return. */
 int zn_node_hold(zmqnet_node *node);
 void zn_node_release(zmqnet_node *node);
 bool zn_node_is_stopping(zmqnet_node *node);
@@ -255,12 +283,14 @@ bool zn_node_is_stopping(zmqnet_node *node);
 /* A piece of work for the loop. */
 struct zn_task {
     void (*run)(struct zn_task *task);
-    /* A node that is stopping takes it, too. So it may run after the module's `end`. */
+    /* A node accepts a cleanup task even while it is stopping, so the task may run after the
+     * module's `end`. */
     bool is_cleanup;
     uint64_t join_key; /* for zn_node_join(); 0: none */
 };
-/* Any thread; also in the loop, where the task runs later. Returns 0, ZMQNET_EFULL, ZMQNET_ECLOSED:
- * the task never runs. Likewise ZMQNET_ESTATE in a child of fork(). */
+/* Queues a task for the loop. Any thread; if the loop itself calls this function, the task runs
+ * later. Returns 0, ZMQNET_EFULL, ZMQNET_ECLOSED, or ZMQNET_ESTATE in a child of fork(). After an
+ * error the task never runs. */
 int zn_node_run(zmqnet_node *node, struct zn_task *task);
 /* A task that runs after ZN_TASK_DELAY_US, or earlier if the loop ends. */
 struct zn_delayed_task {
@@ -268,16 +298,18 @@ struct zn_delayed_task {
     struct zn_delayed_task *next;
     uint64_t due_us;
 };
-/* Only from the `run` of a task that zn_node_run() has taken. */
+/* Schedules a delayed task. May be called only from the `run` function of a task that zn_node_run()
+ * has accepted. */
 void zn_node_run_later(zmqnet_node *node, struct zn_delayed_task *task);
-/* Adds work to a task that the loop has yet to take. Offers tasks to `join`, under the lock of the
- * command ring, until it returns true: first the newest task that probably has this `join_key`, and
- * then the newest few of all. A node that is stopping offers none. Any thread. */
+/* Adds work to a task that is still queued for the loop. Calls `join` on queued tasks, under the
+ * lock of the command ring, until it returns true. The first candidate is the newest task that
+ * probably has this `join_key`, followed by the newest few tasks of any kind. Returns whether a
+ * task was joined, which never happens while the node is stopping. Any thread. */
 bool zn_node_join(zmqnet_node *node, uint64_t join_key,
                   bool (*join)(struct zn_task *, const void *), const void *arg);
-/* Outside of the loop: waits for a free slot in the command ring, and then until the task has
- * opened the latch. If the program drives the node itself, this function runs the turns. Returns 0
- * or ZMQNET_ECLOSED. */
+/* Runs a task from outside the loop. Waits for a free slot in the command ring, and then until the
+ * task has opened the latch. If the program drives the node itself, this function runs the turns.
+ * Returns 0 or ZMQNET_ECLOSED. */
 int zn_node_run_and_wait(zmqnet_node *node, struct zn_task *task, struct zn_latch *latch);
 
 #endif

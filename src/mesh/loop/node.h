@@ -44,19 +44,19 @@
 #include "mesh/transport/transport.h"
 #include "mesh/wire/codec.h"
 
-/* In this order. */
+/* A node passes through these states in order. */
 enum zn_node_state {
     ZN_NODE_RUNNING,
-    ZN_NODE_DRAINING,  /* takes nothing new, finishes what is open */
-    ZN_NODE_STOPPING,  /* its module stops, and still needs the peers */
+    ZN_NODE_DRAINING,  /* accepts no new work, and finishes open work */
+    ZN_NODE_STOPPING,  /* the module is stopping, and still needs the peers */
     ZN_NODE_LINGERING, /* has sent everything; the other sides are still reading */
     ZN_NODE_ENDED,
 };
 
-/* An open call of the user, with the body of the message behind this struct: a single block of
+/* An open call of the program. The message body follows this struct in a single block from
  * malloc(), which is freed with the last reference to the body. */
 struct zn_pending {
-    struct zn_blob body; /* first */
+    struct zn_blob body; /* must be the first member */
     struct zn_call_spec call;
     uint64_t asked_us;            /* when the user called */
     char target[ZN_NAME_MAX + 1]; /* the replica that is asked; "": none is named */
@@ -64,11 +64,13 @@ struct zn_pending {
     void *arg;
     zmqnet_progress progress;
     void *progress_arg;
-    zmqnet_got_status got_status; /* in place of `done` */
+    zmqnet_got_status got_status; /* called instead of `done` for a status query */
     struct zmqnet_diag *diag;     /* with got_status: why a reload failed; may be NULL */
-    bool is_append;               /* a first try, whose id becomes that of an entry */
-    uint64_t shard_key;           /* of such a call, as for zn_node_confirm() */
-    uint64_t previous_seq;        /* of such a call: that of the one before it with this key */
+    /* The call is the first try of an append, so its id becomes the id of a log entry. */
+    bool is_append;
+    uint64_t shard_key; /* for an append: the `shard_key` argument of zn_node_confirm() */
+    /* For an append: the seq of the previous append with the same shard_key. */
+    uint64_t previous_seq;
 };
 static_assert(offsetof(struct zn_pending, body) == 0, "freed with the body");
 
@@ -89,7 +91,7 @@ struct zn_channel {
 struct zn_post {
     zn_connection to;
     size_t bytes;         /* written to the buffer of the connection, if there is no `body` */
-    struct zn_blob *body; /* of a long message */
+    struct zn_blob *body; /* the body of a long message */
 };
 
 struct zmqnet_node {
@@ -103,62 +105,66 @@ struct zmqnet_node {
     struct zn_scale scale;
     size_t message_max;
     uint64_t stop_snapshot_us;
-    struct zmqnet_options options; /* the functions and their arguments; its texts may be gone */
+    /* Use only the callbacks and their arguments, because the strings may have been freed. */
+    struct zmqnet_options options;
     struct zn_logger logger;
-    struct zmqnet_callbacks callbacks; /* of zmqnet_observe() */
-    struct zn_logger callbacks_logger; /* the next one after `logger` */
+    struct zmqnet_callbacks callbacks; /* set by zmqnet_observe() */
+    struct zn_logger callbacks_logger; /* chained after `logger`, through logger.next */
     struct zn_channel channels[ZN_CHANNELS_MAX];
     size_t channels_n;
 
     /* Any thread. */
     struct zn_commands commands;
     struct zn_queue queues[ZN_QUEUES];
-    pthread_mutex_t lock; /* of `file`, `keys`, `heard`, `holds_n`, and the beginning of the loop */
-    unsigned holds_n;     /* zn_node_hold() */
-    unsigned holds_generation; /* of the process whose threads these are */
+    /* Protects `file`, `keys`, `heard`, `holds_n`, and the start of the loop. */
+    pthread_mutex_t lock;
+    unsigned holds_n;          /* unreleased calls of zn_node_hold() */
+    unsigned holds_generation; /* the fork generation of the process whose threads holds_n counts */
     pthread_cond_t released;
-    struct zn_confirmations confirmations; /* for all plain logs, and under the lock, too */
+    struct zn_confirmations confirmations; /* shared by all plain logs; protected by `lock` */
     struct zn_heard_hint {
         uint64_t at_us;
         struct zn_log_hint hint;
-        /* Only for a shard. */
+        /* The next two members are used only for a shard. */
         struct zn_confirmations confirmations;
         uint64_t last_append_seq; /* 0: none is known */
     } * heard;                    /* a cache, which grows with use */
     uint32_t heard_n;
     struct zn_index heard_by_key;
     const zmqnet_peers *file; /* the peers file as read */
-    pthread_t thread;         /* of the loop, if `threaded` */
+    pthread_t thread;         /* the loop's thread, if `threaded` is set */
     sigset_t signal_mask;     /* see zn_node_signal_mask() */
     atomic_bool threaded;
-    struct zn_latch left;    /* open when this thread has left the loop */
-    struct zn_latch drained; /* and when the module's `drain` has returned */
-    atomic_uint opened;      /* the generation of the process that has opened the node */
-    atomic_uint owner;       /* that of the process that runs it (node.c); 0: not running */
+    struct zn_latch left;    /* opened when the loop's thread has left the loop */
+    struct zn_latch drained; /* opened when the module's `drain` has returned */
+    atomic_uint opened;      /* the fork generation of the process that opened the node */
+    /* The fork generation of the process that runs the node (node.c); 0: not running. */
+    atomic_uint owner;
 
-    /* Of the loop. */
+    /* Used only by the loop. */
     struct zn_transport *transport;
     const zmqnet_peers *peers; /* the peers file with the indices of the mesh */
-    struct zn_key_pair *keys;  /* our own; NULL: none */
+    struct zn_key_pair *keys;  /* this node's key pair; NULL: none */
     struct zn_mesh *mesh;
     struct zn_actions out;
-    uint64_t last_append_seq; /* to a plain log; see struct zn_pending */
+    uint64_t last_append_seq; /* the seq of the last append to a plain log; see struct zn_pending */
     struct zn_decoder *decoder;
     int epoll_fd, timer_fd; /* -1: the node has not begun */
     uint64_t armed_us;      /* when timer_fd will be readable, UINT64_MAX: never */
     uint64_t now_us;        /* when this turn began */
     enum zn_node_state state;
-    uint64_t until_us; /* of DRAINING, LINGERING */
+    uint64_t until_us; /* when the state DRAINING or LINGERING ends at the latest */
     atomic_bool in_turn;
-    const zmqnet_node *outer;       /* in a turn: the node whose callback runs it; or NULL */
+    /* During a turn: the node from whose callback this turn is run, or NULL. */
+    const zmqnet_node *outer;
     bool reloading;                 /* on_reload is running, and may update the node */
     bool flush_due;                 /* a step of the mesh may have left messages to send */
     const struct zn_module *module; /* NULL: none */
-    uint64_t module_us;             /* when it wants a turn */
+    uint64_t module_us;             /* when the module next needs a turn */
     /* The tasks of zn_node_run_later(). All have the same delay, so the first one is due first. */
     struct zn_delayed_task *first_delayed, *last_delayed;
     const zmqnet_peers *pinned; /* the replicas of zn_node_pin_peers(); NULL: none */
-    bool pinned_due;            /* the mesh does not know them yet */
+    bool pinned_due;            /* `pinned` has not been passed to the mesh yet */
     struct zn_post post;
     struct zn_long_polls long_polls;
     struct zn_burst burst;
@@ -166,21 +172,21 @@ struct zmqnet_node {
     struct {
         zmqnet_status status;
         struct zmqnet_raft_status logs[ZN_RAFT_LOGS_MAX];
-    } view; /* of zn_node_status() */
+    } view; /* the result of zn_node_status() */
 };
 
 /* node.c. Same results as zmqnet_open(). */
 int zn_node_open(zmqnet_node **out, const zmqnet_peers *peers, const struct zmqnet_options *o,
                  struct zmqnet_diag *diag);
-/* The loop must have ended. */
+/* Frees the node. The loop must have ended. */
 void zn_node_free(zmqnet_node **node);
-/* Makes the loop's descriptors, unless they are there, and its thread if wanted. In the process
- * that will run the loop. Returns 0, ZMQNET_ENOFILE, ZMQNET_ESYSTEM, ZMQNET_ESTATE (there is a
- * thread). */
+/* Creates the loop's descriptors, unless they exist, and starts the loop's thread if `thread` is
+ * set. Must be called in the process that will run the loop. Returns 0, ZMQNET_ENOFILE,
+ * ZMQNET_ESYSTEM, or ZMQNET_ESTATE if there already is a thread. */
 int zn_node_begin(zmqnet_node *node, bool thread);
-/* Before each use of a node: a client that was inherited from the parent process is reopened. Any
- * thread. Returns 0, ZMQNET_ESTATE (an inherited replica), ZMQNET_ECLOSED (the parent had stopped
- * the client), ZMQNET_ENOFILE, ZMQNET_ESYSTEM, ZMQNET_ENOMEM. */
+/* Must be called before each use of a node. Reopens a client that was inherited from the parent
+ * process. Any thread. Returns 0, ZMQNET_ESTATE (an inherited replica), ZMQNET_ECLOSED (the parent
+ * had stopped the client), ZMQNET_ENOFILE, ZMQNET_ESYSTEM, ZMQNET_ENOMEM. */
 int zn_node_enter(zmqnet_node *node);
 
 /* Reads the node's own key from the file `path`, for a mesh with the keys of `peers`. *keys stays
@@ -189,12 +195,13 @@ int zn_node_read_keys(const zmqnet_node *node, const zmqnet_peers *peers, const 
                       struct zn_key_pair **keys, struct zmqnet_diag *diag);
 
 /* loop.c */
-/* Any thread. Queues a call or a status query as described by `call`, with copies of `target` (may
- * be NULL) and `body`. A call that has its `asked_us` has waited as a task, and runs at once. */
+/* Queues the call or status query that `call` describes, with copies of `target` (which may be
+ * NULL) and `body`. If call->asked_us is set, the call has already waited as a task, and runs at
+ * once. Any thread. */
 int zn_node_call(zmqnet_node *node, struct zn_command command, const struct zn_pending *call,
                  const char *target, const void *body, size_t body_bytes);
-/* Runs one turn. `wait`: sleeps until the next event. Returns 0, or ZMQNET_ECLOSED after the end of
- * the loop. */
+/* Runs one turn. If `wait` is set, sleeps until the next event. Returns 0, or ZMQNET_ECLOSED once
+ * the loop has ended. */
 int zn_node_turn(zmqnet_node *node, bool wait);
 /* Makes the thread that runs the loop. The caller holds the lock. Returns 0, ZMQNET_ESYSTEM. */
 int zn_node_start(zmqnet_node *node);
@@ -214,10 +221,10 @@ void zn_node_refuse(zmqnet_node *node, zn_return_address to, struct zmqnet_id id
                     const char *text);
 
 /* update.c */
-/* Logs that the mesh has no keys, and this replica listens beyond this machine. */
+/* Logs a warning if the mesh has no keys and other machines can reach this replica's listener. */
 void zn_node_warn_if_open(const zmqnet_node *node);
-/* From the loop, outside of a step. Returns what zmqnet_peers_update() does; after an error nothing
- * has changed. */
+/* Switches to a new peers file. Must be called from the loop, outside a step. Returns the same
+ * codes as zmqnet_peers_update(). After an error nothing has changed. */
 int zn_node_update(zmqnet_node *node, struct zn_update_request *r);
 /* Passes the pinned peers to the mesh. From the loop, outside of a step. */
 void zn_node_apply_pinned(zmqnet_node *node);
@@ -225,9 +232,9 @@ void zn_node_apply_pinned(zmqnet_node *node);
 void zn_node_reload(zmqnet_node *node, const struct zn_command *c);
 
 /* results.c */
-/* The call is complete, as `done` says. */
+/* Reports the result of a call to the program, from the mesh's DONE action. */
 void zn_node_done(zmqnet_node *node, struct zn_pending *p, struct zn_action *done);
-/* Answers with the status of this node. */
+/* Answers a pending status query with the status of this node. */
 void zn_node_report_status(zmqnet_node *node, struct zn_pending *p);
 /* The status of the mesh, plus that of the replicated logs. Valid until the next call. */
 const zmqnet_status *zn_node_status(zmqnet_node *node, const zmqnet_status *of_mesh);
@@ -237,11 +244,12 @@ void zn_node_notify(zmqnet_node *node, const struct zn_notification *notificatio
 
 /* ---- log_hints.c ---- */
 
-/* In the loop: the last sequence number that an append with this `shard_key` has used, or may have
- * used. */
+/* Get and set the last sequence number that an append with this `shard_key` has used, or may have
+ * used. Called from the loop. */
 uint64_t zn_node_last_append_seq(zmqnet_node *node, uint64_t shard_key);
 void zn_node_set_last_append_seq(zmqnet_node *node, uint64_t shard_key, uint64_t seq);
-/* For a new origin, before the loop runs. */
+/* Clears the confirmations, because the node has a new origin. Must be called before the loop
+ * runs. */
 void zn_node_reset_confirmations(zmqnet_node *node);
 
 #endif

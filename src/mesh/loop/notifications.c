@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 /*
  * Turns the notifications of the mesh into log lines, and those about peers also into events for
- * the user. ZN_NOTIFICATIONS in mesh/core/mesh.h and docs/reference/events.md list the ids and levels.
+ * the user. ZN_NOTIFICATIONS in mesh/core/mesh.h and docs/reference/events.md list the ids and
+ * levels.
  */
 #include "mesh/loop/node.h"
 

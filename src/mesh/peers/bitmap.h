@@ -59,7 +59,7 @@ static inline uint32_t zn_bitmap_count(const struct zn_bitmap *bitmap)
     return (uint32_t)n;
 }
 
-/* The first member from `i` on; -1: there is none. */
+/* Returns the first member that is at least `i`, or -1 if there is none. */
 static inline int zn_bitmap_next(const struct zn_bitmap *bitmap, int i)
 {
     int w = i / 64;
@@ -71,8 +71,8 @@ static inline int zn_bitmap_next(const struct zn_bitmap *bitmap, int i)
     return rest != 0 ? w * 64 + __builtin_ctzll(rest) : -1;
 }
 
-/* Each turn of the loop asks this of several sets, which are nearly always empty. So it has no
- * branches. */
+/* Returns whether the set is empty. It has no branches, because each turn of the loop tests several
+ * sets, which are nearly always empty. */
 static inline bool zn_bitmap_is_empty(const struct zn_bitmap *bitmap)
 {
     uint64_t any = 0;

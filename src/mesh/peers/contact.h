@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: MIT */
-/* How to reach one replica, apart from any peers file. A replicated log keeps its members so. */
+/* How to reach one replica, independent of any peers file. A replicated log stores its members in
+ * this form. */
 #ifndef ZN_MESH_PEERS_CONTACT_H
 #define ZN_MESH_PEERS_CONTACT_H
 
@@ -15,12 +16,12 @@ struct zn_contact {
 
 struct zn_contact zn_contact_from_peers(const zmqnet_peers *peers, int index);
 
-/* Whether a peers file could list it. */
+/* Returns whether the contact would be valid as an entry of a peers file. */
 bool zn_contact_is_valid(const struct zn_contact *contact);
 bool zn_contact_equal(const struct zn_contact *a, const struct zn_contact *b);
 
-/* A list of these replicas, for zn_peers_place(). They are valid, and their names differ. NULL: out
- * of memory. */
+/* Builds a list of these replicas, for zn_peers_place(). The contacts must be valid and have
+ * distinct names. Returns NULL if out of memory. */
 const zmqnet_peers *zn_contacts_to_peers(const struct zn_contact *contacts, size_t n);
 
 #endif

@@ -10,13 +10,14 @@
 struct zn_diagnostics {
     struct zmqnet_diag *out; /* may be NULL if max is 0 */
     size_t max;
-    size_t n;         /* found in all */
-    size_t errors_n;  /* without warnings */
-    const char *path; /* of the file, which each text names; NULL: the input is no file */
+    size_t n;         /* the total number of errors and warnings found */
+    size_t errors_n;  /* the number of errors, not counting warnings */
+    const char *path; /* the file's path, which each text mentions; NULL: the input is not a file */
 };
 
-/* code 0: a warning. line, column: from 1; 0: unknown. '?' replaces control characters and invalid
- * UTF-8. If the array is full, the first error replaces a warning. */
+/* Adds an error, or a warning if `code` is 0. `line` and `column` count from 1, and are 0 if
+ * unknown. Control characters and invalid UTF-8 are replaced by '?'. If the array is full, the
+ * first error replaces a warning. */
 void zn_diagnostics_add(struct zn_diagnostics *d, int code, int line, int column,
                         const char *format, ...) __attribute__((format(printf, 5, 6)));
 

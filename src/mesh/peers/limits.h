@@ -5,15 +5,16 @@
 
 #include "base/limits.h"
 
-/* The peers file. */
+/* The largest peers file, in bytes. */
 #define ZN_PEERS_FILE_MAX (1u << 20)
-/* Clients with a key of their own in the peers file. */
+/* The most clients that a peers file may list with their own keys. */
 #define ZN_KEYED_CLIENTS_MAX 256
-/* Revoked keys that a replica remembers: all those of one peers file. */
+/* The number of revoked keys that a replica remembers. It is enough for all keys of one peers
+ * file. */
 #define ZN_REVOKED_KEYS_MAX (2 * (ZN_REPLICAS_MAX + ZN_KEYED_CLIENTS_MAX))
-/* Raft groups of one node. */
+/* The most Raft groups in one node. */
 #define ZN_GROUPS_MAX (ZN_RAFT_LOGS_MAX + ZN_SHARDS_MAX)
-/* Members of a shard. */
+/* The most members of one shard. */
 #define ZN_SHARD_REPLICAS_MAX 7
 
 #endif

@@ -7,18 +7,19 @@
 #include "mesh/peers/diagnostics.h"
 #include "zmqnet.h"
 
-/* The JSON value of a peers file, to be freed with json_decref(). Returns 0, ZMQNET_ECONFIG,
- * ZMQNET_ENOMEM. */
+/* Parses the text of a peers file as JSON. Free *root with json_decref(). Returns 0, ZMQNET_ECONFIG
+ * or ZMQNET_ENOMEM. */
 int zn_peers_json(const char *text, size_t text_bytes, struct zn_diagnostics *diags, json_t **root);
 
-/* The values of a peers file into `peers`, which is all zero. Errors go to `diags`. Returns 0,
- * ZMQNET_ECONFIG (`peers` is of no use then), ZMQNET_ENOMEM. */
+/* Parses and validates a peers file into `peers`, which must be all zero. Errors are added to
+ * `diags`. Returns 0, ZMQNET_ECONFIG (`peers` is then unusable) or ZMQNET_ENOMEM. */
 int zn_peers_read(const char *text, size_t text_bytes, zmqnet_peers *peers,
                   struct zn_diagnostics *diags);
 
 /* Is this a valid name for a replica, a client or a mesh? */
 bool zn_name_valid(const char *name);
-/* A name, an IPv4 address, or, with colons, an IPv6 address with or without a zone. */
+/* Returns whether `host` is a host name, an IPv4 address, or an IPv6 address with or without a
+ * zone. A text that contains colons is treated as IPv6. */
 bool zn_host_valid(const char *host);
 
 #endif

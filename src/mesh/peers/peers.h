@@ -2,14 +2,14 @@
 /*
  * The peers file in memory; zmqnet.h calls this type zmqnet_peers. Immutable and reference-counted.
  *
- * Each file of config/ calls only files further down; `make tidy` enforces the order.
+ * Each file of mesh/peers/ calls only files further down; `make tidy` enforces the order.
  *
  *   load.c         from a path or a text to a zmqnet_peers
  *   contact.c      one replica's name, address and keys, without a file
  *   revoked.c      the keys that reloads have taken away
  *   parse.c        parses and validates the JSON
- *   zones.c        warnings about what the zones do to the shards
- *   placement.c    shards: of a key, and where they go; the roles in a log
+ *   zones.c        warnings about how shards are spread over zones
+ *   placement.c    the shard of a key, the replicas of a shard, and the roles in a log
  *   peers.c        derived fields, lookups, reference counting
  *   diagnostics.c  collects errors and warnings
  */
@@ -40,7 +40,7 @@ struct zn_keys {
 /* A replica or a client. */
 struct zn_owner {
     char name[ZN_NAME_MAX + 1];
-    enum zmqnet_right may; /* of a client */
+    enum zmqnet_right may; /* a client's rights */
     struct zn_keys keys;
 };
 
@@ -49,18 +49,21 @@ struct zn_peers_replica {
     struct zn_owner owner;
     char host[ZN_HOST_MAX + 1], endpoint[ZN_ENDPOINT_MAX + 1];
     char zone[ZN_NAME_MAX + 1]; /* "": none */
-    bool names_role;            /* shown.role is not the default for its position */
+    /* The file sets shown.role explicitly, so the default for the position does not apply. */
+    bool names_role;
 };
 
-/* A named log that has other members than the roles of the replicas say, or is sharded. */
+/* An entry of "logs": a named log that is sharded, or whose members differ from what the roles of
+ * the replicas imply. */
 struct zn_peers_log {
     char name[ZN_NAME_MAX + 1];
     struct zn_set members; /* by their indices in the file as read */
-    /* Not 0: it is sharded, and each shard has replicas_n of those members, or all of them. */
+    /* If shards_n is not 0, the log is sharded. Each shard is then kept by replicas_n of the
+     * members, or by all members. */
     uint32_t shards_n, replicas_n;
 };
 
-/* The other side of a connection, as far as a key proves its name. */
+/* What the key of a connection proves about the remote side. */
 enum zn_proof {
     ZN_PROOF_NONE,    /* the mesh has no keys */
     ZN_PROOF_MISSING, /* no key, during a migration to keys */
@@ -68,32 +71,38 @@ enum zn_proof {
     ZN_PROOF_CLIENT,
 };
 
-/* Marks an owner whose address other machines may have too. */
+/* A bit in an owner number. It marks an address that is not globally unique, such as a loopback
+ * address. */
 #define ZN_OWNER_LOCAL (1ull << 63)
 
 struct zn_principal {
     enum zn_proof proof;
-    int index;             /* of the replica or of the client, in the peers file */
-    enum zmqnet_right may; /* of a client */
-    uint64_t owner;        /* who the connection belongs to: its key, without keys its address */
-    uint64_t key;          /* as in struct zn_caller */
-    uint64_t origin;       /* of its ids, as the client's HELLO has proved; 0: no proof */
+    int index;             /* the index of the replica or client in the peers file */
+    enum zmqnet_right may; /* a client's rights */
+    /* Identifies the connection's owner: by its key, or without keys by its address. */
+    uint64_t owner;
+    uint64_t key;    /* as in struct zn_caller */
+    uint64_t origin; /* the origin of the client's ids, as proved by its HELLO; 0: no proof */
 };
 
 struct zmqnet_peers {
     atomic_uint refs;
-    size_t n;         /* 1..ZN_REPLICAS_MAX; after zn_peers_place() some of these may be free */
-    size_t members_n; /* replicas of the file; n for a file as read */
-    struct zn_set unlisted; /* other replicas, to which connections are kept: zn_peers_place() */
-    /* FNV-1a 64 (wire.md): over all that is read of the file; over the names of the replicas alone;
-     * over who is admitted. */
+    /* Replica slots, 1..ZN_REPLICAS_MAX; after zn_peers_place() some slots may be free. */
+    size_t n;
+    size_t members_n; /* the replicas that the file lists; equals n in a file as read */
+    /* Replicas outside the file whose connections are kept; see zn_peers_place(). */
+    struct zn_set unlisted;
+    /* FNV-1a 64 hashes (docs/reference/wire.md). `hash` covers everything that is read from the
+     * file, names_hash covers only the names of the replicas, and keys_hash covers who is
+     * admitted. */
     uint64_t hash, names_hash, keys_hash;
     uint8_t sorted[ZN_REPLICAS_MAX]; /* members_n indices, by name in byte order */
     struct zn_peers_replica
-        replicas[ZN_REPLICAS_MAX]; /* in the file's order; a free one has no name */
+        replicas[ZN_REPLICAS_MAX]; /* in the file's order; a free slot has no name */
 
     char mesh[ZN_NAME_MAX + 1]; /* the name of the mesh; "": none */
-    uint64_t mesh_hash;         /* of that name, as in wire.md; 0: there is no name */
+    /* The hash of `mesh` (docs/reference/wire.md); 0: the mesh has no name. */
+    uint64_t mesh_hash;
     enum zmqnet_security security;
     size_t clients_n;
     struct zn_owner clients[ZN_KEYED_CLIENTS_MAX];
@@ -106,21 +115,22 @@ void zn_peers_complete(zmqnet_peers *peers);
 
 /* Add a reference. */
 const zmqnet_peers *zn_peers_ref(const zmqnet_peers *peers);
-/* Copies the file with replica i at index slots[i], since a running node keeps indices stable.
- * After the file's entries, `slots` has those of `unlisted` (may be NULL); a replica that is in
- * both lists has the same slot in both. NULL: out of memory. */
+/* Returns a copy of the file in which replica i has the index slots[i], because a running node
+ * keeps indices stable. `slots` holds the slots of the file's replicas, followed by the slots of
+ * the replicas in `unlisted`, which may be NULL. A replica that is in both lists must have the same
+ * slot in both. Returns NULL if out of memory. */
 const zmqnet_peers *zn_peers_place(const zmqnet_peers *file, const zmqnet_peers *unlisted,
                                    const uint8_t *slots);
 void zn_peers_drop(const zmqnet_peers **peers);
 
-/* NULL: "logs" does not list it, or `name` is NULL. */
+/* Returns the entry of "logs" with this name. Returns NULL if there is none, or `name` is NULL. */
 const struct zn_peers_log *zn_peers_find_log(const zmqnet_peers *peers, const char *name);
 
-/* The i-th owner, replicas first and then clients; NULL: there is none. */
+/* Returns the i-th owner, counting replicas first and then clients, or NULL past the last owner. */
 const struct zn_owner *zn_peers_at(const zmqnet_peers *peers, size_t i);
 bool zn_keys_have(const struct zn_keys *keys, const uint8_t key[ZN_KEY_BYTES]);
-/* Finds the owner of a public key; NULL: of a connection without a key. False: the peers file does
- * not have the key, or requires a key. */
+/* Finds the owner of a public key. `key` is NULL for a connection without a key. Returns false if
+ * the peers file does not list the key, or if it requires a key and there is none. */
 bool zn_peers_owner(const zmqnet_peers *peers, const uint8_t key[ZN_KEY_BYTES],
                     struct zn_principal *owner);
 

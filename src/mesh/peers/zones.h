@@ -8,7 +8,7 @@
 
 #include "zmqnet.h"
 
-/* The zone of the i-th replica of the file; "": it has none. */
+/* Returns the zone of the i-th replica of the file, or "" if it has none. */
 const char *zn_zone_of(const zmqnet_peers *file, size_t i);
 
 /* Writes at most `max` warnings, which begin with `path`, and returns their number. A sharded log

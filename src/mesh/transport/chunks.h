@@ -14,9 +14,9 @@
 struct zn_outgoing {
     struct zn_outgoing *next;
     struct zmqnet_id id;
-    bool request;         /* its caller may give up */
+    bool request;         /* the message is a request, so its caller may stop waiting for it */
     struct zn_blob *body; /* NULL: all of the message is in `head` */
-    size_t sent;          /* bytes of the body */
+    size_t sent;          /* how many bytes of the body have been sent */
     size_t head_bytes;
     uint8_t head[]; /* the encoded message without its body; after the first chunk, a PART */
 };
@@ -25,35 +25,38 @@ struct zn_chunks {
     struct zn_flow flow;
     struct zn_outgoing *first, **end;
     size_t n;            /* messages in this queue */
-    size_t body_bytes;   /* their bodies */
-    size_t posted_bytes; /* bodies of messages without an answer */
+    size_t body_bytes;   /* the total length of the queued bodies */
+    size_t posted_bytes; /* the total length of the queued bodies of one-way messages */
     uint64_t left_us;    /* when the last chunk was sent */
-    bool paused;         /* until the timer of the connection */
+    bool paused;         /* send no chunk until the connection's timer fires */
 
     /* The message that is arriving. */
-    struct zn_msg msg; /* without a body: refused, and the other chunks are skipped */
+    /* If msg has no body, the message was refused, and its remaining chunks are skipped. */
+    struct zn_msg msg;
     uint64_t missing;
 };
 
-/* Is it a one-way message? */
+/* Returns whether the queued message is a one-way message, which gets no answer. */
 static inline bool zn_outgoing_is_posted(const struct zn_outgoing *o)
 {
     return o->request && o->id.seq == 0;
 }
 
-/* NULL: out of memory. */
+/* Allocates the state for long messages. Returns NULL if out of memory. */
 struct zn_chunks *zn_chunks_new(void);
-/* *chunks may be NULL, and is afterwards. */
+/* Frees *chunks, which may be NULL, and sets it to NULL. */
 void zn_chunks_free(struct zn_chunks **chunks);
 
-/* Appends a message to the send queue; a long body is referenced. False: out of memory. */
+/* Appends a message to the send queue. A long body is referenced, not copied. Returns false if out
+ * of memory. */
 bool zn_chunks_enqueue(struct zn_chunks *p, const struct zn_msg *msg);
 /* Unlinks and frees the queued message *at. */
 void zn_chunks_remove(struct zn_chunks *p, struct zn_outgoing **at);
-/* Frames the next chunk into `output`. Returns its length; 0: out of memory. */
+/* Writes the next chunk to `output` as a frame. Returns its length, or 0 if out of memory. */
 size_t zn_chunks_write(struct zn_chunks *p, struct zn_zmtp *zmtp, struct zn_output *output);
 
-/* Takes a received chunk. Returns what zn_transport_reassemble() does. */
+/* Adds a received chunk to the arriving message. Returns the same codes as
+ * zn_transport_reassemble(). */
 int zn_chunks_reassemble(struct zn_chunks *p, struct zn_msg *msg, size_t body_max);
 
 #endif

@@ -12,13 +12,13 @@
 #include "mesh/transport/transport.h"
 #include "os/address.h"
 
-/* Limits apply to each role on its own. */
+/* Who is at the other end of a connection. Each role has its own limits. */
 enum zn_role { ZN_ROLE_NONE, ZN_ROLE_UNAUTHENTICATED, ZN_ROLE_CLIENT, ZN_ROLE_REPLICA, ZN_ROLES };
 
 enum zn_conn_state {
     ZN_CONN_FREE,
-    ZN_CONN_CONNECTING, /* TCP */
-    ZN_CONN_HANDSHAKE,  /* ZMTP */
+    ZN_CONN_CONNECTING, /* in the TCP handshake */
+    ZN_CONN_HANDSHAKE,  /* in the ZMTP handshake */
     ZN_CONN_OPEN,
     ZN_CONN_LINGERING, /* flushes its output and discards input */
 };
@@ -29,40 +29,44 @@ struct zn_conn {
     enum zn_conn_state state;
     enum zn_role role;
     int fd;
-    int peer;            /* of a dialled connection; -1: accepted */
-    uint32_t events;     /* watched by epoll */
-    bool dirty;          /* in zn_transport.dirty */
+    int peer;            /* the peer that we dialled; -1: an accepted connection */
+    uint32_t events;     /* the events that epoll watches for */
+    bool dirty;          /* the connection is listed in zn_transport.dirty */
     bool silent;         /* while lingering: send nothing */
-    uint64_t pinged_us;  /* the last ZMTP PING, while a long frame arrives */
-    uint64_t sampled_us; /* the last check for an MTU black hole */
+    uint64_t pinged_us;  /* when we last sent a ZMTP PING while receiving a long frame */
+    uint64_t sampled_us; /* when we last checked for an MTU black hole */
     bool delimit;        /* the next message is preceded by an empty frame */
-    bool is_link;        /* between two replicas: long messages travel in chunks */
+    bool is_link;        /* the connection joins two replicas, so long messages travel in chunks */
     union zn_address address;
-    struct zn_links links; /* in zn_transport.unauthenticated or .free */
-    uint32_t bucket;       /* the quota of the owner: its key, or else its address */
-    bool readable;         /* waits in zn_transport.readers */
+    struct zn_links links; /* links in zn_transport.unauthenticated or zn_transport.free */
+    /* The quota bucket of the owner, which is the remote key, or without keys the remote
+     * address. */
+    uint32_t bucket;
+    bool readable; /* waits in zn_transport.readers */
     struct zn_links reading;
     struct zn_timer timer; /* handshake timeout, linger timeout or next chunk; tag: the slot */
     struct zn_zmtp zmtp;
-    struct zn_curve curve;         /* the keys of zmtp */
-    struct zn_principal principal; /* proved by the key of the other side */
+    struct zn_curve curve;         /* the CURVE state, which zmtp.keys points to */
+    struct zn_principal principal; /* the remote side, as authenticated by its key */
 
-    uint8_t *held; /* a partial frame: held_bytes of `wanted` */
+    uint8_t *held; /* a partial frame, of which held_bytes out of `wanted` bytes have arrived */
     size_t held_bytes, held_capacity, wanted;
-    struct zn_envelope envelope; /* of the message in progress */
+    struct zn_envelope envelope; /* the envelope of the message that is arriving */
     struct zn_envelopes envelopes;
     struct zn_output output;
     struct zn_chunks *chunks; /* NULL: there was no long message yet */
-    size_t charged;           /* bytes of all this memory, counted in zn_transport.client_bytes */
+    /* The bytes that this connection's buffers are charged in zn_transport.client_bytes. */
+    size_t charged;
 };
 
-/* A connection before its handshake is done. */
+/* Returns whether the connection has yet to complete its handshake. */
 static inline bool zn_conn_is_new(const struct zn_conn *c)
 {
     return c->state == ZN_CONN_CONNECTING || c->state == ZN_CONN_HANDSHAKE;
 }
 
-/* A connection that we dialled, before its handshake is done. It belongs to the dialer. */
+/* Returns whether we dialled the connection, and it has yet to complete its handshake. Such a
+ * connection belongs to the dialer. */
 static inline bool zn_conn_is_dial_attempt(const struct zn_conn *c)
 {
     return c->peer >= 0 && zn_conn_is_new(c);
@@ -70,15 +74,18 @@ static inline bool zn_conn_is_dial_attempt(const struct zn_conn *c)
 
 /* Sets the socket options of a connection, or of a listener, whose connections inherit them. */
 void zn_conn_options(int fd);
-/* The entry of this address if its path drops large packets, or NULL. Set it to 0 to forget it. */
+/* Returns the address's entry in zn_transport.black_holes if the path to it drops large packets,
+ * and otherwise NULL. Set the entry to 0 to forget the black hole. */
 uint64_t *zn_conn_find_black_hole(struct zn_transport *t, const union zn_address *to);
-/* Large packets do arrive there. A connection that was dialled with a small MSS keeps it. */
+/* Records that large packets do reach this address. A connection that was dialled with a small MSS
+ * keeps that MSS. */
 void zn_conn_forget_black_hole(struct zn_transport *t, const union zn_address *to);
 /* Resets the connection if its path drops large packets. */
 void zn_conn_check_black_hole(struct zn_transport *t, struct zn_conn *c);
 
-/* Gives the descriptor a slot; zn_security_begin() must follow. peer -1: accepted. Closes `fd` and
- * returns NULL if no slot is free or epoll fails. */
+/* Allocates a connection slot for the descriptor; the caller must then call zn_security_begin().
+ * `peer` is -1 for an accepted connection. Closes `fd` and returns NULL if no slot is free or epoll
+ * fails. */
 struct zn_conn *zn_conn_open(struct zn_transport *t, int fd, int peer,
                              const union zn_address *address);
 void zn_conn_set_role(struct zn_transport *t, struct zn_conn *c, enum zn_role role);
@@ -89,24 +96,25 @@ void zn_conn_close(struct zn_transport *t, struct zn_conn *c);
 /* Closes a lost connection, and notifies the sink if it was open. Not for a dial attempt: see
  * zn_dialer_abort(). */
 void zn_conn_lost(struct zn_transport *t, struct zn_conn *c);
-/* Flushes the output, sends FIN, and closes when the other side has, or after ZN_CONN_LINGER_US.
- * `silent`: sends nothing during this time. */
+/* Flushes the output and sends FIN. Closes the connection when the other side has closed it, or
+ * after ZN_CONN_LINGER_US. If `silent` is set, nothing is sent during this time. */
 void zn_conn_linger(struct zn_transport *t, struct zn_conn *c, bool silent);
 /* Part of a long message has arrived: notifies the sink, and periodically the sender. */
 void zn_conn_report_progress(struct zn_transport *t, struct zn_conn *c);
 
 /* Counts a refusal with the address of the other side. */
 void zn_conn_refused(struct zn_transport *t, const struct zn_conn *c, enum zn_refusal why);
-/* Accounts for the connection's memory. Returns false if all clients together hold too much, and
- * this one exceeds its quota. */
+/* Updates the memory that the connection is charged for. Returns false if all clients together use
+ * too much memory, and this connection exceeds its quota. */
 bool zn_conn_charge(struct zn_transport *t, struct zn_conn *c);
 /* Shuts the socket down for lack of memory. epoll will report the loss. */
 void zn_conn_abort(struct zn_conn *c);
-/* The connection has something to send in the next flush. */
+/* Marks the connection as having output for the next flush. */
 void zn_conn_dirty(struct zn_transport *t, struct zn_conn *c);
 /* Appends the ZMTP answer in t->input (handshake, PING or PONG) to the output. */
 void zn_conn_answer(struct zn_transport *t, struct zn_conn *c);
-/* The state for long messages, allocated on first use; NULL: out of memory. */
+/* Returns the connection's state for long messages, which is allocated on first use. Returns NULL
+ * if out of memory. */
 struct zn_chunks *zn_conn_chunks(struct zn_conn *c);
 
 #endif

@@ -7,7 +7,7 @@
 #include "mesh/transport/connection.h"
 #include "mesh/transport/mtu_probe.h"
 
-/* Dialling one peer. */
+/* The state of dialling one peer. A round tries each of the peer's addresses. */
 enum zn_dialer_state {
     ZN_DIALER_IDLE,
     ZN_DIALER_BACKOFF, /* the timer begins a round */
@@ -21,28 +21,34 @@ struct zn_dialer {
     uint64_t round_us;     /* when the round began */
     uint64_t backoff_us;   /* before the next round; 0: at once */
     uint64_t good_us;      /* when the peer was last authenticated; 0: never */
-    union zn_address addresses[ZN_ADDRESSES_MAX]; /* kept until a lookup finds others */
-    union zn_address worked; /* of the last dial that succeeded; AF_UNSPEC: none */
-    bool is_stale;           /* this round goes without an answer of the name service */
-    int addresses_n, next;   /* all addresses with the first key, then with the next */
+    union zn_address addresses[ZN_ADDRESSES_MAX]; /* kept until a lookup returns new addresses */
+    union zn_address worked; /* the address of the last successful dial; AF_UNSPEC: none */
+    /* The name service did not answer, so this round uses the previous addresses. */
+    bool is_stale;
+    /* `next` counts through all addresses with the peer's first key, and then again with each
+     * further key. */
+    int addresses_n, next;
     int attempts;            /* pending connections, some perhaps of an earlier round */
     bool silent;             /* no address has answered in this round */
-    enum zmqnet_cause cause; /* of the last failed address */
-    int lookup_fd;           /* may outlast a round; -1: none */
+    enum zmqnet_cause cause; /* why the last address failed */
+    int lookup_fd;           /* the pending name lookup, which may outlast a round; -1: none */
     char address[ZN_HOST_MAX + 8];
     struct zn_mtu_probe probe;
 };
 
 void zn_dialer_timer(struct zn_transport *t, int peer);
 void zn_dialer_resolved(struct zn_transport *t, int peer);
-/* Looks up a peer that need not be dialled now, in case the name service fails before it does. */
+/* Resolves the name of a peer that need not be dialled now, so that its addresses are known if the
+ * name service fails later. */
 void zn_dialer_prefetch(struct zn_transport *t, int peer);
 void zn_dialer_end_lookup(struct zn_transport *t, struct zn_dialer *d);
-/* The peers file has another address for this peer, another peer, or none. */
+/* Handles a new peers file in which this index has a different address, a different peer, or no
+ * peer. */
 void zn_dialer_relocated(struct zn_transport *t, int peer, const struct zmqnet_replica *before);
 /* A dialled connection is open. Cancels the other attempts for the same peer. */
 void zn_dialer_opened(struct zn_transport *t, struct zn_conn *c);
-/* TCP is connected. False: not yet, or the connection has failed and is gone. */
+/* Checks a dial attempt, and returns true if TCP has connected. Returns false if it is still
+ * connecting, or if it has failed and was closed. */
 bool zn_dialer_connected(struct zn_transport *t, struct zn_conn *c);
 /* Closes a dial attempt that has timed out or failed its handshake, and tries the next. */
 void zn_dialer_abort(struct zn_transport *t, struct zn_conn *c);

@@ -25,21 +25,23 @@
 
 /* From TCP_INFO. */
 struct zn_flow_sample {
-    uint64_t acked_bytes;  /* since the connection began */
-    uint64_t queued_bytes; /* not acknowledged yet; the unsent bytes too */
+    uint64_t acked_bytes;  /* bytes acknowledged since the connection started */
+    uint64_t queued_bytes; /* bytes not acknowledged yet, including unsent bytes */
     uint64_t rtt_us, min_rtt_us;
     uint64_t segment_bytes; /* the MSS */
 };
 
 /* All zero: nothing is known. */
 struct zn_flow {
-    size_t chunk_bytes; /* of the next chunk; also for TCP_NOTSENT_LOWAT */
+    size_t chunk_bytes; /* the size of the next chunk, also used for TCP_NOTSENT_LOWAT */
     uint64_t sampled_us;
     struct zn_flow_sample sample;
 
-    uint64_t span_us, span_acked_bytes; /* the beginning of the current measurement */
-    uint64_t rate, last_rate; /* the maxima of this period and the previous one, bytes per second */
-    uint64_t period_us;       /* when this period began */
+    /* The time and acked_bytes at the start of the current rate measurement. */
+    uint64_t span_us, span_acked_bytes;
+    /* The highest rates of this period and the previous period, in bytes per second. */
+    uint64_t rate, last_rate;
+    uint64_t period_us; /* when this period began */
 
     /* One position of the stream is timed until it is acknowledged. */
     uint64_t timed_bytes, timed_us;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * The state of the transport, composed of the structs of its modules. Private to transport/.
+ * The state of the transport, composed of the structs of its modules. Private to mesh/transport/.
  *
  * Each file calls only files further down; `make tidy` enforces the order.
  *
@@ -10,7 +10,7 @@
  *   listener.c    listening sockets; accepting
  *   dialer.c      connecting to peers
  *   mtu_probe.c   whether a path still loses large packets
- *   security.c    which connections use keys, and whose
+ *   security.c    authenticates connections by their keys
  *   connection.c  the life cycle, role and memory of a connection
  *   chunks.c      splits and reassembles long messages
  *   flow.c        paces chunks
@@ -35,7 +35,7 @@
 struct zn_transport {
     struct zn_transport_config config;
     char listen[ZN_ENDPOINT_MAX + 1]; /* config.listen points here, for a rebind */
-    int epoll_fd;                     /* -1: not begun */
+    int epoll_fd;                     /* -1 until zn_transport_begin() */
     uint64_t now_us;
     struct zn_rand rand;
     struct zn_heap timers;
@@ -43,39 +43,47 @@ struct zn_transport {
     struct zn_conn *conns;
     uint32_t slots_max, slots_used;
     uint32_t roles[ZN_ROLES];             /* how many connections have each role */
-    struct zn_list free, unauthenticated; /* the latter oldest first */
+    struct zn_list free, unauthenticated; /* `unauthenticated` is ordered oldest first */
     uint32_t *dirty, dirty_n;             /* slots with something to send */
     uint64_t load_bytes;                  /* for zn_transport_take_load() */
-    size_t client_bytes;                  /* memory of all connections but those of replicas */
+    /* The memory of all connections except the connections of replicas. */
+    size_t client_bytes;
     size_t client_bytes_max;
     struct zn_scale scale;
     struct zn_hash quota_hash;
-    struct zn_quotas clients; /* connections of clients */
+    struct zn_quotas clients; /* the number of client connections in each quota bucket */
     struct zn_receiver readers[ZN_QUOTA_BUCKETS];
-    struct zn_list reading; /* these buckets are read round-robin */
+    struct zn_list reading; /* the buckets with readable connections, which are read round-robin */
     uint64_t turn, contended_until_us;
     uint32_t last_bucket;
     bool heard;  /* a replica was read in this turn */
     bool waited; /* busy owners were skipped in the last turn */
 
     struct zn_listeners listeners;
-    struct zn_listeners next;     /* at our address in the next peers file; not watched yet */
+    /* Listeners at our address in the next peers file; epoll does not watch them yet. */
+    struct zn_listeners next;
     struct zn_timer listen_timer; /* tag: slots_max + ZN_REPLICAS_MAX */
 
     struct zn_dialer dialers[ZN_REPLICAS_MAX];
-    uint64_t black_holes[ZN_SMALL_PATHS_MAX]; /* zn_address_owner() of the other side */
-    uint32_t black_holes_n;                   /* ever found; the array is a ring */
+    /* The zn_address_owner() of each remote address whose path drops large packets. */
+    uint64_t black_holes[ZN_SMALL_PATHS_MAX];
+    /* How many black holes were ever found; the array is a ring. */
+    uint32_t black_holes_n;
 
-    zn_connection last_read; /* 0: the last recv() found no bytes */
-    uint32_t expected_n;     /* turns since epoll was asked */
+    /* The connection that was read last; 0: the last recv() returned no data. */
+    zn_connection last_read;
+    /* Consecutive turns in which zn_transport_expect() has replaced epoll. */
+    uint32_t expected_n;
 
-    struct zn_conn *reserved; /* between reserve and commit */
+    /* The connection between zn_transport_reserve() and zn_transport_commit(). */
+    struct zn_conn *reserved;
     size_t reserved_bytes;
     struct zn_zmtp_input input;
     uint8_t buffer[ZN_READ_BYTES];
 };
 
-/* Tokens of epoll events, and tags of timers. Numbers below these are slots of connections. */
+/* Return the number that identifies a dialer or a listener in epoll events and timer tags. Numbers
+ * below slots_max identify connection slots. */
 static inline uint32_t zn_token_dial(const struct zn_transport *t, int peer)
 {
     return t->slots_max + (uint32_t)peer;
@@ -85,7 +93,7 @@ static inline uint32_t zn_token_listener(const struct zn_transport *t, int i)
     return t->slots_max + ZN_REPLICAS_MAX + (uint32_t)i;
 }
 
-/* NULL: the connection is not open, or not any more. */
+/* Returns the connection with this number, or NULL if it is not open. */
 static inline struct zn_conn *zn_conn_find(const struct zn_transport *t, zn_connection number)
 {
     struct zn_conn *c = &t->conns[zn_conn_slot(number)];

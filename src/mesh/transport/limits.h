@@ -6,77 +6,86 @@
 #include "base/scale.h"
 #include "base/units.h"
 
-/* A ZeroMQ envelope. */
+/* The most frames and bytes in the ZeroMQ envelope of a message. */
 #define ZN_ENVELOPE_FRAMES_MAX 8
 #define ZN_ENVELOPE_BYTES_MAX 512
-/* Client connections that have sent a valid message. */
+/* The most client connections. A connection counts as a client's once it has sent a valid
+ * message. */
 #define ZN_CLIENTS_MAX 16384
-/* Connections that have not sent one yet. */
+/* The most accepted connections that have not sent a valid message yet. */
 #define ZN_UNAUTHENTICATED_MAX 1024
-/* The same where keys are required: a handshake costs more. */
+/* Replaces ZN_UNAUTHENTICATED_MAX if keys are required, because a CURVE handshake costs more. */
 #define ZN_UNAUTHENTICATED_CURVE_MAX 128
-/* Connections of replicas, attempts included. */
+/* The most connections to and from replicas, including dial attempts. */
 #define ZN_REPLICA_CONNS_MAX 1024
-/* Partial messages, unread replies and envelopes of all clients and unauthenticated connections.
- * Above it, each connection keeps a small quota, and the largest consumer is closed. */
+/* The total memory for the partial messages, unread replies and envelopes of all clients and
+ * unauthenticated connections. Above this limit, each connection may still use
+ * ZN_CLIENT_QUOTA_BYTES, and the largest consumer is closed. */
 #define ZN_CLIENT_BYTES_MAX (256u << 20)
 #define ZN_CLIENT_QUOTA_BYTES (64u << 10)
-/* Between replicas, longer bodies travel in chunks, to avoid head-of-line blocking. */
+/* The range of chunk sizes. Between replicas, a body longer than ZN_LONG_BYTES travels in chunks,
+ * to avoid head-of-line blocking. */
 #define ZN_CHUNK_BYTES_MIN (16u << 10)
 #define ZN_CHUNK_BYTES_MAX (256u << 10)
 /* The queueing delay that chunks may cause on a link. */
 #define ZN_QUEUEING_DELAY_US (5 * ZN_MS)
 /* The longest gap between chunks while short messages saturate the link. */
 #define ZN_CHUNK_INTERVAL_US (100 * ZN_MS)
-/* Unsent output for a replica. */
+/* The most unsent output that is buffered for a replica. */
 #define ZN_UNSENT_BYTES_MAX (256u << 20)
-/* Unsent replies for a client that does not read. */
+/* Once more bytes of replies than this wait to be sent to a client, its input is no longer read. */
 #define ZN_UNREAD_BYTES_MAX (1u << 20)
-/* For the greeting and handshake of an accepted connection. */
+/* The timeout for the greeting and handshake of an accepted connection. */
 #define ZN_HANDSHAKE_US (5 * ZN_SECOND)
-/* A closing connection lingers this long: for its last reply, or silently after a refusal. */
+/* How long a closing connection stays open, either to deliver its last reply, or to stay silent
+ * after a refusal. */
 #define ZN_CONN_LINGER_US ZN_SECOND
-/* The TCP segment size behind a path MTU black hole: fits any IPv6 path. */
+/* The TCP segment size used on a path that is an MTU black hole. It fits any IPv6 path. */
 #define ZN_SMALL_SEGMENT_BYTES 1200
-/* Such paths that are remembered. */
+/* The number of MTU black holes that are remembered. */
 #define ZN_SMALL_PATHS_MAX 64
-/* The pause between two probes of such a path. */
+/* The pause between two probes of a path that is an MTU black hole. */
 #define ZN_MTU_PROBE_US (5 * ZN_SECOND)
-/* When dialling: for TCP, and again for the handshake. */
+/* The timeout of a dial attempt. It applies to the TCP connect, and again to the ZMTP handshake. */
 #define ZN_CONNECT_US (2 * ZN_SECOND)
-/* A timer that is later than this means that the machine has stalled. */
+/* If a timer fires later than this after its deadline, the machine is considered to have
+ * stalled. */
 #define ZN_STALL_US (100 * ZN_MS)
-/* Before the next address of a name is tried in parallel (Happy Eyeballs, RFC 8305). */
+/* The delay before the next address of a name is tried in parallel (Happy Eyeballs, RFC 8305). */
 #define ZN_NEXT_ADDRESS_US (250 * ZN_MS)
-/* For resolving the name of a peer. */
+/* The timeout for resolving the name of a peer. */
 #define ZN_LOOKUP_US (5 * ZN_SECOND)
 /* Exponential back-off between rounds of dialling. */
 #define ZN_BACKOFF_FIRST_US (50 * ZN_MS)
 #define ZN_BACKOFF_LAST_US (2 * ZN_SECOND)
 /* The retry delay when descriptors or memory are exhausted. */
 #define ZN_STARVED_US (50 * ZN_MS)
-/* Connections accepted in one turn. */
+/* The most connections that are accepted in one turn. */
 #define ZN_ACCEPTS_MAX 64
-/* Read from a replica's connection in one turn. */
+/* The most bytes read from a replica's connection in one turn. */
 #define ZN_READ_BYTES (256u << 10)
-/* The same for any other connection, unless its quantum is smaller. */
+/* The most bytes read in one turn from a connection that is not a replica's. The owner's quantum
+ * may be smaller. */
 #define ZN_READ_CLIENT_BYTES (64u << 10)
-/* Owners are served round-robin, a quantum each. */
+/* The owners of client connections are read round-robin, one quantum each. A quantum is sized to
+ * take about ZN_QUANTUM_US, but is at least ZN_QUANTUM_BYTES_MIN. */
 #define ZN_QUANTUM_BYTES_MIN 1024u
 #define ZN_QUANTUM_US 250ull
-/* Divides the quantum while other owners are active. */
+/* An owner's read quantum is divided by this number while other owners are active. */
 #define ZN_CONTENDED_DIVISOR 16u
 /* How long an owner counts as active after its last input. */
 #define ZN_CONTENDED_US (100 * ZN_MS)
-/* Spent on all clients in one turn. */
+/* The time that one turn may spend on reading from all clients. */
 #define ZN_TURN_CLIENTS_US (1 * ZN_MS)
-/* Speculative reads of a client in a row, without epoll. */
+/* The most consecutive times that a client reads its connection speculatively, without calling
+ * epoll. */
 #define ZN_EXPECTED_MAX 16
-/* A buffer that coalesces short messages. */
+/* The size of an output buffer, in which short messages are coalesced. */
 #define ZN_OUTPUT_BUFFER_BYTES (4u << 10)
-/* This much encrypted output is flushed before the end of the turn. */
+/* Once this much encrypted output is waiting, it is flushed without waiting for the end of the
+ * turn. */
 #define ZN_SEALED_BYTES (64u << 10)
-/* Envelopes of one connection, kept for replies. */
+/* The size of the ring in which a connection stores envelopes for its replies. */
 #define ZN_ENVELOPES_BYTES (16u << 10)
 
 /* Sizes that shrink on a machine with little memory (base/scale.h). */

@@ -9,12 +9,13 @@
 
 struct zn_listeners {
     int fds[ZN_LISTENERS_MAX], n;
-    bool open; /* other machines can reach an address */
+    bool open; /* other machines can reach at least one of the addresses */
 };
 
 int zn_listener_open(struct zn_transport *t, const struct zmqnet_replica *self,
                      struct zmqnet_diag *diag);
-/* Closes the old listeners if there are new ones, which accept from now on. */
+/* If zn_transport_rebind() has opened new listeners, closes the old listeners and accepts on the
+ * new ones. */
 void zn_listener_change(struct zn_transport *t);
 void zn_listener_close(struct zn_transport *t);
 /* Starts or stops accepting. Returns false if epoll fails. */

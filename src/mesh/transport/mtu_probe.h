@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * Finds out when a path is no MTU black hole, or no longer one (after RFC 4821). A short partition
- * looks like a black hole, and once only small segments are sent, nothing else would tell.
+ * Detects that a suspected path is not, or is no longer, an MTU black hole (based on RFC 4821). A
+ * short partition looks like a black hole, and once only small segments are sent, nothing else
+ * would reveal the mistake.
  *
- * A probe is one segment of the full size, which the other side's TCP acknowledges or not. It has a
- * connection of its own, since its loss would block the link. Probes are rare, so a timer polls it.
+ * A probe is one segment of the full size, which the other side's TCP acknowledges or not. A probe
+ * uses a separate connection, because a lost segment would block the link. Probes are rare, so a
+ * timer polls that connection.
  */
 #ifndef ZN_MESH_TRANSPORT_MTU_PROBE_H
 #define ZN_MESH_TRANSPORT_MTU_PROBE_H
@@ -12,7 +14,8 @@
 #include "mesh/transport/connection.h"
 
 struct zn_mtu_probe {
-    struct zn_timer timer; /* set while the path is under suspicion; tag: that of the dialer */
+    /* Set while the path is under suspicion; has the same tag as the dialer's timer. */
+    struct zn_timer timer;
     union zn_address address;
     bool has_moved;    /* the peer is no longer at this address */
     int fd;            /* -1: between two probes */
@@ -24,7 +27,7 @@ struct zn_mtu_probe {
 void zn_mtu_probe_start(struct zn_transport *t, int peer, const union zn_address *address);
 void zn_mtu_probe_stop(struct zn_transport *t, int peer);
 void zn_mtu_probe_timer(struct zn_transport *t, int peer);
-/* Closes the socket, and nothing else. */
+/* Closes the probe's socket, and changes no other state. */
 void zn_mtu_probe_close(struct zn_mtu_probe *probe);
 
 #endif

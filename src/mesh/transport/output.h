@@ -12,7 +12,7 @@
 
 struct zn_output_slice {
     struct zn_blob *blob;
-    size_t from, to; /* the bytes to send */
+    size_t from, to; /* the range of the blob that is to be sent */
     bool own;        /* allocated by the output: more bytes may be appended */
 };
 
@@ -21,13 +21,13 @@ struct zn_output {
     struct zn_output_slice *slices;
     size_t n, capacity;
     size_t waiting; /* unsent bytes */
-    size_t memory;  /* of its own blobs, including their unused capacity */
-    bool small;     /* in segments of at most ZN_SMALL_SEGMENT_BYTES */
+    size_t memory;  /* bytes of the blobs that the output owns, including their unused capacity */
+    bool small;     /* send in segments of at most ZN_SMALL_SEGMENT_BYTES */
 };
 
-/* Reserves n bytes at the end, and one reference after them. NULL: out of memory, or the output
- * holds more than ZN_UNSENT_BYTES_MAX. Further calls succeed as long as they fit into this
- * reservation. */
+/* Reserves n bytes at the end of the output, and room for one zn_output_refer() after them. Returns
+ * NULL if out of memory, or if the output holds more than ZN_UNSENT_BYTES_MAX. Further calls
+ * succeed as long as they fit into this reservation. */
 uint8_t *zn_output_reserve(struct zn_output *o, size_t n);
 /* The start of the reserved bytes. zn_output_add() commits what was written there. */
 static inline uint8_t *zn_output_end(const struct zn_output *o)

@@ -8,9 +8,9 @@
 /* The connections of an owner that have something to read. */
 struct zn_receiver {
     struct zn_list conns;
-    struct zn_links links; /* in zn_transport.reading, while there are such connections */
+    struct zn_links links; /* links in zn_transport.reading, while `conns` is not empty */
     size_t quantum_bytes;  /* bytes per read, sized to take about ZN_QUANTUM_US */
-    uint64_t turn;         /* the last one in which something was read */
+    uint64_t turn;         /* the last turn in which one of these connections was read */
     uint64_t busy_until_us;
 };
 
@@ -19,7 +19,7 @@ void zn_receive(struct zn_transport *t, struct zn_conn *c, size_t *left);
 /* Queues a readable connection that is not a replica's. */
 void zn_receive_later(struct zn_transport *t, struct zn_conn *c);
 /* Reads the queued connections round-robin, one quantum per owner, for about ZN_TURN_CLIENTS_US.
- * The rest waits for the next turn. `since_us`: now. */
+ * The remaining connections wait for the next turn. `since_us` is the current time. */
 void zn_receive_clients(struct zn_transport *t, uint64_t since_us);
 
 #endif

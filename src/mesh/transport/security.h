@@ -5,8 +5,9 @@
 
 #include "mesh/transport/connection.h"
 
-/* The key for a dial attempt. The options, counted from 0, are each of the peer's keys, and then no
- * key (NULL) if that is allowed. Returns false past the last option. */
+/* Sets *key to the key that a dial attempt expects of the peer. The options, counted from 0, are
+ * each of the peer's keys, and then no key (NULL) if that is allowed. Returns false past the last
+ * option. */
 bool zn_security_dial_key(const struct zn_transport *t, int peer, int option, const uint8_t **key);
 /* Begins the handshake. `their_key`: the key that a dialer expects, or NULL. */
 void zn_security_begin(struct zn_transport *t, struct zn_conn *c, const uint8_t *their_key);
@@ -16,7 +17,7 @@ enum zn_refusal zn_security_admit(struct zn_transport *t, struct zn_conn *c);
 /* Looks up the owner again after the peers file has changed. Its rights may differ. Returns false
  * if the key is gone or has another owner. */
 bool zn_security_reauthorize(const struct zn_transport *t, struct zn_conn *c);
-/* Why the handshake of a connection that we dialled may have failed. */
+/* Returns the likely cause of a failed handshake on a connection that we dialled. */
 enum zmqnet_cause zn_security_cause(const struct zn_conn *c);
 
 #endif

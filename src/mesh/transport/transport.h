@@ -12,8 +12,9 @@
  * close().
  *
  * An accepted connection begins as unauthenticated. The first message that the sink accepts makes
- * it a client's, and zn_transport_prove() a replica's. A dialled connection is a replica's from the
- * start. Each role has its own limits, so that no role can crowd out a more trusted one.
+ * it a client's connection, and zn_transport_prove() makes it a replica's connection. A dialled
+ * connection is a replica's from the start. Each role has its own limits, so that no role can crowd
+ * out a more trusted one.
  */
 #ifndef ZN_MESH_TRANSPORT_TRANSPORT_H
 #define ZN_MESH_TRANSPORT_TRANSPORT_H
@@ -29,39 +30,42 @@
 
 struct zn_transport_sink {
     void *arg;
-    /* REACHED, DIALLED, DIAL_FAILED, CLOSED or PROGRESS; COUNT if the transport has refused a
-     * connection or a message. */
+    /* Reports REACHED, DIALLED, DIAL_FAILED, CLOSED or PROGRESS. Reports COUNT if the transport has
+     * refused a connection or a message. */
     void (*event)(void *arg, const struct zn_event *event);
-    /* The request `id` is queued on this connection, perhaps partly sent. `progressed`: the queue
-     * has become shorter. Returns false if nobody waits for the answer any more. */
+    /* Returns whether anybody still waits for the answer to the request `id`, which is queued on
+     * this connection and may be partly sent. `progressed` means that the queue has become
+     * shorter. */
     bool (*awaited)(void *arg, zn_connection c, struct zmqnet_id id, bool progressed);
-    /* A message of at least one byte, valid until the function returns. Returns false if no client
-     * would send such a message; the sender then stays an unauthenticated connection. */
+    /* Receives a message of at least one byte, which is valid until the function returns. Returns
+     * false if no client would send such a message; the sender then stays an unauthenticated
+     * connection. */
     bool (*message)(void *arg, zn_return_address from, const uint8_t *bytes, size_t n);
 };
 
 struct zn_transport_config {
     const zmqnet_peers *peers;      /* valid until the next update, as are the keys */
-    const struct zn_key_pair *keys; /* our own; NULL: none */
+    const struct zn_key_pair *keys; /* this node's key pair; NULL: none */
     int self;                       /* -1: a client, which listens nowhere */
-    const char *listen;             /* "ADDRESS[:PORT]"; NULL: by the peers file */
+    const char *listen;             /* "ADDRESS[:PORT]"; NULL: use the address in the peers file */
     size_t frame_max;               /* longest message that is read */
     uint32_t clients_max;           /* 1..ZN_CLIENTS_MAX */
     uint32_t unauthenticated_max;   /* 1..ZN_UNAUTHENTICATED_MAX */
-    uint64_t seed;                  /* of jitter */
+    uint64_t seed;                  /* seeds the random jitter */
     struct zn_transport_sink sink;
 };
 
 struct zn_transport;
 
-/* Listens, but accepts nothing yet. Asks no name server. Returns 0, or ZMQNET_EINVAL (listen),
- * ZMQNET_EADDRINUSE, ZMQNET_EADDR, ZMQNET_ENOFILE, ZMQNET_ESYSTEM or ZMQNET_ENOMEM with the details
- * in *diag, which is never NULL. */
+/* Creates the transport and its listeners, but accepts no connection yet. Does not query a name
+ * server. Returns 0, or ZMQNET_EINVAL (listen), ZMQNET_EADDRINUSE, ZMQNET_EADDR, ZMQNET_ENOFILE,
+ * ZMQNET_ESYSTEM or ZMQNET_ENOMEM with the details in *diag, which is never NULL. */
 int zn_transport_open(const struct zn_transport_config *config, struct zn_transport **out,
                       struct zmqnet_diag *diag);
-/* Sizes the buffers. Those of clients still hold a message with a body of `message_max` bytes. */
+/* Sizes the buffers for this scale. The buffers for clients remain large enough for a message with
+ * a body of `message_max` bytes. */
 void zn_transport_set_scale(struct zn_transport *t, struct zn_scale scale, size_t message_max);
-/* Does it listen only at addresses that no other machine can reach? */
+/* Returns whether the transport listens only at addresses that no other machine can reach. */
 bool zn_transport_is_local(const struct zn_transport *t);
 /* Begins to accept and to connect, in the process that runs the loop. Events of the transport have
  * a data.u64 below 1 << 32. Returns 0, ZMQNET_ESYSTEM. */
@@ -71,34 +75,35 @@ void zn_transport_close(struct zn_transport **t);
 /* Until this call, a child of fork() inherits the listeners. */
 void zn_transport_close_on_fork(struct zn_transport *t);
 
-/* Dial this peer, repeatedly until the event DIALLED. `at_once`: begin a new round now,
- * unless the last round is less than 100 ms old. Otherwise the call has no effect during
- * dialling. */
+/* Dials this peer repeatedly, until the event DIALLED. If the peer is already being dialled, the
+ * call has no effect unless `at_once` is set. `at_once` starts a new round now, unless the last
+ * round is less than 100 ms old. */
 void zn_transport_dial(struct zn_transport *t, int peer, bool at_once);
 /* Stop dialling. */
 void zn_transport_undial(struct zn_transport *t, int peer);
 
-/* The other side of a connection, as far as a key proves its name. Of a closed connection: a client
- * without rights. */
+/* Returns the remote side of a connection, as authenticated by its key. For a closed connection,
+ * returns a client without rights. */
 struct zn_principal zn_transport_principal(const struct zn_transport *t, zn_connection c);
-/* Use a different peers file, in which each replica has the same index as before, and perhaps
- * another key of our own. Closes the connections of keys that are gone and tells the sink; all
- * others stay, at an old address too. */
+/* Switches to a different peers file, and perhaps to a different key pair for this node. Each
+ * replica must have the same index as before. Closes the connections whose keys were removed, and
+ * notifies the sink. All other connections stay open, even if the peer's address has changed. */
 void zn_transport_update(struct zn_transport *t, const zmqnet_peers *peers,
                          const struct zn_key_pair *keys);
-/* Before an update that gives this replica the address of `self`: listens there too. update() then
- * closes the old listeners, or cancel_rebind() the new ones. Returns what open() does; after an
- * error nothing has changed. */
+/* Prepares an update that moves this replica to the address of `self`, by listening there too.
+ * zn_transport_update() then closes the old listeners, or zn_transport_cancel_rebind() closes the
+ * new ones. Returns the same codes as zn_transport_open(). After an error nothing has changed. */
 int zn_transport_rebind(struct zn_transport *t, const struct zmqnet_replica *self,
                         struct zmqnet_diag *diag);
 void zn_transport_cancel_rebind(struct zn_transport *t);
 
-/* Close the connection after the other side has read the output. The sink hears nothing. Ignores 0
- * and closed connections. */
+/* Closes the connection after the other side has read the output. The sink is not notified. Ignores
+ * 0 and closed connections. */
 void zn_transport_drop(struct zn_transport *t, zn_connection c);
 /* Marks the other side as this peer: the connection is always read and never evicted, and the next
- * dial starts with the shortest back-off. peer -1: it is a client whose ids have this origin, which
- * zn_transport_principal() reports from now on. It counts as a client whatever its key. */
+ * dial starts with the shortest back-off. If `peer` is -1, the other side is a client whose ids
+ * have this origin, which zn_transport_principal() reports from now on. It counts as a client
+ * whatever its key. */
 void zn_transport_prove(struct zn_transport *t, int peer, zn_connection c, uint64_t origin);
 
 /* Reserves space for a message of at most `bytes_max` bytes. The caller writes it at *out, and
@@ -111,20 +116,23 @@ void zn_transport_commit(struct zn_transport *t, size_t bytes);
 /* Reserves, encodes and commits a message. Between two replicas a body above ZN_LONG_BYTES is
  * referenced and sent in chunks, which short messages overtake. */
 bool zn_transport_send(struct zn_transport *t, zn_return_address to, const struct zn_msg *msg);
-/* Backpressure for one-way messages: may another be sent? The mesh limits all other kinds. */
+/* Returns whether another one-way message may be sent on this connection. Only one-way messages
+ * need this backpressure, because the mesh limits all other kinds. */
 bool zn_transport_can_post(const struct zn_transport *t, zn_connection to);
 /* Is output backed up on this connection? A short message would then overtake long ones. */
 bool zn_transport_is_backlogged(const struct zn_transport *t, zn_connection to);
 bool zn_transport_is_open(const struct zn_transport *t, zn_connection c);
-/* What waits to be sent there, long bodies included. */
+/* Returns the number of bytes that wait to be sent on this connection, including long bodies. */
 size_t zn_transport_unsent_bytes(const struct zn_transport *t, zn_connection to);
 /* Are chunks still unsent or unacknowledged? If so, turn() will soon be due again. */
 bool zn_transport_is_sending(struct zn_transport *t);
-/* Bytes since the last call: those received, the bodies sent, and the buffers of closed clients. */
+/* Returns the load since the last call, as the sum of the bytes received, the bodies sent, and the
+ * buffers of closed client connections. */
 uint64_t zn_transport_take_load(struct zn_transport *t);
-/* For a PART and a message with body_bytes. Returns 0: *msg is complete, with its whole body; 1:
- * more has to come, and msg->id is known; ZMQNET_ETOOBIG, ZMQNET_EFULL: refuse the message, whose
- * other chunks are skipped; ZMQNET_EPROTO. */
+/* Reassembles a long message. Call it for the first chunk (a message with body_bytes) and for each
+ * PART. Returns 0 if *msg is now complete, with its whole body. Returns 1 if more chunks must
+ * follow; msg->id is then set. Returns ZMQNET_ETOOBIG or ZMQNET_EFULL if the caller must refuse the
+ * message; its remaining chunks are skipped. Returns ZMQNET_EPROTO after a protocol violation. */
 int zn_transport_reassemble(struct zn_transport *t, zn_connection from, struct zn_msg *msg,
                             size_t body_max);
 

@@ -4,11 +4,13 @@
 
 #include <stdint.h>
 
-/* On whose behalf a call waits. It goes with the call from replica to replica. All zero: the
- * program of this replica; in a message, that of the sender. */
+/* Identifies on whose behalf a call is made. It travels with the call from replica to replica. All
+ * zero means this replica's own program or, in a message, the program of the sending replica. */
 struct zn_caller {
-    uint64_t owner; /* for quotas and fairness; of a replica's program, its incarnation */
-    uint64_t key;   /* for revocation: the first eight bytes of the key that it used; 0: none */
+    /* For quotas and fairness; a replica's program uses the replica's incarnation. */
+    uint64_t owner;
+    /* For revocation: the first eight bytes of the caller's public key; 0: no key. */
+    uint64_t key;
 };
 
 #endif

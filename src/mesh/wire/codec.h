@@ -16,13 +16,15 @@
 /* Scratch memory for decoding; one for each loop. */
 struct zn_decoder;
 
-/* body_max: the largest body accepted. Release with free(). Returns 0, ZMQNET_ENOMEM. */
+/* Creates a decoder that accepts bodies of up to `body_max` bytes. Release it with free(). Returns
+ * 0 or ZMQNET_ENOMEM. */
 int zn_decoder_new(size_t body_max, struct zn_decoder **out);
 
-/* Returns the first error. *msg points into `bytes` and into the decoder, and is valid until the
- * next call with this decoder. The caller drops msg->body, and may keep references to the body,
- * except to that of a REQUEST, PART or LONG_POLL, which stays in `bytes`. After an error *msg is
- * empty. The caller checks the length of a body that comes with `body_bytes`. */
+/* Decodes a message. Returns the first error, or ZN_REFUSED_NOT. *msg points into `bytes` and into
+ * the decoder, and is valid until the next call with this decoder. The caller must drop msg->body.
+ * It may keep further references to the body, except for a REQUEST, PART or LONG_POLL, whose body
+ * stays in `bytes`. After an error *msg is empty. If `body_bytes` is set, the caller must check
+ * that length. */
 enum zn_refusal zn_wire_read(struct zn_decoder *d, const void *bytes, size_t n, struct zn_msg *msg);
 
 /* ---- messages -> bytes ---- */
@@ -35,8 +37,8 @@ size_t zn_wire_write(const struct zn_msg *msg, uint8_t *out);
  * caller appends the body. zn_wire_size_max() covers this header. Returns its length. */
 size_t zn_wire_begin_body(size_t n, uint8_t *out);
 
-/* A deep copy for the user to free, made by encoding and decoding. Only touched pages take memory.
- * NULL: out of memory. */
+/* Returns a deep copy of a status, which the user frees, or NULL if out of memory. The copy is made
+ * by encoding and decoding. Only the pages that it touches use memory. */
 zmqnet_status *zn_status_copy(const zmqnet_status *from);
 
 #endif

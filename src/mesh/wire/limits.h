@@ -8,21 +8,23 @@
 #include "base/limits.h"
 #include "base/scale.h"
 
-/* Counters in a status. */
+/* The most counters in a status. */
 #define ZN_STATUS_COUNTERS_MAX 256
-/* Trace steps in a status. */
+/* The most trace steps in a status. */
 #define ZN_STEPS_MAX 512
-/* Fields decoded of one message, nested messages included. */
+/* The most fields that are decoded from one message, including its nested messages. */
 #define ZN_MESSAGE_FIELDS_MAX 98304
-/* A delivery without its reply. */
+/* The longest encoding of a delivery in a receipt, without its reply. */
 #define ZN_DELIVERY_HEAD_MAX 128
-/* Between replicas, longer bodies travel in chunks, to avoid head-of-line blocking. */
+/* Between replicas, a body longer than this travels in chunks, to avoid head-of-line blocking. */
 #define ZN_LONG_BYTES (16u << 10)
-/* Blocking queries that a log holds, and that a node has open; and their bodies. Each is charged
- * at least its part of the bytes. */
+/* The number of blocking queries, and the total bytes of their bodies. The limits apply both to the
+ * queries that a log holds and to the queries that a node has open. Each query is charged at least
+ * ZN_HELD_BYTES_MAX / ZN_HELD_QUERIES_MAX bytes. */
 #define ZN_HELD_QUERIES_MAX 32768
 #define ZN_HELD_BYTES_MAX (128u << 20)
-/* Appends of a client that share a message: a set of them is one word. */
+/* The most appends that a client batches in one message. A set of them must fit in a 64-bit
+ * word. */
 #define ZN_BATCH_APPENDS_MAX 64
 
 /* Sizes that shrink on a machine with little memory (base/scale.h). */

@@ -3,7 +3,8 @@
  * What clients of a replicated log send, and what replicas reply: proto/zmqnet_log.proto.
  *
  * A result has three layers, which never mix. The handler's code tells the mesh whether to ask
- * another replica. The response's status is the library's. Its code is the application's.
+ * another replica. The response's `status` is the library's result. The response's `code` is the
+ * application's result.
  */
 #ifndef ZN_MESH_WIRE_LOG_PROTOCOL_H
 #define ZN_MESH_WIRE_LOG_PROTOCOL_H
@@ -39,7 +40,7 @@ struct zn_log_list {
 
 struct zn_log_request {
     enum zn_log_operation operation;
-    bool has_name; /* false: for the only log of the replica */
+    bool has_name; /* false: the request is for the replica's only log */
     char name[ZN_NAME_MAX + 1];
 
     /* COMMIT_INDEX, APPEND, QUERY, READ_INDEX */
@@ -49,19 +50,22 @@ struct zn_log_request {
     uint32_t leader_wait_ms;
     const void *body;
     size_t body_bytes;
-    /* The caller's id, where that is not the message's: a retry has the `seq` of the first try, and
-     * a replica that forwards gives both parts. */
+    /* The caller's id, if it differs from the id of the message. A retry sets only `seq`, to the
+     * seq of the first try. A replica that forwards the request sets both `origin` and `seq`. */
     struct zmqnet_id id;
-    bool is_for_client;      /* of a forwarded one */
-    struct zn_caller caller; /* likewise */
+    bool is_for_client;      /* in a forwarded request: the caller is a client */
+    struct zn_caller caller; /* in a forwarded request: the original caller */
     /* Only the log with this id may serve the call; 0: any log. A shard must also have at least
      * this generation. */
     uint64_t log_id, generation;
 
-    uint64_t since;            /* APPEND: as in struct zn_raft_command */
-    struct zn_range confirmed; /* likewise */
+    /* APPEND: an index committed before the first try; see struct zn_raft_command. */
+    uint64_t since;
+    /* APPEND: seqs that the caller will never retry; see struct zn_raft_command. */
+    struct zn_range confirmed;
 
-    /* APPEND, in place of `body`: so many appends with consecutive ids. 0: it is no batch. */
+    /* APPEND: the number of appends in `batch`, which then replaces `body`. The appends have
+     * consecutive ids. 0 means that the request is not a batch. */
     uint32_t batch_n;
     struct zn_log_list batch;
 
@@ -72,8 +76,8 @@ struct zn_log_request {
 
     /* BACKUP_CHUNK, ENTRY, ACCEPT */
     uint64_t index;
-    uint64_t last_index; /* of the range that is accepted */
-    uint64_t offset;     /* of the chunk */
+    uint64_t last_index; /* the end of the range of entries that is accepted */
+    uint64_t offset;     /* the offset of the backup chunk */
     uint64_t backup_id;  /* tells the backups of one client apart */
 };
 
@@ -84,11 +88,12 @@ struct zn_log_position {
         ZN_LOG_HOLDS_STATE,
         ZN_LOG_HOLDS_DISPUTED_STATE,
         ZN_LOG_HOLDS_DIVERGED_STATE,
-        ZN_LOG_HOLDS_POSITION,      /* as a witness: without the entries */
-        ZN_LOG_HOLDS_STOPPED_STATE, /* before an entry that it cannot apply */
+        ZN_LOG_HOLDS_POSITION, /* a witness, which stores the position but not the entries */
+        /* The replica has stopped before an entry that it cannot apply. */
+        ZN_LOG_HOLDS_STOPPED_STATE,
     } holds;
     uint64_t log_id;
-    uint64_t term, index; /* of the last entry */
+    uint64_t term, index; /* the term and index of the last entry */
 };
 
 #define ZN_LOG_TEXT_MAX 512
@@ -104,20 +109,25 @@ struct zn_log_response {
     size_t reply_bytes;
     uint64_t hash;                /* QUERY */
     char leader[ZN_NAME_MAX + 1]; /* APPEND */
-    bool is_expired;              /* APPEND, with ZMQNET_EUNKNOWN: no further try can tell more */
-    bool is_shed;                 /* APPEND: the leader has no room. In the handler's code */
-    bool may_retry;               /* BACKUP_CHUNK */
+    /* APPEND, with ZMQNET_EUNKNOWN: retrying cannot reveal the outcome. */
+    bool is_expired;
+    /* APPEND: the leader had no room. This is transmitted in the handler's code. */
+    bool is_shed;
+    bool may_retry; /* BACKUP_CHUNK */
 
-    /* APPEND of a batch, whose `status` is that of the appends without a result. */
+    /* The results of a batch of APPENDs. `status` then applies to the appends that have no result
+     * here. */
     struct zn_log_list results;
-    uint64_t maybe_applied; /* by position: for these, `status` does not mean "never applied" */
+    /* One bit for each position in the batch: if set, `status` does not mean "never applied". */
+    uint64_t maybe_applied;
 
     /* POSITION */
     enum zn_log_holding holds;
     uint64_t log_id;
     uint64_t term;
 
-    /* ENTRY; `index` 0: there is none. `reply` is only the beginning, too. */
+    /* ENTRY: `index` is 0 if there is no such entry. Only the beginning of the entry is sent, and
+     * `reply` likewise holds only the beginning of its reply. */
     struct zn_log_entry {
         struct zmqnet_id id;
         uint64_t bytes;
@@ -129,44 +139,49 @@ struct zn_log_response {
     } entry;
 };
 
-/* Enough for any request without a body. */
+/* A buffer of this size holds any encoded request that has no body. */
 #define ZN_LOG_REQUEST_HEAD_BYTES 384
 
-/* `name` is NULL or fits. */
+/* Sets the name of the log. `name` must be NULL, or at most ZN_NAME_MAX bytes long. */
 void zn_log_request_set_name(struct zn_log_request *request, const char *name);
 
-/* Encoding needs so many bytes at most, and returns how many it has written. */
+/* Each _bytes_max() function returns the buffer size that the matching _encode() function needs.
+ * Each _encode() function returns the number of bytes written. */
 size_t zn_log_request_bytes_max(const struct zn_log_request *request);
 size_t zn_log_request_encode(const struct zn_log_request *request, uint8_t *to);
 size_t zn_log_response_bytes_max(const struct zn_log_response *response);
 size_t zn_log_response_encode(const struct zn_log_response *response, uint8_t *to);
 
-/* The struct points into the message. Both return false if that is malformed; a request also if it
- * breaks a rule of its operation. */
+/* Decode a message into a struct, which then points into the message. Both functions return false
+ * if the message is malformed. Decoding a request also fails if it breaks a rule of its
+ * operation. */
 bool zn_log_request_decode(const void *message, size_t bytes, struct zn_log_request *request);
 bool zn_log_response_decode(const void *message, size_t bytes, struct zn_log_response *response);
 
-/* An element of a list needs at most so many bytes more than its body, or its reply. */
+/* The most bytes that encoding adds to a body in a batch, and to a reply in a list of results. */
 #define ZN_LOG_BODY_OVERHEAD 6
 #define ZN_LOG_RESULT_OVERHEAD 48
 size_t zn_log_body_encode(const void *body, size_t body_bytes, uint8_t *to);
 size_t zn_log_result_encode(uint32_t position, const struct zn_log_response *result, uint8_t *to);
 
-/* These take the first element off a list. They return false if there is none, or it is malformed.
- * A result is done or expired, and its position below ZN_BATCH_APPENDS_MAX. */
+/* Remove the first element from a list. Both functions return false if the list is empty or the
+ * element is malformed. A valid result is done (zn_log_is_done()) or expired, and its position is
+ * below ZN_BATCH_APPENDS_MAX. */
 bool zn_log_take_body(struct zn_log_list *batch, const void **body, size_t *body_bytes);
 bool zn_log_take_result(struct zn_log_list *results, uint32_t *position,
                         struct zn_log_response *result);
 
-/* What became of a request, by its receipt, into which the response points. Of an APPEND, the
- * status is ZMQNET_EUNKNOWN unless the entry is certainly applied, or certainly never will be. */
+/* Returns the outcome of a request, derived from its receipt. The response points into the receipt.
+ * For an APPEND, the status is ZMQNET_EUNKNOWN unless the entry is certainly applied, or certainly
+ * never will be. */
 struct zn_log_response zn_log_response_of(const zmqnet_receipt *receipt,
                                           enum zn_log_operation operation);
 
-/* Whether a replica says by this answer that it has shed an APPEND, which is not in the log. */
+/* Returns whether this answer means that the replica has shed an APPEND for lack of room, so that
+ * the entry is not in the log. */
 bool zn_log_is_shed(const struct zmqnet_delivery *answer);
 
-/* What a blocking query takes of ZN_SIZE_HELD_QUERIES. */
+/* Returns the bytes that a blocking query is charged against ZN_SIZE_HELD_QUERIES. */
 static inline uint32_t zn_log_held_bytes(const struct zn_log_request *request,
                                          struct zn_scale scale)
 {
@@ -174,7 +189,8 @@ static inline uint32_t zn_log_held_bytes(const struct zn_log_request *request,
     return request->body_bytes > least ? (uint32_t)request->body_bytes : least;
 }
 
-/* The operation has its final outcome. That of an append is in the log. */
+/* Returns whether `status` is the final outcome of an operation. For an append, that outcome is
+ * recorded in the log. */
 static inline bool zn_log_is_done(int status)
 {
     return status == 0 || status == ZMQNET_EREPLY || zn_error_is_abort(status);

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * A message in memory: the mesh reads and writes these, and mesh/wire/codec.h converts them to bytes and
- * back. All pointers are borrowed: from the decoder, from the mesh's tables, or from a blob.
+ * A message in memory: the mesh reads and writes these structs, and mesh/wire/codec.h converts them
+ * to bytes and back. All pointers are borrowed: from the decoder, from the mesh's tables, or from a
+ * blob.
  */
 #ifndef ZN_MESH_WIRE_MESSAGE_H
 #define ZN_MESH_WIRE_MESSAGE_H
@@ -17,7 +18,8 @@
 
 /* Capabilities beyond the first protocol version, announced in HELLO: a bit set. */
 #define ZN_ABILITY_PINGED 1u /* a client that answers PINGs */
-#define ZN_ABILITY_ENDED 2u  /* a replica that reads the BYE of another replica's client */
+/* A replica that understands a BYE forwarded for another replica's client. */
+#define ZN_ABILITY_ENDED 2u
 #define ZN_ABILITIES (ZN_ABILITY_PINGED | ZN_ABILITY_ENDED)
 
 /* Values are those of proto/zmqnet.proto. */
@@ -46,8 +48,9 @@ struct zn_msg {
     enum zn_kind kind;
     const char *sender; /* "" if absent */
     struct zmqnet_id id;
-    struct zn_blob *body;    /* decoded: owned by the caller of zn_wire_read() */
-    uint64_t to_incarnation; /* the receiver runs the message only in this one; 0: any */
+    struct zn_blob *body; /* decoded: owned by the caller of zn_wire_read() */
+    /* The receiver runs the message only if this is its incarnation; 0: any incarnation. */
+    uint64_t to_incarnation;
     uint32_t budget_ms;
     int32_t quorum;
     uint64_t low_watermark;
@@ -61,23 +64,30 @@ struct zn_msg {
     uint64_t incarnation;
     uint32_t version;
     uint64_t peers_hash;
-    uint64_t secret, secret_heard;               /* of HELLO */
-    const zmqnet_status *status;                 /* NULL if absent */
-    const struct zmqnet_connection *connections; /* in the order of the names in names_hash */
+    /* In HELLO: the sender's challenge, and the echo of the receiver's challenge. */
+    uint64_t secret, secret_heard;
+    const zmqnet_status *status; /* NULL if absent */
+    /* The sender's link states, in the order of the names that names_hash covers. */
+    const struct zmqnet_connection *connections;
     size_t connections_n;
     uint64_t names_hash;
-    uint32_t channel;      /* of REQUEST and SUBMIT */
-    uint32_t attempts;     /* of SUBMIT; 0: ZMQNET_ATTEMPTS */
-    uint64_t body_bytes;   /* length of a body that PARTs complete; 0: the body is whole */
-    uint64_t mesh_hash;    /* of HELLO; 0: the mesh has no name */
-    enum zn_reload reload; /* of STATUS */
-    uint32_t abilities;    /* of HELLO: ZN_ABILITY_... */
-    uint64_t owner;        /* of a client's REQUEST: of the connection to the coordinator */
-    uint64_t key;          /* beside it, as in struct zn_caller */
-    uint32_t rerun; /* of SUBMIT and its REPLY: temporary refusals that the client has seen */
-    /* Of HELLO and PING: the sender is shutting down and takes no new requests. PONG repeats it. */
+    uint32_t channel;  /* in REQUEST and SUBMIT */
+    uint32_t attempts; /* in SUBMIT; 0 means ZMQNET_ATTEMPTS */
+    /* The full length of a body that continues in PART messages; 0: the body is complete. */
+    uint64_t body_bytes;
+    uint64_t mesh_hash;    /* in HELLO: the hash of the mesh's name; 0: the mesh has no name */
+    enum zn_reload reload; /* in STATUS */
+    uint32_t abilities;    /* in HELLO: ZN_ABILITY_... bits */
+    /* In a REQUEST forwarded for a client: the owner of the client's connection to the
+     * coordinator. */
+    uint64_t owner;
+    uint64_t key;   /* accompanies `owner`: the client's key, as in struct zn_caller */
+    uint32_t rerun; /* in SUBMIT and its REPLY: how many temporary refusals the client has seen */
+    /* In HELLO and PING: the sender is shutting down and accepts no new requests. A PONG echoes the
+     * flag. */
     bool closing;
-    bool interim; /* of a REPLY to SUBMIT: the handler still runs, and the receipt follows */
+    /* In a REPLY to SUBMIT: the handler is still running, and the receipt follows later. */
+    bool interim;
 };
 
 #endif

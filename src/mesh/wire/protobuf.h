@@ -28,7 +28,7 @@ enum zn_proto_type {
 #define ZN_PROTO_TAG(number, type) ((unsigned)(number) << 3 | (unsigned)(type))
 
 #define ZN_VARINT_BYTES_MAX 10 /* 64 bits */
-#define ZN_TAG_BYTES_MAX 5     /* also of a length: 32 bits are enough for both */
+#define ZN_TAG_BYTES_MAX 5     /* also limits a length, because both fit in 32 bits */
 
 /* ---- reading ---- */
 
@@ -40,9 +40,9 @@ struct zn_span {
 
 static inline size_t zn_span_bytes(struct zn_span s) { return (size_t)(s.end - s.at); }
 
-/* A number of at most bytes_max bytes; two and three bytes are frequent. Bits above the 64th are
- * lost, as everywhere in protobuf. The span comes and goes by value, so that the caller keeps the
- * span in registers. */
+/* Reads a varint of at most `bytes_max` bytes, with fast paths for two and three bytes. Bits above
+ * the 64th are lost, as everywhere in protobuf. The span is passed and returned by value, so that
+ * the caller can keep it in registers. */
 static inline struct zn_span zn_proto_take_long_varint(struct zn_span in, unsigned bytes_max,
                                                        uint64_t *value)
 {
@@ -68,7 +68,7 @@ static inline struct zn_span zn_proto_take_long_varint(struct zn_span in, unsign
     return (struct zn_span){0};
 }
 
-/* Most numbers are one byte long. */
+/* Reads a varint, with a fast path for the usual length of one byte. */
 ZN_PROTO_INLINE uint64_t zn_proto_take_varint(struct zn_span *in, unsigned bytes_max)
 {
     uint64_t value;
@@ -90,7 +90,7 @@ ZN_PROTO_INLINE struct zn_span zn_proto_take(struct zn_span *in, uint64_t bytes)
     return taken;
 }
 
-/* The values of a field, after the tag. */
+/* The following functions read the value of a field, after its tag has been read. */
 
 ZN_PROTO_INLINE uint64_t zn_proto_take_number(struct zn_span *in)
 {
@@ -190,7 +190,8 @@ ZN_PROTO_INLINE uint8_t *zn_proto_put_begin(struct zn_out *o, unsigned field)
     return o->at;
 }
 
-/* Writes the length. A long one takes more than one byte, and the fields move. */
+/* Ends a nested message by writing its length. If the length needs more than one byte, the fields
+ * are moved to make room. */
 static inline void zn_proto_put_end(struct zn_out *o, uint8_t *fields)
 {
     size_t bytes = (size_t)(o->at - fields);

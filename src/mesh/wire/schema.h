@@ -8,8 +8,8 @@
  * SIGNED, FIXED64  as in protobuf
  * NAME, ENDPOINT   texts with the limits of base/limits.h
  * NAMES            a text of names with commas between them
- * LIST, MESSAGE    messages in the message: an array with `member`_n of them; a pointer to one, or
- *                  NULL
+ * LIST, MESSAGE    nested messages: LIST is an array of `member`_n elements, and MESSAGE is a
+ *                  pointer that may be NULL
  */
 #ifndef ZN_MESH_WIRE_SCHEMA_H
 #define ZN_MESH_WIRE_SCHEMA_H

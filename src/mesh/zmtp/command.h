@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-/* Bodies of commands, and the metadata with the type of a side's socket. */
+/* The bodies of ZMTP commands, and the handshake metadata, which states each side's socket type. */
 #ifndef ZN_MESH_ZMTP_COMMAND_H
 #define ZN_MESH_ZMTP_COMMAND_H
 
@@ -9,7 +9,7 @@
 
 #include "base/refusal.h"
 
-#define ZN_METADATA_BYTES_MAX 64      /* of one of our sides */
+#define ZN_METADATA_BYTES_MAX 64      /* the longest metadata that we send */
 #define ZN_PING_CONTEXT_BYTES_MAX 16u /* echoed in the PONG */
 
 struct zn_zmtp_command {
@@ -19,14 +19,15 @@ struct zn_zmtp_command {
     size_t data_bytes;
 };
 
-/* Splits a command. False: the name is empty or longer than the command. */
+/* Splits a command into its name and data. Returns false if the name is empty or longer than the
+ * command. */
 bool zn_zmtp_command_read(const uint8_t *in, size_t n, struct zn_zmtp_command *command);
 bool zn_zmtp_command_is(const struct zn_zmtp_command *command, const char *name);
 /* Writes the name; returns its length on the wire. The data follow it. */
 size_t zn_zmtp_command_write_name(uint8_t *out, const char *name);
 
-/* The dialer's socket is a DEALER, the listener's a ROUTER. Returns the length. A mechanism may add
- * properties. */
+/* Writes our metadata and returns its length. A dialer's socket type is DEALER, and a listener's is
+ * ROUTER. A mechanism may append properties with zn_property_write(). */
 size_t zn_properties_write(uint8_t *out, bool dialer);
 size_t zn_property_write(uint8_t *out, const char *name, const char *value);
 /* Checks the other side's metadata: every length, and whether the two types of sockets fit.

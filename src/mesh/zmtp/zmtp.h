@@ -5,11 +5,12 @@
  * functions allocate nothing and copy no frames.
  *
  * A listener is a ROUTER, a dialer a DEALER. The listener reads the dialer's greeting before
- * sending the second part of its own, so that a port can serve several mechanisms. The listener's
- * READY follows after a check of the dialer's. If the dialer fails before, the listener sends no
- * answer. The owner should then stay silent for a second and close the connection: after any other
- * refusal, a socket of libzmq never connects again. Our own dialers say in the greeting that they
- * want to know at once; zn_zmtp_refuse() tells them.
+ * sending the second part of its own, so that a port can serve several mechanisms. The listener
+ * sends its READY only after checking the dialer's READY. If the dialer fails a check before that,
+ * the listener sends no answer. The owner should then stay silent for a second and close the
+ * connection: after any other refusal, a socket of libzmq never connects again. Our own dialers say
+ * in the greeting that they want to learn of a refusal at once; zn_zmtp_refuse() writes that
+ * answer.
  */
 #ifndef ZN_MESH_ZMTP_ZMTP_H
 #define ZN_MESH_ZMTP_ZMTP_H
@@ -19,7 +20,7 @@
 
 #define ZN_GREETING_BYTES 64
 #define ZN_MECHANISM_NAME_BYTES 20 /* padded with zeros, as in the greeting */
-#define ZN_ZMTP_ANSWER_MAX 512u    /* bytes of one ZN_ZMTP_SEND */
+#define ZN_ZMTP_ANSWER_MAX 512u    /* the most bytes in one ZN_ZMTP_SEND */
 #define ZN_ZMTP_COMMAND_MAX 1024u  /* longest command that is read */
 
 /* ---- a security mechanism: handshake and encryption ---- */
@@ -28,10 +29,11 @@ struct zn_zmtp;
 
 /* A step of a handshake. */
 struct zn_zmtp_step {
-    struct zn_zmtp_command in; /* from the other side; without a name: the dialer begins */
-    uint8_t *out;              /* capacity: ZN_ZMTP_ANSWER_MAX bytes */
-    size_t out_bytes;          /* length of the command written there; 0: no answer */
-    bool done;                 /* messages may follow in both directions */
+    /* The other side's command; it has no name in the dialer's first step. */
+    struct zn_zmtp_command in;
+    uint8_t *out;     /* capacity: ZN_ZMTP_ANSWER_MAX bytes */
+    size_t out_bytes; /* length of the command written there; 0: no answer */
+    bool done;        /* messages may follow in both directions */
 };
 
 struct zn_mechanism {
@@ -43,7 +45,8 @@ struct zn_mechanism {
     size_t overhead;
     /* Encrypts in place the n bytes at `frame` + overhead; fills the overhead. */
     void (*seal)(struct zn_zmtp *z, uint8_t *frame, size_t n, unsigned flags);
-    /* Reverses seal(): the n bytes at `frame` include the overhead. False: forged or malformed. */
+    /* Reverses seal(): the n bytes at `frame` include the overhead. Returns false if the frame is
+     * forged or malformed. */
     bool (*open)(struct zn_zmtp *z, uint8_t *frame, size_t n, unsigned *flags);
 };
 
@@ -52,11 +55,13 @@ extern const struct zn_mechanism zn_mechanism_null;
 /* ---- one side of a connection ---- */
 
 enum zn_zmtp_event {
-    ZN_ZMTP_MORE,   /* keep the unread input; the next event needs at least `bytes` of input */
-    ZN_ZMTP_FRAME,  /* a frame of a message: data, bytes, more */
-    ZN_ZMTP_SEND,   /* send data and bytes: a handshake step, or a PONG */
-    ZN_ZMTP_OPEN,   /* the handshake is done: messages may follow after data and bytes */
-    ZN_ZMTP_FAILED, /* zn_zmtp.error has the reason; call no more */
+    ZN_ZMTP_MORE,  /* keep the unread input; the next event needs at least `bytes` of input */
+    ZN_ZMTP_FRAME, /* a frame of a message: data, bytes, more */
+    /* The caller must send `data` (`bytes` long), which is a handshake step or a PONG. */
+    ZN_ZMTP_SEND,
+    /* The handshake is done; the caller must send `data` (`bytes` long) before any message. */
+    ZN_ZMTP_OPEN,
+    ZN_ZMTP_FAILED, /* zn_zmtp.error holds the reason; do not call zn_zmtp_next() again */
 };
 
 /* The input of zn_zmtp_next(), and the contents of the event. All connections of a thread can share
@@ -72,20 +77,22 @@ struct zn_zmtp_input {
 struct zn_zmtp {
     /* Set by the owner of the connection before zn_zmtp_greet(); all other fields are zero then. */
     bool dialer;
-    const struct zn_mechanism *accepted[2]; /* the best first; a dialer has one */
-    void *keys;                             /* for these mechanisms */
+    /* The allowed mechanisms, best first; a dialer has only one. */
+    const struct zn_mechanism *accepted[2];
+    void *keys;       /* the key state that the accepted mechanisms use */
     size_t frame_max; /* longest frame of a message, at least ZN_FRAME_SHORT_MAX */
 
     const struct zn_mechanism *mechanism; /* NULL until the greetings agree */
     bool open;                            /* the handshake is done */
     bool clear;                           /* open, and without encryption */
     bool knows_ping;                      /* the other side has announced ZMTP 3.1 or later */
-    bool is_mtu_probe;                    /* the greeting fails, but is no bad input */
-    bool wants_error;                     /* the dialer wants an ERROR command if it is refused */
+    /* The greeting is an MTU probe: it fails, but does not count as bad input. */
+    bool is_mtu_probe;
+    bool wants_error; /* the dialer wants an ERROR command if it is refused */
     enum zn_refusal error;
 };
 
-/* Makes the greeting, to be sent as after ZN_ZMTP_SEND. */
+/* Writes the greeting. The caller must send in->data, as after ZN_ZMTP_SEND. */
 void zn_zmtp_greet(const struct zn_zmtp *z, struct zn_zmtp_input *in);
 
 /* ---- reading ---- */
@@ -106,8 +113,9 @@ static inline enum zn_zmtp_event zn_zmtp_next(struct zn_zmtp *z, struct zn_zmtp_
     return ZN_ZMTP_FRAME;
 }
 
-/* Makes the answer to a dialer that is refused during the handshake, to be sent as after
- * ZN_ZMTP_SEND. False: the dialer may be a socket of libzmq, and gets no answer. */
+/* Writes the answer to a dialer that is refused during the handshake. The caller must send
+ * in->data, as after ZN_ZMTP_SEND. Returns false if the dialer may be a libzmq socket, which must
+ * get no answer. */
 bool zn_zmtp_refuse(const struct zn_zmtp *z, struct zn_zmtp_input *in);
 
 /* ---- writing, after the handshake ---- */
@@ -132,7 +140,8 @@ static inline void zn_zmtp_frame_write(struct zn_zmtp *z, uint8_t *out, size_t n
     z->mechanism->seal(z, out, n, flags);
 }
 
-/* A padded greeting, after which the other side discards all input without a complaint. */
+/* Writes a greeting that is padded to `bytes`. After this greeting, the other side silently
+ * discards all input. */
 void zn_zmtp_write_mtu_probe(uint8_t *out, size_t bytes);
 
 /* Makes a PING, to be sent as after ZN_ZMTP_SEND. Requires z->knows_ping, because a peer with
