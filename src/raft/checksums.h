@@ -4,8 +4,9 @@
  *
  *     | 32 bits: the entry, its reply, the program's digest | 32 bits: its code |
  *
- * The checksum of several entries is the sum of theirs. A carry goes only upwards, so the low half
- * of a sum still depends on the codes alone, which is all that two versions have to agree in.
+ * The checksum of several entries is the sum of their checksums. Carries propagate only upwards, so
+ * the low half of a sum depends only on the codes. Two versions of a program must agree only on the
+ * codes.
  */
 #ifndef ZN_RAFT_CHECKSUMS_H
 #define ZN_RAFT_CHECKSUMS_H
@@ -20,13 +21,14 @@ static inline uint64_t zn_checksum_difference(uint64_t a, uint64_t b, bool codes
     return (a - b) & (codes_only ? ZN_CHECKSUM_CODES : UINT64_MAX);
 }
 
-/* Of the entries first_index..last_index, each with its own; except that the first checksum covers
- * as many entries as the others leave. All zero: there are none. */
+/* The checksums of the entries first_index..last_index. Each checksum covers one entry, except that
+ * the first checksum covers all entries that the others leave over. A zeroed struct is an empty
+ * list. */
 struct zn_checksum_list {
     uint64_t first_index, last_index;
-    uint32_t version; /* of the program that has applied them */
+    uint32_t version; /* the version of the program that applied the entries */
     uint32_t n;
-    const uint8_t *words; /* little-endian */
+    const uint8_t *words; /* the `n` checksums, as little-endian 64-bit words */
 };
 
 static inline uint64_t zn_checksum_list_at(const struct zn_checksum_list *list, uint32_t i)
@@ -36,10 +38,11 @@ static inline uint64_t zn_checksum_list_at(const struct zn_checksum_list *list, 
 
 #define ZN_CHECKSUM_LIST_HEADER_BYTES 24u
 
-/* The words follow the header as they are. */
+/* Encodes only the header. The caller appends list->words unchanged. */
 void zn_checksum_list_encode_header(const struct zn_checksum_list *list,
                                     uint8_t header[ZN_CHECKSUM_LIST_HEADER_BYTES]);
-/* The list takes up all of the input, and points into it. Returns false if it is invalid. */
+/* Decodes a list that fills the whole input. The list points into the input. Returns false if the
+ * list is invalid. */
 bool zn_checksum_list_decode(struct zn_reader in, uint32_t n_max, struct zn_checksum_list *list);
 
 #endif

@@ -2,9 +2,9 @@
 /*
  * The cluster configuration (4.1): stored as a log entry, and in every snapshot.
  *
- * A member id is never reused, and a replica's later ids are higher. A name would not do: a new
- * machine under an old name has none of its predecessor's persistent state, and a delayed vote for
- * one must not count for the other.
+ * A member id is never reused, and a replica's later ids are higher. Names cannot identify members,
+ * because a new machine with an old name lacks its predecessor's persistent state, and a delayed
+ * vote for one machine must not count for the other.
  */
 #ifndef ZN_RAFT_CONFIGURATION_H
 #define ZN_RAFT_CONFIGURATION_H
@@ -19,23 +19,26 @@ struct zn_raft_member {
     uint64_t id;           /* not 0 */
     enum zmqnet_role role; /* not NONE */
     uint32_t context_bytes;
-    const void *context; /* the driver's: name, address, keys. No rule of Raft reads it */
+    /* The driver's data about the member: name, address and keys. Raft does not interpret it. */
+    const void *context;
 };
 
 struct zn_raft_configuration {
     int n;
     struct zn_raft_member members[ZN_RAFT_MEMBERS_MAX];
-    struct zn_program program; /* the driver's. No rule of Raft reads it */
+    struct zn_program program; /* belongs to the driver; Raft does not interpret it */
 };
 
-/* The command of a configuration entry; NULL: out of memory. Any thread. */
+/* Returns the command for a configuration entry, or NULL if memory is short. Any thread may call
+ * it. */
 struct zn_raft_command *zn_raft_configuration_encode(const struct zn_raft_configuration *conf);
 
-/* Contexts point into the command. NULL decodes as empty. Returns false if it is malformed. */
+/* Decodes a configuration, whose contexts then point into the command. A NULL command decodes as an
+ * empty configuration. Returns false if the command is malformed. */
 bool zn_raft_configuration_decode(const struct zn_raft_command *c,
                                   struct zn_raft_configuration *conf);
 
-/* Of a valid configuration, or of NULL. */
+/* Returns the program that a configuration names. `c` must be a valid configuration, or NULL. */
 struct zn_program zn_raft_configuration_program(const struct zn_raft_command *c);
 
 bool zn_raft_configuration_is_valid(const struct zn_raft_command *c);
@@ -54,7 +57,7 @@ static inline bool zn_raft_is_sole_member(const struct zn_raft_configuration *co
            conf->members[0].role == ZMQNET_ROLE_MEMBER;
 }
 
-/* Only client commands have an id. */
+/* Whether a command is a configuration. Only client commands have an id. */
 static inline bool zn_raft_is_configuration(const struct zn_raft_command *c)
 {
     return c && c->id.origin == 0;

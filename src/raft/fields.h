@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * The fields that each type of message has on the wire, behind the header that all share
+ * The fields that each type of message has on the wire, after the common header
  * (docs/reference/wire.md, "Raft"). Encoder and decoder walk the same table, so they cannot differ.
  */
 #ifndef ZN_RAFT_FIELDS_H
@@ -12,12 +12,13 @@
 
 /* A member of struct zn_raft_message. */
 struct zn_raft_field {
-    const char *name; /* as in C: "append_entries.round" */
+    const char *name; /* as written in C, such as "append_entries.round" */
     uint8_t offset;
     bool is_flag; /* a bool; otherwise a uint64_t */
 };
 
-/* In their order on the wire. A field without a name ends the list. */
+/* Returns the fields of a message type, in their order on the wire. A field without a name ends the
+ * list. */
 const struct zn_raft_field *zn_raft_fields(enum zn_raft_message_type type);
 
 static inline uint64_t zn_raft_field_get(const struct zn_raft_message *m,
@@ -41,9 +42,10 @@ static inline void zn_raft_field_set(struct zn_raft_message *m, const struct zn_
         memcpy(member, &value, sizeof value);
 }
 
-/* The entries that follow the fields: those of AppendEntries, or a configuration. */
+/* Returns how many entries may follow the fields of this message type. Such entries are the log
+ * entries of an AppendEntries, or a configuration. */
 uint32_t zn_raft_message_entries_max(enum zn_raft_message_type type);
-/* Returns their number. */
+/* Sets *entries to the entries of a message, and returns their number. */
 uint32_t zn_raft_message_entries(const struct zn_raft_message *m,
                                  const struct zn_raft_entry **entries);
 void zn_raft_message_set_entries(struct zn_raft_message *m, const struct zn_raft_entry *entries,

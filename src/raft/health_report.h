@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
-/* How well a member could lead: log/protocols/health.h measures it, and Raft prefers the healthier
- * one. */
+/* A report on how well a member could lead. log/protocols/health.h measures it, and Raft prefers
+ * healthier members as leaders. */
 #ifndef ZN_RAFT_HEALTH_REPORT_H
 #define ZN_RAFT_HEALTH_REPORT_H
 
@@ -9,14 +9,14 @@
 
 #include "raft/limits.h"
 
-/* All zero: perfectly healthy. */
+/* A zeroed report means that the member is perfectly healthy. */
 struct zn_health_report {
-    bool is_impaired;    /* no leadership is transferred to it */
-    uint64_t backlog_us; /* how long it needs to apply what is committed; an estimate */
+    bool is_impaired;    /* leadership is never transferred to an impaired member */
+    uint64_t backlog_us; /* the estimated time to apply all committed entries */
 };
 
-/* A backlog counts only against a far shorter one. All may be slow, and then leadership must not go
- * round in circles. */
+/* Whether `a` is less fit to lead than `than`. A backlog counts only if the other backlog is far
+ * shorter. Otherwise leadership would circulate endlessly when all members are slow. */
 static inline bool zn_health_report_is_worse(struct zn_health_report a,
                                              struct zn_health_report than)
 {

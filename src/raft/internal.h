@@ -46,7 +46,8 @@
 #include "raft/progress.h"
 #include "raft/raft.h"
 
-/* See capacity.c. */
+/* Several limits are a quarter of the in-memory log's capacity, such as the limit on uncommitted
+ * entries. See capacity.c. */
 #define ZN_RAFT_LOG_QUARTERS 4
 
 /* Each known replica has a slot in the tracker. A set of replicas is a bit mask of slots. */
@@ -65,46 +66,52 @@ enum zn_raft_role {
 
 /* A ReadIndex request at the leader. */
 struct zn_raft_pending_read {
-    uint64_t id;    /* 0: none */
+    uint64_t id;    /* 0: no request is pending */
     uint64_t index; /* the commit index when `round` began */
-    uint64_t round; /* the heartbeats that confirm it; 0: not yet sent */
+    uint64_t round; /* the heartbeat round that confirms the read; 0: not yet sent */
 };
 
 struct zn_raft_peer {
-    int rank; /* of a member: its position in the configuration */
+    int rank; /* the peer's position in the configuration, if it is a member */
     enum zmqnet_role role;
 
     bool disconnected;
     bool backpressure;
     struct zn_health_report health_report;
     uint64_t rtt_us;     /* 0: unknown */
-    uint64_t contact_us; /* its last message as our leader or follower */
+    uint64_t contact_us; /* when the peer last sent a message as our leader or follower */
 
-    /* Responses that it is owed. */
+    /* The responses that this replica owes the peer. */
     struct {
-        uint64_t term; /* of the request; 0: no response is due */
+        uint64_t term; /* the term of the request; 0: no response is due */
         bool granted;
-        uint64_t eligible_term; /* of a request that only a live leader can speak against */
+        /* The term of the request if only a live leader could prevent granting it, and otherwise 0.
+         * The pre-vote is granted later if the leader is lost. */
+        uint64_t eligible_term;
     } pre_vote;
     struct {
         bool due;
-        bool eligible; /* by term and log; the hard state says who has the vote */
+        /* The candidate's term and log qualify it. The hard state records who actually got the
+         * vote. */
+        bool eligible;
         struct zn_raft_request_vote request;
     } vote;
-    uint64_t recovery_nonce; /* 0: no response is due */
-    bool clock_due;          /* from a witness */
+    uint64_t recovery_nonce; /* the nonce of the peer's Recovery request; 0: no response is due */
+    bool clock_due;          /* this replica is a witness, and must send the peer a Clock message */
 
-    /* While this replica leads. */
+    /* The following fields are used while this replica leads. */
     struct zn_raft_progress progress;
     struct zn_raft_pending_read read;
 };
 
-/* This replica, the members, and others that have sent a message. Members keep their slots. */
+/* The known replicas: this replica, the members, and any others that have sent a message. Members
+ * keep their slots. */
 struct zn_raft_tracker {
-    /* In effect: the latest in the log (4.1), or during recovery a later one from a peer. */
+    /* The configuration in effect. It is the latest one in the log (4.1), or during recovery a
+     * later one from a peer. */
     struct zn_raft_command *configuration;
-    uint64_t configuration_index;        /* 0: it is from a peer */
-    uint64_t members, voters, witnesses; /* sets; each includes the next */
+    uint64_t configuration_index;        /* 0: the configuration came from a peer */
+    uint64_t members, voters, witnesses; /* sets of slots; each is a superset of the next */
 
     int n; /* slots in use */
     struct zn_raft_peer peers[ZN_RAFT_PEERS_MAX];
@@ -112,16 +119,16 @@ struct zn_raft_tracker {
     struct zn_raft_promise promises[ZN_RAFT_PEERS_MAX];
 };
 
-/* ---- by role ---- */
+/* ---- the state of each role ---- */
 
-/* All but leader_commit is reset by a new term. */
+/* The state of a follower. A new term resets all fields except leader_commit. */
 struct zn_raft_follower {
-    uint64_t leader_commit; /* as last heard */
+    uint64_t leader_commit; /* the leader's commit index, as last received */
     uint64_t match_index;   /* the log matches the leader's up to here, persisted or not */
-    uint64_t acked_index;   /* as last reported to the leader */
+    uint64_t acked_index;   /* the index that was last acknowledged to the leader */
     uint64_t round;         /* the leader's latest heartbeat round */
     uint64_t dropped_index; /* the entry for which the log last had no room; or 0 */
-    bool ack_due;           /* even if acked_index has not advanced */
+    bool ack_due;           /* send an acknowledgement even if acked_index has not advanced */
     bool rejection_due;
     bool snapshot_response_due;
     bool witness_response_due;
@@ -130,11 +137,13 @@ struct zn_raft_follower {
 
 /* A candidate that times out asks for pre-votes for the next term, but may still win this one. */
 struct zn_raft_candidate {
-    uint64_t votes;         /* set, in this term; empty unless its election is undecided */
-    uint64_t pre_votes;     /* set, for the next term */
-    uint64_t requests_due;  /* set */
-    bool drafted;           /* may campaign although it is no voter: see can_campaign() */
-    bool is_held;           /* by zn_raft_hold_campaign() */
+    /* The set of replicas that voted for us in this term. It is empty unless the election is
+     * undecided. */
+    uint64_t votes;
+    uint64_t pre_votes;    /* the set that granted a pre-vote for the next term */
+    uint64_t requests_due; /* the set to which a request must still be sent */
+    bool drafted; /* This replica may campaign although it is not a voter. See can_campaign(). */
+    bool is_held; /* set by zn_raft_hold_campaign() */
     uint64_t missing_index; /* as in struct zn_raft_status */
 };
 
@@ -142,53 +151,56 @@ struct zn_raft_candidate {
 struct zn_raft_disk_probe {
     uint64_t index;
     uint64_t start_us;
-    uint64_t follower_took_us; /* the fastest one; 0: none has it yet */
+    uint64_t follower_took_us; /* the fastest follower's time; 0: no follower has the entry yet */
 };
 
 struct zn_raft_leader {
-    uint64_t round;        /* of heartbeats, counted from 1 in each term */
+    uint64_t round;        /* the heartbeat round, counted from 1 in each term */
     uint64_t heartbeat_us; /* when the next round is due */
-    bool needs_witness;    /* the responsive full members are no majority */
-    int transferee;        /* slot, or ZN_RAFT_NO_SLOT */
+    bool needs_witness;    /* the full members that respond are not a majority */
+    int transferee;        /* the slot of the transfer's target, or ZN_RAFT_NO_SLOT */
     enum zn_raft_leader_change transfer_cause;
     uint64_t transfer_deadline_us;
     struct zn_raft_disk_probe disk_probe;
     bool has_unfinished_work; /* see zn_raft_set_unfinished_work() */
-    uint64_t resign_after_us; /* rate limit for transfers that the leader itself wants */
-    uint64_t time_us;         /* of new entries, as of the last zn_raft_set_clock() */
+    uint64_t resign_after_us; /* limits the rate of transfers that the leader starts itself */
+    uint64_t time_us;         /* the time for new entries, as of the last zn_raft_set_clock() */
 };
 
 /* ---- in any role ---- */
 
-/* What the WAL lacks, apart from entries. */
+/* Tracks the state, other than entries, that has yet to be written to the WAL. */
 struct zn_raft_wal {
     bool writing;         /* a record is in flight */
     bool state_dirty;     /* term, vote or member id have changed since the last record */
-    bool state_writing;   /* such a change is in flight */
-    bool witnessed_dirty; /* the same for state.witnessed_index */
+    bool state_writing;   /* a change of term, vote or member id is being written */
+    bool witnessed_dirty; /* state.witnessed_index has changed since the last record */
     bool witnessed_writing;
     bool is_rewrite_due; /* the next record replaces entries that may have been acknowledged */
-    uint64_t flush_us;   /* a record is due by then even without a change of these; 0: none */
+    /* A record is due at this time even if nothing above is dirty. 0 means that there is no such
+     * deadline. */
+    uint64_t flush_us;
 };
 
-/* A snapshot from the leader. */
+/* The snapshot that is being received from the leader. */
 struct zn_raft_incoming {
     enum {
-        ZN_RAFT_INCOMING_RECEIVING, /* or idle */
+        ZN_RAFT_INCOMING_RECEIVING, /* also used while no transfer is in progress */
         ZN_RAFT_INCOMING_COMPLETE,
         ZN_RAFT_INCOMING_INSTALLING,
     } phase;
     struct zn_raft_snapshot snapshot;
     uint64_t received_bytes;
-    uint64_t unwritten_bytes; /* by the driver; perhaps of an earlier transfer */
-    uint32_t unwritten_n;     /* chunks with those bytes */
-    bool inherited;           /* from an earlier term or incarnation */
+    /* Bytes that the driver has not written yet. They may belong to an earlier transfer. */
+    uint64_t unwritten_bytes;
+    uint32_t unwritten_n; /* the number of chunks that are not written yet */
+    bool inherited;       /* the transfer started in an earlier term or process */
 };
 
 /* Reads that were started at this replica: confirmed_id <= last_id. */
 struct zn_raft_reads {
     uint64_t last_id;
-    uint64_t requested_id; /* of the outstanding ReadIndex; 0: none */
+    uint64_t requested_id; /* the id of the outstanding ReadIndex; 0: none */
     uint64_t retry_us;
     uint64_t confirmed_id;
     uint64_t confirmed_index;
@@ -197,25 +209,30 @@ struct zn_raft_reads {
 
 /* Leader leases (6.4.1). */
 struct zn_raft_lease {
-    bool enabled; /* constant */
+    bool enabled; /* never changes after startup */
     uint64_t expires_us;
-    uint64_t round; /* the heartbeats that will extend it; 0: the next ones */
+    uint64_t round; /* the heartbeat round that will extend the lease; 0: the next round */
     uint64_t round_start_us;
-    bool predecessor_released; /* says the TimeoutNow that started this candidacy */
-    uint64_t commit_after_us;  /* when the leases of earlier leaders have expired */
+    /* The TimeoutNow that started this candidacy said that the previous leader released its
+     * lease. */
+    bool predecessor_released;
+    uint64_t commit_after_us; /* when the leases of earlier leaders have expired */
 };
 
-/* At startup: is the data directory as recent as the peers remember? */
+/* The state of recovery, which checks at startup that the data directory is as recent as the peers
+ * remember. */
 struct zn_raft_recovery_state {
     uint64_t nonce;        /* 0: recovery is over */
-    uint64_t requests_due; /* set */
-    uint64_t responded;    /* set, including this replica */
-    uint64_t seen;         /* set: have sent anything since startup */
+    uint64_t requests_due; /* the set of peers to which a request must be sent */
+    uint64_t responded;    /* the set that has responded, including this replica */
+    uint64_t seen;         /* the set of peers that have sent anything since startup */
     uint64_t retry_us;
-    uint64_t deadline_us;   /* from then on a majority of responses suffices; 0: not set yet */
-    uint64_t adopted_index; /* how far the peer had got whose configuration is in effect */
-    uint64_t adopted_term;  /* of that entry */
-    bool removed;           /* according to a peer */
+    /* After this time, responses from a majority suffice. 0 means that the deadline is not set
+     * yet. */
+    uint64_t deadline_us;
+    uint64_t adopted_index; /* the index reached by the peer whose configuration we adopted */
+    uint64_t adopted_term;  /* the term of the entry at adopted_index */
+    bool removed;           /* a peer says that this replica was removed */
     bool expects_removal;   /* see zn_raft_expect_removal() */
     bool demoted;           /* as is_demoted in struct zn_raft_status */
 };
@@ -223,8 +240,8 @@ struct zn_raft_recovery_state {
 /*
  *     last_applied <= last_applied + applying <= commit_index <= log.last
  *
- * log.base is at most commit_index, and above last_applied only after the replay of a long WAL.
- * The roles are no union, because parts of each outlive a change of role.
+ * log.base is at most commit_index, and above last_applied only after the replay of a long WAL. The
+ * role structs are not a union, because parts of each outlive a change of role.
  */
 struct zn_raft {
     struct zn_raft_limits limits;
@@ -232,25 +249,27 @@ struct zn_raft {
     uint64_t now_us;
     uint64_t unix_offset_us; /* wall-clock time minus now_us, at startup */
     bool replaces_log;       /* as in struct zn_raft_options */
-    bool aligns_heartbeats;  /* likewise */
-    bool has_state_on_disk;  /* likewise */
+    bool aligns_heartbeats;  /* as in struct zn_raft_options */
+    bool has_state_on_disk;  /* as in struct zn_raft_options */
 
     /* Persistent state (figure 3.1). */
     struct zn_raft_hard_state state;
     struct zn_raft_log log;
     struct zn_raft_snapshot snapshot; /* the latest on disk */
     struct zn_raft_wal wal;
-    struct zn_raft_command *start_configuration; /* of the snapshot with which replay began */
+    /* The configuration of the snapshot from which replay started. */
+    struct zn_raft_command *start_configuration;
 
     /* The state machine. */
     uint64_t commit_index;
     uint64_t last_applied;
-    uint64_t applying;     /* the number of entries in the outstanding APPLY */
-    bool is_apply_covered; /* it is outstanding, but counts as 0: a snapshot has overtaken it */
+    uint64_t applying; /* the number of entries in the outstanding APPLY */
+    /* An APPLY is outstanding, but `applying` is 0 because a snapshot has overtaken that APPLY. */
+    bool is_apply_covered;
 
     enum zn_raft_role role;
     int leader_slot;      /* the leader, while it is believed alive; or ZN_RAFT_NO_SLOT */
-    int elected_slot;     /* the same, but until the term ends */
+    int elected_slot;     /* Like leader_slot, but it stays set until the term ends. */
     uint64_t election_us; /* when the election timer fires */
     enum zn_raft_leader_change leader_change; /* for the status only */
     struct zn_raft_follower follower;
@@ -269,7 +288,8 @@ struct zn_raft {
 
     uint64_t backlog_bytes_max; /* see zn_raft_limit_backlog() */
 
-    /* The entries of the last action or record; as long as log.allocated at least. */
+    /* A buffer for the entries of the last action or record. It has room for at least log.allocated
+     * entries. */
     struct zn_raft_entry *batch;
 };
 
@@ -296,7 +316,7 @@ static inline bool zn_raft_is_less_fit(const struct zn_raft *r, int slot, int th
                                      r->tracker.peers[than].health_report);
 }
 
-/* Whether another replica may campaign if the present leader fails. */
+/* Whether the replica in this slot may campaign if the current leader fails. */
 static inline bool zn_raft_may_succeed(const struct zn_raft *r, int slot)
 {
     return zn_raft_has(r->tracker.voters & ~r->tracker.witnesses, slot) &&
@@ -311,7 +331,8 @@ static inline bool zn_raft_state_is_persisted(const struct zn_raft *r)
     return !r->wal.state_dirty && !r->wal.state_writing;
 }
 
-/* Only then does the commit index cover all that earlier leaders have committed (6.4). */
+/* Whether an entry of the current term is committed. Only then does the commit index cover
+ * everything that earlier leaders have committed (6.4). */
 static inline bool zn_raft_committed_in_term(const struct zn_raft *r)
 {
     return zn_raft_log_term(&r->log, r->commit_index) == r->state.term;
@@ -342,7 +363,7 @@ void zn_raft_election_timeout(struct zn_raft *r);
 /* Starts an election without PreVote. */
 void zn_raft_campaign(struct zn_raft *r);
 void zn_raft_tally_votes(struct zn_raft *r);
-/* The connection to the leader was closed. */
+/* Handles the closing of the connection to the leader. */
 void zn_raft_leader_lost(struct zn_raft *r);
 void zn_raft_recv_pre_vote(struct zn_raft *r, int from, const struct zn_raft_message *m);
 void zn_raft_recv_pre_vote_response(struct zn_raft *r, int from, const struct zn_raft_message *m);
@@ -365,11 +386,11 @@ bool zn_raft_next_leader_message(struct zn_raft *r, int to, struct zn_raft_messa
 
 /* replication.c */
 
-/* What is in flight to this follower may be lost. */
+/* Prepares to resend to this follower, because the messages in flight may have been lost. */
 void zn_raft_retransmit(struct zn_raft *r, int slot);
 void zn_raft_recv_append_entries_response(struct zn_raft *r, int from,
                                           const struct zn_raft_append_entries_response *response);
-/* AppendEntries, or InstallSnapshot if the entries were compacted. */
+/* Builds an AppendEntries, or an InstallSnapshot if the entries were compacted. */
 bool zn_raft_next_replication(struct zn_raft *r, int to, struct zn_raft_message *m);
 
 /* follower.c */
@@ -399,13 +420,13 @@ bool zn_raft_next_timeout_now(struct zn_raft *r, int to, struct zn_raft_message 
 /* read_index.c */
 
 void zn_raft_lease_on_elected(struct zn_raft *r);
-/* now_us has just been read from the clock. */
+/* Call this when r->now_us has just been read from the clock, and is not a cached time. */
 void zn_raft_lease_on_fresh_time(struct zn_raft *r);
 void zn_raft_lease_on_heartbeat(struct zn_raft *r);
 void zn_raft_lease_extend(struct zn_raft *r);
-/* For the rest of the term. */
+/* Releases the lease for the rest of the term. */
 void zn_raft_lease_release(struct zn_raft *r);
-/* The field `leases` of an outgoing message. */
+/* Returns the value for the field `leases` of an outgoing message. */
 bool zn_raft_lease_may_exist(const struct zn_raft *r, enum zn_raft_message_type type);
 void zn_raft_recv_read_index(struct zn_raft *r, int from, const struct zn_raft_read_index *request);
 /* Assigns waiting reads to the next heartbeat round. Returns whether there were any. */
@@ -413,22 +434,24 @@ bool zn_raft_schedule_reads(struct zn_raft *r);
 bool zn_raft_next_read_index_response(struct zn_raft *r, int to, struct zn_raft_message *m);
 void zn_raft_recv_read_index_response(struct zn_raft *r,
                                       const struct zn_raft_read_index_response *response);
-/* READ, or SEND of a ReadIndex. */
+/* Builds a READ action, or a SEND action with a ReadIndex message. */
 bool zn_raft_next_read_action(struct zn_raft *r, struct zn_raft_action *a);
 
 /* recovery.c */
 
-/* After a message of the current term has been handled. */
+/* Records what a message shows its sender to have persisted. Call it after handling a message of
+ * the current term. */
 void zn_raft_record_promise(struct zn_raft *r, int from, const struct zn_raft_message *m);
 void zn_raft_recovery_start(struct zn_raft *r);
 void zn_raft_recovery_tick(struct zn_raft *r);
 void zn_raft_recovery_finish(struct zn_raft *r);
 void zn_raft_recovery_ask_all(struct zn_raft *r);
-/* For each valid message. */
+/* Notes that this peer has sent a message. Call it for each valid message. */
 void zn_raft_recovery_saw(struct zn_raft *r, int from);
 void zn_raft_recv_recovery_response(struct zn_raft *r, int from,
                                     const struct zn_raft_recovery_response *response);
-/* A message was addressed to this other member id. */
+/* Handles a message that was addressed to another member id. If that id is higher than ours, this
+ * replica may take a new id. */
 void zn_raft_misaddressed(struct zn_raft *r, uint64_t member_id);
 bool zn_raft_next_recovery_message(struct zn_raft *r, int to, struct zn_raft_message *m);
 
@@ -438,11 +461,12 @@ void zn_raft_update_needs_witness(struct zn_raft *r);
 bool zn_raft_next_witness(struct zn_raft *r, int to, struct zn_raft_message *m);
 /* Whether this replica is a witness with no entries left from an earlier role. */
 bool zn_raft_is_empty_witness(const struct zn_raft *r);
-/* Discards the log, but goes on denying votes to candidates that lack its entries. */
+/* Discards the log, but continues to deny votes to candidates that lack the discarded entries. */
 void zn_raft_become_witness(struct zn_raft *r, struct zn_raft_command *configuration);
 void zn_raft_recv_witness(struct zn_raft *r, const struct zn_raft_witness *request);
 bool zn_raft_next_witness_response(struct zn_raft *r, struct zn_raft_message *m);
-/* At each election timeout. Does nothing unless this replica is a witness. */
+/* Makes a witness report its clock, and does nothing at other replicas. Call it at each election
+ * timeout. */
 void zn_raft_share_clock(struct zn_raft *r);
 bool zn_raft_next_clock(struct zn_raft *r, int to, struct zn_raft_message *m);
 
@@ -455,46 +479,52 @@ enum zn_raft_refusal zn_raft_validate(const struct zn_raft *r, int from,
 
 /* If memory is nearly full, drops the oldest entries that are both persisted and applied. */
 void zn_raft_evict(struct zn_raft *r);
-/* Whether the log can take another entry: it is not at its capacity, and there is memory. */
+/* Allocates memory for one more entry if necessary. Returns false if the log is at its capacity, or
+ * if memory is short. */
 bool zn_raft_make_cell(struct zn_raft *r);
 bool zn_raft_has_full_backlog(const struct zn_raft *r);
-/* Evicts, and returns whether a leader may append another command. */
+/* Evicts old entries, and returns whether a leader may append another command. */
 bool zn_raft_reserve_entry(struct zn_raft *r);
-/* In replay: drops the oldest entries up to this index, although they are not applied. */
+/* During replay, drops the oldest entries up to `commit_index` from memory, although they have not
+ * been applied. */
 void zn_raft_evict_replayed(struct zn_raft *r, uint64_t commit_index);
-/* Deletes all entries behind the snapshot, including those. */
+/* Deletes all entries after the snapshot, including entries that replay has left in the WAL. */
 void zn_raft_discard_log(struct zn_raft *r, struct zn_raft_command *configuration);
 /* Copies n entries into r->batch. */
 const struct zn_raft_entry *zn_raft_batch(struct zn_raft *r, uint64_t first_index, uint64_t n);
 
 /* term.c */
 
-/* Before the leader is forgotten, if there is one. */
+/* Records why the current leader, if any, is being replaced. Call it before clearing
+ * leader_slot. */
 void zn_raft_note_leader_change(struct zn_raft *r, enum zn_raft_leader_change cause);
-/* In this term or a later one. leader_slot may be ZN_RAFT_NO_SLOT. */
+/* Becomes a follower in `term`, which is the current term or a later one. leader_slot may be
+ * ZN_RAFT_NO_SLOT. */
 void zn_raft_become_follower(struct zn_raft *r, uint64_t term, int leader_slot);
 void zn_raft_reset_election_timer(struct zn_raft *r);
-/* The minimum election timeout, allowing for the distance to this peer. */
+/* Returns the minimum election timeout, including an allowance for the round-trip time to this
+ * peer. */
 uint64_t zn_raft_timeout_us(const struct zn_raft *r, int slot);
-/* Whether the last contact is more recent than that. */
+/* Whether the last contact with this peer was less than zn_raft_timeout_us() ago. */
 bool zn_raft_in_contact(const struct zn_raft *r, int slot);
 bool zn_raft_has_caught_up(const struct zn_raft *r, int slot);
 
 /* tracker.c */
 
-/* The slot of a replica, or ZN_RAFT_NO_SLOT. */
+/* Returns the slot of a replica, or ZN_RAFT_NO_SLOT if the replica is unknown. */
 int zn_raft_find(const struct zn_raft *r, uint64_t member_id);
 int zn_raft_find_or_add(struct zn_raft *r, uint64_t member_id);
 void zn_raft_set_configuration(struct zn_raft *r, struct zn_raft_command *configuration,
                                uint64_t index);
-/* After any change of the log: puts its latest configuration into effect. */
+/* Puts the log's latest configuration into effect. Call it after any change to the log. */
 void zn_raft_refresh_configuration(struct zn_raft *r);
-/* After a change of state.member_id. */
+/* Updates the tracker after state.member_id has changed. */
 void zn_raft_refresh_member_id(struct zn_raft *r);
-/* The last persisted entry of this leader or of a voter; 0 for others. */
+/* Returns the last index that this leader or a voter has persisted. Returns 0 for any other
+ * slot. */
 uint64_t zn_raft_persisted_index(const struct zn_raft *r, int slot);
-/* The last entry that a majority has persisted, if the set `assumed` counts as having all. At least
- * the commit index. */
+/* Returns the last index that a majority has persisted, assuming that the replicas in the set
+ * `assumed` have persisted everything. The result is at least the commit index. */
 uint64_t zn_raft_quorum_index(const struct zn_raft *r, uint64_t assumed);
 
 #endif

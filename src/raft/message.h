@@ -12,7 +12,8 @@
 
 #include "raft/entry.h"
 
-/* Name, text. The position in this list is the value on the wire. */
+/* The message types: enum name and printed name. The position in this list is the value on the
+ * wire. */
 #define ZN_RAFT_MESSAGE_TYPES(X)                                                                   \
     X(PRE_VOTE, "PreVote")                                                                         \
     X(PRE_VOTE_RESPONSE, "PreVoteResponse")                                                        \
@@ -45,12 +46,13 @@ struct zn_raft_request_vote {
 
 struct zn_raft_pre_vote_response {
     bool vote_granted;
-    uint64_t witnessed_index; /* if not granted: from the sender's hard state */
+    uint64_t witnessed_index; /* the sender's witnessed_index, if the vote is not granted */
 };
 
 struct zn_raft_request_vote_response {
     bool vote_granted;
-    struct zn_raft_request_vote request; /* echoed: the vote holds for this log only */
+    /* Echoes the request, because the vote is valid only for a candidate with that log. */
+    struct zn_raft_request_vote request;
 };
 
 /* AppendEntries (figure 3.1). */
@@ -74,7 +76,8 @@ struct zn_raft_rejection {
 
 struct zn_raft_append_entries_response {
     bool success;
-    uint64_t match_index;               /* matching and persisted up to here; 0 on failure */
+    /* The follower's log matches and is persisted up to this index. 0 on failure. */
+    uint64_t match_index;
     struct zn_raft_rejection rejection; /* all 0 on success */
     uint64_t round;
 };
@@ -90,7 +93,7 @@ struct zn_raft_install_snapshot {
 };
 
 struct zn_raft_install_snapshot_response {
-    uint64_t last_index; /* of the snapshot that is being received */
+    uint64_t last_index; /* identifies the snapshot that is being received */
     uint64_t next_offset;
     uint64_t round;
 };
@@ -105,7 +108,8 @@ struct zn_raft_read_index_response {
     uint64_t index; /* the leader's commit index at some moment after the request arrived */
 };
 
-/* Recovery (ours, recovery.c): what has the sender promised, and who are the members? */
+/* Recovery (ours, recovery.c) asks a peer what the sender has promised in the past, and who the
+ * members are. */
 struct zn_raft_recovery {
     uint64_t nonce;
 };
@@ -120,19 +124,23 @@ struct zn_raft_recovery_response {
     /* The sender's own state. */
     uint64_t commit_index;
     uint64_t configuration_index;
-    uint64_t log_term;                         /* of the later of these two entries */
-    const struct zn_raft_entry *configuration; /* NULL: it knows none */
+    /* The term of the entry at the higher of commit_index and configuration_index. */
+    uint64_t log_term;
+    const struct zn_raft_entry *configuration; /* NULL if the sender knows no configuration */
 };
 
 /* Witness (ours, witness.c): what a witness gets instead of AppendEntries. */
 struct zn_raft_witness {
     uint64_t index; /* an entry of this term that is on the leader's disk; 0: none */
-    const struct zn_raft_entry *configuration; /* NULL unless the witness may lack it */
+    /* NULL unless the witness may lack the configuration */
+    const struct zn_raft_entry *configuration;
     uint64_t round;
 };
 
 struct zn_raft_witness_response {
-    uint64_t match_index; /* persisted: candidates need this entry of this term; 0: none */
+    /* The witness has durably recorded that a candidate needs this entry of this term to get its
+     * vote. 0 means none. */
+    uint64_t match_index;
     uint64_t round;
 };
 

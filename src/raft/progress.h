@@ -23,30 +23,35 @@ enum zn_raft_progress_state {
 /* match_index < next_index. In REPLICATE the entries between them are the ones in flight. */
 struct zn_raft_progress {
     enum zn_raft_progress_state state;
-    uint64_t match_index; /* matching and persisted up to here */
+    uint64_t match_index; /* the follower's log matches and is persisted up to here */
     uint64_t next_index;  /* the next entry to send */
-    uint64_t sent_commit; /* the commit index as the follower can know it */
-    uint64_t acked_round; /* the last heartbeat round that it has answered */
+    uint64_t sent_commit; /* the highest commit index that the follower can have learned */
+    uint64_t acked_round; /* the last heartbeat round that the follower has answered */
     uint64_t advanced_us; /* when the retransmission timer was last restarted */
-    bool paused;          /* until a probe is answered, or the driver has read the WAL */
+    /* Sending is paused until a probe is answered, or until the driver has read the WAL. */
+    bool paused;
     bool heartbeat_due;
     bool timeout_now_due;
 
-    /* A round of catching up (4.2.1) replicates all that the log had at its start. */
+    /* One round of catching up (4.2.1) replicates all entries that the log contained when the round
+     * started. */
     struct {
         uint64_t target_index;
         uint64_t start_us;
-        uint64_t took_us; /* the previous round, or this one if longer; UINT64_MAX: unknown */
+        /* The duration of the previous round, or of the current round if that is longer. UINT64_MAX
+         * means unknown. */
+        uint64_t took_us;
     } catch_up;
 
     /* In SNAPSHOT: acked_bytes <= sent_bytes <= snapshot.bytes. */
     struct zn_raft_snapshot snapshot;
     uint64_t acked_bytes;
     uint64_t sent_bytes;
-    bool is_chunk_dropped; /* the last one, by the driver: zn_raft_first_chunk_dropped() */
+    /* The driver did not send the last chunk. See zn_raft_first_chunk_dropped(). */
+    bool is_chunk_dropped;
 };
 
-/* For a new leader or a new member. */
+/* Resets the progress. Call it when this replica becomes the leader, or when a member is added. */
 void zn_raft_progress_reset(struct zn_raft_progress *p, enum zn_raft_progress_state state,
                             uint64_t next_index, uint64_t now_us);
 void zn_raft_progress_to_probe(struct zn_raft_progress *p, uint64_t next_index);
@@ -59,7 +64,7 @@ void zn_raft_progress_ack_chunks(struct zn_raft_progress *p, uint64_t next_offse
 
 bool zn_raft_progress_has_in_flight(const struct zn_raft_progress *p);
 
-/* Call with each heartbeat. */
+/* Updates the timing of the catch-up rounds. Call it with each heartbeat. */
 void zn_raft_progress_time_catch_up(struct zn_raft_progress *p, uint64_t last_index,
                                     uint64_t now_us);
 

@@ -5,8 +5,8 @@
  * Rules that are not from there are marked "ours".
  *
  * This layer has no socket, disk, clock or thread. It allocates only when the log in memory grows,
- * and takes a lack of memory for a full log. After one event or several, the driver carries out
- * the actions:
+ * and treats a lack of memory as a full log. After one event or several, the driver carries out the
+ * actions:
  *
  *     while (zn_raft_next(r, now_us, &action))
  *         see enum zn_raft_action_type
@@ -38,10 +38,10 @@ struct zn_raft;
 
 struct zn_raft_snapshot {
     uint64_t index, term; /* the last included entry; index 0: there is no snapshot */
-    uint64_t bytes;       /* > 0 */
+    uint64_t bytes;       /* the length of the file; always above 0 */
 };
 
-/* A snapshot whose transfer was interrupted; snapshot.index 0: none. */
+/* A snapshot whose transfer was interrupted. snapshot.index is 0 if there is none. */
 struct zn_raft_partial_snapshot {
     struct zn_raft_snapshot snapshot;
     uint64_t received_bytes;
@@ -50,11 +50,11 @@ struct zn_raft_partial_snapshot {
 /* What a replica persists besides its log (3.8). All but the first two fields are ours. */
 struct zn_raft_hard_state {
     uint64_t term;
-    uint64_t voted_for; /* in this term; 0: nobody */
-    uint64_t member_id; /* of this replica; replaced when it has lost data */
-    uint64_t leases;    /* 1: a leader may hold a lease, which its successor has to wait out */
-    uint64_t loss;      /* the last one passed to zn_raft_data_lost(); 0: none */
-    /* The last entry acknowledged as a witness; 0: none. */
+    uint64_t voted_for; /* the vote in this term; 0: nobody */
+    uint64_t member_id; /* this replica's id, which is replaced after data loss */
+    uint64_t leases; /* 1: a leader may hold a lease, so its successor must wait for the expiry */
+    uint64_t loss;   /* the last value passed to zn_raft_data_lost(); 0: none */
+    /* The last entry that this replica acknowledged as a witness, or 0 if there is none. */
     uint64_t witnessed_index, witnessed_term;
 };
 
@@ -62,11 +62,11 @@ struct zn_raft_hard_state {
 struct zn_raft_promise {
     uint64_t member_id; /* 0: unused */
     uint64_t term;
-    uint64_t voted_for;           /* in that term; 0: unknown */
-    uint64_t log_index, log_term; /* an entry that was on its disk in that term; 0: unknown */
+    uint64_t voted_for;           /* the replica's vote in `term`; 0: unknown */
+    uint64_t log_index, log_term; /* an entry that was on its disk during `term`; 0: unknown */
 };
 
-/* As prev_term: matches no entry. */
+/* A value for prev_term that matches no entry. */
 #define ZN_RAFT_NO_TERM UINT64_MAX
 
 /*
@@ -79,24 +79,27 @@ struct zn_raft_record {
     const struct zn_raft_promise *promises; /* up to ZN_RAFT_PEERS_MAX */
     uint32_t promises_n;
     uint64_t first_index;
-    uint64_t prev_term; /* of the entry at first_index - 1 */
+    uint64_t prev_term; /* the term of the entry at first_index - 1 */
     const struct zn_raft_entry *entries;
     uint32_t entries_n;
-    uint64_t commit_index; /* when it was written; no record is written for its sake */
-    /* Of entries up to that index. The driver's: neither Raft nor its codec looks at them. */
+    /* The commit index when the record was written. A change of the commit index alone causes no
+     * record. */
+    uint64_t commit_index;
+    /* The checksums of entries up to commit_index. They belong to the driver, so neither Raft nor
+     * its codec reads them. */
     struct zn_checksum_list checksums;
 };
 
 /* ---- startup and shutdown ---- */
 
-/* 0: the limit of base/limits.h. */
+/* The limits of one replica. A field that is 0 gets the default from raft/limits.h. */
 struct zn_raft_limits {
     uint32_t log_entries;
     uint64_t log_bytes;
     uint32_t message_entries;
     uint64_t message_bytes;
-    uint32_t replay_entries; /* that replay keeps in memory; 0: a quarter of log_entries */
-    uint64_t replay_bytes;   /* likewise; 0: a quarter of log_bytes */
+    uint32_t replay_entries; /* entries that replay keeps in memory; 0: a quarter of log_entries */
+    uint64_t replay_bytes;   /* bytes that replay keeps in memory; 0: a quarter of log_bytes */
 };
 
 struct zn_raft_options {
@@ -104,37 +107,47 @@ struct zn_raft_options {
     uint64_t now_us;
     uint64_t unix_us; /* wall-clock time: bounds plausible terms, and orders new member ids */
     struct zn_raft_limits limits;
-    bool leases;       /* as a leader, serve reads under a lease (6.4.1) */
-    bool replaces_log; /* though it has no snapshot: zn_raft_bootstrap() acts as for a restore */
+    bool leases; /* as a leader, serve reads under a lease (6.4.1) */
+    /* This log replaces an earlier log, so zn_raft_bootstrap() acts as for a restore even without a
+     * snapshot. */
+    bool replaces_log;
     /* Heartbeats are due at multiples of their interval, so that all groups of a process send them
      * at the same moment. */
     bool aligns_heartbeats;
     bool has_state_on_disk; /* applied entries may survive a crash without a snapshot */
 
-    /* From the disk. `state` precedes the first record: the snapshot's term, and the member id. */
+    /* The following fields come from the disk. `state` is the state before the first WAL record,
+     * which consists of the snapshot's term and the member id. */
     struct zn_raft_hard_state state;
     struct zn_raft_snapshot snapshot;
-    struct zn_raft_command *configuration; /* of the snapshot; NULL without one */
+    struct zn_raft_command *configuration; /* the snapshot's; NULL if there is no snapshot */
     struct zn_raft_partial_snapshot partial;
 };
 
 /* Returns 0 or ZMQNET_ENOMEM. */
 int zn_raft_open(struct zn_raft **r, const struct zn_raft_options *options);
 
-/* After zn_raft_open(), for each record of the WAL in order. Records that the snapshot covers may
- * be missing. Of a long WAL only the tail stays in memory: see zn_raft_replay_index(). Returns 0,
- * ZMQNET_ENOMEM, or ZMQNET_EPROTO: no correct replica has so many uncommitted entries. */
+/* Replays one WAL record. Call it after zn_raft_open() for each record in order. Records that the
+ * snapshot covers may be missing. If the WAL is long, only its tail stays in memory (see
+ * zn_raft_replay_index()). Returns 0, ZMQNET_ENOMEM, or ZMQNET_EPROTO if there are more uncommitted
+ * entries than a correct replica can have. */
 int zn_raft_replay(struct zn_raft *r, const struct zn_raft_record *record);
 
-/* After replay: makes this configuration the first entry of an empty log (4.4). All initial members
- * must pass the same one. A replica that joins later starts empty and gets it from the leader.
- * Behind a snapshot, which is then a backup, the term becomes at least the Unix time in seconds
- * (ours): terms are fencing tokens, and the log of the backup may have gone on to later ones. */
+/*
+ * Makes this configuration the first entry of an empty log (4.4). Call it after replay. All initial
+ * members must pass the same configuration. A replica that joins later starts empty, and gets the
+ * configuration from the leader.
+ *
+ * If there is a snapshot, it is a restored backup, and the term is raised to at least the Unix time
+ * in seconds (ours). The reason is that terms are fencing tokens, and the original log may have
+ * reached later terms after the backup was taken.
+ */
 void zn_raft_bootstrap(struct zn_raft *r, struct zn_raft_command *configuration);
 
-/* After replay: the data directory has lost entries or votes. `loss` identifies the incident and
- * exceeds the old member id. The replica takes a still higher id, and is no member until the leader
- * has added that. Does nothing if `loss` is 0 or already recorded in the WAL. */
+/* Reports that the data directory has lost entries or votes. Call it after replay. `loss`
+ * identifies the incident, and is greater than the old member id. The replica takes an even higher
+ * id, and is not a member until the leader has added the new id. Does nothing if `loss` is 0 or is
+ * already recorded in the WAL. */
 void zn_raft_data_lost(struct zn_raft *r, uint64_t loss);
 
 void zn_raft_close(struct zn_raft **r);
@@ -143,17 +156,19 @@ void zn_raft_close(struct zn_raft **r);
 
 enum zn_raft_action_type {
     /* Send `message`. The network may lose, delay, duplicate and reorder messages, but must not
-     * deliver one from an earlier incarnation of the sender after one from a later. */
+     * deliver a message from an earlier incarnation of the sender after a message from a later
+     * incarnation. */
     ZN_RAFT_ACT_SEND = 1,
-    /* `message` is an AppendEntries whose entries have left memory. Fill in prev_log_term and
-     * entries from the WAL and send it; then zn_raft_sent_from_wal(). */
+    /* `message` is an AppendEntries whose entries are no longer in memory. Fill in prev_log_term
+     * and entries from the WAL and send it, and then call zn_raft_sent_from_wal(). */
     ZN_RAFT_ACT_SEND_FROM_WAL,
-    /* Apply `entries`, of which the first has `index`; then zn_raft_applied(). The state machine
+    /* Apply `entries`, which start at `index`, and then call zn_raft_applied(). The state machine
      * keeps the last applied configuration for its snapshots. */
     ZN_RAFT_ACT_APPLY,
     /* Serve all reads up to `read_id` once the state machine has applied `index`. */
     ZN_RAFT_ACT_READ,
-    /* Sync and validate the received chunks of `snapshot`; then zn_raft_snapshot_installed(). */
+    /* Sync and validate the received chunks of `snapshot`, and then call
+     * zn_raft_snapshot_installed(). */
     ZN_RAFT_ACT_INSTALL_SNAPSHOT,
 };
 
@@ -168,123 +183,141 @@ struct zn_raft_action {
     uint32_t entries_n;
 };
 
-/* The next action; false: none until the next event. Events may carry a cached time, but this
- * now_us must be read after all of them: a lease may have expired before a read arrived. */
+/* Fills in the next action. Returns false if there is none until the next event. Events may carry a
+ * cached time, but this now_us must be read after all of them, because a lease may have expired
+ * before a read arrived. */
 bool zn_raft_next(struct zn_raft *r, uint64_t now_us, struct zn_raft_action *action);
 
-/* What the WAL lacks; false: nothing, or the previous record is still being written. The later the
- * driver asks, the larger the batch. New entries beyond `bytes_max` are left for the next record,
- * but the first one always fits. */
+/* Fills in the next record to append to the WAL. Returns false if nothing needs writing, or if the
+ * previous record is still being written. The later the driver asks, the larger the batch. New
+ * entries beyond `bytes_max` are left for the next record, but the first entry is always
+ * included. */
 bool zn_raft_next_record(struct zn_raft *r, uint64_t bytes_max, struct zn_raft_record *record);
 /* Whether zn_raft_next_record() would return true. */
 bool zn_raft_has_record(const struct zn_raft *r);
 
-/* The entries up to this index are committed, but replay has left them in the WAL. zn_raft_next()
- * has no APPLY until the driver has fetched them. 0: none of them is left to apply. */
+/* Returns the last index of the committed entries that replay has left in the WAL, or 0 if no such
+ * entry remains to be applied. zn_raft_next() returns no APPLY until the driver has fetched these
+ * entries. */
 uint64_t zn_raft_replay_index(const struct zn_raft *r);
-/* The first index of the next APPLY; 0: that has to wait for an outstanding action. */
+/* Returns the first index of the next APPLY, or 0 if that APPLY must wait for an outstanding
+ * action. */
 uint64_t zn_raft_next_to_apply(const struct zn_raft *r);
-/* Makes an APPLY of some of these entries, which begin at that index. */
+/* Builds an APPLY action from entries that the driver has fetched from the WAL (see
+ * zn_raft_replay_index()). The entries must start at zn_raft_next_to_apply(). */
 void zn_raft_apply_from_wal(struct zn_raft *r, const struct zn_raft_entry *entries,
                             uint32_t entries_n, struct zn_raft_action *action);
 
 /* ---- events: time and network ---- */
 
-/* When zn_raft_tick() is due. */
+/* Returns the time at which zn_raft_tick() must be called next. */
 uint64_t zn_raft_next_us(const struct zn_raft *r);
 void zn_raft_tick(struct zn_raft *r, uint64_t now_us);
 
-/* A reading of the wall clock, for the messages and proposals that follow. As for zn_raft_next(),
+/* Sets the wall-clock time for the messages and proposals that follow. As for zn_raft_next(),
  * now_us must be read after all events. */
 void zn_raft_set_clock(struct zn_raft *r, uint64_t now_us, uint64_t unix_us);
 
-/* A message has arrived, and the driver has checked that m->from sent it. The log takes its own
+/* Handles a message. The driver must have checked that m->from sent it. The log takes its own
  * references to commands. Returns true if the driver has to write the chunk of an InstallSnapshot
  * at its offset; offset 0 starts a new file. */
 bool zn_raft_receive(struct zn_raft *r, uint64_t now_us, const struct zn_raft_message *m);
 
-/* There is a new connection to a peer. Messages on the old one may be lost. */
+/* Reports a new connection to a peer. Messages on the old connection may have been lost. */
 void zn_raft_connected(struct zn_raft *r, uint64_t now_us, uint64_t member_id);
 
-/* The connection to a peer was closed: it has probably exited or crashed. A false alarm costs an
- * election at most. */
+/* Reports that the connection to a peer was closed, so the peer has probably exited or crashed. A
+ * false alarm costs at most one election. */
 void zn_raft_disconnected(struct zn_raft *r, uint64_t now_us, uint64_t member_id);
 
-/* The round-trip time to a peer. Timeouts grow with it. */
+/* Sets the round-trip time to a peer. Timeouts grow with the round-trip time. */
 void zn_raft_set_rtt(struct zn_raft *r, uint64_t member_id, uint64_t rtt_us);
 
-/* Whether messages are queued on the link to a peer. While they are, no entries or chunks are sent
- * there, and none are presumed lost. */
+/* Sets whether messages are queued on the link to a peer. While they are, no entries or chunks are
+ * sent to that peer, and none are presumed lost. */
 void zn_raft_set_backpressure(struct zn_raft *r, uint64_t now_us, uint64_t member_id, bool on);
 
 /* Whether only heartbeats are left to do, so that the driver may stop ticking (quiesce.c). A leader
- * may still have a minority that is behind. */
+ * can be quiet even if a minority of its followers is behind. */
 bool zn_raft_is_quiet(const struct zn_raft *r);
-/* Before the next event: this leader or follower of ours was alive at heard_us, and its wall clock
- * had reached unix_us by then; 0: unknown. */
+/* Reports that our leader or follower `member_id` was alive at heard_us, and that its wall clock
+ * had reached unix_us by then (0 if unknown). After a quiet period, call this before the next
+ * event. */
 void zn_raft_resume(struct zn_raft *r, uint64_t now_us, uint64_t member_id, uint64_t heard_us,
                     uint64_t unix_us);
 
-/* While on, this replica begins no election. Afterwards, its election timeout is due at once. */
+/* While `on` is set, this replica starts no election. When the hold ends, the election timeout
+ * expires immediately. */
 void zn_raft_hold_campaign(struct zn_raft *r, uint64_t now_us, bool on);
 
-/* While on, the leader has work that a transfer would discard, such as a part of a large
- * transaction. It then resigns for its disk only if that is stalled, not if it is merely slow. */
+/* Sets whether the leader has work that a leadership transfer would discard, such as part of a
+ * large transaction. While it has, the leader resigns if its disk is stalled, but not if the disk
+ * is merely slow. */
 void zn_raft_set_unfinished_work(struct zn_raft *r, bool on);
 
-/* How well a member, which may be this replica, could lead. It votes as before. */
+/* Sets how well a member, which may be this replica, could lead. Health does not affect how the
+ * member votes. */
 void zn_raft_set_health(struct zn_raft *r, uint64_t member_id,
                         struct zn_health_report health_report);
 
 /* ---- events: storage and state machine ---- */
 
-/* The record from zn_raft_next_record() is durable. */
+/* Reports that the record from zn_raft_next_record() is durable. */
 void zn_raft_persisted(struct zn_raft *r, uint64_t now_us);
 
-/* Makes a record due although nothing has changed: a new WAL segment needs the hard state. */
+/* Makes a record due although nothing has changed, because a new WAL segment needs the hard
+ * state. */
 void zn_raft_force_record(struct zn_raft *r);
 
 /* Makes the uncommitted entries part of the next record once more, so that older records need only
  * reach the commit index. Does nothing at a leader, or while a record is being written. */
 void zn_raft_rewrite_uncommitted(struct zn_raft *r);
 
-/* Completes APPLY. Only now does a leader announce the commit index: clients have often proposed
- * more by then, and the new entries carry it along. */
+/* Completes an APPLY action. A leader announces the commit index only now, because clients have
+ * often proposed more entries by this time, and the messages with those entries also carry the
+ * commit index. */
 void zn_raft_applied(struct zn_raft *r);
-/* The state machine has applied so many more entries of APPLY, and not the last one. */
+/* Reports that the state machine has applied `applied_n` more entries of the outstanding APPLY, but
+ * not yet its last entry. */
 void zn_raft_applied_part(struct zn_raft *r, uint32_t applied_n);
 
-/* Completes SEND_FROM_WAL. entries_n 0: the WAL no longer has them. */
+/* Completes a SEND_FROM_WAL action. entries_n is 0 if the WAL no longer contains the entries. */
 void zn_raft_sent_from_wal(struct zn_raft *r, uint64_t now_us, uint64_t member_id,
                            uint64_t prev_log_index, uint32_t entries_n);
 
-/* A snapshot of applied entries is durable. The driver takes one whenever it sees fit. */
+/* Reports that a snapshot of applied entries is durable. The driver decides when to take
+ * snapshots. */
 void zn_raft_snapshot_taken(struct zn_raft *r, const struct zn_raft_snapshot *taken);
 
 /* Evicts the entries that are applied and durable from memory, except for the latest `kept_bytes`,
  * and frees the room that they leave in the log. Returns the bytes evicted. */
 uint64_t zn_raft_shrink(struct zn_raft *r, uint64_t kept_bytes);
-/* Of the entries in memory. These three functions include the overhead of each entry. */
+/* Returns the size of the entries in memory. Like the sizes in zn_raft_shrink() and
+ * zn_raft_limit_backlog(), it includes the overhead of each entry. */
 uint64_t zn_raft_memory_bytes(const struct zn_raft *r);
-/* The log takes no further entry while committed entries of so many bytes wait for `apply` or for
- * the disk. 0, as at first: only struct zn_raft_limits holds. */
+/* Makes the log refuse new entries while `bytes_max` of committed entries wait for `apply` or for
+ * the disk. With 0, the default, only struct zn_raft_limits applies. */
 void zn_raft_limit_backlog(struct zn_raft *r, uint64_t bytes_max);
 
-/* The driver has not sent the first chunk of a snapshot to this member, and takes one that it can
- * send. The transfer starts over after the next zn_raft_snapshot_taken(). */
+/* Reports that the driver did not send the first chunk of a snapshot to this member, and is taking
+ * a new snapshot that it can send. The transfer restarts after the next
+ * zn_raft_snapshot_taken(). */
 void zn_raft_first_chunk_dropped(struct zn_raft *r, uint64_t member_id);
 
-/* The snapshot at `index` is corrupt, and zn_raft_snapshot_taken() has reported a replacement,
- * perhaps at the same index. Transfers of the corrupt one start over. */
+/* Reports that the snapshot at `index` is corrupt, and restarts its transfers.
+ * zn_raft_snapshot_taken() must already have reported a replacement, which may have the same
+ * index. */
 void zn_raft_snapshot_replaced(struct zn_raft *r, uint64_t index);
 
-/* How much of the chunks that zn_raft_receive() has accepted is not written yet. The leader gets
- * credit only for the rest; and at ZN_RAFT_UNWRITTEN_CHUNKS_MAX, further chunks are dropped. */
+/* Sets the number and size of the chunks that zn_raft_receive() has accepted, but that the driver
+ * has not written yet. Only written chunks are acknowledged to the leader. Once
+ * ZN_RAFT_UNWRITTEN_CHUNKS_MAX chunks are waiting, further chunks are dropped. */
 void zn_raft_set_unwritten_chunks(struct zn_raft *r, uint32_t n, uint64_t bytes);
 
-/* Completes INSTALL_SNAPSHOT, with the snapshot's configuration. The state machine has to load it
- * before the entries of the next APPLY, and may skip those of an outstanding one, which it still
- * completes. NULL: it could not be written or is invalid, and the leader sends it again. */
+/* Completes an INSTALL_SNAPSHOT action, and passes the snapshot's configuration. The state machine
+ * must load the snapshot before it applies the next APPLY. It may skip the entries of an
+ * outstanding APPLY, but must still complete that action. Pass NULL if the snapshot could not be
+ * written or is invalid, and the leader will send it again. */
 void zn_raft_snapshot_installed(struct zn_raft *r, uint64_t now_us,
                                 struct zn_raft_command *configuration);
 
@@ -294,12 +327,13 @@ void zn_raft_snapshot_installed(struct zn_raft *r, uint64_t now_us,
  * Appends a command to the leader's log, which takes a reference. It is committed when APPLY
  * delivers it. Returns 0, or:
  *   ZMQNET_ESTATE  this replica is not the leader, or is transferring leadership
- *   ZMQNET_EFULL   until more entries are committed and applied
+ *   ZMQNET_EFULL   the log is full until more entries are committed and applied
  */
 int zn_raft_propose(struct zn_raft *r, struct zn_raft_command *command);
-/* The same for a command that was made at an earlier zn_raft_time_us(), which its entry carries. */
+/* Like zn_raft_propose(), for a command that was created earlier. `time_us` is the
+ * zn_raft_time_us() of that moment, and becomes the time of the entry. */
 int zn_raft_propose_at(struct zn_raft *r, struct zn_raft_command *command, uint64_t time_us);
-/* Whether these two would return anything but ZMQNET_ESTATE. */
+/* Whether zn_raft_propose() and zn_raft_propose_at() would return anything but ZMQNET_ESTATE. */
 bool zn_raft_takes_proposals(const struct zn_raft *r);
 
 /*
@@ -317,22 +351,24 @@ int zn_raft_propose_configuration(struct zn_raft *r, uint64_t now_us,
                                   struct zn_raft_command *configuration);
 
 /*
- * Goes through recovery again, as after a restart of the process. Only there does a replica that
- * has kept the log act on its removal, or become the witness. Returns 0, or ZMQNET_ESTATE unless a
- * restart would find all as it is: the WAL lacks nothing, and zn_raft_is_at_snapshot().
+ * Runs recovery again, as after a restart of the process. A replica that has stored the log acts on
+ * its removal, or becomes the witness, only during recovery. Returns 0, or ZMQNET_ESTATE if a real
+ * restart would change the state. So everything must be in the WAL, and zn_raft_is_at_snapshot()
+ * must be true.
  */
 int zn_raft_restart(struct zn_raft *r, uint64_t now_us);
-/* Whether the state machine has got no entry behind the snapshot, and zn_raft_next() has none. */
+/* Whether no entry after the snapshot has been passed to the state machine, and zn_raft_next() has
+ * none to pass. */
 bool zn_raft_is_at_snapshot(const struct zn_raft *r);
 /* Makes a witness forget the snapshot of an earlier role, so that its log starts at index 0. The
- * state machine must be empty. Returns false if this is no witness, or if it is busy. A replay
- * needs the snapshot's file until zn_raft_is_all_on_disk() is true again. */
+ * state machine must be empty. Returns false if this replica is not a witness, or if it is busy. A
+ * replay needs the snapshot's file until zn_raft_is_all_on_disk() is true again. */
 bool zn_raft_forget_snapshot(struct zn_raft *r);
-/* Whether a restart would find all as it is. */
+/* Whether everything is on disk, so that a restart would recover exactly the current state. */
 bool zn_raft_is_all_on_disk(const struct zn_raft *r);
 
-/* A witness takes its leader's silence for normal. After this call, it asks at its next election
- * timeout whether it was removed, as other replicas always do. */
+/* Makes a witness ask at its next election timeout whether it was removed, as other replicas always
+ * do. Otherwise a witness regards a silent leader as normal. */
 void zn_raft_expect_removal(struct zn_raft *r);
 
 /* Starts a linearizable read, at any replica (6.4). Returns its read id; ids ascend. */
@@ -341,9 +377,9 @@ uint64_t zn_raft_read_index(struct zn_raft *r, uint64_t now_us);
 /* If this replica leads, it becomes a follower, so that an election starts a new term. */
 void zn_raft_step_down(struct zn_raft *r, uint64_t now_us);
 
-/* Transfers leadership to a voter (3.10); 0: to the most up-to-date one of the fittest. Aborted
- * after an election timeout. Returns 0, ZMQNET_ESTATE (not the leader) or ZMQNET_ENOPEER (no
- * eligible target). */
+/* Transfers leadership to a voter (3.10). If member_id is 0, the target is the most up-to-date of
+ * the healthiest voters. The transfer is aborted after an election timeout. Returns 0,
+ * ZMQNET_ESTATE (not the leader) or ZMQNET_ENOPEER (no eligible target). */
 int zn_raft_transfer_leadership(struct zn_raft *r, uint64_t now_us, uint64_t member_id);
 
 /* ---- status ---- */
@@ -376,58 +412,68 @@ struct zn_raft_status {
     uint64_t last_index;
     uint64_t witnessed_index, witnessed_term; /* as in the hard state */
     uint64_t commit_index;
-    /* This replica has caught up once it has applied this: the leader's commit index, plus one
-     * while no entry of the current term is committed here. */
+    /* This replica has caught up once it has applied this index. It is the leader's commit index,
+     * plus one while no entry of the current term is committed here. */
     uint64_t catch_up_index;
     uint64_t snapshot_index;
-    uint64_t missing_index; /* the witness denies its vote for lack of this entry; 0: it does not */
+    /* The witness denies this replica its vote because this entry is missing here. Otherwise 0. */
+    uint64_t missing_index;
     enum zmqnet_role role;
     bool needs_witness; /* at the leader: the witness stands in for a member */
-    bool is_recovering; /* then role and configuration may be a peer's, for a moment */
+    /* During recovery, `role` and `configuration` may briefly come from a peer. */
+    bool is_recovering;
     /* A peer says that this replica was removed, or is the witness now. See zn_raft_restart(). */
     bool is_demoted;
-    /* In effect, and valid until the next event; NULL: unknown. */
+    /* The configuration in effect, or NULL if unknown. The pointer is valid until the next
+     * event. */
     const struct zn_raft_command *configuration;
-    /* Of its entry or of a later snapshot: the configuration is committed when this index is. */
+    /* The index of the configuration's entry, or of a later snapshot. The configuration is
+     * committed once this index is committed. */
     uint64_t configuration_index;
 };
 void zn_raft_status(const struct zn_raft *r, struct zn_raft_status *status);
-/* As in the status, but cheap enough for each command. */
+/* These functions return single fields of the status, and are cheap enough to call for each
+ * command. */
 uint64_t zn_raft_commit_index(const struct zn_raft *r);
 enum zmqnet_role zn_raft_own_role(const struct zn_raft *r);
-/* The term of the last entry. */
+/* Returns the term of the last entry. */
 uint64_t zn_raft_last_term(const struct zn_raft *r);
-/* The length of the entries behind the commit index. */
+/* Returns the total size of the entries after the commit index. */
 uint64_t zn_raft_uncommitted_bytes(const struct zn_raft *r);
-/* At a leader: the time for a new entry, and a member's skew (clock.h). 0: unknown. */
+/* At a leader, these functions return the time for a new entry, and the skew of a member's clock
+ * (clock.h). Both return 0 if the value is unknown. */
 uint64_t zn_raft_time_us(const struct zn_raft *r);
 uint64_t zn_raft_skew_us(const struct zn_raft *r, uint64_t member_id);
 
 struct zn_raft_member_status {
     uint64_t match_index;
-    uint64_t snapshot_offset, snapshot_bytes; /* of a snapshot transfer; 0: there is none */
-    bool is_active;                           /* has responded within an election timeout */
+    /* The progress of a snapshot transfer to the member, or 0 if there is no transfer. */
+    uint64_t snapshot_offset, snapshot_bytes;
+    bool is_active; /* has responded within an election timeout */
     bool is_impaired;
-    bool is_less_fit; /* than the leader */
+    bool is_less_fit; /* the member is less fit to lead than the leader */
     bool caught_up;   /* may be promoted to voter */
 };
-/* The leader's view of a member. Other replicas know only themselves, and otherwise return 0s. */
+/* Returns the leader's view of a member. Any other replica knows only its own status, and returns
+ * zeros for other members. */
 struct zn_raft_member_status zn_raft_member_status(const struct zn_raft *r, uint64_t member_id);
 
-/* An entry that has not been applied, behind both the snapshot and zn_raft_replay_index(). */
+/* Returns an entry that has not been applied. `index` must be above both the snapshot and
+ * zn_raft_replay_index(). */
 struct zn_raft_entry zn_raft_unapplied_entry(const struct zn_raft *r, uint64_t index);
-/* The first client command in memory at or after *index, which is set to its index; or NULL. */
+/* Returns the first client command in memory at or after *index, and sets *index to the command's
+ * index. Returns NULL if there is none. */
 struct zn_raft_command *zn_raft_next_command(const struct zn_raft *r, uint64_t *index);
 
-/* used[0] is the index of the latest snapshot; the rest are those being sent to peers. The driver
- * may delete any other older snapshot. */
+/* Sets used[0] to the index of the latest snapshot, and the other elements to the indexes of
+ * snapshots that are being sent to peers. The driver may delete any other older snapshot. */
 void zn_raft_snapshots_in_use(const struct zn_raft *r, uint64_t used[ZN_RAFT_PEERS_MAX]);
 
-/* The highest term that a message may have at this wall-clock time. */
+/* Returns the highest term that a message may have at this wall-clock time. */
 uint64_t zn_raft_term_max(uint64_t unix_us);
 
-/* Why a message was refused as invalid (validate.c): name, text. No correct replica sends one, so
- * the sender is faulty or its key is compromised. */
+/* Why a message was refused as invalid (validate.c): name, text. No correct replica sends such a
+ * message, so the sender is faulty or its key is compromised. */
 /* clang-format off */
 #define ZN_RAFT_REFUSALS(X)                                                                        \
     X(TERM, "its term is higher than elections can explain")                                       \
@@ -448,8 +494,8 @@ enum zn_raft_refusal {
 };
 
 struct zn_raft_refused {
-    uint64_t count; /* since the last report */
-    uint64_t from;  /* the sender of the last one */
+    uint64_t count; /* messages refused since the last report */
+    uint64_t from;  /* the sender of the last refused message */
     enum zn_raft_refusal why;
 };
 /* Reports refused messages, at most once a second. Returns false if there is nothing to report. */

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: MIT */
-/* Positions in the order of keys. A range of keys is what lies between two of them. */
+/* Positions in the order of keys. A range of keys is what lies between two such positions. */
 #ifndef ZN_RECORDS_BOUND_H
 #define ZN_RECORDS_BOUND_H
 
 #include <stddef.h>
 #include <string.h>
 
-/* For one key, the sides are in ascending order. */
+/* A position relative to a key. For the same key, the values are in ascending order. */
 enum zn_side {
     ZN_BEFORE_KEY,
     ZN_AT_KEY,

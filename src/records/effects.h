@@ -20,8 +20,9 @@
 enum zn_effects_flag {
     ZN_EFFECTS_FIRST = 1,
     ZN_EFFECTS_LAST = 2,
-    /* The request was not executed, because its client session has its result or has expired. The
-     * entry has only this flag. It makes every replica look up that result for its own caller. */
+    /* The request was not executed, because its client session already has the result or has
+     * expired. The entry has only this flag. It makes every replica look up that result for its own
+     * caller. */
     ZN_EFFECTS_RETRY = 4,
 };
 
@@ -43,9 +44,9 @@ static inline size_t zn_write_bytes(const struct zn_write *write)
 }
 
 void zn_write_encode_header(const struct zn_write *write, uint8_t to[ZN_WRITE_HEADER_BYTES]);
-/* Sets all fields but the two pointers. Checks no limit. */
+/* Decodes the header of a write, and sets all fields except the two pointers. Checks no limits. */
 struct zn_write zn_write_decode_header(const uint8_t from[ZN_WRITE_HEADER_BYTES]);
-/* `to` has room for zn_write_bytes(). */
+/* Encodes a write into `to`, which must have room for zn_write_bytes(). */
 void zn_write_encode(const struct zn_write *write, uint8_t *to);
 /* Takes the next write, which points into the input. Returns false at the end of the input, or if
  * the write is malformed; then the input does not advance. */
@@ -62,19 +63,20 @@ struct zn_outcome {
 
 struct zn_effects {
     unsigned flags;
-    struct zn_outcome outcome; /* if the entry is LAST */
+    struct zn_outcome outcome; /* set only if the entry has the flag LAST */
     struct zn_reader writes;
 };
 
 size_t zn_effects_bytes(const struct zn_effects *effects);
-/* `to` has room for zn_effects_bytes(). */
+/* Encodes an entry into `to`, which must have room for zn_effects_bytes(). */
 void zn_effects_encode(const struct zn_effects *effects, uint8_t *to);
-/* Validates the whole body, into which the effects point. Returns false if it is malformed. */
+/* Decodes and validates the whole body of an entry. *effects points into the body. Returns false if
+ * the body is malformed. */
 bool zn_effects_decode(const uint8_t *body, size_t bytes, struct zn_effects *effects);
 
-/* Takes the next entry off `rest`, which begins as a whole transaction, with the flags FIRST and
- * LAST. The entry has at most `bytes_max` of writes and reply, unless a single write or the reply
- * is longer. The transaction is used up when an entry is LAST. */
+/* Splits the next entry off `rest`, and returns it. `rest` starts as a whole transaction, with the
+ * flags FIRST and LAST. The entry contains at most `bytes_max` of writes and reply, unless a single
+ * write or the reply is longer. Nothing remains once the returned entry is LAST. */
 struct zn_effects zn_effects_take_entry(struct zn_effects *rest, size_t bytes_max);
 
 #endif

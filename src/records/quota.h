@@ -3,8 +3,8 @@
  * The size limit of a log's records at one replica. All shards of the log share it, and each of
  * them may run in another thread.
  *
- * A store claims the space for a transaction as soon as it is executed, although it is applied only
- * later. Otherwise every shard could use the same free space.
+ * A record store claims the space for a transaction as soon as the transaction is executed,
+ * although it is applied only later. Otherwise every shard could use the same free space.
  */
 #ifndef ZN_RECORDS_QUOTA_H
 #define ZN_RECORDS_QUOTA_H
@@ -14,24 +14,25 @@
 #include <stdint.h>
 
 struct zn_records_quota {
-    uint64_t bytes_max;          /* constant while the node runs */
-    atomic_ullong n, bytes;      /* of the applied records, as in struct zn_tree */
-    atomic_ullong claimed_bytes; /* the sum of the claims of all stores */
+    uint64_t bytes_max;     /* constant while the node runs */
+    atomic_ullong n, bytes; /* the count and size of the applied records, as in struct zn_tree */
+    atomic_ullong claimed_bytes; /* the sum of the claims of all record stores */
 };
 
-/* One store's part of a quota. Its claim is the larger one of its two sizes. */
+/* One record store's part of a quota. The store claims the larger of `bytes` and
+ * `executed_bytes`. */
 struct zn_quota_share {
     struct zn_records_quota *quota;
-    uint64_t n, bytes;       /* of the applied records */
+    uint64_t n, bytes;       /* the count and size of the applied records */
     uint64_t executed_bytes; /* the size after the last transaction that was executed here; or 0 */
 };
 
 void zn_quota_set_applied(struct zn_quota_share *share, uint64_t n, uint64_t bytes);
 void zn_quota_set_executed(struct zn_quota_share *share, uint64_t bytes);
-/* As zn_quota_set_executed(). Returns false, and changes nothing, if this size and the claims of
- * the other stores together exceed the limit. */
+/* Like zn_quota_set_executed(), but returns false and changes nothing if `bytes` plus the claims of
+ * the other record stores would exceed the limit. */
 bool zn_quota_try_growth(struct zn_quota_share *share, uint64_t bytes);
-/* The claims of the other stores. */
+/* Returns the sum of the claims of the other record stores. */
 uint64_t zn_quota_other_bytes(const struct zn_quota_share *share);
 
 #endif

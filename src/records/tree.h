@@ -7,8 +7,8 @@
  * records count their references. A change first copies the shared nodes on its path, so a tree
  * without clones is changed in place.
  *
- * Counted: an inner node has the number of records below each child, and the sum of their hashes.
- * So the size and the digest of any range of keys take O(log n) steps.
+ * Counted: an inner node stores the number of records below each child, and the sum of their
+ * hashes. So the size and the digest of any range of keys take O(log n) steps.
  *
  * One thread at a time may use a tree. A tree and its clones may be in different threads.
  */
@@ -26,7 +26,7 @@
 /* One record: a key and its value. (A struct zn_record is a record of the WAL.) It is immutable,
  * apart from `refs`. */
 struct zn_kv {
-    uint64_t hash; /* of the key and the value; the same on all machines */
+    uint64_t hash; /* the hash of the key and the value; the same on all machines */
     atomic_uint refs;
     uint32_t value_bytes;
     uint16_t key_bytes;
@@ -36,7 +36,7 @@ struct zn_kv {
 /* Copies the key and the value. Returns one reference, or NULL if memory is short. */
 struct zn_kv *zn_kv_new(const void *key, uint16_t key_bytes, const void *value,
                         uint32_t value_bytes);
-/* Drops the reference in *record, and leaves NULL. *record may be NULL. */
+/* Drops the reference in *record, and sets *record to NULL. *record may be NULL. */
 void zn_kv_drop(struct zn_kv **record);
 /* Whether the record still has the bytes from which its hash was computed. */
 bool zn_kv_is_intact(const struct zn_kv *record);
@@ -54,7 +54,7 @@ static inline struct zn_bound zn_kv_bound(const struct zn_kv *record, enum zn_si
 /* ---- trees ---- */
 
 struct zn_summary {
-    uint64_t n;    /* of records */
+    uint64_t n;    /* the number of records */
     uint64_t hash; /* the sum of their hashes */
 };
 
@@ -62,19 +62,23 @@ struct zn_summary {
 struct zn_tree {
     struct zn_tree_node *root;
     struct zn_summary summary;
-    uint64_t bytes; /* of all keys and values, plus ZN_RECORD_OVERHEAD_BYTES for each record */
+    /* The size of all keys and values, plus ZN_RECORD_OVERHEAD_BYTES for each record. */
+    uint64_t bytes;
 };
 
 struct zn_tree zn_tree_clone(const struct zn_tree *tree);
-/* Leaves an empty tree. The time is proportional to what the tree shares with no clone. */
+/* Frees the tree, and leaves it empty. The time is proportional to the part of the tree that no
+ * clone shares. */
 void zn_tree_free(struct zn_tree *tree);
 
-/* These return NULL if there is no such record. The record stays valid while the tree has it. */
+/* These lookups return NULL if there is no such record. A returned record stays valid while it is
+ * in the tree. */
 const struct zn_kv *zn_tree_get(const struct zn_tree *tree, const void *key, size_t key_bytes);
 const struct zn_kv *zn_tree_first_after(const struct zn_tree *tree, struct zn_bound bound);
 const struct zn_kv *zn_tree_last_before(const struct zn_tree *tree, struct zn_bound bound);
 
-/* Of the records between two bounds; all zero unless `lower` is the lower one. */
+/* Returns the summary of the records between two bounds. It is all zero unless `lower` is below
+ * `upper`. */
 struct zn_summary zn_tree_summarize(const struct zn_tree *tree, struct zn_bound lower,
                                     struct zn_bound upper);
 
@@ -83,13 +87,13 @@ struct zn_summary zn_tree_summarize(const struct zn_tree *tree, struct zn_bound 
 int zn_tree_visit(const struct zn_tree *tree, int (*visit)(const struct zn_kv *, void *arg),
                   void *arg);
 
-/* Both set *old to the record that had the key, or to NULL, and pass its reference to the caller.
- * zn_tree_put() takes over the caller's reference to `record`. They return false if memory is
- * short. Then the tree has the same records as before, and the caller keeps its reference. */
+/* Both functions set *old to the record that had the key, or to NULL, and pass its reference to the
+ * caller. zn_tree_put() takes over the caller's reference to `record`. They return false if memory
+ * is short. In that case the tree's records are unchanged, and the caller keeps its reference. */
 bool zn_tree_put(struct zn_tree *tree, struct zn_kv *record, struct zn_kv **old);
 bool zn_tree_delete(struct zn_tree *tree, const void *key, size_t key_bytes, struct zn_kv **old);
 
-/* For tests. Visits every node. */
+/* Asserts the invariants of every node. For tests. */
 void zn_tree_assert_invariants(const struct zn_tree *tree);
 
 #endif

@@ -4,9 +4,10 @@
  *
  * A transaction writes into the tree itself, and keeps an undo log. So reading its own writes, or
  * those of earlier transactions in its round, costs nothing extra. The writes are also encoded as
- * they are made (effects.h). When the round ends, zn_txn_undo_all() takes back the writes of all
- * its transactions, and the tree changes for good only when their entries are applied. Nobody else
- * can see the tree in between, because a round has the state to itself, and a snapshot has a clone.
+ * they are made (effects.h). When the round ends, zn_txn_undo_all() rolls back the writes of all
+ * its transactions, and the tree changes permanently only when their entries are applied. Nobody
+ * else can see the tree in between, because a round has the state to itself, and a snapshot has a
+ * clone.
  *
  *     zn_txn_begin()  the callback  zn_txn_end()  zn_txn_begin()  ...  zn_txn_undo_all()
  *
@@ -25,43 +26,46 @@
 /* With only `tree` set, the transaction may only read. */
 struct zmqnet_txn {
     struct zn_tree *tree;
-    struct zn_read_set *reads; /* gets the ranges that are read; may be NULL */
+    struct zn_read_set *reads; /* collects the ranges that are read; may be NULL */
 
-    /* Of all transactions since the last zn_txn_undo_all(). */
+    /* The undo log of all transactions since the last zn_txn_undo_all(). */
     struct zn_undo *undo;
     size_t undo_n, undo_max;
-    bool is_damaged; /* taking back a write has failed, so the tree must not be used any more */
+    bool is_damaged; /* a rollback has failed, so the tree must not be used any more */
 
-    /* Of the present transaction. */
+    /* The state of the current transaction. */
     bool may_write;
     bool commits_on_refusal;
-    bool commits; /* it has ended, and its writes stay in the tree for the rest of the round */
+    /* The transaction has committed, and its writes stay in the tree for the rest of the round. */
+    bool commits;
     size_t first_undo;
     uint64_t writes_n; /* numbers the writes; a rollback does not lower it */
     struct zn_bytes writes;
     uint64_t begin_bytes; /* the size of the tree when the transaction began */
     struct zn_quota_share *share;
-    int error;         /* of a failed write, or 0 */
+    int error;         /* the error of a failed write, or 0 */
     char problem[256]; /* explains an abort to the caller */
 };
 
 /* Begins a transaction that may write. */
 void zn_txn_begin(struct zmqnet_txn *txn, struct zn_quota_share *share);
 
-/* Decides the outcome from what the callback has returned. `code` is at most ZMQNET_CODE_MAX.
- * The effects are a whole transaction, without writes if it does not commit. They point into the
- * transaction and to the reply, and are valid until the next function of this header is called. */
+/* Ends the transaction, and decides its outcome from what the callback has returned. `code` is at
+ * most ZMQNET_CODE_MAX. The returned effects are a whole transaction, without writes if it does not
+ * commit. They point into the transaction and to the reply, and are valid until the next function
+ * of this header is called. */
 struct zn_effects zn_txn_end(struct zmqnet_txn *txn, int code, const void *reply,
                              size_t reply_bytes);
 
-/* After zn_txn_end(), if there is no memory for the entries: aborts the transaction after all, and
- * frees its memory. Returns the effects that replace the earlier ones. */
+/* Aborts a transaction that zn_txn_end() has already ended, and frees its memory. Call it if there
+ * is no memory for the transaction's entries. Returns effects that replace the result of
+ * zn_txn_end(). */
 struct zn_effects zn_txn_abort_for_memory(struct zmqnet_txn *txn);
 
-/* Takes back the writes of all transactions. Returns false if memory was short for that, or for any
- * earlier rollback: then the tree has wrong records. */
+/* Rolls back the writes of all transactions. Returns false if this or any earlier rollback ran out
+ * of memory. In that case the tree contains wrong records. */
 bool zn_txn_undo_all(struct zmqnet_txn *txn);
-/* After zn_txn_undo_all(): frees the buffers. The transaction may be used again. */
+/* Frees the buffers. Call it after zn_txn_undo_all(). The struct may be used again. */
 void zn_txn_shrink(struct zmqnet_txn *txn);
 
 #endif

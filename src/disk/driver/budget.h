@@ -33,22 +33,24 @@ struct zn_disk_facts {
      * as free, because the snapshots that they replace will be deleted. */
     uint64_t available_bytes;
     struct zn_wal_usage wal;
-    /* Of the logs that run. */
+    /* The next three fields cover only the running logs. */
     uint64_t largest_snapshot_bytes;
     uint64_t all_snapshots_bytes;
-    uint64_t uncovered_bytes; /* their records that no snapshot covers */
+    uint64_t uncovered_bytes; /* the size of the records that no snapshot covers */
     uint64_t wanted_bytes;    /* the room that a new log is waiting for; or 0 */
-    bool may_spend_reserve;   /* rule 4 */
+    bool may_spend_reserve;   /* the reserve may be used for entries (rule 4) */
 };
 
 struct zn_disk_budget {
     uint64_t room_bytes;
-    /* The room less a margin, without which the logs would have to compact all the time. */
+    /* The room for new logs. It is room_bytes minus a margin, without which the logs would have to
+     * compact all the time. */
     uint64_t new_logs_bytes;
     uint64_t reserve_bytes;
-    uint64_t wal_bytes_max;       /* of the segments in use; 0: there is no limit */
-    uint64_t snapshots_bytes_max; /* of all snapshots that are being written at one time */
-    uint64_t garbage_bytes_max;   /* rule 3: what snapshots, or moves of records, could free */
+    uint64_t wal_bytes_max;       /* the limit on the segments in use; 0: there is no limit */
+    uint64_t snapshots_bytes_max; /* the limit on all snapshots being written at one time */
+    /* The limit on the space that snapshots, or moves of records, could free (rule 3). */
+    uint64_t garbage_bytes_max;
 };
 
 struct zn_disk_budget zn_disk_budget(const struct zn_disk_facts *facts);

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * A segment goes when no log needs it, nor any before it. A busy log lets go by its snapshots. What
- * is left of the others is moved out (disk/files/move.h), one log at a time. When the disk is short of
- * room (budget.h), the directory also asks logs for snapshots.
+ * A segment is deleted when no log needs it or any earlier segment. A busy log releases segments by
+ * taking snapshots. The remaining records of other logs are moved out (disk/files/move.h), one log
+ * at a time. When the disk is short of room (budget.h), the directory also asks logs for snapshots.
  *
  * If that cannot be done for a log that does not run, since its records or its subdirectory are
  * corrupt or missing, it loses its records in the WAL. They go into quarantine, and the others go

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * The data of the store. store.h has its rules. There are four levels:
+ * The data structures of the log store. logstore.h describes its rules. There are four levels:
  *
  *     struct zn_logstores     one node. It has the io_uring, and a list of directories.
  *     struct zn_directory  one data directory. It has the WAL, and a list of log slots.
@@ -48,19 +48,20 @@
 
 struct zn_backoff {
     uint64_t until_us;
-    bool is_failing; /* and the failure was reported */
-    int error;       /* the errno in that report, or 0 */
+    bool is_failing; /* the work is failing, and the failure was reported */
+    int error;       /* the errno that was last reported, or 0 */
 };
 
-/* The queue must hold the completions of one job or one tick, both of the store and of its
- * directory. It must also hold those that the caller causes while it empties the queue. */
+/* The queue must hold the completions of one job or one tick, both of the log store and of its
+ * directory. It must also hold the completions that the caller causes while it empties the
+ * queue. */
 struct zn_completions {
     struct zn_logstore_completion at[ZN_LOGSTORE_COMPLETIONS_MAX];
     size_t n, taken_n;
 };
 
 struct zn_wal_job {
-    struct zn_job job; /* first */
+    struct zn_job job; /* must be the first member */
     struct zn_datadir *files;
     int (*run)(struct zn_datadir *files, struct zn_wal_job *job);
     void (*end)(struct zn_directory *dir, struct zn_wal_job *job);
@@ -68,8 +69,8 @@ struct zn_wal_job {
     struct zn_fault fault;
 };
 
-/* Runs in the worker of the log's store. If the log is not open, it runs in `unopened_worker`,
- * which opens the log's files. */
+/* A job for the subdirectory of any log. It runs in the worker of that log's store. If the log is
+ * not open, the job runs in `unopened_worker`, which opens the log's files. */
 struct zn_log_job {
     /* Must be first. Tells `run` whether an unopened log's metadata could be read. */
     struct zn_file_job job;
@@ -110,8 +111,9 @@ void zn_jobs_notice_of(struct zn_directory *dir, const struct zn_log_slot *slot,
  * can report it. */
 struct zn_fault zn_fault_located(const struct zn_fault *fault, const struct zn_log_slot *slot);
 
-/* These implement rule 5 of store.h. The first starts a back-off. The second also reports the
- * failure, unless it was already reported. The third handles both results of a job. */
+/* These functions implement rule 5 of logstore.h. zn_backoff_begin() starts a back-off.
+ * zn_jobs_failed() also reports the failure, unless it was already reported. zn_jobs_track()
+ * handles a job that has either succeeded or failed. */
 void zn_backoff_begin(struct zn_backoff *backoff, uint64_t now_us);
 void zn_jobs_failed(struct zn_logstore *store, enum zn_logstore_work work,
                     const struct zn_fault *fault);
@@ -125,24 +127,24 @@ void zn_jobs_track_wal(struct zn_directory *dir, enum zn_logstore_work work, int
 
 /* Counts the reads of one file that have failed with the same errno. */
 struct zn_read_failures {
-    int error; /* 0: there were none */
+    int error; /* the errno; 0: no read has failed */
     uint64_t file_number;
     unsigned n; /* only failures that are at least a second apart count */
     uint64_t last_us;
 };
 
 struct zn_damaged_wal {
-    bool directory; /* it was removed, and some files are still missing */
+    bool directory; /* the directory was removed, and some files are still missing */
     bool manifest;
-    uint64_t segment; /* the number of the last damaged one; or 0 */
-    struct zn_read_failures reads[ZN_DATAFILE_SEGMENT + 1]; /* by the kind of file */
+    uint64_t segment; /* the number of the last damaged segment, or 0 */
+    struct zn_read_failures reads[ZN_DATAFILE_SEGMENT + 1]; /* indexed by the kind of file */
 };
 
 struct zn_damaged_log {
-    bool subdirectory; /* it was removed, and some files are still missing */
+    bool subdirectory; /* the subdirectory was removed, and some files are still missing */
     bool metadata;
     uint64_t snapshot_index, last_snapshot_index; /* as in struct zn_damaged_files */
-    uint64_t moved;                               /* the number of the last damaged one; or 0 */
+    uint64_t moved; /* the number of the last damaged file of moved records, or 0 */
     struct zn_read_failures reads[ZN_DATAFILE_MOVED + 1];
 };
 
@@ -165,7 +167,7 @@ void zn_damaged_files_compacted(struct zn_logstore *store, uint64_t oldest_moved
 enum zn_metadata_part {
     ZN_METADATA_BOOTSTRAP = 1,
     ZN_METADATA_ALARM = 2,
-    ZN_METADATA_REWRITE = 4, /* changes no field */
+    ZN_METADATA_REWRITE = 4, /* rewrites the file without changing any field */
 };
 
 struct zn_metadata_change {
@@ -199,7 +201,8 @@ struct zn_scrubber {
     struct zn_log_scrub_job {
         struct zn_log_job log_job;
         struct zn_scrub scrub;
-        uint64_t trusted_snapshot; /* of an unopened log, between the steps */
+        /* Preserves an unopened log's trusted_snapshot between the steps. */
+        uint64_t trusted_snapshot;
     } log;
     struct zn_log_slot *slot;  /* the log that is being scrubbed; NULL: the WAL */
     bool is_at_wal, is_at_log; /* whether each of the two jobs is running */
@@ -215,8 +218,10 @@ struct zn_quick_checker {
         uint64_t damaged_moved;
         bool is_unsure; /* result: an update of the metadata has failed */
     } job;
-    uint64_t next_us;        /* 0: there was no tick yet; UINT64_MAX: the job runs */
-    bool has_damaged_backup; /* and the damage was reported */
+    /* When the next check is due. It is 0 before the first tick, and UINT64_MAX while the job
+     * runs. */
+    uint64_t next_us;
+    bool has_damaged_backup; /* the copy of the backup is damaged, and that was reported */
 };
 
 /* Both functions start a quick check if one is due. Otherwise the first function may start the next
@@ -229,34 +234,36 @@ void zn_scrubber_tick_log(struct zn_logstore *store);
 /* The space for one snapshot that is being written. */
 struct zn_reservation {
     uint64_t bytes;
-    uint64_t until_us; /* from then on, the next compaction of its log ends the reservation */
+    uint64_t until_us; /* after this time, the log's next compaction ends the reservation */
 };
 
-/* The part of one log. */
+/* The accounting of disk space for one log. */
 struct zn_log_space {
-    uint64_t uncovered_bytes; /* its records that no snapshot covers, at the last division */
+    /* The size of the log's records that no snapshot covers, as of the last zn_space_divide(). */
+    uint64_t uncovered_bytes;
     struct zn_reservation own, incoming;
     bool is_take_waiting; /* zn_logstore_create_snapshot() waits for a reservation */
-    bool is_asked;        /* for a snapshot, since its latest one */
+    bool is_asked;        /* the log was asked for a snapshot, and has not taken one since */
 };
 
 struct zn_space {
     struct zn_disk_budget budget;
     uint64_t available_bytes, largest_snapshot_bytes; /* as in struct zn_disk_facts */
-    uint64_t divided_segment;                         /* the current segment at the last division */
-    uint64_t reserved_bytes;                          /* the sum of all reservations */
-    uint64_t reserved_us;                             /* when the last one was made */
+    uint64_t divided_segment; /* the WAL's current segment at the last zn_space_divide() */
+    uint64_t reserved_bytes;  /* the sum of all reservations */
+    uint64_t reserved_us;     /* when the last reservation was made */
     uint64_t wanted_bytes, wanted_until_us;
-    uint64_t needed_until_us; /* since zn_logstore_spend_reserve() */
-    bool is_exact;            /* no snapshot has been written since the last measurement began */
-    uint64_t short_since_us;  /* 0: there is room */
+    /* After zn_logstore_spend_reserve(), the reserve may be spent until this time. */
+    uint64_t needed_until_us;
+    bool is_exact;           /* no snapshot has been written since the last measurement began */
+    uint64_t short_since_us; /* when the shortage of space started; 0: there is room */
     struct zn_room_ledger ledger;
 
     bool is_measuring;
     uint64_t next_measure_us;
     struct zn_measure_job {
         struct zn_wal_job job;
-        uint64_t reserved_bytes; /* when the job was submitted */
+        uint64_t reserved_bytes; /* the sum of the reservations when the job was submitted */
         uint64_t begun_us;
         uint64_t free_bytes, wal_bytes; /* the results */
     } job;
@@ -267,29 +274,29 @@ void zn_space_open(struct zn_directory *dir);
 void zn_space_tick(struct zn_directory *dir);
 /* Makes a new budget from what is known now. */
 void zn_space_divide(struct zn_directory *dir);
-/* Files have been written or deleted, so the disk must be measured again. */
+/* Schedules a new measurement of the disk, because files were written or deleted. */
 void zn_space_changed(struct zn_directory *dir);
-/* Snapshots or moved records take this much more space than before, for good. */
+/* Records that snapshots or moved records permanently use `bytes` more space than before. */
 void zn_space_grown(struct zn_directory *dir, uint64_t bytes);
-/* A batch of this length has been written. */
+/* Records that a batch of this length was written. */
 void zn_space_appended(struct zn_directory *dir, uint64_t bytes);
 /* Reserves the space for the log's own next snapshot. Returns false if the snapshot must wait. */
 bool zn_space_reserve_own(struct zn_logstore *store);
-/* The snapshot has its final name, or has failed. */
+/* Releases a reservation, because its snapshot has been published or has failed. */
 void zn_space_release(struct zn_logstore *store, struct zn_reservation *reservation);
 
 /* ---- snapshots.c ---- */
 
 struct zn_snapshot_files {
-    uint64_t latest_index;  /* 0: there is none */
-    uint64_t latest_bytes;  /* of its file */
-    uint64_t kept_bytes;    /* of obsolete records that the last compaction kept */
-    uint64_t oldest_moved;  /* the oldest file of moved records that it kept */
-    unsigned compactions_n; /* jobs that have not ended */
+    uint64_t latest_index;  /* the index of the latest snapshot; 0: there is none */
+    uint64_t latest_bytes;  /* the length of the latest snapshot's file */
+    uint64_t kept_bytes;    /* the size of the obsolete records that the last compaction kept */
+    uint64_t oldest_moved;  /* the oldest file of moved records that the last compaction kept */
+    unsigned compactions_n; /* the number of compaction jobs that have not ended */
 
     bool is_discarding;
     struct zn_file_job discard;
-    struct zn_take_job { /* creates the file, and later publishes it */
+    struct zn_take_job { /* creates the snapshot file, and later publishes it */
         struct zn_file_job job;
         struct zn_snapshot_writer *writer;
         struct zn_published result;
@@ -309,7 +316,7 @@ struct zn_snapshot_files {
     } open;
 };
 
-/* Creates the file of the log's own snapshot, unless that must go on waiting for space. */
+/* Creates the file of the log's own snapshot, unless it must still wait for space. */
 void zn_snapshot_files_create_if_reserved(struct zn_logstore *store);
 /* Compacts without a new snapshot. This is needed after startup, and after records have been
  * moved. */
@@ -322,7 +329,7 @@ void zn_make_room(struct zn_directory *dir, const struct zn_fault *fault);
 struct zn_compactor {
     bool is_due;              /* a history has shrunk, a pin was released, or the budget is old */
     uint64_t tallied_segment; /* the current segment at the last tally */
-    uint64_t snapshots_bytes; /* of the open logs, at the last tally */
+    uint64_t snapshots_bytes; /* the size of the open logs' snapshots at the last tally */
     uint64_t wal_first;       /* records before this segment should be moved; or 0 */
 
     bool is_deleting;
@@ -332,14 +339,16 @@ struct zn_compactor {
         uint64_t oldest_segment; /* 0: there was no successful deletion */
     } deletion;
 
-    struct zn_log_slot *moving; /* whose records are being moved; or NULL */
+    struct zn_log_slot *moving; /* the log whose records are being moved, or NULL */
     struct zn_move_job {
         struct zn_log_job log_job;
         struct zn_segment_pin pin;
         struct zn_move move;
-        uint64_t wal_end; /* after the log's last segment, if it may be abandoned; else 0 */
+        /* The number after the log's last segment if the log's records may be abandoned, and
+         * otherwise 0. */
+        uint64_t wal_end;
         bool is_last_try;
-        bool has_abandoned; /* result; the job's fault has the reason */
+        bool has_abandoned; /* result: the records were abandoned; the job's fault says why */
     } move;
 };
 
@@ -362,14 +371,15 @@ struct zn_appender {
     struct zn_log_slot *first, *last;               /* the logs in the batch, in order */
     struct zn_log_slot *first_asking, *last_asking; /* the logs that wait to append */
     uint64_t batch_us; /* when the batch started to wait for the disk */
-    int last_error;    /* of a write or preallocation, until the disk works again; or 0 */
-    bool was_too_slow; /* and the delay was reported */
+    /* The errno of a failed write or preallocation. It is reset to 0 when the disk works again. */
+    int last_error;
+    bool was_too_slow; /* the disk was too slow, and the delay was reported */
 
     struct zn_worker worker; /* writes if io_uring or direct I/O is unavailable */
-    struct zn_write_job {    /* belongs to that worker or the ring while WRITING */
+    struct zn_write_job {    /* While WRITING, this job belongs to `worker` or to the ring. */
         struct zn_job job;
         struct zn_wal_write write;
-        int error; /* COMPLETED: 0, or an errno */
+        int error; /* in the state COMPLETED: 0, or an errno */
     } write;
 
     bool is_preallocating;
@@ -390,7 +400,7 @@ void zn_appender_poll(struct zn_directory *dir);
  * wait. */
 struct zn_wait {
     struct zn_fault unreadable;
-    unsigned failures_n;           /* consecutive failures of that file */
+    unsigned failures_n;           /* consecutive failures to read the `unreadable` file */
     struct zn_fault quarantinable; /* the next job may quarantine this file; code 0: none */
 };
 
@@ -402,10 +412,10 @@ struct zn_wal_recovery {
         /* The results. */
         struct zn_wal wal;
         struct zn_wal_index index;
-        struct zn_fault quarantine_cause; /* code 0: it has quarantined nothing */
+        struct zn_fault quarantine_cause; /* code 0: the job has quarantined nothing */
     } job;
     bool is_busy;    /* the job is running */
-    bool is_settled; /* as of zn_wal_settle() */
+    bool is_settled; /* zn_wal_settle() has succeeded */
     struct zn_wait wait;
 };
 
@@ -425,8 +435,8 @@ void zn_mention_quarantine(struct zn_fault *fault, const char *when, const struc
  * WAL yet. */
 int zn_wal_recovery_scan(struct zn_directory *dir, bool may_lose, struct zn_fault *fault);
 int zn_wal_recovery_settle(struct zn_directory *dir, struct zn_fault *fault);
-/* These are for a directory that has no WAL yet. Call the second function when a log has said that
- * it can survive without the file. */
+/* These functions are for a directory that has no WAL yet. Call the second function when a log has
+ * said that it can survive without the unreadable file. */
 void zn_wal_recovery_retry_if_due(struct zn_directory *dir);
 void zn_wal_recovery_give_up_if_agreed(struct zn_directory *dir);
 
@@ -437,9 +447,9 @@ void zn_wal_recovery_give_up_if_agreed(struct zn_directory *dir);
 struct zn_log_slot {
     struct zn_log_slot *next;
     char name[ZN_NAME_MAX + 1];
-    uint64_t storage_id;       /* 0: the manifest does not name it */
-    struct zn_logstore *store; /* NULL: it is not open */
-    bool was_opened;           /* by this process */
+    uint64_t storage_id;       /* 0: the manifest does not name the log */
+    struct zn_logstore *store; /* NULL: the log is not open */
+    bool was_opened;           /* this process has opened the log at some time */
     bool is_deleting;          /* no further zn_log_job may start */
     struct zn_history history; /* includes moved records only while store->has_log */
     struct zn_segment_pin *pins;
@@ -450,11 +460,12 @@ struct zn_log_slot {
 };
 
 struct zn_directory {
-    struct zn_directory *next;   /* of `stores` */
+    struct zn_directory *next;   /* the next directory in `stores` */
     struct zn_logstores *stores; /* NULL until a store is attached, and when the last has left */
-    atomic_uint owners_n;        /* stores that are not finished; the last one closes it */
-    struct zn_ring_loop loop;    /* for the workers */
-    uint64_t now_us;             /* of the last turn */
+    /* Counts the log stores that are not finished. The last one closes the directory. */
+    atomic_uint owners_n;
+    struct zn_ring_loop loop; /* lets the workers wake the event loop */
+    uint64_t now_us;          /* the time of the last turn */
     bool has_ticked;
     struct zn_log_slot *slots;
     unsigned slots_n;
@@ -480,7 +491,7 @@ struct zn_directory {
         struct zn_checkpoint_job {
             struct zn_wal_job job;
             struct zn_checkpoint checkpoint;
-            bool rewrites; /* even if the checkpoint has not moved */
+            bool rewrites; /* write the manifest even if the checkpoint is unchanged */
             /* The results of zn_quarantine_release_wal(), if the job has succeeded. */
             int release_rc;
             size_t released_n;
@@ -518,9 +529,9 @@ struct zn_recovery_job {
     struct zn_fault quarantinable; /* as in struct zn_wait */
     uint64_t first_new;            /* the first segment that can get new records; 0: no WAL yet */
     struct zn_history in_wal;      /* a copy of the log's runs in the WAL */
-    struct zn_log_origin origin;   /* for zn_logstore_begin_log(), like the next field */
+    struct zn_log_origin origin;   /* `origin` and `bootstrap` are for zn_logstore_begin_log() */
     struct zn_bootstrap_record bootstrap;
-    struct zn_claim claim; /* for zn_logstore_create(), like the next field */
+    struct zn_claim claim; /* `claim` and `log` are for zn_logstore_create() */
     const char *log;       /* the name of the log */
 
     /* The results. */
@@ -528,17 +539,17 @@ struct zn_recovery_job {
     uint64_t storage_id, moved_first, moved_end;
     struct zn_recovered recovered;
     struct zn_fault loss_cause;       /* code 0: the WAL has all the log's records */
-    struct zn_fault quarantine_cause; /* code 0: it has quarantined nothing */
-    bool has_quarantine;              /* including files from before this startup */
-    size_t released_n;                /* files that releases have deleted */
+    struct zn_fault quarantine_cause; /* code 0: the job has quarantined nothing */
+    bool has_quarantine; /* files are in quarantine, possibly from an earlier startup */
+    size_t released_n;   /* the number of quarantined files that were deleted */
 };
 
 struct zn_opener {
     struct zn_recovery_job job;
     bool is_busy;        /* the job is running */
-    struct zn_wait wait; /* for a file that this log alone needs */
-    bool awaits_wal;     /* it waits for a file that all logs need */
-    bool can_do_without; /* the log can survive without that file */
+    struct zn_wait wait; /* the wait for a file that only this log needs */
+    bool awaits_wal;     /* the log waits for a file that all logs need */
+    bool can_do_without; /* the log can survive without the unreadable file */
     /* The subdirectory belongs to no log, so the store did not wait for the WAL. The WAL has since
      * been recovered, and the subdirectory has yet to be compared with it. */
     bool must_check_wal;
@@ -549,14 +560,14 @@ struct zn_opener {
 /* Call this in each tick. Repeats a recovery that could not be completed at startup. */
 void zn_opener_retry_if_due(struct zn_logstore *store);
 
-/* ---- store.c ---- */
+/* ---- logstore.c ---- */
 
 struct zn_logstore {
     struct zn_logstore_options options;
     struct zn_directory *dir;    /* from zn_logstore_lock() until zn_logstore_finish() */
     struct zn_log_slot *slot;    /* NULL after zn_logstore_leave(); then use only `dir->files` */
     struct zn_logstores *stores; /* NULL until zn_logstore_attach() */
-    uint64_t now_us;             /* of the last call that had a time */
+    uint64_t now_us;             /* the time passed to the most recent call */
     bool is_stopped;
 
     struct zn_worker worker;
@@ -588,7 +599,8 @@ static inline struct zn_logstore *zn_log_slot_running_store(const struct zn_log_
     return zn_log_slot_runs(slot) && slot->store->has_log ? slot->store : NULL;
 }
 
-/* An estimate. With a state on disk, the latest snapshot may be a full one, but the next is not. */
+/* Estimates the size of the log's next snapshot. With a state on disk the estimate is 0, because
+ * the next snapshot is small even if the latest snapshot was a full one. */
 static inline uint64_t zn_logstore_next_snapshot_bytes(const struct zn_logstore *store)
 {
     return store->options.has_state_on_disk ? 0 : store->snapshots.latest_bytes;

@@ -5,28 +5,34 @@
 
 #include "base/units.h"
 
-/* Writes to different WALs at a time. Meanwhile the other logs gather more entries for theirs. */
+/* The maximum number of concurrent writes to different WALs. The other WALs wait, and meanwhile
+ * gather more entries for their next write. */
 #define ZN_RING_WRITES_MAX 8
-/* The same for `save`, which holds up nobody, and is only reported. */
+/* A snapshot that takes longer than this counts as slow. It is reported but not aborted, and other
+ * snapshots no longer wait for it. */
 #define ZN_SNAPSHOT_SLOW_US (20 * ZN_SECOND)
-/* In place of ZN_SNAPSHOT_WAL_BYTES: its part of the first, but at least the second. */
+/* The shards of a log divide this amount among them, and each shard uses its share instead of
+ * ZN_SNAPSHOT_WAL_BYTES. A share is at least ZN_SHARD_WAL_BYTES_MIN. */
 #define ZN_SHARDS_WAL_BYTES (256u << 20)
-/* Records that one job moves out of the WAL, unless one segment has more. */
+/* The maximum size of the records that one job moves out of the WAL, unless a single segment
+ * contains more. */
 #define ZN_MOVE_BYTES (64u << 20)
-/* Moves, a second apart, that find the subdirectory of a log that does not run missing or corrupt,
- * before it loses its records in the WAL. */
+/* A log that is not running loses its records in the WAL after this many moves, a second apart,
+ * have found its subdirectory missing or corrupt. */
 #define ZN_ABANDON_TRIES 60
 /* A record that has waited this long for the disk is reported. */
 #define ZN_SLOW_WRITE_US (5 * ZN_SECOND)
-/* Completions of a store that wait: those of one turn, and those that taking them causes. */
+/* The capacity of a log store's completion queue. The queue must hold the completions of one turn,
+ * plus the completions that handling them causes. */
 #define ZN_LOGSTORE_COMPLETIONS_MAX 16
-/* Between checkpoints, which record the end of the WAL in the manifest. */
+/* The interval between checkpoints, which record the end of the WAL in the manifest. */
 #define ZN_CHECKPOINT_US (5 * ZN_SECOND)
-/* Between the steps of a node's scrubbers. */
+/* The interval between the steps of a node's scrubbers. */
 #define ZN_SCRUB_STEP_US (200 * ZN_MS)
-/* Before the first pass, and at least between two; also between two quick checks. */
+/* The delay before the first scrub pass, and the minimum pause between two passes. It is also the
+ * interval between quick checks. */
 #define ZN_SCRUB_PAUSE_US (10 * ZN_SECOND)
-/* Failed reads, a second apart, after which a file counts as permanently unreadable. */
+/* A file counts as permanently unreadable after this many failed reads, a second apart. */
 #define ZN_UNREADABLE_TRIES 5
 
 #endif

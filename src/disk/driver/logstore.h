@@ -1,16 +1,17 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * A store owns the files of one log while a replica runs. src/disk/files defines the files, and its
- * functions block. This layer decides when to access the files, and does so in worker threads, so
- * that the event loop never waits. Stores in the same data directory share its WAL.
+ * A log store ("store" in this directory) owns the files of one log while a replica runs.
+ * src/disk/files defines the files, and its functions block. This layer decides when to access the
+ * files, and does so in worker threads, so that the event loop never waits. Stores in the same data
+ * directory share its WAL.
  *
- *                  requests, zn_logstore_tick()              jobs
- *     the driver  -------------------------->  store  <---------->  its worker --> subdirectory
- *     (src/log/group) <--------------------------    |
- *                completions: zn_logstore_next()    | records; notices
+ *               requests, zn_logstore_tick()             jobs
+ *   the driver  ---------------------------->  store  <-------->  its worker --> subdirectory
+ *   (log/group) <----------------------------    |
+ *              completions: zn_logstore_next()   | records; notices
  *                                                |
- *                 zn_logstores_turn()           directory  <------->  its worker --> the other files
- *                 zn_logstores_write()              '--> io_uring, or a thread --> the open segment
+ *               zn_logstores_turn()          directory  <------>  its worker --> the other files
+ *               zn_logstores_write()             '--> io_uring, or a thread --> the open segment
  *
  *   1. The store knows nothing about groups, nodes or Raft instances. It calls upwards only through
  *      `wake`, `gather`, and the callbacks that are passed with a request.
@@ -34,7 +35,7 @@
  *      snapshots, and says how much room is left for entries.
  *
  * Unless their comment says otherwise, functions never block and must be called in the loop. After
- * the loop has ended, one thread at a time may call them. disk/driver/internal.h lists the source files.
+ * the loop has ended, one thread at a time may call them. internal.h lists the source files.
  */
 #ifndef ZN_DISK_DRIVER_LOGSTORE_H
 #define ZN_DISK_DRIVER_LOGSTORE_H
@@ -53,7 +54,7 @@ struct zn_logstores {
     struct zn_wal_ring ring;
     struct zn_directory *directories;
     unsigned directories_n;
-    /* Writes first in the next round; NULL: the list's head. */
+    /* The directory that writes first in the next round. NULL means the head of the list. */
     struct zn_directory *next_writer;
     struct zn_logstore *due;    /* a stack of the stores that have a new notice */
     pthread_mutex_t leave_lock; /* if no loop has ever run, any thread may close a log */
@@ -66,7 +67,7 @@ void zn_logstores_init(struct zn_logstores *stores, struct zn_ring_loop loop);
 /* Each kind of work has its own back-off. */
 enum zn_logstore_work {
     ZN_WORK_APPEND,
-    ZN_WORK_PREALLOCATION, /* its recovery is reported as APPEND, with the next record */
+    ZN_WORK_PREALLOCATION, /* the end of a failure is reported as APPEND, with the next record */
     ZN_WORK_MANIFEST,
     ZN_WORK_METADATA,
     ZN_WORK_MOVE,
@@ -74,7 +75,7 @@ enum zn_logstore_work {
     ZN_WORK_COMPACTION,
     ZN_WORK_RESERVE,  /* keeping room for entries beside the reserve for compaction */
     ZN_WORK_RECOVERY, /* may also end with QUARANTINED instead of WORKING */
-    ZN_WORK_RELEASE,  /* of the quarantine; ends with RELEASED, not WORKING */
+    ZN_WORK_RELEASE,  /* deleting quarantined files; ends with RELEASED, not WORKING */
     /* A failure of the following work is reported as a damaged file, and not as FAILING. */
     ZN_WORK_REPLAY,
     ZN_WORK_SCRUB,
@@ -85,43 +86,44 @@ enum zn_logstore_work {
 enum zn_logstore_completion_type {
     /* Each of these ends a request. It sets `rc` and `fault`, and the member of the union that its
      * comment names. */
-    ZN_LOGSTORE_APPENDED, /* appended; never fails */
+    ZN_LOGSTORE_APPENDED, /* sets `appended`; never fails */
     ZN_LOGSTORE_BOOTSTRAP_SAVED,
     ZN_LOGSTORE_ALARM_SAVED,
     ZN_LOGSTORE_CREATED,
     ZN_LOGSTORE_DELETED,
-    ZN_LOGSTORE_LOG_BEGUN,    /* recovered */
-    ZN_LOGSTORE_RECOVERED,    /* recovered; ends the wait for an unreadable file */
-    ZN_LOGSTORE_ENTRIES_READ, /* entries */
+    ZN_LOGSTORE_LOG_BEGUN,    /* sets `recovered` */
+    ZN_LOGSTORE_RECOVERED,    /* sets `recovered`; ends the wait for an unreadable file */
+    ZN_LOGSTORE_ENTRIES_READ, /* sets `entries` */
     ZN_LOGSTORE_SNAPSHOT_CREATED,
-    ZN_LOGSTORE_SNAPSHOT_PUBLISHED, /* published */
+    ZN_LOGSTORE_SNAPSHOT_PUBLISHED, /* sets `published` */
     ZN_LOGSTORE_SNAPSHOT_OPENED,
-    ZN_LOGSTORE_CHUNK_READ,         /* chunk */
-    ZN_LOGSTORE_CHUNK_WRITTEN,      /* chunk_bytes; never fails */
-    ZN_LOGSTORE_SNAPSHOT_INSTALLED, /* configuration */
+    ZN_LOGSTORE_CHUNK_READ,         /* sets `chunk` */
+    ZN_LOGSTORE_CHUNK_WRITTEN,      /* sets `chunk_bytes`; never fails */
+    ZN_LOGSTORE_SNAPSHOT_INSTALLED, /* sets `configuration` */
 
     /* Notices. The comment names the fields that are set. */
-    ZN_LOGSTORE_FAILING,         /* work, fault: it has started to fail, or has a new errno */
-    ZN_LOGSTORE_WORKING,         /* work: it has succeeded again */
+    ZN_LOGSTORE_FAILING,         /* work, fault: the work has started to fail, or has a new errno */
+    ZN_LOGSTORE_WORKING,         /* work: the work has succeeded again */
     ZN_LOGSTORE_SLOW,            /* a record has waited for ZN_SLOW_WRITE_US; WORKING follows */
     ZN_LOGSTORE_SNAPSHOT_WANTED, /* `needs_snapshot` of the status has become true */
     ZN_LOGSTORE_READ_FAILING,    /* fault: a read has failed, and will be retried */
     ZN_LOGSTORE_DAMAGED_FILE,    /* file, fault: the file needs a repair */
-    ZN_LOGSTORE_DAMAGED_BACKUP,  /* fault: the copy of a backup, before the log has started */
-    ZN_LOGSTORE_REPAIRED,        /* file */
-    ZN_LOGSTORE_SCRUBBED,        /* scrubbed: a pass has ended */
-    ZN_LOGSTORE_DAMAGED_COPY,    /* fault: one copy of a mirror; the other copy replaces it */
-    ZN_LOGSTORE_TORN,            /* file: recovery has dropped its incomplete last batch */
-    ZN_LOGSTORE_QUARANTINED,     /* fault: the cause */
-    ZN_LOGSTORE_LOSS,            /* fault: the subdirectory and the WAL do not match */
-    ZN_LOGSTORE_UNREADABLE,      /* recovery keeps failing: see zn_logstore_give_up_file() */
-    ZN_LOGSTORE_RELEASED,        /* the files in quarantine are deleted */
+    /* fault: the copy of a backup is damaged, and the log has not started yet */
+    ZN_LOGSTORE_DAMAGED_BACKUP,
+    ZN_LOGSTORE_REPAIRED,     /* file: the damaged file has been repaired */
+    ZN_LOGSTORE_SCRUBBED,     /* scrubbed: a pass has ended */
+    ZN_LOGSTORE_DAMAGED_COPY, /* fault: one copy of a mirror; the other copy replaces it */
+    ZN_LOGSTORE_TORN,         /* file: recovery has dropped the file's torn last batch */
+    ZN_LOGSTORE_QUARANTINED,  /* fault: why files were quarantined */
+    ZN_LOGSTORE_LOSS,         /* fault: the subdirectory and the WAL do not match */
+    ZN_LOGSTORE_UNREADABLE,   /* recovery keeps failing: see zn_logstore_give_up_file() */
+    ZN_LOGSTORE_RELEASED,     /* the files in quarantine are deleted */
 
     /* Notices about another log in the same directory, which is not running. `fault` names its
      * subdirectory. */
-    ZN_LOGSTORE_UNOPENED,            /* the program has not opened it, or has failed to */
+    ZN_LOGSTORE_UNOPENED,            /* the program has not opened that log, or failed to */
     ZN_LOGSTORE_UNOPENED_IS_DAMAGED, /* the scrubber has found a damaged file there */
-    ZN_LOGSTORE_ABANDONED,           /* its records could not be moved, and go into quarantine */
+    ZN_LOGSTORE_ABANDONED, /* that log's records could not be moved, and are quarantined */
 };
 
 /* What a recovery has found, in addition to the records. */
@@ -140,8 +142,8 @@ struct zn_logstore_completion {
     struct zn_fault fault; /* set only if `rc` is not 0, or the type's comment says so */
     union {
         struct zn_appended {
-            size_t bytes;       /* of the record */
-            size_t batch_bytes; /* of the write that contained the record */
+            size_t bytes;       /* the length of the record */
+            size_t batch_bytes; /* the length of the write that contained the record */
             uint64_t took_us;   /* since zn_logstore_append() */
         } appended;
         struct zn_recovered recovered;
@@ -185,7 +187,7 @@ bool zn_logstore_backs_off(const struct zn_logstore *store, enum zn_logstore_wor
 
 /* Private: the store's part of a request whose memory belongs to the caller. */
 struct zn_file_job {
-    struct zn_job job; /* first */
+    struct zn_job job; /* must be the first member */
     struct zn_logdir *files;
     bool is_suspended; /* the files are closed before and after the job */
     /* Runs in the file worker, and returns `rc`. */
@@ -206,15 +208,18 @@ struct zn_segment_pin {
 /* ---- startup: these functions block, and come before zn_logstore_attach() ---- */
 
 struct zn_logstore_options {
-    const char *path; /* of the data directory; neither string is copied */
+    const char *path; /* the data directory; neither `path` nor `log` is copied */
     const char *log;  /* the name of the log */
-    /* Called from another thread when a job has ended. The loop must then call zn_logstore_next(). */
+    /* Called from another thread when a job has ended. The loop must then call
+     * zn_logstore_next(). */
     void (*wake)(void *arg);
     void *arg;
     /* May be NULL. Otherwise the jobs run in this pool, and the store holds no descriptor between
      * them. That allows a node to have thousands of stores. */
     struct zn_pool *pool;
-    bool has_state_on_disk; /* so ordinary snapshots are small (log/group/snapshots.h) */
+    /* The program stores its state on disk, so ordinary snapshots are small
+     * (log/group/snapshots.h). */
+    bool has_state_on_disk;
 };
 
 /* Touches no file, and starts no thread. Returns NULL if memory is short. */
@@ -232,7 +237,7 @@ const struct zn_metadata *zn_logstore_metadata(const struct zn_logstore *store);
 int zn_logstore_list_logs(const struct zn_logstore *store,
                           void (*visit)(const char *log, void *arg), void *arg,
                           struct zn_fault *fault);
-/* The same for each log that has a tombstone (disk/files/logdir.h). */
+/* Like zn_logstore_list_logs(), for each log that has a tombstone (disk/files/logdir.h). */
 int zn_logstore_list_tombstones(const struct zn_logstore *store,
                                 void (*visit)(const char *log, void *arg), void *arg,
                                 struct zn_fault *fault);
@@ -244,7 +249,7 @@ int zn_logstore_rename(struct zn_logstore *store, const char *replica, struct zn
 /* Records that the log exists, so that no later startup bootstraps an empty log. */
 int zn_logstore_note_log(struct zn_logstore *store, struct zn_fault *fault);
 
-/* As zn_snapshot_restore(). */
+/* Restores a backup with zn_snapshot_restore(). */
 int zn_logstore_restore(struct zn_logstore *store, const char *path,
                         const struct zn_restorer *restorer, struct zn_fault *fault);
 /* Undoes a restore if the copy of the backup is damaged. On success, `fault` describes the damage,
@@ -269,8 +274,8 @@ struct zn_recovery_reader {
  *
  * Without other members, both cases are errors and change nothing. A subdirectory that belongs to
  * no log accepts no records until zn_logstore_begin_log(). Its store never waits for the WAL. It
- * repeats its recovery once the WAL can be read, and reports ZN_LOGSTORE_RECOVERED only if that fails
- * for good. */
+ * repeats its recovery once the WAL can be read, and reports ZN_LOGSTORE_RECOVERED only if that
+ * fails permanently. */
 int zn_logstore_recover(struct zn_logstore *store, const struct zn_recovery_reader *reader,
                         bool has_other_members, struct zn_recovered *recovered,
                         struct zn_fault *fault);
@@ -279,14 +284,14 @@ int zn_logstore_recover(struct zn_logstore *store, const struct zn_recovery_read
  * that cannot be read. */
 bool zn_logstore_has_data(const struct zn_logstore *store);
 
-/* From now on the store belongs to the loop. `stores` must be the `others` of zn_logstore_lock(), if
- * those were given. */
+/* Hands the log store over to the event loop. `stores` must be the `others` of zn_logstore_lock(),
+ * if those were given. */
 void zn_logstore_attach(struct zn_logstore *store, struct zn_logstores *stores);
 /* Sets whether a child of fork() closes the store's descriptors, which is the default. Call it
  * before the first request. */
 void zn_logstore_set_clofork(const struct zn_logstore *store, bool clofork);
 
-/* ---- a log that comes and goes while the loop runs ---- */
+/* ---- creating and deleting a log while the loop runs ---- */
 
 /* Replaces the startup functions for a log that is new to the data directory. Creates a
  * subdirectory next to that of `neighbour`. Ends in ZN_LOGSTORE_CREATED, and may be retried after a
@@ -296,14 +301,15 @@ void zn_logstore_create(struct zn_logstore *store, const struct zn_logstore *nei
 /* Deletes all files of the log. The store must be stopped and idle, and must not be appending. Ends
  * in ZN_LOGSTORE_DELETED, and may be retried after a failure. */
 void zn_logstore_delete(struct zn_logstore *store);
-/* Removes the tombstone that zn_logstore_delete() has left. Ends in the same way. */
+/* Removes the tombstone that zn_logstore_delete() has left. Ends in ZN_LOGSTORE_DELETED, and may be
+ * retried after a failure. */
 void zn_logstore_remove_tombstone(struct zn_logstore *store);
 
 /* ---- recovery, while the loop runs ---- */
 
 /* Stores the origin and the bootstrap record in a subdirectory that belongs to no log yet, and
- * recovers with the reader that was passed to zn_logstore_recover(). Undoes a restore, unless the log
- * starts from that backup. Ends in ZN_LOGSTORE_LOG_BEGUN. */
+ * recovers with the reader that was passed to zn_logstore_recover(). Undoes a restore, unless the
+ * log starts from that backup. Ends in ZN_LOGSTORE_LOG_BEGUN. */
 void zn_logstore_begin_log(struct zn_logstore *store, const struct zn_log_origin *origin,
                            const struct zn_bootstrap_record *record);
 /* Whether the recovery is waiting for a file that cannot be read. */
@@ -335,7 +341,7 @@ int zn_logstore_append(struct zn_logstore *store, const struct zn_raft_record *r
 size_t zn_logstores_shrink(struct zn_logstores *stores, size_t kept_bytes);
 
 struct zn_entries_read {
-    struct zn_file_job job; /* first */
+    struct zn_file_job job; /* must be the first member */
     /* The caller sets `first` and `cursor`, and frees the entries. */
     struct zn_wal_entries wal;
     bool is_replay;   /* recovery has seen the entries, so they must exist */
@@ -389,9 +395,9 @@ void zn_logstore_install_snapshot(struct zn_logstore *store,
 /* Tells the store that Raft now relies on this published or installed snapshot, so compaction may
  * rely on it too. */
 void zn_logstore_adopt_snapshot(struct zn_logstore *store, const struct zn_raft_snapshot *snapshot);
-/* For a damaged snapshot that nobody needs. The first function makes the snapshot index 0. The
- * second one deletes the file, and must be repeated until the snapshot no longer counts as damaged.
- * No snapshot may be taken or installed meanwhile. */
+/* These functions drop a damaged snapshot that nobody needs. The first sets the snapshot index to
+ * 0. The second deletes the file, and must be repeated until the snapshot no longer counts as
+ * damaged. No snapshot may be taken or installed meanwhile. */
 void zn_logstore_forget_snapshot(struct zn_logstore *store);
 void zn_logstore_discard_snapshot(struct zn_logstore *store);
 
@@ -402,11 +408,11 @@ void zn_logstore_open_snapshot(struct zn_logstore *store, uint64_t index,
                                int (*read)(void *arg, struct zn_fault *fault), void *arg);
 
 struct zn_chunk_read {
-    struct zn_file_job job; /* first */
-    uint64_t index;         /* of the snapshot */
+    struct zn_file_job job; /* must be the first member */
+    uint64_t index;         /* the index of the snapshot */
     uint64_t offset;
     uint8_t *data;
-    size_t bytes;  /* in: wanted; out: verified, and 0 after a fault */
+    size_t bytes;  /* in: the length to read; out: the verified length, or 0 after a fault */
     bool has_more; /* result: the file continues after this chunk */
 };
 
@@ -444,7 +450,8 @@ void zn_logstore_want_room(struct zn_logstore *store, uint64_t bytes);
 /* Tells the directory that the log cannot continue without the records that wait for the full WAL
  * (rule 4 of budget.h). The caller must repeat this at least every ZN_RAFT_RETRY_US. */
 void zn_logstore_spend_reserve(struct zn_logstore *store);
-/* The directory keeps this for its logs, and never reads it. Valid until zn_logstore_finish(). */
+/* Returns the ledger, which the directory stores for its logs but never reads. It is valid until
+ * zn_logstore_finish(). */
 struct zn_room_ledger *zn_logstore_room_ledger(const struct zn_logstore *store);
 
 /* ---- damaged files ---- */
@@ -452,16 +459,16 @@ struct zn_room_ledger *zn_logstore_room_ledger(const struct zn_logstore *store);
 /* The damaged files that the running replica must replace. */
 struct zn_damaged_files {
     bool mirror;                  /* the manifest or the metadata; the store rewrites it itself */
-    uint64_t snapshot_index;      /* of the latest snapshot if that is damaged; otherwise 0 */
-    uint64_t last_snapshot_index; /* of the last one that was bad, for compaction */
-    bool segment;                 /* a segment, whichever logs have records in it */
+    uint64_t snapshot_index;      /* the latest snapshot's index if it is damaged, or 0 */
+    uint64_t last_snapshot_index; /* the index of the last damaged snapshot, for compaction */
+    bool segment;                 /* a segment is damaged, whichever logs have records in it */
     bool records;                 /* this log has records in a damaged file, or in an earlier one */
 };
 
 struct zn_damaged_files zn_logstore_damaged_files(const struct zn_logstore *store);
 
-/* If any file is damaged, memory may hold the last copy of some data, so the operator must not be
- * advised to restart. */
+/* Whether any file is damaged. If so, memory may hold the last copy of some data, so the operator
+ * must not be advised to restart. */
 static inline bool zn_damaged_files_any(struct zn_damaged_files damaged)
 {
     return damaged.mirror || damaged.snapshot_index != 0 || damaged.segment || damaged.records;
@@ -475,10 +482,11 @@ bool zn_logstore_take_wal_repair(struct zn_logstore *store, uint64_t *index);
 /* ---- status ---- */
 
 struct zn_logstore_status {
-    uint64_t snapshot_bytes; /* of the latest snapshot */
+    uint64_t snapshot_bytes; /* the size of the latest snapshot */
     uint64_t subdirectory_bytes;
-    uint64_t used_bytes;        /* by the subdirectory, and by the WAL that it may share */
-    uint64_t uncovered_bytes;   /* of the records that no snapshot covers; may be seconds old */
+    uint64_t used_bytes; /* the size of the subdirectory plus the possibly shared WAL */
+    /* The size of the records that no snapshot covers. The value may be several seconds old. */
+    uint64_t uncovered_bytes;
     bool is_appending;          /* a record is not durable yet */
     bool needs_snapshot;        /* the directory has chosen this log to make room on the disk */
     bool is_incoming_too_large; /* the disk has no room for the log's first snapshot */
@@ -510,8 +518,8 @@ void zn_logstore_stop(struct zn_logstore *store);
 bool zn_logstore_is_idle(const struct zn_logstore *store);
 /* Detaches an idle store from the loop. The WAL continues to serve the other stores. Idempotent. */
 void zn_logstore_leave(struct zn_logstore *store);
-/* Replaces zn_logstore_leave() after the loop has ended. Call it in the loop's thread. Waits for the
- * writes in the ring, and detaches all stores. */
+/* Replaces zn_logstore_leave() after the loop has ended. Call it in the loop's thread. Waits for
+ * the writes in the ring, and detaches all stores. */
 void zn_logstores_drain(struct zn_logstores *stores);
 
 /* The remaining functions may be called in any one thread, once the store has left the loop or if
@@ -519,8 +527,8 @@ void zn_logstores_drain(struct zn_logstores *stores);
  * completions afterwards. */
 void zn_logstore_drain(struct zn_logstore *store);
 /* Closes the files. The last store of a directory also records where the WAL ends. Blocks, and is
- * idempotent. A stopped store that has never had a request needs no zn_logstore_drain() first, and its
- * loop may continue to query it. */
+ * idempotent. A stopped store that has never had a request needs no zn_logstore_drain() first, and
+ * its loop may continue to query it. */
 void zn_logstore_finish(struct zn_logstore *store);
 /* Frees the store, and sets *store to NULL. */
 void zn_logstore_close(struct zn_logstore **store);

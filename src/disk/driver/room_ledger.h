@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * What the groups of one data directory know together about the disks of the other replicas.
- * log/group/room.h has the rules. All zero: nothing is known, and nothing has been told.
+ * The shared knowledge of all groups in one data directory about the free disk space of the other
+ * replicas. log/group/room.h describes the rules. In a zeroed ledger, no report has been received
+ * or sent.
  */
 #ifndef ZN_DISK_DRIVER_ROOM_LEDGER_H
 #define ZN_DISK_DRIVER_ROOM_LEDGER_H
@@ -12,18 +13,19 @@
 #include "base/limits.h"
 
 struct zn_room_report {
-    uint64_t bytes; /* that the disk can still take of entries */
+    uint64_t bytes; /* how many bytes of entries the disk can still store */
     bool is_short;  /* compaction has failed to make room for some seconds */
 };
 
 struct zn_room_ledger {
-    uint64_t uncommitted_bytes; /* of the entries in all groups that this replica leads */
+    /* The size of the uncommitted entries in all groups that this replica leads. */
+    uint64_t uncommitted_bytes;
     struct zn_peer_room {
-        uint64_t reported_us;         /* 0: never */
-        struct zn_room_report report; /* of the peer's disk */
+        uint64_t reported_us;         /* when the peer last reported; 0: never */
+        struct zn_room_report report; /* the peer's last report about its disk */
         uint64_t told_bytes;          /* what this replica has last reported to the peer */
-        uint64_t repeat_us;           /* when it repeats that report */
-    } peers[ZN_REPLICAS_MAX];         /* by their indexes in the node */
+        uint64_t repeat_us;           /* when this replica will repeat its report to the peer */
+    } peers[ZN_REPLICAS_MAX];         /* indexed by the peer's index in the node */
 };
 
 #endif

@@ -41,7 +41,7 @@ struct zn_wal_ring {
     } mode;
     struct zn_uring *uring;
     bool is_refused;        /* io_uring cannot be used */
-    unsigned writes_n;      /* in flight */
+    unsigned writes_n;      /* the number of writes in flight */
     uint64_t last_write_us; /* when the last write started */
 
     struct zn_worker worker;

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: MIT */
-/* A replica's verdict on its state: log/protocols/divergence.h makes it, and the manifest keeps it. */
+/* A replica's verdict on whether its state has diverged. log/protocols/divergence.h reaches the
+ * verdict, and the log's metadata stores it. */
 #ifndef ZN_DISK_FILES_ALARM_H
 #define ZN_DISK_FILES_ALARM_H
 
@@ -9,16 +10,18 @@
 #include "base/limits.h"
 #include "raft/checksums.h"
 
-/* A member has applied the entries first_index..last_index with another checksum than this replica.
- * Bisection narrows that down to one entry. All zero: there is no mismatch. */
+/* Another member and this replica have computed different checksums for the entries
+ * first_index..last_index. Bisection narrows the range down to one entry. All zero means that there
+ * is no mismatch. */
 struct zn_mismatch {
     uint64_t member_id;
     uint64_t first_index, last_index;
-    uint64_t own_sum, their_sum; /* of these entries alone */
-    uint64_t codes_only;         /* 1: two versions of the program have applied them */
+    uint64_t own_sum, their_sum; /* the checksums of only the entries in the range */
+    uint64_t codes_only;         /* 1: the two sides ran different versions of the program */
 };
 
-/* As member_id: the other side is what this replica has recorded itself, before its restart. */
+/* A special member_id: the mismatch is with the checksums that this replica recorded before it
+ * restarted. */
 #define ZN_OWN_RECORD UINT64_MAX
 
 static inline bool zn_mismatch_is_valid(const struct zn_mismatch *c)
@@ -31,16 +34,19 @@ static inline bool zn_mismatch_is_valid(const struct zn_mismatch *c)
 struct zn_alarm {
     /* The first entry that is known to differ from that of another replica; 0: none. */
     uint64_t index;
-    bool is_diverged; /* a majority contradicts this replica; one mismatch represents it */
-    /* Otherwise all these members do, and nobody knows who is right. */
+    /* A majority contradicts this replica. One mismatch represents that majority. */
+    bool is_diverged;
+    /* Unless `is_diverged` is set, these are the mismatches with all members that contradict this
+     * replica, and it is unknown which side is right. */
     uint32_t mismatches_n;
     struct zn_mismatch mismatches[ZN_RAFT_MEMBERS_MAX];
-    struct zn_mismatch replay; /* with ZN_OWN_RECORD; or all zero */
-    /* How the entries up to here were applied is void: it was accepted, or the state replaced. */
+    struct zn_mismatch replay; /* a mismatch with ZN_OWN_RECORD, or all zero */
+    /* Differences in the entries up to this index are ignored, because they were accepted or the
+     * state was replaced. */
     uint64_t cleared_index;
 };
 
-/* The entry to name to the operator; 0: there is no alarm. */
+/* Returns the index of the entry to report to the operator, or 0 if there is no alarm. */
 static inline uint64_t zn_alarm_index(const struct zn_alarm *alarm)
 {
     return alarm->replay.member_id != 0 ? alarm->replay.first_index : alarm->index;

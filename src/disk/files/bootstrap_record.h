@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * What a replica stores about the bootstrap of a log. log/protocols/bootstrap.h and log/protocols/identity.h
- * have the rules, and disk/files/metadata.h stores the record.
+ * What a replica stores about the bootstrap of a log. log/protocols/bootstrap.h and
+ * log/protocols/identity.h describe the rules, and disk/files/metadata.h stores the record.
  */
 #ifndef ZN_DISK_FILES_BOOTSTRAP_RECORD_H
 #define ZN_DISK_FILES_BOOTSTRAP_RECORD_H
@@ -27,8 +27,8 @@ struct zn_ancestors {
 struct zn_identity {
     uint64_t log_id; /* random; 0: the replica belongs to no log yet */
     struct zn_ancestors ancestors;
-    /* Of one shard. Each restore of the shard raises it. It is 0 for anything but a restored
-     * shard. */
+    /* The generation of one shard, which each restore of the shard raises. It is 0 for anything but
+     * a restored shard. */
     uint64_t generation;
 };
 
@@ -68,7 +68,7 @@ static inline bool zn_identity_is_related(const struct zn_identity *a, const str
 
 /* A prepare vote in a two-phase commit. All zero: the replica has not voted. */
 struct zn_prepare_vote {
-    uint64_t coordinator; /* the hash of its name */
+    uint64_t coordinator; /* the hash of the coordinator's name */
     uint64_t attempt;     /* random; the coordinator draws a new one for each attempt */
 };
 
@@ -77,7 +77,7 @@ struct zn_bootstrap_record {
     uint64_t backup_id;          /* of the backup from which the log started; 0: none */
     struct zn_prepare_vote vote; /* all zero once the log id is known */
     bool log_exists;             /* there is evidence of a log, even if its id is unknown */
-    bool has_run;                /* of a sharded log: each of its shards has had a leader */
+    bool has_run;                /* sharded logs only: every shard has had a leader */
     bool has_yielded;            /* this copy has yielded to another log or generation */
 };
 

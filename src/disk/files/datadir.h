@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * Storage: the files of a replica's logs. docs/internals/storage.md specifies them.
+ * The files of a replica's logs. docs/internals/storage.md specifies them.
  *
  *     data directory    MANIFEST  wal-N ...                     struct zn_datadir, for all logs
  *       raft-NAME/      METADATA  snapshot-I  moved-N ...       struct zn_logdir, for one
  *
- * This layer knows no node, and starts no thread. It trusts no byte without a checksum, never takes
- * an I/O error for corruption, and deletes a file only when neither a durable manifest nor durable
- * metadata needs it.
+ * This layer knows nothing about nodes, and starts no thread. It trusts no byte without a checksum,
+ * never treats an I/O error as corruption, and deletes a file only when neither a durable manifest
+ * nor durable metadata needs it.
  *
  * Each file calls only files further down; `make tidy` checks the order.
  *
@@ -27,14 +27,15 @@
  *   metadata.c       the format of a log's metadata
  *   manifest.c       the format of the manifest
  *   mirror.c         a file that is updated in place
- *   header.c         what these formats share
- *   names.c          which names are ours
+ *   header.c         the header that all file formats share
+ *   names.c          which file names belong to zmqnet
  *   io.c             whole reads and writes
  *   fault.c          I/O error, corruption, or refusal
  *
  * A function that takes either struct may block. A struct zn_logdir belongs to one thread at a
- * time. Each log may have another one, so a function that takes a struct zn_datadir needs its
- * `mutex` if there are threads; those that take a struct zn_logdir lock that themselves.
+ * time. Different logs may use different threads. So if there are threads, the caller must hold
+ * `mutex` when it passes a struct zn_datadir. Functions that take a struct zn_logdir lock the mutex
+ * themselves.
  */
 #ifndef ZN_DISK_FILES_DATADIR_H
 #define ZN_DISK_FILES_DATADIR_H
@@ -49,44 +50,53 @@
 #include "os/thread.h"
 
 struct zn_datadir {
-    /* For any thread. */
+    /* Any thread may access the fields before `mutex`. */
     const char *path;
     int fd;
-    dev_t device; /* these two tell whether another path leads here */
+    dev_t device; /* with `inode`, shows whether another path leads to this directory */
     ino_t inode;
     uint64_t wal_id;
-    atomic_bool was_removed;  /* an update has found it gone; may be cleared */
-    atomic_ullong wal_end;    /* behind the last segment to which this process has written; or 0 */
-    atomic_ullong used_bytes; /* by our files outside the subdirectories: zn_datadir_measure() */
+    /* An update found that the directory had been removed. The caller may clear this flag. */
+    atomic_bool was_removed;
+    /* The number after the last segment to which this process has written, or 0. */
+    atomic_ullong wal_end;
+    /* The size of our files outside the subdirectories, as of zn_datadir_measure(). */
+    atomic_ullong used_bytes;
 
-    pthread_mutex_t mutex;    /* for the rest */
-    char real_path[PATH_MAX]; /* a daemon leaves its working directory; "": not known */
+    pthread_mutex_t mutex; /* guards the fields below */
+    /* The resolved path, or "" if unknown. It is needed because a daemon changes its working
+     * directory. */
+    char real_path[PATH_MAX];
     int lock_fd;
-    struct zn_mirror mirror;     /* while that is unsure, a checkpoint is written, changed or not */
+    /* While mirror.is_unsure is set, even an unchanged checkpoint is written. */
+    struct zn_mirror mirror;
     struct zn_manifest manifest; /* as of the last update that succeeded */
-    struct zn_manifest_entries entries; /* may be ahead of that; then `mirror` is unsure */
-    bool may_have_quarantine;           /* if not, a checkpoint need not list the directory */
+    /* The entries may be newer than the last successful update. In that case mirror.is_unsure is
+     * set. */
+    struct zn_manifest_entries entries;
+    bool may_have_quarantine; /* if false, a checkpoint need not list the directory */
 };
 
 #define ZN_DATADIR_CLOSED                                                                          \
     ((struct zn_datadir){.fd = -1, .lock_fd = -1, .mutex = PTHREAD_MUTEX_INITIALIZER})
 
-/* Makes the directory if it is missing, and refuses one that another user can change. Reads none of
- * its files. `path` is kept. zn_datadir_close() in any case. */
+/* Opens the directory, and creates it if it is missing. Refuses a directory that another user can
+ * change. Reads no files. `path` is not copied. Call zn_datadir_close() even after an error. */
 int zn_datadir_open(struct zn_datadir *dir, const char *path, struct zn_fault *fault);
-/* Locks it, and reads or makes its manifest. One that is refused for its files stays untouched. On
- * success, `fault` has code 0, or is about one copy of the manifest, which the next update
- * repairs. */
+/* Locks the directory, and reads or creates its manifest. A directory that is refused because of
+ * its files is not modified. On success, `fault` has code 0, or describes one damaged copy of the
+ * manifest, which the next update repairs. */
 int zn_datadir_lock(struct zn_datadir *dir, struct zn_fault *fault);
 void zn_datadir_close(struct zn_datadir *dir);
-/* Whether a child of fork() closes the descriptors, as by default. One of them holds the lock. */
+/* Sets whether a child of fork() closes the descriptors, which is the default. One of the
+ * descriptors holds the directory's lock. */
 void zn_datadir_set_clofork(const struct zn_datadir *dir, bool clofork);
 
-/* Makes a changed copy of dir->manifest durable, with dir->entries. After an error, dir->manifest
- * is as before. If the directory was removed, and an empty one has taken its place, `fd` becomes
- * that one. */
+/* Durably writes `next`, a changed copy of dir->manifest, together with dir->entries. After an
+ * error, dir->manifest is unchanged. If the directory was removed and replaced by an empty one,
+ * `fd` then refers to the new directory. */
 int zn_datadir_update(struct zn_datadir *dir, struct zn_manifest next, struct zn_fault *fault);
-/* An unchanged checkpoint writes nothing. */
+/* Records the checkpoint in the manifest. Writes nothing if the checkpoint is unchanged. */
 int zn_datadir_checkpoint(struct zn_datadir *dir, const struct zn_checkpoint *checkpoint,
                           struct zn_fault *fault);
 /* Starts a data-loss epoch for this entry, or for all logs if `entry` is NULL. The segments up to
@@ -98,23 +108,26 @@ int zn_datadir_note_loss(struct zn_datadir *dir, struct zn_manifest_entry *entry
  * directory would otherwise look empty. */
 int zn_datadir_refuse_former(const struct zn_listing *listing, struct zn_fault *fault);
 
-/* A random id above this one. Later ones are higher, unless the clock was set back. */
+/* Returns a random id that is greater than `above`. Later ids are higher, unless the clock was set
+ * back. */
 uint64_t zn_datadir_new_id(uint64_t above);
 
-/* After files have come or gone: estimates used_bytes. */
+/* Updates the estimate in used_bytes. Call it after files were created or deleted. */
 void zn_datadir_measure(struct zn_datadir *dir);
-/* Of the disk; an estimate. */
+/* Returns an estimate of the free space on the disk. */
 uint64_t zn_datadir_free_bytes(const struct zn_datadir *dir);
 
-/* ---- what it has in common with a subdirectory ---- */
+/* ---- functions for both the data directory and its subdirectories ---- */
 
-/* Refuses one that another user can change. `path` is for the message. The caller closes *fd. */
+/* Opens a directory, and refuses it if another user can change it. `path` is used in the error
+ * message. The caller closes *fd. */
 int zn_directory_open(int *fd, int parent, const char *name, const char *path,
                       struct zn_fault *fault);
-/* The last process may have been killed before a sync. What this one has seen of the mirror with
- * this name has to be durable before it builds on that, or overwrites the other copy. */
+/* Syncs the mirror file `name`, because the previous process may have been killed before it synced
+ * the file. The contents must be durable before this process relies on them or overwrites the other
+ * copy. */
 int zn_directory_sync_seen(int fd, const char *name, struct zn_fault *fault);
-/* What our files in it take. */
+/* Returns the disk space that our files in the directory use. */
 uint64_t zn_directory_measure(int fd, enum zn_location location);
 
 #endif

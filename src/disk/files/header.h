@@ -4,8 +4,8 @@
  *
  *     | magic | version | checksum of both | fields ... | checksum of all before |
  *
- * The first three are the stamp, which no later version may change. Its own checksum is what tells
- * a format of the future from a flipped bit in the version.
+ * The first three words are called the stamp, and no later version may change their layout. The
+ * stamp's own checksum distinguishes a future format from a flipped bit in the version.
  */
 #ifndef ZN_DISK_FILES_HEADER_H
 #define ZN_DISK_FILES_HEADER_H
@@ -26,12 +26,13 @@
 #define ZN_MAGIC_SEGMENT "zmqnetWL"
 #define ZN_MAGIC_SNAPSHOT "zmqnetSN"
 
-/* XXH3, 64 bits. */
+/* Returns the 64-bit XXH3 hash of the data. */
 uint64_t zn_checksum(const void *data, size_t bytes, uint64_t seed);
 
 /* Adds the stamp and the last checksum to a header whose fields are in place. */
 void zn_header_seal(uint8_t *header, size_t bytes, const char *magic);
-/* Checks the first ZN_STAMP_BYTES only. Another version may have a header of another length. */
+/* Checks only the first ZN_STAMP_BYTES of a header, because the length of the header may differ
+ * between versions. */
 int zn_stamp_check(const uint8_t *header, const char *magic, const char *file,
                    struct zn_fault *fault);
 int zn_header_check(const uint8_t *header, size_t bytes, const char *magic, const char *file,
@@ -42,7 +43,7 @@ static inline uint64_t zn_stamp_format(const uint8_t *header)
     return zn_le64_get(header + ZN_MAGIC_BYTES);
 }
 
-/* One field after the other. */
+/* Writes one field, and advances *at past it. */
 static inline void zn_field_put(uint8_t **at, uint64_t value)
 {
     zn_le64_put(*at, value);
@@ -56,7 +57,7 @@ static inline uint64_t zn_field_get(const uint8_t **at)
     return value;
 }
 
-/* Padded with zeros to ZN_NAME_MAX bytes. */
+/* Writes a name, padded with zeros to ZN_NAME_MAX bytes, and advances *at past it. */
 static inline void zn_field_put_name(uint8_t **at, const char *name)
 {
     memset(*at, 0, ZN_NAME_MAX);

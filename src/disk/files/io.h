@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: MIT */
-/* Whole reads and writes, on top of the calls of os/fs.h. Any thread; everything may block. */
+/* Complete reads and writes, built on os/fs.h. Any thread may call these functions, and all may
+ * block. */
 #ifndef ZN_DISK_FILES_IO_H
 #define ZN_DISK_FILES_IO_H
 
@@ -19,14 +20,15 @@ static inline uint64_t zn_whole_blocks(uint64_t bytes)
 
 /* ---- writing: these return -1 with errno ---- */
 
-/* Opens with O_DIRECT, or without where the file system refuses that. */
+/* Opens a file with O_DIRECT, or without that flag if the file system refuses it. */
 int zn_io_open_direct(int dir, const char *name, int flags, bool *is_direct);
-/* A new, empty file in the place of whatever had this name. So no link is followed, and no writer
- * of an earlier process reaches the file. */
+/* Creates a new, empty file that replaces any file of this name. So no link is followed, and a
+ * writer from an earlier process cannot modify the new file. */
 int zn_io_create(int dir, const char *name);
-/* If the file system refuses a direct write, the descriptor loses O_DIRECT. */
+/* Writes all the data. If the file system refuses a direct write, O_DIRECT is cleared on the
+ * descriptor. */
 int zn_io_write(int fd, const void *data, size_t bytes, uint64_t offset);
-/* Renames a file that is synced, and syncs the directory. */
+/* Renames a file that has already been synced, and then syncs the directory. */
 int zn_io_publish(int dir, const char *from, const char *to);
 
 /* ---- reading ---- */
@@ -36,20 +38,23 @@ struct zn_input {
     const char *name;
     int fd;
     struct stat attributes;
-    uint64_t bytes;     /* of the file; the user may lower it, and no later block is read */
-    size_t ahead_bytes; /* a read takes at least so many; the user may set it */
+    /* The length of the file. The caller may lower it to prevent reads of later blocks. */
+    uint64_t bytes;
+    size_t ahead_bytes; /* the minimum length of a read; the caller may set it */
     struct zn_bytes window;
     uint64_t window_offset;
 };
 
-/* A file that is missing is corruption: callers ask for files that are known to have existed.
- * `name` is kept. zn_input_close() in any case. */
+/* Opens a file for reading. A missing file is reported as corruption, because callers ask only for
+ * files that are known to have existed. `name` is not copied. Call zn_input_close() even after an
+ * error. */
 int zn_input_open(struct zn_input *input, int dir, const char *name, enum zn_io_mode mode,
                   struct zn_fault *fault);
-/* Sets *data to these bytes, until the next call. A file that ends before is corrupt. */
+/* Points *data to the requested bytes, which are valid until the next call. A file that is too
+ * short is reported as corrupt. */
 int zn_input_read(struct zn_input *input, uint64_t offset, uint64_t bytes, const uint8_t **data,
                   struct zn_fault *fault);
-/* The next read goes to the file again. */
+/* Discards the window, so that the next read accesses the file again. */
 static inline void zn_input_forget(struct zn_input *input) { input->window.n = 0; }
 void zn_input_close(struct zn_input *input);
 

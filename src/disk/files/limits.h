@@ -6,30 +6,33 @@
 #include "base/limits.h"
 #include "base/units.h"
 
-/* Checksums of recent entries, for finding a divergence. */
+/* The number of recent entries whose checksums are kept to locate a divergence. */
 #define ZN_RAFT_CHECKSUMS_KEPT 65536
-/* Checksums in a WAL record, and in memory for the check of a replay. Beyond these, entries share
- * one, and a mismatch names them together. */
+/* The maximum number of checksums in one WAL record. If there are more entries, several entries
+ * share one checksum, and a mismatch is reported for their whole range. */
 #define ZN_RECORD_CHECKSUMS_MAX 256
-/* A snapshot is due when it saves so many times what it costs (log/protocols/snapshot_policy.h). */
+/* A snapshot is due when it saves this many times its cost (log/protocols/snapshot_policy.h). */
 #define ZN_SNAPSHOT_FACTOR 4
-/* The least that it has to save: of the WAL, or of the time of a replay. */
+/* The minimum number of WAL bytes that a snapshot must free to be due because of the WAL's size. */
 #define ZN_SNAPSHOT_WAL_BYTES (64u << 20)
 /* The retry delay after a disk error. */
 #define ZN_RAFT_RETRY_US ZN_SECOND
-/* Backups that a replica sends at a time, for each log. Further ones wait. */
+/* The maximum number of backups of one log that a replica sends at a time. Further backups wait. */
 #define ZN_RAFT_BACKUPS_MAX 16
-/* Logs that a data directory keeps, opened or not. */
+/* The maximum number of logs in a data directory, whether they are open or not. */
 #define ZN_DATADIR_LOGS_MAX 1400
-/* A batch of the WAL that is this long takes the record of no further log. */
+/* Once a WAL batch has reached this length, no record of another log is added to it. */
 #define ZN_WAL_BATCH_BYTES (4u << 20)
-/* Segments of one WAL. Without compaction for so long, appends wait as on a full disk. */
+/* The maximum number of segments in one WAL. At this limit, appends wait for compaction as they do
+ * on a full disk. */
 #define ZN_WAL_SEGMENTS_MAX 65536
-/* Entries that are read from the WAL at a time. A segment can have millions. */
+/* The maximum number of entries in one read from the WAL. A segment can contain millions. */
 #define ZN_WAL_READ_ENTRIES_MAX 65536
-/* Old snapshots that compaction has to keep: for followers, backups, `load`, and a full one. */
+/* The maximum number of old snapshots that compaction must keep: the snapshots being sent to
+ * followers or as backups, one for `load`, and one full snapshot. */
 #define ZN_SNAPSHOTS_IN_USE_MAX (ZN_RAFT_PEERS_MAX + ZN_RAFT_BACKUPS_MAX + 2)
-/* Between the beginnings of two passes over a data directory, unless there is cause for one. */
+/* The time between the starts of two scrub passes over a data directory, unless a pass is requested
+ * earlier. */
 #define ZN_SCRUB_PERIOD_US (24 * 3600 * ZN_SECOND)
 
 #endif

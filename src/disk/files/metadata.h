@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * The metadata of a log, in its subdirectory: whose it is, which log it belongs to, which files it
- * must have, and from where on its records are in the WAL.
+ * The metadata of a log, stored in its subdirectory. It records which replica and which log the
+ * subdirectory belongs to, which files must exist, and where the log's records start in the WAL.
  */
 #ifndef ZN_DISK_FILES_METADATA_H
 #define ZN_DISK_FILES_METADATA_H
@@ -28,24 +28,27 @@ struct zn_log_origin {
 
 struct zn_metadata {
     char replica[ZN_NAME_MAX + 1];
-    char log[ZN_NAME_MAX + 1]; /* its name; "": it has none */
-    uint64_t storage_id;       /* in each of its records; also the replica's first member id */
+    char log[ZN_NAME_MAX + 1]; /* the name of the log; "": the log is unnamed */
+    /* Stored in each record of the log. It is also the replica's first member id. */
+    uint64_t storage_id;
     /* Identifies the last time that the log may have lost records, for zn_raft_data_lost(). It is 0
      * if that never happened. */
     uint64_t loss_epoch;
     uint64_t wal_loss_epoch; /* the manifest's last epoch that `loss_epoch` covers */
     struct zn_bootstrap_record bootstrap;
     uint64_t shards_n; /* not 0: `bootstrap` is about a sharded log with this many shards */
-    /* The highest known generation of each of those shards, as little-endian words; or NULL. */
+    /* The highest known generation of each shard, as little-endian words; or NULL. */
     struct zn_blob *generations;
     struct zn_log_origin origin;
-    uint64_t snapshot_index;    /* 0: there is no snapshot */
-    uint64_t snapshot_group_id; /* in its header: after a restore, that of the former log */
-    /* Its records are those of the files moved-N in this range, and then those of the WAL from the
+    uint64_t snapshot_index; /* 0: there is no snapshot */
+    /* The group id in the snapshot's header. After a restore, it is the id of the former log. */
+    uint64_t snapshot_group_id;
+    /* The log's records are in the files moved-N of this range, followed by the WAL from the
      * segment `wal_first` on. */
     uint64_t moved_first, moved_end;
     uint64_t wal_first;
-    uint64_t wal_end; /* all segments before this one had records when it was last updated */
+    /* All segments before this number contained records when the metadata was last updated. */
+    uint64_t wal_end;
     struct zn_alarm alarm;
 };
 
@@ -59,7 +62,8 @@ static inline bool zn_metadata_restarts_empty(const struct zn_metadata *metadata
 /* Drops the references in origin.members and `generations`. */
 void zn_metadata_free(struct zn_metadata *metadata);
 
-/* As their namesakes in disk/files/mirror.h. The caller frees the metadata that was read. */
+/* These work like the zn_mirror_*() functions of the same names (disk/files/mirror.h). The caller
+ * frees the metadata that was read. */
 int zn_metadata_read(int dir, struct zn_mirror *mirror, struct zn_metadata *metadata,
                      struct zn_fault *fault);
 int zn_metadata_write(int dir, struct zn_mirror *mirror, const struct zn_metadata *metadata,
@@ -68,13 +72,14 @@ int zn_metadata_erase_mark(int dir, struct zn_fault *fault);
 int zn_metadata_verify(int dir, struct zn_mirror *mirror, const struct zn_metadata *metadata,
                        struct zn_fault *fault);
 
-/* `first_new`: the number behind the last segment. */
+/* Whether the metadata is newer than the WAL. `first_new` is the number after the WAL's last
+ * segment. */
 bool zn_metadata_is_newer(const struct zn_metadata *metadata, uint64_t first_new);
-/* Why the WAL may lack records that the metadata expects there; or NULL. `entry`: what the
- * manifest has under the log's name, or NULL. */
+/* Returns the reason why the WAL may lack records that the metadata expects, or NULL if nothing is
+ * missing. `entry` is the log's entry in the manifest, or NULL if there is none. */
 const char *zn_metadata_find_loss(const struct zn_metadata *metadata,
                                   const struct zn_manifest_entry *entry, uint64_t first_new);
-/* The fault for a replica that is not the one in the metadata. */
+/* Fills in the fault for a replica whose name differs from the name in the metadata. */
 int zn_metadata_refuse_replica(const struct zn_metadata *metadata, const char *replica,
                                struct zn_fault *fault);
 

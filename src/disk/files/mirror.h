@@ -4,7 +4,8 @@
  *
  * It has two slots with a copy each, which are overwritten one after the other, each with a sync.
  * So an update needs no free space, a crash tears one copy at most, and one corrupt copy costs
- * nothing. Nobody acts on an update before both copies have it; so either is safe to go on with.
+ * nothing. Nothing relies on an update until both copies contain it, so recovery may safely use
+ * either copy.
  *
  *     | stamp | length | sequence | fields ... | checksum | unused |
  *
@@ -20,26 +21,27 @@
 #include "base/buffer.h"
 #include "disk/files/fault.h"
 
-#define ZN_MIRROR_OVERHEAD_BYTES 48u /* of a copy, beside its fields */
+#define ZN_MIRROR_OVERHEAD_BYTES 48u /* the size of a copy without its fields */
 
 struct zn_mirror_format {
     const char *name, *new_name, *magic;
-    uint32_t slot_bytes; /* whole blocks */
-    bool has_mark;       /* then no copy may reach into the last block of its slot */
+    uint32_t slot_bytes; /* a multiple of the block size */
+    /* The file has a completion mark, so a copy must not extend into the last block of its slot. */
+    bool has_mark;
 };
 
 /* What a process knows of the file. */
 struct zn_mirror {
-    uint64_t sequence; /* counts updates, also those that have failed */
-    int other_copy;    /* the one that may be torn or old, and so is written first */
+    uint64_t sequence; /* counts the updates, including failed updates */
+    int other_copy;    /* the copy that may be torn or old, and is therefore written first */
     /* The disk may differ from memory: an update has failed, or it was made by an earlier process
      * and has no completion mark. */
     bool is_unsure;
-    bool has_durable_name; /* false if that is not known */
+    bool has_durable_name; /* the file's directory entry is known to be durable */
 };
 
-/* Reads the fields of the newest valid copy, bypassing the page cache; the caller frees them. On
- * success `fault` is what is wrong with the other copy, or has code 0. */
+/* Reads the fields of the newest valid copy, bypassing the page cache. The caller frees the fields.
+ * On success, `fault` describes what is wrong with the other copy, or has code 0. */
 int zn_mirror_read(int dir, const struct zn_mirror_format *format, struct zn_mirror *mirror,
                    struct zn_bytes *fields, struct zn_fault *fault);
 /* Overwrites both copies, or creates the file if it is missing. After an error the disk has the old
@@ -49,7 +51,7 @@ int zn_mirror_write(int dir, const struct zn_mirror_format *format, struct zn_mi
 /* Makes the next startup sync the directory, unless an update completes first. This needs no sync,
  * because whatever survives a power loss is durable. */
 int zn_mirror_erase_mark(int dir, const struct zn_mirror_format *format, struct zn_fault *fault);
-/* For scrubbing: both copies are valid, and are those of the last update. */
+/* Verifies that both copies are valid and match the last update. The scrubber calls this. */
 int zn_mirror_verify(int dir, const struct zn_mirror_format *format, struct zn_mirror *mirror,
                      const struct zn_bytes *fields, struct zn_fault *fault);
 

@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * Moves the live records of one log out of old segments, into a file of its own, as ra does. So a
- * log that is idle, slow or not open keeps no segment from being deleted.
+ * Moves the live records of one log out of old segments, into a file of its own, as RabbitMQ's ra
+ * does. So a log that is idle, slow or not open does not prevent the deletion of segments.
  *
- * They are not appended to the WAL again, as in raft-engine: behind later records, an old one would
- * truncate the log and revert the vote. The metadata says where the moved records end and those of
- * the WAL begin, and a single update changes both. Moved records never move again.
+ * Unlike raft-engine, we do not append the records to the WAL again, because an old record after
+ * newer records would truncate the log and revert the vote. The metadata says where the moved
+ * records end and those of the WAL begin, and a single update changes both. Moved records never
+ * move again.
  */
 #ifndef ZN_DISK_FILES_MOVE_H
 #define ZN_DISK_FILES_MOVE_H
@@ -14,19 +15,23 @@
 
 struct zn_move {
     uint64_t storage_id;
-    struct zn_history runs;  /* copies of all that it has in the WAL before `wal_first` */
-    uint64_t wal_first;      /* a segment that is the current one at most */
-    uint64_t later_index;    /* the lowest that its other runs replace */
-    uint64_t snapshot_index; /* what it covers is left out; lowered to that in the metadata */
+    struct zn_history runs; /* copies of the log's runs in the WAL before `wal_first` */
+    /* The records before this segment are moved. It is no later than the current segment. */
+    uint64_t wal_first;
+    uint64_t later_index; /* the lowest index that the log's later runs replace */
+    /* Records that the snapshot at this index covers are not moved. The index is lowered to the
+     * snapshot index in the metadata. */
+    uint64_t snapshot_index;
     struct zn_history moved; /* the result: one run, or none */
 };
 
-/* Plans a move of the records before this segment, of which there are some: those of as many
- * segments as fit into `bytes`, and of one at least. Returns false if memory is short. Never
- * blocks. zn_move_free() in any case. */
+/* Plans a move of the log's records before the segment `wal_first`. There must be such records. The
+ * plan covers as many segments as fit into `bytes`, but at least one. Returns false if memory is
+ * short. Never blocks. Call zn_move_free() even after a failure. */
 bool zn_move_plan(struct zn_move *move, const struct zn_history *history, uint64_t storage_id,
                   uint64_t wal_first, uint64_t bytes);
-/* A subdirectory that cannot take them, since it is not the one that they belong to, is corrupt. */
+/* Carries out the move. Reports corruption if the subdirectory is not the one that the records
+ * belong to. */
 int zn_move_run(struct zn_logdir *log, struct zn_move *move, struct zn_fault *fault);
 void zn_move_free(struct zn_move *move);
 

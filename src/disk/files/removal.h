@@ -16,10 +16,11 @@
 #include "disk/files/fault.h"
 
 struct zn_log_removal {
-    /* Set by the caller, and all else zero. */
+    /* The caller sets the next three fields, and zeroes all others. */
     const char *path;
     const char *log; /* a valid name. The name of a sharded log includes all its shards */
-    /* Only for one shard: leaves a new subdirectory with ZN_EMPTY_BACKUP_ID in its place. */
+    /* Allowed only when one shard is removed. Replaces the shard with a new subdirectory that has
+     * ZN_EMPTY_BACKUP_ID. */
     bool restarts_empty;
 
     bool was_found;    /* the directory had the log, or some of its shards */
@@ -28,8 +29,8 @@ struct zn_log_removal {
     char others[ZN_NAME_LIST_MAX + 1]; /* the named logs that remain, without their shards */
 };
 
-/* Refuses a path that is not a data directory, and a directory that another process has locked. It
- * is no error if the directory does not contain the log. Blocks. */
+/* Removes the log. Refuses a path that is not a data directory, and a directory that another
+ * process has locked. It is no error if the directory does not contain the log. Blocks. */
 int zn_remove_log(struct zn_log_removal *removal, struct zn_fault *fault);
 
 #endif

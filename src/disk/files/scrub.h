@@ -4,45 +4,50 @@
  * cache, in short steps. Without it, faults would pile up until all replicas restart together.
  *
  * Disks decay slowly, and I/O may be rationed, so there is one pass a day. But a file that somebody
- * removes must not go on taking records for so long. A quick check looks at
- * attributes instead of contents, and so can run every few seconds.
+ * removes must not keep receiving records for a whole day. A quick check looks at attributes
+ * instead of contents, and so can run every few seconds.
  *
  * The loop plans a step, and the thread that also deletes or recycles that file runs it, in the
- * order of its jobs. So a step meets no file that is going away, and no bytes being written.
+ * order of its jobs. So a step never reads a file that is being deleted, or bytes that are being
+ * written.
  */
 #ifndef ZN_DISK_FILES_SCRUB_H
 #define ZN_DISK_FILES_SCRUB_H
 
 #include "disk/files/wal.h"
 
-#define ZN_SCRUB_STEP_BYTES (256u << 10) /* or one longer batch */
+/* One step verifies this many bytes, or one batch if that batch is longer. */
+#define ZN_SCRUB_STEP_BYTES (256u << 10)
 
-/* All zero: at the beginning of a pass. */
+/* The position of a scrub pass. All zero is the start of a pass. */
 struct zn_scrub {
-    /* MANIFEST, SEGMENT; then of each log METADATA, SNAPSHOT, MOVED; SUBDIRECTORY: it is done. */
+    /* The kind of file being verified. The order is MANIFEST and SEGMENT, and then METADATA,
+     * SNAPSHOT and MOVED for each log. SUBDIRECTORY means that the log is done. */
     enum zn_datafile_kind kind;
     uint64_t number;           /* of the file */
-    uint64_t offset;           /* in it */
-    struct zn_segment segment; /* as far as it is durable */
-    uint64_t last_segment;     /* of this pass, which ends however fast the WAL grows */
+    uint64_t offset;           /* the position in the file */
+    struct zn_segment segment; /* the durable part of the segment being verified */
+    /* The pass stops at this segment, so that it ends however fast the WAL grows. */
+    uint64_t last_segment;
 };
 
 #define ZN_SCRUB_OF_LOG ((struct zn_scrub){.kind = ZN_DATAFILE_METADATA})
 
-/* Moves on to a file that still exists. False: the WAL is done, and the logs are next. */
+/* Advances to a file that still exists. Returns false if the WAL is done, and the logs are next. */
 bool zn_scrub_plan_wal(struct zn_scrub *scrub, const struct zn_wal *wal);
-/* Both verify the next bytes. After an error the same step is due again. */
+/* Both functions verify the next bytes of the current file. After an error, the position is
+ * unchanged. */
 int zn_scrub_wal_step(struct zn_scrub *scrub, struct zn_datadir *dir, struct zn_fault *fault);
 int zn_scrub_log_step(struct zn_scrub *scrub, struct zn_logdir *log, struct zn_fault *fault);
-/* Leaves out the rest of the file. */
+/* Skips the rest of the current file. */
 void zn_scrub_skip(struct zn_scrub *scrub);
 
-/* ---- when ---- */
+/* ---- scheduling ---- */
 
 struct zn_scrub_schedule {
     uint64_t next_step_us;
     uint64_t next_pass_us; /* no pass begins earlier */
-    uint64_t begun_us;     /* of the latest pass */
+    uint64_t begun_us;     /* when the latest pass started */
 };
 
 /* Whether the caller has to take the next step now. */
@@ -56,18 +61,20 @@ static inline void zn_scrub_request(struct zn_scrub_schedule *schedule)
 
 /* ---- the quick check ---- */
 
-/* All zero before the first one. */
+/* The state of the WAL's quick check. All zero before the first check. */
 struct zn_quick_check {
-    uint64_t closed_first, closed_end; /* numbers of segments */
-    struct zn_open_segment open[2];    /* the newest first; the descriptors stay the loop's */
+    uint64_t closed_first, closed_end; /* the range of numbers of the closed segments */
+    struct zn_open_segment open[2]; /* Newest first. The event loop still owns the descriptors. */
     size_t open_n;
     struct timespec lock_mtime;
-    bool is_lock_touched; /* since the last one: that is how an operator asks for a pass */
+    /* The lock file was touched since the last check, which is how an operator requests a pass. */
+    bool is_lock_touched;
 };
 
 void zn_quick_check_plan(struct zn_quick_check *check, const struct zn_wal *wal);
-/* Both find a file that was removed or emptied, or replaced while it takes records. They return 0
- * or ZMQNET_EPROTO: I/O errors are left to those who read and write. */
+/* The quick checks of the WAL and of a log detect a file that was removed or emptied, or that was
+ * replaced while it receives records. They return 0 or ZMQNET_EPROTO, and leave I/O errors to the
+ * code that reads and writes the files. */
 int zn_quick_check_wal(struct zn_quick_check *check, const struct zn_datadir *dir,
                        struct zn_fault *fault);
 /* damaged_moved: the files of moved records up to this number are known to be damaged. */

@@ -26,51 +26,57 @@
 
 #define ZN_SNAPSHOT_HEADER_BYTES 72u
 #define ZN_SNAPSHOT_BLOCK_BYTES (64u << 10)
-/* Between syncs: else appends would have to wait for the sync of a large state. */
+/* A snapshot is synced each time this many bytes were written. Otherwise appends would have to wait
+ * for one long sync of a large state. */
 #define ZN_SNAPSHOT_SYNC_BYTES (1u << 20)
 
 struct zn_snapshot_header {
-    struct zn_raft_snapshot of; /* `bytes` are those of the whole file */
+    struct zn_raft_snapshot of; /* of.bytes is the length of the whole file */
     uint64_t group_id;
     uint64_t last_checksum;
 };
 
 void zn_snapshot_header_encode(const struct zn_snapshot_header *header,
                                uint8_t data[ZN_SNAPSHOT_HEADER_BYTES]);
-/* From the first bytes of a file. */
+/* Decodes the header from the first bytes of a file. */
 int zn_snapshot_header_decode(const uint8_t *data, size_t bytes, struct zn_snapshot_header *header,
                               const char *file, struct zn_fault *fault);
 
-/* This version of the program is in effect at this entry. All zero: nothing is known. */
+/* States that `version` of the program is in effect at the entry `index`. All zero means
+ * unknown. */
 struct zn_version_at {
     uint64_t index;
     uint32_t version;
 };
 
-/* What the configuration does not say about a snapshot. */
+/* The facts about a snapshot that its configuration does not contain. */
 struct zn_snapshot_label {
-    char log[ZN_NAME_MAX + 1]; /* its name */
-    /* Of the program's state, if that is above version 1. A state on disk may be ahead of the
-     * snapshot, and so of its configuration. */
+    char log[ZN_NAME_MAX + 1]; /* the name of the log */
+    /* The version of the program's state, if it is above 1. It is stored separately because a state
+     * on disk may be newer than the snapshot and its configuration. */
     struct zn_version_at state;
-    uint64_t time_us; /* of the log, before any unapplied entries */
-    struct zn_identity identity;
+    uint64_t time_us;            /* the log's time before any unapplied entries */
+    struct zn_identity identity; /* may be all zero, if 0.4.0 restored an older backup */
 };
 
-/* How the replica that took a snapshot has applied its last entries (log/protocols/chain.h). */
+/* The checksums with which the replica that took a snapshot applied the last entries
+ * (log/protocols/chain.h). */
 struct zn_snapshot_results {
-    uint64_t storage_id; /* of that replica, for which alone they speak; 0: there are none */
+    /* Identifies the replica that took the snapshot. The checksums are valid only for that replica.
+     * 0 means that there are no checksums. */
+    uint64_t storage_id;
     uint64_t version_index;
-    struct zn_checksum_list checksums; /* one for each entry, up to the snapshot's last */
+    struct zn_checksum_list checksums; /* one per entry, up to the snapshot's last entry */
 };
 
 /* ---- a file that arrives in chunks ---- */
 
-/* All zero: at the beginning. The file is whole when `offset` has reached header.of.bytes. */
+/* The progress of verifying a file chunk by chunk. It starts zeroed. The file is complete when
+ * `offset` has reached header.of.bytes. */
 struct zn_snapshot_check {
     struct zn_snapshot_header header;
     uint64_t offset;
-    uint64_t checksum; /* of the block that ends there */
+    uint64_t checksum; /* the checksum of the block that ends at `offset` */
 };
 
 /* Verifies the next chunk, which consists of whole blocks. */
@@ -81,13 +87,13 @@ int zn_snapshot_check_chunk(struct zn_snapshot_check *check, const uint8_t *chun
 
 struct zn_snapshot_writer {
     int fd;
-    FILE *stream;        /* takes the payload; NULL: the writer is closed */
-    uint8_t *block;      /* the one at `offset`, and after it the buffer of the stream */
-    size_t block_n;      /* bytes in it */
-    uint64_t offset;     /* all before is written */
-    uint64_t checksum;   /* of the block before */
+    FILE *stream;        /* receives the payload; NULL: the writer is closed */
+    uint8_t *block;      /* the block at `offset`, followed by the stream's buffer */
+    size_t block_n;      /* the number of bytes in `block` */
+    uint64_t offset;     /* everything before this offset has been written */
+    uint64_t checksum;   /* the checksum of the previous block */
     int error;           /* the errno of the first failure; nothing is written after it */
-    unsigned generation; /* of the process that writes */
+    unsigned generation; /* the fork generation of the process that writes */
     const atomic_bool *is_cancelled;
 };
 
@@ -99,18 +105,20 @@ struct zn_snapshot_contents {
     const struct zn_raft_command *members;
     struct zn_snapshot_label label;
     struct zn_snapshot_results results;
-    const struct zn_bytes *unapplied; /* of a backup without a leader: WAL records; may be NULL */
-    int (*save)(FILE *to, void *arg); /* writes the rest; returns 0 on success */
+    /* The unapplied entries of a backup that is taken without a leader, as WAL records. May be
+     * NULL. */
+    const struct zn_bytes *unapplied;
+    int (*save)(FILE *to, void *arg); /* Writes the rest of the payload. Returns 0 on success. */
     void *arg;
     const atomic_bool *is_cancelled; /* once set, writes fail with ECANCELED; may be NULL */
 };
 
-/* Writes and syncs the blocks, and only then the header: so a header proves that the file is
- * whole, however its writer has exited. Allocates nothing, for the sake of a child of fork().
- * Returns an errno, or 0; also if `save` fails, which leaves no header. */
+/* Writes and syncs the blocks, and only then writes the header. So a header proves that the file is
+ * complete, however the writer exited. Allocates nothing, because it may run in a child of fork().
+ * Returns 0 or an errno. If `save` fails, the result is also 0, but the file gets no header. */
 int zn_snapshot_write(struct zn_snapshot_writer *writer,
                       const struct zn_snapshot_contents *contents);
-/* Writes nothing. Does nothing if the writer is closed, or all zero. */
+/* Closes the writer without writing anything. Does nothing if the writer is closed or all zero. */
 void zn_snapshot_writer_close(struct zn_snapshot_writer *writer);
 
 /* ---- reading ---- */
@@ -120,51 +128,56 @@ struct zn_snapshot_reader {
     struct zn_input input;
     struct zn_snapshot_header header;
     uint64_t id;            /* a hash of the header, which tells backups apart */
-    bool has_program_state; /* after zn_snapshot_validate() */
+    bool has_program_state; /* set by zn_snapshot_validate() */
 
-    /* After zn_snapshot_begin_payload(). */
+    /* zn_snapshot_begin_payload() sets the following fields. */
     struct zn_raft_command *members;
     struct zn_snapshot_label label;
     struct zn_snapshot_results results;
-    struct zn_bytes results_section; /* into which they point */
+    struct zn_bytes results_section; /* the memory into which `results` points */
     struct zn_bytes unapplied;
-    struct zn_program needed; /* to load it: with the highest version that either names */
-    FILE *stream;             /* the rest of the payload, verified as it is read; seekable */
-    struct zn_fault failed;   /* why a read of the stream has failed; code 0: none has */
-    uint64_t position;        /* of the stream, in the payload */
-    uint64_t start;           /* the position that is the stream's offset 0 */
-    const uint8_t *block;     /* the verified one at block_offset; NULL: none */
+    /* The program that is needed to load the snapshot. Its version is the higher of those in the
+     * configuration and in the label. */
+    struct zn_program needed;
+    FILE *stream;           /* the rest of the payload, verified as it is read; seekable */
+    struct zn_fault failed; /* why a read of the stream has failed; code 0: none has */
+    uint64_t position;      /* the stream's position in the payload */
+    uint64_t start;         /* the position that is the stream's offset 0 */
+    const uint8_t *block;   /* the verified block at block_offset, or NULL */
     uint64_t block_offset;
 };
 
-/* Both check the header and the length. The second one keeps `path`. The reader must not move.
- * zn_snapshot_close() in any case. */
+/* Both functions open a snapshot, and check its header and length. zn_snapshot_open_backup() does
+ * not copy `path`. The reader must not move. Call zn_snapshot_close() even after an error. */
 int zn_snapshot_open(struct zn_snapshot_reader *reader, int dir, struct zn_datafile file,
                      enum zn_io_mode mode, struct zn_fault *fault);
 int zn_snapshot_open_backup(struct zn_snapshot_reader *reader, const char *path,
                             struct zn_fault *fault);
-/* As zn_snapshot_open(), for a file of any name. Keeps `name`. */
+/* Like zn_snapshot_open(), for a file of any name. `name` is not copied. */
 int zn_snapshot_open_named(struct zn_snapshot_reader *reader, int dir, const char *name,
                            struct zn_fault *fault);
 void zn_snapshot_close(struct zn_snapshot_reader *reader);
-/* Whether its header fits its name. A user may have called a file snapshot-20270101. */
+/* Whether the file's header matches its name. The name alone proves nothing, because a user may
+ * have called a file snapshot-20270101. */
 bool zn_snapshot_is_ours(int dir, const struct zn_datafile *file);
 
-/* Sets *data to verified bytes of the file itself, until the next call. Clamps *bytes to its
- * end. */
+/* Points *data to verified raw bytes of the file, which are valid until the next call. Reduces
+ * *bytes if the file ends earlier. */
 int zn_snapshot_read_chunk(struct zn_snapshot_reader *reader, uint64_t offset, size_t *bytes,
                            const uint8_t **data, struct zn_fault *fault);
 /* Verifies the whole file. */
 int zn_snapshot_verify(struct zn_snapshot_reader *reader, struct zn_fault *fault);
 /* Reads and validates what comes before the client sessions. */
 int zn_snapshot_begin_payload(struct zn_snapshot_reader *reader, struct zn_fault *fault);
-/* After that, and before the stream is used: the same for the sessions, which it replaces. The
- * stream then has only the program's state. */
+/* Reads and validates the client sessions, which replace the contents of `sessions`. Call it after
+ * zn_snapshot_begin_payload(), and before using the stream. Afterwards the stream contains only the
+ * program's state. */
 int zn_snapshot_load_sessions(struct zn_snapshot_reader *reader, struct zn_sessions *sessions,
                               struct zn_fault *fault);
-/* As zn_snapshot_begin_payload(), and makes sure that the sessions can be loaded. */
+/* Like zn_snapshot_begin_payload(), but also checks that the client sessions can be loaded. */
 int zn_snapshot_validate(struct zn_snapshot_reader *reader, struct zn_fault *fault);
-/* Decodes the next one of `unapplied`: one entry with a command. Returns as in raft/codec.h. */
+/* Decodes the next record of `unapplied`, which contains one entry with a command. Returns the same
+ * codes as the decoders in raft/codec.h. */
 int zn_snapshot_take_unapplied(struct zn_reader *in, uint64_t *index, struct zn_entries *entries);
 
 #endif

@@ -6,14 +6,15 @@
  *     | recyclable | kept for lagging followers | live ... | current | next |
  *     0            recyclable_n                 covered_n  closed_n
  *
- * No log has a live record in the first two groups, and recovery reads only the others.
+ * No log has a live record in the first two groups, and recovery does not read those groups.
  *
  * An append is one write into space that was preallocated: blocks that exist need no change of the
- * file system's metadata, and a full disk shows before the space is needed. Each startup begins
- * another segment, since a write of the last process may still be in flight to the one before.
+ * file system's metadata, and a full disk is noticed before the space is needed. Each startup
+ * begins a new segment, because a write of the previous process to the previous segment may still
+ * be in flight.
  *
- * Appends wait behind the zeros that fill a new segment. So these are paced: they are written in
- * short steps, in proportion to the records that go into the segment before it.
+ * Filling a new segment with zeros delays appends. So the zeros are written in short steps, in
+ * proportion to the records that are appended to the current segment.
  *
  * A struct zn_wal belongs to the event loop. Functions that take no directory never block.
  */
@@ -24,38 +25,41 @@
 
 struct zn_open_segment {
     struct zn_segment segment;
-    int fd;         /* with O_DSYNC; -1: the segment takes no records */
-    bool is_direct; /* and with O_DIRECT */
+    int fd;         /* opened with O_DSYNC; -1: the segment accepts no records */
+    bool is_direct; /* `fd` was opened with O_DIRECT */
     ino_t inode;    /* of `fd` */
 };
 
 struct zn_closed_segment {
     struct zn_segment segment;
-    /* As of the last tally. */
-    uint64_t needed_bytes;  /* of the records that are in a history */
-    uint64_t running_bytes; /* those of logs that run, and may yet take a snapshot */
-    bool is_live;           /* no snapshot covers one of them */
-    bool is_needed;         /* there are some, or a reader is at work */
+    /* The following fields are as of the last tally (zn_wal_begin_tally()). */
+    uint64_t needed_bytes; /* the size of the records that are in some log's history */
+    /* The part of needed_bytes that belongs to running logs, which may still take a snapshot. */
+    uint64_t running_bytes;
+    bool is_live;   /* at least one needed record is not covered by a snapshot */
+    bool is_needed; /* the segment contains needed records, or is being read */
 };
 
 struct zn_wal {
     uint64_t id;
-    struct zn_closed_segment *closed; /* each has records */
+    struct zn_closed_segment *closed; /* every closed segment contains records */
     size_t closed_n, closed_max;
     size_t recyclable_n, covered_n;
-    struct zn_open_segment current; /* capacity 0: the WAL is empty, and begins after its number */
-    struct zn_open_segment next;    /* fd -1: there is none */
-    uint64_t first_new;             /* the number of the first segment of this process */
-    uint64_t zeroed_bytes;          /* of the unfinished file that will be `next` */
-    uint64_t retired;               /* the segments up to this number: zn_wal_retire() */
-    uint64_t free_bytes;            /* of the disk, when it was last measured */
-    bool is_full;                   /* the last preallocation found no room */
-    size_t logs_n;                  /* in the last tally */
-    uint64_t torn;                  /* recovery has left out a torn batch of this segment; or 0 */
-    uint64_t last_offset;           /* of the last batch that recovery has read */
+    /* If the capacity is 0, the WAL is empty, and its first segment will follow this segment's
+     * number. */
+    struct zn_open_segment current;
+    struct zn_open_segment next; /* the preallocated segment; fd -1: there is none */
+    uint64_t first_new;          /* the number of the first segment of this process */
+    uint64_t zeroed_bytes;       /* how much of the future `next` has been filled with zeros */
+    uint64_t retired;            /* segments up to this number were retired by zn_wal_retire() */
+    uint64_t free_bytes;         /* the free space of the disk when it was last measured */
+    bool is_full;                /* the last preallocation found no room */
+    size_t logs_n;               /* the number of logs in the last tally */
+    uint64_t torn;               /* the segment whose torn batch recovery has dropped, or 0 */
+    uint64_t last_offset;        /* the offset of the last batch that recovery has read */
 
-    /* The owner sets these, to keep space for snapshots. */
-    uint64_t used_bytes_max;          /* of the segments that are not recyclable; 0: no limit */
+    /* The owner of the WAL sets the next two fields, to keep disk space free for snapshots. */
+    uint64_t used_bytes_max;          /* limits the segments that are not recyclable; 0: no limit */
     uint64_t snapshots_reserve_bytes; /* with less free space, no segment is kept for recycling */
 };
 
@@ -63,30 +67,30 @@ struct zn_wal {
 
 /* ---- startup and shutdown ---- */
 
-/* What the WAL has of each log in the manifest. All zero is empty. */
+/* The records in the WAL of each log that the manifest names. A zeroed struct is an empty index. */
 struct zn_wal_index {
     struct zn_indexed_log {
         uint64_t storage_id, wal_first;
         struct zn_history history;
-    } * logs; /* by storage id */
+    } * logs; /* sorted by storage id */
     size_t n;
 };
 
-/* NULL: the manifest has no such log. */
+/* Returns the log with this storage id, or NULL if the manifest has no such log. */
 struct zn_indexed_log *zn_wal_index_find(const struct zn_wal_index *index, uint64_t storage_id);
 void zn_wal_index_free(struct zn_wal_index *index);
 
-/* WAL recovery, in two steps. The first one verifies the segments, replaces whatever `wal` and
- * `index` had, and writes nothing. Nobody may rely on a record, or append one, before the second
- * has made durable what was found. */
+/* WAL recovery has two steps. zn_wal_scan() verifies the segments, replaces the contents of `wal`
+ * and `index`, and writes nothing. zn_wal_settle() makes the records that were found durable. Until
+ * then, the caller must neither rely on a record nor append one. */
 int zn_wal_scan(struct zn_wal *wal, struct zn_wal_index *index, const struct zn_datadir *dir,
                 struct zn_fault *fault);
 int zn_wal_settle(const struct zn_wal *wal, struct zn_datadir *dir, struct zn_fault *fault);
-/* At a clean stop: notes in the manifest where the WAL ends, so that the next startup takes no
- * corrupt batch for a torn one. No append may follow. */
+/* Records in the manifest where the WAL ends, so that the next startup cannot mistake a corrupt
+ * batch for a torn one. Call it at a clean shutdown. No append may follow. */
 int zn_wal_finish(const struct zn_wal *wal, struct zn_datadir *dir, struct zn_fault *fault);
 void zn_wal_close(struct zn_wal *wal);
-/* Whether a child of fork() closes the descriptors that are open now, as by default. */
+/* Sets whether a child of fork() closes the descriptors that are open now, which is the default. */
 void zn_wal_set_clofork(const struct zn_wal *wal, bool clofork);
 
 /* ---- appending ---- */
@@ -100,36 +104,40 @@ struct zn_wal_write {
     uint64_t offset;
 };
 
-/* A batch that has reached this length takes no further record. The limit is lower on a small disk,
- * because a batch can be written only if the disk has room for all of it. */
+/* Returns the length at which a batch accepts no further record. The limit is lower on a small
+ * disk, because a batch can be written only if the disk has room for all of it. */
 size_t zn_wal_batch_bytes_max(const struct zn_wal *wal);
-/* The same limit for the entries of one record. */
+/* Returns the limit on the total length of the entries in one record, which is also lower on a
+ * small disk. */
 size_t zn_wal_record_bytes_max(const struct zn_wal *wal);
-/* Completes the batch, and says where it goes. False: it has to wait for another segment. */
+/* Completes the batch, and describes its write in *write. Returns false if the batch must wait for
+ * another segment. */
 bool zn_wal_place(struct zn_wal *wal, struct zn_batch *batch, struct zn_wal_write *write);
-/* The write has succeeded: as zn_batch_written(), with a visitor that cannot fail. After a failure,
- * place and write the same batch again. */
+/* Call this after a successful write. It works like zn_batch_written(), but the visitor must not
+ * fail. After a failed write, place and write the same batch again instead. */
 void zn_wal_written(struct zn_wal *wal, struct zn_batch *batch,
                     const struct zn_record_visitor *visitor);
-/* What is durable by now, for the manifest. */
+/* Returns a checkpoint for the manifest that describes what is durable now. */
 struct zn_checkpoint zn_wal_checkpoint(const struct zn_wal *wal);
 
 /* ---- preallocation ---- */
 
-/* A step towards the next segment. */
+/* One step in the preallocation of the next segment. */
 struct zn_preallocation {
-    struct zn_open_segment made; /* by the last step; until then its fd is -1 */
-    uint64_t from, to;           /* offsets of the zeros; the last step reaches the capacity */
-    uint64_t recycled; /* the number of an obsolete segment that can take its place; or 0 */
+    struct zn_open_segment made; /* The new segment. Its fd is -1 until the last step. */
+    /* The range to fill with zeros. In the last step, `to` is the segment's capacity. */
+    uint64_t from, to;
+    uint64_t recycled; /* the number of an obsolete segment that can be reused, or 0 */
     struct zn_checkpoint checkpoint;
-    size_t zeros_bytes;     /* in one write */
-    uint64_t reserve_bytes; /* of the disk have to stay free */
+    size_t zeros_bytes;     /* the length of one write of zeros */
+    uint64_t reserve_bytes; /* this much of the disk must stay free */
     bool exceeds_limit;     /* the segment would take the WAL beyond `used_bytes_max` */
-    uint64_t free_bytes;    /* afterwards */
+    uint64_t free_bytes;    /* result: the free space of the disk after the step */
 };
 
-/* Whether another step is due, now that a batch of this length waits or was placed. If so, the
- * other two functions follow before this one is called again; the third only after a success. */
+/* Returns whether another preallocation step is due, given that a batch of `batch_bytes` is waiting
+ * or was placed. If so, call zn_wal_preallocate(), and on success zn_wal_preallocated(), before
+ * calling this function again. */
 bool zn_wal_plan_segment(struct zn_wal *wal, size_t batch_bytes, struct zn_preallocation *plan);
 int zn_wal_preallocate(struct zn_datadir *dir, struct zn_preallocation *plan,
                        struct zn_fault *fault);
@@ -139,8 +147,8 @@ void zn_wal_preallocated(struct zn_wal *wal, const struct zn_preallocation *plan
 
 struct zn_wal_usage {
     uint64_t used_bytes;         /* the closed segments that are needed, and the current one */
-    uint64_t closed_bytes;       /* the same without the current one */
-    uint64_t recyclable_bytes;   /* the other closed segments */
+    uint64_t closed_bytes;       /* the closed segments that are needed */
+    uint64_t recyclable_bytes;   /* the closed segments that are not needed */
     uint64_t next_bytes;         /* the next segment, as far as it is preallocated */
     uint64_t segment_bytes;      /* the length of a full-grown segment on this disk */
     uint64_t move_reserve_bytes; /* what moving records out of the WAL needs */
@@ -148,45 +156,52 @@ struct zn_wal_usage {
 };
 
 struct zn_wal_usage zn_wal_usage(const struct zn_wal *wal);
-/* The length of a full-grown segment, if the WAL and the free space have so many bytes. */
+/* Returns the full length of a segment. `disk_bytes` is the size of the WAL plus the free space. */
 uint64_t zn_wal_segment_bytes(uint64_t disk_bytes);
-/* Measures the free space of the disk, and the files of the WAL with the unfinished segment. */
+/* Measures the free space of the disk, and the size of the WAL's files, including the unfinished
+ * segment. */
 int zn_wal_measure(const struct zn_datadir *dir, uint64_t *free_bytes, uint64_t *wal_bytes,
                    struct zn_fault *fault);
 
 /* ---- compaction ---- */
 
-/* What a snapshot of one log at `index` would save, compared with its latest one. */
+/* What a snapshot of one log at `index` would save, compared with the log's latest snapshot. */
 struct zn_wal_saving {
-    uint64_t bytes; /* of the records between the two; within a file, by the share of entries */
-    /* The files that it would no longer need. Of a segment that has records of other logs, only its
-     * share counts. */
+    /* The size of the records between the two snapshots. Within a file, it is estimated from the
+     * share of entries. */
+    uint64_t bytes;
+    /* The number of files that the log would no longer need. A segment that is shared with other
+     * logs counts only by this log's share. */
     uint64_t segments_n;
 };
 struct zn_wal_saving zn_wal_saving(const struct zn_wal *wal, const struct zn_history *history,
                                    uint64_t latest_index, uint64_t index);
 
-/* A tally of who needs which segment: the beginning, then each history and each reader. */
+/* A tally determines which segments are still needed. Call zn_wal_begin_tally(), and then the other
+ * two functions for each history and each reader. */
 void zn_wal_begin_tally(struct zn_wal *wal);
 void zn_wal_tally_history(struct zn_wal *wal, const struct zn_history *history, bool runs);
 void zn_wal_tally_reader(struct zn_wal *wal, uint64_t segment);
 
-/* After a tally. Of the segments that nobody needs, as many stay for recycling as the WAL will fill
- * before the next snapshots, which have so many bytes. Returns the number of the oldest one that
- * stays. */
+/* Drops the segments that the last tally found unneeded. Keeps as many for recycling as the WAL
+ * will fill before the next snapshots, whose total size is `snapshots_bytes`. Returns the number of
+ * the oldest segment that is kept. */
 uint64_t zn_wal_compact(struct zn_wal *wal, uint64_t snapshots_bytes);
-/* The recyclable segments that another such call would drop, since the disk has less room now. */
+/* Returns how many recyclable segments another zn_wal_compact() would drop, because the disk now
+ * has less room. */
 size_t zn_wal_count_surplus(const struct zn_wal *wal, uint64_t snapshots_bytes);
-/* After that: the records before this segment keep much more from being deleted than they are
- * long, and should move out of the WAL. 0: none should. The disk can afford to waste at most
- * `garbage_bytes_max` in segments that have few needed records. */
+/* Returns the segment before which records should be moved out of the WAL, or 0 if no move is
+ * needed. Records should move if they keep much more space in use than their own size. At most
+ * `garbage_bytes_max` may be wasted in segments with few needed records. Call this after
+ * zn_wal_compact(). */
 uint64_t zn_wal_plan_move(const struct zn_wal *wal, uint64_t garbage_bytes_max);
 
-/* A segment is corrupt or unreadable. It takes no more records, and it and all before it are
- * dropped as soon as no log needs them. */
+/* Retires a corrupt or unreadable segment. The segment accepts no more records. It and all earlier
+ * segments are dropped as soon as no log needs them. */
 void zn_wal_retire(struct zn_wal *wal, uint64_t number);
 
-/* The first segment from this number on, as far as it is durable. False: there is none. */
+/* Sets *found to the durable part of the first segment whose number is at least `number`. Returns
+ * false if there is no such segment. */
 bool zn_wal_segment_from(const struct zn_wal *wal, uint64_t number, struct zn_segment *found);
 
 #endif

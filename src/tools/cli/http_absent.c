@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-/* Replaces src/tools/http for the command in a build without libmicrohttpd: no server ever opens. */
+/* Replaces src/tools/http when the command is built without libmicrohttpd. No server opens. */
 #include <assert.h>
 
 #include "base/errors.h"

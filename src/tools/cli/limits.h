@@ -8,22 +8,22 @@
 #include "mesh/core/limits.h"
 #include "mesh/transport/limits.h"
 
-/* Descriptors that `serve` asks for; half of them are for clients. */
+/* The limit on open files that `serve` requests. Half of the descriptors are for clients. */
 #define ZN_FILES_MAX 65536
 /* `status` warns when the record store has reached this share of its limit. */
 #define ZN_RECORDS_WARNING_PERCENT 80
-/* Output that waits for a slow reader. */
+/* The maximum number of bytes of output that are buffered for a slow reader. */
 #define ZN_SPOOL_MAX (1u << 20)
-/* What is printed of a body: as text, and as JSON. */
+/* The maximum number of bytes of a message body that are printed, as text and as JSON. */
 #define ZN_PRINTED_MAX (4u << 10)
 #define ZN_PRINTED_JSON_MAX (64u << 10)
-/* Concurrent clients. */
+/* The maximum number of concurrent clients in `zmqnet bench`. */
 #define ZN_BENCH_CLIENTS_MAX 1000
-/* Messages in flight per client. */
+/* The maximum number of messages in flight per client in `zmqnet bench`. */
 #define ZN_BENCH_INFLIGHT_MAX 1024
-/* The bodies of all messages in flight. */
+/* The maximum total size of the message bodies in flight in `zmqnet bench`. */
 #define ZN_BENCH_BYTES_MAX (256u << 20)
-/* Messages per second. */
+/* The maximum rate of `zmqnet bench`, in messages per second. */
 #define ZN_BENCH_RATE_MAX 10000000
 
 static_assert(ZN_FILES_MAX > 2 * ZN_CLIENTS_MAX, "half of them are for clients");

@@ -56,15 +56,16 @@ enum zn_option_kind {
     ZN_OPTION_DURATION, /* uint64_t microseconds, min..max */
     ZN_OPTION_QUORUM,   /* int, as in struct zmqnet_call */
     ZN_OPTION_SIZE,     /* uint64_t bytes, min..max */
-    ZN_OPTION_LIST,     /* struct zn_option_list, longer by one each time */
+    ZN_OPTION_LIST,     /* struct zn_option_list; each use adds one element */
 };
 
 struct zn_option {
-    const char *name; /* without "--"; the variable is ZMQNET_NAME with '_' for '-' */
-    char letter;      /* 0: none */
+    /* Without "--". The option's environment variable is ZMQNET_NAME, with '_' for '-'. */
+    const char *name;
+    char letter; /* the short option; 0: none */
     enum zn_option_kind kind;
-    uint32_t verbs;      /* bit (1 << verb) */
-    size_t offset;       /* of the result in struct zn_options */
+    uint32_t verbs;      /* the verbs that accept the option, as bits (1 << verb) */
+    size_t offset;       /* the offset of the value in struct zn_options */
     const char *values;  /* name of the value in help; NULL: takes none */
     const char *initial; /* the default, as the user would write the value; NULL: none */
     const char *help;
@@ -74,12 +75,13 @@ struct zn_option {
 #define ZN_EVERY_VERB ((1u << ZN_VERBS_N) - 1)
 _Static_assert(ZN_VERBS_N < 32, "a set of verbs is a 32-bit mask");
 
-/* The option table, in the order of help. Rows with the same name or letter agree in taking a
- * value. */
+/* The option table, in the order of the help text. Rows with the same name or letter must either
+ * all take a value, or all take none. */
 extern const struct zn_option zn_option_rows[];
 extern const size_t zn_option_rows_n;
 
-/* "ZMQNET_SOME_FLAG" */
+/* zn_option_variable() writes the name of an option's environment variable, such as
+ * "ZMQNET_SOME_FLAG". */
 #define ZN_OPTION_VARIABLE_MAX 40
 void zn_option_variable(const struct zn_option *row, char out[ZN_OPTION_VARIABLE_MAX]);
 /* Whether an entry of the environment, "NAME=VALUE", is a ZMQNET_ variable that no verb reads. If
@@ -103,14 +105,14 @@ struct zn_options {
     bool replace, restore_as_copy, restore_other_log;
     bool ordered, force, log, survivors, all, accept, watch, records;
     bool json, quiet, no_color, help, version, restart, restart_empty;
-    bool quorum_given;  /* on the command line */
+    bool quorum_given;  /* --quorum was given on the command line */
     uint64_t verbose;   /* how often -v was given; already subtracted from verbosity */
     uint64_t verbosity; /* 0..4; lower is more verbose */
     uint64_t timeout_us, delay_us, uptime_us;
     uint64_t retries;
     int quorum;
 
-    /* Of bench. */
+    /* The options of `zmqnet bench`. */
     struct zn_option_list names;
     const char *results;
     bool disabled;
@@ -120,14 +122,14 @@ struct zn_options {
 };
 
 /* Parse argv[1..argc). `variable` works like getenv(). Reorders argv: the words after the verb move
- * to the front. The command line overrides the environment, which overrides the
- * default of the table. A bad variable is no error if the command line has the option. Prints
- * nothing. Returns 0, or an exit code with *problem filled in; options->json is right in both
+ * to the front. The command line overrides the environment, which overrides the default of the
+ * table. A bad variable is not an error if the option is also on the command line. Prints nothing.
+ * Returns 0, or an exit code with *problem filled in; options->json is set correctly in both
  * cases. */
 int zn_options_parse(int argc, char **argv, char *(*variable)(const char *),
                      struct zn_options *options, struct zn_problem *problem);
 
-/* ZN_VERBS_N: there is no such verb. */
+/* Returns the verb with this name, or ZN_VERBS_N if there is none. */
 enum zn_verb zn_verb_find(const char *name);
 /* Fill in "unknown command ...; did you mean ...". Returns the exit code. */
 int zn_verb_unknown(const char *name, struct zn_problem *problem);

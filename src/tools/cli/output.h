@@ -13,14 +13,15 @@
 void zn_output_init(void);
 /* Write the text to standard output and free the text. Writes nothing after a failure. */
 void zn_output_text(struct zn_text *t);
-/* The same; with `json` as the member "text" of an object. */
+/* Like zn_output_text(). If `json` is set, writes the text as the member "text" of a JSON
+ * object. */
 void zn_output_page(struct zn_text *t, bool json);
-/* Standard output has failed, or its reader has left. */
+/* Whether standard output has failed, or its reader has closed it. */
 bool zn_output_gone(void);
 /* Report the errno of another module's write to standard output. */
 void zn_output_failed(int error);
-/* The exit code of the process. Returns ZN_EXIT_FAILED, after a line on stderr, if standard output
- * has failed. A closed pipe (EPIPE) is not a failure. */
+/* Returns the exit code of the process, which is normally `code`. Returns ZN_EXIT_FAILED, after a
+ * line on stderr, if standard output has failed. A closed pipe (EPIPE) is not a failure. */
 int zn_output_end(int code);
 /* Append a line "zmqnet: ..." with control characters escaped. */
 void zn_output_line(struct zn_text *out, const char *format, va_list args);
@@ -28,10 +29,10 @@ void zn_output_line(struct zn_text *out, const char *format, va_list args);
 void zn_output_stderr(struct zn_text *t);
 /* Write a line "zmqnet: ..." to stderr. Any thread. */
 void zn_output_warn(const char *format, ...) __attribute__((format(printf, 1, 2)));
-/* SIGINT and SIGTERM, which end every command. */
+/* Returns the set of SIGINT and SIGTERM, which end every command. */
 sigset_t zn_output_stop_signals(void);
 
-/* A plain line on stderr. */
+/* Writes a problem to stderr as a line of plain text. */
 void zn_output_problem(const struct zn_problem *p);
 
 #endif

@@ -10,14 +10,14 @@
 
 #define ZN_HTTP_KIND_MAX 32
 
-/* The last events of a replica. The format is that of server-sent events. */
+/* The most recent events of a replica, in the format of server-sent events. */
 struct zn_http_events {
     pthread_mutex_t lock;
-    pthread_cond_t changed; /* there is a new event, or `ended` */
+    pthread_cond_t changed; /* signalled when an event is added, or `ended` is set */
     struct zn_http_event {
         uint64_t id;                 /* strictly increasing */
-        uint64_t number;             /* of the events that were added before it */
-        char kind[ZN_HTTP_KIND_MAX]; /* the id of a log line; "state" */
+        uint64_t number;             /* how many events were added before this one */
+        char kind[ZN_HTTP_KIND_MAX]; /* the id of a log line, or "state" */
         struct zn_text text;
     } at[ZN_HTTP_EVENTS_MAX]; /* the oldest first */
     size_t n;
@@ -31,20 +31,21 @@ void zn_http_events_log(struct zn_http_events *e, enum zmqnet_level level, const
                         const char *text);
 void zn_http_events_state(struct zn_http_events *e, const struct zmqnet_event *event);
 
-/* How far a reader is. */
+/* A reader's position in the stream of events. */
 struct zn_http_cursor {
-    uint64_t last;     /* the id of the event that was read */
+    uint64_t last;     /* the id of the last event that was read */
     uint64_t expected; /* the number of the next event that was added after the reader began */
 };
 
-/* For a reader that has had all events up to the id `last`. */
+/* Returns a cursor for a reader that has already received all events up to the id `last`. */
 struct zn_http_cursor zn_http_events_begin(struct zn_http_events *e, uint64_t last);
-/* Adds the reader's next event to `chunk`. If it has missed events, their number comes first. Waits
- * for an event for up to a second, and then adds a comment. Adds nothing after the end. */
+/* Appends the reader's next event to `chunk`. If the reader has missed events, their count comes
+ * first. Waits up to a second for an event, and appends a comment if none arrives. Appends nothing
+ * after zn_http_events_end(). */
 void zn_http_events_next(struct zn_http_events *e, struct zn_http_cursor *cursor,
                          struct zn_text *chunk);
 /* Stream the buffered events after the id `last` (NULL: all), then all new ones. A slow client
- * misses those that are evicted meanwhile, and is told how many. */
+ * misses the events that are evicted meanwhile, and is told how many. */
 enum MHD_Result zn_http_events_read(struct zn_http_events *e, struct MHD_Connection *connection,
                                     const char *last);
 /* End all streams, including any opened later. */

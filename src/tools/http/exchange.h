@@ -20,30 +20,31 @@
 #define ZN_HTTP_TOKEN_MAX 256
 
 struct zmqnet_http {
-    char token[ZN_HTTP_TOKEN_MAX + 1]; /* "": none is needed */
-    char name[ZN_NAME_MAX + 1];        /* of the replica */
-    /* Names of this server; `host` is that of the peers file. */
+    char token[ZN_HTTP_TOKEN_MAX + 1]; /* "": requests need no token */
+    char name[ZN_NAME_MAX + 1];        /* the name of the replica */
+    /* The host names of this server. `host` is the name in the peers file. */
     char machine[ZN_HOST_MAX + 1], host[ZN_HOST_MAX + 1];
-    locale_t locale;   /* for numbers: a program may have one with another decimal point */
-    atomic_bool ready; /* zmqnet_http_ready() */
-    int fd;            /* listens until the daemon owns it; then -1 */
+    /* Used to format numbers, because the program's locale may have a different decimal point. */
+    locale_t locale;
+    atomic_bool ready; /* set by zmqnet_http_ready() */
+    int fd;            /* the listening socket; -1 once the daemon owns it */
     struct MHD_Daemon *daemon;
     struct zn_clofork_port port;
-    unsigned generation; /* of the process that has opened it */
+    unsigned generation; /* the fork generation of the process that opened the server */
     struct zn_http_events events;
 
-    /* Held for reading while the node is asked, so that nobody frees it meanwhile. */
+    /* Held for reading while a request uses the node, so that the node is not freed meanwhile. */
     pthread_rwlock_t node_lock;
     pthread_mutex_t turnstile; /* held while waiting for node_lock */
-    zmqnet_node *node;         /* NULL: closed */
+    zmqnet_node *node;         /* NULL: the node is closed */
     zmqnet_raft *raft;         /* NULL: none */
 
     pthread_mutex_t lock; /* guards the fields below */
     struct zn_http_slots slots;
-    size_t body_bytes; /* of all open requests */
+    size_t body_bytes; /* the total size of the bodies of all open requests */
     size_t body_bytes_max;
-    size_t open;            /* requests */
-    pthread_cond_t changed; /* no request is open any more */
+    size_t open;            /* the number of open requests */
+    pthread_cond_t changed; /* signalled when no request is open any more */
     struct zn_http_number {
         char name[64], help[128];
         double value;
@@ -59,9 +60,9 @@ struct zn_http_exchange {
     const struct zn_http_route *route;
     struct zn_http_slot *slot;
     struct zn_text body;
-    uint64_t received_bytes; /* of the body, including any part that was discarded */
+    uint64_t received_bytes; /* the body's length so far, including any discarded part */
     unsigned refused;        /* an HTTP error found while receiving the body; 0: none */
-    zmqnet_status *status;   /* of the replica, for routes that need it */
+    zmqnet_status *status;   /* the replica's status, for routes that need it */
 };
 
 struct zn_http_route {
@@ -71,17 +72,18 @@ struct zn_http_route {
     enum MHD_Result (*handler)(struct zn_http_exchange *x);
 };
 
-/* NULL: there is nothing at this path. */
+/* Returns the route for a request, or NULL if no route has this path. */
 const struct zn_http_route *zn_http_route_find(const char *method, const char *path);
 bool zn_http_route_allows(const struct zn_http_route *route, const char *method);
 /* Run the handler of a fully received request. */
 enum MHD_Result zn_http_dispatch(struct zn_http_exchange *x);
-/* The value of a header of the request; NULL: missing. */
+/* Returns the value of a request header, or NULL if the header is missing. */
 const char *zn_http_header(const struct zn_http_exchange *x, const char *name);
-/* The peers file that the replica uses now, to be freed; NULL: the node is closed. */
+/* Returns the replica's current peers file, which the caller must free. Returns NULL if the node is
+ * closed. */
 zmqnet_peers *zn_http_peers(struct zmqnet_http *h);
 
-/* The HTTP status for an error of the library. */
+/* Returns the HTTP status for an error of the library. */
 unsigned zn_http_status_of(int rc);
 /* Respond with the text, and free its memory. */
 enum MHD_Result zn_http_respond(struct zn_http_exchange *x, unsigned status, const char *type,
@@ -90,17 +92,17 @@ enum MHD_Result zn_http_respond(struct zn_http_exchange *x, unsigned status, con
 enum MHD_Result zn_http_respond_line(struct zn_http_exchange *x, unsigned status, const char *line);
 /* Respond with the status page. */
 enum MHD_Result zn_http_respond_page(struct zn_http_exchange *x);
-/* POST /send */
+/* Handles POST /send. */
 enum MHD_Result zn_http_handle_send(struct zn_http_exchange *x);
 
-/* The view of a replica in the text format of Prometheus, version 0.0.4; and a number of the
- * program. */
+/* These functions append metrics in the Prometheus text format, version 0.0.4: the replica's
+ * status, the histograms of its logs, and one metric that the program has added. */
 void zn_metrics_text(const zmqnet_status *status, struct zn_text *out);
 void zn_metrics_histograms(zmqnet_node *node, const zmqnet_status *status, struct zn_text *out);
 void zn_metrics_number(const struct zn_http_number *number, struct zn_text *out);
 
-/* Keeps h->node as it is. POSIX lets readers starve a writer; the turnstile stops a stream of
- * requests from keeping the node open for ever. */
+/* Prevents h->node from changing. POSIX lets readers starve a writer, so the turnstile stops a
+ * stream of requests from keeping the node open for ever. */
 static inline void zn_http_lock_node(struct zmqnet_http *h)
 {
     pthread_mutex_lock(&h->turnstile);

@@ -5,9 +5,9 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-/* Whether a web page of another site may have made this request. Browsers name the page in the
- * headers Host, Origin and Sec-Fetch-Site (`site`); NULL: missing. `names` are the names under
- * which this server is known, besides "localhost" and every numeric address; NULL ends the list.
+/* Checks whether a web page of another site may have made this request. Browsers identify the page
+ * in the headers Host, Origin and Sec-Fetch-Site (`site`). Pass NULL for a missing header. `names`
+ * is a NULL-terminated list of this server's names, besides "localhost" and all numeric addresses.
  * Returns the reason to refuse the request, or NULL if it is allowed. */
 const char *zn_http_check_origin(const char *host, const char *origin, const char *site,
                                  const char *const names[]);

@@ -6,25 +6,27 @@
 #include "base/scale.h"
 #include "base/units.h"
 
-/* Open connections. */
+/* The maximum number of open connections. */
 #define ZN_HTTP_CONNECTIONS_MAX 256
-/* The head of a request, and what is buffered of its response. */
+/* The size of the buffer for a request's line and headers, and for the buffered part of its
+ * response. */
 #define ZN_HTTP_HEAD_BYTES (32u << 10)
-/* Query arguments of a request. */
+/* The maximum number of query arguments in a request. */
 #define ZN_HTTP_ARGUMENTS_MAX 16
-/* The bodies of all open requests. */
+/* The maximum total size of the bodies of all open requests. */
 #define ZN_HTTP_BODIES_MAX (64u << 20)
-/* For the arrival of a request and its head. */
+/* The time that a connection has to send the line and the headers of its next request. */
 #define ZN_HTTP_HEAD_US (10 * ZN_SECOND)
-/* For the body of a request, and again for its response. */
+/* The time allowed for receiving the body of a request, and again for sending the response. */
 #define ZN_HTTP_STEP_US (60 * ZN_SECOND)
-/* Past events that a new reader of /events gets. */
+/* The maximum number of past events that a new reader of /events receives. */
 #define ZN_HTTP_EVENTS_MAX 100
-/* Metrics that the program adds. */
+/* The limits on the metrics that the program adds: the count of numeric metrics, and the length of
+ * its own metrics text. */
 #define ZN_HTTP_NUMBERS_MAX 64
 #define ZN_HTTP_METRICS_BYTES_MAX (16u << 20)
 
-/* Sizes that shrink on a machine with little memory (base/scale.h). */
+/* The limit on request bodies, which is reduced on a machine with little memory (base/scale.h). */
 #define ZN_SIZE_HTTP_BODIES ZN_SCALED(ZN_HTTP_BODIES_MAX, 2)
 
 #endif

@@ -12,18 +12,20 @@
 
 /* What the server knows of one connection. */
 struct zn_http_slot {
-    int fd;            /* -1: free */
-    uint8_t network;   /* a hash of the address */
-    bool is_pinned;    /* exempt from eviction: it waits for the receipt of a message */
+    int fd;          /* -1: the slot is free */
+    uint8_t network; /* a hash of the address */
+    /* Exempt from eviction, because the connection waits for the receipt of a message. */
+    bool is_pinned;
     uint64_t since_us; /* when the wait for the current request began */
 
-    /* Any thread may access these. */
+    /* Any thread may access the following fields. */
     atomic_bool is_shut_down;     /* buffered requests must not be executed */
-    _Atomic uint64_t deadline_us; /* UINT64_MAX: a streaming response */
+    _Atomic uint64_t deadline_us; /* UINT64_MAX while a response is being streamed */
 };
 
 struct zn_http_slots {
-    unsigned capacity; /* 2..ZN_HTTP_CONNECTIONS_MAX; libmicrohttpd accepts so many connections */
+    /* The number of connections that libmicrohttpd accepts, from 2 to ZN_HTTP_CONNECTIONS_MAX. */
+    unsigned capacity;
     struct zn_http_slot at[ZN_HTTP_CONNECTIONS_MAX];
 };
 
@@ -32,8 +34,8 @@ void zn_http_slots_init(struct zn_http_slots *slots, unsigned capacity);
  * if the server is nearly full. */
 struct zn_http_slot *zn_http_slots_acquire(struct zn_http_slots *slots, int fd,
                                            const union zn_address *from, uint64_t now_us);
-/* Exempt the connection from eviction until its next request. False: its network is over quota,
- * having pinned at least as many slots as remain unpinned. */
+/* Exempts the connection from eviction until its next request. Returns false if the client's
+ * network has already pinned at least as many slots as remain unpinned. */
 bool zn_http_slot_pin(const struct zn_http_slots *slots, struct zn_http_slot *slot);
 /* Unpin the slot, and start the deadline for the headers of the next request. */
 void zn_http_slot_reset(struct zn_http_slot *slot, uint64_t now_us);

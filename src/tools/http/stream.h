@@ -11,13 +11,14 @@
 struct zn_http_stream {
     /* Blocks until it can append the next chunk. An empty chunk ends the response. */
     void (*next)(void *stream, struct zn_text *chunk);
-    /* The response is complete, or the client has disconnected: frees the stream. */
+    /* Frees the stream. Called when the response is complete, or the client has disconnected. */
     void (*close)(void *stream);
     struct zn_text chunk;
-    size_t sent; /* bytes of the chunk */
+    size_t sent; /* how many bytes of `chunk` have been sent */
 };
 
-/* Responds with 200. The stream belongs to the connection, also if that fails. */
+/* Starts the response with status 200. The connection takes ownership of the stream, even if this
+ * fails. */
 enum MHD_Result zn_http_stream_open(struct zn_http_stream *s, struct MHD_Connection *connection,
                                     const char *type);
 

@@ -8,10 +8,10 @@
 #define ZN_CAUSE_MAX 384
 #define ZN_REMEDY_MAX 384
 
-/* "tcp://HOST:PORT" of a replica; "": not in the peers file */
+/* Returns the "tcp://HOST:PORT" of a replica, or "" if the replica is not in the peers file. */
 const char *zn_hint_endpoint(const zmqnet_peers *peers, const char *name);
-/* The cause, and the address of the replica if the address helps: "connection refused,
- * localhost:3266". `endpoint` may be that of another replica's peers file; "": not known. */
+/* Returns the text of a cause, with the replica's address if that helps: "connection refused,
+ * localhost:3266". `endpoint` may come from another replica's peers file, and is "" if unknown. */
 #define ZN_CAUSE(endpoint, cause) zn_hint_cause(endpoint, cause, (char[ZN_CAUSE_MAX]){0})
 const char *zn_hint_cause(const char *endpoint, enum zmqnet_cause cause, char out[ZN_CAUSE_MAX]);
 /* Advice about a replica that cannot be reached for this cause, or "" if there is none. The advice

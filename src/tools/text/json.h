@@ -17,7 +17,8 @@
 void zn_json_add(struct zn_text *out, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
 
-/* Adds a member: UTF-8 text under `key`, other bytes as base64 under `key`_base64. */
+/* Adds a member with these bytes. UTF-8 text is stored under `key`, and other data as base64 under
+ * `key`_base64. */
 void zn_json_body(struct zn_text *out, const char *key, const void *bytes, size_t n);
 
 #endif

@@ -10,14 +10,15 @@
 /* The exit codes of the command, besides 0, and 128 + N after signal N. Scripts read these numbers:
  * never renumber. */
 enum zn_exit {
-    ZN_EXIT_FAILED = 1,     /* another failure at run time */
-    ZN_EXIT_USAGE = 2,      /* usage or configuration; nothing was sent */
-    ZN_EXIT_DEGRADED = 3,   /* the mesh has a majority, but not every replica */
-    ZN_EXIT_NO_QUORUM = 4,  /* or quorum impossible */
-    ZN_EXIT_UNKNOWN = 5,    /* sent, no answer in time; it may have happened */
-    ZN_EXIT_NEVER_SENT = 6, /* no replica reached, or its queue is full */
+    ZN_EXIT_FAILED = 1,    /* any other failure at run time */
+    ZN_EXIT_USAGE = 2,     /* usage or configuration; nothing was sent */
+    ZN_EXIT_DEGRADED = 3,  /* the mesh has a majority, but not every replica */
+    ZN_EXIT_NO_QUORUM = 4, /* the quorum was not reached, or cannot be reached */
+    /* the message was sent but not answered in time; it may have taken effect */
+    ZN_EXIT_UNKNOWN = 5,
+    ZN_EXIT_NEVER_SENT = 6, /* no replica was reached, or the replica's queue is full */
     ZN_EXIT_SECURITY = 7,
-    ZN_EXIT_REFUSED = 8, /* by the handler */
+    ZN_EXIT_REFUSED = 8, /* the handler refused the message */
 };
 
 /* Why a command or an HTTP request failed: name, JSON code, exit code, HTTP status. */
@@ -44,12 +45,13 @@ enum zn_problem_kind {
 
 struct zn_problem {
     enum zn_problem_kind kind;
-    int exit;               /* from the kind; callers may override it */
+    int exit;               /* the exit code for `kind`; callers may override it */
     char message[4096];     /* what failed; truncated if longer */
     char hint[ZN_HINT_MAX]; /* what to do, or "". Starts with a word that may be capitalised */
 };
 
-/* Control characters, and bytes that are not UTF-8, become '?'. Returns the exit code. */
+/* Fills in a problem. Control characters, and bytes that are not UTF-8, become '?'. Returns the
+ * exit code. */
 int zn_problem_set(struct zn_problem *p, enum zn_problem_kind kind, const char *hint,
                    const char *format, ...) __attribute__((format(printf, 4, 5)));
 void zn_problem_vset(struct zn_problem *p, enum zn_problem_kind kind, const char *hint,
@@ -60,16 +62,18 @@ int zn_problem_too_large(struct zn_problem *p, uint64_t bytes, bool is_partial,
                          uint64_t limit_bytes);
 /* Appends the message, and then the hint as a new sentence. */
 void zn_problem_text(const struct zn_problem *p, struct zn_text *out);
-/* The kind of an error of the library. */
+/* Returns the kind of problem for an error code of the library. */
 enum zn_problem_kind zn_problem_kind_of(int zmqnet_code);
-/* The same for an unreachable replica: security if the cause is about keys. */
+/* Like zn_problem_kind_of(), for an unreachable replica. Returns ZN_PROBLEM_SECURITY if the cause
+ * concerns keys. */
 enum zn_problem_kind zn_problem_kind_for(int zmqnet_code, enum zmqnet_cause cause);
-/* "no_quorum" */
+/* Returns the JSON code of a kind, such as "no_quorum". */
 const char *zn_problem_code(enum zn_problem_kind kind);
 unsigned zn_problem_http(enum zn_problem_kind kind);
-/* End the object and the line of a result: with the member "error", unless p is NULL. */
+/* Ends the JSON object and the line of a result. Adds the member "error" first, unless `p` is
+ * NULL. */
 void zn_problem_json_end(const struct zn_problem *p, struct zn_text *out);
-/* A line with an object for the problem alone. */
+/* Appends a line with a JSON object that contains only the problem. */
 void zn_problem_object(const struct zn_problem *p, struct zn_text *out);
 
 #endif

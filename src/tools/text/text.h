@@ -22,13 +22,13 @@ struct zn_text {
 #define ZN_DURATION_MAX 32
 
 void zn_text_free(struct zn_text *t);
-/* The text as a string, "" if the text failed. */
+/* Returns the text as a string, or "" if `failed` is set. */
 static inline const char *zn_text_string(const struct zn_text *t)
 {
     return t->failed || t->n == 0 ? "" : t->bytes;
 }
-/* Append raw bytes. Except for zn_text_control(), all functions below escape, to prevent terminal
- * escape injection. */
+/* Append raw bytes. Except for zn_text_control(), all functions below escape their input, to
+ * prevent terminal escape injection. */
 void zn_text_bytes(struct zn_text *t, const void *bytes, size_t n);
 /* Append a terminal escape sequence. */
 static inline void zn_text_control(struct zn_text *t, const char *sequence)
@@ -41,10 +41,11 @@ void zn_text_escaped(struct zn_text *t, const void *bytes, size_t n);
 /* Append the bytes as a string of JSON. If they are not UTF-8, U+FFFD replaces each byte above
  * 0x7f. */
 void zn_text_quoted(struct zn_text *t, const void *bytes, size_t n);
-/* Append our own lines. All characters but line breaks and tabs are escaped. */
+/* Appends trusted text, which may have several lines. Control characters other than line breaks and
+ * tabs are escaped. */
 void zn_text_add(struct zn_text *t, const char *s);
-/* The same. Line breaks and tabs of the arguments are escaped too, so that no argument adds a line
- * or a column. */
+/* Like zn_text_add(), with a printf format. Line breaks and tabs in the arguments are escaped too,
+ * so that an argument cannot add a line or a column. */
 void zn_text_printf(struct zn_text *t, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
 void zn_text_vprintf(struct zn_text *t, const char *format, va_list args);
@@ -53,15 +54,16 @@ void zn_text_vprintf(struct zn_text *t, const char *format, va_list args);
 #define ZN_COLUMNS_MAX 16
 void zn_text_columns(struct zn_text *t, size_t from);
 
-/* Temporary strings, for use as arguments. Their buffer is a compound literal, which lives until
- * the end of the enclosing block. The body of an `if` is a block even without braces. */
+/* The following macros return temporary strings, for use as arguments. Their buffer is a compound
+ * literal, which lives until the end of the enclosing block. The body of an `if` is a block even
+ * without braces. */
 
-/* "1.9 ms", "12.3 s", "4 m 10 s", "3 h 20 m" */
+/* Formats a duration, such as "1.9 ms", "12.3 s", "4 m 10 s" or "3 h 20 m". */
 #define ZN_DURATION(us) zn_duration(us, (char[ZN_DURATION_MAX]){0})
 const char *zn_duration(uint64_t us, char out[ZN_DURATION_MAX]);
-/* "8f3c21d09ab4e671-1" */
+/* Formats a message id, such as "8f3c21d09ab4e671-1". */
 #define ZN_ID(id) zn_id_format(id, (char[ZN_ID_TEXT_MAX]){0})
-/* The first digits of the hash of a peers file: "609d819a" */
+/* Formats the first digits of the hash of a peers file, such as "609d819a". */
 #define ZN_HASH(peers_hash) zn_hash_format(peers_hash, (char[ZN_HASH_TEXT_MAX]){0})
 const char *zn_hash_format(uint64_t peers_hash, char out[ZN_HASH_TEXT_MAX]);
 /* The plural suffix: "1 peer", "2 peers". */

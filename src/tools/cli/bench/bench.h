@@ -7,7 +7,7 @@
 #include "tools/cli/options.h"
 #include "zmqnet.h"
 
-/* A run: its parameters and its results. */
+/* The parameters and the results of one benchmark run. */
 struct zn_bench {
     const struct zn_options *o;
     zmqnet_peers *peers;
@@ -17,26 +17,28 @@ struct zn_bench {
     struct zmqnet_call call;
 
     /* Every message due while measuring counts in `sent`, and after the run in `ok` or `failed`.
-     * Only those with their quorum are ok, and have a latency. */
+     * Only messages that reach their quorum are ok and have a latency. */
     uint64_t sent, ok, failed;
     uint64_t failed_as[ZN_PROBLEMS_N];
-    struct zn_problem worst; /* of the failures; exit 0: there is none */
+    struct zn_problem worst; /* the worst failure; its `exit` is 0 if nothing failed */
     struct zn_histogram latency_us;
-    /* Times of the acks as the coordinator saw them (rtt_us): the first ack of another replica; the
-     * ack that completed a majority, where the coordinator itself counts as 0; the last ack, if all
-     * replicas have acked. The receipt of a smaller quorum does not wait for all. */
+    /* The round-trip times of acks, as the coordinator measured them. The histograms are for the
+     * first ack of another replica, the ack that completed a majority (the coordinator's own ack
+     * counts as 0), and the last ack. The last ack is recorded only if all replicas have acked, and
+     * the receipt for a smaller quorum does not wait for all. */
     struct zn_histogram first_ack_us, majority_us, all_us;
-    uint64_t duration_us; /* of measuring, to the last answer */
-    uint64_t cpu_us;      /* of this process while measuring, user and system */
-    int signal;           /* ended the load; 0: none */
+    uint64_t duration_us; /* from the start of measuring to the last answer */
+    uint64_t cpu_us;      /* this process's user and system time while measuring */
+    int signal;           /* the signal that ended the run; 0: none */
 };
 
-/* The system under test: a zmqnet mesh, or a baseline of `make bench`. A client of the load is a
- * node with one connection. The last four functions are those of zmqnet.h; a baseline has its own,
- * which do the same for nodes of its own. But its messages may wait for the next process() to be
- * sent, and close() leaves them open: they have failed. */
+/* The system under test: a zmqnet mesh, or a baseline of `make bench`. Each load client is a node
+ * with one connection. For a mesh, the last four functions are the ones in zmqnet.h. A baseline
+ * provides equivalents for its own kind of node, with two differences. Its messages may not be sent
+ * until the next process(). Its close() does not complete open messages, so they count as
+ * failed. */
 struct zn_bench_system {
-    /* At least one target has to answer. NULL: no check. */
+    /* Checks that at least one target answers. NULL skips the check. */
     void (*check_targets)(const struct zn_bench *b);
     /* Open a client of the replica with this index. */
     zmqnet_node *(*open)(const struct zn_options *o, const zmqnet_peers *peers, size_t target);
@@ -50,10 +52,10 @@ struct zn_bench_system {
 /* Put the load of the options on the system, and report the measurements. Returns the exit code. */
 int zn_bench(const struct zn_options *o, const struct zn_bench_system *system);
 
-/* Count a message from a client of `via`. */
+/* Records the result of a message that a client sent through the replica `via`. */
 void zn_bench_record(struct zn_bench *b, const char *via, const zmqnet_receipt *receipt,
                      uint64_t latency_us);
-/* The table at the end, and the line of the results file. */
+/* These functions format the results as the final table, and as a line for the results file. */
 void zn_bench_text(const struct zn_bench *b, struct zn_text *out);
 void zn_bench_json(const struct zn_bench *b, struct zn_text *out);
 

@@ -10,7 +10,7 @@
 ZN_VERBS(ZN_COMMAND)
 #undef ZN_COMMAND
 
-/* The page of `zmqnet help`. */
+/* Appends the summary that `zmqnet help` prints. */
 void zn_help_summary(struct zn_text *out);
 
 #endif

@@ -328,8 +328,8 @@ static unsigned long shard_number(const char *name)
 }
 
 /* The advice is about one shard at a time, because an index means nothing in another shard. Each
- * replica names its worst shard, and this chooses among them by the same rule (log/host/shards/summary.c).
- * Returns "" for a plain log. */
+ * replica names its worst shard, and this chooses among them by the same rule
+ * (log/host/shards/summary.c). Returns "" for a plain log. */
 static const char *choose_diverged_shard(const struct zn_survey_log *r)
 {
     const char *worst = "";

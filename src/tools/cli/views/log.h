@@ -5,7 +5,8 @@
 #include "log/admin/survey.h"
 #include "tools/text/text.h"
 
-/* Each replicated log, with a row for each member; nothing if no answering replica keeps a log. */
+/* Appends a table for each replicated log, with a row for each member. Appends nothing if none of
+ * the replicas that answered keeps a log. */
 void zn_log_text(const struct zn_survey *survey, struct zn_text *out);
 
 #endif

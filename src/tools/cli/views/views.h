@@ -7,23 +7,26 @@
 #include "os/latch.h"
 #include "tools/cli/command.h"
 
-/* The view of one replica. */
+/* What one replica has reported about itself and the mesh. */
 struct zn_view {
     const struct zmqnet_replica *replica;
     zmqnet_status *status; /* the last answer; NULL: none */
-    /* "up": it answered; "down"; "unknown": it has neither answered nor failed. */
+    /* "up" if the replica answered, "down" if it failed, and "unknown" if it has done neither. */
     const char *state;
-    /* Replicas that it sees up, including itself; 0 without an answer. Suspect replicas do not
-     * count. */
+    /* The number of replicas that this replica sees as up, including itself, or 0 without an
+     * answer. Suspect replicas do not count. */
     size_t up;
-    bool sees_all; /* it sees every replica of its peers file up, and the file has all of ours */
-    bool differs;  /* the peers file of the replica is not ours */
-    int code;      /* the error of the last query; 0: none */
-    enum zmqnet_cause cause; /* of the error, if there is more to say than the code does */
+    /* The replica sees every replica in its peers file as up, and that file lists every replica in
+     * ours. */
+    bool sees_all;
+    bool differs;            /* the peers file of the replica is not ours */
+    int code;                /* the error of the last query; 0: none */
+    enum zmqnet_cause cause; /* the cause of the error, if it adds anything to `code` */
     const char *why;         /* the text of the cause, or of the error */
     struct zmqnet_id trace;  /* the message to ask about; {0}: none */
     uint64_t answered_us;    /* when the answer came */
-    bool asked;              /* in this round: answered, being asked, or known to be down */
+    /* In this round, the replica has answered, is being asked, or is known to be down. */
+    bool asked;
     struct zn_latch settled; /* opened when the answer came, or cannot come */
 };
 
@@ -37,15 +40,16 @@ struct zn_views {
     zmqnet_peers *peers;
     zmqnet_node *node;   /* the client of the command, connected to every replica */
     uint64_t network_us; /* the network delay of connecting to and querying the farthest replica */
-    struct zn_view views[ZN_REPLICAS_MAX]; /* of the replicas that are asked, first options->name */
-    size_t n, all;                         /* asked; all of the peers file */
-    size_t answered;                       /* of those that were asked last */
-    struct zn_survey survey;               /* their answers */
+    /* The views of the replicas that are asked. The view of options->name comes first. */
+    struct zn_view views[ZN_REPLICAS_MAX];
+    size_t n, all;   /* the number of replicas that are asked, and the number in the peers file */
+    size_t answered; /* how many replicas answered the last query */
+    struct zn_survey survey; /* the collected answers */
 };
 
-/* Load the peers file and open the client. Each replica is asked, or options->name only, until the
- * caller sets n to all. Blocks SIGINT and SIGTERM. The views belong to the process, like the
- * client. */
+/* Loads the peers file, opens the client, and blocks SIGINT and SIGTERM. Queries go to all
+ * replicas. If options->name is set, they go only to that replica, until the caller sets `n` to
+ * `all`. Like the client, the views live until the process exits. */
 struct zn_views *zn_views_open(const struct zn_options *o);
 /* Ask all replicas. Returns when each replica has answered or is known to be down, after a signal,
  * or at end_us. A replica has timeout_ms to answer, plus its network delay. Exits if nobody answers
