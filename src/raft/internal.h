@@ -255,7 +255,7 @@ struct zn_raft {
     /* Persistent state (figure 3.1). */
     struct zn_raft_hard_state state;
     struct zn_raft_log log;
-    struct zn_raft_snapshot snapshot; /* the latest on disk */
+    struct zn_raft_snapshot snapshot; /* the latest snapshot on disk */
     struct zn_raft_wal wal;
     /* The configuration of the snapshot from which replay started. */
     struct zn_raft_command *start_configuration;

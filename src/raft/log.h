@@ -35,7 +35,7 @@ struct zn_raft_log {
      * sent. That happens if a leader's snapshot replaced them, if a local snapshot overtook the
      * WAL, or if a witness wrote there. */
     uint64_t wal_base;
-    struct zn_raft_command *configuration; /* the latest; NULL: none */
+    struct zn_raft_command *configuration; /* the latest configuration; NULL: none */
     /* The index of the configuration's entry, or of a snapshot that contains it. */
     uint64_t configuration_index;
 };

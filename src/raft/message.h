@@ -68,10 +68,10 @@ struct zn_raft_append_entries {
 
 /* Why AppendEntries failed the consistency check, and where the leader should probe next. */
 struct zn_raft_rejection {
-    uint64_t prev_log_index; /* of the rejected request */
+    uint64_t prev_log_index; /* copied from the rejected request */
     uint64_t hint_index;     /* the follower's last entry that may still match */
     uint64_t hint_term;
-    uint64_t commit_index; /* of the follower */
+    uint64_t commit_index; /* the follower's commit index */
 };
 
 struct zn_raft_append_entries_response {

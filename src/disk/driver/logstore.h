@@ -269,8 +269,8 @@ struct zn_recovery_reader {
  *
  *   - A corrupt file is quarantined at once.
  *   - An unreadable file is kept, because it may be valid. The result is 0, but
- *     zn_logstore_awaits_file() is true. The store retries with the same reader, and finally reports
- *     ZN_LOGSTORE_RECOVERED.
+ *     zn_logstore_awaits_file() is true. The store retries with the same reader, and finally
+ *     reports ZN_LOGSTORE_RECOVERED.
  *
  * Without other members, both cases are errors and change nothing. A subdirectory that belongs to
  * no log accepts no records until zn_logstore_begin_log(). Its store never waits for the WAL. It

@@ -74,7 +74,7 @@ struct zn_prepare_vote {
 
 struct zn_bootstrap_record {
     struct zn_identity identity;
-    uint64_t backup_id;          /* of the backup from which the log started; 0: none */
+    uint64_t backup_id;          /* the id of the backup from which the log started; 0: none */
     struct zn_prepare_vote vote; /* all zero once the log id is known */
     bool log_exists;             /* there is evidence of a log, even if its id is unknown */
     bool has_run;                /* sharded logs only: every shard has had a leader */

@@ -70,7 +70,7 @@ struct zn_datadir {
     int lock_fd;
     /* While mirror.is_unsure is set, even an unchanged checkpoint is written. */
     struct zn_mirror mirror;
-    struct zn_manifest manifest; /* as of the last update that succeeded */
+    struct zn_manifest manifest; /* as of the last successful update */
     /* The entries may be newer than the last successful update. In that case mirror.is_unsure is
      * set. */
     struct zn_manifest_entries entries;

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * What all formats share (docs/internals/storage.md). Every file begins with a header:
+ * The parts that all file formats share (docs/internals/storage.md). Every file begins with a
+ * header:
  *
  *     | magic | version | checksum of both | fields ... | checksum of all before |
  *

@@ -22,7 +22,7 @@
 /* The records of one log in one file. */
 struct zn_run {
     enum zn_datafile_kind kind; /* MOVED or SEGMENT */
-    uint64_t number;            /* of the file */
+    uint64_t number;            /* the number in the file's name */
     uint64_t first, end;        /* the lowest `first` and the highest `end` of the run's records */
     uint64_t bytes;             /* the sum of the records' charged_bytes */
     struct zn_extent *records;

@@ -21,7 +21,7 @@ struct zn_log_origin {
      * plain log it equals the log id. Each shard has its own, and gets a new one with each restore.
      * 0: the subdirectory belongs to no group yet. */
     uint64_t group_id;
-    uint64_t backup_id;              /* of the backup from which the group starts; 0: none */
+    uint64_t backup_id;              /* the id of the backup from which the group starts; 0: none */
     uint64_t backup_index;           /* the last entry of that backup */
     struct zn_raft_command *members; /* the initial configuration, if this replica made it */
 };

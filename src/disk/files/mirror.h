@@ -30,12 +30,12 @@ struct zn_mirror_format {
     bool has_mark;
 };
 
-/* What a process knows of the file. */
+/* What this process knows about the state of a mirror file. */
 struct zn_mirror {
     uint64_t sequence; /* counts the updates, including failed updates */
     int other_copy;    /* the copy that may be torn or old, and is therefore written first */
-    /* The disk may differ from memory: an update has failed, or it was made by an earlier process
-     * and has no completion mark. */
+    /* The disk may differ from memory: an update has failed, or the last update was made by an
+     * earlier process and has no completion mark. */
     bool is_unsure;
     bool has_durable_name; /* the file's directory entry is known to be durable */
 };

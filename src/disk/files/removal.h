@@ -25,7 +25,7 @@ struct zn_log_removal {
 
     bool was_found;    /* the directory had the log, or some of its shards */
     uint32_t shards_n; /* how many shards have been removed */
-    uint64_t aside_id; /* in the new names of the subdirectories; 0: none was renamed */
+    uint64_t aside_id; /* the ID in the subdirectories' new names; 0: none was renamed */
     char others[ZN_NAME_LIST_MAX + 1]; /* the named logs that remain, without their shards */
 };
 

@@ -24,7 +24,7 @@ struct zn_scrub {
     /* The kind of file being verified. The order is MANIFEST and SEGMENT, and then METADATA,
      * SNAPSHOT and MOVED for each log. SUBDIRECTORY means that the log is done. */
     enum zn_datafile_kind kind;
-    uint64_t number;           /* of the file */
+    uint64_t number;           /* the number in the name of the file being verified */
     uint64_t offset;           /* the position in the file */
     struct zn_segment segment; /* the durable part of the segment being verified */
     /* The pass stops at this segment, so that it ends however fast the WAL grows. */

@@ -48,7 +48,7 @@ struct zn_extent {
 
 /* A struct zn_raft_record, still encoded. */
 struct zn_record {
-    uint64_t storage_id; /* of its log */
+    uint64_t storage_id; /* identifies the record's log */
     /* The lowest index that the record replaces, and the index after its last entry. */
     uint64_t first, end;
     struct zn_reader body;

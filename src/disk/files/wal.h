@@ -27,7 +27,7 @@ struct zn_open_segment {
     struct zn_segment segment;
     int fd;         /* opened with O_DSYNC; -1: the segment accepts no records */
     bool is_direct; /* `fd` was opened with O_DIRECT */
-    ino_t inode;    /* of `fd` */
+    ino_t inode;    /* the inode that `fd` refers to */
 };
 
 struct zn_closed_segment {

@@ -13,8 +13,9 @@ enum zn_moment_kind {
     ZN_MOMENT_HANDLED, /* the handler of another replica has answered */
     ZN_MOMENT_OUTCOME, /* the outcome at another replica */
     ZN_MOMENT_RECEIPT,
-    ZN_MOMENT_LATE,       /* an answer arrives after the outcome was decided */
-                          /* The remaining kinds describe steps that are still in progress. */
+    ZN_MOMENT_LATE, /* an answer arrives after the outcome */
+
+    /* The remaining kinds describe steps that are still in progress. */
     ZN_MOMENT_OPEN,       /* the message has no receipt yet */
     ZN_MOMENT_WAITING,    /* a request has not been sent yet */
     ZN_MOMENT_UNANSWERED, /* a request was sent, and has no answer yet */

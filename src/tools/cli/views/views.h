@@ -52,8 +52,8 @@ struct zn_views {
  * `all`. Like the client, the views live until the process exits. */
 struct zn_views *zn_views_open(const struct zn_options *o);
 /* Ask all replicas. Returns when each replica has answered or is known to be down, after a signal,
- * or at end_us. A replica has timeout_ms to answer, plus its network delay. Exits if nobody answers
- * and one refuses our key. */
+ * or at end_us. A replica has timeout_ms to answer, plus its network delay. Exits if no replica
+ * answers and at least one refuses our key. */
 void zn_views_query(struct zn_views *v, uint32_t timeout_ms, uint64_t end_us);
 
 /* Report why a replica has not answered, and the remedy. Returns the exit code. */
