@@ -19,19 +19,22 @@ void zn_admission_driver_receive(struct zn_group *group, int from,
 /* Appends as many queued commands as the log has room for, unless the log is transactional. Refuses
  * the overdue ones. */
 void zn_admission_driver_run(struct zn_group *group);
-/* Whether that would do nothing: the replica does not lead, and has no command left to refuse. */
+/* Returns true if zn_admission_driver_run() would do nothing, because this replica does not lead
+ * and no command is left to refuse. */
 bool zn_admission_driver_is_idle(const struct zn_group *group, const struct zn_raft_status *raft);
-/* For round_driver.h. The first function offers the first commands of the queue to the idle round,
- * and refuses those that are too late. The commands stay in the queue until the second function
- * ends the offer: then those that have begun count as being in the log. It does nothing unless a
- * round is executing and has not been cut. */
+/* These two functions are for round_driver.h. zn_admission_driver_fill_round() offers the first
+ * commands of the queue to the idle round, and refuses the commands that are too late. The offered
+ * commands stay in the queue until zn_admission_driver_cut_round() ends the offer. From then on,
+ * the commands whose execution has begun count as being in the log. zn_admission_driver_cut_round()
+ * does nothing unless a round is executing and has not been cut. */
 void zn_admission_driver_fill_round(struct zn_group *group);
 void zn_admission_driver_cut_round(struct zn_group *group);
 /* After a reload of the peers file: refuses the queued commands whose caller's key is revoked. */
 void zn_admission_driver_drop_revoked(struct zn_group *group);
 /* Housekeeping: samples the followers' progress for the throttle, if a sample is due. */
 void zn_admission_driver_tick(struct zn_group *group);
-/* When the throttle lets the next command in, or one is overdue; UINT64_MAX: nothing waits. */
+/* Returns the time at which the throttle admits the next command, or at which a command becomes
+ * overdue. Returns UINT64_MAX if no command is waiting. */
 uint64_t zn_admission_driver_next_us(const struct zn_group *group);
 
 #endif

@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: MIT */
-/*
- * Runs the applier of a group (log/apply/applier.h): says what its next run may do, and passes what a
- * run has done to Raft and to the divergence check.
+/* Runs the applier of a group (log/apply/applier.h). This module decides what the applier's next
+ * run may do, and passes the outcome of each run to Raft and to the divergence check.
  *
- * Storing never waits for the applier. A leader's snapshot counts once it is durable, and is loaded
- * before the next entry. A later snapshot takes its place if it comes first.
+ * Writing to the disk never waits for the applier. A snapshot from the leader counts as installed
+ * once it is durable, and is loaded before the next entry is applied. If a later snapshot arrives
+ * before the load, the later snapshot is loaded instead.
  *
- * The store opens a snapshot before it is loaded, so that only `load` itself can hold the applier's
- * thread at a slow disk. Meanwhile runs complete the calls that fail, and leave the state alone.
- */
+ * The log store opens a snapshot before the applier loads it, so that a slow disk can block the
+ * applier's thread only in the `load` callback itself. While the snapshot is being opened, runs
+ * complete the calls that fail, and do not touch the state. */
 #ifndef ZN_LOG_GROUP_APPLY_DRIVER_H
 #define ZN_LOG_GROUP_APPLY_DRIVER_H
 
@@ -19,9 +19,9 @@
 struct zn_group;
 struct zn_group_options;
 
-/* Cannot fail. */
+/* Sets up the group's applier. Cannot fail. */
 void zn_apply_driver_open(struct zn_group *group, const struct zn_group_options *given);
-/* For ZN_LOGSTORE_SNAPSHOT_OPENED. */
+/* Handles the log store's completion ZN_LOGSTORE_SNAPSHOT_OPENED. */
 void zn_apply_driver_snapshot_opened(struct zn_group *group,
                                      const struct zn_logstore_completion *opened);
 /* In a full turn, before zn_applier_turn(): tells the applier the term in which this replica

@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: MIT */
-/*
- * Runs log/protocols/bootstrap.h, log/protocols/join.h and log/protocols/identity.h for one group. It exchanges their
- * reports in Discover messages, and writes their record.
- */
+/* Runs bootstrap.h, join.h and identity.h of src/log/protocols for one group. This module exchanges
+ * the reports of those protocols in Discover messages, and writes the bootstrap record to the
+ * disk. */
 #ifndef ZN_LOG_GROUP_BOOTSTRAP_DRIVER_H
 #define ZN_LOG_GROUP_BOOTSTRAP_DRIVER_H
 
@@ -10,17 +9,17 @@
 #include "log/group/group.h"
 #include "log/protocols/message.h"
 
-/* After zn_startup_open(). */
+/* Initializes the driver. Call it after zn_startup_open(). */
 void zn_bootstrap_driver_init(struct zn_group *group);
 
-/* Stores an origin on which the owner has agreed with the other replicas. Ends in
- * ZN_LOGSTORE_LOG_BEGUN, and can be repeated after a failure. */
+/* Stores an origin on which the group's owner has agreed with the other replicas. The write ends
+ * with the completion ZN_LOGSTORE_LOG_BEGUN. The call can be repeated after a failure. */
 void zn_bootstrap_driver_begin_with(struct zn_group *group, const struct zn_group_origin *agreed);
 
 /* Sends Discover to one replica. */
 void zn_bootstrap_driver_send(struct zn_group *group, int to);
 void zn_bootstrap_driver_tick(struct zn_group *group);
-/* For ZN_LOGSTORE_BOOTSTRAP_SAVED and ZN_LOGSTORE_LOG_BEGUN. */
+/* These handle the completions ZN_LOGSTORE_BOOTSTRAP_SAVED and ZN_LOGSTORE_LOG_BEGUN. */
 void zn_bootstrap_driver_recorded(struct zn_group *group,
                                   const struct zn_logstore_completion *saved);
 void zn_bootstrap_driver_persisted(struct zn_group *group,
@@ -29,11 +28,12 @@ void zn_bootstrap_driver_persisted(struct zn_group *group,
  * its data directory stale, and the leader must learn of it. */
 void zn_bootstrap_driver_check_member_id(struct zn_group *group);
 
-/* Whether the group may handle a message with this header. It handles only Discover and its
- * response if the sender belongs to another group, or if this copy has yielded. */
+/* Returns whether the group may handle a message with this header. If the sender belongs to another
+ * group, or if this copy of the log has yielded, the group handles only Discover and
+ * DiscoverResponse. */
 bool zn_bootstrap_driver_admits(struct zn_group *group, int from,
                                 const struct zn_protocol_header *header);
-/* `group_id` is from the header. */
+/* These handle Discover and its response. `group_id` comes from the message header. */
 void zn_bootstrap_driver_receive(struct zn_group *group, int from, uint64_t group_id,
                                  const struct zn_discover *request);
 void zn_bootstrap_driver_receive_response(struct zn_group *group, int from, uint64_t group_id,

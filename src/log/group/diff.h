@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-/* Entries with this replica's replies, for `zmqnet diff`. */
+/* Provides log entries, together with this replica's replies to them, for `zmqnet diff`. */
 #ifndef ZN_LOG_GROUP_DIFF_H
 #define ZN_LOG_GROUP_DIFF_H
 
@@ -7,7 +7,7 @@
 
 struct zn_group;
 
-/* Keeps this entry, if memory allows. */
+/* Keeps a copy of the entry at `index`, if memory allows. */
 void zn_diff_keep(struct zn_group *group, uint64_t index);
 
 /* Answers the client's message, later, with the first applied entry from `index` on. Returns false

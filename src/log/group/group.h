@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * One replica of one Raft group, run in the node's loop: a Raft instance, its store, its applier
- * and its calls. src/raft and src/log/protocols decide, and src/disk/driver has the disk. A group connects them
- * with each other and with the network.
+ * One replica of one Raft group, run in the node's loop. It consists of a Raft instance, a log
+ * store, an applier and the calls in flight. src/raft and src/log/protocols make the decisions, and
+ * src/disk/driver does the disk I/O. A group connects them with each other and with the network.
  *
  * A group does not know the log that owns it, or how many other groups that log has. Whatever it
  * must do differently for some logs arrives in its options.
  *
- * This header is all that the layers above may see. log/group/internal.h lists the files of this layer.
- * Unless their comment says otherwise, functions belong to the loop and never block.
+ * The layers above may include only this header. log/group/internal.h lists the files of this
+ * layer. Unless a function's comment says otherwise, it runs in the loop and never blocks.
  */
 #ifndef ZN_LOG_GROUP_GROUP_H
 #define ZN_LOG_GROUP_GROUP_H
@@ -36,37 +36,41 @@ struct zn_group;
  * After a crash in between, the files' tombstone makes the next startup drop the state.
  */
 enum zn_group_phase {
-    ZN_GROUP_CREATING,  /* its subdirectory */
-    ZN_GROUP_BEGINNING, /* its log, with a first configuration that the owner has provided */
-    ZN_GROUP_HELD,      /* until zn_group_let_run() */
-    ZN_GROUP_MAKING,    /* the program's state */
-    ZN_GROUP_OPEN,      /* also while it has no Raft instance yet, and after it has failed */
-    ZN_GROUP_STOPPING,  /* until the clean stop, all calls and all jobs have ended */
-    ZN_GROUP_DELETING,  /* its files, after zn_group_delete() */
-    ZN_GROUP_DROPPING,  /* the program's state */
-    ZN_GROUP_CLEARING,  /* the tombstone of its files */
+    ZN_GROUP_CREATING,  /* creating the group's subdirectory */
+    /* starting the log with a first configuration that the owner has provided */
+    ZN_GROUP_BEGINNING,
+    ZN_GROUP_HELD,      /* waiting for zn_group_let_run() */
+    ZN_GROUP_MAKING,    /* making the program's state */
+    /* running; this includes a group that has no Raft instance yet, or has failed */
+    ZN_GROUP_OPEN,
+    ZN_GROUP_STOPPING,  /* waiting until the clean stop, all calls and all jobs have ended */
+    ZN_GROUP_DELETING,  /* deleting the group's files, after zn_group_delete() */
+    ZN_GROUP_DROPPING,  /* dropping the program's state */
+    ZN_GROUP_CLEARING,  /* removing the tombstone of the group's files */
     ZN_GROUP_ENDED,
 };
 
 /* ---- options ---- */
 
-/* What a group asks of its owner. Each function gets options.handle. Only `report` is required. */
+/* The callbacks that a group's owner provides. Each receives options.handle. Only `report` is
+ * required. */
 struct zn_group_owner {
     /* Receives the group's events. A fatal one stops the group afterwards. */
     void (*report)(zmqnet_raft *handle, const struct zn_raft_event *event);
-    /* Whether the group may bootstrap now. Without this function, it always may. */
+    /* Returns whether the group may bootstrap now. If this is NULL, the group always may. */
     bool (*may_bootstrap)(zmqnet_raft *handle);
-    /* The identity that the group must carry, with the highest generation that is known. Without
-     * this function, the group is the whole log, and applies log/protocols/identity.h by itself. */
+    /* Returns the identity that the group must carry, with the highest known generation. If this is
+     * NULL, the group is the whole log, and applies log/protocols/identity.h by itself. */
     struct zn_identity (*identity)(zmqnet_raft *handle);
-    /* Whether the whole log is in conflict with an unrelated log. It is set if `identity` is. */
+    /* Returns whether the whole log is in conflict with an unrelated log. This callback is set
+     * whenever `identity` is set. */
     bool (*is_in_conflict)(zmqnet_raft *handle);
     /* Whether the named replica is known to hold the group. If the function is set, Discover goes
      * only to such replicas and to those that the group's roster gives a role. */
     bool (*is_holder)(zmqnet_raft *handle, const char *replica);
-    /* Make and free the `arg` of the program's callbacks. They run like those callbacks, or where
-     * the group is opened or released. `make_state` returns whether it has succeeded. Without these
-     * functions, the program's options already have the `arg`. */
+    /* These make and free the `arg` of the program's callbacks. They run in the same way as the
+     * program's callbacks, or in the thread that opens or releases the group. `make_state` returns
+     * true on success. If they are NULL, the program's options already contain the `arg`. */
     bool (*make_state)(zmqnet_raft *handle, void **state);
     void (*drop_state)(zmqnet_raft *handle, void *state);
 };
@@ -75,48 +79,48 @@ struct zn_forker;
 struct zn_records_quota;
 
 struct zn_group_limits {
-    uint32_t answers_max; /* results in the client sessions */
+    uint32_t answers_max; /* the maximum number of results that the client sessions keep */
     uint64_t answer_bytes_max;
     uint32_t held_queries_max;
-    struct zn_records_quota *records_quota; /* which other groups may share */
-    /* For these, 0 selects the default of the module. */
+    struct zn_records_quota *records_quota; /* the record store's quota; groups may share it */
+    /* For the next three fields, 0 selects the default of the module that uses the field. */
     uint32_t checksums_kept;               /* log/protocols/chain.h */
     uint32_t replay_entries, replay_bytes; /* as in struct zn_raft_limits */
-    /* The WAL that all groups of the node may fill together before its size calls for snapshots,
-     * and the least that this group gets of it. */
+    /* `shared_wal_bytes` is the WAL size that all groups of the node may reach together before
+     * snapshots become due. `wal_share_bytes_min` is this group's minimum share of that size. */
     uint64_t shared_wal_bytes, wal_share_bytes_min;
 };
 
-/* Where no single behaviour serves all logs. Each of these is false by default. */
+/* Behaviour that differs between kinds of logs. Each flag is false by default. */
 struct zn_group_policy {
     /* The owner creates and deletes the group as its placement changes. So the state stays in use
      * until the group is deleted, whatever the peers file says. All members may be replaced at
      * once, because the new members never bootstrap a log of their own. */
     bool is_placed;
-    /* The owner says once what a thousand groups would repeat: notices of the data directory,
-     * reminders to removed replicas, the progress of a bootstrap, and routine log lines. */
+    /* The owner reports once what a thousand groups would otherwise each report: notices about the
+     * data directory, reminders to removed replicas, bootstrap progress, and routine log lines. */
     bool is_quiet;
     /* A restore replaces only this group, while the owner's other groups serve. So the restore
      * waits while a peer still has the old group, and the group reports the outcome itself. */
     bool restores_alone;
 };
 
-/*
- * The groups that are quiesced (quiescence.h), and share one Heartbeat message for each peer. The
- * groups enter and remove themselves. Their owner exchanges the messages, notes when it has heard
- * a peer, and resumes the groups that are no longer covered.
- */
+/* Tracks the quiesced groups (quiescence.h), which share one Heartbeat message for each peer. The
+ * groups add and remove themselves. Their owner exchanges the messages, records when it last heard
+ * from each peer, and resumes the groups that Heartbeats no longer cover. */
 struct zn_heartbeats {
-    const struct zn_roster *roster; /* the owner's, which gives `peers` its slots */
+    const struct zn_roster *roster; /* the owner's roster, whose slots index `peers` */
     struct zn_peer_heartbeats {
-        /* The groups that this replica leads, and those in which it follows the peer. */
+        /* `leading` covers the groups that this replica leads. `following` covers the groups in
+         * which this replica follows the peer. */
         struct zn_cover {
             struct zn_bitmap groups; /* by options.number */
             uint64_t since_us;       /* when `groups` last became non-empty */
             uint64_t heard_us;
             uint64_t unix_us; /* the peer's wall clock at `heard_us`; 0: unknown */
         } leading, following;
-        /* How far the peer's wall clock was ahead of ours when that last resumed the groups. */
+        /* How far the peer's wall clock was ahead of ours when a change of that clock last resumed
+         * the groups. */
         int64_t clock_offset_us;
     } peers[ZN_REPLICAS_MAX];
 };
@@ -129,37 +133,39 @@ struct zn_group_options {
     struct zn_group_policy policy;
 
     /* Any of these may be NULL. */
-    struct zn_pool *callback_pool, *file_pool; /* otherwise the group has threads of its own */
+    struct zn_pool *callback_pool, *file_pool; /* if NULL, the group has its own threads */
     struct zn_events *events;                  /* a queue that the group passes on to the program */
     struct zn_board *timings;         /* gets the group's timings, instead of its own board */
-    struct zn_heartbeats *heartbeats; /* otherwise the group never quiesces */
-    uint32_t number;                  /* of the group in `heartbeats` */
+    struct zn_heartbeats *heartbeats; /* if NULL, the group never quiesces */
+    uint32_t number;                  /* the group's number in `heartbeats` */
 };
 
 /* ---- the beginning ---- */
 
-/* Allocates a group, without touching the disk. Both kinds of options are copied, but not their
- * strings. Those of the program are valid, and have no defaults left to fill in. Returns NULL if
- * memory is short. */
+/* Allocates a group, without touching the disk. `program` and `options` are copied, but their
+ * strings are not. `program` must be valid, with all defaults filled in. Returns NULL if memory is
+ * short. */
 struct zn_group *zn_group_new(zmqnet_node *node, const struct zmqnet_raft_options *program,
                               const struct zn_group_options *options);
 
-/* These open a group from the disk, in this order, before the loop runs. They block. After a
- * failure, release the group and free it. */
+/* The next five functions open a group from the disk. Call them in this order, before the loop
+ * runs. They block. After a failure, release the group and free it. */
 
-/* `others` are the stores of the node, or NULL. Returns 0, or the code of `diag`. */
+/* Opens the group's files. `others` are the node's log stores, or NULL. Returns 0, or the code of
+ * `diag`. */
 int zn_group_open_files(struct zn_group *group, const struct zn_logstores *others,
                         struct zmqnet_diag *diag);
 /* Calls owner.make_state, and returns whether that has succeeded. A group that has no data can
  * leave out this step and the next one, and makes its state in the phase MAKING. */
 bool zn_group_make_state(struct zn_group *group);
-/* Returns why the program's state on disk does not belong to these files; or NULL. */
+/* Checks that the program's state on disk belongs to the group's files. Returns NULL if it does,
+ * and otherwise the reason why not. */
 const char *zn_group_check_state(struct zn_group *group);
-/* Optional: gives the directory of a sole member this replica's name, if it has another. The leader
- * then changes the configuration. This step must come after all that may refuse the startup.
- * Returns 0, or the code of `diag`. */
+/* This step is optional. If the directory belongs to a sole member with another name, it gives the
+ * directory this replica's name. The leader then changes the configuration. This step must come
+ * after every step that may refuse the startup. Returns 0, or the code of `diag`. */
 int zn_group_rename(struct zn_group *group, struct zmqnet_diag *diag);
-/* Enters HELD. */
+/* Moves the group to the phase ZN_GROUP_HELD. */
 void zn_group_finish_opening(struct zn_group *group);
 
 /* What the replicas have agreed on for a new group. */
@@ -169,8 +175,8 @@ struct zn_group_origin {
     struct zn_raft_command *first_configuration; /* a reference; NULL: the group joins the others */
 };
 
-/* In place of those steps: the group's first turns create its subdirectory, beside that of
- * `neighbour`. Takes over the reference in `origin`. */
+/* Creates a new group instead of opening one from the disk. The group's first turns create its
+ * subdirectory, beside the subdirectory of `neighbour`. Takes over the reference in `origin`. */
 void zn_group_create(struct zn_group *group, const struct zn_logstore *neighbour,
                      struct zn_group_origin origin);
 
@@ -186,28 +192,29 @@ struct zn_actor *zn_group_actor(struct zn_group *group);
 struct zn_calls *zn_group_calls(struct zn_group *group);
 struct zn_board *zn_group_board(struct zn_group *group);
 
-/* How far the state is, and the version of the program that is in effect in it. */
+/* The last applied index, and the version of the program that is in effect at that index. */
 struct zn_applied {
     uint64_t index;
     uint32_t version;
 };
 
 struct zn_applied zn_group_applied(const struct zn_group *group);
-/* As zmqnet_raft_txn(). */
+/* Implements zmqnet_raft_txn(). */
 zmqnet_txn *zn_group_txn(struct zn_group *group);
 
 /* ---- what happens in the node ---- */
 
-/* `peer` is the sender's index in the node. */
+/* Handles a message from another replica. `peer` is the sender's index in the node. */
 void zn_group_receive(struct zn_group *group, int peer, uint64_t incarnation,
                       const struct zn_protocol_header *header, struct zn_reader body);
 void zn_group_peer_changed(struct zn_group *group, const struct zmqnet_event *event);
 /* Returns 0, or ZMQNET_ECONFIG if the group cannot follow this peers file. */
 int zn_group_check_file(const struct zn_group *group, const zmqnet_peers *file,
                         struct zmqnet_diag *diag);
-/* The node has a new peers file; or, unless `is_new_file`, only new indexes for the replicas. */
+/* Call when the node has a new peers file. If `is_new_file` is false, only the replicas' indexes in
+ * the node have changed. */
 void zn_group_file_changed(struct zn_group *group, bool is_new_file);
-/* After that: ends all that is done for callers whose key is revoked. */
+/* Call after zn_group_file_changed(). Ends all work for callers whose key is revoked. */
 void zn_group_drop_revoked(struct zn_group *group);
 
 /* A routine turn only replicates and applies entries. It changes nothing in the status and in the
@@ -216,23 +223,24 @@ enum zn_turn_kind { ZN_TURN_ROUTINE, ZN_TURN_FULL };
 
 /* Does all that is due, and schedules the next turn unless the group has ENDED. */
 enum zn_turn_kind zn_group_turn(struct zn_group *group);
-/* For zn_logstores_write(): adds Raft's next record, if any, to the batch. */
+/* Adds Raft's next WAL record, if there is one, to the batch of zn_logstores_write(). */
 void zn_group_gather_record(struct zn_group *group);
-/* After the loop has flushed. Returns whether messages still wait for a connection. */
+/* Call after the loop has flushed its messages. Returns whether any of the group's messages are
+ * still queued on a connection. */
 bool zn_group_poll_backlogs(struct zn_group *group);
 /* Frees the memory that the group needs only while it is busy, but keeps `kept_bytes` of cached
  * entries. Returns the bytes of the entries that it has freed. */
 uint64_t zn_group_shrink(struct zn_group *group, uint64_t kept_bytes);
 
-/* ---- how it stands ---- */
+/* ---- the group's condition ---- */
 
 enum zn_group_phase zn_group_phase_of(const struct zn_group *group);
 
 struct zn_group_summary {
     struct zn_raft_status raft; /* all zero without a Raft instance */
-    int leader;                 /* its slot in the group's roster; or ZN_NO_SLOT */
+    int leader;                 /* the leader's slot in the group's roster, or ZN_NO_SLOT */
     uint64_t group_id;          /* 0: it belongs to no log yet */
-    bool is_joining_log;        /* the ids are on their way to the disk */
+    bool is_joining_log;        /* the group's ids are being written to the disk */
     bool has_yielded;           /* it neither serves nor votes (log/protocols/identity.h) */
     bool is_closing;            /* since zn_group_close() */
     bool is_ending;             /* since zn_group_close() or zn_group_delete() */
@@ -241,7 +249,7 @@ struct zn_group_summary {
 struct zn_group_summary zn_group_summarize(const struct zn_group *group);
 /* Estimates the disk space that another copy of the group would need. */
 uint64_t zn_group_copy_bytes(const struct zn_group *group);
-/* All zero until the group belongs to a log. */
+/* Returns the identity of the group's log, which is all zero until the group belongs to a log. */
 struct zn_identity zn_group_identity(const struct zn_group *group);
 /* Whether clients should use this replica. */
 bool zn_group_is_serving(const struct zn_group *group);
@@ -251,11 +259,11 @@ void zn_group_describe_members(struct zn_group *group, struct zmqnet_raft_status
 
 /* ---- requests ---- */
 
-/* Resumes the group if it is quiesced. For a call, zn_group_touch() also keeps it from quiescing
- * again for ZN_QUIESCE_US. */
+/* Both resume the group if it is quiesced. zn_group_touch() is used when a call arrives, and also
+ * keeps the group from quiescing again for ZN_QUIESCE_US. */
 void zn_group_resume(struct zn_group *group);
 void zn_group_touch(struct zn_group *group);
-/* As zmqnet_raft_snapshot(). Any thread. */
+/* Implements zmqnet_raft_snapshot(). Any thread may call it. */
 void zn_group_request_snapshot(struct zn_group *group);
 /* Leadership transfer (Raft dissertation, 3.10). Returns whether it has begun. */
 bool zn_group_transfer_leadership(struct zn_group *group);
@@ -281,9 +289,10 @@ void zn_group_close(struct zn_group *group);
 void zn_group_delete(struct zn_group *group);
 /* Whether the group's files are gone for good. The owner's `drop_state` may call this. */
 bool zn_group_has_deleted_files(const struct zn_group *group);
-/* Whether the group has ENDED with a log that it has deleted. */
+/* Returns whether the group has reached ZN_GROUP_ENDED and has deleted a log on the way. */
 bool zn_group_has_deleted_log(const struct zn_group *group);
-/* For a group that has ENDED, and is released by another thread: the loop lets go of its store. */
+/* Makes the loop stop using the group's log store. This is for a group that has reached
+ * ZN_GROUP_ENDED and that another thread will release. */
 void zn_group_detach(struct zn_group *group);
 
 /* Stops the group at once. Its calls fail with the applier's next run. */
@@ -292,14 +301,15 @@ void zn_group_stop(struct zn_group *group);
 void zn_group_close_files(struct zn_group *group);
 /* Stops the group and ends its calls, because no turn follows. */
 void zn_group_end(struct zn_group *group);
-/* The same without starting a thread, for a node that has never run, because its program may yet
- * become a daemon. Blocks. Does nothing if the calls have been ended already. */
+/* Like zn_group_end(), but starts no thread. This is for a node that has never run, because its
+ * program may still fork to become a daemon. Blocks. Does nothing if the calls have already
+ * ended. */
 void zn_group_end_in_this_thread(struct zn_group *group);
-/* After the loop has ended, as zn_applier_drain(). Blocks. */
+/* Calls zn_applier_drain() for the group, after the loop has ended. Blocks. */
 void zn_group_drain(struct zn_group *group);
 
-/* When the loop has let go of the group, or has ended: joins its threads, closes its files, and
- * drops its state. Blocks. */
+/* Joins the group's threads, closes its files, and drops its state. Call it when the loop has
+ * detached the group, or has ended. Blocks. */
 void zn_group_release(struct zn_group *group);
 void zn_group_free(struct zn_group *group);
 

@@ -25,11 +25,12 @@
 
 struct zn_group;
 
-/* Asked at the start of a turn, and again before the turn publishes the status. */
+/* Returns whether this turn must do the housekeeping. It is called at the start of a turn, and
+ * again before the turn publishes the status. */
 bool zn_housekeeping_is_due(const struct zn_group *group, const struct zn_raft_status *raft);
-/* Includes the timers of Raft. The group must not be stopped. */
+/* Does the housekeeping, which includes Raft's timers. The group must not be stopped. */
 void zn_housekeeping_run(struct zn_group *group);
-/* At the end of a turn in which it has run. */
+/* Schedules the next housekeeping. Call it at the end of a turn that has done the housekeeping. */
 void zn_housekeeping_plan_next(struct zn_group *group);
 
 /* Runs the timers of Raft, which a routine turn needs as well. */

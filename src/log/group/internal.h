@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * The data of a group. Each part has one module as its owner, whose header has the rules. Only the
- * files of this directory include this header. It does not include their headers in turn, so a
- * change to one of those recompiles only the files that use it.
+ * The data of a group. Each part is owned by one module, whose header describes the rules. Only the
+ * files of this directory include this header. This header does not include the modules' headers,
+ * so a change to a module's header recompiles only the files that use that module.
  *
  * Each file calls only files further down; `make tidy` checks the order.
  *
@@ -14,14 +14,14 @@
  *   shutdown.c           a clean stop, with its snapshot
  *   quiescence.c         an idle group that gets no turns
  *   backup.c             serves `zmqnet backup`
- *   bootstrap_driver.c   runs log/protocols/bootstrap.h, log/protocols/join.h and log/protocols/identity.h
+ *   bootstrap_driver.c   runs bootstrap.h, join.h and identity.h of src/log/protocols
  *   membership_driver.c  runs log/protocols/roster.h and log/protocols/membership.h
  *   divergence_driver.c  runs log/protocols/divergence.h
  *   diff.c               entries and their replies, for `zmqnet diff`
  *   startup.c            from the store to a Raft instance; when a quarantine may begin and end
  *   repair.c             replaces damaged files from memory
  *   apply_driver.c       runs log/apply/applier.h: what the next run may do, and what follows a run
- *   calls_driver.c       runs log/calls/calls.h: what the calls are told, and where their commands go
+ *   calls_driver.c       runs log/calls/calls.h: updates their view, and delivers their commands
  *   round_driver.c       runs log/apply/round.h: the leader's rounds of transactions
  *   admission_driver.c   runs log/protocols/admission.h and log/protocols/throttle.h
  *   room.c               how much the disks of a majority can still take
@@ -34,13 +34,13 @@
  *   wal_writer.c         gives Raft's records to the store
  *   status.c             runs log/protocols/health.h, and publishes the status
  *   logging.c            what has happened, as log lines
- *   memory.c             its part of the buffers of the node
+ *   memory.c             the group's share of the node's buffers
  *   outbox.c             messages to other replicas; backpressure
  *
  * Threads. Everything belongs to the loop and needs no lock, with three exceptions. Any thread may
- * use the board and the atomic fields. The threads that run the program's callbacks own what
- * log/apply/applier.h and log/apply/capture.h say. Any thread may read what no longer changes, such as the
- * options and the log id. No thread of the store gets a group.
+ * use the board and the atomic fields. The threads that run the program's callbacks own the data
+ * that log/apply/applier.h and log/apply/capture.h assign to them. Any thread may read data that no
+ * longer changes, such as the options and the log id. The log store's threads never access a group.
  */
 #ifndef ZN_LOG_GROUP_INTERNAL_H
 #define ZN_LOG_GROUP_INTERNAL_H
@@ -80,25 +80,26 @@ struct zn_lifecycle {
     bool has_deleted_files;
     bool is_released;
 
-    /* While is_busy, these belong to the applier's thread. */
+    /* While `is_busy` is set, the following fields belong to the applier's thread. */
     struct zn_job job;
-    bool has_state; /* from owner.make_state */
+    bool has_state; /* owner.make_state has made `state` */
     void *state;
 };
 
-/* Builds a Raft instance from what the store recovers. The store owns it during a recovery. */
+/* Builds a Raft instance from what the log store recovers. The log store owns this struct during a
+ * recovery. */
 struct zn_raft_loader {
     bool leases, aligns_heartbeats, has_state_on_disk;
     uint32_t replay_entries, replay_bytes;  /* as in struct zn_raft_limits */
     uint64_t snapshot_index, cleared_index; /* checksums up to either index are ignored */
-    struct zn_raft *raft;                   /* until zn_startup_start_raft() */
+    struct zn_raft *raft;                   /* held here until zn_startup_start_raft() */
     struct zn_recorded recorded;            /* the WAL's checksums; handed over with `raft` */
 };
 
 struct zn_startup {
     struct zn_raft_loader loader;
-    struct zn_log_origin origin; /* as in the metadata, or about to be */
-    struct zn_recovered found;   /* by the last recovery */
+    struct zn_log_origin origin; /* what the metadata contains, or is about to contain */
+    struct zn_recovered found;   /* what the last recovery found */
     uint64_t next_quarantine_us; /* when to check whether quarantined files can be deleted */
 };
 
@@ -106,22 +107,23 @@ struct zn_startup {
 enum zn_shutdown_phase {
     ZN_SHUTDOWN_NONE,
     ZN_SHUTDOWN_COMMITTING,
-    ZN_SHUTDOWN_CATCHING_UP, /* applies committed entries, so that a new program need not */
+    /* applies committed entries, so that the next process need not replay them */
+    ZN_SHUTDOWN_CATCHING_UP,
     ZN_SHUTDOWN_FREEZING,    /* the applier ends its run */
     ZN_SHUTDOWN_COMPARING,
-    ZN_SHUTDOWN_RECORDING, /* the last checksums, and any alarm */
+    ZN_SHUTDOWN_RECORDING, /* writes the last checksums, and any alarm, to the disk */
     ZN_SHUTDOWN_SAVING,
     ZN_SHUTDOWN_DONE,
 };
 
 struct zn_shutdown {
     enum zn_shutdown_phase phase;
-    uint64_t phase_end_us; /* the phase times out then */
+    uint64_t phase_end_us; /* when the current phase times out */
     uint64_t limit_us;     /* when the time for a snapshot is up */
     uint64_t catch_up_index;
     bool is_announced; /* since zn_group_prepare_stop(), which may precede the first phase */
     bool wants_snapshot;
-    bool has_requested; /* the snapshot, or the last `sync` */
+    bool has_requested; /* the snapshot, or the final `sync`, has been requested */
 };
 
 struct zn_quiescence {
@@ -135,13 +137,14 @@ struct zn_quiescence {
 
 struct zn_bootstrap_driver {
     uint64_t next_discover_us;
-    uint64_t next_check_us;   /* of the rules in log/protocols/identity.h */
-    uint64_t next_write_us;   /* after a failed write of the record */
-    uint64_t ask_programs_us; /* when a leader next asks for announcements */
+    uint64_t next_check_us;   /* when the rules of identity.h are next checked */
+    uint64_t next_write_us;   /* when a failed write of the bootstrap record is retried */
+    uint64_t ask_programs_us; /* when the leader next asks the members to announce their programs */
     bool has_failed;          /* a write has failed, which was reported */
     bool has_heard_foreign;   /* a message of another log has come since the last Discover */
-    bool is_initial_member;   /* by the initial configuration; valid once the log is decided */
-    uint64_t member_id;       /* of this replica in the last turn; 0: it had none */
+    /* This replica is in the initial configuration. Valid once the bootstrap is decided. */
+    bool is_initial_member;
+    uint64_t member_id;       /* this replica's id in the last turn, or 0 if it had none */
 };
 
 struct zn_membership_driver {
@@ -155,22 +158,24 @@ struct zn_divergence_driver {
     bool is_saving; /* the store is writing `to_save` */
     struct zn_alarm to_save;
     bool is_unsaved;                   /* `divergence.saved` has yet to reach the disk */
-    uint64_t alarm_index;              /* as of the last turn */
-    enum zn_divergence_state reported; /* to the operator */
+    uint64_t alarm_index;              /* the entry that the alarm was about in the last turn */
+    enum zn_divergence_state reported; /* the state that was last reported to the operator */
     uint64_t report_us;                /* delays the report while a majority may end the alarm */
-    uint64_t accept_token;             /* of a client that waits for the disk; 0: none does */
+    /* The token of a client that waits until its `zmqnet diff --accept` is durable, or 0. */
+    uint64_t accept_token;
     uint64_t next_transfer_us;         /* see zn_divergence_driver_withheld() */
 };
 
 struct zn_admission_driver {
     struct zn_admission_queue queue;
     struct zn_throttle throttle;
-    uint64_t scan_us;           /* no command that waits has an earlier deadline */
-    uint64_t one_disk_since_us; /* acknowledged entries are on this disk alone; 0: they are not */
+    uint64_t scan_us;           /* no queued command has a deadline before this time */
+    /* Since when acknowledged entries have been stored on this disk alone, or 0 if they are not. */
+    uint64_t one_disk_since_us;
 };
 
 struct zn_room {
-    uint64_t uncommitted_bytes; /* this group's part of the sum in the ledger */
+    uint64_t uncommitted_bytes; /* this group's part of the sum in struct zn_room_ledger */
     bool is_waiting;            /* the last command of this turn was not admitted */
 };
 
@@ -182,15 +187,15 @@ struct zn_round_driver {
     } state;
     bool is_cut; /* zn_round_cut() has been called */
     uint32_t appended_n;
-    uint64_t executed_us; /* when the last round was executed; 0 once it is applied */
-    uint64_t commit_us;   /* the time between those two moments, when it was last measured */
+    uint64_t executed_us; /* when the last round was executed; 0 once its entries are applied */
+    uint64_t commit_us;   /* the last measured time from executing a round to applying it */
     struct zn_round round;
 };
 
-/* Only the leader knows how far each member is. It tells the others, so that one whose disk fails
- * can see that it is left behind. */
+/* Only the leader knows each member's match index. It reports these indexes to the other replicas,
+ * so that a replica whose disk fails can see that it is being left behind. */
 struct zn_progress_reports {
-    uint64_t next_us; /* at the leader */
+    uint64_t next_us; /* when the leader sends its next report */
     int reporter;     /* the slot of the last report's sender; or ZN_NO_SLOT */
     uint64_t match_index[ZN_REPLICAS_MAX];
 };
@@ -200,7 +205,7 @@ struct zn_outbox {
         enum zn_outbox_link_state {
             ZN_OUTBOX_IDLE,
             ZN_OUTBOX_BACKLOG, /* messages are queued on `connection` */
-            ZN_OUTBOX_READING, /* the store reads what comes next */
+            ZN_OUTBOX_READING, /* the log store is reading the next entries or chunk to send */
         } state;
         uint64_t connection;
     } links[ZN_REPLICAS_MAX];
@@ -211,48 +216,53 @@ struct zn_outbox {
 
 struct zn_wal_writer {
     bool has_checksums;        /* a record with checksums is not durable yet */
-    uint64_t checksums_due_us; /* when waiting checksums get a record of their own; 0: none wait */
+    /* When the unrecorded checksums get a WAL record of their own, or 0 if there are none. */
+    uint64_t checksums_due_us;
 };
 
 struct zn_catchup {
-    struct zn_catchup_read *reads[ZN_REPLICAS_MAX]; /* by slot; NULL: none */
+    struct zn_catchup_read *reads[ZN_REPLICAS_MAX]; /* by slot; NULL if nothing is cached */
 };
 
 struct zn_replayer {
-    bool is_reading; /* the store owns `read` meanwhile */
+    bool is_reading; /* while this is set, the log store owns `read` */
     struct zn_entries_read read;
 };
 
 struct zn_snapshots {
     struct zn_raft_snapshot full; /* the latest full snapshot */
-    uint64_t full_us;             /* when it was made; it is kept for a while for its requester */
-    /* The last index of the log, and the current term, when it was taken; index 0: none. */
+    /* When `full` was made. It is kept for a while, so that its requester can read it. */
+    uint64_t full_us;
+    /* Identifies the leaderless backup by the log's last index and the current term at the time
+     * when the backup was taken. The index is 0 if there is no such backup. */
     struct zn_raft_snapshot leaderless_backup;
     /* Until then the leaderless backup counts as current, even if the log has grown, so that the
      * client that has asked for it can begin to read it. */
     uint64_t leaderless_awaited_us;
     struct zn_pins pins;
-    size_t old_pins_n;   /* pins of older snapshots than the latest, at the last compaction */
-    uint64_t kept_bytes; /* how much of the WAL that compaction was to keep */
+    /* At the last compaction, the number of pins on snapshots older than the latest one. */
+    size_t old_pins_n;
+    uint64_t kept_bytes; /* how much of the WAL the last compaction was told to keep */
     bool is_load_due;
     struct zn_raft_snapshot to_load;
-    uint64_t loading_index; /* of the file that is being loaded; or 0 */
+    uint64_t loading_index; /* the index of the snapshot that is being loaded, or 0 */
 };
 
-/* The states follow each other in this order, then IDLE again. Each says who is at work. */
+/* The states follow each other in this order, and then return to IDLE. The comment of each state
+ * says who is working on the snapshot. */
 enum zn_snapshot_take_state {
     ZN_TAKE_IDLE,
     ZN_TAKE_CREATING,   /* the store creates the file */
-    ZN_TAKE_COPYING,    /* of a leaderless backup: the loop copies the unapplied entries */
+    ZN_TAKE_COPYING,    /* the loop copies the unapplied entries into a leaderless backup */
     ZN_TAKE_DUE,        /* the applier captures the state, once it has applied `index` */
-    ZN_TAKE_WRITING,    /* the child or the thread of log/apply/capture.h */
+    ZN_TAKE_WRITING,    /* the child process or the thread of log/apply/capture.h writes the file */
     ZN_TAKE_PUBLISHING, /* the store gives the file its final name */
 };
 
 struct zn_snapshot_take {
     enum zn_snapshot_take_state state;
     uint64_t index;      /* the snapshot must cover this entry */
-    uint64_t started_us; /* when it was requested; then when the state was captured */
+    uint64_t started_us; /* when the snapshot was requested; later, when the state was captured */
     uint64_t next_check_us, next_announcement_us;
     enum zn_snapshot_cause cause; /* NONE: not requested by the policy */
     uint64_t copied_index;        /* the last entry copied to the backup's tail, while COPYING */
@@ -260,14 +270,15 @@ struct zn_snapshot_take {
     bool is_tail_stale;           /* a new leader may have overwritten the copied entries */
     bool was_too_slow;            /* a slow `save` has been reported */
 
-    /* Of the last try that has ended; all zero if it has succeeded. */
+    /* Describes the last attempt that has ended. All zero if that attempt succeeded. */
     struct zn_snapshot_failure {
         bool is_reported;
         int error, signal;
     } failure;
 };
 
-/* How long the snapshot that is being written has taken, if that is too long; else 0. */
+/* Returns how long the current snapshot has been writing, if that is ZN_SNAPSHOT_SLOW_US or longer.
+ * Otherwise returns 0. */
 static inline uint64_t zn_snapshot_take_slow_us(const struct zn_snapshot_take *take,
                                                 uint64_t now_us)
 {
@@ -281,27 +292,28 @@ static inline bool zn_snapshot_take_has_captured(const struct zn_snapshot_take *
     return take->state == ZN_TAKE_WRITING || take->state == ZN_TAKE_PUBLISHING;
 }
 
-/* At the follower. */
+/* A follower's state while it receives a snapshot from the leader. */
 struct zn_snapshot_transfer {
-    struct zn_raft_snapshot snapshot; /* that is being installed */
-    bool has_failed;                  /* to install it; Raft is told after the store's back-off */
-    uint64_t unwritten_bytes;         /* of chunks that wait for the disk */
-    uint32_t unwritten_n;             /* the number of those chunks */
+    struct zn_raft_snapshot snapshot; /* the snapshot that is being installed */
+    /* The installation has failed. Raft is told after the log store's back-off. */
+    bool has_failed;
+    uint64_t unwritten_bytes;         /* the size of the chunks that are not written yet */
+    uint32_t unwritten_n;             /* the number of chunks that are not written yet */
 };
 
 /* ---- the program and the operator ---- */
 
 struct zn_apply_driver {
-    /* The entry, or the last one of the snapshot, that the program cannot apply; 0: there is none.
-     * Nothing is applied or loaded any more. */
+    /* The index of the entry that the program cannot apply, or the last index of the snapshot that
+     * it cannot load. If this is not 0, nothing is applied or loaded any more. */
     uint64_t stopped_index;
     enum zn_load_state {
         ZN_LOAD_IDLE,
         ZN_LOAD_OPENING, /* the store opens `snapshot`, and owns the state machine meanwhile */
-        ZN_LOAD_OPENED,  /* successfully or not; ZN_RUN_LOAD_SNAPSHOT is due */
+        ZN_LOAD_OPENED,  /* opening has succeeded or failed; ZN_RUN_LOAD_SNAPSHOT is due */
     } load_state;
-    struct zn_raft_snapshot snapshot; /* that is being loaded, or was loaded last */
-    int open_rc;                      /* OPENED: the result */
+    struct zn_raft_snapshot snapshot; /* the snapshot that is being loaded, or was loaded last */
+    int open_rc;                      /* in ZN_LOAD_OPENED: the result of opening */
     struct zn_fault open_fault;
     /* The final `sync` of a state on disk, at a clean stop. A failure resets it to NONE. */
     enum { ZN_LAST_SYNC_NONE, ZN_LAST_SYNC_DUE, ZN_LAST_SYNC_DONE } last_sync;
@@ -314,7 +326,8 @@ struct zn_diff {
     struct zn_bytes kept; /* an encoded response */
 };
 
-/* The leader times one entry at a time, which costs no reading of the clock. */
+/* Measures the commit latency. The leader times only one entry at a time, which needs no extra
+ * reading of the clock. */
 struct zn_commit_probe {
     uint64_t term, index; /* index 0: there is none */
     uint64_t start_us;
@@ -331,7 +344,7 @@ struct zn_logging {
 
 struct zn_housekeeping {
     uint64_t next_us; /* 0: the next turn does the housekeeping */
-    /* What the last housekeeping has seen. */
+    /* The values that the last housekeeping saw. */
     uint64_t member_id, term, leader_id, configuration_index, snapshot_index;
 };
 
@@ -343,11 +356,11 @@ struct zn_group_memory {
 };
 
 struct zn_group {
-    struct zn_actor actor; /* first */
+    struct zn_actor actor; /* must be the first member */
     struct zn_raft *raft;  /* NULL until bootstrap is done, and while a file cannot be read */
-    int leader;            /* its slot, as of zn_calls_driver_turn(); or ZN_NO_SLOT */
+    int leader;            /* the leader's slot as of zn_calls_driver_turn(), or ZN_NO_SLOT */
     struct zn_group_memory memory;
-    atomic_bool wants_snapshot; /* the program has asked for one */
+    atomic_bool wants_snapshot; /* the program has asked for a snapshot */
 
     /* Constant, except that options.arg is set when the state is made. */
     struct zmqnet_raft_options options;
@@ -358,8 +371,8 @@ struct zn_group {
     struct zn_heartbeats *heartbeats;
     uint32_t number;
 
-    /* The parts that every turn reads. They are next to each other, because a node with hundreds of
-     * groups finds none of them in the cache, nor in the TLB. */
+    /* The parts that every turn reads. They are next to each other because, on a node with hundreds
+     * of groups, a turn finds none of them in the CPU cache or in the TLB. */
     struct zn_logstore *store;
     struct zn_roster roster;
     struct zn_bootstrap bootstrap;
@@ -399,7 +412,8 @@ struct zn_group {
     struct zn_logging logging;
 };
 
-/* Something has happened that a routine turn does not handle (housekeeping.h). */
+/* Makes the next turn do the housekeeping (housekeeping.h). Call it when something has happened
+ * that a routine turn does not handle. */
 static inline void zn_group_request_housekeeping(struct zn_group *group)
 {
     group->housekeeping.next_us = 0;
@@ -416,7 +430,8 @@ static inline bool zn_group_is_ending(const struct zn_group *group)
     return group->lifecycle.is_closing || group->lifecycle.is_deleting;
 }
 
-/* The group is closed, or has failed. Raft is no longer driven, and the calls end. */
+/* Returns whether the group is closed or has failed. Raft is then no longer driven, and the calls
+ * end. */
 static inline bool zn_group_is_stopped(const struct zn_group *group)
 {
     return group->calls.view.is_stopped;
@@ -434,14 +449,14 @@ static inline bool zn_group_is_running(const struct zn_group *group)
     return group->raft && !zn_group_is_stopped(group);
 }
 
-/* Any thread. */
+/* Returns the index of the last applied entry. Any thread may call it. */
 static inline uint64_t zn_group_applied_index(const struct zn_group *group)
 {
     return zn_state_machine_applied_index(&group->applier.machine);
 }
 
-/* All zero without a Raft instance. A stopped group has no leader; nor has a witness, which neither
- * appends nor reads. */
+/* Returns Raft's status, or all zero if there is no Raft instance. A stopped group reports no
+ * leader. A witness reports no leader either, because it neither appends nor reads. */
 static inline struct zn_raft_status zn_group_raft_status(const struct zn_group *group)
 {
     if (!group->raft)
@@ -464,7 +479,8 @@ static inline bool zn_group_is_leader(const struct zn_group *group)
     return zn_group_find_leader(group) == group->roster.self;
 }
 
-/* What Raft knows of each slot; all zero for a replica outside the configuration. */
+/* Fills in Raft's progress for each slot. It is all zero for a replica outside the
+ * configuration. */
 static inline void zn_group_progress(const struct zn_group *group,
                                      struct zn_raft_member_status progress[ZN_REPLICAS_MAX])
 {
@@ -476,8 +492,8 @@ static inline void zn_group_progress(const struct zn_group *group,
     }
 }
 
-/* Whether the peers file gives this replica a role with a state. If not, it forwards calls,
- * whatever is left in its data directory. */
+/* Returns whether the peers file gives this replica a role that keeps a state. A replica without
+ * such a role forwards calls, whatever is left in its data directory. */
 static inline bool zn_group_keeps_state(const struct zn_group *group)
 {
     enum zmqnet_role role = zn_roster_self(&group->roster)->wanted;
@@ -492,8 +508,9 @@ static inline bool zn_group_has_left(const struct zn_group *group)
            zn_group_raft_status(group).role == ZMQNET_ROLE_NONE;
 }
 
-/* A diverged replica sends its state to no peer, and gives no result to any caller. That holds from
- * before the alarm is durable until the end of the alarm is durable. */
+/* Returns whether this replica has diverged. A diverged replica sends its state to no peer, and
+ * gives no result to any caller. It counts as diverged as soon as the alarm is raised in memory,
+ * and until the end of the alarm is durable. */
 static inline bool zn_group_is_diverged(const struct zn_group *group)
 {
     const struct zn_alarm *alarm = &group->divergence.alarm;
@@ -516,7 +533,7 @@ static inline bool zn_group_is_frozen(const struct zn_group *group)
     return group->shutdown.phase > ZN_SHUTDOWN_CATCHING_UP;
 }
 
-/* As `state_error` in struct zn_calls_view. */
+/* Returns the value for `state_error` in struct zn_calls_view. */
 static inline int zn_group_state_error(const struct zn_group *group)
 {
     if (zn_group_is_diverged(group))

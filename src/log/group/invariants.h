@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-/* What holds between the modules of a group, and between them and Raft. */
+/* The invariants between the modules of a group, and between those modules and Raft. */
 #ifndef ZN_LOG_GROUP_INVARIANTS_H
 #define ZN_LOG_GROUP_INVARIANTS_H
 

@@ -9,31 +9,34 @@
 #include "log/protocols/limits.h"
 #include "raft/limits.h"
 
-/* Those of all groups of a node. Beyond this, each group may have only one such chunk. */
+/* The total size of the received snapshot chunks that may wait for the disk, in all groups of a
+ * node. Beyond this size, each group may have only one unwritten chunk. */
 #define ZN_UNWRITTEN_BYTES_MAX (128u << 20)
 /* While a group only replicates and applies entries, it does its housekeeping at this interval. */
 #define ZN_HOUSEKEEPING_US (50 * ZN_MS)
-/* The status names a clock, or the time of a log, that is further off than this. */
+/* The status reports a replica's clock, or the time of a log, that is off by more than this. */
 #define ZN_RAFT_CLOCK_SKEW_US (5 * ZN_SECOND)
-/* What `zmqnet diff` shows of an entry, and of its reply. */
+/* The maximum number of bytes that `zmqnet diff` shows of an entry, and of the entry's reply. */
 #define ZN_DIFF_ENTRY_BYTES 1024
 #define ZN_DIFF_REPLY_BYTES 256
-/* A run of the applier is batched if it has so many entries, and recent ones took at most so long
- * each. With fewer its timer would not pay; slower ones should overlap with replication. */
+/* A run of the applier is batched only if recent entries took at most this long each to apply.
+ * Slower entries should overlap with replication instead. */
 #define ZN_APPLIER_BATCH_ENTRY_NS_MAX 5000
 /* The longest time slice of a round of transactions. The shortest is ZN_APPLIER_SLICE_US. */
 #define ZN_ROUND_SLICE_MAX_US (50 * ZN_MS)
-/* The writes in one entry of a large transaction, and how many such entries may be uncommitted. */
+/* The maximum number of uncommitted entries that a large, staged transaction may have. */
 #define ZN_STAGED_IN_FLIGHT_MAX 8
-/* The unapplied entries in a backup without a leader: more than a follower has in memory. */
+/* The maximum size of the unapplied entries in a leaderless backup. It is more than a follower
+ * keeps in memory. */
 #define ZN_RAFT_BACKUP_TAIL_BYTES_MAX (768u << 20)
-/* Chunks of backups that wait for the disk. */
+/* The maximum number of backup chunks that may be waiting to be read from the disk. */
 #define ZN_RAFT_BACKUP_CHUNKS_MAX 16
 /* A backup is abandoned if its next chunk is not requested for this long. */
 #define ZN_RAFT_BACKUP_IDLE_US (30 * ZN_SECOND)
-/* A shard quiesces when it has been idle for so long: longer than a round of checksums. */
+/* A shard quiesces after it has been idle for this long. This is longer than a round of checksum
+ * comparisons. */
 #define ZN_QUIESCE_US (2 * ZN_SECOND)
-/* It resumes when a peer has been silent for so long, and two round trips. */
+/* A quiesced shard resumes when a peer has been silent for this long plus two round trips. */
 #define ZN_RESUME_US (ZN_RAFT_ELECTION_US / 2)
 
 /* Sizes that shrink on a machine with little memory (base/scale.h). */

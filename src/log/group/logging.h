@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: MIT */
-/*
- * What happened to a log, as log lines of the node (docs/reference/events.md): one for each change,
- * with its cause. Most are found by comparing the group with the last log line, so none is lost.
- */
+/* Writes a log line of the node (docs/reference/events.md) for each change in a group, with the
+ * cause of the change. Most changes are detected by comparing the group with what was last logged,
+ * so no change is missed. */
 #ifndef ZN_LOG_GROUP_LOGGING_H
 #define ZN_LOG_GROUP_LOGGING_H
 
@@ -22,10 +21,10 @@ void zn_logging_overload(struct zn_group *group, const struct zmqnet_raft_status
 
 void zn_logging_snapshot(struct zn_group *group, const struct zn_raft_snapshot *taken,
                          uint64_t took_us, const char *cause);
-/* A clean stop leaves the entries from this index on to the next program. */
+/* Logs that a clean stop has taken no snapshot, so the next process must replay from `index` on. */
 void zn_logging_no_snapshot(struct zn_group *group, uint64_t index, const char *cause);
 void zn_logging_installed(struct zn_group *group, const struct zn_raft_snapshot *installed);
-/* The alarm about this entry has ended. */
+/* Logs that the divergence alarm about the entry at `index` has ended. */
 void zn_logging_converged(struct zn_group *group, uint64_t index, enum zn_alarm_end end);
 
 #endif

@@ -22,17 +22,18 @@ void zn_membership_driver_follow_raft(struct zn_group *group);
 /* Housekeeping, for each replica: handles a new connection, and reminds a removed replica to reload
  * its peers file. */
 void zn_membership_driver_tick(struct zn_group *group, int slot);
-/* A replica that is to keep the state has to run the log's program. Checks that at startup, and
- * returns 0 or ZMQNET_ECONFIG. */
+/* Checks at startup that a replica which is to keep the state runs the log's program. Returns 0 or
+ * ZMQNET_ECONFIG. */
 int zn_membership_driver_check_program(const struct zn_group *group, struct zmqnet_diag *diag);
-/* Repeats the check before entries are applied, and stops the group if it fails. */
+/* Repeats zn_membership_driver_check_program() before entries are applied, and stops the group if
+ * the check fails. */
 void zn_membership_driver_stop_other_program(struct zn_group *group);
 /* Housekeeping: restarts Raft if a replica that had stopped keeping the log has a new role. */
 void zn_membership_driver_follow_role(struct zn_group *group);
 /* Housekeeping: moves the configuration towards the peers file. A leader may propose a
  * configuration, or transfer leadership. */
 void zn_membership_driver_reconcile(struct zn_group *group);
-/* At the leader: as zn_membership_is_at_rest(). */
+/* At the leader: returns the result of zn_membership_is_at_rest() for this group. */
 bool zn_membership_driver_is_at_rest(const struct zn_group *group);
 
 #endif

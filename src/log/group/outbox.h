@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * Messages to other replicas, encoded straight into the connection's buffer. Any may be lost.
+ * Sends messages to other replicas. They are encoded directly into the connection's buffer. Any
+ * message may be lost.
  *
  * Backpressure: Raft sends a peer no entries or chunks while its link is not IDLE.
  */
@@ -12,9 +13,9 @@
 
 struct zn_group;
 
-/* Returns false if the message has certainly not left. */
+/* Sends a message. Returns false if the message has certainly not been sent. */
 bool zn_outbox_send(struct zn_group *group, int to, const struct zn_protocol_message *m);
-/* `chunk` is the data of an InstallSnapshot. */
+/* Sends a Raft message. `chunk` is the data of an InstallSnapshot. */
 void zn_outbox_send_raft(struct zn_group *group, const struct zn_raft_message *m,
                          const void *chunk);
 

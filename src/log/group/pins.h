@@ -1,9 +1,8 @@
 /* SPDX-License-Identifier: MIT */
-/*
- * The snapshots that backups are reading, which must be neither deleted nor replaced. Each backup
- * pins one, until it has the last chunk or has been idle for ZN_RAFT_BACKUP_IDLE_US. A pin may cost
- * as much disk space as the state, so each owner has a quota, by the rule of base/quota.h.
- */
+/* Tracks the snapshots that backups are reading, because those snapshots must be neither deleted
+ * nor replaced. Each backup pins one snapshot, until it has received the last chunk or has been
+ * idle for ZN_RAFT_BACKUP_IDLE_US. A pin may cost as much disk space as the state, so each owner
+ * has a quota of pins, by the rule of base/quota.h. */
 #ifndef ZN_LOG_GROUP_PINS_H
 #define ZN_LOG_GROUP_PINS_H
 
@@ -15,17 +14,17 @@
 #include "mesh/wire/caller.h"
 
 struct zn_pin_holder {
-    uint32_t bucket;    /* of its owner's quota */
-    uint64_t backup_id; /* which that owner has chosen */
+    uint32_t bucket;    /* the quota bucket of the backup's owner */
+    uint64_t backup_id; /* chosen by the backup's owner */
     struct zn_caller caller;
 };
 
-/* All zero: empty. */
+/* A table of pins. It is empty when all zero. */
 struct zn_pins {
     struct zn_pin {
         struct zn_pin_holder holder;
         uint64_t index;
-        uint64_t until_us; /* from then on the slot is free */
+        uint64_t until_us; /* when the pin expires, which frees the slot */
     } at[ZN_RAFT_BACKUPS_MAX];
 };
 

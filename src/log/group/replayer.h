@@ -18,13 +18,14 @@
 struct zn_group;
 struct zn_replayer;
 
-/* As zn_raft_next(), for the APPLY of entries that are only in the WAL. */
+/* Like zn_raft_next(), but returns only the APPLY actions for entries that are in the WAL and not
+ * in memory. */
 bool zn_replayer_next(struct zn_group *group, struct zn_raft_action *action);
-/* Gets entries of the WAL from `index` on, valid until the next call. Returns their number; 0: they
- * have to be read, so ask again in the next turn. */
+/* Sets *entries to entries of the WAL from `index` on, which stay valid until the next call.
+ * Returns their number. Returns 0 if the entries must first be read; ask again in the next turn. */
 uint32_t zn_replayer_read(struct zn_group *group, uint64_t index,
                           const struct zn_raft_entry **entries);
-/* For the ZN_LOGSTORE_ENTRIES_READ of a replay. */
+/* Handles the completion ZN_LOGSTORE_ENTRIES_READ of a read for the replay. */
 void zn_replayer_entries_read(struct zn_group *group, const struct zn_logstore_completion *read);
 /* Frees the entries that were read. */
 void zn_replayer_release(struct zn_replayer *replayer);

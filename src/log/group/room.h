@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 /*
  * Flow control by disk space. A leader must stop appending commands before a majority of the voters
- * has used up its room (disk/driver/budget.h), or the group could neither compact nor change its members.
+ * has used up its room (disk/driver/budget.h). Otherwise the group could neither compact its log
+ * nor change its members.
  *
  *   1. A follower reports its room to the leader ahead of an acknowledgement, if the room has
  *      changed notably, and once a second in any case. So the leader knows the effect of all the
@@ -25,17 +26,19 @@
 
 struct zn_group;
 
-/* Rule 1: before each AppendEntries response, and when a report arrives. */
+/* These implement rule 1. A follower calls the first function before each AppendEntries response.
+ * The second function handles a report that arrives. */
 void zn_room_report_if_due(struct zn_group *group, int leader);
 void zn_room_receive(struct zn_group *group, int from, struct zn_room_report report);
 
-/* At the leader. Returns the room of rule 2. */
+/* At the leader: returns the room, in bytes, of a majority of the voters that are up (rule 2). */
 uint64_t zn_room_of_majority(const struct zn_group *group);
-/* Rules 2 and 3, for a command of this length. */
+/* Returns whether rules 2 and 3 allow a command of this length to be appended now. */
 bool zn_room_admit(struct zn_group *group, uint64_t room_bytes, uint64_t command_bytes);
 /* Rule 2: whether a command of this length should be refused instead of waiting. */
 bool zn_room_refuses(const struct zn_group *group, uint64_t command_bytes);
-/* In each tick of any replica: gives up the reserve if the group needs this disk to continue. */
+/* Releases the disk's reserve if the group cannot continue without this disk. Every replica calls
+ * it in each tick. */
 void zn_room_tick(struct zn_group *group);
 /* At the end of each turn: updates the group's part of the uncommitted entries. */
 void zn_room_end_turn(struct zn_group *group);

@@ -32,19 +32,19 @@
 
 struct zn_group;
 
-/* Fills the next round and returns it, if one is due. The state must be whole, and able to apply
- * entries and to answer callers. Otherwise returns NULL. */
+/* Fills the next round and returns it, if a round is due. Otherwise returns NULL. The state must be
+ * fully loaded, and able to apply entries and to answer callers. */
 struct zn_round *zn_round_driver_begin(struct zn_group *group);
-/* The applier has executed the round. */
+/* Call when the applier has executed the round. */
 void zn_round_driver_executed(struct zn_group *group, const struct zn_applier_run *run);
 /* In each turn: appends as many entries of the round as the log has room for. */
 void zn_round_driver_append(struct zn_group *group);
-/* When the throttle lets the next entry in; or UINT64_MAX. */
+/* Returns the time at which the throttle admits the next entry, or UINT64_MAX. */
 uint64_t zn_round_driver_next_us(const struct zn_group *group);
 
 /* Frees the memory of an idle driver. */
 void zn_round_driver_shrink(struct zn_group *group);
-/* After the applier has ended. */
+/* Frees the round. Call it after the applier has ended. */
 void zn_round_driver_close(struct zn_group *group);
 
 #endif

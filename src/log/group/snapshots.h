@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * Who needs which snapshot, and so what log compaction (Raft dissertation, 5.1) may delete.
+ * Tracks who needs which snapshot, and so what log compaction (Raft dissertation, 5.1) may delete.
  *
- * Of a state on disk (options.sync), an ordinary snapshot has only the client sessions. One that
- * also has the program's state is called full, and is taken when a follower or a backup needs it.
- * A leaderless backup is a full snapshot followed by the rest of the log, committed or not.
+ * If the program keeps its state on disk (options.sync), an ordinary snapshot contains only the
+ * client sessions. A snapshot that also contains the program's state is called full, and is taken
+ * when a follower or a backup needs it. A leaderless backup is a full snapshot followed by the rest
+ * of the log, committed or not.
  */
 #ifndef ZN_LOG_GROUP_SNAPSHOTS_H
 #define ZN_LOG_GROUP_SNAPSHOTS_H
@@ -25,17 +26,20 @@ struct zn_raft_snapshot zn_snapshots_take_due_load(struct zn_snapshots *snapshot
 /* The file of the snapshot that was being loaded is closed, so compaction may delete it. */
 void zn_snapshots_end_load(struct zn_group *group);
 
-/* A new snapshot is durable, and Raft knows it, or a later one from the leader. Compacts. */
+/* Records a new durable snapshot, and compacts the log. Raft must already know this snapshot, or a
+ * later one from the leader. */
 void zn_snapshots_add(struct zn_group *group, const struct zn_raft_snapshot *latest);
 /* Deletes the WAL segments and the snapshots that nobody needs any more. */
 void zn_snapshots_compact(struct zn_group *group);
-/* Compacts once a backup has let go of an old snapshot: the next one may need the space. */
+/* Compacts once a backup has released an old snapshot, because the next snapshot may need the
+ * space. */
 void zn_snapshots_tick(struct zn_group *group);
 
 /* Notes whether a snapshot that was just taken or received has the program's state. */
 void zn_snapshots_set_full(struct zn_group *group, const struct zn_raft_snapshot *taken,
                            bool is_full);
-/* The index of the latest full snapshot, while its file is certain to be there; else 0. */
+/* Returns the index of the latest full snapshot while its file is certain to exist, and otherwise
+ * 0. */
 uint64_t zn_snapshots_recent_full(const struct zn_snapshots *snapshots, uint64_t now_us);
 /* A client reads this snapshot as a backup, so compaction leaves it alone for a while. */
 void zn_snapshots_hold_for_backup(struct zn_snapshots *snapshots, struct zn_pin_holder holder,
@@ -51,12 +55,12 @@ void zn_snapshots_forget_leaderless_backup(struct zn_snapshots *snapshots);
 /* A chunk that is read for a follower, or for a backup. */
 struct zn_snapshot_chunk {
     struct zn_chunk_read read; /* first: for zn_logstore_read_chunk() */
-    /* fault NULL: the read has succeeded. */
+    /* Called when the read has ended. `fault` is NULL if the read succeeded. */
     void (*done)(struct zn_group *group, struct zn_snapshot_chunk *chunk,
                  const struct zn_fault *fault);
 };
 
-/* For ZN_LOGSTORE_CHUNK_READ. */
+/* Handles the log store's completion ZN_LOGSTORE_CHUNK_READ. */
 void zn_snapshots_chunk_read(struct zn_group *group, const struct zn_logstore_completion *read);
 
 #endif

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT */
-/* Gives Raft's records to the store, each with the checksums of the entries that were applied since
- * the last one (log/protocols/replay_check.h). */
+/* Passes Raft's WAL records to the log store. Each record carries the checksums of the entries that
+ * were applied since the previous record (log/protocols/replay_check.h). */
 #ifndef ZN_LOG_GROUP_WAL_WRITER_H
 #define ZN_LOG_GROUP_WAL_WRITER_H
 
