@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * An actor has a name, gets the messages for that name, and takes turns in the node's loop. There
- * are two kinds: a Raft group (src/log/group), and the part of a sharded log that manages its shards
- * (log/host/shards/shards.h). This layer has what both kinds need. It knows nothing of Raft instances, calls or
- * the program's state.
+ * An actor has a name, receives the messages for that name, and takes turns in the node's loop.
+ * There are two kinds: a Raft group (src/log/group), and the part of a sharded log that manages its
+ * shards (log/host/shards/shards.h). This layer contains what both kinds need. It knows nothing
+ * about Raft instances, calls or the program's state.
  *
  * Each file calls only files further down; `make tidy` checks the order.
  *
@@ -37,7 +37,7 @@ struct zn_actor {
     /* The owner sets these before it uses the actor. Any thread may read them. */
     zmqnet_node *node;
     const struct zmqnet_raft_options *options;
-    uint64_t name_hash;  /* of options->name */
+    uint64_t name_hash;  /* the hash of options->name */
     zmqnet_raft *handle; /* for src/log/host, which finds actors by their names */
     struct zn_roster *roster;
     const struct zn_logstore *store;
@@ -47,21 +47,22 @@ struct zn_actor {
     /* Routine log lines get the level DEBUG, because a thousand shards would all say the same. */
     bool logs_quietly;
 
-    /* schedule.h */
+    /* The fields of schedule.h. */
     struct zn_runtime *runtime; /* NULL until the actor is added to the schedule */
-    uint64_t now_us;            /* of this turn */
+    uint64_t now_us;            /* the time of the current turn */
     struct zn_timer timer;      /* for the next turn; its tag is the slot in the schedule */
-    bool is_detached;           /* it keeps its slot, but the loop no longer uses it */
+    /* the actor keeps its slot, but the loop no longer uses the actor */
+    bool is_detached;
 
-    /* replicas.h */
+    /* The fields of replicas.h. */
     struct zn_actor_peer {
         bool has_new_connection; /* since the last tick */
-        uint64_t remind_us;      /* when it is told again that it is removed; 0: never */
+        uint64_t remind_us;      /* when to remind the peer that it is removed; 0: never */
     } peers[ZN_REPLICAS_MAX];    /* by slot */
     uint64_t next_malformed_us;  /* when another malformed message may be reported */
 
-    /* events.h */
-    bool was_disk_full; /* at any time since the actor was opened */
+    /* The field of events.h. */
+    bool was_disk_full; /* the disk has been full at some time since the actor was opened */
 };
 
 static inline uint64_t zn_earlier(uint64_t a_us, uint64_t b_us)
@@ -75,7 +76,8 @@ static inline uint64_t zn_actor_name_hash(const char *name)
     return *name ? zn_name_hash(name, 0) : 0;
 }
 
-/* The program that this replica runs, with the highest version that it supports. Any thread. */
+/* Returns the program that this replica runs, with the highest version that it supports. Any thread
+ * may call it. */
 struct zn_program zn_actor_program(const struct zn_actor *actor);
 
 /* Writes a log line of the node (docs/reference/events.md), with the actor's name in front. */
@@ -84,19 +86,21 @@ void zn_actor_log(const struct zn_actor *actor, enum zmqnet_level level, const c
 
 /* ---- threads: any thread may call these ---- */
 
-/* Lies on the stack of a thread that runs the program's callbacks. Frames nest if a callback drives
- * another node. */
+/* Marks a thread as running the program's callbacks. A frame is on the stack of that thread. Frames
+ * nest if a callback drives another node. */
 struct zn_callback_frame {
     const struct zn_actor *actor;
     const struct zn_callback_frame *outer;
-    bool is_concurrent; /* the callback is `save`, which runs beside all others */
+    /* the callback is `save`, which runs concurrently with the other callbacks */
+    bool is_concurrent;
 };
 
 void zn_actor_enter_callback(const struct zn_actor *actor, struct zn_callback_frame *frame);
 void zn_actor_leave_callback(const struct zn_callback_frame *frame);
 
-/* Whether this thread may wait for a log of the node. `log` is its name, or NULL for any log.
- * Returns 0, ZMQNET_EDEADLK (in a callback), ZMQNET_ESTATE (no other thread drives the node). */
+/* Checks whether this thread may wait for a log of the node. `log` is the log's name, or NULL for
+ * any log. Returns 0 if it may, ZMQNET_EDEADLK if the thread is in a callback, or ZMQNET_ESTATE if
+ * no other thread drives the node. */
 int zn_actor_may_block(const zmqnet_node *node, const char *log);
 
 static inline bool zn_actor_is_in_loop(const struct zn_actor *actor)
@@ -112,9 +116,9 @@ static inline bool zn_actor_is_in_callback(const struct zn_actor *actor)
     return frame && frame->actor == actor && !frame->is_concurrent;
 }
 
-/* After the loop has ended, the worker runs the loop's code to finish the actor's calls. The
- * workers of other actors do so at the same time, so that code must then leave alone whatever the
- * actors share. */
+/* Returns whether the calling thread is the actor's worker. After the loop has ended, the worker
+ * runs the loop's code to finish the actor's calls. The workers of other actors do the same
+ * concurrently, so that code must then not touch anything that the actors share. */
 static inline bool zn_actor_is_in_worker(const struct zn_actor *actor)
 {
     return zn_worker_is_this_thread(actor->worker);

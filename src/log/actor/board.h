@@ -28,7 +28,8 @@ struct zn_board {
         atomic_ullong sum_us;
     } timings[ZN_TIMINGS];
 
-    pthread_mutex_t lock; /* guards these three fields, except that the loop reads without it */
+    /* Guards `status`, `sync_us` and `syncs_n`. The loop may read them without the lock. */
+    pthread_mutex_t lock;
     struct zmqnet_raft_status status;
     uint32_t sync_us[ZN_RAFT_SYNCS_KEPT]; /* a ring: how long the last WAL writes took */
     uint64_t syncs_n;
@@ -36,38 +37,43 @@ struct zn_board {
     /* The rest belongs to the loop. */
     struct zn_interned_name *names; /* the status points into these */
     bool was_ever_ready;
-    enum zn_unready unready_cause; /* with which the present unreadiness began */
-    uint64_t unready_since_us;     /* 0: the actor is ready */
+    enum zn_unready unready_cause; /* the cause with which the actor last became unready */
+    uint64_t unready_since_us;     /* when the actor became unready; 0 while it is ready */
 };
 
-/* `board` must be zeroed. The status keeps the strings of `options`. */
+/* Initializes a board, which must be zeroed. The status keeps pointers to the strings of
+ * `options`. */
 void zn_board_open(struct zn_board *board, const struct zmqnet_raft_options *options);
 void zn_board_close(struct zn_board *board);
 
 /* ---- in the loop ---- */
 
-/* A copy of the name that stays valid until the board is closed. Other threads may keep a status
- * for that long, while the roster reuses its slots. Returns "" if memory is short. */
+/* Returns a copy of the name that stays valid until the board is closed. The copy is needed because
+ * other threads may keep a status for that long, while the roster reuses its slots. Returns "" if
+ * memory is short. */
 const char *zn_board_intern(struct zn_board *board, const char *name);
 /* Replaces the status. It takes the lock only if the status has changed. */
 void zn_board_publish(struct zn_board *board, const struct zmqnet_raft_status *status);
-/* Likewise, if nothing else has changed. */
+/* Updates only the indexes of the status. Use it instead of zn_board_publish() if nothing else has
+ * changed. */
 void zn_board_publish_indexes(struct zn_board *board, uint64_t last_index, uint64_t commit_index);
-/* Before zn_board_publish(): logs a callback that the new status is the first to show as stuck. */
+/* Logs a stuck callback, if `status` shows one and the published status does not. Call it before
+ * zn_board_publish(). */
 void zn_board_log_stuck(const struct zn_board *board, const struct zn_actor *actor,
                         const struct zmqnet_raft_status *status);
-/* With each status: logs the beginning and the end of any time in which the actor is not ready. */
+/* Logs the beginning and the end of each period in which the actor is not ready. Call it with each
+ * new status. */
 void zn_board_log_readiness(struct zn_board *board, const struct zn_actor *actor,
                             enum zn_unready readiness);
 
 void zn_board_record_time(struct zn_board *board, enum zn_timing_kind kind, uint64_t duration_us);
-/* A WAL record has become durable after this time. */
+/* Records how long a WAL record took to become durable. */
 void zn_board_record_sync(struct zn_board *board, uint64_t duration_us);
 
 /* ---- any thread ---- */
 
 void zn_board_get_timings(const struct zn_board *board, struct zmqnet_raft_timings *timings);
-/* zn_board_leader_name() is cheaper if only the leader is needed. */
+/* Copies the status. zn_board_leader_name() is cheaper if only the leader is needed. */
 void zn_board_get_status(struct zn_board *board, struct zmqnet_raft_status *status);
 const char *zn_board_leader_name(struct zn_board *board);
 

@@ -14,11 +14,11 @@
 #include "base/set.h"
 #include "mesh/loop/module.h"
 
-/* All zero is empty. */
+/* The bundles that wait to be sent. The struct is empty when all zero. */
 struct zn_bundles {
     struct zn_set waiting;
     struct zn_bundle {
-        uint64_t connection; /* the messages are lost if the peer no longer has this one */
+        uint64_t connection; /* the messages are lost if this connection to the peer has closed */
         struct zn_bytes
             parts;         /* as in a Bundle (log/protocols/message.h), but of any total length */
     } to[ZN_REPLICAS_MAX]; /* by the index of the peer in the node */

@@ -12,18 +12,19 @@
 #include "log/actor/actor.h"
 #include "log/protocols/contact.h"
 
-/* Allocates the actor's store, whose jobs then wake the actor. Touches no file. `pool` is as in
+/* Allocates the actor's log store, whose jobs then wake the actor. Touches no file. `pool` is as in
  * struct zn_logstore_options. Returns NULL if memory is short. */
 struct zn_logstore *zn_actor_open_store(struct zn_actor *actor, struct zn_pool *pool);
 
-/* What this replica claims when it locks the directory. `has_other_members` says whether other
- * replicas can send it what it has lost. */
+/* Returns the claim with which this replica locks the directory. `has_other_members` says whether
+ * other replicas could send this replica any data that it has lost. */
 struct zn_claim zn_actor_claim(const struct zn_actor *actor, bool has_other_members);
 /* Whether the directory belongs to a replica of another name. */
 bool zn_actor_has_other_name(const struct zn_actor *actor);
 
-/* Both explain why the startup is refused, and return the code of `diag`. The second one is for
- * corruption that a quarantine could not handle, and chooses the remedy itself. */
+/* Both write to `diag` why the startup is refused, and return the code of `diag`.
+ * zn_actor_refuse_corrupt() is for corruption that a quarantine could not handle, and chooses the
+ * remedy itself. */
 int zn_actor_refuse_start(const struct zn_actor *actor, const struct zn_fault *fault,
                           const char *remedy_if_corrupt, struct zmqnet_diag *diag);
 int zn_actor_refuse_corrupt(const struct zn_actor *actor, const struct zn_fault *fault,

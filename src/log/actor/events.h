@@ -11,12 +11,14 @@
 #include "log/actor/actor.h"
 
 struct zn_raft_event {
-    enum zmqnet_raft_event_kind kind; /* 0: there is none */
+    enum zmqnet_raft_event_kind kind; /* 0 means that there is no event */
     bool is_fatal;
-    bool is_about_log; /* every group of the log may report the same, so the owner may skip some */
+    /* Every group of the log may report this same event, so the owner may skip repetitions. */
+    bool is_about_log;
     uint64_t index;
     char text[512];
-    uint32_t prefix_bytes; /* of `text`: the path with which it begins, if it is about the log */
+    /* If `is_about_log` is set: the length of the path at the start of `text`. */
+    uint32_t prefix_bytes;
     char log[ZN_NAME_MAX + 1];
 };
 
@@ -27,29 +29,31 @@ struct zn_raft_event {
 struct zn_queued_event {
     struct zn_queued_event *next;
     struct zn_raft_event event;
-    uint64_t dropped_n; /* left out after this one */
+    uint64_t dropped_n; /* the number of events that were dropped after this one */
 };
 
 /* The caller sets the first three members, and zeroes the others. */
 struct zn_events {
-    /* NULL: events are dropped when their turn comes. */
+    /* If this is NULL, each event is discarded when it would have been delivered. */
     void (*on_event)(const struct zmqnet_raft_event *event, void *arg);
     void *arg;
-    const char *log; /* its name */
+    const char *log; /* the log's name */
 
-    /* In the order in which they are taken. */
-    uint64_t dropped_n; /* left out before `head` */
+    /* The next four fields are in the order in which their events are taken. */
+    uint64_t dropped_n; /* the number of events that were dropped before `head` */
     struct zn_queued_event *head, *tail;
-    struct zn_raft_event fatal; /* needs no memory, since it may be about the lack of memory */
+    /* The fatal event is stored here without an allocation, because it may report a lack of
+     * memory. */
+    struct zn_raft_event fatal;
 
-    struct zn_queued_event embedded[ZN_EVENTS_EMBEDDED]; /* free if the kind is 0 */
-    size_t queued_n;                                     /* from `head` to `tail` */
-    bool has_ended;                                      /* with a fatal event */
+    struct zn_queued_event embedded[ZN_EVENTS_EMBEDDED]; /* an element is free if its kind is 0 */
+    size_t queued_n;                                     /* the length of the list at `head` */
+    bool has_ended;                                      /* a fatal event has ended the queue */
 };
 
-/* Copies the event into the queue. If ZN_RAFT_EVENTS_MAX events are waiting, or memory is short, it
- * is left out, and an event of the kind DROPPED at its place counts it. A fatal event is never left
- * out, and ends the queue. */
+/* Copies the event into the queue. If ZN_RAFT_EVENTS_MAX events are waiting, or memory is short,
+ * the event is dropped, and an event of the kind DROPPED reports the number of dropped events at
+ * that position. A fatal event is never dropped, and ends the queue. */
 void zn_events_push(struct zn_events *events, const struct zn_raft_event *event);
 /* Takes the oldest event. Returns false, with a kind of 0, if there is none. */
 bool zn_events_take(struct zn_events *events, struct zn_raft_event *event);
@@ -69,22 +73,24 @@ enum zn_consequence {
 void zn_events_report(struct zn_actor *actor, enum zn_consequence consequence,
                       enum zmqnet_raft_event_kind kind, const char *format, ...)
     __attribute__((format(printf, 4, 5)));
-/* The same for an event that is about an entry. */
+/* Like zn_events_report(), for an event that is about the entry at `index`. */
 void zn_events_report_entry(struct zn_actor *actor, enum zn_consequence consequence,
                             enum zmqnet_raft_event_kind kind, uint64_t index, const char *format,
                             ...) __attribute__((format(printf, 5, 6)));
-/* The same for an event that is true of the whole log, and stops nothing. */
+/* Like zn_events_report(), for an event that concerns the whole log. It does not stop the actor. */
 void zn_events_report_about_log(struct zn_actor *actor, enum zmqnet_raft_event_kind kind,
                                 const char *format, ...) __attribute__((format(printf, 3, 4)));
 /* Reports that memory has run out, which stops the actor. */
 void zn_events_out_of_memory(struct zn_actor *actor);
 
-/* Reports a fault of the store. A NULL `remedy` selects the default for the fault's errno. */
+/* Reports a fault of the log store. A NULL `remedy` selects the default remedy for the fault's
+ * errno. */
 void zn_events_report_fault(struct zn_actor *actor, enum zn_consequence consequence,
                             const struct zn_fault *fault, const char *remedy);
 /* Only updates actor->was_disk_full, for a fault that another actor reports. */
 void zn_events_note_fault(struct zn_actor *actor, const struct zn_fault *fault);
-/* Turns a notice of the store into an event or a log line. Any notice but ZN_LOGSTORE_UNREADABLE. */
+/* Turns a notice of the log store into an event or a log line. It handles every notice except
+ * ZN_LOGSTORE_UNREADABLE. */
 void zn_events_report_notice(struct zn_actor *actor, const struct zn_logstore_completion *notice);
 
 #endif

@@ -5,17 +5,20 @@
 
 #include "base/limits.h"
 
-/* Events of a log that wait for `on_event`. All shards may fail, and recover, at the same time. */
+/* The maximum number of a log's events that may wait for `on_event`. It allows for all shards to
+ * fail, and to recover, at the same time. */
 #define ZN_RAFT_EVENTS_MAX (2 * ZN_SHARDS_MAX)
-/* The longest message of a group that shares a bundle with the messages of other groups. */
+/* The maximum size of a group's message that may share a bundle with the messages of other
+ * groups. */
 #define ZN_BUNDLED_BYTES_MAX (4u << 10)
-/* Samples of sync latency. */
+/* The number of recent WAL sync latencies that are kept as samples. */
 #define ZN_RAFT_SYNCS_KEPT 1000
-/* Threads, or child processes, that save shards of a node at a time; and shards that load a
- * snapshot at a time. */
+/* ZN_SHARD_SNAPSHOTS_MAX limits the threads, or child processes, that save the shards of a node at
+ * the same time. ZN_SHARD_LOADS_MAX limits the shards that load a snapshot at the same time. */
 #define ZN_SHARD_SNAPSHOTS_MAX 4
 #define ZN_SHARD_LOADS_MAX 64
-/* Shards of a node that wait for a fork(), or are saved by a child. Each holds a descriptor. */
+/* The maximum number of a node's shards that wait for a fork(), or that a child is saving. Each
+ * such shard holds a file descriptor. */
 #define ZN_FORK_SHARDS_MAX 128
 
 #endif

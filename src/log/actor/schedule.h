@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * Which actors of a node get a turn. A turn of the loop costs nothing for the actors that get none,
- * so a node may have a thousand.
+ * Decides which actors of a node get a turn. An actor that gets no turn adds no cost to a turn of
+ * the loop, so a node may have a thousand actors.
  *
  * An actor is due when something has happened to it, when one of its jobs has ended, or at the time
  * that its last turn has asked for. Actors take their turns in the order of their slots.
@@ -27,20 +27,21 @@ struct zn_schedule {
     struct zn_index by_name;
     struct zn_heap timers;
     struct zn_bitmap due;
-    struct zn_bitmap polled; /* get a turn whenever the loop has one */
-    struct zn_bitmap
-        backlogged; /* may have messages that wait for a connection (log/group/outbox.h) */
+    struct zn_bitmap polled; /* the actors that get a turn in every turn of the loop */
+    /* The actors that may have messages queued on a connection (log/group/outbox.h). */
+    struct zn_bitmap backlogged;
     struct {
         struct zn_bitmap inside, waiting;
         uint32_t inside_max;
     } gates[ZN_GATES];
 
-    /* For any thread. */
+    /* Any thread may use these two fields. */
     atomic_bool has_signals;
     atomic_ullong signalled[ZN_BITMAP_WORDS];
 };
 
-/* `schedule` must be zeroed. Returns 0 or ZMQNET_ENOMEM; it may be closed in either case. */
+/* Initializes a schedule, which must be zeroed. Returns 0 or ZMQNET_ENOMEM. The schedule may be
+ * closed in either case. */
 int zn_schedule_open(struct zn_schedule *schedule);
 void zn_schedule_close(struct zn_schedule *schedule);
 
@@ -68,14 +69,14 @@ bool zn_schedule_enter(struct zn_actor *actor, enum zn_gate gate);
 void zn_schedule_leave(struct zn_actor *actor, enum zn_gate gate);
 bool zn_schedule_is_waiting(const struct zn_actor *actor, enum zn_gate gate);
 
-/* The slots that have their turn now. */
+/* Returns the slots of the actors whose turn is due now. */
 struct zn_bitmap zn_schedule_take_due(struct zn_schedule *schedule, uint64_t now_us);
-/* Ends an actor's turn. `next_us` is when it needs the next one; or UINT64_MAX. */
+/* Ends an actor's turn. `next_us` is when the actor needs its next turn, or UINT64_MAX. */
 void zn_schedule_end_turn(struct zn_actor *actor, uint64_t next_us, bool is_polled);
-/* After zn_schedule_end_turn(): the actor also gets a turn whenever the loop has one, and by
- * `latest_us`. */
+/* Gives the actor a turn in every turn of the loop, and at `latest_us` at the latest. Call it after
+ * zn_schedule_end_turn(). */
 void zn_schedule_poll(struct zn_actor *actor, uint64_t latest_us);
-/* After the turns of all actors: when the next actor is due. */
+/* Returns the time at which the next actor is due. Call it after the turns of all actors. */
 uint64_t zn_schedule_next_us(const struct zn_schedule *schedule);
 
 #endif

@@ -671,8 +671,9 @@ int zn_backup_fetch(struct zn_backup *b, struct zn_destination *to)
 /* ---- the file that is to be replaced ---- */
 
 /* Fails if the existing file may have entries that the new backup lacks. Within one Raft group that
- * is Raft's rule (log/protocols/survivors.h), by which a longer tail of uncommitted entries from an older
- * term is behind. A restore supersedes all that came before it (log/protocols/identity.h). */
+ * is Raft's rule (log/protocols/survivors.h), by which a longer tail of uncommitted entries from an
+ * older term is behind. A restore supersedes all that came before it
+ * (log/protocols/identity.h). */
 static int compare_with(struct zn_backup *b, const struct zn_snapshot_reader *existing)
 {
     const struct zn_snapshot_header *header = &b->check.header;

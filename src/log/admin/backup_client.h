@@ -1,22 +1,22 @@
 /* SPDX-License-Identifier: MIT */
-/*
- * Takes a backup: the other side of backup.c (docs/reference/log-protocol.md, "Backups").
+/* Takes a backup. This is the client side of log/group/backup.c (docs/reference/log-protocol.md,
+ * "Backups"). The steps are:
  *
- *     zn_backup_choose()         the replica, and the entry that the backup has to reach
- *     zn_backup_fetch()          verifies each chunk, writes it; syncs the file, and reads it back
- *     zn_backup_publish()        only now is the last backup replaced, unless data would be lost
+ *     zn_backup_choose()    chooses the replica, and the entry that the backup must reach
+ *     zn_backup_fetch()     verifies and writes each chunk, syncs the file, and reads it back
+ *     zn_backup_publish()   replaces the previous backup, unless that would lose data
  *
- * A confirmed backup has every entry that was acknowledged before it began. A replica that is named
- * also serves one while there is no leader: after a permanent loss of quorum, that is the best that
- * is left. `survivors` finds the replica that has most (log/protocols/survivors.h).
+ * A confirmed backup contains every entry that was acknowledged before the backup began. If the
+ * caller names a replica, that replica serves a backup even while there is no leader, because after
+ * a permanent loss of quorum nothing better is left. The option `survivors` finds the replica with
+ * the most data (log/protocols/survivors.h).
  *
- * Unless the caller has named the source, the backup fails over to the other replicas in turn. One
- * that refuses is given up. One that stalls may only be slow, so it gets more time in the next
- * round. The transfer goes on where it was if the next source has the same file, and else starts
- * over, which a stream cannot.
+ * Unless the caller has named the source, the backup fails over to the other replicas in turn. A
+ * replica that refuses is not asked again. A replica that stalls may only be slow, so it gets more
+ * time in the next round. If the next source has the same file, the transfer continues where it
+ * stopped. Otherwise it starts over, which is impossible when writing to a stream.
  *
- * The functions block. They return 0, or the code of `diag`.
- */
+ * The functions block. They return 0, or the code of `diag`. */
 #ifndef ZN_LOG_ADMIN_BACKUP_CLIENT_H
 #define ZN_LOG_ADMIN_BACKUP_CLIENT_H
 
@@ -26,16 +26,15 @@
 #include "log/admin/destination.h"
 #include "mesh/wire/log_protocol.h"
 
-/*
- * What the backups of one command share, so that it waits once for dead machines and for missing
- * leaders, and not once for each log and shard. All zero at first.
+/* The state that the backups of one command share, so that the command waits for dead machines and
+ * missing leaders only once, instead of once for each log and shard. Initialize it to all zero.
  *
- * The series keeps a client that dials every replica. Once that client has had time to connect,
- * the backups skip the replicas that it does not reach. A replica that returns is asked again.
+ * The series keeps a client that dials every replica. Once that client has had time to connect, the
+ * backups skip the replicas that it cannot reach. A replica that comes back is asked again.
  *
- * After one backup has waited for a leader in vain, the others ask each replica only once. They
- * wait again if a replica has failed or returned since then, because elections follow.
- */
+ * After one backup has waited for a leader without success, the later backups ask each replica only
+ * once. They wait again if a replica has failed or come back since then, because that causes
+ * elections. */
 struct zn_backup_series {
     zmqnet_node *client;
     uint64_t opened_us;
@@ -48,100 +47,115 @@ void zn_backup_series_close(struct zn_backup_series *series);
 
 /* The source and the read index that zn_backup_prepare() has found. */
 struct zn_backup_prepared {
-    uint64_t index; /* 0: the backup is not prepared */
-    size_t replica; /* in the peers file */
-    uint64_t id;    /* of the backup */
+    uint64_t index; /* the read index; 0 if the backup is not prepared */
+    size_t replica; /* the source's index in the peers file */
+    uint64_t id;    /* the backup's id */
 };
 
 struct zn_backup_options {
-    /* A replica asks itself. A client only lends its peers file, its key and its `via`, and need
-     * not run. */
+    /* If this node is a replica, it takes the backup from itself. If it is a client, only its peers
+     * file, its key and its `via` are used, and it need not be running. */
     zmqnet_node *node;
-    const char *log;  /* a valid name; NULL: the only one */
-    const char *from; /* of a client: this replica, even without a leader; may be NULL */
-    bool survivors;   /* of a client, without `from` */
-    bool force;       /* replaces the file even if it is further ahead, or unrelated */
-    struct zn_backup_series *series; /* of a client without a `via`; may be NULL */
+    const char *log; /* a valid log name, or NULL for the only log */
+    /* For a client only: take the backup from this replica, even if there is no leader. May be
+     * NULL. */
+    const char *from;
+    /* For a client without `from`: take the backup from the survivor with the most data. */
+    bool survivors;
+    /* Replace the existing file even if it is further ahead, or is from an unrelated log. */
+    bool force;
+    struct zn_backup_series *series; /* only for a client without a `via`; may be NULL */
     struct zn_backup_prepared prepared;
-    bool shares_logger;                  /* that of the client may be called outside of its loop */
-    uint64_t deadline_us;                /* 0: none */
-    void (*on_progress)(void);           /* before each chunk; may be NULL */
-    void (*on_failover)(const char *to); /* `via` and `diag` say from whom, and why; may be NULL */
-    bool (*is_cancelled)(void *arg);     /* may be NULL */
+    /* The client's logger may be called from outside the client's loop. */
+    bool shares_logger;
+    uint64_t deadline_us;      /* 0 means no deadline */
+    void (*on_progress)(void); /* called before each chunk; may be NULL */
+    /* Called when the backup fails over to the replica `to`. `via` and `diag` in struct zn_backup
+     * say which replica has failed, and why. May be NULL. */
+    void (*on_failover)(const char *to);
+    bool (*is_cancelled)(void *arg); /* may be NULL */
     void *arg;
 };
 
 enum zn_backup_failure {
-    ZN_BACKUP_LOCAL,   /* no memory, a closed node, the deadline */
-    ZN_BACKUP_REQUEST, /* see `receipt` and `response` */
+    ZN_BACKUP_LOCAL,   /* memory is short, the node is closed, or the deadline has passed */
+    ZN_BACKUP_REQUEST, /* a request has failed; see `receipt` and `response` */
     ZN_BACKUP_STALLED, /* the replica answers, but has no chunk */
     ZN_BACKUP_NO_SURVIVOR,
     ZN_BACKUP_SURVIVORS_TIE,
-    ZN_BACKUP_DISPUTED,     /* and the caller has not named the source */
-    ZN_BACKUP_BAD_SNAPSHOT, /* the replica has lost it, or cannot read it */
+    ZN_BACKUP_DISPUTED,     /* the replica's state is disputed, and the caller named no source */
+    ZN_BACKUP_BAD_SNAPSHOT, /* the replica has lost the snapshot, or cannot read it */
     ZN_BACKUP_BAD_CHUNK,
-    ZN_BACKUP_WRITE,       /* see `error` */
-    ZN_BACKUP_OTHER_BYTES, /* a stream has led to a file that was not empty */
-    ZN_BACKUP_READ_BACK,   /* see `error` */
-    ZN_BACKUP_BEHIND,      /* the existing file is further ahead, and is kept */
-    ZN_BACKUP_UNRELATED,   /* the existing file is from an unrelated log or shard, and is kept */
-    ZN_BACKUP_UNCOMPARED,  /* the existing file cannot be read, and is kept */
+    ZN_BACKUP_WRITE, /* writing has failed; see `error` */
+    /* The output went to a regular file that contains other data besides the backup, for example
+     * because standard output was appended to an existing file. */
+    ZN_BACKUP_OTHER_BYTES,
+    ZN_BACKUP_READ_BACK,  /* reading the file back has failed; see `error` */
+    ZN_BACKUP_BEHIND,     /* the existing file is further ahead, and is kept */
+    ZN_BACKUP_UNRELATED,  /* the existing file is from an unrelated log or shard, and is kept */
+    ZN_BACKUP_UNCOMPARED, /* the existing file cannot be read, and is kept */
 };
 
-/* In the order of the peers file. */
+/* The survivors' answers. The arrays are in the order of the peers file. */
 struct zn_backup_survivors {
-    int n;      /* 0: they were not asked */
-    int chosen; /* as from zn_survivors_choose() */
+    int n;      /* 0 if the survivors were not asked */
+    int chosen; /* the result of zn_survivors_choose() */
     bool has_answered[ZN_REPLICAS_MAX];
     struct zn_log_position positions[ZN_REPLICAS_MAX];
 };
 
 struct zn_backup_sources {
     zmqnet_peers *peers;
-    bool is_left[ZN_REPLICAS_MAX]; /* it may still give the backup */
+    bool is_left[ZN_REPLICAS_MAX]; /* the replica may still provide the backup */
     size_t current;
-    size_t steps_n;   /* from one replica to the next; once around is a round */
-    bool has_stalled; /* one of them is still taking its snapshot */
+    /* The number of moves from one replica to the next. One pass over all replicas is a round. */
+    size_t steps_n;
+    bool has_stalled; /* one of the replicas is still taking its snapshot */
 };
 
-/* The caller sets the options, and all else to zero. */
+/* The caller sets `options`, and zeroes all other fields. */
 struct zn_backup {
     struct zn_backup_options options;
-    zmqnet_node *client; /* our own; NULL at a replica */
-    const char *target;  /* while not NULL, requests go there, through the client of the series */
-    zmqnet_receipt *receipt;         /* of the last request */
-    struct zn_log_response response; /* points into it */
+    zmqnet_node *client; /* the backup's own client node; NULL at a replica */
+    /* If this is not NULL, requests go to this replica, through the client of the series. */
+    const char *target;
+    zmqnet_receipt *receipt;         /* the receipt of the last request */
+    struct zn_log_response response; /* points into `receipt` */
 
     char via[ZN_NAME_MAX + 1]; /* the replica that serves the backup; "": none yet */
-    uint64_t index;            /* that a confirmed backup has to reach */
-    bool is_confirmed;         /* by a leader, as up to date */
-    bool is_diverged;          /* the state differs from that of a majority */
-    bool is_disputed;          /* from that of another member, and no majority says who is right */
+    uint64_t index;            /* the index that a confirmed backup must reach */
+    bool is_confirmed;         /* a leader has confirmed that the backup is up to date */
+    bool is_diverged;          /* the source's state differs from the state of a majority */
+    /* The source's state differs from another member's state, and no majority decides which is
+     * right. */
+    bool is_disputed;
     struct zn_backup_survivors survivors;
     struct zn_backup_sources sources;
 
     uint64_t id;
-    struct zn_snapshot_check check; /* of what has been written */
-    struct zn_snapshot_label label; /* of a regular file, once it has been read back */
-    int restarts_n;                 /* at this source */
+    struct zn_snapshot_check check; /* checks the bytes that have been written so far */
+    struct zn_snapshot_label label; /* set for a regular file, once it has been read back */
+    int restarts_n;                 /* how often the transfer has restarted at the current source */
 
     enum zn_backup_failure failure;
     struct zmqnet_diag diag; /* the reason, without the name of the replica or file */
     int error;               /* an errno, or 0 */
 };
 
-/* Asks a replica to begin the snapshot for a later backup of a shard, and does not wait for it. A
- * series prepares many shards before it fetches them, so that they share a fork() at their replica.
- * Passing the result to that backup keeps it from asking for a newer snapshot. Failures are left
- * for the backup to find. `options.series` must be set. */
+/* Asks a replica to begin the snapshot for a later backup of a shard, and does not wait for the
+ * snapshot. A series prepares many shards before it fetches them, so that their snapshots share a
+ * fork() at the replica. Pass the result to the later backup, so that it does not ask for a newer
+ * snapshot. Failures are not reported here, because the later backup will find them.
+ * `options.series` must be set. */
 struct zn_backup_prepared zn_backup_prepare(const struct zn_backup_options *options);
 
 int zn_backup_choose(struct zn_backup *b);
-/* `to` is open. */
+/* Transfers the backup to `to`, which must be open. */
 int zn_backup_fetch(struct zn_backup *b, struct zn_destination *to);
-/* After that, for a regular file. */
+/* Replaces the previous backup file. Call it after zn_backup_fetch(), if `to` is a regular file. */
 int zn_backup_publish(struct zn_backup *b, struct zn_destination *to);
-/* In any case. All but `receipt`, `response` and `sources` can still be read. */
+/* Frees the backup's resources. Call it after success or failure. All fields except `receipt`,
+ * `response` and `sources` can still be read afterwards. */
 void zn_backup_close(struct zn_backup *b);
 
 #endif

@@ -16,21 +16,27 @@
 #include "os/fs.h"
 
 struct zn_destination {
-    int directory_fd; /* with O_PATH; this and `name` are where the links of the path lead */
+    /* The directory, opened with O_PATH. This and `name` are the result of following the symbolic
+     * links in the path. */
+    int directory_fd;
     char name[NAME_MAX + 1];
-    struct stat file; /* what was found there; the mode 0: nothing */
+    struct stat file; /* the file that was found there; its mode is 0 if there was none */
     int fd;
-    char temporary[32]; /* its name in that directory */
+    char temporary[32]; /* the name of the temporary file in that directory */
     atomic_bool has_temporary;
     bool is_stream;
-    bool is_inherited; /* a stream whose descriptor the process had before, and keeps */
-    bool is_untrusted; /* why a function has failed: a link or the pipe is another user's */
+    /* The destination is a stream whose descriptor was already open, and stays open. */
+    bool is_inherited;
+    /* A function has failed because a symbolic link or the pipe belongs to another user. */
+    bool is_untrusted;
 };
 
-/* For the backups of several logs. Durably, unless it exists. */
+/* Creates the directory for the backups of several logs, and makes it durable. Does nothing if the
+ * directory exists. */
 int zn_destination_make_directory(const char *path);
 
-/* One of these two comes first, and changes no file. zn_destination_close() in any case. */
+/* Call one of these two functions first. Neither changes any file. Call zn_destination_close()
+ * afterwards, even after a failure. */
 int zn_destination_find(struct zn_destination *to, const char *path);
 void zn_destination_inherit(struct zn_destination *to, int fd);
 
@@ -38,16 +44,16 @@ void zn_destination_inherit(struct zn_destination *to, int fd);
 int zn_destination_open(struct zn_destination *to);
 /* Whether a write to this descriptor would end up in the backup. */
 bool zn_destination_is_behind(const struct zn_destination *to, int fd);
-/* A stream ignores the offset. */
+/* Writes at `offset`. The offset is ignored for a stream. */
 int zn_destination_write(struct zn_destination *to, const void *data, size_t bytes,
                          uint64_t offset);
 /* Makes what was written durable. */
 int zn_destination_sync(struct zn_destination *to);
-/* Gives the temporary file its name, durably. */
+/* Renames the temporary file to its final name, and makes the rename durable. */
 int zn_destination_publish(struct zn_destination *to);
 /* Removes the temporary file, if there is one. May be called from a signal handler. */
 void zn_destination_discard(struct zn_destination *to);
-/* Discards, too. */
+/* Closes the destination, and removes the temporary file if there is one. */
 void zn_destination_close(struct zn_destination *to);
 
 #endif

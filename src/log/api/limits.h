@@ -5,11 +5,12 @@
 
 #include "base/units.h"
 
-/* A blocking query that has no other replica to go to fails when it was turned away for so long. */
+/* A blocking query with no other replica to try fails once it has been refused for this long. */
 #define ZN_UNHELD_US (3 * ZN_SECOND)
-/* Their bodies. With the rest of the request, that is no long message. */
+/* The maximum total size of the bodies of a client's appends that share one message. With this
+ * limit, the whole request does not count as a long message. */
 #define ZN_BATCH_BYTES_MAX (15u << 10)
-/* Their results leave the replica as soon as there are so many. */
+/* A replica sends the collected results of a batch of appends once they have reached this size. */
 #define ZN_BATCH_RESULT_BYTES (64u << 10)
 
 #endif

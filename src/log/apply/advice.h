@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * The parts of messages that depend on who keeps the state. The program of a transactional log has
- * no `apply`, `save` or `load`, and only a hand-written state machine in C forks.
+ * The advice in error messages that depends on who keeps the state. The advice differs because the
+ * program of a transactional log has no `apply`, `save` or `load`, and only a hand-written state
+ * machine in C forks.
  *
  * Each function returns whole sentences, without the last full stop.
  */
@@ -16,8 +17,8 @@ const char *zn_advice_slow_snapshot(const struct zmqnet_raft_options *options);
 const char *zn_advice_failed_load(const struct zmqnet_raft_options *options);
 const char *zn_advice_divergence(const struct zmqnet_raft_options *options);
 
-/* For a replay whose results differ. `can_replay` says that a restart would apply the same entries
- * again. */
+/* Returns the advice for a replay whose results differ from the recorded results. `can_replay` says
+ * that a restart would apply the same entries again. */
 const char *zn_advice_replay(const struct zmqnet_raft_options *options, bool can_replay);
 
 #endif

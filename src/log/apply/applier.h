@@ -1,31 +1,34 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * The applier runs the program's callbacks. Except for `save` (capture.h), they never overlap, and
- * have the state to themselves. Committed entries go in. For each entry, a checksum of its result
- * comes out, with which replicas detect divergence. The applier does not know its owner, which only
- * says what the next run may do, and hears what the run has done (struct zn_applier_options).
+ * The applier runs the program's callbacks. Except for `save` (capture.h), the callbacks never
+ * overlap, and have exclusive access to the state. The applier takes committed entries, and
+ * produces a checksum of each entry's result, with which replicas detect divergence. It does not
+ * know its owner. The owner only says what the next run may do, and is told what each run has done
+ * (struct zn_applier_options).
  *
- * The loop gathers all that is due into one run. It does the run itself (apply_in_loop), or gives
- * it to the applier's thread. Taking and loading a snapshot may always block, and so always go to
- * the thread. What becomes due meanwhile waits for the next run. So a run in the thread ends after
- * the callback with which it has used up its time slice, and leaves the rest to the next one.
+ * The loop gathers all work that is due into one run. The loop either executes the run itself
+ * (apply_in_loop), or hands it to the applier's thread. Taking and loading a snapshot may block, so
+ * those runs always go to the thread. Work that becomes due during a run waits for the next run. A
+ * run in the thread therefore ends after the callback that uses up its time slice, and leaves the
+ * remaining work to the next run.
  *
- * A run of many quick entries is batched: it reads no clock between its callbacks, and what they
- * append is gathered (log/calls/proposals.h). The loop keeps the time instead. If such a run outlasts
- * its slice after all, the loop ends the batch, and the run goes on like any other.
+ * A run of many quick entries is batched: it does not read the clock between callbacks, and the
+ * commands that the callbacks append are gathered (log/calls/proposals.h). The loop watches the
+ * time instead. If a batched run exceeds its time slice, the loop ends the batch, and the run
+ * continues like any other run.
  *
  * At the leader of a transactional log, a run may execute a round of transactions (round.h) where
  * it would otherwise apply entries.
  *
- * While a callback hangs, the loop fails the overdue calls whose completion is direct
+ * While a callback hangs, the loop fails the overdue calls of the kind ZN_COMPLETION_DIRECT
  * (log/calls/calls.h).
  *
  * The owner publishes the term in which this replica leads. Between any two callbacks, the applier
- * compares that term with what it has told the program's on_leadership():
+ * compares that term with the term that it last passed to the program's on_leadership():
  *
- *   - A term is told once its first entry is applied. The state then has all that earlier leaders
- *     have committed (Raft dissertation, 6.4).
- *   - 0 is told as soon as that term is no longer the published one, or `apply` has stopped.
+ *   - A term is passed once its first entry is applied. The state then contains everything that
+ *     earlier leaders have committed (Raft dissertation, 6.4).
+ *   - 0 is passed as soon as that term is no longer the published term, or `apply` has stopped.
  *
  * Each file calls only files further down; `make tidy` checks the order.
  *
@@ -68,7 +71,7 @@ enum zn_run_kind {
     ZN_RUN_CALLBACKS, /* an event, ended appends, reads, entries and watches, in this order */
     ZN_RUN_TAKE_SNAPSHOT,
     ZN_RUN_LOAD_SNAPSHOT,
-    ZN_RUN_APPLY_TAIL, /* of the loaded snapshot (struct zn_log_tail) */
+    ZN_RUN_APPLY_TAIL, /* applies the tail of the loaded snapshot (struct zn_log_tail) */
     ZN_RUN_LAST_SYNC,
 };
 
@@ -78,8 +81,8 @@ struct zn_run_plan {
     bool is_state_whole; /* no snapshot is partly loaded, so callbacks may read the state */
 
     /* For ZN_RUN_CALLBACKS. */
-    bool may_apply;         /* the queued entries, and the watches */
-    bool may_answer;        /* the appends that wait for those entries */
+    bool may_apply;         /* the run may apply the queued entries, and run the watches */
+    bool may_answer;        /* the run may answer the appends that wait for those entries */
     bool is_quick;          /* recent entries were applied fast enough for a batch */
     bool is_forced;         /* the run is due even if it has nothing to do */
     struct zn_round *round; /* to execute in place of entries and watches; or NULL */
@@ -94,7 +97,8 @@ struct zn_applier_run {
     struct zn_run_plan plan;
     bool is_in_thread;
     uint64_t slice_end_us;
-    /* The last run has used up its time on reads. A round counts as entries. */
+    /* The last run used up its time on reads, so this run applies entries first. A round counts as
+     * entries. */
     bool are_entries_first;
     bool were_watches_skipped; /* the last run had no time left for watches */
 
@@ -102,30 +106,32 @@ struct zn_applier_run {
     struct zn_raft_event event;
     struct zn_proposal *ended; /* proposals that ended without an entry applied here */
     struct zn_read *reads;
-    uint32_t entries_n; /* to apply: all that are queued, or none */
+    uint32_t entries_n; /* the number of entries to apply: all that are queued, or none */
     struct zn_watch *watches;
 
     /* The outcome. */
     uint32_t applied_n;    /* fewer than entries_n if rc is not 0, or time is up */
     uint32_t executed_n;   /* requests of the round */
     uint64_t apply_us;     /* how long the entries, or the requests, took */
-    int rc;                /* of the state machine's function, or of `sync` */
+    int rc;                /* the result of the state machine's function, or of `sync` */
     struct zn_fault fault; /* why loading has failed */
 };
 
 struct zn_applier_options {
-    struct zn_calls *calls;   /* their actor is the applier's, too */
-    struct zn_events *events; /* to pass to the program; NULL: another applier does that */
-    struct zn_pool *pool;     /* has the applier's threads; NULL: it has its own */
-    /* Both run in the loop, and after zn_applier_end() perhaps in the applier's thread. `plan`
-     * fills in a zeroed plan. `ended` finds the applied entries at the front of the queue. They
-     * are NULL for an owner that has no state, whose applier only passes on events. */
+    struct zn_calls *calls;   /* these calls must have the same actor as the applier */
+    struct zn_events *events; /* events for the program; NULL if another applier delivers them */
+    struct zn_pool *pool;     /* provides the applier's threads; if NULL, it has its own */
+    /* Both callbacks run in the loop. After zn_applier_end(), they may run in the applier's thread
+     * instead. `plan` fills in a zeroed plan for the next run. `ended` is called after a run, and
+     * finds the applied entries at the front of the queue. Both are NULL for an owner without a
+     * state, whose applier only delivers events. */
     void (*plan)(void *arg, struct zn_run_plan *plan);
     void (*ended)(void *arg, const struct zn_applier_run *run);
     void *arg;
 };
 
-/* While `is_running`, the run, its entries and the state machine belong to the thread. */
+/* While `is_running` is set, the run, its entries and the state machine belong to the applier's
+ * thread. */
 struct zn_applier {
     struct zn_applier_options options;
     struct zn_actor *actor;
@@ -137,14 +143,17 @@ struct zn_applier {
     struct zn_job last_job;
     bool is_running;
     struct zn_applier_run run;
-    /* When the loop ends the run's batch; 0: there is none. Only the loop writes it. */
+    /* When the loop will end the run's batch, or 0 if the run is not batched. Only the loop writes
+     * this field. */
     atomic_ullong batch_end_us;
-    uint64_t next_deadline_us; /* of the running run's entries */
+    uint64_t next_deadline_us; /* the earliest deadline among the entries of the current run */
     /* The name and start time of the callback that runs in the thread. That thread writes them; in
      * a batched run the loop does, too. */
     _Atomic(const char *) callback;
     atomic_ullong callback_us; /* 0: no callback is running */
-    atomic_ullong patience_us; /* the caller of `execute` waits until then; 0 for other callbacks */
+    /* During `execute`: the time until which the transaction's caller waits. It is 0 for other
+     * callbacks. */
+    atomic_ullong patience_us;
 
     /* Committed entries. The owner adds no more until all of these are applied. */
     struct zn_committed_entry *queue;
@@ -152,7 +161,8 @@ struct zn_applier {
     uint32_t queued_n, queued_max;
 
     atomic_ullong leader_term; /* set by the owner; 0: this replica does not lead, or should not */
-    uint64_t told_term;        /* to on_leadership(); it belongs to the run */
+    /* The term that was last passed to on_leadership(). This field belongs to the run. */
+    uint64_t told_term;
 };
 
 /* `applier` must be zeroed. Starts no thread, and cannot fail. */
@@ -180,7 +190,8 @@ bool zn_applier_turn(struct zn_applier *applier);
 /* When the applier next needs a turn for a batch, a read or a direct call; or UINT64_MAX. */
 uint64_t zn_applier_next_us(const struct zn_applier *applier);
 
-/* How long the running callback has taken, if queries should no longer wait for it; else 0. */
+/* Returns how long the current callback has been running, if that is ZN_CALLBACK_STUCK_US or
+ * longer, so that queries should no longer wait for it. Otherwise returns 0. */
 static inline uint64_t zn_applier_busy_us(const struct zn_applier *applier)
 {
     uint64_t since_us = atomic_load(&applier->callback_us);
@@ -188,9 +199,10 @@ static inline uint64_t zn_applier_busy_us(const struct zn_applier *applier)
     return since_us != 0 && now_us >= since_us + ZN_CALLBACK_STUCK_US ? now_us - since_us : 0;
 }
 
-/* The same, if the callback has taken so long that the replica is impaired. A slow transaction is
- * not stuck while its caller waits. Otherwise each new leader would begin it again, and none would
- * get to commit it. */
+/* Returns how long the current callback has been running, if that is so long that the replica is
+ * impaired. Otherwise returns 0. A slow transaction does not count as stuck while its caller still
+ * waits, because each new leader would then start the transaction again, and no leader would commit
+ * it. */
 static inline uint64_t zn_applier_stuck_us(const struct zn_applier *applier)
 {
     if (applier->actor->now_us < atomic_load(&applier->patience_us))
@@ -198,7 +210,7 @@ static inline uint64_t zn_applier_stuck_us(const struct zn_applier *applier)
     return zn_applier_busy_us(applier);
 }
 
-/* As zmqnet_raft_txn(). Any thread. */
+/* Implements zmqnet_raft_txn(). Any thread may call it. */
 zmqnet_txn *zn_applier_txn(struct zn_applier *applier);
 
 /* Whether on_leadership() must be called. The loop may ask only while no run is under way. */
@@ -211,12 +223,14 @@ bool zn_applier_is_idle(const struct zn_applier *applier);
 /* When the loop ends: fails the direct calls at once. The other calls are completed by the thread
  * that normally runs the callbacks. */
 void zn_applier_end(struct zn_applier *applier);
-/* In the loop's thread. With apply_in_loop, a snapshot may have held up the last callbacks: waits
- * for its run, and then runs them. */
+/* With apply_in_loop, a snapshot may have delayed the last callbacks. This function waits for the
+ * snapshot's run, and then runs those callbacks. Call it in the loop's thread. */
 void zn_applier_drain(struct zn_applier *applier);
-/* After the end of the loop, or if the applier is idle. Waits for its thread. */
+/* Waits for the applier's thread. Call it after the loop has ended, or while the applier is
+ * idle. */
 void zn_applier_join(struct zn_applier *applier);
-/* Waits for the thread of `save`, if the owner has not, and frees the rest. */
+/* Waits for the thread that runs `save`, unless the owner already has, and frees the applier's
+ * remaining resources. */
 void zn_applier_close(struct zn_applier *applier);
 
 #endif

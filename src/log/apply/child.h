@@ -22,8 +22,8 @@ enum zn_child_task_state { ZN_TASK_WAITING, ZN_TASK_RUNNING, ZN_TASK_WITHDRAWN, 
 
 struct zn_child_task_status {
     enum zn_child_task_state state;
-    int error;  /* of a task that is done: its result; 0 if it has called exit() */
-    int signal; /* that has killed the child during the task; or 0 */
+    int error;  /* the result of a task that is done; 0 if the task called exit() */
+    int signal; /* the signal that killed the child during the task, or 0 */
 };
 
 /* Forks a child that calls run(task, arg) for each task, which returns 0 or an errno. The task
@@ -35,10 +35,11 @@ int zn_child_start(struct zn_child **child, int (*run)(uint32_t task, void *arg)
 /* The following functions are for any thread that has a reference. */
 
 struct zn_child *zn_child_ref(struct zn_child *child);
-/* Sets *child to NULL, which it may be. The last reference kills the child and waits for it. */
+/* Drops the reference in *child, which may be NULL, and sets *child to NULL. Dropping the last
+ * reference kills the child and waits for it. */
 void zn_child_drop(struct zn_child **child);
 
-/* Becomes readable when the child has exited. For epoll only. */
+/* Returns a descriptor that becomes readable when the child has exited. Use it only with epoll. */
 int zn_child_fd(const struct zn_child *child);
 bool zn_child_has_exited(const struct zn_child *child);
 struct zn_child_task_status zn_child_status(const struct zn_child *child, uint32_t task);

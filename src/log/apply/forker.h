@@ -31,14 +31,14 @@ struct zn_forker {
     enum { ZN_FORKER_CLOSED, ZN_FORKER_OPEN, ZN_FORKER_FORKING } state;
     struct zn_bitmap due; /* by the actors' slots; without those that have joined */
     struct zn_bitmap blocked;
-    uint64_t wait_end_us; /* of step 2 or 4; UINT64_MAX: nobody waits */
+    uint64_t wait_end_us; /* when the wait of step 2 or 4 ends; UINT64_MAX if nobody waits */
 
-    /* While it is FORKING, these belong to the job. */
+    /* In ZN_FORKER_FORKING, the next three fields belong to the job. */
     struct zn_capture *joined[ZN_FORK_SHARDS_MAX];
     uint32_t joined_n;
     struct zn_forked *new_child; /* allocated before the forker opens */
 
-    struct zn_forked *children; /* a list of those that have not exited */
+    struct zn_forked *children; /* a list of the children that have not exited */
     uint64_t hurry_end_us;
 };
 
@@ -46,20 +46,23 @@ struct zn_forker {
 void zn_forker_open(struct zn_forker *forker, zmqnet_node *node, struct zn_schedule *schedule,
                     struct zn_pool *pool);
 
-/* Step 1. */
+/* These record whether an actor is due (step 1), and whether it is blocked (step 2). */
 void zn_forker_set_due(struct zn_forker *forker, const struct zn_actor *actor, bool is_due);
 void zn_forker_set_blocked(struct zn_forker *forker, const struct zn_actor *actor, bool is_blocked);
-/* A clean stop needs its snapshots by this time, so stuck children are given up on sooner. */
+/* Tells the forker that a clean stop needs its snapshots by `until_us`, so that the forker abandons
+ * stuck children sooner. */
 void zn_forker_hurry(struct zn_forker *forker, uint64_t until_us);
 /* Step 3. A due actor gets a turn when the forker opens. After it has joined, it gets another turn
  * with capture->has_forked set. */
 bool zn_forker_is_open(const struct zn_forker *forker);
 void zn_forker_join(struct zn_forker *forker, struct zn_capture *capture);
 
-/* In each turn of the loop, after the actors. Returns when it is due again; or UINT64_MAX. */
+/* Call in each turn of the loop, after the actors' turns. Returns the time at which the forker next
+ * needs a turn, or UINT64_MAX. */
 uint64_t zn_forker_turn(struct zn_forker *forker, uint64_t now_us);
 
-/* When the loop ends, before the appliers do: waits until all that have joined are forked. */
+/* Waits until the states of all actors that have joined are forked. Call it when the loop ends,
+ * before the appliers end. */
 void zn_forker_end(struct zn_forker *forker);
 /* In any thread, after the appliers are closed: kills the children, and waits for them. */
 void zn_forker_close(struct zn_forker *forker);

@@ -5,12 +5,12 @@
 
 #include "base/units.h"
 
-/* A run of the applier is batched if it has so many entries, and recent ones took at most so long
- * each. With fewer its timer would not pay; slower ones should overlap with replication. */
+/* A run of the applier is batched only if it has at least this many entries. With fewer entries,
+ * the batch's timer would cost more than batching saves. */
 #define ZN_APPLIER_BATCH_ENTRIES_MIN 8
-/* A round whose entries are this long begins no further request. */
+/* A round starts no further request once its entries have reached this total size. */
 #define ZN_ROUND_BYTES (4u << 20)
-/* The writes in one entry of a large transaction, and how many such entries may be uncommitted. */
+/* The size of the writes that go into one entry of a large, staged transaction. */
 #define ZN_STAGED_ENTRY_BYTES (1u << 20)
 /* How long a shard waits for other shards to share a fork(), or for its turn in the child. */
 #define ZN_FORK_PATIENCE_US (250 * ZN_MS)

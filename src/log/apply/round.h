@@ -16,18 +16,18 @@
 
 struct zn_round_request {
     struct zn_raft_command *command; /* a reference */
-    uint64_t deadline_us;            /* for the callback */
-    uint64_t abandoned_us;           /* from then on, no caller waits for it any more */
-    void *tag;                       /* the owner's */
+    uint64_t deadline_us;            /* the deadline that is passed to the callback */
+    uint64_t abandoned_us;           /* from this time on, no caller waits for the request */
+    void *tag;                       /* for the owner's use */
 };
 
 /* All zero is an empty round. */
 struct zn_round {
     /* The owner sets these. They do not change while the round runs. */
     uint64_t term;
-    uint64_t last_index; /* of the log, which the state has applied */
-    uint64_t time_us;    /* of the log, for all entries of the round */
-    uint64_t slice_us;   /* after this time, no further request begins */
+    uint64_t last_index; /* the log's last index; the state has applied it */
+    uint64_t time_us;    /* the time of the log, for all entries of the round */
+    uint64_t slice_us;   /* once the round has run this long, no further request begins */
     struct zn_round_request *requests;
     uint32_t requests_n, requests_max;
 
@@ -45,9 +45,9 @@ struct zn_round {
 
 /* Adds a reference to the command. Returns false if memory is short. */
 bool zn_round_add(struct zn_round *round, struct zn_round_request request);
-/* Lets no further request begin, and returns how many have begun. Those are the first ones, and
- * each of them gets its entries. Call it once for each round, while the round runs or
- * afterwards. */
+/* Stops further requests from beginning, and returns how many have begun. The requests that have
+ * begun are the first ones of the round, and each of them gets its entries. Call it once for each
+ * round, while the round runs or afterwards. */
 uint32_t zn_round_cut(struct zn_round *round);
 /* After the run: drops the requests and the entries. */
 void zn_round_clear(struct zn_round *round);
@@ -62,8 +62,8 @@ const struct zn_round_request *zn_round_take_request(struct zn_round *round);
  * ZMQNET_ENOMEM. */
 int zn_round_execute(struct zn_round *round, struct zn_state_machine *machine,
                      const struct zn_round_request *request, uint64_t now_us);
-/* Takes the writes of the round out of the store again. Returns 0 or ZMQNET_ENOMEM. After an error
- * of either function, the replica has to stop. */
+/* Removes the round's writes from the record store again. Returns 0 or ZMQNET_ENOMEM. After an
+ * error from this function or from zn_round_execute(), the replica must stop. */
 int zn_round_end(struct zn_round *round);
 
 #endif

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: MIT */
-/*
- * The replicated state: the client sessions, and the program's part. That part is either behind the
- * program's `apply` and `load`, or it is the record store of a transactional log.
- * Only a run of the applier may use it; or, while no run does, the store while it opens a
- * snapshot.
- */
+/* The replicated state, which consists of the client sessions and the program's state. The
+ * program's state is either behind the program's `apply` and `load`, or it is the record store of a
+ * transactional log.
+ *
+ * Only a run of the applier may use the state machine. The one exception is the log store, which
+ * uses it to open a snapshot while no run does. */
 #ifndef ZN_LOG_APPLY_STATE_MACHINE_H
 #define ZN_LOG_APPLY_STATE_MACHINE_H
 
@@ -19,19 +19,19 @@
 #include "raft/sessions.h"
 #include "records/records.h"
 
-/* A leaderless backup ends with the entries that were not applied yet. Its state is whole only once
- * they are. All zero: no such snapshot is being loaded. */
+/* A leaderless backup ends with the entries that were not applied yet. Its state is complete only
+ * once those entries are applied. The struct is all zero if no such backup is being loaded. */
 struct zn_log_tail {
     struct zn_bytes records;               /* a WAL record for each entry */
     size_t applied_bytes;                  /* how much of `records` is applied */
-    struct zn_raft_snapshot snapshot;      /* the backup that has the records */
-    struct zn_raft_command *configuration; /* of that backup */
+    struct zn_raft_snapshot snapshot;      /* the backup that contains the records */
+    struct zn_raft_command *configuration; /* the configuration in that backup */
 };
 
 struct zn_state_machine {
     const struct zn_actor *actor;
     const struct zmqnet_raft_options *options; /* the actor's */
-    struct zn_program program;                 /* that this replica runs; constant */
+    struct zn_program program;                 /* the program that this replica runs; constant */
     /* The owner sets these before anything is applied or loaded. */
     uint64_t storage_id;
     uint64_t group_id; /* the program sees it as `log_id` */
@@ -39,22 +39,28 @@ struct zn_state_machine {
     uint64_t backup_index; /* the last entry of the backup with which the log began; or 0 */
 
     struct zn_sessions *sessions;
-    struct zn_records records; /* of a transactional log */
+    struct zn_records records; /* the record store of a transactional log */
     bool is_executing;         /* the program is in `execute`, and the records have its writes */
     struct zn_raft_command *configuration; /* as of the last applied entry, for snapshots */
     atomic_ullong applied_index;           /* any thread may read it */
     uint64_t applied_term;
-    /* The time of the log: the highest of its applied entries. The loop may read it, too. */
+    /* The time of the log, which is the highest time of any applied entry. The loop may read it,
+     * too. */
     atomic_ullong time_us;
-    uint64_t checksum; /* of the last entry (raft/checksums.h); 0: the program was not given it */
-    /* A state on disk had the entries up to here when it was opened or loaded. */
+    /* The checksum of the last entry (raft/checksums.h), or 0 if the entry was not passed to the
+     * program. */
+    uint64_t checksum;
+    /* The last entry that a state on disk contained when it was opened or loaded. */
     uint64_t on_disk_index;
     struct zn_version_at saved; /* from the label of the last snapshot that was opened */
-    bool is_foreign;  /* a state on disk that belongs to another log, until it is replaced */
-    uint32_t version; /* of the program, in effect as of the last applied entry */
-    atomic_uint published_version; /* the same, for any thread */
+    /* The state on disk belongs to another log. This stays set until the state is replaced. */
+    bool is_foreign;
+    uint32_t version;              /* the program version in effect at the last applied entry */
+    atomic_uint published_version; /* a copy of `version` that any thread may read */
     char refusal[256];             /* why the last result was ZMQNET_EAPPLY */
-    bool was_replaced; /* the last snapshot went to `load`; an up-to-date state on disk skips it */
+    /* The last snapshot was passed to `load`. That is skipped if the state on disk is up to
+     * date. */
+    bool was_replaced;
     struct zn_program other_program; /* the log's program, if it is not ours; else all zero */
     bool has_open_snapshot;
     struct zn_snapshot_reader reader; /* the open snapshot, positioned at the program's state */
@@ -65,15 +71,15 @@ struct zn_state_machine {
     struct zn_log_tail tail;
 };
 
-/* `machine` must be zeroed. The client sessions keep at most `answers_max` results, whose replies
- * have at most `answer_bytes_max` in all. Only a transactional log uses the quota. Returns 0 or
- * ZMQNET_ENOMEM; it may be closed in either case. */
+/* Initializes a state machine, which must be zeroed. The client sessions keep at most `answers_max`
+ * results, whose replies total at most `answer_bytes_max`. Only a transactional log uses the quota.
+ * Returns 0 or ZMQNET_ENOMEM. The state machine may be closed in either case. */
 int zn_state_machine_open(struct zn_state_machine *machine, const struct zn_actor *actor,
                           uint32_t answers_max, uint64_t answer_bytes_max,
                           struct zn_records_quota *quota);
 void zn_state_machine_close(struct zn_state_machine *machine);
 
-/* Any thread. */
+/* Returns the index of the last applied entry. Any thread may call it. */
 static inline uint64_t zn_state_machine_applied_index(const struct zn_state_machine *machine)
 {
     return atomic_load(&machine->applied_index);
@@ -87,8 +93,8 @@ static inline uint64_t zn_state_machine_applied_index(const struct zn_state_mach
 int zn_state_machine_apply(struct zn_state_machine *machine, uint64_t index,
                            const struct zn_raft_entry *entry, zmqnet_result *result);
 
-/* The result of a command that the state has already, or whose session has expired. Returns false
- * if the command is new. */
+/* Sets the result of a command that has already been applied, or whose session has expired. Returns
+ * false if the command is new. */
 bool zn_state_machine_find_result(const struct zn_state_machine *machine,
                                   const struct zn_raft_command *command, zmqnet_result *result);
 
@@ -96,22 +102,23 @@ bool zn_state_machine_find_result(const struct zn_state_machine *machine,
 bool zn_state_machine_is_new(const struct zn_state_machine *machine,
                              const struct zn_raft_command *command, uint64_t index);
 
-/* Reads the applied records. NULL: the log is not transactional, or `execute` is running. */
+/* Returns a transaction that reads the applied records. Returns NULL if the log is not
+ * transactional, or if `execute` is running. */
 static inline zmqnet_txn *zn_state_machine_txn(struct zn_state_machine *machine)
 {
     return machine->program.is_transactional && !machine->is_executing ? &machine->records.view
                                                                        : NULL;
 }
 
-/* Reads the library's part of the snapshot that the store has opened as machine->reader. This is
- * the `read` of zn_logstore_open_snapshot(), and runs no callback. Returns 0, ZMQNET_EAPPLY (the
- * snapshot is of a later version or another program, and all is as before), or the code of `fault`:
- * then the state is undefined. */
+/* Reads the library's part of the snapshot that the log store has opened as machine->reader. This
+ * is the `read` callback of zn_logstore_open_snapshot(), and runs no callback of the program.
+ * Returns 0 on success. Returns ZMQNET_EAPPLY, and changes nothing, if the snapshot is from a later
+ * version or another program. Otherwise returns the code of `fault`, and the state is undefined. */
 int zn_state_machine_read_snapshot(void *machine, struct zn_fault *fault);
 
-/* Replaces the program's state with that of the opened snapshot. A state on disk that already has
- * all of the snapshot is replaced only if `must_replace`. Blocks. Returns 0, or the code of
- * `fault`: then the state is undefined. */
+/* Replaces the program's state with the state in the opened snapshot. A state on disk that already
+ * contains every entry of the snapshot is replaced only if `must_replace` is set. Blocks. Returns
+ * 0, or the code of `fault`, in which case the state is undefined. */
 int zn_state_machine_load(struct zn_state_machine *machine, const struct zn_raft_snapshot *snapshot,
                           bool must_replace, struct zn_fault *fault);
 

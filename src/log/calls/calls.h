@@ -4,10 +4,10 @@
  * this replica's program and from its clients. This layer keeps their deadlines, quotas and
  * retries.
  *
- * It does not know its parent, which is a group or a sharded log. The parent tells it how the
- * replica stands (struct zn_calls_view) and who leads (proposals.h). The few things that it asks of
- * the parent, such as to propose a command, are in struct zn_calls_options. An applier (src/log/apply)
- * takes the calls that are ready, and runs their callbacks.
+ * This layer does not know its parent, which is a group or a sharded log. The parent tells it the
+ * replica's condition (struct zn_calls_view) and who leads (proposals.h). The few things that it
+ * asks of the parent, such as proposing a command, are in struct zn_calls_options. An applier
+ * (src/log/apply) takes the calls that are ready, and runs their callbacks.
  *
  * Each file calls only files further down; `make tidy` checks the order.
  *
@@ -59,17 +59,19 @@ enum zn_completion_kind {
 
 /* ---- what the calls of all actors of a node share ---- */
 
-/* forward.h. There is one for each node, because its logs share the connections. */
+/* The state of forward.h. There is one for each node, because the node's logs share its
+ * connections. */
 struct zn_forwarder {
-    struct zn_fair_queue calls; /* all that have not ended */
-    uint32_t waiting_n;         /* calls that rule 3 holds back */
+    struct zn_fair_queue calls; /* all forwarded calls that have not ended */
+    uint32_t waiting_n;         /* the calls that rule 3 of forward.h holds back */
     struct zn_quotas held;      /* bytes of clients' calls, limited as at a member */
     struct zn_quotas under_way, queries_under_way;
     uint32_t query_tries_n; /* tries of queries that await their receipt */
-    uint64_t next_us;       /* when the calls have to be looked at again */
+    uint64_t next_us;       /* when the calls must next be checked */
 };
 
-/* watches.h. These are the watchers of all actors, because a cancellation names no log. */
+/* An index of the watchers (watches.h) of all actors. It is shared because a cancellation does not
+ * name a log. */
 struct zn_pollers {
     struct zn_index index;
     struct watcher **at; /* without gaps */
@@ -85,19 +87,20 @@ struct zn_shared_calls {
     struct zn_quotas backup_quotas; /* chunks of backups that are being read, by owner */
 };
 
-/* `shared` must be zeroed. Returns 0 or ZMQNET_ENOMEM; it may be closed in either case. */
+/* Initializes `shared`, which must be zeroed. Returns 0 or ZMQNET_ENOMEM. It may be closed in
+ * either case. */
 int zn_shared_calls_open(struct zn_shared_calls *shared);
 void zn_shared_calls_close(struct zn_shared_calls *shared);
 
 /* ---- what the parent provides ---- */
 
-/* How the replica stands. The parent updates these fields whenever they may have changed. */
+/* The replica's condition. The parent updates these fields whenever they may have changed. */
 struct zn_calls_view {
     bool is_stopped;   /* set by zn_calls_stop() */
     bool keeps_state;  /* if not, calls are forwarded to a member */
     bool is_replaying; /* no proposal is sent until the results of a replay are checked */
-    /* Why the state serves no caller: ZMQNET_EDIVERGED, ZMQNET_EAPPLY, ZMQNET_ECONFLICT or
-     * ZMQNET_ECLOSED; or 0. */
+    /* The reason why the state cannot serve callers: ZMQNET_EDIVERGED, ZMQNET_EAPPLY,
+     * ZMQNET_ECONFLICT or ZMQNET_ECLOSED. It is 0 if the state can serve them. */
     int state_error;
     uint64_t committed_index; /* for the `since` of a command; never 0 */
 };
@@ -112,21 +115,22 @@ struct zn_log_request;
 
 struct zn_calls_options {
     uint32_t held_queries_max;
-    /* Offers the command to the leader that the parent has named last. A leader on another replica
-     * has `budget_us` to append or refuse it. Only a parent that keeps a state needs these three
-     * functions. */
+    /* Offers the command to the leader that the parent named last. A leader on another replica must
+     * append or refuse the command within `budget_us`. Only a parent that keeps a state needs
+     * `propose`, `read_index` and `is_current`. */
     enum zn_propose_outcome (*propose)(void *arg, const struct zn_proposal *proposal,
                                        uint64_t budget_us);
-    /* Begins a ReadIndex, and returns its id for zn_calls_confirm_reads(); 0: Raft does not run. */
+    /* Begins a ReadIndex, and returns its id for zn_calls_confirm_reads(). Returns 0 if Raft is not
+     * running. */
     uint64_t (*read_index)(void *arg);
     /* Whether the replica is serving and has caught up, as blocking queries need. This is not in
      * the view, because it changes with the mere passing of time. */
     bool (*is_current)(void *arg);
     /* Sets `log_id` and `generation` in a request that is about to be forwarded (forward.h). */
     void (*identify)(void *arg, struct zn_log_request *request);
-    /* For a parent that forwards the calls of other groups than its own: the slot of the replica
-     * to ask next for the group of this name, among those not in `asked`; or ZN_NO_SLOT. If it is
-     * NULL, calls go to the members in the actor's roster. */
+    /* For a parent that forwards the calls of other groups than its own. Returns the slot of the
+     * replica to ask next for the named group, excluding the slots in `asked`, or ZN_NO_SLOT. If
+     * this callback is NULL, calls go to the members in the actor's roster. */
     int (*next_replica)(void *arg, const char *name, const struct zn_set *asked);
     void *arg;
 };
@@ -138,28 +142,30 @@ struct zn_proposal_batch {
     _Atomic(struct zn_proposal *) top;
     /* These belong to the runs of the applier. */
     struct zn_raft_arena arena;
-    struct zn_proposal *spare; /* the memory of the last one that was completed; or NULL */
+    struct zn_proposal *spare; /* the memory of the last completed proposal, or NULL */
 };
 
-/* proposals.h */
+/* The state of proposals.h. */
 struct zn_proposals {
     struct zn_proposal_batch batch;
-    struct zn_proposal **pending; /* ZN_RAFT_CALLS_MAX, in no order */
+    struct zn_proposal **pending; /* at most ZN_RAFT_CALLS_MAX, in no order */
     uint32_t pending_n;
     struct zn_index by_id;
     struct zn_proposal *ended; /* a list: no longer pending, and waiting for the applier */
-    uint64_t origin, last_seq; /* of this replica's ids; `origin` is constant */
-    uint64_t next_us;          /* when one has to be resent, or times out */
-    struct zn_confirmations confirmations; /* of this replica's ids */
+    /* The origin, which is constant, and the last sequence number of this replica's command ids. */
+    uint64_t origin, last_seq;
+    uint64_t next_us;                      /* when the next proposal must be resent, or times out */
+    struct zn_confirmations confirmations; /* the confirmed command ids of this replica */
     bool was_serving;
-    bool was_replaying;   /* no proposal is sent during a replay */
-    int leader;           /* its slot; or ZN_NO_SLOT */
-    uint64_t term;        /* of `leader` */
-    bool has_reconnected; /* to the leader, since all proposals were last sent */
-    bool is_resend_due;   /* all are to be resent, once the link's backlog has drained */
-    uint64_t resent_us;   /* when all were last sent */
+    bool was_replaying; /* no proposal is sent during a replay */
+    int leader;         /* the leader's slot, or ZN_NO_SLOT */
+    uint64_t term;      /* the term of `leader` */
+    /* The connection to the leader has been re-established since all proposals were last sent. */
+    bool has_reconnected;
+    bool is_resend_due; /* all proposals must be resent once the link's backlog has drained */
+    uint64_t resent_us; /* when all proposals were last sent */
     struct zn_silence {
-        uint64_t since_us; /* when one was last applied, or all were sent */
+        uint64_t since_us; /* when a proposal was last applied, or all proposals were sent */
         uint64_t limit_us;
         uint64_t last_index, applied_index; /* as of `looked_us` */
         uint64_t looked_us;
@@ -176,7 +182,7 @@ struct zn_calls {
 
     atomic_bool is_closed;    /* no more calls are admitted */
     atomic_uint calls_n;      /* appends and reads in flight */
-    atomic_ullong call_bytes; /* of their bodies */
+    atomic_ullong call_bytes; /* the total size of the bodies of those calls */
     atomic_uint held_queries_n;
     uint64_t client_bytes; /* this actor's part of shared->client_quotas */
 
@@ -190,10 +196,11 @@ struct zn_calls {
     } routes;
 };
 
-/* `calls` must be zeroed. Returns 0 or ZMQNET_ENOMEM; it may be closed in either case. */
+/* Initializes `calls`, which must be zeroed. Returns 0 or ZMQNET_ENOMEM. It may be closed in either
+ * case. */
 int zn_calls_open(struct zn_calls *calls, struct zn_actor *actor,
                   const struct zn_calls_options *options);
-/* No call may be in flight. */
+/* Frees the tables. No call may be in flight. */
 void zn_calls_close(struct zn_calls *calls);
 
 /* Admits no more calls. The calls in flight fail with the applier's next run. */

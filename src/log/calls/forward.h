@@ -2,18 +2,20 @@
 /*
  * A replica without a state forwards appends and queries, its own and those of its clients.
  *
- *   1. A request keeps its id and `since`, so an entry is applied once, however many members have
- *      had it. It also keeps its caller, and all the time that is left.
- *   2. It goes to the leader, or to the member that has last served one. The next member is asked
- *      if that one refuses, is not up, or has served nothing for a while. The earlier try stays
- *      open, and the first result counts (hedged requests, Dean and Barroso 2013).
- *   3. The mesh's queue for a member is FIFO, and knows no owners. So only so many requests are
- *      under way that none waits there, and each owner has a quota of them. The rest wait here.
+ *   1. A request keeps its id and `since`, so its entry is applied once, however many members have
+ *      received the request. It also keeps its caller, and all of its remaining time.
+ *   2. A request goes to the leader, or to the member that last served a request. The next member
+ *      is asked if the first one refuses, is not up, or has served nothing for a while. The earlier
+ *      try stays open, and the first result counts (hedged requests, Dean and Barroso 2013).
+ *   3. The mesh's queue for a member is FIFO, and does not distinguish owners. So the number of
+ *      requests in flight is kept low enough that none waits in that queue, and each owner has a
+ *      quota of that number. The other requests wait in the forwarder.
  *   4. A query may wait for an append. So queries have quotas of their own, and are hedged only
  *      while their tries leave room in the mesh's table of calls.
  *   5. A request carries the id of this replica's log, and the generation of its shard. A member
- *      with another log or an older generation refuses it. The rules of log/protocols/identity.h come too
- *      late for that, because a call can leave before the replicas have exchanged their reports.
+ *      with another log or an older generation refuses it. The rules of log/protocols/identity.h
+ *      would act too late, because a call can be sent before the replicas have exchanged their
+ *      reports.
  */
 #ifndef ZN_LOG_CALLS_FORWARD_H
 #define ZN_LOG_CALLS_FORWARD_H
@@ -28,8 +30,9 @@ typedef void zn_forwarded_fn(struct zn_calls *calls, struct zmqnet_id id, uint64
 /* Whether the caller's quota admits a request. */
 bool zn_forward_has_room(const struct zn_calls *calls, const struct zn_log_request *request);
 
-/* Forwards a request that has the caller's whole id, until its timeout. `token` is for `done`,
- * which runs later. Returns 0; or ZMQNET_ENOLEADER, ZMQNET_ENOMEM: then it never does. */
+/* Forwards a request until its timeout. The request must contain the caller's complete id. Returns
+ * 0, in which case `done` runs later and receives `token`. If it returns ZMQNET_ENOLEADER or
+ * ZMQNET_ENOMEM, `done` never runs. */
 int zn_forward(struct zn_calls *calls, const struct zn_log_request *request, uint64_t token,
                zn_forwarded_fn *done);
 

@@ -9,34 +9,40 @@
 #include "base/units.h"
 #include "mesh/core/limits.h"
 
-/* Pending appends, of the program and of clients. */
+/* The maximum number of pending appends, of the program and of clients together. */
 #define ZN_RAFT_APPENDS_MAX (8192 + ZN_SERVED_MAX)
-/* Pending appends of clients. */
+/* The maximum total size of the pending appends of clients. */
 #define ZN_RAFT_CLIENT_BYTES_MAX (64u << 20)
-/* After this long, a run of the applier leaves further blocking queries to the next one. */
+/* After this long, a run of the applier leaves the remaining blocking queries to the next run. */
 #define ZN_WATCH_SLICE_US ZN_MS
-/* Their reruns get one part in so many of its time, and can save up for a burst. */
+/* Reruns of blocking queries get 1/ZN_RERUN_SHARE of the applier's time. They can save up as much
+ * as ZN_RERUN_BURST_US of unused time for a burst. */
 #define ZN_RERUN_SHARE 8
 #define ZN_RERUN_BURST_US (25 * ZN_MS)
-/* The entries of such an interval share a rerun. */
+/* All entries that are applied within this interval share one rerun of a blocking query. */
 #define ZN_RERUN_INTERVAL_US (10 * ZN_MS)
-/* The calls of clients also fit beside a program that has taken all of ZN_RAFT_APPENDS_MAX. */
+/* The maximum number of calls in flight. It leaves room for the calls of clients even if the
+ * program has used up ZN_RAFT_APPENDS_MAX. */
 #define ZN_RAFT_CALLS_MAX                                                                          \
     (ZN_RAFT_APPENDS_MAX + ZN_RAFT_CLIENT_BYTES_MAX / ZN_RAFT_CLIENT_APPEND_BYTES)
-/* Calls that a replica without a state has open at the members, and their bodies: so many queries,
- * and so many others. */
+/* The maximum number of calls that a replica without a state may have open at the members, and the
+ * maximum total size of their bodies. Each limit applies once to queries, and once to all other
+ * calls. */
 #define ZN_FORWARDED_MAX 1400
 #define ZN_FORWARDED_BYTES_MAX (32u << 20)
-/* A scan of all waiting calls takes time, so what falls due this close together shares one. */
+/* Scanning all waiting calls takes time, so calls that become due within this interval share one
+ * scan. */
 #define ZN_CALLS_SCAN_US (2 * ZN_MS)
-/* The bodies of a node's pending appends; and the least that an append or a read is charged. */
+/* ZN_RAFT_APPEND_BYTES_MAX limits the total size of the bodies of a node's pending appends. Each
+ * append or read is charged at least ZN_RAFT_CALL_BYTES_MIN. */
 #define ZN_RAFT_APPEND_BYTES_MAX (256u << 20)
 #define ZN_RAFT_CALL_BYTES_MIN 256u
-/* Silence before proposals go to the leader again; it doubles up to the second. */
+/* Proposals are sent to the leader again after ZN_PROPOSE_SILENCE_US without progress. The interval
+ * then doubles, up to ZN_PROPOSE_SILENCE_MAX_US. */
 #define ZN_PROPOSE_SILENCE_US ZN_SECOND
 #define ZN_PROPOSE_SILENCE_MAX_US (8 * ZN_SECOND)
-/* A callback that has run this long is stuck, and its replica impaired. `execute` must also have
- * outlasted its caller. */
+/* A callback that has run this long is stuck, which makes its replica impaired. `execute` is stuck
+ * only if its caller has also stopped waiting. */
 #define ZN_CALLBACK_STUCK_US (2 * ZN_SECOND)
 
 /* Sizes that shrink on a machine with little memory (base/scale.h). */

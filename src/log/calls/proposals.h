@@ -2,13 +2,13 @@
 /*
  * Proposals: the pending appends of this replica's program and of its clients.
  *
- * A command is sent to the leader, and is open until this replica applies an entry with its id. It
- * is sent again only for a reason: a new term, a new connection, a refusal, or a silence in which
- * nothing makes progress. The log may still have it several times; the client sessions make sure
- * that only the first entry counts.
+ * A command is sent to the leader, and stays open until this replica applies an entry with the
+ * command's id. It is resent only after a new term, a new connection, a refusal, or a period in
+ * which nothing makes progress. The log may still contain the command several times. The client
+ * sessions ensure that only the first entry counts.
  *
- * What the callbacks of a batched run (log/apply/applier.h) append is gathered, and opened together:
- * with one reading of the clock, no wake-up of its own, and in one AppendEntries.
+ * The commands that the callbacks of a batched run (log/apply/applier.h) append are gathered, and
+ * opened together. That takes one reading of the clock, no extra wake-up, and one AppendEntries.
  */
 #ifndef ZN_LOG_CALLS_PROPOSALS_H
 #define ZN_LOG_CALLS_PROPOSALS_H
@@ -18,27 +18,29 @@
 #include "mesh/core/tries.h"
 
 struct zn_proposal {
-    struct zn_task task; /* first */
+    struct zn_task task; /* must be the first member */
 
     /* From the caller. */
     struct zn_calls *calls;
     struct zn_raft_command *command; /* an own append gets its id and `since` later if they are 0 */
-    uint64_t deadline_us;            /* while it is gathered: its timeout */
-    uint64_t leader_deadline_us;     /* it fails unless it was sent by then; UINT64_MAX: no limit */
-    bool needs_serving;              /* it fails as soon as this replica is not serving */
-    uint64_t token;                  /* of a client's message */
+    /* while the proposal is gathered in a batch, this holds its timeout */
+    uint64_t deadline_us;
+    /* The proposal fails unless it has been sent by this time. UINT64_MAX means no limit. */
+    uint64_t leader_deadline_us;
+    bool needs_serving; /* the proposal fails as soon as this replica is not serving */
+    uint64_t token;     /* the token of a client's message */
     struct zn_charge charge;
     zmqnet_raft_done *done;
     enum zn_completion_kind kind;
-    bool is_borrowed; /* the caller keeps its memory, and may free that in `done` */
+    bool is_borrowed; /* the caller owns the proposal's memory, and may free it in `done` */
     void *arg;
 
     struct zn_tries tries; /* `was_full` is about the latest refusal */
-    uint32_t pause_us;     /* after the last refusal */
-    uint64_t resend_us;    /* UINT64_MAX: not without a new reason */
+    uint32_t pause_us;     /* the back-off after the last refusal */
+    uint64_t resend_us;    /* when to resend; UINT64_MAX if no resend is scheduled */
 
     /* For a proposal that has ended without an entry that is applied here. */
-    struct zn_proposal *next; /* also while it is gathered */
+    struct zn_proposal *next; /* also links the proposals that are gathered in a batch */
     int status;
     zmqnet_result *forwarded_result; /* overrides `status`; or NULL */
 };
@@ -60,16 +62,17 @@ struct zn_own_append {
     void *arg;
 };
 
-/* Any thread. Returns 0 (`done` will run), ZMQNET_ECLOSED, ZMQNET_EFULL, ZMQNET_ENOMEM. */
+/* Starts an append of this replica's program. Any thread may call it. Returns 0, in which case
+ * `done` will run, or ZMQNET_ECLOSED, ZMQNET_EFULL or ZMQNET_ENOMEM. */
 int zn_proposal_start_own(struct zn_calls *calls, const struct zn_own_append *append);
-/* Opens a client's append. If this returns 0, `done` will run, and then the command is freed, as is
- * the proposal unless it is borrowed. Otherwise: ZMQNET_ECLOSED, ZMQNET_EFULL, ZMQNET_ENOMEM, or
- * ZMQNET_ESTATE (an earlier try is open, or no client may use the id). */
+/* Opens a client's append. If this returns 0, `done` will run. After `done`, the command is freed,
+ * and so is the proposal unless it is borrowed. The errors are ZMQNET_ECLOSED, ZMQNET_EFULL,
+ * ZMQNET_ENOMEM, and ZMQNET_ESTATE if an earlier try is still open or no client may use the id. */
 int zn_proposal_start_client(struct zn_proposal *proposal); /* in the loop */
 
 /* What the parent knows of the leader and of the log. */
 struct zn_leader_facts {
-    int leader; /* its slot; or ZN_NO_SLOT */
+    int leader; /* the leader's slot, or ZN_NO_SLOT */
     uint64_t term;
     uint64_t last_index, commit_index, catch_up_index; /* as in struct zn_raft_status */
     uint64_t applied_index;
@@ -77,10 +80,10 @@ struct zn_leader_facts {
     bool has_backlog; /* messages are queued on the link to the leader */
 };
 
-/* A turn has these two steps. The first one notes the leader, and returns whether all proposals
- * must be sent again. The second one ends the overdue proposals and sends those that are due. It
- * returns false if it had nothing to look at. In between, a leader can append the commands that it
- * has queued, which makes room for more. */
+/* A turn consists of these two steps. zn_proposals_follow_leader() records the leader, and returns
+ * whether all proposals must be resent. zn_proposals_turn() ends the overdue proposals and sends
+ * the proposals that are due. It returns false if it had nothing to check. Between the two steps, a
+ * leader can append the commands that it has queued, which makes room for more. */
 bool zn_proposals_follow_leader(struct zn_calls *calls, const struct zn_leader_facts *facts);
 bool zn_proposals_turn(struct zn_calls *calls, bool sends_all, bool is_serving);
 
@@ -99,8 +102,8 @@ void zn_proposals_drop_revoked(struct zn_calls *calls);
  * none. */
 typedef bool zn_find_result_fn(const void *arg, const struct zn_raft_command *command,
                                zmqnet_result *result);
-/* Ends the pending proposals that have such a result. Called between runs of the applier, after a
- * snapshot from the leader was loaded. */
+/* Ends the pending proposals for which `find_result` finds a result. It is called between runs of
+ * the applier, after a snapshot from the leader has been loaded. */
 void zn_proposals_find_results(struct zn_calls *calls, zn_find_result_fn *find_result,
                                const void *arg);
 
@@ -108,7 +111,7 @@ void zn_proposals_find_results(struct zn_calls *calls, zn_find_result_fn *find_r
 void zn_proposals_begin_batch(struct zn_calls *calls);
 void zn_proposals_end_batch(struct zn_calls *calls);
 
-/* For the applier. Takes the pending proposal with this id; NULL: there is none. */
+/* For the applier. Takes the pending proposal with this id. Returns NULL if there is none. */
 struct zn_proposal *zn_proposals_take(struct zn_calls *calls, struct zmqnet_id id);
 /* Notes that an own append will never be retried, since its caller has an outcome other than
  * ZMQNET_EUNKNOWN. Ignores the ids of clients, which confirm for themselves. */
@@ -121,7 +124,8 @@ void zn_proposals_end_all(struct zn_calls *calls);
  * ends all pending proposals. */
 struct zn_proposal *zn_proposals_take_ended(struct zn_calls *calls);
 
-/* Calls `done` and frees the proposal. Only in a run of the applier, unless it is direct. */
+/* Calls `done` and frees the proposal. Call it only in a run of the applier, unless the proposal's
+ * kind is ZN_COMPLETION_DIRECT. */
 void zn_proposal_complete(struct zn_proposal *proposal, const zmqnet_result *result);
 /* Removes the first proposal from a list of ended ones, and completes it. */
 void zn_proposals_complete_first(struct zn_proposal **ended);

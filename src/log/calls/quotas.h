@@ -8,7 +8,7 @@
 
 #include "log/calls/calls.h"
 
-/* Any thread: a size of base/scale.h at this node. */
+/* Returns `size` scaled for this node's memory (base/scale.h). Any thread may call it. */
 uint32_t zn_calls_scaled_bytes(const struct zn_calls *calls, struct zn_scaled_size size);
 
 /* In the loop: whether the quota of this bucket admits another call. */

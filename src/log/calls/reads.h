@@ -12,23 +12,25 @@
 
 struct zn_read;
 
-/* As zmqnet_raft_read_async(). Any thread, but only the loop may pass a charge. */
+/* Implements zmqnet_raft_read_async(). Any thread may call it, but only the loop may pass a
+ * charge. */
 int zn_reads_start(struct zn_calls *calls, uint32_t timeout_ms, zmqnet_raft_reader *callback,
                    void *arg, enum zn_completion_kind kind, struct zn_charge charge);
-/* As zn_calls_confirm_reads(). */
+/* The part of zn_calls_confirm_reads() that handles reads. */
 void zn_reads_confirm(struct zn_calls *calls, uint64_t read_id, uint64_t read_index);
 /* The earliest deadline of a read that lies in the future; or UINT64_MAX. */
 uint64_t zn_reads_next_us(const struct zn_calls *calls);
 
-/* In each turn: fails the direct reads that are overdue, also those of a run that is under way.
- * While a callback `is_stuck`, the queries of clients fail too, so that they go elsewhere. */
+/* Fails the overdue reads of the kind ZN_COMPLETION_DIRECT, including reads that belong to the
+ * current run. If `is_stuck` says that a callback is stuck, the queries of clients fail too, so
+ * that the clients try another replica. Call it in each turn. */
 void zn_reads_expire(struct zn_calls *calls, bool is_stuck);
 /* After a reload of the peers file: fails the reads whose key is revoked. */
 void zn_reads_drop_revoked(struct zn_calls *calls);
 
-/* For the applier, between runs. Frees the reads that have ended, and chains up those that can run
- * or have failed; after a stop, all. They stay open, so a run need not get to all of them. None
- * can run unless `is_state_whole`. */
+/* For the applier, between runs. Frees the reads that have ended, and returns a chain of the reads
+ * that can run or have failed. After a stop, the chain contains all reads. The reads stay open, so
+ * a run need not complete all of them. No read can run unless `is_state_whole` is set. */
 struct zn_read *zn_reads_gather(struct zn_calls *calls, uint64_t applied_index,
                                 bool is_state_whole);
 /* In the applier's run: removes the first read from the chain, and calls its callback. */

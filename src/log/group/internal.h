@@ -109,7 +109,7 @@ enum zn_shutdown_phase {
     ZN_SHUTDOWN_COMMITTING,
     /* applies committed entries, so that the next process need not replay them */
     ZN_SHUTDOWN_CATCHING_UP,
-    ZN_SHUTDOWN_FREEZING,    /* the applier ends its run */
+    ZN_SHUTDOWN_FREEZING, /* the applier ends its run */
     ZN_SHUTDOWN_COMPARING,
     ZN_SHUTDOWN_RECORDING, /* writes the last checksums, and any alarm, to the disk */
     ZN_SHUTDOWN_SAVING,
@@ -144,7 +144,7 @@ struct zn_bootstrap_driver {
     bool has_heard_foreign;   /* a message of another log has come since the last Discover */
     /* This replica is in the initial configuration. Valid once the bootstrap is decided. */
     bool is_initial_member;
-    uint64_t member_id;       /* this replica's id in the last turn, or 0 if it had none */
+    uint64_t member_id; /* this replica's id in the last turn, or 0 if it had none */
 };
 
 struct zn_membership_driver {
@@ -163,13 +163,13 @@ struct zn_divergence_driver {
     uint64_t report_us;                /* delays the report while a majority may end the alarm */
     /* The token of a client that waits until its `zmqnet diff --accept` is durable, or 0. */
     uint64_t accept_token;
-    uint64_t next_transfer_us;         /* see zn_divergence_driver_withheld() */
+    uint64_t next_transfer_us; /* see zn_divergence_driver_withheld() */
 };
 
 struct zn_admission_driver {
     struct zn_admission_queue queue;
     struct zn_throttle throttle;
-    uint64_t scan_us;           /* no queued command has a deadline before this time */
+    uint64_t scan_us; /* no queued command has a deadline before this time */
     /* Since when acknowledged entries have been stored on this disk alone, or 0 if they are not. */
     uint64_t one_disk_since_us;
 };
@@ -215,7 +215,7 @@ struct zn_outbox {
 /* ---- the disk ---- */
 
 struct zn_wal_writer {
-    bool has_checksums;        /* a record with checksums is not durable yet */
+    bool has_checksums; /* a record with checksums is not durable yet */
     /* When the unrecorded checksums get a WAL record of their own, or 0 if there are none. */
     uint64_t checksums_due_us;
 };
@@ -297,8 +297,8 @@ struct zn_snapshot_transfer {
     struct zn_raft_snapshot snapshot; /* the snapshot that is being installed */
     /* The installation has failed. Raft is told after the log store's back-off. */
     bool has_failed;
-    uint64_t unwritten_bytes;         /* the size of the chunks that are not written yet */
-    uint32_t unwritten_n;             /* the number of chunks that are not written yet */
+    uint64_t unwritten_bytes; /* the size of the chunks that are not written yet */
+    uint32_t unwritten_n;     /* the number of chunks that are not written yet */
 };
 
 /* ---- the program and the operator ---- */

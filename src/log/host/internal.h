@@ -19,8 +19,8 @@
  *   shards/generations.c       the latest generation of each shard
  *   shards/shard_map.c         which replicas hold and lead which shards
  *
- * The files in shards/ are for sharded logs. A plain log only has startup.c check that its
- * directory and its peers file have no shards.
+ * The files in shards/ are for sharded logs. A plain log uses only shards/startup.c, to check that
+ * its directory and its peers file have no shards.
  */
 #ifndef ZN_LOG_HOST_INTERNAL_H
 #define ZN_LOG_HOST_INTERNAL_H
@@ -47,9 +47,9 @@ struct zn_logs {
     struct zn_runtime runtime;
     struct zn_shared_calls calls;
     struct zn_forker forker; /* for the snapshots of all groups */
-    /* All that the program has opened. A closed log is detached: it gets no more turns, and has no
-     * threads or files. Its memory stays until the node is closed, because answers to its forwarded
-     * requests may still come. */
+    /* All logs that the program has opened. A closed log is detached: it gets no more turns, and
+     * has no threads or files. Its memory stays until the node is closed, because answers to its
+     * forwarded requests may still arrive. */
     struct zn_log *at[ZN_RAFT_LOGS_MAX];
     int n;
 };
@@ -63,32 +63,33 @@ struct zn_log {
     struct zn_shards *shards; /* NULL for a plain log */
     struct zn_records_quota records_quota;
 
-    /* What the program has reported. Any thread may write the first one, under the lock. The last
-     * status points to the second one, which belongs to the loop. */
+    /* The problem that the program has reported. Any thread may write `problem`, under the lock.
+     * The last status points to `shown_problem`, which belongs to the loop. */
     pthread_mutex_t problem_lock;
     char problem[ZN_NAME_LIST_MAX + 1], shown_problem[ZN_NAME_LIST_MAX + 1];
 
-    bool is_closing;              /* the program has closed the log while the loop runs */
-    bool is_released;             /* its threads are joined, and its files are closed */
-    atomic_int owners_n;          /* of its memory: the program's handle, and the node */
+    bool is_closing;  /* the program has closed the log while the loop runs */
+    bool is_released; /* its threads are joined, and its files are closed */
+    /* the owners of this memory: the program's handle, and the node */
+    atomic_int owners_n;
     pthread_mutex_t release_lock; /* either owner may release the log */
 
     uint32_t groups_n;       /* constant: 1, or the number of shards */
     struct zn_bitmap hosted; /* the groups that this replica has */
-    zmqnet_raft *groups[];   /* by number; that of a plain log is `handle` */
+    zmqnet_raft *groups[];   /* by number; a plain log's only element points to `handle` */
 };
 
 /* ---- shards ---- */
 
 struct zn_shard {
-    struct zmqnet_raft handle; /* first */
+    struct zmqnet_raft handle; /* must be the first member */
     struct zmqnet_shard shown;
     char name[ZN_NAME_MAX + 1];
     bool had_data;         /* at startup it had data, or showed signs of lost data */
     bool restores;         /* it was opened with a backup, or to restart empty */
     bool restarts_empty;   /* as zn_metadata_restarts_empty() said when it was opened */
-    enum zmqnet_role role; /* of this replica, as of the last turn */
-    /* The last value of that field in its status, and when the value was new. */
+    enum zmqnet_role role; /* this replica's role, as of the last turn */
+    /* The last value of `time_ahead_s` in the shard's status, and when that value last changed. */
     uint32_t time_ahead_s;
     uint64_t time_ahead_since_us;
 };
@@ -99,30 +100,35 @@ struct zn_shard_sets {
 
 struct zn_shard_map {
     struct zn_shard_sets own;
-    struct zn_bitmap behind;  /* this replica serves their calls itself, but is not ready in them */
-    struct zn_bitmap notable; /* their status has a fault or a warning (summary.h) */
-    bool has_changed;         /* `own`, since the last report */
+    /* The shards whose calls this replica serves itself, although it is not ready in them. */
+    struct zn_bitmap behind;
+    struct zn_bitmap notable; /* the shards whose status has a fault or a warning (summary.h) */
+    bool has_changed;         /* `own` has changed since the last report */
 
     /* By the slots of the log's roster. */
     struct zn_shard_view {
         struct zn_shard_sets sets;
-        /* The shards that any peers file has placed at the peer since this replica has started.
-         * Until the peer reports, it may have any of them. */
+        /* The shards that any peers file has placed at the peer since this replica started. Until
+         * the peer reports, it may hold any of these shards. */
         struct zn_bitmap ever_placed;
-        uint64_t peers_hash, generations_hash; /* in its last report */
+        uint64_t peers_hash, generations_hash; /* from the peer's last report */
         bool has_reported_on_connection;
-        bool was_named_as_mismatch; /* in an event, since its last valid report */
-        uint64_t reported_us;       /* when its last report came; 0: never */
-        bool is_current;            /* the peer is up, and its last report is recent */
+        /* An event has reported this peer as a mismatch since the peer's last valid report. */
+        bool was_named_as_mismatch;
+        uint64_t reported_us; /* when the peer's last report arrived; 0: never */
+        bool is_current;      /* the peer is up, and its last report is recent */
     } peers[ZN_REPLICAS_MAX];
 
     /* As of zn_shard_map_sum_up(). */
-    struct zn_shard_sets all;              /* of this replica, and of the peers that are current */
-    struct zn_bitmap without_listed_voter; /* no replica of the peers file is a confirmed voter */
-    bool knows_all_holders;                /* every replica of the peers file has reported */
-    struct zn_bitmap working_at_listed;    /* at some replica of the peers file */
+    /* the union of the sets of this replica and of the current peers */
+    struct zn_shard_sets all;
+    /* The shards in which no replica of the peers file is a confirmed voter. */
+    struct zn_bitmap without_listed_voter;
+    bool knows_all_holders; /* every replica of the peers file has reported */
+    /* the shards that work at some replica of the peers file */
+    struct zn_bitmap working_at_listed;
     enum zn_unready readiness;
-    /* Until then, a starting replica does not believe that a shard works at no member. */
+    /* Until this time, a starting replica does not conclude that a shard works at no member. */
     uint64_t grace_end_us;
 
     /* The last status points into these. */
@@ -137,7 +143,8 @@ struct zn_log_summary {
     char absent[ZN_NAME_LIST_MAX + 1], outdated[ZN_NAME_LIST_MAX + 1];
     struct zmqnet_raft_member members[ZN_RAFT_MEMBERS_MAX];
 
-    /* The counts in the last line "log.shards", and when the next line may follow. */
+    /* The counts in the last "log.shards" log line, and the earliest time for the next such
+     * line. */
     uint32_t unavailable_n, impaired_n, degraded_n;
     uint64_t next_line_us;
 };
@@ -145,39 +152,42 @@ struct zn_log_summary {
 struct zn_log_bootstrap {
     struct zn_bootstrap rules;
     struct zn_bootstrap_peer peers[ZN_REPLICAS_MAX];
-    uint64_t prepared_attempt; /* for which all shards without data were made; 0: for none */
-    bool may_run;              /* the log id is durable, and this copy is not held back */
-    bool restores_all;         /* the option `restore` is a directory */
+    /* The bootstrap attempt for which all shards without data have been prepared, or 0. */
+    uint64_t prepared_attempt;
+    bool may_run;      /* the log id is durable, and this copy is not held back */
+    bool restores_all; /* the option `restore` is a directory */
     uint64_t next_restore_check_us;
 };
 
 struct zn_generations {
-    uint64_t highest[ZN_SHARDS_MAX]; /* that this replica knows of, for each shard */
-    uint64_t hash;                   /* of `highest` */
-    uint64_t saved_hash;             /* of the table that was last given to the store */
+    uint64_t highest[ZN_SHARDS_MAX]; /* for each shard, the highest generation that is known here */
+    uint64_t hash;                   /* the hash of `highest` */
+    /* the hash of the table that was last given to the log store */
+    uint64_t saved_hash;
 };
 
 struct zn_moves {
     struct zn_bitmap placed; /* the shards that the peers file places here */
     uint64_t placed_hash;    /* the hash of that file */
     uint64_t next_removal_us;
-    uint64_t copy_bytes[ZN_SHARDS_MAX]; /* of each shard, as last reported by a leader */
+    uint64_t copy_bytes[ZN_SHARDS_MAX]; /* the size of each shard, as last reported by a leader */
     /* Replicas that the file has dropped, and that may still hold shards. */
     struct zn_unlisted_holder {
         struct zn_contact contact;
-        uint64_t advertised_until_us; /* until then this replica advertises it */
-        uint64_t until_us;            /* until then it is kept, whoever has advertised it */
+        uint64_t advertised_until_us; /* this replica advertises the holder until this time */
+        /* The holder is kept until this time, whichever replica has advertised it. */
+        uint64_t until_us;
     } unlisted[ZN_SHARD_UNLISTED_MAX];
     int unlisted_n;
 };
 
 /* What a sharded log has in addition to its groups (shards.h). */
 struct zn_shards {
-    struct zn_actor actor; /* first */
+    struct zn_actor actor; /* must be the first member */
     struct zn_log *log;
     struct zn_bitmap numbers;  /* 0..log->groups_n-1 */
     struct zn_roster roster;   /* all replicas, without roles */
-    struct zn_logstore *store; /* locks the data directory, and has the bootstrap record */
+    struct zn_logstore *store; /* locks the data directory, and stores the bootstrap record */
     struct zn_calls calls;     /* for shards that this replica cannot serve */
     struct zn_applier applier; /* only passes on the log's events */
     struct zn_board board;
@@ -189,7 +199,7 @@ struct zn_shards {
     struct zn_log_summary summary;
     struct zn_heartbeats heartbeats;
 
-    atomic_bool wants_snapshot; /* the program has asked for one of each shard */
+    atomic_bool wants_snapshot; /* the program has asked for a snapshot of each shard */
     bool is_stopping;           /* the log is being closed, or its node is being stopped */
     struct {
         uint64_t hash, until_us;
@@ -197,8 +207,8 @@ struct zn_shards {
     uint64_t next_tick_us, next_report_us;
 };
 
-/* NULL: this replica does not have the shard, or the log has none of this number, as in the message
- * of a faulty peer. */
+/* Returns the shard with this number. Returns NULL if this replica does not have the shard, or if
+ * the number is out of range, as it may be in a message from a faulty peer. */
 static inline struct zn_shard *zn_shards_at(const struct zn_shards *shards, int number)
 {
     if ((uint32_t)number >= shards->log->groups_n)
@@ -206,7 +216,7 @@ static inline struct zn_shard *zn_shards_at(const struct zn_shards *shards, int 
     return (struct zn_shard *)shards->log->groups[number];
 }
 
-/* NULL: the handle is that of a log. */
+/* Returns the shard of this handle, or NULL if it is the handle of a whole log. */
 static inline struct zn_shard *zn_shard_of(zmqnet_raft *handle)
 {
     return handle == &handle->log->handle ? NULL : (struct zn_shard *)handle;

@@ -1,14 +1,15 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * A log at one replica: what the program opens with zmqnet_raft_open(). It has one or more Raft
- * groups (src/log/group). A plain log has one, which runs for as long as the log is open. A sharded log
- * has one for each shard that is here, and they come and go (shards.h).
+ * A log at one replica, which is what the program opens with zmqnet_raft_open(). A log consists of
+ * one or more Raft groups (src/log/group). A plain log has one group, which runs for as long as the
+ * log is open. A sharded log has one group for each shard at this replica, and these groups are
+ * created and deleted while the log runs (shards/shards.h).
  *
  * The log owns the options and the queue of events, decides which group serves a request (route.h),
  * and closes its groups. It sees a group only through log/group/group.h.
  *
- * Of this layer, src/log/api may see only this header and route.h. log/host/internal.h lists the files
- * of this layer.
+ * src/log/api may include only this header and route.h from this layer. log/host/internal.h lists
+ * the files of this layer.
  */
 #ifndef ZN_LOG_HOST_LOG_H
 #define ZN_LOG_HOST_LOG_H
@@ -24,12 +25,13 @@ struct zn_log;
 struct zmqnet_raft {
     struct zn_log *log;
     struct zn_group *group; /* NULL for a sharded log, which passes each call on to a shard */
-    /* Those of the group; or those with which a sharded log forwards calls and shows its status. */
+    /* The parts of the group. For a sharded log, these are the log's own parts, with which it
+     * forwards calls and shows its status. */
     struct zn_actor *actor;
     struct zn_calls *calls;
     struct zn_board *board;
 
-    /* waiters.h */
+    /* The fields of waiters.h. */
     struct zn_log_waiter *waiters; /* each on the stack of its thread */
     bool is_over;                  /* the actor gets no more turns */
 };
@@ -40,20 +42,22 @@ struct zn_log_server {
     zn_long_poll_handler *on_long_poll;
 };
 
-/* As zmqnet_raft_open(), before the node runs. The options are valid, and are copied. `shards_n`
- * is from the peers file, and is 0 for a plain log. Blocks. Returns 0, or the code of `diag`. */
+/* Implements zmqnet_raft_open(), before the node runs. The options must be valid, and are copied.
+ * `shards_n` is from the peers file, and is 0 for a plain log. Blocks. Returns 0, or the code of
+ * `diag`. */
 int zn_log_open(zmqnet_raft **raft, zmqnet_node *node, const struct zmqnet_raft_options *options,
                 uint32_t shards_n, struct zn_log_server server, struct zmqnet_diag *diag);
 
-/* Finds the replica in the last configuration of a log in its data directory. Returns false if no
- * log can need its vote. Blocks, and changes nothing. */
+/* Looks up the contact of the named replica in the last configuration of a log in the data
+ * directory. Returns false if no log can need that replica's vote. Blocks, and changes nothing. */
 bool zn_log_find_contact(const char *path, const char *name, struct zn_contact *contact);
 
-/* As zn_group_serve_operator(), for any handle. */
+/* Like zn_group_serve_operator(), but accepts any handle. */
 int zn_log_serve_operator(zmqnet_raft *raft, uint64_t token, const struct zn_log_request *request,
                           struct zn_charge charge);
 
-/* Each of these is as its namesake in zmqnet_raft.h, and may be called by any thread. */
+/* Each of these implements the corresponding function of zmqnet_raft.h. Any thread may call
+ * them. */
 void zn_log_status_get(zmqnet_raft *raft, struct zmqnet_raft_status *status);
 int zn_log_timings_get(zmqnet_node *node, const char *name, struct zmqnet_raft_timings *timings);
 void zn_log_close(zmqnet_raft *raft);

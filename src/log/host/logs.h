@@ -7,14 +7,15 @@
 
 struct zn_logs;
 
-/* NULL: the node has never had a log. */
+/* Returns the logs of the node, or NULL if the node has never had a log. */
 struct zn_logs *zn_logs_of(zmqnet_node *node);
-/* The open log or shard with this name; NULL: there is none. In the loop, or before it runs. */
+/* Returns the open log or shard with this name, or NULL if there is none. Call it in the loop, or
+ * before the loop runs. */
 zmqnet_raft *zn_logs_find(const struct zn_logs *logs, const char *name);
 
-/* Before the node runs: the log gets its turns from now on. The first log opens the channel of
- * clients. Returns 0, ZMQNET_ESTATE (the node runs, or has a log of this name, or that channel),
- * ZMQNET_EFULL, ZMQNET_ENOMEM. */
+/* Adds a log to its node, so that the log gets turns. Call it before the node runs. The first log
+ * opens the channel for clients. Returns 0, ZMQNET_EFULL or ZMQNET_ENOMEM. Returns ZMQNET_ESTATE if
+ * the node is running, or already has a log of this name or that channel. */
 int zn_logs_add(struct zn_log *log, struct zn_log_server server);
 
 /* Stops the handle's actor and ends its calls, because no turn follows. */

@@ -9,13 +9,14 @@
 
 struct zn_logs;
 
-/* The handle of the group that the request names. If that is a shard which this replica cannot
- * serve, the result is its log, which forwards the request. NULL: no open log has this name, or
- * the request has a log id and this replica has no matching group. */
+/* Returns the handle of the group that the request names. If that is a shard which this replica
+ * cannot serve, returns the handle of the shard's log, which forwards the request. Returns NULL if
+ * no open log has this name, or if the request has a log id and this replica has no matching
+ * group. */
 zmqnet_raft *zn_route(const struct zn_logs *logs, const struct zn_log_request *request,
                       bool was_forwarded);
-/* After NULL: tells the caller what is wrong with the name. Returns false if the name is right, and
- * the log is only closed or missing at this replica. */
+/* After zn_route() has returned NULL, writes to `why` what is wrong with the requested name.
+ * Returns false if the name is right, and the log is only closed or missing at this replica. */
 bool zn_route_explain(const struct zn_logs *logs, const struct zn_log_request *request,
                       char why[ZN_LOG_TEXT_MAX]);
 /* Drops the blocking query of this caller, whichever log holds it. */

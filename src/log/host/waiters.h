@@ -10,8 +10,8 @@
  * run. */
 void zn_waiters_close(zmqnet_raft *handle);
 
-/* After each turn of the handle's actor: wakes the threads whose wait is over. One of them may go
- * on to close the log. */
+/* Wakes the threads whose wait is over. Call it after each turn of the handle's actor. A woken
+ * thread may then close the log. */
 void zn_waiters_turn(zmqnet_raft *handle);
 /* Wakes all waiting threads, because the actor gets no more turns. */
 void zn_waiters_release_all(zmqnet_raft *handle);

@@ -4,25 +4,25 @@
  *
  *     offer --> waiting for room (a fair queue) --> in the log, unapplied (a ring)
  *
- *   1. A command that is already queued, or in the log and unapplied, is not added again. So a
+ *   1. A command that is already queued, or is in the log and unapplied, is not added again. So a
  *      retry costs no second entry.
  *   2. Owners are served round-robin, whichever replicas forward their commands. The queue is
- *      bounded in number and in bytes, and an owner that holds three times as much as is free is
- *      refused.
- *   3. There is room while `apply` and the disk can work off what is in the log within
- *      ZN_ADMISSION_BACKLOG_US, at their recent pace. A longer backlog would only add latency. That
- *      pace says nothing about a new burst, so a burst begins with a small window of entries, which
+ *      bounded in number and in bytes. An owner is refused if it holds three times as much of the
+ *      queue as is still free.
+ *   3. The log has room while `apply` and the disk, at their recent pace, can process its backlog
+ *      within ZN_ADMISSION_BACKLOG_US. A longer backlog would only add latency. The recent pace
+ *      says nothing about a new burst, so a burst begins with a small window of entries, which
  *      doubles as they are applied (slow start, RFC 5681).
- *   4. A command whose caller would give up before all that is ahead of it is worked off is
- *      refused: when it arrives, and again when it is first in the queue. So under overload, the
- *      work goes to callers that still wait (load shedding).
+ *   4. A command is refused if its caller would time out before everything ahead of it is
+ *      processed. This is checked when the command arrives, and again when it is first in the
+ *      queue. So under overload, the work goes to callers that are still waiting (load shedding).
  *   5. A new term refuses all queued commands.
- *   6. A refusal answers every try of the command, of every replica, while all of them still wait.
- *      So each can tell its caller "never applied".
+ *   6. A refusal answers every try of the command, from every replica, while all of those tries are
+ *      still waiting. So each replica can tell its caller that the command was never applied.
  *
- * In a transactional log, commands leave the queue in rounds (log/group/round_driver.h), and a command
- * counts as being in the log once its execution has begun. Rounds take the place of rule 3, and the
- * time for execution is a part of the pace.
+ * In a transactional log, commands leave the queue in rounds (log/group/round_driver.h), and a
+ * command counts as being in the log once its execution has begun. Rounds take the place of rule 3,
+ * and the execution time is part of the pace.
  */
 #ifndef ZN_LOG_PROTOCOLS_ADMISSION_H
 #define ZN_LOG_PROTOCOLS_ADMISSION_H
@@ -40,14 +40,14 @@ struct zn_admission_offer {
     uint64_t deadline_us;
 };
 
-/* A command that waits. */
+/* A command that waits in the queue. */
 struct zn_admission_item {
     struct zn_fair_item in_queue;    /* must be first; `next` also links the free list */
     struct zn_raft_command *command; /* a reference */
     struct zn_caller caller;
-    uint32_t number;       /* in `items` */
+    uint32_t number;       /* this item's index in `items` */
     uint64_t deadline_us;  /* the earliest deadline among its tries */
-    uint64_t abandoned_us; /* by then, the callers of all its tries have given up */
+    uint64_t abandoned_us; /* by this time, the callers of all its tries have stopped waiting */
     struct zn_admission_proposer {
         int16_t slot;
         uint16_t tries_n; /* 0: this element is unused */
@@ -61,10 +61,11 @@ struct zn_admission_entry {
 
 struct zn_admission_queue {
     struct zn_fair_queue waiting;
-    uint32_t capacity; /* of `items` and of `entries`: a power of two, which grows with use */
+    /* The capacity of `items` and of `entries`. It is a power of two, and grows with use. */
+    uint32_t capacity;
     struct zn_admission_item **items; /* each is allocated once, and then reused */
     struct zn_fair_item *free;
-    uint32_t fresh; /* the first item never used */
+    uint32_t fresh; /* the index of the first item that has never been used */
 
     struct zn_admission_entry *entries; /* number i is at i % capacity */
     uint64_t first, end;                /* the ring holds the numbers [first, end) */
@@ -73,11 +74,13 @@ struct zn_admission_queue {
 
     struct zn_index by_id; /* command id -> slot: even for items, odd for entries */
 
-    uint64_t term; /* in which this replica leads; 0: it does not */
+    uint64_t term; /* the term in which this replica leads, or 0 if it does not lead */
     /* The recent pace; 0: not known. */
-    uint64_t apply_ns;   /* time to apply one entry: a moving average */
-    uint64_t execute_ns; /* likewise to execute one command; 0 unless the log is transactional */
-    uint64_t written_bytes, written_us; /* decaying sums, of long WAL records */
+    uint64_t apply_ns; /* time to apply one entry: a moving average */
+    /* The moving average of the time to execute one command. It is 0 unless the log is
+     * transactional. */
+    uint64_t execute_ns;
+    uint64_t written_bytes, written_us; /* decaying sums over the writes of long WAL records */
     struct zn_admission_window {
         uint64_t entries_n;
         uint64_t needed_us; /* when the backlog last reached ZN_ADMISSION_WINDOW_MIN */
@@ -85,13 +88,15 @@ struct zn_admission_queue {
     } window;
 };
 
-/* Returns 0 or ZMQNET_ENOMEM. The seed is secret. An all-zero queue may be closed. */
+/* Initializes the queue. Returns 0 or ZMQNET_ENOMEM. The seed must be secret. An all-zero queue may
+ * be closed. */
 int zn_admission_open(struct zn_admission_queue *queue, uint64_t seed);
 void zn_admission_close(struct zn_admission_queue *queue);
 /* Shrinks the tables to their initial size, if the queue and the ring are empty. */
 void zn_admission_shrink(struct zn_admission_queue *queue);
 
-/* Rules 1, 2 and 4. Takes a reference. Returns false if the command is refused. */
+/* Queues a command by rules 1, 2 and 4, and takes a reference to it. Returns false if the command
+ * is refused. */
 bool zn_admission_offer(struct zn_admission_queue *queue, const struct zn_admission_offer *offer,
                         uint64_t now_us);
 
@@ -101,16 +106,17 @@ enum zn_admission_verdict {
     ZN_ADMISSION_REFUSE,
 };
 
-/* Rules 3 to 5, for the first command that waits. `unapplied_n`: entries in the log. */
+/* Applies rules 3 to 5 to the first command in the queue. `unapplied_n` is the number of unapplied
+ * entries in the log. */
 enum zn_admission_verdict zn_admission_judge(struct zn_admission_queue *queue, uint64_t unapplied_n,
                                              uint64_t now_us);
 /* How many commands to offer to a round: more than it can probably execute in its time slice. */
 uint32_t zn_admission_round_size(const struct zn_admission_queue *queue, uint64_t slice_us);
-/* Rule 4, for a command that has so many ahead of it in a round. */
+/* Returns whether rule 4 refuses a command that has `ahead_n` commands ahead of it in a round. */
 bool zn_admission_is_too_late(const struct zn_admission_queue *queue,
                               const struct zn_admission_item *item, uint32_t ahead_n,
                               uint64_t now_us);
-/* NULL: the queue is empty. */
+/* Returns the first command in the queue, or NULL if the queue is empty. */
 static inline struct zn_admission_item *zn_admission_head(const struct zn_admission_queue *queue)
 {
     return (struct zn_admission_item *)queue->waiting.head;
@@ -121,7 +127,7 @@ static inline struct zn_admission_item *zn_admission_next(const struct zn_admiss
     return (struct zn_admission_item *)item->in_queue.next;
 }
 
-/* A command that has waited was appended at `index`: moves it to the ring. */
+/* Moves a command from the queue to the ring, after it has been appended at `index`. */
 void zn_admission_pop(struct zn_admission_queue *queue, struct zn_admission_item *item,
                       uint64_t index);
 /* Removes a refused command, from any position in the queue. */

@@ -50,23 +50,24 @@ enum zn_participants {
 struct zn_bootstrap_options {
     enum zn_participants participants;
     uint64_t storage_id;
-    struct zn_program program; /* as announced */
+    struct zn_program program; /* the program that this replica announces */
     bool only_joins;           /* the option `replace` */
     bool restores;             /* the option `restore` */
-    uint64_t backup_id;        /* of the backup that this replica has; 0: it has none */
+    uint64_t backup_id;        /* the id of the backup that this replica has, or 0 */
     struct zn_identity source; /* the log from which that backup was taken */
     bool restores_as_copy;     /* the new log gets no ancestors */
-    uint64_t seed;             /* for attempts; must differ between restarts */
+    uint64_t seed;             /* the seed for attempt ids; must differ between restarts */
 };
 
 /* Why a replica can neither start a log nor join one, or why identity.h holds its copy back. */
 enum zn_blocked_reason {
-    ZN_BLOCKED_NONE,          /* or only for a moment */
+    ZN_BLOCKED_NONE,          /* not blocked, or blocked only for a moment */
     ZN_BLOCKED_LOST_MAJORITY, /* some replicas have a log, but too few to continue it */
     ZN_BLOCKED_SEVERAL_LOGS,  /* the peers have different logs */
     ZN_BLOCKED_ONLY_JOINS,    /* nobody has a log, and the options forbid starting one */
     ZN_BLOCKED_LOG_EXISTS,    /* nobody has a log, and rule 7 forbids starting one */
-    ZN_BLOCKED_IN_DOUBT,      /* it has voted, and the coordinator is down (`slot`) or unlisted */
+    /* This replica has voted, and the coordinator is down (`slot`) or is not listed. */
+    ZN_BLOCKED_IN_DOUBT,
     /* The other reasons are about the peer in `slot`. */
     ZN_BLOCKED_PEER_SILENT,
     ZN_BLOCKED_PEER_HAS_LOG,
@@ -87,24 +88,25 @@ struct zn_yield {
     enum zn_yield_reason {
         ZN_YIELD_NONE,
         ZN_YIELD_SUPERSEDED, /* rule 1 */
-        ZN_YIELD_GENERATION, /* of a shard; the other fields are unused */
+        ZN_YIELD_GENERATION, /* a shard has a newer generation; the other fields are unused */
     } reason;
-    int slot;        /* of a peer that has the other log */
-    uint64_t log_id; /* of that log */
+    int slot;        /* the slot of a peer that has the other log */
+    uint64_t log_id; /* the id of the other log */
 };
 
 struct zn_bootstrap_peer {
-    bool has_reported; /* on its present connection */
+    bool has_reported; /* the peer has reported on its current connection */
     struct zn_bootstrap_report report;
     uint64_t reported_us;
-    uint64_t asked_storage_id; /* at the coordinator: the peer's, when the attempt started */
+    /* At the coordinator: the peer's storage id when the attempt started. */
+    uint64_t asked_storage_id;
     bool was_named_as_foreign; /* identity.h: the operator was told that it has another log */
 };
 
 struct zn_bootstrap {
     struct zn_bootstrap_options options;
     struct zn_bootstrap_peer *peers; /* by slot; the driver owns the memory */
-    uint64_t peers_hash;             /* of what the participants' files must agree on */
+    uint64_t peers_hash;             /* the hash of what the participants' files must agree on */
     struct zn_rand rand;
 
     /* The rules change `wanted`, and the driver writes it to the disk. */
@@ -112,7 +114,7 @@ struct zn_bootstrap {
     enum { ZN_RECORD_IDLE, ZN_RECORD_WRITING, ZN_RECORD_FAILED } write;
 
     bool is_coordinating; /* the attempt in wanted.vote is this replica's, and is undecided */
-    uint32_t version;     /* of the program, for the initial configuration of that attempt */
+    uint32_t version;     /* the program version for the initial configuration of that attempt */
 
     /* The driver sets these before it calls zn_bootstrap_step() or zn_bootstrap_receive(). */
     bool is_vetoed;     /* do not coordinate an attempt now */
@@ -125,12 +127,14 @@ struct zn_bootstrap {
     bool is_in_conflict;      /* this replica must refuse calls */
     int conflict_slot;        /* during a conflict: the peer whose report causes it */
 
-    uint64_t asking_since_us; /* for the present peers file; 0: there was no step yet */
-    uint64_t news_us;         /* when a report last contained anything new */
-    struct zn_blocked told;   /* the last reason that the operator was given */
+    /* When this replica began to ask its peers under the current peers file, or 0 before the first
+     * step. */
+    uint64_t asking_since_us;
+    uint64_t news_us;       /* when a report last contained anything new */
+    struct zn_blocked told; /* the last reason that the operator was given */
 };
 
-/* `bootstrap->peers` must be set. */
+/* Initializes the protocol. `bootstrap->peers` must already be set. */
 void zn_bootstrap_init(struct zn_bootstrap *bootstrap, const struct zn_roster *roster,
                        const struct zn_bootstrap_options *options,
                        const struct zn_bootstrap_record *durable);
@@ -178,7 +182,8 @@ void zn_bootstrap_receive(struct zn_bootstrap *bootstrap, const struct zn_roster
 /* Applies rule 7 to evidence of a log that does not come from a report. */
 void zn_bootstrap_note_log(struct zn_bootstrap *bootstrap);
 
-/* The id of the log that the peer has last reported; 0: none, or rule 9 applies. */
+/* Returns the id of the log that the peer last reported. Returns 0 if the peer has no log, or if
+ * rule 9 applies. */
 uint64_t zn_bootstrap_log_of(const struct zn_bootstrap *bootstrap, const struct zn_roster *roster,
                              int slot);
 /* Whether the log of this peer must stop the restore (rule 8). */
@@ -193,7 +198,7 @@ void zn_bootstrap_adopt(struct zn_bootstrap *bootstrap, struct zn_identity ident
 /* Whether the driver must write `wanted`. A failed write may have changed the disk, so it is always
  * repeated. */
 bool zn_bootstrap_must_write(const struct zn_bootstrap *bootstrap);
-/* The driver writes the result, and then calls zn_bootstrap_written(). */
+/* Returns the record that the driver must write. The driver then calls zn_bootstrap_written(). */
 const struct zn_bootstrap_record *zn_bootstrap_start_write(struct zn_bootstrap *bootstrap);
 void zn_bootstrap_written(struct zn_bootstrap *bootstrap, bool has_succeeded);
 

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * The running sum of the checksums (raft/checksums.h) of a replica's recent entries. It begins at
- * any value, so only differences mean something. It goes into each snapshot that the replica takes,
- * and so outlives restarts; installing another replica's snapshot starts a new chain.
+ * The chain is the running sum of the checksums (raft/checksums.h) of a replica's recent entries.
+ * The sum begins at an arbitrary value, so only differences between sums are meaningful. The chain
+ * is stored in each snapshot that the replica takes, and so survives restarts. Installing another
+ * replica's snapshot starts a new chain.
  */
 #ifndef ZN_LOG_PROTOCOLS_CHAIN_H
 #define ZN_LOG_PROTOCOLS_CHAIN_H
@@ -13,10 +14,10 @@
 /* The running sum after each entry of first_index..last_index. The chain is empty if first_index >
  * last_index, or if the struct is all zero. */
 struct zn_checksum_chain {
-    uint32_t version;       /* of this replica's program */
+    uint32_t version;       /* the version of this replica's program */
     uint64_t version_index; /* other versions may have applied the entries up to here */
     uint64_t first_index, last_index;
-    uint64_t sum; /* after the last entry */
+    uint64_t sum; /* the running sum after the last entry */
     /* Earlier sums are in a ring, which grows with use. If an allocation fails, the chain keeps
      * fewer sums, but always enough for one WAL record. */
     uint64_t *grown; /* the ring; NULL while `first_ring` is used */
@@ -38,7 +39,8 @@ void zn_chain_reset(struct zn_checksum_chain *chain, uint64_t index);
  * version_index. */
 void zn_chain_restore(struct zn_checksum_chain *chain, const struct zn_checksum_list *list,
                       uint64_t version_index);
-/* The checksums of the last n entries, 1..zn_chain_length(). `words` takes 8 bytes for each. */
+/* Returns the checksums of the last `n` entries, where `n` is in 1..zn_chain_length(). `words` must
+ * have room for 8 bytes per entry. */
 struct zn_checksum_list zn_chain_list(const struct zn_checksum_chain *chain, uint32_t n,
                                       uint8_t *words);
 

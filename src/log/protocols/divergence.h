@@ -9,38 +9,42 @@
  *        |   +-------------- DIVERGED <-----------+
  *        +----------------------^  a majority contradicts it
  *
- *   1. A replica sums a checksum of each entry that it applies, with the reply and the program's
- *      digest (chain.h).
- *   2. Each second it asks every full member for its sum at one index. The oldest index that both
- *      have gives the offset between the two chains. If the offset ever changes, the two have
- *      applied some entry differently, and bisection finds it: a mismatch. So only entries
- *      that both have applied themselves are compared, and a deterministic program raises no alarm.
- *      Of entries that two versions of the program have applied, only the codes are compared.
- *   3. It is DIVERGED if a majority of all full members, none of them DIVERGED, agree with each
- *      other and not with it. Chains begin and end at any time, so it asks all members for their
- *      checksum of the contradicted entry (their checksum report). That also informs the member
- *      that contradicts it (the disagreeing peer), which may have restarted too soon to notice. A
- *      mismatch between versions marks nobody: the majority only shows how far the upgrade is.
+ *   1. A replica keeps a running sum of the checksums of the entries that it applies (chain.h).
+ *      Each checksum covers the entry, the reply and the program's digest.
+ *   2. Each second, a replica asks every full member for that member's sum at one index. The oldest
+ *      index that both chains contain gives the offset between them. If the offset ever changes,
+ *      the two replicas have applied some entry differently, and bisection finds that entry. This
+ *      is called a mismatch. Only entries that both replicas have applied themselves are compared,
+ *      so a deterministic program raises no alarm. If two different versions of the program have
+ *      applied an entry, only the result codes are compared.
+ *   3. A replica is DIVERGED if a majority of all full members, none of them DIVERGED, agree with
+ *      each other and not with the replica. Chains begin and end at any time, so the replica asks
+ *      all members for their checksum of the contradicted entry (their checksum report). The
+ *      question also informs the member that contradicts the replica (the disagreeing peer), which
+ *      may have restarted too soon to notice. A mismatch between different versions marks no
+ *      replica as DIVERGED, because the majority then only shows how far the upgrade has
+ *      progressed.
  *   4. Otherwise a replica is DISPUTED when it has a disagreeing peer that is still not DIVERGED
- *      after a while. That ends when each such disagreeing peer is DIVERGED; or has left the
- *      configuration, as it does when it gets a new data directory; or has been corrected, see
- *      is_withdrawn().
+ *      after a while. The dispute ends when each such peer is DIVERGED, has left the configuration
+ *      (as it does when it gets a new data directory), or has been corrected (see is_withdrawn()).
  *   5. DIVERGED and DISPUTED (the alarm) are durable before they are reported. Both end when the
- *      replica gets the state of another one, or when the operator accepts the difference.
- *   6. A state that is DIVERGED, or that a member contradicts, goes to no other replica. The copy
- *      would testify for it, and could outvote the right one.
+ *      replica receives the state of another replica, or when the operator accepts the difference.
+ *   6. A state that is DIVERGED, or that a member contradicts, is sent to no other replica. The
+ *      copy would confirm that state, and the two could outvote the correct state.
  *   7. A replica is silent until its replay is checked (replay_check.h). If the replay contradicts
- *      the checksums in its WAL (its record), it is CONTRADICTED, which overrides the other states,
- *      and rules 5 and 6 hold as well. It goes on comparing, but no verdict follows, neither here
- *      nor elsewhere; with one exception. A replica that was down or behind has no record. It
- *      becomes DIVERGED if it has the same results that one member's record contradicts. Any other
- *      replica becomes DIVERGED if the records of a majority contradict its results.
- *   8. A fix or a rollback ends any of these states: a replay from before the entry that has
- *      changed its result, and with which a majority agrees. The new results then replace the
- *      record. A CONTRADICTED member counts only if its record was under an alarm; or else a
- *      changed program that is started everywhere would confirm itself. And codes change only to
- *      those of a member that is not CONTRADICTED: an alarm about one reply must not let all
- *      replicas undo a refusal.
+ *      the checksums in the replica's WAL (its record), the replica is CONTRADICTED. That overrides
+ *      the other states, and rules 5 and 6 apply to it as well. A CONTRADICTED replica continues to
+ *      compare, but no verdict follows from that at any replica, with one exception. A replica that
+ *      was down or behind has no record. Such a replica becomes DIVERGED if it has the same results
+ *      that one member's record contradicts. Any other replica becomes DIVERGED if the records of a
+ *      majority contradict its results.
+ *   8. A fix or a rollback of the program ends any of these states. That requires a replay that
+ *      starts before the entry, changes the entry's result, and agrees with a majority. The new
+ *      results then replace the record. A CONTRADICTED member counts towards that majority only if
+ *      its record was under an alarm, because otherwise a changed program that is started
+ *      everywhere would confirm itself. Result codes may change only to the codes of a member that
+ *      is not CONTRADICTED, because an alarm about one reply must not let all replicas undo a
+ *      refusal.
  */
 #ifndef ZN_LOG_PROTOCOLS_DIVERGENCE_H
 #define ZN_LOG_PROTOCOLS_DIVERGENCE_H
@@ -66,21 +70,21 @@ enum zn_alarm_end {
 };
 
 struct zn_divergence_peer {
-    struct zn_checksum_sender sender; /* as of its last message */
-    uint64_t incarnation;             /* as of its last response */
+    struct zn_checksum_sender sender; /* from the peer's last message */
+    uint64_t incarnation;             /* from the peer's last response */
     struct zn_chain_comparison comparison;
     /* The earliest mismatch with this peer. It outlives the comparison, which a restart of
      * either side ends. */
     struct zn_mismatch mismatch;
     uint64_t dispute_us;                       /* when the mismatch becomes a dispute */
-    struct zn_checksum_report checksum_report; /* of its last response */
+    struct zn_checksum_report checksum_report; /* from the peer's last response */
 
     bool is_request_due;
     bool has_retried; /* the request for the offset was already repeated in this round */
     uint64_t request_index;
-    bool is_response_due; /* as soon as this replica has applied response_index */
+    bool is_response_due; /* a response is due once this replica has applied response_index */
     uint64_t response_index;
-    struct zn_mismatch question; /* of its last request */
+    struct zn_mismatch question; /* from the peer's last request */
 };
 
 /* Rule 8: the mismatches in the alarm at startup (`before`), and the checksums that this
@@ -96,7 +100,7 @@ struct zn_recheck {
 
 struct zn_divergence {
     struct zn_alarm alarm; /* the current verdict, perhaps not durable yet */
-    struct zn_alarm saved; /* as the data directory has it, and as others are told */
+    struct zn_alarm saved; /* the alarm as stored in the data directory, and as told to peers */
     enum zn_alarm_end end; /* why the last alarm ended */
     uint64_t chain_id;     /* a new id makes peers restart their comparisons with us */
     struct zn_checksum_chain chain;
@@ -106,7 +110,7 @@ struct zn_divergence {
      * The driver sets unproven.last. */
     struct zn_range unproven;
     uint64_t round_index;
-    struct zn_mismatch question; /* that this round asks about; or all zero */
+    struct zn_mismatch question; /* the mismatch that this round asks about, or all zero */
     int question_slot;           /* the peer whose mismatch is asked about */
     uint64_t round_us, next_round_us;
     uint64_t keep_index;              /* see zn_divergence_take_keep_index() */
@@ -116,9 +120,10 @@ struct zn_divergence {
 
 enum zn_divergence_state zn_alarm_state(const struct zn_alarm *alarm);
 
-/* `saved` is from the data directory, whose state has the entries up to state_index. The driver
- * also sets replay.recorded, before zn_divergence_begin(). Returns whether the alarm has to be
- * saved anew: the verdict on the last replay is void if this process replays those entries. */
+/* Initializes the module. `saved` is the alarm from the data directory, whose state contains the
+ * entries up to state_index. The driver must also set replay.recorded before zn_divergence_begin().
+ * Returns whether the alarm must be saved again. That can happen because the verdict on the last
+ * replay is void if this process replays the same entries. */
 bool zn_divergence_init(struct zn_divergence *divergence, uint32_t version,
                         const struct zn_alarm *saved, uint64_t state_index);
 void zn_divergence_close(struct zn_divergence *divergence);
@@ -129,7 +134,8 @@ void zn_divergence_forget(struct zn_divergence *divergence, int slot);
  * to on_disk_index: those entries are not applied again. chain_id is random. */
 void zn_divergence_begin(struct zn_divergence *divergence, uint64_t chain_id,
                          uint64_t on_disk_index);
-/* The next entry has been applied. checksum 0: the program was not given it. */
+/* Call when the next entry has been applied. `checksum` is 0 if the entry was not passed to the
+ * program. */
 void zn_divergence_applied(struct zn_divergence *divergence, uint64_t checksum);
 
 /* Rule 7: whether entries whose earlier results are known have yet to be applied again. */
@@ -142,15 +148,16 @@ static inline bool zn_divergence_is_replaying(const struct zn_divergence *diverg
 /* Rule 8: whether the alarm may be about to end. */
 bool zn_divergence_may_be_corrected(const struct zn_divergence *divergence);
 
-/* Checked before a snapshot, after which the entries can no longer be replayed. is_comparing: a
- * running member has yet to be compared up to the last entry. is_suspect: some result is in
- * doubt. */
+/* These are checked before a snapshot, after which the entries can no longer be replayed.
+ * zn_divergence_is_comparing() returns whether a running member has yet to be compared up to the
+ * last entry. zn_divergence_is_suspect() returns whether any result is in doubt. */
 bool zn_divergence_is_comparing(const struct zn_divergence *divergence,
                                 const struct zn_roster *roster);
 bool zn_divergence_is_suspect(const struct zn_divergence *divergence,
                               const struct zn_roster *roster);
-/* Checked before a new version takes effect, which rules out a rollback: whether the present
- * process of every full member was compared with this one, and nobody knows of a difference. */
+/* Returns whether the current process of every full member has been compared with this process, and
+ * no replica knows of a difference. This is checked before a new version takes effect, because that
+ * makes a rollback impossible. */
 bool zn_divergence_is_unanimous(const struct zn_divergence *divergence,
                                 const struct zn_roster *roster);
 /* Whether all members that run agree up to the last entry, and no message is due. */
@@ -161,7 +168,7 @@ bool zn_divergence_owes_response(const struct zn_divergence *divergence,
                                  const struct zn_roster *roster);
 /* Starts the next round sooner, for a caller that waits for the comparisons to finish. */
 void zn_divergence_hurry(struct zn_divergence *divergence);
-/* Before a stop: each mismatch becomes a dispute at once, and so durable. */
+/* Turns each mismatch into a dispute at once, so that it becomes durable. Call it before a stop. */
 void zn_divergence_conclude(struct zn_divergence *divergence, const struct zn_roster *roster);
 
 /* Ends the alarm by rule 5. The entries applied so far are never compared again. */
@@ -185,10 +192,11 @@ void zn_divergence_receive_response(struct zn_divergence *divergence,
                                     const struct zn_roster *roster, int from,
                                     const struct zn_checksum_response *response, uint64_t now_us);
 
-/* The next message for this replica; false: none is due. */
+/* Sets *m to the next message for the replica in slot `to`. Returns false if no message is due. */
 bool zn_divergence_next_message(struct zn_divergence *divergence, const struct zn_roster *roster,
                                 int to, struct zn_protocol_message *m);
-/* An entry that was found to diverge, and that `zmqnet diff` needs after compaction; 0: none. */
+/* Returns the index of an entry that was found to diverge, and that must be kept because `zmqnet
+ * diff` needs it after compaction. Returns 0 if there is none. */
 uint64_t zn_divergence_take_keep_index(struct zn_divergence *divergence);
 
 #endif

@@ -2,24 +2,28 @@
 /*
  * Health: whether a replica is ready, and whether clients should use it.
  *
- * Whether it keeps up is measured in rounds, as for a new member (Raft dissertation, 4.2.1). A
- * round covers all that was committed when it began, and lasts two election timeouts at most.
+ * Whether a replica keeps up is measured in rounds, as for a new member (Raft dissertation, 4.2.1).
+ * A round covers all entries that were committed when it began, and lasts two election timeouts at
+ * most.
  *
  *                 applies a whole round                 misses a round
  *     STARTING --------------------------> CAUGHT_UP <------------------> LAGGING
  *                                                      applies a whole one
  *
- *   ready    for probes and `status`: the replica does what its role is for.
- *   serving  for clients, which otherwise try another replica. It is weaker: a replica that is only
- *            slow refuses nobody, since all may be slow.
- *   impaired it should not lead: its state has diverged, `apply` has stopped, a callback is stuck,
- *            its disk is full or fails, or it is stopping. It still votes and stores entries.
+ *   ready     The replica does what its role is for. Probes and `status` use this.
+ *   serving   Clients may use the replica, and otherwise try another one. This is weaker than
+ *             ready: a replica that is only slow refuses nobody, because all may be slow.
+ *   impaired  The replica should not lead, because its state has diverged, `apply` has stopped, a
+ *             callback is stuck, its disk is full or failing, or it is stopping. It still votes and
+ *             stores entries.
  *
- * An election alone changes none of these: a leader counts as known for two election timeouts.
+ * An election alone changes none of these, because a leader counts as known for two election
+ * timeouts.
  *
  * A member that is impaired or has an apply backlog keeps reporting its health
- * (raft/health_report.h), so that any leader or candidate knows; silence means that all is well. A
- * round that is missed only because `apply` is slow counts only if some member is fitter.
+ * (raft/health_report.h), so that any leader or candidate knows. A member that reports nothing is
+ * healthy. A round that is missed only because `apply` is slow counts as missed only if some other
+ * member is fitter.
  */
 #ifndef ZN_LOG_PROTOCOLS_HEALTH_H
 #define ZN_LOG_PROTOCOLS_HEALTH_H
@@ -49,11 +53,11 @@ struct zn_health {
     uint64_t leader_seen_us;
     struct zn_backlog backlog;
     uint64_t next_report_us;
-    bool was_unfit; /* by its last report */
+    bool was_unfit; /* this replica's last report said that it was unfit */
     struct {
         struct zn_health_report health_report;
         uint64_t until_us;
-    } reports[ZN_REPLICAS_MAX]; /* of the others */
+    } reports[ZN_REPLICAS_MAX]; /* the last reports of the other replicas */
 };
 
 /* What the driver knows of this replica now. */
@@ -62,12 +66,12 @@ struct zn_health_facts {
     enum zmqnet_role role; /* in the configuration */
     bool is_stopped;       /* the log has stopped, or is about to */
     bool is_stopping;      /* a clean stop is announced; the log may still serve */
-    bool is_diverged;      /* from a majority, or from its own record */
-    bool is_in_conflict;   /* with an unrelated log (identity.h) */
-    bool is_replaying;     /* and its results are not checked yet */
+    bool is_diverged;      /* the state contradicts a majority, or the replica's own record */
+    bool is_in_conflict;   /* the log is in conflict with an unrelated log (identity.h) */
+    bool is_replaying;     /* the results of the replay are not checked yet */
     bool cannot_apply;
-    bool is_stuck;        /* in a callback */
-    bool is_disk_failing; /* it is full, fails or hangs */
+    bool is_stuck;        /* a callback is stuck */
+    bool is_disk_failing; /* the disk is full, fails or hangs */
     /* The disk only hangs. That does not impair the replica, since all disks may be slow;
      * raft/transfer.c compares them. */
     bool is_disk_slow;
@@ -77,7 +81,7 @@ struct zn_health_facts {
 
 void zn_health_init(struct zn_health *health);
 
-/* In each turn. */
+/* Updates the health state and the backlog. Call it in each turn. */
 void zn_health_update(struct zn_health *health, const struct zn_roster *roster,
                       const struct zn_raft_status *raft, uint64_t applied_index, uint64_t now_us);
 

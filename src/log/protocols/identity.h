@@ -39,8 +39,9 @@
  *      released, because each has its log before it asks. It does not yield while it is held back,
  *      because any of the logs may be the wrong one.
  *
- * Within one log, each restore of a shard raises that shard's generation. log/host/shards/generations.h spreads
- * the generations, and a copy with a lower generation yields for good.
+ * Within one log, each restore of a shard raises that shard's generation.
+ * log/host/shards/generations.h spreads the generations, and a copy with a lower generation yields
+ * permanently.
  */
 #ifndef ZN_LOG_PROTOCOLS_IDENTITY_H
 #define ZN_LOG_PROTOCOLS_IDENTITY_H
@@ -58,7 +59,8 @@ enum zn_leadership {
 /* Whether rule 3 applies to the Raft group with this roster. */
 bool zn_identity_is_stray(const struct zn_roster *roster);
 
-/* Applies rules 7 and 8, and sets standing.is_held. Returns for which peer the copy waits. */
+/* Applies rules 7 and 8, and sets standing.is_held. Returns the peer for which this copy is
+ * waiting, and the reason. */
 struct zn_blocked zn_identity_update_hold(struct zn_bootstrap *bootstrap,
                                           const struct zn_roster *roster);
 
@@ -77,8 +79,9 @@ void zn_identity_list_unrelated(const struct zn_bootstrap *bootstrap,
                                 const struct zn_roster *roster, uint64_t now_us,
                                 char names[ZN_NAME_LIST_MAX + 1]);
 
-/* After this call, the driver stops serving and voting at once, and writes the record. It reports
- * the fatal event only when zn_identity_may_stop(), because the program may exit on that event. */
+/* Makes this copy of the log yield. After this call, the driver stops serving and voting at once,
+ * and writes the record. The driver reports the fatal event only when zn_identity_may_stop()
+ * returns true, because the program may exit on that event. */
 void zn_identity_yield(struct zn_bootstrap *bootstrap, struct zn_yield yield);
 bool zn_identity_may_stop(const struct zn_bootstrap *bootstrap);
 

@@ -5,29 +5,34 @@
 
 #include "base/units.h"
 
-/* Checksums in a WAL record, and in memory for the check of a replay. Beyond these, entries share
- * one, and a mismatch names them together. */
+/* The maximum number of recorded checksums that are kept in memory to check a replay. Beyond this
+ * number, several entries share one checksum, and a mismatch names those entries together. */
 #define ZN_REPLAY_CHECKSUMS_MAX (1u << 17)
-/* Commands that the leader remembers until they are applied; and those that wait for room. */
+/* The maximum number of unapplied commands that the leader remembers, and also of commands that
+ * wait for room in the log. */
 #define ZN_ADMISSION_ITEMS_MAX 32768
-/* The bodies of those that wait. */
+/* The maximum total size of the bodies of the commands that wait for room in the log. */
 #define ZN_ADMISSION_BYTES_MAX (256u << 20)
-/* Replicas through which one of them waits. A further one is refused, and tries again. */
+/* The maximum number of replicas that may have proposed the same waiting command. A further replica
+ * is refused, and tries again. */
 #define ZN_ADMISSION_PROPOSERS_MAX 4
-/* How much work for `apply` and the disk the leader lets into its log. */
+/* The maximum backlog that the leader admits into its log, as working time for `apply` and the
+ * disk. */
 #define ZN_ADMISSION_BACKLOG_US (250 * ZN_MS)
-/* The entries of a burst that it lets in before it has seen their pace. */
+/* The number of entries of a burst that the leader admits before it has measured their pace. */
 #define ZN_ADMISSION_WINDOW_MIN 64
-/* After this long, the applier lets the loop see what else has become due. */
+/* The time slice of a run of the applier. After this long the run ends, so that the loop can see
+ * what else has become due. */
 #define ZN_APPLIER_SLICE_US (5 * ZN_MS)
-/* The requests of one round of transactions. */
+/* The maximum number of requests in one round of transactions. */
 #define ZN_ROUND_REQUESTS_MAX 8192
-/* The least that it has to save: of the WAL, or of the time of a replay. */
+/* A snapshot is taken to shorten the replay only if it saves at least this much replay time. */
 #define ZN_SNAPSHOT_REPLAY_US (10 * ZN_SECOND)
-/* The pause after a failed snapshot: so many times as long as the try, up to the maximum. */
+/* The longest pause after a failed snapshot is ZN_SNAPSHOT_PAUSE_FACTOR times as long as the failed
+ * attempt took, and at most ZN_SNAPSHOT_PAUSE_MAX_US. */
 #define ZN_SNAPSHOT_PAUSE_FACTOR 10
 #define ZN_SNAPSHOT_PAUSE_MAX_US (600 * ZN_SECOND)
-/* Between the leader's reports about all replicas. */
+/* The interval between the leader's reports about the progress of all replicas. */
 #define ZN_RAFT_REPORT_US (200 * ZN_MS)
 
 #endif

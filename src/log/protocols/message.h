@@ -36,12 +36,12 @@ enum zn_protocol_message_type {
     ZN_PROTOCOL_MSG_CHECKSUM_RESPONSE,
     ZN_PROTOCOL_MSG_QUORUM,
     ZN_PROTOCOL_MSG_QUORUM_RESPONSE,
-    ZN_PROTOCOL_MSG_HEALTH_REPORT, /* of the sender (health.h) */
+    ZN_PROTOCOL_MSG_HEALTH_REPORT, /* the sender's health (health.h) */
     ZN_PROTOCOL_MSG_PROPOSE_REFUSED,
     ZN_PROTOCOL_MSG_SNAPSHOTTING, /* no body: the sender is taking a snapshot (snapshot_policy.h) */
     ZN_PROTOCOL_MSG_QUIESCE,
-    ZN_PROTOCOL_MSG_ROOM, /* on the disk of a follower (log/group/room.h) */
-    /* These have the name of a sharded log, and no group id. */
+    ZN_PROTOCOL_MSG_ROOM, /* the free room on a follower's disk (log/group/room.h) */
+    /* The headers of the next five types carry the name of a sharded log, and no group id. */
     ZN_PROTOCOL_MSG_SHARD_REPORT,
     ZN_PROTOCOL_MSG_HEARTBEAT,
     ZN_PROTOCOL_MSG_HEARTBEAT_RESPONSE,
@@ -70,9 +70,10 @@ struct zn_standing {
 
 /* The sender's whole state in the protocol of bootstrap.h. */
 struct zn_bootstrap_report {
-    struct zn_identity identity; /* durable */
-    uint64_t backup_id;          /* from which its log started, or which it wants to restore */
-    struct zn_prepare_vote vote; /* durable */
+    struct zn_identity identity; /* as stored on the sender's disk */
+    /* the backup that the sender's log started from, or is to restore */
+    uint64_t backup_id;
+    struct zn_prepare_vote vote; /* as stored on the sender's disk */
     bool log_exists, has_run;    /* as in struct zn_bootstrap_record */
     struct zn_standing standing;
 
@@ -82,25 +83,27 @@ struct zn_bootstrap_report {
     bool is_rival;         /* the sender might bootstrap a log without the receiver */
     bool restores_as_copy; /* as in struct zn_bootstrap_options */
 
-    /* The coordinator asks this data directory of the receiver to vote. Otherwise all are 0. */
+    /* The coordinator asks the receiver to vote for `asked_attempt`, if the receiver's data
+     * directory has `asked_storage_id`. The `asked_` fields are 0 if no vote is requested. */
     uint64_t asked_attempt, asked_storage_id;
-    uint32_t asked_version;   /* of the program, for the initial configuration */
-    uint64_t aborted_attempt; /* for which the receiver has voted, if the sender has aborted it */
+    uint32_t asked_version; /* the program version for the initial configuration */
+    /* the attempt that the receiver voted for, if the sender aborted it */
+    uint64_t aborted_attempt;
 
     struct zn_program program;
 };
 
 /* Discover asks whether there is a log. It also announces the sender's member id to the leader. */
 struct zn_discover {
-    uint64_t member_id; /* of a new data directory: its storage id */
+    uint64_t member_id; /* for a new data directory, this is its storage id */
     struct zn_bootstrap_report report;
 };
 
 /* How the sender of a Discover could join the responder's group (join.h). */
 enum zn_join {
     ZN_JOIN_NONE,              /* there is no log, or it has no leader */
-    ZN_JOIN_BY_LEADER,         /* a leader can add it */
-    ZN_JOIN_AS_INITIAL_MEMBER, /* the initial configuration contains its id */
+    ZN_JOIN_BY_LEADER,         /* a leader can add the sender */
+    ZN_JOIN_AS_INITIAL_MEMBER, /* the initial configuration contains the sender's id */
 };
 
 struct zn_discover_response {
@@ -113,11 +116,12 @@ struct zn_discover_response {
 /* Propose: a follower forwards a command to the leader. The follower sees the entry when it is
  * committed. Whoever drops the command instead responds with ProposeRefused. */
 struct zn_propose {
-    uint64_t term; /* the sender's */
+    uint64_t term; /* the sender's term */
     struct zmqnet_id id;
     uint64_t since;
     struct zn_range confirmed;
-    uint64_t budget_us; /* the rest of the caller's time, less what a refusal needs to reach it */
+    /* The caller's remaining time, minus the time that a refusal needs to reach the caller. */
+    uint64_t budget_us;
     struct zn_caller caller;
     const void *body; /* the rest of the message */
     uint32_t body_bytes;
@@ -131,7 +135,7 @@ struct zn_propose_refused {
         ZN_REFUSAL_OLD_TERM, /* the Propose was sent in an earlier term */
         ZN_REFUSAL_NO_SPACE, /* the disks of a majority are full, so waiting will not help */
     } cause;
-    uint64_t tries_n; /* how many Proposes it answers */
+    uint64_t tries_n; /* the number of Propose messages that this refusal answers */
 };
 
 struct zn_match {
@@ -139,37 +143,39 @@ struct zn_match {
     uint64_t match_index;
 };
 
-/* Progress: the leader tells the others how far each member's disk is. */
+/* Progress: the leader tells the other replicas the last index on each member's disk. */
 struct zn_progress {
     const struct zn_match *matches;
     size_t matches_n; /* up to ZN_RAFT_MEMBERS_MAX */
 };
 
-/* What a replica's own record says of its replay. */
+/* How a replica's replay compares with the checksums recorded in its own WAL. */
 enum zn_replay_verdict {
     ZN_REPLAY_AGREES,
     ZN_REPLAY_CONTRADICTED,
-    ZN_REPLAY_CORRECTING, /* contradicted, too, but where the record itself was under an alarm */
+    ZN_REPLAY_CORRECTING, /* contradicted, but the recorded checksums were under an alarm */
 };
 
 /* Checksum (divergence.h): any replica with a state asks a full member for its running sum. */
 struct zn_checksum_sender {
     uint64_t chain_id;
     bool is_diverged;
-    uint32_t version;       /* the highest that its program supports */
+    uint32_t version;       /* the highest version that the sender's program supports */
     uint64_t cleared_index; /* as in struct zn_alarm */
     uint64_t version_index; /* as in struct zn_checksum_chain */
-    bool has_difference;    /* of any kind, even one that is no alarm yet */
+    bool has_difference;    /* the sender knows of a difference, even one without an alarm yet */
     enum zn_replay_verdict replay;
 };
 
 struct zn_checksum_request {
     struct zn_checksum_sender sender;
     uint64_t index;
-    struct zn_mismatch question; /* one of the sender's, for a checksum report; or all zero */
+    /* A mismatch of the sender, for which it wants a checksum report. All zero if there is none. */
+    struct zn_mismatch question;
 };
 
-/* The checksum with which a member has applied these entries. All zero: it does not know. */
+/* The checksum with which a member has applied the entries first_index..last_index. It is all zero
+ * if the member does not know that checksum. */
 struct zn_checksum_report {
     uint64_t first_index, last_index;
     uint64_t sum;
@@ -177,8 +183,8 @@ struct zn_checksum_report {
 
 struct zn_checksum_response {
     struct zn_checksum_sender sender;
-    uint64_t first_index; /* the oldest sum that it has */
-    uint64_t index;       /* that of the request, or the nearest that it has */
+    uint64_t first_index; /* the oldest index for which the responder has a sum */
+    uint64_t index;       /* the requested index, or the nearest index that has a sum */
     uint64_t sum;
     struct zn_checksum_report checksum_report;
 };
@@ -191,7 +197,8 @@ struct zn_quorum_request {
 struct zn_quorum_response {
     uint64_t sent_us;  /* echoed */
     bool has_majority; /* the leader hears a majority that excludes the receiver */
-    bool has_copies;   /* such a majority, all full members, has every committed entry */
+    /* a majority of full members, without the receiver, stores every committed entry */
+    bool has_copies;
 };
 
 /* Quiesce (log/group/quiescence.h): the leader sends no more heartbeats for this shard alone. */
@@ -207,19 +214,21 @@ struct zn_heartbeat {
 
 struct zn_heartbeat_response {
     uint64_t unix_us;
-    struct zn_bitmap refused; /* those of them that the follower does not have quiesced under it */
+    /* The shards of the Heartbeat that the follower has not quiesced under this leader. */
+    struct zn_bitmap refused;
 };
 
-/* What a replica is to each shard. The last two only of those that it leads. */
+/* The sets of shards that a replica reports. ZN_SHARDS_MOVING and ZN_SHARDS_DEGRADED contain only
+ * shards that the replica leads. */
 enum zn_shard_set {
-    ZN_SHARDS_STORED, /* it has the files of a log that has begun, in any role or state */
-    ZN_SHARDS_HELD,   /* it is a voter */
-    /* A voter that knows no leader, nor that its configuration is committed. So the shard may be
-     * led by a member that it has removed too early. */
+    ZN_SHARDS_STORED, /* the replica has the files of a log that has begun, in any role or state */
+    ZN_SHARDS_HELD,   /* the replica is a voter */
+    /* The replica is a voter, but knows neither a leader nor that its configuration is committed.
+     * So the shard may be led by a member that this configuration has removed too early. */
     ZN_SHARDS_UNCONFIRMED,
     ZN_SHARDS_IMPAIRED,
     ZN_SHARDS_WORKING,        /* a voter that is ready and serving, as in log/protocols/health.h */
-    ZN_SHARDS_AWAITING_SPACE, /* its peers file places the shard here, but its disk has no room */
+    ZN_SHARDS_AWAITING_SPACE, /* the peers file places the shard here, but the disk has no room */
     ZN_SHARDS_LED,
     ZN_SHARDS_MOVING,
     ZN_SHARDS_DEGRADED,
@@ -240,8 +249,9 @@ struct zn_shard_report {
     struct zn_reader unlisted;
 };
 
-/* Removal: is the sender's removal from this shard committed? A leader that knows it is echoes the
- * message as the response. All but the first are 0 while the sender has no log. */
+/* Removal: asks whether the sender's removal from this shard is committed. A leader that knows that
+ * it is committed echoes the message as the response. All fields except `shard` are 0 while the
+ * sender has no log. */
 struct zn_removal {
     uint64_t shard;
     uint64_t group_id, term, last_index;
@@ -270,7 +280,7 @@ struct zn_protocol_message {
     };
 };
 
-/* Returns where the body begins. */
+/* Writes the header, and returns where the body begins. */
 uint8_t *zn_protocol_header_encode(uint8_t *at, const struct zn_protocol_header *header);
 /* Advances the reader to the body. Returns false if the message is too short. */
 bool zn_protocol_header_decode(struct zn_reader *in, struct zn_protocol_header *header);
@@ -279,14 +289,15 @@ bool zn_protocol_header_decode(struct zn_reader *in, struct zn_protocol_header *
  * message with its header. */
 #define ZN_BUNDLE_LENGTH_BYTES 2
 
-/* Returns where the message goes. */
+/* Writes the length of a part, and returns where the part's message goes. */
 uint8_t *zn_protocol_bundle_put_length(uint8_t *at, size_t bytes);
 /* Takes the next message from the body. Returns false, and leaves `in` as it is, if no whole part
  * is left. */
 bool zn_protocol_bundle_take(struct zn_reader *in, struct zn_reader *message);
 
-/* The body. A decoded message points into the input and into `matches`. Decoding returns false if
- * the type is unknown or the body malformed; bytes behind the last field are ignored. */
+/* These measure, encode and decode the body of a message. A decoded message points into the input
+ * and into `matches`. Decoding returns false if the type is unknown or the body is malformed. Bytes
+ * after the last field are ignored. */
 size_t zn_protocol_message_bytes(const struct zn_protocol_message *m);
 void zn_protocol_message_encode(uint8_t *at, const struct zn_protocol_message *m);
 bool zn_protocol_message_decode(struct zn_reader in, enum zn_protocol_message_type type,

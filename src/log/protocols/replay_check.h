@@ -1,12 +1,14 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * A replay has to give the results that callers were told (as Temporal demands of a workflow).
+ * A replay must produce the same results that callers were given (as Temporal requires of a
+ * workflow).
  *
  *   1. Each WAL record carries the checksums of the entries that were applied since the previous
- *      record. Like entries, they replace all earlier ones from their first index on.
- *   2. At startup they are collected, and the replay is checked against them: whole checksums, or
- *      only the codes if another version of the program has recorded them.
- *   3. A state on disk is not given the entries that it has. Their checksums come from the record.
+ *      record. Like entries, these checksums replace all earlier ones from their first index on.
+ *   2. At startup the recorded checksums are collected, and the replay is checked against them. If
+ *      another version of the program recorded them, only the result codes are compared.
+ *   3. Entries that a state on disk already contains are not applied again. Their checksums are
+ *      taken from the recorded ones.
  *
  * divergence.h says what follows from a mismatch.
  */
@@ -20,7 +22,7 @@
 struct zn_recorded_range {
     uint64_t first_index, last_index;
     uint64_t sum;
-    uint32_t version; /* of the program that applied the entries; 0: several versions */
+    uint32_t version; /* the program version that applied the entries; 0 if several did */
 };
 
 /* The checksums found in the WAL, in ascending order, perhaps with gaps. All zero is empty. */
@@ -30,8 +32,8 @@ struct zn_recorded {
     unsigned halvings_n; /* to bound memory, ranges are merged to 2^halvings_n entries */
 };
 
-/* For each WAL record. Leaves out what a snapshot covers, and what begins among the entries that
- * were cleared (struct zn_alarm). Returns 0 or ZMQNET_ENOMEM. */
+/* Adds the checksums of one WAL record. It skips checksums that a snapshot covers, and checksums
+ * that begin among the cleared entries (struct zn_alarm). Returns 0 or ZMQNET_ENOMEM. */
 int zn_recorded_add(struct zn_recorded *recorded, const struct zn_checksum_list *list,
                     uint64_t snapshot_index, uint64_t cleared_index);
 void zn_recorded_free(struct zn_recorded *recorded);
@@ -41,7 +43,8 @@ static inline uint64_t zn_recorded_last_index(const struct zn_recorded *recorded
     return recorded->n > 0 ? recorded->ranges[recorded->n - 1].last_index : 0;
 }
 
-/* An entry, and the chain's sum after it, once the chain has got there. */
+/* An entry's index, and the chain's sum after that entry. `sum` is set once the chain has reached
+ * the entry. */
 struct zn_chain_point {
     uint64_t index, sum;
 };
@@ -59,12 +62,13 @@ struct zn_replay_check {
  * again, or their results were cleared. */
 void zn_replay_check_begin(struct zn_replay_check *check, struct zn_checksum_chain *chain,
                            uint64_t start_index);
-/* Adds the next entry, up to end.index, to the chain. Returns how that contradicts the record; or
- * all zero. */
+/* Adds the next entry, up to end.index, to the chain. Returns the mismatch with the recorded
+ * checksums, or all zero if there is none. */
 struct zn_mismatch zn_replay_check_step(struct zn_replay_check *check,
                                         struct zn_checksum_chain *chain, uint64_t checksum);
 
-/* Whether the record lacks any result. Entries that the program is not given have none. */
+/* Returns whether any result is not recorded in the WAL yet. Entries that are not passed to the
+ * program have no result. */
 static inline bool zn_replay_check_has_unrecorded(const struct zn_replay_check *check,
                                                   const struct zn_checksum_chain *chain)
 {

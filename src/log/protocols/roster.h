@@ -12,9 +12,9 @@
  *   slot       its index in the roster, and in the arrays of all other modules. A slot is reused
  *              only when neither the file nor the configuration has its name.
  *
- * This layer decides, and does nothing: facts and the time go in, decisions come out, and src/log/group
- * and src/log/host carry them out. Each file calls only files further down; `make tidy` checks the
- * order.
+ * This layer only makes decisions. It takes facts and the time as input, and src/log/group and
+ * src/log/host carry out its decisions. Each file calls only files further down; `make tidy` checks
+ * the order.
  *
  *   join.c             the initial configurations, and how a replica joins a log
  *   identity.c         which of two logs of the same name continues
@@ -50,17 +50,18 @@ struct zn_replica {
     char name[ZN_NAME_MAX + 1];
     int node_index;               /* for mesh/loop/module.h; -1: the node does not know it */
     bool is_up;                   /* connected */
-    bool is_closing;              /* not up, but its logs still answer */
+    bool is_closing;              /* the replica is not up, but its logs still answer */
     bool is_pinned;               /* a job refers to the slot, so it must not be reused */
     bool is_accepted_leader;      /* may lead this shard, although nothing here lists it */
     bool is_listed;               /* in the peers file */
-    enum zmqnet_role wanted;      /* by the peers file; NONE also if it is not there */
-    struct zn_raft_member member; /* in the configuration; id 0: it is not there */
-    /* The id that it uses: as announced by itself or by the configuration. 0: unknown. */
+    enum zmqnet_role wanted;      /* the role in the peers file; NONE if it is not listed */
+    struct zn_raft_member member; /* from the configuration; id 0 if it is not a member */
+    /* The member id that the replica uses, as announced by the replica or by the configuration. 0
+     * if it is unknown. */
     uint64_t member_id;
     uint64_t announced_us; /* when it first announced that id */
     uint64_t incarnation, former_incarnation;
-    struct zn_program announced; /* on its present connection (upgrade.h) */
+    struct zn_program announced; /* the program announced on this connection (upgrade.h) */
 };
 
 struct zn_roster {
@@ -69,7 +70,7 @@ struct zn_roster {
     int slots_max;                         /* the capacity of `replicas`; <= ZN_REPLICAS_MAX */
     zmqnet_peers *file;                    /* a reference */
     struct zn_raft_command *configuration; /* a reference; NULL: unknown */
-    struct zn_program program;             /* of that configuration */
+    struct zn_program program;             /* the program that the configuration names */
     /* This sole member was renamed, and the configuration still has its old name. */
     bool has_former_name;
     const char *log_name;         /* "": the log has no name */
@@ -88,11 +89,12 @@ int zn_roster_find_name(const struct zn_roster *roster, const char *name);
 int zn_roster_find_id(const struct zn_roster *roster, uint64_t member_id);
 int zn_roster_find_node_index(const struct zn_roster *roster, int node_index);
 
-/* The replica's index in the peers file; -1: the file does not list it. */
+/* Returns the replica's index in the peers file, or -1 if the file does not list the replica. */
 int zn_roster_file_index(const struct zn_roster *roster, int slot);
 
-/* The replica's position in the configuration; -1: it is not there. It goes by the name, except
- * that a sole member finds itself by its member id: it may have been renamed. */
+/* Returns the replica's position in the configuration, or -1 if it is not there. The search is by
+ * name, except that a sole member finds itself by its member id, because it may have been
+ * renamed. */
 int zn_roster_position(const struct zn_roster *roster, const struct zn_raft_configuration *conf,
                        int slot);
 
@@ -102,14 +104,14 @@ int zn_roster_voters_n(const struct zn_roster *roster);
 /* Whether these slots are a majority of the voters that the peers file wants. */
 bool zn_roster_is_wanted_majority(const struct zn_roster *roster, const struct zn_set *slots);
 
-/* Whether this replica accepts members that its peers file does not list. A replica that has left
- * the log hears of no further change, so its configuration may have keys that were revoked long
- * ago. Nor can anybody need its vote: it gives up its member id only for a removal that is
- * committed, or when it has lost data. */
+/* Returns whether this replica accepts members that its peers file does not list. A replica that
+ * has left the log does not, because it learns of no further change, so its configuration may
+ * contain keys that were revoked long ago. No other replica can need its vote either, because it
+ * abandons its member id only when its removal is committed, or when it has lost data. */
 bool zn_roster_needs_unlisted(const struct zn_roster *roster);
 
-/* The voters that the peers file does not list and that are down: as many names as fit, with commas
- * between them. */
+/* Writes the names of the voters that are down and that the peers file does not list. The names are
+ * separated by commas, and names that do not fit are omitted. */
 void zn_roster_list_absent(const struct zn_roster *roster, char names[ZN_NAME_LIST_MAX + 1]);
 
 /* An upper bound on the slots needed after setting `file` or `configuration`; either may be
@@ -127,7 +129,7 @@ void zn_roster_set_configuration(struct zn_roster *roster, struct zn_raft_comman
 void zn_roster_set_self(struct zn_roster *roster, const char *name, bool is_new[ZN_REPLICAS_MAX]);
 
 /* Finds or allocates a slot for a replica that need not be in the file or the configuration.
- * ZN_NO_SLOT: the roster is full. */
+ * Returns ZN_NO_SLOT if the roster is full. */
 int zn_roster_add_unlisted(struct zn_roster *roster, const char *name,
                            bool is_new[ZN_REPLICAS_MAX]);
 
@@ -135,23 +137,28 @@ int zn_roster_add_unlisted(struct zn_roster *roster, const char *name,
  * it. */
 void zn_roster_set_own_id(struct zn_roster *roster, uint64_t member_id);
 
-/* The replica says that this is its member id. Returns false if that cannot be true. */
+/* Records the member id that the replica in `slot` has announced. Returns false if that id cannot
+ * be correct. */
 bool zn_roster_announce(struct zn_roster *roster, int slot, uint64_t member_id, uint64_t now_us);
 
-/* Whether a peer that announces this member id runs on a copy of this replica's data directory, and
- * so could commit entries beside it: this replica is the only voter, and has that id. */
+/* Returns whether a peer that announces this member id runs on a copy of this replica's data
+ * directory, and so could commit entries independently. That is the case if this replica is the
+ * only voter, and has the same id. */
 bool zn_roster_is_copied(const struct zn_roster *roster, uint64_t member_id);
 
-/* A replica that the peers file does not list may vote and replicate while the configuration has
- * it, and no more: its key may be a stolen one. */
+/* Returns whether the replica in `slot` may send this type of message. A replica that the peers
+ * file does not list may only vote and replicate, and only while it is in the configuration,
+ * because its key may have been stolen. */
 bool zn_roster_may_send(const struct zn_roster *roster, int slot,
                         enum zn_protocol_message_type type);
 
-/* A message has come from this incarnation of the replica. Returns false if a later one has been
- * heard already: Raft must not see the messages of two processes interleaved. */
+/* Records that a message has arrived from this incarnation of the replica. Returns false if a later
+ * incarnation has already been heard, because Raft must not see the messages of two processes
+ * interleaved. */
 bool zn_roster_accept_incarnation(struct zn_roster *roster, int slot, uint64_t incarnation);
 
-/* Callers use 0 for "no name". A name hashes to 0 with a negligible probability of 2^-64. */
+/* Hashes a name. Callers use 0 for "no name". A name hashes to 0 with a negligible probability of
+ * 2^-64. */
 uint64_t zn_name_hash(const char *name, uint64_t seed);
 
 #endif

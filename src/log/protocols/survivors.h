@@ -1,10 +1,9 @@
 /* SPDX-License-Identifier: MIT */
-/*
- * Which survivor of a log that has lost its majority has the most data: the one whose log is the
- * most up-to-date, by the term of the last entry and then its index (Raft dissertation, 3.6.1).
- * That log has every committed entry that any of the others has. The longest log need not: a
- * deposed leader's ends with entries that were never committed.
- */
+/* Chooses the survivor with the most data, for a log that has lost its majority. That is the
+ * survivor whose log is the most up-to-date, by the term of the last entry and then its index (Raft
+ * dissertation, 3.6.1). That log contains every committed entry that any other survivor has. The
+ * longest log need not, because a deposed leader's log may end with entries that were never
+ * committed. */
 #ifndef ZN_LOG_PROTOCOLS_SURVIVORS_H
 #define ZN_LOG_PROTOCOLS_SURVIVORS_H
 
@@ -17,7 +16,7 @@
  * `positions`, ZN_SURVIVORS_NONE or ZN_SURVIVORS_TIE. */
 int zn_survivors_choose(const struct zn_log_position *positions, int n);
 
-/* Whether a is more up-to-date than b. Both are of the same log. */
+/* Returns whether `a` is more up-to-date than `b`. Both must be positions in the same log. */
 bool zn_survivors_is_ahead(const struct zn_log_position *a, const struct zn_log_position *b);
 
 #endif

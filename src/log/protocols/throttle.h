@@ -8,16 +8,19 @@
  *       ^       it has caught up,      |                                |
  *       +-------- or is gone ----------+------------ or after a minute -+
  *
- *   1. A follower lags if it lacks what was committed a second ago; or anything committed, while
- *      the witness stands in for it. Only full members and learners that make progress count.
- *   2. Writers are slowed only if the witness stands in, since acknowledged entries are then on one
- *      disk; or if the leader's link may be the limit, as messages to that follower are queued.
+ *   1. A follower lags if it lacks entries that were committed a second ago. While the witness
+ *      stands in for the follower, it lags if it lacks any committed entry. Only full members and
+ *      learners that make progress count.
+ *   2. Writers are slowed in only two cases. One is that the witness stands in, because
+ *      acknowledged entries are then on one disk. The other is that messages to the follower are
+ *      queued, because the leader's link may then be the limit.
  *   3. Writers get half of the rate that they had while sharing the link with that follower. TCP
- *      shares a link fairly, so that is at least a quarter of their rate without it. While the
- *      witness stands in, they have not shared the link, and get half of the follower's rate, but
- *      between a quarter and a half of their own.
- *   4. Throttling ends if the follower's lag is not shrinking even at that lowest rate; without a
- *      witness also if the follower gets no faster, since it is then the bottleneck itself.
+ *      shares a link fairly, so that is at least a quarter of their rate without the follower.
+ *      While the witness stands in, the writers have not shared the link. They then get half of the
+ *      follower's rate, but between a quarter and a half of their own rate.
+ *   4. Throttling ends if the follower's lag is not shrinking even at that lowest rate. Without a
+ *      witness, it also ends if the follower gets no faster, because the follower itself is then
+ *      the bottleneck.
  */
 #ifndef ZN_LOG_PROTOCOLS_THROTTLE_H
 #define ZN_LOG_PROTOCOLS_THROTTLE_H
@@ -34,12 +37,12 @@ enum zn_throttle_state {
 
 struct zn_throttle {
     enum zn_throttle_state state;
-    int slot;          /* of the follower, unless IDLE */
-    uint64_t since_us; /* in this state */
+    int slot;          /* the slot of the lagging follower, unless the state is IDLE */
+    uint64_t since_us; /* when the current state began */
 
-    /* SLOWING: a token bucket, as the time at which it is empty. */
-    uint64_t entry_us;     /* between two entries */
-    uint64_t entry_max_us; /* at the lowest rate that the writers may get */
+    /* In ZN_THROTTLE_SLOWING: a token bucket, represented by the time at which it is empty. */
+    uint64_t entry_us;     /* the interval between two entries */
+    uint64_t entry_max_us; /* the interval at the lowest rate that the writers may get */
     uint64_t empty_us;
     uint64_t former_per_s; /* the follower's rate before throttling began */
     unsigned misses_n;     /* consecutive samples in which throttling did not help */
@@ -60,7 +63,7 @@ struct zn_throttle_facts {
     uint64_t now_us;
     uint64_t commit_index;
     bool needs_witness;
-    bool has_backlog[ZN_REPLICAS_MAX]; /* messages to it were queued since the last sample */
+    bool has_backlog[ZN_REPLICAS_MAX]; /* messages to the slot were queued since the last sample */
     struct zn_raft_member_status progress[ZN_REPLICAS_MAX];
 };
 

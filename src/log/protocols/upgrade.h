@@ -23,17 +23,17 @@
 #include "base/limits.h"
 #include "log/protocols/roster.h"
 
-/* Rule 3: whether the leader has to ask this replica. */
+/* Returns whether the leader must ask the replica in `slot` to announce its program (rule 3). */
 bool zn_upgrade_must_ask(const struct zn_roster *roster, int slot);
 
-/* Rule 4: the version to propose; 0: none. */
+/* Returns the version that the leader should propose by rule 4, or 0 if there is none. */
 uint32_t zn_upgrade_next_version(const struct zn_roster *roster);
-/* The configuration with that version, which the caller proposes and then drops. NULL: no upgrade
- * is due, or out of memory. */
+/* Returns the configuration with the next version. The caller proposes it, and then drops the
+ * reference. Returns NULL if no upgrade is due, or if memory is short. */
 struct zn_raft_command *zn_upgrade_next_configuration(const struct zn_roster *roster);
 
-/* The full members that hold up a version which another one announces: as many names as fit, with
- * commas between them. */
+/* Writes the names of the full members that delay a version which another member announces. The
+ * names are separated by commas, and names that do not fit are omitted. */
 void zn_upgrade_list_outdated(const struct zn_roster *roster, char names[ZN_NAME_LIST_MAX + 1]);
 
 #endif

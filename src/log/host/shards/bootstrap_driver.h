@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 /*
- * Runs log/protocols/bootstrap.h, log/protocols/join.h and log/protocols/identity.h for a sharded log as a whole.
- * Their reports travel in the ShardReport. No shard runs until the log id is durable here.
+ * Runs bootstrap.h, join.h and identity.h of src/log/protocols for a sharded log as a whole. The
+ * reports of those protocols travel in the ShardReport message. No shard runs until the log id is
+ * durable at this replica.
  *
  * For an empty log, a replica prepares its shards before it votes: it stores their initial
  * configurations. So the shards start with the members on which all replicas have agreed, whatever
@@ -22,14 +23,14 @@ struct zn_shards;
  * zn_bootstrap_options, and are zero unless the option `restore` has a backup of every shard. */
 void zn_log_bootstrap_init(struct zn_shards *shards, uint64_t backup_id,
                            const struct zn_identity *source);
-/* In each turn. */
+/* Call in each turn. */
 void zn_log_bootstrap_turn(struct zn_shards *shards);
-/* Every ZN_RAFT_HEARTBEAT_US. */
+/* Call every ZN_RAFT_HEARTBEAT_US. */
 void zn_log_bootstrap_tick(struct zn_shards *shards);
-/* For the report of a replica in the peers file. */
+/* Handles the bootstrap report of a replica that the peers file lists. */
 void zn_log_bootstrap_receive(struct zn_shards *shards, int from,
                               const struct zn_bootstrap_report *report);
-/* For ZN_LOGSTORE_BOOTSTRAP_SAVED. */
+/* Handles the log store's completion ZN_LOGSTORE_BOOTSTRAP_SAVED. */
 void zn_log_bootstrap_saved(struct zn_shards *shards, const struct zn_logstore_completion *saved);
 
 #endif

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: MIT */
-/* One Heartbeat for each peer covers all quiesced shards: rules 2 to 4 of log/group/quiescence.h. */
+/* One Heartbeat message for each peer covers all quiesced shards. This module implements rules 2 to
+ * 4 of log/group/quiescence.h. */
 #ifndef ZN_LOG_HOST_SHARDS_HEARTBEATS_H
 #define ZN_LOG_HOST_SHARDS_HEARTBEATS_H
 
@@ -7,7 +8,7 @@
 
 struct zn_shards;
 
-/* Every ZN_RAFT_HEARTBEAT_US. */
+/* Call every ZN_RAFT_HEARTBEAT_US. */
 void zn_heartbeats_tick(struct zn_shards *shards);
 void zn_heartbeats_receive(struct zn_shards *shards, int from,
                            const struct zn_heartbeat *heartbeat);

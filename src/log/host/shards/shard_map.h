@@ -55,8 +55,8 @@ bool zn_shard_map_allows_restore(const struct zn_shard *shard, const char **peer
 
 /* Adds the counts of shards to the log's status. Cheap enough for each turn. */
 void zn_shard_map_count(const struct zn_shards *shards, struct zmqnet_raft_status *status);
-/* Adds fresh counts, the lists of shard numbers and the letters of the map, for a status
- * request. */
+/* For a status request: adds fresh counts, the lists of shard numbers, and the letters that show
+ * the map, to the status. */
 void zn_shard_map_list(struct zn_shards *shards, struct zmqnet_raft_status *status);
 
 #endif

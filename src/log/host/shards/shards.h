@@ -17,8 +17,8 @@ struct zn_log;
 struct zn_shards;
 struct zn_logstores;
 
-/* Allocates log->shards, and locks the data directory. `others` are the stores of the node, or
- * NULL. Blocks. Returns 0, or the code of `diag`; then release and free the log. */
+/* Allocates log->shards, and locks the data directory. `others` are the node's log stores, or NULL.
+ * Blocks. Returns 0, or the code of `diag`. After an error, release and free the log. */
 int zn_shards_open(struct zn_log *log, zmqnet_node *node, bool restores,
                    const struct zn_logstores *others, struct zmqnet_diag *diag);
 
