@@ -70,7 +70,7 @@ static inline uint64_t zn_earlier(uint64_t a_us, uint64_t b_us)
     return a_us < b_us ? a_us : b_us;
 }
 
-/* The hash that names a log in message headers; 0 for the log without a name. */
+/* Returns the hash that names a log in message headers, or 0 for the log without a name. */
 static inline uint64_t zn_actor_name_hash(const char *name)
 {
     return *name ? zn_name_hash(name, 0) : 0;
@@ -108,8 +108,8 @@ static inline bool zn_actor_is_in_loop(const struct zn_actor *actor)
     return zn_this_thread.node == actor->node;
 }
 
-/* Whether the caller is in a callback that has the actor's state to itself. Such a callback runs
- * in the loop or in the actor's worker. */
+/* Returns whether the caller is in a callback that has the actor's state to itself. Such a callback
+ * runs in the loop or in the actor's worker. */
 static inline bool zn_actor_is_in_callback(const struct zn_actor *actor)
 {
     const struct zn_callback_frame *frame = zn_this_thread.log;

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: MIT */
-/* Turns the findings of log/protocols/bootstrap.h and log/protocols/identity.h into events for the
- * operator. Plain and sharded logs report the same events. */
+/*
+ * Turns the findings of log/protocols/bootstrap.h and log/protocols/identity.h into events for the
+ * operator. Plain and sharded logs report the same events.
+ */
 #ifndef ZN_LOG_ACTOR_BOOTSTRAP_EVENTS_H
 #define ZN_LOG_ACTOR_BOOTSTRAP_EVENTS_H
 

@@ -19,7 +19,7 @@ struct zn_logstore *zn_actor_open_store(struct zn_actor *actor, struct zn_pool *
 /* Returns the claim with which this replica locks the directory. `has_other_members` says whether
  * other replicas could send this replica any data that it has lost. */
 struct zn_claim zn_actor_claim(const struct zn_actor *actor, bool has_other_members);
-/* Whether the directory belongs to a replica of another name. */
+/* Returns whether the directory belongs to a replica of another name. */
 bool zn_actor_has_other_name(const struct zn_actor *actor);
 
 /* Both write to `diag` why the startup is refused, and return the code of `diag`.
@@ -30,7 +30,7 @@ int zn_actor_refuse_start(const struct zn_actor *actor, const struct zn_fault *f
 int zn_actor_refuse_corrupt(const struct zn_actor *actor, const struct zn_fault *fault,
                             bool has_other_members, struct zmqnet_diag *diag);
 
-/* Whether options.restore names a directory of backups, rather than one backup. */
+/* Returns whether options.restore names a directory of backups, rather than one backup. */
 bool zn_restore_is_directory(const char *restore);
 /* Writes the path of the backup file that options.restore means for this log or shard. */
 void zn_restore_path(const char *restore, const char *log, char path[PATH_MAX]);

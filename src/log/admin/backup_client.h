@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: MIT */
-/* Takes a backup. This is the client side of log/group/backup.c (docs/reference/log-protocol.md,
+/*
+ * Takes a backup. This is the client side of log/group/backup.c (docs/reference/log-protocol.md,
  * "Backups"). The steps are:
  *
  *     zn_backup_choose()    chooses the replica, and the entry that the backup must reach
@@ -16,7 +17,8 @@
  * time in the next round. If the next source has the same file, the transfer continues where it
  * stopped. Otherwise it starts over, which is impossible when writing to a stream.
  *
- * The functions block. They return 0, or the code of `diag`. */
+ * The functions block. They return 0, or the code of `diag`.
+ */
 #ifndef ZN_LOG_ADMIN_BACKUP_CLIENT_H
 #define ZN_LOG_ADMIN_BACKUP_CLIENT_H
 
@@ -26,7 +28,8 @@
 #include "log/admin/destination.h"
 #include "mesh/wire/log_protocol.h"
 
-/* The state that the backups of one command share, so that the command waits for dead machines and
+/*
+ * The state that the backups of one command share, so that the command waits for dead machines and
  * missing leaders only once, instead of once for each log and shard. Initialize it to all zero.
  *
  * The series keeps a client that dials every replica. Once that client has had time to connect, the
@@ -34,7 +37,8 @@
  *
  * After one backup has waited for a leader without success, the later backups ask each replica only
  * once. They wait again if a replica has failed or come back since then, because that causes
- * elections. */
+ * elections.
+ */
 struct zn_backup_series {
     zmqnet_node *client;
     uint64_t opened_us;

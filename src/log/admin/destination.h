@@ -42,7 +42,7 @@ void zn_destination_inherit(struct zn_destination *to, int fd);
 
 /* Creates the temporary file, or opens the stream. Waits for the reader of a pipe. */
 int zn_destination_open(struct zn_destination *to);
-/* Whether a write to this descriptor would end up in the backup. */
+/* Returns whether a write to this descriptor would end up in the backup. */
 bool zn_destination_is_behind(const struct zn_destination *to, int fd);
 /* Writes at `offset`. The offset is ignored for a stream. */
 int zn_destination_write(struct zn_destination *to, const void *data, size_t bytes,

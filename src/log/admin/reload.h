@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: MIT */
-/* Makes one replica reload its peers file, for the operator, and checks the replica's keys
+/*
+ * Makes one replica reload its peers file, for the operator, and checks the replica's keys
  * afterwards. A successful reload is not enough, because a replica with an old copy of the file
- * would continue to accept a key that the operator has just revoked. */
+ * would continue to accept a key that the operator has just revoked.
+ */
 #ifndef ZN_LOG_ADMIN_RELOAD_H
 #define ZN_LOG_ADMIN_RELOAD_H
 

@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: MIT */
-/* Evaluates the statuses of all replicas together: whether a change of members or keys is complete,
+/*
+ * Evaluates the statuses of all replicas together: whether a change of members or keys is complete,
  * and whether the logs can tolerate the loss of a replica. `zmqnet wait`, `reload` and `status` use
- * these functions, and so does the simulator's operator. They do no I/O. */
+ * these functions, and so does the simulator's operator. They do no I/O.
+ */
 #ifndef ZN_LOG_ADMIN_SURVEY_H
 #define ZN_LOG_ADMIN_SURVEY_H
 
@@ -53,10 +55,10 @@ const char *zn_survey_change_text(const struct zn_survey_log *r);
 /* Appends the catch-up progress of a learner to a string. */
 void zn_survey_add_progress(struct zmqnet_raft_member member, char text[ZN_SURVEY_TEXT_MAX]);
 
-/* How many shards of a sharded log the survey's peers file places at this replica. */
+/* Returns how many shards of a sharded log the survey's peers file places at this replica. */
 uint32_t zn_survey_placed_n(const struct zn_survey_log *r, const char *name);
-/* Whether some replica reports that the move or the restore of a shard waits for the operator. If
- * so, sets *blocked to its report. */
+/* Returns whether some replica reports that the move or the restore of a shard waits for the
+ * operator. If so, sets *blocked to its report. */
 bool zn_survey_find_blocked_shard(const struct zn_survey_log *r, struct zn_survey_log *blocked);
 
 struct zn_fragile_log {
@@ -64,8 +66,9 @@ struct zn_fragile_log {
     size_t ready_n; /* the number of the log's members that are ready */
 };
 
-/* Whether every log survives the failure of any one replica. Also true without a log, and for fewer
- * than three members that are all ready. If not, sets *first to the first log that does not. */
+/* Returns whether every log survives the failure of any one replica. Also true without a log, and
+ * for fewer than three members that are all ready. If not, sets *first to the first log that does
+ * not. */
 bool zn_survey_tolerates_failure(const struct zn_survey *survey, struct zn_fragile_log *first);
 /* Returns whether the replica asked[i] may accept a key that is not in the peers file. Sets `why`
  * to the reason, or to "" if the result is false. */

@@ -97,7 +97,7 @@ struct zn_applier_run {
     struct zn_run_plan plan;
     bool is_in_thread;
     uint64_t slice_end_us;
-    /* The last run used up its time on reads, so this run applies entries first. A round counts as
+    /* The last run had no time left for entries, so this run skips the reads. A round counts as
      * entries. */
     bool are_entries_first;
     bool were_watches_skipped; /* the last run had no time left for watches */
@@ -187,7 +187,8 @@ void zn_applier_poll(struct zn_applier *applier);
 /* Fails the overdue calls, and starts a run if one is due. Returns true if the run was done in the
  * loop: then its callbacks may have made new calls. */
 bool zn_applier_turn(struct zn_applier *applier);
-/* When the applier next needs a turn for a batch, a read or a direct call; or UINT64_MAX. */
+/* Returns the time at which the applier next needs a turn for a batch, a read or a direct call, or
+ * UINT64_MAX. */
 uint64_t zn_applier_next_us(const struct zn_applier *applier);
 
 /* Returns how long the current callback has been running, if that is ZN_CALLBACK_STUCK_US or
@@ -213,9 +214,10 @@ static inline uint64_t zn_applier_stuck_us(const struct zn_applier *applier)
 /* Implements zmqnet_raft_txn(). Any thread may call it. */
 zmqnet_txn *zn_applier_txn(struct zn_applier *applier);
 
-/* Whether on_leadership() must be called. The loop may ask only while no run is under way. */
+/* Returns whether on_leadership() must be called. The loop may ask only while no run is under
+ * way. */
 bool zn_applier_is_leadership_due(const struct zn_applier *applier);
-/* Whether all calls and callbacks have ended, and no event waits. */
+/* Returns whether all calls and callbacks have ended, and no event waits. */
 bool zn_applier_is_idle(const struct zn_applier *applier);
 
 /* ---- the end, in this order, after zn_calls_stop() ---- */

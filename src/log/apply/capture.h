@@ -61,7 +61,7 @@ struct zn_capture {
 int zn_capture_add_to_tail(struct zn_bytes *tail, uint64_t index,
                            const struct zn_raft_entry *entry);
 
-/* Whether a state of this program is captured by fork(). */
+/* Returns whether a state of this program is captured by fork(). */
 static inline bool zn_capture_forks(const struct zmqnet_raft_options *program)
 {
     return !program->save_begin && !program->execute;

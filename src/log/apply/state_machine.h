@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: MIT */
-/* The replicated state, which consists of the client sessions and the program's state. The
+/*
+ * The replicated state, which consists of the client sessions and the program's state. The
  * program's state is either behind the program's `apply` and `load`, or it is the record store of a
  * transactional log.
  *
  * Only a run of the applier may use the state machine. The one exception is the log store, which
- * uses it to open a snapshot while no run does. */
+ * uses it to open a snapshot while no run does.
+ */
 #ifndef ZN_LOG_APPLY_STATE_MACHINE_H
 #define ZN_LOG_APPLY_STATE_MACHINE_H
 
@@ -98,7 +100,7 @@ int zn_state_machine_apply(struct zn_state_machine *machine, uint64_t index,
 bool zn_state_machine_find_result(const struct zn_state_machine *machine,
                                   const struct zn_raft_command *command, zmqnet_result *result);
 
-/* Whether a command is neither a retry nor too old, if it became the entry at `index`. */
+/* Returns whether a command is neither a retry nor too old, if it became the entry at `index`. */
 bool zn_state_machine_is_new(const struct zn_state_machine *machine,
                              const struct zn_raft_command *command, uint64_t index);
 
@@ -122,7 +124,7 @@ int zn_state_machine_read_snapshot(void *machine, struct zn_fault *fault);
 int zn_state_machine_load(struct zn_state_machine *machine, const struct zn_raft_snapshot *snapshot,
                           bool must_replace, struct zn_fault *fault);
 
-/* Whether the load has yet to be completed, by zn_state_machine_apply_tail(). */
+/* Returns whether the load has yet to be completed, by zn_state_machine_apply_tail(). */
 static inline bool zn_state_machine_has_tail(const struct zn_state_machine *machine)
 {
     return machine->tail.applied_bytes < machine->tail.records.n;

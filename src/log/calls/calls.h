@@ -218,7 +218,7 @@ static inline int zn_calls_refusal(const struct zn_calls *calls)
     return calls->view.keeps_state || error == ZMQNET_ECONFLICT ? error : 0;
 }
 
-/* Whether no call of any kind is in flight. */
+/* Returns whether no call of any kind is in flight. */
 static inline bool zn_calls_is_idle(const struct zn_calls *calls)
 {
     return atomic_load(&calls->calls_n) == 0 && atomic_load(&calls->held_queries_n) == 0;

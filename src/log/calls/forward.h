@@ -27,7 +27,7 @@
 typedef void zn_forwarded_fn(struct zn_calls *calls, struct zmqnet_id id, uint64_t token,
                              const struct zn_log_response *response);
 
-/* Whether the caller's quota admits a request. */
+/* Returns whether the caller's quota admits a request. */
 bool zn_forward_has_room(const struct zn_calls *calls, const struct zn_log_request *request);
 
 /* Forwards a request until its timeout. The request must contain the caller's complete id. Returns
@@ -36,8 +36,8 @@ bool zn_forward_has_room(const struct zn_calls *calls, const struct zn_log_reque
 int zn_forward(struct zn_calls *calls, const struct zn_log_request *request, uint64_t token,
                zn_forwarded_fn *done);
 
-/* The replicas that may serve a blocking query for the group of this name, by their indexes in
- * the node. */
+/* Returns the replicas that may serve a blocking query for the group of this name, by their indexes
+ * in the node. */
 struct zn_set zn_forward_candidates(const struct zn_calls *calls, const char *name);
 
 /* Starts, retries or fails the calls that are due. Runs before the turns of the actors. */

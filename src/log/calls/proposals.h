@@ -87,7 +87,8 @@ struct zn_leader_facts {
 bool zn_proposals_follow_leader(struct zn_calls *calls, const struct zn_leader_facts *facts);
 bool zn_proposals_turn(struct zn_calls *calls, bool sends_all, bool is_serving);
 
-/* The replica in `slot` has a new connection, so tries on its former connection may be lost. */
+/* Call when the replica in `slot` has a new connection, because tries on its former connection may
+ * have been lost. */
 static inline void zn_proposals_connected(struct zn_proposals *proposals, int slot)
 {
     proposals->has_reconnected |= slot == proposals->leader;
@@ -107,7 +108,8 @@ typedef bool zn_find_result_fn(const void *arg, const struct zn_raft_command *co
 void zn_proposals_find_results(struct zn_calls *calls, zn_find_result_fn *find_result,
                                const void *arg);
 
-/* In the loop. What callbacks append during a batch is gathered, and opened when the batch ends. */
+/* These begin and end a batch, in the loop. The commands that callbacks append during a batch are
+ * gathered, and opened when the batch ends. */
 void zn_proposals_begin_batch(struct zn_calls *calls);
 void zn_proposals_end_batch(struct zn_calls *calls);
 

@@ -11,7 +11,7 @@
 /* Returns `size` scaled for this node's memory (base/scale.h). Any thread may call it. */
 uint32_t zn_calls_scaled_bytes(const struct zn_calls *calls, struct zn_scaled_size size);
 
-/* In the loop: whether the quota of this bucket admits another call. */
+/* In the loop: returns whether the quota of this bucket admits another call. */
 bool zn_calls_has_quota(const struct zn_calls *calls, uint32_t bucket);
 /* In the loop: add a call's bytes to its caller's quota, and take them off again. */
 void zn_calls_charge(struct zn_calls *calls, struct zn_charge charge);

@@ -18,7 +18,7 @@ int zn_reads_start(struct zn_calls *calls, uint32_t timeout_ms, zmqnet_raft_read
                    void *arg, enum zn_completion_kind kind, struct zn_charge charge);
 /* The part of zn_calls_confirm_reads() that handles reads. */
 void zn_reads_confirm(struct zn_calls *calls, uint64_t read_id, uint64_t read_index);
-/* The earliest deadline of a read that lies in the future; or UINT64_MAX. */
+/* Returns the earliest deadline of a read that lies in the future, or UINT64_MAX. */
 uint64_t zn_reads_next_us(const struct zn_calls *calls);
 
 /* Fails the overdue reads of the kind ZN_COMPLETION_DIRECT, including reads that belong to the
@@ -35,7 +35,8 @@ struct zn_read *zn_reads_gather(struct zn_calls *calls, uint64_t applied_index,
                                 bool is_state_whole);
 /* In the applier's run: removes the first read from the chain, and calls its callback. */
 void zn_reads_complete_first(struct zn_read **chain);
-/* Whether the first read of the chain may read the state. If not, its callback gets an error. */
+/* Returns whether the first read of the chain may read the state. If not, its callback gets an
+ * error. */
 bool zn_reads_is_success(const struct zn_read *first);
 
 #endif

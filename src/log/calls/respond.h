@@ -19,7 +19,7 @@ int zn_respond_failure(zmqnet_node *node, uint64_t token, enum zn_log_operation 
 /* Sends some results of a batch ahead of the final response. The message may be lost. */
 void zn_respond_interim(zmqnet_node *node, uint64_t token, const struct zn_log_response *response);
 
-/* The hash of the answer to a query (docs/reference/log-protocol.md); never 0. */
+/* Returns the hash of the answer to a query (docs/reference/log-protocol.md); never 0. */
 uint64_t zn_respond_hash(int code, const void *reply, size_t reply_bytes);
 /* Encodes a response. Returns NULL if memory is short. */
 struct zn_blob *zn_respond_encode(const struct zn_log_response *response);

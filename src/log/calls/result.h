@@ -18,9 +18,9 @@ static inline int zn_application_code(int code)
     return code >= 0 && code <= ZMQNET_CODE_MAX ? code : 1;
 }
 
-/* The result of a call that has failed without a reply. */
+/* Returns the result of a call that has failed without a reply. */
 zmqnet_result zn_result_failure(struct zmqnet_retry_token retry_token, int status);
-/* The result of a call that another replica has served. */
+/* Returns the result of a call that another replica has served. */
 zmqnet_result zn_result_of_response(struct zmqnet_retry_token retry_token,
                                     const struct zn_log_response *response);
 

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: MIT */
-/* Runs the applier of a group (log/apply/applier.h). This module decides what the applier's next
+/*
+ * Runs the applier of a group (log/apply/applier.h). This module decides what the applier's next
  * run may do, and passes the outcome of each run to Raft and to the divergence check.
  *
  * Writing to the disk never waits for the applier. A snapshot from the leader counts as installed
@@ -8,7 +9,8 @@
  *
  * The log store opens a snapshot before the applier loads it, so that a slow disk can block the
  * applier's thread only in the `load` callback itself. While the snapshot is being opened, runs
- * complete the calls that fail, and do not touch the state. */
+ * complete the calls that fail, and do not touch the state.
+ */
 #ifndef ZN_LOG_GROUP_APPLY_DRIVER_H
 #define ZN_LOG_GROUP_APPLY_DRIVER_H
 

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: MIT */
-/* Serves a backup, which is the file of a full snapshot, chunk by chunk. The only thing that a
- * replica remembers about its clients is which snapshots they are reading (log/group/pins.h). */
+/*
+ * Serves a backup, which is the file of a full snapshot, chunk by chunk. The only thing that a
+ * replica remembers about its clients is which snapshots they are reading (log/group/pins.h).
+ */
 #ifndef ZN_LOG_GROUP_BACKUP_H
 #define ZN_LOG_GROUP_BACKUP_H
 

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: MIT */
-/* Runs bootstrap.h, join.h and identity.h of src/log/protocols for one group. This module exchanges
- * the reports of those protocols in Discover messages, and writes the bootstrap record to the
- * disk. */
+/*
+ * Runs bootstrap.h, join.h and identity.h of src/log/protocols for one group. This module exchanges
+ * the reports of those protocols in Discover messages, and writes the bootstrap record to the disk.
+ */
 #ifndef ZN_LOG_GROUP_BOOTSTRAP_DRIVER_H
 #define ZN_LOG_GROUP_BOOTSTRAP_DRIVER_H
 

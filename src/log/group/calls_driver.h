@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: MIT */
-/* Runs the calls of a group (log/calls/calls.h). This module keeps the calls informed of the
- * replica's condition, and delivers their commands to the leader. */
+/*
+ * Runs the calls of a group (log/calls/calls.h). This module keeps the calls informed of the
+ * replica's condition, and delivers their commands to the leader.
+ */
 #ifndef ZN_LOG_GROUP_CALLS_DRIVER_H
 #define ZN_LOG_GROUP_CALLS_DRIVER_H
 

@@ -16,7 +16,8 @@ struct zn_group;
 
 /* Carries out Raft's action ZN_RAFT_ACT_SEND_FROM_WAL. */
 void zn_catchup_send(struct zn_group *group, const struct zn_raft_message *m);
-/* Sends the entries that zn_catchup_send() has asked the store for (ZN_LOGSTORE_ENTRIES_READ). */
+/* Sends the entries that zn_catchup_send() has requested from the log store. It handles the
+ * completion ZN_LOGSTORE_ENTRIES_READ. */
 void zn_catchup_entries_read(struct zn_group *group, struct zn_entries_read *entries);
 /* Frees the entries that were read. */
 void zn_catchup_release(struct zn_group *group);

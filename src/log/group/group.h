@@ -105,9 +105,11 @@ struct zn_group_policy {
     bool restores_alone;
 };
 
-/* Tracks the quiesced groups (quiescence.h), which share one Heartbeat message for each peer. The
+/*
+ * Tracks the quiesced groups (quiescence.h), which share one Heartbeat message for each peer. The
  * groups add and remove themselves. Their owner exchanges the messages, records when it last heard
- * from each peer, and resumes the groups that Heartbeats no longer cover. */
+ * from each peer, and resumes the groups that Heartbeats no longer cover.
+ */
 struct zn_heartbeats {
     const struct zn_roster *roster; /* the owner's roster, whose slots index `peers` */
     struct zn_peer_heartbeats {
@@ -251,7 +253,7 @@ struct zn_group_summary zn_group_summarize(const struct zn_group *group);
 uint64_t zn_group_copy_bytes(const struct zn_group *group);
 /* Returns the identity of the group's log, which is all zero until the group belongs to a log. */
 struct zn_identity zn_group_identity(const struct zn_group *group);
-/* Whether clients should use this replica. */
+/* Returns whether clients should use this replica. */
 bool zn_group_is_serving(const struct zn_group *group);
 /* Adds the members' roles and progress, and a pending change, to the status. */
 void zn_group_describe_members(struct zn_group *group, struct zmqnet_raft_status *status,
@@ -287,7 +289,7 @@ bool zn_group_stop_cleanly(struct zn_group *group);
 void zn_group_close(struct zn_group *group);
 /* Stops the group at once. It then deletes its files on its way to ENDED. */
 void zn_group_delete(struct zn_group *group);
-/* Whether the group's files are gone for good. The owner's `drop_state` may call this. */
+/* Returns whether the group's files are gone for good. The owner's `drop_state` may call this. */
 bool zn_group_has_deleted_files(const struct zn_group *group);
 /* Returns whether the group has reached ZN_GROUP_ENDED and has deleted a log on the way. */
 bool zn_group_has_deleted_log(const struct zn_group *group);

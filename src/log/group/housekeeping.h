@@ -12,8 +12,8 @@
  *   3. The term, the leader, the configuration, the snapshot or the health has changed, or the
  *      group is stopping.
  *   4. zn_group_request_housekeeping() was called. That happens for each message and each
- *      completion of the store that is no part of replication, and for each change of a connection
- *      or of the peers file.
+ *      completion of the log store that is not part of replication, and for each change of a
+ *      connection or of the peers file.
  *
  * So if you add work to the housekeeping and forget rules 2 to 4, that work is late by about a
  * heartbeat interval at most. Safety must never depend on the housekeeping being prompt.

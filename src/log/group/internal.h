@@ -8,7 +8,7 @@
  *
  *   group.c              the rest of group.h: what the log asks of a group
  *   lifecycle.c          the phases of a group, from its allocation to its end
- *   driver.c             a turn: messages, time and the store's completions in, Raft's actions out
+ *   driver.c             a turn: takes messages, time and completions, and runs Raft's actions
  *   housekeeping.c       the work that most turns skip, and when it is due
  *   invariants.c         what holds after each turn
  *   shutdown.c           a clean stop, with its snapshot
@@ -18,7 +18,7 @@
  *   membership_driver.c  runs log/protocols/roster.h and log/protocols/membership.h
  *   divergence_driver.c  runs log/protocols/divergence.h
  *   diff.c               entries and their replies, for `zmqnet diff`
- *   startup.c            from the store to a Raft instance; when a quarantine may begin and end
+ *   startup.c            builds a Raft instance from the log store; begins and ends a quarantine
  *   repair.c             replaces damaged files from memory
  *   apply_driver.c       runs log/apply/applier.h: what the next run may do, and what follows a run
  *   calls_driver.c       runs log/calls/calls.h: updates their view, and delivers their commands
@@ -31,7 +31,7 @@
  *   pins.c               the snapshots that backups are reading
  *   catchup.c            entries from the WAL, for lagging followers
  *   replayer.c           entries from the WAL, for the state machine after startup
- *   wal_writer.c         gives Raft's records to the store
+ *   wal_writer.c         gives Raft's records to the log store
  *   status.c             runs log/protocols/health.h, and publishes the status
  *   logging.c            what has happened, as log lines
  *   memory.c             the group's share of the node's buffers
@@ -155,7 +155,7 @@ struct zn_membership_driver {
 };
 
 struct zn_divergence_driver {
-    bool is_saving; /* the store is writing `to_save` */
+    bool is_saving; /* the log store is writing `to_save` */
     struct zn_alarm to_save;
     bool is_unsaved;                   /* `divergence.saved` has yet to reach the disk */
     uint64_t alarm_index;              /* the entry that the alarm was about in the last turn */
@@ -252,11 +252,11 @@ struct zn_snapshots {
  * says who is working on the snapshot. */
 enum zn_snapshot_take_state {
     ZN_TAKE_IDLE,
-    ZN_TAKE_CREATING,   /* the store creates the file */
+    ZN_TAKE_CREATING,   /* the log store creates the file */
     ZN_TAKE_COPYING,    /* the loop copies the unapplied entries into a leaderless backup */
     ZN_TAKE_DUE,        /* the applier captures the state, once it has applied `index` */
     ZN_TAKE_WRITING,    /* the child process or the thread of log/apply/capture.h writes the file */
-    ZN_TAKE_PUBLISHING, /* the store gives the file its final name */
+    ZN_TAKE_PUBLISHING, /* the log store gives the file its final name */
 };
 
 struct zn_snapshot_take {
@@ -309,7 +309,7 @@ struct zn_apply_driver {
     uint64_t stopped_index;
     enum zn_load_state {
         ZN_LOAD_IDLE,
-        ZN_LOAD_OPENING, /* the store opens `snapshot`, and owns the state machine meanwhile */
+        ZN_LOAD_OPENING, /* the log store opens `snapshot`, and owns the state machine meanwhile */
         ZN_LOAD_OPENED,  /* opening has succeeded or failed; ZN_RUN_LOAD_SNAPSHOT is due */
     } load_state;
     struct zn_raft_snapshot snapshot; /* the snapshot that is being loaded, or was loaded last */
@@ -419,7 +419,7 @@ static inline void zn_group_request_housekeeping(struct zn_group *group)
     group->housekeeping.next_us = 0;
 }
 
-/* Whether the group gets messages and calls. */
+/* Returns whether the group gets messages and calls. */
 static inline bool zn_group_is_driven(const struct zn_group *group)
 {
     return group->lifecycle.phase == ZN_GROUP_OPEN || group->lifecycle.phase == ZN_GROUP_STOPPING;
@@ -437,13 +437,13 @@ static inline bool zn_group_is_stopped(const struct zn_group *group)
     return group->calls.view.is_stopped;
 }
 
-/* The id for the header of the group's messages; 0 until that id is durable. */
+/* Returns the id for the header of the group's messages, or 0 until that id is durable. */
 static inline uint64_t zn_group_id(const struct zn_group *group)
 {
     return group->bootstrap.durable.identity.log_id != 0 ? group->startup.origin.group_id : 0;
 }
 
-/* Whether the group has a Raft instance that it drives. */
+/* Returns whether the group has a Raft instance that it drives. */
 static inline bool zn_group_is_running(const struct zn_group *group)
 {
     return group->raft && !zn_group_is_stopped(group);
@@ -468,7 +468,7 @@ static inline struct zn_raft_status zn_group_raft_status(const struct zn_group *
     return status;
 }
 
-/* The slot of the leader, as Raft knows it now; or ZN_NO_SLOT. */
+/* Returns the slot of the leader, as Raft knows it now, or ZN_NO_SLOT. */
 static inline int zn_group_find_leader(const struct zn_group *group)
 {
     return zn_roster_find_id(&group->roster, zn_group_raft_status(group).leader_id);
@@ -500,8 +500,8 @@ static inline bool zn_group_keeps_state(const struct zn_group *group)
     return group->policy.is_placed || (role != ZMQNET_ROLE_NONE && role != ZMQNET_ROLE_WITNESS);
 }
 
-/* Whether this replica is out of the log, both by the peers file and by its role in Raft. What it
- * knows of the log dates from its removal. */
+/* Returns whether this replica is out of the log, both by the peers file and by its role in Raft.
+ * What it knows of the log dates from its removal. */
 static inline bool zn_group_has_left(const struct zn_group *group)
 {
     return zn_roster_self(&group->roster)->wanted == ZMQNET_ROLE_NONE &&
@@ -519,15 +519,15 @@ static inline bool zn_group_is_diverged(const struct zn_group *group)
            saved->replay.member_id != 0;
 }
 
-/* Whether the replay is unchecked, or has contradicted the recorded results. A rollback to the
- * earlier program would need the WAL, so the snapshot policy is suspended. */
+/* Returns whether the replay is unchecked, or has contradicted the recorded results. A rollback to
+ * the earlier program would need the WAL, so the snapshot policy is suspended. */
 static inline bool zn_group_has_unproven_replay(const struct zn_group *group)
 {
     return zn_divergence_is_replaying(&group->divergence) ||
            group->divergence.alarm.replay.member_id != 0;
 }
 
-/* Whether a clean stop has reached the point from which no further entry is applied. */
+/* Returns whether a clean stop has reached the point from which no further entry is applied. */
 static inline bool zn_group_is_frozen(const struct zn_group *group)
 {
     return group->shutdown.phase > ZN_SHUTDOWN_CATCHING_UP;

@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: MIT */
-/* Writes a log line of the node (docs/reference/events.md) for each change in a group, with the
+/*
+ * Writes a log line of the node (docs/reference/events.md) for each change in a group, with the
  * cause of the change. Most changes are detected by comparing the group with what was last logged,
- * so no change is missed. */
+ * so no change is missed.
+ */
 #ifndef ZN_LOG_GROUP_LOGGING_H
 #define ZN_LOG_GROUP_LOGGING_H
 

@@ -19,12 +19,13 @@ bool zn_outbox_send(struct zn_group *group, int to, const struct zn_protocol_mes
 void zn_outbox_send_raft(struct zn_group *group, const struct zn_raft_message *m,
                          const void *chunk);
 
-/* Hold back entries and chunks for this peer while the store reads the next ones from the disk. */
+/* These pause and resume the entries and chunks for a peer. They are paused while the log store
+ * reads the next ones from the disk. */
 void zn_outbox_pause_for_disk(struct zn_group *group, int to);
 void zn_outbox_resume(struct zn_group *group, int to);
 
 bool zn_outbox_has_backlog(const struct zn_group *group, int slot);
-/* Whether messages to this peer have been queued since the last call. */
+/* Returns whether messages to this peer have been queued since the last call. */
 bool zn_outbox_take_had_backlog(struct zn_group *group, int slot);
 
 #endif

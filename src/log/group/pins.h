@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: MIT */
-/* Tracks the snapshots that backups are reading, because those snapshots must be neither deleted
+/*
+ * Tracks the snapshots that backups are reading, because those snapshots must be neither deleted
  * nor replaced. Each backup pins one snapshot, until it has received the last chunk or has been
  * idle for ZN_RAFT_BACKUP_IDLE_US. A pin may cost as much disk space as the state, so each owner
- * has a quota of pins, by the rule of base/quota.h. */
+ * has a quota of pins, by the rule of base/quota.h.
+ */
 #ifndef ZN_LOG_GROUP_PINS_H
 #define ZN_LOG_GROUP_PINS_H
 
@@ -28,7 +30,7 @@ struct zn_pins {
     } at[ZN_RAFT_BACKUPS_MAX];
 };
 
-/* Whether the holder has a pin, or may get one. */
+/* Returns whether the holder has a pin, or may get one. */
 bool zn_pins_admit(const struct zn_pins *pins, struct zn_pin_holder holder, uint64_t now_us);
 /* Sets, moves or renews the holder's pin. zn_pins_admit() must have returned true. */
 void zn_pins_set(struct zn_pins *pins, struct zn_pin_holder holder, uint64_t index,

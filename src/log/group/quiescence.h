@@ -25,7 +25,8 @@
 
 struct zn_group;
 
-/* Whether the message only answers a heartbeat from before quiescing, and so may be dropped. */
+/* Returns whether the message only answers a heartbeat from before quiescing, and so may be
+ * dropped. */
 bool zn_quiescence_is_echo(const struct zn_group *group, const struct zn_raft_message *m);
 void zn_quiescence_receive(struct zn_group *group, int from, const struct zn_quiesce *quiesce);
 

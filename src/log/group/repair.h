@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: MIT */
-/* Repairs the files that the log store finds damaged while the replica runs.
+/*
+ * Repairs the files that the log store finds damaged while the replica runs.
  *
  * The replica's memory still holds everything that the files should contain. So the replica needs
  * no other replica, and keeps its member id. It writes the contents again, and keeps the damaged
@@ -11,7 +12,8 @@
  *   segment    No more records are written to it. A record in a later segment stores the term and
  *              the vote. A snapshot covers the entries before that record, once they are committed.
  *              A replica that has left the log learns of no further commit, so it writes those
- *              entries again instead. */
+ *              entries again instead.
+ */
 #ifndef ZN_LOG_GROUP_REPAIR_H
 #define ZN_LOG_GROUP_REPAIR_H
 

@@ -2,12 +2,12 @@
 /*
  * Streams a long WAL to the state machine, after startup.
  *
- * Recovery reads all of the WAL, but Raft keeps only its tail (zn_raft_replay()). The entries
- * between the snapshot and that tail are committed, so they need no leader. The store reads
- * them once more, in parts, while the replica already votes and stores new ones.
+ * Recovery reads the whole WAL, but Raft keeps only its tail (zn_raft_replay()). The entries
+ * between the snapshot and that tail are committed, so applying them needs no leader. The log store
+ * reads them again, in parts, while the replica already votes and stores new entries.
  *
- * A failed read is retried. A damaged segment stops the log, since memory cannot repair it; the
- * next startup quarantines it.
+ * A failed read is retried. A damaged segment stops the log, because its entries are not in memory
+ * and so cannot be written again. The next startup quarantines the segment.
  */
 #ifndef ZN_LOG_GROUP_REPLAYER_H
 #define ZN_LOG_GROUP_REPLAYER_H

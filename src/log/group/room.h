@@ -35,7 +35,7 @@ void zn_room_receive(struct zn_group *group, int from, struct zn_room_report rep
 uint64_t zn_room_of_majority(const struct zn_group *group);
 /* Returns whether rules 2 and 3 allow a command of this length to be appended now. */
 bool zn_room_admit(struct zn_group *group, uint64_t room_bytes, uint64_t command_bytes);
-/* Rule 2: whether a command of this length should be refused instead of waiting. */
+/* Rule 2: returns whether a command of this length should be refused instead of waiting. */
 bool zn_room_refuses(const struct zn_group *group, uint64_t command_bytes);
 /* Releases the disk's reserve if the group cannot continue without this disk. Every replica calls
  * it in each tick. */

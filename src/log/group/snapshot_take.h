@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: MIT */
-/* Takes a snapshot. This module decides when, asks the log store to create the file, lets
- * log/apply/capture.h fill the file, and publishes it. */
+/*
+ * Takes a snapshot. This module decides when, asks the log store to create the file, lets
+ * log/apply/capture.h fill the file, and publishes it.
+ */
 #ifndef ZN_LOG_GROUP_SNAPSHOT_TAKE_H
 #define ZN_LOG_GROUP_SNAPSHOT_TAKE_H
 
@@ -18,7 +20,7 @@ void zn_snapshot_take_for_repair(struct zn_group *group, uint64_t index);
  * it cannot, this function starts a snapshot that can be sent, and the caller must ask again. */
 bool zn_snapshot_take_ensure_full(struct zn_group *group, uint64_t index);
 
-/* For the applier: whether the state should be captured now. */
+/* For the applier: returns whether the state should be captured now. */
 bool zn_snapshot_take_is_due(const struct zn_group *group);
 /* At the end of a full turn: tells the forker whether the group waits for a shared fork(). */
 void zn_snapshot_take_tell_forker(struct zn_group *group);
@@ -36,7 +38,7 @@ void zn_snapshot_take_published(struct zn_group *group,
 void zn_snapshot_take_poll(struct zn_group *group);
 /* Begins a snapshot if the policy says so, and announces one that is under way. */
 void zn_snapshot_take_tick(struct zn_group *group);
-/* Whether a snapshot is wanted, or is being taken, loaded or kept for a backup. */
+/* Returns whether a snapshot is wanted, or is being taken, loaded or kept for a backup. */
 bool zn_snapshot_take_has_work(const struct zn_group *group);
 /* Call after zn_applier_join(), and before zn_logstore_drain(). */
 void zn_snapshot_take_close(struct zn_group *group);

@@ -23,7 +23,8 @@ struct zn_snapshots;
 void zn_snapshots_request_load(struct zn_snapshots *snapshots,
                                const struct zn_raft_snapshot *which);
 struct zn_raft_snapshot zn_snapshots_take_due_load(struct zn_snapshots *snapshots);
-/* The file of the snapshot that was being loaded is closed, so compaction may delete it. */
+/* Call when the file of the snapshot that was being loaded is closed. Compaction may then delete
+ * it. */
 void zn_snapshots_end_load(struct zn_group *group);
 
 /* Records a new durable snapshot, and compacts the log. Raft must already know this snapshot, or a
@@ -41,7 +42,7 @@ void zn_snapshots_set_full(struct zn_group *group, const struct zn_raft_snapshot
 /* Returns the index of the latest full snapshot while its file is certain to exist, and otherwise
  * 0. */
 uint64_t zn_snapshots_recent_full(const struct zn_snapshots *snapshots, uint64_t now_us);
-/* A client reads this snapshot as a backup, so compaction leaves it alone for a while. */
+/* Pins a snapshot that a client reads as a backup, so that compaction keeps it for a while. */
 void zn_snapshots_hold_for_backup(struct zn_snapshots *snapshots, struct zn_pin_holder holder,
                                   uint64_t index, uint64_t now_us);
 /* After a reload of the peers file: releases the pins whose holder's key is revoked. */

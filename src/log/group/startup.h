@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: MIT */
-/* Startup: builds a Raft instance from the data directory. The log store replays the snapshot's
+/*
+ * Startup: builds a Raft instance from the data directory. The log store replays the snapshot's
  * header and the WAL into the instance. Bad files are handled as follows.
  *
  *   corrupt      The file is quarantined at once, and the replica takes a new member id. If no
@@ -8,7 +9,8 @@
  *                It quarantines the file only if a leader has a majority without this replica.
  *   quarantined  The file is deleted when the replica is a caught-up member again. If the disk is
  *                full, or the replica is to keep no log, the file is also deleted when a leader
- *                reports that a majority of full members stores all committed entries. */
+ *                reports that a majority of full members stores all committed entries.
+ */
 #ifndef ZN_LOG_GROUP_STARTUP_H
 #define ZN_LOG_GROUP_STARTUP_H
 

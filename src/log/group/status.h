@@ -17,8 +17,8 @@ uint64_t zn_status_match_index(const struct zn_group *group, int slot);
 /* Returns the clock skew of the replica in `slot`, as defined in struct zmqnet_raft_member. */
 uint32_t zn_status_clock_skew_s(const struct zn_group *group, int slot);
 
-/* Housekeeping: tells the other replicas if this member is unfit to lead, and tells Raft which
- * members are unfit. */
+/* Housekeeping: tells the other replicas if this member is unfit to lead, and passes the health of
+ * all members to Raft. */
 void zn_status_share_health(struct zn_group *group);
 
 /* In each turn: measures the backlog and the time of a commit. */

@@ -8,11 +8,11 @@
 
 struct zn_group;
 
-/* Asks the store to call zn_group_gather_record() when it gathers its next batch. */
+/* Asks the log store to call zn_group_gather_record() when it gathers its next batch. */
 void zn_wal_writer_end_turn(struct zn_group *group, bool is_routine);
 /* Tells Raft that the record is durable. */
 void zn_wal_writer_appended(struct zn_group *group, const struct zn_appended *appended);
-/* Whether checksums wait for the next record. */
+/* Returns whether checksums wait for the next record. */
 bool zn_wal_writer_has_unrecorded(const struct zn_group *group);
 
 #endif

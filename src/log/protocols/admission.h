@@ -110,7 +110,8 @@ enum zn_admission_verdict {
  * entries in the log. */
 enum zn_admission_verdict zn_admission_judge(struct zn_admission_queue *queue, uint64_t unapplied_n,
                                              uint64_t now_us);
-/* How many commands to offer to a round: more than it can probably execute in its time slice. */
+/* Returns how many commands to offer to a round. That is more than the round can probably execute
+ * in its time slice. */
 uint32_t zn_admission_round_size(const struct zn_admission_queue *queue, uint64_t slice_us);
 /* Returns whether rule 4 refuses a command that has `ahead_n` commands ahead of it in a round. */
 bool zn_admission_is_too_late(const struct zn_admission_queue *queue,

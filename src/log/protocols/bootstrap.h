@@ -150,7 +150,7 @@ static inline void zn_bootstrap_forget(struct zn_bootstrap *bootstrap, int slot)
 bool zn_bootstrap_is_participant(const struct zn_bootstrap *bootstrap,
                                  const struct zn_roster *roster, int slot);
 
-/* Whether this replica knows the id of its log. The id may not be durable yet. */
+/* Returns whether this replica knows the id of its log. The id may not be durable yet. */
 static inline bool zn_bootstrap_is_decided(const struct zn_bootstrap *bootstrap)
 {
     return bootstrap->wanted.identity.log_id != 0;
@@ -161,7 +161,7 @@ static inline bool zn_bootstrap_log_exists(const struct zn_bootstrap *bootstrap)
     return bootstrap->wanted.log_exists || bootstrap->durable.identity.log_id != 0;
 }
 
-/* Whether a vote binds this replica. A vote binds until its release is durable. */
+/* Returns whether a vote binds this replica. A vote binds until its release is durable. */
 static inline bool zn_bootstrap_has_voted(const struct zn_bootstrap *bootstrap)
 {
     return bootstrap->wanted.vote.attempt != 0 || bootstrap->durable.vote.attempt != 0;
@@ -186,7 +186,7 @@ void zn_bootstrap_note_log(struct zn_bootstrap *bootstrap);
  * rule 9 applies. */
 uint64_t zn_bootstrap_log_of(const struct zn_bootstrap *bootstrap, const struct zn_roster *roster,
                              int slot);
-/* Whether the log of this peer must stop the restore (rule 8). */
+/* Returns whether the log of this peer must stop the restore (rule 8). */
 bool zn_bootstrap_stops_restore(const struct zn_bootstrap *bootstrap,
                                 const struct zn_roster *roster, int slot);
 /* Makes this replica part of a log that has already been committed. */
@@ -195,8 +195,8 @@ void zn_bootstrap_adopt(struct zn_bootstrap *bootstrap, struct zn_identity ident
 
 /* ---- the record on disk ---- */
 
-/* Whether the driver must write `wanted`. A failed write may have changed the disk, so it is always
- * repeated. */
+/* Returns whether the driver must write `wanted`. A failed write may have changed the disk, so it
+ * is always repeated. */
 bool zn_bootstrap_must_write(const struct zn_bootstrap *bootstrap);
 /* Returns the record that the driver must write. The driver then calls zn_bootstrap_written(). */
 const struct zn_bootstrap_record *zn_bootstrap_start_write(struct zn_bootstrap *bootstrap);
@@ -204,11 +204,11 @@ void zn_bootstrap_written(struct zn_bootstrap *bootstrap, bool has_succeeded);
 
 /* ---- for the operator ---- */
 
-/* Why this replica has no log yet. */
+/* Returns why this replica has no log yet. */
 struct zn_blocked zn_bootstrap_find_blocked(const struct zn_bootstrap *bootstrap,
                                             const struct zn_roster *roster);
-/* Whether to tell the operator this reason now. Each reason is told once, and only when the reports
- * have settled, because a normal bootstrap looks blocked for a moment. */
+/* Returns whether to tell the operator this reason now. Each reason is told once, and only when the
+ * reports have settled, because a normal bootstrap looks blocked for a moment. */
 bool zn_bootstrap_should_tell(struct zn_bootstrap *bootstrap, struct zn_blocked blocked,
                               uint64_t now_us);
 

@@ -58,10 +58,10 @@ static inline bool zn_chain_covers(const struct zn_checksum_chain *chain, uint64
     return chain->first_index <= index && index <= chain->last_index;
 }
 
-/* The running sum after entry `index`, which the chain must cover. */
+/* Returns the running sum after entry `index`, which the chain must cover. */
 uint64_t zn_chain_sum_at(const struct zn_checksum_chain *chain, uint64_t index);
 
-/* The number of entries whose checksums the chain holds. */
+/* Returns the number of entries whose checksums the chain holds. */
 static inline uint32_t zn_chain_length(const struct zn_checksum_chain *chain)
 {
     if (chain->first_index > chain->last_index)

@@ -26,8 +26,8 @@ struct zn_chain_comparison {
     uint64_t their_first_index;
 };
 
-/* The index after which both replicas applied entries with the same program version; UINT64_MAX if
- * they run different versions. */
+/* Returns the index after which both replicas applied entries with the same program version.
+ * Returns UINT64_MAX if they run different versions. */
 uint64_t zn_comparison_same_version_index(const struct zn_checksum_chain *chain,
                                           const struct zn_checksum_sender *sender);
 
@@ -44,10 +44,11 @@ void zn_comparison_continue(struct zn_chain_comparison *comparison,
  * either chain has dropped the sums that it needs. */
 uint64_t zn_comparison_next_probe(const struct zn_checksum_chain *chain,
                                   const struct zn_chain_comparison *comparison);
-/* The divergent range, as far as bisection has narrowed it. first_divergent must not be 0. */
+/* Returns the divergent range, as far as bisection has narrowed it. first_divergent must not be
+ * 0. */
 struct zn_mismatch zn_comparison_mismatch(const struct zn_chain_comparison *comparison,
                                           uint64_t member_id);
-/* Whether the comparison has reached goal_index without finding a divergent entry. */
+/* Returns whether the comparison has reached goal_index without finding a divergent entry. */
 bool zn_comparison_agrees(const struct zn_chain_comparison *comparison);
 
 /* Returns whether two members differ from us in the same way. This is needed under heavy load, when

@@ -26,7 +26,7 @@ uint32_t zn_contact_write(const struct zn_contact *contact, uint8_t out[ZN_CONTA
  * contact, whose name is empty. */
 struct zn_contact zn_contact_of_member(const struct zn_raft_member *member);
 
-/* Whether the member has the contact of the replica with this index in the file. */
+/* Returns whether the member has the contact of the replica with this index in the file. */
 bool zn_contact_matches(const struct zn_raft_member *member, const zmqnet_peers *file, int index);
 
 /* Returns the position of the named member in the configuration, or -1 if there is no such

@@ -138,14 +138,14 @@ void zn_divergence_begin(struct zn_divergence *divergence, uint64_t chain_id,
  * program. */
 void zn_divergence_applied(struct zn_divergence *divergence, uint64_t checksum);
 
-/* Rule 7: whether entries whose earlier results are known have yet to be applied again. */
+/* Rule 7: returns whether entries whose earlier results are known have yet to be applied again. */
 static inline bool zn_divergence_is_replaying(const struct zn_divergence *divergence)
 {
     return divergence->replay.recorded.n > 0 ||
            divergence->chain.last_index < divergence->recheck.last_index;
 }
 
-/* Rule 8: whether the alarm may be about to end. */
+/* Rule 8: returns whether the alarm may be about to end. */
 bool zn_divergence_may_be_corrected(const struct zn_divergence *divergence);
 
 /* These are checked before a snapshot, after which the entries can no longer be replayed.
@@ -160,10 +160,10 @@ bool zn_divergence_is_suspect(const struct zn_divergence *divergence,
  * makes a rollback impossible. */
 bool zn_divergence_is_unanimous(const struct zn_divergence *divergence,
                                 const struct zn_roster *roster);
-/* Whether all members that run agree up to the last entry, and no message is due. */
+/* Returns whether all members that run agree up to the last entry, and no message is due. */
 bool zn_divergence_is_at_rest(const struct zn_divergence *divergence,
                               const struct zn_roster *roster);
-/* Whether a peer waits for a checksum of entries that are not applied yet. */
+/* Returns whether a peer waits for a checksum of entries that are not applied yet. */
 bool zn_divergence_owes_response(const struct zn_divergence *divergence,
                                  const struct zn_roster *roster);
 /* Starts the next round sooner, for a caller that waits for the comparisons to finish. */
@@ -175,11 +175,12 @@ void zn_divergence_conclude(struct zn_divergence *divergence, const struct zn_ro
 void zn_divergence_clear(struct zn_divergence *divergence, uint64_t chain_id,
                          enum zn_alarm_end end);
 
-/* Rule 6: whether another replica may get this one's state as of `index`. */
+/* Rule 6: returns whether another replica may get this one's state as of `index`. */
 bool zn_divergence_may_share(const struct zn_divergence *divergence, const struct zn_roster *roster,
                              uint64_t index);
 
-/* Whether `alarm` has to be made durable. The driver calls zn_divergence_saved() once it is. */
+/* Returns whether `alarm` has to be made durable. The driver calls zn_divergence_saved() once it
+ * is. */
 bool zn_divergence_must_save(const struct zn_divergence *divergence);
 void zn_divergence_saved(struct zn_divergence *divergence, const struct zn_alarm *alarm);
 

@@ -113,7 +113,7 @@ bool zn_health_is_serving(const struct zn_health *health, const struct zn_health
 
 struct zn_health_report zn_health_own_report(const struct zn_health *health,
                                              const struct zn_health_facts *facts);
-/* Whether to send this replica's health to the others now. */
+/* Returns whether to send this replica's health to the others now. */
 bool zn_health_is_report_due(struct zn_health *health, struct zn_health_report own,
                              uint64_t now_us);
 /* Call on a new connection. An unfit replica then reports at once, since the peer would take
@@ -121,7 +121,8 @@ bool zn_health_is_report_due(struct zn_health *health, struct zn_health_report o
 static inline void zn_health_report_again(struct zn_health *health) { health->next_report_us = 0; }
 void zn_health_receive(struct zn_health *health, int from, struct zn_health_report health_report,
                        uint64_t now_us);
-/* The health that a peer has recently reported. A peer that is down has an infinite backlog. */
+/* Returns the health that a peer has recently reported. A peer that is down has an infinite
+ * backlog. */
 struct zn_health_report zn_health_peer_report(const struct zn_health *health,
                                               const struct zn_roster *roster, int slot,
                                               uint64_t now_us);

@@ -56,7 +56,7 @@ enum zn_leadership {
     ZN_LEADERSHIP_STRAY,   /* rule 3, whether or not the sole voter leads at present */
 };
 
-/* Whether rule 3 applies to the Raft group with this roster. */
+/* Returns whether rule 3 applies to the Raft group with this roster. */
 bool zn_identity_is_stray(const struct zn_roster *roster);
 
 /* Applies rules 7 and 8, and sets standing.is_held. Returns the peer for which this copy is
@@ -70,7 +70,7 @@ struct zn_blocked zn_identity_update_hold(struct zn_bootstrap *bootstrap,
 bool zn_identity_judge(struct zn_bootstrap *bootstrap, const struct zn_roster *roster,
                        enum zn_leadership leadership, uint64_t now_us);
 
-/* Whether rule 5 lets this replica join the log that the peer has reported. */
+/* Returns whether rule 5 lets this replica join the log that the peer has reported. */
 bool zn_identity_may_join(const struct zn_bootstrap *bootstrap, const struct zn_roster *roster,
                           int slot, uint64_t now_us);
 
@@ -90,13 +90,13 @@ static inline bool zn_identity_is_yielding(const struct zn_bootstrap *bootstrap)
     return bootstrap->yield.reason != ZN_YIELD_NONE;
 }
 
-/* Whether this copy must neither serve nor vote, by rule 1 or 7. */
+/* Returns whether this copy must neither serve nor vote, by rule 1 or 7. */
 static inline bool zn_identity_has_yielded(const struct zn_bootstrap *bootstrap)
 {
     return bootstrap->wanted.has_yielded || bootstrap->durable.has_yielded;
 }
 
-/* Whether this replica and the peer both have a log, and not the same one. */
+/* Returns whether this replica and the peer both have a log, and not the same one. */
 bool zn_identity_is_foreign(const struct zn_bootstrap *bootstrap, int slot);
 
 /* Returns the generation for a shard that is being restored. It is higher than the highest one that

@@ -34,8 +34,8 @@ struct zn_raft_command *zn_join_initial_configuration(const struct zn_bootstrap 
                                                       const struct zn_roster *roster,
                                                       const struct zn_program *backup_program);
 
-/* How the replica with this member id could join the group. `backup_index` is the last entry of
- * the backup from which the group started, or 0. */
+/* Returns how the replica with this member id could join the group. `backup_index` is the last
+ * entry of the backup from which the group started, or 0. */
 enum zn_join zn_join_offer(const struct zn_raft_status *raft, uint64_t backup_index,
                            uint64_t member_id);
 
@@ -50,8 +50,8 @@ bool zn_join_group(struct zn_bootstrap *bootstrap, const struct zn_roster *roste
 void zn_join_sharded_log(struct zn_bootstrap *bootstrap, const struct zn_roster *roster,
                          uint64_t now_us);
 
-/* The ids in a new shard derive from the attempt, so all participants compute the same ids. Such a
- * member id is lower than any id that a replica takes later. */
+/* These return the ids for a new shard. The ids derive from the attempt, so all participants
+ * compute the same ids. Such a member id is lower than any id that a replica takes later. */
 uint64_t zn_join_shard_group_id(uint64_t attempt, const char *shard);
 uint64_t zn_join_shard_member_id(uint64_t attempt, const char *shard, const char *replica);
 /* Returns the initial configuration of a shard for the attempt in bootstrap->wanted.vote, or NULL

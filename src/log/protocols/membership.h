@@ -73,7 +73,7 @@ struct zn_membership_actions {
 bool zn_membership_is_due(struct zn_membership *membership, bool is_leader, uint64_t now_us);
 struct zn_membership_actions zn_membership_step(struct zn_membership *membership,
                                                 const struct zn_membership_facts *facts);
-/* At the leader: whether there is nothing to do until a peer or a peers file changes. */
+/* At the leader: returns whether there is nothing to do until a peer or a peers file changes. */
 bool zn_membership_is_at_rest(const struct zn_membership_facts *facts);
 /* There is a new peers file, which may prefer another leader. */
 void zn_membership_file_changed(struct zn_membership *membership);

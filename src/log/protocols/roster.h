@@ -98,10 +98,10 @@ int zn_roster_file_index(const struct zn_roster *roster, int slot);
 int zn_roster_position(const struct zn_roster *roster, const struct zn_raft_configuration *conf,
                        int slot);
 
-/* The number of voters in the configuration. */
+/* Returns the number of voters in the configuration. */
 int zn_roster_voters_n(const struct zn_roster *roster);
 
-/* Whether these slots are a majority of the voters that the peers file wants. */
+/* Returns whether these slots are a majority of the voters that the peers file wants. */
 bool zn_roster_is_wanted_majority(const struct zn_roster *roster, const struct zn_set *slots);
 
 /* Returns whether this replica accepts members that its peers file does not list. A replica that
@@ -114,7 +114,7 @@ bool zn_roster_needs_unlisted(const struct zn_roster *roster);
  * separated by commas, and names that do not fit are omitted. */
 void zn_roster_list_absent(const struct zn_roster *roster, char names[ZN_NAME_LIST_MAX + 1]);
 
-/* An upper bound on the slots needed after setting `file` or `configuration`; either may be
+/* Returns an upper bound on the slots needed after setting `file` or `configuration`; either may be
  * NULL. */
 int zn_roster_slots_needed(const struct zn_roster *roster, const zmqnet_peers *file,
                            const struct zn_raft_command *configuration);

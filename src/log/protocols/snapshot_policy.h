@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: MIT */
-/* Decides when to take a snapshot (Raft dissertation, 5.1.2). A snapshot saves disk space and
+/*
+ * Decides when to take a snapshot (Raft dissertation, 5.1.2). A snapshot saves disk space and
  * replay time, and is due when either saving is ZN_SNAPSHOT_FACTOR times the snapshot's cost.
  *
  *   1. Size: a snapshot is due when the WAL has reached ZN_SNAPSHOT_WAL_BYTES, and is
@@ -18,7 +19,8 @@
  *      the pause grows only until it is as long as the try.
  *   6. A copy for a follower or a backup (a full snapshot, log/group/snapshots.h) is retried only
  *      on demand. A copy may fail where an ordinary snapshot would not, so ordinary snapshots
- *      continue. */
+ *      continue.
+ */
 #ifndef ZN_LOG_PROTOCOLS_SNAPSHOT_POLICY_H
 #define ZN_LOG_PROTOCOLS_SNAPSHOT_POLICY_H
 

@@ -1,9 +1,11 @@
 /* SPDX-License-Identifier: MIT */
-/* Chooses the survivor with the most data, for a log that has lost its majority. That is the
+/*
+ * Chooses the survivor with the most data, for a log that has lost its majority. That is the
  * survivor whose log is the most up-to-date, by the term of the last entry and then its index (Raft
  * dissertation, 3.6.1). That log contains every committed entry that any other survivor has. The
  * longest log need not, because a deposed leader's log may end with entries that were never
- * committed. */
+ * committed.
+ */
 #ifndef ZN_LOG_PROTOCOLS_SURVIVORS_H
 #define ZN_LOG_PROTOCOLS_SURVIVORS_H
 

@@ -72,7 +72,7 @@ void zn_throttle_reset(struct zn_throttle *throttle);
 bool zn_throttle_is_sample_due(const struct zn_throttle *throttle, uint64_t now_us);
 void zn_throttle_sample(struct zn_throttle *throttle, const struct zn_throttle_facts *facts);
 
-/* The earliest time for the next append. Call zn_throttle_appended() after each one. */
+/* Returns the earliest time for the next append. Call zn_throttle_appended() after each one. */
 static inline uint64_t zn_throttle_next_us(const struct zn_throttle *throttle)
 {
     return throttle->state == ZN_THROTTLE_SLOWING ? throttle->empty_us : 0;

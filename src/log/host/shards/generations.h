@@ -23,7 +23,7 @@ void zn_generations_raise(struct zn_shards *shards, int number, uint64_t generat
 struct zn_reader zn_generations_encode(const struct zn_shards *shards, uint8_t *data);
 /* Takes over the higher generations from a peer's table, which may be empty. */
 void zn_generations_merge(struct zn_shards *shards, struct zn_reader table);
-/* The shards for which the peer's table is out of date. */
+/* Returns the shards for which the peer's table is out of date. */
 struct zn_bitmap zn_generations_find_outdated(const struct zn_shards *shards,
                                               struct zn_reader table);
 

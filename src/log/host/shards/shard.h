@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: MIT */
-/* One shard at this replica: a group that may be created and deleted while the loop runs. This
- * module contains everything that distinguishes the group of a shard from the group of a plain
- * log. */
+/*
+ * One shard at this replica: a group that may be created and deleted while the loop runs. This
+ * module contains everything that distinguishes the group of a shard from the group of a plain log.
+ */
 #ifndef ZN_LOG_HOST_SHARDS_SHARD_H
 #define ZN_LOG_HOST_SHARDS_SHARD_H
 

@@ -33,24 +33,26 @@ void zn_shard_map_update(struct zn_shard *shard);
 void zn_shard_map_forget(const struct zn_shard *shard);
 /* In each turn of the log: combines the reports of all replicas, and judges readiness. */
 void zn_shard_map_sum_up(struct zn_shards *shards);
-/* The interval between reports while nothing changes. */
+/* Returns the interval between reports while nothing changes. */
 uint64_t zn_shard_map_period_us(const struct zn_shards *shards);
 
-/* The shard's leader as a slot of the log's roster, possibly this replica's; or ZN_NO_SLOT. */
+/* Returns the shard's leader as a slot of the log's roster, possibly this replica's, or
+ * ZN_NO_SLOT. */
 int zn_shard_map_leader(const struct zn_shards *shards, uint32_t number);
-/* The slot of the replica that is most likely to serve this shard, among those that are up and not
- * in `asked`; or ZN_NO_SLOT. */
+/* Returns the slot of the replica that is most likely to serve this shard, among those that are up
+ * and not in `asked`, or ZN_NO_SLOT. */
 int zn_shard_map_next_replica(const struct zn_shards *shards, const char *shard,
                               const struct zn_set *asked);
-/* Whether the named replica has reported that it holds the shard. */
+/* Returns whether the named replica has reported that it holds the shard. */
 bool zn_shard_map_is_holder(const struct zn_shard *shard, const char *replica);
 
-/* The shards that wait here to be restored from a backup of their own, not from a directory. */
+/* Returns the shards that wait here to be restored from a backup of their own, not from a
+ * directory. */
 struct zn_bitmap zn_shard_map_restoring(const struct zn_shards *shards);
-/* Whether the shard may be restored from a backup. All replicas must run with this peers file, and
- * no listed or dropped replica may have the shard. A directory of backups restores nothing once
- * every shard has had a leader, because the option can then only be left over. If the result is
- * false, *peer is the name of a replica that prevents the restore. */
+/* Returns whether the shard may be restored from a backup. All replicas must run with this peers
+ * file, and no listed or dropped replica may have the shard. A directory of backups restores
+ * nothing once every shard has had a leader, because the option can then only be left over. If the
+ * result is false, *peer is the name of a replica that prevents the restore. */
 bool zn_shard_map_allows_restore(const struct zn_shard *shard, const char **peer);
 
 /* Adds the counts of shards to the log's status. Cheap enough for each turn. */

@@ -29,7 +29,8 @@ void zn_shards_file_changed(struct zn_shards *shards);
 void zn_shards_turn(struct zn_shards *shards);
 
 void zn_shards_stop(struct zn_shards *shards);
-/* Whether the actor has stopped, no shard is left, and all calls, callbacks and jobs have ended. */
+/* Returns whether the actor has stopped, no shard is left, and all calls, callbacks and jobs have
+ * ended. */
 bool zn_shards_has_ended(const struct zn_shards *shards);
 void zn_shards_release(struct zn_shards *shards);
 void zn_shards_free(struct zn_shards *shards);
