@@ -51,7 +51,7 @@ struct zn_actor {
     struct zn_runtime *runtime; /* NULL until the actor is added to the schedule */
     uint64_t now_us;            /* the time of the current turn */
     struct zn_timer timer;      /* for the next turn; its tag is the slot in the schedule */
-    /* the actor keeps its slot, but the loop no longer uses the actor */
+    /* The actor keeps its slot, but the loop no longer uses the actor. */
     bool is_detached;
 
     /* The fields of replicas.h. */
@@ -91,7 +91,7 @@ void zn_actor_log(const struct zn_actor *actor, enum zmqnet_level level, const c
 struct zn_callback_frame {
     const struct zn_actor *actor;
     const struct zn_callback_frame *outer;
-    /* the callback is `save`, which runs concurrently with the other callbacks */
+    /* The callback is `save`, which runs concurrently with the other callbacks. */
     bool is_concurrent;
 };
 

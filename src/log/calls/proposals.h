@@ -23,7 +23,7 @@ struct zn_proposal {
     /* From the caller. */
     struct zn_calls *calls;
     struct zn_raft_command *command; /* an own append gets its id and `since` later if they are 0 */
-    /* while the proposal is gathered in a batch, this holds its timeout */
+    /* While the proposal is gathered in a batch, this holds its timeout. */
     uint64_t deadline_us;
     /* The proposal fails unless it has been sent by this time. UINT64_MAX means no limit. */
     uint64_t leader_deadline_us;

@@ -37,11 +37,11 @@ struct zn_group;
  */
 enum zn_group_phase {
     ZN_GROUP_CREATING, /* creating the group's subdirectory */
-    /* starting the log with a first configuration that the owner has provided */
+    /* Starting the log with a first configuration that the owner has provided. */
     ZN_GROUP_BEGINNING,
     ZN_GROUP_HELD,   /* waiting for zn_group_let_run() */
     ZN_GROUP_MAKING, /* making the program's state */
-    /* running; this includes a group that has no Raft instance yet, or has failed */
+    /* Running; this includes a group that has no Raft instance yet, or has failed. */
     ZN_GROUP_OPEN,
     ZN_GROUP_STOPPING, /* waiting until the clean stop, all calls and all jobs have ended */
     ZN_GROUP_DELETING, /* deleting the group's files, after zn_group_delete() */

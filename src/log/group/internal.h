@@ -107,7 +107,7 @@ struct zn_startup {
 enum zn_shutdown_phase {
     ZN_SHUTDOWN_NONE,
     ZN_SHUTDOWN_COMMITTING,
-    /* applies committed entries, so that the next process need not replay them */
+    /* Applies committed entries, so that the next process need not replay them. */
     ZN_SHUTDOWN_CATCHING_UP,
     ZN_SHUTDOWN_FREEZING, /* the applier ends its run */
     ZN_SHUTDOWN_COMPARING,

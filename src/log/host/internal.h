@@ -70,7 +70,7 @@ struct zn_log {
 
     bool is_closing;  /* the program has closed the log while the loop runs */
     bool is_released; /* its threads are joined, and its files are closed */
-    /* the owners of this memory: the program's handle, and the node */
+    /* The owners of this memory: the program's handle, and the node. */
     atomic_int owners_n;
     pthread_mutex_t release_lock; /* either owner may release the log */
 
@@ -120,12 +120,12 @@ struct zn_shard_map {
     } peers[ZN_REPLICAS_MAX];
 
     /* As of zn_shard_map_sum_up(). */
-    /* the union of the sets of this replica and of the current peers */
+    /* The union of the sets of this replica and of the current peers. */
     struct zn_shard_sets all;
     /* The shards in which no replica of the peers file is a confirmed voter. */
     struct zn_bitmap without_listed_voter;
     bool knows_all_holders; /* every replica of the peers file has reported */
-    /* the shards that work at some replica of the peers file */
+    /* The shards that work at some replica of the peers file. */
     struct zn_bitmap working_at_listed;
     enum zn_unready readiness;
     /* Until this time, a starting replica does not conclude that a shard works at no member. */
@@ -162,7 +162,7 @@ struct zn_log_bootstrap {
 struct zn_generations {
     uint64_t highest[ZN_SHARDS_MAX]; /* for each shard, the highest generation that is known here */
     uint64_t hash;                   /* the hash of `highest` */
-    /* the hash of the table that was last given to the log store */
+    /* The hash of the table that was last given to the log store. */
     uint64_t saved_hash;
 };
 

@@ -71,7 +71,7 @@ struct zn_standing {
 /* The sender's whole state in the protocol of bootstrap.h. */
 struct zn_bootstrap_report {
     struct zn_identity identity; /* as stored on the sender's disk */
-    /* the backup that the sender's log started from, or is to restore */
+    /* The backup that the sender's log started from, or is to restore. */
     uint64_t backup_id;
     struct zn_prepare_vote vote; /* as stored on the sender's disk */
     bool log_exists, has_run;    /* as in struct zn_bootstrap_record */
@@ -87,7 +87,7 @@ struct zn_bootstrap_report {
      * directory has `asked_storage_id`. The `asked_` fields are 0 if no vote is requested. */
     uint64_t asked_attempt, asked_storage_id;
     uint32_t asked_version; /* the program version for the initial configuration */
-    /* the attempt that the receiver voted for, if the sender aborted it */
+    /* The attempt that the receiver voted for, if the sender aborted it. */
     uint64_t aborted_attempt;
 
     struct zn_program program;
@@ -197,7 +197,7 @@ struct zn_quorum_request {
 struct zn_quorum_response {
     uint64_t sent_us;  /* echoed */
     bool has_majority; /* the leader hears a majority that excludes the receiver */
-    /* a majority of full members, without the receiver, stores every committed entry */
+    /* A majority of full members, without the receiver, stores every committed entry. */
     bool has_copies;
 };
 
