@@ -5,7 +5,7 @@ import contextlib
 import json
 import statistics
 
-from systems import Failed
+from bench.systems import Failed
 
 from support import env, kv, netns
 from support.wan import WanMesh
@@ -34,7 +34,7 @@ def _bench(mesh, *load, at="alpha"):
 
 @contextlib.contextmanager
 def _tcp(mesh):
-    """The baseline of bench/raw_tcp.c on the same machines. Yields a function that measures the same load."""
+    """The baseline of bench/mesh/baselines/raw_tcp.c on the same machines. Yields a function that measures the same load."""
     program = env.BUILD / "bench" / "raw_tcp"
     addresses = [f"{mesh.address[name]}:{netns.PORT + 1}" for name in mesh.names]
     path = mesh.dir / "raw.json"

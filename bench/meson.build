@@ -2,56 +2,56 @@
 # What bench/run measures the mesh against. Replicas of the baselines use nothing of it but base. Their
 # clients are those of `zmqnet bench`, so that all are measured alike.
 
-executable('raw_tcp', 'load.c', 'raw.c', 'raw_tcp.c', 'tcp.c',
+executable('raw_tcp', 'mesh/baselines/load.c', 'mesh/baselines/raw.c', 'mesh/baselines/raw_tcp.c', 'mesh/baselines/tcp.c',
   include_directories: inc,
   link_with: cli_lib)
 
-executable('raw_zmq', 'load.c', 'raw.c', 'raw_zmq.c',
+executable('raw_zmq', 'mesh/baselines/load.c', 'mesh/baselines/raw.c', 'mesh/baselines/raw_zmq.c',
   include_directories: inc,
   link_with: cli_lib,
   dependencies: zmq_dep)
 
 # Replicated logs, each with its own disk and connections.
-executable('log_zmqnet', 'log_zmqnet.c',
+executable('log_zmqnet', 'log/log_zmqnet.c',
   include_directories: inc,
   link_with: [zmqnet_so, layers['os']],
   dependencies: xxhash_dep)
 
-executable('log_several', 'log_several.c',
+executable('log_several', 'log/log_several.c',
   include_directories: inc,
   link_with: [zmqnet_so, layers['os']])
 
-executable('log_offered', 'log_offered.c',
+executable('log_offered', 'log/log_offered.c',
   include_directories: inc,
   link_with: [zmqnet_so, layers['os']],
   dependencies: threads_dep)
 
-shared_module('slow_disk', 'slow_disk.c',
+shared_module('slow_disk', 'log/slow_disk.c',
   include_directories: inc,
   link_with: layers['os'])
 
-executable('log_records', 'log_records.c',
+executable('log_records', 'log/log_records.c',
   include_directories: inc,
   link_with: [zmqnet_so, layers['os']])
 
-executable('log_large', 'log_large.c',
+executable('log_large', 'log/log_large.c',
   include_directories: inc,
   link_with: [zmqnet_so, layers['os']])
 
-executable('log_growth', 'log_growth.c',
+executable('log_growth', 'log/log_growth.c',
   include_directories: inc,
   link_with: [zmqnet_so, layers['os']])
 
-executable('log_watch', 'log_watch.c',
+executable('log_watch', 'log/log_watch.c',
   include_directories: inc,
   link_with: [zmqnet_so, layers['os']])
 
-executable('log_shards', 'log_shards.c',
+executable('log_shards', 'log/log_shards.c',
   include_directories: inc,
   link_with: [zmqnet_so, layers['os']],
   dependencies: threads_dep)
 
-executable('log_shards_sim', 'log_shards_sim.c',
+executable('log_shards_sim', 'log/log_shards_sim.c',
   objects: [system_sim_objects, plain_objects],
   include_directories: inc,
   dependencies: system_sim_deps)
@@ -59,7 +59,7 @@ executable('log_shards_sim', 'log_shards_sim.c',
 raft_dep = dependency('raft', required: false)
 uv_dep = dependency('libuv', required: false)
 if raft_dep.found() and uv_dep.found()
-  executable('log_raft', 'log_raft.c',
+  executable('log_raft', 'log/others/log_raft.c',
     include_directories: inc,
     link_with: layers['os'],
     dependencies: [raft_dep, uv_dep])

@@ -223,7 +223,7 @@ class Mesh:
                 f"PYTHONPATH={env.ROOT / 'sdk/python'}",
                 "python3",
                 "-B",
-                env.ROOT / "bench/asyncio_client.py",
+                env.ROOT / "bench/mesh/asyncio_client.py",
                 self.peers,
                 self._names[0],
                 seconds,

@@ -13,7 +13,7 @@
 #include "os/clock.h"
 
 #define LOG_ENTRY_BYTES 32
-#define LOG_HASHES 1000 /* bench/logs.py has it too */
+#define LOG_HASHES 1000 /* bench/log/logs.py has it too */
 #define LOG_LARGE_BYTES 65536
 #define LOG_WARMUP_US (200 * ZN_MS)
 

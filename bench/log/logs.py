@@ -15,8 +15,8 @@ import tempfile
 import time
 import urllib.request
 
-import postgresql
-from systems import Failed, cpu_us, resident_bytes
+from bench.services import postgresql
+from bench.systems import Failed, cpu_us, resident_bytes
 
 from support import env, kv, ports
 from support.disks import SICK, file_system
@@ -58,7 +58,9 @@ OFFERED = (
     1_000_000,
 )  # appends a second
 KEEPS_UP = 0.9  # the share of an offered load that a log completes, unless it is saturated
-ENTRY_BYTES = 32  # bench/log.h
+OTHERS = env.ROOT / "bench/log/others"
+OTHERS = env.ROOT / "bench/log/others"
+ENTRY_BYTES = 32  # bench/log/log.h
 ENTRY_SIZES = (
     ENTRY_BYTES,
     1000,
@@ -84,8 +86,8 @@ SAMPLE_SECONDS = 0.5  # of memory
 
 WATCHERS, WATCH_OPEN = (0, 1000, 10_000), (64, 4000)
 SERVICES = {
-    "Python": env.ROOT / "bench/log_service.py",
-    "Node.js": env.ROOT / "bench/log_service.mjs",
+    "Python": env.ROOT / "bench/services/log_service.py",
+    "Node.js": env.ROOT / "bench/services/log_service.mjs",
 }
 NODE_ADDON = env.BUILD / "sdk/node/zmqnet.node"
 SERVICE_LOADS = ((1, 1), (1, 64), (3, 1), (3, 64))  # replicas, open calls
@@ -99,7 +101,7 @@ SEVERAL = (16, 1)  # logs on one mesh
 NAMES = ("alpha", "bravo", "charlie")
 START_SECONDS = 20
 GOPATH = pathlib.Path("/usr/share/gocode")  # of Debian's packages
-HASHES = 1000  # bench/log.h
+HASHES = 1000  # bench/log/log.h
 COUNTERS = 6  # of the key-value store, for the pauses
 WRITES = 5000  # a second, with a large state
 LARGE_SECONDS = 120  # at most until all replicas have saved a large state
@@ -124,9 +126,9 @@ def missing(log):
     ):
         return "not measured: apt-get install golang-go golang-etcd-server-dev"
     if log == "dragonboat" and not _build_go("log_dragonboat", "."):
-        return "not measured: bench/log_dragonboat did not build; it needs Go, and fetches modules"
+        return "not measured: bench/log/others/log_dragonboat did not build; it needs Go, and fetches modules"
     if log in (NATS, NATS_UNSYNCED) and not _build_go("log_nats", ".", "tool"):
-        return "not measured: bench/log_nats did not build; it needs Go 1.26, and fetches modules"
+        return "not measured: bench/log/others/log_nats did not build; it needs Go 1.26, and fetches modules"
     if log == PYSYNCOBJ and not importlib.util.find_spec("pysyncobj"):
         return "not measured: scripts/bootstrap bench"
     if log == "PostgreSQL":
@@ -142,7 +144,7 @@ def _build_go(module, *packages):
     command = ["go", "build", "-buildvcs=false", "-o", f"{env.BUILD}/bench/", *packages]
     return (
         shutil.which("go")
-        and subprocess.run(command, cwd=env.ROOT / "bench" / module, check=False).returncode == 0
+        and subprocess.run(command, cwd=OTHERS / module, check=False).returncode == 0
     )
 
 
@@ -532,7 +534,7 @@ def job_queue(system, workers, seconds, directory):
         procs.append(Proc([sys.executable, "-B", *arguments], extra_env=variables))
 
     def load(address):
-        python(env.ROOT / "bench/job_queue.py", system, address, workers, seconds)
+        python(env.ROOT / "bench/services/job_queue.py", system, address, workers, seconds)
         return _result(procs, LARGE_SECONDS)
 
     with _scratch(directory) as (procs, scratch):
@@ -643,7 +645,7 @@ def _raft_library(program, procs, scratch, open_, ms):
 @functools.cache
 def _etcd_client():
     subprocess.run(
-        ["go", "build", "-o", _program("log_etcd"), env.ROOT / "bench" / "log_etcd.go"],
+        ["go", "build", "-o", _program("log_etcd"), OTHERS / "log_etcd.go"],
         check=True,
         env=os.environ | {"GO111MODULE": "off", "GOPATH": str(GOPATH)},
     )
@@ -752,7 +754,7 @@ def _pysyncobj(procs, scratch, open_, ms):
             Proc(
                 [
                     sys.executable,
-                    env.ROOT / "bench/log_pysyncobj.py",
+                    OTHERS / "log_pysyncobj.py",
                     open_,
                     ms,
                     scratch / name,

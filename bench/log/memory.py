@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: MIT
 """The resident memory of three replicas in MiB: at the peak of a burst, and ten seconds after it.
 
-usage: PYTHONPATH=tests .venv/bin/python bench/memory.py [BURST]...
+usage: PYTHONPATH=tests .venv/bin/python bench/log/memory.py [BURST]...
 """
 import sys
 import time

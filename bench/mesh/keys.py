@@ -13,7 +13,7 @@ import threading
 import time
 
 from support import attackers
-from systems import LOADS, Load, Mesh
+from bench.systems import LOADS, Load, Mesh
 
 HANDSHAKES_PER_SECOND = 500
 

@@ -4,7 +4,7 @@ import signal
 
 from support.callers import Callers
 from support.proc import Proc
-from systems import Mesh
+from bench.systems import Mesh
 
 REPLICAS = 5
 CALLS_BETWEEN = 2000  # two restarts

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: MIT
 """The reports of bench/run about the replicated log."""
-import plot
-from logs import (
+from bench.report import plot
+from bench.log.logs import (
     BOTTLENECKS,
     CLIENT,
     CLIENTS,
@@ -15,7 +15,7 @@ from logs import (
     WATCHERS,
     WAYS,
 )
-from logs import (
+from bench.log.logs import (
     NATS,
     OURS,
     RECORDS,
@@ -25,8 +25,8 @@ from logs import (
     SERVICES,
     TRANSACTIONS_IN_FLIGHT,
 )
-from logs import ENTRY_SIZES, JOB_QUEUES, JOB_WORKERS, SHARD_COUNTS, SHARDS_IN_FLIGHT
-from report import MIB, Report, ahead, lead, median, number, ratios, spread, table
+from bench.log.logs import ENTRY_SIZES, JOB_QUEUES, JOB_WORKERS, SHARD_COUNTS, SHARDS_IN_FLIGHT
+from bench.report.pages import MIB, Report, ahead, lead, median, number, ratios, spread, table
 
 # By appends in flight, against libraft.
 EMBEDDED_GOALS = {IN_LOOP: {1: 0.95, 64: 3.5, 4000: 15}, IN_THREAD: {1: 0.85, 64: 2.5}}

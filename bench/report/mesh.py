@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: MIT
 """The reports of bench/run about the mesh."""
-import plot
-from report import MIB, Report, ahead, extremes, lead, median, number, ratios, table
-from systems import LOADS, PATTERNS, SYSTEMS
+from bench.report import plot
+from bench.report.pages import MIB, Report, ahead, extremes, lead, median, number, ratios, table
+from bench.systems import LOADS, PATTERNS, SYSTEMS
 
 FLOOR = "raw_tcp"
 COMPARED = ("zmqnet", *PATTERNS)

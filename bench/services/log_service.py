@@ -147,7 +147,7 @@ def seconds_of(function, *arguments):
 def examples(directory, records):
     """For each example, the median ratio of the times that the same calls take in a large service and in a small one."""
     sys.path += [
-        str(pathlib.Path(__file__).parents[1] / "examples" / name) for name in ("jobs", "shop")
+        str(pathlib.Path(__file__).parents[2] / "examples" / name) for name in ("jobs", "shop")
     ]
     import jobs
     import shop

@@ -8,7 +8,7 @@
 #include <raft/uv.h>
 #include <string.h>
 
-#include "log.h"
+#include "../log.h"
 
 #define SNAPSHOT_ENTRIES 65536 /* so that no snapshot disturbs the load */
 

@@ -9,19 +9,18 @@ import pytest
 
 from support import env, python
 
-sys.path.append(str(env.ROOT / "bench"))
-import logs
-import report
-import report_logs
-import report_mesh
-import schedules
+sys.path.append(str(env.ROOT))
+from bench.log import logs, schedules
+from bench.report import logs as report_logs
+from bench.report import mesh as report_mesh
+from bench.report import pages
 
 
 @pytest.fixture(name="write")
 def write_to_copies(tmp_path, monkeypatch):
     """A function that reports the records of a part, and returns the page."""
     for name in ("PAGE", "GOALS_PAGE"):
-        monkeypatch.setattr(report, name, shutil.copy(getattr(report, name), tmp_path / name))
+        monkeypatch.setattr(pages, name, shutil.copy(getattr(pages, name), tmp_path / name))
 
     def write(part, records, version="90.1.0"):
         machine = {
@@ -34,9 +33,9 @@ def write_to_copies(tmp_path, monkeypatch):
         end = {"section": "end", "other_cores": 0, "load_average": 0}
         path = tmp_path / "results"
         path.write_text("".join(json.dumps(record) + "\n" for record in (machine, *records, end)))
-        results = report.Results(path)
-        report.write(part.__name__, results, part(results), tmp_path)
-        return report.PAGE.read_text(encoding="utf-8")
+        results = pages.Results(path)
+        pages.write(part.__name__, results, part(results), tmp_path)
+        return pages.PAGE.read_text(encoding="utf-8")
 
     return write
 
@@ -101,7 +100,7 @@ def test_a_slow_size_of_entries_misses_its_goal(write):
         ],
     )
     assert "60.00 (60.00–60.00)" in page
-    assert "**no**" in report.GOALS_PAGE.read_text(encoding="utf-8")
+    assert "**no**" in pages.GOALS_PAGE.read_text(encoding="utf-8")
 
 
 def test_a_baseline_of_broadcasts_is_ahead(write):
@@ -183,7 +182,7 @@ def test_one_part_removes_the_figures_of_earlier_versions_only(write, tmp_path):
     assert write(report_logs.clients, [], "90.1.1").count("<sub>") == 2
     assert (tmp_path / "bench-latency.svg").exists()
     page = write(report_logs.embedded, [], "90.2.0")
-    assert page.count("<sub>") == report.GOALS_PAGE.read_text(encoding="utf-8").count("<sub>") == 1
+    assert page.count("<sub>") == pages.GOALS_PAGE.read_text(encoding="utf-8").count("<sub>") == 1
     assert ".svg" not in page and not (tmp_path / "bench-latency.svg").exists()
 
 

@@ -1,4 +1,4 @@
-module zmqnet/bench/log_dragonboat
+module zmqnet/bench/log/others/log_dragonboat
 
 go 1.19
 

@@ -1,4 +1,4 @@
-module zmqnet/bench/log_nats
+module zmqnet/bench/log/others/log_nats
 
 go 1.26.0
 
