@@ -14,5 +14,5 @@ jobs:
     steps:
       - uses: actions/checkout@v4
         with:
-          fetch-depth: 0 # test_rolling_upgrade builds an earlier version
+          fetch-depth: 0 # test_a_rolling_upgrade_fails_no_call builds an earlier version
       - run: bash .ci/run ${{ matrix.step }}

@@ -131,7 +131,7 @@ def expect(folder, series, firing):
 
 @pytest.mark.limit(90)
 @pytest.mark.parametrize("name", RULES)
-def test_fires_in_time_and_no_sooner(name, tmp_path):
+def test_an_alert_fires_in_time_and_no_sooner(name, tmp_path):
     series, silent, fires = CASES[name]
     expect(tmp_path, series, {**dict.fromkeys(silent, []), fires: [name]})
 
@@ -148,9 +148,9 @@ def test_prometheus_accepts_the_guide_and_the_rules(tmp_path):
 
 
 @pytest.mark.limit(90)
-def test_real_replicas(tmp_path):
+def test_real_replicas_raise_alerts_only_after_failures(tmp_path):
     """Each metric of a rule exists. No role raises an alert while all is well; failures raise the right ones.
-    test_real_service covers the metrics of services."""
+    The test of a real service covers the metrics of services."""
 
     def scrape(name):
         lines = [
@@ -225,7 +225,7 @@ with zmqnet.Replica("peers.json", "alpha", log="{LOG}", state=zmqnet.Shards(Empt
 
 
 @pytest.mark.limit(90)
-def test_real_shards(tmp_path):
+def test_healthy_shards_raise_no_alert(tmp_path):
     """A healthy sharded log has the metrics of its alert, and raises none."""
     with ShardedMesh(1, listed=1, shards=2, replicas=1) as mesh:
         web = Web(mesh)
@@ -252,7 +252,7 @@ def test_real_shards(tmp_path):
 
 @python.unsanitized
 @pytest.mark.limit(90)
-def test_real_service(tmp_path):
+def test_a_real_service_raises_both_of_its_alerts(tmp_path):
     """Prometheus accepts the metrics of a service, and they raise both of its alerts."""
     with Services(1, keyed=False) as mesh:
         mesh.write("app", WORKSHOP)

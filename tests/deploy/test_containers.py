@@ -54,7 +54,7 @@ def restart_keeps_the_log(engine, restart, start):
         assert not engine.procs[name].err.matching("log.bootstrapped")
 
 
-def test_compose():
+def test_the_log_survives_a_restart_under_compose():
     start, forbid_new_log = commands("Compose")
     with Compose() as compose:
         compose.follow(start)
@@ -80,7 +80,7 @@ def test_compose_needs_the_chown():
         assert done.code == 2 and "peers.json" in done.err, done
 
 
-def test_kubernetes():
+def test_the_log_survives_a_restart_under_kubernetes():
     start, forbid_new_log, reload = commands("Kubernetes")
     with Kubernetes() as cluster:
         cluster.follow(start)

@@ -75,7 +75,7 @@ def build_grown_library(directory):
     [False, pytest.param(True, marks=[pytest.mark.slow, pytest.mark.limit(300)])],
     ids=["present", "grown"],
 )
-def test_program_runs(tmp_path, grown):
+def test_an_old_program_runs_with_a_grown_library(tmp_path, grown):
     subprocess.run(
         [
             "cc",

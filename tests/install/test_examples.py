@@ -78,7 +78,7 @@ def test_counter_reports_what_is_missing(example):
         assert proc.wait() == 0
 
 
-def test_embedded_node(example):
+def test_an_embedded_node_sends_and_receives(example):
     embed = example("embed")
     with Mesh(run=2) as mesh:
         proc = mesh.spawn(*embed, mesh.path, "charlie")
@@ -93,7 +93,7 @@ def test_embedded_node(example):
         assert proc.wait() == 0
 
 
-def test_program_with_a_page(example):
+def test_a_program_serves_its_numbers_over_http(example):
     """Its numbers stand beside those of the mesh; only a program that asks for HTTP gets libmicrohttpd."""
     votes = example("http/votes", "zmqnet-http")
     with Mesh(run=0) as mesh:

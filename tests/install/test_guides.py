@@ -59,27 +59,27 @@ def _reader(environment, tmp_path):
 @pytest.mark.parametrize(
     "tutorial", ["messages", "c", pytest.param("python", marks=pytest.mark.slow)]
 )
-def test_tutorial(reader, tutorial):
+def test_the_tutorial_works(reader, tutorial):
     with reader:
         reader.follow(f"tutorials/{tutorial}.md")
 
 
 @pytest.mark.limit(120)
-def test_state_machine_in_c(reader):
+def test_the_guide_to_state_machines_in_c_works(reader):
     with reader:
         reader.follow("guides/state-machine-c.md")
 
 
 @pytest.mark.slow
 @pytest.mark.limit(120)
-def test_state_machine_in_python(reader):
+def test_the_guide_to_state_machines_in_python_works(reader):
     with reader:
         reader.follow("guides/state-machine-python.md")
 
 
 @pytest.mark.slow
 @pytest.mark.limit(120)
-def test_services(reader):
+def test_the_guide_to_services_works(reader):
     with reader:
         reader.follow("guides/services.md")
 
@@ -87,21 +87,21 @@ def test_services(reader):
 @pytest.mark.slow
 @pytest.mark.limit(120)
 @pytest.mark.parametrize("page", ["timers-and-tasks", "service-data"])
-def test_work_and_data_of_a_service(reader, page):
+def test_the_guides_to_work_and_data_of_a_service_work(reader, page):
     with reader:
         reader.follow(f"guides/{page}.md")
 
 
 @pytest.mark.slow
 @pytest.mark.limit(120)
-def test_changing_a_service(reader):
+def test_the_guide_to_changing_a_service_works(reader):
     with reader:
         reader.follow("guides/changing-a-service.md")
 
 
 @pytest.mark.slow
 @pytest.mark.limit(120)
-def test_workers(reader):
+def test_the_guide_to_workers_works(reader):
     with reader:
         reader.follow("guides/workers.md")
 
@@ -125,7 +125,7 @@ def install_node_package(reader):
 
 @pytest.mark.slow
 @pytest.mark.limit(120)
-def test_tutorial_in_node(reader):
+def test_the_tutorial_in_node_works(reader):
     with reader:
         install_node_package(reader)
         (reader.dir / "node_modules/zod").symlink_to(built.node_types() / "zod")
@@ -134,21 +134,21 @@ def test_tutorial_in_node(reader):
 
 @pytest.mark.slow
 @pytest.mark.limit(120)
-def test_operation_of_a_service_in_node(reader):
+def test_the_guide_to_operating_a_service_in_node_works(reader):
     with reader:
         install_node_package(reader)
         reader.follow("guides/services-node.md", "Operation")
 
 
 @pytest.mark.slow
-def test_state_machine_in_node(reader):
+def test_the_guide_to_state_machines_in_node_works(reader):
     with reader:
         install_node_package(reader)
         reader.follow("guides/state-machine-node.md")
 
 
 @pytest.mark.slow
-def test_watch(reader):
+def test_the_guide_to_watching_works(reader):
     with reader:
         install_node_package(reader)
         reader.follow(
@@ -167,14 +167,14 @@ def test_watch(reader):
     ],
 )
 @pytest.mark.slow
-def test_guide_in_the_sandbox(reader, guide):
+def test_a_guide_works_in_the_sandbox(reader, guide):
     with reader:
         reader.follow("guides/sandbox.md")
         reader.follow(f"guides/{guide}.md")
 
 
 @pytest.mark.slow
-def test_rolling_restart(reader):
+def test_the_rolling_restart_restarts_each_replica_once(reader):
     with reader:
         reader.follow("guides/sandbox.md")
         reader.follow("guides/upgrades.md", "A rolling restart")
@@ -186,7 +186,7 @@ def test_rolling_restart(reader):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("guide", ["production.md", "divergence.md"])
-def test_guide_with_the_service_in_c(reader, guide):
+def test_a_guide_works_with_the_service_in_c(reader, guide):
     with reader:
         reader.follow(*C_SERVICE)
         reader.follow(f"guides/{guide}")
@@ -201,7 +201,7 @@ def test_guide_with_the_service_in_c(reader, guide):
         ("Node.js", "guides/state-machine-node.md"),
     ],
 )
-def test_upgrade_your_program(reader, language, page):
+def test_the_guide_to_upgrading_a_program_works(reader, language, page):
     with reader:
         if language == "Node.js":
             install_node_package(reader)
@@ -212,7 +212,7 @@ def test_upgrade_your_program(reader, language, page):
 
 
 @pytest.mark.slow
-def test_leader_jobs(reader):
+def test_the_guide_to_leader_jobs_works(reader):
     with reader:
         reader.follow("guides/state-machine-python.md", "The state machine", "The replica")
         reader.follow("guides/leader-jobs.md")
@@ -238,7 +238,7 @@ def test_runbook_has_an_entry_for_each_alert():
 
 @pytest.mark.slow
 @pytest.mark.limit(120)
-def test_testing(reader):
+def test_the_guide_to_testing_works(reader):
     """Also, a program that exits in a callback does not pass."""
     with reader:
         reader.follow("guides/testing.md", "A program on the log")
@@ -359,7 +359,7 @@ def _hosts():
 
 
 @pytest.mark.needs("network namespaces")
-def test_two_hosts(environment, hosts, tmp_path):
+def test_the_guide_to_two_hosts_works(environment, hosts, tmp_path):
     with Reader(tmp_path / "first", environment, hosts[0]) as first, Reader(
         tmp_path / "second", environment, hosts[1]
     ) as second:

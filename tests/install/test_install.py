@@ -295,7 +295,7 @@ def check_consumers(directory, **kwargs):
         assert ("libzmqnet.so" in run("objdump", "-p", directory / name)) == (name == "shared")
 
 
-def test_pkg_config(installed, tmp_path):
+def test_pkg_config_links_shared_and_static_programs(installed, tmp_path):
     shared = installed.pkg_config("--cflags", "--libs")
     static = [
         flag.replace("-lzmqnet", "-l:libzmqnet.a")
@@ -328,7 +328,7 @@ def test_cmake_checks_version_and_components(installed, tmp_path, wish, found):
 
 @pytest.mark.limit(300)
 @pytest.mark.slow
-def test_meson_subproject(tmp_path):
+def test_the_library_builds_as_a_meson_subproject(tmp_path):
     """A build takes long, so this one also has LTO, NDEBUG and none of the optional libraries."""
     shutil.copytree(CONSUMER, tmp_path, dirs_exist_ok=True)
     shutil.copytree(

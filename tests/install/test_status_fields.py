@@ -57,7 +57,7 @@ def test_generated_declarations_are_current():
 
 
 @pytest.mark.parametrize("struct", [LOG, MEMBER])
-def test_header(struct):
+def test_the_header_has_the_status_fields(struct):
     declared = c_members(struct)
     if struct == LOG:
         assert declared.pop("shards") == "struct zmqnet_raft_shards"
@@ -67,7 +67,7 @@ def test_header(struct):
 
 
 @pytest.mark.parametrize("struct, message", [(LOG, "LogView"), (MEMBER, "LogMember")])
-def test_proto(struct, message):
+def test_the_proto_file_has_the_status_fields(struct, message):
     rows = re.findall(
         r"^  (\w.*?) (\w+) = (\d+);", block("proto/zmqnet.proto", f"message {message} {{"), re.M
     )
@@ -77,13 +77,13 @@ def test_proto(struct, message):
 
 
 @pytest.mark.parametrize("struct, name", [(LOG, "LogStatus"), (MEMBER, "Member")])
-def test_python(struct, name):
+def test_the_python_classes_have_the_status_fields(struct, name):
     text = block("sdk/python/zmqnet/status.py", f"class {name}:", "\n\n\n")
     assert_agrees(struct, PYTHON, dict(re.findall(r"^    (\w+): (\w+)", text, re.M)))
 
 
 @pytest.mark.parametrize("struct, name", [(LOG, "LogStatus"), (MEMBER, "LogMember")])
-def test_typescript(struct, name):
+def test_the_typescript_types_have_the_status_fields(struct, name):
     rows = re.findall(
         r"^    (\w+): (\w+)", block("sdk/node/index.d.ts", f"interface {name} {{"), re.M
     )

@@ -27,7 +27,7 @@ def _language(request):
 
 
 @pytest.mark.slow
-def test_receipt(language):
+def test_a_client_prints_the_outcome_of_each_replica(language):
     """Healthy, through a REQ and through a DEALER; then with one replica killed."""
     with Mesh() as mesh:
         for sort in SORTS:
@@ -67,7 +67,7 @@ def test_append_lets_the_replica_wait_for_a_leader(language):
         assert request.leader_wait_ms == request.timeout_ms > 0
 
 
-def test_append(language):
+def test_a_client_appends_to_the_log(language):
     with Log() as log:
         log.begin(*log.names)
         # The first election may take longer than the client waits.
@@ -79,7 +79,7 @@ def test_append(language):
 
 
 @pytest.mark.slow
-def test_keys(language):
+def test_a_client_is_served_only_with_its_key(language):
     """With its key a client is served, and without a key it hears nothing."""
     with Mesh(keyed=True) as mesh:
         keys = (mesh.key_of("client"), mesh.public_key("bravo"))

@@ -50,7 +50,7 @@ def deliveries(answer):
     return {delivery.name: outcome.Name(delivery.outcome).lower() for delivery in answer.deliveries}
 
 
-def test_our_client_at_ours(mixed):
+def test_our_client_reaches_the_legacy_replica_through_ours(mixed):
     with mixed.client("bravo") as client:
         for number in range(3):
             answer = client.submit(f"message {number}")
@@ -63,7 +63,7 @@ def test_our_client_at_ours(mixed):
         assert texts(mixed, name) == ["message 0", "message 1", "message 2", *alone, "grüße"]
 
 
-def test_legacy_client_at_ours(mixed):
+def test_a_legacy_client_broadcasts_through_our_replica(mixed):
     with mixed.client("bravo") as client:
         answer = client.ask(single(b"hello"))
         assert answer.type == wire.proto().SINGLE and "3/3" in answer.message.decode(), answer
@@ -72,7 +72,7 @@ def test_legacy_client_at_ours(mixed):
         assert texts(mixed, name) == ["hello"]
 
 
-def test_legacy_client_at_the_legacy(mixed):
+def test_a_legacy_client_reaches_us_through_the_legacy_replica(mixed):
     with mixed.client(LEGACY) as client:
         for number in range(3):
             assert client.ask(single(b"hello %d" % number)).message == b"2 acks"
@@ -81,7 +81,7 @@ def test_legacy_client_at_the_legacy(mixed):
         assert texts(mixed, name) == ["hello 0", "hello 1", "hello 2"]
 
 
-def test_both_directions_at_once(mixed):
+def test_broadcasts_in_both_directions_do_not_deadlock(mixed):
     """The legacy program reads nothing while it waits for us; that we answer it does not wait for it."""
     count = 30
     clients = [mixed.client(name) for name in mixed.names]
@@ -127,7 +127,7 @@ def test_slow_legacy_is_asked_once(mixed):
     assert texts(mixed, LEGACY).count("hold") == 1
 
 
-def test_legacy_dies_between_request_and_reply(mixed):
+def test_a_legacy_replica_that_dies_before_its_reply_is_unknown(mixed):
     """Nobody can know whether it has run, and the next incarnation of it does not get the message."""
     with mixed.client("bravo") as client:
         acked = mixed.peer("bravo", "alpha")["acked"]

@@ -10,7 +10,7 @@ from support.mesh import Mesh
 from support.proc import run
 
 
-def test_hello_and_ping_of_a_client():
+def test_a_client_can_say_hello_ping_and_pin_a_request():
     """Sections 4 and 8: a client learns the incarnation of a replica, pins a request to it, and pings."""
     kinds = wire.proto()
     with Mesh() as mesh, mesh.client("alpha", "bare") as client:
@@ -45,7 +45,7 @@ def test_wrong_target_is_refused():
         assert (answer.type, answer.code) == (kinds.ERROR, -1)
 
 
-def test_the_program_of_the_document(tmp_path):
+def test_the_program_of_the_wire_reference_runs(tmp_path):
     """The Python in docs/reference/wire.md runs as it stands there, but for the port."""
     text = (ROOT / "docs/reference/wire.md").read_text()
     program = next(

@@ -71,7 +71,7 @@ def test_it_coordinates(mixed):
         assert {d.origin for d in mixed.deliveries(name)} == {PYTHON}
 
 
-def test_one_client_at_several_coordinators(mixed):
+def test_one_id_at_several_coordinators_is_delivered_once(mixed):
     """The same id through each of them: served once everywhere."""
     origin = wire.new_origin()
     for name in mixed.names:
@@ -106,7 +106,7 @@ def test_ours_is_killed_and_restarted(mixed):
     assert mixed.send("hello from it", via="alpha").code == 0
 
 
-def test_it_stops_and_goes_on(mixed):
+def test_it_runs_a_message_once_after_a_pause(mixed):
     """What was sent while it was stopped runs there once, and is counted when it is answered."""
     with mixed.client("bravo") as client:
         mixed.pause(PYTHON)
@@ -119,7 +119,7 @@ def test_it_stops_and_goes_on(mixed):
     assert len(mixed.deliveries(PYTHON, "take your time")) == 1
 
 
-def test_crossed_broadcasts():
+def test_crossed_broadcasts_all_complete():
     """Each replica coordinates at once. Those in Python have the first and the last name."""
     count = 50
     with Mesh(4, run=0) as mesh:
@@ -144,7 +144,7 @@ def test_crossed_broadcasts():
         assert {len(mesh.deliveries(name)) for name in mesh.names} == {4 * count}
 
 
-def test_large_bodies():
+def test_large_bodies_travel_between_both_languages():
     """Requests and answers in chunks, through each replica, between all pairs of languages. The names
     in Python are the first and the last, so both sides dial."""
     text = "x" * 300_000
@@ -250,7 +250,7 @@ def test_hello_comes_first(asked):
     assert (done.origin, done.seq) == (asked.incarnation, 1)
 
 
-def test_hello_without_the_secret(asked):
+def test_hello_is_answered_only_with_the_secret(asked):
     """It is not answered; bravo repeats the secret of alpha at the port of alpha."""
     first = asked.heard_hello()
     assert first.secret != 0 and first.secret_heard == 0
@@ -266,7 +266,7 @@ def test_hello_without_the_secret(asked):
     assert (answer.kind, answer.code, answer.secret) == (asked.kinds.HELLO, 0, 0)
 
 
-def test_alpha_cannot_be_reached(asked):
+def test_hello_from_an_unreachable_replica_is_refused(asked):
     asked.port.close()
     asked.say_hello()
     answer = asked.receive()
@@ -277,7 +277,7 @@ def test_alpha_cannot_be_reached(asked):
     ), answer
 
 
-def test_hello_is_refused(asked):
+def test_each_wrong_hello_is_refused_with_its_code(asked):
     for code, fields in (
         (12, {"target": "alpha"}),
         (14, {"sender": "zulu"}),
@@ -323,7 +323,7 @@ def test_another_incarnation_is_refused(asked):
     assert asked.request(next(numbers)).code == 0
 
 
-def test_requests_of_both_directions_on_one_connection(asked):
+def test_one_connection_carries_requests_in_both_directions(asked):
     asked.hello()
     with asked.mesh.client("bravo") as client:
         client.send(client.submit_body("to all", attempts=1))
@@ -334,7 +334,7 @@ def test_requests_of_both_directions_on_one_connection(asked):
         assert wire.is_complete(client.recv(), asked.mesh.names)
 
 
-def test_pinned_to_an_incarnation(asked):
+def test_a_request_pinned_to_another_incarnation_is_refused(asked):
     incarnation = asked.hello().incarnation
     assert asked.request(1, to_incarnation=incarnation ^ 1).code == -18
     assert asked.request(1, to_incarnation=incarnation).code == 0
@@ -346,7 +346,7 @@ def test_retry_gets_the_stored_answer(asked):
     assert asked.request(1, text="another text") == first
 
 
-def test_low_watermark(asked):
+def test_a_request_below_the_low_watermark_is_refused(asked):
     asked.hello()
     assert asked.request(5).code == 0
     assert asked.request(6, low_watermark=5).code == 0
@@ -354,7 +354,7 @@ def test_low_watermark(asked):
     assert asked.request(3).code == -19
 
 
-def test_id_of_another_replica(asked):
+def test_the_id_of_another_replica_is_refused(asked):
     """The ids of alpha's incarnation are taken on alpha's connection only, and a client uses up none of them."""
     incarnation = asked.hello().incarnation
     assert asked.request(1, origin=incarnation).code == -20
@@ -363,7 +363,7 @@ def test_id_of_another_replica(asked):
     assert asked.request(1).code == 0
 
 
-def test_ping_and_nonsense(asked):
+def test_a_ping_is_answered_and_nonsense_only_to_a_client(asked):
     """What cannot be read is answered to a client, and not to a peer."""
     asked.client.send_raw(b"\xff\xff")
     assert asked.receive().code == -22

@@ -123,7 +123,7 @@ def test_a_mesh_with_keys_a_log_and_http():
         assert paths and all(path.startswith(str(PACKAGE)) for path in paths), paths
 
 
-def test_a_typed_service():
+def test_a_typed_service_keeps_its_data():
     with zmqnet.open(Shop, timeout=60) as shop:
         assert shop.call(Shop.add, "tea", 2) == 2
     with zmqnet.open(Shop, timeout=60) as shop:
@@ -131,7 +131,7 @@ def test_a_typed_service():
     assert zmqnet.testing.Sandbox(Shop).call(Shop.add, "tea", 2) == 2
 
 
-def test_the_command():
+def test_the_command_runs_with_the_bundled_libraries():
     command = pathlib.Path(sys.prefix, "bin/zmqnet")
     assert zmqnet.library_version in subprocess.check_output(
         [command, "version"], env={}, text=True
@@ -141,7 +141,7 @@ def test_the_command():
         assert re.search(rf"libsodium\S* => {re.escape(str(PACKAGE))}", loaded), loaded
 
 
-def test_types_and_licences():
+def test_the_package_contains_types_and_licences():
     files = [str(file) for file in importlib.metadata.files("zmqnet")]
     assert "zmqnet/py.typed" in files
     licensed = {match[1] for file in files if (match := re.search("/licenses/([^/]+)", file))}

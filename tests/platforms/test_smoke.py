@@ -19,11 +19,11 @@ COMMAND = [*os.environ.get("ZMQNET_EMULATOR", "").split(), env.ZMQNET]
 pytestmark = pytest.mark.limit(120)
 
 
-def test_replicated_log():
+def test_the_replicated_log_passes_the_smoke_test():
     smoke(*COMMAND)
 
 
-def test_http():
+def test_http_answers_despite_slow_connections():
     with Mesh(1, run=0) as mesh, contextlib.ExitStack() as connections:
         web = Web(mesh)
         serve = [

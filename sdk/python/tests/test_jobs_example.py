@@ -441,7 +441,7 @@ def test_timers_commit_once_and_tasks_run_while_leaders_are_killed_and_a_release
 
 
 @pytest.mark.limit(120)
-def test_readme(tmp_path):
+def test_the_commands_of_the_readme_work(tmp_path):
     path = os.pathsep.join(
         [os.path.dirname(sys.executable), str(env.ZMQNET.parent), os.environ["PATH"]]
     )

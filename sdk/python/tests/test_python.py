@@ -66,7 +66,7 @@ def command(mesh, *args):
 
 
 @pytest.mark.slow
-def test_which_exceptions_stop_a_replica():
+def test_only_local_failures_in_apply_stop_a_replica():
     """Its next start applies the entry."""
     alone(
         """
@@ -417,7 +417,7 @@ with replica(state=Late()) as alpha:
     )
 
 
-def test_a_snapshot_on_request():
+def test_a_snapshot_is_taken_on_request():
     alone(
         HELD
         + """
@@ -657,7 +657,7 @@ with alpha:
     "call",
     ["alpha.append('1')", "alpha.read('')", "client.ask('alpha', '')", "asyncio.run(append())"],
 )
-def test_ctrl_c(call):
+def test_ctrl_c_interrupts_a_waiting_call(call):
     """There is no leader, and the handler never answers. The timeouts are far beyond that of the test."""
     with Mesh(run=0) as mesh:
         proc = python.start(
@@ -945,7 +945,7 @@ assert False"""
 # ---- the rest of the library ----
 
 
-def test_answers_channels_and_progress():
+def test_deferred_answers_channels_and_progress_work():
     alone(
         """
 pool = concurrent.futures.ThreadPoolExecutor()
@@ -979,7 +979,7 @@ with alpha:
     )
 
 
-def test_status_events_and_a_witness():
+def test_status_and_events_describe_a_log_with_a_witness():
     with Mesh(run=0) as mesh:
         mesh.edit_peers(lambda file: file["replicas"][2].update(log="witness"))
         passes(
@@ -1003,7 +1003,7 @@ with replica(state=state, program="sum", on_event=events.put) as alpha, replica(
         )
 
 
-def test_several_logs_and_a_state_on_disk():
+def test_a_state_on_disk_runs_beside_another_log():
     alone(
         """
 import sqlite3
@@ -1031,7 +1031,7 @@ for run in "12":
     )
 
 
-def test_peers_keys_and_reload():
+def test_peers_with_keys_can_be_updated_and_reloaded():
     """Regression: `key=` turns reloads off."""
     alone(
         """
@@ -1080,7 +1080,7 @@ with replica(http=sys.argv[1]) as alpha:
 # ---- the README ----
 
 
-def test_the_clients_of_the_readme():
+def test_the_clients_of_the_readme_run():
     with Mesh(obedient=("alpha", "bravo", "charlie")) as mesh:
         for title, said in ("A client", "said yes"), ("asyncio", "5000 were acked"):
             proc = python.start(mesh, python.readme(title))
@@ -1208,7 +1208,7 @@ with replica(state=Sum(), replace=True) as alpha:
 # ---- backups ----
 
 
-def test_backup_and_restore():
+def test_a_program_backs_up_and_restores_its_log():
     """The log takes no clients, which must not keep its own program from a backup."""
     alone(
         """

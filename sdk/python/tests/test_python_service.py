@@ -218,7 +218,7 @@ def test_a_service_begins_with_no_set_up():
         )
 
 
-def test_asyncio():
+def test_a_service_can_be_called_and_watched_with_asyncio():
     program = (
         HEAD
         + V1
@@ -576,7 +576,7 @@ def test_a_call_that_is_unknown_is_retried_with_its_retry_token():
 
 
 @pytest.mark.slow
-def test_a_rolling_deploy():
+def test_a_rolling_deploy_migrates_the_data():
     with Mesh(run=0) as mesh:
         programs = three(mesh, V1)
         client = Program(mesh, V1, "peers='peers.json'")

@@ -408,7 +408,7 @@ HELD = """
 
 @slow
 @pytest.mark.parametrize("options", [(), ("--preload",)], ids=["plain", "preload"])
-def test_gevent(project, options):
+def test_gevent_workers_hand_over_the_replica_on_reload(project, options):
     with project:
         project.edit(1, HELD)
         master = project.gunicorn(GEVENT, "-k", "gevent", *options)
@@ -456,7 +456,7 @@ def uwsgi(project, *options):
 
 @slow
 @pytest.mark.parametrize("options", [(), ("--lazy-apps",)], ids=["preload", "lazy"])
-def test_uwsgi(project, options):
+def test_uwsgi_workers_hand_over_the_replica_on_reload(project, options):
     def wait_until_accepting(count):
         """A worker of uWSGI loses any signal that arrives before it has imported the application."""
         wait_until(
@@ -505,7 +505,7 @@ def test_uwsgi_without_threads_is_told_what_it_needs(project):
 
 @slow
 @pytest.mark.parametrize("app", [IN_LIFESPAN, AT_TOP_LEVEL], ids=["lifespan", "top_level"])
-def test_uvicorn_with_workers(project, app):
+def test_another_uvicorn_worker_takes_over_the_replica(project, app):
     with project:
         project.write("app.py", app)
         server = project.python(

@@ -26,7 +26,7 @@ def is_killed(mesh, program):
     assert python.start(mesh, PREAMBLE + program).wait(60) == -signal.SIGKILL
 
 
-def test_no_snapshot_without_new_results():
+def test_no_snapshot_is_taken_without_new_results():
     alone(
         CHANGED
         + """

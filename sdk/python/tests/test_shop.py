@@ -596,7 +596,7 @@ class ShopReader(Reader):
 
 
 @pytest.mark.limit(120)
-def test_readme(tmp_path):
+def test_the_commands_of_the_readme_work(tmp_path):
     path = os.pathsep.join(
         [os.path.dirname(sys.executable), str(env.ZMQNET.parent), os.environ["PATH"]]
     )

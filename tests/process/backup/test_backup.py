@@ -106,7 +106,7 @@ def test_each_call_fails_once(log):
 
 
 @pytest.mark.slow
-def test_named_replica_that_does_not_answer():
+def test_a_silent_named_replica_is_asked_twice():
     """Regression: one late answer failed the backup, with the advice to use -n."""
     with Mesh(1, run=0) as mesh, FakeReplica(mesh, "alpha") as fake:
         fake.on_request = lambda _: []
@@ -117,7 +117,7 @@ def test_named_replica_that_does_not_answer():
         )
 
 
-def test_corrupt_snapshot(log):
+def test_a_corrupt_snapshot_does_not_reach_the_backup(log):
     """Regression: exit code 0, and the last good backup replaced by a corrupt one."""
     assert log.zmqnet("backup", "first").code == 0
     (snapshot,) = (log.dir / "alpha").glob("raft/snapshot-*")
@@ -201,7 +201,7 @@ def test_only_a_restored_log_replaces_the_backup_of_another_log():
         assert log.zmqnet("backup", "--force", nightly).code == 0 and nightly.read_bytes() != before
 
 
-def test_several_at_once(log):
+def test_several_backups_to_one_file_all_succeed(log):
     backups = [log.spawn_zmqnet("backup", log.dir / "nightly") for _ in range(4)]
     assert [backup.wait(20) for backup in backups] == [0] * 4
     assert is_sound(log, "nightly")
@@ -246,7 +246,7 @@ def test_a_revoked_key_keeps_no_snapshot():
         log.kill("alpha")
 
 
-def test_pipes_and_devices(log):
+def test_a_backup_can_be_written_to_pipes_and_devices(log):
     os.mkfifo(log.dir / "pipe")
     (log.dir / "stdout").symlink_to("/proc/self/fd/1")
     for script in (
@@ -264,7 +264,7 @@ def test_pipes_and_devices(log):
     assert code == 1 and "No space left" in said
 
 
-def test_links(log):
+def test_a_backup_follows_only_the_link_that_it_was_given(log):
     precious = log.dir / "precious"
     precious.write_text("mine")
     (log.dir / "monday.new").symlink_to("precious")
@@ -280,7 +280,7 @@ def test_links(log):
 @pytest.mark.parametrize(
     "make", [os.mkfifo, lambda path: path.symlink_to("precious")], ids=["pipe", "link"]
 )
-def test_symlink_attack(log, make):
+def test_a_link_of_another_user_is_refused(log, make):
     make(log.dir / "planted")
     try:
         os.lchown(log.dir / "planted", 65533, 65533)
@@ -394,7 +394,7 @@ def temporaries(log):
     return list(log.dir.glob(".zmqnet-backup-*"))
 
 
-def test_call_with_keys_and_without_a_leader():
+def test_the_call_works_with_keys_and_fails_without_a_leader():
     with Log(keyed=True) as log:
         log.begin(*log.names)
         log.wait_complete()

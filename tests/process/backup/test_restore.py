@@ -96,7 +96,7 @@ def test_replace_forbids_a_restore():
 
 
 @pytest.mark.slow
-def test_the_survivor_that_knows_most():
+def test_the_survivor_that_knows_most_gives_the_backup():
     with Log(5) as log:
         log.begin(*log.names)
         log.wait_complete()

@@ -170,7 +170,7 @@ def test_clients_are_spread_and_x_writes_nothing():
         assert [line["name"] for line in lines_of(mesh, "other.json")] == ["charlie,bravo"]
 
 
-def test_a_line_per_second():
+def test_progress_is_printed_once_a_second():
     with Mesh() as mesh:
         done = mesh.zmqnet("bench", "-X", "-d", "1100ms", "--warmup", "100ms", "--rate", "100")
         assert done.code == 0 and done.out == "", done
@@ -228,7 +228,7 @@ def test_a_stall_of_bench_itself_shows():
         assert line["p99_us"] > STALL_SECONDS * 1e6 * 0.7, line
 
 
-def test_a_killed_replica_in_mid_run():
+def test_broadcasts_fail_after_a_replica_is_killed():
     """Closed loop: every later broadcast lacks the ack of the dead replica, and fails; the mesh
     goes on."""
     with Mesh() as mesh:
@@ -242,7 +242,7 @@ def test_a_killed_replica_in_mid_run():
         assert re.search(r"^  failed +\d+: .*\d+ no_quorum", bench.err.text(), re.M)
 
 
-def test_a_killed_target_in_mid_run():
+def test_all_messages_are_counted_after_a_target_is_killed():
     """Open loop: messages go on being due, and all are counted."""
     with Mesh() as mesh:
         bench = start_bench(
@@ -273,7 +273,7 @@ def test_a_killed_target_in_mid_run():
         assert re.search(r"^  failed +\d+: .*\d+ full", bench.err.text(), re.M), bench.err.text()
 
 
-def test_nothing_gets_its_quorum():
+def test_a_run_without_a_quorum_exits_with_4():
     with Mesh() as mesh:
         mesh.lose("charlie")
         done = mesh.zmqnet("bench", "-n", "alpha", "-d", "100ms", "--warmup", "0s", "--json")
@@ -337,7 +337,7 @@ def test_the_warm_up_is_marked():
         assert marked == {second: second == 1 for second in marked}
 
 
-def test_a_signal_during_the_warm_up():
+def test_a_signal_during_the_warm_up_records_nothing():
     with Mesh() as mesh:
         bench = start_bench(mesh, "-d", "1m", "--warmup", "1m")
         bench.signal(signal.SIGINT)
@@ -372,7 +372,7 @@ def test_a_signal_during_the_warm_up():
     ],
     ids=" ".join,
 )
-def test_bad_input(args, texts):
+def test_bad_input_is_a_usage_error(args, texts):
     done = zmqnet("bench", "-p", env.ROOT / "peers.json", "-X", *args)
     assert done.code == 2 and done.out == "", done
     assert len(done.err.splitlines()) == 1, done
@@ -387,7 +387,7 @@ def test_unwritable_results_fail_before_the_run():
             assert done.code == 2 and path in done.err and "-X" in done.err, done
 
 
-def test_nobody_is_there():
+def test_a_run_without_replicas_exits_with_6():
     with Mesh(run=0) as mesh:
         done = mesh.zmqnet("bench", "-d", "1m", "--json")
         assert done.code == 6 and done.json["error"]["code"] == "never_sent", done

@@ -58,7 +58,7 @@ def warnings(path):
 
 
 @pytest.mark.parametrize("content, texts", BAD.values(), ids=BAD)
-def test_bad_file(tmp_path, content, texts):
+def test_a_bad_file_is_refused_with_the_reason(tmp_path, content, texts):
     path = tmp_path / "peers.json"
     path.write_bytes(content if isinstance(content, bytes) else content.encode())
     done = zmqnet("check", "-p", path)
@@ -68,7 +68,7 @@ def test_bad_file(tmp_path, content, texts):
     assert re.search(in_order, said), (in_order, said)
 
 
-def test_all_errors_at_once(tmp_path):
+def test_all_errors_are_reported_at_once(tmp_path):
     file = copy.deepcopy(GOOD)
     file["replicas"][0]["name"] = ""
     file["replicas"][1]["port"] = 70000
@@ -90,7 +90,7 @@ def test_a_count_that_disagrees_is_a_warning(tmp_path):
 
 
 @pytest.mark.parametrize("kind", ["missing", "directory", "huge"])
-def test_a_file_that_cannot_be_read(tmp_path, kind):
+def test_an_unreadable_file_is_refused(tmp_path, kind):
     path = tmp_path / "peers.json"
     if kind == "directory":
         path.mkdir()
@@ -101,7 +101,7 @@ def test_a_file_that_cannot_be_read(tmp_path, kind):
     assert "peers.json: " in done.out + done.err, done
 
 
-def test_errors_as_json(tmp_path):
+def test_errors_are_reported_as_json(tmp_path):
     path = tmp_path / "peers.json"
     path.write_text("{}")
     done = zmqnet("check", "--json", "-p", path)
@@ -119,7 +119,7 @@ def test_every_command_shows_all_errors(tmp_path):
     assert len(found) >= 120 and done.err.splitlines() == [f"zmqnet: {text}" for text in found]
 
 
-def test_path_with_terminal_escapes(tmp_path):
+def test_terminal_escapes_in_a_path_are_not_printed(tmp_path):
     path = tmp_path / "peers\x1b[31m.json"
     for command in (
         ["check"],
@@ -146,7 +146,7 @@ def test_path_with_terminal_escapes(tmp_path):
     ],
     ids=["seed", "without info", "unknown key", "ports", "ipaddr and port", "IPv6"],
 )
-def test_good_file(tmp_path, content):
+def test_a_good_file_is_accepted(tmp_path, content):
     path = tmp_path / "peers.json"
     path.write_text(content)
     done = zmqnet("check", "-p", path)
@@ -199,7 +199,7 @@ def test_start_warns_of_typos():
         )
 
 
-def test_shipped_file():
+def test_the_shipped_file_has_no_warnings():
     done = zmqnet("check", "-p", ROOT / "peers.json")
     assert done.code == 0 and "warning" not in done.out + done.err, done
 

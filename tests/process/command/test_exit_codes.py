@@ -195,7 +195,7 @@ def _command(names, line):
         ),
     ],
 )
-def test_exit_code(code, scenario):
+def test_each_scenario_has_its_exit_code(code, scenario):
     with Mesh(run=0) as mesh:
         done = scenario(mesh)
         assert done.code == code, done

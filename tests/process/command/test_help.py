@@ -50,20 +50,20 @@ def test_help_begins_with_three_examples():
 
 
 @pytest.mark.parametrize("verb", VERBS)
-def test_help_of_a_verb(verb):
+def test_each_verb_has_a_help_page(verb):
     done = zmqnet("help", verb)
     assert done.code == 0 and done.err == "" and verb in done.out, done
     for flag in ("--help", "-h"):
         assert verb == "help" or zmqnet(verb, flag).out == done.out
 
 
-def test_help_of_what_is_none():
+def test_help_of_an_unknown_verb_suggests_a_known_one():
     done = zmqnet("help", "serv")
     assert done.code == 2 and "serve" in done.err, done
 
 
 @pytest.mark.parametrize("args", [["version"], ["version", "--json"]], ids=" ".join)
-def test_version(args):
+def test_version_prints_the_version_of_the_header(args):
     done = zmqnet(*args)
     assert done.code == 0 and header_version() in done.out, done
     if "--json" in args:
@@ -71,12 +71,12 @@ def test_version(args):
 
 
 @pytest.mark.parametrize("flag", ["--version", "-V"])
-def test_version_as_an_option(flag):
+def test_the_version_option_prints_the_same_as_the_verb(flag):
     assert zmqnet(flag).out == zmqnet("version").out
 
 
 @pytest.mark.parametrize("args", [["help"], ["help", "send"], ["completion", "bash"]], ids=" ".join)
-def test_pages_as_json(args):
+def test_pages_can_be_printed_as_json(args):
     assert zmqnet(*args, "--json").json == {"v": 1, "text": zmqnet(*args).out}
 
 
@@ -87,7 +87,7 @@ def test_pages_as_json(args):
         ("ZMQNET_JSON", "maybe", "1 or 0"),
     ],
 )
-def test_bad_variable(variable, value, hint):
+def test_a_bad_variable_is_named_with_a_hint(variable, value, hint):
     done = zmqnet("version", extra_env={variable: value})
     assert done.code == 2 and variable in done.err and hint in done.err, done
 
@@ -121,7 +121,7 @@ def test_usage_error_names_the_thing(args, texts):
         assert text in lines[0], done
 
 
-def test_usage_error_as_json():
+def test_a_usage_error_is_reported_as_json():
     done = zmqnet("send", "--json", "-n", "alpha", "-t", "2x", "hi")
     assert done.code == 2, done
     assert done.json["ok"] is False
@@ -140,7 +140,7 @@ def completed(shell, *words):
     return done.out.split()
 
 
-def test_completion():
+def test_completion_offers_verbs_options_and_values():
     assert completed("bash", "ser") == ["serve"]
     assert "--quorum" in completed("bash", "send", "--q")
     assert "--quorum" not in completed("bash", "serve", "--")
@@ -152,7 +152,7 @@ def test_completion():
         assert "zmqnet completion words -- " in zmqnet("completion", shell).out
 
 
-def test_no_colour_in_a_pipe():
+def test_output_to_a_pipe_has_no_colour():
     for args in (["help"], ["status", "-p", env.ROOT / "peers.json"], ["wrong"]):
         done = zmqnet(*args)
         assert "\033" not in done.out + done.err, done

@@ -59,7 +59,7 @@ def test_lines_wait_for_standard_error(verb, kind):
         err.wait_for("reload.done")
 
 
-def test_flaky_writes():
+def test_flaky_writes_lose_no_line():
     with Mesh(1, run=0) as mesh:
         (mesh.dir / "flaky-output").touch()
         mesh.start("alpha", argv=[*machine.preloaded(), env.ZMQNET, "serve", "-n", "alpha"])
@@ -72,7 +72,7 @@ def test_flaky_writes():
         ]
 
 
-def test_file_that_stays_full():
+def test_a_full_output_file_drops_lines_and_blocks_nothing():
     """More lines than can wait hold nothing up. The exit code tells of the loss."""
     with Mesh(1, run=0) as mesh:
         proc = mesh.spawn(

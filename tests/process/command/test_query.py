@@ -27,7 +27,7 @@ def _mesh():
         yield mesh
 
 
-def test_answers(mesh):
+def test_an_answer_is_printed_as_text_or_json(mesh):
     done = mesh.zmqnet(*QUERY, "get colour")
     assert (done.code, done.out, done.err) == (0, "red\n", "")
     assert mesh.zmqnet(*QUERY, "-n", "alpha", "-", stdin=b"get colour").out == "red\n"
@@ -41,7 +41,7 @@ def test_answers(mesh):
     assert mesh.zmqnet(*QUERY, "--json", "get colour").json["reply_base64"] == "G/8="
 
 
-def test_refusal(mesh):
+def test_a_refused_query_exits_with_8(mesh):
     done = mesh.zmqnet(*QUERY, "")
     assert (done.code, done.out, done.err) == (8, "", "zmqnet: refused with code 1\n")
     said = mesh.zmqnet(*QUERY, "--json", "paint").json
@@ -49,7 +49,7 @@ def test_refusal(mesh):
 
 
 @pytest.mark.parametrize("watch", ["--watch=0", "--watch"])
-def test_failures(mesh, watch):
+def test_bad_arguments_and_a_dead_replica_have_their_exit_codes(mesh, watch):
     for args in (
         [],
         ["a", "b"],
@@ -65,7 +65,7 @@ def test_failures(mesh, watch):
     assert mesh.zmqnet("query", watch, "-t", "50ms", "x").code == 6
 
 
-def test_no_leader():
+def test_a_query_without_a_leader_exits_with_4():
     with Mesh(run=0) as mesh:
         kv.start(mesh, "alpha")
         wait_until(
@@ -76,7 +76,7 @@ def test_no_leader():
 
 
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
-def test_watch_until_a_signal(mesh, number):
+def test_watch_prints_changes_until_a_signal(mesh, number):
     watcher = mesh.spawn_zmqnet(*QUERY, "--watch", "--json", "get colour")
     wait_until(watcher.out.all, 20, "the present answer")
     for line in b"put colour red", b"put shape round", b"put colour green":

@@ -19,7 +19,7 @@ def outcomes(receipt):
     return {row["name"]: row["outcome"] for row in receipt["peers"]}
 
 
-def test_json_shape():
+def test_the_json_receipt_keeps_its_shape():
     """Names, order and types of the fields are a contract."""
     with Mesh() as mesh:
         sent = mesh.send("this is a test message")
@@ -34,7 +34,7 @@ def test_json_shape():
         ), sent
 
 
-def test_coordinator_with_another_peers_file():
+def test_replicas_unknown_to_the_coordinator_are_named():
     """A quorum of 3/3 is not everybody: the coordinator does not know two replicas of the client's file."""
     with Mesh() as mesh:
         more = dict(mesh.port)
@@ -49,7 +49,7 @@ def test_coordinator_with_another_peers_file():
         assert one.code == 0 and one.err == "", one
 
 
-def test_charlie_killed():
+def test_the_quorum_decides_when_a_replica_is_dead():
     with Mesh() as mesh:
         mesh.lose("charlie")
         sent = mesh.send("hello")
@@ -93,7 +93,7 @@ def test_charlie_killed():
         assert mesh.send("hello", "-q", "3").code == 4
 
 
-def test_to_one_replica():
+def test_a_message_to_one_replica_reaches_no_other():
     """Each outcome of --to, with its exit code. The other replicas never get the message."""
     with Mesh(obedient=["charlie"]) as mesh:
         acked = mesh.send("only alpha", "--to", "alpha")
@@ -112,7 +112,7 @@ def test_to_one_replica():
         assert [d.text for d in mesh.deliveries("bravo")] == ["only bravo"]
 
 
-def test_a_handler_that_refuses():
+def test_a_refusal_ends_the_broadcast_only_at_the_coordinator():
     """If the coordinator refuses, no message is sent on. If another replica refuses, the quorum
     decides."""
     with Mesh(obedient=["charlie"]) as mesh:
@@ -138,7 +138,7 @@ def test_a_handler_that_refuses():
         assert [d.origin for d in mesh.deliveries("bravo")] == ["alpha", "alpha"]
 
 
-def test_several_messages():
+def test_several_messages_exit_with_the_worst_code():
     """An object for each message, in order; the worst exit code wins."""
     with Mesh(obedient=["charlie"]) as mesh:
         sent = mesh.send("one", "refuse 1 no", "three", via="charlie")
@@ -167,13 +167,13 @@ def test_interrupted_send_prints_what_is_known():
 
 
 @pytest.mark.parametrize("args", [["-"], []], ids=["dash", "no argument"])
-def test_message_from_stdin(args):
+def test_a_message_is_read_from_standard_input(args):
     with Mesh(2) as mesh:
         assert mesh.send(*args, stdin=b"from a pipe").code == 0
         assert mesh.wait_delivered("alpha", "from a pipe")
 
 
-def test_message_that_looks_like_an_option():
+def test_a_message_may_look_like_an_option():
     with Mesh(2) as mesh:
         assert mesh.send("--", "--json").code == 0
         assert mesh.wait_delivered("alpha", "--json")
@@ -208,7 +208,7 @@ def test_to_a_dead_replica_names_it():
             assert "Start charlie" in text and "Start bravo" not in text, sent
 
 
-def test_hint_for_a_stopped_coordinator():
+def test_the_hint_for_a_stopped_coordinator_is_to_continue_it():
     """ "Start the replica" would be a wrong hint: a process holds the port."""
     with Mesh() as mesh:
         mesh.pause("bravo")
@@ -229,7 +229,7 @@ def test_hint_for_a_name_that_does_not_resolve():
 
 
 @pytest.mark.parametrize("number, code", [(signal.SIGINT, 130), (signal.SIGTERM, 143)])
-def test_interrupted_before_anything_was_sent(number, code):
+def test_an_early_interrupt_reports_each_message_as_never_sent(number, code):
     with Mesh(run=0) as mesh:
         send = mesh.spawn_zmqnet(
             "send", "-n", "alpha", "--json", "-t", "20s", "one", "two", "three"
@@ -267,7 +267,7 @@ def test_any_replica_takes_the_message():
         assert re.search(r"^(bravo|charlie)  " + ID + "  quorum 2/3 in ", human.out), human
 
 
-def test_no_replica_is_reached():
+def test_a_send_that_reaches_no_replica_exits_with_6():
     with Mesh(run=0) as mesh:
         sent = mesh.zmqnet("send", "--json", "-t", "500ms", "-r", "1", "hello")
         assert sent.code == 6 and sent.json["via"] == "", sent

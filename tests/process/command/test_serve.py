@@ -22,7 +22,7 @@ def complaint(done):
     return lines[0]
 
 
-def test_port_taken():
+def test_a_port_in_use_is_reported():
     with Mesh(run=0) as mesh, socket.create_server(("127.0.0.1", mesh.port["alpha"])):
         done = mesh.zmqnet("serve", "-n", "alpha")
         assert done.code == 1, done
@@ -30,7 +30,7 @@ def test_port_taken():
         assert done.out == ""
 
 
-def test_name_not_in_the_file():
+def test_a_name_that_is_not_in_the_file_is_refused():
     with Mesh(run=0) as mesh:
         done = mesh.zmqnet("serve", "-n", "zulu")
         assert done.code == 2, done
@@ -54,7 +54,7 @@ def test_second_replica_of_a_name_exits():
         assert mesh.wait_delivered("alpha", "hello")
 
 
-def test_too_few_descriptors():
+def test_too_few_descriptors_prevent_the_start():
     with Mesh(run=0) as mesh:
         proc = mesh.spawn_zmqnet("serve", "-n", "alpha", limits=[(resource.RLIMIT_NOFILE, 20)])
         assert proc.wait(5) == 1
@@ -73,7 +73,7 @@ def test_descriptor_limit_is_raised():
         assert bench.wait() == 0
 
 
-def test_no_descriptor_left_to_accept():
+def test_connections_are_served_when_descriptors_run_out():
     """More connections than descriptors: existing connections are served on."""
     limit = 300
     with Mesh(run=0) as mesh:
@@ -115,7 +115,7 @@ def test_no_descriptor_left_to_accept():
     ],
     ids=" ".join,
 )
-def test_output_that_cannot_be_written(args):
+def test_unwritable_output_exits_with_1(args):
     with Mesh(run=0) as mesh:
         mesh.start("bravo", "charlie")
         mesh.linked()
@@ -142,7 +142,7 @@ def test_closed_pipe_exits_quietly(command):
         assert len(done.out.splitlines()) == 1 and done.err == "", done
 
 
-def test_reader_goes_away():
+def test_serve_exits_quietly_when_its_reader_leaves():
     """`serve | head -1` exits, with nothing said, even if no message comes."""
     with Mesh(run=0) as mesh:
         read, write = os.pipe()
@@ -219,7 +219,7 @@ def test_missing_service_manager_is_no_reason_to_fail():
 # ---- shutdown ----
 
 
-def test_priorities_for_the_journal():
+def test_lines_for_the_journal_have_priorities():
     """The journal says by JOURNAL_STREAM which stream is its own."""
     with Mesh(run=0) as mesh:
         script = 'JOURNAL_STREAM=$(stat -L -c %d:%i /dev/stderr) exec "$@"'
@@ -232,7 +232,7 @@ def test_priorities_for_the_journal():
         assert all(line.startswith("<6>20") for line in log.all())
 
 
-def test_sigterm_with_an_open_request():
+def test_an_open_request_does_not_prevent_the_exit():
     """Open requests have a second to finish; then they fail, and the replica exits all the same."""
     with Mesh() as mesh:
         mesh.pause("charlie")
@@ -291,14 +291,14 @@ def test_stdin_is_left_alone():
             assert client.status().name == "alpha"
 
 
-def test_closed_output():
+def test_closed_output_exits_with_1():
     with Mesh(run=0) as mesh:
         done = run("sh", "-c", 'exec "$0" -p "$1" serve -n alpha >&-', env.ZMQNET, mesh.path)
         assert done.code == 1, done
         assert "standard output cannot be written: Bad file descriptor" in complaint(done), done
 
 
-def test_closed_descriptors():
+def test_closed_standard_descriptors_cause_no_crash():
     """Started with 0, 1 and 2 closed: no socket takes these numbers."""
     with Mesh(run=0) as mesh:
         done = subprocess.run(

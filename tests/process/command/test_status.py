@@ -36,7 +36,7 @@ PEER_KEYS = [
 ]
 
 
-def test_interrupted_before_an_answer():
+def test_an_interrupted_status_reports_its_exit_code():
     """The exit code in the JSON object is the exit code of the command."""
     with Mesh(run=0) as mesh, socket.create_server(("127.0.0.1", mesh.port["alpha"])) as alpha:
         status = mesh.spawn_zmqnet("status", "-n", "alpha", "--json")
@@ -54,7 +54,7 @@ def counter_names():
     return re.findall(r"^    X\((\w+),", "".join(lists), re.M)
 
 
-def test_view_of_one_replica():
+def test_the_view_of_a_replica_describes_each_peer():
     with Mesh() as mesh:
         for _ in range(3):
             assert mesh.send("hello").code == 0
@@ -109,7 +109,7 @@ def test_view_for_people_fits_a_terminal():
         ), broken
 
 
-def test_view_of_a_killed_peer():
+def test_a_killed_peer_is_shown_as_down_with_the_cause():
     with Mesh() as mesh:
         mesh.lose("charlie")
         assert mesh.send("hello").code == 4
@@ -118,7 +118,7 @@ def test_view_of_a_killed_peer():
         assert (charlie["sent"], charlie["never_sent"]) == (0, 1)
 
 
-def test_all_as_text():
+def test_the_text_lists_every_replica():
     with Mesh() as mesh:
         mesh.lose("charlie")
         done = mesh.zmqnet("status")
@@ -129,7 +129,7 @@ def test_all_as_text():
         assert re.search("^.*charlie.*connection refused.*$", done.out, re.M), done
 
 
-def test_all_as_json():
+def test_the_json_lists_every_replica():
     with Mesh() as mesh:
         mesh.lose("charlie")
         done = mesh.zmqnet("status", "--json")
@@ -166,7 +166,7 @@ def test_names_in_a_column():
             assert {line[: len("charlie  ")].rstrip() for line in lines} == set(mesh.names), lines
 
 
-def test_wait_started_before_the_mesh():
+def test_wait_may_start_before_the_mesh():
     with Mesh(run=0) as mesh:
         wait = mesh.spawn_zmqnet("wait", "-n", "alpha", "--quorum", "2", "-t", "10s")
         mesh.start("alpha", "charlie")
@@ -184,7 +184,7 @@ def wall_off(mesh):
         mesh.start(name, argv=[env.ZMQNET, "-p", path, "serve", "-n", name])
 
 
-def test_no_majority_where_nobody_sees_one():
+def test_replicas_that_answer_but_see_nobody_are_no_majority():
     with Mesh(run=0) as mesh:
         wall_off(mesh)
         done = mesh.zmqnet("status")
@@ -195,7 +195,7 @@ def test_no_majority_where_nobody_sees_one():
         assert "at most 1/3 replicas are up, but the quorum is 2" in waited.err, waited
 
 
-def test_a_replica_with_another_peers_file():
+def test_a_replica_with_another_peers_file_is_named():
     with Mesh(run=2) as mesh:
         more = dict(mesh.port)
         (more["delta"],) = ports.take(1)
@@ -219,7 +219,7 @@ def test_a_replica_with_another_peers_file():
         )
 
 
-def test_replica_that_moved_to_another_port():
+def test_errors_show_the_port_that_the_replica_dialled():
     """alpha and bravo still have the old file, so their errors show the old port."""
     with Mesh(run=2) as mesh:
         mesh.wait_refused("alpha", "charlie")
@@ -277,7 +277,7 @@ def test_status_waits_for_none_that_is_dead():
         assert len(re.findall(r"^\w+ +down ", done.out, re.M)) == 3, done
 
 
-def test_many_replicas_with_few_descriptors(tmp_path):
+def test_many_replicas_work_or_report_too_few_descriptors(tmp_path):
     path = tmp_path / "peers.json"
     path.write_text(peers_text(dict((f"r{i}", port) for i, port in enumerate(ports.take(64)))))
     for limit, codes in ((1024, (4,)), (60, (1,))):

@@ -21,7 +21,7 @@ def end(top, number):
     assert top.wait() in (128 + number, -number)
 
 
-def test_rates_of_all():
+def test_top_shows_the_rates_of_all_replicas():
     with Mesh() as mesh:
         top = mesh.spawn_zmqnet("top")
         wait_until(lambda: samples(top), 5, "the first sample")
@@ -50,7 +50,7 @@ def test_rates_of_all():
         end(top, signal.SIGINT)
 
 
-def test_rates_of_one():
+def test_top_of_one_replica_shows_the_rates_of_its_peers():
     with Mesh() as mesh:
         top = mesh.spawn_zmqnet("top", "-n", "alpha")
 
@@ -68,7 +68,7 @@ def test_rates_of_one():
         end(top, signal.SIGTERM)
 
 
-def test_terminal():
+def test_the_page_fits_the_terminal():
     with Mesh() as mesh:
         ours, theirs = pty.openpty()
         termios.tcsetwinsize(theirs, (4, 80))

@@ -26,7 +26,7 @@ def in_order(steps, *expected):
     assert places == sorted(places), (steps, expected)
 
 
-def test_each_outcome():
+def test_each_outcome_is_traced_in_causal_order():
     """An acked, a refused, an unknown and a never-sent delivery; cause comes before effect."""
     with Mesh(obedient=["charlie"]) as mesh:
         told, steps = trace(mesh, mesh.send("hello"))
@@ -100,7 +100,7 @@ def test_each_outcome():
         )
 
 
-def test_a_message_in_flight():
+def test_a_message_in_flight_shows_its_open_steps():
     with Mesh(obedient=["charlie"]) as mesh:
         held = mesh.spawn_zmqnet("send", "-n", "bravo", "hold", "--json")
         line = wait_until(lambda: mesh.procs["charlie"].out.matching("^deliver "), 5, "it is held")
@@ -120,7 +120,7 @@ def test_a_message_in_flight():
         assert not {"running", "unanswered", "open"} & {step[1] for step in steps}
 
 
-def test_nothing_to_report():
+def test_a_trace_that_finds_nothing_fails():
     with Mesh(2) as mesh:
         unknown = mesh.zmqnet("trace", "8f3c21d09ab4e671-1")
         assert unknown.code == 1 and "remembers 8f3c21d09ab4e671-1" in unknown.err, unknown

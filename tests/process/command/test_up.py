@@ -41,7 +41,7 @@ def is_gone(pid):
     return not os.path.exists(f"/proc/{pid}")
 
 
-def test_prefix():
+def test_each_line_starts_with_the_name_of_its_replica():
     with Mesh(run=0) as mesh:
         up = start_up(mesh)
         assert mesh.send("hello").code == 0
@@ -94,7 +94,7 @@ def test_killed_child_is_reported():
         up.wait()
 
 
-def test_restart():
+def test_restart_starts_a_killed_child_again():
     with Mesh(run=0) as mesh:
         up = start_up(mesh, "--restart")
         os.kill(child_of(up, "charlie"), signal.SIGKILL)
@@ -120,7 +120,7 @@ def test_no_restart_for_keys_that_do_not_fit():
         assert len(up.err.matching("exited with code 7$")) == 3, up.err.text()
 
 
-def test_port_taken():
+def test_a_port_in_use_stops_only_its_replica():
     """A replica cannot start: this is reported, and the others run."""
     with Mesh(run=0) as mesh:
         mesh.start("charlie")
@@ -136,7 +136,7 @@ def test_port_taken():
         up.wait()
 
 
-def test_reader_goes_away_while_idle():
+def test_up_exits_quietly_when_its_reader_leaves():
     """`up | head -1` exits, with nothing said, even if nothing happens any more."""
     with Mesh(run=0) as mesh:
         read, write = os.pipe()
@@ -149,7 +149,7 @@ def test_reader_goes_away_while_idle():
         assert not up.err.matching("^zmqnet: .*(cannot|exited|was killed)")
 
 
-def test_closed_output():
+def test_closed_output_exits_with_1():
     with Mesh(run=0) as mesh:
         done = run("sh", "-c", 'exec "$0" -p "$1" up >&-', env.ZMQNET, mesh.path)
         assert done.code == 1, done

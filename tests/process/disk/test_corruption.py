@@ -34,7 +34,7 @@ def verdicts(log, path):
     return {file["name"]: file["verdict"] for file in done.json["files"]}
 
 
-def test_inspect():
+def test_inspect_lists_entries_and_reports_corruption():
     long = "two\n" + "x" * 50_000
     with Log(1) as log:
         log.begin("alpha")

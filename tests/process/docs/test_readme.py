@@ -38,7 +38,7 @@ def _send(mesh, command, shown):
     return sent.out.split()[1]
 
 
-def test_four_terminals():
+def test_the_session_in_four_terminals_works_as_shown():
     listed = json.loads((env.ROOT / "peers.json").read_text())["replicas"]
     assert json.loads(re.search(r"```json\n(.*?)```", README, re.S)[1]) == {
         "replicas": [{"name": replica["name"], "address": replica["address"]} for replica in listed]
@@ -60,7 +60,7 @@ def test_four_terminals():
             ]
 
 
-def test_receipts_before_and_after_a_kill():
+def test_the_receipts_before_and_after_a_kill_are_as_shown():
     before, kill, after = _session("kill")
     assert kill == ("kill -9 $charlie", "")
     with Mesh(host="localhost") as mesh:
@@ -103,7 +103,7 @@ def test_the_counter_survives_kills():
         assert add(alpha, 1) == 11
 
 
-def test_peers_path_variable():
+def test_a_variable_names_the_peers_file():
     with Mesh() as mesh:
         sent = run(
             env.ZMQNET,
@@ -119,7 +119,7 @@ def test_peers_path_variable():
         assert [row["name"] for row in sent.json["peers"]] == ["alpha", "bravo", "charlie"]
 
 
-def test_peers_file_of_the_working_directory():
+def test_the_peers_file_is_found_in_the_working_directory():
     with Mesh() as mesh:
         sent = run(env.ZMQNET, "send", "-n", "bravo", "hello", cwd=mesh.dir)
         assert sent.code == 0, sent
@@ -168,7 +168,7 @@ def test_quiet_prints_no_deliver_lines():
         assert len(mesh.procs["alpha"].out.all()) == 1
 
 
-def test_serve_json():
+def test_serve_prints_the_json_that_is_shown():
     with Mesh(run=0) as mesh:
         mesh.start("alpha", "bravo", "charlie", args=["--json"])
         mesh.linked()

@@ -13,7 +13,7 @@ from support.mesh import Mesh
 from support.wait import wait_until
 
 
-def test_commands():
+def test_a_change_is_seen_at_every_replica_and_after_a_crash():
     """A change at any replica is seen at all others, also after a crash."""
     with Mesh(run=0) as mesh:
         kv.start(mesh, *mesh.names)
@@ -68,7 +68,7 @@ def test_watch_misses_no_change_or_says_so():
 
 
 @pytest.mark.slow
-def test_watch_of_a_quiet_name():
+def test_a_watch_of_a_quiet_name_only_renews_its_cursor():
     """Its answer stays the same while others change, until it needs a later cursor."""
     with Mesh(1, run=0) as mesh, kv.Client(mesh) as client:
         kv.start(mesh, "alpha")
@@ -82,7 +82,7 @@ def test_watch_of_a_quiet_name():
 
 
 @pytest.mark.slow
-def test_backup():
+def test_the_backup_of_the_last_replica_starts_a_new_mesh():
     """Two of three machines burn down. The last replica gives its backup, without a leader, and a new mesh begins with it
     once all replicas have it. The data directory of the old log has no say there."""
     with Mesh(run=0) as mesh, kv.Client(mesh) as client:
@@ -136,7 +136,7 @@ def test_backup():
 
 
 @pytest.mark.slow
-def test_backup_after_a_power_failure():
+def test_a_backup_after_a_power_failure_has_every_write():
     """Regression: all machines lose their power, one comes back, and its backup lacks what was acknowledged
     since the last snapshot, or there is none: "the copy is gone: begin again"."""
     with Mesh(run=0) as mesh, kv.Client(mesh, "charlie") as client:
@@ -189,7 +189,7 @@ def demo(build):
 
 
 @pytest.mark.slow
-def test_demo():
+def test_the_demo_loses_no_write():
     done = demo(env.BUILD)
     assert done.code == 0 and "none lost" in done.out, done
 

@@ -128,7 +128,7 @@ def ask_at_once(mesh, text, clients):
 
 @each_pattern
 @pytest.mark.parametrize("count", [2, 3, 5, 9])
-def test_broadcasts_through_every_replica_at_once(pattern, count):
+def test_simultaneous_broadcasts_are_each_delivered_once(pattern, count):
     """All broadcasts get all acks. The clients retry their messages, and no message is delivered
     again."""
     with PatternMesh(pattern, count) as mesh:
@@ -174,7 +174,7 @@ def test_a_killed_a_returned_and_a_stopped_replica(pattern):
 
 
 @each_pattern
-def test_a_replica_that_does_not_answer(pattern):
+def test_a_client_exits_with_6_if_the_replica_is_silent(pattern):
     with PatternMesh(pattern) as mesh:
         sent = mesh.send("nobody is there", "-t", "50ms", "-r", "2")
         assert (sent.code, sent.out, sent.err) == (6, "", "bravo did not answer in 2 tries\n"), sent
@@ -197,7 +197,7 @@ def test_bench_prints_a_line(pattern):
         assert list(line["all_us"]) == ["p50", "p99"]
 
 
-def test_usage(tmp_path):
+def test_wrong_usage_exits_with_2(tmp_path):
     """Each exits with 2 and a sentence, before anything is sent."""
     good, bad = tmp_path / "good.json", tmp_path / "bad.json"
     good.write_text(peers_text({"alpha": 1}))

@@ -25,7 +25,7 @@ def times_delivered(mesh, name, text):
 # ---- killed ----
 
 
-def test_killed_while_it_has_the_request():
+def test_a_peer_killed_during_a_request_is_unknown_at_once():
     """The handler may have run, so the outcome is unknown; the receipt comes at once, not after the
     timeout."""
     with Mesh(obedient=["charlie"]) as mesh:
@@ -87,7 +87,7 @@ def test_silent_peer_is_down_and_comes_back():
 # ---- slow ----
 
 
-def test_late_answer():
+def test_a_late_answer_is_counted_and_disturbs_nothing():
     """The answer comes after the end of its request, and after the answer to the next request."""
     with Mesh(obedient=["charlie"]) as mesh:
         sent = mesh.send("hold", "--to", "charlie", "-t", "1s", "-r", "2", via="alpha")
@@ -126,7 +126,7 @@ def test_lost_answer_causes_a_retry():
 # ---- restarted ----
 
 
-def test_peer_restarted_with_the_request_open():
+def test_a_restarted_peer_does_not_run_the_open_request():
     """A request is pinned to an incarnation, so the new incarnation does not run it. The
     coordinator never sees the peer down, because the new incarnation connects at once."""
     with Mesh(obedient=["charlie"]) as mesh:
@@ -163,7 +163,7 @@ def outcome(answer, name):
     )
 
 
-def test_backpressure_of_a_full_queue():
+def test_a_full_queue_refuses_requests_to_its_peer_only():
     """One peer makes no progress: requests beyond its queue are refused at once, and other peers
     get theirs. Then the peer goes on, and runs all queued messages once."""
     count = INFLIGHT + QUEUE + 100

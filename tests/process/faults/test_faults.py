@@ -9,7 +9,7 @@ from support.mesh import Mesh
 from support.wait import holds_for
 
 
-def test_coordinator_started_during_retries():
+def test_a_retry_reaches_a_coordinator_that_starts_late():
     """The legacy program's promise: if the server comes back during retries, the message is handled."""
     with Mesh(run=0) as mesh:
         mesh.start("alpha", "charlie")
@@ -23,7 +23,7 @@ def test_coordinator_started_during_retries():
         assert len(mesh.deliveries("bravo", "hello")) == 1
 
 
-def test_coordinator_stopped_during_retries():
+def test_retries_at_a_stopped_coordinator_run_once():
     """Each try reaches the coordinator, which runs one of them, and the client gets the receipt of
     that run."""
     with Mesh() as mesh:
@@ -55,7 +55,7 @@ def test_send_survives_a_stop_of_its_coordinator():
             assert len(mesh.deliveries(name, "hold")) == 1
 
 
-def test_coordinator_restarted_with_the_request_open():
+def test_a_restarted_coordinator_does_not_run_the_open_request():
     with Mesh(obedient=["charlie"]) as mesh:
         send = mesh.spawn_zmqnet("send", "-n", "charlie", "--json", "-t", "2s", "-r", "5", "hold")
         mesh.wait_delivered("charlie", "hold")
@@ -66,7 +66,7 @@ def test_coordinator_restarted_with_the_request_open():
         assert not mesh.deliveries("charlie", "hold")
 
 
-def test_slow_handler_and_the_next_request():
+def test_a_slow_handler_delays_no_other_request():
     """The slow handler delays neither other replicas nor the next request to its own replica."""
     with Mesh(obedient=["charlie"]) as mesh, mesh.client("alpha") as client:
         with mesh.client("alpha", "dealer") as waiting:
@@ -83,7 +83,7 @@ def test_slow_handler_and_the_next_request():
         assert len(mesh.deliveries("charlie", "hold")) == 1
 
 
-def test_replica_started_late():
+def test_a_replica_started_late_gets_only_later_messages():
     with Mesh(run=2) as mesh:
         early = mesh.send("early")
         assert early.code == 4 and early.json["peers"][2]["outcome"] == "never_sent", early
@@ -94,7 +94,7 @@ def test_replica_started_late():
         assert [d.text for d in mesh.deliveries("charlie")] == ["late"]
 
 
-def test_peer_restarted():
+def test_a_restarted_peer_is_reached_by_every_replica():
     with Mesh() as mesh:
         with mesh.client("charlie") as client:
             incarnation = client.status().incarnation

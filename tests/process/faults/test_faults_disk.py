@@ -15,7 +15,7 @@ from support.wait import wait_until
 
 @pytest.mark.needs("loop devices")
 @pytest.mark.slow
-def test_frozen_file_system():
+def test_a_replica_answers_while_its_file_system_is_frozen():
     """The replica has its log and its output there, and answers all messages meanwhile."""
     with Log() as log, file_system(log.dir) as disk:
         log.begin("alpha", "charlie")
@@ -53,7 +53,7 @@ def test_frozen_file_system():
 
 @pytest.mark.needs("loop devices")
 @pytest.mark.slow
-def test_full_disk():
+def test_a_replica_catches_up_when_its_full_disk_has_space():
     """Entries wait at the replica with the full disk, and come when there is space again."""
     with Log() as log, file_system(log.dir) as disk:
         log.begin("alpha", "charlie")
@@ -101,7 +101,7 @@ def test_full_disk():
 @pytest.mark.slow
 @pytest.mark.limit(120)
 @pytest.mark.parametrize("count", (1, 3))
-def test_removed_data_dir(count):
+def test_a_removed_data_dir_loses_no_entry(count):
     """Regression: "restart the replica", which destroyed the last copy."""
     with Log(count) as log:
         log.begin(*log.names)
@@ -149,7 +149,7 @@ def test_apply_stops_while_memory_holds_the_last_copy():
 @pytest.mark.needs("loop devices")
 @pytest.mark.parametrize("sick", SICK)
 @pytest.mark.slow
-def test_leader_with_a_failing_disk(sick):
+def test_a_leader_with_a_failing_disk_transfers_leadership(sick):
     """The other two commit without it. The leader transfers leadership before its log in memory is full, and all writes go on."""
     with Log() as log, contextlib.ExitStack() as stack:
         disks = {name: stack.enter_context(file_system(log.dir, name)) for name in log.names}
@@ -182,7 +182,7 @@ def test_leader_with_a_failing_disk(sick):
 
 @pytest.mark.needs("loop devices")
 @pytest.mark.slow
-def test_small_disk():
+def test_compaction_keeps_a_small_disk_from_filling():
     """Compaction runs early enough that the WAL never fills the disk."""
     with Log() as log, file_system(log.dir) as disk:
         log.begin("alpha", "charlie")
@@ -195,7 +195,7 @@ def test_small_disk():
 
 
 @pytest.mark.slow
-def test_slow_callback():
+def test_a_slow_callback_delays_no_broadcast():
     """A callback takes a second: other messages and the logs of the others do not wait."""
     with Log() as log:
         program = build.program("slow_log.c")

@@ -219,7 +219,7 @@ CASES = (
 @pytest.mark.limit(300 if FULL else 60)
 @pytest.mark.parametrize("case", CASES, ids=lambda case: f"from_{case[0][0]}")
 @pytest.mark.parametrize("program", ["apply", "execute"])
-def test_histories(case, program):
+def test_histories_under_faults_are_linearizable(case, program):
     with ProxiedMesh(run=0) as mesh:
         if program == "execute":
             kv.use_transactions(mesh)
@@ -232,7 +232,7 @@ def test_histories(case, program):
 @pytest.mark.limit(300 if FULL else 60)
 @pytest.mark.parametrize("case", range(8 if FULL else 2))
 @pytest.mark.slow
-def test_histories_during_configuration_changes(case):
+def test_histories_during_configuration_changes_are_linearizable(case):
     """Five replicas get other roles, and a replica is killed, paused or shut down before the change is complete."""
     draw = random.Random(case)
     with Mesh(5, run=0) as mesh:

@@ -79,7 +79,7 @@ FAULTS = {
     "steps, seen", **cases(FAULTS, ["slow drain", "half open", "cut in mid-message"])
 )
 @pytest.mark.slow
-def test_link_fault(steps, seen):
+def test_the_mesh_survives_a_link_fault(steps, seen):
     @contextlib.contextmanager
     def fault(mesh):
         condition = seen(mesh)
@@ -94,7 +94,7 @@ def test_link_fault(steps, seen):
 
 @pytest.mark.limit(90 if FULL else 30)
 @pytest.mark.slow
-def test_one_way_partition():
+def test_a_one_way_partition_affects_only_its_pair():
     """Bytes from charlie to alpha are lost; the way from alpha to charlie is open, and bravo hears
     both."""
 
@@ -120,7 +120,7 @@ SILENT_S = 2.0  # 500 ms until charlie is pinged, and three timeouts of 500 ms
 
 @pytest.mark.limit(90 if FULL else 30)
 @pytest.mark.slow
-def test_killed_host():
+def test_a_host_that_dies_silently_is_seen_as_down():
     """kill -9, without FIN, RST or refusal. Two replicas send requests to the dead replica all the
     time, delta never does."""
 
@@ -148,7 +148,7 @@ def test_killed_host():
 
 @pytest.mark.parametrize("large", ["body", "reply"])
 @pytest.mark.slow
-def test_a_large_message_on_a_slow_link(large):
+def test_a_large_message_on_a_slow_link_keeps_the_connection(large):
     """It takes four seconds, and pings or their answers wait behind it for longer than the timeout.
     The connection stays, and the request succeeds."""
     ends, args, body = {
@@ -183,7 +183,7 @@ def test_a_proxy_that_takes_a_large_body_at_once():
 
 @pytest.mark.limit(60)
 @pytest.mark.slow
-def test_crossed_large_replies_on_slow_links():
+def test_crossed_large_replies_arrive_on_slow_links():
     """Two replies each way, of more than a second each. A replica that is busy sending must not
     give up the reply on its way from the other replica."""
 
@@ -204,7 +204,7 @@ def test_crossed_large_replies_on_slow_links():
 @pytest.mark.limit(90 if FULL else 30)
 @pytest.mark.parametrize("seed", range(1, 6 if FULL else 2))
 @pytest.mark.slow
-def test_random_faults(seed):
+def test_the_mesh_survives_random_link_faults(seed):
     """Faults of charlie's links, one after the other; seed N always gives the same faults."""
 
     @contextlib.contextmanager
@@ -218,7 +218,7 @@ def test_random_faults(seed):
         survive(mesh, fault)
 
 
-def test_greets_and_drops():
+def test_dropped_connections_are_dialled_again_with_backoff():
     """charlie's port accepts and closes connections again and again, and alpha and charlie wait before they dial
     again. Afterwards they connect within the longest back-off."""
     with ProxiedMesh() as mesh:

@@ -32,7 +32,7 @@ def majority_is_quick(mesh):
 
 @pytest.mark.limit(90 if FULL else 30)
 @pytest.mark.skipif(not FULL, reason="only `make faults` runs this")
-def test_one_way_partition():
+def test_the_majority_works_during_a_one_way_partition():
     """All packets from alpha to charlie are lost, with answers and the acknowledgements of TCP, so
     both sides are silent."""
 
@@ -57,7 +57,7 @@ def test_one_way_partition():
 
 
 @pytest.mark.slow
-def test_a_large_body_on_a_slow_link():
+def test_a_large_body_on_a_slow_link_keeps_the_connection():
     """The client sends the body for four seconds, and a ping waits behind the body. The connection
     stays."""
     with netns.NetnsMesh() as mesh:
@@ -82,7 +82,7 @@ def test_small_messages_pass_a_large_one():
             assert not client.socket.poll(0), "the large body was answered before the small ones"
 
 
-def test_large_packets_are_lost():
+def test_large_messages_arrive_when_large_packets_are_lost():
     """A tunnel near alpha drops packets above 1400 bytes without a word. Large messages arrive in smaller ones, and
     `status` names the cause."""
     with netns.NetnsMesh() as mesh:
@@ -147,7 +147,7 @@ def test_the_advice_about_the_mtu_lasts_as_long_as_its_cause():
 
 @pytest.mark.limit(90 if FULL else 30)
 @pytest.mark.slow
-def test_port_that_cannot_be_reached():
+def test_a_replica_with_an_unreachable_port_dials_instead():
     """alpha cannot connect to charlie, but charlie can connect to alpha: the pair uses a connection
     dialled by charlie."""
 

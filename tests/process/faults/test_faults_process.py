@@ -36,7 +36,7 @@ def kill_9(mesh, victim):
 
 
 @pytest.mark.parametrize("count", [3, 5])
-def test_kill_9(count):
+def test_the_mesh_survives_kill_9(count):
     """Two replicas send requests to the victim all the time, the others never do; all see the
     victim up after its restart."""
 
@@ -52,7 +52,7 @@ def test_kill_9(count):
 
 @pytest.mark.limit(60)
 @pytest.mark.parametrize("count", [3, 5, 20] if FULL else [3, 5])
-def test_kill_9_when_idle(count):
+def test_kill_9_is_noticed_in_an_idle_mesh(count):
     """There are no requests. With 20 replicas, each connection gets a ping only every 950 ms."""
     with Mesh(count) as mesh:
         for victim in mesh.names[-5:] if FULL else mesh.names[-1:]:
@@ -62,7 +62,7 @@ def test_kill_9_when_idle(count):
 
 
 @pytest.mark.slow
-def test_stop_and_continue():
+def test_the_mesh_survives_a_paused_replica():
     """The replica has requests, and gets more until it is down; later it runs the received ones,
     once. The log shows the moment of being down, because frequent status queries would slow the
     others."""
@@ -81,7 +81,7 @@ def test_stop_and_continue():
 
 
 @pytest.mark.limit(120)
-def test_restart_storm():
+def test_the_mesh_survives_a_restart_storm():
     """Killed and started again and again; every second time before the replica was up."""
 
     @contextlib.contextmanager
@@ -141,7 +141,7 @@ def elsewhere(come, *limits):
     return calm
 
 
-def test_log_on_a_full_disk():
+def test_a_replica_works_when_its_log_lines_cannot_be_written():
     """Log lines are lost if they cannot be written; the replica works on, when other replicas
     come and go and when attackers are reported."""
 
@@ -171,7 +171,7 @@ def test_log_on_a_full_disk():
 
 
 @pytest.mark.slow
-def test_output_on_a_disk_that_fills_up():
+def test_a_replica_works_when_its_output_fills_the_disk():
     """The replica reports it and goes on; all acked messages have run, even without a deliver line."""
 
     @contextlib.contextmanager
@@ -199,7 +199,7 @@ def test_output_on_a_disk_that_fills_up():
 
 @pytest.mark.skipif(env.SCALE > 1, reason="sanitizers take memory without end")
 @pytest.mark.slow
-def test_memory_limit():
+def test_messages_beyond_the_memory_limit_are_dropped():
     """The limit is below the size of all input: messages that do not fit are dropped, and the replica
     goes on."""
     limit = (resource.RLIMIT_AS, 100 * MIB)
@@ -228,7 +228,7 @@ def waiting_at(port):
 
 
 @pytest.mark.slow
-def test_descriptor_limit():
+def test_attackers_leave_a_descriptor_for_replicas():
     """Three times as many attackers come as there are descriptors. The oldest give way, and there is
     always a descriptor left for a replica."""
     most = 300
@@ -273,7 +273,7 @@ OUTSIDERS = {
     "come, count, counter", **cases(OUTSIDERS, ["silent", "flood", "malformed", "huge frames"])
 )
 @pytest.mark.slow
-def test_unauthenticated_connections(come, count, counter):
+def test_unauthenticated_connections_are_counted_and_survived(come, count, counter):
     """This many attackers come to charlie's port. charlie counts them, and stays up at the other
     replicas."""
 
@@ -298,7 +298,7 @@ FLOODS = {  # as often their words leave
 @pytest.mark.limit(120)
 @pytest.mark.parametrize("flood, count", **cases(FLOODS, ["callers"]))
 @pytest.mark.slow
-def test_flood_of_another_client(flood, count):
+def test_a_flood_of_one_client_fails_no_call_of_another(flood, count):
     """One client asks the coordinator of others without a pause. No call of the others fails, and neither does the first
     call of a new client."""
     with Mesh() as mesh:
@@ -322,7 +322,7 @@ def another_file(mesh, **moved):
     return path
 
 
-def test_two_replicas_with_one_name():
+def test_the_first_of_two_replicas_with_one_name_stays():
     """A second charlie starts elsewhere, again and again: the first one stays, and serves."""
 
     def come(mesh):
@@ -344,7 +344,7 @@ def differing(mesh, name):
     return {other for other, row in peers_of(mesh.view(name)).items() if row["config_differs"]}
 
 
-def test_wrong_peers_file_on_one():
+def test_a_wrong_peers_file_is_shown_and_requests_still_work():
     """charlie has a fourth replica in its file: all replicas with a different file are shown, and
     requests still work. Nothing is shown any more after charlie gets the right file."""
     differs = {"alpha": {"charlie"}, "bravo": {"charlie"}, "charlie": {"alpha", "bravo"}}

@@ -29,7 +29,7 @@ def roll(mesh, callers, start):
 @pytest.mark.limit(120)
 @pytest.mark.parametrize("ordered", [False, True])
 @pytest.mark.slow
-def test_rolling_restart(ordered):
+def test_a_rolling_restart_fails_no_call(ordered):
     """ordered: each replica also keeps a replicated log."""
 
     def start(*names):
@@ -49,7 +49,7 @@ def test_rolling_restart(ordered):
 @pytest.mark.limit(120)
 @pytest.mark.needs("git history")
 @pytest.mark.slow
-def test_rolling_upgrade():
+def test_a_rolling_upgrade_fails_no_call():
     """From an earlier version to this one, while clients of both versions call."""
     old = earlier.root()
     with Mesh(5, run=0) as mesh:
@@ -69,7 +69,7 @@ def test_rolling_upgrade():
 
 @pytest.mark.limit(120)
 @pytest.mark.needs("git history")
-def test_rolling_upgrade_of_a_log():
+def test_a_log_survives_a_rolling_upgrade_and_downgrade():
     """And back: each replica goes on with the data directory that the other version has written, and gets the entries of both."""
     old = earlier.root() / "build" / "zmqnet"
     with Log() as log:
@@ -123,7 +123,7 @@ def test_clients_of_libzmq_are_answered_or_refused(sort):
 
 
 @pytest.mark.slow
-def test_sigterm_under_load():
+def test_sigterm_under_load_loses_no_acked_message():
     """The replica exits with 0 and has delivered all acked messages, and the other two count no
     errors."""
     with Mesh() as mesh:

@@ -56,12 +56,12 @@ RIGHT = {
 
 
 @pytest.mark.parametrize("lines", WRONG.values(), ids=WRONG)
-def test_wrong(lines):
+def test_a_history_that_is_not_linearizable_is_rejected(lines):
     assert linear.check(history(*lines))
 
 
 @pytest.mark.parametrize("lines", RIGHT.values(), ids=RIGHT)
-def test_right(lines):
+def test_a_linearizable_history_is_accepted(lines):
     assert linear.check(history(*lines)) is None
 
 
@@ -82,7 +82,7 @@ def explained(ops):
     return False
 
 
-def test_every_small_history():
+def test_the_check_agrees_with_brute_force_on_small_histories():
     """The check agrees with a trial of every order, for random histories, right and wrong."""
     draw, seen = random.Random(1), set()
     for _ in range(1500):

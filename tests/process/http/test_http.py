@@ -44,7 +44,7 @@ def mesh_with_web(*served, obedient=(), args=(), count=3):
         yield mesh, web
 
 
-def test_send():
+def test_send_returns_the_receipt():
     with mesh_with_web("alpha") as (mesh, web):
         answer = web.post("alpha", "/send", "hello")
         assert answer.code == 200, answer
@@ -66,7 +66,7 @@ def test_send():
         assert web.post("alpha", "/send", "").code == 200
 
 
-def test_send_that_fails():
+def test_each_failure_of_send_has_its_status():
     """Each outcome has its own status, and the body says what `send --json` says."""
     with mesh_with_web("alpha", obedient=("bravo",)) as (mesh, web):
         refused = web.post("alpha", "/send?to=bravo", "refuse 42 no thanks")
@@ -88,7 +88,7 @@ def test_send_that_fails():
         assert json.loads(response.read())["error"]["code"] == "unknown"
 
 
-def test_append_to_the_replicated_log():
+def test_an_ordered_send_appends_to_the_replicated_log():
     """The answer is that of `send --ordered --json`."""
     with Mesh(run=0) as mesh:
         port = ports.take(1, above=(1, 2))[0]
@@ -128,7 +128,7 @@ def test_append_to_the_replicated_log():
         assert up.wait() == 0
 
 
-def test_send_with_wrong_arguments():
+def test_send_with_wrong_arguments_is_refused():
     with mesh_with_web("alpha") as (mesh, web):
         for path in (
             "/send?to=nobody",
@@ -150,7 +150,7 @@ def test_send_with_wrong_arguments():
         assert not mesh.deliveries("alpha")
 
 
-def test_health_checks_of_haproxy(token):
+def test_health_checks_of_haproxy_are_answered(token):
     """`option httpchk [PATH]` sends OPTIONS in HTTP/1.0, without a header."""
 
     def check(path):
@@ -176,7 +176,7 @@ def test_health_checks_of_haproxy(token):
         assert web.post("alpha", "/readyz", "").headers["Allow"] == "GET, HEAD, OPTIONS"
 
 
-def test_streaming_receipt():
+def test_a_streamed_receipt_has_a_line_for_each_delivery():
     """With this Accept there is a line for each delivery as soon as it is settled."""
     with mesh_with_web("alpha", obedient=("bravo",)) as (mesh, web):
         response = web.open("alpha", "POST", "/send", "hold", {"Accept": "application/x-ndjson"})
@@ -189,7 +189,7 @@ def test_streaming_receipt():
         assert response.read() == b""
 
 
-def test_status():
+def test_status_shows_the_peers_and_the_matrix():
     with mesh_with_web("alpha") as (mesh, web):
         told = {row["from"]: row["to"] for row in web.get("alpha", "/status").json["matrix"]}
         assert told["alpha"] == {"alpha": "self", "bravo": "up", "charlie": "up"}
@@ -203,7 +203,7 @@ def test_status():
         )
 
 
-def test_health():
+def test_a_replica_without_a_majority_is_live_but_not_ready():
     with mesh_with_web("alpha") as (mesh, web):
         assert (web.get("alpha", "/livez").code, web.get("alpha", "/readyz").code) == (200, 200)
         assert web.open("alpha", "HEAD", "/livez").status == 200
@@ -240,7 +240,7 @@ def test_not_ready_during_shutdown():
     assert heard == "not ready: the replica is starting or stopping\n"
 
 
-def test_events():
+def test_a_reader_of_events_misses_nothing():
     """State changes come as they happen; a reader that comes back misses nothing."""
     with mesh_with_web("alpha") as (mesh, web):
         response = web.open("alpha", "GET", "/events")
@@ -297,7 +297,7 @@ def test_cross_site_requests_are_refused():
         assert "Access-Control-Allow-Origin" not in answer.headers
 
 
-def test_mesh_with_keys(token):
+def test_a_mesh_with_keys_answers_only_health_without_a_token(token):
     """Nothing but health is answered without a token, also when a running mesh gets its keys."""
     with Mesh(2, run=0, keyed=True) as mesh:
         web = Web(mesh)
@@ -327,7 +327,7 @@ def test_mesh_with_keys(token):
         assert web.get("alpha", "/livez").code == 200
 
 
-def test_limits():
+def test_a_body_above_the_limit_is_refused():
     with mesh_with_web("alpha") as (mesh, web):
         assert web.post("alpha", "/send?to=alpha", b"x" * (16 << 20)).code == 200
 
@@ -414,7 +414,7 @@ def test_silent_readers_leave_descriptors():
             assert sent.code == 0, sent
 
 
-def test_shutdown_with_open_requests():
+def test_shutdown_answers_open_requests():
     """A reader of events does not keep a replica from exiting, and an open send gets its receipt."""
     with mesh_with_web("alpha", obedient=("bravo",)) as (mesh, web):
         events = web.open("alpha", "GET", "/events")
@@ -466,7 +466,7 @@ def parse_metrics(text):
     return values
 
 
-def test_port_that_is_taken():
+def test_a_port_in_use_is_reported():
     with Mesh(run=0) as mesh, socket.create_server(("127.0.0.1", ports.take(1)[0])) as other:
         address = f"localhost:{other.getsockname()[1]}"
         done = mesh.zmqnet("serve", "-n", "alpha", "--http", address)
@@ -477,13 +477,13 @@ def test_port_that_is_taken():
     "address",
     ["8080", "localhost", "localhost:0", "example.com:80", ":8080", "localhost:99999", "[::1:80"],
 )
-def test_bad_addresses(address):
+def test_a_bad_address_is_a_usage_error(address):
     with Mesh(run=0) as mesh:
         done = mesh.zmqnet("serve", "-n", "alpha", "--http", address)
         assert done.code == 2 and "--http" in done.err and "localhost:8080" in done.err, done
 
 
-def test_bad_tokens(token):
+def test_a_bad_token_file_is_refused(token):
     with Mesh(run=0) as mesh:
 
         def refused(path, code, why):
@@ -506,7 +506,7 @@ def test_bad_tokens(token):
         refused(token, 2, " must contain a token")
 
 
-def test_up():
+def test_up_gives_the_replicas_consecutive_ports():
     """The first replica answers at the port that is given, the others at the next ones."""
     first = ports.take(1, above=(1, 2))[0]
     with Mesh(run=0) as mesh:

@@ -22,7 +22,7 @@ def hue(colour):
     return ("red", "green", "blue")[parts.index(max(parts))] if parts else None
 
 
-def test_page():
+def test_the_page_shows_a_dead_replica_and_sends_a_message():
     """A dead replica is red until it is back; the form sends, by keyboard, and shows the receipt."""
     with Mesh(run=0) as mesh:
         web = Web(mesh)

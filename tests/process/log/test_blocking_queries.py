@@ -76,7 +76,7 @@ def test_a_poll_is_replaced_cancelled_or_dropped_with_its_connection():
         wait_held(log, "alpha", 0)
 
 
-def test_what_is_refused():
+def test_a_bad_blocking_query_is_refused():
     with Tally(1) as log:
         log.run("alpha", queries=1)
         with log.client("alpha") as client:

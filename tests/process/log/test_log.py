@@ -34,7 +34,7 @@ def test_a_message_that_is_too_large_is_reported_with_its_size(command, size, sa
         ), done
 
 
-def test_output():
+def test_an_append_prints_its_receipt_and_is_applied():
     with Log() as log:
         log.begin(*log.names)
         sent = log.append("one", via="bravo")
@@ -76,7 +76,7 @@ def views_at_rest(log, web):
 
 
 @pytest.mark.slow
-def test_status():
+def test_status_shows_the_leader_and_the_progress_of_each_replica():
     """Every view has the leader and how far each replica is; a mesh without a log has none of it."""
     with Log() as log:
         web = Web(log)
@@ -152,7 +152,7 @@ def applied_under(up, names):
 
 
 @pytest.mark.slow
-def test_all_killed_while_clients_append():
+def test_acknowledged_entries_survive_a_kill_of_all_replicas():
     """What was acknowledged is there after a new start, in the same order everywhere."""
     with Log() as log:
         up = log.spawn_zmqnet("up", "--data", log.dir / "data")
@@ -186,7 +186,7 @@ def test_all_killed_while_clients_append():
         assert up.wait() == 0
 
 
-def test_without_a_majority():
+def test_an_append_fails_without_a_majority():
     with log_with("one") as log:
         log.lose("bravo")
         log.lose("charlie")
@@ -228,7 +228,7 @@ def test_flood_of_appends_starves_nobody():
 
 
 @pytest.mark.slow
-def test_one_replica_is_partitioned():
+def test_appends_avoid_a_partitioned_replica():
     """bravo has other ports for the others, and they have another one for bravo. Clients reach all three."""
     with log_with("first") as log:
         log.end("bravo")
@@ -254,7 +254,7 @@ def test_one_replica_is_partitioned():
 
 
 @pytest.mark.slow
-def test_ready():
+def test_a_replica_is_ready_only_while_the_log_has_a_leader():
     """`wait` returns when any one replica may fail. A replica that has caught up stays ready while the log
     has a leader: alone it can serve nobody."""
 
@@ -288,7 +288,7 @@ def test_ready():
 
 @pytest.mark.parametrize("old_copy", [False, True])
 @pytest.mark.slow
-def test_lost_data_dir(old_copy):
+def test_a_replica_that_lost_its_data_dir_catches_up(old_copy):
     """With a stale data directory from before the log began, a user would have seen: bravo votes without its entries, and never gets them."""
     with Log() as log:
         log.begin("bravo")
@@ -311,7 +311,7 @@ def test_lost_data_dir(old_copy):
 
 
 @pytest.mark.slow
-def test_two_lost_data_dirs():
+def test_status_explains_two_lost_data_dirs():
     """Regression: no leader for ever, and no reason."""
     with log_with("one") as log:
         for name in log.names[1:]:
@@ -334,7 +334,7 @@ def test_two_lost_data_dirs():
 
 
 @pytest.mark.slow
-def test_corrupt_file():
+def test_a_corrupt_file_is_quarantined_and_the_data_is_sent_again():
     """Regression: the replica does not start, and asks for a new data directory. Nobody takes an emptied log for the
     work of a crash, since acknowledged entries would be missing."""
     with log_with("one") as log:
@@ -356,7 +356,7 @@ def wait_for_conflict(log, name):
     )
 
 
-def test_all_volumes_are_missing():
+def test_a_log_returns_with_its_missing_volumes():
     """Regression: an empty log after a power cut, without a word, and then the advice to remove the volumes."""
     with log_with("one") as log:
         for name in log.names:
@@ -415,7 +415,7 @@ def test_a_copy_for_staging_never_supersedes_its_original():
 
 
 @pytest.mark.slow
-def test_data_dir_of_another_log(tmp_path):
+def test_the_entries_of_another_log_never_mix_in(tmp_path):
     """Two meshes may have the same names. Their entries never mix."""
     with log_with("other") as other:
         other.end("alpha")
@@ -435,7 +435,7 @@ def test_data_dir_of_another_log(tmp_path):
         assert texts(log.wait_equal(2)) == ["one", "two"]
 
 
-def test_replica_that_forgot_its_log():
+def test_appends_avoid_a_replica_started_without_its_log():
     """Regression: most messages fail, though a majority keeps the log."""
     with log_with("one") as log:
         log.end("alpha")
@@ -444,7 +444,7 @@ def test_replica_that_forgot_its_log():
             assert log.append("two").code == 0
 
 
-def test_replica_without_a_log():
+def test_an_append_to_a_replica_without_a_log_is_refused():
     with Mesh() as mesh:
         sent = mesh.zmqnet("send", "--ordered", "-n", "bravo", "one")
         assert sent.code == 2 and sent.out == "", sent

@@ -56,7 +56,7 @@ def test_each_entry_is_applied_once():
 
 
 @pytest.mark.slow
-def test_what_blocks_a_configuration_change():
+def test_whatever_blocks_a_configuration_change_is_named():
     """A file on one machine alone changes nothing, nor does a new replica that does not run, or runs without a log. All
     are named."""
     with Log(4) as log:
@@ -86,7 +86,7 @@ def test_what_blocks_a_configuration_change():
 
 
 @pytest.mark.slow
-def test_roles():
+def test_roles_and_leadership_follow_the_peers_file():
     """Two replicas vote, one only observes, and one keeps no log. alpha leads first, and transfers leadership, as the file wishes.
     An operator saw the observer refuse all clients, `wait --log` wait for it in vain, and /readyz fail at both for ever.
     """
@@ -124,7 +124,7 @@ def test_roles():
 
 
 @pytest.mark.slow
-def test_with_keys():
+def test_members_can_be_added_and_removed_with_keys():
     """The list of members has their keys, so that they connect to a new one whose key their own files lack."""
     with Log(4, keyed=True) as log:
         whole = log.path.read_text()

@@ -70,7 +70,7 @@ def test_status_names_who_cannot_apply():
 
 @pytest.mark.limit(60)
 @pytest.mark.slow
-def test_upgrade_and_its_backup():
+def test_an_upgrade_takes_effect_and_its_backup_restores():
     with Tally() as log:
         log.run(*log.names)
         log.wait_complete()

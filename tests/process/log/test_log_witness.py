@@ -61,7 +61,7 @@ def test_a_backup_comes_from_one_machine():
 
 
 @pytest.mark.slow
-def test_a_former_member():
+def test_a_former_member_is_ready_but_gives_no_backup():
     """Its old state must not replace a good backup. And its /readyz failed for good, though it served its clients."""
     with log_with("old") as log:
         log.edit_peers(lambda file: file["replicas"][2].update(log="none"))

@@ -17,7 +17,7 @@ def recorded(log, name, pattern):
 
 
 @pytest.mark.slow
-def test_leaders_members_and_snapshots():
+def test_leaders_members_and_snapshots_are_logged():
     with Log(4) as log:
         log.keep(*log.names[:3])
         log.begin(*log.names[:3])
@@ -64,7 +64,7 @@ def test_leaders_members_and_snapshots():
 
 
 @pytest.mark.slow
-def test_the_end_of_a_problem():
+def test_the_end_of_a_problem_is_logged():
     with Log(2) as log:
         log.begin(*log.names)
         log.wait_complete()
@@ -74,7 +74,7 @@ def test_the_end_of_a_problem():
         recorded(log, "alpha", r' log.ready after_ms=\d+ was="it does not know of a leader"')
 
 
-def test_histograms():
+def test_the_metrics_contain_consistent_histograms():
     with Log(1) as log:
         web = Web(log)
         log.begin("alpha", args=("--http", f"localhost:{web.port['alpha']}"))

@@ -71,7 +71,7 @@ def check(mesh, *names):
 
 
 @pytest.mark.parametrize("machine", [SMALL, SMALL_RECORDS], ids=["memory", "record limit"])
-def test_a_follower_stalls_and_dies(machine):
+def test_a_follower_catches_up_after_a_stall_and_a_kill(machine):
     with Log() as mesh:
         start(mesh, machine, *mesh.names)
         follower = min(set(mesh.names) - {kv.leader(mesh)})
@@ -100,7 +100,7 @@ def test_many_clients_with_long_calls_and_unconfirmed_replies_beside_a_large_rep
         check(mesh, "alpha", "bravo")
 
 
-def test_large_transactions():
+def test_large_transactions_fit_a_small_machine():
     with Log() as mesh:
         start(mesh, SMALL_RECORDS, *mesh.names)
         call(mesh, [f"fill k{i}- 3400 5000" for i in range(3)] * 5, inflight=1)

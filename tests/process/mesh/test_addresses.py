@@ -64,7 +64,7 @@ BRAVO = "127.0.0.1 localhost\n127.0.0.12 box-bravo\n"
 
 
 @pytest.mark.needs("mounts")
-def test_own_name_with_another_address():
+def test_a_replica_is_reached_if_its_own_name_resolves_differently():
     """Debian's installer maps a machine's own name to 127.0.1.1. The others know the real address."""
     with NamedMesh(
         {"alpha": BRAVO + "127.0.1.1 box-alpha\n", "bravo": BRAVO + "127.0.0.11 box-alpha\n"}
@@ -88,7 +88,7 @@ def test_a_name_whose_first_address_is_dead():
 
 
 @pytest.mark.needs("mounts")
-def test_a_name_server_that_does_not_answer():
+def test_a_silent_name_server_delays_neither_start_nor_shutdown():
     """The name server delays neither the start nor the shutdown of a replica, whose own name need not
     resolve."""
     with contextlib.ExitStack() as stack:
@@ -120,7 +120,7 @@ def listening(port):
     return found
 
 
-def test_listen():
+def test_listen_overrides_the_address_in_the_peers_file():
     """For example in a container, where a replica listens at another address or port than in the
     peers file."""
     (other,) = ports.take(1)
@@ -132,7 +132,7 @@ def test_listen():
         wait_until(lambda: mesh.peer("alpha", "bravo")["state"] == "down", 5, "nobody forwards")
 
 
-def test_listen_at_an_address_of_another_machine():
+def test_listen_at_an_address_of_another_machine_fails():
     with Mesh(1, run=0) as mesh:
         serve = mesh.spawn_zmqnet("serve", "-n", "alpha", "--listen", "192.0.2.1")
         assert serve.wait(5) == 1

@@ -47,7 +47,7 @@ def _proxy(context, front, back, control):
 
 
 @pytest.mark.parametrize("sort", ["req", "correlated", "dealer"])
-def test_through_a_proxy(sort):
+def test_clients_behind_a_proxy_get_their_own_answers(sort):
     """Two clients share a connection, and each gets its own answers."""
     (front,) = ports.take(1)
     with Mesh() as mesh, zmq.Context() as context, context.socket(zmq.PAIR) as stop:
@@ -71,7 +71,7 @@ def test_through_a_proxy(sort):
             thread.join()
 
 
-def test_many_clients():
+def test_many_clients_are_served_at_once():
     with Mesh() as mesh:
         clients = [mesh.client(mesh.names[i % 3], SORTS[i % 4]) for i in range(30)]
         try:
@@ -84,7 +84,7 @@ def test_many_clients():
                 client.close()
 
 
-def test_client_that_goes_away_without_its_answer():
+def test_a_client_that_leaves_before_its_answer_does_no_harm():
     with Mesh() as mesh:
         for _ in range(20):
             with mesh.client("alpha", "dealer") as client:

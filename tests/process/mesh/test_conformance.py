@@ -70,7 +70,7 @@ def test_every_replica_asks_every_other(count):
             assert sorted((d.origin, d.text) for d in mesh.deliveries(name)) == sorted(wanted)
 
 
-def test_bodies_of_all_kinds():
+def test_bodies_of_all_kinds_are_delivered_and_printed():
     """Empty, not UTF-8, with control bytes, and large: the first 64 KiB are printed, cut between two characters."""
     bodies = ["", 'say "hi"\n\tand \\ \x1b[31m', "x" + "ü" * 300_000]
     with Mesh(2, run=0) as mesh:
@@ -88,7 +88,7 @@ def test_bodies_of_all_kinds():
         assert got[3]["message_base64"] == "/wD+"
 
 
-def test_clients_of_every_sort():
+def test_clients_of_every_sort_are_served():
     """Clients with our fields, and clients of the legacy program with its three fields."""
     with Mesh() as mesh:
         for sort in SORTS:

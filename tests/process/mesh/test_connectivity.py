@@ -106,7 +106,7 @@ def test_link_that_falls_silent_and_heals_under_load():
         assert all(one.answer and one.answer.code == 0 for one in load.asked())
 
 
-def test_even_partition():
+def test_an_even_partition_has_no_majority():
     with Mesh(4, run=0) as mesh:
         nowhere = dict(zip(mesh.names, ports.take(4)))
         for name in mesh.names:
@@ -191,7 +191,7 @@ def test_a_lie_about_connections_misleads_only_its_reader():
         mesh.wait_counted("bravo", "over_limit")
 
 
-def test_many_replicas_that_are_not_there():
+def test_status_of_many_absent_replicas_has_short_lines():
     """Sixty-four replicas: each line is short, and each replica has a line."""
     with Mesh(run=2) as mesh:
         more = dict(zip((f"r{i}" for i in range(61)), ports.take(61)))

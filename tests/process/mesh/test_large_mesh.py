@@ -12,7 +12,7 @@ from support.wait import wait_until
 
 @pytest.mark.skipif(env.sanitizers() != "", reason="the processes would take gigabytes")
 @pytest.mark.slow
-def test_more_than_64_replicas():
+def test_a_mesh_may_have_more_than_64_replicas():
     with Mesh(66, run=0) as mesh:
         last = mesh.names[-1]
         up = mesh.spawn_zmqnet("up")

@@ -62,7 +62,7 @@ def test_lease_does_not_survive_a_suspend():
 
 
 @pytest.mark.needs("time namespaces")
-def test_timers_when_the_clocks_differ():
+def test_timers_fire_when_the_clocks_differ():
     """As after any suspend. A call ends by a timer, and closing the output has a timed wait."""
     shifted = ["unshare", "--time", "--fork", "--boottime", "100000", env.ZMQNET]
     with Mesh(1, run=0) as mesh:
@@ -74,7 +74,7 @@ def test_timers_when_the_clocks_differ():
 
 
 @pytest.mark.parametrize("fault", ["dns-fails", "dns-hangs"])
-def test_name_service_is_down(fault):
+def test_replicas_reconnect_while_the_name_service_is_down(fault):
     """Without keys, alpha believes bravo only after dialling back. A client has to dial anyway."""
     with Mesh(2, run=0) as mesh:
         (mesh.dir / "names.json").write_text(peers_text(mesh.port, "box.test"))

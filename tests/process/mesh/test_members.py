@@ -48,7 +48,7 @@ def check_none_failed(*loads):
 
 
 @pytest.mark.slow
-def test_under_load():
+def test_changes_of_members_under_load_fail_no_call():
     """delta is added, charlie moves to another port, and delta is removed again."""
     with Mesh(4, run=0) as mesh:
         whole = mesh.path.read_text()
@@ -87,7 +87,7 @@ def test_under_load():
         }, last
 
 
-def test_clients_have_the_new_file_first():
+def test_a_replica_that_is_not_accepted_yet_redirects_clients():
     """Until the others accept delta, delta sends the clients on."""
     with Mesh(4, run=0) as mesh:
         whole = mesh.path.read_text()
@@ -110,7 +110,7 @@ def test_clients_have_the_new_file_first():
         assert not mesh.deliveries("delta")
 
 
-def test_another_port_without_a_restart():
+def test_a_replica_moves_to_another_port_without_a_restart():
     """A replica listens at its new address after SIGHUP, and refuses an address where another program listens."""
     with Mesh(3) as mesh:
         text = mesh.path.read_text()
@@ -156,7 +156,7 @@ def test_another_port_without_a_restart():
         mesh.linked()
 
 
-def test_kill_during_a_reload():
+def test_a_kill_during_a_reload_fails_no_call():
     """charlie dies while the others add delta, which changes nothing for calls that do not need charlie."""
     with Mesh(4, run=0) as mesh:
         whole = mesh.path.read_text()
@@ -219,7 +219,7 @@ def test_broken_file_changes_nothing():
         assert mesh.zmqnet("status").code == 0
 
 
-def test_a_pipe_in_place_of_the_file():
+def test_a_pipe_in_place_of_the_file_is_refused():
     """The replica does not wait for a writer."""
     with Mesh() as mesh:
         good = mesh.dir / "good.json"
@@ -234,7 +234,7 @@ def test_a_pipe_in_place_of_the_file():
         assert mesh.zmqnet("-p", good, "send", "still there").code == 0
 
 
-def test_reload_with_dead_replicas():
+def test_reload_names_dead_replicas_and_reloads_the_others():
     """Each dead replica is named, with the remedy, and the others are reloaded. No dead replica is waited for."""
     with Mesh(12, run=2) as mesh:
         done = mesh.zmqnet("reload")
@@ -257,7 +257,7 @@ def test_majorities_intersect():
         assert [r["name"] for r in file["replicas"]] == ["alpha", "bravo"]
 
 
-def test_not_itself():
+def test_a_replica_refuses_a_file_that_removes_it():
     """Whoever is removed has to be stopped."""
     with Mesh(2) as mesh:
         whole = mesh.path.read_text()

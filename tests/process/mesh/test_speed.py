@@ -102,7 +102,7 @@ def _closed_loops(mesh, names, seconds):
 
 
 @twice
-def test_crossed_broadcasts():
+def test_crossed_broadcasts_do_not_wait_for_each_other():
     """A client at each replica, and no client waits for another: the legacy program gets 1.6
     broadcasts per second. Together the clients are faster than a single client; every receipt is
     complete, and every message is delivered."""

@@ -55,13 +55,13 @@ WORDS = {
 
 
 @pytest.mark.parametrize("words, counter", WORDS.values(), ids=WORDS)
-def test_no_way_around_the_key(words, counter):
+def test_a_handshake_that_avoids_the_key_is_refused(words, counter):
     with attacked(count=2) as mesh, attackers.connect(mesh.port["alpha"]) as connection:
         connection.sendall(words)
         mesh.wait_counted("alpha", counter)
 
 
-def test_half_open_handshakes():
+def test_half_open_handshakes_keep_nobody_out():
     """More than there are slots: a replica that restarts is let in, and so are clients."""
     with attacked() as mesh, attackers.crowd(mesh.port["alpha"], 400, CURVE):
         mesh.kill("charlie")
@@ -73,7 +73,7 @@ def test_half_open_handshakes():
 # ---- with the key of a client ----
 
 
-def test_client_with_only_the_status_right():
+def test_the_status_right_allows_nothing_else():
     with attacked() as mesh:
         kinds = wire.proto()
         with mesh.client("alpha", "dealer", key="looker") as looker:
@@ -117,7 +117,7 @@ def test_client_with_only_the_status_right():
 # ---- with the key of a replica ----
 
 
-def test_replica_under_another_name():
+def test_a_replica_cannot_use_the_name_of_another():
     """bravo's key does not open the door for charlie, nor for charlie's ids."""
     with attacked() as mesh:
         kinds = wire.proto()
@@ -142,7 +142,7 @@ def test_replica_under_another_name():
 
 
 @pytest.mark.parametrize("keyed", [False, True], ids=["without a key", "with another key"])
-def test_port_of_a_dead_replica(keyed):
+def test_an_impostor_at_the_port_of_a_dead_replica_gets_nothing(keyed):
     """Somebody listens there and answers everything: nothing is sent to them, and no ack counts."""
     with Mesh(run=2, keyed=True) as mesh, zmq.Context() as context, context.socket(
         zmq.ROUTER
@@ -179,7 +179,7 @@ def test_nothing_can_be_read():
 
 @pytest.mark.parametrize("way, every", [("there", 1500), ("back", 600)])
 @pytest.mark.slow
-def test_changed_bytes(way, every):
+def test_changed_bytes_never_reach_a_handler(way, every):
     """A frame with a wrong bit costs the connection, and never reaches a handler."""
     with ProxiedMesh(2, keyed=True) as mesh:
         for link in mesh.links("*"):

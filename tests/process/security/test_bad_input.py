@@ -71,7 +71,7 @@ GARBAGE = {
 
 
 @pytest.mark.parametrize("bytes_", GARBAGE.values(), ids=GARBAGE)
-def test_garbage_on_the_port(bytes_):
+def test_garbage_on_the_port_is_counted_and_survived(bytes_):
     with Mesh() as mesh, Bystander(mesh) as bystander:
         before = mesh.counters("alpha")
         with _connection(mesh) as attacker:
@@ -119,7 +119,7 @@ FRAMES = {
 
 
 @pytest.mark.parametrize("counter, frames", FRAMES.values(), ids=FRAMES)
-def test_bad_message(counter, frames):
+def test_a_bad_message_is_counted_and_survived(counter, frames):
     with Mesh() as mesh, Bystander(mesh) as bystander, mesh.client("alpha", "bare") as attacker:
         before = mesh.counters("alpha")[counter]
         attacker.socket.send_multipart(frames)
@@ -127,7 +127,7 @@ def test_bad_message(counter, frames):
         mesh.wait_counted("alpha", counter, before + 1)
 
 
-def test_text_that_is_not_utf8():
+def test_a_malformed_name_is_counted_and_survived():
     """The name is not UTF-8, contains NUL, or is too long."""
     with Mesh() as mesh, Bystander(mesh), mesh.client("alpha", "dealer") as attacker:
         for data in (b"\x12\x02\xc3\x28", b"\x12\x03a\0b"):
@@ -158,7 +158,7 @@ def test_send_above_the_limit_is_refused_before_it_leaves():
 # ---- our own kinds, from the wrong sender ----
 
 
-def test_request_without_hello():
+def test_a_request_without_hello_is_refused():
     with Mesh() as mesh, Bystander(mesh), mesh.client("alpha") as attacker:
         answer = attacker.ask(
             wire.body(
@@ -176,7 +176,7 @@ def test_request_without_hello():
     assert "sneaked in" not in mesh.procs["alpha"].out.text()
 
 
-def test_forged_sender():
+def test_the_connection_determines_the_sender():
     """The connection determines the sender, whatever name the message has."""
     with Mesh(run=2) as mesh, FakeReplica(mesh, "charlie") as charlie:
         with Bystander(mesh):
@@ -201,7 +201,7 @@ def test_forged_sender():
     ],
     ids=lambda fields: " ".join(fields) + " " + str(*fields.values()),
 )
-def test_hello_that_cannot_be(fields):
+def test_an_impossible_hello_is_refused(fields):
     """Refused with a sentence, on both sides."""
     with Mesh(run=2) as mesh, FakeReplica(mesh, "charlie") as charlie:
         with Bystander(mesh), mesh.client("alpha", "dealer") as attacker:
@@ -215,7 +215,7 @@ def test_hello_that_cannot_be(fields):
         assert not mesh.deliveries("alpha", "let me in")
 
 
-def test_reply_that_nobody_asked_for():
+def test_an_unasked_reply_is_counted():
     with Mesh(run=2) as mesh, FakeReplica(mesh, "charlie") as charlie:
         with Bystander(mesh) as bystander:
             for number in range(3):
@@ -246,7 +246,7 @@ def test_second_reply_is_late():
             mesh.wait_counted("alpha", "late_reply")
 
 
-def test_replies_that_are_junk():
+def test_junk_before_a_reply_is_ignored():
     with Mesh(run=2) as mesh, FakeReplica(mesh, "charlie") as charlie:
         with Bystander(mesh):
             kinds = wire.proto()
@@ -262,7 +262,7 @@ def test_replies_that_are_junk():
         assert not mesh.deliveries("alpha", "")
 
 
-def test_peer_that_speaks_no_protobuf():
+def test_a_peer_that_speaks_no_protobuf_gets_no_request():
     """A port of the peers file at which a foreign ZeroMQ program listens."""
     with Mesh(run=2) as mesh:
         with zmq.Context() as context, context.socket(zmq.ROUTER) as foreign:

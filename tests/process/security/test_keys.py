@@ -21,7 +21,7 @@ ESECURITY = -23
 # ---- making and showing them ----
 
 
-def test_init(tmp_path):
+def test_init_creates_private_key_files_once(tmp_path):
     """Files that only their owner reads, public keys in the peers file, and nothing is made twice."""
     peers = tmp_path / "peers.json"
     peers.write_text(peers_text({"alpha": 3264, "bravo": 3265}))
@@ -70,7 +70,7 @@ def test_init_says_which_key_is_new(tmp_path):
     ]
 
 
-def test_new(tmp_path):
+def test_new_creates_a_key_and_overwrites_none(tmp_path):
     """One key on the machine that will use it; an existing one stays."""
     peers = tmp_path / "peers.json"
     made = zmqnet("-p", peers, "keys", "new", "ops", "--json")
@@ -82,7 +82,7 @@ def test_new(tmp_path):
     assert zmqnet("keys", "new", "../ops", cwd=tmp_path).code == 2
 
 
-def test_files_that_others_can_touch():
+def test_files_that_others_can_touch_are_refused():
     """Each is refused with the remedy: others can change it, or read the secret. tests/unit/os/test_file.c has the rule."""
     with Mesh(1, run=0, keyed=True) as mesh:
         data = mesh.dir / "data"
@@ -108,7 +108,7 @@ def test_files_that_others_can_touch():
         mesh.start("alpha", args=["--data", data])
 
 
-def test_check_explains():
+def test_check_says_whether_keys_are_required():
     with Mesh(2, run=0) as mesh:
         assert "anyone who can reach a replica" in mesh.zmqnet("check").out
         mesh.make_keys()
@@ -121,7 +121,7 @@ def test_check_explains():
 # ---- a mesh with keys ----
 
 
-def test_keyed_mesh():
+def test_a_keyed_mesh_serves_only_clients_with_a_key():
     """`send` needs no other option, whoever has no key gets nothing, and is counted."""
     with Mesh(keyed=True) as mesh:
         sent = mesh.send("with a key")
@@ -136,7 +136,7 @@ def test_keyed_mesh():
         assert mesh.zmqnet("status").code == 0
 
 
-def test_key_locations():
+def test_the_key_is_found_by_variable_or_systemd_credentials():
     """--key, its variable, and the credentials of systemd, in this order."""
     with Mesh(2, keyed=True) as mesh:
         elsewhere = mesh.dir / "elsewhere"
@@ -163,7 +163,7 @@ def test_key_locations():
             assert sent.code == 0, sent
 
 
-def test_peer_with_zap():
+def test_a_libzmq_peer_with_zap_gets_our_hello():
     """A replica in Python, whose libzmq asks a ZAP handler about each key."""
     with Mesh(run=2, keyed=True) as mesh, zmq.Context() as context:
         authenticator = ThreadAuthenticator(context)
@@ -184,7 +184,7 @@ def test_peer_with_zap():
             authenticator.stop()
 
 
-def test_key_that_does_not_fit():
+def test_a_wrong_key_is_refused():
     """Exit code 7, and a sentence that says whose key it is."""
     with Mesh(2, keyed=True) as mesh:
         assert mesh.zmqnet("keys", "new", "attacker").code == 0
@@ -222,7 +222,7 @@ def test_key_that_does_not_fit():
 
 
 @pytest.mark.slow
-def test_clients_with_the_key_of_a_replica():
+def test_a_client_may_use_the_key_of_a_replica():
     """As the workers of a server have it: they may send at every replica, and are never taken for alpha."""
     with Tally(3, keyed=True) as log:
         log.run(*log.names, queries=1)

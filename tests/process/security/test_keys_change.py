@@ -57,7 +57,7 @@ def check_all_acked(load, mesh):
     assert not failed, f"{len(failed)} of {len(load.asked())} failed: {failed[:3]}"
 
 
-def test_rotation():
+def test_key_rotation_fails_no_broadcast():
     """Each replica gets a new key, one after the other."""
     with Mesh(keyed=True) as mesh:
         with Load(mesh, COORDINATORS, timeout_s=REPLY_TIMEOUT_S) as load:
@@ -74,7 +74,7 @@ def test_rotation():
         assert mesh.send("with the new keys").code == 0
 
 
-def test_large_bodies():
+def test_large_bodies_travel_after_a_key_rotation():
     """They have a connection of their own, which is encrypted too, also with keys that have changed."""
     with Mesh(keyed=True) as mesh:
         for _ in range(2):
@@ -83,7 +83,7 @@ def test_large_bodies():
             rotate(mesh, "alpha")
 
 
-def test_conversion():
+def test_a_running_mesh_converts_to_keys_without_failures():
     """A mesh without keys gets keys: first for those that have one, then for all."""
     with Mesh() as mesh:
         with Load(mesh, COORDINATORS, timeout_s=REPLY_TIMEOUT_S) as plain:
@@ -105,7 +105,7 @@ def test_conversion():
         assert not mesh.peer("alpha", "bravo")["without_key"]
 
 
-def test_reload():
+def test_reload_reports_unusable_files_and_the_replica_continues():
     """An operator needs no signal. A replica that cannot use its files says so, and goes on."""
     with Mesh(2, keyed=True) as mesh:
         done = mesh.zmqnet("reload", "--json")
@@ -134,7 +134,7 @@ def test_reload():
         assert mesh.send("still there").code == 0
 
 
-def test_removed_client():
+def test_only_the_connection_of_a_removed_client_is_closed():
     """Its open connection is closed, and others are not."""
     with Mesh(keyed=True) as mesh:
         key = mesh.zmqnet("keys", "new", "ops", "--json").json["key"]

@@ -698,7 +698,7 @@ def test_shards_hold_no_descriptors_and_few_threads():
 
 
 @pytest.mark.slow
-def test_demo():
+def test_the_demo_with_shards_loses_no_write():
     done = proc.run(
         env.ROOT / "scripts/demo/kv", "--build", env.BUILD, "--shards", "32", seconds=240
     )
