@@ -51,7 +51,7 @@ TEST(no_other_text_is_an_id)
 }
 
 /* docs/reference/wire.md, section 4 */
-TEST(origins_of_clients)
+TEST(origins_of_clients_match_the_wire_reference)
 {
     assert_true(zn_id_proved(0x0123456789abcdef) == 0xdcd06162b3a25ba8);
     assert_true(zn_id_unproved(0x7f000001, 0x00c0ffee00c0ffee) == 0x1509137bdb511403);

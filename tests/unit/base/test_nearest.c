@@ -7,7 +7,7 @@
 
 #define THIRTY "abcdefghijklmnopqrstuvwxyzabcd"
 
-TEST(distances)
+TEST(near_words_have_their_edit_distance)
 {
     static const struct {
         const char *word, *name;

@@ -32,7 +32,7 @@ static void check(int (*parse)(const char *, uint64_t *), const struct row *rows
 
 static int parse_port(const char *text, uint64_t *out) { return zn_parse_u64(text, 1, 65535, out); }
 
-TEST(numbers)
+TEST(only_plain_numbers_in_range_are_accepted)
 {
     static const struct row rows[] = {
         {"0", BAD},
@@ -63,7 +63,7 @@ TEST(largest_number_fits)
     assert_true(out == UINT64_MAX);
 }
 
-TEST(durations)
+TEST(durations_are_parsed_with_their_units)
 {
     static const struct row rows[] = {
         {"250us", 250},
@@ -97,7 +97,7 @@ TEST(durations)
     check(zn_parse_duration_us, rows, sizeof rows / sizeof *rows);
 }
 
-TEST(sizes)
+TEST(sizes_are_parsed_with_their_suffixes)
 {
     static const struct row rows[] = {
         {"32", 32},
@@ -120,7 +120,7 @@ TEST(sizes)
 }
 
 /* The good prefix of each text is what stands before its '|', which is left out. */
-TEST(utf8)
+TEST(the_valid_prefix_of_utf8_is_found)
 {
     static const char *const rows[] = {
         "|",

@@ -11,7 +11,7 @@ static const char *parsed(const char *text, uint16_t port)
     return zn_address_parse(text, port, found) > 0 ? zn_address_text(found, out) : "";
 }
 
-TEST(test_parse)
+TEST(test_addresses_are_parsed_with_a_default_port)
 {
     assert_string_equal(parsed("192.0.2.1", 3264), "192.0.2.1:3264");
     assert_string_equal(parsed("192.0.2.1:80", 3264), "192.0.2.1:80");
@@ -21,7 +21,7 @@ TEST(test_parse)
     assert_string_equal(parsed("192.0.2.1:80", 0), "192.0.2.1:80");
 }
 
-TEST(test_refused)
+TEST(test_malformed_addresses_are_refused)
 {
     static const char *const texts[] = {"",       ":",          ":80",       "[]:80",        "[:80",
                                         "[::1",   "192.0.2.1:", "::1]:80",   "192.0.2:x",    "name",
@@ -39,7 +39,7 @@ static uint64_t owner(const char *text)
     return zn_address_owner(found);
 }
 
-TEST(test_owner)
+TEST(test_addresses_of_one_host_have_one_owner)
 {
     const uint64_t local = 1ull << 63;
     assert_true(owner("192.0.2.1") == 0xc0000201);

@@ -10,7 +10,7 @@
 
 #include "os/file.h"
 
-TEST(owners_and_rights)
+TEST(trust_in_a_file_depends_on_its_owner_and_mode)
 {
     const uid_t self = geteuid(), other = self + 1;
     const struct {

@@ -45,7 +45,7 @@ static void assert_decodes(const uint64_t *words, size_t bytes)
     assert_true(m.leases);
 }
 
-TEST(pre_vote)
+TEST(the_fields_of_pre_vote_are_decoded)
 {
     assert_decodes(WORDS(HEADER(0), 11, 12));
     assert_int_equal(m.type, ZN_RAFT_MSG_PRE_VOTE);
@@ -62,7 +62,7 @@ TEST(pre_vote_response_rejecting)
     assert_int_equal(m.unix_us, 13);
 }
 
-TEST(request_vote)
+TEST(the_fields_of_request_vote_are_decoded)
 {
     assert_decodes(WORDS(HEADER(2), 11, 12));
     assert_int_equal(m.type, ZN_RAFT_MSG_REQUEST_VOTE);
@@ -70,7 +70,7 @@ TEST(request_vote)
     assert_int_equal(m.request_vote.last_log_term, 12);
 }
 
-TEST(request_vote_response)
+TEST(the_fields_of_request_vote_response_are_decoded)
 {
     assert_decodes(WORDS(HEADER(3), 1, 12, 13, 14));
     assert_int_equal(m.type, ZN_RAFT_MSG_REQUEST_VOTE_RESPONSE);
@@ -80,7 +80,7 @@ TEST(request_vote_response)
     assert_int_equal(m.unix_us, 14);
 }
 
-TEST(append_entries)
+TEST(the_fields_of_append_entries_are_decoded)
 {
     assert_decodes(WORDS(HEADER(4), 11, 12, 13, 14, 15, 16, 0));
     assert_int_equal(m.type, ZN_RAFT_MSG_APPEND_ENTRIES);
@@ -92,7 +92,7 @@ TEST(append_entries)
     assert_int_equal(m.unix_us, 16);
 }
 
-TEST(append_entries_response)
+TEST(the_fields_of_append_entries_response_are_decoded)
 {
     assert_decodes(WORDS(HEADER(5), 1, 12, 0, 0, 0, 0, 17, 18));
     assert_int_equal(m.type, ZN_RAFT_MSG_APPEND_ENTRIES_RESPONSE);
@@ -120,7 +120,7 @@ TEST(append_entries_response_rejecting)
     assert_int_equal(m.unix_us, 18);
 }
 
-TEST(install_snapshot)
+TEST(the_fields_of_install_snapshot_are_decoded)
 {
     assert_decodes(WORDS(HEADER(6), 11, 12, 13, 8, 15, 16, 99));
     assert_int_equal(m.type, ZN_RAFT_MSG_INSTALL_SNAPSHOT);
@@ -132,7 +132,7 @@ TEST(install_snapshot)
     assert_int_equal(m.install_snapshot.round, 16);
 }
 
-TEST(install_snapshot_response)
+TEST(the_fields_of_install_snapshot_response_are_decoded)
 {
     assert_decodes(WORDS(HEADER(7), 11, 12, 13, 14));
     assert_int_equal(m.type, ZN_RAFT_MSG_INSTALL_SNAPSHOT_RESPONSE);
@@ -142,14 +142,14 @@ TEST(install_snapshot_response)
     assert_int_equal(m.unix_us, 14);
 }
 
-TEST(read_index)
+TEST(the_fields_of_read_index_are_decoded)
 {
     assert_decodes(WORDS(HEADER(8), 11));
     assert_int_equal(m.type, ZN_RAFT_MSG_READ_INDEX);
     assert_int_equal(m.read_index.read_id, 11);
 }
 
-TEST(read_index_response)
+TEST(the_fields_of_read_index_response_are_decoded)
 {
     assert_decodes(WORDS(HEADER(9), 11, 12));
     assert_int_equal(m.type, ZN_RAFT_MSG_READ_INDEX_RESPONSE);
@@ -157,14 +157,14 @@ TEST(read_index_response)
     assert_int_equal(m.read_index_response.index, 12);
 }
 
-TEST(recovery)
+TEST(the_fields_of_recovery_are_decoded)
 {
     assert_decodes(WORDS(HEADER(10), 11));
     assert_int_equal(m.type, ZN_RAFT_MSG_RECOVERY);
     assert_int_equal(m.recovery.nonce, 11);
 }
 
-TEST(recovery_response)
+TEST(the_fields_of_recovery_response_are_decoded)
 {
     assert_decodes(WORDS(HEADER(11), 11, 12, 13, 14, 15, 16, 17, 18, 0));
     assert_int_equal(m.type, ZN_RAFT_MSG_RECOVERY_RESPONSE);
@@ -178,7 +178,7 @@ TEST(recovery_response)
     assert_int_equal(m.recovery_response.log_term, 18);
 }
 
-TEST(witness)
+TEST(the_fields_of_witness_are_decoded)
 {
     assert_decodes(WORDS(HEADER(12), 11, 12, 0));
     assert_int_equal(m.type, ZN_RAFT_MSG_WITNESS);
@@ -186,7 +186,7 @@ TEST(witness)
     assert_int_equal(m.witness.round, 12);
 }
 
-TEST(witness_response)
+TEST(the_fields_of_witness_response_are_decoded)
 {
     assert_decodes(WORDS(HEADER(13), 11, 12, 13));
     assert_int_equal(m.type, ZN_RAFT_MSG_WITNESS_RESPONSE);
@@ -195,7 +195,7 @@ TEST(witness_response)
     assert_int_equal(m.unix_us, 13);
 }
 
-TEST(timeout_now)
+TEST(the_fields_of_timeout_now_are_decoded)
 {
     assert_decodes(WORDS(HEADER(14)));
     assert_int_equal(m.type, ZN_RAFT_MSG_TIMEOUT_NOW);

@@ -169,15 +169,27 @@ static zmqnet_raft *member(bool leads)
                                                                                         : BRAVO];
 }
 
-CASE(the_leader) { retry_after_flood((struct caller){.raft = member(true)}); }
+CASE(the_leader_can_retry_after_a_flood)
+{
+    retry_after_flood((struct caller){.raft = member(true)});
+}
 
-CASE(a_follower) { retry_after_flood((struct caller){.raft = member(false)}); }
+CASE(a_follower_can_retry_after_a_flood)
+{
+    retry_after_flood((struct caller){.raft = member(false)});
+}
 
-CASE(a_replica_that_forwards) { retry_after_flood((struct caller){.raft = rafts[CHARLIE]}); }
+CASE(a_replica_that_forwards_can_retry_after_a_flood)
+{
+    retry_after_flood((struct caller){.raft = rafts[CHARLIE]});
+}
 
-CASE(a_replica_as_a_client) { retry_after_flood((struct caller){.client = seats[BRAVO].node}); }
+CASE(a_replica_as_a_client_can_retry_after_a_flood)
+{
+    retry_after_flood((struct caller){.client = seats[BRAVO].node});
+}
 
-CASE(a_client)
+CASE(a_client_can_retry_after_a_flood)
 {
     client_start(NULL);
     retry_after_flood((struct caller){.client = outsider.node});

@@ -67,7 +67,7 @@ static void open_fails(const zmqnet_peers *with, struct zmqnet_options o, int co
     assert_int_equal(zmqnet_open(&node, with, &o, NULL), code);
 }
 
-ALONE(test_open_errors)
+ALONE(test_open_explains_each_error)
 {
     zmqnet_node *node = NULL;
     assert_int_equal(zmqnet_open(NULL, peers, NULL, NULL), ZMQNET_EINVAL);
@@ -111,7 +111,7 @@ static int start_with_few_files(int files)
     return -WEXITSTATUS(status);
 }
 
-ALONE(test_too_few_files)
+ALONE(test_start_fails_with_too_few_descriptors)
 {
     for (int files = 0; files < 4; files++)
         assert_int_equal(start_with_few_files(files), ZMQNET_ENOFILE);
@@ -164,7 +164,7 @@ ALONE(test_close_right_after_open)
     }
 }
 
-ALONE(test_start_states)
+ALONE(test_a_node_starts_only_once)
 {
     seat_open(ALPHA);
     zmqnet_node *node = seats[ALPHA].node;
@@ -178,7 +178,7 @@ ALONE(test_start_states)
     assert_int_equal(zmqnet_start(node), ZMQNET_ESTATE);
 }
 
-ALONE(test_start_after_stop)
+ALONE(test_a_stopped_node_cannot_start)
 {
     seat_open(ALPHA);
     zmqnet_node *node = seats[ALPHA].node;
@@ -231,7 +231,7 @@ static void broadcast_fails(zmqnet_node *node, const struct zmqnet_call *call, i
     assert_int_equal(zmqnet_broadcast_async(node, "x", 1, call, collect, &none), code);
 }
 
-ALONE(test_call_arguments)
+ALONE(test_invalid_arguments_of_a_call_are_refused)
 {
     seat_start(ALPHA);
     zmqnet_node *node = seats[ALPHA].node;
@@ -279,7 +279,7 @@ ALONE(test_request_ignores_quorum)
     zmqnet_receipt_free(&r);
 }
 
-ALONE(test_answer_arguments)
+ALONE(test_invalid_arguments_of_an_answer_are_refused)
 {
     struct zmqnet_options o = {.name = "alpha", .message_max = 100};
     char big[101] = {0};
@@ -381,7 +381,7 @@ static void assert_blocked(unsigned times)
     assert_int_equal(b.stop, ZMQNET_EDEADLK);
 }
 
-ALONE(test_blocking_in_callbacks)
+ALONE(test_blocking_calls_fail_in_callbacks)
 {
     const struct zmqnet_call watched = {.progress = block_in_progress, .quorum = 1};
     seat_start(ALPHA);
@@ -415,7 +415,7 @@ static void assert_closed(zmqnet_node *node)
     assert_int_equal(none.times, 0);
 }
 
-MESH(test_closed_after_stop)
+MESH(test_calls_fail_after_stop)
 {
     assert_int_equal(zmqnet_stop(seats[BRAVO].node, 1000), 0);
     assert_closed(seats[BRAVO].node);
@@ -425,7 +425,7 @@ MESH(test_closed_after_stop)
 }
 
 /* The calls made "from now on" are those after zmqnet_stop(), not those after its end. */
-ALONE(test_closed_while_stopping)
+ALONE(test_calls_fail_while_the_node_stops)
 {
     seat_open(ALPHA);
     zmqnet_node *node = seats[ALPHA].node;
@@ -446,7 +446,7 @@ ALONE(test_closed_while_stopping)
 }
 
 /* Nobody takes from the queue of a node that is not driven. */
-ALONE(test_full_queue)
+ALONE(test_a_full_queue_refuses_calls_and_completes_the_accepted_ones)
 {
     unsigned accepted = 0;
     int rc;
@@ -494,7 +494,7 @@ ALONE(test_close_with_many_answers)
     zmqnet_close(&seats[ALPHA].node);
 }
 
-MESH(test_message_sizes)
+MESH(test_messages_may_be_empty_but_not_above_the_limit)
 {
     zmqnet_receipt *r = NULL;
     size_t max = ZMQNET_MESSAGE_MAX;
@@ -551,7 +551,7 @@ ALONE(test_full_batches_of_a_small_limit)
 }
 
 /* Answers that leave in one turn stay within what the other side takes as one frame. */
-MESH(test_large_replies_together)
+MESH(test_large_replies_of_one_turn_all_arrive)
 {
     const struct zmqnet_call long_call = {.timeout_ms = 15000, .attempts = 1};
     on_message(BRAVO, answer_large);

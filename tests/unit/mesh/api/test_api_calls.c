@@ -15,7 +15,7 @@
 
 /* ---- broadcasts and requests ---- */
 
-MESH(test_broadcast_quorums)
+MESH(test_a_broadcast_waits_for_its_quorum)
 {
     static const struct {
         int quorum;
@@ -40,7 +40,7 @@ MESH(test_broadcast_quorums)
     }
 }
 
-MESH(test_broadcast_receipt)
+MESH(test_a_receipt_lists_each_replica)
 {
     zmqnet_receipt *r = NULL;
     on_message_all(answer_name);
@@ -59,7 +59,7 @@ MESH(test_broadcast_receipt)
     zmqnet_receipt_free(&r);
 }
 
-MESH(test_request_one)
+MESH(test_a_request_reaches_only_its_target)
 {
     zmqnet_receipt *r = NULL;
     on_message_all(answer_name);
@@ -76,7 +76,7 @@ MESH(test_request_one)
     AWAIT(seats[ALPHA].handled + seats[BRAVO].handled + seats[CHARLIE].handled == SEATS);
 }
 
-MESH(test_coordinator_refuses)
+MESH(test_a_refusal_of_the_coordinator_ends_the_broadcast)
 {
     zmqnet_receipt *r = NULL;
     on_message(ALPHA, refuse);
@@ -96,7 +96,7 @@ MESH(test_coordinator_refuses)
     AWAIT(seats[BRAVO].handled == 1 && seats[CHARLIE].handled == 1);
 }
 
-MESH(test_peer_refuses)
+MESH(test_a_refusal_of_a_peer_counts_against_the_quorum)
 {
     zmqnet_receipt *r = NULL;
     const struct zmqnet_call majority = {.quorum = ZMQNET_QUORUM_MAJORITY};
@@ -153,7 +153,7 @@ static int ask_charlie(zmqnet_node *node, const struct zmqnet_message *message, 
     return ZMQNET_LATER;
 }
 
-MESH(test_handler_asks_on)
+MESH(test_a_handler_may_start_a_call)
 {
     zmqnet_receipt *r = NULL;
     on_message(BRAVO, ask_charlie);
@@ -168,7 +168,7 @@ MESH(test_handler_asks_on)
 
 /* ---- progress ---- */
 
-MESH(test_progress)
+MESH(test_progress_is_reported_once_for_each_replica)
 {
     const struct zmqnet_call call = {.progress = see_progress, .progress_arg = &progress};
     assert_int_equal(
@@ -198,7 +198,7 @@ MESH(test_no_progress_after_completion)
 }
 
 /* A user would have seen: the receipt of a majority says "unknown", and nothing ever says more. */
-MESH(test_follow_up)
+MESH(test_follow_up_waits_for_the_outcomes_after_the_quorum)
 {
     const struct zmqnet_call call = {.quorum = 2, .follow_up = true};
     zmqnet_receipt *r = NULL;
@@ -317,7 +317,7 @@ static void load_run(zmqnet_node *node)
         assert_int_equal(seats[i].handled - before[i], THREADS * EACH);
 }
 
-MESH(test_many_threads)
+MESH(test_many_threads_may_call_at_once)
 {
     load_run(seats[ALPHA].node);
     assert_int_equal(counter(seats[ALPHA].node, "broadcasts"), THREADS * EACH);

@@ -40,14 +40,14 @@ static void client_asks(const char *via)
     zmqnet_close(&outsider.node);
 }
 
-MESH(test_client)
+MESH(test_a_client_calls_through_any_or_a_named_replica)
 {
     on_message_all(answer_name);
     client_asks(NULL);
     client_asks("charlie");
 }
 
-MESH(test_client_progress)
+MESH(test_a_client_gets_no_progress)
 {
     const struct zmqnet_call call = {.progress = see_progress, .progress_arg = &progress};
     client_start(NULL);
@@ -58,7 +58,7 @@ MESH(test_client_progress)
     assert_int_equal(progress.n, 0);
 }
 
-MESH(test_client_large_receipt)
+MESH(test_a_client_gets_a_receipt_with_large_replies)
 {
     zmqnet_receipt *r = NULL;
     const struct zmqnet_call long_call = {.timeout_ms = 15000, .attempts = 1};
@@ -68,7 +68,7 @@ MESH(test_client_large_receipt)
     zmqnet_receipt_free(&r);
 }
 
-ALONE(test_client_without_replicas)
+ALONE(test_calls_of_a_client_without_replicas_are_never_sent)
 {
     const struct zmqnet_call hasty = {.timeout_ms = 50};
     zmqnet_receipt *r = NULL;
@@ -93,7 +93,7 @@ ALONE(test_client_without_replicas)
 
 /* ---- status, log, events ---- */
 
-MESH(test_status)
+MESH(test_status_describes_the_peers_and_has_counters)
 {
     zmqnet_receipt *r = NULL;
     zmqnet_status *s = NULL;
@@ -145,7 +145,7 @@ MESH(test_status_of_a_replica)
     assert_int_equal(zmqnet_status_get(outsider.node, "nobody", 0, &s, NULL), ZMQNET_ENOPEER);
 }
 
-MESH(test_events)
+MESH(test_a_peer_that_leaves_and_returns_is_reported)
 {
     zmqnet_close(&seats[CHARLIE].node);
     AWAIT(sees(&seats[ALPHA], CHARLIE, ZMQNET_STATE_DOWN) &&

@@ -45,7 +45,7 @@ static void compare(zmqnet_node *node, const zmqnet_receipt *r, void *arg)
 }
 
 /* Each replica asks each other one, all at the same time. */
-MESH(test_all_ways)
+MESH(test_large_bodies_cross_between_all_replicas_at_once)
 {
     static const size_t lengths[] = {CHUNK, CHUNK + 1, 2 * CHUNK, 5 * MIB + 7};
     static struct echoed e;
@@ -78,7 +78,7 @@ static int sever_large(void)
 }
 
 /* Their connection is lost again and again: every call ends well, and each ran once. */
-MESH(test_lost)
+MESH(test_large_calls_run_once_despite_lost_connections)
 {
     enum { CALLS = 8 };
     static struct echoed e;

@@ -29,7 +29,7 @@ static struct zmqnet_item take(zmqnet_node *node, enum zmqnet_queue queue)
 }
 
 /* Alpha takes messages, and answers them; outsider takes receipts. */
-ALONE(test_messages_and_receipts)
+ALONE(test_messages_and_receipts_can_be_taken_from_queues)
 {
     struct zmqnet_item items[2];
     queued_start(&seats[ALPHA], "alpha");
@@ -59,7 +59,7 @@ ALONE(test_messages_and_receipts)
 }
 
 /* The descriptor is readable exactly while something waits, and after the end. */
-ALONE(test_descriptor)
+ALONE(test_the_descriptor_is_readable_while_an_item_waits)
 {
     struct zmqnet_item item;
     queued_start(&seats[ALPHA], "alpha");
@@ -113,7 +113,7 @@ ALONE(test_early_taker_and_full_queue)
     pthread_join(thread, NULL);
 }
 
-ALONE(test_only_if_asked)
+ALONE(test_a_node_has_queues_only_if_it_asks_for_them)
 {
     struct zmqnet_item item;
     client_start(NULL);

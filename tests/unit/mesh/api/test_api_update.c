@@ -44,7 +44,7 @@ static void assert_members(zmqnet_node *node, const zmqnet_peers *expected)
     zmqnet_receipt_free(&r);
 }
 
-MESH(test_remove_and_add)
+MESH(test_a_replica_can_be_removed_and_added_again)
 {
     zmqnet_peers *fewer = first(CHARLIE);
     for (int i = 0; i < 3; i++) {
@@ -60,7 +60,7 @@ MESH(test_remove_and_add)
 }
 
 /* A client changes several replicas at once, and may keep the last one only. */
-MESH(test_client)
+MESH(test_a_client_may_change_several_replicas_at_once)
 {
     zmqnet_peers *fewer = first(BRAVO);
     zmqnet_receipt *r;
@@ -76,7 +76,7 @@ MESH(test_client)
     zmqnet_peers_free(&fewer);
 }
 
-ALONE(test_own_loop)
+ALONE(test_an_update_runs_the_turns_of_a_driven_node)
 {
     zmqnet_peers *fewer = first(CHARLIE);
     seat_open(ALPHA);
@@ -89,7 +89,7 @@ ALONE(test_own_loop)
     zmqnet_peers_free(&fewer);
 }
 
-MESH(test_refused)
+MESH(test_an_unacceptable_update_is_refused)
 {
     zmqnet_peers *fewer = first(CHARLIE), *one = first(BRAVO);
     assert_int_equal(update(seats[CHARLIE].node, fewer), ZMQNET_ECONFIG);
@@ -105,7 +105,7 @@ MESH(test_refused)
 }
 
 /* A file is refused in the first turn of the loop. The client connects all the same. */
-MESH(test_refused_at_once)
+MESH(test_a_client_connects_after_an_update_is_refused_in_the_first_turn)
 {
     zmqnet_peers *fewer = first(CHARLIE);
     struct zmqnet_options o = options_of(&outsider, NULL);
@@ -160,7 +160,7 @@ ALONE(test_a_replica_that_cannot_reload_asks_for_a_restart)
     assert_non_null(strstr(diag.text, "Restart the replica"));
 }
 
-ALONE(test_callbacks)
+ALONE(test_only_the_reload_callback_may_update_the_peers)
 {
     static const char other[] = "{\"replicas\": [{\"name\": \"x\", \"address\": \"x:1\"}]}";
     zmqnet_peers *next;

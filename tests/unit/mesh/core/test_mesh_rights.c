@@ -60,7 +60,7 @@ TEST(clients_do_what_they_may)
     drive_close(&d);
 }
 
-TEST(operators_reload)
+TEST(only_operators_may_reload)
 {
     struct driver *d = drive_open(3, 0, (struct zn_mesh_config){0});
     struct zn_msg msg = drive_msg(ZN_BOUNCE, ZN_STATUS, "");

@@ -81,7 +81,7 @@ static void assert_received(void *socket, const char *text)
     assert_string_equal(got, text);
 }
 
-TEST(test_libzmq_dials)
+TEST(test_libzmq_can_dial_us)
 {
     char endpoint[40];
     uint16_t port = 0;
@@ -108,7 +108,7 @@ TEST(test_libzmq_dials)
     zmq_ctx_term(context);
 }
 
-TEST(test_libzmq_listens)
+TEST(test_we_can_dial_libzmq)
 {
     char endpoint[40];
     size_t endpoint_bytes = sizeof endpoint;
@@ -158,7 +158,7 @@ static void assert_heard(struct side *s, const char *wanted)
     free(text);
 }
 
-TEST(test_both_sides)
+TEST(test_both_sides_of_ours_hear_each_other)
 {
     struct side dialer, listener;
     curve_begin(&dialer, true);
@@ -168,7 +168,7 @@ TEST(test_both_sides)
 
 /* ---- somebody in between ---- */
 
-TEST(test_changed_byte)
+TEST(test_a_changed_byte_is_never_delivered)
 {
     static struct wire plain[2];
     char *texts[2];
@@ -192,7 +192,7 @@ TEST(test_changed_byte)
 
 /* Two programs of ours use AES where the processor has it. Without it, or if one side does not know
  * it, the messages pass in the cipher of CurveZMQ. */
-TEST(test_cipher)
+TEST(test_aes_is_used_only_if_both_sides_have_it)
 {
     for (int without = 0; without < 2; without++) {
         struct side dialer, listener;
@@ -239,7 +239,7 @@ __attribute__((constructor)) static void set_allocator(void)
 }
 
 /* Each allocation fails once. The handshake succeeds, and both sides choose the same cipher. */
-TEST(test_cipher_without_memory)
+TEST(test_both_sides_agree_on_the_cipher_without_memory)
 {
     bool failed = true;
     for (long n = 0; failed; n++) {
@@ -260,7 +260,7 @@ TEST(test_cipher_without_memory)
 }
 
 /* A session that was recorded opens no other connection, and a frame is heard once. */
-TEST(test_repeated)
+TEST(test_a_replayed_session_or_frame_is_refused)
 {
     static struct wire wires[2];
     char *texts[2];
@@ -282,7 +282,7 @@ TEST(test_repeated)
 }
 
 /* A side does not take its own frames for those of the other, in neither cipher. */
-TEST(test_reflected)
+TEST(test_a_reflected_frame_is_refused)
 {
     for (int i = 0; i < 4; i++) {
         struct side dialer, listener, *side = i & 1 ? &listener : &dialer;
@@ -298,7 +298,7 @@ TEST(test_reflected)
 }
 
 /* TCP hides the gap, but the numbers of the frames do not. */
-TEST(test_removed)
+TEST(test_a_removed_frame_is_detected)
 {
     for (int way = 0; way < 2; way++) {
         struct side dialer, listener, *from = way ? &listener : &dialer,
@@ -316,7 +316,7 @@ TEST(test_removed)
 }
 
 /* The listener has another key than the dialer believes: it cannot even read the HELLO. */
-TEST(test_other_listener)
+TEST(test_a_listener_with_another_key_cannot_read_the_hello)
 {
     struct side dialer, listener;
     curve_begin(&dialer, true);
@@ -328,7 +328,7 @@ TEST(test_other_listener)
 }
 
 /* INITIATE needs the WELCOME of its own connection. */
-TEST(test_out_of_turn)
+TEST(test_a_command_out_of_turn_is_refused)
 {
     static const char *const names[] = {"\4\11\10INITIATE", "\4\6\5READY", "\4\10\7WELCOME"};
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++)

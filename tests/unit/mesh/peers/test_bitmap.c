@@ -21,7 +21,7 @@ TEST(members_come_in_order_across_the_words)
     assert_true(zn_bitmap_is_empty(&set));
 }
 
-TEST(union_and_difference)
+TEST(union_and_difference_have_the_right_members)
 {
     struct zn_bitmap a = {0}, b = {0};
     zn_bitmap_put(&a, 1, true);

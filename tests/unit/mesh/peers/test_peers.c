@@ -696,7 +696,7 @@ CASE(large_file_is_refused)
     assert_int_equal(unlink(path), 0);
 }
 
-TEST(owners_of_keys)
+TEST(a_key_identifies_its_owner_and_rights)
 {
     static const char text[] = SECURE("\"mesh\": \"shop\", ", CLIENT("ops", KEY_2, "send"));
     zmqnet_peers *peers;

@@ -29,7 +29,7 @@ static struct host *pair(void)
     return a;
 }
 
-CASE(test_messages)
+CASE(test_messages_travel_in_both_directions)
 {
     struct host *a = pair(), *b = a + 1;
     b->echo = true;
@@ -43,7 +43,7 @@ CASE(test_messages)
     assert_string_equal(a->text, "three");
 }
 
-CASE(test_lengths)
+CASE(test_messages_of_every_length_keep_the_framing)
 {
     static const size_t lengths[] = {1,     255,     256,     16383,       16384,           65536,
                                      70000, 1000000, 1 << 20, 5 << 20 | 1, (8u << 20) - 300};
@@ -60,7 +60,7 @@ CASE(test_lengths)
 
 /* A connection that is not read takes everything, but says that it has no capacity for messages
  * without an answer. */
-CASE(test_full)
+CASE(test_an_unread_connection_reports_that_it_is_full)
 {
     struct host *a = pair();
     struct zn_transport *b = hosts[1].t;
@@ -87,7 +87,7 @@ CASE(test_full)
 }
 
 /* A replica that asks and never reads would otherwise use up the memory. */
-CASE(test_never_read)
+CASE(test_a_connection_that_is_never_read_is_closed)
 {
     struct host *a = pair();
     struct zn_transport *b = hosts[1].t;
@@ -121,7 +121,7 @@ static void say_chunk(struct host *h, enum zn_kind kind, uint64_t body_bytes)
 }
 
 /* Chunks that belong to nothing, or are longer than announced, do no harm. */
-CASE(test_stray_chunks)
+CASE(test_stray_chunks_do_no_harm)
 {
     struct host *a = pair(), *b = a + 1;
     say(a, a->last, "replica");
@@ -146,7 +146,7 @@ CASE(test_stray_chunks)
 }
 
 /* Long messages let short ones pass, and arrive whole, unless nobody waits for them. */
-CASE(test_chunks)
+CASE(test_long_messages_arrive_whole_and_let_short_ones_pass)
 {
     enum { LONG = 8 << 20 };
     struct host *a = pair(), *b = a + 1;
@@ -184,7 +184,7 @@ CASE(test_chunks)
 
 /* A client in a loop of its own reads the connection of the last answer without asking epoll, but
  * soon asks again: other events may be waiting. */
-CASE(test_expect)
+CASE(test_a_client_skips_epoll_only_while_answers_come)
 {
     struct epoll_event event;
     peers_make(1);
@@ -263,7 +263,7 @@ CASE(test_only_a_version_with_ping_is_told_of_progress)
     assert_true(gets_ping(h, 4, 0));
 }
 
-CASE(test_ends)
+CASE(test_a_closed_connection_takes_no_more_messages)
 {
     struct host *a = pair(), *b = a + 1;
     zn_connection c = a->last;
@@ -292,7 +292,7 @@ CASE(test_ends)
 
 /* ---- dialling ---- */
 
-CASE(test_refused)
+CASE(test_a_refused_connection_is_dialled_again)
 {
     peers_make(2);
     struct host *a = host_open(0);
@@ -307,7 +307,7 @@ CASE(test_refused)
 }
 
 /* The machine stands still while a replica dials. The peer gets its time again, but no more. */
-CASE(test_stall_while_dialling)
+CASE(test_a_stall_extends_the_time_to_connect_once)
 {
     peers_make(2);
     struct host *a = host_open(0);
@@ -323,7 +323,7 @@ CASE(test_stall_while_dialling)
 
 /* The kernel drops each SYN to a listener whose queue is full, as if there were a partition. It may
  * heal at any time, so the next try is never far. */
-CASE(test_silent_address)
+CASE(test_a_silent_address_times_out_and_is_dialled_again)
 {
     peers_make(2);
     struct host *a = host_open(0);
@@ -385,7 +385,7 @@ CASE(test_backoff_of_short_connections)
 
 /* localhost has an address in each family, and the second replica listens at one of them. No name
  * server is asked for a name with an empty label. */
-CASE(test_names)
+CASE(test_names_are_resolved_or_reported_as_unresolved)
 {
     peers_make(3);
     listen_at = "127.0.0.1";
@@ -400,7 +400,7 @@ CASE(test_names)
     assert_non_null(strstr(a->address, "no-such-host..invalid:"));
 }
 
-CASE(test_remove_while_dialling)
+CASE(test_a_removed_peer_is_no_longer_dialled)
 {
     static zmqnet_peers fewer;
     peers_make(2);
@@ -415,7 +415,7 @@ CASE(test_remove_while_dialling)
     assert_true(zn_transport_next_us(a->t) == UINT64_MAX);
 }
 
-CASE(test_undial)
+CASE(test_undial_cancels_an_attempt)
 {
     peers_make(2);
     struct host *a = host_open(0), *b = host_open(1);
@@ -452,7 +452,7 @@ static bool has_ipv6(void)
     return has;
 }
 
-CASE(test_listen)
+CASE(test_a_replica_listens_only_at_its_address)
 {
     static const struct {
         const char *host, *listen, *at, *not_at;
@@ -484,7 +484,7 @@ CASE(test_listen)
     }
 }
 
-CASE(test_listen_port)
+CASE(test_the_listen_option_may_name_another_port)
 {
     char at[40];
     peers_make(2);
@@ -501,7 +501,7 @@ CASE(test_listen_port)
     zn_transport_cancel_rebind(h->t);
 }
 
-CASE(test_listen_fails)
+CASE(test_a_failure_to_listen_is_explained)
 {
     static const struct {
         const char *host, *listen;
@@ -536,7 +536,7 @@ CASE(test_listen_fails)
 /* ---- the process ---- */
 
 /* A child, in which fork() closes the connections, does the parent no harm. */
-CASE(test_fork)
+CASE(test_a_forked_child_does_not_harm_the_connections)
 {
     struct host *a = pair(), *b = a + 1;
     int status;
@@ -552,7 +552,7 @@ CASE(test_fork)
     assert_int_equal(a->closed + b->closed, 0);
 }
 
-CASE(test_files)
+CASE(test_no_descriptor_is_leaked)
 {
     int before = files_open();
     struct host *a = pair();

@@ -93,19 +93,19 @@ static void assert_refused(struct host *dialer, enum zn_refusal why, enum zmqnet
     assert_int_equal(dialer->dialled, 0);
 }
 
-CASE(test_unknown_key)
+CASE(test_an_unknown_key_is_refused)
 {
     open_as(0, SERVER);
     assert_refused(open_as(-1, OUTSIDER), ZN_REFUSED_unknown_key, ZMQNET_CAUSE_OUR_KEY);
 }
 
-CASE(test_other_server)
+CASE(test_a_server_with_another_key_is_refused)
 {
     open_as(0, OUTSIDER);
     assert_refused(open_as(-1, CLIENT), ZN_REFUSED_wrong_key, ZMQNET_CAUSE_ITS_KEY);
 }
 
-CASE(test_without_key)
+CASE(test_a_client_without_a_key_is_refused)
 {
     static zmqnet_peers open;
     open_as(0, SERVER);
@@ -117,7 +117,7 @@ CASE(test_without_key)
 }
 
 /* One side has keys already. Both sides have to be able to dial. */
-CASE(test_moving)
+CASE(test_both_sides_can_dial_while_the_mesh_moves_to_keys)
 {
     peers.security = ZMQNET_SECURITY_MOVING;
     struct host *server = open_as(0, SERVER), *plain = open_as(1, -1);
@@ -128,7 +128,7 @@ CASE(test_moving)
 }
 
 /* A replica that is slow to answer still gets a connection with keys. */
-CASE(test_moving_slowly)
+CASE(test_a_slow_replica_still_gets_a_connection_with_keys)
 {
     peers.security = ZMQNET_SECURITY_MOVING;
     struct host *server = open_as(0, SERVER), *peer = open_as(1, PEER);
@@ -160,7 +160,7 @@ CASE(test_key_moves_while_dialling)
 }
 
 /* A replica without capacity does not blame the key: with a wrong key, commands end at once. */
-CASE(test_full)
+CASE(test_a_full_replica_does_not_blame_the_key)
 {
     clients_max = 1;
     struct host *server = open_as(0, SERVER), *first = open_as(-1, CLIENT),
@@ -177,7 +177,7 @@ CASE(test_full)
     assert_int_equal(server->refused[ZN_REFUSED_clients_full], 1);
 }
 
-CASE(test_second_key)
+CASE(test_a_replica_may_use_its_second_key)
 {
     peers.replicas[0].owner.keys.n = 0;
     add(&peers.replicas[0].owner.keys, OUTSIDER);
@@ -188,7 +188,7 @@ CASE(test_second_key)
     UNTIL(peer->dialled);
 }
 
-CASE(test_removed_key)
+CASE(test_a_removed_key_loses_its_rights)
 {
     static zmqnet_peers fewer;
     struct host *server = open_as(0, SERVER), *peer = open_as(1, PEER),
@@ -212,7 +212,7 @@ CASE(test_removed_key)
 }
 
 /* The listener changes its key during a handshake. The dialer's key is good, and is not blamed. */
-CASE(test_own_key_changes)
+CASE(test_a_change_of_the_listeners_key_does_not_blame_the_dialer)
 {
     for (int turns = 1; turns < 10; turns++) {
         struct host *server = open_as(0, SERVER), *client = open_as(-1, CLIENT);

@@ -48,7 +48,7 @@ static int refusals(void)
 /* ---- before the first message ---- */
 
 /* A port is probed by programs that connect and go. */
-CASE(test_health_check)
+CASE(test_a_port_probe_is_not_counted_as_a_refusal)
 {
     int before = files_open();
     for (int i = 0; i < 10; i++)
@@ -57,7 +57,7 @@ CASE(test_health_check)
     assert_int_equal(refusals() + server->closed, 0);
 }
 
-CASE(test_no_zmtp)
+CASE(test_another_protocol_is_refused_and_closed_later)
 {
     int fd = plain(0);
     plain_write(fd, "GET / HTTP/1.1\r\n\r\n", 18);
@@ -71,7 +71,7 @@ CASE(test_no_zmtp)
     close(fd);
 }
 
-CASE(test_slow_handshake)
+CASE(test_a_slow_handshake_is_closed)
 {
     int fd = plain(0);
     plain_write(fd, "\377", 1);
@@ -82,7 +82,7 @@ CASE(test_slow_handshake)
 }
 
 /* The handshake may come in pieces of any size. */
-CASE(test_bytes)
+CASE(test_the_handshake_may_arrive_byte_by_byte)
 {
     int whole = plain_dealer(0), fd = plain(0);
     for (size_t i = 0; i < dealer_greets_bytes; i++)
@@ -97,7 +97,7 @@ CASE(test_bytes)
 }
 
 /* A connection that is reset in the middle of a message leaves nothing behind. */
-CASE(test_reset)
+CASE(test_a_reset_connection_leaves_nothing_behind)
 {
     struct linger reset = {1, 0};
     int before = files_open(), fd = plain_dealer(0);
@@ -110,7 +110,7 @@ CASE(test_reset)
 }
 
 /* Those who say nothing are closed first, and the address that has most of them pays. */
-CASE(test_unauthenticated)
+CASE(test_silent_connections_are_closed_first)
 {
     struct rlimit files = {4096, 4096};
     if (setrlimit(RLIMIT_NOFILE, &files) != 0) {
@@ -138,7 +138,7 @@ CASE(test_unauthenticated)
 
 /* ---- clients ---- */
 
-CASE(test_clients)
+CASE(test_clients_beyond_the_limit_are_refused)
 {
     teardown(NULL);
     clients_max = 3;
@@ -207,7 +207,7 @@ CASE(test_owners_take_turns)
         close(fds[i]);
 }
 
-CASE(test_envelopes)
+CASE(test_a_bad_envelope_is_refused)
 {
     static const struct {
         struct {
@@ -239,7 +239,7 @@ CASE(test_envelopes)
 }
 
 /* A message that never ends takes no memory. */
-CASE(test_endless_message)
+CASE(test_an_endless_message_is_refused)
 {
     static char frames[2 * 30000];
     int fd = plain_dealer(0);
@@ -255,7 +255,7 @@ CASE(test_endless_message)
 
 /* Unfinished messages of all clients together are bounded: the client with most is closed, and the
  * others are served. */
-CASE(test_memory)
+CASE(test_the_client_with_the_most_unfinished_bytes_is_closed)
 {
     enum { EACH = 7 << 20, N = ZN_CLIENT_BYTES_MAX / EACH + 2 };
     static const char part[1 << 20], head[] = "\2\0\0\0\0\0\177\0\0";
@@ -280,7 +280,7 @@ CASE(test_memory)
 }
 
 /* A client that leaves its answers unread is not read until it takes them. */
-CASE(test_slow_reader)
+CASE(test_a_client_is_not_read_while_its_answers_are_unread)
 {
     enum { BODY = 60000, FRAME = BODY + 9 };
     static char frame[FRAME] = "\2\0\0\0\0\0\0\352\140";
@@ -326,7 +326,7 @@ CASE(test_reservation_is_charged)
 
 /* ---- descriptors ---- */
 
-CASE(test_no_files)
+CASE(test_connections_are_accepted_after_a_lack_of_descriptors)
 {
     struct rlimit before, files;
     int waiting = plain(0), fds[3];

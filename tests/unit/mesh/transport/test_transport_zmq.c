@@ -82,7 +82,7 @@ static void send_frames(void *socket, const char *const *frames)
 }
 #define SEND(socket, ...) send_frames(socket, (const char *const[]){__VA_ARGS__, NULL})
 
-CASE(test_clients)
+CASE(test_req_and_dealer_sockets_get_their_answers)
 {
     void *req = dial(ZMQ_REQ), *correlated = make(ZMQ_REQ), *dealer = dial(ZMQ_DEALER);
     int one = 1;
@@ -105,7 +105,7 @@ CASE(test_clients)
 }
 
 /* Many clients behind one proxy, on one connection; answers come in another order. */
-CASE(test_proxy)
+CASE(test_clients_behind_a_proxy_get_their_own_answers)
 {
     enum { CLIENTS = 40 };
     void *front = make(ZMQ_ROUTER), *back = dial(ZMQ_DEALER), *clients[CLIENTS];
@@ -150,7 +150,7 @@ CASE(test_proxy)
 }
 
 /* The first message has a delimiter, without which a REP cannot answer; its answer repeats it. */
-CASE(test_rep)
+CASE(test_a_rep_socket_can_answer_us)
 {
     void *rep = make(ZMQ_REP);
     assert_int_equal(zmq_bind(rep, endpoint_of(1)), 0);
@@ -168,7 +168,7 @@ CASE(test_rep)
 }
 
 /* A client whose connection was refused for lack of capacity comes back by itself. */
-CASE(test_comes_back)
+CASE(test_a_refused_client_comes_back_by_itself)
 {
     end(state);
     clients_max = 1;
@@ -187,7 +187,7 @@ CASE(test_comes_back)
     assert_string_equal(heard(second), "three");
 }
 
-CASE(test_heartbeat)
+CASE(test_heartbeats_keep_the_connection_open)
 {
     int ms = 20, timeout_ms = 1000;
     void *dealer = make(ZMQ_DEALER);

@@ -257,7 +257,7 @@ TEST(an_append_is_unknown_unless_it_is_certain)
 
 /* ---- batches ---- */
 
-TEST(a_batch)
+TEST(a_batch_is_encoded_as_protobuf_encodes_it)
 {
     uint8_t list[32];
     size_t bytes = zn_log_body_encode("hi", 2, list);
@@ -278,7 +278,7 @@ TEST(a_batch)
 #define AN_APPEND "\x08\x02\x18\x01\x28\x05"
 #define A_BATCH "\x92\x01\x02\x0a\x00"
 
-TEST(malformed_batches)
+TEST(malformed_batches_are_refused)
 {
     assert_true(IS_REQUEST(AN_APPEND A_BATCH));
     assert_false(IS_REQUEST(AN_APPEND A_BATCH A_BATCH));

@@ -43,7 +43,7 @@ static void check_all(const struct talk *talks, size_t n)
 
 /* ---- greeting and handshake ---- */
 
-TEST(test_greeting)
+TEST(test_a_greeting_is_answered_or_refused)
 {
     static const struct talk talks[] = {
         {STREAM(""), GREETED},
@@ -66,7 +66,7 @@ TEST(test_greeting)
 /* After a whole greeting comes one READY. */
 #define REFUSED(command, error) STREAM(GREETING command), ANSWERED "failed " error "\n"
 
-TEST(test_handshake)
+TEST(test_only_a_valid_handshake_opens_the_connection)
 {
     static const struct talk talks[] = {
         {STREAM(OPEN), OPENED},
@@ -99,7 +99,7 @@ TEST(test_handshake)
 
 #define TRAFFIC(bytes, events) STREAM(OPEN bytes), OPENED events
 
-TEST(test_commands)
+TEST(test_commands_are_handled_between_frames)
 {
     static const struct talk talks[] = {
         {TRAFFIC("\004\007\004PING\0\0", "send \\x04\\x05\\x04PONG\n")},
@@ -119,7 +119,7 @@ TEST(test_commands)
     CHECK_ALL(talks);
 }
 
-TEST(test_frames)
+TEST(test_frames_are_delivered_up_to_the_limit)
 {
     static const struct talk talks[] = {
         {TRAFFIC("\0\0\001\0\0\003abc", "frame \nframe+ \nframe abc\n")},
@@ -172,7 +172,7 @@ TEST(test_both_sides) { both_sides(&zn_mechanism_null); }
 
 /* A mechanism with more steps, whose frames grow, needs no other caller; forged frames are
  * refused. */
-TEST(test_mechanism)
+TEST(test_a_mechanism_may_add_steps_and_refuse_frames)
 {
     both_sides(&mechanism_mask);
 

@@ -28,7 +28,7 @@ static void record(zmqnet_receipt receipt)
     zn_bench_record(&bench, "a", &receipt, 1000);
 }
 
-TEST(acks_of_all)
+TEST(the_first_ack_the_majority_and_all_acks_are_timed)
 {
     static const struct zmqnet_delivery deliveries[] = {
         {.name = "a", .outcome = ZMQNET_OUTCOME_ACKED, .rtt_us = 500},

@@ -107,7 +107,7 @@ TEST(defaults_belong_to_the_verb)
     assert_int_equal(good("wait").timeout_us, 10000000);
 }
 
-TEST(values)
+TEST(option_values_are_parsed)
 {
     struct zn_options o = good("send -t 1m30s -r 5 -d 250us -q majority --to bravo --verbosity 0");
     assert_int_equal(o.timeout_us, 90000000);
@@ -120,7 +120,7 @@ TEST(values)
     assert_int_equal(good("send -q 2 -q all").quorum, ZMQNET_QUORUM_ALL);
 }
 
-TEST(values_of_bench)
+TEST(the_options_of_bench_are_parsed)
 {
     struct zn_options o = good("bench -n alpha --name=bravo -d 2s -c 27 -s 64K");
     assert_int_equal(o.names.n, 2);
@@ -183,7 +183,7 @@ TEST(environment_is_weaker)
     environment = NULL;
 }
 
-TEST(peers_variables)
+TEST(peers_wins_over_peers_path)
 {
     static const char *const set[] = {"PEERS_PATH", "a.json", "ZMQNET_PEERS", "b.json", NULL};
     environment = set;
@@ -225,7 +225,7 @@ TEST(flags_can_be_turned_off)
     environment = NULL;
 }
 
-TEST(usage_errors)
+TEST(a_usage_error_names_the_mistake_and_gives_a_hint)
 {
     bad("sned", "unknown subcommand sned", "send");
     bad("stat", "unknown subcommand stat", "status");
@@ -317,7 +317,7 @@ TEST(the_table_is_consistent)
         assert_int_equal(zn_verb_find(zn_verbs[v].name), v);
 }
 
-TEST(variables)
+TEST(a_variable_is_named_after_its_option)
 {
     char name[ZN_OPTION_VARIABLE_MAX];
     zn_option_variable(&(struct zn_option){.name = "no-color"}, name);

@@ -50,7 +50,7 @@ static void read_lines(struct reader *r)
 }
 
 /* More than the spool and the kernel's buffer hold: the rest is dropped, and nothing waits. */
-TEST(slow_reader)
+TEST(lines_for_a_slow_reader_are_dropped)
 {
     struct zn_spool s;
     struct reader reader = {0};
@@ -136,7 +136,7 @@ TEST(reader_is_gone)
 }
 
 /* A descriptor that is there but not open for writing, as standard output is when it was closed. */
-TEST(not_writable)
+TEST(an_unwritable_descriptor_is_reported)
 {
     struct zn_spool s;
     int fd = open("/dev/null", O_RDONLY);

@@ -43,7 +43,7 @@ TEST(test_programs_and_own_pages)
     is_welcome("localhost:8080", NULL, "none");
 }
 
-TEST(test_cross_site_requests)
+TEST(test_cross_site_requests_are_recognised)
 {
     is_foreign("evil.example", NULL, NULL);
     is_foreign("localhost.evil.example:8080", NULL, NULL);
@@ -60,7 +60,7 @@ TEST(test_cross_site_requests)
     is_foreign("localhost:8080", NULL, "same-site");
 }
 
-TEST(test_token)
+TEST(test_only_the_exact_token_is_accepted)
 {
     const char *token = "0123456789abcdef";
     assert_true(zn_http_is_token("0123456789abcdef", 16, token));

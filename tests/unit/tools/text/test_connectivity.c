@@ -135,7 +135,7 @@ static void fixes_first(int from, int to)
 
 /* ---- shapes ---- */
 
-TEST(all_reach_all)
+TEST(a_fully_connected_mesh_is_shown_as_such)
 {
     judge((const char *[]){"suu", "usu", "uus"});
     assert_true(zn_connectivity_is_full(&mesh.m));
@@ -161,7 +161,7 @@ TEST(a_pair_without_a_connection)
            "fix first: alpha -> bravo (connection refused, localhost:3265)\n");
 }
 
-TEST(two_and_two)
+TEST(an_even_partition_has_no_majority)
 {
     judge((const char *[]){"sudd", "usdd", "ddsu", "ddus"});
     prints("  from     alpha  bravo  charlie  delta\n"
@@ -249,7 +249,7 @@ TEST(a_replica_that_nobody_reaches)
         "\"fix_first\":{\"from\":\"alpha\",\"to\":\"charlie\",\"cause\":\"connection refused\"}}");
 }
 
-TEST(nobody_answers)
+TEST(no_group_is_connected_if_nobody_answers)
 {
     open_mesh(3);
     zn_connectivity_analyze(&mesh.m);

@@ -38,7 +38,7 @@ static void string_gives(const char *value, const char *want)
     zn_text_free(&text);
 }
 
-TEST(strings)
+TEST(strings_are_escaped)
 {
     string_gives("", "\"\"");
     string_gives("a/b", "\"a/b\"");
@@ -58,7 +58,7 @@ static void body_gives(const void *bytes, size_t n, const char *want)
     zn_text_free(&text);
 }
 
-TEST(bodies)
+TEST(a_body_that_is_not_utf8_is_written_as_base64)
 {
     body_gives("hello", 5, "\"message\":\"hello\"");
     body_gives(NULL, 0, "\"message\":\"\"");

@@ -61,7 +61,7 @@ static void gives(struct zn_text *text, const char *want)
     zn_text_free(text);
 }
 
-CASE(success)
+CASE(a_successful_receipt_is_printed_as_text_and_json)
 {
     struct zn_text t = {0};
     struct zn_problem problem;
@@ -81,7 +81,7 @@ CASE(success)
 }
 
 /* Where a coordinator with a different peers file looked for charlie is not known here. */
-CASE(another_peers_file)
+CASE(no_address_is_shown_if_the_peers_file_differs)
 {
     struct zn_text t = {0};
     zmqnet_receipt r = receipt();
@@ -92,7 +92,7 @@ CASE(another_peers_file)
               "  charlie  never sent  connection refused\n");
 }
 
-CASE(replies)
+CASE(replies_and_refusals_are_printed)
 {
     const struct zmqnet_delivery refused[] = {
         {"charlie", ZMQNET_OUTCOME_REFUSED, 500, 42, ZMQNET_CAUSE_NONE, "not\ntoday", 9},
@@ -132,7 +132,7 @@ CASE(one_delivery_is_always_shown)
               "  bravo  self  0.0 ms\n");
 }
 
-CASE(exit_codes)
+CASE(each_status_has_its_exit_code)
 {
     static const struct {
         int status, exit;

@@ -13,7 +13,7 @@ static void gives(struct zn_text *text, const char *want)
     zn_text_free(text);
 }
 
-TEST(escaping)
+TEST(control_characters_and_invalid_utf8_are_escaped)
 {
     struct zn_text t = {0};
     zn_text_escaped(&t, "plain \\ gr\xc3\xbc\xc3\x9f", 14);
@@ -39,7 +39,7 @@ TEST(escaping)
     gives(&t, "");
 }
 
-TEST(durations)
+TEST(durations_are_printed_in_a_fitting_unit)
 {
     static const struct {
         uint64_t us;
@@ -66,7 +66,7 @@ TEST(durations)
     }
 }
 
-TEST(columns)
+TEST(columns_are_aligned)
 {
     struct zn_text t = {0};
     zn_text_add(&t, "a title\n");
