@@ -3,10 +3,9 @@
 
 import sys
 
-from support import built
 import pytest
 
-from support import machine, python
+from support import machine, nodejs, python
 from support.mesh import Mesh
 from support.wait import wait_until
 
@@ -26,14 +25,6 @@ with zmqnet.Replica("peers.json", "alpha", state=State(), timeout=60) as replica
         except zmqnet.Refused:
             print("refused", line, flush=True)
 """
-NODE = """
-import { createInterface } from "node:readline";
-import { Refused, Replica } from "zmqnet";
-const state = { apply() {}, query(query) { throw new Error(query); }, save: () => "", load() {} };
-const replica = new Replica("peers.json", "alpha", { state, timeout: 60000 });
-for await (const line of createInterface(process.stdin))
-    await replica.read(line).catch((error) => error instanceof Refused && console.log("refused", line));
-"""
 WORKER = 'process.stdin.pipe(new (require("node:worker_threads").Worker)("./program.mjs", { stdin: true }).stdin)'
 COMMANDS = {
     "python": [sys.executable, "-c", PYTHON],
@@ -52,8 +43,8 @@ def test_standard_error_fails_for_a_while(language, kind):
 
     with Mesh(1, run=0) as mesh, kind(mesh.dir) as err:
         if language != "python":
-            (mesh.dir / "node_modules").symlink_to(built.package_node().parent)
-            (mesh.dir / "program.mjs").write_text(NODE)
+            nodejs.install(mesh)
+            nodejs.copy("logging_replica.mjs", mesh.dir / "program.mjs")
         proc = mesh.spawn(
             *err.redirect(2),
             *COMMANDS[language],

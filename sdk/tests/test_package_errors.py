@@ -1,11 +1,10 @@
 # SPDX-License-Identifier: MIT
 """A failed call names its values, and its advice uses the terms of the caller's package."""
 
-import test_node
 import test_python
 from test_legacy import start_legacy
 
-from support import python
+from support import nodejs, python
 from support.mesh import Mesh
 
 pytestmark = python.unsanitized
@@ -28,7 +27,7 @@ def check(program, **options):
         assert text.format(**options) in line
 
 
-def test_in_python():
+def test_python_errors_name_values_and_python_options():
     with Mesh(run=0) as mesh:
         mesh.start("alpha")
         start_legacy(mesh)
@@ -53,27 +52,14 @@ print(raised(zmqnet.Client, "peers.json", message_max=1 << 29))
         )
 
 
-def test_in_node():
+def test_node_errors_name_values_and_node_options():
     with Mesh(run=0) as mesh:
         mesh.start("alpha")
         start_legacy(mesh)
         check(
-            test_node.run(
+            nodejs.run(
                 mesh,
-                """
-const show = (error) => console.log(error.message);
-await client().append(Buffer.alloc(1500000)).catch(show);
-await client({ messageMax: 1000 }).send(Buffer.alloc(2000)).catch(show);
-await client().ask("zulu", "x").catch(show);
-await client().status("zulu").catch(show);
-await client().send("x", { quorum: 9 }).catch(show);
-await client().send("x", { channel: 200 }).catch(show);
-const legacy = client({ via: "charlie", timeout: 1000 });
-let error;
-await until(async () => (error = await legacy.send("x").catch((e) => e)).receipt.cause === "LEGACY");
-show(error);
-await (async () => client({ messageMax: 2 ** 29 }))().catch(show);
-""",
+                "print_errors.mjs",
             ),
             message_max="messageMax",
         )

@@ -9,10 +9,9 @@ import shlex
 import signal
 import sys
 
-from support import built
 import pytest
 
-from support import env, kv, ports
+from support import env, kv, nodejs, ports
 from support.mesh import Mesh, peers_text
 from support.wait import wait_until
 from support.web import Web
@@ -37,10 +36,9 @@ def python(mesh, text, *args):
     )
 
 
-def node(mesh, text, *args):
-    program = mesh.dir / "program.mjs"
-    program.write_text(text.replace('"zmqnet"', f'"{built.package_node()}/index.js"'))
-    return mesh.spawn("env", f"LD_LIBRARY_PATH={env.BUILD / 'src'}", "node", program, *args)
+def node(mesh, program, *args):
+    """Start a file of programs/ beside the peers file."""
+    return nodejs.start(mesh, program, *args)
 
 
 def run(mesh, text, *args):
@@ -57,7 +55,7 @@ def readme(package, title):
     return re.search(f"^#+ {title}\n.*?```\\w+\n(.*?)```", text, re.S | re.M)[1]
 
 
-def test_outcomes():
+def test_a_failed_call_raises_an_exception_with_its_outcome():
     """Each failure is an exception that has the outcome."""
     with Mesh(obedient=("bravo",)) as mesh:
         said = run(
@@ -78,7 +76,7 @@ with zmqnet.Client("peers.json") as mesh:
         assert said[2][0] in ("NoQuorum", "Refused") and said[2][2]["bravo"] == "refused"
 
 
-def test_nobody_is_there():
+def test_a_call_without_any_replica_raises_never_sent():
     with Mesh(run=0) as mesh:
         assert (
             run(
@@ -147,8 +145,7 @@ print(json.dumps(said))""",
         )
 
 
-PREAMBLES = {
-    python: """
+PREAMBLE = """
 import asyncio, os, pickle, sys, zmqnet
 def say(call, *args, **more):
     try:
@@ -158,19 +155,13 @@ def say(call, *args, **more):
 def state(**more):
     return type("State", (), {"apply": lambda s, e: None, "save": lambda s: "", "load": lambda s, f: None, **more})()
 alpha, client = lambda **more: zmqnet.Replica("peers.json", "alpha", **more), zmqnet.Client("peers.json", timeout=20)
-""",
-    node: """
-import { Client, Refused, Replica } from "zmqnet";
-const say = async call => { try { console.log(await call()); } catch (error) { console.log(String(error)); } };
-const state = more => ({ apply() {}, save: () => "", load() {}, ...more });
-const alpha = more => new Replica("peers.json", "alpha", more), client = new Client("peers.json", { timeout: 20000 });
-""",
-}
+"""
 MISTAKES = {  # what a user would have seen: the language, what is said now (output, then errors), the program
     "entries twice, a lost reply, an empty snapshot": (
         python,
         "ReplyLost.*been used.*been used.*1 MiB.*written nothing",
-        """
+        PREAMBLE
+        + """
 with alpha(state=(used := state(apply=lambda s, e: bytes(2 << 20), save=lambda s: lambda file: "data"))) as replica:
     say(client.append, "x"), os.system(sys.argv[1])
 say(replica.start), say(alpha(state=used).start)""",
@@ -178,15 +169,13 @@ say(replica.start), say(alpha(state=used).start)""",
     "entries twice, a lost reply, a late load": (
         node,
         "ReplyLost.*been used.*`load` of the state is async.*1 MiB",
-        """
-const used = state({ apply: () => Buffer.alloc(2 << 20) }), replica = alpha({ state: used });
-await say(() => client.append("x")); await replica.close();
-for (const wrong of [used, state({ async load() {} })]) await say(() => alpha({ state: wrong }).close());""",
+        "mistakes_of_a_state.mjs",
     ),
     "a handler is dead after a refusal, which cannot be pickled": (
         python,
         "Refused no..Refused no",
-        """
+        PREAMBLE
+        + """
 def refuse(*_):
     raise pickle.loads(pickle.dumps(zmqnet.Refused(404, ValueError("no" + chr(0xd800)))))
 with alpha(state=state(apply=refuse)) as replica:
@@ -195,26 +184,18 @@ with alpha(state=state(apply=refuse)) as replica:
     "a refusal is a success, or ends the process": (
         node,
         "Refused: RangeError.Refused: .object",
-        """
-const replica = alpha({ state: state({ apply(entry) { throw new Refused(Number(entry.body), { a: 1 }); } }) });
-await say(() => client.append("0")); await say(() => client.append("404")); await replica.close();""",
+        "mistakes_in_refusals.mjs",
     ),
     "a crash at close, a port in use after a failed start": (
         node,
         "nowhere.*from 1 to 65532.*replica is closed",
-        """
-for (const wrong of [{ dataDir: "peers.json/x" }, { http: "nowhere" }]) await say(() => alpha({ state: state(), ...wrong }));
-const replica = alpha({ state: state() });
-client.ask("alpha", "x").catch(() => {});
-for await (const message of replica) {
-    await Promise.all([replica.close(), replica.close()]);
-    message.answer(); await say(() => message.refuse(0)); await say(() => replica.read("x"));
-}""",
+        "mistakes_at_start_and_close.mjs",
     ),
     "a child hangs, a replica cannot stop itself": (
         python,
         r"Use a Client in the child\n0\n.*None(?!.*Traceback)",
-        """
+        PREAMBLE
+        + """
 with alpha(state=state(apply=lambda s, e: replica.close())) as replica:
     if os.fork() == 0:
         sys.exit(say(replica.append, "x"))
@@ -225,7 +206,8 @@ with alpha() as replica:
     "an async handler keeps the port": (
         python,
         "^1.None",
-        """
+        PREAMBLE
+        + """
 async def main():
     replica, began = alpha(), asyncio.Event()
     @replica.handler
@@ -239,31 +221,27 @@ asyncio.run(main())""",
     "invalid argument, and no more": (
         python,
         "300 seconds.*number of replicas in.*majority.*state=dict",
-        """
+        PREAMBLE
+        + """
 with alpha():
     say(client.send, "x", timeout=5000), say(client.send, "x", 9), say(client.send, "x", "most"), say(alpha, state=dict)""",
     ),
     "a wrong option does nothing, or ends the process": (
         node,
         "`timeout`.*`quorum`.*`quorum`.*be an object.*`qourum`.*`name`.*`state`.*`http`",
-        """
-const replica = alpha();
-for (const wrong of [{ timeout: "2s" }, { quorum: "half" }, { quorum: 9 }, "majority", { qourum: 1 }])
-    await say(() => client.send("x", wrong));
-await say(() => client.ask(5, "x")); await replica.close();
-for (const wrong of [{ state: { apply() {} } }, { http: 8080 }]) await say(() => alpha(wrong));""",
+        "mistakes_in_options.mjs",
     ),
 }
 
 
 @pytest.mark.parametrize("seen", MISTAKES)
 @pytest.mark.slow
-def test_mistakes(seen):
+def test_a_mistake_in_a_program_gets_a_clear_error(seen):
     start, said, program = MISTAKES[seen]
     with Mesh(1, run=0) as mesh:
         proc = start(
             mesh,
-            PREAMBLES[start] + program,
+            program,
             f"{shlex.quote(str(env.ZMQNET))} -p peers.json backup copy >&2",
         )
         assert proc.wait() == 0, proc.err.text()
@@ -274,7 +252,8 @@ def test_mistakes(seen):
 
 
 JOBS = {
-    python: """
+    python: PREAMBLE
+    + """
 import queue, subprocess
 jobs = queue.Queue()
 with alpha(state=state(), on_leadership=lambda term: term and jobs.put(subprocess.Popen("cat", stdin=subprocess.PIPE))):
@@ -282,29 +261,20 @@ with alpha(state=state(), on_leadership=lambda term: term and jobs.put(subproces
     job.terminate(), job.stdin.close()
     print(job.wait() == -15)
 """,
-    node: """
-import { spawn } from "node:child_process";
-import { once } from "node:events";
-const replica = alpha({ state: state() });
-await once(replica, "leadership");
-const job = spawn("cat");
-job.kill(), job.stdin.end();
-console.log((await once(job, "exit"))[1] === "SIGTERM");
-await replica.close();
-""",
+    node: "job_of_the_leader.mjs",
 }
 
 
 @pytest.mark.parametrize("start", JOBS)
 def test_a_job_of_the_leader_can_be_terminated(start):
     with Mesh(1, run=0) as mesh:
-        proc = start(mesh, PREAMBLES[start] + JOBS[start])
+        proc = start(mesh, JOBS[start])
         assert proc.wait(30) == 0 and proc.out.text().lower() == "true"
 
 
 def test_a_replica_restarts_beside_the_workers_of_its_predecessor():
     program = (
-        PREAMBLES[python]
+        PREAMBLE
         + """
 with alpha(state=state(), http=sys.argv[1]) as replica:
     replica.append("x", timeout=20)
@@ -376,7 +346,7 @@ with replica:
 
 
 @pytest.mark.parametrize("keyed", [False, True], ids=["no_keys", "keys"])
-def test_results_of_a_handler(keyed):
+def test_a_handler_result_of_the_wrong_type_is_a_refusal(keyed):
     """Regression: after a handler has returned a dict, the replica never answers again."""
     with Mesh(run=0, keyed=keyed) as mesh:
         mesh.adopt("alpha", python(mesh, REPLICA, "alpha"))
@@ -450,18 +420,12 @@ with zmqnet.Replica("peers.json", "alpha", http=sys.argv[1]) as replica:
         ),
         (
             node,
-            """
-import { Replica } from "zmqnet";
-const replica = new Replica("peers.json", "alpha", { http: process.argv[2] });
-replica.number("jobs_total", 7, "jobs that were done");
-console.log(await (await fetch(`http://${process.argv[2]}/metrics`)).text());
-await replica.close();
-""",
+            "own_metrics.mjs",
         ),
     ],
     ids=["python", "node"],
 )
-def test_http(start, program):
+def test_a_program_adds_its_own_metrics(start, program):
     """A program shows its own figures beside those of the replica."""
     with Mesh(1, run=0) as mesh:
         proc = start(mesh, program, f"localhost:{ports.take(1)[0]}")
@@ -511,11 +475,11 @@ asyncio.run(main())""",
     "start_program, program",
     [
         (python, readme("python", "A replicated dict")),
-        (node, readme("node", "A replica with a replicated map")),
+        (nodejs.start_text, readme("node", "A replica with a replicated map")),
     ],
     ids=["python", "node"],
 )
-def test_replicated_dict(start_program, program):
+def test_the_dict_of_the_readme_survives_the_failure_of_each_replica(start_program, program):
     """The programs of the README.md files, through a failure of each replica."""
 
     def start(name):
@@ -560,14 +524,7 @@ try:
 except zmqnet.Refused as error:
     print(error.code, error.receipt.index > 0)
 """,
-    node: """
-import { Client, Refused } from "zmqnet";
-const mesh = new Client("peers.json");
-console.log(`b'${(await mesh.append("put sea green")).reply}'`, String((await mesh.read("get sea")).reply));
-const { receipt } = await mesh.ask("alpha", "put sea red").catch(error => error);
-console.log(String((await mesh.read("get sea")).reply), receipt.deliveries.alpha.outcome);
-await mesh.append("nonsense").catch(error => console.log(error.code, error instanceof Refused && error.receipt.index > 0 && "True"));
-""",
+    node: "kv_client.mjs",
 }
 
 
@@ -588,19 +545,12 @@ except TypeError as error:
         ),
         (
             node,
-            """
-import { Client, Replica } from "zmqnet";
-const alpha = new Replica("peers.json", "alpha");
-(async () => { for await (const message of alpha) message.answer(); })();
-console.log((await alpha.send("x", { quorum: 1, waitAll: true })).have);
-await alpha.close();
-await new Client("peers.json").send("x", { waitAll: true }).catch(error => console.log(error.message));
-""",
+            "wait_all.mjs",
         ),
     ],
     ids=["python", "node"],
 )
-def test_last_outcomes(start, program):
+def test_wait_all_reports_every_outcome_but_only_at_a_replica(start, program):
     """One replica is enough, and the receipt has all. A client cannot have them, and is told."""
     with Mesh(run=0) as mesh:
         mesh.start("bravo", "charlie")
@@ -612,7 +562,7 @@ def test_last_outcomes(start, program):
 
 
 @pytest.mark.parametrize("start", CLIENTS, ids=["python", "node"])
-def test_client_of_a_log(start):
+def test_a_client_appends_to_and_reads_a_log_in_c(start):
     """In front of the key-value store in C."""
     with Mesh(run=0) as mesh:
         kv.start(mesh, *mesh.names)
@@ -687,7 +637,8 @@ with zmqnet.Replica("peers.json", sys.argv[1], state=Lines(), data_dir=sys.argv[
     [
         (
             python,
-            """
+            PREAMBLE
+            + """
 with alpha(state=state(apply=lambda s, e: "done"), log="jobs") as replica:
     replica.handler(lambda message: None)
     for log in "jobs", None, "other":
@@ -696,20 +647,14 @@ with alpha(state=state(apply=lambda s, e: "done"), log="jobs") as replica:
         ),
         (
             node,
-            """
-const replica = alpha({ state: state({ apply: () => "done" }), log: "jobs" });
-(async () => { for await (const message of replica) message.answer(); })();
-for (const log of ["jobs", undefined, "other"])
-    await say(async () => String((await new Client("peers.json", { timeout: 20000, log }).append("x")).reply));
-console.log((await client.ask("alpha", "x")).deliveries.alpha.outcome);
-await replica.close();""",
+            "named_log.mjs",
         ),
     ],
     ids=["python", "node"],
 )
 def test_a_log_has_a_name(start, program):
     with Mesh(1, run=0) as mesh:
-        proc = start(mesh, PREAMBLES[start] + program)
+        proc = start(mesh, program)
         assert proc.wait() == 0, proc.err.text()
         proc.out.finish()
         assert re.fullmatch(
@@ -722,17 +667,15 @@ def test_a_log_has_a_name(start, program):
     [
         (
             python,
-            """
+            PREAMBLE
+            + """
 with alpha(state=state()):
     if sys.argv[1] == "append":
         client.append("x")""",
         ),
         (
             node,
-            """
-const replica = alpha({ state: state() });
-if (process.argv[2] === "append") await client.append("x");
-await replica.close();""",
+            "start_and_close.mjs",
         ),
     ],
     ids=["python", "node"],
@@ -740,23 +683,20 @@ await replica.close();""",
 @pytest.mark.slow
 def test_a_member_starts_with_the_file_that_removes_it(start, program):
     with Mesh(1, run=0) as mesh:
-        proc = start(mesh, PREAMBLES[start] + program, "append")
+        proc = start(mesh, program, "append")
         assert proc.wait() == 0, proc.err.text()
         (mesh.dir / "peers.json").write_text(peers_text({"bravo": ports.take(1)[0]}))
-        proc = start(mesh, PREAMBLES[start] + program, "only start")
+        proc = start(mesh, program, "only start")
         assert proc.wait() == 0, proc.err.text()
 
 
 STAGING_COPIES = {
-    python: """
+    python: PREAMBLE
+    + """
 with alpha(state=state(), data_dir="copy", restore="backup", restore_as_copy=True, http=sys.argv[1]) as replica:
     sys.stdin.read()
     say(replica.append, "refused", timeout=20)""",
-    node: """
-const replica = alpha({ state: state(), dataDir: "copy", restore: "backup", restoreAsCopy: true, http: process.argv[2] });
-for await (const _ of process.stdin);
-await say(() => replica.append("refused", { timeout: 20000 }));
-await replica.close();""",
+    node: "staging_copy.mjs",
 }
 
 
@@ -764,7 +704,7 @@ await replica.close();""",
 @pytest.mark.parametrize("language", [python, node])
 def test_a_staging_copy_that_meets_its_original_refuses_calls(language):
     original = (
-        PREAMBLES[python]
+        PREAMBLE
         + """
 with zmqnet.Replica("peers.json", sys.argv[1], state=state(), data_dir=sys.argv[1]):
     sys.stdin.read()"""
@@ -792,9 +732,7 @@ with zmqnet.Replica("peers.json", sys.argv[1], state=state(), data_dir=sys.argv[
             mesh.kill(name)
 
         mesh.path.write_text(json.dumps({"replicas": json.loads(everybody)["replicas"][:1]}))
-        copy = language(
-            mesh, PREAMBLES[language] + STAGING_COPIES[language], f"localhost:{web.port['alpha']}"
-        )
+        copy = language(mesh, STAGING_COPIES[language], f"localhost:{web.port['alpha']}")
         append_via("alpha")
         mesh.path.write_text(everybody)
         wait_until(
@@ -825,7 +763,7 @@ def test_node_retries_with_the_retry_token():
     with Mesh(1, run=0) as mesh:
         alpha = python(
             mesh,
-            PREAMBLES[python]
+            PREAMBLE
             + """
 import threading
 applied = []
@@ -839,14 +777,7 @@ with alpha(state=state(apply=apply)):
         )
         client = node(
             mesh,
-            PREAMBLES[node]
-            + """
-await client.append("first");
-let retry;
-while (retry?.name !== "Unknown") retry = await client.append("slow", { timeout: 500 }).catch(error => error);
-console.log("unknown");
-const retried = await client.append("slow", { retry });
-console.log(retried.id === retry.receipt.id, String((await client.append("last")).reply));""",
+            "retry_unknown.mjs",
         )
         wait_until(client.out.all, 30, "the first try has ended")
         alpha.close_stdin()

@@ -7,9 +7,8 @@ import os
 import tarfile
 
 import pytest
-import test_node
 
-from support import env, kv, proc, python
+from support import env, kv, nodejs, proc, python
 from support.mesh import Mesh
 from support.shards import ShardedMesh
 from support.wait import wait_until
@@ -103,28 +102,14 @@ with start() as jobs:
 
 
 def check_in_node(mesh):
-    test_node.run(
+    nodejs.run(
         mesh,
-        """
-const s = await zmqnet.open(zmqnet.service({
-    name: "Jobs",
-    state() {
-        const jobs = zmqnet.table();
-        return { last_id: 0, jobs, byUrgency: zmqnet.index(jobs, ["-priority"]) };
-    },
-    commands: { submit({ priority }) { this.jobs.set(++this.last_id, { priority }); return this.last_id; } },
-    queries: { queue() { return Array.from(this.byUrgency.range().keys(), (id) => [id, this.jobs.get(id).priority]); } },
-}), { name: "alpha", dataDir: "alpha", timeout: 60000 });
-assert.equal(await s.using({ key: "first" }).submit({ priority: 10 }), 1);
-await until(async () => (await s.queue()).length !== 2);
-assert.deepEqual(await s.queue(), [[3, 30], [4, 20], [1, 10]]);
-await s.close();
-""",
+        "recorded_service.mjs",
     )
 
 
 @pytest.mark.parametrize(
-    "check", [check_in_python, pytest.param(check_in_node, marks=test_node.pytestmark)]
+    "check", [check_in_python, pytest.param(check_in_node, marks=nodejs.unsanitized)]
 )
 def test_a_service_keeps_its_table_index_timer_and_idempotency_key(check):
     with Mesh(1, run=0) as mesh:

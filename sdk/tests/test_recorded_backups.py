@@ -9,10 +9,9 @@ import json
 import sys
 import time
 
-from support import built
 import pytest
 
-from support import env, kv, machine, proc, python
+from support import env, kv, machine, nodejs, proc, python
 from support.log import Tally
 from support.mesh import Mesh
 from support.services import Services
@@ -77,7 +76,7 @@ def test_a_hand_written_state_machine(name, saved_n, tail_n):
         ),  # its tail is a staged transaction, which writes the large records
     ],
 )
-def test_a_transactional_service(name, large_n):
+def test_the_backup_of_a_transactional_service_is_restored(name, large_n):
     with Mesh(1, run=0) as mesh:
         kv.use_transactions(mesh)
         kv.start(mesh, "alpha", restore=[recorded(mesh, name)])
@@ -94,7 +93,7 @@ def test_a_transactional_service(name, large_n):
 
 
 @pytest.mark.parametrize("name", ["kv-shards", "kv-shards-restored", "records-shards"])
-def test_a_sharded_log(name):
+def test_the_backup_of_a_sharded_log_is_restored(name):
     with ShardedMesh(1, shards=2, replicas=1) as mesh:
         if name == "records-shards":
             kv.use_transactions(mesh)
@@ -200,56 +199,6 @@ jobs = zmqnet.open(Jobs, peers="peers.json", name="alpha", data_dir="alpha", tim
 print("ready")
 threading.Event().wait()
 """
-JOBS_JS = """
-import { existsSync } from "node:fs";
-import * as zmqnet from "zmqnet";
-
-function obey(name) {
-    if (existsSync(`${name}.fails`)) throw new Error("out of order");
-    if (existsSync(`${name}.hangs`)) return new Promise(() => {});
-}
-const count = (runs, name) => runs.set(name, (runs.get(name) ?? 0) + 1);
-async function run({ name }, task) {
-    await obey(name);
-    await task.service.ring({ name });
-}
-
-await zmqnet.open(zmqnet.service({
-    name: "Jobs",
-    state() {
-        const jobs = zmqnet.table();
-        return { lastId: 0, jobs, runs: zmqnet.table(),
-                 byTitle: zmqnet.index(jobs, ["title"], { unique: true }), byUrgency: zmqnet.index(jobs, ["-priority", "deadline"]) };
-    },
-    migrations: { 2() { this.lastId += 100; } },
-    commands: {
-        submit({ title, priority, year = 2030 }) {
-            if (priority < 0) throw new zmqnet.Refused(403, `refused after job ${this.lastId}`);
-            this.jobs.set(++this.lastId, { title, priority, deadline: new Date(`${year}-01-01`), price: 2n ** 70n,
-                                           token: Buffer.of(0, 255), tags: new Set(["a", "b"]) });
-            return this.lastId;
-        },
-        remove({ id }) { this.jobs.delete(id); },
-        schedule({ name, delay_s = 0, at }) { zmqnet.setTimer(at ? null : name, at ? new Date(at) : 1000 * delay_s, "ring", { name }); },
-        cancel({ name }) { return zmqnet.cancelTimer(name); },
-        enqueue({ task, name }) { zmqnet.enqueue(task, { name }); },
-        ring({ name }) { obey(name); count(this.runs, name); },
-        daily() { count(this.runs, "daily"); },
-    },
-    periodic: { daily: 24 * 3600000 },
-    tasks: { once: { timeout: 600000, attempts: 1, run }, often: { timeout: 600000, attempts: 20, run } },
-    queries: {
-        describe({ id }) {
-            const { title, deadline, price, token, tags } = this.jobs.get(id);
-            return `${title} ${deadline.getUTCFullYear()} ${price + 1n} ${token.toString("hex")} ${[...tags]}`;
-        },
-        indexed() { return [this.byTitle, this.byUrgency].map((index) => [...index.range().keys()]); },
-        finished() { return Object.fromEntries(this.runs); },
-    },
-}), { peers: "peers.json", name: "alpha", dataDir: "alpha", timeout: 60000 });
-console.log("ready");
-setInterval(() => {}, 60000);
-"""
 RECORDED_AT = datetime.datetime(2026, 1, 1, tzinfo=datetime.timezone.utc)
 
 
@@ -261,9 +210,7 @@ class Jobs(Services):
         self.language = language
         self.command = [sys.executable, "-c", JOBS_PY]
         if language == "node":
-            (self.dir / "node_modules").symlink_to(built.package_node().parent)
-            (self.dir / "jobs.mjs").write_text(JOBS_JS)
-            self.command = ["node", "jobs.mjs"]
+            self.command = ["node", nodejs.program("recorded_jobs.mjs")]
 
     def restart(self, hours_later, **variables):
         if self.servers:

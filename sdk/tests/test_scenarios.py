@@ -137,7 +137,7 @@ each_language = pytest.mark.parametrize(
 
 
 @each_language
-def test_calls(language):
+def test_calls_have_the_same_outcomes_in_each_language(language):
     """With keys that do not lie beside the peers file, and a replica that keeps no state."""
     with service_in([language]) as service:
         mesh = service.mesh
@@ -290,7 +290,7 @@ def back_up_and_restore(service):
 
 @each_language
 @pytest.mark.slow
-def test_back_up_and_restore(language):
+def test_a_service_is_restored_from_its_backup(language):
     with service_in([language]) as service:
         service.start(*service.mesh.names)
         service.run("wait", "-t", "60s")
@@ -300,7 +300,7 @@ def test_back_up_and_restore(language):
 
 @each_language
 @pytest.mark.slow
-def test_replace_a_machine(language):
+def test_a_new_machine_replaces_a_lost_one(language):
     """The new one has another address, and an empty disk."""
     with service_in([language]) as service:
         mesh = service.mesh

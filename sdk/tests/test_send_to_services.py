@@ -2,9 +2,8 @@
 """What `zmqnet send` and `POST /send` report about a service is true, in every language."""
 
 import pytest
-import test_node
 
-from support import build, python
+from support import build, nodejs, python
 from support.mesh import Mesh
 from support.web import Web
 
@@ -41,14 +40,9 @@ with zmqnet.open(Greeter, name="alpha", http=sys.argv[1], timeout=60):
 
 
 def in_node(mesh, http):
-    test_node.start(
+    nodejs.start(
         mesh,
-        """
-import { Refused, open, service } from "zmqnet";
-const commands = { greet() { return "hello"; }, insult() { throw new Refused(403, "go away"); } };
-await open(service({ name: "Greeter", state: () => ({}), commands }), { name: "alpha", http: process.argv[2], timeout: 60000 });
-process.stdin.resume();
-""",
+        "greeter.mjs",
         http,
     )
 

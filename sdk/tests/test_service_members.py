@@ -2,10 +2,9 @@
 """A service in Python or Node.js whose name is not in the peers file."""
 
 import pytest
-import test_node_service as js
 import test_python_service as py
 
-from support import python
+from support import nodejs, python
 from support.mesh import Mesh
 from support.wait import wait_until
 
@@ -18,14 +17,16 @@ def start_python(mesh, name, directory):
 
 
 def start_node(mesh, name, directory):
-    return js.Worker(mesh, name=name, dataDir=directory).proc
+    return nodejs.Worker(mesh, name=name, dataDir=directory).proc
 
 
 def outcome(proc):
     return wait_until(proc.out.all, 30, "open() returns")[0]
 
 
-@pytest.mark.parametrize("start", [start_python, pytest.param(start_node, marks=js.pytestmark)])
+@pytest.mark.parametrize(
+    "start", [start_python, pytest.param(start_node, marks=nodejs.unsanitized)]
+)
 def test_an_unlisted_replica_starts_to_vote_for_its_removal(start):
     with Mesh(2, run=0, keyed=True) as mesh:
         for proc in [start(mesh, name, name) for name in mesh.names]:

@@ -3,10 +3,9 @@
 
 import re
 
-from support import built
 import pytest
 
-from support import env, python
+from support import env, nodejs, python
 from support.browser import Browser
 from support.shards import LOG, ShardedMesh, holders, shard_of
 from support.wait import wait_until
@@ -27,16 +26,10 @@ def of_guide(language, number):
 def start(mesh, language, text, *args):
     if language == "python":
         return python.start(mesh, text, *args)
-    modules = mesh.dir / "node_modules"
-    if not modules.exists():
-        modules.symlink_to(built.package_node().parent)
-    program = mesh.dir / f"program{abs(hash(text))}.mjs"
-    program.write_text(text)
-    return mesh.spawn("node", program, *args)
+    return nodejs.start_text(mesh, text, *args)
 
 
-def run(mesh, language, text, *args):
-    program = start(mesh, language, text, *args)
+def output_of(program):
     assert program.wait(60) == 0, program.err.text()
     program.out.finish()
     return program.out.all()
@@ -54,7 +47,7 @@ def test_the_programs_of_the_guide_keep_their_data_when_a_machine_joins(language
             name: start(mesh, language, of_guide(language, 0), name) for name in mesh.listed
         }
         mesh.settle()
-        assert run(mesh, language, of_guide(language, 1)) == ["ada@example.org"]
+        assert output_of(start(mesh, language, of_guide(language, 1))) == ["ada@example.org"]
         for key in KEYS:
             assert mesh.zmqnet("send", "--ordered", "--shard-key", key, f"{key}={key}!").code == 0
 
@@ -224,43 +217,13 @@ with zmqnet.Replica("peers.json", "alpha", state=zmqnet.Shards(Part), log="kv", 
 assert sorted(dropped) == [(f"kv.{number}-of-4", False) for number in range(4)] and led
 """
 
-JS = """
-import assert from "node:assert/strict";
-import { Replica, Shards, shardOf } from "zmqnet";
-const dropped = [];
-class Part {
-    last = "";
-    constructor(shard) { this.shard = shard; }
-    apply({ body }) { this.last = body; return String(this.shard.number); }
-    async query() { return this.last; }
-    save() { return this.last; }
-    load(saved) { this.last = saved; }
-    drop({ hasLeft }) { dropped.push([this.shard.name, hasLeft]); }
-}
-assert.throws(() => new Shards(new Part()), /needs a class/);
-assert.throws(() => new Replica("peers.json", "alpha", { state: new Part(), log: "kv" }), /without `create_shard`/);
-const replica = new Replica("peers.json", "alpha", { state: new Shards(Part), log: "kv", timeout: 60000 });
-assert.equal(replica.peers({ log: "kv" }).shards, 4);
-for (const shardKey of ["", "a", Buffer.from("\\0b"), "c"])
-    console.log(`${shardOf(shardKey, 4)} ${(await replica.append(shardKey, { shardKey })).reply}`);
-await assert.rejects(replica.append("x"), /Pass `shardKey`/);
-assert.equal(replica.logStatus().shards, 4);
-for await (const { reply } of replica.watch("", { shardKey: "c" })) {
-    assert.equal(String(reply), "c");
-    break;
-}
-const log = `kv.${shardOf("c", 4)}-of-4`;
-await replica.barrier({ log });
-assert.equal(replica.logStatus(log).leader, "alpha");
-await replica.close();
-assert.deepEqual(dropped.sort(), [0, 1, 2, 3].map((number) => [`kv.${number}-of-4`, false]));
-"""
-
 
 @pytest.mark.parametrize(
-    "language, program", [("python", PYTHON), ("js", JS)], ids=["python", "js"]
+    "launch, program",
+    [(python.start, PYTHON), (nodejs.start, "life_of_a_shard.mjs")],
+    ids=["python", "js"],
 )
-def test_keys_and_the_life_of_a_shard(language, program):
+def test_keys_reach_their_shards_and_close_drops_every_shard(launch, program):
     with ShardedMesh(1, listed=1, shards=4, replicas=1) as mesh:
         numbers = [shard_of(key, 4) for key in ("", "a", "\0b", "c")]
-        assert run(mesh, language, program) == [f"{number} {number}" for number in numbers]
+        assert output_of(launch(mesh, program)) == [f"{number} {number}" for number in numbers]

@@ -2,10 +2,9 @@
 """Watches and blocking queries in Python and Node.js; and, with the command, through outages."""
 
 import pytest
-import test_node
 import test_python
 
-from support import python
+from support import nodejs, python
 from support.mesh import Mesh
 from support.wait import wait_until
 
@@ -57,7 +56,7 @@ def in_python(program, *args):
 
 
 @at_both
-def test_python_answers(node):
+def test_a_python_watch_reports_changes_and_refusals(node):
     in_python(
         """
 watch = node.watch("")
@@ -83,7 +82,7 @@ assert isinstance(raised(node.watch, 7), TypeError) and isinstance(raised(node.w
 
 
 @at_both
-def test_python_unchanged(node):
+def test_a_python_read_with_a_known_hash_waits_for_a_change(node):
     in_python(
         """
 known = node.read("").hash
@@ -100,7 +99,7 @@ assert change.result().hash == node.read("", known_hash=known).hash != known""",
 
 
 @at_both
-def test_python_ends(node):
+def test_a_python_watch_ends_when_closed_or_interrupted(node):
     in_python(
         """
 watch = begun()
@@ -140,7 +139,7 @@ assert isinstance(raised(next, zmqnet.Client("peers.json").watch("", timeout=0.0
     )
 
 
-def test_python_fork_and_exit():
+def test_a_python_watch_survives_a_fork_and_does_not_block_exit():
     assert (
         "Traceback"
         not in in_python(
@@ -158,7 +157,7 @@ for each in watch, own:
 
 
 @at_both
-def test_asyncio_cancellation(node):
+def test_an_asyncio_watch_can_be_cancelled(node):
     assert (
         "never retrieved"
         not in in_python(
@@ -194,7 +193,7 @@ asyncio.run(main())""",
 
 @at_both
 @pytest.mark.slow
-def test_asyncio_thousands(node):
+def test_thousands_of_asyncio_watches_hold_up_no_call(node):
     """More than a lane holds. All are held at once, and hold up no other call."""
     in_python(
         """
@@ -214,7 +213,7 @@ asyncio.run(main())""",
     )
 
 
-def test_gevent():
+def test_watches_wait_and_end_under_gevent():
     assert "Traceback" not in test_python.under_gevent(
         AT_ALPHA
         + """
@@ -234,30 +233,8 @@ alpha.stop()"""
 
 
 def in_node(program, *args):
-    done = test_node.run_alone(
-        """
-let value = "0", runs = 0;
-const replica = alpha({ state: state({
-    apply({ body }) { value = String(body); },
-    query() {
-        runs++;
-        if (value === "gone") throw new Refused(404, "gone");
-        if (value === "fail") throw new Stop("no disk");
-        return value;
-    },
-}) });
-const node = process.argv[2] === "replica" ? replica : client();
-const next = async (watch) => String((await watch.next()).value?.reply ?? "the end");
-async function held(options) {
-    const watch = node.watch("", options);
-    await watch.next();
-    const before = runs, change = next(watch);
-    await until(() => runs > before);
-    return { watch, change };
-}
-"""
-        + program
-        + "await replica.close();",
+    done = nodejs.run_alone(
+        program,
         *args,
     )
     assert "Warning" not in done.err.text()
@@ -265,93 +242,28 @@ async function held(options) {
 
 @at_both
 @pytest.mark.slow
-def test_node_answers(node):
+def test_a_node_watch_reports_changes_and_refusals(node):
     in_node(
-        """
-const { hash } = await node.read("");
-await until(() => node.read("", { knownHash: hash, timeout: 200 }).then(assert.fail, (error) => error instanceof zmqnet.Unchanged));
-await assert.rejects(node.read("", { knownHash: 7 }), TypeError);
-assert.throws(() => node.watch("", { refusal: true }), TypeError);
-await assert.rejects(node.watch("", { log: "other" }).next(), { kind: "ENOLOG" });
-
-const { watch, change } = await held();
-await node.append("0"), await node.append("1");
-assert.equal(await change, "1");
-assert.notEqual((await node.read("", { knownHash: hash })).hash, hash);
-await node.append("2"), await node.append("3");
-assert.equal(await next(watch), "3");
-
-await node.append("gone");
-await assert.rejects(watch.next(), { name: "Refused", code: 404, text: "gone" });
-const codes = [];
-for await (const { code } of node.watch("", { refusals: true })) {
-    if (codes.push(code) === 2) break;
-    await node.append("4");
-}
-assert.deepEqual(codes, [404, 0]);
-
-const own = replica.watch("");
-await own.next(), await node.append("fail");
-await assert.rejects(own.next(), { kind: "EAPPLY" });""",
+        "watch_answers.mjs",
         node,
     )
 
 
 @at_both
-def test_node_ends(node):
+def test_a_node_watch_ends_on_return_abort_or_close(node):
     in_node(
-        """
-const returned = await held();
-await returned.watch.return();
-assert.equal(await returned.change, "the end");
-
-const controller = new AbortController(), { signal } = controller;
-const aborted = await held({ signal });
-controller.abort(new Error("enough"));
-await assert.rejects(aborted.change, /enough/);
-await assert.rejects(node.watch("", { signal }).next(), /enough/);
-
-const closed = await held();
-await node.close();
-assert.equal(await closed.change, "the end");
-assert.throws(() => node.watch(""), { kind: "ECLOSED" });""",
+        "watch_ends.mjs",
         node,
     )
 
 
 @at_both
 @pytest.mark.slow
-def test_node_thousands(node):
+def test_thousands_of_node_watches_hold_up_no_call(node):
     """With one signal. The process exits although nobody ends them."""
     in_node(
-        """
-const { signal } = new AbortController();
-const watches = Array.from({ length: 3000 }, (_, i) => node.watch(String(i), { signal }));
-await Promise.all(watches.map(next));
-runs = 0;
-const changes = Promise.all(watches.map(next));
-await until(() => runs >= watches.length);
-await node.read(""), await node.append("1");
-assert.deepEqual(new Set(await changes), new Set(["1"]));""",
+        "watch_thousands.mjs",
         node,
-    )
-
-
-def test_node_asks_again():
-    """With a script in place of the library, which takes 30 s for each of these."""
-    test_node.run_alone(
-        """
-import { STATUS, errorOf } from "./node_modules/zmqnet/errors.js";
-import { Watch } from "./node_modules/zmqnet/watch.js";
-const script = ["a", "EUNCHANGED", "ENOLEADER", "a", "EFULL", "b", "ENOLOG"], asked = [];
-const watch = new Watch({}, false, async ({ knownHash = "-" }) => {
-    const step = script[asked.push(knownHash) - 1];
-    if (step in STATUS) throw errorOf(STATUS[step]);
-    return { code: 0, hash: step };
-}, {});
-for (const hash of "ab") assert.equal((await watch.next()).value.hash, hash);
-await assert.rejects(watch.next(), { kind: "ENOLOG" });
-assert.equal(asked.join(""), "-aa-a-b");"""
     )
 
 
@@ -395,11 +307,9 @@ async def main():
         print(result.reply.decode())
 asyncio.run(main())""",
         ),
-        test_node.start(
+        nodejs.start(
             mesh,
-            test_node.PREAMBLE
-            + """
-for await (const { reply } of client().watch("")) console.log(String(reply));""",
+            "watcher.mjs",
         ),
     ]
 
@@ -412,7 +322,7 @@ def change(mesh, watchers, value):
 
 @pytest.mark.slow
 @pytest.mark.limit(180)
-def test_elections_and_restarts():
+def test_watches_continue_through_elections_and_restarts():
     with Mesh(run=0) as mesh:
         serve(mesh, *mesh.names)
         watchers = start_watchers(mesh)

@@ -77,7 +77,8 @@ def package_node():
             f"{addon} is not there: run scripts/bootstrap, and `meson setup --reconfigure {BUILD}`"
         )
     copy = pathlib.Path(_scratch.name, "node_modules/zmqnet")
-    shutil.copytree(ROOT / "sdk/node", copy, ignore=shutil.ignore_patterns("node_modules"))
+    ignore = shutil.ignore_patterns("node_modules", "tests", addon.name)
+    shutil.copytree(ROOT / "sdk/node", copy, ignore=ignore)
     (copy / addon.name).symlink_to(addon)
     return copy
 

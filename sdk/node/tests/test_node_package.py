@@ -7,87 +7,13 @@ import re
 
 import pytest
 
-from support import env, needs, ports, proc
+from support import env, needs, nodejs, ports, proc
 from support.mesh import Mesh
 
 PORTABLE = os.environ.get("ZMQNET_NPM_PACKAGE")
 pytestmark = pytest.mark.skipif(
     env.sanitizers() != "", reason="Node.js cannot load a sanitized library"
 )
-
-# A mesh with keys encrypts through OpenSSL, and so does the TLS that runs before, beside and after it.
-PROGRAM = """
-import assert from "node:assert/strict";
-import { once } from "node:events";
-import { readFileSync } from "node:fs";
-import tls from "node:tls";
-
-async function echoOverTls() {
-    const psk = Buffer.alloc(32, 7), ciphers = "PSK-AES256-GCM-SHA384";
-    const server = tls.createServer({ ciphers, pskCallback: () => psk }, (socket) => socket.pipe(socket));
-    await once(server.listen(0, "127.0.0.1"), "listening");
-    const socket = tls.connect({ host: "127.0.0.1", port: server.address().port, ciphers, maxVersion: "TLSv1.2",
-        checkServerIdentity() {}, pskCallback: () => ({ psk, identity: "test" }) });
-    socket.end("hello");
-    assert.equal(String(await once(socket, "data")), "hello");
-    server.close();
-}
-const libraries = () => new Set(readFileSync("/proc/self/maps", "utf8").match(/\\/\\S+\\.(so|node)\\b\\S*/g));
-
-await echoOverTls();
-const before = libraries();
-const { Client, Replica, initKeys } = await import("zmqnet");
-const loaded = [...libraries()].filter((path) => !before.has(path));
-
-initKeys("peers.json");
-const http = process.argv[2], state = () => ({ apply: ({ body }) => body, save: () => "", load() {} });
-const replicas = [new Replica("peers.json", "alpha", { state: state(), http }),
-                  new Replica("peers.json", "bravo", { state: state() })];
-const client = new Client("peers.json", { timeout: 60000 }), entry = Buffer.alloc(100000, "x");
-for (let i = 0; i < 5; i++) {
-    const [{ reply }] = await Promise.all([client.append(entry), echoOverTls()]);
-    assert.ok(reply.equals(entry));
-}
-assert.ok((await fetch(`http://${http}/livez`)).ok);
-await Promise.all([client, ...replicas].map((node) => node.close()));
-await echoOverTls();
-console.log(JSON.stringify(loaded));
-"""
-
-# As Jest does: the package is loaded by its "require" condition, into a context of its own, and gets objects from outside.
-LIKE_JEST = """
-const fs = require("node:fs"), path = require("node:path"), vm = require("node:vm");
-const realm = vm.createContext({ process, console, Buffer, TextDecoder, AbortController, AbortSignal, URL, performance,
-                                 setTimeout, clearTimeout, setImmediate, structuredClone });
-const modules = new Map();
-function load(file) {
-    if (!/[.]c?js$/.test(file)) return require(file);
-    if (!modules.has(file)) {
-        const module = modules.set(file, { exports: {} }).get(file);
-        const inner = (name) => load(name.startsWith(".") ? path.resolve(path.dirname(file), name) : name);
-        vm.compileFunction(fs.readFileSync(file, "utf8"), ["module", "exports", "require"], { parsingContext: realm, filename: file })(
-            module, module.exports, inner);
-    }
-    return modules.get(file).exports;
-}
-const { exports: paths } = require("./node_modules/zmqnet/package.json");
-[realm.zmqnet, realm.testing] = [".", "./testing"].map((name) => load(path.resolve("node_modules/zmqnet", paths[name].require)));
-vm.runInContext(`(async () => {
-    const Counter = zmqnet.service({ name: "Counter", state: () => structuredClone({ seen: new Map(), at: [new Date(0)] }),
-                                     commands: { add({ n }) { return structuredClone([this.seen.set(n, structuredClone({})).size + n]); } } });
-    const counter = await zmqnet.open(Counter, { timeout: 60000 });
-    console.log(...testing.sandbox(Counter).add(structuredClone({ n: 1 })), ...(await counter.add(structuredClone({ n: 2 }))));
-    await counter.client.backup("last.backup");
-    await counter.close();
-})()`, realm);
-"""
-
-# It uses the CommonJS copy, as require("zmqnet") does before Node.js 20.19. Its migration works only with the tools of that copy.
-COMMONJS_APP = """
-const { open, service, setTimer } = require("./node_modules/zmqnet/cjs/index.js");
-exports.App = service({ name: "App", state: () => ({ n: 0 }), commands: { ring() {} }, migrations: { 2() { setTimer("k", 0, "ring"); } } });
-open(exports.App).then(() => process.exit(9));
-"""
 
 
 def succeed(*argv, **more):
@@ -124,7 +50,7 @@ def check_portable(package, loaded):
 
 @pytest.mark.limit(120)
 @pytest.mark.slow
-def test_package():
+def test_the_npm_package_installs_and_works_in_an_empty_project():
     with Mesh(2, run=0) as mesh:
         if not PORTABLE:
             needs.check("npm registry")
@@ -139,8 +65,9 @@ def test_package():
         package = mesh.dir.resolve() / "node_modules/zmqnet"
         assert (package / "LICENSE").read_text() == (env.ROOT / "LICENSE").read_text()
         assert (package / "index.d.ts").exists() and (package / "service/index.d.ts").exists()
+        assert not [*package.rglob("tests")]
 
-        (mesh.dir / "program.js").write_text(PROGRAM)
+        nodejs.copy("beside_tls.mjs", mesh.dir / "program.js")
         loaded = json.loads(
             succeed("node", "program.js", f"127.0.0.1:{ports.take(1)[0]}", cwd=mesh.dir)
         )
@@ -152,11 +79,11 @@ def test_package():
         assert succeed("npx", "--no-install", "zmqnet", "check", cwd=mesh.dir) == succeed(
             env.ZMQNET, "check", cwd=mesh.dir
         )
-        (mesh.dir / "like_jest.cjs").write_text(LIKE_JEST)
+        nodejs.copy("like_jest.cjs", mesh.dir)
         assert succeed("node", "like_jest.cjs", cwd=mesh.dir, seconds=60) == "2 3\n"
 
         tool = "npx", "--no-install", "zmqnet-service"
-        (mesh.dir / "app.cjs").write_text(COMMONJS_APP)
+        nodejs.copy("commonjs_app.cjs", mesh.dir / "app.cjs")
         (mesh.dir / "peers.json").unlink()
         old = b'{"type": "schema", "format": 1, "version": 1, "fields": {}}\n{"type": "end"}'
         done = proc.run(*tool, "import", "app.cjs:App", "-", stdin=old, cwd=mesh.dir)

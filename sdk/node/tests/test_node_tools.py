@@ -5,56 +5,14 @@ import json
 import os
 import sys
 
-from support import built
 import pytest
-from test_node import pytestmark  # noqa: F401 - the skip is ours too
 
-from support import env, ports, proc, python
+from support import built, env, nodejs, ports, proc, python
 from support.mesh import Mesh
 from support.wait import wait_until
 
-# A program that prints, listens and opens its service on import. Its arguments are the data directory, and whether to fill it.
-APP = r"""
-import { existsSync } from "node:fs";
-import { createServer } from "node:http";
-import { enqueue, index, open, service, setTimer, table } from "zmqnet";
-import { z } from "ZOD";
-console.log("loading");
-createServer().on("error", (error) => { if (process.argv[1].endsWith("main.mjs")) throw error; }).listen(PORT, "127.0.0.1");
-const User = z.object({ name: z.string(), born: z.date().optional() });
-const define = (more, schema = User) => service({
-    name: "App",
-    state() {
-        const users = table({ schema });
-        return { note: null, any: table(), users, byName: index(users, ["name"], { unique: true }) };
-    },
-    commands: {
-        fill() {
-            this.note = [new Map([[1n, new Set([NaN])]]), -0, 1e20, undefined, { $date: 1 }, "\ud800\u2028", JSON.parse('{"__proto__": 1}')];
-            for (const key of ["__proto__", "é\0\n", 2n ** 70n, -Infinity, new Date(-1e14), Buffer.from([255]), null, [true, 0.5]])
-                this.any.set(key, key);
-            for (const pad of ["", "x"]) this.any.set(`long${pad}`, pad + pad + "😀".repeat(100000));
-            this.users.set("é", { name: "ada", born: new Date(0) });
-            setTimer("é\x1b\0", 1e9, "tick", { text: 'a,"b":😀\u200b', list: [1, {}] });
-            return [enqueue("send", { n: 1 }), enqueue("send", { n: 2 })];
-        },
-        tick() {},
-    },
-    periodic: { tick: 1e9 },
-    tasks: { send: { attempts: 1, run() { if (!existsSync("fixed")) throw new Error("down\n\ud800"); } } },
-    ...more,
-});
-export const Next = define({ migrations: { 2() { this.byName.first("ada").name = "Ada"; } } });
-export const Broken = define({ migrations: { 2() { null.x; } } });
-export const Unfit = define({ tasks: {} }, User.extend({ age: z.number() }));
-const isTool = process.argv[1].endsWith("main.mjs");
-const app = await open(define(), { dataDir: isTool ? "first" : process.argv[2], timeout: 60000 });
-if (process.argv[3] === "fill") {
-    await app.using({ key: "k\0" }).fill();
-    await app.client.backup("last.backup");
-}
-console.log("ready");
-"""
+pytestmark = nodejs.unsanitized
+
 
 IN_PYTHON = """
 import dataclasses, sys, zmqnet
@@ -86,12 +44,10 @@ sys.stdin.read()
 def mesh():
     with Mesh(1, run=0) as mesh:
         (mesh.dir / "peers.json").unlink()
-        (mesh.dir / "node_modules").symlink_to(built.package_node().parent)
-        (mesh.dir / "app.mjs").write_text(
-            APP.replace("ZOD", str(built.node_types() / "zod/index.js")).replace(
-                "PORT", str(ports.take(1)[0])
-            )
-        )
+        nodejs.install(mesh)
+        nodejs.install_zod()
+        nodejs.copy("tools_app.mjs", mesh.dir / "app.mjs")
+        (mesh.dir / "port").write_text(str(ports.take(1)[0]))
         yield mesh
 
 
@@ -226,13 +182,8 @@ def test_an_import_fills_in_defaults_and_a_child_of_the_module_opens_nothing(mes
             1,
         )
     )
-    (mesh.dir / "child.mjs").write_text(
-        """import { open, service } from "zmqnet";
-        await (await open(service({ name: "Child", state: () => ({ n: 0 }) }))).close();"""
-    )
-    (mesh.dir / "parent.mjs").write_text(
-        '(await import("node:child_process")).spawnSync("node", ["child.mjs"]); await import("./app.mjs");'
-    )
+    nodejs.copy("tools_child.mjs", mesh.dir / "child.mjs")
+    nodejs.copy("tools_parent.mjs", mesh.dir / "parent.mjs")
     row = {"type": "row", "table": "users", "key": 1, "value": {"name": "ada", "plan": {}}}
     assert (
         "keep their defaults: note"
@@ -248,7 +199,7 @@ def test_an_import_fills_in_defaults_and_a_child_of_the_module_opens_nothing(mes
 
 
 @pytest.mark.slow
-def test_rehearse(mesh):
+def test_rehearse_reports_whether_a_deploy_would_succeed(mesh):
     fill(mesh)
     assert "migration 2 has succeeded" in tool(mesh, "rehearse", "app.mjs:Next", "last.backup").out
     done = tool(mesh, "rehearse", "app.mjs:Broken", "last.backup", code=1)

@@ -35,11 +35,11 @@ def write_programs(page, directory):
 
 @pytest.mark.slow
 @pytest.mark.limit(120)
-def test_types(tmp_path):
+def test_the_documented_programs_pass_the_type_checker(tmp_path):
     shutil.copytree(
         env.ROOT / "sdk/node",
         tmp_path / "node_modules/zmqnet",
-        ignore=shutil.ignore_patterns("node_modules"),
+        ignore=shutil.ignore_patterns("node_modules", "tests"),
     )
     for name in "@types", "undici-types", "zod":
         shutil.copytree(built.node_types() / name, tmp_path / "node_modules" / name)
@@ -60,7 +60,7 @@ def test_types(tmp_path):
         "docs/guides/watch.md",
         *BUILDS_ON,
     } <= found
-    for path in env.ROOT.glob("tests/interop/node_*types.ts"):
+    for path in env.ROOT.glob("sdk/node/tests/node_*types.ts"):
         shutil.copy(path, programs)
 
     done = proc.run(

@@ -1,273 +1,33 @@
 # SPDX-License-Identifier: MIT
-"""Timers, tasks, metrics and several services in Node.js."""
+"""Timers, tasks and several services in Node.js, across restarts. work.test.mjs has the other tests."""
 
 import os
-import re
 
 import pytest
-from test_node import PREAMBLE, pytestmark, run_alone, start  # noqa: F401 - the skip is ours too
-from test_node_sandbox import check, with_zod
-from test_node_service import Worker, member
 
-from support import ports
+from support import nodejs
 from support.mesh import Mesh
-from support.pages import blocks
 from support.wait import wait_until
 
-# The command `do` runs a function of the test. `ring` counts how often it has committed for each id.
-BELLS = """
-const { cancelTimer, enqueue, open, openAll, setTimer } = zmqnet;
-let script;
-const bells = ({ commands, ...more } = {}) => zmqnet.service({
-    name: "Bells",
-    state: () => ({ rung: zmqnet.table() }),
-    commands: { do() { return script(this); }, ring({ id = "tick" }) { this.rung.set(id, (this.rung.get(id) ?? 0) + 1); }, ...commands },
-    queries: { rung() { return Object.fromEntries(this.rung); } },
-    ...more,
-});
-const within = (s, given) => ((script = given), s.do());
-const admin = async (s, request) => JSON.parse((await s.client.read(JSON.stringify(request))).reply);
-const list = async (s, state) => (await admin(s, { admin: "list", state })).items;
-const drained = (s) => until(async () => (await admin(s, { admin: "backlog" })).every((row) => row.pending + row.running === 0));
-const patient = { timeout: 60000 };
-"""
-
-
-# ---- in a sandbox ----
-
-
-def test_timers():
-    check(
-        BELLS
-        + r"""
-const box = sandbox(bells({ commands: {
-    refuse() { this.rung.set("refused", 1); throw new Refused(409); },
-    again({ n }) { this.rung.set("at", context().time.toISOString()); if (n) setTimer("again", 1000, "again", { n: n - 1 }); },
-} }));
-within(box, () => {
-    for (const id of ["replaced", "a"]) setTimer("é\0\n", 1000, "ring", { id });
-    setTimer(null, new Date("2030-01-01T00:00:02Z"), "ring", { id: "b" });
-    setTimer("gone", 0, "ring");
-    assert.deepEqual([cancelTimer("gone"), cancelTimer("gone")], [true, false]);
-    setTimer(null, 0, "refuse");
-});
-fails(() => within(box, () => (setTimer(null, 0, "ring"), null.x)), /TypeError/);
-assert.equal(box.advance(999.999), undefined);
-assert.deepEqual(box.rung(), {});
-assert.deepEqual(box.work()[0], { id: "timer:é\0\n", kind: "timer", call: "ring", args: { id: "a" }, state: "pending",
-                                  due: "2030-01-01T00:00:01Z", failures: 0, error: "" });
-box.advance(0.001);
-assert.deepEqual(box.rung(), { a: 1 });
-within(box, () => setTimer("again", 0, "again", { n: 3 }));
-box.advance(60000);
-assert.deepEqual([box.rung(), box.work()], [{ a: 1, b: 1, at: "2030-01-01T00:00:04.000Z" }, []]);
-
-for (const [message, ...args] of [
-    [/not the name of a command/, null, 0, "rung"], [/key of a timer/, undefined, 0, "ring"], [/key of a timer/, "\ud800", 0, "ring"],
-    [/a Date or a delay/, null, "5", "ring"], [/a Date or a delay/, null, new Date(NaN), "ring"], [/2255/, null, new Date(1e15), "ring"],
-    [/JSON cannot carry/, null, 0, "ring", { id: 1n }], [/surrogate/, null, 0, "ring", { id: "\\\ud800" }],
-    [/256 KiB/, null, 0, "ring", { id: "x".repeat(300000) }],
-    [/looks like a timestamp/, null, Date.now(), "ring"],
-]) fails(() => within(box, () => setTimer(...args)), message);
-fails(() => look(sandbox(withTable()), () => cancelTimer("k")), /a query cannot call cancelTimer/);
-assert.throws(() => enqueue("send"), /only while a service runs a call/);
-
-box.upgrade(bells({ periodic: { ring: 1000 } })).advance(2500);
-box.upgrade(bells({ periodic: { ring: 1000 } })).advance(500);
-box.upgrade(bells()).advance(5000);
-assert.deepEqual([box.rung().tick, box.work()], [3, []]);
-for (const wrong of [{ periodic: { rung: 1000 } }, { periodic: { ring: 1 } }, { tasks: { ring() {} } }, { tasks: { a: {} } },
-                     { tasks: { a: { run() {}, retries: 1 } } }, { tasks: { a: { run() {}, concurrency: 0 } } }])
-    assert.throws(() => bells(wrong), TypeError);
-"""
-    )
-
-
-def test_tasks():
-    with_zod(
-        BELLS
-        + """
-const attempts = [], down = new Error("down");
-const tasks = {
-    async send({ id }, task) { await null; await task.service.using({ key: task.id }).ring({ id }); },
-    flaky: { attempts: 3, run(_, { id, attempt }) { attempts.push([id, attempt, box.time.getUTCSeconds()]); throw down; } },
-    reject: { attempts: 1, run: () => Promise.reject(undefined) },
-};
-const Bells = bells({ tasks, args: { send: z.object({ id: z.string().default("sent") }) } }), box = sandbox(Bells);
-fails(() => within(box, () => enqueue("send", { id: 1 })), /send.id is not valid/);
-fails(() => within(box, () => enqueue("send", { di: "a" })), /send.di does not exist/);
-fails(() => within(box, () => enqueue("ring")), /not the name of a task/);
-
-const id = within(box, () => enqueue("flaky"));
-assert.throws(() => box.advance(9000), { message: "the task flaky: Error: down", cause: down });
-box.advance(9000, { ignoreFailures: true });
-assert.deepEqual(attempts, [[id, 1, 0], [id, 2, 1], [id, 3, 3]]);
-within(box, () => enqueue("reject"));
-await assert.rejects(box.advance(), Failed);
-
-// A release without the task, or without its argument, leaves it for a later release.
-within(box, () => [enqueue("send", { id: "new" })]);
-box.upgrade(bells()).advance(60000);
-box.upgrade(bells({ tasks, args: { send: z.object({}) } })).advance(60000);
-within(box, () => enqueue("send"));
-const advancing = box.upgrade(Bells).advance(10000);
-assert.throws(() => box.advance(), /Await its result/);
-await advancing;
-assert.deepEqual(box.rung(), { new: 1, sent: 1 });
-assert.deepEqual(box.work().map((item) => [item.state, item.failures]), [["suspended", 3], ["suspended", 1]]);
-"""
-    )
-
-
-def test_a_sandbox_keeps_many_rows_in_order():
-    check(
-        """
-const box = sandbox(withTable()), all = [...Array(5000).keys()], isKept = (n) => n > 1200 && (n < 2000 || n > 4000);
-command(box, (s) => all.forEach((n) => s.t.set((n * 7919) % 5000, 0)));
-command(box, (s) => all.forEach((n) => isKept(n) || s.t.delete(n)));
-assert.deepEqual(look(box, (s) => [[...s.t.keys()], [...s.t.range({ reverse: true }).keys()], s.t.count({ gte: 1990, lte: 4900 })]),
-                 [all.filter(isKept), all.filter(isKept).reverse(), 910]);
-"""
-    )
-
-
-def test_the_example_of_the_guide():
-    (text,) = (
-        block.text
-        for block in blocks("guides/services-node.md")
-        if block.section == "Timers and tasks"
-    )
-    without_types = re.sub(r"(?<=\}): \{.*?\}|<number, string>", "", text)
-    assert run_alone(without_types).out.all()[0] == "confirmed expired"
-
-
-# ---- in real processes ----
-
-
-def test_timeouts_and_concurrency():
-    run_alone(
-        BELLS
-        + """
-let release, reason, runningN = 0, mostN = 0;
-const gate = new Promise((resolve) => (release = resolve));
-const s = await open(bells({ tasks: {
-    slow: { concurrency: 2, async run() { mostN = Math.max(mostN, ++runningN); await gate; runningN--; } },
-    late: { timeout: 50, attempts: 1, async run(_, { signal }) { await gate; reason = signal.reason; throw new Error("late"); } },
-    quick: (args, task) => task.service.ring(args),
-} }), patient);
-await within(s, () => ["slow", "slow", "slow", "slow", "late", "quick"].map((name) => enqueue(name)));
-await until(async () => (await s.rung()).tick && (await list(s, "suspended")).length);
-release();
-await drained(s);
-assert.equal(mostN, 2);
-assert.match((await list(s, "suspended"))[0].error, /^TimeoutError: .* 0.05 s/);
-assert.ok(!reason || reason.name === "TimeoutError"); // a stall may interrupt the task before it waits
-await s.close();
-"""
-    )
-
-
-def test_paused_work_waits_and_then_drains_a_full_store():
-    run_alone(
-        BELLS
-        + """
-const sent = new Set();
-const Bells = bells({ commands: { nothing() {} },
-                      tasks: { send: (_, { id }) => sent.add(id), bad: { attempts: 1, run() { throw new Error("x".repeat(400)); } } } });
-process.env.ZMQNET_PAUSED = "1";
-let s = await open(Bells, patient);
-await within(s, (state) => {
-    state.rung.set("ballast", "x".repeat(200000));
-    for (let i = 0; i < 300; i++) [enqueue("send"), setTimer(null, 0, "nothing")];
-    enqueue("bad");
-});
-await s.ring();
-assert.deepEqual((await admin(s, { admin: "backlog" })).map((row) => row.pending), [1, 300, 300]);
-await s.close();
-assert.equal(sent.size, 0);
-
-s = await open(Bells, { ...patient, paused: false, recordsBytesMax: 100000 });
-await drained(s);
-await assert.rejects(within(s, () => enqueue("send")), zmqnet.Failed);
-assert.deepEqual([sent.size, (await list(s, "suspended")).map((item) => item.call)], [300, ["bad"]]);
-await s.close();
-"""
-    )
-
-
-@pytest.mark.slow
-@pytest.mark.limit(120)
-def test_endless_loops_are_interrupted():
-    run_alone(
-        BELLS
-        + """
-let kept, signal;
-const s = await open(bells({
-    commands: { spin() { kept = this; this.rung.set("spun", 1); for (;;) try { [...this.rung]; } catch {} } },
-    tasks: { busy: { timeout: 200, attempts: 1, async run() { for (;;); } }, wait: (_, task) => new Promise(() => (signal = task.signal)) },
-}), patient);
-await within(s, () => void [enqueue("busy"), setTimer("spin", 0, "spin"), setTimer(null, 0, "ring")]);
-await until(async () => (await list(s, "pending")).some((item) => /interrupted .* 5 s/.test(item.error)));
-assert.throws(() => zmqnet.context(), /only while/);
-assert.throws(() => kept.rung, /only while/);
-await within(s, () => cancelTimer("spin"));
-await drained(s);
-assert.deepEqual(await s.rung(), { tick: 1 });
-assert.match((await list(s, "suspended"))[0].error, /interrupted/);
-
-await within(s, () => enqueue("wait"));
-await until(() => signal);
-await s.close();
-assert.ok(signal.aborted);
-"""
-    )
+pytestmark = nodejs.unsanitized
 
 
 @pytest.mark.slow
 @pytest.mark.limit(180)
 def test_only_work_that_kills_its_process_is_suspended():
-    program = (
-        PREAMBLE
-        + BELLS
-        + """
-const s = await open(bells({ commands: { exit() { process.exit(7); } },
-                             tasks: { die: () => process.exit(7), send: (args, task) => task.service.ring(args) } }), patient);
-await within(s.using({ key: "once" }), () => void [enqueue("send", { id: "sent" }), enqueue("die"), setTimer(null, 0, "exit"), setTimer(null, 0, "ring")]);
-await drained(s);
-assert.deepEqual((await list(s, "suspended")).map((item) => item.call), ["die", "exit"]);
-const { tick, sent } = await s.rung();
-assert.ok(tick === 1 && sent >= 1);
-await s.close();
-"""
-    )
     with Mesh(1, run=0) as mesh:
-        codes = (start(mesh, program).wait(60) for _ in range(11))
+        codes = (nodejs.start(mesh, "deadly_work.mjs").wait(60) for _ in range(11))
         assert next(code for code in codes if code != 7) == 0
 
 
 @pytest.mark.slow
 @pytest.mark.limit(180)
 def test_work_that_freezes_the_event_loop_kills_its_process_but_a_slow_command_does_not():
-    program = (
-        PREAMBLE
-        + BELLS
-        + """
-const block = (ms) => void Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
-let hasStarted;
-const s = await open(bells({
-    commands: { read() { fs.readFileSync("fifo"); } },
-    tasks: { frozen: { timeout: 3000, async run() { await null; block(Infinity); } },
-             wait: { timeout: 3000, attempts: 1, run: () => new Promise(() => (hasStarted = true)) } },
-}), { timeout: 120000, dataDir: process.argv[2] });
-await within(s, () => void (process.argv[2] === "read" ? setTimer(null, 0, "read") : enqueue(process.argv[2])));
-await until(() => hasStarted);
-await within(s, () => block(23000));
-await s.close();
-"""
-    )
     with Mesh(1, run=0) as mesh:
         os.mkfifo(mesh.dir / "fifo")
-        *frozen, slow = [start(mesh, program, name) for name in ("frozen", "read", "wait")]
+        *frozen, slow = [
+            nodejs.start(mesh, "blocking_work.mjs", name) for name in ("frozen", "read", "wait")
+        ]
         assert all(
             proc.wait(90) == -9 and proc.err.matching("the event loop is still blocked")
             for proc in frozen
@@ -275,27 +35,12 @@ await s.close();
         assert slow.wait(90) == 0
 
 
-CHAINS = """service({ name: "Chains", state: () => ({ fired: 0, early: 0, sent: table(), isOn: true, set: 0 }),
-    commands: {
-        link({ dueUs }) {
-            if (dueUs) { zmqnet.enqueue("send", { n: ++this.fired }); this.early += context().timeUs < dueUs; }
-            if (this.isOn) { zmqnet.setTimer(null, 50, "link", { dueUs: context().timeUs + 50000 }); this.set++; }
-        },
-        note({ n }) { this.sent.set(n, true); },
-        stop() { this.isOn = false; },
-    },
-    queries: { counts() { return { set: this.set, fired: this.fired, sent: this.sent.size, early: this.early }; } },
-    tasks: { send: (args, task) => task.service.note(args) } })""".replace(
-    "\n", " "
-)
-
-
 @pytest.mark.slow
 @pytest.mark.limit(180)
-def test_leaders_are_killed():
+def test_no_timer_or_task_is_lost_when_leaders_are_killed():
     with Mesh(run=0) as mesh:
-        workers = {name: member(mesh, name, CHAINS) for name in mesh.names}
-        client = Worker(mesh, CHAINS, peers="peers.json").opened()
+        workers = {name: nodejs.member(mesh, name, "chains()") for name in mesh.names}
+        client = nodejs.Worker(mesh, "chains()", peers="peers.json").opened()
         client("Promise.all(Array.from({ length: 10 }, () => s.link()))")
         for _ in range(3):
             client.wait(
@@ -309,7 +54,7 @@ def test_leaders_are_killed():
                 "a leader",
             )
             workers[leader].proc.kill()
-            workers[leader] = member(mesh, leader, CHAINS).opened()
+            workers[leader] = nodejs.member(mesh, leader, "chains()").opened()
         client("s.stop()")
         wait_until(
             lambda: client(
@@ -323,56 +68,14 @@ def test_leaders_are_killed():
         assert counts["set"] == counts["fired"] == counts["sent"] and counts["early"] == 0
 
 
-# ---- several services, and metrics ----
-
-
-def test_two_services_in_one_mesh():
-    run_alone(
-        BELLS
-        + r"""
-const [Jobs, Rota] = ["Jobs", "Rota"].map((name) => bells({ name, tasks: { send: (args, task) => task.service.ring(args) } }));
-const options = { ...patient, name: "alpha" }, http = process.argv[2];
-const alone = await open(Jobs, options);
-await alone.ring({ id: "old" });
-for (const dataDir of ["jobs.data", "rota.data"]) await assert.rejects(open(Rota, { ...options, dataDir }), /one peers file.*openAll/);
-await alone.close();
-await assert.rejects(openAll([Jobs, Jobs]), /both named Jobs/);
-await assert.rejects(openAll([Jobs, Rota], { paused: { Rote: true } }), /Rote, which is not one of the services/);
-
-const [rota, jobs] = await openAll([Rota, Jobs], { ...options, http, paused: { Jobs: true } });
-for (const s of [jobs, rota]) await within(s, () => enqueue("send"));
-await drained(rota);
-assert.deepEqual([await jobs.rung(), await rota.rung(), fs.existsSync("rota.data")], [{ old: 1 }, { tick: 1 }, false]);
-for (const error of [new Refused(), new Error()]) await assert.rejects(within(jobs, () => { throw error; }));
-
-const expected = ['paused{log="Jobs"} 1', 'paused{log="Rota"} 0', 'calls_total{log="Rota",kind="task",call="send"} 1',
-    'calls_total{log="Jobs",kind="command",call="do"} 3', 'refusals_total{log="Jobs",kind="command",call="do"} 1',
-    'failures_total{log="Jobs",kind="command",call="do"} 1', 'work_due{log="Jobs",kind="task",call="send"} 1'];
-await until(async () => {
-    const text = await (await fetch(`http://${http}/metrics`)).text();
-    return expected.every((line) => text.includes(`\nzmqnet_service_${line}\n`));
-});
-await jobs.close();
-await assert.rejects(rota.rung(), { kind: "ECLOSED" });
-
-// A script finds the shared directory, and gives the replica back when it closes.
-const [again] = await openAll([Jobs, Rota], { ...options, paused: true });
-const visitor = await open(bells({ name: "Rota" }), options);
-assert.deepEqual(await visitor.rung(), { tick: 1 });
-await visitor.close();
-await until(() => again.isReplica);
-assert.deepEqual(await again.rung(), { old: 1 });
-await again.close();
-""",
-        f"127.0.0.1:{ports.take(1)[0]}",
-    )
+# ---- several services ----
 
 
 @pytest.mark.slow
 @pytest.mark.limit(120)
 def test_a_rolling_deploy_adds_a_service():
     with Mesh(run=0) as mesh:
-        workers = {name: member(mesh, name) for name in mesh.names}
+        workers = {name: nodejs.member(mesh, name) for name in mesh.names}
         for worker in workers.values():
             worker.opened()
         for name, worker in workers.items():

@@ -1,0 +1,532 @@
+// SPDX-License-Identifier: MIT
+// Services without a log: values, transactions, tables, keys, and changes of the definition.
+// test_node_unit.py says how to run this file.
+
+import assert from "node:assert/strict";
+import * as fs from "node:fs";
+import { test } from "node:test";
+import { inspect } from "node:util";
+import { runInNewContext } from "node:vm";
+import { Refused, context, deleteRemoved, index, removed, service, table } from "zmqnet";
+import { sandbox } from "zmqnet/testing";
+import { importInternal } from "./support/scratch.mjs";
+import { command, define, fails, look, rows, withTable } from "./support/scripted.mjs";
+
+test("a value is preserved or refused", () => {
+    const box = sandbox(
+        define(() => ({ a: null, t: table() }), { commands: { echo: (args) => args } }),
+    );
+    const kept = () => [
+        NaN,
+        -0,
+        -Infinity,
+        1e21,
+        2n ** 70n,
+        undefined,
+        { a: undefined },
+        new Date(1),
+        Buffer.from([255]),
+        "\ud800\n",
+        { $map: [] },
+        { $$set: { $date: 1 } },
+        { $$set: 1, $: 2 },
+        JSON.parse('{"__proto__": {"a": 1}}'),
+        new Map([[NaN, new Set([1n])]]),
+        { b: 1, a: 2 },
+    ];
+    command(box, (s) => ((s.a = kept()), s.t.set(1, kept())));
+    assert.equal(
+        inspect(
+            look(box, (s) => [s.a, s.t.get(1)]),
+            { depth: null },
+        ),
+        inspect([kept(), kept()], { depth: null }),
+    );
+    command(
+        box,
+        (s) => (s.a = runInNewContext("({ list: [1], map: new Map([[1, new Date(0)]]) })")),
+    );
+    assert.deepEqual(
+        look(box, (s) => s.a),
+        { list: [1], map: new Map([[1, new Date(0)]]) },
+    );
+    assert.deepEqual(box.echo(runInNewContext("({ a: [-0], $map: 1, b: { $date: 'x' } })")), {
+        a: [-0],
+        $map: 1,
+        b: { $date: "x" },
+    });
+
+    const cycle = {};
+    cycle.next = cycle;
+    class Order {}
+    for (const [value, message] of [
+        [
+            new Map([["x y", [new Order()]]]),
+            /\["x y"\]\[0\] is an instance of Order, which cannot be stored/,
+        ],
+        [cycle, /has a cycle/],
+        [new Set([{}]), /has an object as a key/],
+        [{ f() {} }, /\.f is a function/],
+        [new Date("never"), /is an invalid Date/],
+        [Object.create(null), /is an object without a class/],
+        [new (class Stock extends Map {})(), /is an instance of Stock/],
+        [new (class List extends Array {})(), /is an instance of List/],
+        [new Uint8Array(1), /is an instance of Uint8Array/],
+        [[1, , 3], /\[1\] is a hole/],
+        ...[
+            { [Symbol()]: 1 },
+            Object.defineProperty({}, "c", { value: 1 }),
+            Object.assign([], { [Symbol()]: 1 }),
+            ...[[1], new Map(), new Set(), new Date(0)].map((b) => Object.assign(b, { tea: 1 })),
+        ].map((b) => [b, /would be lost/]),
+    ]) {
+        fails(() => command(box, (s) => (s.a = value)), message);
+        fails(() => command(box, (s) => s.t.set(2, value)), message);
+        assert.throws(() => define(() => ({ value })), message);
+    }
+    for (const value of [new Date(), NaN, 1n, new Map(), [undefined], Buffer.alloc(1)])
+        assert.throws(() => box.echo({ value }), /TypeError: args.value.* JSON cannot carry/);
+});
+
+test("an invalid definition is refused with the reason", () => {
+    const refuses = (more, text) =>
+        assert.throws(() => service({ name: "A", state: () => ({}), ...more }), text);
+    refuses({ commands: { async a() {} } }, /the command a is async/);
+    refuses({ queries: { *a() {} } }, /the query a is async or a generator/);
+    refuses({ commands: { close() {} } }, /Rename the command/);
+    refuses({ queries: { then() {} } }, /Rename the query/);
+    refuses({ commands: { a() {} }, queries: { a() {} } }, /Rename the query/);
+    refuses({ commands: { ["__proto__"]() {} } }, /not a valid name for a command/);
+    refuses({ migrations: { 1() {} } }, /the first migration is 2/);
+    refuses({ migrations: { 2() {}, 4() {} } }, /lacks migration 3/);
+    refuses({ comands: {} }, /not an option/);
+    refuses({ state: () => [] }, /plain object/);
+    refuses({ state: () => ({ since: new Date() }) }, /since needs a constant default/);
+    refuses({ state: () => ({ i: index(table(), ["a"]) }) }, /must be a field of the same state/);
+    refuses({ state: () => ({ t: index(table(), "a") }) }, /needs the names of its fields/);
+    refuses({ state: () => ({ a: { t: table() } }) }, /cannot be stored/);
+    refuses({ state: () => ({ a: 1, b: 1 }), storedAs: { b: "a" } }, /both stored as a/);
+    refuses({ args: { a: {} } }, /no such command, query or task/);
+    refuses({ commands: { a() {} }, args: { a: {} } }, /must be a Standard Schema/);
+});
+
+test("keys have the same bytes as in Python", async () => {
+    const { encodePart } = await importInternal("service/layout.js");
+    const { readStored } = await importInternal("service/values.js");
+    const keys = fs.readFileSync(new URL("../../tests/service_keys.json", import.meta.url), "utf8");
+    for (const [value, isDescending, key] of readStored(keys))
+        assert.equal(Buffer.from(encodePart(value, isDescending), "latin1").toString("hex"), key);
+
+    const sorted = [
+        null,
+        false,
+        true,
+        -Infinity,
+        -(10n ** 30n),
+        -1e21,
+        -10,
+        -9.5,
+        -1e-9,
+        0,
+        5e-324,
+        1,
+        1.5,
+        2n,
+        10,
+        2 ** 60,
+        Infinity,
+        Buffer.from([]),
+        Buffer.from([0]),
+        "",
+        "\0",
+        "\x01",
+        "a",
+        "a\0",
+        "\uffff",
+        "\u{1f600}",
+        new Date(-1),
+        new Date(1),
+    ];
+    const box = sandbox(withTable({}, (t) => ({ down: index(t, ["-key"]) })));
+    command(box, (s) => [...sorted].reverse().forEach((key) => s.t.set(key, { key })));
+    assert.deepEqual(
+        look(box, (s) => [[...s.t.keys()], [...s.down.range({ reverse: true }).keys()]]),
+        [sorted, sorted],
+    );
+});
+
+// Also inside the command that makes the changes, with enough rows that some get setters, and
+// after a refusal.
+test("tables and indexes agree with a model", () => {
+    let seed = 1;
+    const below = (n) => (seed = (seed * 48271) % 2147483647) % n;
+    const box = sandbox(
+        withTable({}, (t) => ({
+            urgent: index(t, ["state", "-priority"]),
+            owned: index(t, ["owner.name"]),
+        })),
+    );
+    function compare(s, model) {
+        const [state, gt, lte] = [["ready", "done"][below(2)], below(6) - 1, below(6) - 1];
+        const all = [...model].sort(([a, x], [b, y]) => y.priority - x.priority || a - b);
+        const wanted = all.filter(
+            ([, job]) => job.state === state && gt < job.priority && job.priority <= lte,
+        );
+        assert.deepEqual(
+            [...s.urgent.range(state, { gt, lte }).keys()],
+            wanted.map(([key]) => key),
+        );
+        assert.deepEqual(
+            structuredClone([
+                ...s.urgent.range(state, { gte: gt + 1, lt: lte + 1, reverse: true }).entries(),
+            ]),
+            wanted.reverse(),
+        );
+        assert.equal(
+            s.owned.count({ lt: "n" }),
+            all.filter(([, job]) => job.owner?.name < "n").length,
+        );
+        assert.equal(s.t.count({ gte: 40 }), all.filter(([key]) => key >= 40).length);
+    }
+    let model = new Map();
+    for (let round = 0; round < 40; round++) {
+        const changed = structuredClone(model),
+            refuses = below(5) === 0;
+        const change = (s) => {
+            for (let i = below(300); i >= 0; i--) {
+                const [key, kind, priority] = [below(120), below(7), below(4)];
+                for (const t of [s.t, changed]) {
+                    const job = t.get(key);
+                    if (kind === 0 || !job)
+                        t.set(key, { state: "ready", priority, ...(key % 4 && { owner: null }) });
+                    else if (kind === 1) t.delete(key);
+                    else if (kind === 2) job.state = "done";
+                    else if (kind === 3) job.priority = priority;
+                    else if (kind === 4) job.owner = { name: "a" };
+                    else if (job.owner) job.owner.name = "z";
+                }
+                if (below(5) === 0) compare(s, changed);
+            }
+            if (refuses) throw new Refused();
+        };
+        if (refuses) assert.throws(() => command(box, change), Refused);
+        else command(box, change), (model = changed);
+        look(box, (s) => compare(s, model));
+    }
+});
+
+test("loops, pages and unique indexes stay correct while rows change", () => {
+    const box = sandbox(
+        withTable({}, (t) => ({
+            byN: index(t, ["n"]),
+            byName: index(t, ["name"], { unique: true }),
+        })),
+    );
+    command(box, (s) => {
+        for (let i = 0; i < 3000; i++) s.t.set(i, { n: i % 10 });
+    });
+    command(box, (s) => {
+        for (const row of s.byN.range()) (row.n += 100), s.byN.count();
+    });
+    assert.equal(
+        look(box, (s) => s.byN.count({ gte: 100, lt: 110 })),
+        3000,
+    );
+
+    // Each search looks at a bounded number of the rows that the command has used.
+    let reads = 0;
+    const { is } = Object;
+    Object.is = (a, b) => (reads++, is(a, b));
+    command(box, (s) => {
+        for (let row; (row = s.byN.first({ gte: 100 })); ) row.n -= 100;
+    });
+    Object.is = is;
+    assert.ok(reads > 3000 && reads < 100 * 3000, `${reads}`);
+
+    for (const reverse of [false, true]) {
+        const expected = look(box, (s) => [...s.byN.range(3, { reverse }).keys()]),
+            found = [];
+        let page = { cursor: null };
+        do {
+            page = look(box, (s) => s.byN.range(3, { reverse }).keys().page(60, page.cursor));
+            command(box, (s) => s.t.delete(page.items.at(-1)));
+            found.push(...page.items);
+        } while (page.cursor);
+        assert.deepEqual(found, expected);
+    }
+    assert.throws(() => look(box, (s) => s.t.values().page(1, "é")), { code: 400 });
+
+    command(box, (s) => ([s.t.get(0).name, s.t.get(1).name] = ["ada", "bob"]));
+    command(
+        box,
+        (s) => (
+            (s.t.get(0).name = "bob"),
+            assert.equal(s.byName.count("bob"), 2),
+            (s.t.get(1).name = "ada")
+        ),
+    );
+    assert.throws(() => command(box, (s) => s.t.set(9999, { name: "ada" })), {
+        code: 409,
+        text: "name must be unique in t, but two rows have 'ada'",
+    });
+    command(box, (s) => s.t.clear());
+    assert.deepEqual(
+        look(box, (s) => [s.t.size, s.byN.count(), s.byName.first()]),
+        [0, 0, undefined],
+    );
+});
+
+test("a key stores results and refusals but not failures", async () => {
+    const box = sandbox(define(() => ({ n: 0 })));
+    const keyed = (key, act) => command(box.using({ key }), act);
+    fails(() => keyed("a", (s) => s.n++ + null.x), /TypeError/);
+    for (const _ of [1, 2]) keyed("a", (s) => s.n++);
+    assert.throws(() => box.using({ key: "a" }).do({ other: 1 }), { code: 422 });
+    for (const text of ["first", "second"])
+        assert.throws(
+            () =>
+                keyed("b", (s) => {
+                    s.n++;
+                    throw new Refused(409, text);
+                }),
+            { text: "first" },
+        );
+    for (const [ms, n] of [
+        [24 * 3600e3, 1],
+        [1, 2],
+    ]) {
+        box.advance(ms);
+        keyed("a", (s) => s.n++);
+        assert.equal(
+            look(box, (s) => s.n),
+            n,
+        );
+    }
+
+    const { addOutcome, findOutcome } = await importInternal("service/idempotency.js");
+    const { MemoryStore } = await importInternal("service/store.js");
+    for (const [reply, kept] of [
+        ["", 100000],
+        ["x".repeat((1 << 20) - 50), 64],
+    ]) {
+        const store = new MemoryStore(),
+            name = (i) => String(i).padStart(6, "0");
+        for (let i = 0; i < kept + 2; i++)
+            addOutcome(store, name(i), { timeUs: i, code: 0, hashes: [], reply });
+        assert.deepEqual([store.count("k", "l"), store.count("e", "f")], [kept, kept]);
+        assert.ok(!findOutcome(store, name(1), 0) && findOutcome(store, name(2), 0));
+    }
+});
+
+test("a rollback preserves what it does not know", () => {
+    const Old = withTable({}, () => ({ n: 0 }));
+    const New = (b) =>
+        withTable({ defaults: { b, note: undefined } }, (t) => ({
+            n: 7,
+            u: table(),
+            byB: index(t, ["b", "a"]),
+        }));
+    const old = sandbox(Old);
+    command(old, (s) => s.t.set(0, { a: 0 }));
+    const next = old.upgrade(New("none"));
+    command(next, (s) =>
+        [1, 2, 3].forEach((a) => s.t.set(a, { a, b: `b${a}`, note: "x" }), s.u.set(1, 2)),
+    );
+    command(old, (s) => {
+        s.t.get(1).a = 10;
+        s.t.set(2, { a: 20 });
+        s.t.set(4, s.t.get(3)).delete(3);
+        s.t.set(5, { a: 50 });
+    });
+    const expected = {
+        0: { a: 0, b: "none" },
+        1: { a: 10, b: "b1", note: "x" },
+        2: { a: 20, b: "b2", note: "x" },
+        4: { a: 3, b: "b3", note: "x" },
+        5: { a: 50, b: "none" },
+    };
+    assert.deepEqual(
+        [rows(next), look(next, (s) => [...s.byB.range().keys()])],
+        [expected, [1, 2, 4, 0, 5]],
+    );
+    command(next.upgrade(Old), (s) => (s.t.get(0).a = 60));
+    const again = old.upgrade(New("edited"));
+    assert.deepEqual(
+        look(again, (s) => [s.n, s.u.get(1), [...s.byB.range("none").keys()]]),
+        [0, 2, [5, 0]],
+    );
+
+    const renamed = again.upgrade(
+        define(
+            () => {
+                const jobs = table({ storedAs: { z: "a" } });
+                return { jobs, m: 0, byZ: index(jobs, ["z"]) };
+            },
+            { storedAs: { jobs: "t", m: "n" } },
+        ),
+    );
+    command(renamed, (s) => ((s.byZ.first(60).z = 61), s.m++));
+    assert.deepEqual(
+        look(old, (s) => [s.t.get(0).a, s.n]),
+        [61, 1],
+    );
+
+    assert.throws(() => old.upgrade(define(() => ({ t: new Map() }))), /S.t is stored as a table/);
+    assert.throws(() => old.upgrade(define(() => ({ other: 0 }))), /shares no field/);
+    command(old, (s) => s.t.set(6, { a: 50 }));
+    const Unique = withTable({}, (t) => ({ i: index(t, ["a"], { unique: true }) }));
+    assert.throws(
+        () => old.upgrade(Unique),
+        /the index i cannot be built: a must be unique in t, but two rows have 50/,
+    );
+    command(old, (s) => s.t.delete(6));
+    assert.equal(
+        look(old.upgrade(Unique), (s) => s.i.count()),
+        5,
+    );
+});
+
+test("a field gets a default only while it has no index", () => {
+    const release = (defaults) => withTable({ defaults }, (t) => ({ i: index(t, ["p"]) }));
+    const old = sandbox(release());
+    command(old, (s) => s.t.set(0, {}).set(1, {}).set(2, { p: 5 }));
+    assert.throws(
+        () => old.upgrade(release({ p: 7 })),
+        /t\[\].p cannot get a default while it is indexed/,
+    );
+    const next = old.upgrade(withTable({ defaults: { p: 7 } })).upgrade(release({ p: 7 }));
+    assert.deepEqual(
+        look(next, (s) => [...s.i.range().keys()]),
+        [2, 0, 1],
+    );
+    const skipped = (s) =>
+        Array.from(s.i.range({ lt: 9 }).keys(), (key) => ((s.t.get(0).p = 9), key));
+    assert.deepEqual(command(next, skipped), [2, 1]);
+    assert.equal(
+        command(next, (s) => (s.t.clear(), s.i.count())),
+        0,
+    );
+});
+
+test("a migration is one transaction", () => {
+    const Old = withTable({}, () => ({ log: [], old: table() }));
+    const New = (parse) =>
+        withTable({ defaults: { cents: 0 } }, () => ({ notes: table() }), {
+            migrations: {
+                2() {
+                    [...removed(this, "log"), ...removed(this, "old").values()].forEach((note, i) =>
+                        this.notes.set(i, note),
+                    );
+                    for (const name of ["log", "old"]) deleteRemoved(this, name);
+                    for (const row of this.t.values()) {
+                        row.cents = parse(row.price);
+                        delete row.price;
+                    }
+                },
+            },
+        });
+    const old = sandbox(Old);
+    command(
+        old,
+        (s) => (
+            s.t.set(0, { price: "15" }).set(1, { price: "n/a" }), s.log.push("a"), s.old.set(1, "b")
+        ),
+    );
+    fails(
+        () => old.upgrade(New((price) => Number(BigInt(price)))),
+        /migration 2 has failed, and nothing was changed: SyntaxError/,
+    );
+    assert.deepEqual(
+        [rows(old), look(old, (s) => [s.log, s.old.size])],
+        [{ 0: { price: "15" }, 1: { price: "n/a" } }, [["a"], 1]],
+    );
+    fails(
+        () => command(old.upgrade(withTable()), (s) => deleteRemoved(s, "log")),
+        /only a migration/,
+    );
+
+    const Corrected = New((price) => Number(price) || 9),
+        next = old.upgrade(Corrected).upgrade(Corrected);
+    assert.deepEqual(rows(next), { 0: { cents: 15 }, 1: { cents: 9 } });
+    assert.deepEqual(
+        look(next, (s) => [
+            [...s.notes.values()],
+            removed(s, "log"),
+            removed(s, "old").size,
+            context().version,
+        ]),
+        [["a", "b"], [], 0, 2],
+    );
+    assert.throws(() => next.upgrade(Old), /has been migrated to version 2/);
+    assert.throws(
+        () => sandbox(Old).upgrade(withTable({}, () => ({}), { migrations: { 3() {} } })),
+        /does not have migration 2/,
+    );
+    assert.equal(
+        look(sandbox(Corrected), () => context().version),
+        2,
+    );
+});
+
+// pytest: slow, zod
+test("schemas check arguments and commits but not reads", async () => {
+    const { z } = await import("zod");
+    const Row = z.object({ n: z.number().min(0) });
+    const release = (schema) =>
+        withTable({ schema }, () => ({}), {
+            args: {
+                put: z.object({
+                    key: z.number(),
+                    n: z.number().default(1),
+                    more: z.array(z.object({})).optional(),
+                }),
+                rename: z.object({ a: z.number().optional() }).transform(({ a }) => ({ b: a })),
+                later: z.object({}).refine(async () => true),
+            },
+            commands: {
+                put({ key, n }) {
+                    this.t.set(key, { n });
+                },
+                rename: (args) => args,
+                later() {},
+            },
+        });
+    const box = sandbox(release(Row));
+    box.put({ key: 1 });
+    assert.throws(() => box.put({ key: "1" }), { code: 400, text: /^put.key is not valid: / });
+    assert.throws(() => box.put({ key: 1, more: [{ note: "x" }] }), {
+        code: 501,
+        text: "put.more[0].note does not exist in this release",
+    });
+    assert.deepEqual(box.rename({ a: 1 }), { b: 1 });
+    fails(() => box.later({}), /a schema is async/);
+    fails(() => box.put({ key: 2, n: -1 }), /t\[2\].n is not valid/);
+    fails(() => command(box, (s) => (s.t.get(1).n = "1")), /t\[1\].n is not valid/);
+
+    const stricter = box.upgrade(
+        release(z.object({ n: z.number().min(5), note: z.string().optional() })),
+    );
+    assert.equal(
+        command(stricter, (s) => s.t.get(1).n),
+        1,
+    );
+    command(stricter, (s) => s.t.set(2, { n: 5, note: "only the schema names this field" }));
+    box.put({ key: 2, n: 6 });
+    assert.deepEqual(rows(stricter)[2], { n: 6, note: "only the schema names this field" });
+});
+
+test("a sandbox keeps many rows in order", () => {
+    const box = sandbox(withTable()),
+        all = [...Array(5000).keys()],
+        isKept = (n) => n > 1200 && (n < 2000 || n > 4000);
+    command(box, (s) => all.forEach((n) => s.t.set((n * 7919) % 5000, 0)));
+    command(box, (s) => all.forEach((n) => isKept(n) || s.t.delete(n)));
+    assert.deepEqual(
+        look(box, (s) => [
+            [...s.t.keys()],
+            [...s.t.range({ reverse: true }).keys()],
+            s.t.count({ gte: 1990, lte: 4900 }),
+        ]),
+        [all.filter(isKept), all.filter(isKept).reverse(), 910],
+    );
+});

@@ -1,0 +1,91 @@
+// SPDX-License-Identifier: MIT
+// The service whose backup is in tests/recorded/backups-0.4.0.tar.xz.
+
+import { existsSync } from "node:fs";
+import * as zmqnet from "zmqnet";
+
+function obey(name) {
+    if (existsSync(`${name}.fails`)) throw new Error("out of order");
+    if (existsSync(`${name}.hangs`)) return new Promise(() => {});
+}
+const count = (runs, name) => runs.set(name, (runs.get(name) ?? 0) + 1);
+async function run({ name }, task) {
+    await obey(name);
+    await task.service.ring({ name });
+}
+
+await zmqnet.open(
+    zmqnet.service({
+        name: "Jobs",
+        state() {
+            const jobs = zmqnet.table();
+            return {
+                lastId: 0,
+                jobs,
+                runs: zmqnet.table(),
+                byTitle: zmqnet.index(jobs, ["title"], { unique: true }),
+                byUrgency: zmqnet.index(jobs, ["-priority", "deadline"]),
+            };
+        },
+        migrations: {
+            2() {
+                this.lastId += 100;
+            },
+        },
+        commands: {
+            submit({ title, priority, year = 2030 }) {
+                if (priority < 0) throw new zmqnet.Refused(403, `refused after job ${this.lastId}`);
+                this.jobs.set(++this.lastId, {
+                    title,
+                    priority,
+                    deadline: new Date(`${year}-01-01`),
+                    price: 2n ** 70n,
+                    token: Buffer.of(0, 255),
+                    tags: new Set(["a", "b"]),
+                });
+                return this.lastId;
+            },
+            remove({ id }) {
+                this.jobs.delete(id);
+            },
+            schedule({ name, delay_s = 0, at }) {
+                zmqnet.setTimer(at ? null : name, at ? new Date(at) : 1000 * delay_s, "ring", {
+                    name,
+                });
+            },
+            cancel({ name }) {
+                return zmqnet.cancelTimer(name);
+            },
+            enqueue({ task, name }) {
+                zmqnet.enqueue(task, { name });
+            },
+            ring({ name }) {
+                obey(name);
+                count(this.runs, name);
+            },
+            daily() {
+                count(this.runs, "daily");
+            },
+        },
+        periodic: { daily: 24 * 3600000 },
+        tasks: {
+            once: { timeout: 600000, attempts: 1, run },
+            often: { timeout: 600000, attempts: 20, run },
+        },
+        queries: {
+            describe({ id }) {
+                const { title, deadline, price, token, tags } = this.jobs.get(id);
+                return `${title} ${deadline.getUTCFullYear()} ${price + 1n} ${token.toString("hex")} ${[...tags]}`;
+            },
+            indexed() {
+                return [this.byTitle, this.byUrgency].map((index) => [...index.range().keys()]);
+            },
+            finished() {
+                return Object.fromEntries(this.runs);
+            },
+        },
+    }),
+    { peers: "peers.json", name: "alpha", dataDir: "alpha", timeout: 60000 },
+);
+console.log("ready");
+setInterval(() => {}, 60000);
